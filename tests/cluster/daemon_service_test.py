@@ -223,7 +223,8 @@ def send(address, data):
     with socket.create_connection((host, int(port)), timeout=30) as client:
         with contextlib.suppress(ConnectionError):  # it has seen enough
             client.sendall(data)
-            client.shutdown(socket.SHUT_WR)
+            with contextlib.suppress(OSError):  # ENOTCONN, if its reset has come already
+                client.shutdown(socket.SHUT_WR)
             while client.recv(65536):
                 pass
 
