@@ -14,6 +14,7 @@
 #include "daemon/sd_notify.h"
 #include "daemon/wall_clock.h"
 #include "lockcore/base/assert.h"
+#include "rpc/peer_server.h"
 
 namespace holdfast::daemon {
 namespace {
@@ -106,6 +107,7 @@ Driver::Driver(rpc::EventLoop& loop, const Config& config, OpenedStore store,
                const Verification& before)
     : loop_(loop),
       data_dir_(config.data_dir),
+      heartbeat_(config.heartbeat),
       node_(make_node(config, store)),
       timer_(new Timer(loop.uv())),
       peers_(loop.port(), config.id, *this),
@@ -426,6 +428,10 @@ bool Driver::end_turn() {
   base::Instant now = rpc::boottime_now();
   // Last of all: after a stall, what lay in the sockets has been handled by now (DESIGN 6).
   look_for_damage(now);
+  for (const base::NodeId peer : peers_.server().slow_senders(now, heartbeat_)) {
+    node_.on_receiving(peer, now, fx_);
+    fed_ = true;
+  }
   if (now >= node_.next_tick()) {
     node_.on_tick(now, fx_);
     fed_ = true;

@@ -132,6 +132,7 @@ class Driver final : public NodeAccess, private PeerHandler {
 
   rpc::EventLoop& loop_;
   const std::string data_dir_;
+  const base::Duration heartbeat_;
   CallTable calls_;
   node::Node node_;
   node::Effects fx_;  // of this turn; empty between turns

@@ -31,6 +31,7 @@ class Server::Accepted {
   void admit_peer(MessageNetwork::OnTold on_told);
   void close(const std::string& reason);
   size_t queued_bytes() const { return stream_->queued_bytes(); }
+  size_t partial_bytes() const { return stream_->input().size(); }
 
  private:
   kj::Promise<void> silence();
@@ -53,6 +54,9 @@ class Server::Handle final : public ConnectionHandle {
   bool open() const override { return accepted_ != nullptr; }
   size_t queued_bytes() const override {
     return accepted_ == nullptr ? 0 : accepted_->queued_bytes();
+  }
+  size_t partial_bytes() const override {
+    return accepted_ == nullptr ? 0 : accepted_->partial_bytes();
   }
   bool for_peers_only() const override { return for_peers_only_; }
   void admit_peer(MessageNetwork::OnTold on_told) override {

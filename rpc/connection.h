@@ -30,6 +30,8 @@ class ConnectionHandle {
   // Bytes of answers that its reader has not taken yet. A service that is about to build a large
   // answer may look at it first; at kMaxQueuedBytes the connection is closed.
   virtual size_t queued_bytes() const = 0;
+  // Bytes that have come of a message that isn't complete.
+  virtual size_t partial_bytes() const = 0;
   // It came when max_connections was reached: there is room for a peer only. It is closed soon, if
   // admit_peer() isn't called before.
   virtual bool for_peers_only() const = 0;

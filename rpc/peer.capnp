@@ -75,6 +75,8 @@ struct SnapshotPart {
 struct Message {
   ballotRound @0 :UInt64;       # of every message that has a ballot
   ballotNode @1 :UInt64;
+  maxBytes @51 :UInt32;         # of a prepare
+  ofPair @52 :Bool;             # the same
   union {
     foundPropose @2 :Config;
     foundAck @3 :UInt64;        # cell
@@ -111,6 +113,7 @@ struct Message {
       applied @23 :UInt64;
       recorded @24 :UInt64;
       mends @49 :Bool;
+      isReceiving @53 :Bool;
     }
     reject @25 :Cmd.Ballot;     # promised
     fetch :group {

@@ -141,6 +141,8 @@ struct Fill {
   void operator()(const paxos::Prepare& it) {
     ballot(it.ballot);
     to.setPrepare(it.from.value);
+    to.setMaxBytes(static_cast<uint32_t>(it.max_bytes));
+    to.setOfPair(it.of_pair);
   }
   void operator()(const paxos::Promise& it) {
     ballot(it.ballot);
@@ -179,6 +181,7 @@ struct Fill {
     out.setApplied(it.applied.value);
     out.setRecorded(it.recorded.value);
     out.setMends(it.mends);
+    out.setIsReceiving(it.is_receiving);
   }
   void operator()(const paxos::Reject& it) {
     ballot(it.ballot);
@@ -276,7 +279,8 @@ std::optional<paxos::Message> read_kind(Wire::Reader from, std::string& why) {
       auto it = from.getProbeReply();
       return paxos::ProbeReply{ballot, it.getYes(), read_ballot(it.getPromised())};
     }
-    case Wire::PREPARE: return paxos::Prepare{ballot, {from.getPrepare()}};
+    case Wire::PREPARE:
+      return paxos::Prepare{ballot, {from.getPrepare()}, from.getMaxBytes(), from.getOfPair()};
     case Wire::PROMISE: return read_promise(from.getPromise(), ballot, why);
     case Wire::ACCEPT: return read_accept(from.getAccept(), ballot, why);
     case Wire::ACCEPTED: return read_accepted(from.getAccepted(), ballot);
@@ -291,7 +295,8 @@ std::optional<paxos::Message> read_kind(Wire::Reader from, std::string& why) {
                                    {it.getChosenUpto()},
                                    {it.getApplied()},
                                    {it.getRecorded()},
-                                   it.getMends()};
+                                   it.getMends(),
+                                   it.getIsReceiving()};
     }
     case Wire::REJECT: return paxos::Reject{ballot, read_ballot(from.getReject())};
     case Wire::FETCH: {

@@ -41,6 +41,8 @@ class PeerServer::Link {
   void close() { connection_->close("the cell has no such member any more"); }
 
   void take(wire::peer::Delivery::Reader delivery) {
+    report_at_ = base::kNever;
+    reported_bytes_ = 0;
     auto messages = delivery.getMessages();
     KJ_REQUIRE(messages.size() <= kMaxMessagesPerDelivery, "too many messages in a delivery");
     std::string why;
@@ -52,6 +54,16 @@ class PeerServer::Link {
         tell_damage(why);
       }
     }
+  }
+
+  bool gets_on_slowly(base::Instant now, base::Duration interval) {
+    const size_t bytes = connection_->partial_bytes();
+    if (bytes == reported_bytes_) return false;
+    if (report_at_ == base::kNever) report_at_ = now + interval;
+    if (now < report_at_) return false;
+    report_at_ = now + interval;
+    reported_bytes_ = bytes;
+    return true;
   }
 
  private:
@@ -67,6 +79,9 @@ class PeerServer::Link {
   const base::NodeId peer_;
   const std::shared_ptr<ConnectionHandle> connection_;
   bool told_ = false;  // of a damaged message, once a link
+  // Of the delivery that is coming in.
+  base::Instant report_at_ = base::kNever;
+  size_t reported_bytes_ = 0;
 };
 
 PeerServer::PeerServer(PeerServerEvents events) : state_(std::make_shared<State>()) {
@@ -92,6 +107,16 @@ kj::Promise<void> PeerServer::peer(Context context, std::shared_ptr<ConnectionHa
         link->take(told.getRoot<wire::peer::Delivery>());
       });
   return kj::READY_NOW;
+}
+
+std::vector<base::NodeId> PeerServer::slow_senders(base::Instant now, base::Duration interval) {
+  std::vector<base::NodeId> senders;
+  for (const auto& [peer, links] : state_->links) {
+    for (Link* link : links) {
+      if (link->gets_on_slowly(now, interval)) senders.push_back(peer);
+    }
+  }
+  return senders;
 }
 
 size_t PeerServer::links(base::NodeId peer) const {

@@ -40,6 +40,9 @@ class PeerServer {
   using Context = capnp::CallContext<wire::Holdfast::PeerParams, wire::Holdfast::PeerResults>;
   // Answers Holdfast.peer().
   kj::Promise<void> peer(Context context, std::shared_ptr<ConnectionHandle> connection);
+  // The peers from which more has come of a delivery that began `interval` ago, or earlier. To be
+  // called in every turn; names a peer once an interval at most.
+  std::vector<base::NodeId> slow_senders(base::Instant now, base::Duration interval);
   size_t links(base::NodeId peer) const;
   // Ends the connections of all other peers: who was removed is told so when it says hello again.
   void keep_only(const std::vector<base::NodeId>& peers);

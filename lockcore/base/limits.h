@@ -89,6 +89,9 @@ constexpr size_t kMaxTrimmedPieces = 8;
 constexpr size_t kSnapshotPartBytes = 128 * 1024;
 constexpr size_t kSnapshotPartsInFlight = 4;
 constexpr uint64_t kMaxSnapshotBytes = uint64_t{1} << 40;
+// Of the log above a snapshot, kept in memory until that is installed: this much, and as much again
+// as the snapshot has. A node that needs more is slower than the cell, and could never catch up.
+constexpr uint64_t kMaxFetchedAheadBytes = 256 * 1024 * 1024;
 // Of state.db while a snapshot of it is read, which keeps its WAL from being copied back. Beyond it
 // the snapshot is given up, and whoever reads it begins with a newer one.
 constexpr uint64_t kMaxSnapshotWalBytes = 512 * 1024 * 1024;
@@ -124,6 +127,11 @@ constexpr size_t kMaxCheckpointsPerCommand = 5'000;
 // Elections.
 constexpr int64_t kDefaultHeartbeatMs = 50;
 constexpr int64_t kDefaultElectionMs = 500;
+// Election timeouts for which a link may be silent after it was seen to be slow.
+constexpr int64_t kSlowLinkElections = 4;
+// Of rows in the first part of a promise; each later part may be four times as large. A candidate
+// that loses to another one leaves little on the links.
+constexpr size_t kFirstPromiseBytes = 16 * 1024;
 
 static_assert(kMaxBatchBytes < kMaxPeerMessageBytes);
 static_assert(kMaxMessageBytes < kMaxPeerMessageBytes);

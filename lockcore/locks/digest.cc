@@ -5,6 +5,7 @@
 #include <string_view>
 
 #include "lockcore/base/checksum.h"
+#include "lockcore/base/mutant.h"
 
 namespace holdfast::locks {
 namespace {
@@ -156,7 +157,7 @@ uint64_t digest_of(const base::StateRows& rows) {
   add_claims(d, rows);
   add_clients(d, rows);
   add_members(d, rows.config);
-  add_keys(d, rows);
+  if (!HF_MUTANT(digest_without_keys)) add_keys(d, rows);
   add_policies(d, rows);
   return d.finish();
 }

@@ -80,6 +80,10 @@ void Node::on_peer_lost(base::NodeId peer, Instant now, Effects& fx) {
   state_->follow_role(fx);
 }
 
+void Node::on_receiving(base::NodeId from, Instant now, Effects& fx) {
+  state_->replica.on_receiving(from, now, fx.paxos);
+}
+
 void Node::on_message(base::NodeId from, paxos::Message message, Instant now, Effects& fx) {
   state_->replica.on_message(from, std::move(message), now, fx.paxos);
   state_->follow_role(fx);

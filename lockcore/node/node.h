@@ -65,6 +65,7 @@ class Node {
   std::optional<paxos::Refusal> on_hello(const paxos::Hello& peer, base::Instant now, Effects& fx);
   void on_refused(base::NodeId by, const paxos::Refusal& refusal, base::Instant now, Effects& fx);
   void on_peer_lost(base::NodeId peer, base::Instant now, Effects& fx);
+  void on_receiving(base::NodeId from, base::Instant now, Effects& fx);
   void on_message(base::NodeId from, paxos::Message message, base::Instant now, Effects& fx);
 
   // -- clients ------------------------------------------------------------------------------------

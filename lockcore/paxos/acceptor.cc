@@ -7,6 +7,7 @@
 #include "lockcore/base/mutant.h"
 #include "lockcore/paxos/catch_up.h"
 #include "lockcore/paxos/election.h"
+#include "lockcore/paxos/mending.h"
 
 namespace holdfast::paxos::acceptor {
 
@@ -31,6 +32,10 @@ Verdict take_entry(ReplicaState& s, base::Entry entry) {
   // was chosen, with another value: it must not replace ours. A leader that needs our vote here
   // learns from our heartbeat replies that we know more, and fetches it.
   if (entry.slot < std::max(s.log.first(), s.first_retained)) return Verdict::kIgnored;
+  // P11: lost rows are replaced from the lowest one up, so a restart finds what is still in doubt.
+  if (s.mends() && entry.slot > s.chosen_upto.next() && !s.log.find({entry.slot.value - 1})) {
+    return Verdict::kIgnored;
+  }
   if (const Row* row = s.log.find(entry.slot)) {
     if (row->entry.ballot > entry.ballot) return Verdict::kIgnored;  // the same, in memory
     // One ballot proposes one value a slot, and every ballot from the choosing one on the chosen
@@ -50,13 +55,15 @@ Verdict take_entry(ReplicaState& s, base::Entry entry) {
 Promise report(const ReplicaState& s, const Prepare& message) {
   Promise promise{message.ballot, s.first_retained, s.chosen_upto, {}, message.from, {}};
   size_t bytes = 0;
+  size_t max_bytes = s.options.message_bytes;
+  if (message.max_bytes != 0) max_bytes = std::min<uint64_t>(max_bytes, message.max_bytes);
   const base::Slot first = std::max({message.from, s.chosen_upto.next(), s.log.first()});
   for (base::Slot slot = first; slot <= s.log.last(); slot = slot.next()) {
     const Row* row = s.log.find(slot);
     if (row == nullptr) continue;
     if (HF_MUTANT(promise_leaves_out_pending) && !s.gate.is_durable(row->write)) continue;
     bytes += row->entry.bytes();
-    if (!promise.entries.empty() && bytes > s.options.message_bytes) {
+    if (!promise.entries.empty() && bytes > max_bytes) {
       promise.next = slot;
       break;
     }
@@ -96,7 +103,9 @@ void on_prepare(ReplicaState& s, Peer& from, const Prepare& message, base::Insta
   // P11: the damaged row may be what was chosen. Counter-example to promising without it: A and B
   // chose x at slot 5, A's row is damaged; C hears of no value there from itself and A, and a no-op
   // is chosen in x's place.
-  if (s.mends() && !HF_MUTANT(promises_while_mending)) return;
+  const bool is_reminder = message.from == kNoSlots && message.ballot == s.promised;
+  const bool may_promise = !s.mends() || (message.of_pair && mending::has_record(s));
+  if (!may_promise && !is_reminder && !HF_MUTANT(promises_while_mending)) return;
   if (message.ballot > s.promised) {
     election::step_down(s, "promised " + ballot_text(message.ballot), now, fx);
     raise_promise(s, message.ballot);
@@ -105,6 +114,7 @@ void on_prepare(ReplicaState& s, Peer& from, const Prepare& message, base::Insta
   }
   // What it has to take in may take it longer than an election.
   election::heard(s, from.id, now);
+  if (message.from == kNoSlots) return;
   // The rows are reported as they stand now, those still with the writer included, and the promise
   // is held back until all of them are durable (P2).
   Promise promise = report(s, message);
@@ -121,7 +131,7 @@ void on_accept(ReplicaState& s, Peer& from, Accept message, base::Instant now, E
   }
   // P11: no vote, but the promise is whole, so the leader has our word that nobody above it has one
   // (P8); and what it says is chosen may be what has to be mended.
-  if (s.mends() && !HF_MUTANT(accepts_while_mending)) {
+  if (s.mends() && !mending::votes_in_pair(s) && !HF_MUTANT(accepts_while_mending)) {
     return on_heartbeat(s, from, {message.ballot, message.chosen_upto, message.confirm}, now, fx);
   }
   if (!admit_ballot(s, from, message.ballot, fx)) return;
@@ -154,23 +164,21 @@ void on_accept(ReplicaState& s, Peer& from, Accept message, base::Instant now, E
   catch_up::heard_of(s, from.id, message.chosen_upto);
 }
 
+HeartbeatReply heartbeat_reply(const ReplicaState& s, const base::Ballot& ballot,
+                               base::Confirm echo) {
+  return {ballot, echo, s.chosen_upto, s.applied, s.recorded, s.mends()};
+}
+
 void on_heartbeat(ReplicaState& s, Peer& from, const Heartbeat& message, base::Instant now,
                   Effects& fx) {
   if (HF_MUTANT(deposed_leader_confirmed) && message.ballot < s.promised) {
-    s.send(from.id,
-           HeartbeatReply{message.ballot, message.confirm, s.chosen_upto, s.applied, s.recorded,
-                          s.mends()},
-           fx);
-    return;
+    return s.send(from.id, heartbeat_reply(s, message.ballot, message.confirm), fx);
   }
   if (!admit_ballot(s, from, message.ballot, fx)) return;
   election::follow(s, from.id, message.ballot, now, fx);
   take_chosen(s, message.ballot, message.chosen_upto);
   catch_up::heard_of(s, from.id, message.chosen_upto);
-  s.send(from.id,
-         HeartbeatReply{message.ballot, message.confirm, s.chosen_upto, s.applied, s.recorded,
-                        s.mends()},
-         fx);
+  s.send(from.id, heartbeat_reply(s, message.ballot, message.confirm), fx);
 }
 
 }  // namespace holdfast::paxos::acceptor

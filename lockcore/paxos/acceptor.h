@@ -8,6 +8,8 @@ namespace holdfast::paxos::acceptor {
 void on_prepare(ReplicaState& s, Peer& from, const Prepare& message, base::Instant now,
                 Effects& fx);
 void on_accept(ReplicaState& s, Peer& from, Accept message, base::Instant now, Effects& fx);
+HeartbeatReply heartbeat_reply(const ReplicaState& s, const base::Ballot& ballot,
+                               base::Confirm echo);
 void on_heartbeat(ReplicaState& s, Peer& from, const Heartbeat& message, base::Instant now,
                   Effects& fx);
 

@@ -6,13 +6,14 @@
 #include "lockcore/base/assert.h"
 #include "lockcore/base/mutant.h"
 #include "lockcore/paxos/election.h"
+#include "lockcore/paxos/slow_link.h"
 #include "lockcore/paxos/snapshot.h"
 
 namespace holdfast::paxos::catch_up {
 
 namespace {
 
-constexpr int64_t kRetryHeartbeats = 4;  // an answer may need a read from a busy disk
+constexpr int64_t kAnswerHeartbeats = 2;  // an answer may need a read from a busy disk
 
 enum class Verdict { kLearnt, kKnown, kDeposed, kDiverged };
 
@@ -58,7 +59,7 @@ bool plausible(const FetchReply& message) {
 }
 
 // False: nothing more is to be done with the message.
-bool learn_all(ReplicaState& s, const Peer& from, std::vector<base::Entry> entries,
+bool learn_all(ReplicaState& s, const std::string& source, std::vector<base::Entry> entries,
                base::Instant now, Effects& fx) {
   for (base::Entry& entry : entries) {
     if (entry.slot <= s.chosen_upto) continue;
@@ -72,10 +73,8 @@ bool learn_all(ReplicaState& s, const Peer& from, std::vector<base::Entry> entri
       verdict = learn(s, std::move(entry));
     }
     if (verdict == Verdict::kDiverged) {
-      s.end("slot " + std::to_string(slot.value) + " holds another value here than " +
-                node_text(from.id, from.address) +
-                " knows chosen: the logs of the cell have "
-                "diverged",
+      s.end("slot " + std::to_string(slot.value) + " holds another value here than " + source +
+                " knows chosen: the logs of the cell have diverged",
             fx);
       return false;
     }
@@ -83,11 +82,83 @@ bool learn_all(ReplicaState& s, const Peer& from, std::vector<base::Entry> entri
   return true;
 }
 
+void end_fetch(CatchUpState& c) {
+  c.outstanding = false;
+  c.late_at = base::kNever;
+}
+
 void forget_source(CatchUpState& c) {
   c.source = {};
-  c.outstanding = c.is_late = false;
-  c.retry_at = base::kNever;
+  end_fetch(c);
 }
+
+void on_learnt(ReplicaState& s, base::Instant now, Effects& fx) {
+  if (s.role != Role::kCandidate) return;
+  s.election.deadline = std::max(s.election.deadline, now + s.options.election);  // it gets on
+  election::try_to_lead(s, now, fx);
+}
+
+// -- the log above a snapshot ---------------------------------------------------------------------
+
+// Through here the log, or the snapshot that comes in, has everything.
+base::Slot covered_upto(const ReplicaState& s) {
+  return std::max(s.chosen_upto, s.snapshot.slot);
+}
+
+base::Slot fetched_upto(const ReplicaState& s) {
+  return s.catch_up.ahead.empty() ? covered_upto(s) : s.catch_up.ahead.back().slot;
+}
+
+base::Entry take_ahead(CatchUpState& c) {
+  base::Entry entry = std::move(c.ahead.front());
+  c.ahead.pop_front();
+  c.ahead_bytes -= entry.bytes();
+  return entry;
+}
+
+// Drops the entries that came by another way, and all if their snapshot was given up.
+void prune_ahead(ReplicaState& s) {
+  CatchUpState& c = s.catch_up;
+  while (!c.ahead.empty() && c.ahead.front().slot != covered_upto(s).next()) take_ahead(c);
+}
+
+void keep_ahead(ReplicaState& s, std::vector<base::Entry> entries) {
+  for (base::Entry& entry : entries) {
+    if (entry.slot != fetched_upto(s).next()) continue;
+    s.catch_up.ahead_bytes += entry.bytes();
+    s.catch_up.ahead.push_back(std::move(entry));
+  }
+}
+
+// One write at a time, so that a slow disk isn't taken for a stalled one.
+bool can_learn_ahead(const ReplicaState& s) {
+  const auto& ahead = s.catch_up.ahead;
+  return !ahead.empty() && ahead.front().slot == s.chosen_upto.next() &&
+         s.chosen_upto < s.window_end() && s.durable_upto == s.chosen_upto;
+}
+
+void learn_ahead(ReplicaState& s, base::Instant now, Effects& fx) {
+  CatchUpState& c = s.catch_up;
+  std::vector<base::Entry> entries;
+  const uint64_t bytes_before = c.ahead_bytes;
+  while (!c.ahead.empty() && c.ahead.front().slot <= s.window_end() &&
+         bytes_before - c.ahead_bytes < base::kMaxFetchBytes) {
+    entries.push_back(take_ahead(c));
+  }
+  if (learn_all(s, "another node", std::move(entries), now, fx)) on_learnt(s, now, fx);
+}
+
+// The last slot for which there is room now. What is applied makes more.
+base::Slot room_upto(const ReplicaState& s) {
+  if (fetched_upto(s) == s.chosen_upto) {
+    return snapshot::under_way(s) ? s.chosen_upto : s.window_end();  // its slot isn't known yet
+  }
+  const bool has_room =
+      s.catch_up.ahead_bytes < base::kMaxFetchedAheadBytes + s.snapshot.total_bytes;
+  return has_room && !HF_MUTANT(log_fetched_after_snapshot) ? s.catch_up.target : s.chosen_upto;
+}
+
+// -- answering ------------------------------------------------------------------------------------
 
 // One entry more, unless the answer would become too large: at least one goes.
 bool add_to(FetchReply& reply, size_t& bytes, const ReplicaState& s, base::Entry entry) {
@@ -101,7 +172,7 @@ bool add_to(FetchReply& reply, size_t& bytes, const ReplicaState& s, base::Entry
 
 void want(ReplicaState& s, base::NodeId source, base::Slot upto) {
   CatchUpState& c = s.catch_up;
-  if (c.source != source) c.outstanding = c.is_late = false;
+  if (c.source != source) end_fetch(c);
   c.source = source;
   c.target = upto;
 }
@@ -110,7 +181,7 @@ void heard_of(ReplicaState& s, base::NodeId source, base::Slot upto) {
   if (upto <= s.chosen_upto || upto.value >= kMaxCounter) return;
   CatchUpState& c = s.catch_up;
   // A node that stands still keeps its links, and answers nothing.
-  if (c.outstanding && !c.is_late && c.source != source) return;
+  if (c.outstanding && s.now < c.late_at && c.source != source) return;
   want(s, source, upto);
 }
 
@@ -176,12 +247,17 @@ void on_fetch_reply(ReplicaState& s, Peer& from, FetchReply message, base::Insta
   if (HF_MUTANT(mended_by_a_node_without_it) && message.chosen_upto < message.from) {
     s.mending.rows_upto = {};
   }
-  const base::Slot before = s.chosen_upto;
-  if (!learn_all(s, from, std::move(message.entries), now, fx)) return;
+  prune_ahead(s);
+  const base::Slot chosen_before = s.chosen_upto, before = fetched_upto(s);
+  if (before > s.chosen_upto && message.from > s.chosen_upto.next()) {
+    keep_ahead(s, std::move(message.entries));
+  } else if (!learn_all(s, node_text(from.id, from.address), std::move(message.entries), now, fx)) {
+    return;
+  }
   if (s.catch_up.source == from.id) {
-    if (s.chosen_upto > before) {
-      // The next part is asked for at the end of the turn.
-      s.catch_up.outstanding = s.catch_up.is_late = false;
+    // Votes may have brought the same slots meanwhile.
+    if (fetched_upto(s) > before || (message.from == s.catch_up.from && message.from <= before)) {
+      end_fetch(s.catch_up);  // the next part is asked for at the end of the turn
     } else if (message.chosen_upto < message.from) {
       forget_source(s.catch_up);  // it knows less than it said: it was restarted
     } else if (message.first_retained > message.from) {
@@ -189,10 +265,7 @@ void on_fetch_reply(ReplicaState& s, Peer& from, FetchReply message, base::Insta
       if (message.from == s.chosen_upto.next()) snapshot::want(s, from, now, fx);
     }  // else a late copy, or nothing was found: the timer asks again
   }
-  if (s.role == Role::kCandidate && s.chosen_upto > before) {
-    s.election.deadline = now + s.options.election;  // it gets on
-    election::try_to_lead(s, now, fx);
-  }
+  if (s.chosen_upto > chosen_before) on_learnt(s, now, fx);
 }
 
 void on_peer_lost(ReplicaState& s, base::NodeId peer) {
@@ -201,29 +274,31 @@ void on_peer_lost(ReplicaState& s, base::NodeId peer) {
   if (s.catch_up.source == peer) forget_source(s.catch_up);
 }
 
-void on_tick(ReplicaState& s, base::Instant now) {
-  if (!s.catch_up.outstanding || now < s.catch_up.retry_at) return;
-  s.catch_up.outstanding = false;
-  s.catch_up.is_late = true;
+void on_tick(ReplicaState& s, base::Instant now, Effects& fx) {
+  CatchUpState& c = s.catch_up;
+  if (can_learn_ahead(s)) learn_ahead(s, now, fx);
+  if (!c.outstanding || !slow_link::is_lost(s, c.reply, c.source, fx)) return;
+  c.outstanding = false;
+  c.late_at = now;
 }
 
 void finish_turn(ReplicaState& s, base::Instant now, Effects& fx) {
   CatchUpState& c = s.catch_up;
-  if (!c.source || c.target <= s.chosen_upto || snapshot::under_way(s)) {
-    c.outstanding = false;
-    c.retry_at = base::kNever;
-    return;
-  }
-  // Not more than there is room for: what is applied makes room, and the next turn goes on.
-  const base::Slot to = std::min(c.target, s.window_end());
-  if (c.outstanding || to <= s.chosen_upto) return;
-  s.send(c.source, Fetch{s.chosen_upto.next(), to}, fx);
+  prune_ahead(s);
+  const base::Slot from = fetched_upto(s).next();
+  if (!c.source || c.target < from) return end_fetch(c);
+  const base::Slot to = std::min(c.target, room_upto(s));
+  if (c.outstanding || to < from) return;
+  s.send(c.source, Fetch{from, to}, fx);
   c.outstanding = true;
-  c.retry_at = now + s.options.heartbeat * kRetryHeartbeats;
+  c.from = from;
+  c.reply = Awaited(now + s.options.heartbeat * kAnswerHeartbeats);
+  c.late_at = std::min(c.late_at, now + s.options.election);
 }
 
 base::Instant next_tick(const ReplicaState& s) {
-  return s.catch_up.outstanding ? s.catch_up.retry_at : base::kNever;
+  if (can_learn_ahead(s)) return s.now;
+  return s.catch_up.outstanding ? s.catch_up.reply.look_at : base::kNever;
 }
 
 }  // namespace holdfast::paxos::catch_up

@@ -7,6 +7,7 @@
 #include "lockcore/paxos/catch_up.h"
 #include "lockcore/paxos/election.h"
 #include "lockcore/paxos/fan_out.h"
+#include "lockcore/paxos/slow_link.h"
 
 namespace holdfast::paxos::confirm {
 
@@ -24,7 +25,8 @@ void count(ReplicaState& s, base::Instant now) {
 
 // Without a newer confirmed round by then we step down.
 base::Instant deadline(const ReplicaState& s) {
-  return std::max(s.lead.confirmed_at + s.options.election, s.patience_until);
+  return std::max(
+      {s.lead.confirmed_at + s.options.election, s.patience_until, s.election.slow_until});
 }
 
 }  // namespace
@@ -82,6 +84,7 @@ void on_heartbeat_reply(ReplicaState& s, Peer& from, const HeartbeatReply& messa
   from.applied = message.applied;
   from.recorded = message.recorded;
   from.mends = message.mends;
+  if (message.is_receiving) slow_link::on_follower_busy(s, from);
   // A follower may know more than the quorum of phase 1 did, and no longer vote on it.
   catch_up::heard_of(s, from.id, message.chosen_upto);
   on_echo(s, from, message.confirm, now);

@@ -9,7 +9,9 @@
 #include "lockcore/paxos/catch_up.h"
 #include "lockcore/paxos/clock_watch.h"
 #include "lockcore/paxos/confirm.h"
+#include "lockcore/paxos/mending.h"
 #include "lockcore/paxos/proposer.h"
+#include "lockcore/paxos/slow_link.h"
 #include "lockcore/paxos/snapshot.h"
 
 namespace holdfast::paxos::election {
@@ -28,7 +30,8 @@ base::Duration short_wait(ReplicaState& s) {
 }
 
 bool hears_leader(const ReplicaState& s, base::Instant now) {
-  return s.election.heard_from && now - s.election.heard_at < s.options.election;
+  return s.election.heard_from &&
+         now < std::max(s.election.heard_at + s.options.election, s.election.slow_until);
 }
 
 // P1: a ballot above every one seen, durable before it is used, and never used again: after a
@@ -87,18 +90,35 @@ Phase1::Answer* find_answer(Phase1& phase1, base::NodeId from) {
 
 void ask_for_promise(ReplicaState& s, base::NodeId node, Effects& fx) {
   const Phase1::Answer* answer = find_answer(s.phase1, node);
-  if (answer == nullptr) {
-    s.send(node, Prepare{s.ballot, s.phase1.from}, fx);
-  } else if (answer->next) {
-    s.send(node, Prepare{s.ballot, answer->next}, fx);
-  }
+  const base::Slot from = answer != nullptr ? answer->next : s.phase1.from;
+  if (!from || !s.electorate.is_voter(node)) return;
+  Phase1::Question& question = s.phase1.questions[node];
+  question.part = Awaited(s.now + s.options.heartbeat * 2);
+  const bool of_pair = s.electorate.voters() == 2 || HF_MUTANT(any_cell_is_a_pair);
+  s.send(node, Prepare{s.ballot, from, question.max_bytes, of_pair}, fx);
 }
 
 void send_prepares(ReplicaState& s, base::Instant now, Effects& fx) {
   s.phase1.asked = true;
-  s.phase1.resend_at = now + s.options.heartbeat * 2;
+  s.phase1.remind_at = now + s.options.heartbeat * 2;
+  s.election.deadline = now + s.options.election;
   for (const Peer& peer : s.peers) {
-    if (peer.connected && s.electorate.is_voter(peer.id)) ask_for_promise(s, peer.id, fx);
+    if (peer.connected) ask_for_promise(s, peer.id, fx);
+  }
+}
+
+// Asks again for the parts that were lost. A voter that has nothing more to send, or whose part
+// takes long, must not lose patience and begin another ballot meanwhile.
+void pursue_promises(ReplicaState& s, base::Instant now, Effects& fx) {
+  for (auto& [node, question] : s.phase1.questions) {
+    if (slow_link::is_lost(s, question.part, node, fx)) ask_for_promise(s, node, fx);
+  }
+  if (now < s.phase1.remind_at) return;
+  s.phase1.remind_at = now + s.options.heartbeat * 2;
+  for (const Peer& peer : s.peers) {
+    if (peer.connected && s.electorate.is_voter(peer.id)) {
+      s.send(peer.id, Prepare{s.ballot, kNoSlots}, fx);
+    }
   }
 }
 
@@ -124,7 +144,11 @@ bool note_part(Phase1& phase1, base::NodeId from, const Promise& message) {
   if (answer == nullptr) answer = &phase1.answers.emplace_back();
   const base::Slot chosen_upto = std::max(answer->chosen_upto, message.chosen_upto);
   *answer = {from, message.next, chosen_upto, message.first_retained};
+  if (HF_MUTANT(promise_of_two_processes)) answer->chosen_upto = message.chosen_upto;
   if (HF_MUTANT(promise_counts_in_part)) answer->next = {};
+  uint64_t& max_bytes = phase1.questions[from].max_bytes;
+  max_bytes = std::min<uint64_t>(max_bytes * 4, base::kMaxFetchBytes);
+  if (!answer->next) phase1.questions.erase(from);
   return true;
 }
 
@@ -170,10 +194,14 @@ void take_leave(ReplicaState& s, base::Instant now, Effects& fx) {
 }
 
 void heard(ReplicaState& s, base::NodeId from, base::Instant now) {
-  if (s.election.heard_from != from) s.election.attempts = 0;
+  if (s.election.heard_from != from) {
+    s.election.attempts = 0;
+    s.election.slow_until = {};
+  }
   s.election.heard_from = from;
   s.election.heard_at = now;
-  s.election.deadline = now + s.options.election + s.election_jitter();
+  s.election.deadline =
+      std::max(now + s.options.election, s.election.slow_until) + s.election_jitter();
 }
 
 void follow(ReplicaState& s, base::NodeId from, const base::Ballot& ballot, base::Instant now,
@@ -223,8 +251,9 @@ void on_probe(ReplicaState& s, Peer& from, const Probe& message, base::Instant n
   const bool busy = s.role == Role::kLeader || s.role == Role::kCandidate;
   // A promise would wait for the disk as well, or for what mends it (P11): whoever counted on it
   // would wait in vain.
+  const bool may_vote = !s.mends() || mending::votes_in_pair(s);
   const bool yes = HF_MUTANT(probe_always_yes) ||
-                   (!busy && !hears_leader(s, now) && !s.disk_stalled(now) && !s.mends());
+                   (!busy && !hears_leader(s, now) && !s.disk_stalled(now) && may_vote);
   s.send(from.id, ProbeReply{message.ballot, yes, s.promised}, fx);
 }
 
@@ -255,7 +284,6 @@ void on_promise(ReplicaState& s, Peer& from, Promise message, base::Instant now,
     }
   }
   if (!message.next) return try_to_lead(s, now, fx);
-  s.phase1.resend_at = now + s.options.election / 2;  // a full part may take a while
   ask_for_promise(s, from.id, fx);
 }
 
@@ -313,8 +341,8 @@ void on_tick(ReplicaState& s, base::Instant now, Effects& fx) {
   if (now >= s.election.deadline) {
     if (s.role == Role::kCandidate) step_down(s, "", now, fx);
     ask_to_lead(s, now, fx);
-  } else if (s.role == Role::kCandidate && s.phase1.asked && now >= s.phase1.resend_at) {
-    send_prepares(s, now, fx);
+  } else if (s.role == Role::kCandidate && s.phase1.asked) {
+    pursue_promises(s, now, fx);
   }
 }
 
@@ -344,6 +372,7 @@ void on_peer_lost(ReplicaState& s, base::NodeId peer, base::Instant now) {
 }
 
 void on_peer_restarted(ReplicaState& s, const Peer& peer) {
+  if (HF_MUTANT(promise_of_two_processes)) return;
   // All that it accepted, told to the end, is on its disk. What it left out, since it knew that to
   // be chosen, can't be fetched from it any more: it tells everything anew.
   std::erase_if(s.phase1.answers, [&](const Phase1::Answer& answer) {
@@ -354,10 +383,12 @@ void on_peer_restarted(ReplicaState& s, const Peer& peer) {
 base::Instant next_tick(const ReplicaState& s) {
   if (s.role == Role::kLeader) return base::kNever;
   if (has_leave(s)) return s.now;
-  if (s.role == Role::kCandidate && s.phase1.asked) {
-    return std::min(s.election.deadline, s.phase1.resend_at);
+  if (s.role != Role::kCandidate || !s.phase1.asked) return s.election.deadline;
+  base::Instant next = std::min(s.election.deadline, s.phase1.remind_at);
+  for (const auto& [node, question] : s.phase1.questions) {
+    next = std::min(next, question.part.look_at);
   }
-  return s.election.deadline;
+  return next;
 }
 
 }  // namespace holdfast::paxos::election

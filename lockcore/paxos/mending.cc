@@ -92,8 +92,9 @@ bool may_lose_record(const ReplicaState& s) {
     if (!peer.connected || !peer.record) continue;
     has_source |= peer.record == RecordHealth::kWhole;
     if (!s.electorate.is_voter(peer.id)) continue;
-    if (peer.record == RecordHealth::kDamaged && peer.id < s.self) return false;  // goes first
-    voting += peer.record != RecordHealth::kLost;
+    const bool goes_first = peer.record == RecordHealth::kDamaged && peer.id < s.self;
+    if (goes_first && !HF_MUTANT(records_given_up_together)) return false;
+    voting += peer.record != RecordHealth::kLost || HF_MUTANT(lost_record_counts);
   }
   return has_source && voting >= s.electorate.quorum();
 }
@@ -114,13 +115,21 @@ void trim_damaged(ReplicaState& s) {
 
 }  // namespace
 
+bool has_record(const ReplicaState& s) {
+  return s.recorded >= s.mending.record_upto;
+}
+
+bool votes_in_pair(const ReplicaState& s) {
+  return s.electorate.voters() == 2 && s.is_voter() && has_record(s) &&
+         !HF_MUTANT(pair_waits_for_ever);
+}
+
 uint64_t slots_to_fill(const ReplicaState& s) {
   const bool is_idle = s.lead.announced && s.lead.proposed_upto <= s.chosen_upto;
   if (s.role != Role::kLeader || !is_idle || HF_MUTANT(slots_left_unfilled)) return 0;
   base::Slot furthest;
   for (const Peer& peer : s.peers) {
-    if (!peer.connected || !s.electorate.is_voter(peer.id)) continue;
-    furthest = std::max(furthest, peer.mark.highest_accepted);
+    if (peer.connected) furthest = std::max(furthest, peer.mark.highest_accepted);
   }
   // A hello that says more makes no sense.
   if (furthest.value > s.chosen_upto.value + kMaxFilledSlots) return 0;
@@ -135,7 +144,7 @@ Presence presence(const ReplicaState& s, base::NodeId node, base::Instant now) {
   if (!answers) return Presence::kSilent;
   // Older builds say so only when they are asked for their clock.
   const bool mends = peer->mends || peer->record == RecordHealth::kLost;
-  return mends ? Presence::kMends : Presence::kVotes;
+  return mends && !HF_MUTANT(mending_node_counts) ? Presence::kMends : Presence::kVotes;
 }
 
 void on_tick(ReplicaState& s, base::Instant now) {
@@ -143,7 +152,7 @@ void on_tick(ReplicaState& s, base::Instant now) {
   if (!lacks_values(s) || now < m.ask_at) return;
   m.ask_at = now + s.options.heartbeat * kAskHeartbeats;
   const bool is_fetching =
-      s.catch_up.source && s.catch_up.target > s.chosen_upto && !s.catch_up.is_late;
+      s.catch_up.source && s.catch_up.target > s.chosen_upto && now < s.catch_up.late_at;
   if (is_fetching || snapshot::under_way(s)) return;
   // Not only what a leader says: without this node's vote there may be none.
   const Peer* peer = next_to_ask(s);

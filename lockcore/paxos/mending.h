@@ -11,6 +11,12 @@
 // promised. But its log says nothing about the slots that it trimmed, which were chosen: a promise
 // without them would be taken for "nothing was accepted there". So it takes part again once a
 // snapshot, or what others have of the log, leads up to its own.
+//
+// Two voters choose nothing without each other, so there a node with lost rows does vote. That is
+// safe: the other voter accepted all that was chosen, and is the only candidate, so phase 1 needs
+// none of the lost rows. The candidate says that its ballot has two voters (Prepare::of_pair): this
+// node's own configuration may be an older or a newer one. And a vote in a ballot that isn't below
+// the promise would have replaced the lost row anyway.
 #pragma once
 
 #include "lockcore/paxos/replica_state.h"
@@ -27,8 +33,13 @@ bool may_lose_record(const ReplicaState& s);
 // Once what is known chosen leads up to the rows that were found, they stand in the log.
 void place_rows(ReplicaState& s);
 
+// The record reaches up to the log: at most rows are lost.
+bool has_record(const ReplicaState& s);
+// This node is one of two voters, and votes although it has lost rows.
+bool votes_in_pair(const ReplicaState& s);
+
 // The leader's part: whoever lost a row above all that is chosen needs something chosen there, and
-// in a cell that is idle nothing would be. How many slots to fill, as far as any voter's log went.
+// in a cell that is idle nothing would be. How many slots to fill, as far as any node's log went.
 uint64_t slots_to_fill(const ReplicaState& s);
 
 // Whether this node's vote is to be had, for whoever counts nodes. Counter-example to counting

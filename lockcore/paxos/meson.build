@@ -18,6 +18,7 @@ paxos_sources = files(
   'replica.cc',
   'replica_state.cc',
   'restart.cc',
+  'slow_link.cc',
   'snapshot.cc',
   'space_watch.cc',
   'succession.cc',

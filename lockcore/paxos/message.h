@@ -60,8 +60,12 @@ struct ProbeReply {
 // Phase 1 (P3).
 struct Prepare {
   base::Ballot ballot;
-  base::Slot from;  // first of the slots asked about: not known chosen to the candidate
+  base::Slot from;         // first of the slots asked about: not known chosen to the candidate
+  uint64_t max_bytes = 0;  // of the rows in the answer; 0: as many as a message takes
+  bool of_pair = false;  // the candidate and the receiver are the ballot's only voters (mending.h)
 };
+// A Prepare from here asks about no slot: it says that the candidate is still at work.
+constexpr base::Slot kNoSlots{(uint64_t{1} << 62) - 1};
 // Rows that are more than one message takes come part by part, each asked for when the one before
 // has come: a cell that was killed under load may have accepted more than any link takes at once.
 struct Promise {
@@ -96,7 +100,8 @@ struct HeartbeatReply {
   base::Slot chosen_upto;  // what the answerer knows chosen: the leader's view of lag
   base::Slot applied;
   base::Slot recorded;
-  bool mends = false;  // P11: it neither promises nor accepts
+  bool mends = false;         // P11: it neither promises nor accepts
+  bool is_receiving = false;  // answers no message: a long one is still coming in (slow_link.h)
 };
 // Your ballot is below my promise.
 struct Reject {

@@ -8,6 +8,7 @@
 #include "lockcore/base/mutant.h"
 #include "lockcore/paxos/confirm.h"
 #include "lockcore/paxos/fan_out.h"
+#include "lockcore/paxos/slow_link.h"
 
 namespace holdfast::paxos::proposer {
 
@@ -60,8 +61,9 @@ void vote(ReplicaState& s, size_t voter, base::Slot slot) {
 }
 
 // Slots through `upto` that are proposed and that this peer has not accepted.
-void send_again(ReplicaState& s, const Peer& peer, base::Slot upto, size_t max_bytes, Effects& fx) {
-  const size_t voter = *s.electorate.index_of(peer.id);
+std::vector<base::Entry> unanswered(const ReplicaState& s, base::NodeId peer, base::Slot upto,
+                                    size_t max_bytes) {
+  const size_t voter = *s.electorate.index_of(peer);
   std::vector<base::Entry> entries;
   size_t bytes = 0;
   for (base::Slot slot = s.chosen_upto.next(); slot <= upto && bytes < max_bytes;
@@ -72,7 +74,12 @@ void send_again(ReplicaState& s, const Peer& peer, base::Slot upto, size_t max_b
     bytes += row->entry.bytes();
     entries.push_back(row->entry);
   }
-  fan_out::send_entries(s, peer.id, entries, fx);
+  return entries;
+}
+
+void await_votes(const ReplicaState& s, LeaderState::Follower& follower) {
+  follower.votes = Awaited(s.now + s.options.heartbeat * 2);
+  follower.awaited_upto = follower.sent_upto;
 }
 
 }  // namespace
@@ -176,29 +183,26 @@ void on_written(ReplicaState& s) {
 void on_tick(ReplicaState& s, base::Instant now, Effects& fx) {
   if (s.role != Role::kLeader) return;
   for (LeaderState::Follower& follower : s.lead.followers) {
-    if (now < follower.resend_at) continue;
-    const Peer* peer = s.find_peer(follower.id);
-    // Only what was out at the last look already: an answer to the rest may be on its way.
-    if (peer != nullptr && peer->connected) {
-      send_again(s, *peer, follower.resend_upto, kResendBytes, fx);
-    }
-    const bool more = s.lead.proposed_upto > s.chosen_upto;
-    follower.resend_upto = follower.sent_upto;
-    follower.resend_at = more ? now + s.options.heartbeat * 2 : base::kNever;
+    if (now < follower.votes.look_at) continue;
+    const auto missing = unanswered(s, follower.id, follower.awaited_upto, kResendBytes);
+    if (!missing.empty() && !slow_link::is_lost(s, follower.votes, follower.id, fx)) continue;
+    if (s.find_peer(follower.id)->connected) fan_out::send_entries(s, follower.id, missing, fx);
+    follower.votes = {};
+    if (s.lead.proposed_upto > s.chosen_upto) await_votes(s, follower);
   }
 }
 
-void on_peer_back(ReplicaState& s, Peer& peer, base::Instant now, Effects& fx) {
+void on_peer_back(ReplicaState& s, Peer& peer, Effects& fx) {
   if (s.role != Role::kLeader || !s.electorate.is_voter(peer.id)) return;
   // What this turn proposed is not sent yet; that is for the turn's end.
   base::Slot sent = s.lead.proposed_upto;
   if (s.lead.turn_from) sent = base::Slot{s.lead.turn_from.value - 1};
-  send_again(s, peer, sent, base::kMaxPeerMessageBytes, fx);
+  fan_out::send_entries(s, peer.id, unanswered(s, peer.id, sent, base::kMaxPeerMessageBytes), fx);
   confirm::send_heartbeat(s, peer, fx);
   for (LeaderState::Follower& follower : s.lead.followers) {
     if (follower.id != peer.id) continue;
     follower.sent_upto = sent;
-    follower.resend_at = now + s.options.heartbeat * 2;
+    await_votes(s, follower);
   }
 }
 
@@ -210,9 +214,7 @@ void finish_turn(ReplicaState& s, base::Instant now, Effects& fx) {
   fan_out::send_turn(s, now, fx);
   s.lead.own_writes.push_back({s.gate.last(), s.lead.turn_from, s.lead.proposed_upto});
   for (LeaderState::Follower& follower : s.lead.followers) {
-    if (follower.resend_at != base::kNever) continue;
-    follower.resend_at = now + s.options.heartbeat * 2;
-    follower.resend_upto = follower.sent_upto;
+    if (follower.votes.due == base::kNever) await_votes(s, follower);
   }
   s.lead.turn_from = {};
 }
@@ -221,7 +223,7 @@ base::Instant next_tick(const ReplicaState& s) {
   base::Instant next = base::kNever;
   if (s.role != Role::kLeader) return next;
   for (const LeaderState::Follower& follower : s.lead.followers) {
-    next = std::min(next, follower.resend_at);
+    next = std::min(next, follower.votes.look_at);
   }
   return next;
 }

@@ -20,7 +20,7 @@ base::Slot propose(ReplicaState& s, base::EntryKind kind, std::string value);
 void on_accepted(ReplicaState& s, Peer& from, const Accepted& message, base::Instant now);
 void on_written(ReplicaState& s);
 void on_tick(ReplicaState& s, base::Instant now, Effects& fx);
-void on_peer_back(ReplicaState& s, Peer& peer, base::Instant now, Effects& fx);
+void on_peer_back(ReplicaState& s, Peer& peer, Effects& fx);
 // Sends what this turn proposed.
 void finish_turn(ReplicaState& s, base::Instant now, Effects& fx);
 

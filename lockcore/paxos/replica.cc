@@ -20,6 +20,7 @@
 #include "lockcore/paxos/reconfigure.h"
 #include "lockcore/paxos/replica_state.h"
 #include "lockcore/paxos/restart.h"
+#include "lockcore/paxos/slow_link.h"
 #include "lockcore/paxos/snapshot.h"
 #include "lockcore/paxos/space_watch.h"
 #include "lockcore/paxos/succession.h"
@@ -96,7 +97,10 @@ struct Dispatch {
   void operator()(const SnapshotFetch& m) { snapshot::on_fetch(s, from, m, now, fx); }
   void operator()(SnapshotReply& m) { snapshot::on_reply(s, from, std::move(m), now, fx); }
   void operator()(const ClockQuery& m) { clock_watch::on_query(s, from, m, now, fx); }
-  void operator()(const ClockReply& m) { clock_watch::on_reply(s, from, m, now); }
+  void operator()(const ClockReply& m) {
+    slow_link::on_clock_reply(s, from, m);
+    clock_watch::on_reply(s, from, m, now);
+  }
   void operator()(const ReadIndexQuery& m) { read_index::on_query(s, from, m); }
   void operator()(const ReadIndexReply& m) { read_index::on_reply(s, from, m); }
 };
@@ -162,7 +166,7 @@ std::optional<Refusal> Replica::on_hello(const Hello& peer, base::Instant now, E
   founding::on_peer_back(s, known, now, fx);
   if (s.founded()) {
     election::on_peer_back(s, known, now, fx);
-    proposer::on_peer_back(s, known, now, fx);
+    proposer::on_peer_back(s, known, fx);
   }
   return std::nullopt;
 }
@@ -195,6 +199,14 @@ void Replica::on_peer_lost(base::NodeId peer, base::Instant now, Effects& fx) {
   note_role(s, fx);
 }
 
+void Replica::on_receiving(base::NodeId from, base::Instant now, Effects& fx) {
+  ReplicaState& s = *state_;
+  Peer* peer = s.find_peer(from);
+  if (s.ended || !s.founded() || peer == nullptr || !peer->admitted) return;
+  advance_time(s, now);
+  slow_link::on_receiving(s, *peer, fx);
+}
+
 void Replica::on_message(base::NodeId from, Message message, base::Instant now, Effects& fx) {
   ReplicaState& s = *state_;
   Peer* peer = s.find_peer(from);
@@ -213,7 +225,7 @@ void Replica::on_tick(base::Instant now, Effects& fx) {
   if (s.ended) return;
   advance_time(s, now);
   if (!s.founded()) return founding::on_tick(s, now, fx);
-  catch_up::on_tick(s, now);
+  catch_up::on_tick(s, now, fx);
   mending::on_tick(s, now);
   snapshot::on_tick(s, now, fx);
   confirm::on_tick(s, now, fx);

@@ -161,6 +161,9 @@ class Replica {
   void on_cell_ahead(base::NodeId member, const Hello& peer, base::Instant now, Effects& fx);
   // The last link with this peer closed; if it led, "heard from the leader" is cleared (P7).
   void on_peer_lost(base::NodeId peer, base::Instant now, Effects& fx);
+  // More bytes have come of a message that this peer began to send a heartbeat ago, or earlier. To
+  // be called about once a heartbeat while that goes on.
+  void on_receiving(base::NodeId from, base::Instant now, Effects& fx);
 
   // -- events ------------------------------------------------------------------------------------
   void on_message(base::NodeId from, Message message, base::Instant now, Effects& fx);

@@ -37,6 +37,17 @@ struct ClockRate {
   double middle() const { return (low + high) / 2; }
 };
 
+// An answer that hasn't come yet; slow_link::is_lost() says when to ask again.
+struct Awaited {
+  Awaited() = default;
+  explicit Awaited(base::Instant by) : due(by), look_at(by) {}
+
+  base::Instant due =
+      base::kNever;  // over a fast link it has come by then; kNever: none is awaited
+  base::Instant look_at = base::kNever;
+  bool is_overtaken = false;  // by the answer to a question that was sent after `due`
+};
+
 // Another member of the cell, or of the --cluster list while there is no cell.
 struct Peer {
   base::NodeId id;
@@ -55,6 +66,10 @@ struct Peer {
   bool mends = false;                     // as it said then
   // As last heard, for people and for catch-up.
   base::Slot accepted, chosen, applied, recorded;
+
+  // slow_link
+  base::Instant echoed;                  // when the newest ClockQuery that it answered was sent
+  base::Instant busy_at = base::kNever;  // when a long message to or from it last got on
 
   // clock_watch: what it told of its clock, oldest first, and what follows from that.
   std::deque<ClockReading> clock_readings;
@@ -82,6 +97,7 @@ struct ElectionState {
   // patience), and when. 0: nobody since its link closed.
   base::NodeId heard_from;
   base::Instant heard_at;
+  base::Instant slow_until;    // silence before then is taken for a slow link's (slow_link.h)
   base::Instant followed_at;   // see followed_at()
   uint64_t highest_round = 0;  // of any ballot seen anywhere
   uint32_t attempts = 0;       // probes in vain since the last leader
@@ -104,10 +120,15 @@ struct Phase1 {
     base::Slot chosen_upto;
     base::Slot first_retained;
   };
+  struct Question {
+    uint64_t max_bytes = base::kFirstPromiseBytes;
+    Awaited part;
+  };
   base::Slot from;            // asked for everything from here
   base::WriteId own_promise;  // the ballot is used only once this is durable (P1)
   bool asked = false;         // the Prepares are out
-  base::Instant resend_at;
+  base::Instant remind_at;    // when to tell the voters that this candidate is still at work
+  std::map<base::NodeId, Question> questions;  // to the voters whose promise isn't complete
   std::vector<Answer> answers;
   std::map<base::Slot, base::Entry> best;  // per slot, the answers' value of the highest ballot
 };
@@ -121,8 +142,8 @@ struct LeaderState {
   struct Follower {
     base::NodeId id;
     base::Slot sent_upto;  // proposals through here were sent to it, in this ballot
-    base::Instant resend_at = base::kNever;
-    base::Slot resend_upto;  // slots through here were already out at the last look
+    Awaited votes;         // for the slots through awaited_upto
+    base::Slot awaited_upto;
   };
   std::deque<base::Entry> reproposals;  // phase 1's result, not yet proposed; by slot
   base::Slot next_slot;                 // of the next new proposal
@@ -171,11 +192,15 @@ struct LeaderState {
 
 // Fetching what others know chosen, and answering those who ask.
 struct CatchUpState {
-  base::NodeId source;  // who said that it knows more; 0: nobody
-  base::Slot target;    // how far
-  bool outstanding = false;
-  bool is_late = false;  // it has not answered in time: whoever knows as much is asked instead
-  base::Instant retry_at = base::kNever;
+  base::NodeId source;       // who said that it knows more; 0: nobody
+  base::Slot target;         // how far
+  bool outstanding = false;  // a Fetch is under way
+  base::Slot from;           // which asks for this slot first
+  Awaited reply;
+  base::Instant late_at = base::kNever;  // from then on another node that knows as much is asked
+  // Chosen entries above a snapshot, without a gap, for which the log has no room yet.
+  std::deque<base::Entry> ahead;
+  uint64_t ahead_bytes = 0;
   struct Reading {
     uint64_t id;
     base::NodeId peer;
@@ -224,7 +249,7 @@ struct SnapshotState {
   uint64_t asked = 0;
   uint64_t received = 0;
   uint64_t stored = 0;
-  base::Instant retry_at = base::kNever;
+  Awaited part;
   base::Instant give_up_at = base::kNever;  // without progress by then
   bool checking = false;                    // all of it is stored, and given to be checked
   base::WriteId install;                    // the write that installs it; 0: not handed over

@@ -7,12 +7,13 @@
 #include "lockcore/base/mutant.h"
 #include "lockcore/paxos/catch_up.h"
 #include "lockcore/paxos/election.h"
+#include "lockcore/paxos/slow_link.h"
 
 namespace holdfast::paxos::snapshot {
 
 namespace {
 
-constexpr int64_t kRetryHeartbeats = 8;     // a part may need a read from a busy disk
+constexpr int64_t kPartHeartbeats = 6;      // a part may need a read from a busy disk
 constexpr int64_t kPatienceElections = 10;  // without any progress, on either side
 
 // The parts that are stored are of no use any more.
@@ -25,6 +26,10 @@ void forget(ReplicaState& s) {
        .sending = std::move(c.sending)};
 }
 
+void await_part(ReplicaState& s, base::Instant now) {
+  s.snapshot.part = Awaited(now + s.options.heartbeat * kPartHeartbeats);
+}
+
 // Begins anew with the same source, which no longer has the snapshot that we were getting.
 void begin_anew(ReplicaState& s, base::Instant now) {
   const base::NodeId source = s.snapshot.source;
@@ -32,11 +37,11 @@ void begin_anew(ReplicaState& s, base::Instant now) {
   forget(s);
   s.snapshot.source = source;
   s.snapshot.give_up_at = give_up_at;
-  s.snapshot.retry_at = now + s.options.heartbeat * kRetryHeartbeats;
+  await_part(s, now);
 }
 
 void got_on(ReplicaState& s, base::Instant now) {
-  s.snapshot.retry_at = now + s.options.heartbeat * kRetryHeartbeats;
+  await_part(s, now);
   s.snapshot.give_up_at = now + s.options.election * kPatienceElections;
 }
 
@@ -136,11 +141,11 @@ void on_reply(ReplicaState& s, Peer& from, SnapshotReply message, base::Instant 
   if (c.id == 0 && !begin(s, part, fx)) return;
   if (part.id != c.id || part.slot != c.slot || part.total_bytes != c.total_bytes) return;
   const bool is_far = part.offset > c.received && !HF_MUTANT(snapshot_over_gap);
-  if (part.offset < c.received ||
-      is_far) {  // one before it was lost, or is late: the timer asks from there
-    if (is_far) c.retry_at = std::min(c.retry_at, now + s.options.heartbeat);
-    return;
+  if (is_far) {  // one before it was lost, or is late: the timer asks from there
+    c.part.is_overtaken = true;
+    c.part.look_at = std::min(c.part.look_at, now + s.options.heartbeat);
   }
+  if (is_far || part.offset < c.received) return;
   c.received = part.end();
   got_on(s, now);
   fx.snapshot_writes.push_back(std::move(part));
@@ -215,9 +220,9 @@ void on_tick(ReplicaState& s, base::Instant now, Effects& fx) {
     s.tell(Notice::Level::kWarning, "gives up a " + snapshot_text(c) + ": nothing came for long",
            fx);
     forget(s);
-  } else if (now >= c.retry_at) {
+  } else if (slow_link::is_lost(s, c.part, c.source, fx)) {
     c.asked = c.received;
-    c.retry_at = now + s.options.heartbeat * kRetryHeartbeats;
+    await_part(s, now);
   }
 }
 
@@ -231,7 +236,7 @@ void finish_turn(ReplicaState& s, base::Instant now, Effects& fx) {
   if (c.id == 0) {
     if (c.asked != 0) return;
     c.asked = s.options.snapshot_part_bytes;
-    c.retry_at = now + s.options.heartbeat * kRetryHeartbeats;
+    await_part(s, now);
     return s.send(c.source, SnapshotFetch{0, 0, c.asked}, fx);
   }
   const uint64_t window = s.options.snapshot_part_bytes * base::kSnapshotPartsInFlight;
@@ -251,7 +256,7 @@ base::Instant next_tick(const ReplicaState& s) {
   base::Instant next = base::kNever;
   for (const auto& sending : s.snapshot.sending) next = std::min(next, sending.until);
   if (!under_way(s) || s.snapshot.checking) return next;
-  return std::min({next, s.snapshot.retry_at, s.snapshot.give_up_at});
+  return std::min({next, s.snapshot.part.look_at, s.snapshot.give_up_at});
 }
 
 // -- the sender -----------------------------------------------------------------------------------
@@ -264,7 +269,10 @@ void on_fetch(ReplicaState& s, Peer& from, const SnapshotFetch& message, base::I
   if (sending.reads >= base::kSnapshotPartsInFlight) return;  // it asks again
   ++sending.reads;
   const size_t bytes = std::min<uint64_t>(message.max_bytes, base::kSnapshotPartBytes);
-  const base::Slot at_least{s.first_retained.value - 1};
+  // Not one at the very end of what is kept for followers: the log above it would be gone at once.
+  const base::Slot kept = s.trim.sizes.first_within(s.options.log_slots, s.options.log_bytes);
+  const base::Slot at_least{std::max(s.first_retained, std::min(kept, s.recorded.next())).value -
+                            1};
   fx.snapshot_reads.push_back({from.id, message.id, message.offset, bytes, at_least});
 }
 

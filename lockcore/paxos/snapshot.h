@@ -17,7 +17,7 @@ namespace holdfast::paxos::snapshot {
 // Slots that we need are gone from this node's log: asks it for a snapshot, unless one is under
 // way.
 void want(ReplicaState& s, const Peer& source, base::Instant now, Effects& fx);
-// From the request for a snapshot to its installation: fetching the log is of no use meanwhile.
+// From the request for a snapshot to its installation.
 bool under_way(const ReplicaState& s);
 
 // -- the receiver
