@@ -262,8 +262,10 @@ std::optional<std::string> Cluster::unsettled(const Machine& machine,
     if (!options_.founds(machine.id())) return {};
     return machine.name() + " has no record of the cell that it founded (P10)";
   }
-  // Those of clients that renew just now are under way.
-  if (const auto call = machine.call_since(world_.now() - 5'000 * kMs)) {
+  // Those of clients that renew just now are under way. Once all founders are gone, a holder may
+  // know no node to release its lock at, while another program renews the lease: its waiters wait
+  // on.
+  if (const auto call = machine.call_since(world_.now() - 5'000 * kMs, is_found())) {
     return machine.name() + " never answered a call: " + *call;
   }
   if (machine.is_damaged()) return machine.name() + " is still damaged (P11)";

@@ -340,10 +340,11 @@ void flip_bit(base::SnapshotPart& part, size_t byte) {
 void Disk::spoil(base::SnapshotPart& part) {
   flip_bit(part, part.bytes->size() - 1);
   part.checksum = base::checksum_of(part);
-  images_->spoiled.insert(part.id);
+  images_->spoiled.insert(part.checksum);
 }
 
 std::optional<uint64_t> Disk::write_snapshot(const base::SnapshotPart& part) {
+  taken_spoiled_ = (taken_spoiled_ && part.offset != 0) || images_->spoiled.contains(part.checksum);
   if (store_) return store_->write_snapshot(part);
   if (part.offset == 0) {
     taken_ = part;

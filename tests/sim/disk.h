@@ -54,7 +54,7 @@ struct Directory {
 // whoever got all of them, and right, gets the image.
 struct SnapshotImages {
   std::map<base::SnapshotId, std::shared_ptr<const StateImage>> whole;
-  std::set<base::SnapshotId> spoiled;  // their source's disk was damaged for a while
+  std::set<uint64_t> spoiled;  // checksums of the parts that a damaged disk gave
 };
 
 // On a wire, or in memory.
@@ -92,7 +92,7 @@ class Disk {
   // -- snapshots, as store/state_keeper.h has them
   base::SnapshotPart read_snapshot(base::Random& random, const paxos::SnapshotRead& read);
   void spoil(base::SnapshotPart& part);
-  bool is_spoiled(base::SnapshotId id) const { return images_->spoiled.contains(id); }
+  bool has_spoiled_part() const { return taken_spoiled_; }  // of the one that comes in
   std::optional<uint64_t> write_snapshot(const base::SnapshotPart& part);
   struct CheckedImage {
     std::string file;
@@ -183,6 +183,7 @@ class Disk {
   base::SnapshotPart given_;  // the snapshot that is read; no id: none
   base::SnapshotPart taken_;  // the one that comes in
   std::string taken_bytes_;
+  bool taken_spoiled_ = false;
 };
 
 }  // namespace holdfast::sim

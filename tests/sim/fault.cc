@@ -20,6 +20,8 @@ constexpr std::array kKinds = std::to_array<Kind>({
     {FaultKind::kCrashInstalling, "crash-installing", "{who} dies when it has got a snapshot"},
     {FaultKind::kReplace, "replace", "{who} dies, and comes back with a new disk"},
     {FaultKind::kCrashLeading, "crash-leading", "{who} dies soon after it began to lead"},
+    {FaultKind::kCrashAmid, "crash-amid", "{who} restarts amid exchanges of kind {how}"},
+    {FaultKind::kNarrow, "narrow", "links carry {how} bytes a millisecond"},
     {FaultKind::kGone, "gone", "{who} is gone until clients are through (how: {how})"},
     {FaultKind::kStorm, "storm", "{who} dies and starts every {how} ms"},
     {FaultKind::kPause, "pause", "{who} stands still"},

@@ -20,6 +20,7 @@ enum class FaultKind : uint8_t {
   kCrashInstalling,  // the same while it begins to use a snapshot, if one comes within FOR
   kReplace,          // it dies, and comes back with a new disk; before there is a cell
   kCrashLeading,     // the same soon after it began to lead, each time that it does within FOR
+  kCrashAmid,        // the same, for a moment, in the middle of exchanges of kind HOW (scene.h)
   kStorm,            // crashes and starts again and again, every HOW ms
   kPause,            // the process stands still; its sockets and its clock don't
   kSuspend,          // the machine sleeps: what is sent to it is lost, its clock counts on
@@ -35,6 +36,7 @@ enum class FaultKind : uint8_t {
   kLoss,             // HOW of a thousand messages are lost
   kTwice,            // HOW of a thousand come twice
   kLate,             // HOW of a thousand take up to options.late_ms
+  kNarrow,           // each link between nodes carries HOW bytes a millisecond, in order
   kStall,            // the disk does nothing
   kSlow,             // each operation of the disk takes HOW ms longer
   kFull,             // each write fails, and so ends the process; no start before that is over

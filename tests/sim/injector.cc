@@ -154,6 +154,7 @@ void Injector::on_network(const Fault& fault, bool on) {
     case FaultKind::kTwice: return network.duplicate(share, on);
     case FaultKind::kLate: return network.be_late(share, on);
     case FaultKind::kRefuse: return network.refuse(share, on);
+    case FaultKind::kNarrow: return network.set_width(on ? fault.how : 0);
     case FaultKind::kCut:
       return for_each_pair(fault, [&](Machine& from, Machine& to) {
         if (from.up()) cluster_.links().cut(from, to, fault.how == 1);
@@ -226,6 +227,7 @@ void Injector::on_machine(const Fault& fault, Machine& machine, bool on) {
       machine.crash();
       return machine.replace_disk();
     case FaultKind::kCrashLeading: return machine.crash_leading(on);
+    case FaultKind::kCrashAmid: return machine.crash_amid(static_cast<Exchange>(fault.how), on);
     case FaultKind::kStorm:
       if (on) storm(machine, world_.now() + fault.for_ms * kMs, fault.how);
       return;
@@ -307,7 +309,7 @@ void Injector::rot(const Fault& fault, Machine& machine) {
   for (const auto& other : cluster_.machines()) {
     damaged += other->id() != machine.id() && other->is_damaged();
   }
-  if (damaged > (cluster_.machines().size() - 1) / 2) return;
+  if (damaged > (cluster_.machines().size() - 1) / 2 && machine.options().many_records == 0) return;
   const bool is_real = machine.disk().is_real();
   const bool runs_on = fault.kind == FaultKind::kRotAlive;
   if (runs_on && fault.how == 2) {
@@ -344,7 +346,9 @@ void Injector::check_others_vote(const Machine& machine) {
   size_t left = 0;
   for (const auto& other : cluster_.machines()) {
     const base::Member* member = config.find(other->id());
-    const bool is_gone = !other->up() && other->ended_at() < known;
+    // Where no message is lost, it also knows which nodes have given up their records.
+    const bool mends = machine.options().many_records != 0 && other->disk().is_in_doubt();
+    const bool is_gone = mends || (!other->up() && other->ended_at() < known);
     left += member != nullptr && member->voter && other->id() != machine.id() && !is_gone;
   }
   if (left > config.voters() / 2) return;

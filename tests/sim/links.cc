@@ -62,6 +62,7 @@ void Links::connect(Machine& from, Machine& to) {
   Link& mine = link(from, to);
   mine.up = false;
   mine.under_way = 0;
+  mine.busy_until = mine.last_arrival = mine.promise_until = 0;
   auto dialling = std::make_shared<Dialling>(
       Dialling{from, to, ++mine.epoch, from.process(), to.process(), {}});
   const auto still_wanted = [this, dialling] {
@@ -161,12 +162,41 @@ void Links::send(Machine& from, paxos::Outgoing out) {
     const auto delay = network_.delay(from.id(), to.id(), *message);
     if (!delay) continue;
     mine.under_way += bytes;
-    world_.after(*delay,
+    world_.after(squeeze(from, to, *message, *delay),
                  [this, &from, &to, message, bytes, epoch = mine.epoch, process = to.process()] {
                    if (Link& then = link(from, to); then.epoch == epoch) then.under_way -= bytes;
                    arrive(from, to, epoch, process, message);
                  });
   }
+}
+
+// How long the message takes if the link is narrow. Its receiver sees it come, as a driver does.
+int64_t Links::squeeze(Machine& from, Machine& to, const paxos::Message& message, int64_t delay) {
+  Link& mine = link(from, to);
+  const int64_t now = world_.now();
+  if (network_.width() == 0) return delay;
+  const int64_t begins = std::max(now, mine.busy_until);
+  mine.busy_until = begins + static_cast<int64_t>(bytes_of(message)) * kMs / network_.width();
+  mine.last_arrival = std::max(mine.last_arrival, mine.busy_until + delay);
+  const int64_t step = to.options().heartbeat_ms_of(to.id()) * kMs;
+  for (int64_t at = begins + delay + step; at < mine.last_arrival; at += step) {
+    world_.after(at - now, [this, &from, &to, epoch = mine.epoch, process = to.process()] {
+      if (link(from, to).epoch != epoch) return;
+      to.on_slow_link();
+      to.deliver(process, [&from](node::Node& node, base::Instant own, node::Effects& fx) {
+        node.on_receiving(from.id(), own, fx);
+      });
+    });
+  }
+  if (const auto* part = std::get_if<paxos::Promise>(&message)) {
+    if (now < mine.promise_until && mine.promise->ballot == part->ballot &&
+        mine.promise->from == part->from) {
+      world_.fail(to.name() + " asks again for a part of a promise that is on its way");
+    }
+    mine.promise = *part;
+    mine.promise_until = mine.last_arrival;
+  }
+  return mine.last_arrival - now;
 }
 
 void Links::arrive(Machine& from, Machine& to, uint64_t epoch, uint64_t process,
@@ -176,6 +206,12 @@ void Links::arrive(Machine& from, Machine& to, uint64_t epoch, uint64_t process,
   const bool leaks = mine.leaks == epoch && random_.chance(0.5);
   if ((mine.epoch != epoch && !leaks) || to.deaf()) return;
   if (!network_.reaches(from.id(), to.id(), *message)) return;
+  if (const auto exchange = exchange_of(*message)) {
+    from.on_exchange(*exchange);
+    to.on_exchange(*exchange);
+  }
+  const auto* reply = std::get_if<paxos::HeartbeatReply>(message.get());
+  if (reply != nullptr && reply->is_receiving) to.on_slow_link();
   to.deliver(
       process, [this, &from, &to, message](node::Node& node, base::Instant now, node::Effects& fx) {
         node.on_message(from.id(), *message, now, fx);

@@ -35,6 +35,11 @@ class Links {
     bool up = false;
     size_t under_way = 0;  // bytes
     uint64_t leaks = 0;    // the broken connection of which some messages yet arrive; 0: none
+    // Of a narrow one, in true time.
+    int64_t busy_until = 0;                 // the last byte of its queue is on the wire then
+    int64_t last_arrival = 0;               // nothing overtakes that
+    std::optional<paxos::Promise> promise;  // the last part that was queued,
+    int64_t promise_until = 0;              // and when it arrives
   };
   struct Dialling;
 
@@ -51,6 +56,7 @@ class Links {
                      const node::Effects& fx);
   void tell_lost(Machine& machine, Machine& peer);
   void lose_peer(Machine& machine, const Machine& peer, base::Instant now, node::Effects& fx);
+  int64_t squeeze(Machine& from, Machine& to, const paxos::Message& message, int64_t delay);
   void arrive(Machine& from, Machine& to, uint64_t epoch, uint64_t process,
               const std::shared_ptr<const paxos::Message>& message);
 

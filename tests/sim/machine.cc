@@ -57,8 +57,8 @@ node::Options Machine::node_options() {
     if (!options_.founds({i})) continue;
     options.paxos.cluster.push_back({base::NodeId{i}, {}, first_address({i}), true});
   }
-  options.paxos.heartbeat = base::Duration::from_ms(options_.heartbeat_ms);
-  options.paxos.election = base::Duration::from_ms(options_.election_ms);
+  options.paxos.heartbeat = base::Duration::from_ms(options_.heartbeat_ms_of(id_));
+  options.paxos.election = base::Duration::from_ms(options_.election_ms_of(id_));
   options.paxos.rest_delay = base::Duration::from_ms(options_.rest_delay_ms);
   options.record_interval = base::Duration::from_ms(options_.record_ms);
   options.effects_per_turn = static_cast<size_t>(options_.effects_per_turn);
@@ -98,6 +98,7 @@ void Machine::start() {
   log_group_ = 0;
   doing_state_task_ = false;
   long_log_writes_ = 0;
+  snapshots_ = 0;
   refused_at_ = {-1, -1};
   state_writes_.clear();
   state_tasks_.clear();
@@ -477,6 +478,7 @@ void Machine::check_leader() {
   if (leads_in_ != replica.ballot()) {
     leads_in_ = replica.ballot();
     leads_since_ = world_.now();
+    if (network_.width() != 0) oracles_.leaders.on_leads_over_narrow_links();
     // Before or after a first slot of its ballot was chosen, and before many know that it was.
     const int64_t chosen_in = 2 * (options_.max_delay_us + options_.max_fsync_us) * kUs;
     if (dies_leading_ && !calm_) {
@@ -493,6 +495,8 @@ void Machine::check_leader() {
     world_.fail(name() + " leads on although its disk does nothing");
   }
   if (replica.config().voters() == 1) return;
+  const int64_t slow_patience = patience + base::kSlowLinkElections * options_.election_ms * kMs;
+  if (slow_link_at_ && world_.now() - *slow_link_at_ < slow_patience) return;
   const int64_t heard_at = oracles_.leaders.quorum_word_at(id_);
   const int64_t silent = world_.now() - std::max({heard_at, leads_since_, resumed_at_});
   if (silent > patience && !wild_clock_) {
@@ -507,6 +511,22 @@ void Machine::crash_in(int64_t ns, int64_t most_down_ns) {
     crash();
     if (most_down_ns != 0) world_.after(draw_below(most_down_ns), [this] { start(); });
   });
+}
+
+void Machine::crash_amid(Exchange exchange, bool on) {
+  if (on) {
+    dies_amid_.insert(exchange);
+  } else {
+    dies_amid_.erase(exchange);
+  }
+}
+
+void Machine::on_exchange(Exchange exchange) {
+  if (!node_ || !dies_amid_.contains(exchange)) return;
+  // The frequent ones must get to their end now and then.
+  const bool is_rare = exchange == Exchange::kPromise || exchange == Exchange::kMembership;
+  if (!random_.chance(is_rare ? 0.25 : 0.02)) return;
+  crash_in(draw_below((options_.max_delay_us + options_.max_fsync_us) * kUs), 10 * kMs);
 }
 
 void Machine::check_age() {
@@ -532,9 +552,11 @@ void Machine::plan_tick() {
   });
 }
 
-std::optional<std::string> Machine::call_since(int64_t since) const {
+std::optional<std::string> Machine::call_since(int64_t since, bool queued_too) const {
   for (const auto& [ref, call] : calls_) {
-    if (call.since >= since) continue;
+    const bool is_queued =
+        node_->table().op_state(call.key.client, call.key.number) == locks::OpState::kWaiting;
+    if (call.since >= since || (is_queued && !queued_too)) continue;
     const std::string what = call.here ? "a read of whichever node"
                              : call.key.client
                                  ? "operation " + std::to_string(call.key.number) + " of client " +
@@ -685,14 +707,22 @@ void Machine::carry_out_snapshots(node::Effects& fx) {
         });
   }
   if (fx.paxos.snapshot_check) {
-    state_tasks_.push_back([this, id = fx.paxos.snapshot_check->id](
-                               node::Node& node, base::Instant now, node::Effects& out) {
+    const Event check = [this, id = fx.paxos.snapshot_check->id](
+                            node::Node& node, base::Instant now, node::Effects& out) {
       check_snapshot(id, node, now, out);
+    };
+    world_.after(options_.snapshot_ms * kMs, [this, check, process = process_] {
+      if (!node_ || process_ != process) return;
+      state_tasks_.push_back(check);
+      do_state_tasks();
     });
   }
   do_state_tasks();
   if (fx.state_file) {
     disk_->switch_state();
+    if (++snapshots_ > options_.most_snapshots && options_.most_snapshots != 0) {
+      world_.fail(name() + " needs one snapshot after the other, and never catches up");
+    }
     refused_at_ = {-1, -1};
   }
 }
@@ -700,7 +730,7 @@ void Machine::carry_out_snapshots(node::Effects& fx) {
 void Machine::check_snapshot(base::SnapshotId id, node::Node& node, base::Instant now,
                              node::Effects& fx) {
   Disk::CheckedImage checked = disk_->check_snapshot(id);
-  if (disk_->is_spoiled(id) && (!checked.rows || checked.is_damaged)) {
+  if (disk_->has_spoiled_part() && (!checked.rows || checked.is_damaged)) {
     check_patience();
     return node.on_snapshot_refused(id, "it is damaged", now, fx);
   }
@@ -728,7 +758,7 @@ void Machine::check_snapshot(base::SnapshotId id, node::Node& node, base::Instan
 // Each may be gigabytes, and nobody may have a better one.
 void Machine::check_patience() {
   const int64_t before = std::exchange(refused_at_[0], std::exchange(refused_at_[1], world_.now()));
-  if (before < 0 || world_.now() >= before + options_.election_ms * kMs) return;
+  if (before < 0 || world_.now() >= before + options_.election_ms_of(id_) * kMs) return;
   world_.fail(name() + " takes in one useless snapshot after the other");
 }
 

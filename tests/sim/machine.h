@@ -8,6 +8,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -18,6 +19,7 @@
 #include "tests/sim/network.h"
 #include "tests/sim/options.h"
 #include "tests/sim/oracles.h"
+#include "tests/sim/scene.h"
 #include "tests/sim/world.h"
 
 namespace holdfast::sim {
@@ -88,6 +90,9 @@ class Machine {
   void crash_within_turn(uint32_t effects) { dies_after_ = effects; }
   void crash_installing(bool on) { dies_installing_ = on; }
   void crash_leading(bool on) { dies_leading_ = on; }
+  void crash_amid(Exchange exchange, bool on);
+  void on_exchange(Exchange exchange);  // a message of it, from or to this node, has arrived
+  void on_slow_link() { slow_link_at_ = world_.now(); }  // the node is shown that one is alive
   void stand_still(bool deaf);
   void go_on();  // one reason less; after the last, what came meanwhile is delivered
   void set_clock_factor(double factor);
@@ -104,7 +109,9 @@ class Machine {
   void damage_state();  // while it is down
   // Its state, as it finds while it runs; what is left of it goes with the process.
   void damage_record();
-  bool is_damaged() const { return disk_->is_damaged() || has_damaged_record_; }
+  bool is_damaged() const {
+    return disk_->is_damaged() || has_damaged_record_ || (node_ && node_->replica().mending());
+  }
   void spoil_snapshots(bool on) { spoils_snapshots_ = on; }  // whoever gets its state can't use it
   bool spoils_snapshots() const { return spoils_snapshots_; }
   // An older copy of its directory, while it is down. It starts while the others would notice.
@@ -118,8 +125,9 @@ class Machine {
   // At once.
   void look_at_all();
 
-  // A call that waits since before `since` (true time), in words.
-  std::optional<std::string> call_since(int64_t since) const;
+  // A call that waits since before `since` (true time), in words. `queued_too`: also one that
+  // stands in a lock's queue.
+  std::optional<std::string> call_since(int64_t since, bool queued_too) const;
 
  private:
   struct Call {
@@ -208,6 +216,7 @@ class Machine {
   std::optional<uint32_t> dies_after_;
   bool dies_installing_ = false;
   bool dies_leading_ = false;
+  std::set<Exchange> dies_amid_;
   bool dying_ = false;
   node::ClientRef next_ref_ = 1;
   std::map<node::ClientRef, Call> calls_;
@@ -223,6 +232,8 @@ class Machine {
   int64_t log_long_since_ = 0;
   uint64_t longest_log_ = 0;
   std::array<int64_t, 2> refused_at_{-1, -1};  // the last snapshots that couldn't be used
+  int64_t snapshots_ = 0;                      // that this process installed
+  std::optional<int64_t> slow_link_at_;
   int restarts_refused_ = 0;
   uint64_t linked_ = 0;      // its contacts when its links were last looked at
   bool look_due_ = true;     // at its invariants and at all of its state

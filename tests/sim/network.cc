@@ -81,6 +81,7 @@ void Network::limit(base::NodeId from, base::NodeId to, size_t bytes, bool on) {
 
 void Network::heal() {
   loss_ = duplication_ = late_ = refusal_ = 0;
+  width_ = 0;
   links_ = {};
   lost_kinds_ = late_kinds_ = {};
   clients_ = deaf_clients_ = {};

@@ -66,6 +66,9 @@ class Network {
   void duplicate(double chance, bool on) { duplication_ += on ? chance : -chance; }
   // A part of the messages takes up to options.late_ms.
   void be_late(double chance, bool on) { late_ += on ? chance : -chance; }
+  // Bytes a millisecond on each link between nodes; 0: any number.
+  void set_width(int64_t bytes) { width_ = bytes; }
+  int64_t width() const { return width_; }
   void heal();
 
  private:
@@ -76,6 +79,7 @@ class Network {
   const Options& options_;
   base::Random random_;
   double loss_ = 0, duplication_ = 0, late_ = 0, refusal_ = 0;
+  int64_t width_ = 0;
   Pairs links_{};  // > 0: blocked
   std::array<Pairs, std::variant_size_v<paxos::Message>> lost_kinds_{}, late_kinds_{};
   std::array<std::array<int, kMaxNodes + 1>, kMaxClients> clients_{}, deaf_clients_{};

@@ -89,15 +89,16 @@ constexpr std::array kFields = std::to_array<Field>({
     {"afterlives", &Options::afterlives},
     {"odd_wall", &Options::odd_wall},
     {"survivors", &Options::survivors},
+    {"hasty", &Options::hasty},
+    {"hasty_election_ms", &Options::hasty_election_ms},
+    {"snapshot_ms", &Options::snapshot_ms},
+    {"most_snapshots", &Options::most_snapshots},
+    {"most_leaders", &Options::most_leaders},
+    {"many_records", &Options::many_records},
 });
 
 std::string text_of(const Field& field, const Options& options) {
   return std::string(field.name) + "=" + std::to_string(options.*field.value);
-}
-
-int64_t draw_between(base::Random& random, int64_t low, int64_t high) {
-  return static_cast<int64_t>(
-      random.between(static_cast<uint64_t>(low), static_cast<uint64_t>(high)));
 }
 
 // With the library, without it, or both together.

@@ -118,6 +118,19 @@ struct Options {
   // Clients are forgotten so soon when they have nothing; 0: in an hour.
   int64_t client_ttl_ms = 0;
 
+  // Set by scenes (scene.h).
+  int64_t hasty = 0;  // nodes with a heartbeat of 10 ms and this election timeout: bit 0 is node 1
+  int64_t hasty_election_ms = 100;
+  int64_t snapshot_ms = 0;     // so long a node checks a snapshot that it has got
+  int64_t most_snapshots = 0;  // that one process may need; 0: any number
+  int64_t most_leaders = 0;    // ballots in which somebody leads over narrow links; 0: any number
+  int64_t many_records = 0;    // 1: the records of a majority may be damaged while they run
+
+  bool is_hasty(base::NodeId node) const { return (hasty >> (node.value - 1) & 1) != 0; }
+  int64_t heartbeat_ms_of(base::NodeId node) const { return is_hasty(node) ? 10 : heartbeat_ms; }
+  int64_t election_ms_of(base::NodeId node) const {
+    return is_hasty(node) ? hasty_election_ms : election_ms;
+  }
   uint32_t machines() const { return static_cast<uint32_t>(nodes + spares); }
   // What a node's first build knows.
   base::FeatureLevel level_of(base::NodeId node) const {
@@ -156,6 +169,11 @@ bool set_options(Options& options, std::string_view text, std::string& why);
 // Where a node is reached until it moves.
 inline std::string first_address(base::NodeId node) {
   return "node" + std::to_string(node.value) + ":1";
+}
+
+inline int64_t draw_between(base::Random& random, int64_t low, int64_t high) {
+  return static_cast<int64_t>(
+      random.between(static_cast<uint64_t>(low), static_cast<uint64_t>(high)));
 }
 
 inline bool chance_of(base::Random& random, int64_t per_mille) {

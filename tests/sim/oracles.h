@@ -17,9 +17,9 @@ namespace holdfast::sim {
 
 struct Oracles {
   Oracles(World& world, const Options& options)
-      : claims(world),
+      : claims(world, log),
         clocks(world, options),
-        leaders(world, log, base::Duration::from_ms(options.election_ms)),
+        leaders(world, log, options),
         levels(world),
         lives(world),
         fence(world),

@@ -4,6 +4,7 @@
 #include <charconv>
 
 #include "lockcore/base/mutant.h"
+#include "tests/sim/scene.h"
 #include "tests/sim/schedule.h"
 
 namespace holdfast::sim {
@@ -36,6 +37,7 @@ Plan draw_plan(uint64_t seed) {
   Plan plan;
   plan.options = draw_options(seed);
   plan.faults = draw_faults(plan.options);
+  draw_scene(plan);
   return plan;
 }
 

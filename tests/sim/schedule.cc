@@ -11,11 +11,6 @@
 namespace holdfast::sim {
 namespace {
 
-// As the faults that concern one kind of messages name it.
-int64_t kind_of(const paxos::Message& message) {
-  return static_cast<int64_t>(message.index());
-}
-
 class Drawing {
  public:
   explicit Drawing(const Options& options)

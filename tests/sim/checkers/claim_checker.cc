@@ -5,19 +5,22 @@
 namespace holdfast::sim {
 namespace {
 
-// P11: a vote, the asking for votes, and the word that there will be one.
-bool counts(const paxos::Message& message) {
-  const auto* reply = std::get_if<paxos::ProbeReply>(&message);
+bool asks_for_votes(const paxos::Message& message) {
   return std::holds_alternative<paxos::Probe>(message) ||
-         std::holds_alternative<paxos::Prepare>(message) ||
-         std::holds_alternative<paxos::Promise>(message) ||
+         std::holds_alternative<paxos::Prepare>(message);
+}
+
+// Or says that it will.
+bool votes(const paxos::Message& message) {
+  const auto* reply = std::get_if<paxos::ProbeReply>(&message);
+  return std::holds_alternative<paxos::Promise>(message) ||
          std::holds_alternative<paxos::Accepted>(message) || (reply != nullptr && reply->yes);
 }
 
 }  // namespace
 
 void ClaimChecker::on_said(base::NodeId node, const Disk& disk, const paxos::Message& message) {
-  if (counts(message) && disk.is_in_doubt()) {
+  if ((asks_for_votes(message) || (votes(message) && !log_.is_pair())) && disk.is_in_doubt()) {
     world_.fail(name(node) + " votes, or asks for votes, with a damaged disk (P11)");
   }
   bool durable = true;

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "lockcore/paxos/message.h"
+#include "tests/sim/checkers/log_checker.h"
 #include "tests/sim/disk.h"
 #include "tests/sim/world.h"
 
@@ -10,11 +11,12 @@ namespace holdfast::sim {
 
 class ClaimChecker {
  public:
-  explicit ClaimChecker(World& world) : world_(world) {}
+  ClaimChecker(World& world, const LogChecker& log) : world_(world), log_(log) {}
   void on_said(base::NodeId node, const Disk& disk, const paxos::Message& message);
 
  private:
   World& world_;
+  const LogChecker& log_;
 };
 
 }  // namespace holdfast::sim

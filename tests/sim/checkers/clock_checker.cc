@@ -15,7 +15,7 @@ constexpr int64_t kStandsBack = 18;
 // Questions and answers, and handing over, get through within the times that are meant for them.
 bool is_fast_enough(const Options& o, double rate) {
   const double round_trip_ms = static_cast<double>(2 * o.max_delay_us + 1'000) / 1e3;
-  return round_trip_ms * rate < static_cast<double>(o.election_ms) &&
+  return o.hasty == 0 && round_trip_ms * rate < static_cast<double>(o.election_ms) &&
          6 * (o.max_delay_us + o.max_fsync_us) < o.election_ms * 1'000;
 }
 
@@ -118,7 +118,7 @@ void ClockChecker::check_asking(base::NodeId id, Node& node, const paxos::Replic
   };
   const bool begins = asks(replica.role()) && node.role == paxos::Role::kFollower;
   const base::Duration time = own_clock - std::max(node.odd_since, node.had_leader_at);
-  const base::Duration least = base::Duration::from_ms(options_.election_ms) * kStandsBack;
+  const base::Duration least = base::Duration::from_ms(options_.election_ms_of(id)) * kStandsBack;
   if (begins && odd && node.odd && time < least) {
     world_.fail(name(id) + " asks to lead although its clock runs wrong");
   }

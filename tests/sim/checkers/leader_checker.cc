@@ -39,11 +39,16 @@ void LeaderChecker::on_age(base::NodeId node, uint64_t age_ms, base::Instant own
     least = age - kRounding;
   }
   // A leader notices late that nobody follows it any more.
-  if (leads == Leads::kWithOthers && age == base::Duration{} && least <= election_) return;
-  const base::Duration most = least + election_ * 3;
+  if (leads == Leads::kWithOthers && age == base::Duration{} && least <= election_of(node)) return;
+  const base::Duration most = least + election_of(node) * 3;
   if (age >= least && age <= most) return;
   world_.fail(name(node) + " says that its state is " + std::to_string(age_ms) +
               " ms old; a leader's word came " + std::to_string(least.ms_ceil()) + " ms ago");
+}
+
+void LeaderChecker::on_leads_over_narrow_links() {
+  if (++narrow_leaders_ <= options_.most_leaders || options_.most_leaders == 0) return;
+  world_.fail("one leader follows the other, although the links are only slow");
 }
 
 void LeaderChecker::on_link_lost(base::NodeId node, base::NodeId peer) {
@@ -74,7 +79,7 @@ void LeaderChecker::on_change_written(base::NodeId node, const base::Entry& chan
   for (const base::Member& member : config->members) {
     const auto answered = answered_at_.find({node, member.id});
     if (answered == answered_at_.end()) continue;
-    if (own_clock - answered->second < election_) alive.insert(member.id);
+    if (own_clock - answered->second < election_of(node)) alive.insert(member.id);
   }
   if (is_quorum(*config, alive)) return;
   world_.fail(name(node) + " lets the cell have voters of whom no majority answers it (P9)");
@@ -208,6 +213,7 @@ void LeaderChecker::on_taken(base::NodeId to, base::NodeId from, const paxos::Me
   } else if (const auto* alive = std::get_if<paxos::HeartbeatReply>(&message)) {
     echoes(alive->ballot, alive->confirm);
     answered_at_[{to, from}] = after.own_clock;
+    if (alive->mends && alive->ballot == after.ballot) answered_at_.erase({to, from});  // no vote
   } else if (const auto* question = std::get_if<paxos::ReadIndexQuery>(&message)) {
     index_taken_.try_emplace({to, question->process, question->number},
                              IndexTaken{world_.now(), log_.applied_anywhere()});
@@ -220,7 +226,7 @@ void LeaderChecker::on_taken(base::NodeId to, base::NodeId from, const paxos::Me
     // What it says is decided now; what else it takes in this turn comes later.
     const auto heard = heard_.find(to);
     const bool hears = heard != heard_.end() && after.follows == heard->second.leader &&
-                       after.own_clock - heard->second.at < election_;
+                       after.own_clock - heard->second.at < election_of(to);
     if (!hears) ++may_say_yes_[{to, probe->ballot}];
   } else if (const auto* reply = std::get_if<paxos::ProbeReply>(&message); reply && reply->yes) {
     auto& [ballot, yes] = probes_[to];

@@ -15,14 +15,15 @@
 #include "lockcore/base/time.h"
 #include "lockcore/paxos/message.h"
 #include "tests/sim/checkers/log_checker.h"
+#include "tests/sim/options.h"
 #include "tests/sim/world.h"
 
 namespace holdfast::sim {
 
 class LeaderChecker {
  public:
-  LeaderChecker(World& world, const LogChecker& log, base::Duration election)
-      : world_(world), log_(log), election_(election) {}
+  LeaderChecker(World& world, const LogChecker& log, const Options& options)
+      : world_(world), log_(log), options_(options) {}
 
   void on_started(base::NodeId node);
   void on_said(base::NodeId node, const paxos::Message& message);
@@ -35,6 +36,7 @@ class LeaderChecker {
   };
   void on_taken(base::NodeId to, base::NodeId from, const paxos::Message& message,
                 const Taken& after);
+  void on_leads_over_narrow_links();  // somebody begins to
   void on_link_lost(base::NodeId node, base::NodeId peer);
   // The node hands a membership change to its disk. Whoever leads must not decide on one whose
   // voters wouldn't be a majority that answers: it would be the cell's last (P9).
@@ -60,6 +62,9 @@ class LeaderChecker {
   // True time of a quorum's newest word for this leader in this ballot; 0: none yet.
   int64_t quorum_heard_at(base::NodeId leader, base::Ballot ballot) const;
   const base::Config& config_of(const base::Ballot& ballot) const;
+  base::Duration election_of(base::NodeId node) const {
+    return base::Duration::from_ms(options_.election_ms_of(node));
+  }
   void check_promised(base::NodeId leader, const base::Ballot& ballot);
   void note_taken(base::NodeId node, const base::Ballot& ballot, base::Confirm confirm);
   // False: it is no answer to a message that this voter took in this ballot.
@@ -69,7 +74,8 @@ class LeaderChecker {
 
   World& world_;
   const LogChecker& log_;
-  const base::Duration election_;
+  const Options& options_;
+  int64_t narrow_leaders_ = 0;
   std::map<base::NodeId, std::pair<base::Ballot, NodeSet>> probes_;  // who said yes
   std::map<base::NodeId, Heard> heard_;
   // When a node last took a leader's word, or led and had a quorum's. By its own clock.

@@ -95,6 +95,7 @@ void LogChecker::on_durable(base::NodeId node, const base::Entry& entry) {
 }
 
 void LogChecker::on_mended(base::NodeId node, const base::Entry& entry) {
+  if (entry.slot > contiguous_ && is_pair()) return;
   if (entry.slot <= contiguous_ && same(chosen_[entry.slot.value], entry)) return;
   world_.fail(name(node) + " puts " + name_of(entry) +
               ", which isn't chosen, in the place of a damaged row (P11)");

@@ -72,6 +72,9 @@ class LogChecker {
   // Whether a membership change stands above `from`, through `through`.
   bool changes_between(base::Slot from, base::Slot through) const;
 
+  // The cell has two voters, or had until its last change: they vote on lost rows (P11).
+  bool is_pair() const { return config().voters() == 2 || config_before().voters() == 2; }
+
  private:
   struct Proposal {
     base::Entry entry;

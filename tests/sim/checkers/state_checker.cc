@@ -4,6 +4,7 @@
 #include <unordered_map>
 
 #include "lockcore/locks/digest.h"
+#include "tests/sim/checkers/digest_checker.h"
 
 namespace holdfast::sim {
 
@@ -149,6 +150,16 @@ void StateChecker::compare_digest(base::NodeId node, const base::StateRows& rows
               " than other nodes" + differences(rows));
 }
 
+// That takes a hundred digests: a few times in a run.
+void StateChecker::check_digest(const base::StateRows& rows) {
+  const uint64_t slot = rows.meta.applied.value;
+  if (slot < check_digest_from_) return;
+  check_digest_from_ = 8 * slot;
+  if (const auto field = field_outside_digest(rows, base::Random(draws_ ^ slot))) {
+    world_.fail("the digest of a state doesn't cover " + *field);
+  }
+}
+
 // Which tables aren't as the chosen commands make them, on a lock table without any disk.
 std::string StateChecker::differences(const base::StateRows& rows) {
   lead_to(rows.meta.applied);
@@ -178,6 +189,7 @@ std::string StateChecker::differences(const base::StateRows& rows) {
 void StateChecker::look_at_all(base::NodeId node, const locks::LockTable& table) {
   const base::StateRows rows = table.rows();
   compare_digest(node, rows);
+  check_digest(rows);
   model_.check_whole(node, rows);
   check_pages(node, table, rows);
   check_answers(node, rows);

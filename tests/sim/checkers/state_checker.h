@@ -50,6 +50,7 @@ class StateChecker {
   // False: it isn't what other nodes have at this slot.
   bool compare_meta(base::NodeId node, const base::MetaRow& meta);
   void compare_digest(base::NodeId node, const base::StateRows& rows);
+  void check_digest(const base::StateRows& rows);
   uint64_t digest_at(base::Slot slot);
   void lead_to(base::Slot slot);  // reference_
   void reset_reference();
@@ -70,8 +71,9 @@ class StateChecker {
   const uint64_t draws_;
   std::vector<base::MetaRow> metas_;  // by slot; without a slot: nobody was seen there
   std::map<base::Slot, uint64_t> digests_;
-  base::StateRows first_;       // what the cell began with; without a slot: with nothing
-  locks::LockTable reference_;  // of a node without a disk
+  uint64_t check_digest_from_ = 50;  // a slot
+  base::StateRows first_;            // what the cell began with; without a slot: with nothing
+  locks::LockTable reference_;       // of a node without a disk
   std::unordered_map<std::string, Seen> seen_;
   base::Slot newest_;                 // that any node was seen at
   uint64_t newest_cell_time_ms_ = 0;  // there
