@@ -41,6 +41,7 @@ class NoConnection final : public rpc::ConnectionHandle {
   const std::string& peer() const override { return name_; }
   bool open() const override { return true; }
   size_t queued_bytes() const override { return 0; }
+  size_t partial_bytes() const override { return 0; }
   bool for_peers_only() const override { return for_peers_only_; }
   void admit_peer(rpc::MessageNetwork::OnTold) override {}
   void close(const std::string&) override {}
