@@ -30,11 +30,8 @@ std::optional<base::Error> check_address(std::string& text) {
                   std::to_string(base::kMaxAddressBytes) + " bytes");
   }
   std::string why;
-  const auto address = rpc::parse_address(text, why);
+  const auto address = rpc::parse_reachable(text, why);
   if (!address) return refuse(why);
-  if (address->kind != rpc::Address::Kind::kTcp || address->port == 0) {
-    return refuse("'" + text + "' can't be reached from elsewhere: HOST:PORT is needed");
-  }
   text = address->text();
   return std::nullopt;
 }

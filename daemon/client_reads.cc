@@ -50,17 +50,13 @@ uint64_t wall_age_ms(uint64_t since_wall_ms) {
   return std::max<uint64_t>(now - std::min(now, since_wall_ms), 1);
 }
 
-// A row and how long its lists were before they were cut.
 struct LockRow {
   locks::LockInfo lock;
   uint64_t delay_remaining_ms;
-  size_t holders, waiters;
 };
 LockRow lock_row(const node::Node& node, std::string_view name) {
-  LockRow row{node.table().describe(name), 0, 0, 0};
+  LockRow row{node.table().describe(name, base::kMaxMessageBytes), 0};
   row.delay_remaining_ms = node.delay_remaining_ms(row.lock.delay_until_ms, rpc::boottime_now());
-  row.holders = row.lock.holders.size();
-  row.waiters = row.lock.waiters.size();
   cut_to_fit(row.lock);
   return row;
 }
@@ -75,20 +71,18 @@ void fill_row(const node::Node& node, const LockRow& row, wire::LockInfo::Builde
   tell_ages(row.lock.holders, to.getHolders());
   tell_ages(row.lock.waiters, to.getWaiters());
   to.setDelayRemainingMs(row.delay_remaining_ms);
-  to.setHolderCount(row.holders);
-  to.setWaiterCount(row.waiters);
+  to.setHolderCount(row.lock.holder_count);
+  to.setWaiterCount(row.lock.waiter_count);
 }
 
 struct LeaseRow {
   locks::LeaseInfo lease;
   int64_t remaining_ms;
-  size_t holds;
 };
 std::optional<LeaseRow> lease_row(const node::Node& node, base::LeaseId id) {
-  auto lease = node.table().describe_lease(id);
+  auto lease = node.table().describe_lease(id, base::kMaxMessageBytes);
   if (!lease) return std::nullopt;
-  LeaseRow row{std::move(*lease), node.remaining_ms(id, rpc::boottime_now()).value_or(0), 0};
-  row.holds = row.lease.holds.size();
+  LeaseRow row{std::move(*lease), node.remaining_ms(id, rpc::boottime_now()).value_or(0)};
   cut_to_fit(row.lease);
   return row;
 }
@@ -100,7 +94,7 @@ void fill_row(const node::Node& node, const LeaseRow& row, wire::LeaseInfo::Buil
     age_ms = std::max(age_ms, node.age_ms(since, rpc::boottime_now()));
   }
   to.setAgeMs(age_ms);
-  to.setHoldCount(row.holds);
+  to.setHoldCount(row.lease.hold_count);
 }
 
 base::Error no_such_lease(base::LeaseId lease) {
@@ -334,6 +328,7 @@ void fill_status(const NodeAccess& access, const Identity& identity, wire::NodeS
     listed[i].setId(members[i].id.value);
     listed[i].setAddress(members[i].address);
     listed[i].setVoter(members[i].voter);
+    listed[i].setAway(access.why_away(members[i].id));
     if (members[i].id == replica.leader()) to.setLeaderAddress(members[i].address);
   }
   locks::LockTable::Counts counts = node.table().counts();

@@ -11,6 +11,7 @@
 #include "daemon/client_admin.h"
 #include "daemon/client_reads.h"
 #include "daemon/random.h"
+#include "daemon/read_call.h"
 #include "daemon/record_calls.h"
 #include "daemon/waiting_call.h"
 #include "lockcore/base/lease_text.h"
@@ -20,6 +21,7 @@
 #include "rpc/key_convert.h"
 #include "rpc/peer_convert.h"
 #include "rpc/peer_server.h"
+#include "rpc/wire_text.h"
 
 namespace holdfast::daemon {
 namespace {
@@ -58,30 +60,6 @@ kj::Promise<void> propose(NodeAccess& access, locks::Command command, Context co
 template <class Context>
 kj::Promise<void> propose(NodeAccess& access, locks::Command command, Context context) {
   return propose(access, std::move(command), context, kSmallAnswer, [](auto&, auto&) {});
-}
-
-// What is read may be an error: there is no such lease, a name isn't one.
-template <class Context, class Fill>
-void fill_and_count(NodeAccess& access, Context& context, Fill& fill) {
-  fill(context);
-  const auto results = context.getResults().asReader();
-  if (results.hasError()) access.call_stats().refused(rpc::read_error(results.getError()));
-}
-
-// Reads the whole table by the leader's word; fill(context) runs then, or the error is told.
-template <class Context, class Fill>
-kj::Promise<void> read(NodeAccess& access, Context context, Fill fill,
-                       void (NodeAccess::*how)(node::ClientRef) = &NodeAccess::read) {
-  context.allowCancellation();
-  return wait_for_node<node::ReadReply>(
-      access, [&access, how](node::ClientRef ref) { (access.*how)(ref); },
-      [&access, context, fill = kj::mv(fill)](const node::ReadReply& reply) mutable {
-        if (reply.error) {
-          rpc::fill_error(*reply.error, context.getResults(kSmallAnswer).initError());
-        } else {
-          fill_and_count(access, context, fill);
-        }
-      });
 }
 
 // Calls that wait for the node are timed under the name of their method.
@@ -263,7 +241,8 @@ class ClientRecordServer final : public Timed<wire::ClientRecord, &CallStats::cl
                    });
   }
   kj::Promise<void> closeLease(CloseLeaseContext context) override {
-    locks::CloseLease close{base::LeaseId{context.getParams().getLease()}};
+    locks::CloseLease close{base::LeaseId{context.getParams().getLease()},
+                            rpc::detail::text(context.getParams().getNote())};
     return propose_read(access_, caller_, context, rpc::Read<locks::CloseLease>(close));
   }
   kj::Promise<void> acquire(AcquireContext context) override {
@@ -327,8 +306,12 @@ class ClientRecordServer final : public Timed<wire::ClientRecord, &CallStats::cl
 // One per connection, which may keep only so many capabilities.
 class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
  public:
-  CellServer(NodeAccess& access, const Identity& identity)
-      : Timed(access), identity_(identity), kept_(std::make_shared<Kept>(access)) {}
+  CellServer(NodeAccess& access, const Identity& identity,
+             std::shared_ptr<rpc::ConnectionHandle> connection)
+      : Timed(access),
+        identity_(identity),
+        kept_(std::make_shared<Kept>(access)),
+        lane_(std::make_shared<AnswerQueue::Lane>(AnswerQueue::Lane{std::move(connection)})) {}
 
   // `register` is a keyword of C++: the schema compiler calls it register_.
   kj::Promise<void> register_(RegisterContext context) override {
@@ -379,27 +362,27 @@ class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
         });
   }
   kj::Promise<void> describe(DescribeContext context) override {
-    return read(access_, context, [this](DescribeContext& asked) {
+    return read(context, [this](DescribeContext& asked) {
       fill_describe(access_.node(), asked.getParams(), asked.getResults());
     });
   }
   kj::Promise<void> locks(LocksContext context) override {
-    return read(access_, context, [this](LocksContext& asked) {
+    return read(context, [this](LocksContext& asked) {
       fill_locks(access_.node(), asked.getParams(), asked.getResults());
     });
   }
   kj::Promise<void> lease(LeaseContext context) override {
-    return read(access_, context, [this](LeaseContext& asked) {
+    return read(context, [this](LeaseContext& asked) {
       fill_lease(access_.node(), asked.getParams(), asked.getResults());
     });
   }
   kj::Promise<void> leases(LeasesContext context) override {
-    return read(access_, context, [this](LeasesContext& asked) {
+    return read(context, [this](LeasesContext& asked) {
       fill_leases(access_.node(), asked.getParams(), asked.getResults());
     });
   }
   kj::Promise<void> verify(VerifyContext context) override {
-    return read(access_, context, [this](VerifyContext& asked) {
+    return read(context, [this](VerifyContext& asked) {
       fill_verify(access_.node().table(), asked.getParams(), asked.getResults());
     });
   }
@@ -413,34 +396,28 @@ class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
     const auto fill = [this](GetContext& asked) {
       fill_get(access_.node(), asked.getParams(), asked.getResults());
     };
-    if (context.getParams().getStale()) {
-      fill_and_count(access_, context, fill);
-      return kj::READY_NOW;
-    }
-    return read(access_, context, fill, &NodeAccess::read_here);
+    return read(context, fill,
+                context.getParams().getStale() ? ReadBy::kStaleState : ReadBy::kAnyNode);
   }
   kj::Promise<void> keys(KeysContext context) override {
     const auto fill = [this](KeysContext& asked) {
       fill_keys(access_.node(), asked.getParams(), asked.getResults());
     };
-    if (context.getParams().getStale()) {
-      fill_and_count(access_, context, fill);
-      return kj::READY_NOW;
-    }
-    return read(access_, context, fill, &NodeAccess::read_here);
+    return read(context, fill,
+                context.getParams().getStale() ? ReadBy::kStaleState : ReadBy::kAnyNode);
   }
   kj::Promise<void> policies(PoliciesContext context) override {
-    return read(access_, context, [this](PoliciesContext& asked) {
+    return read(context, [this](PoliciesContext& asked) {
       fill_policies(access_.node().table(), asked.getResults());
     });
   }
   kj::Promise<void> why(WhyContext context) override {
-    return read(access_, context, [this](WhyContext& asked) {
+    return read(context, [this](WhyContext& asked) {
       fill_why(access_.node(), asked.getParams(), asked.getResults());
     });
   }
   kj::Promise<void> events(EventsContext context) override {
-    return answer_events(access_, context);
+    return answer_events(access_, lane_, context);
   }
   kj::Promise<void> sql(SqlContext context) override { return answer_sql(access_, context); }
   kj::Promise<void> status(StatusContext context) override {
@@ -450,6 +427,14 @@ class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
   }
 
  private:
+  template <class Context>
+  kj::Promise<void> read(Context context, typename ReadCall<Context>::Fill fill,
+                         ReadBy by = ReadBy::kLeader) {
+    context.allowCancellation();
+    return kj::newAdaptedPromise<void, ReadCall<Context>>(access_, lane_, context, std::move(fill),
+                                                          by);
+  }
+
   kj::Own<ClientRecordServer> client(Caller caller) {
     if (kept_->clients >= kMaxClientsPerConnection) {
       kj::throwFatalException(KJ_EXCEPTION(OVERLOADED,
@@ -461,6 +446,7 @@ class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
 
   const Identity& identity_;
   const std::shared_ptr<Kept> kept_;
+  const AnswerLane lane_;
 };
 
 // What operators ask of this node, whatever its role.
@@ -504,7 +490,7 @@ class HoldfastServer final : public wire::Holdfast::Server {
   HoldfastServer(NodeAccess& access, const Identity& identity,
                  std::shared_ptr<rpc::ConnectionHandle> connection)
       : access_(access),
-        cell_(kj::heap<CellServer>(access, identity)),
+        cell_(kj::heap<CellServer>(access, identity, connection)),
         connection_(std::move(connection)) {}
 
   kj::Promise<void> enter(EnterContext context) override {

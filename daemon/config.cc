@@ -1,9 +1,11 @@
 #include "daemon/config.h"
 
+#include <pwd.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <array>
+#include <cctype>
 #include <charconv>
 #include <cmath>
 #include <cstdlib>
@@ -15,7 +17,6 @@
 #include <fmt/ranges.h>
 
 #include "daemon/exit_codes.h"
-#include "daemon/reach.h"
 #include "daemon/settings.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/locks/validate.h"
@@ -25,6 +26,7 @@ namespace holdfast::daemon {
 namespace {
 
 constexpr const char* kDefaultFile = "/etc/holdfast/holdfastd.toml";
+constexpr const char* kSystemDataDir = "/var/lib/holdfast";
 constexpr uint16_t kDefaultPort = 7420;
 constexpr auto kShortestHeartbeat = base::Duration::from_ms(5);
 constexpr auto kLongestElection = base::Duration::from_ms(600'000);
@@ -32,17 +34,10 @@ constexpr auto kShortestScrubInterval = base::Duration::from_ms(1'000);
 constexpr auto kLongestScrubInterval = base::Duration::from_ms(int64_t{30} * 24 * 3600 * 1000);
 // Below this, one lost heartbeat would be half an election.
 constexpr int64_t kHeartbeatsPerElection = 4;
+constexpr double kLikelyMilliseconds = 10;  // a heartbeat or an election of so many, without a unit
 constexpr size_t kMaxNodeNameBytes = 64;
 
-// An address that other machines can be told.
-std::optional<rpc::Address> parse_reachable(std::string_view text, std::string& why) {
-  auto address = rpc::parse_address(text, why);
-  if (!address) return std::nullopt;
-  const bool is_tcp = address->kind == rpc::Address::Kind::kTcp;
-  if (is_tcp && reach_of(*address) != Reach::kNobody && address->port != 0) return address;
-  why = fmt::format("nobody can dial '{}' from elsewhere: write HOST:PORT of this machine", text);
-  return std::nullopt;
-}
+using rpc::parse_reachable;
 
 constexpr std::array<std::string_view, 5> kLogLevels{"trace", "debug", "info", "warn", "error"};
 constexpr std::array<std::string_view, 2> kLogFormats{"text", "json"};
@@ -76,6 +71,7 @@ class Builder {
 
   // The file, the log and the RPC can hold UTF-8 only: they would show another value.
   void check_texts();
+  void build_data_dir(Config& config);
   void build_timing(Config& config);
   void build_cluster(Config& config);
   void build_join(Config& config);
@@ -88,6 +84,7 @@ class Builder {
 
   const GivenSettings& given_;
   std::vector<Problem>& problems_;
+  std::vector<std::string> warnings_;
 };
 
 // The elements of a list setting, however they were given: repeated, or parted by commas. An empty
@@ -95,16 +92,30 @@ class Builder {
 std::vector<std::string> elements(const Given& given) {
   std::vector<std::string> all;
   for (std::string_view value : given.values) {
-    for (size_t begin = 0; begin <= value.size();) {
-      const size_t end = std::min(value.find(',', begin), value.size());
-      std::string_view item = value.substr(begin, end - begin);
-      item.remove_prefix(std::min(item.find_first_not_of(' '), item.size()));
-      item.remove_suffix(item.size() - std::min(item.find_last_not_of(' ') + 1, item.size()));
-      all.emplace_back(item);
-      begin = end + 1;
-    }
+    for (std::string& item : rpc::split_list(value)) all.push_back(std::move(item));
   }
   return all;
+}
+
+// "~" and "~user" at the start of a path, which no shell has expanded in a file or a variable.
+std::string with_home(const std::string& path) {
+  if (!path.starts_with('~')) return path;
+  const size_t end = std::min(path.find('/'), path.size());
+  const char* home = end == 1 ? std::getenv("HOME") : nullptr;
+  if (home == nullptr || home[0] != '/') {
+    const passwd* user = end == 1 ? getpwuid(geteuid()) : getpwnam(path.substr(1, end - 1).c_str());
+    if (user == nullptr) return path;
+    home = user->pw_dir;
+  }
+  return home + path.substr(end);
+}
+
+// The directory that systemd has made for this service; of several the first. Empty: none.
+std::string directory_of_unit(const char* variable) {
+  const char* given = std::getenv(variable);
+  if (given == nullptr || given[0] != '/') return {};
+  const std::string all = given;
+  return all.substr(0, all.find(':'));
 }
 
 // A whole number from 1 to what TOML and SQLite, too, can hold.
@@ -168,6 +179,11 @@ base::Duration Builder::duration(std::string_view key, base::Duration fallback,
                                duration_text(shortest), duration_text(longest)));
     return fallback;
   }
+  if (unit.empty() && longest == kLongestElection && value >= kLikelyMilliseconds) {
+    warnings_.push_back(
+        fmt::format("{0}: '{1}' means {1} seconds; if milliseconds are meant, write {1}ms",
+                    given->origin, text));
+  }
   return base::Duration::from_us(static_cast<int64_t>(ms * 1e3));
 }
 
@@ -176,7 +192,9 @@ Enum Builder::word(std::string_view key, const std::array<std::string_view, n>& 
                    Enum fallback) {
   const Given* given = find(key);
   if (given == nullptr) return fallback;
-  auto found = std::ranges::find(words, given->values.front());
+  std::string lower = given->values.front();
+  for (char& c : lower) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+  auto found = std::ranges::find(words, lower == "warning" ? "warn" : lower);  // as the log says it
   if (found == words.end()) {
     refuse(*given,
            fmt::format("'{}' is not one of {}", given->values.front(), fmt::join(words, ", ")));
@@ -185,8 +203,12 @@ Enum Builder::word(std::string_view key, const std::array<std::string_view, n>& 
   return static_cast<Enum>(found - words.begin());
 }
 
+bool is_packaged_service() {
+  return directory_of_unit("STATE_DIRECTORY") == kSystemDataDir;
+}
+
 std::string default_data_dir() {
-  if (geteuid() == 0) return "/var/lib/holdfast";
+  if (geteuid() == 0 || is_packaged_service()) return kSystemDataDir;
   const char* state = std::getenv("XDG_STATE_HOME");
   if (state != nullptr && state[0] == '/') return fmt::format("{}/holdfast", state);
   const char* home = std::getenv("HOME");
@@ -194,17 +216,34 @@ std::string default_data_dir() {
 }
 
 std::string default_socket(const std::string& data_dir) {
-  // systemd sets RUNTIME_DIRECTORY to what it made for us; of several, ours is the first.
-  const char* given = std::getenv("RUNTIME_DIRECTORY");
-  if (given != nullptr && given[0] == '/') {
-    std::string_view first(given);
-    return fmt::format("{}/holdfast.sock", first.substr(0, first.find(':')));
-  }
+  const std::string of_unit = directory_of_unit("RUNTIME_DIRECTORY");
+  if (!of_unit.empty()) return of_unit + "/holdfast.sock";
   if (geteuid() == 0) return "/run/holdfast/holdfast.sock";
   const char* runtime = std::getenv("XDG_RUNTIME_DIR");
   if (runtime != nullptr && runtime[0] == '/')
     return fmt::format("{}/holdfast/holdfast.sock", runtime);
   return data_dir + "/holdfast.sock";
+}
+
+void Builder::build_data_dir(Config& config) {
+  const std::string written = text("data-dir", default_data_dir());
+  if (written.empty() && find("data-dir") == nullptr) {
+    problems_.push_back({"there is no home directory to keep data in: give --data-dir"});
+  }
+  config.data_dir = with_home(written);
+  // Earlier releases took "~" for a folder's name, and their unit overruled the file. Their data
+  // isn't left behind for an empty directory.
+  const Given* given = find("data-dir");
+  if (given == nullptr) return;
+  const std::string earlier = is_packaged_service() && !given->by_flag ? kSystemDataDir : written;
+  std::error_code ignored;
+  if (!std::filesystem::exists(earlier + "/log.db", ignored) ||
+      std::filesystem::exists(config.data_dir + "/log.db", ignored))
+    return;
+  warnings_.push_back(fmt::format(
+      "{}: {} has no data, so {} is used instead; stop the node and move the data", given->origin,
+      config.data_dir, std::filesystem::absolute(earlier, ignored).native()));
+  config.data_dir = earlier;
 }
 
 void Builder::build_timing(Config& config) {
@@ -296,7 +335,8 @@ void Builder::build_listen(Config& config) {
   std::string why;
   if (const Given* given = find("listen")) {
     for (const std::string& item : elements(*given)) {
-      auto address = rpc::parse_address(item, why);
+      const bool is_path = item.starts_with("unix:");
+      auto address = rpc::parse_address(is_path ? "unix:" + with_home(item.substr(5)) : item, why);
       if (!address) {
         refuse(*given, why);
       } else if (address->kind == rpc::Address::Kind::kTcp && address->port == 0) {
@@ -314,8 +354,12 @@ void Builder::build_listen(Config& config) {
     if (member.id == config.id) config.listen.push_back(*rpc::parse_address(member.address, why));
   }
   if (!config.cluster.empty()) return;
-  config.listen = {{rpc::Address::Kind::kUnix, default_socket(config.data_dir), 0},
-                   {rpc::Address::Kind::kTcp, "127.0.0.1", kDefaultPort}};
+  if (const auto socket = rpc::parse_address("unix:" + default_socket(config.data_dir), why)) {
+    config.listen.push_back(*socket);
+  } else {
+    warnings_.push_back("there is no unix socket unless --listen names one: " + why);
+  }
+  config.listen.push_back({rpc::Address::Kind::kTcp, "127.0.0.1", kDefaultPort});
 }
 
 void Builder::build_advertise(Config& config) {
@@ -347,9 +391,9 @@ void Builder::build_advertise(Config& config) {
 // would find itself.
 void Builder::check_joins_as(const rpc::Address& advertised, Config& config) {
   const bool is_port = advertised.kind == rpc::Address::Kind::kTcp;
-  if (is_port && reach_of(advertised) == Reach::kAnybody) return;
-  if (is_port && reach_of(advertised) == Reach::kOwnMachine &&
-      std::ranges::none_of(config.join, is_elsewhere)) {
+  if (is_port && reach_of(advertised) == rpc::Reach::kAnybody) return;
+  if (is_port && reach_of(advertised) == rpc::Reach::kOwnMachine &&
+      std::ranges::none_of(config.join, rpc::is_elsewhere)) {
     return;
   }
   const std::string why = fmt::format(
@@ -387,10 +431,7 @@ Config Builder::build() {
     refuse(*find("name"), fmt::format("has {} bytes, at most {} are allowed", config.name.size(),
                                       kMaxNodeNameBytes));
   }
-  config.data_dir = text("data-dir", default_data_dir());
-  if (config.data_dir.empty() && find("data-dir") == nullptr) {
-    problems_.push_back({"there is no home directory to keep data in: give --data-dir"});
-  }
+  build_data_dir(config);
   config.log_level = word("log-level", kLogLevels, LogLevel::kInfo);
   config.log_format = word("log-format", kLogFormats, LogFormat::kText);
   config.log_slots = number("log-slots", base::kDefaultLogSlots, base::kMinLogSlots);
@@ -404,6 +445,7 @@ Config Builder::build() {
   config.founds_alone = config.cluster.size() == 1;
   if (config.cluster.empty() && config.join.empty())
     config.cluster = {{config.id, {}, config.advertise, true}};
+  config.warnings = std::move(warnings_);
   return config;
 }
 
@@ -461,12 +503,18 @@ Invocation read_configuration(int argc, const char* const* argv, const char* con
   std::string file = line.config_file.empty() ? file_of_environment : line.config_file;
   std::error_code ignored;
   if (file.empty() && std::filesystem::exists(kDefaultFile, ignored)) file = kDefaultFile;
-  if (!file.empty()) merged.merge(read_file(file, problems));
+  GivenSettings overruled = file.empty() ? GivenSettings() : read_file(with_home(file), problems);
+  merged.merge(overruled);
 
   Config config = Builder(merged, problems).build();
   if (!problems.empty()) return failed(problems);
+  if (const auto other = overruled.find("data-dir");
+      other != overruled.end() && with_home(other->second.values.front()) != config.data_dir) {
+    config.warnings.push_back(fmt::format("{} is not used: {} overrules it", other->second.origin,
+                                          merged["data-dir"].origin));
+  }
   if (line.check_config) {
-    return {Invocation::Action::kPrint, {}, describe(config), kExitDone};
+    return {Invocation::Action::kPrint, config, describe(config), kExitDone};
   }
   config.force_new_cell = line.force_new_cell;
   for (const uint64_t id : line.lost) config.lost.push_back({id});

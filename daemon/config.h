@@ -42,6 +42,7 @@ struct Config {
   // Cells that gave way in this directory gave out revisions through here.
   base::Revision given_out;
   base::FeatureLevel level = base::kFeatureLevel;  // no setting: tests have an older build
+  std::vector<std::string> warnings;  // of settings that work, and may not be what was meant
   LogLevel log_level = LogLevel::kInfo;
   LogFormat log_format = LogFormat::kText;
 };
@@ -49,7 +50,7 @@ struct Config {
 // What the command line asked for.
 struct Invocation {
   enum class Action : uint8_t { kServe, kPrint, kFail } action = Action::kServe;
-  Config config;      // kServe
+  Config config;      // kServe; its warnings also with kPrint
   std::string text;   // kPrint: for stdout; kFail: the problems, for stderr
   int exit_code = 0;  // kPrint, kFail
 };

@@ -1,19 +1,18 @@
 #include "daemon/driver.h"
 
-#include <unistd.h>
-
 #include <algorithm>
 
 #include <fmt/format.h>
 
+#include "daemon/backup_note.h"
 #include "daemon/cell_time.h"
 #include "daemon/exit_codes.h"
 #include "daemon/freed_at_once.h"
 #include "daemon/own_address.h"
 #include "daemon/random.h"
-#include "daemon/sd_notify.h"
 #include "daemon/wall_clock.h"
 #include "lockcore/base/assert.h"
+#include "lockcore/locks/digest.h"
 #include "rpc/peer_server.h"
 
 namespace holdfast::daemon {
@@ -123,7 +122,11 @@ Driver::Driver(rpc::EventLoop& loop, const Config& config, OpenedStore store,
   writer_ = std::make_unique<store::WriterThreads>(config.data_dir, std::move(store.log),
                                                    std::move(store.state), std::move(wake), space_);
   reader_ = std::make_unique<store::ReaderThread>(
-      config.data_dir + "/" + record, [this] { loop_.post([this] { drain_reader(); }); });
+      config.data_dir + "/" + record, [this] { loop_.post([this] { drain_reader(*reader_); }); });
+  sql_reader_ = std::make_unique<store::ReaderThread>(
+      config.data_dir + "/" + record,
+      [this] { loop_.post([this] { drain_reader(*sql_reader_); }); },
+      [this] { writer_->await_checkpoint(); });
   space_->on_change([this] { loop_.post([this] { follow_space(); }); });
   follow_space();
   watch_ = std::make_unique<DiskWatch>(config.data_dir, record, space_, [this](std::string what) {
@@ -202,10 +205,11 @@ uint64_t Driver::ask_record(store::StateQuestion question,
   asked_.emplace(++last_asked_, std::move(answered));
   const base::Slot applied = node_.table().meta().applied;
   // Whoever asks by SQL wants to see what he has just done. Events that are asked for here are old.
-  if (std::holds_alternative<store::SqlQuery>(question) && node_.recorded() < applied) {
+  if (std::holds_alternative<store::SqlQuery>(question)) {
     unasked_.push_back({last_asked_, applied, std::move(question)});
     node_.record_soon(applied);
     event();
+    ask_waiting();
   } else {
     reader_->ask(last_asked_, std::move(question));
   }
@@ -216,7 +220,7 @@ uint64_t Driver::ask_record(store::StateQuestion question,
 void Driver::ask_waiting() {
   std::erase_if(unasked_, [this](RecordQuestion& waiting) {
     if (node_.recorded() < waiting.at_least) return false;
-    reader_->ask(waiting.name, std::move(waiting.question));
+    sql_reader_->ask(waiting.name, std::move(waiting.question));
     return true;
   });
 }
@@ -225,10 +229,11 @@ void Driver::forget_record(uint64_t name) {
   if (asked_.erase(name) == 0) return;
   std::erase_if(unasked_, [name](const RecordQuestion& waiting) { return waiting.name == name; });
   reader_->forget(name);
+  sql_reader_->forget(name);
 }
 
-void Driver::drain_reader() {
-  for (store::ReaderThread::Answered& answered : reader_->drain()) {
+void Driver::drain_reader(store::ReaderThread& reader) {
+  for (store::ReaderThread::Answered& answered : reader.drain()) {
     auto waiting = asked_.extract(answered.id);
     if (!waiting.empty()) waiting.mapped()(std::move(answered.answer));
   }
@@ -255,7 +260,7 @@ void Driver::drain_writer() {
   if (finished.failed) {
     // P11: nothing may be answered any more, and nothing retried.
     log_error("the disk failed: ending at once", {{"reason", *finished.failed}});
-    _exit(kExitIo);
+    end_process(kExitIo);
   }
   base::Instant now = event();
   if (finished.written) node_.on_written(finished.written, now, fx_);
@@ -280,6 +285,7 @@ void Driver::drain_writer() {
 void Driver::drain_snapshots(store::Finished& finished, base::Instant now) {
   for (store::SnapshotReadResult& read : finished.snapshot_reads) {
     if (!read.peer) {
+      if (read.part.id != 0 && read.part.end() == read.part.total_bytes) note_backup(data_dir_);
       snapshot_readers_.front().fulfiller->fulfill(std::move(read.part));
       snapshot_readers_.pop_front();
       continue;
@@ -391,13 +397,12 @@ void Driver::look_for_damage(base::Instant now) {
   }
 }
 
-// The state as of a barrier, as state.db says it: digested on the writer's thread.
+// The state as of a barrier, as state.db says it: digested beside the writer.
 void Driver::carry_out_comparison() {
   if (!fx_.compare) return;
-  writer_->compare_state(*fx_.compare, [](base::StateRows rows) -> uint64_t {
-    locks::LockTable table;
-    if (table.restore(std::move(rows))) return 0;
-    return table.digest();
+  writer_->compare_state(*fx_.compare, [](store::StateDb& view) {
+    return locks::digest_of_pieces(
+        [&view](const locks::TakePiece& take) { view.read_pieces(take); });
   });
 }
 
@@ -417,6 +422,7 @@ void Driver::carry_out_snapshots() {
   if (fx_.state_file) {
     // Before the old one is removed.
     reader_->use(data_dir_ + "/" + *fx_.state_file);
+    sql_reader_->use(data_dir_ + "/" + *fx_.state_file);
     watch_->use(*fx_.state_file);
     writer_->switch_state();
   }
@@ -443,7 +449,9 @@ bool Driver::end_turn() {
     answered = carry_out();
   }
   answered |= event_polls_.look(node_.table(), now);
-  timer_->arm(std::min({node_.next_tick(), scrub_at_, mend_at_}), now);
+  answered |= answers().run(loop_.port().polls());
+  timer_->arm(answers().is_behind() ? now : std::min({node_.next_tick(), scrub_at_, mend_at_}),
+              now);
   return answered;
 }
 
@@ -520,8 +528,9 @@ bool Driver::answer_calls() {
 
 void Driver::end_refused(const std::string& reason) {
   log_error("this node can't go on", {{"reason", reason}});
-  writer_.reset();  // finishes what is queued: that the disk is lost must be on it
-  _exit(kExitConfig);
+  sql_reader_.reset();  // which waits for the writer
+  writer_.reset();      // finishes what is queued: that the disk is lost must be on it
+  end_process(kExitConfig);
 }
 
 void Driver::end_replaced(const std::string& what) {
@@ -530,10 +539,17 @@ void Driver::end_replaced(const std::string& what) {
                             "; put back the files that were there, with all that belongs to "
                             "them, else " +
                             store::kReplaceAdvice}});
-  _exit(kExitConfig);
+  end_process(kExitConfig);
 }
 
 // -- what people are told -------------------------------------------------------------------------
+
+std::string Driver::why_away(base::NodeId member) const {
+  for (const paxos::Replica::PeerView& peer : node_.replica().peers()) {
+    if (peer.node == member && !peer.refusal.empty()) return "refused: " + peer.refusal;
+  }
+  return peers_.trouble_with(member);
+}
 
 void Driver::follow_space() {
   node_.on_space(disk_.tell_space(), event());
@@ -588,14 +604,12 @@ void Driver::tell_founding() {
     log_info("member of a founded cell",
              {{"cell", fmt::format("{:016x}", replica.config().cell.value)},
               {"members", members_text(replica.config().members)}});
-    notify_service_manager("STATUS=serving");
     return;
   }
   std::string waiting_for = replica.waiting_for();
   if (waiting_for.empty() || waiting_for == told_waiting_for_) return;
   const std::string what = joiner_ ? "joining a cell" : "founding the cell";
   log_info(what + ": waiting", {{"for", waiting_for}});
-  notify_service_manager("STATUS=" + what + ": waiting for " + waiting_for);
   told_waiting_for_ = std::move(waiting_for);
 }
 

@@ -70,6 +70,7 @@ class Driver final : public NodeAccess, private PeerHandler {
   Verification verification() const override { return verification_; }
   const node::Node& node() const override { return node_; }
   rpc::PeerServer& peer_server() override { return peers_.server(); }
+  std::string why_away(base::NodeId member) const override;
   std::string disk_trouble() const override { return disk_.trouble(rpc::boottime_now()); }
   store::SpaceReserve::Space disk_space() const override { return disk_.space(); }
   uint64_t log_bytes() const override { return writer_->log_bytes(); }
@@ -78,6 +79,7 @@ class Driver final : public NodeAccess, private PeerHandler {
   // -- for /metrics -------------------------------------------------------------------------------
   const store::WriterThreads& writer() const { return *writer_; }
   const EventPolls& event_polls() const { return event_polls_; }
+  const rpc::UvEventPort& port() const { return loop_.port(); }
   uint64_t leader_changes() const { return leader_changes_; }
   // What turns that applied something took for it, in microseconds.
   const base::Histogram& apply_us() const { return apply_us_; }
@@ -110,7 +112,7 @@ class Driver final : public NodeAccess, private PeerHandler {
   void drain_damage(const store::Finished& finished, base::Instant now);
   void drain_verification(store::Finished& finished);
   void look_for_damage(base::Instant now);
-  void drain_reader();
+  void drain_reader(store::ReaderThread& reader);
   // The present moment, for an event that came just now; says that the node has something to
   // finish.
   base::Instant event();
@@ -171,8 +173,8 @@ class Driver final : public NodeAccess, private PeerHandler {
     store::StateQuestion question;
   };
   std::vector<RecordQuestion> unasked_;
-  std::unique_ptr<store::ReaderThread> reader_;
-  std::unique_ptr<Joiner> joiner_;  // as long as this node hasn't joined
+  std::unique_ptr<store::ReaderThread> reader_, sql_reader_;  // watchers don't wait for SQL
+  std::unique_ptr<Joiner> joiner_;                            // as long as this node hasn't joined
   uint64_t leader_changes_ = 0;
   base::Ballot last_led_;  // the last one in which somebody led, as far as known
   base::Histogram apply_us_;

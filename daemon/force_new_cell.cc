@@ -81,7 +81,7 @@ std::vector<Other> other_voters(const Config& config, const base::Config& cell) 
 
 // All that a name stands for is tried at once: the first may be silent, and the node at the second.
 kj::Promise<void> try_all(rpc::EventLoop& loop, Other& other,
-                          const kj::Array<rpc::SocketAddress>& found) {
+                          const rpc::Resolver::Addresses& found) {
   kj::Vector<kj::Promise<void>> attempts;
   for (const rpc::SocketAddress& each : found) {
     std::string why;
@@ -101,18 +101,16 @@ void try_others(std::vector<Other>& others) {
   kj::Vector<kj::Promise<void>> attempts;
   for (Other& other : others) {
     for (const rpc::Address& address : other.addresses) {
-      attempts.add(loop.timer()
-                       .timeoutAfter(kNamesFoundWithin, rpc::resolve(loop.port(), address))
-                       .then(
-                           [&loop, &other](kj::Array<rpc::SocketAddress> found) {
-                             return try_all(loop, other, found);
-                           },
-                           [&other, address](kj::Exception&& error) {
-                             other.unknown =
-                                 fmt::format("{} can't be looked up now ({})", address.text(),
-                                             error.getDescription().cStr());
-                             return kj::Promise<void>(kj::READY_NOW);
-                           }));
+      attempts.add(
+          loop.timer()
+              .timeoutAfter(kNamesFoundWithin, loop.port().resolver().resolve(address))
+              .then([&loop, &other](
+                        rpc::Resolver::Addresses found) { return try_all(loop, other, found); },
+                    [&other, address](kj::Exception&& error) {
+                      other.unknown = fmt::format("{} can't be looked up now ({})", address.text(),
+                                                  error.getDescription().cStr());
+                      return kj::Promise<void>(kj::READY_NOW);
+                    }));
     }
   }
   kj::joinPromises(attempts.releaseAsArray()).wait(loop.wait_scope());

@@ -3,12 +3,12 @@
 #include <microhttpd.h>
 #include <uv.h>
 
+#include <list>
 #include <optional>
 #include <utility>
 
 #include "lockcore/base/assert.h"
 #include "rpc/fd_watcher.h"
-#include "rpc/listener.h"
 
 namespace holdfast::daemon {
 namespace {
@@ -37,18 +37,17 @@ MHD_Result send(MHD_Connection* connection, HttpAnswer answer) {
 }  // namespace
 
 struct HttpServer::Impl {
-  Impl(rpc::UvEventPort& port, kj::AutoCloseFd listening, Handler handle)
-      : handler(std::move(handle)), timer(new uv_timer_t) {
+  Impl(rpc::UvEventPort& port, Handler handle) : handler(std::move(handle)), timer(new uv_timer_t) {
     HF_ASSERT(uv_timer_init(&port.uv(), timer) == 0);
     timer->data = this;
-    daemon =
-        MHD_start_daemon(MHD_USE_EPOLL, 0, nullptr, nullptr, &Impl::on_request, this,  //
-                         MHD_OPTION_LISTEN_SOCKET, listening.release(),     // the library closes it
-                         MHD_OPTION_CONNECTION_LIMIT, kMaxHttpConnections,  //
-                         MHD_OPTION_PER_IP_CONNECTION_LIMIT, kMaxHttpConnectionsPerAddress,
-                         MHD_OPTION_CONNECTION_TIMEOUT, kHttpTimeoutS,              //
-                         MHD_OPTION_CONNECTION_MEMORY_LIMIT, kHttpConnectionBytes,  //
-                         MHD_OPTION_END);
+    // The library doesn't accept by itself: at its limit it stops listening, and may never go on.
+    daemon = MHD_start_daemon(MHD_USE_EPOLL | MHD_USE_NO_LISTEN_SOCKET, 0, nullptr, nullptr,
+                              &Impl::on_request, this,                                   //
+                              MHD_OPTION_NOTIFY_CONNECTION, &Impl::on_connection, this,  //
+                              MHD_OPTION_CONNECTION_LIMIT, 2 * kMaxHttpConnections,      //
+                              MHD_OPTION_CONNECTION_TIMEOUT, kHttpTimeoutS,              //
+                              MHD_OPTION_CONNECTION_MEMORY_LIMIT, kHttpConnectionBytes,  //
+                              MHD_OPTION_END);
     HF_ASSERT(daemon != nullptr);
     const int epoll = MHD_get_daemon_info(daemon, MHD_DAEMON_INFO_EPOLL_FD)->epoll_fd;
     watcher.emplace(port.uv(), epoll, [this](int, int) { run(); });
@@ -75,6 +74,25 @@ struct HttpServer::Impl {
         timer, [](uv_timer_t* due) { static_cast<Impl*>(due->data)->run(); }, ms, 0);
   }
 
+  void serve(kj::AutoCloseFd socket) {
+    rpc::SocketAddress peer{.length = sizeof peer.storage};
+    if (getpeername(socket, reinterpret_cast<sockaddr*>(&peer.storage), &peer.length) != 0) return;
+    if (open.size() >= kMaxHttpConnections) {
+      shutdown(MHD_get_connection_info(open.front(), MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd,
+               SHUT_RDWR);
+      open.pop_front();
+    }
+    MHD_add_connection(daemon, socket.release(), peer.get(), peer.length);  // which closes it
+    run();
+  }
+
+  static void on_connection(void* self, MHD_Connection* connection, void**,
+                            MHD_ConnectionNotificationCode code) noexcept {
+    std::list<MHD_Connection*>& open = static_cast<Impl*>(self)->open;
+    open.remove(connection);
+    if (code == MHD_CONNECTION_NOTIFY_STARTED) open.push_back(connection);
+  }
+
   // The library calls this when it has read the headers, and again for the body and at the end.
   // What is answered at the first call ends the connection, so that no body need be read.
   static MHD_Result on_request(void* self, MHD_Connection* connection, const char* path,
@@ -87,6 +105,7 @@ struct HttpServer::Impl {
     }
     if (std::exchange(*seen, self) == nullptr) return MHD_YES;
     if (*body_bytes != 0) return MHD_NO;  // hangs up: there is nothing to be told here
+    on_connection(self, connection, nullptr, MHD_CONNECTION_NOTIFY_STARTED);  // as good as new
     const HttpRequest request{path, is_asked(connection, kVerbose)};
     return send(connection, static_cast<Impl*>(self)->handler(request));
   }
@@ -94,11 +113,15 @@ struct HttpServer::Impl {
   const Handler handler;
   uv_timer_t* const timer;  // freed in its close callback
   MHD_Daemon* daemon = nullptr;
+  std::list<MHD_Connection*> open;  // by their last request
   std::optional<rpc::FdWatcher> watcher;
 };
 
-HttpServer::HttpServer(rpc::UvEventPort& port, const rpc::Address& address, Handler handler)
-    : impl_(std::make_unique<Impl>(port, rpc::open_listening_socket(address), std::move(handler))) {
+HttpServer::HttpServer(rpc::UvEventPort& port, Handler handler)
+    : impl_(std::make_unique<Impl>(port, std::move(handler))) {}
+
+void HttpServer::serve(kj::AutoCloseFd socket) {
+  impl_->serve(kj::mv(socket));
 }
 
 HttpServer::~HttpServer() = default;

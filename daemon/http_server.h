@@ -16,10 +16,8 @@
 
 namespace holdfast::daemon {
 
-// Whoever comes above the first waits until one ends; above the second, he is hung up on. One
-// address can't keep all others out.
+// One more ends the connection that has gone longest without a request: a probe always gets in.
 constexpr unsigned kMaxHttpConnections = 64;
-constexpr unsigned kMaxHttpConnectionsPerAddress = 32;
 constexpr unsigned kHttpTimeoutS = 5;                      // without a byte in either direction
 constexpr size_t kHttpConnectionBytes = size_t{8} * 1024;  // for a request's line and headers
 
@@ -38,10 +36,11 @@ class HttpServer {
  public:
   using Handler = std::function<HttpAnswer(const HttpRequest&)>;
 
-  // Listens, or throws kj::Exception with a sentence for people. GET and HEAD come to the handler,
-  // everything else is refused.
-  HttpServer(rpc::UvEventPort& port, const rpc::Address& address, Handler handler);
+  // GET and HEAD come to the handler, everything else is refused.
+  HttpServer(rpc::UvEventPort& port, Handler handler);
   ~HttpServer();  // closes all connections
+
+  void serve(kj::AutoCloseFd socket);  // one that was accepted
 
  private:
   struct Impl;

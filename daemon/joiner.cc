@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "daemon/log.h"
-#include "daemon/reach.h"
 #include "rpc/connection.h"
 #include "rpc/convert.h"
 #include "rpc/dial.h"
@@ -96,7 +95,7 @@ std::string Joiner::State::find_obstacle(wire::NodeStatus::Reader status,
   for (auto member : status.getMembers()) {
     std::string why;
     const auto known = rpc::parse_address(member.getAddress().cStr(), why);
-    if (!known || reach_of(*known) == Reach::kAnybody || !is_elsewhere(address)) continue;
+    if (!known || reach_of(*known) == rpc::Reach::kAnybody || !is_elsewhere(address)) continue;
     return "the cell knows node " + std::to_string(member.getId()) + " at " + known->text() +
            ", where this one would find itself. Tell it where others reach that node: `lockctl "
            "member update " +

@@ -4,9 +4,11 @@
 #include <fmt/format.h>
 #include <kj/encoding.h>
 #include <kj/exception.h>
-#include <spdlog/sinks/stdout_sinks.h>
+#include <spdlog/sinks/base_sink.h>
 #include <spdlog/spdlog.h>
+#include <unistd.h>
 
+#include "daemon/log_writer.h"
 #include "rpc/uv_event_port.h"
 
 namespace holdfast::daemon {
@@ -69,14 +71,22 @@ std::string json_payload(std::string_view message, LogFields fields) {
   return {line.begin() + 1, line.end() - 1};  // without its braces: the pattern has them
 }
 
+class LineSink final : public spdlog::sinks::base_sink<std::mutex> {
+  void sink_it_(const spdlog::details::log_msg& message) override {
+    spdlog::memory_buf_t line;
+    formatter_->format(message, line);
+    write_log_line({line.data(), line.size()});
+  }
+  void flush_() override {}
+};
+
 }  // namespace
 
 void start_logging(LogLevel level, LogFormat format) {
   format_in_use = format;
-  auto logger = spdlog::stderr_logger_st("holdfastd");
+  auto logger = std::make_shared<spdlog::logger>("holdfastd", std::make_shared<LineSink>());
   logger->set_pattern(format == LogFormat::kJson ? kJsonPattern : kTextPattern,
                       spdlog::pattern_time_type::utc);
-  logger->flush_on(spdlog::level::trace);
   spdlog::set_default_logger(std::move(logger));
   set_log_level(level);
 }
@@ -85,9 +95,18 @@ void set_log_level(LogLevel level) {
   spdlog::set_level(to_spdlog(level));
 }
 
+void end_process(int status) {
+  finish_log();
+  _exit(status);
+}
+
 void log(LogLevel level, std::string_view message, LogFields fields) {
   spdlog::logger* logger = spdlog::default_logger_raw();
   if (!logger->should_log(to_spdlog(level))) return;
+  if (const uint64_t dropped = take_untold_drops()) {
+    log_warn("lines of the log were dropped: nobody read them",
+             {{"count", std::to_string(dropped)}});
+  }
   logger->log(to_spdlog(level), format_in_use == LogFormat::kJson ? json_payload(message, fields)
                                                                   : text_payload(message, fields));
 }

@@ -26,6 +26,9 @@ using LogFields = std::initializer_list<LogField>;
 void start_logging(LogLevel level, LogFormat format);
 void set_log_level(LogLevel level);
 
+// Without running destructors, but with the last lines of the log.
+[[noreturn]] void end_process(int status);
+
 void log(LogLevel level, std::string_view message, LogFields fields = {});
 inline void log_info(std::string_view message, LogFields fields = {}) {
   log(LogLevel::kInfo, message, fields);

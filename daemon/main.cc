@@ -1,6 +1,8 @@
 // holdfastd: one node of a cell.
+#include <fcntl.h>
 #include <unistd.h>
 
+#include <csignal>
 #include <cstdio>
 #include <exception>
 
@@ -24,13 +26,25 @@ void keep_free_memory_a_while() {
 #endif
 }
 
+// A closed one would be given to the next file that is opened, and the log would be written there.
+void open_standard_streams() {
+  for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; ++fd) {
+    if (fcntl(fd, F_GETFD) < 0) open("/dev/null", O_RDWR);
+  }
+}
+
 }  // namespace
 
 int main(int argc, char** argv) try {
+  std::signal(SIGHUP, SIG_IGN);  // the configuration is about to be read anyway
+  open_standard_streams();
   keep_free_memory_a_while();
   auto read = [&] { return read_configuration(argc, argv, environ); };
   Invocation invocation = read();
   if (invocation.action == Invocation::Action::kServe) return serve(invocation.config, read);
+  for (const std::string& warning : invocation.config.warnings) {
+    std::fprintf(stderr, "holdfastd: warning: %s\n", warning.c_str());
+  }
   bool failed = invocation.action == Invocation::Action::kFail;
   std::fputs(invocation.text.c_str(), failed ? stderr : stdout);
   return invocation.exit_code;

@@ -4,10 +4,15 @@
 #include <sys/statvfs.h>
 
 #include <algorithm>
+#include <limits>
 #include <map>
 #include <string_view>
 #include <utility>
 
+#include <fmt/format.h>
+
+#include "daemon/backup_note.h"
+#include "daemon/log_writer.h"
 #include "daemon/process_metrics.h"
 #include "lockcore/base/limits.h"
 #include "rpc/holdfast.capnp.h"
@@ -19,6 +24,46 @@ constexpr Buckets kCommands{1, 0, 12};
 constexpr Buckets kSecondsOfMs{1e3, 0, 26};        // 1 ms to 19 h
 constexpr Buckets kSecondsOfApplying{1e6, 0, 20};  // 1 µs to 1 s
 static_assert(base::kMaxBatchCommands <= 1 << kCommands.last);
+
+// Their counters are there from the start: a rate needs a value from before the first refusal.
+constexpr const char* kLimitNames[] = {"ackRangesPerClient",
+                                       "answerBytes",
+                                       "answerBytesPerClient",
+                                       "answers",
+                                       "answersPerClient",
+                                       "checkpointsPerCommand",
+                                       "clients",
+                                       "diskSpace",
+                                       "expirationsPerCommand",
+                                       "holds",
+                                       "holdsPerLease",
+                                       "keyBytes",
+                                       "keys",
+                                       "leases",
+                                       "locksPerAcquire",
+                                       "members",
+                                       "pendingBytes",
+                                       "pendingCommands",
+                                       "pendingReads",
+                                       "pendingRenewals",
+                                       "policies",
+                                       "quotaBytes",
+                                       "quotaLeases",
+                                       "quotaLocks",
+                                       "quotaWaiters",
+                                       "recordReads",
+                                       "removedMembers",
+                                       "renewalsPerCall",
+                                       "sequenceNumbers",
+                                       "sqlMemory",
+                                       "sqlSeconds",
+                                       "sqlSteps",
+                                       "txnAnswerBytes",
+                                       "txnBytes",
+                                       "txnOperations",
+                                       "valueBytes",
+                                       "voters",
+                                       "waitersPerLock"};
 
 // Ids, slots and counters: exact up to 2^53.
 template <class Tag>
@@ -66,6 +111,9 @@ void Metrics::add_consensus(MetricPage& page) const {
   const node::Node& node = driver_.node();
   const paxos::Replica& replica = node.replica();
   const base::Member* self = replica.config().find(node.hello().node);
+  page.gauge("cell_info", "The cell's id, as a label; empty until it is founded.");
+  const base::CellId cell = replica.config().cell;
+  page.add({{"cell", cell ? fmt::format("{:016x}", cell.value) : ""}}, 1);
   page.gauge("is_leader", "1: this node leads, and answers clients.", node.active());
   page.gauge("has_leader", "1: this node knows who leads.", static_cast<bool>(replica.leader()));
   page.gauge("is_voter", "1: this node is a voter of a founded cell; 0: it learns, or waits.",
@@ -100,6 +148,10 @@ void Metrics::add_speed(MetricPage& page) const {
   page.histogram("apply_seconds",
                  "Applying the chosen slots of one turn of the loop, and what follows from it.")
       .add({}, driver_.apply_us(), kSecondsOfApplying);
+  page.histogram("loop_turn_seconds", "What the loop did between two looks at its sockets.")
+      .add({}, driver_.port().turn_us(), kSecondsOfUs);
+  page.counter("loop_stalls_total", "Turns of the loop that took 50 ms or more.",
+               number(driver_.port().stalls()));
 }
 
 void Metrics::add_peers(MetricPage& page) const {
@@ -134,6 +186,9 @@ void Metrics::add_locks(MetricPage& page) const {
   page.gauge("locks", "Locks that are held, waited for or delayed.", number(counts.locks));
   page.gauge("holds", "Holds of locks.", number(counts.holds));
   page.gauge("waiters", "Requests that wait for a lock.", number(counts.waiters));
+  const auto since_ms = table.oldest_wait_since_ms();
+  page.gauge("oldest_wait_seconds", "How long the oldest of them has waited; 0: none waits.",
+             since_ms ? number(driver_.node().age_ms(*since_ms, rpc::boottime_now())) / 1e3 : 0);
   page.gauge("keys", "Keys.", number(counts.keys));
   page.gauge("clients", "Clients that are registered.", number(counts.clients));
   page.counter("lease_renewals_total", "Leases renewed by this node, as leader.",
@@ -173,8 +228,11 @@ void Metrics::add_clients(MetricPage& page) const {
   page.gauge("connections", "Connections of clients and peers.", number(server_.counts().open));
   page.counter("rejected_total", "What was refused or cut off because a limit was reached.")
       .add({{"limit", "connections"}}, number(server_.counts().rejected_total))
+      .add({{"limit", "messageBytes"}}, number(server_.counts().oversized_total))
       .add({{"limit", "unreadAnswers"}}, number(server_.counts().slow_total));
-  for (const auto& [limit, count] : calls.limits()) page.add({{"limit", limit}}, number(count));
+  auto limits = calls.limits();
+  for (const char* name : kLimitNames) limits.try_emplace(name, 0);
+  for (const auto& [limit, count] : limits) page.add({{"limit", limit}}, number(count));
 
   page.gauge("watchers", "Calls that wait for events: a watch is one after the other.",
              number(driver_.event_polls().size()));
@@ -194,6 +252,8 @@ void Metrics::add_storage(MetricPage& page) const {
   page.gauge("disk_space_short",
              "1: the disk is nearly full, and nothing can be added until there is room again.",
              driver_.disk_space().is_short);
+  page.gauge("last_backup_age_seconds", "Since a backup was last read from this node; +Inf: never.",
+             seconds_since_backup(data_dir_).value_or(std::numeric_limits<double>::infinity()));
   struct statvfs disk {};
   if (statvfs(data_dir_.c_str(), &disk) != 0) return;
   const uint64_t free = uint64_t{disk.f_bavail} * disk.f_frsize;
@@ -213,6 +273,9 @@ void Metrics::add_trouble(MetricPage& page) const {
                number(verification.damaged));
   page.counter("verifications_total", "How often every page and row was looked at.",
                number(verification.finished));
+  page.counter("log_lines_dropped_total",
+               "Lines of the log that were dropped because nobody read them.",
+               number(dropped_log_lines()));
   page.gauge("mending", "1: this node doesn't vote until others have told it what damage cost it.",
              replica.mending().has_value());
   page.gauge("disk_stalled", "1: a write has been under way for too long.",

@@ -11,6 +11,7 @@
 #include <variant>
 #include <vector>
 
+#include "daemon/answer_queue.h"
 #include "daemon/call_stats.h"
 #include "daemon/calls.h"
 #include "lockcore/node/node.h"
@@ -67,6 +68,7 @@ class NodeAccess {
   virtual void verify() = 0;
   virtual Verification verification() const = 0;
 
+  AnswerQueue& answers() { return answers_; }
   CallStats& call_stats() { return call_stats_; }
   const CallStats& call_stats() const { return call_stats_; }
 
@@ -82,6 +84,8 @@ class NodeAccess {
   virtual void forget_record(uint64_t name) = 0;
   // Those who wait for events.
   virtual EventPolls& event_polls() = 0;
+  // Why there is no link with this member; empty: there is one.
+  virtual std::string why_away(base::NodeId) const { return {}; }
   // What is wrong with this node's disk, in words, and how much room it has.
   virtual std::string disk_trouble() const { return {}; }
   virtual store::SpaceReserve::Space disk_space() const { return {}; }
@@ -95,6 +99,7 @@ class NodeAccess {
  private:
   uint64_t last_connection_ = 0;
   CallStats call_stats_;
+  AnswerQueue answers_;
   const std::shared_ptr<bool> is_alive_ = std::make_shared<bool>(true);
   const std::shared_ptr<const bool> alive_ = is_alive_;
 };

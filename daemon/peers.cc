@@ -110,6 +110,11 @@ void Peers::send(base::NodeId to, paxos::Message message) {
   if (found != peers_.end() && found->second.link) found->second.link->send(std::move(message));
 }
 
+std::string Peers::trouble_with(base::NodeId id) const {
+  const auto found = peers_.find(id);
+  return found != peers_.end() && found->second.link ? found->second.link->trouble() : "";
+}
+
 void Peers::flush() {
   for (auto& [id, peer] : peers_) {
     if (peer.link) peer.link->flush();

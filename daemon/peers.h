@@ -48,6 +48,7 @@ class Peers {
   // What is sent goes out with the next flush(), which doesn't wait for the turn's end.
   void send(base::NodeId to, paxos::Message message);
   void flush();
+  std::string trouble_with(base::NodeId id) const;  // why it can't be dialled; empty: it can
   // The receiving end, to which the RPC server hands Holdfast.peer().
   rpc::PeerServer& server() { return *server_; }
 

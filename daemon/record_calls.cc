@@ -53,8 +53,9 @@ store::EventsQuery query_of(wire::Cell::EventsParams::Reader asked) {
 // Lives in the promise that the RPC system holds, as every call does (calls.h).
 class EventsCall final : public Call, private EventPoll {
  public:
-  EventsCall(kj::PromiseFulfiller<void>& fulfiller, NodeAccess& access, EventsContext context)
-      : fulfiller_(fulfiller), access_(access), context_(context) {
+  EventsCall(kj::PromiseFulfiller<void>& fulfiller, NodeAccess& access, AnswerLane lane,
+             EventsContext context)
+      : fulfiller_(fulfiller), access_(access), lane_(std::move(lane)), context_(context) {
     auto asked = context.getParams();
     query_ = query_of(asked);
     from_now_ = asked.getFromNow();
@@ -91,8 +92,15 @@ class EventsCall final : public Call, private EventPoll {
   void on_due() override { guarded_look(); }
 
   // An exception is the caller's to hear, as it would be from a method of the server.
+  void in_turn(std::function<void()> work) {
+    auto ticket = access_.answers().add(lane_, [this, work = std::move(work)] {
+      fulfiller_.rejectIfThrows(work);
+      return answer_bytes_;
+    });
+    if (ticket != nullptr) ticket_ = std::move(ticket);
+  }
   void guarded_look() {
-    fulfiller_.rejectIfThrows([this] { look(); });
+    in_turn([this] { look(); });
   }
 
   void look() {
@@ -126,12 +134,12 @@ class EventsCall final : public Call, private EventPoll {
   void read_record() {
     reading_ = access_.ask_record(query_, [this](store::StateAnswer&& answered) {
       reading_ = 0;
-      fulfiller_.rejectIfThrows([&] { take(std::move(answered)); });
+      in_turn([this, page = std::move(answered)] { take(page); });
     });
     if (reading_ == 0) refuse(too_many_read());
   }
 
-  void take(store::StateAnswer&& answered) {
+  void take(const store::StateAnswer& answered) {
     if (const auto* error = std::get_if<base::Error>(&answered)) return refuse(*error);
     const auto& page = std::get<store::EventsPage>(answered);
     if (query_.after && query_.after < page.pruned_through) {
@@ -143,6 +151,7 @@ class EventsCall final : public Call, private EventPoll {
   void answer(const base::EventRows& events, base::Revision upto) {
     size_t words = 64;
     for (const base::EventRow& event : events) words += rpc::wire_bytes(event) / 8;
+    answer_bytes_ = words * sizeof(capnp::word);
     auto results = context_.getResults(capnp::MessageSize{words, 0});
     auto list = results.initEvents(static_cast<unsigned>(events.size()));
     for (unsigned i = 0; i < events.size(); ++i) rpc::fill_event(events[i], list[i]);
@@ -159,6 +168,9 @@ class EventsCall final : public Call, private EventPoll {
   kj::PromiseFulfiller<void>& fulfiller_;
   NodeAccess& access_;
   const std::shared_ptr<const bool> alive_ = access_.alive();
+  const AnswerLane lane_;
+  AnswerQueue::Ticket ticket_;
+  size_t answer_bytes_ = 0;
   EventsContext context_;
   store::EventsQuery query_;
   bool from_now_ = false;
@@ -246,9 +258,9 @@ class SqlCall final : public Call {
 
 }  // namespace
 
-kj::Promise<void> answer_events(NodeAccess& access, EventsContext context) {
+kj::Promise<void> answer_events(NodeAccess& access, const AnswerLane& lane, EventsContext context) {
   context.allowCancellation();
-  return kj::newAdaptedPromise<void, EventsCall>(access, context);
+  return kj::newAdaptedPromise<void, EventsCall>(access, lane, context);
 }
 
 kj::Promise<void> answer_sql(NodeAccess& access, SqlContext context) {

@@ -5,7 +5,7 @@
 #include <capnp/capability.h>
 #include <kj/async.h>
 
-#include "daemon/node_access.h"
+#include "daemon/read_call.h"
 #include "rpc/holdfast.capnp.h"
 
 namespace holdfast::daemon {
@@ -13,7 +13,7 @@ namespace holdfast::daemon {
 using EventsContext = capnp::CallContext<wire::Cell::EventsParams, wire::Cell::EventsResults>;
 using SqlContext = capnp::CallContext<wire::Cell::SqlParams, wire::Cell::SqlResults>;
 
-kj::Promise<void> answer_events(NodeAccess& access, EventsContext context);
+kj::Promise<void> answer_events(NodeAccess& access, const AnswerLane& lane, EventsContext context);
 kj::Promise<void> answer_sql(NodeAccess& access, SqlContext context);
 
 }  // namespace holdfast::daemon

@@ -20,15 +20,17 @@
 #include "daemon/force_new_cell.h"
 #include "daemon/health.h"
 #include "daemon/http_server.h"
+#include "daemon/listeners.h"
 #include "daemon/log.h"
+#include "daemon/log_writer.h"
 #include "daemon/metrics.h"
+#include "daemon/readiness.h"
 #include "daemon/sd_notify.h"
 #include "daemon/signals.h"
 #include "daemon/sockets.h"
 #include "daemon/store.h"
 #include "lockcore/store/new_cell.h"
 #include "rpc/connection.h"
-#include "rpc/listener.h"
 
 namespace holdfast::daemon {
 namespace {
@@ -62,25 +64,14 @@ rpc::ServerLimits server_limits() {
   return limits;
 }
 
-std::vector<kj::Own<rpc::Listener>> listen(rpc::EventLoop& loop, const Config& config,
-                                           rpc::Server& server, Throttle& throttle) {
-  std::vector<kj::Own<rpc::Listener>> listeners;
-  for (const rpc::Address& address : config.listen) {
-    bool is_unix = address.kind == rpc::Address::Kind::kUnix;
-    if (is_unix) make_socket_directory(address.host);
-    auto on_accept = [&server](kj::Own<rpc::BufferedStream> stream, std::string peer) {
-      server.serve(kj::mv(stream), std::move(peer));
-    };
-    try {
-      listeners.push_back(
-          rpc::Listener::listen(loop.port(), address, on_accept, log_notices(throttle)));
-    } catch (const kj::Exception& exception) {
-      throw ListenError(exception.getDescription().cStr());
-    }
-    if (is_unix) open_socket_to_group(address.host);
-    log_info("listening", {{"address", address.text()}});
+std::vector<rpc::Address> other_nodes(const Config& config, const base::Config& cell) {
+  std::vector<rpc::Address> others = config.join;
+  for (const base::Member& member : cell.members.empty() ? config.cluster : cell.members) {
+    std::string why;
+    const auto address = rpc::parse_address(member.address, why);
+    if (address && member.id != config.id) others.push_back(*address);
   }
-  return listeners;
+  return others;
 }
 
 // What there is to read over HTTP.
@@ -95,17 +86,13 @@ HttpAnswer answer(const HttpRequest& request, const Driver& driver, const Metric
   return {404, "not here: there are /metrics, /livez and /readyz\n"};
 }
 
-std::unique_ptr<HttpServer> serve_http(rpc::EventLoop& loop, const rpc::Address& address,
-                                       const Driver& driver, const Metrics& metrics) {
-  try {
-    auto server = std::make_unique<HttpServer>(
-        loop.port(), address,
-        [&](const HttpRequest& request) { return answer(request, driver, metrics); });
-    log_info("serving HTTP", {{"address", address.text()}});
-    return server;
-  } catch (const kj::Exception& exception) {
-    throw ListenError(exception.getDescription().cStr());
+void reload(const Invocation& again) {
+  if (again.action == Invocation::Action::kFail) {
+    return log_error("the configuration can't be reread", {{"reason", again.text}});
   }
+  set_log_level(LogLevel::kInfo);  // whatever it was and will be, this is told
+  log_info("reread the configuration: the log level is now in effect");
+  set_log_level(again.config.log_level);
 }
 
 enum class Ended { kStopped, kToMend, kToFound };
@@ -119,17 +106,7 @@ Outcome serve_until_ended(rpc::EventLoop& loop, const Config& config, OpenedStor
                           const std::function<Invocation()>& reread, Verification& verification) {
   auto ended = kj::newPromiseAndFulfiller<Ended>();
   Signals signals(
-      loop.uv(), [&] { ended.fulfiller->fulfill(Ended::kStopped); },
-      [&] {
-        Invocation again = reread();
-        if (again.action == Invocation::Action::kFail) {
-          log_error("the configuration can't be reread", {{"reason", again.text}});
-          return;
-        }
-        set_log_level(LogLevel::kInfo);  // whatever it was and will be, this is told
-        log_info("reread the configuration: the log level is now in effect");
-        set_log_level(again.config.log_level);
-      });
+      loop.uv(), [&] { ended.fulfiller->fulfill(Ended::kStopped); }, [&] { reload(reread()); });
   Throttle throttle(kRepeatServerNotices);
   // Destroyed in the opposite order: nobody is let in any more, connections and links are closed,
   // so that followers elect at once, and then the writers finish what was handed to them.
@@ -147,11 +124,31 @@ Outcome serve_until_ended(rpc::EventLoop& loop, const Config& config, OpenedStor
         return service.bootstrap(std::move(connection));
       },
       log_notices(throttle), server_limits());
-  auto listeners = listen(loop, config, server, throttle);
+  std::optional<ListenError> failed;
+  const auto fail = [&](const std::string& why) {
+    failed.emplace(why);
+    ended.fulfiller->fulfill(Ended::kStopped);
+  };
+  const auto serve_rpc = [&](kj::AutoCloseFd socket, std::string peer) {
+    server.serve(kj::heap<rpc::BufferedStream>(loop.port(), kj::mv(socket)), std::move(peer));
+  };
+  const auto others = [&] { return other_nodes(config, driver.node().replica().config()); };
+  Listeners listeners(loop.port(), "listening", config.listen,
+                      {serve_rpc, log_notices(throttle), fail, others});
   const Metrics metrics(driver, server, config.data_dir);
-  const auto http = config.http ? serve_http(loop, *config.http, driver, metrics) : nullptr;
-  notify_service_manager("READY=1");
+  HttpServer http(loop.port(),
+                  [&](const HttpRequest& request) { return answer(request, driver, metrics); });
+  const auto serve_http = [&](kj::AutoCloseFd socket, const std::string&) {
+    http.serve(kj::mv(socket));
+  };
+  Listeners of_http(loop.port(), "serving HTTP",
+                    config.http ? std::vector{*config.http} : std::vector<rpc::Address>(),
+                    {serve_http, log_notices(throttle), fail});
+  auto reporting =
+      report_readiness(loop.timer(), driver.node(), listeners).eagerlyEvaluate(nullptr);
   outcome.how = ended.promise.wait(loop.wait_scope());
+  reporting = nullptr;
+  if (failed) throw ListenError(*failed);
 
   if (outcome.how == Ended::kStopped) {
     log_info("stopping");
@@ -176,7 +173,7 @@ void serve_until_stopped(const Config& config, const std::function<Invocation()>
     rpc::EventLoop loop;
     const Outcome outcome =
         serve_until_ended(loop, again, open_configured(again), reread, verification);
-    if (outcome.how == Ended::kStopped) return;
+    if (outcome.how == Ended::kStopped || Signals::stop_was_asked()) return;
     alarm(0);
     if (outcome.how == Ended::kToFound) {
       log_info("the new cell begins above the revisions of those that gave way to it",
@@ -193,7 +190,11 @@ void serve_until_stopped(const Config& config, const std::function<Invocation()>
 }  // namespace
 
 int serve(const Config& config, const std::function<Invocation()>& reread) {
+  std::signal(SIGPIPE, SIG_IGN);  // a reader that went away is an error of the write, not our end
+  // What an operator asked for isn't broken off with status 0.
+  if (!config.give_up_cell && !config.force_new_cell) catch_signals();
   start_logging(config.log_level, config.log_format);
+  KJ_DEFER(finish_log());
   LibraryLog library_log;
   end_on_bus_errors();
   umask(0077);  // the directory holds the secrets of leases
@@ -203,13 +204,17 @@ int serve(const Config& config, const std::function<Invocation()>& reread) {
                         {"id", std::to_string(config.id.value)},
                         {"name", config.name},
                         {"data_dir", config.data_dir}});
+  for (const std::string& warning : config.warnings) log_warn(warning);
   raise_descriptor_limit();
   try {
     if (config.give_up_cell) {
       give_up_cell(config);
       return kExitDone;
     }
-    if (config.force_new_cell) force_new_cell(config, open_store(config));
+    if (config.force_new_cell) {
+      force_new_cell(config, open_store(config));
+      catch_signals();
+    }
     serve_until_stopped(config, reread);
     log_info("stopped");
     return kExitDone;

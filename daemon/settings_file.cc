@@ -17,7 +17,7 @@ namespace {
 
 // What is wrong with the type of this value; empty: it was put into `given`.
 std::string take_value(const Setting& setting, const toml::node& node, Given& given) {
-  if (setting.kind == SettingKind::kNumber) {
+  if (setting.kind == SettingKind::kNumber && !node.is_string()) {
     if (!node.is_integer())
       return fmt::format("must be a whole number, such as {} = 1", setting.key);
     given.values.push_back(std::to_string(node.as_integer()->get()));

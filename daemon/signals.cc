@@ -1,53 +1,60 @@
 #include "daemon/signals.h"
 
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#include <atomic>
+#include <cerrno>
 #include <csignal>
 
+#include "daemon/exit_codes.h"
 #include "lockcore/base/assert.h"
 
 namespace holdfast::daemon {
+namespace {
 
-struct Signals::Handles {
-  uv_signal_t terminate, interrupt, hang_up;
-  std::function<void()> stop, reload;
-  int open = 3;
+int signal_bell = -1;  // an eventfd
+std::atomic<bool> loop_takes_signals{false}, stop_asked{false}, reload_asked{false};
 
-  static void on_signal(uv_signal_t* handle, int number) {
-    auto& self = *static_cast<Handles*>(handle->data);
-    if (number == SIGHUP) {
-      self.reload();
-      return;
-    }
-    // Back to what they do by default: a second one doesn't wait for the loop's next turn.
-    uv_signal_stop(&self.terminate);
-    uv_signal_stop(&self.interrupt);
-    self.stop();
+void on_signal(int number) {
+  const int saved = errno;
+  if (number == SIGHUP) {
+    reload_asked = true;
+  } else {
+    stop_asked = true;
+    if (!loop_takes_signals) _exit(kExitDone);
+    std::signal(SIGTERM, SIG_DFL);
+    std::signal(SIGINT, SIG_DFL);
   }
-  static void on_close(uv_handle_t* handle) {
-    auto* self = static_cast<Handles*>(handle->data);
-    if (--self->open == 0) delete self;
-  }
-  void start(uv_loop_t& loop, uv_signal_t& handle, int number) {
-    HF_ASSERT(uv_signal_init(&loop, &handle) == 0);
-    handle.data = this;
-    HF_ASSERT(uv_signal_start(&handle, on_signal, number) == 0);
-    uv_unref(reinterpret_cast<uv_handle_t*>(&handle));
-  }
-};
+  eventfd_write(signal_bell, 1);
+  errno = saved;
+}
+
+}  // namespace
+
+void catch_signals() {
+  signal_bell = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+  HF_ASSERT(signal_bell >= 0);
+  for (const int number : {SIGTERM, SIGINT, SIGHUP}) std::signal(number, on_signal);
+}
 
 Signals::Signals(uv_loop_t& loop, std::function<void()> stop, std::function<void()> reload)
-    : handles_(new Handles) {
-  std::signal(SIGPIPE, SIG_IGN);
-  handles_->stop = std::move(stop);
-  handles_->reload = std::move(reload);
-  handles_->start(loop, handles_->terminate, SIGTERM);
-  handles_->start(loop, handles_->interrupt, SIGINT);
-  handles_->start(loop, handles_->hang_up, SIGHUP);
+    : watcher_(loop, signal_bell, [stop = std::move(stop), reload = std::move(reload)](int, int) {
+        eventfd_t rings = 0;
+        eventfd_read(signal_bell, &rings);
+        if (reload_asked.exchange(false)) reload();
+        if (stop_asked) stop();
+      }) {
+  watcher_.watch(UV_READABLE);
+  loop_takes_signals = true;
 }
 
 Signals::~Signals() {
-  for (uv_signal_t* handle : {&handles_->terminate, &handles_->interrupt, &handles_->hang_up}) {
-    uv_close(reinterpret_cast<uv_handle_t*>(handle), Handles::on_close);
-  }
+  loop_takes_signals = false;
+}
+
+bool Signals::stop_was_asked() {
+  return stop_asked;
 }
 
 }  // namespace holdfast::daemon

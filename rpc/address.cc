@@ -1,17 +1,15 @@
 #include "rpc/address.h"
 
 #include <arpa/inet.h>
-#include <kj/debug.h>
-#include <kj/vector.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <sys/un.h>
+#include <unistd.h>
 
+#include <algorithm>
 #include <charconv>
 #include <cstddef>
 #include <cstring>
-#include <memory>
-#include <utility>
 
 namespace holdfast::rpc {
 
@@ -26,95 +24,25 @@ std::optional<uint16_t> parse_port(std::string_view text) {
   return port;
 }
 
-// A host that is a number, or a path: no resolver needed.
-std::optional<SocketAddress> numeric(const Address& address) {
-  SocketAddress out;
-  if (address.kind == Address::Kind::kUnix) {
-    auto& to = reinterpret_cast<sockaddr_un&>(out.storage);
-    to.sun_family = AF_UNIX;
-    KJ_REQUIRE(address.host.size() < sizeof to.sun_path);  // parse_address() saw to it
-    std::memcpy(to.sun_path, address.host.data(), address.host.size());
-    out.length = static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + address.host.size() + 1);
-    return out;
-  }
-  auto& v4 = reinterpret_cast<sockaddr_in&>(out.storage);
-  if (inet_pton(AF_INET, address.host.c_str(), &v4.sin_addr) == 1) {
-    v4.sin_family = AF_INET;
-    v4.sin_port = htons(address.port);
-    out.length = sizeof v4;
-    return out;
-  }
-  auto& v6 = reinterpret_cast<sockaddr_in6&>(out.storage);
-  if (inet_pton(AF_INET6, address.host.c_str(), &v6.sin6_addr) == 1) {
-    v6.sin6_family = AF_INET6;
-    v6.sin6_port = htons(address.port);
-    out.length = sizeof v6;
-    return out;
-  }
-  return std::nullopt;
+std::string_view trimmed(std::string_view text) {
+  constexpr std::string_view kSpace = " \t\r\n";
+  text.remove_prefix(std::min(text.find_first_not_of(kSpace), text.size()));
+  return text.substr(0, text.find_last_not_of(kSpace) + 1);
 }
 
-kj::Array<SocketAddress> copy_all(const addrinfo* found) {
-  kj::Vector<SocketAddress> result;
-  for (const addrinfo* one = found; one != nullptr; one = one->ai_next) {
-    SocketAddress& to = result.add();
-    std::memcpy(&to.storage, one->ai_addr, one->ai_addrlen);
-    to.length = one->ai_addrlen;
+// What to write instead of an address in the manner of other programs; empty: it is none of those.
+std::string advice_for_shape(std::string_view text) {
+  if (const size_t scheme = text.find("://"); scheme != text.npos) {
+    const std::string_view rest = text.substr(scheme + 3);
+    return "write HOST:PORT without a scheme, such as " +
+           std::string(rest.substr(0, rest.find('/')));
   }
-  return result.releaseAsArray();
+  if (text.find_first_of("\"'") != text.npos) return "write HOST:PORT without quotes";
+  if (text.find_first_of("; \t\r\n") != text.npos) {
+    return "write HOST:PORT, and commas between several: HOST:PORT,HOST:PORT";
+  }
+  return {};
 }
-
-// A look-up on libuv's thread pool. It can't always be called off: the request lives until its
-// callback, and the adapter may be gone by then.
-class Lookup {
- public:
-  using Result = kj::Array<SocketAddress>;
-
-  Lookup(kj::PromiseFulfiller<Result>& fulfiller, UvEventPort& port, const Address& address)
-      : request_(new Request{{}, this, address.text(), &fulfiller}) {
-    addrinfo hints{};
-    hints.ai_socktype = SOCK_STREAM;
-    hints.ai_flags = AI_NUMERICSERV;
-    request_->uv.data = request_;
-    const int error = uv_getaddrinfo(&port.uv(), &request_->uv, &Lookup::done, address.host.c_str(),
-                                     std::to_string(address.port).c_str(), &hints);
-    if (error == 0) return;
-    delete std::exchange(request_, nullptr);
-    fulfiller.reject(KJ_EXCEPTION(FAILED, "can't look up a name", uv_strerror(error)));
-  }
-  ~Lookup() {
-    if (request_ == nullptr) return;
-    request_->owner = nullptr;
-    uv_cancel(reinterpret_cast<uv_req_t*>(&request_->uv));
-  }
-  Lookup(const Lookup&) = delete;
-  Lookup& operator=(const Lookup&) = delete;
-
- private:
-  struct Request {
-    uv_getaddrinfo_t uv;
-    Lookup* owner;
-    std::string name;
-    kj::PromiseFulfiller<Result>* fulfiller;
-  };
-
-  static void done(uv_getaddrinfo_t* uv, int status, addrinfo* found) {
-    std::unique_ptr<Request> request(static_cast<Request*>(uv->data));
-    std::unique_ptr<addrinfo, void (*)(addrinfo*)> owned(found, uv_freeaddrinfo);
-    if (request->owner == nullptr) return;
-    request->owner->request_ = nullptr;
-    Result result = copy_all(found);
-    if (result.size() > 0) {
-      request->fulfiller->fulfill(kj::mv(result));
-      return;
-    }
-    const char* why = status < 0 ? uv_strerror(status) : "no address";
-    request->fulfiller->reject(kj::Exception(kj::Exception::Type::DISCONNECTED, __FILE__, __LINE__,
-                                             kj::str(request->name, ": ", why)));
-  }
-
-  Request* request_;  // null once it is done
-};
 
 }  // namespace
 
@@ -126,6 +54,7 @@ std::string Address::text() const {
 
 std::optional<Address> parse_address(std::string_view text, std::string& why,
                                      uint16_t default_port) {
+  text = trimmed(text);
   const auto refuse = [&](std::string_view reason) {
     why = "\"" + std::string(text) + "\" is not an address: " + std::string(reason);
     return std::nullopt;
@@ -133,9 +62,13 @@ std::optional<Address> parse_address(std::string_view text, std::string& why,
   if (text.substr(0, kUnixPrefix.size()) == kUnixPrefix) {
     const auto path = text.substr(kUnixPrefix.size());
     if (path.empty() || path.find('\0') != path.npos) return refuse("the path is missing");
-    if (path.size() >= sizeof sockaddr_un::sun_path) return refuse("the path is too long");
+    if (path.size() >= sizeof sockaddr_un::sun_path) {
+      return refuse(
+          "the path is too long for a socket: take one of at most 107 bytes, such as unix:/tmp/holdfast.sock, or HOST:PORT");
+    }
     return Address{Address::Kind::kUnix, std::string(path), 0};
   }
+  if (const std::string advice = advice_for_shape(text); !advice.empty()) return refuse(advice);
   constexpr std::string_view kShape = "it should be HOST:PORT, [IPV6]:PORT or unix:PATH";
   std::string_view host = text;
   std::string_view rest;  // ":PORT", or empty
@@ -183,22 +116,69 @@ std::string SocketAddress::text() const {
   return Address{Address::Kind::kTcp, host, port}.text();
 }
 
-kj::Promise<kj::Array<SocketAddress>> resolve(UvEventPort& port, const Address& address) {
-  if (auto known = numeric(address)) return kj::arr(*known);
-  return kj::newAdaptedPromise<kj::Array<SocketAddress>, Lookup>(port, address);
+std::optional<SocketAddress> numeric(const Address& address) {
+  SocketAddress out;
+  if (address.kind == Address::Kind::kUnix) {
+    auto& to = reinterpret_cast<sockaddr_un&>(out.storage);
+    to.sun_family = AF_UNIX;
+    const size_t size =
+        address.host.copy(to.sun_path, sizeof to.sun_path - 1);  // it fits, if parsed
+    out.length = static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + size + 1);
+    return out;
+  }
+  const addrinfo hints{.ai_flags = AI_NUMERICHOST | AI_NUMERICSERV, .ai_socktype = SOCK_STREAM};
+  addrinfo* found = nullptr;
+  const std::string port = std::to_string(address.port);
+  if (getaddrinfo(address.host.c_str(), port.c_str(), &hints, &found) != 0) return std::nullopt;
+  std::memcpy(&out.storage, found->ai_addr, found->ai_addrlen);
+  out.length = found->ai_addrlen;
+  freeaddrinfo(found);
+  return out;
 }
 
-kj::Array<SocketAddress> resolve_now(const Address& address) {
-  if (auto known = numeric(address)) return kj::arr(*known);
-  addrinfo hints{};
-  hints.ai_socktype = SOCK_STREAM;
-  hints.ai_flags = AI_NUMERICSERV | AI_PASSIVE;
-  addrinfo* found = nullptr;
-  const int error =
-      ::getaddrinfo(address.host.c_str(), std::to_string(address.port).c_str(), &hints, &found);
-  std::unique_ptr<addrinfo, void (*)(addrinfo*)> owned(found, ::freeaddrinfo);
-  KJ_REQUIRE(error == 0, "can't look up a name", address.host, gai_strerror(error));
-  return copy_all(found);
+Reach reach_of(const SocketAddress& address) {
+  if (address.family() == AF_UNIX) return Reach::kOwnMachine;
+  if (address.family() == AF_INET) {
+    const uint32_t v4 =
+        ntohl(reinterpret_cast<const sockaddr_in&>(address.storage).sin_addr.s_addr);
+    if (v4 == INADDR_ANY) return Reach::kNobody;
+    return v4 >> 24 == IN_LOOPBACKNET ? Reach::kOwnMachine : Reach::kAnybody;
+  }
+  const in6_addr& v6 = reinterpret_cast<const sockaddr_in6&>(address.storage).sin6_addr;
+  if (IN6_IS_ADDR_UNSPECIFIED(&v6)) return Reach::kNobody;
+  return IN6_IS_ADDR_LOOPBACK(&v6) ? Reach::kOwnMachine : Reach::kAnybody;
+}
+
+Reach reach_of(const Address& address) {
+  if (address.host == "localhost") return Reach::kOwnMachine;
+  const auto number = numeric(address);
+  return number ? reach_of(*number) : Reach::kAnybody;
+}
+
+bool is_elsewhere(const Address& address) {
+  char own_name[256] = "";
+  gethostname(own_name, sizeof own_name - 1);
+  return reach_of(address) == Reach::kAnybody && address.host != own_name;
+}
+
+std::optional<Address> parse_reachable(std::string_view text, std::string& why) {
+  auto address = parse_address(text, why);
+  if (!address) return std::nullopt;
+  const bool is_tcp = address->kind == Address::Kind::kTcp;
+  if (is_tcp && reach_of(*address) != Reach::kNobody && address->port != 0) return address;
+  why =
+      "nobody can dial '" + std::string(text) + "' from elsewhere: write HOST:PORT of that machine";
+  return std::nullopt;
+}
+
+std::vector<std::string> split_list(std::string_view list) {
+  std::vector<std::string> items;
+  for (size_t begin = 0; begin <= list.size();) {
+    const size_t end = std::min(list.find(',', begin), list.size());
+    items.emplace_back(trimmed(list.substr(begin, end - begin)));
+    begin = end + 1;
+  }
+  return items;
 }
 
 }  // namespace holdfast::rpc

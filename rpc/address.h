@@ -1,16 +1,13 @@
 // Where a node listens or is reached: HOST:PORT, [IPV6]:PORT or unix:PATH.
 #pragma once
 
-#include <kj/array.h>
-#include <kj/async.h>
 #include <sys/socket.h>
 
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
-
-#include "rpc/uv_event_port.h"
+#include <vector>
 
 namespace holdfast::rpc {
 
@@ -38,9 +35,23 @@ struct SocketAddress {
   std::string text() const;  // "127.0.0.1:7421", "[::1]:7421", "unix:/run/x.sock"
 };
 
-// Numbers and paths resolve at once, names on libuv's thread pool. Fails if there is none.
-kj::Promise<kj::Array<SocketAddress>> resolve(UvEventPort& port, const Address& address);
-// The same, waiting for the resolver: for use at start. Throws if there is none.
-kj::Array<SocketAddress> resolve_now(const Address& address);
+// Of a host that is a number, or of a path. nullopt: it is a name (resolver.h).
+std::optional<SocketAddress> numeric(const Address& address);
+
+enum class Reach : uint8_t {
+  kAnybody,  // or a name, of which only a resolver knows more
+  kOwnMachine,
+  kNobody,  // 0.0.0.0 and ::, on which one can listen but which nobody can dial
+};
+Reach reach_of(const SocketAddress& address);
+Reach reach_of(const Address& address);
+// It isn't this machine's, for all that can be told without a resolver.
+bool is_elsewhere(const Address& address);
+
+// As parse_address(), for an address that other machines are to dial.
+std::optional<Address> parse_reachable(std::string_view text, std::string& why);
+
+// The items between commas, without white space and line ends around them. Some may be empty.
+std::vector<std::string> split_list(std::string_view list);
 
 }  // namespace holdfast::rpc

@@ -105,6 +105,12 @@ kj::Promise<void> Server::Accepted::run() {
   return network_.on_disconnect()
       .exclusiveJoin(stream_->whenWriteDisconnected())
       .then([this]() {
+        if (const size_t bytes = network_.refused_bytes()) {
+          ++server_.counts_.oversized_total;
+          server_.tell(Severity::kWarning, handle_->peer() + " sent a message of " +
+                                               std::to_string(bytes) +
+                                               " bytes, which is too large: connection closed");
+        }
         if (!stream_->failed()) return;
         if (stream_->error().getType() != kj::Exception::Type::OVERLOADED) return;
         ++server_.counts_.slow_total;

@@ -68,9 +68,10 @@ class Server : private kj::TaskSet::ErrorHandler {
   struct Counts {
     size_t open = 0;
     uint64_t accepted_total = 0;
-    uint64_t rejected_total = 0;  // above max_connections, those for peers only among them
-    uint64_t slow_total = 0;      // closed because it did not read
-    uint64_t silent_total = 0;    // closed because it never said anything
+    uint64_t rejected_total = 0;   // above max_connections, those for peers only among them
+    uint64_t slow_total = 0;       // closed because it did not read
+    uint64_t oversized_total = 0;  // closed because it sent too large a message
+    uint64_t silent_total = 0;     // closed because it never said anything
   };
   const Counts& counts() const { return counts_; }
 

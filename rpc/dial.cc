@@ -3,6 +3,7 @@
 #include <kj/debug.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <utility>
 
@@ -51,22 +52,52 @@ kj::Promise<kj::Own<BufferedStream>> connect_to(UvEventPort& port, const SocketA
   });
 }
 
-// Tries them in order; what it fails with is the last one's error.
-kj::Promise<kj::Own<BufferedStream>> connect_to_one(UvEventPort& port,
-                                                    kj::Array<SocketAddress> addresses,
-                                                    size_t next) {
-  auto attempt = connect_to(port, addresses[next]);
-  if (next + 1 == addresses.size()) return attempt;
-  return attempt.catch_([&port, addresses = kj::mv(addresses), next](kj::Exception&&) mutable {
-    return connect_to_one(port, kj::mv(addresses), next + 1);
-  });
-}
+// The first connection wins. If none comes about, it fails with the last error.
+class Race {
+ public:
+  using Stream = kj::Own<BufferedStream>;
+
+  Race(kj::PromiseFulfiller<Stream>& fulfiller, UvEventPort& port, Resolver::Addresses addresses)
+      : fulfiller_(fulfiller), port_(port), addresses_(std::move(addresses)) {
+    // The families take turns: a route that swallows one address mostly swallows its whole family.
+    for (auto next = addresses_.begin() + 1; next != addresses_.end(); ++next) {
+      const auto other = std::find_if(next, addresses_.end(), [&](const SocketAddress& each) {
+        return each.family() != next[-1].family();
+      });
+      if (other != addresses_.end()) std::rotate(next, other, other + 1);
+    }
+    begin(0);
+  }
+
+ private:
+  void begin(size_t index) {
+    if (index != begun_ || index == addresses_.size()) return;
+    ++begun_;
+    auto won = [this](Stream stream) { fulfiller_.fulfill(kj::mv(stream)); };
+    auto lost = [this](kj::Exception&& error) {
+      if (++failed_ == addresses_.size()) return fulfiller_.reject(kj::mv(error));
+      begin(begun_);
+    };
+    under_way_.push_back(
+        connect_to(port_, addresses_[index]).then(kj::mv(won)).eagerlyEvaluate(kj::mv(lost)));
+    under_way_.push_back(port_.timer()
+                             .afterDelay(kNextAddressMs * kj::MILLISECONDS)
+                             .then([this, index] { begin(index + 1); })
+                             .eagerlyEvaluate(nullptr));
+  }
+
+  kj::PromiseFulfiller<Stream>& fulfiller_;
+  UvEventPort& port_;
+  Resolver::Addresses addresses_;
+  size_t begun_ = 0, failed_ = 0;
+  std::vector<kj::Promise<void>> under_way_;
+};
 
 }  // namespace
 
 kj::Promise<kj::Own<BufferedStream>> dial(UvEventPort& port, const Address& address) {
-  return resolve(port, address).then([&port](kj::Array<SocketAddress> addresses) {
-    return connect_to_one(port, kj::mv(addresses), 0);
+  return port.resolver().resolve(address).then([&port](Resolver::Addresses addresses) {
+    return kj::newAdaptedPromise<Race::Stream, Race>(port, std::move(addresses));
   });
 }
 

@@ -9,9 +9,9 @@
 
 namespace holdfast::rpc {
 
-// Resolves the name and tries its addresses one after the other. Fails with DISCONNECTED and a
-// sentence saying what was tried. Has no timeout of its own: drop the promise, or
-// timer.timeoutAfter(). The port must outlive the promise.
+// Resolves the name and dials its addresses, the next one when the one before has failed or is
+// silent (RFC 8305). Fails with DISCONNECTED and a sentence saying what was tried. Has no timeout
+// of its own: drop the promise, or timer.timeoutAfter(). The port must outlive the promise.
 kj::Promise<kj::Own<BufferedStream>> dial(UvEventPort& port, const Address& address);
 
 }  // namespace holdfast::rpc

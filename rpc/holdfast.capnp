@@ -159,7 +159,8 @@ interface ClientRecord {
 
   openLease @0 (op :Cmd.OpId, open :Cmd.OpenLease) -> (answer :Cmd.Answer, lease :Lease);
   # `lease` is null for who keeps very many of them on one connection already.
-  closeLease @1 (op :Cmd.OpId, lease :UInt64) -> (answer :Cmd.Answer);
+  closeLease @1 (op :Cmd.OpId, lease :UInt64, note :Text) -> (answer :Cmd.Answer);
+  # `note` is for the history, from feature level 3 on: why, and who closes another's lease.
   acquire @2 (op :Cmd.OpId, acquire :Cmd.Acquire) -> (answer :Cmd.Answer);
   # One lock or up to 64, all or none; `granted` has a token for each, in the order of the request.
   # Returns when it is granted or refused; a dropped call ends the notification, never the wait.
@@ -397,5 +398,6 @@ struct NodeStatus {
     id @0 :UInt64;
     address @1 :Text;
     voter @2 :Bool;
+    away @3 :Text;              # why this node has no link with it; empty: it has one
   }
 }

@@ -47,6 +47,8 @@ constexpr int64_t kFirstMessageTimeoutMs = 10'000;
 constexpr int kAcceptsPerTurn = 64;
 constexpr int64_t kAcceptPauseMs = 200;  // after running out of descriptors
 
+constexpr int64_t kStallMs = 50;  // a turn of the loop that takes so long counts as a stall
+
 // A silent host of a client is noticed within about a minute, of a peer within a few seconds.
 constexpr int kClientKeepaliveIdleS = 30;
 constexpr int kClientKeepaliveIntervalS = 10;
@@ -55,6 +57,13 @@ constexpr int kPeerKeepaliveIntervalS = 1;
 constexpr int kKeepaliveProbes = 3;
 constexpr int kClientUserTimeoutMs = 60'000;
 constexpr int kPeerUserTimeoutMs = 4'000;
+
+// A resolver asks its second server after 5 s, and each of three twice. A name that was known is
+// waited for only as long as a working server takes.
+constexpr int64_t kLookupTimeoutMs = 30'000;
+constexpr int64_t kLookupAgainMs = 100;
+// Of a name's addresses the next one is dialled when the one before has been silent so long.
+constexpr int64_t kNextAddressMs = 250;
 
 // Links to peers: what may wait to be sent to one peer; beyond it messages are dropped and counted.
 constexpr size_t kMaxQueuedDeliveryBytes = 8 * 1024 * 1024;

@@ -1,6 +1,7 @@
 #include "rpc/listener.h"
 
 #include <kj/debug.h>
+#include <netinet/in.h>
 #include <sys/stat.h>
 #include <sys/un.h>
 #include <unistd.h>
@@ -20,15 +21,27 @@ namespace {
 
 constexpr int kBacklog = 1024;
 
-[[noreturn]] void refuse(const Address& address, kj::StringPtr why) {
-  kj::throwFatalException(kj::Exception(kj::Exception::Type::FAILED, __FILE__, __LINE__,
+[[noreturn]] void refuse(const Address& address, kj::StringPtr why,
+                         kj::Exception::Type type = kj::Exception::Type::FAILED) {
+  kj::throwFatalException(kj::Exception(type, __FILE__, __LINE__,
                                         kj::str("can't listen on ", address.text(), ": ", why)));
 }
 
-kj::AutoCloseFd make_socket(int family) {
-  int fd;
-  KJ_SYSCALL(fd = ::socket(family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
+[[noreturn]] void refuse_for_errno(const Address& address) {
+  using Type = kj::Exception::Type;
+  const bool may_come = errno == EADDRNOTAVAIL || errno == EAFNOSUPPORT || errno == ENODEV;
+  refuse(address, strerror(errno), may_come ? Type::DISCONNECTED : Type::FAILED);
+}
+
+kj::AutoCloseFd make_socket(const Address& address, int family) {
+  const int fd = ::socket(family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+  if (fd < 0) refuse_for_errno(address);
   return kj::AutoCloseFd(fd);
+}
+
+Address address_of(const SocketAddress& socket) {
+  std::string why;
+  return parse_address(socket.text(), why).value();
 }
 
 // Makes way for a unix socket: the file of a process that is gone is removed; anything else that
@@ -37,7 +50,7 @@ void remove_dead_socket(const Address& address, const SocketAddress& socket) {
   struct stat there {};
   if (::lstat(address.host.c_str(), &there) != 0) return;  // bind() will say what is wrong, if so
   if (!S_ISSOCK(there.st_mode)) refuse(address, "a file that is not a socket is there");
-  auto probe = make_socket(AF_UNIX);
+  auto probe = make_socket(address, AF_UNIX);
   if (::connect(probe.get(), socket.get(), socket.length) == 0 || errno == EAGAIN) {
     refuse(address, "another process is listening there");
   }
@@ -100,7 +113,7 @@ class ListenerImpl final : public Listener {
         told_ = false;
         kj::AutoCloseFd owned(fd);
         std::string peer = describe_peer(fd, address_);
-        on_accept_(kj::heap<BufferedStream>(port_, kj::mv(owned)), std::move(peer));
+        on_accept_(kj::mv(owned), std::move(peer));
         continue;
       }
       if (errno == EAGAIN) return;
@@ -139,33 +152,26 @@ class ListenerImpl final : public Listener {
 
 }  // namespace
 
-kj::AutoCloseFd open_listening_socket(const Address& address) {
-  const SocketAddress socket = resolve_now(address)[0];
-  auto fd = make_socket(socket.family());
+kj::Own<Listener> Listener::listen(UvEventPort& port, const SocketAddress& socket,
+                                   OnAccept on_accept, NoticeSink notices, bool v6_only) {
+  const Address address = address_of(socket);
+  auto fd = make_socket(address, socket.family());
   if (address.kind == Address::Kind::kUnix) {
     remove_dead_socket(address, socket);
   } else {
     const int on = 1;
     KJ_SYSCALL(::setsockopt(fd.get(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof on));
+    if (v6_only && socket.family() == AF_INET6) {
+      KJ_SYSCALL(::setsockopt(fd.get(), IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof on));
+    }
   }
   if (::bind(fd.get(), socket.get(), socket.length) != 0 || ::listen(fd.get(), kBacklog) != 0) {
-    refuse(address, strerror(errno));
+    refuse_for_errno(address);
   }
-  return fd;
-}
-
-kj::Own<Listener> Listener::listen(UvEventPort& port, const Address& address, OnAccept on_accept,
-                                   NoticeSink notices) {
-  kj::AutoCloseFd fd = open_listening_socket(address);
-  Address actual = address;
-  if (address.kind == Address::Kind::kTcp) {
-    SocketAddress bound;
-    bound.length = sizeof bound.storage;
-    KJ_SYSCALL(::getsockname(fd.get(), reinterpret_cast<sockaddr*>(&bound.storage), &bound.length));
-    std::string why;
-    if (auto parsed = parse_address(bound.text(), why)) actual.port = parsed->port;
-  }
-  return kj::heap<ListenerImpl>(port, std::move(actual), kj::mv(fd), std::move(on_accept),
+  SocketAddress bound;
+  bound.length = sizeof bound.storage;
+  KJ_SYSCALL(::getsockname(fd.get(), reinterpret_cast<sockaddr*>(&bound.storage), &bound.length));
+  return kj::heap<ListenerImpl>(port, address_of(bound), kj::mv(fd), std::move(on_accept),
                                 std::move(notices));
 }
 

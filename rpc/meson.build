@@ -17,14 +17,13 @@ rpc_wire_dep = declare_dependency(link_with: rpc_wire_lib,
   compile_args: cpp.get_supported_arguments('-Wno-maybe-uninitialized'),
   include_directories: root_inc)
 
-# By itself, for those who need nothing else from here.
-boottime_lib = static_library('holdfast_boottime', 'boottime.cc', include_directories: root_inc,
-  implicit_include_directories: false, pic: true)
-boottime_dep = declare_dependency(link_with: boottime_lib, include_directories: root_inc)
+# Addresses and the clock by themselves, for those who need nothing else from here.
+rpc_plain_lib = static_library('holdfast_rpc_plain', 'address.cc', 'boottime.cc',
+  include_directories: root_inc, implicit_include_directories: false, pic: true)
+rpc_plain_dep = declare_dependency(link_with: rpc_plain_lib, include_directories: root_inc)
 
 # KJ on libuv, connections, peer links, conversions.
 rpc_lib = static_library('holdfast_rpc',
-  'address.cc',
   'buffered_stream.cc',
   'byte_queue.cc',
   'connection.cc',
@@ -38,10 +37,11 @@ rpc_lib = static_library('holdfast_rpc',
   'peer_convert.cc',
   'peer_link.cc',
   'peer_server.cc',
+  'resolver.cc',
   'socket.cc',
   'uv_event_port.cc',
-  dependencies: [boottime_dep, rpc_wire_dep, kj_async_dep, uv_dep],
+  dependencies: [rpc_plain_dep, rpc_wire_dep, kj_async_dep, uv_dep],
   include_directories: root_inc, implicit_include_directories: false, pic: true,
   override_options: together)
 rpc_dep = declare_dependency(link_with: rpc_lib,
-  dependencies: [boottime_dep, rpc_wire_dep, kj_async_dep, uv_dep])
+  dependencies: [rpc_plain_dep, rpc_wire_dep, kj_async_dep, uv_dep])

@@ -217,8 +217,13 @@ kj::ArrayPtr<const word> MessageNetwork::next_frame() {
   // Of the whole message, or of its segment table if that isn't complete yet.
   const size_t expected =
       mark + capnp::expectedSizeInWordsFromPrefix(words.slice(mark, words.size()));
-  KJ_REQUIRE(expected <= max_frame_bytes_ / sizeof(word), "the message is too large", expected,
-             max_frame_bytes_);
+  if (expected > max_frame_bytes_ / sizeof(word)) {
+    refused_bytes_ = expected * sizeof(word);
+    // The RPC system sends these words to the other side before it hangs up.
+    kj::throwFatalException({kj::Exception::Type::FAILED, __FILE__, __LINE__,
+                             kj::str("the message is too large: it has ", refused_bytes_,
+                                     " bytes, and may have ", max_frame_bytes_)});
+  }
   if (words.size() >= expected) return words.slice(0, expected);
   stream_.want_input(expected * sizeof(word));
   return nullptr;

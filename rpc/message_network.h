@@ -36,6 +36,8 @@ class MessageNetwork final : public capnp::TwoPartyVatNetworkBase,
   // Calls and bootstraps received whose Finish has not come. The RPC system keeps something for
   // each, also when it was answered long ago; one more than `calls` ends the connection.
   void set_max_open_calls(size_t calls) { max_open_calls_ = calls; }
+  // The size of the message that was too large, if one ended the connection; else 0.
+  size_t refused_bytes() const { return refused_bytes_; }
   uint64_t messages_received() const { return messages_received_; }
 
   // Queues a message that has no answer.
@@ -96,6 +98,7 @@ class MessageNetwork final : public capnp::TwoPartyVatNetworkBase,
   size_t max_frame_bytes_;
   size_t max_open_calls_ = ~size_t{0};
   size_t open_calls_ = 0;
+  size_t refused_bytes_ = 0;
   bool pause_when_congested_ = false;
   bool accepted_ = false;
   bool shut_down_ = false;

@@ -89,8 +89,13 @@ kj::Promise<void> PeerLink::State::run() {
 
 kj::Promise<void> PeerLink::State::attempt() {
   ++counts.dials_total;
-  return port.timer()
-      .timeoutAfter(kDialTimeoutMs * kj::MILLISECONDS, dial(port, dialled()))
+  auto silence = port.timer()
+                     .afterDelay(kDialTimeoutMs * kj::MILLISECONDS)
+                     .then([]() -> kj::Own<BufferedStream> {
+                       fail("no answer from that address, or from the name servers");
+                     });
+  return dial(port, dialled())
+      .exclusiveJoin(kj::mv(silence))
       .then([this](kj::Own<BufferedStream> stream) { return introduce(kj::mv(stream)); })
       .then([this]() { return client->on_disconnect(); });
 }
@@ -245,6 +250,9 @@ void PeerLink::move_to(Address address) {
 
 bool PeerLink::up() const {
   return state_->client.get() != nullptr;
+}
+const std::string& PeerLink::trouble() const {
+  return state_->last_trouble[0];
 }
 base::NodeId PeerLink::peer() const {
   return state_->peer;

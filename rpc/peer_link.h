@@ -62,6 +62,7 @@ class PeerLink {
   void move_to(Address address);
 
   bool up() const;
+  const std::string& trouble() const;  // why the last attempt failed; empty: it is up
   base::NodeId peer() const;
   const Address& address() const;
   struct Counts {

@@ -119,7 +119,13 @@ bool UvEventPort::end_turn() {
 }
 
 bool UvEventPort::run(uv_run_mode mode) {
+  if (polls_ > 0) {
+    const int64_t us = (time_point(boottime_now()) - timer_.now()) / kj::MICROSECONDS;
+    turn_us_.add(static_cast<uint64_t>(us));
+    stalls_ += us >= kStallMs * 1000;
+  }
   uv_run(&uv_, mode);  // its result only says whether handles are active
+  ++polls_;
   advance_timer();
   run_posted();
   return woken_.exchange(false);

@@ -17,8 +17,10 @@
 #include <mutex>
 #include <vector>
 
+#include "lockcore/base/histogram.h"
 #include "rpc/boottime.h"
 #include "rpc/fd_watcher.h"
+#include "rpc/resolver.h"
 
 namespace holdfast::rpc {
 
@@ -55,6 +57,12 @@ class UvEventPort final : public kj::EventPort {
 
   uv_loop_t& uv() { return uv_; }
   kj::Timer& timer() { return timer_; }
+  Resolver& resolver() { return resolver_; }
+  // How often the sockets have been looked at. The turn-end hook may run several times in between.
+  uint64_t polls() const { return polls_; }
+  // How long the loop worked between two of those looks: so long a renewal may lie unread.
+  const base::Histogram& turn_us() const { return turn_us_; }
+  uint64_t stalls() const { return stalls_; }  // turns of kStallMs or more
 
   // Called at the end of every turn, before blocking. Returns true if it queued work: then wait()
   // comes back at once, KJ runs, and the hook is called again at the end of that.
@@ -101,6 +109,9 @@ class UvEventPort final : public kj::EventPort {
   std::vector<std::function<void()>> running_;  // the batch being run; keeps its capacity
   size_t next_running_ = 0;                     // next_running_ <= running_.size()
   std::atomic<bool> has_posted_{false};
+  uint64_t polls_ = 0, stalls_ = 0;
+  base::Histogram turn_us_;
+  Resolver resolver_{*this};  // last: its threads post until it is gone
 };
 
 // The loop of one thread: a libuv loop, KJ's loop on it, and the right to wait. Made and used in

@@ -1,8 +1,6 @@
 # Unit tests are not optimized, since it is the code under test that takes their time.
-quickly = together
-if not sanitized
-  quickly += 'optimization=0'
-endif
+unoptimized = sanitized ? [] : ['optimization=0']
+quickly = together + unoptimized
 
 subdir('unit')
 subdir('store')

@@ -2,23 +2,18 @@
 
 #include <CLI/App.hpp>
 #include <cstdlib>
-#include <sstream>
 
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/text.h"
 #include "bindings/cli/verb.h"
+#include "rpc/address.h"
 
 namespace holdfast::cli {
 namespace {
 
-// Spaces around a comma don't count.
 std::vector<std::string> split_commas(const std::string& text) {
-  std::vector<std::string> out;
-  std::istringstream stream(text);
-  for (std::string one; std::getline(stream >> std::ws, one, ',');) {
-    one.erase(one.find_last_not_of(" \t") + 1);
-    if (!one.empty()) out.push_back(one);
-  }
+  std::vector<std::string> out = rpc::split_list(text);
+  std::erase(out, "");
   return out;
 }
 

@@ -99,6 +99,7 @@ void fill_node(json::CellStatus::Node::Builder out, const NodeStatus& node) {
   out.setRecorded(node.recorded);
   out.setLag(number(node.lag));
   out.setWaitingFor(text(node.waiting_for));
+  out.setAway(text(node.away));
   out.setLeases(number(node.leases));
   out.setLocks(number(node.locks));
   out.setHolds(number(node.holds));
@@ -155,6 +156,8 @@ std::string to_json(const LockInfo& lock, const Estimates& estimates) {
     out.setKind(text(lock.kind));
     out.setMode(text(lock.mode));
     out.setCapacity(lock.capacity);
+    out.setHolderCount(index(lock.holder_count));
+    out.setWaiterCount(index(lock.waiter_count));
     auto holders = out.initHolders(index(lock.holders.size()));
     for (size_t i = 0; i < lock.holders.size(); ++i)
       fill_holder(holders[index(i)], lock.holders[i]);
@@ -186,6 +189,7 @@ std::string to_json(const LeaseInfo& lease) {
     out.setOpenedAt(static_cast<uint64_t>(lease.opened_at_ms));
     out.setAgeMs(static_cast<double>(lease.age.count()));
     fill_owner(out.initOwner(), lease.owner);
+    out.setHoldCount(index(lease.hold_count));
     auto holds = out.initHolds(index(lease.holds.size()));
     for (size_t i = 0; i < lease.holds.size(); ++i) {
       holds[index(i)].setLock(text(lease.holds[i].first));

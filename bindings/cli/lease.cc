@@ -106,11 +106,16 @@ void add_renew(Verbs& verbs, CLI::App* group) {
 
 void add_close(Verbs& verbs, CLI::App* group) {
   auto id = std::make_shared<std::string>();
-  CLI::App* app = verbs.add_under(group, "close", "End a lease and all that is held under it",
-                                  "Example:\n  lockctl lease close $lease");
+  CLI::App* app = verbs.add_under(
+      group, "close", "End a lease and all that is held under it",
+      "The history says who closed it. Give a --reason for another's lease: its owner may go on\n"
+      "writing until its next renewal.\n"
+      "\nExample:\n  lockctl lease close $lease");
+  auto reason = std::make_shared<std::string>();
+  add_reason(app, *reason, "Why; it is recorded in the history");
   add_text(app, "ID", *id, "The lease").type_name("").required();
-  verbs.on(app, [id](Context& context) {
-    context.connect().close_lease(*id);
+  verbs.on(app, [id, reason](Context& context) {
+    context.connect().close_lease(*id, *reason);
     return kExitDone;
   });
 }
@@ -128,7 +133,7 @@ void add_ls(Verbs& verbs, CLI::App* group) {
     Table table({"LEASE", "TTL", "LEFT", "OPEN", "HOLDS", "WAITS", "WHERE", "WHO"});
     for (const LeaseInfo& lease : leases) {
       table.row({lease.lease, format_duration(lease.ttl), format_duration(lease.remaining),
-                 format_duration(lease.age), std::to_string(lease.holds.size()),
+                 format_duration(lease.age), std::to_string(lease.hold_count),
                  std::to_string(lease.waits), where(lease.owner), who(lease.owner)});
     }
     table.print(context.out);
@@ -140,12 +145,13 @@ void print_text(Output& out, const LeaseInfo& lease) {
   out.line(out.bold("lease " + lease.lease) + ": " + format_duration(lease.remaining) +
            " left of " + format_duration(lease.ttl) + ", open for " + format_duration(lease.age));
   out.line("owner: " + printable(where(lease.owner) + " " + who(lease.owner)));
-  out.line("holds: " + std::to_string(lease.holds.size()) +
+  out.line("holds: " + std::to_string(lease.hold_count) +
            ", waits: " + std::to_string(lease.waits));
   if (lease.holds.empty()) return;
   Table holds({"LOCK", "TOKEN"});
   for (const auto& [lock, token] : lease.holds) holds.row({lock, std::to_string(token)});
   holds.print(out);
+  print_left_out(out, lease.holds.size(), lease.hold_count);
 }
 
 void add_show(Verbs& verbs, CLI::App* group) {

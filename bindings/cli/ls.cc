@@ -13,8 +13,8 @@ namespace {
 void print_table(Output& out, const std::vector<LockInfo>& locks) {
   Table table({"LOCK", "MODE", "HOLDERS", "WAITERS", "TOKEN", "HELD", "WHERE", "WHO"});
   for (const LockInfo& lock : locks) {
-    std::vector<std::string> row = {lock.name, lock.mode, std::to_string(lock.holders.size()),
-                                    std::to_string(lock.waiters.size())};
+    std::vector<std::string> row = {lock.name, lock.mode, std::to_string(lock.holder_count),
+                                    std::to_string(lock.waiter_count)};
     if (lock.holders.empty()) {
       row.resize(8);
     } else {

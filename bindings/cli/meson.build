@@ -11,7 +11,7 @@ output_lib = static_library('lockctl_output', output_capnp,
 
 # bench puts load on a cell from one thread: the faster the allocator, the less it takes from the
 # cell.
-lockctl_deps = [allocator_dep, boottime_dep, holdfast_dep, locks_dep, store_dep, capnp_json_dep,
+lockctl_deps = [allocator_dep, rpc_plain_dep, holdfast_dep, locks_dep, store_dep, capnp_json_dep,
   cli11_dep, threads_dep]
 lockctl = executable('lockctl',
   'acquire.cc',

@@ -67,6 +67,7 @@ void print_troubles(Output& out, const CellStatus& status, int64_t asked_ms) {
   print_wall_clocks(out, status, asked_ms);
   for (const NodeStatus& node : status.nodes) {
     const std::string name = "node " + std::to_string(node.id);
+    if (!node.away.empty()) out.line(name + " is away: " + printable(node.away));
     if (!node.waiting_for.empty()) out.line(name + " waits for " + printable(node.waiting_for));
     if (node.mends_through != 0) {
       out.line(name + " has a damaged disk, and doesn't vote before the others have mended it, " +

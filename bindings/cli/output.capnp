@@ -80,6 +80,8 @@ struct LockInfo {
   valueBase64 @10 :Text;
   revision @8 :UInt64;
   drain @9 :Text;        # why a drain keeps it from being granted; empty: none does
+  holderCount @11 :UInt32;     # of all: long lists are cut
+  waiterCount @12 :UInt32;
 }
 
 struct Event {
@@ -149,6 +151,7 @@ struct LeaseInfo {
   holds @5 :List(Hold);
   waits @6 :UInt32;
   ageMs @7 :Float64;
+  holdCount @8 :UInt32;        # of all: a long list is cut
 
   struct Hold {
     lock @0 :Text;
@@ -242,6 +245,7 @@ struct CellStatus {
     recorded @9 :UInt64;
     lag @10 :UInt32;
     waitingFor @11 :Text;
+    away @24 :Text;      # why the others have no link with it; empty: they have
     leases @12 :UInt32;
     locks @13 :UInt32;
     holds @14 :UInt32;

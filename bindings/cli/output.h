@@ -58,4 +58,9 @@ class Table {
 void say(const std::string& message);
 void write_line(const std::string& line);
 
+// Below a list that the cell has cut.
+inline void print_left_out(Output& out, size_t shown, uint64_t all) {
+  if (shown < all) out.line("and " + std::to_string(all - shown) + " more");
+}
+
 }  // namespace holdfast::cli

@@ -40,6 +40,7 @@ void print_text(Output& out, const LockInfo& lock, const Estimates& estimates) {
                    format_duration(holder.age), where(holder.owner), who(holder.owner)});
     }
     holders.print(out);
+    print_left_out(out, lock.holders.size(), lock.holder_count);
   }
   if (!lock.waiters.empty()) {
     out.line("");
@@ -53,6 +54,7 @@ void print_text(Output& out, const LockInfo& lock, const Estimates& estimates) {
                    who(waiter.owner)});
     }
     waiters.print(out);
+    print_left_out(out, lock.waiters.size(), lock.waiter_count);
   }
 }
 

@@ -20,6 +20,7 @@
 #include "bindings/cli/verb.h"
 #include "lockcore/base/kinship.h"
 #include "lockcore/store/new_cell.h"
+#include "rpc/address.h"
 
 namespace holdfast::cli {
 namespace {
@@ -204,7 +205,11 @@ base::Member parse_member(const std::string& text, base::Incarnation origin) {
     throw UsageError("--cluster: '" + text +
                      "' is not ID=HOST:PORT, such as 1=node1.example.org:7420");
   }
-  return {base::NodeId{number}, base::descendant_of(origin, random_number()), address, true};
+  std::string why;
+  const auto reachable = rpc::parse_reachable(address, why);
+  if (!reachable) throw UsageError("--cluster: " + why);
+  return {base::NodeId{number}, base::descendant_of(origin, random_number()), reachable->text(),
+          true};
 }
 
 // The founding record of the new cell. `origin`: of the directory from which the backup came.
@@ -213,10 +218,8 @@ base::Config new_config(const std::string& cluster, base::Incarnation origin) {
   // no higher than that.
   base::Config config{
       base::CellId{random_number()}, base::ConfigVersion{1}, {}, {}, base::kFeatureLevel};
-  for (size_t begin = 0; begin <= cluster.size();) {
-    const size_t end = std::min(cluster.find(',', begin), cluster.size());
-    config.members.push_back(parse_member(cluster.substr(begin, end - begin), origin));
-    begin = end + 1;
+  for (const std::string& item : rpc::split_list(cluster)) {
+    config.members.push_back(parse_member(item, origin));
   }
   std::ranges::sort(config.members, {}, &base::Member::id);
   const size_t size = config.members.size();

@@ -27,7 +27,7 @@ std::string blocked_by(const LockInfo& lock, size_t waiter) {
   }
   const Holder& first = lock.holders.front();
   std::string text = name_of(first.owner, first.lease);
-  if (lock.holders.size() > 1) text += " and " + std::to_string(lock.holders.size() - 1) + " more";
+  if (lock.holder_count > 1) text += " and " + std::to_string(lock.holder_count - 1) + " more";
   return text;
 }
 

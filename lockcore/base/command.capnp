@@ -214,6 +214,11 @@ struct SetPolicy {
   by @5 :Text;                 # who does it, in words
 }
 
+struct CloseWithNote {
+  lease @0 :UInt64;
+  note @1 :Text;               # why, and who did it
+}
+
 struct Command {
   op @0 :OpId;
   union {
@@ -238,6 +243,7 @@ struct Command {
     checkpointLeases @17 :CheckpointLeases;
     setPolicy @18 :SetPolicy;
     adoptLease @19 :AdoptLease;
+    closeWithNote @20 :CloseWithNote;
   }
 }
 
@@ -247,6 +253,7 @@ struct Batch {
   wallMs @2 :UInt64;
   commands @3 :List(Command);
   compare @4 :Bool;            # all nodes digest their state after this slot (`lockctl check`)
+  level @5 :UInt8 = 1;         # the feature level by whose rules it is applied
 }
 
 struct Error {

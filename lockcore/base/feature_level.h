@@ -4,6 +4,8 @@
 //   level  came with it
 //   1      every command through SetPolicy
 //   2      AdoptLease; OpenLease with a reason of more than 256 bytes
+//   3      Batch.level, with which large leases end in slices and every deadlock through semaphores
+//          is found; CloseLease with a note
 //
 // Whoever adds a kind of command, or a field that changes what one does, adds a line here, raises
 // kFeatureLevel, and says in locks::level_of() which commands need it. What nodes that don't know
@@ -23,6 +25,7 @@ namespace holdfast::base {
 using FeatureLevel = Id<struct FeatureTag>;
 
 constexpr FeatureLevel kFirstLevel{1};
-constexpr FeatureLevel kFeatureLevel{2};  // of this build
+constexpr FeatureLevel kBoundedWorkLevel{3};
+constexpr FeatureLevel kFeatureLevel{3};  // of this build
 
 }  // namespace holdfast::base

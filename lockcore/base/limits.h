@@ -16,7 +16,10 @@ constexpr size_t kSecretBytes = 16;
 constexpr size_t kMaxLocksPerAcquire = 64;
 constexpr size_t kMaxWaitersPerLock = 100'000;
 constexpr size_t kMaxCycleSteps = 32;  // of a deadlock that are told
-// Claims looked at to see whether a semaphore could still be served. Beyond it a request may wait.
+// Claims looked at by the quick search for a deadlock, before the one with an index takes over.
+constexpr uint64_t kMaxQuickSearchSteps = 50'000;
+// Below feature level 3: claims looked at to see whether a semaphore could still be served. Beyond
+// it a request may wait.
 constexpr uint64_t kMaxReductionSteps = 1'000'000;
 constexpr size_t kMaxListedRows = 1'000;  // rows of one page of a list request
 
@@ -44,6 +47,10 @@ constexpr size_t kMaxHoldsPerLease = 1'000'000;
 constexpr size_t kMaxHolds = 4'000'000;  // of all leases together, waits included
 constexpr size_t kMaxRenewalsPerCall = 10'000;
 constexpr size_t kMaxExpirationsPerCommand = 5'000;
+// Holds and keys of ended leases that go in one batch; later batches take the rest. Each lease may
+// use this share of it in any case, so a small one always ends at once.
+constexpr size_t kMaxEndsPerBatch = 2'048;
+constexpr size_t kEndsShareOfLease = 128;
 // ε: by how much the rate of any clock may be off (DESIGN 2.3), in parts per thousand.
 constexpr int64_t kDriftPerMille = 10;
 
@@ -60,7 +67,11 @@ constexpr size_t kMaxAnswerBytes = 256 * 1024 * 1024;  // of all clients togethe
 // The log and its batches.
 constexpr size_t kMaxBatchBytes = 512 * 1024;
 constexpr size_t kMaxBatchCommands = 4096;
-constexpr size_t kMaxSlotsInFlight = 256;    // proposed, not yet chosen
+// Of commands that are proposed and not applied. Above it large commands wait, above twice as much
+// all do. The log's writer is given twice as much by a leader, four times as much by a follower.
+constexpr size_t kMaxBytesInFlight = 1024 * 1024;
+constexpr size_t kMaxPendingBytes = 256 * 1024 * 1024;  // of large commands that wait on the leader
+constexpr size_t kMaxSlotsInFlight = 256;               // proposed, not yet chosen
 constexpr size_t kMaxUnappliedSlots = 8192;  // accepted or chosen above the applied slot, in memory
 constexpr size_t kMaxHeldAnswers = 1024;     // accepts whose answer waits for a follower's own disk
 constexpr size_t kLogCacheBytes = 2 * 1024 * 1024;  // applied entries kept in memory for laggards

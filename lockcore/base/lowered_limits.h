@@ -10,6 +10,8 @@ namespace holdfast::base {
 
 struct Limits {
   size_t slots_in_flight = kMaxSlotsInFlight;
+  size_t bytes_in_flight = kMaxBytesInFlight;
+  size_t ends_per_batch = kMaxEndsPerBatch;
   size_t unapplied_slots = kMaxUnappliedSlots;
   size_t unrecorded_events = kMaxUnrecordedEvents;
   size_t batch_commands = kMaxBatchCommands;

@@ -9,6 +9,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <variant>
 #include <vector>
 
 #include "lockcore/base/ballot.h"
@@ -93,6 +94,9 @@ struct LeaseRow {
   // of other clients, and of its own from before that, find no such lease.
   uint64_t adopted = 0;
   bool drop_on_disconnect = false;  // ends soon after the connection that renews it
+  // It has ended in this way, and stays until its last hold and key have gone. 0: it lives.
+  static constexpr uint32_t kClosed = 1, kExpired = 2;
+  uint32_t ended = 0;
 };
 
 // A lock exists while it has holders or waiters, or stays closed after the loss of a holder.
@@ -289,6 +293,13 @@ struct StateRows {
   std::vector<SequenceRow> sequences;
   std::vector<PolicyRow> policies;
 };
+
+// The same piece by piece, in that order, for a reader that must not hold all of it in memory. The
+// number of a table's rows comes before them.
+using StatePiece =
+    std::variant<uint64_t, const MetaRow*, const LeaseRow*, const LockRow*, const HoldRow*,
+                 const WaiterRow*, const ClientRow*, const AnswerRow*, const Config*, const KeyRow*,
+                 const SequenceRow*, const PolicyRow*>;
 
 // "grant", "lease-open" and so on, as users see them.
 const char* event_type_name(EventType type);

@@ -25,6 +25,8 @@ namespace {
 constexpr uint32_t kCrowd = 16;
 constexpr uint32_t kFew = 8;
 
+constexpr uint64_t kAgeStepMs = 100;
+
 }  // namespace
 
 template <class Visit>
@@ -219,8 +221,8 @@ void ClaimTable::link(Claim& claim) {
     if (lock.crowded) by_token_.emplace(claim.id, &claim);
   } else {
     if (lock.queue == nullptr) lock.queue = std::make_unique<WaitQueue>();
-    (claim.converts ? lock.queue->conversions : lock.queue->waiters).push_back(&claim);
-    lock.queue->modes.add(claim.mode);
+    lock.queue->add(claim);
+    ++waits_since_[claim.since_cell_ms / kAgeStepMs];
     claim.lease->waits.push_back(&claim);
     ++claim.lease->wait_count;
     ++waiter_count_;
@@ -242,8 +244,9 @@ void ClaimTable::unlink(Claim& claim) {
     --hold_count_;
     if (lock.crowded) by_token_.erase(claim.id);
   } else {
-    (claim.converts ? lock.queue->conversions : lock.queue->waiters).remove(&claim);
-    lock.queue->modes.remove(claim.mode);
+    lock.queue->remove(claim);
+    const auto since = waits_since_.find(claim.since_cell_ms / kAgeStepMs);
+    if (--since->second == 0) waits_since_.erase(since);
     if (lock.queue->empty()) lock.queue = nullptr;
     claim.lease->waits.remove(&claim);
     --claim.lease->wait_count;
@@ -292,6 +295,11 @@ LockRef ClaimTable::first_delayed() {
 std::optional<uint64_t> ClaimTable::next_delay_end() const {
   if (delays_.empty()) return std::nullopt;
   return delays_.begin()->first;
+}
+
+std::optional<uint64_t> ClaimTable::oldest_wait_since_ms() const {
+  if (waits_since_.empty()) return std::nullopt;
+  return waits_since_.begin()->first * kAgeStepMs;
 }
 
 void ClaimTable::drop_if_unused(LockRef lock) {

@@ -1,6 +1,7 @@
 // All locks with their holders and queues, found by name, by token, and by who claims.
 #pragma once
 
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -40,6 +41,7 @@ class ClaimTable {
   uint64_t size() const { return hold_count_ + waiter_count_; }
   uint64_t hold_count() const { return hold_count_; }
   uint64_t waiter_count() const { return waiter_count_; }
+  std::optional<uint64_t> oldest_wait_since_ms() const;
 
   // Puts a claim at the end of the holders, the waiters or the conversions, as it says itself.
   // `claim` has everything but links; its id is above those of all others in that list. A waiter
@@ -119,6 +121,7 @@ class ClaimTable {
   LockMap locks_;  // each owns the claims in its lists
   uint64_t hold_count_ = 0;
   uint64_t waiter_count_ = 0;
+  std::map<uint64_t, uint64_t> waits_since_;  // how many began in each step of cell time
   // Of crowded locks.
   std::unordered_set<Claim*, HashIdentity, SameIdentity> by_identity_;
   std::unordered_map<base::Token, Claim*> by_token_;

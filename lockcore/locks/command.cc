@@ -78,6 +78,7 @@ Refusal check(const AdoptLease& body) {
 }
 
 Refusal check(const CloseLease& body) {
+  if (auto error = validate_text("note", body.note, 2 * base::kMaxReasonBytes)) return error;
   return check_lease(body.lease);
 }
 
@@ -373,6 +374,9 @@ size_t body_bytes(const CheckpointLeases& body) {
 size_t body_bytes(const SetPolicy& body) {
   return 96 + text_bytes(body.key.name) + text_bytes(body.reason) + text_bytes(body.by);
 }
+size_t body_bytes(const CloseLease& body) {
+  return body.note.empty() ? 0 : 16 + text_bytes(body.note);
+}
 size_t body_bytes(const ForceRelease& body) {
   return 24 + text_bytes(body.lock) + text_bytes(body.reason) + text_bytes(body.by);
 }
@@ -448,6 +452,8 @@ bool has_reconfigure(const Batch& batch) {
 }
 
 base::FeatureLevel level_of(const Body& body) {
+  const auto* close = std::get_if<CloseLease>(&body);
+  if (close != nullptr && !close->note.empty()) return base::kBoundedWorkLevel;
   const auto* open = std::get_if<OpenLease>(&body);
   const bool long_reason = open != nullptr && open->owner.reason.size() > base::kMaxOwnerFieldBytes;
   return std::holds_alternative<AdoptLease>(body) || long_reason ? base::FeatureLevel{2}

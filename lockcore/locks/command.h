@@ -49,6 +49,7 @@ struct AdoptLease {
 };
 struct CloseLease {
   base::LeaseId lease;
+  std::string note;  // for the history: why, and who did it, if that isn't its owner
 };
 // Decided by the leader of `decided` alone: does nothing in another ballot (P13).
 struct ExpireLeases {
@@ -192,6 +193,9 @@ struct Batch {
   // Every node records its state after this slot by itself, so that they can be compared. Nothing
   // else hangs on it: an older release doesn't know it.
   bool compare = false;
+  // By whose rules it is applied: the cell's level when it was sealed. Levels 1 and 2 have the
+  // same.
+  base::FeatureLevel level = base::kFirstLevel;
 };
 
 struct ClientRegistered {

@@ -65,7 +65,10 @@ void put_body(wire::Command::Builder out, const AdoptLease& body) {
   put_owner(adopt.initOwner(), body.owner);
 }
 void put_body(wire::Command::Builder out, const CloseLease& body) {
-  out.setCloseLease(body.lease.value);
+  if (body.note.empty()) return out.setCloseLease(body.lease.value);
+  auto close = out.initCloseWithNote();
+  close.setLease(body.lease.value);
+  close.setNote(body.note);
 }
 void put_body(wire::Command::Builder out, const ExpireLeases& body) {
   auto expire = out.initExpireLeases();
@@ -385,6 +388,9 @@ Body get_body(wire::Command::Reader in) {
     case wire::Command::FORGET_CLIENT: return ForgetClient{};
     case wire::Command::OPEN_LEASE: return get_open(in.getOpenLease());
     case wire::Command::CLOSE_LEASE: return CloseLease{base::LeaseId{in.getCloseLease()}};
+    case wire::Command::CLOSE_WITH_NOTE:
+      return CloseLease{{in.getCloseWithNote().getLease()},
+                        get_text(in.getCloseWithNote().getNote())};
     case wire::Command::EXPIRE_LEASES: return get_expire(in.getExpireLeases());
     case wire::Command::ACQUIRE: return get_acquire(in.getAcquire());
     case wire::Command::CANCEL_WAIT: return CancelWait{in.getCancelWait()};
@@ -405,13 +411,20 @@ Body get_body(wire::Command::Reader in) {
                          " is not known to this version"};
 }
 
+void require_level(const std::string& what, base::FeatureLevel needed, base::FeatureLevel known) {
+  if (needed <= known) return;
+  throw NotOfThisVersion{what + " of feature level " + std::to_string(needed.value) +
+                         " is not known to this version, which knows " +
+                         std::to_string(known.value)};
+}
+
 Batch get_batch(wire::Batch::Reader in, base::FeatureLevel level) {
   if (in.getVersion() != kBatchVersion) {
     throw NotOfThisVersion{"batch version " + std::to_string(in.getVersion()) +
                            " is not known to this version, which writes " +
                            std::to_string(kBatchVersion)};
   }
-  Batch batch{in.getCellTimeMs(), in.getWallMs(), {}, in.getCompare()};
+  Batch batch{in.getCellTimeMs(), in.getWallMs(), {}, in.getCompare(), {in.getLevel()}};
   const auto commands = in.getCommands();
   if (commands.size() > base::kMaxBatchCommands) {
     throw NotOfThisVersion{"a batch of " + std::to_string(commands.size()) +
@@ -420,12 +433,9 @@ Batch get_batch(wire::Batch::Reader in, base::FeatureLevel level) {
   batch.commands.reserve(commands.size());
   for (const auto& command : commands) {
     batch.commands.push_back({get_op(command.getOp()), get_body(command)});
-    const base::FeatureLevel needed = level_of(batch.commands.back().body);
-    if (needed <= level) continue;
-    throw NotOfThisVersion{"a command of feature level " + std::to_string(needed.value) +
-                           " is not known to this version, which knows " +
-                           std::to_string(level.value)};
+    require_level("a command", level_of(batch.commands.back().body), level);
   }
+  require_level("a batch", batch.level, level);
   return batch;
 }
 
@@ -438,6 +448,7 @@ std::string encode_batch(const Batch& batch) {
   out.setCellTimeMs(batch.cell_time_ms);
   out.setWallMs(batch.wall_ms);
   out.setCompare(batch.compare);
+  out.setLevel(static_cast<uint8_t>(batch.level.value));
   auto commands = out.initCommands(static_cast<unsigned>(batch.commands.size()));
   for (unsigned i = 0; i < commands.size(); ++i) {
     auto command = commands[i];

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <deque>
+#include <optional>
 #include <string>
 #include <unordered_map>
 #include <unordered_set>
@@ -9,48 +10,18 @@
 
 #include "lockcore/base/lease_text.h"
 #include "lockcore/base/limits.h"
+#include "lockcore/locks/agent_graph.h"
 
 namespace holdfast::locks {
 namespace {
 
-struct Agent {
-  const Lease* lease = nullptr;
-  base::AgentId id;
-  bool operator==(const Agent&) const = default;
-};
-// Looked into, never iterated: addresses differ from node to node, and the answer must not.
-struct HashAgent {
-  size_t operator()(const Agent& agent) const noexcept {
-    const uint64_t mixed = (reinterpret_cast<uintptr_t>(agent.lease) >> 4) * 0x9E3779B97F4A7C15ULL ^
-                           agent.id.value * 0xC2B2AE3D27D4EB4FULL;
-    return static_cast<size_t>(mixed ^ (mixed >> 31));
-  }
-};
-using Agents = std::unordered_set<Agent, HashAgent>;
-
-Agent agent_of(const Claim& claim) {
-  return {claim.lease, claim.agent};
-}
-
-// How far a lock was looked through for one mode.
-struct LockAndMode {
-  const Lock* lock;
-  base::Mode mode;
-  bool operator==(const LockAndMode&) const = default;
-};
-struct HashLockAndMode {
-  size_t operator()(const LockAndMode& key) const noexcept {
-    return (reinterpret_cast<uintptr_t>(key.lock) >> 4) * 8 + static_cast<size_t>(key.mode);
-  }
-};
-template <class Value>
-using ByLockAndMode = std::unordered_map<LockAndMode, Value, HashLockAndMode>;
-
 // Who is waited for by an agent, who those wait for, and so on.
 class Forwards {
  public:
-  // `only`: agents that are looked at; null: all.
-  explicit Forwards(const Agent& root, const Agents* only = nullptr) : root_(root), only_(only) {
+  // `only`: agents that are looked at; null: all. Without an `index` it looks through all waits
+  // of an agent's lease.
+  explicit Forwards(const Agent& root, const Agents* only = nullptr, WaitIndex* index = nullptr)
+      : root_(root), only_(only), index_(index) {
     scans_.push_back({root, root.lease->waits.front()});
   }
 
@@ -70,7 +41,10 @@ class Forwards {
     if (scans_.empty()) return false;
     Scan& scan = scans_.front();
     const Claim* wait = scan.at;
-    if (wait == nullptr) {
+    if (index_ != nullptr) {
+      for (const Claim* each : index_->waits_of(scan.agent)) begin_walk(*each);
+    }
+    if (wait == nullptr || index_ != nullptr) {
       scans_.pop_front();
       return true;
     }
@@ -138,6 +112,7 @@ class Forwards {
 
   const Agent root_;
   const Agents* only_;
+  WaitIndex* index_;
   std::deque<Walk> walks_;
   std::deque<Scan> scans_;
   ByLockAndMode<const Claim*> walked_;  // up to this waiter
@@ -240,8 +215,8 @@ class Backwards {
 
 // -- semaphores -----------------------------------------------------------------------------------
 
-// Which of the agents that one waits for will never be served: all those that can't be shown to be,
-// one after the other.
+// never_served() as cells below feature level 3 work it out. Where it gives up is part of what all
+// their nodes must agree on, step for step.
 class Reduction {
  public:
   explicit Reduction(const Agent& root) {
@@ -296,35 +271,51 @@ class Reduction {
   uint64_t steps_ = 0;
 };
 
-std::vector<const Claim*> cycle_among(const Agent& root, const Agents& agents) {
-  Forwards forwards(root, &agents);
+std::vector<const Claim*> cycle_among(const Agent& root, const Agents& agents, WaitIndex& index) {
+  if (!agents.contains(root)) return {};
+  Forwards forwards(root, &agents, &index);
   while (forwards.cycle().empty() && forwards.step()) {
   }
   return forwards.cycle();
 }
 
-std::vector<const Claim*> possible_cycle(const Agent& root) {
+// nullopt: so many steps didn't tell.
+std::optional<std::vector<const Claim*>> possible_cycle(const Agent& root, uint64_t steps) {
   Forwards forwards(root);
   Backwards backwards(root);
-  for (;;) {
+  for (; steps > 0; --steps) {
     if (!forwards.step() || !forwards.cycle().empty()) return forwards.cycle();
     if (!backwards.step() || !backwards.cycle().empty()) return backwards.cycle();
   }
+  return std::nullopt;
+}
+
+std::vector<const Claim*> certain_cycle(const Agent& root, WaitIndex& index) {
+  Forwards forwards(root, nullptr, &index);
+  while (forwards.step()) {
+  }
+  if (forwards.cycle().empty()) return {};
+  std::vector<Agent> agents = forwards.reached();
+  agents.push_back(root);
+  return cycle_among(root, never_served(agents, index), index);
 }
 
 }  // namespace
 
-std::vector<const Claim*> find_cycle(const Claim& waiter) {
+std::vector<const Claim*> find_cycle(const Claim& waiter, base::FeatureLevel level) {
   const Agent root = agent_of(waiter);
   if (!root.id) return {};
-  std::vector<const Claim*> cycle = possible_cycle(root);
+  const bool is_linear = level >= base::kBoundedWorkLevel;
+  const auto cycle = possible_cycle(root, is_linear ? base::kMaxQuickSearchSteps : UINT64_MAX);
   const auto counts_permits = [](const Claim* claim) {
     return claim->lock->second.counts_permits();
   };
-  if (std::none_of(cycle.begin(), cycle.end(), counts_permits)) return cycle;
+  if (cycle && std::ranges::none_of(*cycle, counts_permits)) return *cycle;
+  WaitIndex index;
+  if (is_linear) return certain_cycle(root, index);
   const Reduction reduction(root);
-  if (reduction.gave_up() || !reduction.stuck().contains(root)) return {};
-  return cycle_among(root, reduction.stuck());
+  if (reduction.gave_up()) return {};
+  return cycle_among(root, reduction.stuck(), index);
 }
 
 // -- conversions ----------------------------------------------------------------------------------

@@ -19,8 +19,9 @@ namespace holdfast::locks {
 // Looks from the agent forwards, at whom it waits for, and backwards, at who waits for it, and ends
 // as soon as either has nothing left to see: the cost is that of the smaller side. Where a cycle
 // leads through a semaphore, whether those outside of it could free enough is worked out from all
-// that the agent waits for, up to kMaxReductionSteps claims; beyond that it is let wait.
-std::vector<const Claim*> find_cycle(const Claim& waiter);
+// that the agent waits for. Below feature level 3 that ends after kMaxReductionSteps, and lets it
+// wait.
+std::vector<const Claim*> find_cycle(const Claim& waiter, base::FeatureLevel level);
 
 // The same for a hold that asks for another mode, among those that wait for one in its lock,
 // whoever the agents are: a hold that waits isn't about to be released.

@@ -59,75 +59,77 @@ class Digest {
   std::string bytes_;
 };
 
-void add_meta(Digest& d, const base::MetaRow& meta) {
-  d << meta.applied << meta.revision << meta.cell_time_ms << meta.wall_ms << meta.config_version
-    << meta.leader.round << meta.leader.node << meta.event_digest << meta.sequence_floor;
+void add(Digest& d, uint64_t rows) {
+  d << rows;
 }
 
-void add_leases(Digest& d, const base::StateRows& rows) {
-  d << rows.leases.size();
-  for (const base::LeaseRow& row : rows.leases) {
-    d << row.id << row.client << row.ttl_ms << row.lock_delay_ms << row.secret << row.opened_wall_ms
-      << *row.owner << row.left_ms << row.adopted << uint64_t{row.drop_on_disconnect};
-  }
+void add(Digest& d, const base::MetaRow* meta) {
+  d << meta->applied << meta->revision << meta->cell_time_ms << meta->wall_ms
+    << meta->config_version << meta->leader.round << meta->leader.node << meta->event_digest
+    << meta->sequence_floor;
 }
 
-void add_claims(Digest& d, const base::StateRows& rows) {
-  d << rows.locks.size();
-  for (const base::LockRow& row : rows.locks) {
-    d << row.name << row.revision << static_cast<uint64_t>(row.kind) << row.capacity
-      << row.delay_until_ms << row.delay_blocks << row.delay_permits;
-  }
-  d << rows.holds.size();
-  for (const base::HoldRow& row : rows.holds) {
-    d << row.token << row.lock << row.lease << row.holder << row.agent
-      << static_cast<uint64_t>(row.mode) << row.permits << row.acquired_wall_ms
-      << row.acquired_cell_ms << row.number << row.reason << row.value;
-  }
-  d << rows.waiters.size();
-  for (const base::WaiterRow& row : rows.waiters) {
-    d << row.queued << row.lock << row.lease << row.holder << row.agent
-      << static_cast<uint64_t>(row.mode) << row.permits << row.since_wall_ms << row.since_cell_ms
-      << row.client << row.number << row.reason << row.converts << row.value;
-  }
+void add(Digest& d, const base::LeaseRow* row) {
+  d << row->id << row->client << row->ttl_ms << row->lock_delay_ms << row->secret
+    << row->opened_wall_ms << *row->owner << row->left_ms << row->adopted
+    << uint64_t{row->drop_on_disconnect};
+  if (row->ended != 0) d << row->ended;  // else as in releases that don't know it
 }
 
-void add_clients(Digest& d, const base::StateRows& rows) {
-  d << rows.clients.size();
-  for (const base::ClientRow& row : rows.clients) {
-    d << row.id << row.lowest_unanswered << row.last_use_cell_ms << row.ttl_ms << row.acked.size();
-    for (const auto& [first, last] : row.acked) d << first << last;
-  }
-  d << rows.answers.size();
-  for (const base::AnswerRow& row : rows.answers)
-    d << row.key.client << row.key.number << row.answer;
+void add(Digest& d, const base::LockRow* row) {
+  d << row->name << row->revision << static_cast<uint64_t>(row->kind) << row->capacity
+    << row->delay_until_ms << row->delay_blocks << row->delay_permits;
 }
 
-void add_members(Digest& d, const base::Config& config) {
-  d << config.version << config.level << config.members.size();
-  for (const base::Member& member : config.members) {
+void add(Digest& d, const base::HoldRow* row) {
+  d << row->token << row->lock << row->lease << row->holder << row->agent
+    << static_cast<uint64_t>(row->mode) << row->permits << row->acquired_wall_ms
+    << row->acquired_cell_ms << row->number << row->reason << row->value;
+}
+
+void add(Digest& d, const base::WaiterRow* row) {
+  d << row->queued << row->lock << row->lease << row->holder << row->agent
+    << static_cast<uint64_t>(row->mode) << row->permits << row->since_wall_ms << row->since_cell_ms
+    << row->client << row->number << row->reason << row->converts << row->value;
+}
+
+void add(Digest& d, const base::ClientRow* row) {
+  d << row->id << row->lowest_unanswered << row->last_use_cell_ms << row->ttl_ms
+    << row->acked.size();
+  for (const auto& [first, last] : row->acked) d << first << last;
+}
+
+void add(Digest& d, const base::AnswerRow* row) {
+  d << row->key.client << row->key.number << row->answer;
+}
+
+void add(Digest& d, const base::Config* config) {
+  d << config->version << config->level << config->members.size();
+  for (const base::Member& member : config->members) {
     d << member.id << member.incarnation << member.address << uint64_t{member.voter};
   }
-  d << config.removed.size();
-  for (const base::NodeId removed : config.removed) d << removed;
+  d << config->removed.size();
+  for (const base::NodeId removed : config->removed) d << removed;
 }
 
-void add_keys(Digest& d, const base::StateRows& rows) {
-  d << rows.keys.size();
-  for (const base::KeyRow& row : rows.keys) {
-    d << row.key << row.value << row.create << row.revision << row.version << row.lease;
-  }
-  d << rows.sequences.size();
-  for (const base::SequenceRow& row : rows.sequences) d << row.prefix << row.last << row.revision;
+void add(Digest& d, const base::KeyRow* row) {
+  d << row->key << row->value << row->create << row->revision << row->version << row->lease;
 }
 
-void add_policies(Digest& d, const base::StateRows& rows) {
-  d << rows.policies.size();
-  for (const base::PolicyRow& row : rows.policies) {
-    d << static_cast<uint64_t>(row.key.kind) << row.key.name << row.limits.leases
-      << row.limits.locks << row.limits.waiters << row.limits.bytes << row.reason << row.by
-      << row.since_wall_ms;
-  }
+void add(Digest& d, const base::SequenceRow* row) {
+  d << row->prefix << row->last << row->revision;
+}
+
+void add(Digest& d, const base::PolicyRow* row) {
+  d << static_cast<uint64_t>(row->key.kind) << row->key.name << row->limits.leases
+    << row->limits.locks << row->limits.waiters << row->limits.bytes << row->reason << row->by
+    << row->since_wall_ms;
+}
+
+template <class Row>
+void add(Digest& d, const std::vector<Row>& table) {
+  add(d, table.size());
+  for (const Row& row : table) add(d, &row);
 }
 
 }  // namespace
@@ -152,13 +154,23 @@ uint64_t chain_event(uint64_t digest, const base::EventRow& event) {
 
 uint64_t digest_of(const base::StateRows& rows) {
   Digest d(0);
-  add_meta(d, rows.meta);
-  add_leases(d, rows);
-  add_claims(d, rows);
-  add_clients(d, rows);
-  add_members(d, rows.config);
-  if (!HF_MUTANT(digest_without_keys)) add_keys(d, rows);
-  add_policies(d, rows);
+  add(d, &rows.meta);
+  add(d, rows.leases);
+  add(d, rows.locks);
+  add(d, rows.holds);
+  add(d, rows.waiters);
+  add(d, rows.clients);
+  add(d, rows.answers);
+  add(d, &rows.config);
+  if (!HF_MUTANT(digest_without_keys)) add(d, rows.keys);
+  add(d, rows.sequences);
+  add(d, rows.policies);
+  return d.finish();
+}
+
+uint64_t digest_of_pieces(const std::function<void(const TakePiece&)>& read) {
+  Digest d(0);
+  read([&d](base::StatePiece piece) { std::visit([&d](auto each) { add(d, each); }, piece); });
   return d.finish();
 }
 

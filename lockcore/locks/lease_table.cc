@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "lockcore/base/mutant.h"
 #include "lockcore/locks/policy_table.h"
 
 namespace holdfast::locks {
@@ -32,6 +33,18 @@ const Lease* LeaseTable::find(base::LeaseId id) const {
   return const_cast<LeaseTable*>(this)->find(id);
 }
 
+Lease* LeaseTable::find_living(base::LeaseId id) {
+  Lease* lease = find(id);
+  return lease != nullptr && lease->row.ended == 0 ? lease : nullptr;
+}
+
+void LeaseTable::mark_ended(Lease& lease, uint32_t how) {
+  lease.row.ended = how;
+  lease.ending = false;
+  ended_.insert(lease.row.id);
+  if (!HF_MUTANT(end_of_lease_unrecorded)) dirty_.add(lease);
+}
+
 Lease& LeaseTable::add(base::LeaseRow row, const base::Owner& owner) {
   HF_ASSERT(order_.empty() || order_.back() < row.id);
   const auto [place, inserted] = leases_.try_emplace(row.id);
@@ -40,6 +53,7 @@ Lease& LeaseTable::add(base::LeaseRow row, const base::Owner& owner) {
   lease.row = std::move(row);
   lease.row.owner = owners_.share(owner);
   order_.push_back(lease.row.id);
+  if (lease.row.ended != 0) ended_.insert(lease.row.id);
   bound_ += is_bound(lease.row);
   dirty_.add(lease);
   policies_.count(lease, 1);
@@ -49,6 +63,7 @@ Lease& LeaseTable::add(base::LeaseRow row, const base::Owner& owner) {
 void LeaseTable::remove(Lease& lease) {
   HF_ASSERT(lease.holds.empty() && lease.waits.empty() && lease.keys.empty());
   bound_ -= is_bound(lease.row);
+  ended_.erase(lease.row.id);
   policies_.count(lease, -1);
   dirty_.forget(lease);
   if (lease.mark.recorded) erased_.push_back(lease.row.id);

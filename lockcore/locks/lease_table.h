@@ -2,6 +2,7 @@
 #pragma once
 
 #include <memory>
+#include <set>
 #include <unordered_map>
 #include <vector>
 
@@ -64,7 +65,11 @@ class LeaseTable {
 
   Lease* find(base::LeaseId id);
   const Lease* find(base::LeaseId id) const;
+  Lease* find_living(base::LeaseId id);
   size_t size() const { return leases_.size(); }
+  // Leases that have ended, and still have holds or keys.
+  const std::set<base::LeaseId>& ended() const { return ended_; }
+  void mark_ended(Lease& lease, uint32_t how);
 
   void reserve(size_t leases) { leases_.reserve(leases); }
   // `row.owner` is replaced by the shared copy. Ids come in ascending order.
@@ -96,6 +101,7 @@ class LeaseTable {
   std::unordered_map<base::LeaseId, Lease> leases_;
   // Ascending; ids of leases that ended stay in it until they are the greater part.
   std::vector<base::LeaseId> order_;
+  std::set<base::LeaseId> ended_;
   size_t bound_ = 0;
   OwnerPool owners_;
   DirtyRows<Lease> dirty_;

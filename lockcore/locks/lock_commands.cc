@@ -225,7 +225,7 @@ base::Error LockTable::State::refused_for(const std::vector<const Claim*>& cycle
 // `waiter` was queued, on trial: if it would wait for ever, its request leaves without a trace but
 // for the event that tells of it.
 std::optional<base::Error> LockTable::State::refuse_deadlock(Claim& waiter) {
-  const std::vector<const Claim*> cycle = find_cycle(waiter);
+  const std::vector<const Claim*> cycle = find_cycle(waiter, level);
   if (cycle.empty()) return std::nullopt;
   base::Error error = refused_for(cycle, *waiter.lease);
   for (Claim* claim = &waiter; claim != nullptr;) {
@@ -335,7 +335,7 @@ base::Error LockTable::State::refuse_not_held(base::LeaseId lease, const std::st
 
 std::optional<Answer> LockTable::State::execute(const OpId& op, const Release& body, Applied& out) {
   if (lease_for(op, body.lease) == nullptr) {
-    const bool lives = leases.find(body.lease) != nullptr;
+    const bool lives = leases.find_living(body.lease) != nullptr;
     return lives ? lease_adopted(body.lease) : lease_not_found(body.lease);
   }
   Claim* hold = find_hold(body.lease, body.lock, body.token);
@@ -571,9 +571,13 @@ void LockTable::State::serve_touched(Applied& out) {
   for (size_t i = 0; i < touched_.size(); ++i) {
     const LockRef lock = touched_[i];
     lock->second.touched = false;
-    while (Claim* waiter = next_grantable(lock->second)) {
+    for (Claim* waiter = next_grantable(lock->second); waiter != nullptr;) {
+      const bool converts = waiter->converts;
+      Claim* const behind = ClaimsOfLock::next(waiter);
       grant_waiter(*waiter, out);
       if (HF_MUTANT(one_reader_at_a_time)) break;
+      // A new hold frees nobody ahead of it, so a long queue is walked once.
+      waiter = converts ? next_grantable(lock->second) : next_grantable_from(behind);
     }
     // Touched again by its own grants: it will be looked at once more.
     if (!lock->second.touched) claims.drop_if_unused(lock);

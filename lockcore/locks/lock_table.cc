@@ -42,6 +42,8 @@ void LockTable::apply(base::Slot slot, const Batch* batch, Applied& out) {
   state.meta.cell_time_ms = std::max(state.meta.cell_time_ms, batch->cell_time_ms);
   if (HF_MUTANT(cell_time_turns_back)) state.meta.cell_time_ms = batch->cell_time_ms;
   state.meta.wall_ms = batch->wall_ms;
+  state.level = batch->level;
+  state.ends_left = batch->level < base::kBoundedWorkLevel ? SIZE_MAX : state.limits.ends_per_batch;
   state.end_delays(out);
   for (const Command& command : batch->commands) state.apply(command, out);
   state.meta.event_digest = state.events.complete(state.meta.event_digest);
@@ -162,7 +164,8 @@ void LockTable::State::apply_unnumbered(const Command& command, Applied& out) {
   } else if (const auto* checkpoint = std::get_if<CheckpointLeases>(&command.body)) {
     checkpoint_leases(*checkpoint);
   } else {
-    HF_ASSERT(std::holds_alternative<AdvanceTime>(command.body));  // its batch's time did it
+    HF_ASSERT(std::holds_alternative<AdvanceTime>(command.body));
+    clear_ended_leases(out);  // its batch's time has ended the delays
   }
 }
 
@@ -246,7 +249,7 @@ std::optional<Answer> LockTable::State::execute(const OpId& op, const OpenLease&
 // alone may: the others may have had it. What that client asked for before it adopted it, under a
 // session of before perhaps, and that only comes now, is too late as well.
 Lease* LockTable::State::lease_for(const OpId& op, base::LeaseId id) {
-  Lease* lease = leases.find(id);
+  Lease* lease = leases.find_living(id);
   if (lease == nullptr || lease->row.adopted == 0) return lease;
   const bool is_its_own = lease->row.client == op.client && op.number >= lease->row.adopted;
   return is_its_own ? lease : nullptr;
@@ -254,7 +257,7 @@ Lease* LockTable::State::lease_for(const OpId& op, base::LeaseId id) {
 
 std::optional<Answer> LockTable::State::execute(const OpId& op, const AdoptLease& body,
                                                 Applied& out) {
-  Lease* lease = leases.find(body.lease);
+  Lease* lease = leases.find_living(body.lease);
   // One that its client gave up before the last one comes too late.
   const bool is_late =
       lease != nullptr && lease->row.client == op.client && op.number < lease->row.adopted;
@@ -304,7 +307,7 @@ std::optional<Answer> LockTable::State::execute(const OpId& op, const CloseLease
   Lease* lease = lease_for(op, body.lease);
   if (lease == nullptr) return lease_not_found(body.lease);
   const base::Revision revision = meta.revision.next();  // of the lease-close event
-  end_leases({lease}, EventType::kLeaseClose, out);
+  end_leases({lease}, EventType::kLeaseClose, body.note, out);
   return Done{revision};
 }
 
@@ -315,12 +318,12 @@ void LockTable::State::expire_leases(const ExpireLeases& body, Applied& out) {
   if (body.decided != meta.leader && !HF_MUTANT(late_decision_counts)) return;
   std::vector<Lease*> ending;
   for (base::LeaseId id : body.leases) {
-    Lease* lease = leases.find(id);
+    Lease* lease = leases.find_living(id);
     if (lease == nullptr || lease->ending) continue;
     lease->ending = true;
     ending.push_back(lease);
   }
-  end_leases(ending, EventType::kLeaseExpire, out);
+  end_leases(ending, EventType::kLeaseExpire, {}, out);
   serve_touched(out);
 }
 
@@ -328,18 +331,19 @@ void LockTable::State::checkpoint_leases(const CheckpointLeases& body) {
   // P13, as above: what a later leader gave the lease must not be taken from it.
   if (body.decided != meta.leader) return;
   for (const CheckpointLeases::Remainder& remainder : body.leases) {
-    Lease* lease = leases.find(remainder.lease);
+    Lease* lease = leases.find_living(remainder.lease);
     if (lease != nullptr) leases.set_left(*lease, std::min(remainder.left_ms, lease->row.ttl_ms));
   }
 }
 
-void LockTable::State::end_leases(const std::vector<Lease*>& ending, EventType type, Applied& out) {
+void LockTable::State::end_leases(const std::vector<Lease*>& ending, EventType type,
+                                  const std::string& note, Applied& out) {
   const bool expired = type == EventType::kLeaseExpire;
   const char* cause = expired ? "expired" : "closed";
   // All waits end before the first hold does. Else a hold of one of these leases could pass to
   // another that ends in the same command: a grant to the dead.
   for (Lease* lease : ending) {
-    log_event(type, advance(), *lease, cause);
+    log_event(type, advance(), *lease, cause).note = note;
     const Answer gone = lease_not_found(lease->row.id);
     while (!lease->waits.empty()) end_wait(*lease->waits.front(), cause, &gone, out);
     if (HF_MUTANT(grant_to_the_dead)) {
@@ -348,21 +352,39 @@ void LockTable::State::end_leases(const std::vector<Lease*>& ending, EventType t
     }
   }
   for (Lease* lease : ending) {
-    while (!lease->holds.empty()) {
-      end_hold(*lease->holds.front(), expired ? EventType::kExpire : EventType::kRelease, cause);
-    }
-    while (!lease->keys.empty()) {
-      const Key& key = *lease->keys.front();
-      if (HF_MUTANT(keys_outlive_their_lease)) {
-        keys.put(*key.name, key.value, nullptr, advance());
-      } else {
-        delete_key(key, cause);
-      }
-    }
     out.ended.push_back(lease->row.id);
-    clients.lease_ended(lease->row.client, meta.cell_time_ms);
-    leases.remove(*lease);
+    ends_left = std::max(ends_left, limits.ends_per_batch / base::kEndsShareOfLease);
+    if (clear_lease(*lease, expired, note)) continue;
+    leases.mark_ended(*lease, expired ? base::LeaseRow::kExpired : base::LeaseRow::kClosed);
   }
+}
+
+bool LockTable::State::clear_lease(Lease& lease, bool expired, const std::string& note) {
+  const char* cause = expired ? "expired" : "closed";
+  for (; ends_left > 0 && !lease.holds.empty(); --ends_left) {
+    end_hold(*lease.holds.front(), expired ? EventType::kExpire : EventType::kRelease, cause, note);
+  }
+  for (; ends_left > 0 && !lease.keys.empty(); --ends_left) {
+    const Key& key = *lease.keys.front();
+    if (HF_MUTANT(keys_outlive_their_lease)) {
+      keys.put(*key.name, key.value, nullptr, advance());
+    } else {
+      delete_key(key, cause);
+    }
+  }
+  if (!lease.holds.empty() || !lease.keys.empty()) return false;
+  clients.lease_ended(lease.row.client, meta.cell_time_ms);
+  leases.remove(lease);
+  return true;
+}
+
+// No ballot is asked for (P13): these leases have ended under every leader.
+void LockTable::State::clear_ended_leases(Applied& out) {
+  while (!leases.ended().empty()) {
+    Lease& lease = *leases.find(*leases.ended().begin());
+    if (!clear_lease(lease, lease.row.ended == base::LeaseRow::kExpired, {})) break;
+  }
+  serve_touched(out);
 }
 
 // -- revisions and events -------------------------------------------------------------------------

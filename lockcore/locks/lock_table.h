@@ -10,11 +10,13 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "lockcore/base/limits.h"
+#include "lockcore/base/lowered_limits.h"
 #include "lockcore/base/state_rows.h"
 #include "lockcore/locks/command.h"
 #include "lockcore/locks/event_counts.h"
@@ -33,6 +35,7 @@ struct TableLimits {
   size_t answers = base::kMaxAnswers;
   size_t keys = base::kMaxKeys;
   size_t key_bytes = base::kMaxKeyBytes;
+  size_t ends_per_batch = base::limits.ends_per_batch;  // base::kMaxEndsPerBatch
 };
 
 // An answer for whoever waits for this operation on this node. A RegisterClient comes without a
@@ -85,6 +88,7 @@ struct LockInfo {
   std::vector<WaiterInfo> waiters;  // in queue order, conversions first
   uint64_t delay_until_ms = 0;      // cell time until which a lock-delay keeps it closed; 0: none
   std::string drain;                // why an admin lets nobody have it now; empty: no drain
+  uint64_t holder_count = 0, waiter_count = 0;  // of all: the lists may be cut
 };
 struct PolicyInfo {
   base::PolicyRow row;
@@ -99,6 +103,7 @@ struct LeaseInfo {
   std::vector<std::pair<std::string, base::Token>> holds;  // in grant order
   uint64_t waits = 0;
   uint64_t claims_since_cell_ms = 0;  // since when it holds or waits for anything; 0: it doesn't
+  uint64_t hold_count = 0;            // of all: the list may be cut
 };
 
 // How an operation stands (DESIGN 7a).
@@ -140,8 +145,9 @@ class LockTable {
   // How many holds whoever has the lease may count on: not those that he hasn't taken up since he
   // adopted it.
   uint32_t holds_of(base::LeaseId id) const;
-  LockInfo describe(std::string_view name) const;  // a free lock: no holders, no waiters
-  std::optional<LeaseInfo> describe_lease(base::LeaseId id) const;
+  // Each list ends after about `max_bytes`. A free lock has no holders and no waiters.
+  LockInfo describe(std::string_view name, size_t max_bytes = SIZE_MAX) const;
+  std::optional<LeaseInfo> describe_lease(base::LeaseId id, size_t max_bytes = SIZE_MAX) const;
   // Who is in the way of who would ask for this lock now, exclusively; of all that the lease waits
   // for. At most `limit`, the nearest.
   Explanation explain_lock(std::string_view name, size_t limit) const;
@@ -152,6 +158,10 @@ class LockTable {
   bool is_current(std::string_view name, base::Token token) const;
   // The cell time at which the next lock-delay ends.
   std::optional<uint64_t> next_delay_end() const;
+  // Leases that have ended with more holds and keys than one batch ends. They are gone for every
+  // purpose but those, of which each AdvanceTime ends some more.
+  const std::set<base::LeaseId>& ended_leases() const;
+  std::optional<uint64_t> oldest_wait_since_ms() const;  // cell time, to a tenth of a second
   // Names with `prefix`, ascending, above `after`, at most `limit`.
   std::vector<std::string> lock_names(std::string_view prefix, std::string_view after,
                                       size_t limit) const;

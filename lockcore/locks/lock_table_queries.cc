@@ -38,16 +38,27 @@ bool LockTable::drops_on_disconnect(base::LeaseId id) const {
 }
 
 uint32_t LockTable::holds_of(base::LeaseId id) const {
-  const Lease* lease = std::as_const(state_->leases).find(id);
+  const Lease* lease = state_->leases.find_living(id);
   return lease == nullptr ? 0 : lease->hold_count - lease->orphan_count;
 }
 
 const base::LeaseRow* LockTable::lease(base::LeaseId id) const {
-  const Lease* lease = std::as_const(state_->leases).find(id);
+  const Lease* lease = state_->leases.find_living(id);
   return lease == nullptr ? nullptr : &lease->row;
 }
 
-LockInfo LockTable::describe(std::string_view name) const {
+namespace {
+
+// Less than it takes in an answer.
+size_t least_bytes(const Claim& claim) {
+  return 192 + (claim.words == nullptr
+                    ? 0
+                    : claim.words->reason.size() + (claim.held ? claim.words->value.size() : 0));
+}
+
+}  // namespace
+
+LockInfo LockTable::describe(std::string_view name, size_t max_bytes) const {
   LockInfo info;
   info.name = name;
   if (const base::PolicyRow* drain = state_->policies.drain_of(name)) info.drain = drain->reason;
@@ -59,17 +70,23 @@ LockInfo LockTable::describe(std::string_view name) const {
   info.capacity = lock.capacity;
   info.revision = lock.revision;
   if (lock.delay != nullptr) info.delay_until_ms = lock.delay->until_ms;
-  info.holders.reserve(lock.held_modes.total());
-  for (const Claim* c = lock.holders.front(); c != nullptr; c = ClaimsOfLock::next(c)) {
+  info.holder_count = lock.held_modes.total();
+  info.waiter_count = lock.waiter_count();
+  size_t bytes = 0;
+  for (const Claim* c = lock.holders.front(); c != nullptr && bytes < max_bytes;
+       c = ClaimsOfLock::next(c)) {
+    bytes += least_bytes(*c);
     base::HoldRow row = hold_row(*c);
     info.holders.push_back({row.lease, row.holder, row.mode, row.permits, row.token,
                             row.acquired_wall_ms, std::move(row.reason), std::move(row.value),
                             c->lease->row.owner, row.acquired_cell_ms});
   }
   if (lock.queue == nullptr) return info;
-  info.waiters.reserve(lock.waiter_count());
+  bytes = 0;
   for (const ClaimsOfLock* queue : {&lock.queue->conversions, &lock.queue->waiters}) {
-    for (const Claim* c = queue->front(); c != nullptr; c = ClaimsOfLock::next(c)) {
+    for (const Claim* c = queue->front(); c != nullptr && bytes < max_bytes;
+         c = ClaimsOfLock::next(c)) {
+      bytes += least_bytes(*c);
       base::WaiterRow row = waiter_row(*c);
       info.waiters.push_back({row.lease, row.holder, row.mode, row.permits, info.waiters.size() + 1,
                               row.since_wall_ms, std::move(row.reason), row.converts,
@@ -79,19 +96,19 @@ LockInfo LockTable::describe(std::string_view name) const {
   return info;
 }
 
-std::optional<LeaseInfo> LockTable::describe_lease(base::LeaseId id) const {
-  const Lease* lease = std::as_const(state_->leases).find(id);
+std::optional<LeaseInfo> LockTable::describe_lease(base::LeaseId id, size_t max_bytes) const {
+  const Lease* lease = state_->leases.find_living(id);
   if (lease == nullptr) return std::nullopt;
   const base::LeaseRow& row = lease->row;
   LeaseInfo info{row.id,    row.ttl_ms, row.lock_delay_ms, row.opened_wall_ms,
                  row.owner, {},         lease->wait_count};
-  info.holds.reserve(lease->hold_count);
-  uint64_t since = UINT64_MAX;
-  for (const Claim* c = lease->holds.front(); c != nullptr; c = ClaimsOfLease::next(c)) {
+  info.hold_count = lease->hold_count;
+  uint64_t since = lease->waits.empty() ? UINT64_MAX : lease->waits.front()->since_cell_ms;
+  size_t bytes = 0;
+  for (const Claim* c = lease->holds.front(); c != nullptr && bytes < max_bytes;
+       c = ClaimsOfLease::next(c)) {
+    bytes += 24 + std::string_view(c->lock->first).size();
     info.holds.emplace_back(c->lock->first, c->id);
-    since = std::min(since, c->since_cell_ms);
-  }
-  for (const Claim* c = lease->waits.front(); c != nullptr; c = ClaimsOfLease::next(c)) {
     since = std::min(since, c->since_cell_ms);
   }
   if (since != UINT64_MAX) info.claims_since_cell_ms = since;
@@ -117,6 +134,14 @@ std::optional<uint64_t> LockTable::next_delay_end() const {
   return state_->claims.next_delay_end();
 }
 
+const std::set<base::LeaseId>& LockTable::ended_leases() const {
+  return state_->leases.ended();
+}
+
+std::optional<uint64_t> LockTable::oldest_wait_since_ms() const {
+  return state_->claims.oldest_wait_since_ms();
+}
+
 std::vector<std::string> LockTable::lock_names(std::string_view prefix, std::string_view after,
                                                size_t limit) const {
   const LockMap& locks = state_->claims.locks();
@@ -133,7 +158,7 @@ std::vector<base::LeaseId> LockTable::lease_ids(base::LeaseId after, size_t limi
   std::vector<base::LeaseId> ids;
   state_->leases.visit_above(after, [&](const Lease& lease) {
     if (ids.size() >= limit) return false;
-    ids.push_back(lease.row.id);
+    if (lease.row.ended == 0) ids.push_back(lease.row.id);
     return true;
   });
   return ids;
@@ -142,7 +167,7 @@ std::vector<base::LeaseId> LockTable::lease_ids(base::LeaseId after, size_t limi
 void LockTable::for_each_lease(void (*visit)(void* context, const base::LeaseRow&),
                                void* context) const {
   state_->leases.visit_above({}, [&](const Lease& lease) {
-    visit(context, lease.row);
+    if (lease.row.ended == 0) visit(context, lease.row);
     return true;
   });
 }
@@ -172,8 +197,12 @@ std::vector<PolicyInfo> LockTable::policies() const {
 
 LockTable::Counts LockTable::counts() const {
   const State& state = *state_;
-  return {state.leases.size(),         state.claims.locks().size(), state.claims.hold_count(),
-          state.claims.waiter_count(), state.clients.size(),        state.keys.keys().size(),
+  return {state.leases.size() - state.leases.ended().size(),
+          state.claims.locks().size(),
+          state.claims.hold_count(),
+          state.claims.waiter_count(),
+          state.clients.size(),
+          state.keys.keys().size(),
           state.keys.bytes()};
 }
 

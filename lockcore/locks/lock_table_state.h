@@ -25,6 +25,9 @@ struct LockTable::State {
   KeyTable keys{policies};
   ClientTable clients;
   EventLog events;
+  // Of the batch at hand: its rules, and how many more holds and keys of ended leases may go in it.
+  base::FeatureLevel level = base::kFirstLevel;
+  size_t ends_left = 0;
   base::Slot taken;  // meta.applied at the last take_changes()
 
   // -- commands (lock_table.cc) ------------------------------------------------------------------
@@ -136,7 +139,11 @@ struct LockTable::State {
   void end_wait(Claim& waiter, const char* cause, const Answer* answer, Applied& out);
   // Ends a wait whose client wants no answer to be kept.
   void give_up(Claim& waiter, const char* cause, const char* why, Applied& out);
-  void end_leases(const std::vector<Lease*>& ending, base::EventType type, Applied& out);
+  void end_leases(const std::vector<Lease*>& ending, base::EventType type, const std::string& note,
+                  Applied& out);
+  // Ends holds and keys of an ended lease, as many as this batch may. True: the lease is gone.
+  bool clear_lease(Lease& lease, bool expired, const std::string& note);
+  void clear_ended_leases(Applied& out);
 
   // A lock lost a holder or a waiter: serve_touched() will see who is next.
   void touch(LockRef lock, base::Revision revision);

@@ -1,4 +1,5 @@
 locks_sources = files(
+  'agent_graph.cc',
   'answer_codec.cc',
   'claim_table.cc',
   'codec.cc',

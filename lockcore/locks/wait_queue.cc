@@ -19,6 +19,16 @@ bool permits_left(const Lock& lock, uint32_t permits) {
   return lock.held_permits + lost + permits <= lock.capacity + one_too_many;
 }
 
+// What the conversions and the waiters ahead of this waiter leave no room for.
+ModeSet blocked_ahead_of(const Claim& waiter) {
+  const WaitQueue& queue = *waiter.lock->second.queue;
+  ModeSet blocked = queue.conversion_modes.conflicts();
+  for (const Claim* first : queue.first_of_mode) {
+    if (first != nullptr && first->id < waiter.id) blocked |= conflicts_of(first->mode);
+  }
+  return blocked;
+}
+
 // Has the turn of this claim come in its own lock? It is no conversion.
 bool is_served_next(const Claim& waiter) {
   const Lock& lock = waiter.lock->second;
@@ -28,17 +38,7 @@ bool is_served_next(const Claim& waiter) {
     return queue.waiters.front() == &waiter && permits_left(lock, waiter.permits);
   }
   const ModeSet wanted = set_of(waiter.mode);
-  if ((blocked_by_holders(lock) & wanted) != 0) return false;
-  if ((queue.modes.conflicts() & wanted) == 0) return true;  // nobody ahead, or behind, conflicts
-  ModeSet ahead = 0;
-  for (const Claim* c = queue.conversions.front(); c != nullptr; c = ClaimsOfLock::next(c)) {
-    ahead |= conflicts_of(c->mode);
-  }
-  for (const Claim* c = queue.waiters.front(); c != &waiter && (ahead & wanted) == 0;
-       c = ClaimsOfLock::next(c)) {
-    ahead |= conflicts_of(c->mode);
-  }
-  return (ahead & wanted) == 0;
+  return (blocked_by_holders(lock) & wanted) == 0 && (blocked_ahead_of(waiter) & wanted) == 0;
 }
 
 // The turn of `waiter` has come in its own lock. Has it in the others of its request?
@@ -67,6 +67,27 @@ Claim* next_of_semaphore(const Lock& lock) {
 
 }  // namespace
 
+void WaitQueue::add(Claim& claim) {
+  modes.add(claim.mode);
+  (claim.converts ? conversions : waiters).push_back(&claim);
+  if (claim.converts) return conversion_modes.add(claim.mode);
+  const Claim*& first = first_of_mode[static_cast<size_t>(claim.mode)];
+  if (first == nullptr) first = &claim;
+}
+
+void WaitQueue::remove(Claim& claim) {
+  modes.remove(claim.mode);
+  if (claim.converts) conversion_modes.remove(claim.mode);
+  const Claim*& first = first_of_mode[static_cast<size_t>(claim.mode)];
+  if (first == &claim) {
+    // It only ever moves on, so it passes each waiter once.
+    const bool is_last = modes.of(claim.mode) == conversion_modes.of(claim.mode);
+    first = is_last ? nullptr : ClaimsOfLock::next(first);
+    while (first != nullptr && first->mode != claim.mode) first = ClaimsOfLock::next(first);
+  }
+  (claim.converts ? conversions : waiters).remove(&claim);
+}
+
 bool grantable(const Lock& lock, base::Mode mode, uint32_t permits) {
   if (lock.drained && !HF_MUTANT(drain_binds_waiters_only)) return false;
   if (lock.counts_permits()) {
@@ -93,12 +114,7 @@ bool convertible(const Claim& hold, base::Mode mode) {
   const Lock& lock = hold.lock->second;
   if (lock.drained) return false;
   ModeSet blocked = HF_MUTANT(upgrade_beside_readers) ? 0 : blocked_by_holders(lock, &hold);
-  if (lock.queue != nullptr) {
-    for (const Claim* c = lock.queue->conversions.front(); c != nullptr;
-         c = ClaimsOfLock::next(c)) {
-      blocked |= conflicts_of(c->mode);
-    }
-  }
+  if (lock.queue != nullptr) blocked |= lock.queue->conversion_modes.conflicts();
   return (blocked & set_of(mode)) == 0;
 }
 
@@ -110,15 +126,18 @@ Claim* next_grantable(const Lock& lock) {
   Claim* const conversion = next_conversion(lock);
   const bool waits = HF_MUTANT(upgrade_waits_its_turn) && !lock.queue->waiters.empty();
   if (conversion != nullptr && !waits) return conversion;
-  ModeSet blocked = blocked_by_holders(lock);
-  for (Claim* c = lock.queue->conversions.front(); c != nullptr; c = ClaimsOfLock::next(c)) {
-    blocked |= conflicts_of(c->mode);
-  }
+  return next_grantable_from(lock.queue->waiters.front());
+}
+
+Claim* next_grantable_from(Claim* waiter) {
+  if (waiter == nullptr) return nullptr;
+  const Lock& lock = waiter->lock->second;
+  if (lock.counts_permits()) return next_of_semaphore(lock);
+  ModeSet blocked = blocked_by_holders(lock) | blocked_ahead_of(*waiter);
   // With exclusive and shared alone this looks at one waiter: whatever stops the first stops all,
   // but for the mode null, which conflicts with nothing. It waits behind a drain alone.
   const bool has_null = lock.queue->modes.of(base::Mode::kNull) != 0;
-  for (Claim* waiter = lock.queue->waiters.front();
-       waiter != nullptr && (blocked != kAllConflicting || has_null);
+  for (; waiter != nullptr && (blocked != kAllConflicting || has_null);
        waiter = ClaimsOfLock::next(waiter)) {
     if ((blocked & set_of(waiter->mode)) == 0 && is_served_next_elsewhere(*waiter)) {
       Claim* behind = ClaimsOfLock::next(waiter);

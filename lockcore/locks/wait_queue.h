@@ -12,6 +12,7 @@
 //    them never wait for each other, and neither kind of request can starve the other.
 #pragma once
 
+#include <array>
 #include <map>
 #include <memory>
 #include <string>
@@ -34,7 +35,12 @@ struct WaitQueue {
   ClaimsOfLock conversions;
   ClaimsOfLock waiters;
   ModeCounts modes;  // of both
+  ModeCounts conversion_modes;
+  // Of `waiters`, by mode; null: none. They say what stands ahead of a waiter, without a walk.
+  std::array<const Claim*, kModeCount> first_of_mode{};
 
+  void add(Claim& claim);
+  void remove(Claim& claim);
   bool empty() const { return conversions.empty() && waiters.empty(); }
 };
 
@@ -119,6 +125,8 @@ bool convertible(const Claim& hold, base::Mode mode);
 // The first waiter whose turn it is; null: nobody's. Of a request for several locks, the claim on
 // this one.
 Claim* next_grantable(const Lock& lock);
+// The same among this waiter, which may be null, and those behind it.
+Claim* next_grantable_from(Claim* waiter);
 
 // The claims of a lock, one after the other: holders, conversions, waiters. Null: no more.
 const Claim* first_claim(const Lock& lock);

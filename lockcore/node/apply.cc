@@ -1,4 +1,5 @@
 // Applying chosen slots, recording what they changed, and going on from a snapshot instead.
+#include <algorithm>
 #include <utility>
 
 #include "lockcore/base/assert.h"
@@ -29,9 +30,10 @@ void Node::State::apply_chosen(Instant now, Effects& fx) {
     }
     const auto entry = replica.next_chosen();
     if (!entry) break;
+    const base::Revision revision = table.meta().revision;
     apply_entry(*entry, now, fx);
-    const locks::Applied& applied = applied_scratch;
-    effects += 1 + applied.replies.size() + applied.opened.size() + applied.ended.size();
+    const size_t changes = table.meta().revision.value - revision.value;
+    effects += 1 + std::max(applied_scratch.replies.size(), changes);
   }
   if (table.meta().applied == before) return;
   replica.set_progress(table.meta().applied, recorded);
@@ -103,15 +105,38 @@ void Node::State::tell_applied(const locks::Batch* own, Instant now, Effects& fx
     clock.remove(lease);
     bound_leases.remove(lease);
   }
-  for (locks::Reply& reply : applied_scratch.replies) {
-    operations.take(base::AnswerKey{reply.client, reply.number}, [&](ClientRef ref) {
-      fx.replies.push_back(CommandReply{ref, reply.answer});
-    });
-  }
+  if (own != nullptr && !table.ended_leases().empty()) hold_back_closes(*own, now);
+  for (const locks::Reply& reply : applied_scratch.replies) tell(reply, fx);
   if (own == nullptr) return;
+  clears_leases = clears_leases && std::ranges::none_of(own->commands, [](const auto& command) {
+                    return std::holds_alternative<locks::AdvanceTime>(command.body);
+                  });
   finish_endings(*own);
   finish_checkpoints(*own);
   answer_held_renewals(fx);
+}
+
+void Node::State::tell(const locks::Reply& reply, Effects& fx) {
+  operations.take(base::AnswerKey{reply.client, reply.number}, [&](ClientRef ref) {
+    fx.replies.push_back(CommandReply{ref, reply.answer});
+  });
+}
+
+// A program that has closed its lease expects its locks to be free. It isn't kept waiting for so
+// long that it takes the leader for dead.
+void Node::State::hold_back_closes(const locks::Batch& batch, Instant now) {
+  constexpr auto kLongest = base::Duration::from_ms(2'000);
+  std::vector<locks::Reply>& replies = applied_scratch.replies;
+  for (const locks::Command& command : batch.commands) {
+    const auto* close = std::get_if<locks::CloseLease>(&command.body);
+    if (close == nullptr || !table.ended_leases().contains(close->lease)) continue;
+    const auto reply = std::ranges::find_if(replies, [&](const locks::Reply& each) {
+      return each.client == command.op.client && each.number == command.op.number;
+    });
+    if (reply == replies.end()) continue;
+    held_closes.push_back({close->lease, std::move(*reply), now + kLongest});
+    replies.erase(reply);
+  }
 }
 
 // The fate of leases whose Close or Expire was in this batch is known now.

@@ -9,10 +9,45 @@
 
 namespace holdfast::node {
 
+namespace {
+
+// 16 KiB. The leader's own commands are never held back.
+bool is_large(const locks::Command& command, size_t bytes) {
+  return command.op.client && bytes > base::limits.bytes_in_flight / 64;
+}
+
+}  // namespace
+
+bool Batcher::has_room_for(const locks::Command& command) const {
+  return queued_bytes_ < base::kMaxPendingBytes ||
+         !is_large(command, locks::command_bytes(command));
+}
+
 void Batcher::add(locks::Command command) {
   const size_t bytes = locks::command_bytes(command);
   queued_bytes_ += bytes;
-  queue_.push_back(Queued{std::move(command), bytes});
+  const bool waits = is_large(command, bytes) || in_large_.contains(command.op.client);
+  if (waits) ++in_large_[command.op.client];
+  (waits ? large_ : queue_).push_back(Queued{std::move(command), bytes, ++arrivals_});
+}
+
+bool Batcher::is_large_next() const {
+  return !large_.empty() && !holds_large_ && proposed_bytes_ < base::limits.bytes_in_flight &&
+         (queue_.empty() || large_.front().arrival < queue_.front().arrival);
+}
+
+bool Batcher::is_small_next() const {
+  return !queue_.empty() && proposed_bytes_ < 2 * base::limits.bytes_in_flight;
+}
+
+Batcher::Queued Batcher::take_next() {
+  std::deque<Queued>& queue = is_large_next() ? large_ : queue_;
+  Queued next = std::move(queue.front());
+  queue.pop_front();
+  const base::ClientId client = next.command.op.client;
+  if (&queue == &large_ && --in_large_[client] == 0) in_large_.erase(client);
+  queued_bytes_ -= next.bytes;
+  return next;
 }
 
 bool Batcher::full() const {
@@ -20,18 +55,16 @@ bool Batcher::full() const {
 }
 
 locks::Batch Batcher::seal(uint64_t cell_time_ms, uint64_t wall_ms) {
-  HF_ASSERT(!queue_.empty());
+  HF_ASSERT(ready());
   locks::Batch batch{.cell_time_ms = cell_time_ms, .wall_ms = wall_ms, .commands = {}};
   batch.commands.reserve(std::min(queue_.size(), base::limits.batch_commands));
   size_t bytes = 0;
   // At least one, whatever its size: validate() bounds a single command far below a message.
-  while (!queue_.empty() && batch.commands.size() < base::limits.batch_commands &&
-         (batch.commands.empty() || bytes + queue_.front().bytes <= base::kMaxBatchBytes)) {
-    bytes += queue_.front().bytes;
-    batch.commands.push_back(std::move(queue_.front().command));
-    queue_.pop_front();
+  while (ready() && batch.commands.size() < base::limits.batch_commands) {
+    bytes += (is_large_next() ? large_ : queue_).front().bytes;
+    if (!batch.commands.empty() && bytes > base::kMaxBatchBytes) break;
+    batch.commands.push_back(take_next().command);
   }
-  queued_bytes_ -= bytes;
   if (HF_MUTANT(batch_loses_a_command) && batch.commands.size() > 1) batch.commands.pop_back();
   return batch;
 }
@@ -39,6 +72,7 @@ locks::Batch Batcher::seal(uint64_t cell_time_ms, uint64_t wall_ms) {
 void Batcher::proposed(Proposed batch) {
   HF_ASSERT(proposed_.empty() || proposed_.back().slot < batch.slot);
   proposed_commands_ += batch.batch.commands.size();
+  proposed_bytes_ += batch.bytes;
   proposed_.push_back(std::move(batch));
 }
 
@@ -49,19 +83,20 @@ std::optional<Batcher::Proposed> Batcher::take_proposed(base::Slot slot) {
   Proposed taken = std::move(proposed_.front());
   proposed_.pop_front();
   proposed_commands_ -= taken.batch.commands.size();
+  proposed_bytes_ -= taken.bytes;
   return taken;
 }
 
 void Batcher::clear() {
-  queue_.clear();
-  queued_bytes_ = 0;
-  proposed_.clear();
-  proposed_commands_ = 0;
+  *this = {};
 }
 
 void Batcher::check_invariants() const {
   size_t bytes = 0, commands = 0;
   for (const Queued& each : queue_) bytes += each.bytes;
+  for (const Queued& each : large_) bytes += each.bytes;
+  HF_ASSERT(large_.empty() == in_large_.empty());
+  HF_ASSERT(!proposed_.empty() || proposed_bytes_ == 0);
   for (const Proposed& each : proposed_) commands += each.batch.commands.size();
   HF_ASSERT(bytes == queued_bytes_ && commands == proposed_commands_);
 }

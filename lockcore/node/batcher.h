@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <deque>
 #include <optional>
+#include <unordered_map>
 #include <vector>
 
 #include "lockcore/base/ballot.h"
@@ -20,12 +21,17 @@ class Batcher {
     base::Slot slot;
     locks::Batch batch;
     base::Instant at;
+    size_t bytes = 0;
   };
 
   void add(locks::Command command);
-  bool empty() const { return queue_.empty(); }
+  // Large commands wait while much is under way, or while the record is behind, and other clients'
+  // small ones go past them. Each client's own commands keep their order.
+  void hold_back_large(bool hold) { holds_large_ = hold; }
+  bool has_room_for(const locks::Command& command) const;
+  bool ready() const { return is_large_next() || is_small_next(); }
   bool full() const;  // a whole batch is waiting: worth a slot although the writer is busy
-  size_t pending() const { return queue_.size() + proposed_commands_; }
+  size_t pending() const { return queue_.size() + large_.size() + proposed_commands_; }
 
   // Takes as many commands as one batch may have.
   locks::Batch seal(uint64_t cell_time_ms, uint64_t wall_ms);
@@ -44,9 +50,18 @@ class Batcher {
   struct Queued {
     locks::Command command;
     size_t bytes;
+    uint64_t arrival;
   };
-  std::deque<Queued> queue_;
-  size_t queued_bytes_ = 0;
+  bool is_large_next() const;
+  bool is_small_next() const;
+  Queued take_next();
+
+  std::deque<Queued> queue_, large_;
+  std::unordered_map<base::ClientId, size_t> in_large_;  // how many commands of each client
+  uint64_t arrivals_ = 0;
+  bool holds_large_ = false;
+  size_t queued_bytes_ = 0;        // of both queues
+  size_t proposed_bytes_ = 0;      // sum over proposed_
   std::deque<Proposed> proposed_;  // by slot, ascending
   size_t proposed_commands_ = 0;   // sum over proposed_
 };

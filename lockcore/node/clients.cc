@@ -190,6 +190,9 @@ void Node::State::propose_command(ClientRef ref, locks::Command command, Effects
     fx.replies.push_back(CommandReply{ref, std::move(*refused)});
     return;
   }
+  // An older cell closes the lease all the same, and its history lacks the note.
+  auto* const close = std::get_if<locks::CloseLease>(&command.body);
+  if (close != nullptr && replica.config().level < base::kBoundedWorkLevel) close->note.clear();
   if (auto refused = refuse_level(locks::level_of(command.body))) {
     fx.replies.push_back(CommandReply{ref, std::move(*refused)});
     return;
@@ -203,7 +206,12 @@ void Node::State::propose_command(ClientRef ref, locks::Command command, Effects
         CommandReply{ref, too_many("commands", "pendingCommands", base::kMaxPendingCommands)});
     return;
   }
-  if (const auto* close = std::get_if<locks::CloseLease>(&command.body)) ++ending[close->lease];
+  if (!batcher.has_room_for(command)) {
+    fx.replies.push_back(
+        CommandReply{ref, too_many("bytes of commands", "pendingBytes", base::kMaxPendingBytes)});
+    return;
+  }
+  if (close != nullptr) ++ending[close->lease];
   operations.add(AnswerKey{command.op.client, command.op.number}, ref);
   batcher.add(std::move(command));
 }

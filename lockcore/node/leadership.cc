@@ -15,6 +15,9 @@ using base::Error;
 using base::ErrorCode;
 using base::Instant;
 
+// With so much unrecorded, a record is under way. Bulk work waits for it: at 100 % everybody would.
+constexpr unsigned kBulkPercent = 60;
+
 bool Node::State::is_active() const {
   // Both halves are needed: the replica may have stepped down in this very turn.
   return active_ballot && replica.role() == paxos::Role::kLeader &&
@@ -102,6 +105,8 @@ void Node::State::step_down(Effects& fx) {
   clock.clear();
   expiry_round.reset();
   delay_end_proposed_ms = 0;
+  clears_leases = false;
+  held_closes.clear();
   ending.clear();
   checkpoints.clear();
   fx.stepped_down |= was_active;
@@ -166,6 +171,20 @@ void Node::State::advance_time(Instant now) {
   batcher.add(locks::Command{{}, locks::AdvanceTime{active_ballot}});
 }
 
+// One slice after the other, with other clients' commands in between.
+void Node::State::clear_ended_leases(Instant now, Effects& fx) {
+  std::erase_if(held_closes, [&](const HeldClose& close) {
+    if (table.ended_leases().contains(close.lease) && now < close.until) return false;
+    tell(close.reply, fx);
+    return true;
+  });
+  if (table.ended_leases().empty() || clears_leases || HF_MUTANT(ended_lease_stays)) return;
+  record_soon = std::max(record_soon, table.meta().applied);
+  if (table.unrecorded_percent() >= kBulkPercent) return;
+  clears_leases = true;
+  batcher.add(locks::Command{{}, locks::AdvanceTime{active_ballot}});
+}
+
 Instant Node::State::next_delay_end() const {
   const auto end_ms = table.next_delay_end();
   if (!end_ms || *end_ms <= delay_end_proposed_ms) return base::kNever;
@@ -174,15 +193,19 @@ Instant Node::State::next_delay_end() const {
 }
 
 // P12: a batch is sealed when the writer becomes free, or is full; never by a timer. While a write
-// is under way, what arrives gathers for the next one.
+// is under way, what arrives gathers for the next one. If the followers have chosen everything
+// without this node's write, its disk is the slow one, and isn't waited for.
 void Node::State::seal_batches(Instant now, WallClock wall, Effects& fx) {
-  bool may_seal = replica.writer_idle();
-  while (!batcher.empty() && replica.can_propose() && (may_seal || batcher.full())) {
+  bool may_seal = replica.writer_idle() || replica.next_slot() == replica.chosen_upto().next();
+  batcher.hold_back_large(table.unrecorded_percent() >= kBulkPercent);
+  while (batcher.ready() && replica.can_propose() && (may_seal || batcher.full())) {
     locks::Batch batch = batcher.seal(cell_time_ms(now), wall.ms);
-    const base::Slot slot =
-        replica.propose(EntryKind::kCommands, locks::encode_batch(batch), now, fx.paxos);
+    batch.level = replica.config().level;
+    std::string value = locks::encode_batch(batch);
+    const size_t bytes = value.size();
+    const base::Slot slot = replica.propose(EntryKind::kCommands, std::move(value), now, fx.paxos);
     counters.batch_commands.add(batch.commands.size());
-    batcher.proposed({slot, std::move(batch), now});
+    batcher.proposed({slot, std::move(batch), now, bytes});
     may_seal = false;
   }
 }

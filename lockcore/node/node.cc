@@ -68,7 +68,10 @@ std::optional<paxos::Refusal> Node::on_hello(const paxos::Hello& peer, Instant n
 }
 
 void Node::on_refused(base::NodeId by, const paxos::Refusal& refusal, Instant now, Effects& fx) {
-  if (refusal.hello && refusal.hello->next_revision > hello().next_revision) {
+  // Without a state, as a newcomer or after the loss of its record, this node is behind every cell,
+  // also behind the one that its own was made of.
+  const bool knows_revision = state_->table.meta().applied != base::Slot{};
+  if (knows_revision && refusal.hello && refusal.hello->next_revision > hello().next_revision) {
     state_->replica.on_cell_ahead(by, *refusal.hello, now, fx.paxos);
   }
   state_->replica.on_refused(by, refusal, now, fx.paxos);
@@ -205,6 +208,7 @@ void Node::finish_turn(Instant now, WallClock wall, Effects& fx,
   if (state.is_active()) {
     state.expire(now);
     state.advance_time(now);
+    state.clear_ended_leases(now, fx);
     state.checkpoint(now);
     state.seal_batches(now, wall, fx);
     state.fill_slots(now, wall, fx);

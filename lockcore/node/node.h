@@ -27,7 +27,7 @@ struct Options {
   // Between writes to state.db, if nobody waits for one: what came and went meanwhile costs
   // nothing, and each costs the log's commits something.
   base::Duration record_interval = base::Duration::from_ms(1000);
-  // What one turn applies, counted in answers and in leases that begin or end. Much may be chosen
+  // What one turn applies, counted in answers or in changes of the state. Much may be chosen
   // at once; heartbeats and their answers, too, wait for the turn to end.
   size_t effects_per_turn = 4'000;
   // Of which leases remainders are kept through the log, and how often (DESIGN 6).

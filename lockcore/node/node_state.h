@@ -39,6 +39,9 @@ struct Node::State {
   void propose_new_leader(base::Instant now, WallClock wall, Effects& fx);
   void expire(base::Instant now);
   void advance_time(base::Instant now);
+  void clear_ended_leases(base::Instant now, Effects& fx);
+  void hold_back_closes(const locks::Batch& batch, base::Instant now);
+  void tell(const locks::Reply& reply, Effects& fx);
   void checkpoint(base::Instant now);
   base::Instant next_delay_end() const;  // for which nothing was proposed yet; kNever: none
   void seal_batches(base::Instant now, WallClock wall, Effects& fx);
@@ -145,7 +148,15 @@ struct Node::State {
   };
   std::optional<ExpiryRound> expiry_round;
   uint64_t delay_end_proposed_ms =
-      0;  // an AdvanceTime to this cell time is queued, or was proposed
+      0;                       // an AdvanceTime to this cell time is queued, or was proposed
+  bool clears_leases = false;  // an AdvanceTime for table.ended_leases() is under way
+  // The answer to a close, while the holds of its lease go in slices.
+  struct HeldClose {
+    base::LeaseId lease;
+    locks::Reply reply;
+    base::Instant until;
+  };
+  std::vector<HeldClose> held_closes;
   // Leases with a Close or an Expire queued or proposed, and how many: a renewal isn't answered
   // until that is applied (DESIGN 6).
   std::unordered_map<base::LeaseId, uint32_t> ending;

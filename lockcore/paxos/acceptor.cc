@@ -26,7 +26,7 @@ enum class Verdict { kTaken, kIgnored, kDiverged };
 
 // Accepts one entry, in memory and into this turn's write.
 Verdict take_entry(ReplicaState& s, base::Entry entry) {
-  if (entry.slot > s.window_end()) return Verdict::kIgnored;
+  if (entry.slot > s.window_end() || s.writer_is_full()) return Verdict::kIgnored;
   // Applied long ago, and no longer in memory. Our row there may be of a higher ballot (fetched, so
   // without a promise), and this may be a late word of a leader that was deposed before the slot
   // was chosen, with another value: it must not replace ours. A leader that needs our vote here
@@ -45,9 +45,8 @@ Verdict take_entry(ReplicaState& s, base::Entry entry) {
     }
     if (row->entry.ballot == entry.ballot) return Verdict::kTaken;  // sent again
   }
-  base::LogWrite& write = s.gate.open();
-  write.entries.push_back(entry);
-  s.log.put(std::move(entry), write.id);
+  const base::WriteId write = s.gate.add(entry);
+  s.log.put(std::move(entry), write);
   return Verdict::kTaken;
 }
 

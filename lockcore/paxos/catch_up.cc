@@ -38,9 +38,8 @@ Verdict learn(ReplicaState& s, base::Entry entry) {
   }
   const base::Slot slot = entry.slot;
   s.saw_round(entry.ballot);
-  base::LogWrite& write = s.gate.open();
-  write.entries.push_back(entry);
-  s.log.put(std::move(entry), write.id);
+  const base::WriteId write = s.gate.add(entry);
+  s.log.put(std::move(entry), write);
   s.log.find(slot)->chosen = true;
   s.advance_chosen();
   return Verdict::kLearnt;
@@ -151,7 +150,8 @@ void learn_ahead(ReplicaState& s, base::Instant now, Effects& fx) {
 // The last slot for which there is room now. What is applied makes more.
 base::Slot room_upto(const ReplicaState& s) {
   if (fetched_upto(s) == s.chosen_upto) {
-    return snapshot::under_way(s) ? s.chosen_upto : s.window_end();  // its slot isn't known yet
+    // Of a snapshot that was asked for the slot isn't known yet.
+    return snapshot::under_way(s) || s.writer_is_full() ? s.chosen_upto : s.window_end();
   }
   const bool has_room =
       s.catch_up.ahead_bytes < base::kMaxFetchedAheadBytes + s.snapshot.total_bytes;

@@ -122,9 +122,11 @@ void on_chosen(ReplicaState& s, base::Slot slot, const VoterSet& votes, size_t v
   if (s.lead.front || slot < s.lead.front_from || s.options.rest_delay == base::Duration{}) return;
   s.lead.front = votes;
   s.lead.front_heartbeats = 0;
-  // With the others' votes alone: the front and we are a quorum without the last of them.
+  // With the others' votes alone: the front and we are a quorum without the last of them, unless
+  // our disk is slow.
   const size_t self = *s.electorate.index_of(s.self);
-  if (!votes.has(self)) {
+  const bool is_slow = s.now - s.gate.oldest().value_or(s.now) >= s.options.rest_delay;
+  if (!votes.has(self) && !is_slow) {
     s.lead.front->remove(voter);
     s.lead.front->add(self);
   }

@@ -74,7 +74,7 @@ void on_damaged(ReplicaState& s, base::Slot slot, Effects& fx) {
   const auto aside = std::ranges::find(m.rows, slot, &base::Entry::slot);
   const Row* row = s.log.find(slot);
   if (row != nullptr || aside != m.rows.end()) {
-    s.gate.open().entries.push_back(row != nullptr ? row->entry : *aside);
+    s.gate.add(row != nullptr ? row->entry : *aside);
     return s.tell(Notice::Level::kWarning, text + "is written again, from memory", fx);
   }
   // Else it was known at the start already, and is waited for.

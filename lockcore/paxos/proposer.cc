@@ -21,7 +21,8 @@ uint64_t in_flight(const ReplicaState& s) {
 }
 
 bool room_for(const ReplicaState& s, base::Slot slot) {
-  return in_flight(s) < base::limits.slots_in_flight && slot <= s.window_end();
+  return in_flight(s) < base::limits.slots_in_flight && slot <= s.window_end() &&
+         !s.writer_is_full();
 }
 
 // The leader accepts its own proposal, in this turn's write; its vote counts once that is durable.
@@ -32,9 +33,8 @@ void accept_own(ReplicaState& s, base::Entry entry) {
   s.lead.proposed_upto = entry.slot;
   if (!s.lead.turn_from) s.lead.turn_from = entry.slot;
   s.lead.rest_bytes += entry.bytes();
-  base::LogWrite& write = s.gate.open();
-  write.entries.push_back(entry);
-  s.log.put(std::move(entry), write.id);
+  const base::WriteId write = s.gate.add(entry);
+  s.log.put(std::move(entry), write);
 }
 
 // A few slots at a time: after a restart there may be thousands to propose again.

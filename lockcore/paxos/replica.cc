@@ -500,6 +500,8 @@ std::vector<Replica::PeerView> Replica::peers() const {
                      peer.applied, peer.recorded,
                      peer.connected ? peer.hello->level : base::FeatureLevel{},
                      clock_watch::round_trip(peer)});
+    if (!peer.connected)
+      views.back().refusal = peer.refusal.empty() ? peer.refused_for : peer.refusal;
   }
   return views;
 }

@@ -282,6 +282,7 @@ class Replica {
     base::Slot accepted, chosen, applied, recorded;  // as last heard
     base::FeatureLevel level;                        // of its build; 0: it isn't connected
     std::optional<base::Duration> round_trip;        // of the last question that it answered
+    std::string refusal;  // why one of the two refused the other, if it isn't connected
   };
   std::vector<PeerView> peers() const;
   // As this leader sees it, or itself.

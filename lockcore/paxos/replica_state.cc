@@ -103,6 +103,10 @@ base::Slot ReplicaState::window_end() const {
   return base::Slot{std::min(applied, durable_upto).value + base::limits.unapplied_slots};
 }
 
+bool ReplicaState::writer_is_full() const {
+  return gate.bytes() >= (role == Role::kLeader ? 2 : 4) * base::limits.bytes_in_flight;
+}
+
 bool ReplicaState::config_is_current() const {
   if (applied_config < config.version) return false;
   for (base::Slot slot = std::max(applied, config_slot).next(); slot <= chosen_upto;

@@ -255,6 +255,7 @@ struct SnapshotState {
   base::WriteId install;                    // the write that installs it; 0: not handed over
   base::Slot installed;                     // of the last one
   base::NodeId refused;       // whose last one could not be used, until another node is asked
+  size_t next_other = 0;      // of `peers`, who is asked in its place next
   uint32_t refusals = 0;      // since one was installed
   base::Instant pause_until;  // none is asked for before
   struct Sending {
@@ -371,6 +372,8 @@ struct ReplicaState {
   bool config_is_current() const;
   // Slots beyond this are not kept in memory: what brings them counts as lost, and comes again.
   base::Slot window_end() const;
+  // So much is with the writer that more would take it too long: the same holds.
+  bool writer_is_full() const;
   bool founded() const { return role != Role::kFounding; }
   // P11: neither promises nor accepts, and asks nobody to.
   bool mends() const { return durable_upto < mending.rows_upto || recorded < mending.record_upto; }

@@ -21,6 +21,7 @@ void forget(ReplicaState& s) {
   SnapshotState& c = s.snapshot;
   c = {.installed = c.installed,
        .refused = c.refused,
+       .next_other = c.next_other,
        .refusals = c.refusals,
        .pause_until = c.pause_until,
        .sending = std::move(c.sending)};
@@ -56,10 +57,11 @@ bool plausible(const base::SnapshotPart& part) {
 // next, if there is one. What it has may be older, and is as good if the log goes on from there.
 //
 // Counter-example to avoiding that node for good: two nodes lag, both got a damaged snapshot from
-// the third, and ask each other for ever.
+// the third, and ask each other for ever. The others take turns, for the first may have none.
 const Peer& choose_source(ReplicaState& s, const Peer& source) {
   if (source.id != s.snapshot.refused) return source;
-  for (const Peer& peer : s.peers) {
+  for (size_t tried = 0; tried < s.peers.size(); ++tried) {
+    const Peer& peer = s.peers[s.snapshot.next_other++ % s.peers.size()];
     if (!peer.connected || peer.id == source.id) continue;
     s.snapshot.refused = {};
     return peer;

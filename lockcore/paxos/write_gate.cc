@@ -16,6 +16,12 @@ base::LogWrite& WriteGate::open() {
   return *open_;
 }
 
+base::WriteId WriteGate::add(const base::Entry& entry) {
+  added_bytes_ += entry.bytes();
+  open().entries.push_back(entry);
+  return last_;
+}
+
 void WriteGate::seal(base::Instant now, Effects& fx) {
   if (!open_) return;
   if (open_->promised) {
@@ -30,7 +36,7 @@ void WriteGate::seal(base::Instant now, Effects& fx) {
     const base::Slot below{open_->first_retained->value - 1};  // log.db had it, or a snapshot has
     facts_.highest_accepted = std::max(facts_.highest_accepted, below);
   }
-  sealed_.push_back({open_->id, now, facts_});
+  sealed_.push_back({open_->id, now, facts_, added_bytes_});
   fx.writes.push_back(std::move(*open_));
   open_.reset();
 }
@@ -50,6 +56,7 @@ bool WriteGate::written(base::WriteId id, Effects& fx) {
   durable_ = id;
   while (!sealed_.empty() && sealed_.front().id <= id) {
     durable_facts_ = sealed_.front().facts;
+    durable_bytes_ = sealed_.front().added_bytes;
     sealed_.pop_front();
   }
   while (!held_.empty() && held_.front().after <= id) {

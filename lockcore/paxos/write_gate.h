@@ -27,6 +27,9 @@ class WriteGate {
 
   // The write of this turn; opened when first asked for.
   base::LogWrite& open();
+  // Puts a row into that write.
+  base::WriteId add(const base::Entry& entry);
+  size_t bytes() const { return added_bytes_ - durable_bytes_; }  // of rows not durable yet
   bool is_open() const { return open_.has_value(); }
   // Hands the turn's write to the driver, if there is one.
   void seal(base::Instant now, Effects& fx);
@@ -53,6 +56,7 @@ class WriteGate {
     base::WriteId id;
     base::Instant at;
     DurableFacts facts;  // true once it is durable
+    uint64_t added_bytes;
   };
   struct Held {
     base::WriteId after;
@@ -63,7 +67,8 @@ class WriteGate {
   std::deque<Sealed> sealed_;  // by id, all above durable_
   std::deque<Held> held_;      // by `after`, all above durable_
   base::WriteId last_;
-  base::WriteId durable_;  // <= last_
+  base::WriteId durable_;                         // <= last_
+  uint64_t added_bytes_ = 0, durable_bytes_ = 0;  // of rows, since the start
   DurableFacts durable_facts_;
   DurableFacts facts_;  // with everything sealed
 };

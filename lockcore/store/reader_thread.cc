@@ -1,6 +1,7 @@
 #include "lockcore/store/reader_thread.h"
 
 #include <algorithm>
+#include <atomic>
 #include <condition_variable>
 #include <deque>
 #include <mutex>
@@ -19,13 +20,17 @@ To widened(From from) {
 }  // namespace
 
 struct ReaderThread::Impl {
-  Impl(std::string file, std::function<void()> on_answer)
-      : path(std::move(file)), wake(std::move(on_answer)), thread([this] { serve(); }) {}
+  Impl(std::string file, std::function<void()> on_answer, std::function<void()> before)
+      : path(std::move(file)),
+        wake(std::move(on_answer)),
+        prepare(std::move(before)),
+        thread([this] { serve(); }) {}
 
   ~Impl() {
     {
       const std::lock_guard lock(mutex);
       closed = true;
+      forgotten = true;
     }
     arrived.notify_one();
     thread.join();
@@ -40,11 +45,13 @@ struct ReaderThread::Impl {
         std::unique_lock lock(mutex);
         arrived.wait(lock, [this] { return closed || !questions.empty(); });
         if (closed) return;
-        id = questions.front().first;
+        id = begun = questions.front().first;
+        forgotten = false;
         question = std::move(questions.front().second);
         questions.pop_front();
         if (std::exchange(is_new_path, false)) reader.emplace(path);
       }
+      if (prepare) prepare();
       StateAnswer answer = answer_to(*reader, question);
       bool must_wake = false;
       {
@@ -56,11 +63,11 @@ struct ReaderThread::Impl {
     }
   }
 
-  static StateAnswer answer_to(StateReader& reader, const StateQuestion& question) {
+  StateAnswer answer_to(StateReader& reader, const StateQuestion& question) {
     if (const auto* events = std::get_if<EventsQuery>(&question)) {
       return widened<StateAnswer>(reader.events(*events));
     }
-    return widened<StateAnswer>(reader.sql(std::get<SqlQuery>(question)));
+    return widened<StateAnswer>(reader.sql(std::get<SqlQuery>(question), &forgotten));
   }
 
   std::mutex mutex;
@@ -71,13 +78,16 @@ struct ReaderThread::Impl {
   std::string path;
   bool is_new_path = true;
   bool closed = false;
+  uint64_t begun = 0;  // the question under way
+  std::atomic<bool> forgotten{false};
 
-  const std::function<void()> wake;
+  const std::function<void()> wake, prepare;
   std::thread thread;
 };
 
-ReaderThread::ReaderThread(std::string path, std::function<void()> wake)
-    : impl_(std::make_unique<Impl>(std::move(path), std::move(wake))) {}
+ReaderThread::ReaderThread(std::string path, std::function<void()> wake,
+                           std::function<void()> prepare)
+    : impl_(std::make_unique<Impl>(std::move(path), std::move(wake), std::move(prepare))) {}
 
 ReaderThread::~ReaderThread() = default;
 
@@ -91,6 +101,7 @@ void ReaderThread::ask(uint64_t id, StateQuestion question) {
 
 void ReaderThread::forget(uint64_t id) {
   const std::lock_guard lock(impl_->mutex);
+  if (id == impl_->begun) impl_->forgotten = true;
   std::erase_if(impl_->questions, [id](const auto& each) { return each.first == id; });
 }
 

@@ -20,12 +20,13 @@ using StateAnswer = std::variant<EventsPage, SqlRows, base::Error>;
 
 class ReaderThread {
  public:
-  ReaderThread(std::string path, std::function<void()> wake);
+  // `prepare` is called on the thread before each question.
+  ReaderThread(std::string path, std::function<void()> wake, std::function<void()> prepare = {});
   ~ReaderThread();  // what hasn't been begun is not answered
 
   // Answered in order. `id` is the caller's.
   void ask(uint64_t id, StateQuestion question);
-  // Of a question that hasn't been begun; nobody waits for it any more.
+  // Nobody waits for it any more. SQL that is under way is broken off.
   void forget(uint64_t id);
   // Another file is the record from now on.
   void use(std::string path);

@@ -4,19 +4,30 @@
 
 #include <sqlite3.h>
 
+#include <atomic>
+#include <chrono>
 #include <cstdint>
+#include <optional>
+
+#include "lockcore/base/error.h"
 
 namespace holdfast::store {
 
 class SqlGuard {
  public:
-  // Until destroyed: SELECT alone, no secrets, and only so many steps of SQLite's machine.
-  SqlGuard(sqlite3* db, uint64_t max_steps);
+  static constexpr int64_t kMaxSteps = 200'000'000;  // of SQLite's machine
+  static constexpr int64_t kMaxSeconds = 10;
+  static constexpr int64_t kMaxMemoryBytes = int64_t{256} * 1024 * 1024;
+
+  // Until destroyed: SELECT alone, harmless functions, no secrets, and these limits. The memory is
+  // that which SQLite takes on this thread. `stop` may be null.
+  SqlGuard(sqlite3* db, const std::atomic<bool>* stop);
   ~SqlGuard();
   SqlGuard(const SqlGuard&) = delete;
   SqlGuard& operator=(const SqlGuard&) = delete;
 
-  bool gave_up() const { return steps_left_ <= 0; }
+  // Why the guard ended the query, if it did.
+  std::optional<base::Error> refusal() const;
 
  private:
   static int authorize(void* self, int action, const char* first, const char* second,
@@ -24,7 +35,10 @@ class SqlGuard {
   static int on_steps(void* self);
 
   sqlite3* const db_;
-  int64_t steps_left_;
+  const std::atomic<bool>* const stop_;
+  const std::chrono::steady_clock::time_point deadline_;
+  int64_t steps_left_ = kMaxSteps;
+  std::optional<base::Error> refusal_;
 };
 
 }  // namespace holdfast::store

@@ -46,6 +46,7 @@ class Connection {
 
   const std::string& path() const { return path_; }
   sqlite3* handle() const { return db_; }
+  FileSystem& files() const { return files_; }
 
   // Throws if an earlier call failed: what was in flight then is unknown, so nothing after it may
   // be believed (P11: a second fsync may say yes and mean nothing).

@@ -13,8 +13,7 @@
 //     the field is 0 or empty. It must be just that below the feature level that it came with.
 //   - A table: CREATE TABLE IF NOT EXISTS, beside add_columns() in state_db.cc.
 //   - With either goes a line in state_db.cc's kStateVersions: from that level of the cell on the
-//   file
-//     has the new version, which older releases refuse instead of calling its rows damaged.
+//     file has the new version, which older releases refuse instead of calling its rows damaged.
 #pragma once
 
 #include <cstdint>
@@ -172,6 +171,7 @@ struct Table<base::LeaseRow> {
     visitor("adopted", row.adopted);
     visitor("drop_on_disconnect", row.drop_on_disconnect);
     visitor.owner(row.owner);
+    visitor.added("ended", row.ended);
   }
 };
 

@@ -17,7 +17,7 @@ namespace {
 
 using Kind = StoreError::Kind;
 
-constexpr FormatVersion kStateVersions[] = {{9, base::kFirstLevel}};
+constexpr FormatVersion kStateVersions[] = {{9, base::kFirstLevel}, {10, base::kBoundedWorkLevel}};
 constexpr FileFormat kStateFormat{"state database", 0x48465354 /* HFST */, kStateVersions};
 constexpr int kStateCacheKib = 4096;
 // So many events at once are those of a burst, whose answers are still on their way.
@@ -36,6 +36,21 @@ struct StateDb::Impl {
         events_(db_, {}) {
     db_.exec("BEGIN");  // what others write meanwhile isn't seen
     check_all();
+  }
+
+  // A view. The file isn't examined: to close another descriptor of it would drop the writer's
+  // locks.
+  Impl(const Impl& writer, const std::atomic<bool>& stop)
+      : path_(writer.path_),
+        wal_(),
+        db_(writer.db_.files(), path_, {.read_only = true}),
+        events_(db_, {}) {
+    db_.exec("BEGIN");
+    load_meta();
+    constexpr int kStepsPerLook = 10'000;
+    const auto stops = [](void* flag) -> int { return *static_cast<std::atomic<bool>*>(flag); };
+    sqlite3_progress_handler(db_.handle(), kStepsPerLook, stops,
+                             const_cast<std::atomic<bool>*>(&stop));
   }
 
   Impl(const std::string& dir, const std::string& file, base::Incarnation incarnation,
@@ -60,6 +75,10 @@ struct StateDb::Impl {
   void check_all() {
     db_.check({"meta", "lease", "lock", "hold", "waiter", "client", "answer", "key", "sequence",
                "policy", "member", "event", "event_owner"});
+    load_meta();
+  }
+
+  void load_meta() {
     std::vector<StateMeta> metas;
     OwnerPool no_owners;
     load_table(metas, no_owners);
@@ -109,13 +128,20 @@ struct StateDb::Impl {
     rows.config = load_config();
     load_table(rows.keys, owners);
     load_table(rows.sequences, owners);
-    load_table(rows.policies, owners);
-    // Their kinds are names here, in another order than elsewhere.
-    std::ranges::sort(rows.policies, {}, &base::PolicyRow::key);
+    rows.policies = load_policies();
     events_.check(meta_);
     check_reach();
     db_.give_way();  // until now nothing else ran
     return rows;
+  }
+
+  std::vector<base::PolicyRow> load_policies() {
+    std::vector<base::PolicyRow> policies;
+    OwnerPool no_owners;
+    load_table(policies, no_owners);
+    // Their kinds are names here, in another order than elsewhere.
+    std::ranges::sort(policies, {}, &base::PolicyRow::key);
+    return policies;
   }
 
   base::Config load_config() {
@@ -137,31 +163,58 @@ struct StateDb::Impl {
   }
 
   template <class Row>
-  void load_table(std::vector<Row>& rows, OwnerPool& owners) {
+  uint64_t count_rows() {
     Statement count(db_, std::string("SELECT count(*) FROM ") + Table<Row>::kName);
-    if (count.step()) rows.reserve(count.number(0));  // growing costs more than counting
+    return count.step() ? count.number(0) : 0;
+  }
+
+  template <class Row>
+  void read_row(RowReader<Row>& reader, Row& row) {
+    if (reader.read(row)) return;
+    db_.fail(Kind::kDamaged, std::string("table `") + Table<Row>::kName + "`: the row with key " +
+                                 reader.key() + " fails its checksum; " + kReplaceAdvice);
+  }
+
+  template <class Row>
+  void load_table(std::vector<Row>& rows, OwnerPool& owners) {
+    rows.reserve(count_rows<Row>());  // growing costs more than counting
+    RowReader<Row> reader(db_, owners);
+    while (reader.next()) read_row(reader, rows.emplace_back());
+  }
+
+  template <class Row>
+  void read_table(const std::function<void(base::StatePiece)>& take) {
+    take(count_rows<Row>());
+    OwnerPool owners;
     RowReader<Row> reader(db_, owners);
     while (reader.next()) {
-      if (!reader.read(rows.emplace_back())) {
-        db_.fail(Kind::kDamaged, std::string("table `") + Table<Row>::kName +
-                                     "`: the row with key " + reader.key() +
-                                     " fails its checksum; " + kReplaceAdvice);
-      }
+      Row row;
+      read_row(reader, row);
+      take(&row);
     }
+  }
+
+  void read_pieces(const std::function<void(base::StatePiece)>& take) {
+    take(&meta_.row);
+    read_table<base::LeaseRow>(take);
+    read_table<base::LockRow>(take);
+    read_table<base::HoldRow>(take);
+    read_table<base::WaiterRow>(take);
+    read_table<base::ClientRow>(take);
+    read_table<base::AnswerRow>(take);
+    const base::Config config = load_config();
+    take(&config);
+    read_table<base::KeyRow>(take);
+    read_table<base::SequenceRow>(take);
+    const std::vector<base::PolicyRow> policies = load_policies();
+    take(policies.size());
+    for (const base::PolicyRow& policy : policies) take(&policy);
   }
 
   std::optional<std::string> verify() {
     if (auto damage = db_.find_damage()) return damage;
     try {
-      verify_table<base::LeaseRow>();
-      verify_table<base::LockRow>();
-      verify_table<base::HoldRow>();
-      verify_table<base::WaiterRow>();
-      verify_table<base::ClientRow>();
-      verify_table<base::AnswerRow>();
-      verify_table<base::KeyRow>();
-      verify_table<base::SequenceRow>();
-      verify_table<base::PolicyRow>();
+      read_pieces([](base::StatePiece) {});
       events_.check(meta_);
     } catch (const StoreError& error) {
       if (error.kind != Kind::kDamaged) throw;
@@ -171,19 +224,6 @@ struct StateDb::Impl {
       return text.substr(0, text.find(std::string("; ") + kReplaceAdvice));
     }
     return std::nullopt;
-  }
-
-  // Row by row: all at once would take as much memory as the whole state.
-  template <class Row>
-  void verify_table() {
-    OwnerPool owners;
-    RowReader<Row> reader(db_, owners);
-    while (reader.next()) {
-      Row row;
-      if (reader.read(row)) continue;
-      db_.fail(Kind::kDamaged, std::string("table `") + Table<Row>::kName + "`: the row with key " +
-                                   reader.key() + " fails its checksum; " + kReplaceAdvice);
-    }
   }
 
   // -- writing -----------------------------------------------------------------------------------
@@ -210,7 +250,11 @@ struct StateDb::Impl {
     for (const auto& row : changes.waiters.put) put_waiter_.put(row);
     for (const auto& row : changes.clients.put) put_client_.put(row);
     for (const auto& row : changes.answers.put) put_answer_.put(row);
-    const bool is_raised = changes.config && put_config(*changes.config);
+    bool is_raised = changes.config && put_config(*changes.config);
+    // The record of a cell that was founded at that level was never told of it.
+    if (std::ranges::any_of(changes.leases.put, &base::LeaseRow::ended)) {
+      is_raised |= raise_version(db_, kStateFormat, base::kBoundedWorkLevel);
+    }
     for (const auto& row : changes.keys.put) put_key_.put(row);
     for (const auto& row : changes.sequences.put) put_sequence_.put(row);
     for (const auto& row : changes.policies.put) put_policy_.put(row);
@@ -341,7 +385,17 @@ StateDb::StateDb(const std::string& dir, const std::string& file, base::Incarnat
                  FileSystem& files, const HistoryLimits& limits)
     : impl_(std::make_unique<Impl>(dir, file, incarnation, files, limits)) {}
 
+StateDb::StateDb(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
+
 StateDb::~StateDb() = default;
+
+std::unique_ptr<StateDb> StateDb::view(const std::atomic<bool>& stop) const {
+  return std::unique_ptr<StateDb>(new StateDb(std::make_unique<Impl>(*impl_, stop)));
+}
+
+void StateDb::read_pieces(const std::function<void(base::StatePiece)>& take) {
+  impl_->read_pieces(take);
+}
 
 base::StateRows StateDb::load() {
   return impl_->load();

@@ -2,7 +2,9 @@
 // One connection, used by one thread. Errors as in log_db.h.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -30,11 +32,18 @@ class StateDb {
   ~StateDb();
 
   base::StateRows load();  // everything but the events; all checksums verified, theirs too
-  // Looks at every page and row. Damage is told, and no error.
-  std::optional<std::string> verify();
   void write(const base::StateWrite& changes);  // one transaction; prunes a bounded bit of history
   uint64_t bytes() const;                       // of the file and its WAL
   uint64_t events() const;                      // in the history
+
+  // -- checking it while it is written, on another thread and with little memory.
+  // What is recorded now, through a connection that only reads. It holds back checkpoints while it
+  // lives. Its work ends with an error once `stop` is set.
+  std::unique_ptr<StateDb> view(const std::atomic<bool>& stop) const;
+  // Looks at every page and row. Damage is told, and no error.
+  std::optional<std::string> verify();
+  // What load() returns, piece by piece.
+  void read_pieces(const std::function<void(base::StatePiece)>& take);
 
   // write() never checkpoints; see log_db.h. Ends the snapshot that is read.
   uint64_t wal_bytes() const;
@@ -71,6 +80,8 @@ class StateDb {
 
  private:
   struct Impl;
+  explicit StateDb(std::unique_ptr<Impl> impl);
+
   std::unique_ptr<Impl> impl_;
 };
 

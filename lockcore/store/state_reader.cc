@@ -16,10 +16,9 @@ namespace {
 // Revisions looked through for one page, however few of them match: a page stays a short
 // transaction.
 constexpr uint64_t kRevisionsPerPage = 100'000;
-// Of SQLite's machine, for one question of people: some seconds.
-constexpr uint64_t kMaxSqlSteps = 200'000'000;
 constexpr int kMaxSqlBytes = 64 * 1024;
 constexpr size_t kMaxSqlColumns = 1000;
+constexpr int kMaxPatternBytes = 1024;  // of LIKE and GLOB, which can't be broken off
 
 constexpr const char* kRange = "WHERE revision > ?1 AND revision <= ?2 AND at_ms >= ?3";
 
@@ -176,14 +175,15 @@ struct StateReader::Impl {
     return row.owner;
   }
 
-  std::variant<SqlRows, base::Error> sql(const SqlQuery& query) {
+  std::variant<SqlRows, base::Error> sql(const SqlQuery& query, const std::atomic<bool>* stop) {
     sqlite3* handle = open().handle();
     sqlite3_limit(handle, SQLITE_LIMIT_SQL_LENGTH, kMaxSqlBytes);
     sqlite3_limit(handle, SQLITE_LIMIT_COLUMN, kMaxSqlColumns);
     sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, static_cast<int>(query.max_bytes));
-    const SqlGuard guard(handle, kMaxSqlSteps);
+    sqlite3_limit(handle, SQLITE_LIMIT_LIKE_PATTERN_LENGTH, kMaxPatternBytes);
+    SqlGuard guard(handle, stop);
     const Query question(handle, query.text);
-    if (question.code != SQLITE_OK) return refused(handle, question.code);
+    if (question.code != SQLITE_OK) return guard.refusal().value_or(refused(handle, question.code));
     if (question.statement == nullptr) return bad_query("the query is empty: give a SELECT");
     if (std::string_view(question.tail).find_first_not_of(" \t\r\n;") != std::string_view::npos) {
       return bad_query("there is more than one statement: give one SELECT");
@@ -200,17 +200,16 @@ struct StateReader::Impl {
     size_t bytes = 0;
     for (;;) {
       const int code = sqlite3_step(statement);
+      if (auto refusal = guard.refusal()) return *refusal;
       if (code == SQLITE_DONE) return out;
-      if (guard.gave_up()) {
-        return base::Error{base::ErrorCode::kResourceExhausted,
-                           "the query took too long and was given up: ask for less",
-                           {{"limit", "sqlSteps"}, {"value", std::to_string(kMaxSqlSteps)}}};
-      }
       if (code != SQLITE_ROW) return refused(handle, code);
       std::vector<SqlValue> row;
       for (int i = 0; i < columns; ++i) {
         row.push_back(value_at(statement, i));
         bytes += bytes_of(row.back());
+        if (out.rows.empty() && bytes > 4 * query.max_bytes) {
+          return bad_query("one row is too large for an answer: ask for fewer columns");
+        }
       }
       if (out.rows.size() >= query.max_rows || (bytes > query.max_bytes && !out.rows.empty())) {
         out.more = true;
@@ -255,9 +254,10 @@ std::variant<EventsPage, base::Error> StateReader::events(const EventsQuery& que
   }
 }
 
-std::variant<SqlRows, base::Error> StateReader::sql(const SqlQuery& query) {
+std::variant<SqlRows, base::Error> StateReader::sql(const SqlQuery& query,
+                                                    const std::atomic<bool>* stop) {
   try {
-    return impl_->sql(query);
+    return impl_->sql(query, stop);
   } catch (const StoreError& error) {
     impl_->db.reset();
     return unreadable(error);

@@ -5,6 +5,7 @@
 // thread. What goes wrong is told to who asked, and hurts nobody else.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <string>
@@ -55,8 +56,10 @@ class StateReader {
   ~StateReader();
 
   std::variant<EventsPage, base::Error> events(const EventsQuery& query);
-  // One SELECT. Secrets can't be read; a question that takes too long is given up.
-  std::variant<SqlRows, base::Error> sql(const SqlQuery& query);
+  // One SELECT. Secrets can't be read; a question that takes too long or too much memory is given
+  // up, and so it is once `stop` is set.
+  std::variant<SqlRows, base::Error> sql(const SqlQuery& query,
+                                         const std::atomic<bool>* stop = nullptr);
 
  private:
   struct Impl;

@@ -3,6 +3,7 @@
 #include <pthread.h>
 #include <sched.h>
 #include <semaphore.h>
+#include <sys/resource.h>
 #include <time.h>
 
 #include <algorithm>
@@ -10,6 +11,7 @@
 #include <cerrno>
 #include <chrono>
 #include <exception>
+#include <future>
 #include <iterator>
 #include <mutex>
 #include <span>
@@ -85,6 +87,12 @@ struct StateWork {
 
   bool empty() const { return tasks.empty(); }
   void clear() { tasks.clear(); }
+};
+
+struct CheckWork {
+  std::function<void()> compare, verify;
+
+  bool empty() const { return !compare && !verify; }
 };
 
 // Wakes one thread: one system call on either side. A condition variable costs two more, for the
@@ -239,9 +247,13 @@ struct WriterThreads::Impl {
     log_thread = std::thread([this] { guarded([this] { serve_log(); }); });
     log_companion.emplace(log_thread);
     state_thread = std::thread([this] { guarded([this] { serve_state(); }); });
+    check_thread = std::thread([this] { guarded([this] { serve_checks(); }); });
   }
 
   ~Impl() {
+    stops = true;
+    check_queue.close();
+    check_thread.join();
     log_queue.close();
     state_queue.close();
     log_thread.join();
@@ -334,6 +346,7 @@ struct WriterThreads::Impl {
       state_bytes = keeper->state().bytes();
       history_events = keeper->state().events();
     }
+    check_queue.push([](CheckWork& unbegun) { unbegun = {}; });  // their views hold pages back
     // So that the file alone has it all, for people too. What is longer would hold up a stop.
     if (keeper->state().wal_bytes() <= kClosingBytes) keeper->state().checkpoint();
   }
@@ -373,11 +386,32 @@ struct WriterThreads::Impl {
     outbox.report([&](Finished& finished) { finished.snapshot_checked = std::move(checked); });
   }
 
-  void compare_state(base::Slot slot, const DigestOf& digest_of) {
-    // Damage is told of by a verification, and is no digest.
-    uint64_t digest = 0;
-    if (!keeper->state().verify()) digest = digest_of(keeper->state().load());
-    outbox.report([&](Finished& finished) { finished.compared = StateCompared{slot, digest}; });
+  // -- checks: the state thread takes the view, so that it is of one known slot -------------------
+  using Check = std::function<void(StateDb* view, std::optional<std::string> damage)>;
+  void begin_check(std::function<void()> CheckWork::*kind, const Check& check) {
+    keeper->checkpoint_if_due();
+    std::shared_ptr<StateDb> view;
+    try {
+      view = keeper->state().view(stops);
+    } catch (const StoreError& error) {
+      if (error.kind != StoreError::Kind::kDamaged) throw;
+      return check(nullptr, error.what());
+    }
+    check_queue.push([&](CheckWork& work) {
+      work.*kind = [view = std::move(view), check] { check(view.get(), view->verify()); };
+    });
+  }
+  void serve_checks() {
+    constexpr int kNiceness = 5;
+    setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + kNiceness);  // of this thread
+    for (CheckWork work; check_queue.take(work, {}) == Queue<CheckWork>::Taken::kWork; work = {}) {
+      try {
+        if (work.compare) std::exchange(work.compare, nullptr)();
+        if (work.verify) work.verify();
+      } catch (const StoreError&) {
+        if (!stops) throw;
+      }
+    }
   }
   void report_verified(Verified verified) {
     outbox.report([&](Finished& finished) { finished.verified.push_back(std::move(verified)); });
@@ -407,12 +441,15 @@ struct WriterThreads::Impl {
   base::Histogram log_us;  // under the outbox's lock
   Queue<LogWork> log_queue;
   Queue<StateWork> state_queue;
+  std::atomic<bool> stops{false};
+  Queue<CheckWork> check_queue;
   std::atomic<uint64_t> log_bytes{0};
   std::atomic<uint64_t> state_bytes{0};
   std::atomic<uint64_t> history_events{0};
   std::thread log_thread;
   std::optional<Companion> log_companion;  // used by the loop's thread
   std::thread state_thread;
+  std::thread check_thread;
 };
 
 WriterThreads::WriterThreads(const std::string& dir, std::unique_ptr<LogDb> log,
@@ -460,15 +497,32 @@ void WriterThreads::check_snapshot(base::SnapshotId id, LoadRows load) {
 
 void WriterThreads::compare_state(base::Slot slot, DigestOf digest_of) {
   impl_->queue_state([impl = impl_.get(), slot, digest_of = std::move(digest_of)] {
-    impl->compare_state(slot, digest_of);
+    impl->begin_check(&CheckWork::compare, [=](StateDb* view, const auto& damage) {
+      // Damage is told of by a verification, and is no digest.
+      const StateCompared compared{slot, damage ? 0 : digest_of(*view)};
+      impl->outbox.report([&](Finished& finished) { finished.compared = compared; });
+    });
   });
 }
 
 void WriterThreads::verify(base::Slot recorded) {
   impl_->queue_state([impl = impl_.get()] {
-    impl->report_verified({true, impl->keeper->state().verify()});
+    impl->begin_check(&CheckWork::verify, [impl](StateDb*, auto damage) {
+      impl->report_verified({true, std::move(damage)});
+    });
   });
   impl_->log_queue.push([recorded](LogWork& work) { work.verify_through = recorded; });
+}
+
+void WriterThreads::await_checkpoint() {
+  constexpr auto kPatience = std::chrono::seconds(10);  // the thread may have failed
+  const auto done = std::make_shared<std::promise<void>>();
+  const std::future<void> awaited = done->get_future();
+  impl_->queue_state([impl = impl_.get(), done] {
+    impl->keeper->checkpoint_if_due();
+    done->set_value();
+  });
+  awaited.wait_for(kPatience);
 }
 
 void WriterThreads::switch_state() {

@@ -1,4 +1,5 @@
-// The two threads that own the two databases, reached by queues (DESIGN 9).
+// The two threads that own the two databases, reached by queues (DESIGN 9), and a third that
+// checks the record beside them.
 //
 // Results are reported by calling `wake` (thread-safe, given by the owner; the daemon's posts
 // to its loop); the owner then calls drain(). All that queued up while a transaction ran goes
@@ -95,13 +96,17 @@ class WriterThreads {
   // `load` is called on the thread with what the snapshot says; it tells what contradicts what.
   using LoadRows = std::function<std::optional<std::string>(base::StateRows)>;
   void check_snapshot(base::SnapshotId id, LoadRows load);
-  // Reads back what was recorded so far, through `slot`, and calls `digest_of` with it.
-  using DigestOf = std::function<uint64_t(base::StateRows)>;
+  // Calls `digest_of` with a view of what was recorded so far, through `slot`. Of several that wait
+  // for their turn only the last is done.
+  using DigestOf = std::function<uint64_t(StateDb& view)>;
   void compare_state(base::Slot slot, DigestOf digest_of);
   // Looks at every row of log.db, of which none may be missing through the recorded slot, and at
   // every page and row of state.db. Damage is no reason to end: what is in memory is whole, and a
   // start mends the rest.
   void verify(base::Slot recorded);
+  // For another thread, before it reads state.db for long: waits until a checkpoint that is due is
+  // done. Reads that follow each other without it would let the WAL grow for ever.
+  void await_checkpoint();
   // log.db names the snapshot that was checked last the current state file: the old one goes.
   void switch_state();
 

@@ -1,7 +1,7 @@
 # Black-box tests: real processes on loopback, or in network namespaces. cell.py starts them.
 contender = executable('contender', 'contender.cc', 'guarded_client.cc', 'history_file.cc',
   dependencies: [holdfast_dep, cli11_dep, threads_dep], include_directories: root_inc,
-  implicit_include_directories: false)
+  implicit_include_directories: false, override_options: unoptimized)
 
 older_holdfastd = executable('older_holdfastd', 'older_holdfastd.cc', dependencies: daemon_dep,
   include_directories: root_inc, implicit_include_directories: false)

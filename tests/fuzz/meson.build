@@ -12,7 +12,7 @@ fuzz_targets = {
   'rpc_stream.cc': daemon_dep,
 }
 executable('make_seeds', 'make_seeds.cc', dependencies: daemon_dep, include_directories: root_inc,
-  implicit_include_directories: false)  # run by hand
+  implicit_include_directories: false, override_options: unoptimized)  # run by hand
 # Their inputs are Cap'n Proto messages.
 of_frames = ['command_bytes.cc', 'peer_wire.cc', 'rpc_stream.cc']
 if not get_option('fuzz')
@@ -26,7 +26,8 @@ foreach source, deps : fuzz_targets
       implicit_include_directories: false)
   else
     test(name, executable('fuzz_' + name, source, dependencies: deps, link_whole: replay_main,
-        include_directories: root_inc, implicit_include_directories: false),
+        include_directories: root_inc, implicit_include_directories: false,
+        override_options: unoptimized),
       args: meson.current_source_dir() / 'corpus' / name, suite: 'fuzz')
   endif
 endforeach

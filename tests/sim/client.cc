@@ -419,10 +419,11 @@ void Client::release(const std::string& lock, base::Token token) {
 void Client::close_lease() {
   lease_->closing = true;
   if (random_.chance(0.5)) renew_now(++lease_->renewal);
-  issue(locks::CloseLease{lease_->id}, [this](const locks::Answer&) {
-    lease_.reset();
-    open_lease();
-  });
+  issue(locks::CloseLease{lease_->id, lease_->id.value % 2 == 0 ? "" : "done"},
+        [this](const locks::Answer&) {
+          lease_.reset();
+          open_lease();
+        });
 }
 
 void Client::read() {

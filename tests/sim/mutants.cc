@@ -70,6 +70,8 @@ constexpr std::array kOfTheCell = std::to_array<Mutant>({
     {"records_given_up_together", "P11", 800, "two nodes give up their records at once"},
     {"lost_record_counts", "P11", 800, "a node gives up its record while another has none"},
     {"digest_without_keys", "7", 50, "the digest of a state leaves out a table"},
+    {"ended_lease_stays", "2.5", 400, "what one batch didn't end of a lease stays for ever"},
+    {"end_of_lease_unrecorded", "8", 800, "a lease that ends in slices is recorded as living"},
     {"batch_loses_a_command", "P12", 50, "a sealed batch leaves out its last command"},
     {"late_decision_counts", "P13", 1600, "an expiry decided in an older ballot is carried out"},
     {"queue_survives_leader", "P13", 400, "what a leader queued is kept when it steps down"},

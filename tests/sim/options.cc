@@ -37,6 +37,8 @@ constexpr std::array kFields = std::to_array<Field>({
     {"in_flight", &Options::in_flight},
     {"unapplied", &Options::unapplied},
     {"unrecorded", &Options::unrecorded},
+    {"bytes_in_flight", &Options::bytes_in_flight},
+    {"ends", &Options::ends},
     {"in_batch", &Options::in_batch},
     {"expirations", &Options::expirations},
     {"closed_leases", &Options::closed_leases},
@@ -163,6 +165,12 @@ void draw_asking(Options& o, base::Random& random) {
   if (random.chance(0.75)) o.run_ms = draw_between(random, 3'000, 10'000);
 }
 
+// Ordinary commands count as large ones, and ordinary leases end in slices.
+void draw_slices(Options& o, base::Random& random) {
+  if (random.chance(0.2)) o.bytes_in_flight = draw_between(random, 2'000, 20'000);
+  if (random.chance(0.3)) o.ends = draw_between(random, 1, 2);
+}
+
 // What follows when all is calm.
 void draw_end(Options& o, base::Random& random) {
   if (o.afterlives > 0 && o.programs > 0 && random.chance(0.7)) o.survivors = 700;
@@ -173,6 +181,8 @@ void draw_end(Options& o, base::Random& random) {
 
 void set_limits(const Options& options) {
   base::limits = {.slots_in_flight = static_cast<size_t>(options.in_flight),
+                  .bytes_in_flight = static_cast<size_t>(options.bytes_in_flight),
+                  .ends_per_batch = static_cast<size_t>(options.ends),
                   .unapplied_slots = static_cast<size_t>(options.unapplied),
                   .unrecorded_events = static_cast<size_t>(options.unrecorded),
                   .batch_commands = static_cast<size_t>(options.in_batch),
@@ -258,6 +268,7 @@ Options draw_options(uint64_t seed) {
   if (random.chance(0.3)) o.state_times = of_every_size(2, 50);
   draw_asking(o, random);
   draw_end(o, random);
+  draw_slices(o, random);
   return o;
 }
 

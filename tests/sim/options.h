@@ -47,6 +47,8 @@ struct Options {
   int64_t in_flight = base::kMaxSlotsInFlight;
   int64_t unapplied = base::kMaxUnappliedSlots;  // above `in_flight`
   int64_t unrecorded = base::kMaxUnrecordedEvents;
+  int64_t bytes_in_flight = base::kMaxBytesInFlight;
+  int64_t ends = base::kMaxEndsPerBatch;
   int64_t in_batch = base::kMaxBatchCommands;
   int64_t expirations = base::Limits().expirations_at_once;
   int64_t closed_leases = base::Limits().closed_in_clock;

@@ -84,6 +84,7 @@ class Stage {
     clear(3, 14'000);
     o_.log_slots = between(60, 100);
     o_.snapshot_ms = between(2'000, 3'000);
+    o_.unapplied = o_.in_flight + 1;  // it is too far behind to accept anything
     o_.most_snapshots = 2;
     add({FaultKind::kCrash, kCalmStartMs, between(2'000, 3'000), any_node()});
   }

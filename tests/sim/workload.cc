@@ -88,6 +88,7 @@ std::optional<std::string> Workload::unsettled_leases() const {
         std::ranges::any_of(programs_, [lease](const auto& p) { return p->wants(lease); });
     if (!wanted) return "lease " + std::to_string(lease.value) + " never ends";
   }
+  if (!table.ended_leases().empty()) return "a lease that has ended keeps holds or keys";
   if (table.counts().holds == 0) return std::nullopt;
   const base::HoldRow hold = table.rows().holds.front();
   return hold.lock + " stays held with token " + std::to_string(hold.token.value) +

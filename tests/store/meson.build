@@ -34,7 +34,7 @@ store_tests = executable('store_tests',
   'writer_thread_test.cc',
   dependencies: [scripted_disk, doctest_main_dep], include_directories: root_inc,
   cpp_args: '-DHOLDFAST_TEST_DATA="@0@"'.format(meson.project_source_root() / 'tests' / 'data'),
-  implicit_include_directories: false)
+  implicit_include_directories: false, override_options: unoptimized)
 # Two halves, for two cores.
 test('store under fire', store_tests, args: '--test-case=under fire:*', suite: 'store',
   timeout: 1800)

@@ -65,8 +65,14 @@ NUMBERS = {
         "txn.cc kLastSequence": "base::kMaxSequence - base::kMaxKeys - base::kMaxTxnOps",
     },
 }
+NUMBERS[3] = NUMBERS[2] | {
+    "kEndsShareOfLease": "128",
+    "kMaxEndsPerBatch": "2'048",
+    "kMaxQuickSearchSteps": "50'000",
+}
 
 NOT_REPLICATED = {
+    "claim_table.cc kAgeStepMs": "how exact a metric is",
     "claim_table.cc kCrowd": "from how many claims on a lock has an index",
     "claim_table.cc kFew": "below how many it has none again",
     "codec.cc kScratchWords": "memory for a message",

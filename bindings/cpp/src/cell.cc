@@ -8,6 +8,7 @@
 #include "bindings/cpp/src/lease_time.h"
 #include "lockcore/base/lease_text.h"
 #include "lockcore/base/limits.h"
+#include "lockcore/locks/validate.h"
 #include "rpc/address.h"
 
 namespace holdfast {
@@ -226,9 +227,21 @@ Deadline Cell::renew_lease(std::string_view id) {
 }
 
 void Cell::close_lease(std::string_view id) {
+  close_lease(id, {});
+}
+
+void Cell::close_lease(std::string_view id, std::string_view reason) {
   client::LeaseName name{0, detail::lease_named(id)};
-  state_->wait_for<client::Done>(
-      [name](Core& core, Ref ref, Instant now, Effects& fx) { core.close(ref, name, now, fx); });
+  if (const auto error = locks::validate_text("reason", reason, base::kMaxReasonBytes)) {
+    throw Error(Code::invalid_argument, error->message);
+  }
+  std::string note =
+      reason.empty() ? "by " + state_->who() : std::string(reason) + " (" + state_->who() + ")";
+  // A program's name may be any bytes, and must not keep it from closing a lease.
+  if (locks::validate_text("note", note, 2 * base::kMaxReasonBytes)) note = reason;
+  state_->wait_for<client::Done>([name, note](Core& core, Ref ref, Instant now, Effects& fx) {
+    core.close(ref, name, now, fx, note);
+  });
   std::lock_guard lock(state_->bare_mutex);
   state_->bare_leases.erase(name.lease);
 }

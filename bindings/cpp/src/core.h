@@ -124,7 +124,8 @@ class Core {
   void renew(Ref ref, const LeaseName& lease, base::Instant now, Effects& fx);  // Renewed
   // All sessions with one call, or the next that fit in it. Renewed, or Done if there are none.
   void renew_sessions(Ref ref, base::Instant now, Effects& fx);
-  void close(Ref ref, const LeaseName& lease, base::Instant now, Effects& fx);  // Done
+  void close(Ref ref, const LeaseName& lease, base::Instant now, Effects& fx,
+             std::string note = {});  // Done
   // Stops renewing; the lease lives on by itself. The session is gone.
   void detach(SessionId session, base::Instant now, Effects& fx);
   // With the answer's type. A read of events that waits is sent anew, wherever a leader is, until
@@ -233,7 +234,7 @@ class Core {
   void end_ops(Session& session, const Failure& why, base::Instant now, Effects& fx);
   void drop_session(SessionId id);
   void close_lease(Ref ref, SessionId session, base::LeaseId lease, base::Duration ttl,
-                   base::Instant deadline);
+                   base::Instant deadline, std::string note = {});
   void continue_shutdown(base::Instant now, Effects& fx);
 
   // core_adoption.cc

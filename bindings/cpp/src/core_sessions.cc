@@ -115,21 +115,21 @@ void Core::drop_session(SessionId id) {
 // -- closing --------------------------------------------------------------------------------------
 
 void Core::close_lease(Ref ref, SessionId session, base::LeaseId lease, Duration ttl,
-                       Instant deadline) {
+                       Instant deadline, std::string note) {
   Op& op = make(OpKind::kClose, ref, deadline);
   op.session = session;
   op.keep = session != 0;
   op.ttl = ttl;
   if (Session* row = sessions_.find(session)) ++row->ops;
-  make_command(op).body = locks::CloseLease{lease};
+  make_command(op).body = locks::CloseLease{lease, std::move(note)};
   submit(op);
 }
 
-void Core::close(Ref ref, const LeaseName& lease, Instant now, Effects& fx) {
+void Core::close(Ref ref, const LeaseName& lease, Instant now, Effects& fx, std::string note) {
   begin_event();
   Instant deadline = now + options_.request_timeout;
   if (lease.session == 0) {
-    close_lease(ref, 0, lease.lease, {}, deadline);
+    close_lease(ref, 0, lease.lease, {}, deadline, std::move(note));
   } else if (Session* session = sessions_.find(lease.session);
              session != nullptr && sessions_.end(*session)) {
     ++session->ops;

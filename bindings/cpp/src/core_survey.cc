@@ -48,6 +48,14 @@ void add_silent_members(CellStatus& cell, const StatusResponse& answer) {
   }
 }
 
+// The leader's word counts most. A node that is cut off itself misses all the others.
+void add_why_away(NodeStatus& node, const StatusResponse& answer) {
+  for (const auto& [member, why] : answer.away) {
+    if (member == node.id && (answer.active || (node.away.empty() && node.role == "unreachable")))
+      node.away = why;
+  }
+}
+
 CellStatus status_of(const Answers& answers) {
   CellStatus cell;
   uint64_t chosen = 0;
@@ -73,6 +81,7 @@ CellStatus status_of(const Answers& answers) {
   }
   for (NodeStatus& node : cell.nodes) {
     if (node.role != "unreachable") node.lag = chosen - std::min(chosen, node.applied);
+    for (const StatusResponse* answer : answers) add_why_away(node, *answer);
   }
   std::ranges::sort(cell.nodes, {}, &NodeStatus::id);
   return cell;

@@ -40,6 +40,8 @@ LockInfo lock_of(wire::LockInfo::Reader reader) {
   to.kind = base::kind_name(from.kind);
   if (!from.holders.empty()) to.mode = base::mode_name(from.mode);
   to.capacity = from.capacity;
+  to.holder_count = reader.getHolderCount();
+  to.waiter_count = reader.getWaiterCount();
   to.revision = from.revision.value;
   to.drain = text(reader.getDrain());
   if (!from.holders.empty()) to.value = from.holders.front().value;
@@ -238,6 +240,7 @@ Response status_of(wire::NodeStatus::Reader from) {
   to.leader = from.getLeader();
   to.leader_address = text(from.getLeaderAddress());
   for (auto member : from.getMembers()) {
+    if (member.getAway().size() != 0) to.away.emplace_back(member.getId(), text(member.getAway()));
     to.members.push_back({member.getId(), text(member.getAddress()), member.getVoter()});
   }
   to.config_version = from.getConfigVersion();

@@ -166,6 +166,7 @@ struct StatusResponse {
   std::vector<Member> members;
   uint64_t config_version = 0;
   uint64_t cell_level = 0;
+  std::vector<std::pair<uint64_t, std::string>> away;  // members that it has no link with, and why
 };
 struct Transferred {
   uint64_t leader = 0;

@@ -16,6 +16,7 @@
 #include <cstring>
 #include <fstream>
 #include <sstream>
+#include "rpc/address.h"
 
 namespace holdfast::client {
 
@@ -120,11 +121,8 @@ uint64_t seed_from_system() {
 std::vector<std::string> default_endpoints() {
   std::vector<std::string> endpoints;
   if (const char* list = environment("HOLDFAST_ENDPOINTS")) {
-    std::istringstream stream(list);
-    for (std::string one; std::getline(stream >> std::ws, one, ',');) {
-      one.erase(one.find_last_not_of(" \t") + 1);
-      if (!one.empty()) endpoints.push_back(one);
-    }
+    endpoints = rpc::split_list(list);
+    std::erase(endpoints, "");
     if (!endpoints.empty()) return endpoints;
   }
   // Where a daemon without arguments puts its socket.

@@ -18,6 +18,38 @@ std::string text_of(const kj::Exception& error) {
   return std::string(error.getDescription().begin(), error.getDescription().end());
 }
 
+// Of all in a request that its caller can make long.
+template <class Body>
+size_t bytes_of(const Body& body) {
+  if constexpr (std::is_same_v<Body, locks::Command>)
+    return locks::command_bytes(body);
+  else if constexpr (std::is_same_v<Body, EventsRequest>)
+    return body.query.name.size();
+  else if constexpr (std::is_same_v<Body, SqlRequest>)
+    return body.query.size();
+  else if constexpr (requires { body.prefix; })
+    return body.prefix.size() + body.after.size();
+  else if constexpr (requires { body.name; })
+    return body.name.size();
+  else if constexpr (requires { body.key; })
+    return body.key.size();
+  else if constexpr (requires { body.address; })
+    return body.address.size();
+  else
+    return 0;
+}
+
+// A node would hang up on it, and so on the renewals of all sessions as well.
+std::optional<CallFailed> refuse_size(const Request& request) {
+  const size_t bytes = std::visit([](const auto& body) { return bytes_of(body); }, request);
+  if (bytes <= base::kMaxMessageBytes) return std::nullopt;
+  return CallFailed{Code::resource_exhausted,
+                    "the request has " + std::to_string(bytes) + " bytes, and may have " +
+                        std::to_string(base::kMaxMessageBytes) + "; a value may have " +
+                        std::to_string(base::kMaxValueBytes) + ", a name " +
+                        std::to_string(base::kMaxNameBytes)};
+}
+
 }  // namespace
 
 // -- connections ----------------------------------------------------------------------------------
@@ -87,10 +119,11 @@ void Transport::send(ConnectionId connection, RequestId id, const Request& body)
   auto link = links_.find(connection);
   if (link == links_.end() || link->second.client.get() == nullptr) return;  // its end is reported
   flights_[slot].request = id;
+  const auto refused = refuse_size(body);
+  const auto refuse = [this, id, refused] { events_.push_back(Arrived{id, *refused}); };
   flights_[slot].promise =
-      call(link->second, id, body).eagerlyEvaluate([this, id](kj::Exception&& error) {
-        fail(id, error);
-      });
+      (refused ? kj::evalLater(kj::cp(refuse)) : call(link->second, id, body))
+          .eagerlyEvaluate([this, id](kj::Exception&& error) { fail(id, error); });
 }
 
 void Transport::drop(RequestId id) {
@@ -209,6 +242,7 @@ kj::Promise<void> Transport::mutate(Link& link, RequestId id, const locks::Comma
     auto request = client.closeLeaseRequest();
     rpc::fill_op(command.op, request.initOp());
     request.setLease(close->lease.value);
+    request.setNote(close->note);
     return answer(id, request.send());
   }
   KJ_REQUIRE(std::holds_alternative<locks::ForgetClient>(command.body), "not a client's command");

@@ -1,3 +1,5 @@
 # Run by hand; built so that it keeps compiling.
 executable('lock_table_bench', 'lock_table_bench.cc',
   dependencies: locks_dep, include_directories: root_inc, implicit_include_directories: false)
+executable('limits_bench', 'limits_bench.cc', dependencies: [allocator_dep, locks_dep],
+  include_directories: root_inc, implicit_include_directories: false)

@@ -42,11 +42,7 @@ auto fields(OneOf<base::Owner, base::MetaRow> auto& row) {
   auto& [a, b, c, d, e, f, g, h] = row;
   return std::tie(a, b, c, d, e, f, g, h);
 }
-auto fields(OneOf<base::LeaseRow> auto& row) {
-  auto& [a, b, c, d, e, f, g, h, i, j] = row;
-  return std::tie(a, b, c, d, e, f, g, h, i, j);
-}
-auto fields(OneOf<base::StateRows> auto& row) {
+auto fields(OneOf<base::LeaseRow, base::StateRows> auto& row) {
   auto& [a, b, c, d, e, f, g, h, i, j, k] = row;
   return std::tie(a, b, c, d, e, f, g, h, i, j, k);
 }

@@ -9,7 +9,11 @@ namespace holdfast::sim {
 namespace {
 
 // By itself, not by locks::level_of().
-constexpr base::FeatureLevel kAdoption{2};
+uint64_t level_needed(const locks::Body& body) {
+  const auto* close = std::get_if<locks::CloseLease>(&body);
+  if (close != nullptr && !close->note.empty()) return 3;
+  return std::holds_alternative<locks::AdoptLease>(body) ? 2 : 1;
+}
 
 }  // namespace
 
@@ -31,12 +35,12 @@ void LevelChecker::on_written(const base::Entry& entry) {
 }
 
 void LevelChecker::on_chosen(const base::Entry& entry, base::FeatureLevel level) {
-  if (level >= kAdoption || entry.kind == base::EntryKind::kNoOp) return;
+  if (level >= base::kFeatureLevel || entry.kind == base::EntryKind::kNoOp) return;
   std::string why;
   const auto batch = locks::decode_batch(*entry.value, why);
   if (!batch) return;  // the model says so
   for (const locks::Command& command : batch->commands) {
-    if (!std::holds_alternative<locks::AdoptLease>(command.body)) continue;
+    if (std::max(batch->level.value, level_needed(command.body)) <= level.value) continue;
     world_.fail("slot " + std::to_string(entry.slot.value) +
                 " has a command above the feature level of the cell, " +
                 std::to_string(level.value));

@@ -51,7 +51,7 @@ uint64_t fingerprint_of(const locks::LockInfo& lock) {
 uint64_t fingerprint_of(const base::LeaseRow& lease) {
   Fingerprint print;
   print << lease.id << lease.client << lease.ttl_ms << lease.lock_delay_ms << lease.left_ms
-        << lease.adopted << uint64_t{lease.drop_on_disconnect};
+        << lease.adopted << uint64_t{lease.drop_on_disconnect} << lease.ended;
   return print.value();
 }
 
@@ -168,7 +168,7 @@ bool ModelChecker::carry_out(base::Slot slot, const std::string& value) {
   check_cell_time(batch->cell_time_ms);
   model_.replies.clear();
   model_.events.clear();
-  model_.pass(batch->cell_time_ms);  // also by a batch of nothing
+  model_.begin(*batch, base::limits.ends_per_batch);
   for (const locks::Command& command : batch->commands) {
     model_.apply(batch->cell_time_ms, command);
     if (world_.tracing()) {
@@ -265,7 +265,7 @@ locks::SimpleModel ModelChecker::model_after(base::Slot slot,
     if (entry.kind == base::EntryKind::kNoOp) return;
     std::string why;
     const auto batch = locks::decode_batch(*entry.value, why);
-    model.pass(batch->cell_time_ms);
+    model.begin(*batch, base::limits.ends_per_batch);
     for (const locks::Command& command : batch->commands) model.apply(batch->cell_time_ms, command);
   };
   std::for_each_n(chosen_.begin(), slot.value, carry_out);
@@ -457,7 +457,7 @@ void ModelChecker::fail(base::NodeId node, const base::StateRows& rows) {
     if (entry.slot > slot || entry.kind == base::EntryKind::kNoOp) continue;
     std::string why;
     const auto batch = locks::decode_batch(*entry.value, why);
-    model.pass(batch->cell_time_ms);
+    model.begin(*batch, base::limits.ends_per_batch);
     for (const locks::Command& command : batch->commands) {
       model.apply(batch->cell_time_ms, command);
       commands.push_back("\n  slot " + std::to_string(entry.slot.value) + ": " + text_of(command));

@@ -76,7 +76,9 @@ void StateChecker::check_holds(base::NodeId node, const locks::LockTable& table,
   check_conflicts(node, table, lock);
   Seen& seen = seen_[lock.name];
   for (const locks::HolderInfo& hold : lock.holders) {
-    if (table.lease(hold.lease) == nullptr) world_.fail("a hold of " + lock.name + " has no lease");
+    if (table.lease(hold.lease) == nullptr && !table.ended_leases().contains(hold.lease)) {
+      world_.fail("a hold of " + lock.name + " has no lease");
+    }
     if (hold.token > table.meta().revision) world_.fail("a token above the revision");
     if (std::ranges::find(seen.holds, hold.token) != seen.holds.end()) continue;
     check_token(lock, hold, seen);
@@ -219,7 +221,7 @@ void StateChecker::check_hold_counts(base::NodeId node, const locks::LockTable& 
     counts[hold.lease.value] += hold.agent != base::kNoAgent;
   }
   for (const auto& [lease, count] : counts) {
-    if (table.holds_of({lease}) == count) continue;
+    if (table.holds_of({lease}) == count || table.ended_leases().contains({lease})) continue;
     return world_.fail(name(node) + " counts other holds of lease " + std::to_string(lease) +
                        " than the " + std::to_string(count) + " that somebody has");
   }

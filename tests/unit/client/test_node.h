@@ -98,9 +98,9 @@ class TestNode {
         nullptr);
     std::string why;
     auto listener = rpc::Listener::listen(
-        loop.port(), *rpc::parse_address(endpoint(), why),
-        [&](kj::Own<rpc::BufferedStream> stream, std::string peer) {
-          server.serve(kj::mv(stream), std::move(peer));
+        loop.port(), *rpc::numeric(*rpc::parse_address(endpoint(), why)),
+        [&](kj::AutoCloseFd socket, std::string peer) {
+          server.serve(kj::heap<rpc::BufferedStream>(loop.port(), kj::mv(socket)), std::move(peer));
         },
         nullptr);
     auto stopped = kj::newPromiseAndFulfiller<void>();

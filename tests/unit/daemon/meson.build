@@ -1,4 +1,5 @@
 daemon_tests = executable('daemon_tests',
+  'answer_queue_test.cc',
   'client_service_test.cc',
   'disk_health_test.cc',
   'event_polls_test.cc',

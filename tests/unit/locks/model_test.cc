@@ -306,7 +306,7 @@ struct Run {
   void step() {
     Random& random = workload.random();
     cell_time_ms += random.chance(0.02) ? random.below(10'000) : random.below(20);
-    Batch batch{cell_time_ms, cell_time_ms * 3, {}};
+    Batch batch{cell_time_ms, cell_time_ms * 3, {}, false, {random.between(2, 3)}};
     const uint64_t count = random.between(1, 4);
     for (uint64_t i = 0; i < count; ++i) batch.commands.push_back(workload.next(i == 0));
 

@@ -48,6 +48,13 @@ class SimpleModel : public ModelText, public ModelModes {
     serve();
   }
 
+  // So many holds and keys of ended leases go in the batch that begins.
+  void begin(const Batch& batch, size_t ends) {
+    ends_left_ = batch.level.value < 3 ? SIZE_MAX : ends;
+    least_ends_ = ends / 128;
+    pass(batch.cell_time_ms);
+  }
+
   // Cell time moves on: delays end.
   void pass(uint64_t cell_time_ms) {
     now_ = std::max(now_, cell_time_ms);
@@ -104,7 +111,9 @@ class SimpleModel : public ModelText, public ModelModes {
     return tokens;
   }
   bool has_client(base::ClientId client) const { return clients_.contains(client.value); }
-  bool has_lease(base::LeaseId lease) const { return leases_.contains(lease.value); }
+  bool has_lease(base::LeaseId lease) const {
+    return leases_.contains(lease.value) && leases_.at(lease.value).ended == 0;
+  }
   // No new hold: one that an adopted lease had already, or in another mode.
   bool goes_on(base::Token token) const { return going_on_.contains(token.value); }
   bool is_held(const std::string& lock, base::Token token) const {
@@ -261,12 +270,15 @@ class SimpleModel : public ModelText, public ModelModes {
     } else if (const auto* leader = std::get_if<NewLeader>(&command.body)) {
       leader_ = leader->ballot;
     } else if (std::holds_alternative<AdvanceTime>(command.body)) {
-      return;
+      for (const auto& [id, lease] : std::map(leases_)) {
+        if (lease.ended != 0 && !clear(id)) break;
+      }
+      serve();
     } else if (const auto* checkpoint = std::get_if<CheckpointLeases>(&command.body)) {
       if (checkpoint->decided != leader_) return;
       for (const CheckpointLeases::Remainder& remainder : checkpoint->leases) {
         const auto lease = leases_.find(remainder.lease.value);
-        if (lease == leases_.end()) continue;
+        if (!has_lease(remainder.lease)) continue;
         lease->second.left_ms = std::min(remainder.left_ms, lease->second.ttl_ms);
       }
     } else if (const auto* change = std::get_if<Reconfigure>(&command.body)) {
@@ -278,7 +290,7 @@ class SimpleModel : public ModelText, public ModelModes {
       std::vector<uint64_t> ending;
       for (base::LeaseId id : expire.leases) {
         const bool twice = std::find(ending.begin(), ending.end(), id.value) != ending.end();
-        if (leases_.contains(id.value) && !twice) ending.push_back(id.value);
+        if (has_lease(id) && !twice) ending.push_back(id.value);
       }
       end_leases(ending, true);
       serve();
@@ -316,7 +328,7 @@ class SimpleModel : public ModelText, public ModelModes {
   }
   std::string execute(const OpId& op, const AdoptLease& body) {
     const uint64_t id = body.lease.value;
-    if (!leases_.contains(id)) return "error leaseNotFound";
+    if (!has_lease({id})) return "error leaseNotFound";
     base::LeaseRow& lease = leases_.at(id);
     if (lease.client == op.client && op.number < lease.adopted) return "error leaseNotFound";
     if (std::string_view(lease.secret) != body.secret) return "error permissionDenied";
@@ -335,7 +347,7 @@ class SimpleModel : public ModelText, public ModelModes {
   // There, and if it was adopted, this client's.
   bool is_there(const OpId& op, base::LeaseId lease) const {
     const auto found = leases_.find(lease.value);
-    if (found == leases_.end()) return false;
+    if (!has_lease(lease)) return false;
     const base::LeaseRow& row = found->second;
     return row.adopted == 0 || (row.client == op.client && op.number >= row.adopted);
   }
@@ -689,24 +701,36 @@ class SimpleModel : public ModelText, public ModelModes {
       end_waits_of(lease);
     }
     for (uint64_t lease : ending) {
-      drop_claims([&](const Claim& c) { return c.lease == lease; },
-                  lost ? EventType::kExpire : EventType::kRelease);
-      drop_keys_of(lease);
-      use(leases_.at(lease).client.value);
-      leases_.erase(lease);
+      leases_.at(lease).ended = lost ? 2 : 1;
+      ends_left_ = std::max(ends_left_, least_ends_);
+      clear(lease);
     }
   }
 
-  // In the order of their last changes.
-  void drop_keys_of(uint64_t lease) {
+  // Holds by their tokens, then keys in the order of their last changes. True: all have gone.
+  bool clear(uint64_t lease) {
+    const auto may_end = [this] { return ends_left_ > 0 && ends_left_-- > 0; };
+    std::set<uint64_t> tokens;
+    for (const Claim& c : claims_) {
+      if (c.lease == lease) tokens.insert(c.token);
+    }
+    for (const uint64_t token : tokens) {
+      if (!may_end()) return false;
+      drop_claims([&](const Claim& c) { return c.token == token; },
+                  leases_.at(lease).ended == 2 ? EventType::kExpire : EventType::kRelease);
+    }
     std::map<uint64_t, std::string> keys;
     for (const auto& [name, key] : keys_) {
       if (key.lease.value == lease) keys[key.revision.value] = name;
     }
     for (const auto& [revision, name] : keys) {
+      if (!may_end()) return false;
       note(EventType::kDelete, name, lease);
       keys_.erase(name);
     }
+    use(leases_.at(lease).client.value);
+    leases_.erase(lease);
+    return true;
   }
 
   void end_waits_of(uint64_t lease) {
@@ -890,6 +914,7 @@ class SimpleModel : public ModelText, public ModelModes {
   uint64_t config_version_ = 1;
   std::map<uint64_t, ClientState> clients_;
   std::map<uint64_t, base::LeaseRow> leases_;
+  size_t ends_left_ = SIZE_MAX, least_ends_ = 0;
   std::set<uint64_t> going_on_;     // tokens
   std::vector<Claim> claims_;       // in the order in which they were made
   std::vector<std::string> freed_;  // locks that are still to be served

@@ -16,10 +16,11 @@ struct TableFixture {
   Applied applied;  // of the last slot
   uint64_t cell_time_ms = 1000;
   uint64_t wall_ms = 1'700'000'000'000;
+  base::FeatureLevel level = base::kFeatureLevel;
 
   void apply(std::vector<Command> commands) {
     applied.clear();
-    Batch batch{cell_time_ms, wall_ms, std::move(commands)};
+    Batch batch{cell_time_ms, wall_ms, std::move(commands), false, level};
     // Through the bytes, as on a real node.
     std::string why;
     const auto decoded = decode_batch(encode_batch(batch), why);

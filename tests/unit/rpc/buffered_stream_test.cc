@@ -211,13 +211,11 @@ TEST_CASE("listener: streams over TCP and unix sockets carry bytes both ways") {
     CAPTURE(address.text());
     kj::Own<BufferedStream> accepted;
     std::string peer;
-    auto listener = Listener::listen(
-        loop.port(), address,
-        [&](kj::Own<BufferedStream> stream, std::string from) {
+    auto listener =
+        listen_for_streams(loop, address, [&](kj::Own<BufferedStream> stream, std::string from) {
           accepted = kj::mv(stream);
           peer = std::move(from);
-        },
-        nullptr);
+        });
     auto dialled = dial(loop.port(), listener->address()).wait(loop.wait_scope());
     REQUIRE(run_until(loop, [&]() { return accepted.get() != nullptr; }));
     CHECK(!peer.empty());
@@ -234,18 +232,18 @@ TEST_CASE(
   const Address address = test_address("dead-or-alive");
   const auto ignore = [](kj::Own<BufferedStream>, std::string) {};
   {
-    auto first = Listener::listen(loop.port(), address, ignore, nullptr);
-    CHECK_THROWS_WITH_AS(Listener::listen(loop.port(), address, ignore, nullptr),
+    auto first = listen_for_streams(loop, address, ignore);
+    CHECK_THROWS_WITH_AS(listen_for_streams(loop, address, ignore),
                          doctest::Contains("another process is listening there"), kj::Exception);
   }
   CHECK(::access(address.host.c_str(), F_OK) != 0);
   {
     // A process that was killed leaves its file behind.
-    auto killed = Listener::listen(loop.port(), address, ignore, nullptr);
+    auto killed = listen_for_streams(loop, address, ignore);
     REQUIRE(::rename(address.host.c_str(), (address.host + ".kept").c_str()) == 0);
   }
   REQUIRE(::rename((address.host + ".kept").c_str(), address.host.c_str()) == 0);
-  auto second = Listener::listen(loop.port(), address, ignore, nullptr);
+  auto second = listen_for_streams(loop, address, ignore);
   dial(loop.port(), address).wait(loop.wait_scope());
 }
 

@@ -104,12 +104,10 @@ struct World {
             },
             [this](Severity, std::string text) { notices.push_back(std::move(text)); }, limits),
         address(test_address("connection")),
-        listener(Listener::listen(
-            loop.port(), address,
-            [this](kj::Own<BufferedStream> stream, std::string peer) {
-              server.serve(kj::mv(stream), std::move(peer));
-            },
-            nullptr)) {}
+        listener(listen_for_streams(loop, address,
+                                    [this](kj::Own<BufferedStream> stream, std::string peer) {
+                                      server.serve(kj::mv(stream), std::move(peer));
+                                    })) {}
 
   // A well-behaved client.
   kj::Own<Client> client() {

@@ -76,12 +76,10 @@ struct Far {
           return kj::heap<Front>(*this, std::move(connection));
         },
         nullptr);
-    listener = Listener::listen(
-        loop.port(), address,
-        [this](kj::Own<BufferedStream> stream, std::string peer) {
+    listener =
+        listen_for_streams(loop, address, [this](kj::Own<BufferedStream> stream, std::string peer) {
           server->serve(kj::mv(stream), std::move(peer));
-        },
-        nullptr);
+        });
   }
   void shut() {
     listener = nullptr;

@@ -13,6 +13,7 @@
 
 #include "rpc/address.h"
 #include "rpc/buffered_stream.h"
+#include "rpc/listener.h"
 #include "rpc/uv_event_port.h"
 
 namespace holdfast::rpc {
@@ -36,6 +37,19 @@ inline StreamAndFd make_stream_and_fd(EventLoop& loop) {
   int fds[2];
   REQUIRE(::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds) == 0);
   return {kj::heap<BufferedStream>(loop.port(), kj::AutoCloseFd(fds[0])), kj::AutoCloseFd(fds[1])};
+}
+
+// On the first address that the host stands for.
+inline kj::Own<Listener> listen_for_streams(
+    EventLoop& loop, const Address& address,
+    std::function<void(kj::Own<BufferedStream>, std::string)> take) {
+  const SocketAddress socket =
+      numeric(address) ? *numeric(address)
+                       : loop.port().resolver().resolve(address).wait(loop.wait_scope())[0];
+  const auto on_accept = [&loop, take](kj::AutoCloseFd fd, std::string peer) {
+    take(kj::heap<BufferedStream>(loop.port(), kj::mv(fd)), std::move(peer));
+  };
+  return Listener::listen(loop.port(), socket, on_accept, nullptr);
 }
 
 // A unix socket of this process's own; the file goes with the listener.

@@ -168,6 +168,8 @@ struct LockInfo {
   std::string value;                // what an election's leader says of itself
   uint64_t as_of = 0;               // the cell's revision when it was read
   std::string drain;                // why a drain keeps it from being granted; empty: none does
+  // Of all: `holders` and `waiters` end where the message would be too large.
+  uint64_t holder_count = 0, waiter_count = 0;
 };
 struct LeaseInfo {
   std::string lease;
@@ -280,6 +282,7 @@ struct NodeStatus {
   std::string wall_clock_trouble;  // whose differ from it by more than a second; empty: nobody's
   uint64_t disk_free = 0, disk_size = 0;  // bytes, where its data directory is; 0: not known
   std::string disk_trouble;               // that it fills up, or is slow; empty: nothing
+  std::string away;  // why the others have no link with it, as one of them says; empty: they have
 };
 struct CellStatus {
   std::string cell;  // 16 hex digits; empty before founding
@@ -495,7 +498,9 @@ class HOLDFAST_API Cell {
   // -- for those who keep leases themselves: nobody renews them -----------------------------------
   OpenedLease open_lease(milliseconds ttl, std::string reason = {});
   Deadline renew_lease(std::string_view id);  // lease_not_found
-  void close_lease(std::string_view id);      // lease_not_found
+  // lease_not_found. The history names who closed it, and why.
+  void close_lease(std::string_view id);
+  void close_lease(std::string_view id, std::string_view reason);
   // Waits at most `timeout` (0: try; nullopt: for ever). nullopt: surely not acquired, now or
   // later.
   struct RawGrant {

@@ -1,0 +1,26 @@
+// When a backup was last read from this node to its end: the time of an empty file in the data
+// directory, so that a restart doesn't forget it. Nothing but a metric goes by it.
+#pragma once
+
+#include <chrono>
+#include <filesystem>
+#include <fstream>
+#include <optional>
+#include <string>
+
+namespace holdfast::daemon {
+
+constexpr const char* kBackupNote = "/last-backup";
+
+inline void note_backup(const std::string& data_dir) {
+  const std::ofstream emptied(data_dir + kBackupNote);
+}
+
+inline std::optional<double> seconds_since_backup(const std::string& data_dir) {
+  std::error_code error;
+  const auto at = std::filesystem::last_write_time(data_dir + kBackupNote, error);
+  if (error) return std::nullopt;
+  return std::chrono::duration<double>(std::chrono::file_clock::now() - at).count();
+}
+
+}  // namespace holdfast::daemon

@@ -1,0 +1,122 @@
+#include "lockcore/locks/agent_graph.h"
+
+#include <deque>
+
+namespace holdfast::locks {
+namespace {
+
+// All agents begin as stuck. A cursor moves through a lock's claims, serves the waiters that it
+// reaches, and rests at the first stuck claim in their way until that claim's agent is served.
+class Unblocking {
+ public:
+  Unblocking(const std::vector<Agent>& agents, WaitIndex& index) {
+    stuck_.reserve(agents.size());
+    for (const Agent& agent : agents) {
+      if (const size_t waits = index.waits_of(agent).size()) stuck_[agent].waits = waits;
+    }
+    ByLockAndMode<bool> has_cursor;
+    for (const Agent& agent : agents) {
+      for (const Claim* wait : index.waits_of(agent)) {
+        // Each conversion has another hold that isn't in its way.
+        if (wait->converts || has_cursor.try_emplace({&wait->lock->second, wait->mode}).second) {
+          add_cursor(*wait);
+        }
+      }
+    }
+  }
+
+  Agents run() {
+    while (!awake_.empty()) {
+      Cursor& cursor = *awake_.back();
+      awake_.pop_back();
+      while (cursor.at != nullptr && passes(cursor)) {
+        const bool is_done = cursor.model->converts && cursor.at == cursor.model;
+        cursor.at = is_done ? nullptr : next_claim(*cursor.at);
+      }
+    }
+    Agents stuck;
+    for (const auto& [agent, state] : stuck_) stuck.insert(agent);
+    return stuck;
+  }
+
+ private:
+  struct Cursor {
+    const Claim* model;  // it serves this conversion, or all waiters of this one's mode
+    const Claim* at;
+    const Claim* served = nullptr;  // last
+    uint64_t stuck_permits = 0;     // that stuck agents hold, of a semaphore
+  };
+  struct Stuck {
+    size_t waits = 0;
+    // The cursors that rest on this agent, with the permits that each gets back from it.
+    std::vector<std::pair<Cursor*, uint32_t>> wakes;
+  };
+
+  void add_cursor(const Claim& wait) {
+    const Lock& lock = wait.lock->second;
+    Cursor& cursor = cursors_.emplace_back(Cursor{&wait, first_claim(lock)});
+    awake_.push_back(&cursor);
+    for (; lock.counts_permits() && cursor.at->held; cursor.at = next_claim(*cursor.at)) {
+      const auto holder = stuck_.find(agent_of(*cursor.at));
+      if (holder == stuck_.end()) continue;
+      cursor.stuck_permits += cursor.at->permits;
+      holder->second.wakes.emplace_back(&cursor, cursor.at->permits);
+    }
+  }
+
+  static bool serves(const Cursor& cursor, const Claim& claim) {
+    if (cursor.model->converts) return &claim == cursor.model;
+    if (claim.held || claim.converts || claim.mode != cursor.model->mode) return false;
+    const Lock& lock = claim.lock->second;
+    return !lock.counts_permits() || cursor.stuck_permits + claim.permits <= lock.capacity;
+  }
+
+  static bool blocks(const Claim& claim, const Claim& model) {
+    if (model.converts) return stands_in_the_way(claim, model);
+    return claim.lock->second.counts_permits() ||
+           (conflicts_of(model.mode) & set_of(claim.mode)) != 0;
+  }
+
+  bool passes(Cursor& cursor) {
+    const Claim& claim = *cursor.at;
+    const auto agent = stuck_.find(agent_of(claim));
+    if (agent == stuck_.end()) return true;
+    Stuck& state = agent->second;
+    if (cursor.served != &claim && serves(cursor, claim)) {
+      cursor.served = &claim;
+      --state.waits;
+    }
+    if (state.waits > 0) {
+      if (!blocks(claim, *cursor.model)) return true;
+      state.wakes.emplace_back(&cursor, 0);
+      return false;
+    }
+    for (const auto& [resting, permits] : state.wakes) {
+      resting->stuck_permits -= permits;
+      awake_.push_back(resting);
+    }
+    stuck_.erase(agent);
+    return true;
+  }
+
+  std::unordered_map<Agent, Stuck, HashAgent> stuck_;
+  std::deque<Cursor> cursors_;
+  std::vector<Cursor*> awake_;
+};
+
+}  // namespace
+
+const std::vector<const Claim*>& WaitIndex::waits_of(const Agent& agent) {
+  if (indexed_.insert(agent.lease).second) {
+    for (const Claim* c = agent.lease->waits.front(); c != nullptr; c = ClaimsOfLease::next(c)) {
+      waits_[agent_of(*c)].push_back(c);
+    }
+  }
+  return waits_[agent];
+}
+
+Agents never_served(const std::vector<Agent>& agents, WaitIndex& index) {
+  return Unblocking(agents, index).run();
+}
+
+}  // namespace holdfast::locks
