@@ -1,4 +1,5 @@
 test('node', executable('node_tests',
+  'batcher_test.cc',
   'bench.cc',
   'bound_leases_test.cc',
   'cell_clock_test.cc',

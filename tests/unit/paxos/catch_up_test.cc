@@ -58,8 +58,10 @@ TEST_CASE(
   cell.elect(1);
   cell.crash(3);
   const std::string big(base::kMaxBatchBytes, 'x');
-  for (int i = 0; i < 6; ++i) cell.propose(1, big);
-  cell.settle();
+  for (int i = 0; i < 6; ++i) {
+    cell.propose(1, big);
+    cell.settle();
+  }
   cell.restart(3);
   cell.deliver_if(is<Heartbeat>(1, 3));
   size_t replies = 0;
@@ -90,6 +92,8 @@ TEST_CASE("paxos: a lost fetch is asked again, one at a time") {
   cell.drop_if(everything);
   cell.pass(201);
   cell.tick(3);
+  CHECK(cell.count<Fetch>(3, 1) == 0);  // the link may be slow
+  cell.show_loss(3);
   CHECK(cell.count<Fetch>(3, 1) == 1);
 }
 

@@ -394,6 +394,15 @@ void Cell::join(uint64_t id, const base::Config& config) {
   settle();
 }
 
+void Cell::show_loss(uint64_t id) {
+  deliver_if(is<ClockQuery>(id));
+  deliver_if(is<ClockReply>(0, id));
+  for (int heartbeats = 0; heartbeats < 2; ++heartbeats) {
+    pass(51);
+    tick(id);
+  }
+}
+
 base::Slot Cell::propose(uint64_t id, const std::string& value) {
   const Slot slot = (*this)[id].propose(base::EntryKind::kCommands, value, clock(id), fx_);
   absorb(id);

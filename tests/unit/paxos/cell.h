@@ -114,6 +114,8 @@ class Cell {
 
   // -- whole stretches
   void settle();  // deliver and flush until nothing is left
+  // Its peers answer this node's small questions, until it knows that an earlier request was lost.
+  void show_loss(uint64_t id);
   // Waits until nobody counts as heard, lets `id` ask, and settles. NewLeader is chosen after it.
   void elect(uint64_t id);
   base::Slot propose(uint64_t id, const std::string& value);  // and ends the turn

@@ -130,9 +130,11 @@ TEST_CASE("paxos: a turn's accepts are cut into messages that a link can carry")
   Cell cell(3);
   cell.elect(1);
   Effects fx;
-  for (int i = 0; i < 8; ++i) {
+  size_t proposed = 0;
+  for (; cell[1].can_propose(); ++proposed) {
     cell[1].propose(EntryKind::kCommands, std::string(base::kMaxBatchBytes, 'x'), cell.now(), fx);
   }
+  CHECK(proposed == 2 * base::kMaxBytesInFlight / base::kMaxBatchBytes);  // all its writer may have
   cell.turn(1);
   size_t entries = 0;
   for (const Envelope& envelope : cell.mail) {
@@ -143,7 +145,8 @@ TEST_CASE("paxos: a turn's accepts are cut into messages that a link can carry")
     CHECK(bytes <= base::kMaxPeerMessageBytes / 2);
     entries += accept->entries.size();
   }
-  CHECK(entries == 8);
+  CHECK(entries == proposed);
+  CHECK(cell.count<Accept>(1, 2) > 1);
 }
 
 TEST_CASE("paxos: the number of slots under way is limited") {
@@ -169,6 +172,8 @@ TEST_CASE("paxos: what a peer didn't accept is sent again, and only that") {
     cell.pass(51);
     cell.tick(1);
   }
+  CHECK(cell.count<Accept>(1, 2) == 0);  // the link may be slow
+  cell.show_loss(1);
   cell.drop_if(is<Accept>(1, 3));
   REQUIRE(cell.count<Accept>(1, 2) == 1);
   CHECK(cell.find<Accept>(1, 2)->entries[0].slot == first);

@@ -83,8 +83,10 @@ TEST_CASE("paxos: a promise in several messages counts when all have come") {
   cell.deliver(first);
   cell.deliver(first);  // a copy is not the other part
   CHECK(cell[1].role() == Role::kCandidate);
-  cell.deliver_if(is<Prepare>());
-  cell.deliver_if(is<Promise>());
+  while (cell.deliver_if(is<Prepare>()) > 0) {
+    CHECK(cell[1].role() == Role::kCandidate);
+    cell.deliver_if(is<Promise>());
+  }
   REQUIRE(cell[1].role() == Role::kLeader);
   cell.announce(1);
   cell.settle();

@@ -157,8 +157,15 @@ TEST_CASE("paxos: a lost Prepare is sent again, to those who have not answered")
   cell.flush(2);
   cell.deliver_if(is<Promise>());
   cell.drop_if(is<Prepare>());
+  const auto reminds = [](const Envelope& e) {
+    return is<Prepare>()(e) && std::get<Prepare>(e.message).from == kNoSlots;
+  };
   cell.pass(101);
   cell.tick(1);
+  cell.drop_if(reminds);
+  CHECK(cell.count<Prepare>(1) == 0);  // the links may be slow
+  cell.show_loss(1);
+  cell.drop_if(reminds);
   CHECK(cell.count<Prepare>(1, 2) == 0);
   CHECK(cell.count<Prepare>(1) == 3);
 }
