@@ -346,7 +346,7 @@ class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
         },
         [this, context](const node::RenewReply& reply) mutable {
           auto size = kSmallAnswer;
-          size.wordCount += reply.leases.size() / 64 + reply.leases.size() / 2;
+          size.wordCount += reply.leases.size() / 64 + reply.leases.size();
           auto results = context.getResults(size);
           results.setConfigVersion(access_.node().replica().config().version.value);
           if (reply.error) {
@@ -357,8 +357,12 @@ class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
           for (unsigned i = 0; i < reply.leases.size(); ++i) {
             alive.set(i, reply.leases[i] == node::Renewal::kAlive);
           }
-          auto holds = results.initHolds(static_cast<unsigned>(reply.holds.size()));
-          for (unsigned i = 0; i < reply.holds.size(); ++i) holds.set(i, reply.holds[i]);
+          auto holds = results.initHolds(static_cast<unsigned>(reply.counts.size()));
+          auto losses = results.initLosses(holds.size());
+          for (unsigned i = 0; i < holds.size(); ++i) {
+            holds.set(i, reply.counts[i].holds);
+            losses.set(i, reply.counts[i].losses);
+          }
         });
   }
   kj::Promise<void> describe(DescribeContext context) override {

@@ -86,8 +86,12 @@ Read<locks::Acquire> read_acquire(wire::Acquire::Reader from) {
 
 Read<locks::OpenLease> read_open_lease(wire::OpenLease::Reader from) {
   return guarded<locks::OpenLease>("request to open a lease", [&]() -> Read<locks::OpenLease> {
-    return locks::OpenLease{from.getTtlMs(), from.getLockDelayMs(), bytes(from.getSecret()),
-                            read_owner(from.getOwner()), from.getDropOnDisconnect()};
+    return locks::OpenLease{from.getTtlMs(),
+                            from.getLockDelayMs(),
+                            bytes(from.getSecret()),
+                            read_owner(from.getOwner()),
+                            from.getDropOnDisconnect(),
+                            {from.getCaller()}};
   });
 }
 
@@ -184,6 +188,7 @@ void fill_open_lease(const locks::OpenLease& open, wire::OpenLease::Builder to) 
   to.setSecret(bytes(open.secret));
   fill_owner(open.owner, to.initOwner());
   to.setDropOnDisconnect(open.drop_on_disconnect);
+  to.setCaller(open.caller.value);
 }
 
 void fill_adopt_lease(const locks::AdoptLease& adopt, wire::AdoptLease::Builder to) {

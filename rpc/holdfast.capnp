@@ -63,12 +63,15 @@ interface Cell {
   # The same client, on this node. Never fails; an unknown id is refused by the first mutation.
 
   renew @2 (leases :List(UInt64), client :UInt64)
-      -> (alive :List(Bool), error :Cmd.Error, configVersion :UInt64, holds :List(UInt32));
+      -> (alive :List(Bool), error :Cmd.Error, configVersion :UInt64, holds :List(UInt32),
+          losses :List(UInt32));
   # Renews all of them at once. alive[i] false: that lease is gone. `error` set: none was renewed.
   # client: whose leases they are, so that one from whom a lease was adopted is told that it is
   # gone; 0: whoever knows their ids. configVersion: of the cell's membership; when it has grown,
   # `status` says who belongs to the cell now. A client that doesn't ask may one day know none.
   # holds[i]: how many that lease has; fewer than its owner counts on were taken from it by force.
+  # losses[i], from feature level 3 on: how many of its holds an admin or another client has ended
+  # so far. When it grows, the owner asks which of its holds are left.
 
   describe @3 (name :Text) -> (lock :LockInfo, error :Cmd.Error, revision :UInt64);
   # Holders and waiters of one lock, also of a free one. Linearizable.

@@ -55,6 +55,8 @@ struct OpenLease {
   secret @2 :Data;             # 16 random bytes; empty: the leader makes them
   owner @3 :Owner;
   dropOnDisconnect @4 :Bool;   # see Cell.renew in rpc/holdfast.capnp
+  caller @5 :UInt64;           # a lease whose script started this one's and waits for its end; 0:
+                               # none. A script is the agent 2^64-2. Ignored below feature level 3
 }
 
 struct AdoptLease {

@@ -4,8 +4,9 @@
 //   level  came with it
 //   1      every command through SetPolicy
 //   2      AdoptLease; OpenLease with a reason of more than 256 bytes
-//   3      Batch.level, with which large leases end in slices and every deadlock through semaphores
-//          is found; CloseLease with a note
+//   3      CloseLease with a note; OpenLease with a caller; Batch.level, with which large leases
+//          end and long queues are served in slices, leases count their losses, and every deadlock
+//          through semaphores is found
 //
 // Whoever adds a kind of command, or a field that changes what one does, adds a line here, raises
 // kFeatureLevel, and says in locks::level_of() which commands need it. What nodes that don't know

@@ -32,6 +32,9 @@ using Confirm = Id<struct ConfirmTag>;  // P8's counter c, growing within a ball
 
 // Of holds whose lease was adopted, until somebody takes them up: nobody who waits has it.
 constexpr AgentId kNoAgent{UINT64_MAX};
+// A script or a job as a whole. It also waits for the scripts whose leases name its own as their
+// caller (locks/deadlock.h).
+constexpr AgentId kScriptAgent{UINT64_MAX - 1};
 
 // A fencing token is the revision of its grant (DESIGN 2.2).
 using Token = Revision;

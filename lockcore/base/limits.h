@@ -48,8 +48,9 @@ constexpr size_t kMaxHolds = 4'000'000;  // of all leases together, waits includ
 constexpr size_t kMaxRenewalsPerCall = 10'000;
 constexpr size_t kMaxExpirationsPerCommand = 5'000;
 // Holds and keys of ended leases that go in one batch; later batches take the rest. Each lease may
-// use this share of it in any case, so a small one always ends at once.
-constexpr size_t kMaxEndsPerBatch = 2'048;
+// use this share of it in any case, so a small one always ends at once. As many waiters are granted
+// in one batch, besides the first of each lock that a command frees.
+constexpr size_t kMaxEndsPerBatch = 1'024;
 constexpr size_t kEndsShareOfLease = 128;
 // ε: by how much the rate of any clock may be off (DESIGN 2.3), in parts per thousand.
 constexpr int64_t kDriftPerMille = 10;

@@ -97,6 +97,11 @@ struct LeaseRow {
   // It has ended in this way, and stays until its last hold and key have gone. 0: it lives.
   static constexpr uint32_t kClosed = 1, kExpired = 2;
   uint32_t ended = 0;
+  uint32_t losses = 0;  // holds that an admin or another client than its own has ended
+  LeaseId caller = {};  // the script of that lease waits for this one's; 0: none
+
+  // Older releases can neither store nor digest these fields.
+  bool needs_level_3() const { return ended != 0 || losses != 0 || caller; }
 };
 
 // A lock exists while it has holders or waiters, or stays closed after the loss of a holder.
@@ -109,6 +114,8 @@ struct LockRow {
   uint64_t delay_until_ms = 0;
   uint32_t delay_blocks = 0;   // modes that can't be granted: one bit each, by value
   uint64_t delay_permits = 0;  // of a semaphore: how many are missing
+  // More waiters were due than one batch grants. Later batches serve the rest. Feature level 3.
+  bool backlog = false;
 };
 
 struct HoldRow {

@@ -12,8 +12,9 @@ class Unblocking {
   Unblocking(const std::vector<Agent>& agents, WaitIndex& index) {
     stuck_.reserve(agents.size());
     for (const Agent& agent : agents) {
-      if (const size_t waits = index.waits_of(agent).size()) stuck_[agent].waits = waits;
+      stuck_[agent].waits = index.waits_of(agent).size() + called_by(agent).size();
     }
+    for (const Agent& agent : agents) free_if_served(agent);
     ByLockAndMode<bool> has_cursor;
     for (const Agent& agent : agents) {
       for (const Claim* wait : index.waits_of(agent)) {
@@ -47,7 +48,7 @@ class Unblocking {
     uint64_t stuck_permits = 0;     // that stuck agents hold, of a semaphore
   };
   struct Stuck {
-    size_t waits = 0;
+    size_t waits = 0;  // for locks, and for scripts that it called
     // The cursors that rest on this agent, with the permits that each gets back from it.
     std::vector<std::pair<Cursor*, uint32_t>> wakes;
   };
@@ -91,12 +92,21 @@ class Unblocking {
       state.wakes.emplace_back(&cursor, 0);
       return false;
     }
-    for (const auto& [resting, permits] : state.wakes) {
-      resting->stuck_permits -= permits;
-      awake_.push_back(resting);
-    }
-    stuck_.erase(agent);
+    free_if_served(agent_of(claim));
     return true;
+  }
+
+  void free_if_served(const Agent& first) {
+    for (auto agent = stuck_.find(first); agent != stuck_.end() && agent->second.waits == 0;) {
+      for (const auto& [resting, permits] : agent->second.wakes) {
+        resting->stuck_permits -= permits;
+        awake_.push_back(resting);
+      }
+      const Agent caller = caller_of(agent->first);
+      stuck_.erase(agent);
+      agent = stuck_.find(caller);
+      if (agent != stuck_.end()) --agent->second.waits;
+    }
   }
 
   std::unordered_map<Agent, Stuck, HashAgent> stuck_;
@@ -105,6 +115,19 @@ class Unblocking {
 };
 
 }  // namespace
+
+Agent caller_of(const Agent& agent) {
+  if (agent.id != base::kScriptAgent || agent.lease->calls == nullptr) return {};
+  const Lease* caller = agent.lease->calls->caller;
+  return caller == nullptr ? Agent{} : Agent{caller, base::kScriptAgent};
+}
+
+std::vector<Agent> called_by(const Agent& agent) {
+  std::vector<Agent> called;
+  if (agent.id != base::kScriptAgent || agent.lease->calls == nullptr) return called;
+  for (const auto& [id, lease] : agent.lease->calls->called) called.push_back({lease, agent.id});
+  return called;
+}
 
 const std::vector<const Claim*>& WaitIndex::waits_of(const Agent& agent) {
   if (indexed_.insert(agent.lease).second) {

@@ -29,6 +29,11 @@ inline Agent agent_of(const Claim& claim) {
   return {claim.lease, claim.agent};
 }
 
+// The script that waits for this one to end. Its id is 0 if there is none.
+Agent caller_of(const Agent& agent);
+// The scripts that this one waits for.
+std::vector<Agent> called_by(const Agent& agent);
+
 // How far a lock was looked through for one mode.
 struct LockAndMode {
   const Lock* lock;

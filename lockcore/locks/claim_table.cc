@@ -1,6 +1,7 @@
 #include "lockcore/locks/claim_table.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "lockcore/base/mutant.h"
 #include "lockcore/locks/dedup.h"
@@ -302,8 +303,19 @@ std::optional<uint64_t> ClaimTable::oldest_wait_since_ms() const {
   return waits_since_.begin()->first * kAgeStepMs;
 }
 
+void ClaimTable::set_backlog(LockRef lock, bool backlog) {
+  if (std::exchange(lock->second.backlog, backlog) == backlog) return;
+  if (backlog) {
+    backlogs_.insert(lock->first);
+  } else {
+    backlogs_.erase(lock->first);
+  }
+  if (!HF_MUTANT(backlog_unrecorded)) dirty_locks_.add(*lock);
+}
+
 void ClaimTable::drop_if_unused(LockRef lock) {
   if (!lock->second.unused()) return;
+  HF_ASSERT(!lock->second.backlog);
   dirty_locks_.forget(*lock);
   if (lock->second.mark.recorded) erased_locks_.emplace(lock->first);
   locks_.erase(lock);
@@ -369,7 +381,7 @@ base::WaiterRow waiter_row(const Claim& claim) {
 base::LockRow lock_row(const LockMap::value_type& lock) {
   const Delay delay = lock.second.delay == nullptr ? Delay() : *lock.second.delay;
   return {std::string(lock.first), lock.second.revision, lock.second.capacity, lock.second.kind,
-          delay.until_ms,          delay.blocks,         delay.permits};
+          delay.until_ms,          delay.blocks,         delay.permits,        lock.second.backlog};
 }
 
 }  // namespace holdfast::locks

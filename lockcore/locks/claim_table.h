@@ -60,6 +60,10 @@ class ClaimTable {
   // The lock's row changed, at this revision.
   void change(LockRef lock, base::Revision revision);
 
+  // The locks whose waiters are served in slices, by name.
+  const std::set<std::string_view>& backlogs() const { return backlogs_; }
+  void set_backlog(LockRef lock, bool backlog);
+
   // -- lock-delays -------------------------------------------------------------------------------
   // Adds what this hold, which is being lost, may still be doing.
   void delay(const Claim& lost, uint64_t until_ms);
@@ -132,6 +136,7 @@ class ClaimTable {
   std::vector<base::Token> erased_holds_;
   std::vector<base::Revision> erased_waiters_;
   std::set<std::pair<uint64_t, std::string_view>> delays_;  // by their end
+  std::set<std::string_view> backlogs_;
 };
 
 base::HoldRow hold_row(const Claim& claim);

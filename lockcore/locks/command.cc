@@ -332,7 +332,7 @@ size_t body_bytes(const base::Owner& o) {
          text_bytes(o.reason) + text_bytes(o.version);
 }
 size_t body_bytes(const OpenLease& body) {
-  return 160 + text_bytes(body.secret) + body_bytes(body.owner);
+  return 168 + text_bytes(body.secret) + body_bytes(body.owner);
 }
 size_t body_bytes(const AdoptLease& body) {
   return 160 + text_bytes(body.secret) + body_bytes(body.owner);
@@ -451,10 +451,17 @@ bool has_reconfigure(const Batch& batch) {
   });
 }
 
+void leave_out_extras(Body& body, base::FeatureLevel level) {
+  if (level >= base::kBoundedWorkLevel) return;
+  if (auto* close = std::get_if<CloseLease>(&body)) close->note.clear();
+  if (auto* open = std::get_if<OpenLease>(&body)) open->caller = {};
+}
+
 base::FeatureLevel level_of(const Body& body) {
   const auto* close = std::get_if<CloseLease>(&body);
   if (close != nullptr && !close->note.empty()) return base::kBoundedWorkLevel;
   const auto* open = std::get_if<OpenLease>(&body);
+  if (open != nullptr && open->caller) return base::kBoundedWorkLevel;
   const bool long_reason = open != nullptr && open->owner.reason.size() > base::kMaxOwnerFieldBytes;
   return std::holds_alternative<AdoptLease>(body) || long_reason ? base::FeatureLevel{2}
                                                                  : base::kFirstLevel;

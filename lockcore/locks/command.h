@@ -39,6 +39,7 @@ struct OpenLease {
   std::string secret;  // kSecretBytes random bytes, from the client or the leader's driver
   base::Owner owner;
   bool drop_on_disconnect = false;
+  base::LeaseId caller = {};  // as in LeaseRow
 };
 // A client takes over a living lease with all that is held under it; nothing of it waits any more.
 // By this alone nobody may count on the lease for any time: a renewal must follow.
@@ -252,6 +253,8 @@ bool has_reconfigure(const Batch& batch);
 
 // Only a cell of this level, or a higher one, may have the command in its log.
 base::FeatureLevel level_of(const Body& body);
+// Removes what a cell of this level doesn't know and the command can do without.
+void leave_out_extras(Body& body, base::FeatureLevel level);
 
 std::string encode_batch(const Batch& batch);
 // nullopt: not a batch of this version, or of a level above this one; `why` says what is wrong.

@@ -56,6 +56,7 @@ void put_body(wire::Command::Builder out, const OpenLease& body) {
   open.setLockDelayMs(body.lock_delay_ms);
   open.setSecret(data(body.secret));
   open.setDropOnDisconnect(body.drop_on_disconnect);
+  open.setCaller(body.caller.value);
   put_owner(open.initOwner(), body.owner);
 }
 void put_body(wire::Command::Builder out, const AdoptLease& body) {
@@ -225,8 +226,12 @@ base::Owner get_owner(wire::Owner::Reader in) {
 }
 
 OpenLease get_open(wire::OpenLease::Reader in) {
-  return {in.getTtlMs(), in.getLockDelayMs(), get_data(in.getSecret()), get_owner(in.getOwner()),
-          in.getDropOnDisconnect()};
+  return {in.getTtlMs(),
+          in.getLockDelayMs(),
+          get_data(in.getSecret()),
+          get_owner(in.getOwner()),
+          in.getDropOnDisconnect(),
+          {in.getCaller()}};
 }
 
 AdoptLease get_adopt(wire::AdoptLease::Reader in) {

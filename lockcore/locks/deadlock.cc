@@ -35,7 +35,9 @@ class Forwards {
         return true;
       }
       walk.at = next_claim(*claim);
-      if (stands_in_the_way(*claim, *walk.waiter)) reach(*claim, agent_of(*walk.waiter));
+      if (stands_in_the_way(*claim, *walk.waiter)) {
+        reach(agent_of(*claim), claim, agent_of(*walk.waiter));
+      }
       return true;
     }
     if (scans_.empty()) return false;
@@ -45,7 +47,9 @@ class Forwards {
       for (const Claim* each : index_->waits_of(scan.agent)) begin_walk(*each);
     }
     if (wait == nullptr || index_ != nullptr) {
+      const Agent agent = scan.agent;
       scans_.pop_front();
+      for (const Agent& called : called_by(agent)) reach(called, nullptr, agent);
       return true;
     }
     scan.at = ClaimsOfLease::next(wait);
@@ -68,7 +72,7 @@ class Forwards {
     const Claim* at;
   };
   struct Reached {
-    const Claim* by;  // the claim through which it was reached
+    const Claim* by;  // the claim through which it was reached; null: `from` called it
     Agent from;
   };
 
@@ -88,25 +92,25 @@ class Forwards {
     walks_.push_back({&waiter, at});
   }
 
-  void reach(const Claim& claim, const Agent& from) {
-    const Agent agent = agent_of(claim);
+  void reach(const Agent& agent, const Claim* by, const Agent& from) {
     if (!agent.id || (only_ != nullptr && !only_->contains(agent))) return;
     if (agent == root_) {
-      if (cycle_.empty()) trace_back(claim, from);
+      if (cycle_.empty()) trace_back(by, from);
       return;
     }
-    if (!parents_.try_emplace(agent, Reached{&claim, from}).second) return;
+    if (!parents_.try_emplace(agent, Reached{by, from}).second) return;
     reached_.push_back(agent);
     scans_.push_back({agent, agent.lease->waits.front()});
   }
 
-  void trace_back(const Claim& last, Agent from) {
-    cycle_.push_back(&last);
+  void trace_back(const Claim* last, Agent from) {
+    cycle_.push_back(last);
     while (from != root_) {
       const Reached& reached = parents_.at(from);
       cycle_.push_back(reached.by);
       from = reached.from;
     }
+    std::erase(cycle_, nullptr);
     std::reverse(cycle_.begin(), cycle_.end());
   }
 
@@ -124,7 +128,10 @@ class Forwards {
 // Who waits for an agent, who waits for those, and so on.
 class Backwards {
  public:
-  explicit Backwards(const Agent& root) : root_(root) { begin_scan(root); }
+  explicit Backwards(const Agent& root) : root_(root) {
+    begin_scan(root);
+    reach(caller_of(root), nullptr);
+  }
 
   // Looks at one claim. False: there is nothing left to see.
   bool step() {
@@ -148,7 +155,7 @@ class Backwards {
       return true;
     }
     walk.at = ClaimsOfLock::next(waiter);
-    if (stands_in_the_way(*walk.blocker, *waiter)) reach(*waiter, *walk.blocker);
+    if (stands_in_the_way(*walk.blocker, *waiter)) reach(agent_of(*waiter), walk.blocker);
     return true;
   }
 
@@ -188,20 +195,23 @@ class Backwards {
     }
   }
 
-  void reach(const Claim& waiter, const Claim& blocker) {
-    const Agent agent = agent_of(waiter);
-    if (!agent.id) return;
-    if (agent == root_) {
-      if (cycle_.empty()) trace_back(blocker);
-      return;
+  // The agent waits for `blocker`, and so do its callers. Null: they wait for the root itself.
+  void reach(Agent agent, const Claim* blocker) {
+    for (; agent.id; agent = caller_of(agent)) {
+      if (agent == root_) {
+        if (cycle_.empty()) trace_back(blocker);
+        return;
+      }
+      if (!waits_for_.try_emplace(agent, blocker).second) return;
+      begin_scan(agent);
     }
-    if (waits_for_.try_emplace(agent, &blocker).second) begin_scan(agent);
   }
 
-  void trace_back(const Claim& first) {
-    cycle_.push_back(&first);
-    while (agent_of(*cycle_.back()) != root_) {
-      cycle_.push_back(waits_for_.at(agent_of(*cycle_.back())));
+  void trace_back(const Claim* claim) {
+    while (claim != nullptr) {
+      cycle_.push_back(claim);
+      const Agent agent = agent_of(*claim);
+      claim = agent == root_ ? nullptr : waits_for_.at(agent);
     }
   }
 
@@ -401,9 +411,11 @@ base::Error would_wait_for_itself(const Claim& own) {
 
 }  // namespace
 
-base::Error deadlock(const std::vector<const Claim*>& cycle) {
+base::Error deadlock(const std::vector<const Claim*>& cycle, const Lease& asking) {
+  const bool ends_at_caller = cycle.back()->lease != &asking;
+  const bool is_own = cycle.size() == 1 && !ends_at_caller;
   base::Error error;
-  if (cycle.size() == 1) {
+  if (is_own) {
     error = would_wait_for_itself(*cycle.front());
   } else {
     error.code = base::ErrorCode::kDeadlock;
@@ -411,7 +423,7 @@ base::Error deadlock(const std::vector<const Claim*>& cycle) {
   }
   for (size_t i = 0; i < std::min(cycle.size(), base::kMaxCycleSteps); ++i) {
     const Claim& claim = *cycle[i];
-    if (cycle.size() > 1) {
+    if (!is_own) {
       error.message += i == 0 ? ": it would wait for " : "; who waits for ";
       error.message += step_text(claim);
     }
@@ -423,8 +435,9 @@ base::Error deadlock(const std::vector<const Claim*>& cycle) {
   if (cycle.size() > base::kMaxCycleSteps) {
     error.message +=
         "; and " + std::to_string(cycle.size() - base::kMaxCycleSteps) + " more in between";
-  } else if (cycle.size() > 1) {
-    error.message += ": that is who asks";
+  } else if (!is_own) {
+    error.message += ends_at_caller ? ": that job started the one that asks, and waits for its end"
+                                    : ": that is who asks";
   }
   return error;
 }

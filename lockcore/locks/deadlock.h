@@ -4,6 +4,8 @@
 // waiter points at every holder in its way and at every waiter ahead that it may not overtake, in
 // each lock of its request. Who waits in a semaphore needs only enough of what lies in its way.
 // An agent of 0 is nobody in particular: it blocks others and is never part of a cycle.
+// A script (kScriptAgent) also points at the scripts that it called: those whose leases name its
+// lease as their caller. So a job that asks for a lock which its caller holds is refused.
 #pragma once
 
 #include <vector>
@@ -14,7 +16,8 @@
 namespace holdfast::locks {
 
 // The claims that stand one behind the other in the way of this waiter's agent, back to a claim of
-// its own; empty: it will be served. `waiter` has just been queued; before, there was no cycle.
+// its own or of a caller; empty: it will be served. `waiter` has just been queued; before, there
+// was no cycle.
 //
 // Looks from the agent forwards, at whom it waits for, and backwards, at who waits for it, and ends
 // as soon as either has nothing left to see: the cost is that of the smaller side. Where a cycle
@@ -29,6 +32,6 @@ std::vector<const Claim*> find_cycle(const Claim& hold, base::Mode wanted);
 
 // Detail: one step of the cycle after another, each with "lock" (what is waited for), "lease" and
 // "owner" (who has it), and "token" (0: it waits for it as well, ahead).
-base::Error deadlock(const std::vector<const Claim*>& cycle);
+base::Error deadlock(const std::vector<const Claim*>& cycle, const Lease& asking);
 
 }  // namespace holdfast::locks

@@ -73,12 +73,13 @@ void add(Digest& d, const base::LeaseRow* row) {
   d << row->id << row->client << row->ttl_ms << row->lock_delay_ms << row->secret
     << row->opened_wall_ms << *row->owner << row->left_ms << row->adopted
     << uint64_t{row->drop_on_disconnect};
-  if (row->ended != 0) d << row->ended;  // else as in releases that don't know it
+  if (row->needs_level_3()) d << row->ended << row->losses << row->caller;
 }
 
 void add(Digest& d, const base::LockRow* row) {
   d << row->name << row->revision << static_cast<uint64_t>(row->kind) << row->capacity
     << row->delay_until_ms << row->delay_blocks << row->delay_permits;
+  if (row->backlog) d << uint64_t{1};  // else as in releases that don't know it
 }
 
 void add(Digest& d, const base::HoldRow* row) {

@@ -34,15 +34,27 @@ struct LockCheck {
     if (lock.counts_permits() && permits > lock.capacity) {
       return what + " has more permits held than its capacity";
     }
+    if (lock.queue == nullptr && lock.backlog) return what + " has a backlog and no waiters";
     if (lock.queue == nullptr) return std::nullopt;
     HF_ASSERT(!lock.queue->empty());
     if (auto problem = check_queue(what, lock, lock.queue->conversions, true)) return problem;
     if (auto problem = check_queue(what, lock, lock.queue->waiters, false)) return problem;
-    if (next_grantable(lock) != nullptr) return what + " has a waiter whose turn it is";
+    const Claim* due = next_grantable(lock);
+    if (due != nullptr && !is_in_backlog(*due)) return what + " has a waiter whose turn it is";
     return std::nullopt;
   }
 
  private:
+  // At one of the locks of its request.
+  static bool is_in_backlog(const Claim& waiter) {
+    const Claim* claim = &waiter;
+    do {
+      if (claim->lock->second.backlog) return true;
+      claim = claim->partner;
+    } while (claim != &waiter);
+    return false;
+  }
+
   std::optional<std::string> check_queue(const std::string& what, const Lock& lock,
                                          const ClaimsOfLock& queue, bool conversions) {
     last_queued = {};

@@ -42,6 +42,7 @@ void LeaseTable::mark_ended(Lease& lease, uint32_t how) {
   lease.row.ended = how;
   lease.ending = false;
   ended_.insert(lease.row.id);
+  unlink_calls(lease);
   if (!HF_MUTANT(end_of_lease_unrecorded)) dirty_.add(lease);
 }
 
@@ -54,6 +55,7 @@ Lease& LeaseTable::add(base::LeaseRow row, const base::Owner& owner) {
   lease.row.owner = owners_.share(owner);
   order_.push_back(lease.row.id);
   if (lease.row.ended != 0) ended_.insert(lease.row.id);
+  link_to_caller(lease);
   bound_ += is_bound(lease.row);
   dirty_.add(lease);
   policies_.count(lease, 1);
@@ -64,6 +66,7 @@ void LeaseTable::remove(Lease& lease) {
   HF_ASSERT(lease.holds.empty() && lease.waits.empty() && lease.keys.empty());
   bound_ -= is_bound(lease.row);
   ended_.erase(lease.row.id);
+  unlink_calls(lease);
   policies_.count(lease, -1);
   dirty_.forget(lease);
   if (lease.mark.recorded) erased_.push_back(lease.row.id);
@@ -72,6 +75,28 @@ void LeaseTable::remove(Lease& lease) {
   owners_.drop(*owner);
   leases_.erase(base::LeaseId{lease.row.id});
   if (order_.size() > 64 && order_.size() / 2 > leases_.size()) compact();
+}
+
+void LeaseTable::link_to_caller(Lease& lease) {
+  if (!lease.row.caller || lease.row.caller >= lease.row.id || lease.row.ended != 0) return;
+  Lease* const caller = find_living(lease.row.caller);
+  if (caller == nullptr || HF_MUTANT(caller_waits_for_nobody)) return;
+  lease.calls = std::make_unique<Calls>(Calls{caller, {}});
+  if (caller->calls == nullptr) caller->calls = std::make_unique<Calls>();
+  caller->calls->called.emplace(lease.row.id, &lease);
+}
+
+void LeaseTable::unlink_calls(Lease& lease) {
+  const std::unique_ptr<Calls> calls = std::move(lease.calls);
+  if (calls == nullptr) return;
+  if (calls->caller != nullptr) calls->caller->calls->called.erase(lease.row.id);
+  for (const auto& [id, called] : calls->called) called->calls->caller = nullptr;
+}
+
+void LeaseTable::count_loss(Lease& lease) {
+  if (HF_MUTANT(loss_uncounted)) return;
+  ++lease.row.losses;
+  dirty_.add(lease);
 }
 
 void LeaseTable::adopt(Lease& lease, base::ClientId by, uint64_t number) {

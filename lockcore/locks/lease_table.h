@@ -1,6 +1,7 @@
 // The leases, the claims under each, and the owners that they share.
 #pragma once
 
+#include <map>
 #include <memory>
 #include <set>
 #include <unordered_map>
@@ -21,11 +22,19 @@ constexpr size_t kLinkInLease = 1;
 
 using KeysOfLease = IntrusiveList<Key, 0>;
 
+struct Lease;
+// Between living leases, by LeaseRow::caller. A caller is older than those it calls: no circles.
+struct Calls {
+  Lease* caller = nullptr;
+  std::map<base::LeaseId, Lease*> called;
+};
+
 struct Lease {
   base::LeaseRow row;
   IntrusiveList<Claim, kLinkInLease> holds;  // in grant order
   IntrusiveList<Claim, kLinkInLease> waits;  // in queue order
   KeysOfLease keys;                          // in the order of their last changes
+  std::unique_ptr<Calls> calls;              // null for most
   uint32_t hold_count = 0;
   uint32_t wait_count = 0;
   uint32_t orphan_count = 0;  // holds of before it was adopted that nobody has taken up
@@ -82,6 +91,7 @@ class LeaseTable {
   // Another client's from now on. Its next leader gives it its whole TTL.
   void adopt(Lease& lease, base::ClientId by, uint64_t number);
   void set_owner(Lease& lease, const base::Owner& owner);
+  void count_loss(Lease& lease);
   // What is left of it, by a checkpoint; 0: all.
   void set_left(Lease& lease, uint64_t left_ms);
 
@@ -96,6 +106,8 @@ class LeaseTable {
  private:
   size_t first_above(base::LeaseId after) const;
   void compact();
+  void link_to_caller(Lease& lease);
+  static void unlink_calls(Lease& lease);
 
   PolicyTable& policies_;
   std::unordered_map<base::LeaseId, Lease> leases_;

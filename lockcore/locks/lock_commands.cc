@@ -1,5 +1,6 @@
 // What commands do to locks: acquire, convert, release, and who is served next.
 #include <algorithm>
+#include <utility>
 
 #include "lockcore/base/assert.h"
 #include "lockcore/base/lease_text.h"
@@ -215,7 +216,7 @@ std::optional<base::Error> LockTable::State::refuse_waiter(std::string_view name
 
 base::Error LockTable::State::refused_for(const std::vector<const Claim*>& cycle,
                                           const Lease& lease) {
-  base::Error error = deadlock(cycle);
+  base::Error error = deadlock(cycle, lease);
   base::EventRow& event = log_event(EventType::kDeadlock, advance(), lease, "deadlock");
   event.name = cycle.front()->lock->first;
   event.note = error.message;
@@ -341,6 +342,7 @@ std::optional<Answer> LockTable::State::execute(const OpId& op, const Release& b
   Claim* hold = find_hold(body.lease, body.lock, body.token);
   if (hold == nullptr) return refuse_not_held(body.lease, body.lock, body.token);
   end_conversion_of(*hold, "released", "was released while it waited for another mode", out);
+  if (op.client != hold->lease->row.client) count_loss(*hold);
   end_hold(*hold, EventType::kRelease, "released");
   if (HF_MUTANT(release_wakes_nobody)) {
     for (LockRef lock : touched_) lock->second.touched = false;
@@ -364,8 +366,14 @@ std::optional<Answer> LockTable::State::execute(const OpId&, const ForceRelease&
   }
   end_conversion_of(*hold, "forced", "was ended by an admin", out);
   const std::string note = body.by.empty() ? body.reason : body.reason + " (" + body.by + ")";
+  count_loss(*hold);
   end_hold(*hold, EventType::kForce, "forced", note);
   return Done{meta.revision};
+}
+
+// The lease's client hears the count with each renewal, and then asks which hold it was.
+void LockTable::State::count_loss(const Claim& hold) {
+  if (level >= base::kBoundedWorkLevel) leases.count_loss(*hold.lease);
 }
 
 void LockTable::State::end_conversion_of(Claim& hold, const char* cause, const std::string& why,
@@ -568,21 +576,42 @@ void LockTable::State::touch(LockRef lock, base::Revision revision) {
 
 void LockTable::State::serve_touched(Applied& out) {
   // Serving one lock touches the others of a request for several: the list grows.
+  const size_t freed_by_command = touched_.size();
   for (size_t i = 0; i < touched_.size(); ++i) {
     const LockRef lock = touched_[i];
     lock->second.touched = false;
-    for (Claim* waiter = next_grantable(lock->second); waiter != nullptr;) {
-      const bool converts = waiter->converts;
-      Claim* const behind = ClaimsOfLock::next(waiter);
-      grant_waiter(*waiter, out);
-      if (HF_MUTANT(one_reader_at_a_time)) break;
-      // A new hold frees nobody ahead of it, so a long queue is walked once.
-      waiter = converts ? next_grantable(lock->second) : next_grantable_from(behind);
-    }
+    if (!lock->second.backlog) serve(lock, i < freed_by_command, out);
+    if (lock->second.queue == nullptr) claims.set_backlog(lock, false);
     // Touched again by its own grants: it will be looked at once more.
     if (!lock->second.touched) claims.drop_if_unused(lock);
   }
   touched_.clear();
+}
+
+void LockTable::State::serve(LockRef lock, bool first_is_free, Applied& out) {
+  for (Claim* waiter = next_grantable(lock->second); waiter != nullptr;) {
+    const bool counts = !std::exchange(first_is_free, false);
+    if (counts && grants_left == 0) return claims.set_backlog(lock, true);
+    const bool converts = waiter->converts;
+    Claim* const behind = ClaimsOfLock::next(waiter);
+    const base::Revision before = meta.revision;
+    grant_waiter(*waiter, out);
+    if (counts) grants_left -= std::min<size_t>(grants_left, meta.revision.value - before.value);
+    if (HF_MUTANT(one_reader_at_a_time)) break;
+    // A new hold frees nobody ahead of it, so a long queue is walked once.
+    waiter = converts ? next_grantable(lock->second) : next_grantable_from(behind);
+  }
+}
+
+void LockTable::State::serve_backlogs(Applied& out) {
+  while (!claims.backlogs().empty() && !HF_MUTANT(backlog_stays)) {
+    const LockRef lock = claims.find(*claims.backlogs().begin());
+    claims.set_backlog(lock, false);
+    touch(lock, lock->second.revision);
+    serve_touched(out);
+    if (grants_left == 0) return;
+    --grants_left;
+  }
 }
 
 }  // namespace holdfast::locks

@@ -44,6 +44,7 @@ void LockTable::apply(base::Slot slot, const Batch* batch, Applied& out) {
   state.meta.wall_ms = batch->wall_ms;
   state.level = batch->level;
   state.ends_left = batch->level < base::kBoundedWorkLevel ? SIZE_MAX : state.limits.ends_per_batch;
+  state.grants_left = state.ends_left;
   state.end_delays(out);
   for (const Command& command : batch->commands) state.apply(command, out);
   state.meta.event_digest = state.events.complete(state.meta.event_digest);
@@ -166,6 +167,7 @@ void LockTable::State::apply_unnumbered(const Command& command, Applied& out) {
   } else {
     HF_ASSERT(std::holds_alternative<AdvanceTime>(command.body));
     clear_ended_leases(out);  // its batch's time has ended the delays
+    serve_backlogs(out);
   }
 }
 
@@ -237,7 +239,8 @@ std::optional<Answer> LockTable::State::execute(const OpId& op, const OpenLease&
                                    .lock_delay_ms = body.lock_delay_ms,
                                    .secret = base::Secret(body.secret),
                                    .opened_wall_ms = meta.wall_ms,
-                                   .drop_on_disconnect = body.drop_on_disconnect},
+                                   .drop_on_disconnect = body.drop_on_disconnect,
+                                   .caller = body.caller < id ? body.caller : base::LeaseId{}},
                                   body.owner);
   clients.lease_opened(op.client);
   log_event(EventType::kLeaseOpen, revision, lease, "opened");
@@ -289,6 +292,7 @@ std::optional<Answer> LockTable::State::execute(const OpId& op, const AdoptLease
 // Quotas count by owners.
 void LockTable::State::set_owner(Lease& lease, const base::Owner& owner) {
   const auto count = [&](int change) {
+    if (policies.policies().empty()) return;
     policies.count(lease, change);
     for (Claim* hold = lease.holds.front(); hold != nullptr; hold = ClaimsOfLease::next(hold)) {
       policies.count(*hold, change);

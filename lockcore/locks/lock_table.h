@@ -161,6 +161,8 @@ class LockTable {
   // Leases that have ended with more holds and keys than one batch ends. They are gone for every
   // purpose but those, of which each AdvanceTime ends some more.
   const std::set<base::LeaseId>& ended_leases() const;
+  // There are such leases, or locks with a backlog (LockRow), of which it serves some more.
+  bool needs_slices() const;
   std::optional<uint64_t> oldest_wait_since_ms() const;  // cell time, to a tenth of a second
   // Names with `prefix`, ascending, above `after`, at most `limit`.
   std::vector<std::string> lock_names(std::string_view prefix, std::string_view after,

@@ -138,6 +138,10 @@ const std::set<base::LeaseId>& LockTable::ended_leases() const {
   return state_->leases.ended();
 }
 
+bool LockTable::needs_slices() const {
+  return !state_->leases.ended().empty() || !state_->claims.backlogs().empty();
+}
+
 std::optional<uint64_t> LockTable::oldest_wait_since_ms() const {
   return state_->claims.oldest_wait_since_ms();
 }

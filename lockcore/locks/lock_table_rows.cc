@@ -240,6 +240,7 @@ class Loader {
       claims_.set_delay(
           lock, {row.delay_until_ms, static_cast<ModeSet>(row.delay_blocks), row.delay_permits});
     }
+    claims_.set_backlog(lock, row.backlog);
     claims_.change(lock, row.revision);
   }
 

@@ -25,9 +25,10 @@ struct LockTable::State {
   KeyTable keys{policies};
   ClientTable clients;
   EventLog events;
-  // Of the batch at hand: its rules, and how many more holds and keys of ended leases may go in it.
+  // Of the batch at hand: its rules, how many more holds and keys of ended leases may go in it, and
+  // how many more waiters may be granted.
   base::FeatureLevel level = base::kFirstLevel;
-  size_t ends_left = 0;
+  size_t ends_left = 0, grants_left = 0;
   base::Slot taken;  // meta.applied at the last take_changes()
 
   // -- commands (lock_table.cc) ------------------------------------------------------------------
@@ -137,6 +138,7 @@ struct LockTable::State {
   // The request that this waiter belongs to, in all its locks. `answer` goes to the pending
   // operation; null: its number needs none any more.
   void end_wait(Claim& waiter, const char* cause, const Answer* answer, Applied& out);
+  void count_loss(const Claim& hold);
   // Ends a wait whose client wants no answer to be kept.
   void give_up(Claim& waiter, const char* cause, const char* why, Applied& out);
   void end_leases(const std::vector<Lease*>& ending, base::EventType type, const std::string& note,
@@ -148,6 +150,9 @@ struct LockTable::State {
   // A lock lost a holder or a waiter: serve_touched() will see who is next.
   void touch(LockRef lock, base::Revision revision);
   void serve_touched(Applied& out);
+  // As many waiters as this batch may grant; then the lock has a backlog.
+  void serve(LockRef lock, bool first_is_free, Applied& out);
+  void serve_backlogs(Applied& out);
 
   std::vector<LockRef> touched_;  // empty between commands
   std::vector<Claim*> given_up_;  // empty between commands

@@ -108,9 +108,9 @@ void Node::State::tell_applied(const locks::Batch* own, Instant now, Effects& fx
   if (own != nullptr && !table.ended_leases().empty()) hold_back_closes(*own, now);
   for (const locks::Reply& reply : applied_scratch.replies) tell(reply, fx);
   if (own == nullptr) return;
-  clears_leases = clears_leases && std::ranges::none_of(own->commands, [](const auto& command) {
-                    return std::holds_alternative<locks::AdvanceTime>(command.body);
-                  });
+  slice_under_way = slice_under_way && std::ranges::none_of(own->commands, [](const auto& command) {
+                      return std::holds_alternative<locks::AdvanceTime>(command.body);
+                    });
   finish_endings(*own);
   finish_checkpoints(*own);
   answer_held_renewals(fx);

@@ -190,9 +190,7 @@ void Node::State::propose_command(ClientRef ref, locks::Command command, Effects
     fx.replies.push_back(CommandReply{ref, std::move(*refused)});
     return;
   }
-  // An older cell closes the lease all the same, and its history lacks the note.
-  auto* const close = std::get_if<locks::CloseLease>(&command.body);
-  if (close != nullptr && replica.config().level < base::kBoundedWorkLevel) close->note.clear();
+  locks::leave_out_extras(command.body, replica.config().level);
   if (auto refused = refuse_level(locks::level_of(command.body))) {
     fx.replies.push_back(CommandReply{ref, std::move(*refused)});
     return;
@@ -211,7 +209,7 @@ void Node::State::propose_command(ClientRef ref, locks::Command command, Effects
         CommandReply{ref, too_many("bytes of commands", "pendingBytes", base::kMaxPendingBytes)});
     return;
   }
-  if (close != nullptr) ++ending[close->lease];
+  if (const auto* close = std::get_if<locks::CloseLease>(&command.body)) ++ending[close->lease];
   operations.add(AnswerKey{command.op.client, command.op.number}, ref);
   batcher.add(std::move(command));
 }
@@ -272,11 +270,14 @@ void Node::State::answer_renewal(RenewCall call, Effects& fx) {
     return;
   }
   renewing_leases -= call.request.leases.size();
-  std::vector<uint32_t> holds;
-  holds.reserve(call.request.leases.size());
-  for (const base::LeaseId lease : call.request.leases) holds.push_back(table.holds_of(lease));
+  std::vector<HoldCounts> counts;
+  counts.reserve(call.request.leases.size());
+  for (const base::LeaseId lease : call.request.leases) {
+    const base::LeaseRow* row = table.lease(lease);
+    counts.push_back({table.holds_of(lease), row == nullptr ? 0 : row->losses});
+  }
   fx.renewals.push_back(
-      RenewReply{call.ref, std::move(call.answers), std::move(holds), std::nullopt});
+      RenewReply{call.ref, std::move(call.answers), std::move(counts), std::nullopt});
 }
 
 // DESIGN 6: a lease that counts as checkpointed would end too early under a next leader. Its

@@ -32,10 +32,14 @@ struct CommandReply {
 
 // The answer to one lease of a renewal call: kAlive, or why not.
 enum class Renewal : uint8_t { kAlive, kNotFound };
+struct HoldCounts {
+  uint32_t holds = 0;
+  uint32_t losses = 0;  // LeaseRow::losses
+};
 struct RenewReply {
   ClientRef ref = 0;
   std::vector<Renewal> leases;       // in the order asked
-  std::vector<uint32_t> holds;       // how many each of them has
+  std::vector<HoldCounts> counts;    // of each of them
   std::optional<base::Error> error;  // notLeader and the like: nothing was renewed
 };
 

@@ -105,7 +105,7 @@ void Node::State::step_down(Effects& fx) {
   clock.clear();
   expiry_round.reset();
   delay_end_proposed_ms = 0;
-  clears_leases = false;
+  slice_under_way = false;
   held_closes.clear();
   ending.clear();
   checkpoints.clear();
@@ -172,16 +172,16 @@ void Node::State::advance_time(Instant now) {
 }
 
 // One slice after the other, with other clients' commands in between.
-void Node::State::clear_ended_leases(Instant now, Effects& fx) {
+void Node::State::propose_slice(Instant now, Effects& fx) {
   std::erase_if(held_closes, [&](const HeldClose& close) {
     if (table.ended_leases().contains(close.lease) && now < close.until) return false;
     tell(close.reply, fx);
     return true;
   });
-  if (table.ended_leases().empty() || clears_leases || HF_MUTANT(ended_lease_stays)) return;
+  if (!table.needs_slices() || slice_under_way || HF_MUTANT(ended_lease_stays)) return;
   record_soon = std::max(record_soon, table.meta().applied);
   if (table.unrecorded_percent() >= kBulkPercent) return;
-  clears_leases = true;
+  slice_under_way = true;
   batcher.add(locks::Command{{}, locks::AdvanceTime{active_ballot}});
 }
 

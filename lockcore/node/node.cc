@@ -68,9 +68,11 @@ std::optional<paxos::Refusal> Node::on_hello(const paxos::Hello& peer, Instant n
 }
 
 void Node::on_refused(base::NodeId by, const paxos::Refusal& refusal, Instant now, Effects& fx) {
-  // Without a state, as a newcomer or after the loss of its record, this node is behind every cell,
-  // also behind the one that its own was made of.
-  const bool knows_revision = state_->table.meta().applied != base::Slot{};
+  // Without a state, a newcomer or a node that lost its record seems behind every cell, also behind
+  // the one that its own was made of. A founder that has recorded nothing yet really is behind.
+  const paxos::Replica& replica = state_->replica;
+  const bool is_whole_founder = replica.config().version.value == 1 && !replica.mending();
+  const bool knows_revision = state_->table.meta().applied || is_whole_founder;
   if (knows_revision && refusal.hello && refusal.hello->next_revision > hello().next_revision) {
     state_->replica.on_cell_ahead(by, *refusal.hello, now, fx.paxos);
   }
@@ -208,7 +210,7 @@ void Node::finish_turn(Instant now, WallClock wall, Effects& fx,
   if (state.is_active()) {
     state.expire(now);
     state.advance_time(now);
-    state.clear_ended_leases(now, fx);
+    state.propose_slice(now, fx);
     state.checkpoint(now);
     state.seal_batches(now, wall, fx);
     state.fill_slots(now, wall, fx);

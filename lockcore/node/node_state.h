@@ -39,7 +39,7 @@ struct Node::State {
   void propose_new_leader(base::Instant now, WallClock wall, Effects& fx);
   void expire(base::Instant now);
   void advance_time(base::Instant now);
-  void clear_ended_leases(base::Instant now, Effects& fx);
+  void propose_slice(base::Instant now, Effects& fx);
   void hold_back_closes(const locks::Batch& batch, base::Instant now);
   void tell(const locks::Reply& reply, Effects& fx);
   void checkpoint(base::Instant now);
@@ -148,8 +148,8 @@ struct Node::State {
   };
   std::optional<ExpiryRound> expiry_round;
   uint64_t delay_end_proposed_ms =
-      0;                       // an AdvanceTime to this cell time is queued, or was proposed
-  bool clears_leases = false;  // an AdvanceTime for table.ended_leases() is under way
+      0;                         // an AdvanceTime to this cell time is queued, or was proposed
+  bool slice_under_way = false;  // an AdvanceTime for table.needs_slices()
   // The answer to a close, while the holds of its lease go in slices.
   struct HeldClose {
     base::LeaseId lease;

@@ -172,6 +172,8 @@ struct Table<base::LeaseRow> {
     visitor("drop_on_disconnect", row.drop_on_disconnect);
     visitor.owner(row.owner);
     visitor.added("ended", row.ended);
+    visitor.added("losses", row.losses);
+    visitor.added("caller", row.caller);
   }
 };
 
@@ -187,6 +189,7 @@ struct Table<base::LockRow> {
     visitor("delay_until_ms", row.delay_until_ms);
     visitor("delay_blocks", row.delay_blocks);
     visitor("delay_permits", row.delay_permits);
+    visitor.added("backlog", row.backlog);
   }
 };
 

@@ -252,7 +252,8 @@ struct StateDb::Impl {
     for (const auto& row : changes.answers.put) put_answer_.put(row);
     bool is_raised = changes.config && put_config(*changes.config);
     // The record of a cell that was founded at that level was never told of it.
-    if (std::ranges::any_of(changes.leases.put, &base::LeaseRow::ended)) {
+    if (std::ranges::any_of(changes.leases.put, &base::LeaseRow::needs_level_3) ||
+        std::ranges::any_of(changes.locks.put, &base::LockRow::backlog)) {
       is_raised |= raise_version(db_, kStateFormat, base::kBoundedWorkLevel);
     }
     for (const auto& row : changes.keys.put) put_key_.put(row);

@@ -208,6 +208,9 @@ void Client::open_lease() {
   if (options_.lock_delay != 0 && chance_of(random_, options_.lock_delay)) {
     open.lock_delay_ms = random_.between(1, 1'500);
   }
+  if (caller_ != nullptr && options_.callers != 0 && chance_of(random_, options_.callers)) {
+    open.caller = caller_->lease();
+  }
   const base::Instant first_sent = now();
   issue(open, [this, first_sent](const locks::Answer& answer) {
     const auto* opened = std::get_if<locks::LeaseOpened>(&answer);
@@ -306,6 +309,7 @@ void Client::work() {
   acquire.lease = lease_->id;
   acquire.holder = base::HolderId{next_holder_++};
   acquire.agent = base::AgentId{acquire.holder.value};  // each of its waits is a thread's
+  if (options_.callers != 0) acquire.agent = base::kScriptAgent;
   const Mode mode = chance_of(random_, options_.shared) ? Mode::kShared : Mode::kExclusive;
   acquire.locks.push_back(locks::LockRequest{lock, mode});
   acquire.wait = !chance_of(random_, options_.try_only);

@@ -25,6 +25,7 @@ class Client {
   bool idle() const { return draining_ && operations_.empty() && !holding_; }
   std::string describe() const;
   base::LeaseId lease() const { return lease_ ? lease_->id : base::LeaseId{}; }
+  void set_caller(const Client& caller) { caller_ = &caller; }
   // Its process stands still; what comes meanwhile waits, and its clock goes on.
   bool stands_still() const { return still_ > 0; }
   void stand_still() { ++still_; }
@@ -138,6 +139,7 @@ class Client {
   std::vector<uint64_t> untold_;  // answered, above lowest_told_, not told yet
   uint64_t next_holder_ = 1;
   base::Token last_token_;  // of any of its grants
+  const Client* caller_ = nullptr;
   std::shared_ptr<Lease> lease_;
   uint32_t leader_guess_ = 0;
 

@@ -6,8 +6,7 @@
 namespace holdfast::sim {
 namespace {
 
-constexpr std::array kOfTheCell = std::to_array<Mutant>({
-    // -- Paxos
+constexpr std::array kOfPaxos = std::to_array<Mutant>({
     {"ballot_used_again", "P1", 50, "a candidate takes a ballot that was used before"},
     {"ballot_before_durable", "P1", 50, "a ballot is used before it is durable"},
     {"promise_before_durable", "P2", 50, "a promise is answered before it is durable"},
@@ -69,13 +68,12 @@ constexpr std::array kOfTheCell = std::to_array<Mutant>({
     {"mending_node_counts", "P11", 1600, "a node that mends counts towards a majority"},
     {"records_given_up_together", "P11", 800, "two nodes give up their records at once"},
     {"lost_record_counts", "P11", 800, "a node gives up its record while another has none"},
-    {"digest_without_keys", "7", 50, "the digest of a state leaves out a table"},
-    {"ended_lease_stays", "2.5", 400, "what one batch didn't end of a lease stays for ever"},
-    {"end_of_lease_unrecorded", "8", 800, "a lease that ends in slices is recorded as living"},
     {"batch_loses_a_command", "P12", 50, "a sealed batch leaves out its last command"},
     {"late_decision_counts", "P13", 1600, "an expiry decided in an older ballot is carried out"},
     {"queue_survives_leader", "P13", 400, "what a leader queued is kept when it steps down"},
-    // -- lease time
+});
+
+constexpr std::array kOfLeaseTime = std::to_array<Mutant>({
     {"new_leader_gives_less", "6", 400, "a new leader doesn't give every lease its full TTL"},
     {"lease_ends_early", "6", 400, "a lease's first deadline is too early"},
     {"lease_clock_runs_fast", "6", 400, "a renewal moves the deadline by less than the TTL"},
@@ -131,6 +129,9 @@ constexpr std::array kOfTheStateMachine = std::to_array<Mutant>({
     {"waiter_overtaken", "2.6", 50, "a request is granted although others wait"},
     {"second_comes_first", "2.6", 50, "the second waiter is served before the first"},
     {"one_reader_at_a_time", "2.6", 50, "of neighbouring readers only one is admitted"},
+    {"digest_without_keys", "7", 50, "the digest of a state leaves out a table"},
+    {"caller_waits_for_nobody", "7", 400, "a job waits for ever for a lock that its caller holds"},
+    {"loss_uncounted", "7", 400, "a lease doesn't count a hold that was taken from it"},
     {"late_copy_acts", "2.7", 1600, "a copy that comes after the answer was told acts again"},
     {"retry_acts_again", "2.7", 50, "a retry acts again"},
     {"cancel_settles_nothing", "7a", 400, "a cancelled number that was never seen isn't settled"},
@@ -198,6 +199,13 @@ constexpr std::array kOfTheStateMachine = std::to_array<Mutant>({
     {"snapshot_part_unchecked", "8", 400, "the checksum of a snapshot's part isn't looked at"},
 });
 
+constexpr std::array kOfSlices = std::to_array<Mutant>({
+    {"ended_lease_stays", "2.5", 400, "what one batch didn't end of a lease stays for ever"},
+    {"end_of_lease_unrecorded", "8", 800, "a lease that ends in slices is recorded as living"},
+    {"backlog_stays", "2.5", 400, "waiters that one batch didn't grant wait for ever"},
+    {"backlog_unrecorded", "8", 1600, "a lock's backlog is missing in the record"},
+});
+
 constexpr std::array kOfNewCells = std::to_array<Mutant>({
     {"tokens_go_on", "8", 100, "a new cell's revisions aren't moved ahead"},
     {"restored_without_clock", "8", 400, "a backup gives the same revisions when restored again"},
@@ -212,12 +220,14 @@ constexpr std::array kOfNewCells = std::to_array<Mutant>({
 });
 
 constexpr auto kMutants = [] {
-  constexpr size_t kAll =
-      kOfTheCell.size() + kOfTheLibrary.size() + kOfTheStateMachine.size() + kOfNewCells.size();
+  constexpr size_t kAll = kOfPaxos.size() + kOfLeaseTime.size() + kOfTheLibrary.size() +
+                          kOfTheStateMachine.size() + kOfSlices.size() + kOfNewCells.size();
   std::array<Mutant, kAll> all{};
-  auto end = std::ranges::copy(kOfTheCell, all.begin()).out;
+  auto end = std::ranges::copy(kOfPaxos, all.begin()).out;
+  end = std::ranges::copy(kOfLeaseTime, end).out;
   end = std::ranges::copy(kOfTheLibrary, end).out;
   end = std::ranges::copy(kOfTheStateMachine, end).out;
+  end = std::ranges::copy(kOfSlices, end).out;
   std::ranges::copy(kOfNewCells, end);
   return all;
 }();

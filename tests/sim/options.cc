@@ -13,7 +13,7 @@ struct Field {
   int64_t Options::*value;
 };
 
-constexpr std::array kFields = std::to_array<Field>({
+constexpr std::array kOfTheCell = std::to_array<Field>({
     {"nodes", &Options::nodes},
     {"spares", &Options::spares},
     {"clients", &Options::clients},
@@ -50,6 +50,9 @@ constexpr std::array kFields = std::to_array<Field>({
     {"min_fsync_us", &Options::min_fsync_us},
     {"max_fsync_us", &Options::max_fsync_us},
     {"state_times", &Options::state_times},
+});
+
+constexpr std::array kOfTheWorkload = std::to_array<Field>({
     {"ttl_ms", &Options::ttl_ms},
     {"think_ms", &Options::think_ms},
     {"shared", &Options::shared},
@@ -65,6 +68,7 @@ constexpr std::array kFields = std::to_array<Field>({
     {"renew_percent", &Options::renew_percent},
     {"claims", &Options::claims},
     {"odd", &Options::odd},
+    {"callers", &Options::callers},
     {"no_agent", &Options::no_agent},
     {"scripts", &Options::scripts},
     {"lock_delay", &Options::lock_delay},
@@ -98,6 +102,12 @@ constexpr std::array kFields = std::to_array<Field>({
     {"most_leaders", &Options::most_leaders},
     {"many_records", &Options::many_records},
 });
+
+constexpr auto kFields = [] {
+  std::array<Field, kOfTheCell.size() + kOfTheWorkload.size()> all{};
+  std::ranges::copy(kOfTheWorkload, std::ranges::copy(kOfTheCell, all.begin()).out);
+  return all;
+}();
 
 std::string text_of(const Field& field, const Options& options) {
   return std::string(field.name) + "=" + std::to_string(options.*field.value);
@@ -169,6 +179,17 @@ void draw_asking(Options& o, base::Random& random) {
 void draw_slices(Options& o, base::Random& random) {
   if (random.chance(0.2)) o.bytes_in_flight = draw_between(random, 2'000, 20'000);
   if (random.chance(0.3)) o.ends = draw_between(random, 1, 2);
+}
+
+// What few programs, scripts and operators do.
+void draw_rare_acts(Options& o, base::Random& random) {
+  if (o.claims > 0 && random.chance(0.4)) o.odd = 50 * draw_between(random, 1, 4);
+  if (o.programs > 0 && random.chance(0.3)) o.forced = 100 * draw_between(random, 1, 5);
+  if (o.programs > 0 && o.claims > 0 && random.chance(0.5))
+    o.leased_keys = 250 * draw_between(random, 1, 4);
+  if (random.chance(0.1)) o.record_ms = 5'000;
+  if (random.chance(0.2)) o.barriers = 20;
+  if (random.chance(0.3)) o.scripts = 100 * draw_between(random, 1, 5);
 }
 
 // What follows when all is calm.
@@ -258,17 +279,13 @@ Options draw_options(uint64_t seed) {
     o.last_crash = 1;
     o.ttl_ms = between(4'000, 8'000);
   }
-  if (o.claims > 0 && random.chance(0.4)) o.odd = 50 * between(1, 4);
-  if (o.programs > 0 && random.chance(0.3)) o.forced = 100 * between(1, 5);
-  if (o.programs > 0 && o.claims > 0 && random.chance(0.5)) o.leased_keys = 250 * between(1, 4);
-  if (random.chance(0.1)) o.record_ms = 5'000;
-  if (random.chance(0.2)) o.barriers = 20;
-  if (random.chance(0.3)) o.scripts = 100 * between(1, 5);
+  draw_rare_acts(o, random);
   draw_limits(o, random);
   if (random.chance(0.3)) o.state_times = of_every_size(2, 50);
   draw_asking(o, random);
   draw_end(o, random);
   draw_slices(o, random);
+  if (random.chance(0.2)) o.callers = 100 * between(3, 9);
   return o;
 }
 

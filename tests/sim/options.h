@@ -82,6 +82,7 @@ struct Options {
   int64_t astray = 0;           // of operations: asked of any node first, be it the leader or not
   int64_t claims = 0;           // of what they do: modes, semaphores, conversions, keys, ...
   int64_t odd = 0;          // of those: another capacity than others name, keys like a sequence's
+  int64_t callers = 0;      // of the leases name that of the client before as their caller
   int64_t no_agent = 0;     // of the conversions name no agent: nobody sees their circles
   int64_t scripts = 0;      // of the leases: used by another client than the one that opened them
   int64_t lock_delay = 0;   // of the leases have one

@@ -69,7 +69,10 @@ client::Response renewed(const node::Node& node, const node::RenewReply& reply) 
   for (const node::Renewal renewal : reply.leases) {
     to.alive.push_back(renewal == node::Renewal::kAlive);
   }
-  to.holds = reply.holds;
+  for (const node::HoldCounts& counts : reply.counts) {
+    to.holds.push_back(counts.holds);
+    to.losses.push_back(counts.losses);
+  }
   return to;
 }
 

@@ -33,6 +33,7 @@ Workload::Workload(World& world, Cluster& cluster, const Options& options,
 Workload::~Workload() = default;
 
 void Workload::start() {
+  for (size_t i = 1; i < clients_.size(); ++i) clients_[i]->set_caller(*clients_[i - 1]);
   for (auto& client : clients_) client->start();
   for (auto& program : programs_) program->start();
 }
@@ -88,7 +89,7 @@ std::optional<std::string> Workload::unsettled_leases() const {
         std::ranges::any_of(programs_, [lease](const auto& p) { return p->wants(lease); });
     if (!wanted) return "lease " + std::to_string(lease.value) + " never ends";
   }
-  if (!table.ended_leases().empty()) return "a lease that has ended keeps holds or keys";
+  if (table.needs_slices()) return "an ended lease keeps holds or keys, or a lock its backlog";
   if (table.counts().holds == 0) return std::nullopt;
   const base::HoldRow hold = table.rows().holds.front();
   return hold.lock + " stays held with token " + std::to_string(hold.token.value) +

@@ -67,7 +67,7 @@ NUMBERS = {
 }
 NUMBERS[3] = NUMBERS[2] | {
     "kEndsShareOfLease": "128",
-    "kMaxEndsPerBatch": "2'048",
+    "kMaxEndsPerBatch": "1'024",
     "kMaxQuickSearchSteps": "50'000",
 }
 

@@ -59,6 +59,7 @@ struct OpenCall {
   bool keep = true;  // becomes a session, renewed until closed; false: a bare lease
   uint64_t lock_delay_ms = 0;
   bool drop_on_disconnect = false;
+  base::LeaseId caller = {};
 };
 struct AdoptCall {
   base::LeaseId lease;

@@ -174,6 +174,7 @@ void Core::on_renew_response(Op& op, const RenewResponse& response, Instant now,
     } else if (sessions_.on_renewed(*session, sent)) {
       DeadlineMoved moved{session->deadline, sent, {}};
       if (i < response.holds.size()) moved.holds = response.holds[i];
+      if (i < response.losses.size()) moved.losses = response.losses[i];
       fx.session_events.push_back({session->id, moved});
     }
   }

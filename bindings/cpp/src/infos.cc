@@ -45,13 +45,16 @@ LockInfo lock_of(wire::LockInfo::Reader reader) {
   to.revision = from.revision.value;
   to.drain = text(reader.getDrain());
   if (!from.holders.empty()) to.value = from.holders.front().value;
+  // Asked for once: each time counts the whole list towards the message's traversal limit.
+  const auto holders = reader.getHolders();
+  const auto waiters = reader.getWaiters();
   for (const locks::HolderInfo& holder : from.holders) {
     const auto i = static_cast<unsigned>(to.holders.size());
     to.holders.push_back({base::lease_text(holder.lease), holder.holder.value,
                           base::mode_name(holder.mode), holder.permits, holder.token.value,
                           static_cast<int64_t>(holder.acquired_wall_ms),
                           owner_of(holder.owner, holder.reason),
-                          age_of(reader.getHolders()[i].getAgeMs(), holder.acquired_wall_ms)});
+                          age_of(holders[i].getAgeMs(), holder.acquired_wall_ms)});
   }
   for (const locks::WaiterInfo& waiter : from.waiters) {
     const auto i = static_cast<unsigned>(to.waiters.size());
@@ -59,7 +62,7 @@ LockInfo lock_of(wire::LockInfo::Reader reader) {
                           base::mode_name(waiter.mode), waiter.permits, waiter.position,
                           static_cast<int64_t>(waiter.since_wall_ms),
                           owner_of(waiter.owner, waiter.reason), waiter.converts.value,
-                          age_of(reader.getWaiters()[i].getAgeMs(), waiter.since_wall_ms)});
+                          age_of(waiters[i].getAgeMs(), waiter.since_wall_ms)});
   }
   return to;
 }
@@ -141,6 +144,7 @@ Response renewed(wire::Cell::RenewResults::Reader from) {
   to.config_version = from.getConfigVersion();
   to.holds.reserve(from.getHolds().size());
   for (const uint32_t holds : from.getHolds()) to.holds.push_back(holds);
+  for (const uint32_t losses : from.getLosses()) to.losses.push_back(losses);
   return to;
 }
 

@@ -124,9 +124,10 @@ struct CallFailed {
   std::string message;
 };
 struct RenewResponse {
-  std::vector<bool> alive;           // in the order asked
-  uint64_t config_version = 0;       // of the cell's membership, as the leader knows it
-  std::vector<uint32_t> holds = {};  // of each; empty: an older daemon doesn't say
+  std::vector<bool> alive;            // in the order asked
+  uint64_t config_version = 0;        // of the cell's membership, as the leader knows it
+  std::vector<uint32_t> holds = {};   // of each; empty: an older daemon doesn't say
+  std::vector<uint32_t> losses = {};  // likewise
 };
 struct Verified {
   bool valid = false;
@@ -214,6 +215,7 @@ struct DeadlineMoved {
   base::Instant deadline;
   base::Instant sent;             // what was held when the renewal was sent ...
   std::optional<uint32_t> holds;  // ... is among these, by the cell's word, or was taken away
+  uint32_t losses = 0;            // holds that others have ended so far; 0 below feature level 3
 };
 struct Jeopardy {
   base::Duration left;

@@ -38,6 +38,10 @@ struct ObserverState {
 std::optional<Observer::Term> ObserverState::change(const Event& event) {
   if (event.type == "grant") {
     leader = Leader{event.value, event.token, event.owner};
+  } else if (event.type == "convert" && event.cause == "adopted") {
+    // The same hold, taken up with a new token by the program that adopted its lease.
+    leader = Leader{leader ? leader->value : "", event.token, event.owner};
+    if (watch->comes_next(event.revision + 1, "value")) return std::nullopt;
   } else if (event.type == "value" && leader && event.token == leader->token) {
     leader->value = event.value;
   } else if (ends_a_hold(event) && leader && event.token == leader->token) {

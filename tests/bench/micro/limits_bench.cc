@@ -44,6 +44,16 @@ struct Programs {
   double acquire(std::vector<LockRequest> locks) {
     return send(Acquire{lease, {agent}, {agent}, std::move(locks), true, ""});
   }
+  // The longest of that command and of the slices that follow it.
+  double send_and_finish(Body body) {
+    double longest = send(std::move(body));
+    while (table.needs_slices()) {
+      table.changes_recorded();
+      table.take_changes();
+      longest = std::max(longest, apply({{}, AdvanceTime{{1, {1}}}}));
+    }
+    return longest;
+  }
   void next_program() {
     apply({{}, RegisterClient{}});
     op = {std::get<ClientRegistered>(applied.replies[0].answer).client, 0, 1, {}};
@@ -84,7 +94,7 @@ double one_gives_up(Programs& cell, size_t waiters) {
 }
 
 double all_are_granted(Programs& cell, size_t waiters) {
-  return cell.send(CloseLease{cell.queue_up(waiters)});
+  return cell.send_and_finish(CloseLease{cell.queue_up(waiters)});
 }
 
 double lock_is_shown(Programs& cell, size_t waiters) {
@@ -109,13 +119,7 @@ double deadlock_is_found(Programs& cell, size_t workers) {
 
 double lease_is_closed(Programs& cell, size_t holds) {
   cell.hold(holds);
-  double longest = cell.send(CloseLease{cell.lease});
-  while (!cell.table.ended_leases().empty()) {
-    cell.table.changes_recorded();
-    cell.table.take_changes();
-    longest = std::max(longest, cell.apply({{}, AdvanceTime{{1, {1}}}}));
-  }
-  return longest;
+  return cell.send_and_finish(CloseLease{cell.lease});
 }
 
 double lease_is_shown(Programs& cell, size_t holds) {

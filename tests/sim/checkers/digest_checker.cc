@@ -34,21 +34,21 @@ auto fields(OneOf<base::KeyRow> auto& row) {
   auto& [a, b, c, d, e, f] = row;
   return std::tie(a, b, c, d, e, f);
 }
-auto fields(OneOf<base::LockRow> auto& row) {
-  auto& [a, b, c, d, e, f, g] = row;
-  return std::tie(a, b, c, d, e, f, g);
-}
-auto fields(OneOf<base::Owner, base::MetaRow> auto& row) {
+auto fields(OneOf<base::LockRow, base::Owner, base::MetaRow> auto& row) {
   auto& [a, b, c, d, e, f, g, h] = row;
   return std::tie(a, b, c, d, e, f, g, h);
 }
-auto fields(OneOf<base::LeaseRow, base::StateRows> auto& row) {
+auto fields(OneOf<base::StateRows> auto& row) {
   auto& [a, b, c, d, e, f, g, h, i, j, k] = row;
   return std::tie(a, b, c, d, e, f, g, h, i, j, k);
 }
 auto fields(OneOf<base::HoldRow> auto& row) {
   auto& [a, b, c, d, e, f, g, h, i, j, k, l] = row;
   return std::tie(a, b, c, d, e, f, g, h, i, j, k, l);
+}
+auto fields(OneOf<base::LeaseRow> auto& row) {
+  auto& [a, b, c, d, e, f, g, h, i, j, k, l, m] = row;
+  return std::tie(a, b, c, d, e, f, g, h, i, j, k, l, m);
 }
 auto fields(OneOf<base::WaiterRow> auto& row) {
   auto& [a, b, c, d, e, f, g, h, i, j, k, l, m, n] = row;

@@ -12,6 +12,8 @@ namespace {
 uint64_t level_needed(const locks::Body& body) {
   const auto* close = std::get_if<locks::CloseLease>(&body);
   if (close != nullptr && !close->note.empty()) return 3;
+  const auto* open = std::get_if<locks::OpenLease>(&body);
+  if (open != nullptr && open->caller) return 3;
   return std::holds_alternative<locks::AdoptLease>(body) ? 2 : 1;
 }
 

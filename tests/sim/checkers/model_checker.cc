@@ -51,7 +51,8 @@ uint64_t fingerprint_of(const locks::LockInfo& lock) {
 uint64_t fingerprint_of(const base::LeaseRow& lease) {
   Fingerprint print;
   print << lease.id << lease.client << lease.ttl_ms << lease.lock_delay_ms << lease.left_ms
-        << lease.adopted << uint64_t{lease.drop_on_disconnect} << lease.ended;
+        << lease.adopted << uint64_t{lease.drop_on_disconnect} << lease.ended << lease.losses
+        << lease.caller;
   return print.value();
 }
 

@@ -1,5 +1,7 @@
-// Leases with more holds than one batch ends, and deadlocks among thousands.
+// More holds than one batch ends, more waiters than it grants, and deadlocks among thousands.
 #include <doctest/doctest.h>
+
+#include <algorithm>
 
 #include "tests/unit/locks/table_fixture.h"
 
@@ -49,6 +51,26 @@ TEST_CASE_FIXTURE(LargeLease, "locks: below feature level 3 a large lease ends i
   cell.level = {2};
   owner.send(CloseLease{lease});
   CHECK(cell.table.counts().holds == 0);
+}
+
+TEST_CASE_FIXTURE(LargeLease, "locks: a long queue of readers is served in slices, in its order") {
+  const base::LeaseId readers = other.open();
+  for (uint64_t holder = 1; holder <= 7; ++holder) {
+    other.queue(readers, "a", base::Mode::kShared, holder);
+  }
+  other.queue(readers, "a", base::Mode::kExclusive, 8);
+  owner.release(lease, "a", cell.table.describe("a").holders.at(0).token);
+  CHECK(cell.table.describe("a").holder_count == 3);
+
+  REQUIRE_FALSE(cell.table.restore(cell.table.rows()));
+  next_slice();
+  CHECK(cell.table.describe("a").holder_count == 6);
+  next_slice();
+  CHECK_FALSE(cell.table.needs_slices());
+  const LockInfo lock = cell.table.describe("a");
+  CHECK(lock.waiter_count == 1);
+  REQUIRE(lock.holders.size() == 7);
+  CHECK(std::ranges::is_sorted(lock.holders, {}, &HolderInfo::holder));
 }
 
 TEST_CASE_FIXTURE(LargeLease, "locks: a description that is cut has the true counts") {

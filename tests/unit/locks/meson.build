@@ -1,6 +1,7 @@
 test('locks', executable('locks_tests',
   files(
     'adoption_test.cc',
+    'callers_test.cc',
     'command_test.cc',
     'convert_test.cc',
     'deadlock_test.cc',

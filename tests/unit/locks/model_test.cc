@@ -96,7 +96,9 @@ class Workload {
     const uint64_t kind = random_.below(100);
     if (kind < 12 || leases_.empty()) {
       const uint64_t delay_ms = random_.chance(0.3) ? random_.between(1, 500) : 0;
-      return OpenLease{random_.between(500, 60'000), delay_ms, kSecret, random_owner()};
+      const LeaseId caller = leases_.empty() || random_.chance(0.5) ? LeaseId{} : random_lease();
+      return OpenLease{
+          random_.between(500, 60'000), delay_ms, kSecret, random_owner(), false, caller};
     }
     if (kind < 16) return CloseLease{random_lease()};
     if (kind < 22) return CancelWait{random_.between(1, client.last_number)};
@@ -117,7 +119,7 @@ class Workload {
   Acquire random_acquire() {
     Acquire body{random_lease(),
                  HolderId{random_.between(1, 3)},
-                 AgentId{random_.below(3)},
+                 random_.chance(0.4) ? kScriptAgent : AgentId{random_.below(3)},
                  {},
                  random_.chance(0.8),
                  ""};
@@ -149,7 +151,7 @@ class Workload {
   Body random_convert() {
     const StateRows rows = table_.rows();
     for (const HoldRow& hold : rows.holds) {
-      if (random_.chance(0.5)) continue;
+      if (random_.chance(0.5) || hold.agent == kScriptAgent) continue;
       const auto same_agent = [&](const WaiterRow& waiter) {
         return waiter.lease == hold.lease && waiter.agent == hold.agent;
       };
@@ -293,22 +295,31 @@ std::string lines(const StateRows& rows) {
 }
 
 struct Run {
-  LockTable steady;     // never restarted
-  LockTable restarted;  // again and again, from what state.db would hold
-  Workload workload;    // looks at `steady`
+  const TableLimits limits;
+  LockTable steady{limits};     // never restarted
+  LockTable restarted{limits};  // again and again, from what state.db would hold
+  Workload workload;            // looks at `steady`
   ShadowRows disk;
   SimpleModel model;
   uint64_t cell_time_ms = 1;
   size_t granted = 0;
+  const FeatureLevel level;
 
-  explicit Run(uint64_t seed) : workload(seed, steady) {}
+  explicit Run(uint64_t seed)
+      : limits{.ends_per_batch = seed % 4 == 1 ? 1 : kMaxEndsPerBatch},
+        workload(seed, steady),
+        level{seed % 4 == 0 ? 2u : 3u} {}
 
   void step() {
     Random& random = workload.random();
     cell_time_ms += random.chance(0.02) ? random.below(10'000) : random.below(20);
-    Batch batch{cell_time_ms, cell_time_ms * 3, {}, false, {random.between(2, 3)}};
+    Batch batch{cell_time_ms, cell_time_ms * 3, {}, false, level};
     const uint64_t count = random.between(1, 4);
     for (uint64_t i = 0; i < count; ++i) batch.commands.push_back(workload.next(i == 0));
+    if (steady.needs_slices() && random.chance(0.5)) {
+      batch.commands.push_back({{}, AdvanceTime{{1, {1}}}});
+    }
+    for (Command& command : batch.commands) leave_out_extras(command.body, level);
 
     Applied applied, again;
     steady.apply(steady.meta().applied.next(), &batch, applied);
@@ -330,6 +341,7 @@ struct Run {
     model.replies.clear();
     model.events.clear();
     const Revision before{model.revision()};
+    model.begin(batch, limits.ends_per_batch);
     for (const Command& command : batch.commands) model.apply(cell_time_ms, command);
     std::vector<std::string> replies;
     for (const Reply& reply : applied.replies) {
@@ -361,7 +373,7 @@ struct Run {
     disk.apply(restarted.take_changes());
     REQUIRE(digest_of(disk.rows()) == restarted.digest());
     if (!restart) return;
-    LockTable fresh;
+    LockTable fresh(limits);
     const auto problem = fresh.restore(disk.rows());
     REQUIRE_MESSAGE(!problem, *problem);
     restarted = std::move(fresh);

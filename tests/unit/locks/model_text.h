@@ -50,6 +50,7 @@ struct ModelText {
     return number("lease", lease.id.value) + number(" of client", lease.client.value) +
            number(" adopted by its", lease.adopted) + number(": ttl", lease.ttl_ms) +
            number(", left", lease.left_ms) + number(", lock-delay", lease.lock_delay_ms) +
+           number(", losses", lease.losses) + number(", called by", lease.caller.value) +
            (lease.drop_on_disconnect ? ", ends with its connection" : "") + ", user " +
            lease.owner->user;
   }

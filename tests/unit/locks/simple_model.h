@@ -15,13 +15,13 @@
 #include "lockcore/base/limits.h"
 #include "lockcore/base/state_rows.h"
 #include "lockcore/locks/command.h"
-#include "tests/unit/locks/model_modes.h"
+#include "tests/unit/locks/model_claims.h"
 #include "tests/unit/locks/model_quotas.h"
 #include "tests/unit/locks/model_text.h"
 
 namespace holdfast::locks {
 
-class SimpleModel : public ModelText, public ModelModes {
+class SimpleModel : public ModelText, public ModelClaims {
  public:
   std::vector<std::string> replies;  // of the slot at hand
 
@@ -50,8 +50,9 @@ class SimpleModel : public ModelText, public ModelModes {
 
   // So many holds and keys of ended leases go in the batch that begins.
   void begin(const Batch& batch, size_t ends) {
-    ends_left_ = batch.level.value < 3 ? SIZE_MAX : ends;
+    grants_left_ = ends_left_ = batch.level.value < 3 ? SIZE_MAX : ends;
     least_ends_ = ends / 128;
+    counts_losses_ = batch.level.value >= 3;
     pass(batch.cell_time_ms);
   }
 
@@ -197,17 +198,6 @@ class SimpleModel : public ModelText, public ModelModes {
   static constexpr const char* kExhausted = "error resourceExhausted";
   static constexpr uint64_t kNobody = UINT64_MAX;  // the agent of holds that await being taken up
 
-  struct Claim {
-    std::string lock;
-    uint64_t lease, holder, agent;
-    base::Mode mode;
-    base::LockKind kind;
-    uint64_t permits, capacity;
-    uint64_t token;  // 0: waits
-    uint64_t client, number;
-    uint64_t converts;       // the token of the hold that it waits to change; 0: a claim of its own
-    std::string value = {};  // what its holder says of itself
-  };
   struct ClientState {
     uint64_t ttl = 0, last_use = 0, lowest = 1;
     std::set<uint64_t> acked;
@@ -274,6 +264,12 @@ class SimpleModel : public ModelText, public ModelModes {
         if (lease.ended != 0 && !clear(id)) break;
       }
       serve();
+      while (!backlogs_.empty()) {
+        free_up(backlogs_.extract(backlogs_.begin()).value());
+        serve();
+        if (grants_left_ == 0) break;
+        --grants_left_;
+      }
     } else if (const auto* checkpoint = std::get_if<CheckpointLeases>(&command.body)) {
       if (checkpoint->decided != leader_) return;
       for (const CheckpointLeases::Remainder& remainder : checkpoint->leases) {
@@ -324,6 +320,7 @@ class SimpleModel : public ModelText, public ModelModes {
     lease.secret = base::Secret(body.secret);
     lease.owner = std::make_shared<const base::Owner>(body.owner);
     lease.drop_on_disconnect = body.drop_on_disconnect;
+    if (body.caller < lease.id) lease.caller = body.caller;
     return number("lease", revision_);
   }
   std::string execute(const OpId& op, const AdoptLease& body) {
@@ -483,6 +480,7 @@ class SimpleModel : public ModelText, public ModelModes {
       return c.token == body.token.value && c.token != 0 && c.lock == body.lock;
     });
     if (hold == claims_.end()) return "error notHeld";
+    leases_.at(hold->lease).losses += counts_losses_;
     end_conversion_of(body.token.value);
     drop_claims([&](const Claim& c) { return c.token == body.token.value; }, EventType::kForce);
     return number("done", revision_);
@@ -566,12 +564,6 @@ class SimpleModel : public ModelText, public ModelModes {
     }
     return outcome;
   }
-  bool is_drained(const std::string& lock) const {
-    return std::any_of(policies_.begin(), policies_.end(), [&](const auto& policy) {
-      const base::PolicyKey& key = policy.first;
-      return key.kind == base::PolicyKind::kDrain && lock.starts_with(key.name);
-    });
-  }
 
   // -- quotas -------------------------------------------------------------------------------------
   std::string user_of(uint64_t lease) const {
@@ -633,6 +625,8 @@ class SimpleModel : public ModelText, public ModelModes {
   std::string execute(const OpId& op, const Release& body) {
     if (!is_there(op, body.lease)) return "error leaseNotFound";
     if (find_hold(body.lease, body.lock, body.token) == nullptr) return "error notHeld";
+    base::LeaseRow& lease = leases_.at(body.lease.value);
+    lease.losses += counts_losses_ && op.client != lease.client;
     end_conversion_of(body.token.value);
     drop_claims([&](const Claim& c) { return c.token == body.token.value; });
     return number("done", revision_);
@@ -750,65 +744,23 @@ class SimpleModel : public ModelText, public ModelModes {
   // Grants whatever conflicts with nobody who holds or waits before it, of the locks that were
   // freed, in the order in which they were.
   void serve() {
-    while (!freed_.empty()) {
+    for (size_t by_command = freed_.size(); !freed_.empty(); by_command -= by_command > 0) {
       const std::string lock = freed_.front();
       freed_.erase(freed_.begin());
-      while (serve_one(lock)) {
+      for (bool counts = by_command == 0; !backlogs_.contains(lock); counts = true) {
+        const Claim* next = next_due(lock);
+        if (next == nullptr) break;
+        if (counts && grants_left_ == 0) {
+          backlogs_.insert(lock);
+        } else {
+          const uint64_t before = revision_;
+          grant(next->client, next->number);
+          if (counts) grants_left_ -= std::min<size_t>(grants_left_, revision_ - before);
+        }
       }
+      const auto waits = [&](const Claim& c) { return c.lock == lock && c.token == 0; };
+      if (std::ranges::none_of(claims_, waits)) backlogs_.erase(lock);
     }
-  }
-  bool serve_one(const std::string& lock) {
-    for (const bool conversions : {true, false}) {
-      for (size_t i = 0; i < claims_.size(); ++i) {
-        const Claim& c = claims_[i];
-        if (c.lock != lock || c.token != 0 || (c.converts != 0) != conversions) continue;
-        if (!may_have_all(c)) continue;
-        grant(c.client, c.number);
-        return true;
-      }
-    }
-    return false;
-  }
-  // Nothing blocks the request that `waiter` is a part of, in any lock.
-  bool may_have_all(const Claim& waiter) const {
-    for (size_t i = 0; i < claims_.size(); ++i) {
-      const Claim& c = claims_[i];
-      if (c.token != 0 || c.client != waiter.client || c.number != waiter.number) continue;
-      if (is_blocked(c, i)) return false;
-    }
-    return true;
-  }
-  // Would `claim`, at this place among the claims, have to wait?
-  bool is_blocked(const Claim& claim, size_t place) const {
-    return is_blocked(claim, place, [](const Claim&) { return true; });
-  }
-  template <class Counts>
-  bool is_blocked(const Claim& claim, size_t place, Counts counts) const {
-    if (is_drained(claim.lock)) return true;
-    uint64_t permits = claim.permits;
-    if (const auto delay = delays_.find(claim.lock); delay != delays_.end()) {
-      for (const Claim& lost : delay->second.lost) {
-        permits += lost.permits;
-        const bool counts_modes = claim.kind != base::LockKind::kSemaphore;
-        if (counts_modes && !is_compatible(claim.mode, lost.mode)) return true;
-      }
-    }
-    for (size_t i = 0; i < claims_.size(); ++i) {
-      const Claim& other = claims_[i];
-      if (other.lock != claim.lock || i == place || !counts(other)) continue;
-      if (claim.converts != 0 && other.token == claim.converts) continue;
-      const bool is_ahead =
-          (other.converts != 0) == (claim.converts != 0) ? i < place : other.converts != 0;
-      if (other.token == 0 && !is_ahead) continue;
-      if (claim.kind != base::LockKind::kSemaphore) {
-        if (!is_compatible(claim.mode, other.mode)) return true;
-      } else if (other.token == 0) {
-        return true;
-      } else {
-        permits += other.permits;
-      }
-    }
-    return claim.kind == base::LockKind::kSemaphore && permits > claim.capacity;
   }
 
   Claim* find_hold(base::LeaseId lease, const std::string& lock, base::Token token) {
@@ -863,6 +815,16 @@ class SimpleModel : public ModelText, public ModelModes {
   // A hold that waits for another mode isn't about to be released, whoever asked for it.
   static Who converted_by(const Claim& c) { return {0, c.converts != 0 ? c.converts : c.token}; }
 
+  // A script that waits keeps its caller waiting, and that one's caller.
+  std::set<Who> with_callers(Who who) const {
+    std::set<Who> all{who};
+    while (who.second == base::kScriptAgent.value && has_lease(leases_.at(who.first).caller)) {
+      who.first = leases_.at(who.first).caller.value;
+      all.insert(who);
+    }
+    return all;
+  }
+
   // By the definition: the request waits. Whoever could be served, if all those were gone who can
   // be served, goes too, until nobody more can. Is whoever asks left?
   bool would_deadlock(const std::vector<Claim>& wanted, Who (*who)(const Claim&)) {
@@ -874,7 +836,7 @@ class SimpleModel : public ModelText, public ModelModes {
     claims_.insert(claims_.end(), wanted.begin(), wanted.end());
     std::set<Who> stuck;
     for (const Claim& c : claims_) {
-      if (c.token == 0 && who(c) != Who{}) stuck.insert(who(c));
+      if (c.token == 0 && who(c) != Who{}) stuck.merge(with_callers(who(c)));
     }
     const auto is_stuck = [&](const Claim& c) { return stuck.contains(who(c)); };
     for (bool changed = true; changed;) {
@@ -884,7 +846,7 @@ class SimpleModel : public ModelText, public ModelModes {
         bool is_served = true;
         for (size_t i = 0; i < claims_.size(); ++i) {
           const Claim& c = claims_[i];
-          if (c.token != 0 || who(c) != one) continue;
+          if (c.token != 0 || !with_callers(who(c)).contains(one)) continue;
           is_served = is_served && !is_blocked(c, i, is_stuck);
         }
         if (is_served) changed = stuck.erase(one) != 0;
@@ -900,23 +862,17 @@ class SimpleModel : public ModelText, public ModelModes {
     return "error deadlock";
   }
 
-  struct Delay {
-    uint64_t until = 0;
-    std::vector<Claim> lost;
-  };
-
   uint64_t revision_ = 0, now_ = 0;
-  std::map<std::string, Delay> delays_;
   std::map<std::string, base::KeyRow> keys_;
   std::map<std::string, uint64_t> sequences_;  // the last number under each prefix
-  ModelPolicies policies_;
   base::Ballot leader_;
   uint64_t config_version_ = 1;
   std::map<uint64_t, ClientState> clients_;
   std::map<uint64_t, base::LeaseRow> leases_;
-  size_t ends_left_ = SIZE_MAX, least_ends_ = 0;
+  size_t ends_left_ = SIZE_MAX, least_ends_ = 0, grants_left_ = SIZE_MAX;
+  std::set<std::string> backlogs_;  // locks
+  bool counts_losses_ = false;
   std::set<uint64_t> going_on_;     // tokens
-  std::vector<Claim> claims_;       // in the order in which they were made
   std::vector<std::string> freed_;  // locks that are still to be served
 };
 
