@@ -126,7 +126,8 @@ kj::Promise<void> Listeners::watch_others(const rpc::Address& name, const Socket
 void Listeners::widen(const rpc::Address& name, const Sockets& loopback) {
   if (!widened_.insert(name.port).second) return;
   log_warn(fmt::format(
-      "{} means only {} on this machine, where no other node reaches it: listens on all interfaces. To listen on one, give --listen its number",
+      "{} means only {} on this machine, where no other node reaches it: listens on all "
+      "interfaces. To listen on one, give --listen its number",
       name.text(), loopback.front().text()));
   std::erase_if(sockets_,
                 [&](const auto& each) { return each.second->address().port == name.port; });

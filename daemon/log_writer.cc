@@ -10,6 +10,7 @@
 #include <deque>
 #include <mutex>
 #include <string>
+#include <system_error>
 #include <thread>
 #include <utility>
 
@@ -35,8 +36,13 @@ void write_to_stderr(std::string_view text) {
 struct LogWriter {
   LogWriter() {
     struct stat target {};
-    is_file = fstat(STDERR_FILENO, &target) == 0 && S_ISREG(target.st_mode);
-    if (!is_file) std::thread([this] { serve(); }).detach();
+    // A file has no reader to wait for, and so gets even the line before a crash.
+    if (fstat(STDERR_FILENO, &target) == 0 && S_ISREG(target.st_mode)) return;
+    try {
+      std::thread([this] { serve(); }).detach();
+      has_thread = true;
+    } catch (const std::system_error&) {  // the daemon is about to say that it lacks threads
+    }
   }
 
   [[noreturn]] void serve() {
@@ -53,7 +59,7 @@ struct LogWriter {
     }
   }
 
-  bool is_file = false;  // it has no reader to wait for, and so gets even the line before a crash
+  bool has_thread = false;
   std::mutex mutex;
   std::condition_variable changed;
   std::deque<std::string> lines;
@@ -71,7 +77,7 @@ LogWriter& log_writer() {
 
 void write_log_line(std::string_view line) {
   LogWriter& writer = log_writer();
-  if (writer.is_file) return write_to_stderr(line);
+  if (!writer.has_thread) return write_to_stderr(line);
   const std::lock_guard lock(writer.mutex);
   if (writer.unwritten_bytes >= kMaxUnwrittenBytes) {
     ++writer.dropped;

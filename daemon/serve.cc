@@ -8,6 +8,9 @@
 #include <csignal>
 #include <filesystem>
 #include <memory>
+#include <mutex>
+#include <system_error>
+#include <thread>
 
 #include <fmt/format.h>
 
@@ -62,6 +65,24 @@ rpc::ServerLimits server_limits() {
            {{"connections", std::to_string(left)}});
   limits.max_connections = left;
   return limits;
+}
+
+// Tried before the databases are opened: the daemon can't do without any of its threads.
+bool may_start_threads() {
+  constexpr size_t kThreads = 8;
+  std::mutex all_have_started;
+  std::vector<std::jthread> threads;
+  const std::lock_guard starting(all_have_started);
+  try {
+    while (threads.size() < kThreads) {
+      threads.emplace_back([&] { const std::lock_guard started(all_have_started); });
+    }
+    return true;
+  } catch (const std::system_error&) {
+    log_error("too few threads may be started: raise ulimit -u, TasksMax= or the limit of pids",
+              {{"needed", std::to_string(kThreads)}, {"got", std::to_string(threads.size())}});
+    return false;
+  }
 }
 
 std::vector<rpc::Address> other_nodes(const Config& config, const base::Config& cell) {
@@ -206,6 +227,7 @@ int serve(const Config& config, const std::function<Invocation()>& reread) {
                         {"data_dir", config.data_dir}});
   for (const std::string& warning : config.warnings) log_warn(warning);
   raise_descriptor_limit();
+  if (!may_start_threads()) return kExitIo;
   try {
     if (config.give_up_cell) {
       give_up_cell(config);

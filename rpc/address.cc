@@ -64,7 +64,8 @@ std::optional<Address> parse_address(std::string_view text, std::string& why,
     if (path.empty() || path.find('\0') != path.npos) return refuse("the path is missing");
     if (path.size() >= sizeof sockaddr_un::sun_path) {
       return refuse(
-          "the path is too long for a socket: take one of at most 107 bytes, such as unix:/tmp/holdfast.sock, or HOST:PORT");
+          "the path is too long for a socket: take one of at most 107 bytes, such as "
+          "unix:/tmp/holdfast.sock, or HOST:PORT");
     }
     return Address{Address::Kind::kUnix, std::string(path), 0};
   }

@@ -105,6 +105,36 @@ def test_lists_may_be_one_string_with_commas(config_file):
     assert effective(HOLDFASTD_LISTEN="h:1,unix:/x")["listen"] == ["h:1", "unix:/x"]
 
 
+def test_settings_are_read_as_people_and_machines_write_them(config_file):
+    path = config_file('id = "2"\nlog-level = "WARN"\ndata-dir = "~/locks"\n')
+    got = effective("--config", path, HOME="/home/ann",
+                    HOLDFASTD_CLUSTER=" 1=a:7441,\r\n\t2=b:7441 ,\n3=c:7441\n",
+                    HOLDFASTD_SERVICE_HOST="10.0.0.1", HOLDFASTD_SERVICE_PORT_RPC="7441",
+                    HOLDFASTD_PORT="tcp://10.0.0.1:7441", HOLDFASTD_PORT_7441_TCP_PROTO="tcp")
+    assert (got["id"], got["log-level"], got["data-dir"]) == (2, "warn", "/home/ann/locks")
+    assert got["cluster"] == ["1=a:7441", "2=b:7441", "3=c:7441"]
+
+
+@pytest.mark.parametrize("args, said", [
+    (["--join", "http://lock1:7441"], "without a scheme, such as lock1:7441"),
+    (["--listen", "unix:/" + "deep/" * 30], "at most 107 bytes"),
+    (["--cluster", "1=0.0.0.0:7441"], "nobody can dial"),
+    (["--advertise", "[::]:7441"], "nobody can dial"),
+    (["--join", "fd00::1:7441"], "goes in brackets"),
+])
+def test_an_address_that_cannot_work_is_answered_with_what_to_write(args, said):
+    done = holdfastd("--check-config", *args)
+    assert done.returncode in (USAGE, CONFIGURATION) and said in done.stderr, done
+
+
+def test_what_works_and_is_hardly_meant_gets_a_warning(config_file):
+    path = config_file('election = "500"\ndata-dir = "/of/the/file"\n')
+    done = holdfastd("--check-config", "--config", path, "--data-dir", "/of/the/flag")
+    assert done.returncode == 0
+    assert "means 500 seconds; if milliseconds are meant, write 500ms" in done.stderr
+    assert "is not used: --data-dir overrules it" in done.stderr
+
+
 def test_an_empty_text_is_no_list():
     # It was taken for a list without elements: a daemon that listens nowhere, and says so nowhere.
     done = holdfastd("--check-config", "--listen", "")
@@ -215,7 +245,7 @@ def test_by_default_nobody_elsewhere_reaches_it_so_it_joins_nobody_there(tmp_pat
 @pytest.mark.parametrize("text, line, said", [
     ('id = 1\n\ndata_dir = "/x"\n', 3, "did you mean 'data-dir'?"),
     ('nmae = "x"\n', 1, "did you mean 'name'?"),
-    ('id = "1"\n', 1, "whole number"),
+    ('id = "one"\n', 1, "whole number"),
     ('\nheartbeat = 50\n', 2, "duration in quotes"),
     ('name = 5\n', 1, "string in quotes"),
     ('listen = [1]\n', 1, "list of strings"),

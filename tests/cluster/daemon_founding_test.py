@@ -86,6 +86,8 @@ def test_a_wiped_node_is_refused_and_the_others_go_on():
         assert cell.wait_exit(victim) == REFUSED
         assert not cell.nodes[victim].logged("member of a founded cell")[1:]
         assert serves(cell)
+        wait_for(lambda: f"node {victim} is away: refused: " in cell.lockctl("status").stdout,
+                 lambda: cell.lockctl("status").stdout)
         # With one more down there are two, but only one that remembers what it promised.
         third = next(i for i in (1, 2, 3) if i not in (leader, victim))
         cell.kill(third)

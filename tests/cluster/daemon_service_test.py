@@ -125,6 +125,18 @@ def test_a_second_daemon_in_the_same_directory_is_an_error():
         assert first.nodes[1].running
 
 
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to be a user without other processes")
+@pytest.mark.parametrize("threads", [1, 3, 6])
+def test_too_few_threads_are_an_error_that_names_the_limit(threads):
+    user = 1_000_000 + os.getpid()
+    with Cell(nodes=1, start=False) as cell:
+        cell.nodes[1].enter = ["prlimit", f"--nproc={threads}", "setpriv", f"--reuid={user}",
+                               "--inh-caps=+dac_override", "--ambient-caps=+dac_override"]
+        cell.start()
+        assert cell.wait_exit(1) == IO_ERROR
+        assert cell.nodes[1].logged("raise ulimit -u")
+
+
 # -- the service manager ---------------------------------------------------------------------------
 
 
@@ -145,6 +157,22 @@ def test_the_service_manager_is_told(tmp_path, abstract):
             while b"STOPPING=1" not in manager.recv(4096).split(b"\n"):
                 pass
             assert cell.wait_exit(1) == 0
+
+
+def test_it_is_ready_only_once_its_cell_serves_and_says_whom_it_waits_for(tmp_path):
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager, Cell(start=False) as cell:
+        manager.bind(str(tmp_path / "notify"))
+        manager.settimeout(30)
+        cell.nodes[1].env = {"NOTIFY_SOCKET": str(tmp_path / "notify")}
+        cell.start(1, 2)
+        said = ""
+        while cell.nodes[3].address not in said or cell.nodes[2].address in said:
+            said = manager.recv(4096).decode()
+            assert said.startswith("STATUS=") and "waiting" in said
+        cell.start(3)
+        while manager.recv(4096) != b"READY=1":
+            pass
+        assert cell.nodes[1].logged("member of a founded cell")
 
 
 # -- signals ---------------------------------------------------------------------------------------
@@ -173,6 +201,25 @@ def test_a_stopped_leader_is_replaced_at_once():
         assert cell.stop(leader) == 0
         cell.wait_leader(other_than=leader, timeout=30)
         assert time.monotonic() - began < 4.5
+
+
+def test_hang_up_during_a_start_does_not_end_it(tmp_path):
+    """The daemon waits for its configuration, which comes through a pipe."""
+    file = tmp_path / "holdfastd.toml"
+    os.mkfifo(file)
+    with Cell(nodes=1, args=["--config", str(file)]) as cell:
+        with open(file, "w", encoding="ascii") as configuration:
+            cell.nodes[1].process.send_signal(signal.SIGHUP)
+            configuration.write("id = 1\n")
+        cell.wait_leader()
+
+
+def test_it_serves_and_ends_with_closed_standard_streams():
+    with Cell(nodes=1, start=False) as cell:
+        cell.nodes[1].enter = ["sh", "-c", 'exec "$@" <&- >&- 2>&-', "sh"]
+        cell.start()
+        assert cell.lockctl("--timeout", "20s", "run", "x", "--", "true").returncode == 0
+        assert cell.stop(1) == 0
 
 
 def test_hang_up_rereads_the_log_level(tmp_path):

@@ -259,12 +259,13 @@ def test_show_tells_of_holders_and_queue(shell, lease):
     shell.wait_waiters("s/one")
     info = shell.object("show", "s/one")
     assert set(info) == {"name", "kind", "mode", "capacity", "holders", "waiters",
-                         "delayRemaining", "value", "revision", "drain"}
+                         "delayRemaining", "value", "revision", "drain", "holderCount",
+                         "waiterCount"}
     assert (info["name"], info["kind"], info["mode"]) == ("s/one", "lock", "exclusive")
     assert is_number_in_string(info["revision"])
     (holder,), (waiter,) = info["holders"], info["waiters"]
     assert set(holder) == {"lease", "holder", "mode", "permits", "token", "acquiredAt", "owner",
-                           "ageMs"}
+                           "ageMs", "holdCount"}
     assert (holder["lease"], holder["token"], holder["permits"]) == (lease, got["token"], 1)
     assert isinstance(holder["acquiredAt"], str) and is_now(holder["acquiredAt"])
     assert set(holder["owner"]) == OWNER == set(waiter["owner"])

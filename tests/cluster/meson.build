@@ -15,6 +15,8 @@ cluster_tests = [
   ['daemon, founding and lost disks', 'daemon_founding_test.py', 180],
   ['daemon, first start without configuration', 'first_start_test.py', 300],
   ['daemon, sockets, signals, nonsense', 'daemon_service_test.py', 120],
+  ['daemon, names and addresses', 'names_test.py', 300],
+  ['daemon, limits and neighbours', 'neighbours_test.py', 600],
   ['faults, processes and disks', 'faults_test.py', 1200],
   ['data directories and full disks', 'disk_test.py', 300],
   ['data of earlier releases', 'old_data_test.py', 120],

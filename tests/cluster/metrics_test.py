@@ -34,7 +34,7 @@ OF_THE_PROCESS = ["cpu_seconds_total", "open_fds", "max_fds", "virtual_memory_by
 ALSO = ["damaged_rows_total", "mending", "clock_odd", "clock_disagrees", "wall_clock_differs",
         "snapshot_received_bytes", "disk_free_bytes", "disk_space_low", "peer_connected",
         "disk_stalled", "build_info", "disk_size_bytes", "is_voter", "record_backlog_ratio",
-        "snapshot_size_bytes", "verifications_total"]
+        "snapshot_size_bytes", "verifications_total", "loop_turn_seconds", "loop_stalls_total"]
 
 
 @pytest.fixture(name="watched", scope="module")
@@ -189,6 +189,21 @@ def test_who_waits_and_watches_and_what_is_kept_is_shown():
 # -- health ----------------------------------------------------------------------------------------
 
 
+def test_the_cell_the_oldest_wait_and_the_last_backup_are_shown(tmp_path):
+    with WatchedCell(nodes=1) as cell, Shell(cell.endpoints) as shell:
+        cell.wait_leader()
+        assert cell.value(1, "cell_info", cell=cell.status()["cell"]) == 1
+        assert cell.value(1, "rejected_total", limit="waitersPerLock") == 0
+        assert cell.value(1, "oldest_wait_seconds") == 0
+        assert shell.code("acquire", "--ttl", "5m", "x") == 0
+        shell.start("acquire", "x")
+        wait_for(lambda: 0.5 < cell.value(1, "oldest_wait_seconds") < 60, "the wait grows older")
+
+        assert cell.value(1, "last_backup_age_seconds") == float("inf")
+        assert shell.code("snapshot", "save", tmp_path / "backup") == 0
+        assert cell.value(1, "last_backup_age_seconds") < 60
+
+
 def test_a_node_is_ready_as_long_as_a_majority_is_up():
     with WatchedCell(nodes=3, start=False) as cell:
         cell.start(1)
@@ -308,6 +323,15 @@ def test_silent_and_many_connections_neither_stay_nor_disturb(watched, measured)
     finally:
         for client in crowd:
             client.close()
+
+
+def test_a_probe_gets_through_a_crowd_and_after_it_has_left_together(watched):
+    for _ in range(3):
+        with contextlib.ExitStack() as crowd:
+            for _ in range(100):
+                crowd.enter_context(connect(watched, 1))
+            assert watched.ask(1, "/livez")[0] == 200
+        assert watched.ask(1, "/livez")[0] == 200
 
 
 def answers(cell, i):
