@@ -2,6 +2,7 @@
 
 import sqlite3
 import time
+from decimal import Decimal
 
 import pytest
 
@@ -58,10 +59,27 @@ def test_shared_holders_pass_in_any_order_and_an_exclusive_one_fences_them(fence
         fence.admit("b", 6, mode="exclusive")
 
 
-@pytest.mark.parametrize("token", [0, -1, 2 ** 63])
+@pytest.mark.parametrize("token", [0, -1, 2 ** 63, 7.0, Decimal(7), "7", True, None])
 def test_what_is_no_token_is_an_invalid_argument(fence, token):
-    with pytest.raises(holdfast.InvalidArgument):
+    with pytest.raises(holdfast.InvalidArgument, match="is no token"):
         fence.admit("a", token)
+
+
+def test_an_integer_of_another_library_is_a_token_with_all_its_digits(fence):
+    class Int64:
+        def __index__(self):
+            return 2 ** 60 + 1
+
+    fence.admit("a", Int64())
+    with pytest.raises(holdfast.Fenced):
+        fence.admit("a", 2 ** 60)
+
+
+@pytest.mark.parametrize("lock", [b"a", None, 7, "\udc80"])
+def test_a_name_that_is_no_text_does_not_get_marks_of_its_own(fence, lock):
+    fence.admit("a", 9)
+    with pytest.raises(holdfast.InvalidArgument, match="name"):
+        fence.admit(lock, 5)
 
 
 def test_an_unknown_mode_is_an_invalid_argument(fence):
@@ -191,6 +209,13 @@ def test_who_is_released_by_force_hears_of_it_and_the_session_lives_on(cell, oth
         with other.lock(name):
             assert lock.try_acquire() is False
         assert lock.acquire().token > grant.token
+
+
+def test_the_cell_is_not_asked_about_a_token_that_is_a_float(cell, name):
+    with pytest.raises(holdfast.InvalidArgument, match="is no token"):
+        cell.verify(name, 7.0)
+    with pytest.raises(holdfast.InvalidArgument, match="is no token"):
+        cell.force_release(name, 7.0, "a rounded number")
 
 
 def test_a_forced_release_needs_a_reason(session, cell, name):

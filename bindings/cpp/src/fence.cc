@@ -1,16 +1,31 @@
 // The rule of all fences, and the one in memory.
 #include <holdfast/fence.h>
+#include <pthread.h>
 
 #include <limits>
 #include <map>
 #include <mutex>
 
 namespace holdfast {
+namespace {
+
+// One for all fences in memory. A fork waits for it: a child that got it locked by another thread
+// could never use its copy of a fence.
+std::mutex fences_mutex;
+const int kFencesWatchForks = pthread_atfork(
+    [] { fences_mutex.lock(); }, [] { fences_mutex.unlock(); }, [] { fences_mutex.unlock(); });
+
+}  // namespace
 
 void admit_token(FenceMarks& marks, std::string_view lock, uint64_t token, Mode mode) {
   if (token == 0 || token > static_cast<uint64_t>(std::numeric_limits<int64_t>::max())) {
     throw Error(Code::invalid_argument,
                 std::to_string(token) + " is no token: it is the number that came with the grant");
+  }
+  if (static_cast<size_t>(mode) >= marks.size()) {
+    throw Error(Code::invalid_argument, "there is no mode " +
+                                            std::to_string(static_cast<int>(mode)) +
+                                            ": give one of holdfast::Mode");
   }
   for (size_t other = 0; other < marks.size(); ++other) {
     const uint64_t seen = marks[other];
@@ -25,7 +40,6 @@ void admit_token(FenceMarks& marks, std::string_view lock, uint64_t token, Mode 
 }
 
 struct Fence::State {
-  std::mutex mutex;
   std::map<std::string, FenceMarks, std::less<>> admitted;
 };
 
@@ -33,7 +47,7 @@ Fence::Fence() : state_(std::make_unique<State>()) {}
 Fence::~Fence() = default;
 
 void Fence::admit(std::string_view lock, uint64_t token, Mode mode) {
-  const std::lock_guard guard(state_->mutex);
+  const std::lock_guard guard(fences_mutex);
   auto found = state_->admitted.find(lock);
   if (found == state_->admitted.end()) {
     found = state_->admitted.emplace(std::string(lock), FenceMarks{}).first;

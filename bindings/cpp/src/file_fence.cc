@@ -1,10 +1,12 @@
-// FileFence: the marks of a file on it or beside it, and the lock under which they are looked at.
+// FileFence: the marks of a file beside it and on it, and the locks under which they are used.
 //
-// The lock is that of the file's inode, which replace() exchanges: so who got the lock looks again
-// whether the inode still is the file's.
+// Marks are lines of text, "exclusive 42 billing/ledger", the same in both places, and the greater
+// one counts. The sidecar belongs to the name, so it stays when an editor or logrotate puts another
+// file there. The attribute belongs to the inode, so all names of the file see it.
 //
-// Marks are lines of text, "exclusive 42 billing/ledger", the same in the attribute and beside the
-// file. What is in either of them counts, so it doesn't matter who chose which.
+// An admission locks the file and then the sidecar. Older versions lock only the file. The lock of
+// the sidecar still holds when the admitted writer renames a new file into place. Both are locks of
+// inodes, so a process that got one checks that the name still leads to that inode.
 #include <fcntl.h>
 #include <holdfast/fence.h>
 #include <sys/file.h>
@@ -18,15 +20,21 @@
 #include <filesystem>
 #include <map>
 #include <optional>
+#include <tuple>
 #include <utility>
+
+#include "bindings/cpp/src/file_locks.h"
 
 namespace holdfast {
 namespace {
 
 constexpr const char* kAttribute = "user.holdfast.fence";
+constexpr const char* kAccessList = "system.posix_acl_access";
 constexpr size_t kMostMarkBytes = 1 << 20;       // of a sidecar
 constexpr size_t kMostAttributeBytes = 1 << 16;  // what Linux takes
+constexpr int kMostLinks = 40;                   // what Linux follows
 
+using client::FileLocks;
 using MarkTable = std::map<std::string, FenceMarks, std::less<>>;
 
 [[noreturn]] void fail(const char* what, const std::string& file) {
@@ -39,6 +47,12 @@ using MarkTable = std::map<std::string, FenceMarks, std::less<>>;
   throw Error(code, std::string("cannot ") + what + " '" + file + "': " + strerror(number));
 }
 
+// The last call failed because this user can't have a file of that name, now or later.
+bool not_allowed() {
+  return errno == EACCES || errno == EPERM || errno == EROFS || errno == ENAMETOOLONG ||
+         errno == EBUSY;
+}
+
 class OpenFile {
  public:
   explicit OpenFile(int fd) : fd_(fd) {}
@@ -48,7 +62,6 @@ class OpenFile {
     if (fd_ >= 0) close(fd_);
   }
   int get() const { return fd_; }
-  int release() { return std::exchange(fd_, -1); }
 
  private:
   int fd_;
@@ -94,11 +107,7 @@ void add_text(MarkTable& table, std::string_view text, const std::string& where)
   }
 }
 
-// -- marks on disk --------------------------------------------------------------------------------
-
-std::string sidecar_of(const std::string& file) {
-  return file + ".fence";
-}
+// -- files ----------------------------------------------------------------------------------------
 
 std::string read_all(int fd, const std::string& file) {
   std::string text;
@@ -128,62 +137,24 @@ void sync(int fd, const std::string& file) {
   if (fsync(fd) != 0) fail("sync", file);
 }
 
-// A rename is durable once its directory is.
-void sync_directory_of(const std::string& file) {
-  const size_t slash = file.rfind('/');
-  const std::string directory = slash == file.npos ? "." : file.substr(0, slash + 1);
+// A name is durable once its directory is. `fd` is of any file on the same file system.
+void sync_name(int fd, const std::string& file) {
+  const std::string directory = file.substr(0, file.rfind('/') + 1);
   const OpenFile opened(open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  if (opened.get() < 0) fail("open", directory);
-  sync(opened.get(), directory);
+  if (opened.get() >= 0) return sync(opened.get(), directory);
+  // Some directories may be written and not read.
+  if (errno != EACCES || syncfs(fd) != 0) fail("sync", directory);
 }
 
-void rename_durably(const std::string& from, const std::string& to) {
-  if (rename(from.c_str(), to.c_str()) != 0) fail("rename a new file to", to);
-  sync_directory_of(to);
+struct stat look_at(int fd, const std::string& file) {
+  struct stat known {};
+  if (fstat(fd, &known) != 0) fail("look at", file);
+  return known;
 }
-
-// false: this file system has no attributes, or no room for these.
-bool set_attribute(int fd, const std::string& text, const std::string& file) {
-  if (fsetxattr(fd, kAttribute, text.data(), text.size(), 0) == 0) return true;
-  if (errno == ENOTSUP || errno == E2BIG || errno == ERANGE || errno == ENOSPC) return false;
-  fail("mark", file);
-}
-
-void load_attribute(MarkTable& table, int fd, const std::string& file) {
-  std::string text(kMostAttributeBytes, '\0');
-  const ssize_t got = fgetxattr(fd, kAttribute, text.data(), text.size());
-  if (got < 0 && (errno == ENODATA || errno == ENOTSUP)) return;
-  if (got < 0) fail("read the marks of", file);
-  add_text(table, std::string_view(text).substr(0, static_cast<size_t>(got)),
-           "the attribute user.holdfast.fence of '" + file + "'");
-}
-
-// false: there is none.
-bool load_sidecar(MarkTable& table, const std::string& file) {
-  const std::string sidecar = sidecar_of(file);
-  const OpenFile opened(open(sidecar.c_str(), O_RDONLY | O_CLOEXEC));
-  if (opened.get() < 0 && errno == ENOENT) return false;
-  if (opened.get() < 0) fail("open", sidecar);
-  add_text(table, read_all(opened.get(), sidecar), "'" + sidecar + "'");
-  return true;
-}
-
-// The file's lock keeps others from writing the same new file.
-void store_sidecar(const std::string& text, const std::string& file) {
-  const std::string sidecar = sidecar_of(file), fresh = sidecar + ".new";
-  const OpenFile opened(open(fresh.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0666));
-  if (opened.get() < 0) fail("create", fresh);
-  write_all(opened.get(), text, fresh);
-  sync(opened.get(), fresh);
-  rename_durably(fresh, sidecar);
-}
-
-// -- the lock -------------------------------------------------------------------------------------
 
 bool is_still(int fd, const std::string& file) {
-  struct stat mine {
-  }, named{};
-  if (fstat(fd, &mine) != 0) fail("look at", file);
+  const struct stat mine = look_at(fd, file);
+  struct stat named {};
   if (stat(file.c_str(), &named) != 0) {
     if (errno == ENOENT) return false;
     fail("look at", file);
@@ -191,74 +162,78 @@ bool is_still(int fd, const std::string& file) {
   return mine.st_dev == named.st_dev && mine.st_ino == named.st_ino;
 }
 
-int open_locked(const std::string& file) {
-  for (;;) {
-    OpenFile opened(open(file.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0666));
-    if (opened.get() < 0) fail("open", file);
-    while (flock(opened.get(), LOCK_EX) != 0) {
-      if (errno != EINTR) fail("lock", file);
-    }
-    if (is_still(opened.get(), file)) return opened.release();
+void wait_for_flock(int fd, const std::string& file) {
+  while (flock(fd, LOCK_EX) != 0) {
+    if (errno != EINTR) fail("lock", file);
   }
 }
 
-// Of the file that `fd` has locked: its marks, raised by this token or refused.
-struct Marked {
-  MarkTable table;
-  bool raised = false;
-  bool beside = false;  // there is a sidecar
-
-  Marked(int fd, const std::string& file, std::string_view lock, uint64_t token, Mode mode) {
-    if (lock.empty() || lock.find('\n') != lock.npos) {
-      throw Error(Code::invalid_argument, "no lock has an empty name, or one with a line end");
-    }
-    load_attribute(table, fd, file);
-    beside = load_sidecar(table, file);
-    FenceMarks& marks = table[std::string(lock)];
-    const FenceMarks before = marks;
-    admit_token(marks, lock, token, mode);
-    raised = marks != before;
-  }
-};
-
-// Where the marks go: to the attribute of `fd` if they may and can, else beside the file.
-void store(const Marked& marked, int fd, const std::string& file, FileFence::Marks where) {
-  const std::string text = text_of(marked.table);
-  const bool beside =
-      where == FileFence::Marks::sidecar || (where == FileFence::Marks::automatic && marked.beside);
-  if (!beside && set_attribute(fd, text, file)) return sync(fd, file);
-  if (where == FileFence::Marks::attribute) {
-    throw Error(Code::unsupported, "the file system of '" + file +
-                                       "' has no room for its marks in an attribute: keep them "
-                                       "in a sidecar");
-  }
-  store_sidecar(text, file);
+// nullopt: errno says why not.
+std::optional<std::string> get_attribute(int fd, const char* name) {
+  std::string value(kMostAttributeBytes, '\0');
+  const ssize_t got = fgetxattr(fd, name, value.data(), value.size());
+  if (got < 0) return std::nullopt;
+  value.resize(static_cast<size_t>(got));
+  return value;
 }
 
-// A file beside another one that takes its place, or goes when it didn't.
+void copy_attribute(int from, int to, const char* name) {
+  if (const auto value = get_attribute(from, name)) {
+    fsetxattr(to, name, value->data(), value->size(), 0);
+  }
+}
+
+// Those of users and the security label, as far as the caller may set them. Others, such as
+// capabilities and checksums, are true only of the old contents.
+void copy_attributes(int from, int to) {
+  std::string names(kMostAttributeBytes, '\0');
+  const ssize_t size = flistxattr(from, names.data(), names.size());
+  for (ssize_t at = 0; at < size;) {
+    const std::string name = names.c_str() + at;
+    if ((name.starts_with("user.") && name != kAttribute) || name == "security.selinux") {
+      copy_attribute(from, to, name.c_str());
+    }
+    at += static_cast<ssize_t>(name.size()) + 1;
+  }
+}
+
+enum class Copy { file, sidecar };
+
+// Gives `to` the owner, group, access list and mode of `from`. Only root can give a file away: any
+// other user keeps it, and passes on the group if the user is a member.
+void copy_access(int from, int to, const std::string& name, Copy what) {
+  const struct stat old = look_at(from, name);
+  mode_t mode = old.st_mode & (what == Copy::file ? 07777 : 0666);
+  if (fchown(to, old.st_uid, old.st_gid) != 0) {
+    std::ignore = fchown(to, static_cast<uid_t>(-1), old.st_gid);
+    mode &= 0777;                             // set-user-ID would now mean another user
+    if (what == Copy::sidecar) mode |= 0444;  // the file's owner must be able to read the marks
+  }
+  fremovexattr(to, kAccessList);  // the directory's default
+  copy_attribute(from, to, kAccessList);
+  // File systems without modes, such as FAT, refuse.
+  if (fchmod(to, mode) != 0 && errno != EPERM && errno != ENOTSUP) fail("set the mode of", name);
+}
+
+// A new file beside `file`. It is removed again unless it takes the place of another one.
 class Replacement {
  public:
-  explicit Replacement(const std::string& file) : name_(file + ".XXXXXX") {
-    fd_ = mkostemp(name_.data(), O_CLOEXEC);
-    if (fd_ < 0) fail("create a file beside", file);
-  }
+  // The descriptor joins this group of FileLocks. If fd() is negative, errno says why.
+  Replacement(int group, const std::string& file)
+      : name_(file + ".XXXXXX"),
+        fd_(FileLocks::open_in(group, [&] { return mkostemp(name_.data(), O_CLOEXEC); })) {}
   Replacement(const Replacement&) = delete;
   Replacement& operator=(const Replacement&) = delete;
   ~Replacement() {
-    if (!placed_) unlink(name_.c_str());
-    close(fd_);
+    if (fd_ >= 0 && !placed_) unlink(name_.c_str());
   }
   int fd() const { return fd_; }
   const std::string& name() const { return name_; }
-  void take_over_mode(int old) {
-    struct stat known {};
-    if (fstat(old, &known) != 0 || fchmod(fd_, known.st_mode & 07777) != 0) {
-      fail("set the mode of", name_);
-    }
-  }
-  void place(const std::string& file) {
-    rename_durably(name_, file);
-    placed_ = true;
+  // false: errno says why not.
+  bool place(const std::string& file) {
+    placed_ = rename(name_.c_str(), file.c_str()) == 0;
+    if (placed_) sync_name(fd_, file);
+    return placed_;
   }
 
  private:
@@ -267,49 +242,238 @@ class Replacement {
   bool placed_ = false;
 };
 
-}  // namespace
+// -- a file and its marks -------------------------------------------------------------------------
 
-FileFence::FileFence(const std::string& file, Marks marks) : marks_(marks) {
-  if (file.empty()) throw Error(Code::invalid_argument, "a file fence needs the path of a file");
-  // What a symbolic link names is what is guarded and replaced, also after a chdir().
-  std::error_code error;
-  file_ = std::filesystem::weakly_canonical(file, error).string();
-  if (error) {
-    errno = error.value();
+struct FenceRequest {
+  std::string_view lock;
+  uint64_t token;
+  Mode mode;
+
+  void apply(MarkTable& table) const { admit_token(table[std::string(lock)], lock, token, mode); }
+  // Before any file is made.
+  void check() const {
+    if (lock.empty() || lock.find('\n') != lock.npos) {
+      throw Error(Code::invalid_argument, "no lock has an empty name, or one with a line end");
+    }
+    MarkTable none;
+    apply(none);
+  }
+};
+
+// A file and its sidecar, locked until their group of FileLocks is closed.
+class MarkedFile {
+ public:
+  // Waits for the locks and raises the marks in memory, or throws `fenced`.
+  MarkedFile(int group, const std::string& file, FileFence::Marks where,
+             const FenceRequest& request)
+      : group_(group), file_(file), sidecar_(file + ".fence"), where_(where) {
+    while (!lock_both(request)) FileLocks::close_in(group_);
+    load_attribute();
+    load_sidecar();
+    try {
+      request.apply(table_);
+    } catch (const Error&) {
+      take_over_attribute();
+      throw;
+    }
+  }
+
+  int fd() const { return fd_; }
+
+  // Makes the marks durable. `fd` is the file's, or that of the file which is about to replace it.
+  void store(int fd) {
+    const std::string text = text_of(table_);
+    if (text.size() > kMostMarkBytes) {
+      throw Error(Code::resource_exhausted, "'" + file_ + "' would have more than 1 MiB of marks");
+    }
+    const bool beside = where_ != FileFence::Marks::attribute && store_sidecar(text);
+    const bool on_file = where_ != FileFence::Marks::sidecar && store_attribute(fd, text, beside);
+    if (beside || on_file) return;
+    if (where_ != FileFence::Marks::attribute) {
+      errno = sidecar_error_;
+      fail("write", sidecar_);
+    }
+    if (errno != ENOTSUP && errno != E2BIG && errno != ERANGE && errno != ENOSPC) {
+      fail("mark", file_);
+    }
+    throw Error(Code::unsupported, "the file system of '" + file_ +
+                                       "' has no room for its marks in an attribute: keep them "
+                                       "in a sidecar");
+  }
+
+ private:
+  int open_own(const std::string& name, int flags, mode_t mode = 0) const {
+    return FileLocks::open_in(group_, [&] { return open(name.c_str(), flags | O_CLOEXEC, mode); });
+  }
+
+  // false: the file was replaced meanwhile.
+  bool lock_both(const FenceRequest& request) {
+    fd_ = open_own(file_, O_RDWR);
+    if (fd_ < 0 && errno == ENOENT) {
+      // A former holder must not bring back a file that was removed.
+      lock_sidecar(false);
+      load_sidecar();
+      MarkTable seen = std::exchange(table_, {});
+      request.apply(seen);
+      FileLocks::close_in(group_);
+      fd_ = open_own(file_, O_RDWR | O_CREAT, 0666);
+    }
+    if (fd_ < 0) fail("open", file_);
+    wait_for_flock(fd_, file_);
+    if (!is_still(fd_, file_)) return false;
+    lock_sidecar(where_ != FileFence::Marks::attribute);
+    return is_still(fd_, file_);
+  }
+
+  void lock_sidecar(bool create) {
+    while ((sidecar_fd_ = open_sidecar(create)) >= 0) {
+      wait_for_flock(sidecar_fd_, sidecar_);
+      if (is_still(sidecar_fd_, sidecar_)) return;
+      FileLocks::close_in(group_, sidecar_fd_);
+    }
+  }
+
+  // -1: there is none. It follows no link, since root may write it in another user's directory.
+  int open_sidecar(bool create) {
+    for (;;) {
+      int fd = open_own(sidecar_, O_RDWR | O_NOFOLLOW);
+      sidecar_error_ = fd < 0 ? errno : 0;
+      if (fd < 0 && not_allowed()) fd = open_own(sidecar_, O_RDONLY | O_NOFOLLOW);
+      if (fd >= 0) return fd;
+      if (errno != ENOENT && errno != ENAMETOOLONG) fail("open", sidecar_);
+      if (!create) return -1;
+      fd = open_own(sidecar_, O_RDWR | O_CREAT | O_EXCL, 0600);
+      sidecar_error_ = fd < 0 ? errno : 0;
+      if (fd >= 0) copy_access(fd_, fd, sidecar_, Copy::sidecar);
+      if (fd >= 0 || not_allowed()) return fd;
+      if (errno != EEXIST) fail("create", sidecar_);
+    }
+  }
+
+  void load_attribute() {
+    const auto text = get_attribute(fd_, kAttribute);
+    if (!text && errno != ENODATA && errno != ENOTSUP) fail("read the marks of", file_);
+    in_attribute_ = text.value_or("");
+    add_text(table_, in_attribute_, "the attribute user.holdfast.fence of '" + file_ + "'");
+  }
+
+  void load_sidecar() {
+    in_sidecar_ = sidecar_fd_ < 0 ? "" : read_all(sidecar_fd_, sidecar_);
+    add_text(table_, in_sidecar_, "'" + sidecar_ + "'");
+  }
+
+  // After a refusal: the marks that refused must outlive the file too.
+  void take_over_attribute() {
+    try {
+      if (where_ != FileFence::Marks::attribute) store_sidecar(text_of(table_));
+    } catch (const Error&) {
+      // The caller needs to hear of the refusal. The next admission tries again.
+    }
+  }
+
+  // false: errno says why not.
+  bool store_attribute(int fd, const std::string& text, bool beside) {
+    if (fd == fd_ && text == in_attribute_) return true;
+    if (fsetxattr(fd, kAttribute, text.data(), text.size(), 0) != 0) return false;
+    sync(fd, file_);
+    if (!beside) sync_name(fd, file_);  // the file may be new
+    return true;
+  }
+
+  // false: sidecar_error_ says why not.
+  bool store_sidecar(const std::string& text) {
+    if (sidecar_fd_ < 0) return false;
+    if (text == in_sidecar_ || replace_sidecar(text)) return true;
+    if (sidecar_error_ != 0) return false;
+    // This user may write the sidecar, and not its directory.
+    if (lseek(sidecar_fd_, 0, SEEK_SET) != 0) fail("write", sidecar_);
+    write_all(sidecar_fd_, text, sidecar_);
+    if (ftruncate(sidecar_fd_, static_cast<off_t>(text.size())) != 0) fail("write", sidecar_);
+    sync(sidecar_fd_, sidecar_);
+    return true;
+  }
+
+  // false: the directory doesn't allow it.
+  bool replace_sidecar(const std::string& text) const {
+    Replacement fresh(group_, file_);
+    if (fresh.fd() >= 0) {
+      wait_for_flock(fresh.fd(), fresh.name());
+      write_all(fresh.fd(), text, fresh.name());
+      copy_access(fd_, fresh.fd(), fresh.name(), Copy::sidecar);
+      sync(fresh.fd(), fresh.name());
+      if (fresh.place(sidecar_)) return true;
+    }
+    if (!not_allowed()) fail("replace", sidecar_);
+    return false;
+  }
+
+  const int group_;
+  const std::string file_, sidecar_;
+  const FileFence::Marks where_;
+  int fd_ = -1;
+  int sidecar_fd_ = -1;    // -1: there is no sidecar
+  int sidecar_error_ = 0;  // why the sidecar could not be opened for writing
+  MarkTable table_;
+  std::string in_attribute_, in_sidecar_;  // as they were read
+};
+
+// The file that a path leads to, also after a chdir(), and also if it isn't there yet.
+std::string resolved(const std::string& file) {
+  namespace fs = std::filesystem;
+  try {
+    fs::path path = fs::weakly_canonical(fs::absolute(file));
+    // A link is left over if its target is missing.
+    for (int links = 0; links < kMostLinks && fs::is_symlink(path); ++links) {
+      path = fs::weakly_canonical(path.parent_path() / fs::read_symlink(path));
+    }
+    return path.string();
+  } catch (const fs::filesystem_error& error) {
+    errno = error.code().value();
     fail("resolve", file);
   }
 }
 
-FileFence::Admitted::Admitted(Admitted&& other) noexcept : fd_(std::exchange(other.fd_, -1)) {}
+}  // namespace
+
+FileFence::FileFence(const std::string& file, Marks marks) : marks_(marks) {
+  if (file.empty()) throw Error(Code::invalid_argument, "a file fence needs the path of a file");
+  file_ = resolved(file);
+}
+
+FileFence::Admitted::Admitted(Admitted&& other) noexcept
+    : group_(std::exchange(other.group_, -1)) {}
 FileFence::Admitted& FileFence::Admitted::operator=(Admitted&& other) noexcept {
-  std::swap(fd_, other.fd_);
+  const Admitted ended(std::exchange(group_, std::exchange(other.group_, -1)));
   return *this;
 }
 FileFence::Admitted::~Admitted() {
-  if (fd_ < 0) return;
-  // By its name: a child process that was forked meanwhile has the descriptor too.
-  flock(fd_, LOCK_UN);
-  close(fd_);
+  if (group_ >= 0) FileLocks::close_in(group_);
 }
 
 FileFence::Admitted FileFence::admit(std::string_view lock, uint64_t token, Mode mode) const {
-  Admitted admitted(open_locked(file_));
-  const Marked marked(admitted.fd_, file_, lock, token, mode);
-  if (marked.raised) store(marked, admitted.fd_, file_, marks_);
+  const FenceRequest request{lock, token, mode};
+  request.check();
+  Admitted admitted(FileLocks::new_group());
+  MarkedFile marked(admitted.group_, file_, marks_, request);
+  marked.store(marked.fd());
   return admitted;
 }
 
 void FileFence::replace(std::string_view lock, uint64_t token, std::string_view bytes,
                         Mode mode) const {
-  Replacement fresh(file_);
+  const FenceRequest request{lock, token, mode};
+  request.check();
+  const Admitted admitted(FileLocks::new_group()), of_fresh(FileLocks::new_group());
+  Replacement fresh(of_fresh.group_, file_);
+  if (fresh.fd() < 0) fail("create a file beside", file_);
   write_all(fresh.fd(), bytes, fresh.name());
   sync(fresh.fd(), fresh.name());
-  const Admitted admitted(open_locked(file_));
-  const Marked marked(admitted.fd_, file_, lock, token, mode);
-  fresh.take_over_mode(admitted.fd_);
-  // Always: the new file has no attribute yet.
-  store(marked, fresh.fd(), file_, marks_);
-  fresh.place(file_);
+  MarkedFile marked(admitted.group_, file_, marks_, request);
+  marked.store(fresh.fd());
+  copy_attributes(marked.fd(), fresh.fd());
+  copy_access(marked.fd(), fresh.fd(), fresh.name(), Copy::file);
+  sync(fresh.fd(), fresh.name());
+  if (!fresh.place(file_)) fail("rename a new file to", file_);
 }
 
 }  // namespace holdfast

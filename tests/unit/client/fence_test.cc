@@ -1,8 +1,11 @@
 // Fences: the rule, and that marks on files and in databases hold it over processes and crashes.
 #include <doctest/doctest.h>
+#include <fcntl.h>
 #include <holdfast/holdfast.h>
 #include <holdfast/sqlite_fence.h>
+#include <sys/file.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
@@ -64,6 +67,32 @@ bool attributes_work() {
   return setxattr(directory.file().c_str(), "user.holdfast.probe", "1", 1, 0) == 0;
 }
 
+bool is_locked(const std::string& file) {
+  const int fd = open(file.c_str(), O_RDONLY | O_CLOEXEC);
+  const bool locked = flock(fd, LOCK_EX | LOCK_NB) != 0;
+  close(fd);
+  return locked;
+}
+
+template <class Token>
+constexpr bool kSomeFenceTakes = requires(holdfast::Fence fence, Token token) {
+  fence.admit("a", token);
+}
+|| requires(holdfast::SqliteFence fence, Token token) {
+  fence.admit("a", token);
+}
+|| requires(FileFence fence, Token token) {
+  fence.admit("a", token);
+}
+|| requires(FileFence fence, Token token) {
+  fence.replace("a", token, "");
+}
+|| requires(holdfast::FenceMarks marks, Token token) {
+  holdfast::admit_token(marks, "a", token);
+};
+// A double rounds tokens above 2^53.
+static_assert(kSomeFenceTakes<int> && !kSomeFenceTakes<double> && !kSomeFenceTakes<float>);
+
 struct Connection {
   explicit Connection(const std::string& file) { REQUIRE(sqlite3_open(file.c_str(), &raw) == 0); }
   ~Connection() { sqlite3_close(raw); }
@@ -87,6 +116,7 @@ TEST_CASE("fence: an older token is refused if a newer one came in a conflicting
   CHECK_FALSE(admit(3, Mode::null));
   CHECK(admit(0, Mode::exclusive) == Code::invalid_argument);
   CHECK(admit(uint64_t{1} << 63, Mode::exclusive) == Code::invalid_argument);
+  CHECK(admit(9, static_cast<Mode>(6)) == Code::invalid_argument);
   // A refusal leaves no mark.
   CHECK(marks == holdfast::FenceMarks{3, 0, 0, 7, 0, 8});
 }
@@ -107,16 +137,17 @@ TEST_CASE("fence: a file's marks outlive the process, wherever they are kept") {
   }
 }
 
-TEST_CASE("fence: marks are in the attribute where the file system has any") {
+TEST_CASE("fence: marks are in the attribute alone on request, where there are attributes") {
   if (!attributes_work()) {
     MESSAGE("the file system of temporary files has no user attributes: only sidecars are tested");
     return;
   }
   const Directory directory;
-  std::ignore = FileFence(directory.file()).admit("a", 9);
+  const FileFence fence(directory.file(), FileFence::Marks::attribute);
+  std::ignore = fence.admit("a", 9);
   CHECK(has_attribute(directory.file()));
   CHECK(directory.files() == 1);
-  FileFence(directory.file()).replace("a", 10, "new");
+  fence.replace("a", 10, "new");
   CHECK(has_attribute(directory.file()));
   CHECK(directory.files() == 1);
   CHECK(refusal([&] { std::ignore = FileFence(directory.file()).admit("a", 9); }) == Code::fenced);
@@ -234,4 +265,61 @@ TEST_CASE("fence: a database that somebody else writes is unavailable, not passe
   CHECK(refusal([&] { second.admit("a", 8); }) == Code::unavailable);
   two.run("ROLLBACK");
   one.run("COMMIT");
+}
+
+TEST_CASE("fence: the greater mark counts where a database has one mode under two names") {
+  for (const char* rows : {"('a', 'shared', 40), ('a', 'protected-read', 50)",
+                           "('a', 'shared', 50), ('a', 'protected-read', 40)"}) {
+    Connection connection(":memory:");
+    holdfast::SqliteFence fence(connection.raw);
+    connection.run((std::string("BEGIN; INSERT INTO holdfast_fence VALUES ") + rows).c_str());
+    CHECK(refusal([&] { fence.admit("a", 45); }) == Code::fenced);
+    // Older programs read only the row "shared", so an admission brings that one up to date.
+    fence.admit("a", 45, Mode::shared);
+    connection.run("DELETE FROM holdfast_fence WHERE mode = 'protected-read'");
+    CHECK(refusal([&] { fence.admit("a", 49); }) == Code::fenced);
+  }
+}
+
+TEST_CASE("fence: a mark in a database that is no number lets nobody pass") {
+  Connection connection(":memory:");
+  holdfast::SqliteFence fence(connection.raw);
+  connection.run("BEGIN; INSERT INTO holdfast_fence VALUES ('a', 'exclusive', x'09')");
+  CHECK(refusal([&] { fence.admit("a", 5); }) == Code::internal);
+}
+
+TEST_CASE("fence: its table comes back after the transaction that made it was rolled back") {
+  Connection connection(":memory:");
+  connection.run("BEGIN");
+  holdfast::SqliteFence fence(connection.raw);
+  connection.run("ROLLBACK; BEGIN");
+  fence.admit("a", 9);
+  CHECK(refusal([&] { fence.admit("a", 8); }) == Code::fenced);
+}
+
+TEST_CASE("fence: a forked child neither ends its parent's admission nor closes its own files") {
+  const Directory directory;
+  std::optional admitted = FileFence(directory.file()).admit("a", 5);
+  const pid_t child = fork();
+  if (child == 0) {
+    // These files get the numbers that the admission's files had.
+    const int one = open("/dev/null", O_RDONLY), two = open("/dev/null", O_RDONLY);
+    admitted.reset();
+    _exit(fcntl(one, F_GETFD) < 0 || fcntl(two, F_GETFD) < 0);
+  }
+  int status = -1;
+  REQUIRE(waitpid(child, &status, 0) == child);
+  CHECK(status == 0);
+  CHECK(is_locked(directory.file()));
+  admitted.reset();
+  CHECK_FALSE(is_locked(directory.file()));
+}
+
+TEST_CASE("fence: an admission ends when another one is assigned to it") {
+  const Directory directory;
+  auto first = FileFence(directory.file("one")).admit("a", 5);
+  auto second = FileFence(directory.file("two")).admit("a", 5);
+  first = std::move(second);
+  CHECK_FALSE(is_locked(directory.file("one")));
+  CHECK(is_locked(directory.file("two")));
 }

@@ -7,11 +7,15 @@
 // compare with each other, so a resource that several locks guard is asked for each of them.
 //
 //   Fence         in memory: for a resource that ends with the process
-//   FileFence     beside a file, or on it: for files that several processes of one machine write
+//   FileFence     beside a file and on it: for files that several processes of one machine write
 //   SqliteFence   in a table, in the transaction that it guards: <holdfast/sqlite_fence.h>
+//
+// No fence takes a floating-point number for a token: above 2^53 it is rounded, and an old token
+// could pass for a new one.
 #pragma once
 
 #include <array>
+#include <concepts>
 #include <cstdint>
 #include <memory>
 #include <string>
@@ -28,8 +32,11 @@ using FenceMarks = std::array<uint64_t, 6>;
 // invalid_argument: `token` is 0 or above 2^63 - 1, which no grant has.
 HOLDFAST_API void admit_token(FenceMarks& marks, std::string_view lock, uint64_t token,
                               Mode mode = Mode::exclusive);
+void admit_token(FenceMarks&, std::string_view, std::floating_point auto,
+                 Mode = Mode::exclusive) = delete;
 
-// In memory: it forgets when its process ends, and is usable from several threads.
+// In memory: it forgets when its process ends, and is usable from several threads. A forked child
+// has a copy of its own.
 class HOLDFAST_API Fence {
  public:
   Fence();
@@ -37,6 +44,7 @@ class HOLDFAST_API Fence {
   Fence(const Fence&) = delete;
   Fence& operator=(const Fence&) = delete;
   void admit(std::string_view lock, uint64_t token, Mode mode = Mode::exclusive);  // fenced
+  void admit(std::string_view, std::floating_point auto, Mode = Mode::exclusive) = delete;
 
  private:
   struct State;
@@ -45,18 +53,22 @@ class HOLDFAST_API Fence {
 
 // Guards a file that several processes write: `file` stays locked (flock) from the look at its
 // marks until the write is done, so that no write of a former holder lands after a newer one's.
-// The marks are durable before a write begins. They live in the extended attribute
-// "user.holdfast.fence" of the file, or, where the file system has none, in a file beside it, named
-// `file`.fence. Usable from several threads; every process must use a fence, and a file system
-// whose flock() reaches all of them.
+// The marks are durable before a write begins. Usable from several threads; every process must use
+// a fence, and a file system whose flock() reaches all of them.
 class HOLDFAST_API FileFence {
  public:
-  enum class Marks { automatic, attribute, sidecar };
+  // Where marks are written. They are read from both places in any case.
+  enum class Marks {
+    automatic,  // both places, or the only one that the caller can write
+    attribute,  // "user.holdfast.fence" on the file: lost when another program replaces the file
+    sidecar,    // `file`.fence, with the owner and the permissions of the file
+  };
 
   // A file that isn't there comes to be, empty, at the first admission.
   explicit FileFence(const std::string& file, Marks marks = Marks::automatic);
 
-  // While it lives nobody else is admitted to the file: write, then let it go.
+  // While it lives nobody else is admitted to the file: write, then let it go. It belongs to
+  // its process: the copy in a forked child admits to nothing, and its end has no effect.
   class HOLDFAST_API Admitted {
    public:
     Admitted(Admitted&& other) noexcept;
@@ -65,20 +77,24 @@ class HOLDFAST_API FileFence {
 
    private:
     friend class FileFence;
-    explicit Admitted(int fd) : fd_(fd) {}
-    int fd_;
+    explicit Admitted(int group) : group_(group) {}
+    int group_;  // of the descriptors that hold the locks; -1: none
   };
-  // Waits for who was admitted before and isn't done. Errors: fenced; permission_denied;
-  // invalid_argument (no such directory, a lock name with a line end); internal (the file system's,
-  // or marks that can't be read). Whoever renames a new file to this one must not leave the
-  // attribute behind: replace() doesn't.
+  // Waits until the previous admission has ended, also one of the calling thread. Errors: fenced;
+  // permission_denied; invalid_argument (no such directory, a lock name with a line end);
+  // resource_exhausted (a full disk); internal (the file system's, or marks that can't be read).
   [[nodiscard]] Admitted admit(std::string_view lock, uint64_t token,
                                Mode mode = Mode::exclusive) const;
+  void admit(std::string_view, std::floating_point auto, Mode = Mode::exclusive) const = delete;
 
   // Puts a file with these bytes in the place of `file`, whole or not at all, durable when it
-  // returns. It keeps the mode of the old one. The old one is locked only while they change places.
+  // returns. It keeps the owner, group, mode, access list and user attributes of the old one. Only
+  // root can give a file away: any other caller becomes its owner. The old file is locked only
+  // while the two change places.
   void replace(std::string_view lock, uint64_t token, std::string_view bytes,
                Mode mode = Mode::exclusive) const;
+  void replace(std::string_view, std::floating_point auto, std::string_view,
+               Mode = Mode::exclusive) const = delete;
 
  private:
   std::string file_;

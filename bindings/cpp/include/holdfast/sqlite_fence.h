@@ -5,6 +5,8 @@
 
 #include <sqlite3.h>
 
+#include <algorithm>
+#include <concepts>
 #include <memory>
 #include <optional>
 #include <string>
@@ -20,11 +22,7 @@ namespace holdfast {
 class SqliteFence {
  public:
   // Makes the table holdfast_fence, if there is none. Errors: internal, with SQLite's message.
-  explicit SqliteFence(sqlite3* database) : database_(database) {
-    step(
-        "CREATE TABLE IF NOT EXISTS holdfast_fence (lock TEXT NOT NULL, mode TEXT NOT NULL, "
-        "token INTEGER NOT NULL, PRIMARY KEY (lock, mode)) WITHOUT ROWID");
-  }
+  explicit SqliteFence(sqlite3* database) : database_(database) { make_table(); }
 
   // A part of the caller's transaction: roll it back if this throws. Errors: fenced;
   // invalid_argument: no transaction is open, so nothing would bind the mark to the write;
@@ -34,13 +32,21 @@ class SqliteFence {
       throw Error(Code::invalid_argument,
                   "a fence's mark belongs to a transaction: BEGIN IMMEDIATE first");
     }
-    FenceMarks marks = load(lock);
-    const FenceMarks before = marks;
+    make_table();  // a rollback may have undone the constructor's
+    auto [marks, under_own_name] = load(lock);
     admit_token(marks, lock, token, mode);
-    if (marks != before) store(lock, token, mode);
+    const auto index = static_cast<size_t>(mode);
+    if (marks[index] != under_own_name[index]) store(lock, marks[index], mode);
   }
+  void admit(std::string_view, std::floating_point auto, Mode = Mode::exclusive) = delete;
 
  private:
+  // Older Python programs write the shared mode also as "protected-read", and older C++ programs
+  // miss that row. So the greater row counts, and an admission copies it to the row "shared".
+  struct Loaded {
+    FenceMarks marks{};
+    FenceMarks under_own_name{};
+  };
   struct Finalize {
     void operator()(sqlite3_stmt* statement) const { sqlite3_finalize(statement); }
   };
@@ -51,7 +57,6 @@ class SqliteFence {
     check(sqlite3_prepare_v2(database_, sql, -1, &statement, nullptr));
     return Statement(statement);
   }
-  void step(const char* sql) { run(prepare(sql)); }
   bool run(const Statement& statement) {
     const int result = sqlite3_step(statement.get());
     if (result != SQLITE_ROW && result != SQLITE_DONE) check(result);
@@ -64,22 +69,34 @@ class SqliteFence {
                 std::string("the fence's database: ") + sqlite3_errmsg(database_));
   }
   void bind(const Statement& statement, int column, std::string_view text) {
-    check(sqlite3_bind_text(statement.get(), column, text.data(), static_cast<int>(text.size()),
-                            SQLITE_TRANSIENT));
+    check(sqlite3_bind_text(statement.get(), column, text.empty() ? "" : text.data(),
+                            static_cast<int>(text.size()), SQLITE_TRANSIENT));
   }
 
-  FenceMarks load(std::string_view lock) {
-    FenceMarks marks{};
+  void make_table() {
+    run(prepare(
+        "CREATE TABLE IF NOT EXISTS holdfast_fence (lock TEXT NOT NULL, mode TEXT NOT NULL, "
+        "token INTEGER NOT NULL, PRIMARY KEY (lock, mode)) WITHOUT ROWID"));
+  }
+  Loaded load(std::string_view lock) {
+    Loaded loaded;
     const Statement rows = prepare("SELECT mode, token FROM holdfast_fence WHERE lock = ?");
     bind(rows, 1, lock);
     while (run(rows)) {
       const auto* name = reinterpret_cast<const char*>(sqlite3_column_text(rows.get(), 0));
       const std::optional<Mode> mode = mode_named(name);
       if (!mode) throw Error(Code::internal, std::string("the fence knows no mode '") + name + "'");
-      marks[static_cast<size_t>(*mode)] =
-          static_cast<uint64_t>(sqlite3_column_int64(rows.get(), 1));
+      const int type = sqlite3_column_type(rows.get(), 1);
+      if (type != SQLITE_INTEGER && type != SQLITE_FLOAT) {
+        throw Error(Code::internal, "the table holdfast_fence is damaged: a mark of '" +
+                                        std::string(lock) + "' is no number");
+      }
+      const auto token = static_cast<uint64_t>(sqlite3_column_int64(rows.get(), 1));
+      const auto index = static_cast<size_t>(*mode);
+      loaded.marks[index] = std::max(loaded.marks[index], token);
+      if (mode_name(*mode) == name) loaded.under_own_name[index] = token;
     }
-    return marks;
+    return loaded;
   }
   void store(std::string_view lock, uint64_t token, Mode mode) {
     const Statement mark = prepare("INSERT OR REPLACE INTO holdfast_fence VALUES (?, ?, ?)");

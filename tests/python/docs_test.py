@@ -1,0 +1,43 @@
+"""The examples in docstrings and on the pages about Python and fences run as they are written."""
+
+import doctest
+import pathlib
+import re
+import subprocess
+
+import pytest
+
+import holdfast
+from conftest import PACKAGE
+
+DOCS = pathlib.Path(__file__).resolve().parents[2] / "docs"
+WITH_EXAMPLES = ["Fence", "FileFence", "SqliteFence"]
+PAGES = ["fences.md"]
+
+
+@pytest.mark.parametrize("documented", WITH_EXAMPLES)
+def test_the_example_in_a_docstring_runs(documented, daemons, session, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("HOLDFAST_ENDPOINTS", daemons.endpoints)
+    names = {"holdfast": holdfast, "session": session}
+    example = doctest.DocTestParser().get_doctest(getattr(holdfast, documented).__doc__, names,
+                                                  documented, None, 0)
+    failed, tried = doctest.DocTestRunner(verbose=False).run(example)
+    assert tried and not failed
+
+
+def blocks():
+    for page in PAGES:
+        found = re.findall(r"^```python\n(.*?)^```$", (DOCS / page).read_text(), re.M | re.S)
+        assert found, page
+        yield from (pytest.param(block, id=f"{page}-{n}") for n, block in enumerate(found, 1))
+
+
+@pytest.mark.parametrize("block", blocks())
+def test_the_example_on_a_page_runs(block, daemons, tmp_path):
+    (tmp_path / "example.py").write_text(block)
+    done = subprocess.run(
+        ["/usr/bin/python3", "-B", "example.py"], cwd=tmp_path, capture_output=True, text=True,
+        env={"PYTHONPATH": str(PACKAGE), "HOLDFAST_ENDPOINTS": daemons.endpoints}, timeout=100,
+        check=False)
+    assert (done.returncode, done.stderr) == (0, ""), done.stdout
