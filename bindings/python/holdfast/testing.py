@@ -1,0 +1,282 @@
+"""Real daemons for the tests of programs that use Holdfast.
+
+>>> from holdfast.testing import LocalCell
+>>> with LocalCell(nodes=1) as local, holdfast.connect(local.endpoints) as cell:
+...     session = cell.session()
+...     grant = session.lock("ledger").acquire()
+...     local.expire(session)
+...     grant.held
+False
+
+Under pytest, the fixtures `holdfast_cell` and `holdfast_cell3` give a LocalCell of one or three
+nodes, and point $HOLDFAST_ENDPOINTS at it.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import inspect
+import json
+import os
+import pathlib
+import secrets
+import shutil
+import signal
+import socket
+import subprocess
+import tempfile
+import time
+import warnings
+from collections.abc import Callable
+
+import holdfast
+from holdfast._sockets import connections_of, hang_up
+
+__all__ = ["LocalCell"]
+
+_PATIENCE = 60.0  # seconds; test machines can be very busy
+_MOST_NODES = 7
+# Leads the daemons' process group. Its input ends with the test process, however that one ends.
+# The kernel then sends SIGHUP to the group if one of the daemons is paused.
+_CLEANER = 'trap "" HUP; read -r _; rm -rf -- "$0"; kill -KILL 0'
+
+
+class LocalCell:
+    """A cell of daemons on this machine. It has a leader when the constructor returns.
+
+    Nodes are numbered from 1. Each cell has a loopback address and a temporary directory of its
+    own, and ignores the machine's configuration. close(), or the end of `with`, kills the daemons
+    and removes their data. So does the end of this process.
+
+    >>> with LocalCell(nodes=3) as local:
+    ...     first = local.wait_leader()
+    ...     local.kill(first)
+    ...     local.wait_leader() != first
+    True
+    """
+
+    def __init__(self, nodes: int = 3) -> None:
+        if not isinstance(nodes, int) or not 1 <= nodes <= _MOST_NODES:
+            raise holdfast.InvalidArgument(f"a cell has 1 to {_MOST_NODES} nodes, not {nodes!r}")
+        self._holdfastd = _program("holdfastd", "daemon")
+        self._pid = os.getpid()
+        self._addresses = dict(enumerate(_free_addresses(nodes), 1))
+        self._daemons: dict[int, subprocess.Popen[bytes]] = {}
+        self._paused: set[int] = set()
+        self._directory = pathlib.Path(tempfile.mkdtemp(prefix="holdfast-cell-"))
+        self._cleaner = subprocess.Popen(
+            ["/bin/sh", "-c", _CLEANER, self._directory], stdin=subprocess.PIPE,
+            stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, process_group=0)
+        try:
+            (self._directory / "empty.toml").touch()
+            for node in self._addresses:
+                self.start(node)
+            self.wait_leader()
+        except BaseException:
+            self.close()
+            raise
+
+    @property
+    def endpoints(self) -> str:
+        """The addresses of all nodes, in their order, as holdfast.connect() takes them."""
+        return ",".join(map(self._endpoint, self._addresses))
+
+    def leader(self) -> int | None:
+        """The node that leads now; None during an election, and without a majority."""
+        awake = [node for node in self._addresses if self._runs(node) and node not in self._paused]
+        if 2 * len(awake) <= len(self._addresses):
+            return None
+        with (contextlib.suppress(holdfast.Unavailable, holdfast.Timeout),
+              holdfast.connect(map(self._endpoint, awake), timeout=2.0) as cell):
+            leader = cell.status().leader
+            return leader if leader in awake else None
+        return None
+
+    def wait_leader(self, timeout: float = _PATIENCE) -> int:
+        """Waits until a node leads, and returns it. Unavailable: none did in time."""
+        return self._wait(self.leader, "no node leads", timeout)
+
+    def log(self, node: int) -> str:
+        """What this node has logged so far, over all its starts."""
+        self._check(node)
+        return (self._directory / f"{node}.log").read_text(errors="replace")
+
+    # -- faults ------------------------------------------------------------------------------------
+
+    def kill(self, node: int) -> None:
+        """Ends the node with SIGKILL, if it runs. Its data stays."""
+        self._check(node)
+        self._paused.discard(node)
+        if daemon := self._daemons.pop(node, None):
+            daemon.kill()
+            daemon.wait()
+
+    def start(self, node: int) -> None:
+        """Starts the node, unless it runs, and waits until it takes connections."""
+        self._check(node)
+        if self._runs(node):
+            return
+        founders = ",".join(f"{each}={self._endpoint(each)}" for each in self._addresses)
+        with open(self._directory / f"{node}.log", "ab") as log:
+            self._daemons[node] = subprocess.Popen(
+                [self._holdfastd, "--config", "empty.toml", "--id", str(node), "--cluster",
+                 founders, "--listen", self._endpoint(node), "--data-dir", str(node)],
+                cwd=self._directory, env=_environment(), stdin=subprocess.DEVNULL, stdout=log,
+                stderr=log, process_group=self._cleaner.pid)
+        self._wait(lambda: _listens(self._addresses[node]), f"node {node} doesn't listen")
+
+    def pause(self, node: int) -> None:
+        """Stops the node with SIGSTOP: its connections stay open, and it answers nothing."""
+        daemon = self._running(node)
+        daemon.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, daemon.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+        self._paused.add(node)
+
+    def resume(self, node: int) -> None:
+        """Lets a paused node go on."""
+        self._running(node).send_signal(signal.SIGCONT)
+        self._paused.discard(node)
+
+    def drop_connections(self, node: int) -> None:
+        """Breaks the connections of all clients to this node. They may connect again at once.
+
+        That takes the right to trace a child process. Without it, as in Docker by default, this
+        warns and breaks only the connections of the calling process.
+        """
+        daemon, address = self._running(node), self._addresses[node]
+        with contextlib.ExitStack() as copies:
+            try:
+                accepted = connections_of(daemon.pid, copies)
+                of_nodes = {local for other in self._addresses if self._runs(other)
+                            for local, _ in connections_of(self._daemons[other].pid, copies)}
+                chosen = [copy for (local, remote), copy in accepted.items()
+                          if local == address and remote not in of_nodes]
+            except OSError as error:
+                warnings.warn(f"only this process's connections are dropped: {error}", stacklevel=2)
+                chosen = [copy for (_, remote), copy in connections_of(os.getpid(), copies).items()
+                          if remote == address]
+            for copy in chosen:
+                hang_up(copy)
+
+    def expire(self, session: holdfast.Session | str) -> None:
+        """Ends a session, or the lease with this id, now and as if its TTL had passed.
+
+        Its locks pass on after its lock-delay, and its keys go. A Session of this process knows of
+        the loss when this returns; any other learns of it at its next renewal. The history shows a
+        closed lease, with this method as the reason.
+        """
+        lease = session if isinstance(session, str) else session.lease
+        reason = "LocalCell.expire()"
+        with holdfast.connect(self.endpoints, timeout=_PATIENCE) as cell:
+            # No lock-delay follows a close, but one follows a forced release.
+            for hold in self._holds_with_delay(cell, lease):
+                with contextlib.suppress(holdfast.NotHeld):
+                    cell.force_release(hold.lock, hold.token, reason)
+        self._lockctl("lease", "close", lease, "--reason", reason)
+        if not isinstance(session, str) and not inspect.iscoroutinefunction(session.renew):
+            with contextlib.suppress(holdfast.LeaseLost):
+                session.renew()
+
+    # -- the end -----------------------------------------------------------------------------------
+
+    def close(self) -> None:
+        """Kills the daemons and removes their data. Twice is fine; a forked child does nothing."""
+        if os.getpid() != self._pid or self._cleaner.returncode is not None:
+            return
+        for node in list(self._daemons):
+            self.kill(node)
+        self._cleaner.communicate(b"\n")
+
+    def __enter__(self) -> LocalCell:
+        return self
+
+    def __exit__(self, *raised: object) -> None:
+        self.close()
+
+    def __repr__(self) -> str:
+        return f"<holdfast.testing.LocalCell at {self.endpoints}>"
+
+    def _endpoint(self, node: int) -> str:
+        return "%s:%d" % self._addresses[node]
+
+    def _check(self, node: int) -> None:
+        if self._cleaner.returncode is not None:
+            raise holdfast.InvalidArgument("this LocalCell is closed")
+        if node not in self._addresses:
+            raise holdfast.InvalidArgument(f"there is no node {node!r}: the nodes are numbered "
+                                           f"from 1 to {len(self._addresses)}")
+
+    def _runs(self, node: int) -> bool:
+        return node in self._daemons and self._daemons[node].poll() is None
+
+    def _running(self, node: int) -> subprocess.Popen[bytes]:
+        self._check(node)
+        if not self._runs(node):
+            raise holdfast.InvalidArgument(f"node {node} doesn't run: start({node}) first")
+        return self._daemons[node]
+
+    def _wait(self, look: Callable[[], int | None], failure: str,
+              timeout: float = _PATIENCE) -> int:
+        deadline = time.monotonic() + timeout
+        while not (found := look()):
+            for node, daemon in self._daemons.items():
+                if daemon.poll() is not None:
+                    raise holdfast.Unavailable(f"node {node} ended with status {daemon.returncode}"
+                                               f":\n{self.log(node)[-2000:]}")
+            if time.monotonic() >= deadline:
+                raise holdfast.Unavailable(f"{failure} after {timeout} s")
+            time.sleep(0.01)
+        return found
+
+    def _holds_with_delay(self, cell: holdfast.Cell, lease: str) -> tuple[holdfast.Hold, ...]:
+        # Only the record has a lease's lock-delay, and it may be a moment behind.
+        while holds := next((each.holds for each in cell.leases() if each.lease == lease), ()):
+            query = f"SELECT lock_delay_ms FROM lease WHERE lease = 0x{lease}"
+            if row := self._lockctl("sql", query):
+                return holds if int(json.loads(row)["lock_delay_ms"]) else ()
+        return ()
+
+    def _lockctl(self, *arguments: str) -> str | None:
+        """Its output; None: the lease isn't there."""
+        done = subprocess.run(
+            [_program("lockctl", "bindings/cli"), "--endpoints", self.endpoints, "--timeout",
+             f"{_PATIENCE:.0f}s", "-o", "json", *arguments],
+            env=_environment(), capture_output=True, text=True, check=False)
+        if done.returncode == 0:
+            return done.stdout
+        if done.returncode == 76:
+            return None
+        error = holdfast.InvalidArgument if done.returncode == 2 else holdfast.Unavailable
+        raise error(f"lockctl {' '.join(arguments)}: {done.stderr.strip()}")
+
+
+def _program(name: str, built_in: str) -> str:
+    """The one that was built or installed with this package, else the one on the PATH."""
+    package = pathlib.Path(__file__).resolve().parent
+    path = [f"{package}/../../../{built_in}", f"{package}/../../../../bin", *os.get_exec_path()]
+    found = shutil.which(name, path=os.pathsep.join(path))
+    if found is None:
+        raise FileNotFoundError(f"a LocalCell needs {name}: install it, or put it on the PATH")
+    return os.path.abspath(found)
+
+
+def _environment() -> dict[str, str]:
+    """Without the settings that are meant for another cell, or for a service manager."""
+    return {name: value for name, value in os.environ.items()
+            if not name.startswith(("HOLDFAST_", "HOLDFASTD_", "NOTIFY_SOCKET", "WATCHDOG_"))}
+
+
+def _free_addresses(count: int) -> list[tuple[str, int]]:
+    """On a host address that nobody else uses, so a port stays free while its node is down."""
+    # Not `random`: tests seed it, and then two test runs would choose the same.
+    host = "127." + ".".join(str(1 + secrets.randbelow(254)) for _ in range(3))
+    with contextlib.ExitStack() as stack:
+        found = [stack.enter_context(socket.create_server((host, 0))).getsockname()
+                 for _ in range(count)]
+    return found
+
+
+def _listens(address: tuple[str, int]) -> bool:
+    with socket.socket() as probe:
+        probe.settimeout(1.0)
+        return probe.connect_ex(address) == 0
