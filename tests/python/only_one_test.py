@@ -1,0 +1,116 @@
+"""@holdfast.only_one: a function that runs in one place at a time."""
+
+import inspect
+
+import pytest
+
+import holdfast
+from holdfast.testing import LocalCell
+
+
+def test_a_call_runs_under_the_lock_and_leaves_no_lease(cell, name):
+    @holdfast.only_one(name, cell=cell)
+    def job(a, *, b):
+        """Its manual."""
+        return a + b, cell.describe(name).holders[0]
+
+    total, holder = job(1, b=2)
+    assert total == 3 and holder.owner.reason.endswith(".job")
+    assert holder.lease not in [lease.lease for lease in cell.leases()]
+    assert (job.__doc__, str(inspect.signature(job))) == ("Its manual.", "(a, *, b)")
+
+
+@pytest.mark.parametrize("wait", [0, 0.1])
+def test_a_call_returns_none_while_the_lock_is_taken(cell, other, name, wait):
+    calls = []
+    with other.lock(name):
+        assert holdfast.only_one(name, wait, cell)(calls.append)("ran") is None
+    assert calls == []
+
+
+@pytest.mark.parametrize("wait", [60, None])
+def test_a_call_may_wait_for_the_lock(cell, other, threads, waits_for, name, wait):
+    with other.lock(name):
+        call = threads(holdfast.only_one(name, wait, cell)(lambda: "ran"))
+        waits_for(name)
+    assert call.result(60) == "ran"
+
+
+def test_an_exception_passes_and_frees_the_lock(cell, name):
+    with pytest.raises(KeyError):
+        holdfast.only_one(name, cell=cell)({}.__getitem__)("key")
+    assert not cell.describe(name).holders
+
+
+def test_a_lock_that_was_lost_meanwhile_is_reported(cell, name):
+    @holdfast.only_one(name, cell=cell)
+    def job():
+        cell.force_release(name, cell.describe(name).holders[0].token, "test")
+
+    with pytest.raises(holdfast.LockLost):
+        job()
+
+
+def test_a_function_that_calls_itself_does_not_wait_for_ever(cell, name):
+    def nested(wait):
+        decorate = holdfast.only_one(name, wait, cell)
+        return decorate(lambda: ["outer", decorate(lambda: "inner")()])()
+
+    with pytest.raises(holdfast.Deadlock, match="which its caller holds"):
+        nested(None)
+    assert nested(0) == ["outer", None]
+
+
+def test_a_cell_that_is_down_is_an_error_and_not_a_taken_lock():
+    with LocalCell(1) as local, holdfast.connect(local.endpoints, timeout=0.2) as cell:
+        local.kill(1)
+        with pytest.raises(holdfast.Unavailable):
+            holdfast.only_one("job", cell=cell)(pytest.fail)("it ran")
+
+
+def test_a_function_that_has_run_gives_its_result_also_if_the_release_fails(cell, name,
+                                                                            monkeypatch):
+    def unavailable(grant):
+        raise holdfast.Unavailable("no leader")
+
+    monkeypatch.setattr(holdfast.Grant, "release", unavailable)
+    assert holdfast.only_one(name, cell=cell)(lambda: "ran")() == "ran"
+    assert not cell.describe(name).holders
+
+
+def test_forked_workers_take_turns_without_a_connection_of_their_own(python, tmp_path, name):
+    process = python(f"""
+import multiprocessing, os, holdfast
+
+@holdfast.only_one({name!r}, wait=None)
+def job(number):
+    os.mkdir("inside")
+    os.sched_yield()
+    os.rmdir("inside")
+    return number
+
+job(0)
+with multiprocessing.get_context("fork").Pool(3) as pool:
+    print(sum(pool.map(job, range(12), chunksize=1)))
+""", cwd=tmp_path)
+    assert process.communicate(timeout=100) == ("66\n", "")
+
+
+async def coroutine():
+    pass
+
+
+def generator():
+    yield
+
+
+@pytest.mark.parametrize("arguments, function, said", [
+    ((print,), print, r'only_one\("name"\)'),
+    (("job", -1), print, "timeout"),
+    (("job", 0, "host:7421"), print, "holdfast.connect"),
+    (("job",), coroutine, "take the lock inside"),
+    (("job",), generator, "take the lock inside"),
+])
+def test_wrong_uses_are_refused_where_the_function_is_defined(arguments, function, said):
+    with pytest.raises(holdfast.InvalidArgument, match=said):
+        holdfast.only_one(*arguments)(function)
