@@ -1,0 +1,143 @@
+"""The tooz driver: tooz's own suite, and what that suite doesn't try."""
+
+import os
+import re
+import subprocess
+import time
+
+import pytest
+
+import holdfast
+import network
+from cell import Cell, binary, wait_for
+from holdfast.testing import LocalCell
+
+coordination = pytest.importorskip("tooz.coordination", reason="needs Debian's python3-tooz")
+
+PACKAGE = binary("bindings/python/holdfast/__init__.py").parents[1]
+
+
+@pytest.fixture(name="local", scope="module")
+def fixture_local():
+    with LocalCell(nodes=1) as local:
+        yield local
+
+
+@pytest.fixture(name="start")
+def fixture_start(local, name):
+    """start(member) is a started coordinator with the test's own prefix."""
+    started = []
+
+    def start(member):
+        started.append(coordination.get_coordinator(
+            f"holdfast://{local.endpoints}/{name}?timeout=600&request_timeout=60", member))
+        started[-1].start()
+        return started[-1]
+
+    yield start
+    for coordinator in started:
+        coordinator.stop()
+
+
+@pytest.mark.skipif(not network.possible, reason="needs root and nft: the suite dials localhost:1, "
+                                                 "so it gets a network of its own")
+def test_toozs_own_suite_passes(tmp_path):
+    with network.Network(1, "client") as own, Cell(nodes=1, network=own) as cell:
+        cell.wait_leader()
+        url = f"holdfast://{cell.endpoints}?timeout=60&request_timeout=60"
+        done = subprocess.run(
+            [*own.enter("client"), "/usr/bin/python3", "-B", "-m", "pytest", "-q", "-rs", "-p",
+             "no:cacheprovider", "--pyargs", "tooz.tests.test_coordination",
+             "tooz.tests.test_partitioner::TestPartitioner"],
+            env={**os.environ, "PYTHONPATH": str(PACKAGE), "TOOZ_TEST_URL": url,
+                 "XDG_CACHE_HOME": str(tmp_path)},
+            cwd=tmp_path, capture_output=True, text=True, timeout=400, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    print(done.stdout)
+    # One needs a private hook of some drivers, one a member that times out while it lives.
+    assert re.search(r"\d\d passed, 2 skipped", done.stdout), done.stdout
+
+
+def test_a_coordinator_that_lost_its_lease_joins_again_and_does_not_keep_its_locks(start, local):
+    coordinator, onlooker, elected = start(b"one"), start(b"two"), []
+    coordinator.join_group_create(b"group", {"weight": 1})
+    coordinator.update_capabilities(b"group", {"weight": 2}).get()
+    coordinator.watch_elected_as_leader(b"group", elected.append)
+    coordinator.run_watchers()
+    coordinator.run_watchers()
+    lock = coordinator.get_lock(b"lock")
+    assert lock.acquire() and lock.is_still_owner() and lock.acquired and len(elected) == 1
+    token = lock.token
+
+    local.expire(coordinator._session)
+    assert onlooker.get_members(b"group").get() == set()
+    assert not lock.is_still_owner() and lock.token is None and not lock.release()
+    coordinator.heartbeat()
+    assert onlooker.get_member_capabilities(b"group", b"one").get() == {"weight": 2}
+    assert lock.acquire() and lock.token > token
+    coordinator.run_watchers()
+    assert len(elected) == 2
+
+
+@pytest.mark.parametrize("odd", ["text", "é/\n", b"\xff//", b"long" * 500],
+                         ids=["str", "control", "no UTF-8", "long"])
+def test_any_id_comes_back_as_it_was_given(start, odd):
+    coordinator = start(odd)
+    coordinator.join_group_create(odd)
+    assert coordinator.get_groups().get() == [odd]
+    assert coordinator.get_members(odd).get() == {odd}
+    with coordinator.get_lock(odd):
+        assert not coordinator.get_lock(odd).acquire(blocking=False)
+        assert coordinator.get_lock(odd + odd).acquire(blocking=False)
+
+
+def test_waiters_are_in_the_cells_queue(start, local, threads, name):
+    with start(b"one").get_lock("lock"), holdfast.connect(local.endpoints, timeout=60) as cell:
+        waiter = threads(start(b"two").get_lock(b"lock").acquire)
+        wait_for(lambda: cell.describe(f"{name}/locks/lock").waiters, "it waits", timeout=60)
+    assert waiter.result(60) is True
+
+
+def test_a_thread_that_waits_for_its_own_lock_times_out_as_with_other_drivers(start):
+    lock = start(b"one").get_lock(b"lock")
+    with lock:
+        began = time.monotonic()
+        assert lock.acquire(blocking=0.2) is False
+        assert time.monotonic() - began >= 0.2
+
+
+def test_green_threads_of_eventlet_take_turns(python, daemons, tmp_path, monkeypatch):
+    pytest.importorskip("eventlet", reason="needs Debian's python3-eventlet")
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
+    process = python("""
+import eventlet
+eventlet.monkey_patch()
+from tooz import coordination
+
+def work(coordinator):
+    with coordinator.get_lock(b"green"):
+        print("in", end=" ")
+        eventlet.sleep(0.05)
+        print("out", end=" ")
+
+coordinators = [coordination.get_coordinator("holdfast://?timeout=60", name) for name in "ab"]
+for coordinator in coordinators:
+    coordinator.start(start_heart=True)
+    coordinator.join_group_create(b"green")
+for thread in [eventlet.spawn(work, each) for each in coordinators * 2]:
+    thread.wait()
+for coordinator in coordinators:
+    coordinator.stop()
+""")
+    out, err = process.communicate(timeout=100)
+    assert (out, process.returncode) == ("in out " * 4, 0), err
+
+
+def test_mistakes_are_toozs_errors(local):
+    url = f"holdfast://{local.endpoints}"
+    with pytest.raises(coordination.ToozError, match="number of seconds, not 'soon'"):
+        coordination.get_coordinator(url + "?timeout=soon", b"one")
+    with pytest.raises(coordination.ToozError, match="(?i)ttl|time to live"):
+        coordination.get_coordinator(url + "?timeout=0.001&request_timeout=60", b"one").start()
+    with pytest.raises(coordination.ToozError, match=r"call start\(\) first"):
+        coordination.get_coordinator(url, b"one").get_lock(b"lock").acquire()
