@@ -1,27 +1,34 @@
 """The examples in docstrings and on the pages about Python and fences run as they are written."""
 
 import doctest
+import os
 import pathlib
+import pkgutil
 import re
 import subprocess
 
 import pytest
 
 import holdfast
-from conftest import PACKAGE
+from cell import binary
+from holdfast.testing import LocalCell
 
+PACKAGE = binary("bindings/python/holdfast/__init__.py").parents[1]
 DOCS = pathlib.Path(__file__).resolve().parents[2] / "docs"
-WITH_EXAMPLES = ["Fence", "FileFence", "SqliteFence"]
-PAGES = ["fences.md"]
+WITH_EXAMPLES = ["Barrier", "Counter", "DoubleBarrier", "Fence", "FileFence", "Latch", "Party",
+                 "Queue", "SqliteFence", "only_one", "testing", "testing.LocalCell", "tooz"]
+PAGES = ["fences.md", "python.md"]
 
 
 @pytest.mark.parametrize("documented", WITH_EXAMPLES)
 def test_the_example_in_a_docstring_runs(documented, daemons, session, tmp_path, monkeypatch):
+    if documented == "tooz":
+        pytest.importorskip("tooz", reason="needs Debian's python3-tooz")
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("HOLDFAST_ENDPOINTS", daemons.endpoints)
-    names = {"holdfast": holdfast, "session": session}
-    example = doctest.DocTestParser().get_doctest(getattr(holdfast, documented).__doc__, names,
-                                                  documented, None, 0)
+    names = {"holdfast": holdfast, "session": session, "LocalCell": LocalCell}
+    text = pkgutil.resolve_name("holdfast." + documented).__doc__
+    example = doctest.DocTestParser().get_doctest(text, names, documented, None, 0)
     failed, tried = doctest.DocTestRunner(verbose=False).run(example)
     assert tried and not failed
 
@@ -36,8 +43,9 @@ def blocks():
 @pytest.mark.parametrize("block", blocks())
 def test_the_example_on_a_page_runs(block, daemons, tmp_path):
     (tmp_path / "example.py").write_text(block)
+    runner = ["-m", "pytest"] if "def test_" in block else []
     done = subprocess.run(
-        ["/usr/bin/python3", "-B", "example.py"], cwd=tmp_path, capture_output=True, text=True,
-        env={"PYTHONPATH": str(PACKAGE), "HOLDFAST_ENDPOINTS": daemons.endpoints}, timeout=100,
-        check=False)
+        ["/usr/bin/python3", "-B", *runner, "example.py"], cwd=tmp_path, capture_output=True,
+        env={**os.environ, "PYTHONPATH": str(PACKAGE), "HOLDFAST_ENDPOINTS": daemons.endpoints},
+        text=True, timeout=100, check=False)
     assert (done.returncode, done.stderr) == (0, ""), done.stdout

@@ -9,7 +9,9 @@ import subprocess
 import pytest
 
 import holdfast
-from conftest import PACKAGE
+from cell import binary
+
+PACKAGE = binary("bindings/python/holdfast/__init__.py").parents[1]
 
 
 @pytest.fixture(name="connect")
