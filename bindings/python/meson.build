@@ -14,5 +14,10 @@ extension_sources = files(
   'src/wait.cc',
 )
 subdir('holdfast')
+subdir('holdfast.dist-info')
+python_package += fs.copyfile('pytest_holdfast.py')
+install_data('pytest_holdfast.py', install_dir: fs.parent(package_dir))
+alias_target('python_package', python_package)
 install_data('examples/upload.py', 'examples/upload_server.py',
+  'examples/celery_beat.py', 'examples/django_site.py', 'examples/gunicorn_app.py',
   install_dir: get_option('datadir') / 'doc/holdfast/examples/python')

@@ -18,6 +18,17 @@ python_tests = [
   ['values', 60],
   ['watch', 120],
 ]
+python_tests += [
+  ['docs', 300],
+  ['file_fence', 120],
+  ['frameworks', 600],
+  ['only_one', 300],
+  ['patroni', 900],
+  ['recipes', 600],
+  ['sqlite_fence', 300],
+  ['testing', 600],
+  ['tooz', 600],
+]
 foreach t : python_tests
   test('python_' + t[0], python,
     args: ['-B', '-m', 'pytest', '-q', '-p', 'no:cacheprovider', files(t[0] + '_test.py')],

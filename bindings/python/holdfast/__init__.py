@@ -12,6 +12,10 @@ the library says that it is lost, with or without a network. Its `deadline`, a r
 CLOCK_BOOTTIME, comes somewhat earlier, since NTP may slow that clock down. Nothing closes the gap
 between checking and acting: hand the token to what you write to. Durations are seconds. All objects
 may be used from several threads; none may be used in a process forked from the one that made it.
+
+A Session also makes barriers, latches, parties, counters and queues. `only_one` runs a function in
+one place at a time. `holdfast.testing` starts cells for tests; `holdfast.tooz` and
+`holdfast.patroni` plug Holdfast into those programs.
 """
 
 import sys
@@ -49,6 +53,8 @@ from holdfast._errors import (
 from holdfast._fence import Admission, Fence, FileFence, SqliteFence
 from holdfast._keys import Drain, KeyValue, Limits, Quota, TxnResult
 from holdfast._lock import Grant, Lock
+from holdfast._only_one import only_one
+from holdfast._recipes import Barrier, Counter, DoubleBarrier, Latch, Party, Queue
 from holdfast._session import Session
 from holdfast._values import (
     Blocker,
@@ -76,6 +82,7 @@ __all__ = [
     "LockTimeout", "NodeStatus", "NotHeld", "Observer", "Owner", "PermissionDenied", "Quota",
     "ResourceExhausted", "Session", "SqliteFence", "Timeout", "TxnResult", "Unavailable", "Waiter",
     "Watch", "Why", "connect",
+    "Barrier", "Counter", "DoubleBarrier", "Latch", "Party", "Queue", "only_one",
 ]
 
 # People see holdfast.Lock, in messages and in help, not where it happens to be written.

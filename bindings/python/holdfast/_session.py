@@ -15,6 +15,7 @@ from holdfast._errors import Error, InvalidArgument, LeaseLost, failures_about
 from holdfast._events import Loss, settled_loss
 from holdfast._lock import Grant, Lock, Mode, check_mode
 from holdfast._process import ProcessBound
+from holdfast._recipes import RecipeCalls
 
 if TYPE_CHECKING:
     from types import TracebackType
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
     from holdfast._cell import Cell
 
 
-class Session(ProcessBound):
+class Session(RecipeCalls, ProcessBound):
     """Made by Cell.session(). Ends its lease when it is closed, or when nobody refers any more to
     it or to a lock or grant of it.
     """

@@ -17,6 +17,17 @@ package_files = files(
   '_watch.py',
   'py.typed',
 )
+package_files += files(
+  '_only_one.py',
+  '_recipe_base.py',
+  '_recipe_calls.py',
+  '_recipe_logic.py',
+  '_recipes.py',
+  '_sockets.py',
+  'patroni.py',
+  'testing.py',
+  'tooz.py',
+)
 python_package = []
 foreach file : package_files
   python_package += fs.copyfile(file)
@@ -37,5 +48,3 @@ python_package += python_module.extension_module('_holdfast', extension_sources,
   gnu_symbol_visibility: 'hidden', install: true, install_dir: package_dir,
   # The library's directory in that prefix needn't be one where the loader looks.
   install_rpath: get_option('prefix') / get_option('libdir'))
-
-alias_target('python_package', python_package)
