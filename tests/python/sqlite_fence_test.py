@@ -63,6 +63,7 @@ def test_a_refusal_leaves_the_callers_transaction_alone(connect):
 
 def test_a_commit_that_fails_leaves_the_database_unlocked(connect, tmp_path):
     fence, reader = holdfast.SqliteFence(tmp_path / "data.db"), connect()
+    fence._connection.execute("PRAGMA busy_timeout = 0")  # else it waits five seconds first
     reader.execute("BEGIN")
     reader.execute("SELECT * FROM data").fetchall()
     with pytest.raises(sqlite3.OperationalError, match="locked"):
