@@ -1,0 +1,3 @@
+#compdef lockctl
+# zsh loads this at the first TAB. lockctl makes the script from its own verbs.
+eval "$(lockctl completion zsh)"
