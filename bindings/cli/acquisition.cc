@@ -2,6 +2,7 @@
 
 #include <mutex>
 
+#include "bindings/cli/guard.h"
 #include "rpc/boottime.h"
 
 namespace holdfast::cli {
@@ -9,6 +10,7 @@ namespace holdfast::cli {
 struct Acquisition::State {
   mutable std::mutex mutex;
   Bell bell;
+  Guard* guard_process = nullptr;  // not to be used once abandoned
   std::optional<Session> session;
   std::vector<Grant> grants;
   bool answered = false;
@@ -55,9 +57,10 @@ struct Acquisition::State {
   }
 };
 
-Acquisition::Acquisition(const Cell& cell, const AcquireOptions& options)
+Acquisition::Acquisition(const Cell& cell, const AcquireOptions& options, Guard* guard_process)
     : cell_(cell), state_(std::make_shared<State>()) {
   const auto state = state_;
+  state->guard_process = guard_process;
   SessionOptions session_options;
   session_options.ttl = options.lease_ttl();
   session_options.reason = options.reason;
@@ -72,6 +75,7 @@ Acquisition::Acquisition(const Cell& cell, const AcquireOptions& options)
           const std::scoped_lock guard(state->mutex);
           if (state->abandoned) return;
           state->session = session;
+          if (state->guard_process != nullptr) state->guard_process->set_lease(session->lease());
         }
         session->acquire_all_async(
             wishes, timeout,
@@ -152,7 +156,7 @@ std::vector<uint64_t> Acquisition::tokens() const {
 
 std::string Acquisition::lease() const {
   const std::scoped_lock guard(state_->mutex);
-  return state_->session->lease();
+  return state_->session ? state_->session->lease() : "";
 }
 
 void Acquisition::release() {

@@ -14,10 +14,13 @@
 
 namespace holdfast::cli {
 
+class Guard;
+
 class Acquisition {
  public:
-  // Opens a session and acquires under it.
-  Acquisition(const Cell& cell, const AcquireOptions& options);
+  // Opens a session and acquires under it. `guard_process`, unless it is null, outlives this
+  // object, and learns the lease before the lock is asked for.
+  Acquisition(const Cell& cell, const AcquireOptions& options, Guard* guard_process);
   // Gives back what is held, and closes the cell: the lease ends now.
   ~Acquisition();
   Acquisition(const Acquisition&) = delete;
@@ -37,7 +40,7 @@ class Acquisition {
   base::Instant certain_until() const;  // the same, exactly, by rpc::boottime_now()
   uint64_t token() const { return tokens().front(); }
   std::vector<uint64_t> tokens() const;  // of all locks, as AcquireOptions::wishes() has them
-  std::string lease() const;
+  std::string lease() const;             // empty until it is open
 
   // Gives the locks and the lease back. Throws what Grant::release() throws.
   void release();

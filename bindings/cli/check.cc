@@ -8,6 +8,7 @@
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/json.h"
 #include "bindings/cli/node_text.h"
+#include "bindings/cli/notes.h"
 #include "bindings/cli/text.h"
 #include "bindings/cli/verb.h"
 
@@ -44,7 +45,7 @@ CellStatus wait_for_nodes(Context& context, Cell& cell, Ready is_ready) {
     const auto waited = Clock::now() - start;
     if (missing.empty() || waited >= kPatience) return status;
     if (!has_spoken && waited >= kSilence) {
-      say("waiting for node" + missing);
+      note(context, "waiting for node" + missing);
       has_spoken = true;
     }
     std::this_thread::sleep_for(kPause);
@@ -161,7 +162,7 @@ int check(Context& context, bool deep) {
     print_text(context, result);
   }
   require_one_cell(context.out, status);
-  if (!result.complete && !context.globals.quiet) say("not every node was compared");
+  if (!result.complete) note_unless_quiet(context, "not every node was compared");
   return result.agrees ? kExitDone : kExitNo;
 }
 

@@ -5,6 +5,8 @@
 #include <signal.h>
 #include <unistd.h>
 
+#include "bindings/cli/process_limit.h"
+
 namespace holdfast::cli {
 namespace {
 
@@ -33,10 +35,18 @@ struct ExecArguments {
     arguments.push_back(nullptr);
     for (const auto& [name, value] : extra) environment_text.push_back(name + "=" + value);
     for (char** entry = environ; *entry != nullptr; ++entry) {
-      if (!is_extra(*entry, extra)) environment.push_back(*entry);
+      if (!is_extra(*entry, extra) && !is_of_outer_run(*entry)) environment.push_back(*entry);
     }
     for (std::string& entry : environment_text) environment.push_back(entry.data());
     environment.push_back(nullptr);
+  }
+
+  // A surrounding run may have more locks than this one, or have started it from its hook.
+  static bool is_of_outer_run(std::string_view entry) {
+    const std::string_view name = entry.substr(0, entry.find('='));
+    const std::string_view stem = name.substr(0, name.find_last_not_of("0123456789") + 1);
+    const bool is_numbered = stem == "HOLDFAST_LOCK_" || stem == "HOLDFAST_TOKEN_";
+    return is_numbered || name == "HOLDFAST_EVENT" || name == "HOLDFAST_LEFT_MS";
   }
 
   // What a surrounding `lockctl run` set doesn't reach CMD twice.
@@ -72,7 +82,7 @@ Child::Child(const std::vector<std::string>& command,
   const ExecArguments exec(command, environment);
   Pipe go, exec_error;
   pid_ = fork();
-  if (pid_ < 0) throw_system_error("fork");
+  if (pid_ < 0) throw cannot_start("a process", errno);
   if (pid_ == 0) {
     setpgid(0, 0);
     close(go.write_end.get());  // or it would wait for itself
@@ -90,10 +100,13 @@ Child::Child(const std::vector<std::string>& command,
   exec_error_ = std::move(exec_error.read_end);
 }
 
-int Child::start() {
+void Child::start() {
   const char word = 'g';
   [[maybe_unused]] const ssize_t written = write(go_.get(), &word, 1);
   go_.reset();
+}
+
+int Child::exec_error() {
   int error = 0;
   ssize_t got = 0;
   do {

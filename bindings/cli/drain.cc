@@ -3,6 +3,7 @@
 
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/key_json.h"
+#include "bindings/cli/names.h"
 #include "bindings/cli/text.h"
 #include "bindings/cli/verb.h"
 
@@ -24,7 +25,7 @@ int list(Context& context) {
   }
   Table table({"PREFIX", "SINCE", "REASON", "BY"});
   for (const Drain& drain : drains) {
-    table.row({drain.prefix, format_duration(drain.age), drain.reason, drain.by});
+    table.row({shown_name(drain.prefix), format_duration(drain.age), drain.reason, drain.by});
   }
   table.print(context.out);
   return kExitDone;

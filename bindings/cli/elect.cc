@@ -3,6 +3,7 @@
 
 #include "bindings/cli/acquisition.h"
 #include "bindings/cli/exit_codes.h"
+#include "bindings/cli/guard.h"
 #include "bindings/cli/json.h"
 #include "bindings/cli/run.h"
 #include "bindings/cli/signals.h"
@@ -26,13 +27,16 @@ void print(Context& context, const RunOptions& options, const Acquisition& acqui
 int lead(Context& context, const RunOptions& options) {
   options.acquire.lease_ttl();
   Signals signals(context.inherited);
+  const auto guard = Guard::for_wait(context, options.acquire);
   Cell cell = context.connect();
-  Acquisition acquisition(cell, options.acquire);
-  wait_for_lock(context, signals, cell, acquisition);
+  Acquisition acquisition(cell, options.acquire, guard.get());
+  wait_for_lock(context, signals, cell, options.acquire, acquisition);
   if (!acquisition.acquired()) {
     context.say_not_acquired(options.acquire);
     return static_cast<int>(options.not_acquired);
   }
+  // From here on others act on our word, and may do so until the deadline that we print.
+  if (guard) guard->stop();
   print(context, options, acquisition);
   for (;;) {
     if (const auto ended = wait_or_signal(signals, acquisition.fd())) {

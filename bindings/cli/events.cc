@@ -4,6 +4,7 @@
 
 #include <array>
 
+#include "bindings/cli/names.h"
 #include "bindings/cli/people.h"
 #include "bindings/cli/text.h"
 
@@ -46,7 +47,7 @@ std::string details(const Event& event) {
 std::string event_line(const Output& out, const Event& event) {
   std::string text = padded(std::to_string(event.revision), 8) + "  " + local_time(event.at_ms) +
                      "  " + padded(event.type, 12) + "  ";
-  text += out.bold(padded(printable(event.name.empty() ? event.lease : event.name), 24)) + "  ";
+  text += out.bold(padded(shown_name(event.name.empty() ? event.lease : event.name), 24)) + "  ";
   text += padded(event.token == 0 ? "-" : std::to_string(event.token), 8) + "  ";
   const bool is_owned = event.owner.pid != 0 || !event.owner.host.empty();
   if (is_owned) text += printable(where(event.owner) + " " + event.owner.user);

@@ -6,6 +6,8 @@
 #include "bindings/cli/events.h"
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/json.h"
+#include "bindings/cli/notes.h"
+#include "bindings/cli/outage_notice.h"
 #include "bindings/cli/text.h"
 #include "bindings/cli/verb.h"
 #include "lockcore/base/limits.h"
@@ -51,11 +53,12 @@ int history(Context& context, const Options& options) {
   if (!context.globals.json && !options.follow) context.out.page();
   const uint64_t end = cell.read_history(
       query, [&](const Event& event) { print(context, event); },
-      [] { say("some events here are no longer kept"); });
+      [&] { note(context, "some events here are no longer kept"); });
   if (!options.follow) return kExitDone;
   context.out.flush();
   Watch watch = cell.watch(query.name, end + 1, query.exact);
-  while (const auto event = watch.next()) {
+  OutageNotice outages(context, cell);
+  while (const auto event = outages.next(watch)) {
     print(context, *event);
     context.out.flush();
   }

@@ -23,6 +23,7 @@ void JeopardyHook::lost(Deadline deadline) {
 
 void JeopardyHook::run(const char* event, Deadline deadline) {
   if (command_.empty()) return;
+  if (before_run_) before_run_();
   auto environment = environment_;
   std::erase_if(environment, [](const auto& each) { return each.first == "HOLDFAST_DEADLINE"; });
   const auto left =
@@ -33,7 +34,8 @@ void JeopardyHook::run(const char* event, Deadline deadline) {
   // The command comes first: what goes wrong here must not end it.
   try {
     Child child({"/bin/sh", "-c", command_}, environment, context_.inherited);
-    const int error = child.start();
+    child.start();
+    const int error = child.exec_error();
     if (error == 0) return;
     context_.complain("internal", std::string("cannot run --on-jeopardy: ") + strerror(error));
   } catch (const Failure& failure) {

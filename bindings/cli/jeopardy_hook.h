@@ -1,6 +1,7 @@
 // The command of `run --on-jeopardy`: told when the lease is in danger, safe again, or lost.
 #pragma once
 
+#include <functional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -16,6 +17,8 @@ class JeopardyHook {
                std::vector<std::pair<std::string, std::string>> environment)
       : context_(context), command_(std::move(command)), environment_(std::move(environment)) {}
 
+  // `callback` is called before each start of the command.
+  void before_run(std::function<void()> callback) { before_run_ = std::move(callback); }
   // What is known of the lease now; the command runs at each change, and isn't waited for.
   void look(bool in_jeopardy, Deadline deadline);
   void lost(Deadline deadline);
@@ -26,6 +29,7 @@ class JeopardyHook {
   Context& context_;
   const std::string command_;
   const std::vector<std::pair<std::string, std::string>> environment_;
+  std::function<void()> before_run_;
   bool told_ = false;
   bool lost_ = false;
 };

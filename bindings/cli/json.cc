@@ -5,10 +5,12 @@
 #include <kj/encoding.h>
 
 #include <algorithm>
+#include <cmath>
 #include <cstdio>
 #include <limits>
 
 #include "bindings/cli/bench_result.h"
+#include "bindings/cli/json_text.h"
 #include "bindings/cli/output.capnp.h"
 #include "bindings/cli/top_view.h"
 #include "bindings/cli/torture_result.h"
@@ -33,7 +35,7 @@ std::string encode(Fill fill, const capnp::JsonCodec& codec = {}) {
   auto root = message.initRoot<Struct>();
   fill(root);
   const kj::String out = codec.encode(root.asReader());
-  return {out.begin(), out.size()};
+  return safe_json({out.begin(), out.size()});
 }
 
 void fill_owner(json::Owner::Builder out, const Owner& owner) {
@@ -480,7 +482,9 @@ std::string to_json(const std::vector<std::string>& columns, const std::vector<S
     if (const auto* integer = std::get_if<int64_t>(&row[i])) {
       value.setString(std::to_string(*integer));
     } else if (const auto* real = std::get_if<double>(&row[i])) {
-      value.setNumber(*real);
+      // JSON has no infinite numbers. SQLite has no NaN.
+      std::isinf(*real) ? value.setString(*real > 0 ? "Infinity" : "-Infinity")
+                        : value.setNumber(*real);
     } else if (const auto* string = std::get_if<std::string>(&row[i])) {
       value.setString(text(*string));
     } else if (const auto* blob = std::get_if<std::vector<unsigned char>>(&row[i])) {
@@ -494,7 +498,7 @@ std::string to_json(const std::vector<std::string>& columns, const std::vector<S
   }
   capnp::JsonCodec codec;
   const kj::String out = codec.encodeRaw(memory.getRoot<capnp::JsonValue>().asReader());
-  return {out.begin(), out.size()};
+  return safe_json({out.begin(), out.size()});
 }
 
 std::string renewed_to_json(const std::string& lease, int64_t deadline_ms) {
@@ -532,7 +536,7 @@ std::string error_to_json(const std::string& code, const std::string& message,
   }
   capnp::JsonCodec codec;
   const kj::String out = codec.encodeRaw(memory.getRoot<capnp::JsonValue>().asReader());
-  return {out.begin(), out.size()};
+  return safe_json({out.begin(), out.size()});
 }
 
 uint64_t leader_of(const CellStatus& status) {

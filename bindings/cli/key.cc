@@ -3,6 +3,7 @@
 
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/key_json.h"
+#include "bindings/cli/names.h"
 #include "bindings/cli/stdin_text.h"
 #include "bindings/cli/text.h"
 #include "bindings/cli/verb.h"
@@ -29,10 +30,11 @@ int get(Context& context, const GetOptions& options) {
                     std::to_string(as_of.age_ms) + " ms old");
   }
   if (!pair) {
-    if (!context.globals.quiet) context.complain("notHeld", "there is no key " + options.key);
+    if (!context.globals.quiet)
+      context.complain("notHeld", "there is no key " + shown_name(options.key));
     return kExitNo;
   }
-  context.out.line(context.globals.json ? to_json(*pair) : pair->value);
+  context.out.line(context.globals.json ? to_json(*pair) : for_stdout(pair->value));
   return kExitDone;
 }
 
@@ -80,9 +82,9 @@ int put(Context& context, const PutTyped& typed) {
   const std::string value = typed.value == "-" ? read_all("-", base::kMaxValueBytes) : typed.value;
   try {
     const KeyValue pair = context.connect().put(typed.key, value, options);
-    context.out.line(context.globals.json
-                         ? to_json(pair)
-                         : "key=" + pair.key + " revision=" + std::to_string(pair.revision));
+    context.out.line(context.globals.json ? to_json(pair)
+                                          : "key=" + for_stdout(pair.key) +
+                                                " revision=" + std::to_string(pair.revision));
   } catch (const Error& error) {
     if (error.code() != Code::conflict) throw;
     if (!context.globals.quiet) context.complain(error);
@@ -124,7 +126,7 @@ void add_del(Verbs& verbs, CLI::App* group) {
   add_key(app, *key, "Its name");
   verbs.on(app, [key](Context& context) {
     if (context.connect().remove(*key)) return kExitDone;
-    if (!context.globals.quiet) context.complain("notHeld", "there is no key " + *key);
+    if (!context.globals.quiet) context.complain("notHeld", "there is no key " + shown_name(*key));
     return kExitNo;
   });
 }
@@ -154,7 +156,7 @@ int ls(Context& context, const LsOptions& options) {
   context.out.page();
   Table table({"KEY", "VALUE", "REVISION", "VERSION", "LEASE"});
   for (const KeyValue& pair : keys) {
-    table.row({pair.key, shown(pair.value), std::to_string(pair.revision),
+    table.row({shown_name(pair.key), shown(pair.value), std::to_string(pair.revision),
                std::to_string(pair.version), pair.lease});
   }
   table.print(context.out);

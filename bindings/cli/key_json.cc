@@ -9,6 +9,7 @@
 #include <optional>
 
 #include "bindings/cli/exit_codes.h"
+#include "bindings/cli/json_text.h"
 #include "lockcore/locks/validate.h"
 
 namespace holdfast::cli {
@@ -28,7 +29,7 @@ std::string encode(Fill fill) {
   fill(message.initRoot<Value>());
   const capnp::JsonCodec codec;
   const kj::String out = codec.encodeRaw(message.getRoot<Value>().asReader());
-  return {out.begin(), out.size()};
+  return safe_json({out.begin(), out.size()});
 }
 
 // The fields of one object, each set once, in order.

@@ -4,6 +4,7 @@
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/json.h"
 #include "bindings/cli/output.h"
+#include "bindings/cli/text.h"
 #include "bindings/cli/verb.h"
 
 namespace holdfast::cli {
@@ -20,7 +21,7 @@ int print(Context& context, uint64_t leader, const std::string& address) {
   if (context.globals.json) {
     context.out.line(leader_to_json(leader, address));
   } else {
-    context.out.line("node " + std::to_string(leader) + " at " + address + " leads");
+    context.out.line("node " + std::to_string(leader) + " at " + printable(address) + " leads");
   }
   return kExitDone;
 }

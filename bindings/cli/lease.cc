@@ -1,14 +1,17 @@
 // lockctl lease: leases that scripts keep themselves.
+#include <algorithm>
+#include <climits>
 #include <memory>
+#include <thread>
 
+#include "bindings/cli/caller.h"
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/json.h"
+#include "bindings/cli/names.h"
+#include "bindings/cli/notes.h"
 #include "bindings/cli/people.h"
-#include "bindings/cli/signals.h"
 #include "bindings/cli/text.h"
 #include "bindings/cli/verb.h"
-
-#include <poll.h>
 
 namespace holdfast::cli {
 namespace {
@@ -46,6 +49,7 @@ void add_open(Verbs& verbs, CLI::App* group) {
 struct RenewOptions {
   std::string lease;
   std::optional<milliseconds> every;
+  std::optional<uint64_t> while_pid;
 };
 
 void renew_once(Context& context, Cell& cell, const RenewOptions& options) {
@@ -66,14 +70,25 @@ bool worth_another_try(const Error& error) {
   return exit == kExitUnreachable || exit == kExitTimeout;
 }
 
+// Looks at the caller now and then: its own caller may wait for the end of our output.
+void pause_until(Deadline next, const Caller& caller) {
+  constexpr milliseconds kLookEvery{250};
+  while (next.remaining().count() > 0 && !caller.has_ended()) {
+    std::this_thread::sleep_for(std::min<std::chrono::nanoseconds>(next.remaining(), kLookEvery));
+  }
+}
+
 int renew(Context& context, const RenewOptions& options) {
   if (options.every && options.every->count() == 0) throw UsageError("--every must be above 0");
+  if (options.while_pid && !options.every) throw UsageError("--while needs --every");
+  const Caller caller = options.while_pid ? Caller::with_pid(static_cast<pid_t>(*options.while_pid))
+                                          : Caller::of_this_process();
   Cell cell = context.connect();
   if (!options.every) {
     renew_once(context, cell, options);
     return kExitDone;
   }
-  for (;;) {
+  while (!caller.has_ended()) {
     const Deadline started = Deadline::now();
     try {
       renew_once(context, cell, options);
@@ -82,23 +97,29 @@ int renew(Context& context, const RenewOptions& options) {
       context.complain(error);
     }
     // At that pace, however long the renewal took.
-    const auto spent = Deadline::now().boottime - started.boottime;
-    const auto left = std::chrono::ceil<milliseconds>(*options.every - spent);
-    if (left.count() > 0)
-      poll(nullptr, 0, static_cast<int>(std::min<int64_t>(left.count(), INT_MAX)));
+    pause_until({started.boottime + *options.every}, caller);
   }
+  note_unless_quiet(context, "no longer renewing " + options.lease + ": " +
+                                 (options.while_pid ? "the process of --while has ended"
+                                                    : "the script that started this has ended; "
+                                                      "--while PID names another process"));
+  return kExitDone;
 }
 
 void add_renew(Verbs& verbs, CLI::App* group) {
   auto options = std::make_shared<RenewOptions>();
   CLI::App* app =
       verbs.add_under(group, "renew", "Renew a lease, once or again and again",
-                      "With --every it goes on until it is ended by a signal, or exits\n"
-                      "76 when the lease is gone. A third of the TTL is a good pace.\n"
+                      "With --every it goes on until the script that started it has ended, or a\n"
+                      "signal ends it; it exits 76 when the lease is gone. A third of the TTL is\n"
+                      "a good pace. Started by setsid, it outlives the script.\n"
                       "\nExample:\n"
                       "  lockctl lease renew $lease --every 3s &");
   add_text(app, "ID", options->lease, "The lease").type_name("").required();
   add_duration(app, "--every", options->every, "Keep renewing, at this interval");
+  add_count(app, "--while", options->while_pid, 1, INT_MAX,
+            "With --every: while this process lives, instead of the script")
+      .type_name("PID");
   verbs.on(app, [options](Context& context) { return renew(context, *options); });
 }
 
@@ -149,7 +170,8 @@ void print_text(Output& out, const LeaseInfo& lease) {
            ", waits: " + std::to_string(lease.waits));
   if (lease.holds.empty()) return;
   Table holds({"LOCK", "TOKEN"});
-  for (const auto& [lock, token] : lease.holds) holds.row({lock, std::to_string(token)});
+  for (const auto& [lock, token] : lease.holds)
+    holds.row({shown_name(lock), std::to_string(token)});
   holds.print(out);
   print_left_out(out, lease.holds.size(), lease.hold_count);
 }

@@ -3,6 +3,7 @@
 
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/json.h"
+#include "bindings/cli/names.h"
 #include "bindings/cli/people.h"
 #include "bindings/cli/text.h"
 #include "bindings/cli/verb.h"
@@ -13,7 +14,8 @@ namespace {
 void print_table(Output& out, const std::vector<LockInfo>& locks) {
   Table table({"LOCK", "MODE", "HOLDERS", "WAITERS", "TOKEN", "HELD", "WHERE", "WHO"});
   for (const LockInfo& lock : locks) {
-    std::vector<std::string> row = {lock.name, lock.mode, std::to_string(lock.holder_count),
+    std::vector<std::string> row = {shown_name(lock.name), lock.mode,
+                                    std::to_string(lock.holder_count),
                                     std::to_string(lock.waiter_count)};
     if (lock.holders.empty()) {
       row.resize(8);

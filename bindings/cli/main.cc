@@ -4,16 +4,21 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <clocale>
 #include <exception>
+#include <system_error>
 
 #include "bindings/cli/exit_codes.h"
+#include "bindings/cli/helper_process.h"
 #include "bindings/cli/json.h"
+#include "bindings/cli/names.h"
 #include "bindings/cli/output.h"
+#include "bindings/cli/process_limit.h"
 #include "bindings/cli/signals.h"
 #include "bindings/cli/text.h"
 #include "bindings/cli/usage.h"
@@ -85,6 +90,16 @@ class Program {
       // As if SIGPIPE had its usual effect; who ignores it wants to hear of it.
       if (!inherited_.pipe_ignored) die_by(SIGPIPE);
       return report(json, kExitIo, "internal", "cannot write to stdout: nobody reads it");
+    } catch (const Interrupted& interrupted) {
+      die_by(interrupted.signal_number);
+    } catch (const std::bad_alloc&) {
+      return report(json, kExitLimit, "resourceExhausted", "out of memory");
+    } catch (const std::system_error& error) {
+      // So std::thread reports that there is no thread to be had.
+      if (error.code() != std::errc::resource_unavailable_try_again) {
+        return report(json, kExitBug, "internal", error.what());
+      }
+      return report(json, kExitLimit, "resourceExhausted", cannot_start("a thread", EAGAIN).what());
     } catch (const std::exception& error) {
       return report(json, kExitBug, "internal", error.what());
     }
@@ -112,6 +127,7 @@ class Program {
     const Globals globals = flags_.settle();
     Output out(globals.json, globals.color, !globals.no_pager);
     Context context{globals, inherited_, app_, std::move(command), out};
+    for (const std::string& name : names_typed(app_)) warn_about_name(context, name);
     const int exit = verbs_.chosen()(context);
     out.finish();
     return exit;
@@ -175,6 +191,9 @@ int main(int argc, char** argv) {
   const Inherited inherited = inspect_start(argc, argv);
   signal(SIGPIPE, SIG_IGN);  // a reader who left is an error of write()
   signal(SIGCHLD, SIG_DFL);  // ignored, it would swallow the status of children
+  obey_signals_as_first_process();
+  // A guard that closes its lease has called exec, and that has cost it its name.
+  if (argc > 0 && argv[0] == kGuardName) prctl(PR_SET_NAME, argv[0]);
   setlocale(LC_CTYPE, "C.UTF-8");
   return Program(argc, argv, inherited).run();
 }

@@ -6,6 +6,7 @@
 
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/json.h"
+#include "bindings/cli/notes.h"
 #include "bindings/cli/output.h"
 #include "bindings/cli/text.h"
 #include "bindings/cli/verb.h"
@@ -48,7 +49,8 @@ void print(Context& context, const Membership& membership) {
   std::string voters, learners;
   for (const Member& member : membership.members) {
     std::string& list = member.voter ? voters : learners;
-    list += (list.empty() ? "" : ", ") + std::to_string(member.id) + "=" + member.address;
+    list +=
+        (list.empty() ? "" : ", ") + std::to_string(member.id) + "=" + printable(member.address);
   }
   context.out.line("configuration " + std::to_string(membership.version) + ": voters " + voters +
                    (learners.empty() ? "" : "; learners " + learners) + "; feature level " +
@@ -81,7 +83,7 @@ Membership change_when_ready(Context& context, steady_clock::time_point until,
       if (error.code() != Code::conflict || steady_clock::now() > until) throw;
       const std::string why = error.what();
       const std::string gist = why.substr(0, why.find_first_of("0123456789", 8));
-      if (gist != told && !context.globals.quiet) say("waiting: " + why);
+      if (gist != told) note_unless_quiet(context, "waiting: " + why);
       told = gist;
     }
     poll(nullptr, 0, static_cast<int>(kStep.count()));
@@ -113,9 +115,7 @@ int replace(Context& context, const ReplaceOptions& options) {
   }
   const auto until = steady_clock::now() + options.wait.value_or(kDefaultWait);
   Cell cell = context.connect();
-  const auto tell = [&](const std::string& what) {
-    if (!context.globals.quiet) say(what);
-  };
+  const auto tell = [&](const std::string& what) { note_unless_quiet(context, what); };
   const std::string id = std::to_string(next.id);
   const CellStatus status = cell.status();
   const NodeStatus* old = find(status, options.old);

@@ -3,6 +3,7 @@
 
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/json.h"
+#include "bindings/cli/outage_notice.h"
 #include "bindings/cli/people.h"
 #include "bindings/cli/text.h"
 #include "bindings/cli/verb.h"
@@ -32,7 +33,8 @@ void add_observe(Verbs& verbs) {
   verbs.on(app, [name](Context& context) {
     Cell cell = context.connect();
     Observer observer = cell.observe(*name);
-    while (const auto term = observer.next()) {
+    OutageNotice outages(context, cell);
+    while (const auto term = outages.next(observer)) {
       context.out.line(context.globals.json ? to_json(*name, term->leader) : line_of(term->leader));
       context.out.flush();
     }

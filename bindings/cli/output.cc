@@ -79,6 +79,7 @@ std::string Output::styled(const char* style, std::string_view text) const {
 }
 
 Table::Table(std::vector<std::string> header) {
+  for (std::string& cell : header) cell = printable(cell);  // `sql` takes them from its query
   rows_.push_back(std::move(header));
 }
 

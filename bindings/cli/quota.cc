@@ -3,6 +3,7 @@
 
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/key_json.h"
+#include "bindings/cli/names.h"
 #include "bindings/cli/verb.h"
 
 namespace holdfast::cli {
@@ -87,7 +88,7 @@ void add_ls(Verbs& verbs, CLI::App* group) {
     }
     Table table({"OF", "NAME", "LEASES", "LOCKS", "WAITERS", "BYTES", "REASON"});
     for (const Quota& quota : quotas) {
-      table.row({quota.of_owner ? "owner" : "prefix", quota.name,
+      table.row({quota.of_owner ? "owner" : "prefix", shown_name(quota.name),
                  of(quota.used.leases, quota.limits.leases),
                  of(quota.used.locks, quota.limits.locks),
                  of(quota.used.waiters, quota.limits.waiters),

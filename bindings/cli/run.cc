@@ -6,6 +6,7 @@
 #include "bindings/cli/acquisition.h"
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/guard.h"
+#include "bindings/cli/names.h"
 #include "bindings/cli/signals.h"
 #include "bindings/cli/supervisor.h"
 #include "bindings/cli/text.h"
@@ -70,36 +71,57 @@ int release(Context& context, Acquisition& acquisition, int status) {
   return status;
 }
 
-}  // namespace
+std::optional<Reach> end_leftovers(const RunOptions& options) {
+  if (options.end_leftovers.empty()) return std::nullopt;
+  if (options.end_leftovers == "group") return Reach::group;
+  return options.end_leftovers == "all" ? Reach::all : Reach::none;
+}
 
-int run_under_lock(Context& context, const RunOptions& options) {
+// Of any bytes, the fit ones: an owner's program is short UTF-8.
+std::string program_name(const Context& context, const RunOptions& options) {
+  constexpr size_t kMaxBytes = 200;
+  // Escapes make it longer, and the cut may leave half a character.
+  return "lockctl " + options.verb + " " +
+         printable(printable(context.command[0]).substr(0, kMaxBytes));
+}
+
+Outcome hold_and_run(Context& context, const RunOptions& options) {
   const Graces times = graces(options);
   options.acquire.lock_options();  // what doesn't go together is an error before anything is done
   Signals signals(context.inherited);
-  // Before any thread exists: the library's starts with the Cell.
-  auto guard = std::make_unique<Guard>(context.inherited, times.grace_ns);
+  ProcessTree tree;
+  Guard guard(context, options.acquire.lease_ttl(), &tree, times.grace_ns);
 
   CellOptions cell_options = context.cell_options();
-  // Of any bytes, the fit ones: an owner's program is short UTF-8.
-  cell_options.program =
-      "lockctl " + options.verb + " " + printable(context.command[0].substr(0, 200));
+  cell_options.program = program_name(context, options);
   Cell cell = Cell::connect(cell_options);
-  Acquisition acquisition(cell, options.acquire);
-  wait_for_lock(context, signals, cell, acquisition);
+  Acquisition acquisition(cell, options.acquire, &guard);
+  wait_for_lock(context, signals, cell, options.acquire, acquisition);
   if (!acquisition.acquired()) {
     context.say_not_acquired(options.acquire);
-    return static_cast<int>(options.not_acquired);
+    return {.status = static_cast<int>(options.not_acquired)};
   }
-  context.verbose("acquired " + options.acquire.lock + ", token " +
+  context.verbose("acquired " + shown_name(options.acquire.lock) + ", token " +
                   std::to_string(acquisition.token()) + ", lease " + acquisition.lease());
 
   acquisition.rethrow();
   const auto variables = environment(options, acquisition);
-  Supervisor supervisor(context, signals, acquisition, times, std::move(guard),
-                        JeopardyHook(context, options.on_jeopardy, variables));
-  const int status = supervisor.run(context.command, variables);
-  if (supervisor.ended_early()) return status;
-  return release(context, acquisition, status);
+  Supervisor supervisor(context, signals, acquisition, times, tree, guard,
+                        JeopardyHook(context, options.on_jeopardy, variables),
+                        end_leftovers(options));
+  Outcome outcome = supervisor.run(context.command, variables);
+  if (!outcome.ended_early) outcome.status = release(context, acquisition, outcome.status);
+  return outcome;
+}
+
+}  // namespace
+
+int run_under_lock(Context& context, const RunOptions& options) {
+  const Outcome outcome = hold_and_run(context, options);
+  // A shell leaves its script or loop only if it got the SIGINT itself, and its child died of it.
+  if (outcome.caller_missed_interrupt) interrupt_own_group();
+  if (outcome.interrupted) die_by(SIGINT);
+  return outcome.status;
 }
 
 void add_run_options(CLI::App* app, RunOptions& options) {
@@ -108,6 +130,8 @@ void add_run_options(CLI::App* app, RunOptions& options) {
   add_text(app, "--on-jeopardy", options.on_jeopardy,
            "Run by /bin/sh when the renewal is overdue, safe again, or the lease lost")
       .type_name("CMD");
+  add_choice(app, "--end-leftovers", options.end_leftovers, {"group", "all", "none"},
+             "Which processes are ended when CMD has ended by itself (group)");
 }
 
 namespace {
@@ -120,12 +144,11 @@ constexpr char kDetails[] =
     "several locks at once, all or none: the second is HOLDFAST_LOCK_2 with HOLDFAST_TOKEN_2, and\n"
     "so on.\n"
     "\n"
-    "CMD has a process group of its own, and no process of it outlives the lock: those that CMD\n"
-    "leaves behind get SIGTERM when it ends and, after --kill-grace, SIGKILL; only then is the\n"
-    "lock given back. If the lease is lost or can't be renewed in time, the whole group gets the\n"
-    "same before the lock can pass to another, and lockctl exits 76; also if lockctl itself is\n"
-    "stopped or killed. Processes that leave the group (setsid, a shell's own jobs) are out of\n"
-    "reach.\n"
+    "CMD has a process group of its own. If the lease is lost or can't be renewed in time, CMD\n"
+    "and all that it started get SIGTERM and, after --kill-grace, SIGKILL, before the lock can\n"
+    "pass to another, and lockctl exits 76. They are ended too if a signal ends CMD, or if\n"
+    "lockctl is killed or stays stopped. When CMD ends by itself, the rest of its group is ended\n"
+    "and processes outside of the group go on; both are named, and --end-leftovers chooses.\n"
     "\n"
     "Exit: CMD's status; 1 not acquired (-E); 69 cell unreachable; 76 lock lost; 126 CMD can't be\n"
     "run; 127 CMD not found.\n"

@@ -15,6 +15,7 @@ struct RunOptions {
   AcquireOptions acquire;
   std::optional<std::chrono::milliseconds> kill_grace;
   std::string on_jeopardy;          // for /bin/sh; empty: nothing
+  std::string end_leftovers;        // group, all or none; empty: the user has not chosen
   uint64_t not_acquired = kExitNo;  // exit code
 };
 void add_run_options(CLI::App* app, RunOptions& options);

@@ -3,6 +3,7 @@
 
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/json.h"
+#include "bindings/cli/names.h"
 #include "bindings/cli/people.h"
 #include "bindings/cli/text.h"
 #include "bindings/cli/verb.h"
@@ -31,7 +32,7 @@ std::string share_of(const LockInfo& lock, const Claim& claim) {
 
 void print_text(Output& out, const LockInfo& lock, const Estimates& estimates) {
   const char* share = lock.kind == "semaphore" ? "PERMITS" : "MODE";
-  out.line(out.bold(printable(lock.name)) + ": " + state_of(lock));
+  out.line(out.bold(shown_name(lock.name)) + ": " + state_of(lock));
   if (!lock.drain.empty()) out.line("drained, nothing is granted: " + printable(lock.drain));
   if (!lock.holders.empty()) {
     Table holders({"TOKEN", share, "LEASE", "HELD", "WHERE", "WHO"});

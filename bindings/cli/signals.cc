@@ -35,6 +35,8 @@ Signals::~Signals() {
 std::optional<int> Signals::next() {
   signalfd_siginfo info{};
   if (read(fd_.get(), &info, sizeof info) != static_cast<ssize_t>(sizeof info)) return std::nullopt;
+  came_from_kernel_ = info.ssi_code == SI_KERNEL;
+  sender_ = static_cast<pid_t>(info.ssi_pid);
   return static_cast<int>(info.ssi_signo);
 }
 
@@ -66,6 +68,20 @@ void die_by(int number) {
   pthread_sigmask(SIG_UNBLOCK, &only, nullptr);
   raise(number);
   _exit(kExitSignalBase + number);  // the first process of a container survives its own signals
+}
+
+void interrupt_own_group() {
+  signal(SIGINT, SIG_IGN);
+  kill(0, SIGINT);
+}
+
+void obey_signals_as_first_process() {
+  if (getpid() != 1) return;
+  for (const int number : kForwarded) {
+    if (!Signals::ends(number)) continue;
+    const auto before = signal(number, [](int got) { _exit(kExitSignalBase + got); });
+    if (before == SIG_IGN) signal(number, SIG_IGN);
+  }
 }
 
 }  // namespace holdfast::cli

@@ -14,6 +14,7 @@
 
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/json.h"
+#include "bindings/cli/notes.h"
 #include "bindings/cli/people.h"
 #include "bindings/cli/text.h"
 #include "bindings/cli/unique_fd.h"
@@ -253,18 +254,19 @@ int restore(Context& context, const RestoreOptions& options) {
     if (context.globals.json) {
       context.out.line(restored_to_json(member.id.value, dir, cell));
     } else {
-      context.out.line("node " + std::to_string(member.id.value) + " (" + member.address +
-                       "): " + dir);
+      context.out.line(printable("node " + std::to_string(member.id.value) + " (" + member.address +
+                                 "): " + dir));
     }
   }
   if (!context.globals.json && !context.globals.quiet) {
-    say("all leases are ended, and revisions go on from " + std::to_string(cell.revision.value) +
-        ". Move each directory to its node's --data-dir, as the user that runs holdfastd, and "
-        "start all with --cluster " +
-        options.cluster +
-        ". Older versions of holdfastd than this lockctl may refuse them (feature "
-        "level " +
-        std::to_string(cell.config.level.value) + ")");
+    note(context,
+         "all leases are ended, and revisions go on from " + std::to_string(cell.revision.value) +
+             ". Move each directory to its node's --data-dir, as the user that runs holdfastd, and "
+             "start all with --cluster " +
+             options.cluster +
+             ". Older versions of holdfastd than this lockctl may refuse them (feature "
+             "level " +
+             std::to_string(cell.config.level.value) + ")");
   }
   return kExitDone;
 }

@@ -4,6 +4,7 @@
 
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/json.h"
+#include "bindings/cli/notes.h"
 #include "bindings/cli/text.h"
 #include "bindings/cli/verb.h"
 
@@ -45,7 +46,8 @@ int sql(Context& context, const std::string& query) {
   }
   if (found.more) {
     context.out.flush();
-    say("there is more: the answer was cut after " + std::to_string(found.rows.size()) + " rows");
+    note(context,
+         "there is more: the answer was cut after " + std::to_string(found.rows.size()) + " rows");
   }
   return kExitDone;
 }

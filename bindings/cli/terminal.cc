@@ -1,6 +1,7 @@
 #include "bindings/cli/terminal.h"
 
 #include <fcntl.h>
+#include <signal.h>
 #include <unistd.h>
 
 namespace holdfast::cli {
@@ -16,11 +17,19 @@ bool Terminal::interactive() const {
 }
 
 void Terminal::give(pid_t group) {
-  if (fd_.get() >= 0) tcsetpgrp(fd_.get(), group);
+  given_ = fd_.get() >= 0 && tcsetpgrp(fd_.get(), group) == 0;
 }
 
 void Terminal::take_back(pid_t from) {
-  if (fd_.get() >= 0 && tcgetpgrp(fd_.get()) == from) tcsetpgrp(fd_.get(), getpgrp());
+  if (fd_.get() < 0 || tcgetpgrp(fd_.get()) != from) return;
+  tcsetpgrp(fd_.get(), getpgrp());
+  given_ = false;
+}
+
+void Terminal::take_back_from_the_dead() {
+  if (!given_) return;
+  const pid_t group = tcgetpgrp(fd_.get());
+  if (group > 1 && kill(-group, 0) != 0 && errno == ESRCH) take_back(group);
 }
 
 }  // namespace holdfast::cli

@@ -22,9 +22,13 @@ class Terminal {
   void give(pid_t group);
   // Back to our group, unless somebody else has it by now.
   void take_back(pid_t from);
+  // Back to our group, if the group that we gave it to has passed it on to one that is gone now. A
+  // shell with job control leaves it so when it is killed.
+  void take_back_from_the_dead();
 
  private:
   UniqueFd fd_;
+  bool given_ = false;  // and not taken back
 };
 
 }  // namespace holdfast::cli

@@ -7,7 +7,8 @@
 #include <cmath>
 #include <cstdio>
 #include <ctime>
-#include <cwchar>
+
+#include "bindings/cli/unicode.h"
 
 namespace holdfast::cli {
 namespace {
@@ -19,13 +20,6 @@ struct Unit {
   double ms;
 };
 constexpr Unit kUnits[] = {{"", 1000}, {"ms", 1}, {"s", 1000}, {"m", 60'000}, {"h", 3'600'000}};
-
-// Decodes one character at `text`; its length in bytes, 0 if it isn't valid UTF-8.
-size_t decode(std::string_view text, wchar_t& out) {
-  mbstate_t state{};
-  const size_t length = mbrtowc(&out, text.data(), text.size(), &state);
-  return length == 0 || length > text.size() ? 0 : length;
-}
 
 }  // namespace
 
@@ -90,27 +84,23 @@ std::string format_age(int64_t unix_ms) {
 
 std::string printable(std::string_view text) {
   std::string out;
-  while (!text.empty()) {
-    wchar_t character = 0;
-    const size_t length = decode(text, character);
-    if (length == 0 || wcwidth(character) < 0) {
+  for (const Character& character : characters_of(text)) {
+    if (character.is_invisible()) {
+      out += character.escaped();
+    } else if (!character.valid || wcwidth(static_cast<wchar_t>(character.code)) < 0) {
       out += '?';
     } else {
-      out += text.substr(0, length);
+      out += character.bytes;
     }
-    text.remove_prefix(std::max<size_t>(length, 1));
   }
   return out;
 }
 
 size_t display_width(std::string_view text) {
   size_t width = 0;
-  while (!text.empty()) {
-    wchar_t character = 0;
-    const size_t length = decode(text, character);
-    const int columns = length == 0 ? 1 : wcwidth(character);
+  for (const Character& character : characters_of(text)) {
+    const int columns = character.valid ? wcwidth(static_cast<wchar_t>(character.code)) : 1;
     width += columns < 0 ? 1 : static_cast<size_t>(columns);
-    text.remove_prefix(std::max<size_t>(length, 1));
   }
   return width;
 }

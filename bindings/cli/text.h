@@ -24,7 +24,7 @@ int64_t wall_now_ms();
 // what a cell tells: that comes with its age.
 std::string format_age(int64_t unix_ms);
 
-// What came from elsewhere, fit for a terminal: control characters become '?'.
+// Any bytes, fit for a terminal: control characters become '?', and invisible ones escapes.
 std::string printable(std::string_view text);
 
 // Columns that a UTF-8 text takes on a terminal.

@@ -4,13 +4,17 @@
 #include <unistd.h>
 
 #include <chrono>
+#include <climits>
 #include <memory>
 
+#include "bindings/cli/background.h"
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/json.h"
 #include "bindings/cli/signals.h"
+#include "bindings/cli/terminal.h"
 #include "bindings/cli/text.h"
 #include "bindings/cli/top_view.h"
+#include "bindings/cli/unicode.h"
 #include "bindings/cli/verb.h"
 
 namespace holdfast::cli {
@@ -52,54 +56,93 @@ class Screen {
   }
 
  private:
-  static std::string cut(std::string line, size_t columns) {
-    while (display_width(line) > columns) {
-      do {
-        line.pop_back();
-      } while (!line.empty() && (static_cast<unsigned char>(line.back()) & 0xc0) == 0x80);
+  static std::string cut(const std::string& line, size_t columns) {
+    std::string fitting;
+    size_t width = 0;
+    for (const Character& character : characters_of(line)) {
+      width += display_width(character.bytes);
+      if (width > columns) break;
+      fitting += character.bytes;
     }
-    return line;
+    return fitting;
   }
 };
 
-// False: it is to end.
-bool wait(Signals& signals, milliseconds time) {
-  const auto end = std::chrono::steady_clock::now() + time;
-  for (;;) {
-    const auto left =
-        std::chrono::ceil<milliseconds>(end - std::chrono::steady_clock::now()).count();
-    if (left <= 0) return true;
-    pollfd event{signals.fd(), POLLIN, 0};
-    poll(&event, 1, static_cast<int>(left));
-    while (const auto number = signals.next()) {
-      if (Signals::ends(*number)) return false;
-    }
-  }
-}
+class Top {
+ public:
+  Top(Context& context, const Options& options)
+      : context_(context),
+        options_(options),
+        live_(!context.globals.json && isatty(STDOUT_FILENO) != 0 && options.times != 1),
+        signals_(context.inherited),
+        cell_(context.connect()) {}
 
-int top(Context& context, const Options& options) {
-  const milliseconds every = std::max(options.every.value_or(kEvery), kLeast);
-  Signals signals(context.inherited);
-  Cell cell = context.connect();
-  const bool live = !context.globals.json && isatty(STDOUT_FILENO) && options.times != 1;
-  std::optional<Screen> screen;
-  for (uint64_t shown = 0; options.times == 0 || shown < options.times; ++shown) {
-    if (shown > 0 && !wait(signals, every)) return kExitDone;
-    const TopView view = look_at(cell);
-    if (live) {
-      if (!screen) screen.emplace();
-      screen->show(lines_of(view));
-      continue;
+  void run() {
+    const milliseconds every = std::max(options_.every.value_or(kEvery), kLeast);
+    for (uint64_t shown = 0; options_.times == 0 || shown < options_.times; ++shown) {
+      if (shown > 0 && !wait(-1, Clock::now() + every)) return;
+      // A node that hangs makes a look last for seconds, and the keys must work meanwhile.
+      Background<TopView> looking([this] { return look_at(cell_); });
+      if (!wait(looking.fd(), Clock::time_point::max())) return cell_.close();
+      show(looking.get());
     }
-    if (context.globals.json) {
-      context.out.line(to_json(view));
-    } else {
-      for (const std::string& line : lines_of(view)) context.out.line(line);
-    }
-    context.out.flush();
   }
-  return kExitDone;
-}
+
+ private:
+  using Clock = std::chrono::steady_clock;
+
+  // Until `fd` is readable, or until `end`. False: it is to end.
+  bool wait(int fd, Clock::time_point end) {
+    for (;;) {
+      const int64_t left = std::chrono::ceil<milliseconds>(end - Clock::now()).count();
+      if (left <= 0) return true;
+      pollfd events[] = {{fd, POLLIN, 0}, {signals_.fd(), POLLIN, 0}};
+      poll(events, 2, static_cast<int>(std::min<int64_t>(left, INT_MAX)));
+      while (const auto number = signals_.next()) {
+        if (Signals::ends(*number)) return false;
+        if (*number == SIGTSTP) suspend();
+        if (*number == SIGWINCH || *number == SIGCONT) draw();
+      }
+      if (events[0].revents != 0) return true;
+    }
+  }
+
+  void suspend() {
+    screen_.reset();  // the shell gets its screen and its cursor back
+    was_suspended_ = true;
+    if (!signals_.stop_self(false)) draw();
+  }
+
+  void show(const TopView& view) {
+    if (live_) {
+      lines_ = lines_of(view);
+      return draw();
+    }
+    if (context_.globals.json) {
+      context_.out.line(to_json(view));
+    } else {
+      for (const std::string& line : lines_of(view)) context_.out.line(line);
+    }
+    context_.out.flush();
+  }
+
+  void draw() {
+    // After `bg` the screen is the shell's.
+    if (lines_.empty() || (was_suspended_ && terminal_ && !terminal_.ours())) return;
+    if (!screen_) screen_.emplace();
+    screen_->show(lines_);
+  }
+
+  Context& context_;
+  const Options& options_;
+  const bool live_;
+  Signals signals_;
+  Cell cell_;
+  Terminal terminal_;
+  std::optional<Screen> screen_;
+  std::vector<std::string> lines_;  // of the live view
+  bool was_suspended_ = false;
+};
 
 }  // namespace
 
@@ -114,7 +157,10 @@ void add_top(Verbs& verbs) {
       "  lockctl top --times 1 -o json");
   add_duration(app, "--every", options->every, "How often (2s)");
   add_count(app, "--times", options->times, 1, 1'000'000, "So many times, then end");
-  verbs.on(app, [options](Context& context) { return top(context, *options); });
+  verbs.on(app, [options](Context& context) {
+    Top(context, *options).run();
+    return kExitDone;
+  });
 }
 
 }  // namespace holdfast::cli

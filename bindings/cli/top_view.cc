@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "bindings/cli/names.h"
 #include "bindings/cli/text.h"
 #include "lockcore/base/ids.h"
 #include "lockcore/base/lease_text.h"
@@ -109,13 +110,14 @@ std::vector<std::string> lines_of(const TopView& view) {
   page.heading("most contended locks");
   std::vector<std::vector<std::string>> rows = {{"LOCK", "WAITERS", "LONGEST"}};
   for (const auto& lock : view.contended) {
-    rows.push_back({lock.lock, std::to_string(lock.waiters), format_duration(lock.longest)});
+    rows.push_back(
+        {shown_name(lock.lock), std::to_string(lock.waiters), format_duration(lock.longest)});
   }
   page.table(rows);
   page.heading("longest waits");
   rows = {{"LOCK", "WAITING", "LEASE", "WHERE", "WHO"}};
   for (const auto& wait : view.waits) {
-    rows.push_back({wait.lock, format_duration(wait.age), wait.lease, wait.where,
+    rows.push_back({shown_name(wait.lock), format_duration(wait.age), wait.lease, wait.where,
                     wait.user + " " + wait.program});
   }
   page.table(rows);

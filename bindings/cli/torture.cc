@@ -47,6 +47,14 @@ struct Arena {
   std::atomic<uint64_t> violations{0};
   std::mutex mutex;
   std::vector<std::string> told;  // under the mutex: the first violations
+  std::optional<Error> limit;     // under the mutex: it has ended the run
+
+  // A limit of this machine or of the cell is no broken promise.
+  void give_up(const Error& error) {
+    const std::lock_guard lock(mutex);
+    limit = error;
+    stop = true;
+  }
 
   void blame(const std::string& what) {
     ++violations;
@@ -190,6 +198,7 @@ class Contender {
       case Code::timeout: ++arena_.unavailable; break;
       case Code::lease_lost:
       case Code::lock_lost: break;
+      case Code::resource_exhausted: arena_.give_up(error); break;
       default:
         arena_.blame("unexpected " + std::string(code_name(error.code())) + ": " + error.what());
     }
@@ -235,12 +244,13 @@ std::optional<int> watch_over(Context& context, Signals& signals, const Arena& a
   auto next = steady_clock::now() + kReport;
   for (;;) {
     const auto now = steady_clock::now();
-    if (now >= end) return std::nullopt;
+    if (now >= end || arena.stop) return std::nullopt;
     const auto left = std::chrono::ceil<milliseconds>(std::min(next, end) - now);
     pollfd event{signals.fd(), POLLIN, 0};
     poll(&event, 1, static_cast<int>(left.count()));
     while (const auto number = signals.next()) {
       if (Signals::ends(*number)) return number;
+      if (*number == SIGTSTP) signals.stop_self(false);
     }
     if (steady_clock::now() < next) continue;
     next += kReport;
@@ -262,15 +272,19 @@ int torture(Context& context, const Options& options) {
   std::optional<int> interrupted;
   {
     std::vector<std::unique_ptr<Contender>> contenders;
-    std::vector<std::thread> threads;
-    for (uint64_t i = 0; i < options.clients; ++i) {
-      contenders.push_back(
-          std::make_unique<Contender>(context.cell_options(), arena, locks, i + 1, seed));
-      threads.emplace_back([&contender = *contenders.back()] { contender.run(); });
+    std::vector<std::jthread> threads;
+    try {
+      for (uint64_t i = 0; i < options.clients; ++i) {
+        contenders.push_back(
+            std::make_unique<Contender>(context.cell_options(), arena, locks, i + 1, seed));
+        threads.emplace_back([&contender = *contenders.back()] { contender.run(); });
+      }
+    } catch (...) {
+      arena.stop = true;  // or the threads that did start would never end
+      throw;
     }
     interrupted = watch_over(context, signals, arena, start + duration);
     arena.stop = true;
-    for (std::thread& thread : threads) thread.join();
   }
   if (!context.globals.quiet && isatty(STDERR_FILENO)) fprintf(stderr, "\r\033[K");
   const std::chrono::duration<double> took = steady_clock::now() - start;
@@ -279,6 +293,7 @@ int torture(Context& context, const Options& options) {
   context.out.flush();
   for (const std::string& violation : arena.told) context.complain("internal", violation);
   if (arena.violations > 0) return kExitNo;
+  if (arena.limit) throw Error(*arena.limit);
   if (arena.grants == 0) {
     throw Failure(kExitUnreachable, "unavailable", "nothing was granted: is the cell there?");
   }

@@ -1,8 +1,10 @@
 // lockctl txn: compares, then one list of operations or the other, all at once.
 #include <memory>
+#include <set>
 
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/key_json.h"
+#include "bindings/cli/names.h"
 #include "bindings/cli/stdin_text.h"
 #include "bindings/cli/text.h"
 #include "bindings/cli/verb.h"
@@ -18,12 +20,17 @@ std::string text_of(const TxnOpResult& result) {
   if (result.kind == TxnOp::Kind::remove) return result.removed ? "deleted" : "not there";
   if (!result.pair) return "not there";
   const std::string what = result.kind == TxnOp::Kind::put ? "put " : "";
-  return what + result.pair->key + "=" + result.pair->value +
+  return what + shown_name(result.pair->key) + "=" + result.pair->value +
          " revision=" + std::to_string(result.pair->revision);
 }
 
 int txn(Context& context, const std::string& file) {
   TxnText text = txn_from_json(read_all(file, kMaxJsonBytes));
+  std::set<std::string> names;
+  for (const Compare& compare : text.compare) names.insert(compare.key);
+  for (const TxnOp& operation : text.then) names.insert(operation.key);
+  for (const TxnOp& operation : text.orelse) names.insert(operation.key);
+  for (const std::string& name : names) warn_about_name(context, name);
   const TxnResult result =
       context.connect().txn(std::move(text.compare), std::move(text.then), std::move(text.orelse));
   if (context.globals.json) {

@@ -164,6 +164,17 @@ bool wants_json(const Words& typed) {
   return json;
 }
 
+Words names_typed(const CLI::App& app) {
+  Words names;
+  for (const CLI::Option* option : deepest(app).get_options()) {
+    const std::string kind =
+        option->get_positional() ? option->get_name() : option->get_type_name();
+    if (kind != "LOCK" && kind != "NAME" && kind != "KEY" && kind != "PREFIX") continue;
+    for (const std::string& name : option->results()) names.push_back(unshielded(name));
+  }
+  return names;
+}
+
 std::string explain(const CLI::App& app, const CLI::ParseError& error, const Words& typed) {
   const CLI::App& verb = deepest(app);
   std::string what = error.what();

@@ -26,6 +26,9 @@ void check_verbs(const CLI::App& app, const Words& typed);
 // Whether the answer is wanted as JSON, for errors that come up before the options are understood.
 bool wants_json(const Words& typed);
 
+// The names of locks and keys, and the prefixes, that the chosen verb was given.
+Words names_typed(const CLI::App& app);
+
 // What CLI11 found wrong, in our words.
 std::string explain(const CLI::App& app, const CLI::ParseError& error, const Words& typed);
 

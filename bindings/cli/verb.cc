@@ -7,6 +7,8 @@
 
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/json.h"
+#include "bindings/cli/names.h"
+#include "bindings/cli/notes.h"
 #include "bindings/cli/text.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/locks/command.h"
@@ -50,7 +52,7 @@ CellOptions Context::cell_options() const {
 }
 
 void Context::verbose(const std::string& message) const {
-  if (globals.verbose && !globals.quiet) say(printable(message));
+  if (globals.verbose) note_unless_quiet(*this, message);
 }
 
 void Context::complain(const std::string& code, const std::string& message) const {
@@ -66,7 +68,7 @@ void Context::complain(const Error& error) const {
 void Context::say_not_acquired(const AcquireOptions& options) const {
   if (globals.quiet) return;
   const bool waited = options.timeout().value_or(std::chrono::milliseconds(0)).count() > 0;
-  complain(waited ? "timeout" : "wouldBlock", "not acquired: " + options.lock);
+  complain(waited ? "timeout" : "wouldBlock", "not acquired: " + shown_name(options.lock));
 }
 
 CLI::App* Verbs::add_under(CLI::App* parent, const char* name, const char* description,

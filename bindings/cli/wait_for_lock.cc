@@ -2,6 +2,8 @@
 
 #include <poll.h>
 
+#include "bindings/cli/wait_notice.h"
+
 namespace holdfast::cli {
 
 std::optional<int> wait_or_signal(Signals& signals, int fd) {
@@ -16,7 +18,9 @@ std::optional<int> wait_or_signal(Signals& signals, int fd) {
   }
 }
 
-void wait_for_lock(Context& context, Signals& signals, Cell& cell, Acquisition& acquisition) {
+void wait_for_lock(Context& context, Signals& signals, Cell& cell, const AcquireOptions& options,
+                   Acquisition& acquisition) {
+  const WaitNotice notice(context, cell, options, [&] { return acquisition.lease(); });
   for (;;) {
     if (const auto interrupted = wait_or_signal(signals, acquisition.fd())) {
       context.verbose("interrupted: leaving the queue");
@@ -24,7 +28,7 @@ void wait_for_lock(Context& context, Signals& signals, Cell& cell, Acquisition& 
       // it.
       pthread_sigmask(SIG_SETMASK, &context.inherited.mask, nullptr);
       cell.close();
-      die_by(*interrupted);
+      throw Interrupted{*interrupted};
     }
     acquisition.clear_fd();
     acquisition.rethrow();

@@ -13,7 +13,8 @@ namespace holdfast::cli {
 std::optional<int> wait_or_signal(Signals& signals, int fd);
 
 // Returns when it is acquired, or surely not. Throws what went wrong. A signal that ends programs
-// closes the cell, so that nothing stays locked or queued, and then ends this one.
-void wait_for_lock(Context& context, Signals& signals, Cell& cell, Acquisition& acquisition);
+// closes the cell, so that nothing stays locked or queued, and is thrown as Interrupted.
+void wait_for_lock(Context& context, Signals& signals, Cell& cell, const AcquireOptions& options,
+                   Acquisition& acquisition);
 
 }  // namespace holdfast::cli

@@ -4,6 +4,7 @@
 
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/json.h"
+#include "bindings/cli/names.h"
 #include "bindings/cli/people.h"
 #include "bindings/cli/text.h"
 #include "bindings/cli/verb.h"
@@ -41,7 +42,7 @@ int waits(Context& context, const std::string& prefix) {
     }
     for (size_t i = 0; i < lock.waiters.size(); ++i) {
       const Waiter& waiter = lock.waiters[i];
-      table.row({lock.name, std::to_string(waiter.position), waiter.mode,
+      table.row({shown_name(lock.name), std::to_string(waiter.position), waiter.mode,
                  format_duration(waiter.age), name_of(waiter.owner, waiter.lease),
                  blocked_by(lock, i)});
     }

@@ -11,6 +11,8 @@
 #include "bindings/cli/events.h"
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/json.h"
+#include "bindings/cli/outage_notice.h"
+#include "bindings/cli/process_limit.h"
 #include "bindings/cli/text.h"
 #include "bindings/cli/unique_fd.h"
 #include "bindings/cli/verb.h"
@@ -60,6 +62,7 @@ int run_for(Context& context, const std::string& input) {
       posix_spawnp(&child, arguments[0], &actions, &attributes, arguments.data(), environ);
   posix_spawn_file_actions_destroy(&actions);
   posix_spawnattr_destroy(&attributes);
+  if (error == EAGAIN) throw cannot_start("a process", error);
   if (error != 0) {
     const int exit = error == ENOENT ? kExitNotFound : kExitCannotRun;
     throw Failure(exit, "invalidArgument",
@@ -79,7 +82,8 @@ int watch(Context& context, const Options& options) {
   Watch events =
       options.from == 0 ? cell.watch(options.prefix) : cell.watch(options.prefix, options.from);
   context.verbose("watching from revision " + std::to_string(events.revision() + 1));
-  while (const auto event = events.next()) {
+  OutageNotice outages(context, cell);
+  while (const auto event = outages.next(events)) {
     if (context.command.empty()) {
       context.out.line(context.globals.json ? to_json(*event) : event_line(context.out, *event));
       context.out.flush();

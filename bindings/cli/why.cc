@@ -3,7 +3,7 @@
 
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/json.h"
-#include "bindings/cli/text.h"
+#include "bindings/cli/names.h"
 #include "bindings/cli/verb.h"
 
 namespace holdfast::cli {
@@ -14,15 +14,6 @@ struct Options {
   std::optional<std::string> lease;
 };
 
-// Line by line: what stands in it came from elsewhere.
-void print_text(Output& out, const std::string& text) {
-  for (size_t at = 0; at < text.size();) {
-    const size_t end = text.find('\n', at);
-    out.line(printable(text.substr(at, end - at)));
-    at = end == std::string::npos ? text.size() : end + 1;
-  }
-}
-
 int why(Context& context, const Options& options) {
   if (options.lock.empty() == !options.lease) {
     throw UsageError("name either a lock or, with --lease, a lease");
@@ -32,7 +23,7 @@ int why(Context& context, const Options& options) {
   if (context.globals.json) {
     context.out.line(to_json(told));
   } else {
-    print_text(context.out, told.text);
+    for (const std::string& line : lines_of(told)) context.out.line(line);
   }
   return kExitDone;
 }

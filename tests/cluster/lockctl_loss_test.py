@@ -17,7 +17,7 @@ import pytest
 
 from cell import Cell, wait_for
 from proxy import Proxy
-from shell import Shell, children, running
+from shell import Shell, children, guard_of, running
 import witness
 
 LIMIT, LOST = 73, 76
@@ -86,12 +86,6 @@ class Drama:
 def drama(cell, tmp_path, request):
     with Shell(cell.endpoints) as shell:
         yield Drama(tmp_path, f"loss/{request.node.name}", shell, shell)
-
-
-def guard_of(process):
-    """The pid of the guard of a lockctl run; None while there is none."""
-    found = [pid for pid, name in children(process).items() if name == "holdfast-guard"]
-    return found[0] if found else None
 
 
 def check_said(process, code, words):

@@ -272,19 +272,20 @@ def test_what_ignores_term_is_killed_after_the_grace(shell):
     assert not running(int(done.stdout))
 
 
-def test_a_daemon_that_left_the_group_is_out_of_reach(shell):
-    """As the manual says."""
-    done = shell.run("run", "daemon", "--", "sh", "-c",
-                     "setsid sleep 60 >/dev/null 2>&1 & echo $!; sleep 0.2")
-    pid = int(done.stdout)
-    assert done.returncode == 0 and running(pid)
-    os.kill(pid, signal.SIGKILL)
-
-
 def test_locks_nest(shell):
     inner = shell.command("run", "nest/b", "--", "sh", "-c", "echo $HOLDFAST_LOCK; exit 5")
     done = shell.run("run", "nest/a", "--", *inner)
     assert (done.returncode, done.stdout) == (5, "nest/b\n")
+
+
+def test_a_nested_run_tells_only_of_its_own_locks(shell):
+    inner = shell.command("run", "own/d", "-L", "own/e", "--", "env")
+    done = shell.run("run", "own/a", "-L", "own/b", "-L", "own/c", "--", *inner,
+                     env={"HOLDFAST_EVENT": "lost", "HOLDFAST_LOCK_DIR": "the user's"})
+    got = dict(line.partition("=")[::2] for line in done.stdout.splitlines())
+    assert (got["HOLDFAST_LOCK"], got["HOLDFAST_LOCK_2"]) == ("own/d", "own/e")
+    assert not {"HOLDFAST_LOCK_3", "HOLDFAST_TOKEN_3", "HOLDFAST_EVENT"} & set(got)
+    assert got["HOLDFAST_LOCK_DIR"] == "the user's"
 
 
 # -- not acquired, and waiting ---------------------------------------------------------------------

@@ -1,19 +1,15 @@
 """lockctl on a terminal: job control under a real shell, what is in the foreground, what is shown
 to people only."""
 
-import contextlib
 import os
-import pathlib
-import pty
-import re
-import select
+import shlex
 import signal
-import time
 
 import pytest
 
 from cell import Cell, wait_for
-from shell import Shell
+from shell import Shell, running
+from terminal import Terminal
 
 PROMPT = "ready> "
 
@@ -23,63 +19,6 @@ def cell():
     with Cell(nodes=1) as running:
         running.wait_leader()
         yield running
-
-
-class Terminal:
-    """A program at a terminal of its own. A context manager: its session is ended."""
-
-    def __init__(self, env, *command):
-        self.seen = ""
-        self.pid, self._fd = pty.fork()
-        if self.pid == 0:
-            try:
-                os.execvpe(command[0], command, env)
-            finally:
-                os._exit(127)
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        os.close(self._fd)  # a hangup for all at this terminal
-        with contextlib.suppress(ProcessLookupError):
-            os.kill(self.pid, signal.SIGKILL)
-        with contextlib.suppress(ChildProcessError):
-            os.waitpid(self.pid, 0)
-
-    def type(self, text):
-        os.write(self._fd, text.encode())
-
-    def expect(self, pattern, timeout=10):
-        """Reads on until the pattern comes up in what wasn't expected yet; returns the match."""
-        deadline = time.monotonic() + timeout
-        while not (match := re.search(pattern, self.seen)):
-            left = deadline - time.monotonic()
-            ready = select.select([self._fd], [], [], max(left, 0))[0]
-            assert ready, f"'{pattern}' did not come, but {self.seen!r}"
-            try:
-                data = os.read(self._fd, 65536)
-            except OSError:
-                data = b""
-            assert data, f"'{pattern}' did not come before the end, but {self.seen!r}"
-            self.seen += data.decode(errors="replace")
-        self.seen = self.seen[match.end():]
-        return match
-
-    def sees(self, pattern):
-        """Whether the pattern comes up in what is there already."""
-        while select.select([self._fd], [], [], 0)[0]:
-            self.seen += os.read(self._fd, 65536).decode(errors="replace")
-        return re.search(pattern, self.seen)
-
-    def foreground(self):
-        return os.tcgetpgrp(self._fd)
-
-    def foreground_program(self):
-        """Of the leader of the group in the foreground: before it is started, a copy of bash."""
-        with contextlib.suppress(FileNotFoundError):
-            return pathlib.Path(f"/proc/{self.foreground()}/comm").read_text().strip()
-        return None
 
 
 @pytest.fixture
@@ -132,6 +71,94 @@ def test_ctrl_c_reaches_the_command_once(bash):
     bash.expect(PROMPT)
     bash.type("echo status $?\n")
     bash.expect("status 130")
+
+
+def loop(shell, program, body):
+    """A script at a terminal of its own. It runs `body` twice, with lockctl on its path."""
+    path = os.path.dirname(shell.command()[0]) + ":" + os.environ["PATH"]
+    script = f'for round in 1 2; do {body}; echo "round $round: $?"; done'
+    return Terminal({**shell.env, "PATH": path}, program, "-c", script)
+
+
+WAITS = "sh -c 'echo up >&2; exec sleep 60'"
+
+
+@pytest.mark.parametrize("program, body", [
+    ("bash", f"lockctl run loop -- {WAITS}"),
+    ("sh", f"lockctl run loop -- {WAITS}"),
+    ("bash", f"lockctl run loop -- {WAITS} >/dev/null"),
+    ("bash", f"lockctl elect loop -- {WAITS}"),
+    ("bash", f"lockctl run loop -- lockctl run inner -- {WAITS}"),
+    ("bash", f"lockctl run loop -- lockctl run inner -- {WAITS} >/dev/null"),
+], ids=["bash", "sh", "redirected", "elect", "nested", "nested and redirected"])
+def test_ctrl_c_ends_the_loop_around_it_after_the_release(shell, program, body):
+    with loop(shell, program, body) as terminal:
+        terminal.expect("up\r\n")
+        terminal.type("\x03")
+        assert terminal.wait() == -signal.SIGINT
+    assert shell.code("held", "loop") == shell.code("held", "inner") == 1
+
+
+def test_a_command_that_deals_with_ctrl_c_leaves_the_loop_alone(shell):
+    # The shell takes a signal between two commands, so these are short.
+    command = 'trap "exit 3" INT; echo up; while :; do sleep 0.05; done'
+    with loop(shell, "bash", f"lockctl run loop -- sh -c {shlex.quote(command)}") as terminal:
+        for number in (1, 2):
+            terminal.expect("up\r\n")
+            terminal.type("\x03")
+            terminal.expect(f"round {number}: 3")
+
+
+@pytest.mark.parametrize("victim", ["$$", "$PPID"], ids=["the command", "lockctl"])
+def test_a_sigint_that_is_not_the_terminals_leaves_the_loop_alone(shell, victim):
+    body = f"lockctl run loop -- sh -c 'kill -INT {victim}; exec sleep 60'"
+    with loop(shell, "bash", body) as terminal:
+        terminal.expect("round 1: 130\r\nround 2: 130")
+
+
+def test_the_terminal_comes_back_from_a_job_of_the_command(shell):
+    """With `set -m` the command passes the terminal on, and dies before it can take it back."""
+    command = "set -m; sh -c 'echo job $$ of $PPID; exec sleep 60'; true"
+    body = f"lockctl run loop -- bash -c {shlex.quote(command)}; read line; echo got $line"
+    with loop(shell, "bash", body) as terminal:
+        job, leader = map(int, terminal.expect(r"job (\d+) of (\d+)\r\n").groups())
+        os.kill(leader, signal.SIGKILL)
+        wait_for(lambda: not running(job), "the job is ended")
+        terminal.type("it\n")
+        terminal.expect("got it")
+        terminal.expect(r"job \d+")
+
+
+def test_top_obeys_ctrl_z_and_gives_the_screen_back(bash):
+    enters, leaves = r"\x1b\[\?1049h", r"\x1b\[\?25h\x1b\[\?1049l"
+    bash.type("lockctl top --every 1h\n")
+    bash.expect(f"(?s){enters}.*busiest owners")
+    bash.type("\x1a")
+    bash.expect(f"(?s){leaves}.*Stopped")
+    bash.type("fg\n")
+    bash.expect(f"(?s){enters}.*busiest owners")
+    bash.type("\x03")
+    bash.expect(f"(?s){leaves}.*{PROMPT}")
+
+
+@pytest.mark.parametrize("verb", ["run slow -- true", "acquire slow --lease {lease}"])
+def test_a_long_wait_says_who_is_in_the_way(bash, shell, verb):
+    held = shell.object("acquire", "slow", "--ttl", "1m", "--reason", "release 1.4")
+    lease = shell.object("lease", "open", "--ttl", "1m")["lease"]
+    bash.type(f"lockctl {verb.format(lease=lease)}\n")
+    bash.expect("waiting for slow; ")
+    bash.expect(f'{held["lease"]}.* holds "slow" for .*"release 1.4"')
+    for each in (held["lease"], lease):
+        assert shell.code("lease", "close", each) == 0
+    bash.expect(PROMPT)
+
+
+def test_a_value_is_harmless_on_a_terminal_and_untouched_in_a_pipe(bash, shell):
+    value = "one\x1b[2J\u202etwo\nthree"
+    assert shell.code("key", "put", "odd", value) == 0
+    assert shell.run("key", "get", "odd").stdout == value + "\n"
+    bash.type("lockctl key get odd\n")
+    bash.expect(r"one\?\[2J\\u202etwo\r\nthree")
 
 
 @pytest.mark.parametrize("stop", ["\x1a", None], ids=["ctrl-z", "itself"])

@@ -45,7 +45,12 @@ cluster_tests = [
   ['lockctl, more options', 'lockctl_options_test.py', 120],
   ['lockctl, run', 'lockctl_run_test.py', 120],
   ['lockctl, run loses its lease', 'lockctl_loss_test.py', 180],
-  ['lockctl, on a terminal', 'lockctl_terminal_test.py', 120],
+  ['lockctl, run contains what it starts', 'lockctl_tree_test.py', 240],
+  ['lockctl, when it or its script is killed', 'lockctl_killed_test.py', 240],
+  ['lockctl, names, controls, notes', 'lockctl_text_test.py', 180],
+  ['lockctl, in a container', 'lockctl_container_test.py', 180],
+  ['lockctl, completions as installed', 'lockctl_completion_test.py', 180],
+  ['lockctl, on a terminal', 'lockctl_terminal_test.py', 240],
 ]
 foreach t : cluster_tests
   test(t[0], python, args: ['-B', '-m', 'pytest', '-q', '-p', 'no:cacheprovider', files(t[1])],

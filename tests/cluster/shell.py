@@ -98,6 +98,12 @@ def children(process):
     return {int(pid): name for pid, state, name in rows if not state.startswith("Z")}
 
 
+def guard_of(process):
+    """The pid of the guard of a lockctl run; None while there is none."""
+    found = [pid for pid, name in children(process).items() if name == "holdfast-guard"]
+    return found[0] if found else None
+
+
 def error_of(done):
     """The one error object on stderr of a run with -o json."""
     lines = done.stderr.splitlines()

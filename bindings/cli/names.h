@@ -1,0 +1,25 @@
+// Names of locks and keys that look like other names. The cell compares bytes: "deploy " is not
+// "deploy", and an é of two code points is not the é of one.
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "bindings/cli/verb.h"
+
+namespace holdfast::cli {
+
+// The name with escapes where the eye would miss something: `deploy\x20`, `cafe\u0301`.
+std::string shown_name(std::string_view name);
+
+// Warns on stderr if the name begins or ends with something invisible, or is not in NFC.
+void warn_about_name(const Context& context, std::string_view name);
+
+// The text of `why`, line by line, with its locks as shown_name() has them.
+std::vector<std::string> lines_of(const Why& why);
+
+// A key or a value as a result on stdout: as it is for a program, and harmless on a terminal.
+std::string for_stdout(std::string_view bytes);
+
+}  // namespace holdfast::cli

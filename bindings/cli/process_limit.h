@@ -1,0 +1,21 @@
+// What lockctl says when it can't start a process or a thread.
+#pragma once
+
+#include <cerrno>
+#include <cstring>
+#include <string>
+
+#include "bindings/cli/exit_codes.h"
+
+namespace holdfast::cli {
+
+// `what`: "a process" or "a thread". `error` is the errno; EAGAIN's own text names no limit.
+inline Failure cannot_start(const std::string& what, int error) {
+  const std::string why =
+      error == EAGAIN
+          ? "no more processes and threads are allowed (ulimit -u, or a container's pids limit)"
+          : strerror(error);
+  return {kExitLimit, "resourceExhausted", "cannot start " + what + ": " + why};
+}
+
+}  // namespace holdfast::cli

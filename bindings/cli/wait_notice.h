@@ -1,0 +1,40 @@
+// Tells a person why lockctl stands still: after a second of waiting for a lock, who is in the way,
+// what for, and how long it may take. It speaks once, on a terminal or with -v.
+#pragma once
+
+#include <condition_variable>
+#include <functional>
+#include <mutex>
+#include <string>
+#include <thread>
+
+#include "bindings/cli/verb.h"
+
+namespace holdfast::cli {
+
+class WaitNotice {
+ public:
+  // `lease` gives the lease that waits, or "" while there is none. Another thread calls it.
+  WaitNotice(const Context& context, Cell cell, const AcquireOptions& options,
+             std::function<std::string()> lease);
+  // The wait is over: nothing is said from now on.
+  ~WaitNotice();
+  WaitNotice(const WaitNotice&) = delete;
+  WaitNotice& operator=(const WaitNotice&) = delete;
+
+ private:
+  void run();
+  std::vector<std::string> ask();
+  std::string how_long(const std::string& lease);
+
+  const Context& context_;
+  Cell cell_;
+  const AcquireOptions& options_;
+  const std::function<std::string()> lease_;
+  std::mutex mutex_;
+  std::condition_variable changed_;
+  bool over_ = false;  // under the mutex
+  std::thread thread_;
+};
+
+}  // namespace holdfast::cli
