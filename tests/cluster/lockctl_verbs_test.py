@@ -265,7 +265,7 @@ def test_show_tells_of_holders_and_queue(shell, lease):
     assert is_number_in_string(info["revision"])
     (holder,), (waiter,) = info["holders"], info["waiters"]
     assert set(holder) == {"lease", "holder", "mode", "permits", "token", "acquiredAt", "owner",
-                           "ageMs", "holdCount"}
+                           "ageMs"}
     assert (holder["lease"], holder["token"], holder["permits"]) == (lease, got["token"], 1)
     assert isinstance(holder["acquiredAt"], str) and is_now(holder["acquiredAt"])
     assert set(holder["owner"]) == OWNER == set(waiter["owner"])
@@ -347,7 +347,7 @@ def test_lease_show_and_ls(shell, lease):
     got = shell.object("acquire", "l/held", "--lease", lease)
     shown = shell.object("lease", "show", lease)
     assert set(shown) == {"lease", "ttlMs", "remainingMs", "openedAt", "owner", "holds", "waits",
-                          "ageMs"}
+                          "ageMs", "holdCount"}
     assert shown["ttlMs"] == 60_000 and 50_000 < shown["remainingMs"] <= 60_000
     assert is_now(shown["openedAt"]) and set(shown["owner"]) == OWNER
     assert shown["holds"] == [{"lock": "l/held", "token": got["token"]}] and shown["waits"] == 0
