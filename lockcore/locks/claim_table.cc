@@ -310,7 +310,7 @@ void ClaimTable::set_backlog(LockRef lock, bool backlog) {
   } else {
     backlogs_.erase(lock->first);
   }
-  if (!HF_MUTANT(backlog_unrecorded)) dirty_locks_.add(*lock);
+  dirty_locks_.add(*lock);
 }
 
 void ClaimTable::drop_if_unused(LockRef lock) {
@@ -380,8 +380,10 @@ base::WaiterRow waiter_row(const Claim& claim) {
 
 base::LockRow lock_row(const LockMap::value_type& lock) {
   const Delay delay = lock.second.delay == nullptr ? Delay() : *lock.second.delay;
-  return {std::string(lock.first), lock.second.revision, lock.second.capacity, lock.second.kind,
-          delay.until_ms,          delay.blocks,         delay.permits,        lock.second.backlog};
+  return {std::string(lock.first), lock.second.revision,
+          lock.second.capacity,    lock.second.kind,
+          delay.until_ms,          delay.blocks,
+          delay.permits,           lock.second.backlog && !HF_MUTANT(backlog_unrecorded)};
 }
 
 }  // namespace holdfast::locks
