@@ -6,13 +6,16 @@ client_core_dep = declare_dependency(link_with: client_core_lib, dependencies: b
 
 holdfast_lib = library('holdfast',
   'src/admin.cc',
+  'src/agents.cc',
   'src/boottime_timer.cc',
   'src/cell.cc',
   'src/at_exit.cc',
+  'src/descriptors.cc',
   'src/engine.cc',
   'src/errors.cc',
   'src/fence.cc',
   'src/file_fence.cc',
+  'src/fork.cc',
   'src/history.cc',
   'src/history_infos.cc',
   'src/infos.cc',
@@ -31,14 +34,16 @@ holdfast_lib = library('holdfast',
   include_directories: [root_inc, client_inc], implicit_include_directories: false,
   cpp_args: '-DHOLDFAST_VERSION="@0@"'.format(meson.project_version()),
   # What lies inside is nobody's business: a program may use another Cap'n Proto or libuv wrapper.
-  gnu_symbol_visibility: 'hidden', link_args: '-Wl,--exclude-libs,ALL',
-  # The first number grows whenever programs built before couldn't use it, as when a public struct
-  # gets a field.
+  # src/fork.cc notes every socket.
+  gnu_symbol_visibility: 'hidden', link_args: ['-Wl,--exclude-libs,ALL', '-Wl,--wrap=socket'],
+  # The first number grows whenever programs built before couldn't use it. docs/clients.md tells how
+  # to avoid that.
   version: '1.0.0', install: true,
   override_options: together)
 holdfast_dep = declare_dependency(link_with: holdfast_lib, include_directories: client_inc)
 install_headers('include/holdfast/fence.h', 'include/holdfast/holdfast.h',
-  'include/holdfast/keys.h', 'include/holdfast/sqlite_fence.h', subdir: 'holdfast')
+  'include/holdfast/keys.h', 'include/holdfast/spare.h', 'include/holdfast/sqlite_fence.h',
+  subdir: 'holdfast')
 import('pkgconfig').generate(holdfast_lib, name: 'holdfast', filebase: 'holdfast',
   description: 'Client of the Holdfast lock manager: fenced, TTL-bound locks',
   extra_cflags: '-std=c++20')

@@ -259,18 +259,12 @@ def test_cancel_ends_the_waits_of_other_threads_and_is_not_sticky(session, other
                                                                   waits_for, name):
     holder, lock = session.lock(name), other.lock(name)
     holder.acquire()
-    waiting = [threads(lock.acquire) for _ in range(3)]  # one at the cell, two behind it
-    waits_for(name)
-    wait_for(lambda: sum(w.running() for w in waiting) == 3, "three waits")
-
-    def cancelled():
-        lock.cancel()  # a wait may not have come that far yet
-        return all(w.done() for w in waiting)
-
-    wait_for(cancelled, "cancelled")
+    waiting = [threads(lock.acquire) for _ in range(3)]
+    waits_for(name, 3)
+    lock.cancel()
     for one in waiting:
         with pytest.raises(holdfast.Cancelled) as raised:
-            one.result()
+            one.result(20)
         assert raised.value.lock == name and raised.value.code == "cancelled"
     wait_for(lambda: cell.describe(name).waiters == (), "no wait is left")
     later = threads(lock.acquire)

@@ -86,7 +86,7 @@ def test_closing_twice_is_fine_and_later_use_raises(cell, name):
 
 @pytest.mark.parametrize("what", ["session", "cell"])
 def test_closing_ends_all_waits(daemons, other, threads, waits_for, name, what):
-    """Those at the cell, and those behind the object's own holder, of whom no cell knows."""
+    """Those for another session's lock, and those for the session's own."""
     cell = holdfast.connect(daemons.endpoints)
     session = cell.session()
     held = session.lock(name + "/held")
@@ -95,8 +95,8 @@ def test_closing_ends_all_waits(daemons, other, threads, waits_for, name, what):
     lock = session.lock(name)
     waiting = [threads(lock.acquire), threads(lock.acquire),
                threads(held.acquire), threads(held.acquire, timeout=60)]
-    waits_for(name)
-    wait_for(lambda: all(w.running() for w in waiting), "all wait")
+    waits_for(name, 2)
+    waits_for(held.name, 2)
     {"session": session, "cell": cell}[what].close()
     for one in waiting:
         with pytest.raises(holdfast.LeaseLost):
@@ -214,7 +214,7 @@ def test_pending_acquires_of_a_lost_session_raise(fragile, threads, name):
         holder.acquire()
         waiting = [threads(lock.acquire), threads(lock.acquire, timeout=60),
                    threads(holder.acquire), threads(holder.acquire, timeout=60)]
-        wait_for(lambda: len(cell.describe(name).waiters) == 1, "a wait")
+        wait_for(lambda: len(cell.describe(name).waiters) == 4, "all wait")
         stop_all(fragile)
         for one in waiting:
             with pytest.raises(holdfast.LeaseLost):

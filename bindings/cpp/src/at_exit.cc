@@ -1,13 +1,13 @@
 #include "bindings/cpp/src/at_exit.h"
 
-#include <unistd.h>
-
+#include <atomic>
 #include <condition_variable>
 #include <cstdlib>
 #include <mutex>
 #include <set>
 
 #include "bindings/cpp/src/engine.h"
+#include "bindings/cpp/src/fork.h"
 
 namespace holdfast::client {
 namespace {
@@ -17,18 +17,16 @@ struct Engines {
   std::condition_variable changed;
   std::set<Engine*> running;
   std::set<Engine*> owing;  // that exit() waits for
-  pid_t process = 0;
 };
 
-// Never destroyed: threads may outlive all static objects.
+// A child has none of its parent's threads.
 Engines& engines() {
-  static Engines& all = *new Engines;
-  return all;
+  static PerProcess<Engines> all;
+  return all.get([] { return Engines(); });
 }
 
 void settle_all() {
   Engines& all = engines();
-  if (all.process != getpid()) return;  // a child has none of the threads
   std::unique_lock lock(all.mutex);
   for (Engine* engine : all.running) {
     if (engine->on_thread()) continue;
@@ -45,10 +43,10 @@ void settle_all() {
 }  // namespace
 
 RunningEngine::RunningEngine(Engine& engine) : engine_(engine) {
+  static std::atomic<bool> is_registered{false};  // a child inherits the handler
+  if (!is_registered.exchange(true)) std::atexit(settle_all);
   Engines& all = engines();
   const std::lock_guard lock(all.mutex);
-  if (all.process == 0) std::atexit(settle_all);
-  all.process = getpid();
   all.running.insert(&engine);
 }
 

@@ -1,6 +1,5 @@
 // Cell: connecting, sessions, and leases that their owners keep alive.
 #include <holdfast/holdfast.h>
-#include <unistd.h>
 
 #include <algorithm>
 
@@ -16,17 +15,12 @@ namespace detail {
 
 using base::Instant;
 
-CellState::CellState(client::Options options, std::string own_program, milliseconds timeout)
+CellState::CellState(client::Options options, const std::string& own_program, milliseconds timeout)
     : engine(std::make_unique<Engine>(std::move(options), client::seed_from_system())),
-      program(std::move(own_program)),
+      program(client::owner_field(own_program)),
       request_timeout(timeout) {}
 
 CellState::~CellState() {
-  if (forked()) {
-    // The thread is the parent's; its locks may be held for ever.
-    (void)engine.release();
-    return;
-  }
   closed = true;
   Engine::retire(std::move(engine));
 }
@@ -42,6 +36,7 @@ void CellState::check_fork() const {
 }
 
 void CellState::check_may_wait() const {
+  check_fork();
   if (engine->on_thread()) {
     throw Error(Code::invalid_argument,
                 "a call that waits was made on the cell's own thread; use its _async form");
@@ -50,7 +45,6 @@ void CellState::check_may_wait() const {
 
 base::Owner CellState::owner(const std::string& reason) const {
   base::Owner owner = client::this_process();
-  owner.pid = static_cast<uint64_t>(getpid());
   if (!program.empty()) owner.program = program;
   owner.reason = reason;
   return owner;
@@ -116,8 +110,8 @@ client::Options core_options(const CellOptions& options) {
 Cell::Cell(std::shared_ptr<detail::CellState> state) : state_(std::move(state)) {}
 
 Cell Cell::connect(CellOptions options) {
-  return Cell(std::make_shared<detail::CellState>(core_options(options), options.program,
-                                                  options.request_timeout));
+  return Cell(client::make_process_bound<detail::CellState>(core_options(options), options.program,
+                                                            options.request_timeout));
 }
 
 void Cell::close() {
@@ -173,7 +167,7 @@ void Cell::open_session_async(SessionOptions options, Callback<Session> done) {
       return done(std::nullopt, &error);
     }
     const auto& opened = std::get<client::Opened>(outcome);
-    auto state = std::make_shared<detail::SessionState>(cell, options, opened);
+    auto state = client::make_process_bound<detail::SessionState>(cell, options, opened);
     cell->engine->watch_session(opened.session,
                                 [weak = std::weak_ptr(state)](const client::SessionEvent& event) {
                                   if (auto session = weak.lock()) session->on_event(event);
@@ -237,8 +231,6 @@ void Cell::close_lease(std::string_view id, std::string_view reason) {
   }
   std::string note =
       reason.empty() ? "by " + state_->who() : std::string(reason) + " (" + state_->who() + ")";
-  // A program's name may be any bytes, and must not keep it from closing a lease.
-  if (locks::validate_text("note", note, 2 * base::kMaxReasonBytes)) note = reason;
   state_->wait_for<client::Done>([name, note](Core& core, Ref ref, Instant now, Effects& fx) {
     core.close(ref, name, now, fx, note);
   });

@@ -1,14 +1,15 @@
 // What the handles of the public header share: a cell, its sessions, locks and grants.
 //
 // Fields marked "engine" belong to the engine's thread; the others are atomic or never change.
+// States are made by make_process_bound(), so their destructors never run in a forked child.
 #pragma once
 
 #include <holdfast/holdfast.h>
 
 #include <atomic>
 #include <condition_variable>
-#include <deque>
 #include <future>
+#include <list>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -17,7 +18,9 @@
 #include <utility>
 #include <vector>
 
+#include "bindings/cpp/src/agents.h"
 #include "bindings/cpp/src/engine.h"
+#include "bindings/cpp/src/fork.h"
 #include "bindings/cpp/src/process.h"
 
 namespace holdfast::detail {
@@ -39,7 +42,7 @@ base::LeaseId lease_named(std::string_view text);  // throws invalid_argument
 struct Feed;
 
 struct CellState : std::enable_shared_from_this<CellState> {
-  CellState(client::Options options, std::string program, milliseconds request_timeout);
+  CellState(client::Options options, const std::string& program, milliseconds request_timeout);
   ~CellState();
 
   // Starts a call: begin(core, ref, now, effects), on the engine's thread; `done` gets its outcome
@@ -60,7 +63,7 @@ struct CellState : std::enable_shared_from_this<CellState> {
   static Failure closed_failure();
   void check_fork() const;  // throws `forked`
   bool forked() const { return client::fork_count() != forks; }
-  void check_may_wait() const;  // throws if this is the engine's thread
+  void check_may_wait() const;  // the same; also throws if this is the engine's thread
   base::Owner owner(const std::string& reason) const;
   std::string who() const;  // this process, in words, as admins' acts are recorded
 
@@ -74,6 +77,7 @@ struct CellState : std::enable_shared_from_this<CellState> {
   std::map<std::pair<std::string, bool>, std::weak_ptr<Feed>> feeds;
   size_t prune_feeds_at = 64;  // engine: when to drop those that are gone
   void prune_feeds();
+  size_t waits_at_cell = 0;  // engine: of lock objects
 
   // Leases that their owners keep alive, as far as they were opened or renewed here.
   struct BareLease {
@@ -86,6 +90,18 @@ struct CellState : std::enable_shared_from_this<CellState> {
   void remember(base::LeaseId lease, BareLease facts);
   std::optional<BareLease> recall(base::LeaseId lease);
 };
+
+// The waits of one session for one name.
+//
+// The cell keeps only so many waits of one client, and refuses more. So a crowd's last waits stay
+// here, in order, behind those at the cell. Only waits of agents that hold nothing do: they can't
+// be part of a deadlock.
+struct Line {
+  size_t at_cell = 0;  // above 0 while any is held back
+  std::list<std::shared_ptr<Wait>> held_back;
+};
+// The rest of the client's room at the cell is for its other calls.
+constexpr size_t kCrowd = base::kMaxAnswersPerClient * 3 / 4;
 
 struct SessionState : std::enable_shared_from_this<SessionState> {
   SessionState(std::shared_ptr<CellState> cell, SessionOptions options,
@@ -114,33 +130,40 @@ struct SessionState : std::enable_shared_from_this<SessionState> {
   std::map<uint64_t, std::weak_ptr<GrantState>> grants;
   // engine: whoever wants to know of the loss, by GrantState::id
   std::map<uint64_t, std::function<void(const Error&)>> watchers;
-  // engine: the locks in whose queues somebody waits (LockState::waiting). The cell doesn't know of
-  // these waits, so they must be ended here.
-  std::set<LockState*> queues;
+  std::map<std::string, Line> lines;  // engine: by name
+  Agents agents;                      // engine: of the grants and the waits
 
  private:
-  void end_queues(const Error& why);
   void count_holds(const client::DeadlineMoved& moved);
   using Held = std::pair<std::shared_ptr<GrantState>, uint64_t>;  // and its token then
   void lose_all_but(const LeaseInfo& lease, const std::vector<Held>& sure);
 };
 
-// Something that waits for the cell. Of the waits of one Lock object one at a time goes to the
-// cell, the others wait here.
+// Something that waits at the cell.
 struct Wait : std::enable_shared_from_this<Wait> {
   std::shared_ptr<SessionState> session;
-  std::shared_ptr<LockState> lock;  // null: of no lock object's queue
-  Lock::Done done;                  // of a lock object's; empty: it is over
-  base::AgentId agent;
+  Claimant claimant;  // engine, once it has begun
   base::Instant until = base::kNever;
   bool tries = false;
-  Core::AcquireId acquire = 0;  // engine: at the cell; 0: waiting here, or over
-  Engine::TimerId timer{};      // engine: while waiting here
+  Core::AcquireId acquire = 0;  // engine; 0: it isn't at the cell
+
+  // engine: while it is in a Line's held_back
+  struct HeldBack {
+    std::shared_ptr<LockState> lock;
+    Lock::Done done;
+    std::list<std::shared_ptr<Wait>>::iterator place;
+    Engine::TimerId timer;
+  };
+  std::optional<HeldBack> held_back;
 
   std::optional<base::Duration> left() const;  // as the core takes it
-  void cancel();                               // engine
+  // engine: a number for the cell, which is this wait's until end()
+  base::AgentId begin();
+  void end();             // engine
+  void cancel();          // engine
+  HeldBack leave_line();  // engine
 };
-// Counts the time from now on, not from the turn of whoever waits behind others.
+// Counts the time from now on.
 std::shared_ptr<Wait> make_wait(std::shared_ptr<SessionState> session,
                                 std::optional<nanoseconds> timeout, Agent agent);
 void check_timeout(const std::optional<nanoseconds>& timeout);  // throws invalid_argument
@@ -156,35 +179,35 @@ locks::LockRequest to_request(std::string_view name, const LockOptions& options)
 struct LockState : std::enable_shared_from_this<LockState> {
   LockState(std::shared_ptr<SessionState> session, std::string name, LockOptions options);
 
-  void enter(const std::shared_ptr<Wait>& wait);   // engine
-  void next();                                     // engine: the turn of whoever waits here
-  void cancel_all();                               // engine
-  void cancel(const std::shared_ptr<Wait>& wait);  // engine
-  void end_queue(const Error& why);                // engine: of those who wait here
+  void acquire(const std::shared_ptr<Wait>& wait, Lock::Done done);  // engine
+  void cancel_all();                                                 // engine
+  bool held();
 
   const std::shared_ptr<SessionState> session;
   const std::string name;
   const LockOptions options;
-  std::atomic<uint64_t> good{0};  // the id of its grant, until somebody begins to release it
+  std::set<std::shared_ptr<Wait>> waits;  // engine
 
-  // engine
-  uint64_t holder = 0;                        // the id of its grant, until it is on its way back
-  base::AgentId holder_agent;                 // who acquired it
-  std::shared_ptr<Wait> at_cell;              // the one whose acquire is under way
-  std::deque<std::shared_ptr<Wait>> waiting;  // behind it, or behind the holder
+  struct Hold {
+    uint64_t owner = 0;
+    bool taken = false;
+  };
+  std::mutex mutex;
+  // Under the mutex: by GrantState::id, so the newest is last; until somebody begins to release it.
+  std::map<uint64_t, Hold> holds;
 
  private:
-  void begin(const std::shared_ptr<Wait>& wait);
-  void finish(Wait& wait, std::shared_ptr<GrantState> grant, const Error* error);
-  void on_outcome(const std::shared_ptr<Wait>& wait, Outcome&& outcome);
-  void join_queue(const std::shared_ptr<Wait>& wait);
-  void leave_queue(const std::shared_ptr<Wait>& wait);
+  bool is_held_by(uint64_t owner);
+  void hold_back(const std::shared_ptr<Wait>& wait, Lock::Done done);
+  void send(const std::shared_ptr<Wait>& wait, Lock::Done done);
+  void send_held_back();
+  void on_outcome(const std::shared_ptr<Wait>& wait, const Lock::Done& done, Outcome&& outcome);
 };
 
 struct GrantState : std::enable_shared_from_this<GrantState> {
   // engine: one that has just come
   static std::shared_ptr<GrantState> make(std::shared_ptr<LockState> lock, uint64_t token,
-                                          base::AgentId agent);
+                                          Claimant claimant);
   GrantState(std::shared_ptr<LockState> lock, uint64_t token);
 
   bool held() const;
@@ -193,6 +216,7 @@ struct GrantState : std::enable_shared_from_this<GrantState> {
   // Gives the hold back, once; `done` may be empty.
   void release(Finished done);
   void convert(const std::shared_ptr<Wait>& wait, Mode mode, Callback<bool> done);  // engine
+  void hand_over(uint64_t owner);
 
   const std::shared_ptr<LockState> lock;
   const uint64_t id;  // unique in this process: a token changes
@@ -207,6 +231,7 @@ struct GrantState : std::enable_shared_from_this<GrantState> {
   void on_converted(Mode to, const Callback<bool>& done, Outcome&& outcome);
   void give_back(Finished done);  // engine
 
+  Claimant claimant_;           // engine
   Finished after_converting_;   // engine: how to go on with a release that waits for it
   bool release_waits_ = false;  // engine
 };
@@ -237,7 +262,6 @@ Engine::Done report(Finished done);
 // Waits for what start(done) begins; throws what is an error.
 template <class Start>
 void wait_for_finished(const CellState& cell, Start start) {
-  cell.check_fork();
   cell.check_may_wait();
   std::promise<void> promise;
   std::future<void> future = promise.get_future();
@@ -252,7 +276,6 @@ void wait_for_finished(const CellState& cell, Start start) {
 }
 template <class T, class Start>
 T wait_for_value(const CellState& cell, Start start) {
-  cell.check_fork();
   cell.check_may_wait();
   std::promise<T> promise;
   std::future<T> future = promise.get_future();
@@ -270,7 +293,6 @@ KeyValue to_pair(base::KeyRow row);
 
 template <class T, class Begin>
 T CellState::wait_for(Begin begin) {
-  check_fork();
   check_may_wait();
   std::promise<Outcome> promise;
   std::future<Outcome> future = promise.get_future();

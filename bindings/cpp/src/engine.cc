@@ -4,10 +4,13 @@
 #include <kj/common.h>
 #include <signal.h>
 
+#include <optional>
 #include <system_error>
 
 #include "bindings/cpp/src/at_exit.h"
 #include "bindings/cpp/src/boottime_timer.h"
+#include "bindings/cpp/src/descriptors.h"
+#include "bindings/cpp/src/fork.h"
 #include "bindings/cpp/src/transport.h"
 
 namespace holdfast::client {
@@ -43,7 +46,7 @@ void Engine::start() {
     life_ = Life::kStarting;
   } catch (const std::system_error& error) {
     life_ = Life::kFailed;
-    failure_ = error.what();
+    failure_ = std::string("this process may start no more threads (ulimit -u): ") + error.what();
   }
   pthread_sigmask(SIG_SETMASK, &before, nullptr);
 }
@@ -71,8 +74,11 @@ void Engine::thread_main() {
 
 // Throws if there is no loop to be had. Once it runs, nothing does.
 void Engine::serve() {
+  std::optional<RoomForLoop> room(std::in_place);
   rpc::EventLoop loop;
   Outside outside(loop, [this] { on_time(); });
+  room.reset();
+  const ClosedInChild inherited(descriptors_of(loop.uv()));
   outside_ = &outside;
   KJ_DEFER(outside_ = nullptr);
   loop.set_turn_end([this] { return end_turn(); });

@@ -7,6 +7,31 @@
 
 namespace holdfast {
 
+namespace {
+
+struct HistoryRead {
+  Cell cell;
+  detail::HistoryCursor cursor;
+  Callback<std::vector<Event>> done;
+  std::vector<Event> events;
+};
+
+void read_on(const std::shared_ptr<HistoryRead>& read) {
+  auto on_page = [read](std::optional<EventsPage> page, const Error* error) {
+    if (!page) {
+      if (!read->cursor.skip_gap(*error)) return read->done(std::nullopt, error);
+      read->events.clear();
+    } else if (read->cursor.on_page(*page,
+                                    [&](const Event& one) { read->events.push_back(one); })) {
+      return read->done(std::move(read->events), nullptr);
+    }
+    read_on(read);
+  };
+  read->cell.events_async(read->cursor.query(), std::move(on_page));
+}
+
+}  // namespace
+
 EventsPage Cell::events(const EventsQuery& query) {
   return detail::wait_for_value<EventsPage>(
       *state_, [&](Callback<EventsPage> done) { events_async(query, std::move(done)); });
@@ -24,11 +49,15 @@ uint64_t Cell::read_history(EventsQuery query, const std::function<void(const Ev
                                        std::move(query), take, on_gap);
 }
 
+void Cell::history_async(EventsQuery query, Callback<std::vector<Event>> done) {
+  read_on(std::make_shared<HistoryRead>(
+      HistoryRead{*this, detail::HistoryCursor(std::move(query)), std::move(done), {}}));
+}
+
 std::vector<Event> Cell::history(EventsQuery query) {
-  std::vector<Event> all;
-  read_history(
-      std::move(query), [&](const Event& event) { all.push_back(event); }, [&] { all.clear(); });
-  return all;
+  using Events = std::vector<Event>;
+  return detail::wait_for_value<Events>(
+      *state_, [&](Callback<Events> done) { history_async(std::move(query), std::move(done)); });
 }
 
 SqlRows Cell::sql(std::string_view query) {
@@ -38,12 +67,15 @@ SqlRows Cell::sql(std::string_view query) {
   });
 }
 
-Why Cell::why(std::string_view name) {
-  client::WhyRequest request{std::string(name), {}};
+void Cell::why_async(std::string_view name, Callback<Why> done) {
   if (name.empty()) throw Error(Code::invalid_argument, "the name of a lock is missing");
-  return detail::wait_for_value<Why>(*state_, [&](Callback<Why> done) {
-    state_->start(detail::reading(std::move(request)), detail::report_value(std::move(done)));
-  });
+  state_->start(detail::reading(client::WhyRequest{std::string(name), {}}),
+                detail::report_value(std::move(done)));
+}
+
+Why Cell::why(std::string_view name) {
+  return detail::wait_for_value<Why>(*state_,
+                                     [&](Callback<Why> done) { why_async(name, std::move(done)); });
 }
 
 Why Cell::why_lease(std::string_view id) {

@@ -10,29 +10,54 @@
 
 namespace holdfast::detail {
 
+// Says which page to read next.
+class HistoryCursor {
+ public:
+  explicit HistoryCursor(EventsQuery query)
+      : query_(std::move(query)), is_all_(query_.after == 0) {}
+
+  const EventsQuery& query() const { return query_; }
+
+  // Tells the page's events. Returns the last revision of the history if this was its last page.
+  std::optional<uint64_t> on_page(const EventsPage& page,
+                                  const std::function<void(const Event&)>& take) {
+    if (!end_) end_ = page.revision;
+    for (const Event& event : page.events) {
+      if (event.revision <= *end_) take(event);
+    }
+    query_.after = page.upto;
+    return page.upto >= *end_ ? end_ : std::nullopt;
+  }
+
+  // True: the error is a gap, and reading goes on behind it.
+  bool skip_gap(const Error& error) {
+    if (error.code() != Code::compacted || !is_all_ || query_.after == 0) return false;
+    query_.after = 0;  // from what is the oldest now: all of it is newer than what was told
+    return true;
+  }
+
+ private:
+  EventsQuery query_;
+  bool is_all_;
+  std::optional<uint64_t> end_;
+};
+
 // As Cell::read_history; `read` gives a page.
 template <class Read>
 uint64_t read_pages_of_history(const Read& read, EventsQuery query,
                                const std::function<void(const Event&)>& take,
                                const std::function<void()>& on_gap) {
-  const bool is_all = query.after == 0;
-  std::optional<uint64_t> end;
+  HistoryCursor cursor(std::move(query));
   for (;;) {
     EventsPage page;
     try {
-      page = read(std::as_const(query));
+      page = read(cursor.query());
     } catch (const Error& error) {
-      if (error.code() != Code::compacted || !is_all || query.after == 0) throw;
+      if (!cursor.skip_gap(error)) throw;
       if (on_gap) on_gap();
-      query.after = 0;  // from what is the oldest now: all of it is newer than what was told
       continue;
     }
-    if (!end) end = page.revision;
-    for (const Event& event : page.events) {
-      if (event.revision <= *end) take(event);
-    }
-    if (page.upto >= *end) return *end;
-    query.after = page.upto;
+    if (const auto end = cursor.on_page(page, take)) return *end;
   }
 }
 

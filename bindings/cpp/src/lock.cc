@@ -1,4 +1,4 @@
-// Lock and Grant: one object's turns, and its one hold.
+// Lock and Grant: the waits that go through one object, and the holds that come of them.
 #include <holdfast/holdfast.h>
 
 #include <algorithm>
@@ -17,109 +17,105 @@ LockState::LockState(std::shared_ptr<SessionState> own_session, std::string own_
 
 // -- waiting --------------------------------------------------------------------------------------
 
-void LockState::finish(Wait& wait, std::shared_ptr<GrantState> grant, const Error* error) {
-  Lock::Done done = std::move(wait.done);
-  wait.done = nullptr;
-  if (grant != nullptr) {
-    done(Grant(std::move(grant)), nullptr);
-  } else {
-    done(std::nullopt, error);
+void LockState::acquire(const std::shared_ptr<Wait>& wait, Lock::Done done) {
+  const uint64_t owner = wait->claimant.owner;
+  if (session->cell->engine->stopping() || session->over) return send(wait, std::move(done));
+  if (is_held_by(owner)) {
+    const Error error(Code::already_held,
+                      "this thread holds '" + name + "' through this object already");
+    return done(std::nullopt, &error);
   }
-}
-
-void LockState::enter(const std::shared_ptr<Wait>& wait) {
-  if (session->cell->engine->stopping() || session->over) {
-    Error error(Code::lease_lost, "the session is over");
-    return finish(*wait, nullptr, &error);
+  const auto line = session->lines.find(name);
+  const bool is_crowded = line != session->lines.end() && (!line->second.held_back.empty() ||
+                                                           session->cell->waits_at_cell >= kCrowd);
+  if (is_crowded && !wait->tries && !session->agents.has_claims(owner)) {
+    return hold_back(wait, std::move(done));
   }
-  if (holder != 0 && holder_agent == wait->agent) {
-    Error error(Code::already_held, "this thread holds '" + name + "' through this object already");
-    return finish(*wait, nullptr, &error);
+  send(wait, std::move(done));
+}
+
+void LockState::hold_back(const std::shared_ptr<Wait>& wait, Lock::Done done) {
+  auto& line = session->lines.at(name).held_back;
+  const Engine::TimerId timer = session->cell->engine->at(
+      wait->until, [wait] { wait->leave_line().done(std::nullopt, nullptr); });
+  wait->held_back = {shared_from_this(), std::move(done), line.insert(line.end(), wait), timer};
+  waits.insert(wait);
+}
+
+void LockState::send_held_back() {
+  const auto found = session->lines.find(name);
+  Line& line = found->second;
+  while (!line.held_back.empty() && (line.at_cell == 0 || session->cell->waits_at_cell < kCrowd)) {
+    const std::shared_ptr<Wait> wait = line.held_back.front();
+    Wait::HeldBack was = wait->leave_line();
+    was.lock->send(wait, std::move(was.done));
   }
-  if (holder == 0 && at_cell == nullptr) return begin(wait);
-  if (wait->tries) return finish(*wait, nullptr, nullptr);
-  join_queue(wait);
+  if (line.at_cell == 0) session->lines.erase(found);
 }
 
-void LockState::join_queue(const std::shared_ptr<Wait>& wait) {
-  waiting.push_back(wait);
-  session->queues.insert(this);
-  if (wait->until == base::kNever) return;
-  wait->timer = session->cell->engine->at(wait->until, [self = shared_from_this(), wait] {
-    self->leave_queue(wait);
-    self->finish(*wait, nullptr, nullptr);
-  });
-}
-
-void LockState::leave_queue(const std::shared_ptr<Wait>& wait) {
-  std::erase(waiting, wait);
-  session->cell->engine->drop_timer(wait->timer);
-  if (waiting.empty()) session->queues.erase(this);
-}
-
-void LockState::end_queue(const Error& why) {
-  while (!waiting.empty()) {
-    std::shared_ptr<Wait> wait = waiting.front();
-    leave_queue(wait);
-    finish(*wait, nullptr, &why);
+void LockState::send(const std::shared_ptr<Wait>& wait, Lock::Done done) {
+  Engine& engine = *session->cell->engine;
+  if (engine.stopping() || session->over) {
+    const Error error(Code::lease_lost, "the session is over");
+    return done(std::nullopt, &error);
   }
-}
-
-void LockState::begin(const std::shared_ptr<Wait>& wait) {
+  ++session->lines[name].at_cell;
+  ++session->cell->waits_at_cell;
   AcquireCall call;
   call.under = session->name();
-  call.agent = wait->agent;
+  call.agent = wait->begin();
   call.locks = {to_request(name, options)};
   call.reason = options.reason;
   call.value = options.value;
   call.timeout = wait->left();
-  at_cell = wait;
-  Engine& engine = *session->cell->engine;
-  Ref ref = engine.expect([self = shared_from_this(), wait](Outcome&& outcome) {
-    self->on_outcome(wait, std::move(outcome));
-  });
+  waits.insert(wait);
+  Ref ref =
+      engine.expect([self = shared_from_this(), wait, done = std::move(done)](Outcome&& outcome) {
+        self->on_outcome(wait, done, std::move(outcome));
+      });
   engine.with_core([&](Core& core, Instant now, Effects& fx) {
     wait->acquire = core.acquire(ref, std::move(call), now, fx);
   });
 }
 
-void LockState::on_outcome(const std::shared_ptr<Wait>& wait, Outcome&& outcome) {
-  at_cell = nullptr;
-  wait->acquire = 0;
+void LockState::on_outcome(const std::shared_ptr<Wait>& wait, const Lock::Done& done,
+                           Outcome&& outcome) {
+  waits.erase(wait);
+  wait->end();
+  --session->lines.at(name).at_cell;
+  --session->cell->waits_at_cell;
+  send_held_back();
   if (auto* granted = std::get_if<client::Granted>(&outcome)) {
-    auto grant = GrantState::make(shared_from_this(), granted->tokens.at(0).value, wait->agent);
-    return finish(*wait, std::move(grant), nullptr);
-  }
-  auto self = shared_from_this();  // the callback may drop the last handle
-  if (auto* failure = std::get_if<Failure>(&outcome)) {
-    Error error = to_error(*failure);
-    finish(*wait, nullptr, &error);
+    const uint64_t token = granted->tokens.at(0).value;
+    done(Grant(GrantState::make(shared_from_this(), token, wait->claimant)), nullptr);
+  } else if (auto* failure = std::get_if<Failure>(&outcome)) {
+    const Error error = to_error(*failure);
+    done(std::nullopt, &error);
   } else {
-    finish(*wait, nullptr, nullptr);
+    done(std::nullopt, nullptr);
   }
-  next();
-}
-
-void LockState::next() {
-  while (!waiting.empty() && holder == 0 && at_cell == nullptr) {
-    std::shared_ptr<Wait> wait = waiting.front();
-    leave_queue(wait);
-    enter(wait);
-  }
-}
-
-void LockState::cancel(const std::shared_ptr<Wait>& wait) {
-  if (!wait->done) return;
-  if (wait == at_cell) return wait->cancel();
-  leave_queue(wait);
-  Error error(Code::cancelled, "the wait was cancelled");
-  finish(*wait, nullptr, &error);
 }
 
 void LockState::cancel_all() {
-  std::deque<std::shared_ptr<Wait>> all = waiting;
-  for (const auto& wait : all) cancel(wait);
-  if (auto wait = at_cell) cancel(wait);
+  const auto all = waits;  // callbacks may begin new ones
+  for (const auto& wait : all) wait->cancel();
+}
+
+bool LockState::is_held_by(uint64_t owner) {
+  const std::lock_guard lock(mutex);
+  return std::ranges::any_of(holds, [owner](const auto& each) {
+    return each.second.owner == owner && !each.second.taken;
+  });
+}
+
+bool LockState::held() {
+  if (!session->alive()) return false;  // also in a forked child, which must not touch the mutex
+  const uint64_t caller = client::this_agent();
+  const std::lock_guard lock(mutex);
+  for (auto hold = holds.rbegin(); hold != holds.rend(); ++hold) {
+    if (hold->second.owner == caller) return !hold->second.taken;
+  }
+  return !holds.empty() && !holds.rbegin()->second.taken;
 }
 
 // -- holding --------------------------------------------------------------------------------------
@@ -142,11 +138,13 @@ GrantState::GrantState(std::shared_ptr<LockState> own_lock, uint64_t own_token)
       since(rpc::boottime_now()) {}
 
 std::shared_ptr<GrantState> GrantState::make(std::shared_ptr<LockState> lock, uint64_t token,
-                                             base::AgentId agent) {
-  auto grant = std::make_shared<GrantState>(lock, token);
-  lock->good = lock->holder = grant->id;
-  lock->holder_agent = agent;
+                                             Claimant claimant) {
+  auto grant = client::make_process_bound<GrantState>(lock, token);
+  grant->claimant_ = claimant;
+  lock->session->agents.add(claimant);
   lock->session->grants.emplace(grant->id, grant);
+  const std::lock_guard guard(lock->mutex);
+  lock->holds[grant->id].owner = claimant.owner;
   return grant;
 }
 
@@ -155,13 +153,32 @@ bool GrantState::held() const {
 }
 
 void GrantState::take_away(const Error& why) {
+  {
+    const std::lock_guard guard(lock->mutex);
+    if (const auto hold = lock->holds.find(id); hold != lock->holds.end()) {
+      hold->second.taken = true;
+    }
+  }
   taken = true;
-  uint64_t mine = id;
-  lock->good.compare_exchange_strong(mine, 0);
-  if (lock->holder == id) lock->holder = 0;
   auto watcher = lock->session->watchers.extract(id);
   if (!watcher.empty()) watcher.mapped()(why);
-  lock->next();
+}
+
+void GrantState::hand_over(uint64_t owner) {
+  SessionState& session = *lock->session;
+  session.cell->check_fork();
+  {
+    const std::lock_guard guard(lock->mutex);
+    const auto hold = lock->holds.find(id);
+    if (hold == lock->holds.end()) return;  // released
+    hold->second.owner = owner;
+  }
+  session.cell->run([self = shared_from_this(), &session, owner] {
+    if (!session.grants.contains(self->id)) return;
+    session.agents.remove(self->claimant_);
+    self->claimant_.owner = owner;
+    session.agents.add(self->claimant_);
+  });
 }
 
 void GrantState::release(Finished done) {
@@ -170,8 +187,10 @@ void GrantState::release(Finished done) {
     if (done) done(&error);
     return;
   }
-  uint64_t mine = id;
-  lock->good.compare_exchange_strong(mine, 0);
+  {
+    const std::lock_guard guard(lock->mutex);
+    lock->holds.erase(id);
+  }
   auto releasing = [self = shared_from_this(), done] {
     // Until the conversion's outcome is there, nobody knows what the token is.
     if (self->converting == nullptr) return self->give_back(done);
@@ -188,8 +207,8 @@ void GrantState::release(Finished done) {
 }
 
 void GrantState::give_back(Finished done) {
-  if (lock->holder == id) lock->holder = 0;
   SessionState& session = *lock->session;
+  session.agents.remove(claimant_);
   session.watchers.erase(id);
   session.grants.erase(id);
   Engine& engine = *session.cell->engine;
@@ -203,7 +222,6 @@ void GrantState::give_back(Finished done) {
   engine.with_core([&](Core& core, Instant now, Effects& fx) {
     core.release(ref, session.name(), lock->name, {token}, now, fx);
   });
-  lock->next();
 }
 
 void GrantState::convert(const std::shared_ptr<Wait>& wait, Mode to, Callback<bool> done) {
@@ -219,15 +237,15 @@ void GrantState::convert(const std::shared_ptr<Wait>& wait, Mode to, Callback<bo
   Ref ref = engine.expect([self = shared_from_this(), to, done](Outcome&& outcome) {
     self->on_converted(to, done, std::move(outcome));
   });
-  client::ConvertCall call{lock->session->id, wait->agent, lock->name,
-                           {token},           to_core(to), wait->left()};
+  client::ConvertCall call{lock->session->id, wait->begin(), lock->name,
+                           {token},           to_core(to),   wait->left()};
   engine.with_core([&](Core& core, Instant now, Effects& fx) {
     wait->acquire = core.convert(ref, std::move(call), now, fx);
   });
 }
 
 void GrantState::on_converted(Mode to, const Callback<bool>& done, Outcome&& outcome) {
-  converting->acquire = 0;
+  converting->end();
   converting = nullptr;
   auto self = shared_from_this();
   if (const auto* granted = std::get_if<client::Granted>(&outcome)) {
@@ -250,31 +268,18 @@ void GrantState::on_converted(Mode to, const Callback<bool>& done, Outcome&& out
 PendingAcquire::PendingAcquire(std::shared_ptr<detail::Wait> wait) : wait_(std::move(wait)) {}
 
 void PendingAcquire::cancel() {
-  wait_->session->cell->run([wait = wait_] {
-    if (wait->lock != nullptr) return wait->lock->cancel(wait);
-    wait->cancel();
-  });
+  wait_->session->cell->run([wait = wait_] { wait->cancel(); });
 }
 
 Lock::Lock(std::shared_ptr<detail::LockState> state) : state_(std::move(state)) {}
 
-namespace {
-
-void enter(const std::shared_ptr<detail::Wait>& wait) {
-  bool running = wait->session->cell->run([wait] { wait->lock->enter(wait); });
-  if (running) return;
-  Error error(Code::lease_lost, "the connection to the cell was closed");
-  wait->done(std::nullopt, &error);
-}
-
-}  // namespace
-
 PendingAcquire Lock::acquire_async(std::optional<nanoseconds> timeout, Done done, Agent agent) {
   detail::check_timeout(timeout);
   auto wait = detail::make_wait(state_->session, timeout, agent);
-  wait->lock = state_;
-  wait->done = std::move(done);
-  enter(wait);
+  if (!state_->session->cell->run([lock = state_, wait, done] { lock->acquire(wait, done); })) {
+    const Error error(Code::lease_lost, "the connection to the cell was closed");
+    done(std::nullopt, &error);
+  }
   return PendingAcquire(std::move(wait));
 }
 
@@ -302,7 +307,6 @@ std::future<std::optional<Grant>> Lock::acquire_async(std::optional<nanoseconds>
 
 std::optional<Grant> Lock::acquire(std::optional<nanoseconds> timeout) {
   detail::check_timeout(timeout);
-  state_->session->cell->check_fork();
   state_->session->cell->check_may_wait();
   auto promise = std::make_shared<std::promise<std::optional<Grant>>>();
   auto future = promise->get_future();
@@ -325,7 +329,7 @@ Mode Lock::mode() const {
   return state_->options.mode;
 }
 bool Lock::held() const {
-  return state_->good != 0 && state_->session->alive();
+  return state_->held();
 }
 bool Lock::locked() {
   return !info().holders.empty();
@@ -419,6 +423,10 @@ void Grant::set_value(std::string value) {
   detail::wait_for_finished(*state_->lock->session->cell, [&](Finished done) {
     set_value_async(std::move(value), std::move(done));
   });
+}
+
+void Grant::hand_over(Agent to) {
+  state_->hand_over(to.id);
 }
 
 void Grant::release() {

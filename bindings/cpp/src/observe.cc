@@ -74,25 +74,48 @@ std::optional<Leader> Cell::leader(std::string_view name) {
   return detail::leader_of(describe(name));
 }
 
+void Cell::leader_async(std::string_view name, Callback<std::optional<Leader>> done) {
+  describe_async(name, [done = std::move(done)](std::optional<LockInfo> lock, const Error* error) {
+    if (!lock) return done(std::nullopt, error);
+    done(std::make_optional(detail::leader_of(*lock)), nullptr);
+  });
+}
+
 Observer Cell::observe(std::string_view name) {
-  const Watch watched = watch(name, std::nullopt, true);
-  auto state = std::make_shared<detail::ObserverState>(watched.state_);
-  // After the watch has begun, so that nothing falls between the two.
-  const LockInfo lock = describe(name);
-  state->leader = detail::leader_of(lock);
-  state->as_of = lock.as_of;
-  return Observer(std::move(state));
+  return detail::wait_for_value<Observer>(
+      *state_, [&](Callback<Observer> done) { observe_async(name, std::move(done)); });
+}
+
+void Cell::observe_async(std::string_view name, Callback<Observer> done) {
+  // The lock is read after the watch has begun, so that nothing falls between the two.
+  auto on_watch = [cell = *this, done = std::move(done)](std::optional<Watch> watched,
+                                                         const Error* failure) mutable {
+    if (!watched) return done(std::nullopt, failure);
+    auto state = client::make_process_bound<detail::ObserverState>(watched->state_);
+    auto on_lock = [state, done](std::optional<LockInfo> lock, const Error* error) {
+      if (!lock) return done(std::nullopt, error);
+      state->leader = detail::leader_of(*lock);
+      state->as_of = lock->as_of;
+      done(Observer(state), nullptr);
+    };
+    cell.describe_async(state->watch->name, std::move(on_lock));
+  };
+  watch_async(name, std::nullopt, true, std::move(on_watch));
 }
 
 Observer::Observer(std::shared_ptr<detail::ObserverState> state) : state_(std::move(state)) {}
 
 std::optional<Observer::Term> Observer::next(std::optional<nanoseconds> timeout) {
+  state_->watch->cell->check_may_wait();
   return state_->next(timeout);
 }
 
+void Observer::when_ready(std::function<void()> ready) {
+  state_->watch->when_ready(std::move(ready));
+}
+
 bool Observer::closed() const {
-  const std::lock_guard lock(state_->watch->mutex);
-  return state_->watch->over && state_->watch->queue.empty();
+  return state_->watch->closed();
 }
 
 void Observer::close() {

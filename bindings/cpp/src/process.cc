@@ -2,7 +2,6 @@
 #include "bindings/cpp/src/process.h"
 
 #include <holdfast/holdfast.h>
-#include <pthread.h>
 #include <pwd.h>
 #include <sys/random.h>
 #include <sys/socket.h>
@@ -16,14 +15,15 @@
 #include <cstring>
 #include <fstream>
 #include <sstream>
+
+#include "bindings/cpp/src/fork.h"
+#include "lockcore/base/limits.h"
+#include "lockcore/locks/validate.h"
 #include "rpc/address.h"
 
 namespace holdfast::client {
 
 namespace {
-
-std::atomic<uint64_t> forks{0};
-const int fork_watch = pthread_atfork(nullptr, nullptr, [] { ++forks; });
 
 int64_t clock_ms(clockid_t clock) {
   timespec time{};
@@ -62,11 +62,11 @@ uint64_t started_at_ms() {
 base::Owner read_process() {
   base::Owner owner;
   std::array<char, 256> host{};
-  if (gethostname(host.data(), host.size() - 1) == 0) owner.host = host.data();
+  if (gethostname(host.data(), host.size() - 1) == 0) owner.host = owner_field(host.data());
   owner.pid = static_cast<uint64_t>(getpid());
   owner.boot_id = first_line("/proc/sys/kernel/random/boot_id");
-  owner.program = first_line("/proc/self/comm");
-  owner.user = user_name();
+  owner.program = owner_field(first_line("/proc/self/comm"));
+  owner.user = owner_field(user_name());
   owner.version = version();
   owner.started_at_ms = started_at_ms();
   return owner;
@@ -91,24 +91,42 @@ const char* environment(const char* name) {
 
 }  // namespace
 
-uint64_t fork_count() {
-  return forks;
+const base::Owner& this_process() {
+  static PerProcess<base::Owner> owner;
+  return owner.get(read_process);
 }
 
-const base::Owner& this_process() {
-  static const base::Owner owner = read_process();
-  return owner;
+std::string owner_field(std::string_view name) {
+  constexpr size_t kLongestCharacter = 4;
+  std::string field;
+  while (!name.empty()) {
+    size_t length = 1;
+    while (length <= kLongestCharacter && !locks::is_utf8(name.substr(0, length))) ++length;
+    const bool is_whole = length <= kLongestCharacter;
+    const std::string_view character = name.substr(0, is_whole ? length : 1);
+    name.remove_prefix(character.size());
+    if (!is_whole) continue;
+    if (field.size() + character.size() > base::kMaxOwnerFieldBytes) break;
+    field += character;
+  }
+  return field;
 }
 
 // Another process may use the same lease, so two processes must not count from the same number.
 uint64_t new_agent() {
-  static std::atomic<uint64_t> last{seed_from_system()};
+  static PerProcess<std::atomic<uint64_t>> counter;
+  auto& last = counter.get([] { return std::atomic<uint64_t>(seed_from_system()); });
   uint64_t agent = ++last;
   return agent != 0 ? agent : ++last;
 }
 
 uint64_t this_agent() {
-  thread_local const uint64_t agent = new_agent();
+  thread_local uint64_t agent = 0;
+  thread_local uint64_t made_after_forks = 0;
+  if (agent == 0 || made_after_forks != fork_count()) {
+    agent = new_agent();
+    made_after_forks = fork_count();
+  }
   return agent;
 }
 

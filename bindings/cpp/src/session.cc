@@ -26,7 +26,7 @@ SessionState::SessionState(std::shared_ptr<CellState> own_cell, SessionOptions o
       deadline(to_deadline(opened.deadline)) {}
 
 SessionState::~SessionState() {
-  if (cell->forked() || over) return;
+  if (over) return;
   cell->engine->run([engine = cell->engine.get(), name = name()] {
     engine->unwatch_session(name.session);
     engine->with_core([&](Core& core, Instant now, Effects& fx) { core.close(0, name, now, fx); });
@@ -58,7 +58,6 @@ void SessionState::end_on_purpose() {
   closed = true;
   cell->engine->unwatch_session(id);
   watchers.clear();
-  end_queues(Error(Code::lease_lost, "the session was closed"));
 }
 
 void SessionState::lose(const Failure& why) {
@@ -68,7 +67,6 @@ void SessionState::lose(const Failure& why) {
   Error error = to_error(why);
   if (options.on_lost) options.on_lost(error);
   for (auto& [token, callback] : told) callback(error);
-  end_queues(error);
 }
 
 // What was held for sure when the renewal was sent, and is still to be given back, is among what
@@ -102,10 +100,6 @@ void SessionState::lose_all_but(const LeaseInfo& found, const std::vector<Held>&
   }
 }
 
-void SessionState::end_queues(const Error& why) {
-  while (!queues.empty()) (*queues.begin())->shared_from_this()->end_queue(why);
-}
-
 }  // namespace detail
 
 using base::Instant;
@@ -120,7 +114,8 @@ Lock Session::lock(std::string_view name, LockOptions options) {
   if (const auto error = locks::validate_request(detail::to_request(name, options))) {
     throw detail::to_error(client::to_failure(*error));
   }
-  return Lock(std::make_shared<detail::LockState>(state_, std::string(name), std::move(options)));
+  return Lock(
+      client::make_process_bound<detail::LockState>(state_, std::string(name), std::move(options)));
 }
 
 Lock Session::shared_lock(std::string_view name, std::string reason) {

@@ -1,4 +1,4 @@
-// Wait, and acquiring several locks together, which is of no one lock object's queue.
+// Wait, and acquiring several locks together.
 #include <holdfast/holdfast.h>
 
 #include <algorithm>
@@ -19,9 +19,9 @@ void check_timeout(const std::optional<nanoseconds>& timeout) {
 
 std::shared_ptr<Wait> make_wait(std::shared_ptr<SessionState> session,
                                 std::optional<nanoseconds> timeout, Agent agent) {
-  auto wait = std::make_shared<Wait>();
+  auto wait = client::make_process_bound<Wait>();
   wait->session = std::move(session);
-  wait->agent = {agent.id};
+  wait->claimant.owner = agent.id;
   wait->tries = timeout && timeout->count() == 0;
   if (timeout && !wait->tries) {
     Instant now = rpc::boottime_now();
@@ -38,7 +38,33 @@ std::optional<Duration> Wait::left() const {
   return std::max(until - rpc::boottime_now(), Duration{1});
 }
 
+base::AgentId Wait::begin() {
+  claimant = session->agents.for_wait(claimant.owner);
+  session->agents.add(claimant);
+  return claimant.at_cell;
+}
+
+void Wait::end() {
+  acquire = 0;
+  if (claimant.at_cell) session->agents.remove(claimant);
+}
+
+Wait::HeldBack Wait::leave_line() {
+  const auto self = shared_from_this();
+  HF_ASSERT(held_back.has_value());
+  HeldBack was = std::move(*held_back);
+  held_back.reset();
+  session->cell->engine->drop_timer(was.timer);
+  session->lines.at(was.lock->name).held_back.erase(was.place);
+  was.lock->waits.erase(self);
+  return was;
+}
+
 void Wait::cancel() {
+  if (held_back) {
+    const Error error(Code::cancelled, "the wait was cancelled");
+    return leave_line().done(std::nullopt, &error);
+  }
   if (acquire == 0) return;
   session->cell->engine->with_core(
       [&](Core& core, Instant now, Effects& fx) { core.cancel(acquire, now, fx); });
@@ -56,12 +82,12 @@ namespace {
 
 std::vector<std::shared_ptr<GrantState>> grants_of(const std::shared_ptr<SessionState>& session,
                                                    const std::vector<LockWish>& wishes,
-                                                   base::AgentId agent,
+                                                   Claimant claimant,
                                                    const client::Granted& granted) {
   std::vector<std::shared_ptr<GrantState>> grants;
   for (size_t i = 0; i < wishes.size(); ++i) {
-    auto lock = std::make_shared<LockState>(session, wishes[i].name, wishes[i].options);
-    grants.push_back(GrantState::make(lock, granted.tokens.at(i).value, agent));
+    auto lock = client::make_process_bound<LockState>(session, wishes[i].name, wishes[i].options);
+    grants.push_back(GrantState::make(lock, granted.tokens.at(i).value, claimant));
   }
   return grants;
 }
@@ -76,7 +102,6 @@ PendingAcquire Session::acquire_all_async(std::vector<LockWish> wishes,
   auto wait = detail::make_wait(state_, timeout, agent);
   client::AcquireCall call;
   call.under = state_->name();
-  call.agent = wait->agent;
   for (const LockWish& wish : wishes) {
     call.locks.push_back(detail::to_request(wish.name, wish.options));
     if (call.reason.empty()) call.reason = wish.options.reason;
@@ -84,10 +109,10 @@ PendingAcquire Session::acquire_all_async(std::vector<LockWish> wishes,
   }
   auto finish = [session = state_, wait, wishes = std::move(wishes),
                  done = std::move(done)](client::Outcome&& outcome) {
-    wait->acquire = 0;
+    wait->end();
     if (const auto* granted = std::get_if<client::Granted>(&outcome)) {
       std::vector<Grant> grants;
-      for (auto& state : detail::grants_of(session, wishes, wait->agent, *granted)) {
+      for (auto& state : detail::grants_of(session, wishes, wait->claimant, *granted)) {
         grants.push_back(Grant(std::move(state)));
       }
       done(std::move(grants), nullptr);
@@ -101,6 +126,7 @@ PendingAcquire Session::acquire_all_async(std::vector<LockWish> wishes,
   state_->cell->start(
       [call = std::move(call), wait](client::Core& core, client::Ref ref, base::Instant now,
                                      client::Effects& fx) mutable {
+        call.agent = wait->begin();
         call.timeout = wait->left();
         wait->acquire = core.acquire(ref, std::move(call), now, fx);
       },
@@ -110,7 +136,6 @@ PendingAcquire Session::acquire_all_async(std::vector<LockWish> wishes,
 
 std::optional<std::vector<Grant>> Session::acquire_all(std::vector<LockWish> wishes,
                                                        std::optional<nanoseconds> timeout) {
-  state_->cell->check_fork();
   state_->cell->check_may_wait();
   std::promise<std::optional<std::vector<Grant>>> promise;
   auto future = promise.get_future();

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "bindings/cpp/src/reading.h"
+
 namespace holdfast {
 namespace detail {
 
@@ -64,6 +66,7 @@ void Feed::on_page(Outcome&& outcome) {
   cursor = std::max(cursor, page.upto);
   for (const auto& reader : living) {
     reader->take(page);
+    reader->wake();
     if (reader->feed.get() == this) readers.push_back(reader);
   }
   if (!readers.empty()) ask();
@@ -78,7 +81,7 @@ void CellState::prune_feeds() {
 // -- readers --------------------------------------------------------------------------------------
 
 WatchState::~WatchState() {
-  if (cell->forked() || feed == nullptr) return;
+  if (feed == nullptr) return;
   cell->engine->run([gone = std::move(feed)] { gone->leave(nullptr); });
 }
 
@@ -146,11 +149,33 @@ void WatchState::take(const EventsPage& page) {
     cursor = event.revision;
   }
   cursor = std::max(cursor, page.upto);
-  if (queue.empty()) {
-    told = cursor;
-  } else {
-    changed.notify_all();
+  if (queue.empty()) told = cursor;
+}
+
+void WatchState::wake() {
+  std::vector<std::function<void()>> callbacks;
+  {
+    const std::lock_guard lock(mutex);
+    if (queue.empty() && !over) return;
+    callbacks.swap(ready_callbacks);
   }
+  changed.notify_all();
+  for (const auto& ready : callbacks) ready();
+}
+
+void WatchState::when_ready(std::function<void()> ready) {
+  cell->check_fork();
+  {
+    const std::lock_guard lock(mutex);
+    ready_callbacks.push_back(std::move(ready));
+  }
+  wake();
+}
+
+bool WatchState::closed() const {
+  if (cell->forked()) return true;
+  const std::lock_guard lock(mutex);
+  return over && queue.empty();
 }
 
 void WatchState::fail(const Error& why) {
@@ -161,12 +186,11 @@ void WatchState::fail(const Error& why) {
     // A cell that was closed here is no surprise to who closed it.
     if (why.code() != Code::cancelled) error = why;
   }
-  changed.notify_all();
+  wake();
   if (on_end) on_end(why);
 }
 
 std::optional<Event> WatchState::next(std::optional<nanoseconds> timeout) {
-  cell->check_fork();
   cell->check_may_wait();
   std::unique_lock lock(mutex);
   const auto due = [this] { return !queue.empty() || over; };
@@ -197,14 +221,14 @@ bool WatchState::comes_next(uint64_t revision, std::string_view type) const {
 }
 
 void WatchState::close() {
+  if (cell->forked()) return;
   {
     const std::lock_guard lock(mutex);
     if (over) return;
     over = true;
     queue.clear();
   }
-  changed.notify_all();
-  if (cell->forked()) return;
+  wake();
   cell->engine->run([self = shared_from_this()] {
     if (const auto left = std::exchange(self->feed, nullptr)) left->leave(self.get());
   });
@@ -245,16 +269,33 @@ void begin_watch(const std::shared_ptr<detail::CellState>& cell,
 
 Watch Cell::watch(std::string_view prefix, std::optional<uint64_t> from_revision, bool exact) {
   state_->check_fork();
-  auto watch = std::make_shared<detail::WatchState>(state_, std::string(prefix), exact);
+  auto watch = client::make_process_bound<detail::WatchState>(state_, std::string(prefix), exact);
   begin_watch(state_, watch, from_revision);
   return Watch(std::move(watch));
+}
+
+void Cell::watch_async(std::string_view prefix, std::optional<uint64_t> from_revision, bool exact,
+                       Callback<Watch> done) {
+  auto state = client::make_process_bound<detail::WatchState>(state_, std::string(prefix), exact);
+  if (from_revision) {
+    begin_watch(state_, state, from_revision);
+    return done(Watch(std::move(state)), nullptr);
+  }
+  client::EventsRequest request;
+  request.from_now = true;
+  auto begin = [state, done = std::move(done)](std::optional<EventsPage> now, const Error* error) {
+    if (!now) return done(std::nullopt, error);
+    state->begin(now->upto, true);
+    done(Watch(state), nullptr);
+  };
+  state_->start(detail::reading(request), detail::report_value<EventsPage>(std::move(begin)));
 }
 
 Watch Cell::watch_each(std::string_view prefix, std::function<void(const Event&)> on_event,
                        std::optional<uint64_t> from_revision, bool exact,
                        std::function<void(const Error&)> on_end) {
   state_->check_fork();
-  auto watch = std::make_shared<detail::WatchState>(state_, std::string(prefix), exact);
+  auto watch = client::make_process_bound<detail::WatchState>(state_, std::string(prefix), exact);
   watch->on_event = std::move(on_event);
   watch->on_end = std::move(on_end);
   begin_watch(state_, watch, from_revision);
@@ -267,12 +308,16 @@ std::optional<Event> Watch::next(std::optional<nanoseconds> timeout) {
   return state_->next(timeout);
 }
 
+void Watch::when_ready(std::function<void()> ready) {
+  state_->when_ready(std::move(ready));
+}
+
 bool Watch::closed() const {
-  const std::lock_guard lock(state_->mutex);
-  return state_->over && state_->queue.empty();
+  return state_->closed();
 }
 
 uint64_t Watch::revision() const {
+  state_->cell->check_fork();
   const std::lock_guard lock(state_->mutex);
   return state_->told;
 }

@@ -44,6 +44,8 @@ struct WatchState : std::enable_shared_from_this<WatchState> {
 
   // From any thread.
   std::optional<Event> next(std::optional<nanoseconds> timeout);
+  void when_ready(std::function<void()> ready);
+  bool closed() const;
   void close();
   // Is that the event which next() returns next?
   bool comes_next(uint64_t revision, std::string_view type) const;
@@ -53,6 +55,7 @@ struct WatchState : std::enable_shared_from_this<WatchState> {
   void take(const EventsPage& page);
   void call_back(const EventsPage& page);
   void fail(const Error& why);
+  void wake();  // from any thread, without the mutex: those who wait, if there is news
 
   const std::shared_ptr<CellState> cell;
   const std::string name;
@@ -70,6 +73,7 @@ struct WatchState : std::enable_shared_from_this<WatchState> {
   uint64_t cursor = 0;   // what is in the queue, or was looked at
   bool stopped = false;  // has left its feed because the queue was full
   bool over = false;
+  std::vector<std::function<void()>> ready_callbacks;
   std::optional<Error> error;  // told once the queue is empty
 };
 

@@ -90,15 +90,15 @@ TEST_CASE("library: a shared object admits its threads one at a time, each by it
   CHECK(lock.held());
   CHECK(failure([&] { lock.acquire(5s); }) == Code::already_held);
   Background<bool> other([&] { return lock.acquire(5s).has_value(); });
-  CHECK_FALSE(other.done_within(50ms));
+  CHECK(until([&] { return waiters(node) == 1; }));
   grant->release_async(nullptr);
   CHECK_FALSE(grant->held());
   CHECK(other.get());
   CHECK(until([&] { return !lock.held(); }));
 }
 
-TEST_CASE("library: who waits behind another thread of the process hears of the session's end") {
-  // Why: such a wait is not known to the cell, and nobody else would end it.
+TEST_CASE("library: a thread that waits for another thread's grant hears of the session's end") {
+  // Why: the holder's session is over too, so no release would ever end the wait.
   TestNode node;
   Cell cell = connect(node);
   std::atomic<int> lost{0};
@@ -107,7 +107,7 @@ TEST_CASE("library: who waits behind another thread of the process hears of the 
   auto grant = lock.acquire(5s);
   REQUIRE(grant.has_value());
   Background<std::optional<Code>> waiting([&] { return failure([&] { lock.acquire(); }); });
-  CHECK_FALSE(waiting.done_within(50ms));
+  REQUIRE(until([&] { return waiters(node) == 1; }));
   int losses = 0;
   SUBCASE("lost") {
     losses = 1;
@@ -127,6 +127,91 @@ TEST_CASE("library: who waits behind another thread of the process hears of the 
   CHECK_FALSE(lock.held());
   CHECK(until([&] { return lost == losses; }));  // who ended it himself isn't told
   node.thaw();
+}
+
+TEST_CASE("library: threads that take shared objects crosswise are refused") {
+  // Why: only the cell can see the cycle, so every wait must be there.
+  TestNode node;
+  Session session = connect(node).open_session();
+  Lock one = session.lock("a");
+  Lock two = session.lock("b");
+  auto grant = one.acquire();
+  Background<bool> other([&] {
+    const auto first = two.acquire();
+    return one.acquire().has_value();
+  });
+  REQUIRE(until([&] { return waiters(node) == 1; }));
+  CHECK(failure([&] { two.acquire(); }) == Code::deadlock);
+  grant.reset();
+  CHECK(other.get());
+}
+
+TEST_CASE("library: a semaphore object admits several threads, and held() means the caller's") {
+  // Why: threads share such an object as they share one of their own language.
+  TestNode node;
+  Cell cell = connect(node);
+  Session session = cell.open_session();
+  Lock seats = session.semaphore("a", 2);
+  auto mine = seats.acquire();
+  const auto theirs = Background<std::optional<Grant>>([&] { return seats.try_acquire(); }).get();
+  REQUIRE(theirs.has_value());
+  std::promise<size_t> holders;
+  seats.info_async([&](std::optional<LockInfo> info, const Error*) {
+    holders.set_value(info ? info->holders.size() : 0);
+  });
+  CHECK(holders.get_future().get() == 2);
+  CHECK_FALSE(Background<bool>([&] { return seats.try_acquire().has_value(); }).get());
+  cell.force_release("a", mine->token(), "it hangs");
+  session.renew();
+  REQUIRE(until([&] { return !mine->held(); }));
+  CHECK_FALSE(seats.held());
+  CHECK(Background<bool>([&] { return seats.held(); }).get());
+}
+
+TEST_CASE("library: a grant that is handed over takes its agent along") {
+  // Why: its former owner may wait for it, and its new owner may not.
+  TestNode node;
+  Session session = connect(node).open_session();
+  Lock lock = session.lock("a");
+  auto grant = lock.acquire();
+  grant->hand_over();
+  Background<std::optional<Code>> receiver([&] {
+    grant->hand_over(Agent::this_thread());
+    const auto refusal = failure([&] { session.lock("a").acquire(); });
+    until([&] { return waiters(node) == 1; });
+    grant.reset();
+    return refusal;
+  });
+  CHECK(lock.acquire().has_value());
+  CHECK(receiver.get() == Code::deadlock);
+}
+
+TEST_CASE("library: a crowd that is too large for the cell waits in the library") {
+  // Why: the cell refuses a client's waits beyond its limit, and its other calls with them.
+  TestNode node;
+  Cell cell = Cell::connect({.endpoints = {node.endpoint()}, .request_timeout = 100s});
+  Session session = cell.open_session({.ttl = 600s});
+  Lock lock = session.lock("a");
+  auto grant = lock.acquire();
+  constexpr int kWaits = 1100;
+  std::vector<std::future<std::optional<Grant>>> crowd(kWaits);
+  for (auto& wait : crowd) wait = lock.acquire_async();
+  CHECK_FALSE(lock.acquire_async(10ms).get().has_value());
+  CHECK(session.lock("b").acquire().has_value());
+  CHECK(failure([&] { session.lock("a").acquire(); }) == Code::deadlock);
+  Code expected = Code::lease_lost;
+  SUBCASE("cancelled") {
+    expected = Code::cancelled;
+    lock.cancel();
+  }
+  SUBCASE("closed") {
+    session.close();
+  }
+  // The cell may be slow to confirm so many cancellations.
+  for (auto& wait : crowd) {
+    const auto code = failure([&] { wait.get(); });
+    CHECK((code == expected || code == Code::unavailable));
+  }
 }
 
 TEST_CASE("library: whoever hears of the session's end in a callback may go on at once") {
@@ -234,7 +319,7 @@ TEST_CASE("library: cancelling ends a wait with `cancelled`, here and at the cel
   Background<std::optional<Code>> at_cell([&] { return failure([&] { lock.acquire(); }); });
   REQUIRE(until([&] { return waiters(node) == 1; }));
   Background<std::optional<Code>> behind([&] { return failure([&] { lock.acquire(); }); });
-  CHECK_FALSE(behind.done_within(20ms));
+  REQUIRE(until([&] { return waiters(node) == 2; }));
   lock.cancel();
   CHECK(at_cell.get() == Code::cancelled);
   CHECK(behind.get() == Code::cancelled);
@@ -364,7 +449,7 @@ TEST_CASE("library: handles may go in any order, also in callbacks, also while s
         lock.acquire_async(std::nullopt, [&](std::optional<Grant>, const Error*) { ++ended; });
       }
     }
-    CHECK(until([&] { return waiters(node) == 1; }));  // they go on
+    CHECK(until([&] { return waiters(node) == 2; }));  // they go on
     cell.close();
     CHECK(ended == 2);
   }

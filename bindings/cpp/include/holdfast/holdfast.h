@@ -10,6 +10,9 @@
 // throw. They may call the *_async functions of this header and drop handles; a call that waits
 // fails there with invalid_argument.
 //
+// After fork() the child has none of the parent's connections. Its copies of the handles hold
+// nothing, throw `forked`, and may be dropped. The child connects anew.
+//
 // Errors are holdfast::Error with a code(). Durations of 0 in acquire() mean "try". Deadlines are
 // readings of CLOCK_BOOTTIME, which goes on while the machine sleeps. NTP may slow that clock down,
 // so they come up to 11 % of the remaining time early; held() and remaining() are exact.
@@ -33,6 +36,7 @@
 #include <vector>
 
 #include <holdfast/keys.h>
+#include <holdfast/spare.h>
 
 #if defined(__GNUC__)
 #define HOLDFAST_API __attribute__((visibility("default")))
@@ -131,6 +135,7 @@ struct Owner {
   std::string reason;
   std::string version;
   int64_t started_at_ms = 0;
+  Spare<> spare = {};
 };
 // Of holders, waiters and the like: times that end in at_ms or since_ms are wall times, by the
 // clock of the node that led then. `age` is for how long, by the cell's own time: no wall clock is
@@ -144,6 +149,7 @@ struct Holder {
   int64_t acquired_at_ms = 0;
   Owner owner;  // reason: the acquire's own, if it gave one, else the lease's
   milliseconds age{0};
+  Spare<> spare = {};
 };
 struct Waiter {
   std::string lease;
@@ -155,6 +161,7 @@ struct Waiter {
   Owner owner;
   uint64_t converts = 0;  // the token of the hold whose mode it is to change; 0: a new hold
   milliseconds age{0};
+  Spare<> spare = {};
 };
 struct LockInfo {
   std::string name;
@@ -170,6 +177,7 @@ struct LockInfo {
   std::string drain;                // why a drain keeps it from being granted; empty: none does
   // Of all: `holders` and `waiters` end where the message would be too large.
   uint64_t holder_count = 0, waiter_count = 0;
+  Spare<> spare = {};
 };
 struct LeaseInfo {
   std::string lease;
@@ -181,6 +189,7 @@ struct LeaseInfo {
   uint64_t waits = 0;
   uint64_t hold_count = 0;  // `holds` ends where the message would be too large
   milliseconds age{0};
+  Spare<> spare = {};
 };
 // One thing that happened, as the history keeps it.
 struct Event {
@@ -200,6 +209,7 @@ struct Event {
   milliseconds waited{0};  // a grant, conversion or cancel: in the queue
   milliseconds held{0};    // a hold's end: how long it lasted
   std::string note;        // what for; why it was forced, and by whom
+  Spare<> spare = {};
 };
 struct EventsQuery {
   std::string name = {};    // of the lock or key
@@ -207,6 +217,7 @@ struct EventsQuery {
   uint64_t after = 0;       // events above this revision; 0: from the oldest that is kept
   milliseconds max_age{0};  // not those that are older, by wall time; 0: all
   uint32_t limit = 0;       // at most so many of one page; 0: the cell's own limit
+  Spare<> spare = {};
 };
 struct EventsPage {
   std::vector<Event> events;  // oldest first; may be empty although there are more
@@ -224,6 +235,7 @@ struct SqlRows {
   // What the columns that end in cell_ms count up to now, so that the difference is an age; 0: the
   // node is of an older version.
   uint64_t cell_time_ms = 0;
+  Spare<> spare = {};
 };
 
 // One who keeps somebody waiting.
@@ -241,6 +253,7 @@ struct Blocker {
   Owner owner;
   bool seen = false;              // what keeps it waiting is told elsewhere
   std::vector<Blocker> blockers;  // what keeps it waiting
+  Spare<> spare = {};
 };
 struct Why {
   std::string name;  // of the lock, or the lease
@@ -283,6 +296,7 @@ struct NodeStatus {
   uint64_t disk_free = 0, disk_size = 0;  // bytes, where its data directory is; 0: not known
   std::string disk_trouble;               // that it fills up, or is slow; empty: nothing
   std::string away;  // why the others have no link with it, as one of them says; empty: they have
+  Spare<> spare = {};
 };
 struct CellStatus {
   std::string cell;  // 16 hex digits; empty before founding
@@ -293,6 +307,7 @@ struct CellStatus {
   // Cells of their own to which other nodes that answered belong. If there are any, the endpoints
   // name more than one cell, and each grants the same locks.
   std::vector<CellStatus> others = {};
+  Spare<> spare = {};
 };
 // Who belongs to the cell, as of one moment.
 struct Member {
@@ -319,6 +334,7 @@ struct CellOptions {
   std::vector<std::string> endpoints = {};
   milliseconds request_timeout{5000};  // of every request but a waiting acquire
   std::string program = {};            // shown as the owner's program; empty: this process's name
+  Spare<> spare = {};
 };
 
 struct SessionOptions {
@@ -345,6 +361,7 @@ struct SessionOptions {
   std::function<void(nanoseconds left)> on_jeopardy = {};
   // The lease is lost: everything held under it is. Called once.
   std::function<void(const Error& why)> on_lost = {};
+  Spare<> spare = {};
 };
 
 struct LockOptions {
@@ -358,6 +375,7 @@ struct LockOptions {
   // must agree on that, too.
   bool election = false;
   std::string value = {};  // what the holder says of itself from its grant on, up to 64 KiB
+  Spare<> spare = {};
 };
 
 // Who leads, and what it says of itself.
@@ -375,6 +393,7 @@ struct LockWish {
 
 // Who waits: by default the calling thread, in the callback forms nobody that waits elsewhere. An
 // agent that would wait for a hold of its own, in the same session, is refused with `deadlock`.
+// A grant belongs to the agent that acquired it, until Grant::hand_over().
 struct Agent {
   uint64_t id = 0;
 
@@ -474,15 +493,20 @@ class HOLDFAST_API Cell {
   Watch watch_each(std::string_view prefix, std::function<void(const Event&)> on_event,
                    std::optional<uint64_t> from_revision = std::nullopt, bool exact = false,
                    std::function<void(const Error& why)> on_end = {});
+  void watch_async(std::string_view prefix, std::optional<uint64_t> from_revision, bool exact,
+                   Callback<Watch> done);
   // Who leads: the holder of an election (Session::election). nullopt: nobody.
   std::optional<Leader> leader(std::string_view name);
+  void leader_async(std::string_view name, Callback<std::optional<Leader>> done);
   Observer observe(std::string_view name);
+  void observe_async(std::string_view name, Callback<Observer> done);
   // One page of the history, linearizable. compacted (detail "oldest"): it doesn't reach back so
   // far.
   EventsPage events(const EventsQuery& query);
   void events_async(const EventsQuery& query, Callback<EventsPage> done);
   // All of it, page by page, as of when it is called.
   std::vector<Event> history(EventsQuery query);
+  void history_async(EventsQuery query, Callback<std::vector<Event>> done);
   // The same, told one by one as it is read; returns the revision through which it was. If what is
   // the oldest by then goes before it is read, and `query` wants all, `on_gap` is told, once a gap.
   uint64_t read_history(EventsQuery query, const std::function<void(const Event&)>& take,
@@ -493,6 +517,7 @@ class HOLDFAST_API Cell {
   // Why one would wait for this lock, or why this lease waits: who is in the way, and who is in
   // their way. lease_not_found.
   Why why(std::string_view name);
+  void why_async(std::string_view name, Callback<Why> done);
   Why why_lease(std::string_view id);
 
   // -- for those who keep leases themselves: nobody renews them -----------------------------------
@@ -586,6 +611,9 @@ class HOLDFAST_API Watch {
   // compacted: the reader fell so far behind that the history doesn't reach back to it; detail
   // "oldest" is the first revision that may be there. Any error ends the watch.
   std::optional<Event> next(std::optional<nanoseconds> timeout = std::nullopt);
+  // For event loops: calls `ready` once, as soon as next() has an event or the watch is over. The
+  // call comes on any thread, perhaps before this returns, and must not block.
+  void when_ready(std::function<void()> ready);
   bool closed() const;
   // Through this revision next() has told everything: where to go on with another watch.
   uint64_t revision() const;
@@ -606,6 +634,8 @@ class HOLDFAST_API Observer {
   // The next change: another leader, another value of the same one, or a vacancy. nullopt: none
   // came in time, or it is closed. Errors as of Watch::next(), but that it never falls behind.
   std::optional<Term> next(std::optional<nanoseconds> timeout = std::nullopt);
+  // As Watch::when_ready(), once next() has returned nothing. It may return nothing again.
+  void when_ready(std::function<void()> ready);
   bool closed() const;
   void close();
 
@@ -670,7 +700,8 @@ class HOLDFAST_API Session {
 };
 
 // A name to be acquired. Copies share one object; two objects of one name contend, also within one
-// session. Shared by threads, it admits them one at a time.
+// session. Threads may share it: each has its own place in the cell's queue, and its own grant. A
+// shared lock or a semaphore admits as many of them as it would admit processes.
 class HOLDFAST_API Lock {
  public:
   // Waits until granted, at most `timeout`. nullopt: surely not acquired, now or later.
@@ -692,8 +723,9 @@ class HOLDFAST_API Lock {
 
   const std::string& name() const;
   Mode mode() const;
-  bool locked();      // held by anyone; linearizable
-  bool held() const;  // this object has a grant that is certainly good now
+  bool locked();  // held by anyone; linearizable
+  // This thread's grant of this object, or else the newest one, is certainly good now.
+  bool held() const;
   LockInfo info();
   void info_async(Callback<LockInfo> done);
 
@@ -737,6 +769,10 @@ class HOLDFAST_API Grant {
   // What the holder says of itself, up to 64 KiB; shown with the lock.
   void set_value(std::string value);
   void set_value_async(std::string value, Finished done);
+  // Gives the grant to another agent. Call it before you pass the grant to another thread: then
+  // this thread may wait for the lock again. The receiver calls it with Agent::this_thread(), so
+  // that the cell sees the deadlocks which involve the receiver and this grant.
+  void hand_over(Agent to = Agent::create());
   // Waits for the answer. not_held: released already; lock_lost: it was lost meanwhile. Never
   // touches a newer grant. A conversion that waits is cancelled before.
   void release();

@@ -10,6 +10,8 @@
 #include <utility>
 #include <vector>
 
+#include <holdfast/spare.h>
+
 namespace holdfast {
 
 // A small value with a name. Values are bytes, up to 64 KiB.
@@ -35,6 +37,7 @@ struct Compare {
   Relation relation = Relation::equal;
   uint64_t number = 0;  // of `holds`: the token
   std::string bytes;    // of `value`
+  Spare<> spare = {};
 
   static Compare value(std::string_view key, Relation relation, std::string bytes) {
     return {Target::value, std::string(key), relation, 0, std::move(bytes)};
@@ -63,6 +66,7 @@ struct TxnOp {
   std::string value;
   std::string lease;        // deleted when it ends; empty: it stays
   bool sequential = false;  // a ten-digit number is appended: unique and growing under this key
+  Spare<> spare = {};
 
   static TxnOp get(std::string_view key) { return {Kind::get, std::string(key), {}, {}, false}; }
   static TxnOp put(std::string_view key, std::string value, std::string lease = {},
@@ -91,6 +95,7 @@ struct PutOptions {
   bool sequential = false;  // a ten-digit number is appended to the key
   // It is put only if this holds; else the put throws `conflict`.
   std::optional<Compare> guard = {};
+  Spare<> spare = {};
 };
 
 struct ReadOptions {
@@ -99,6 +104,7 @@ struct ReadOptions {
   // The same node answers, but linearizably: it asks the leader how new its answer has to be. So
   // learners and followers near to clients take reads off the leader.
   bool anywhere = false;
+  Spare<> spare = {};
 };
 // How old an answer is: as of that revision. `age_ms` says how long before, at most, the node that
 // answered last heard from a leader; 0 from a leader that a quorum follows.
@@ -115,6 +121,7 @@ struct Drain {
   std::string by;
   int64_t since_ms = 0;  // wall time
   std::chrono::milliseconds age{0};
+  Spare<> spare = {};
 };
 
 // 0: no limit.
@@ -123,6 +130,7 @@ struct QuotaLimits {
   uint64_t locks = 0;    // held or waited for
   uint64_t waiters = 0;  // waited for
   uint64_t bytes = 0;    // of keys and their values
+  Spare<> spare = {};
 
   bool operator==(const QuotaLimits&) const = default;
 };
@@ -135,6 +143,7 @@ struct Quota {
   std::string by;
   int64_t since_ms = 0;  // wall time
   std::chrono::milliseconds age{0};
+  Spare<> spare = {};
 };
 
 }  // namespace holdfast
