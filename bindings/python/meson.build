@@ -7,9 +7,13 @@ extension_sources = files(
   'src/errors.cc',
   'src/events.cc',
   'src/fence.cc',
+  'src/guarded.cc',
   'src/history.cc',
   'src/keys.cc',
   'src/module.cc',
+  'src/pending.cc',
+  'src/process.cc',
+  'src/request.cc',
   'src/values.cc',
   'src/wait.cc',
 )

@@ -1,12 +1,17 @@
 # The Python package against real daemons, by Debian's Python.
+host_program = executable('host', 'host.cc', dependencies: [holdfast_dep, threads_dep],
+  override_options: unoptimized)
 python_tests = [
   # name, seconds
   ['acquire', 120],
   ['adoption', 120],
+  ['agents', 240],
   ['election', 60],
   ['errors', 60],
   ['examples', 120],
   ['fence', 120],
+  ['fork', 300],
+  ['host', 120],
   ['install', 120],
   ['keys', 120],
   ['modes', 120],
@@ -14,6 +19,7 @@ python_tests = [
   ['process', 120],
   ['release', 60],
   ['session', 120],
+  ['signal', 240],
   ['typing', 180],
   ['values', 60],
   ['watch', 120],
@@ -33,5 +39,7 @@ foreach t : python_tests
   test('python_' + t[0], python,
     args: ['-B', '-m', 'pytest', '-q', '-p', 'no:cacheprovider', files(t[0] + '_test.py')],
     env: ['HOLDFAST_BUILD=' + meson.project_build_root()],
-    depends: [holdfastd, lockctl, example_guarded_file, example_ledger] + python_package, suite: 'python', timeout: t[1])
+    depends: [holdfastd, lockctl, example_guarded_file, example_ledger, host_program]
+      + python_package,
+    suite: 'python', timeout: t[1])
 endforeach

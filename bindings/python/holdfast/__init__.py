@@ -51,8 +51,9 @@ from holdfast._errors import (
     Unavailable,
 )
 from holdfast._fence import Admission, Fence, FileFence, SqliteFence
+from holdfast._grant import Grant
 from holdfast._keys import Drain, KeyValue, Limits, Quota, TxnResult
-from holdfast._lock import Grant, Lock
+from holdfast._lock import Lock
 from holdfast._only_one import only_one
 from holdfast._recipes import Barrier, Counter, DoubleBarrier, Latch, Party, Queue
 from holdfast._session import Session

@@ -1,4 +1,4 @@
-"""Who waits (INTERFACES, "Deadlock graph"): the calling thread, or the job of a pool's thread.
+"""Agents: the thread, job of a pool, greenlet or asyncio task that waits and holds.
 
 A thread of a pool does one job after the other, for anybody. Were it one agent, a grant that a job
 has handed on would seem to be its thread's, and the next job there, which waits for that lock, to
@@ -8,21 +8,58 @@ wait for itself. So does asyncio use threads: run_in_executor() and to_thread().
 from __future__ import annotations
 
 import sys
+from typing import Any, NamedTuple
 
-from holdfast import _holdfast
+from holdfast import _gevent, _holdfast
 
 _AGENT = "_holdfast_agent"
 
 
-def this_agent() -> int:
-    job = _this_job()
-    if job is None:
-        return _holdfast.this_thread()
-    agent = getattr(job, _AGENT, None)
+class Agent(NamedTuple):
+    """The two differ where a task makes a blocking call. The grant is the task's, but the whole
+    thread stands still: a wait for another task of that thread is a deadlock."""
+
+    owner: int  # of the grants that it gets
+    waiter: int  # for the cell's search for deadlocks
+
+
+def this_agent() -> Agent:
+    """The caller of a blocking method."""
+    runner = _this_job()
+    if runner is None:
+        runner = _this_greenlet()
+    waiter = _holdfast.this_thread() if runner is None else _number_of(runner)
+    task = this_task()
+    return Agent(waiter if task is None else _number_of(task), waiter)
+
+
+def awaiting_agent() -> Agent:
+    """The caller of a coroutine."""
+    owner = this_agent().owner
+    return Agent(owner, owner)
+
+
+def this_task() -> Any:
+    """The asyncio task that runs, or None."""
+    asyncio: Any = sys.modules.get("asyncio")
+    loop = asyncio._get_running_loop() if hasattr(asyncio, "current_task") else None
+    return None if loop is None else asyncio.current_task(loop)
+
+
+def _number_of(runner: object) -> int:
+    agent = getattr(runner, _AGENT, None)
     if agent is None:
         agent = _holdfast.new_agent()
-        setattr(job, _AGENT, agent)
+        setattr(runner, _AGENT, agent)
     return int(agent)
+
+
+def _this_greenlet() -> object | None:
+    """Of gevent only: other greenlets can't run while one waits. The main one is its thread."""
+    if _gevent.hub() is None or _gevent.this_greenlet().parent is None:
+        return None
+    greenlet: object = _gevent.this_greenlet()
+    return greenlet
 
 
 def _this_job() -> object | None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import atexit
 import os
 import sys
 import weakref
@@ -10,13 +9,15 @@ from collections.abc import Callable, Iterable
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
-from holdfast import _holdfast
+from holdfast import _gevent, _holdfast
 from holdfast._durations import milliseconds
 from holdfast._errors import Error, InvalidArgument, failures_about
 from holdfast._events import Events
+from holdfast._exit import close_at_exit
 from holdfast._fence import check_revision, checked_token
 from holdfast._keys import KeyCalls
 from holdfast._session import Session
+from holdfast._steps import Steps, answer, blocking, confirmed, run
 from holdfast._values import (
     CellStatus,
     Event,
@@ -33,8 +34,6 @@ from holdfast._watch import Watch
 
 if TYPE_CHECKING:
     from types import TracebackType
-
-_MAX_PROGRAM_BYTES = 256  # of an owner's field
 
 
 def connect(endpoints: str | Iterable[str] | None = None, *, timeout: float = 5.0) -> Cell:
@@ -66,13 +65,14 @@ class Cell(KeyCalls):
         self._events = Events()
         self._sessions: weakref.WeakSet[Session] = weakref.WeakSet()
         self._closed = False
-        _open_cells.add(self)
+        close_at_exit(self)
 
+    @blocking
     def session(self, ttl: float = 10.0, lock_delay: float = 0.0, reason: str | None = None,
                 on_jeopardy: Callable[[float], object] | None = None,
                 on_lost: Callable[[Error], object] | None = None,
                 drop_on_disconnect: bool = False, secret: str | None = None,
-                lease: str | None = None) -> Session:
+                lease: str | None = None) -> Steps[Session]:
         """Opens a lease that is renewed in the background until the session is closed or lost.
 
         `on_jeopardy(seconds_left)`: the renewal is overdue. `on_lost(reason)`: the lease is lost,
@@ -88,36 +88,42 @@ class Cell(KeyCalls):
         of the lease, at most its ttl. PermissionDenied: it has another secret.
         """
         self._check_process()
-        session = Session(self, milliseconds("a ttl", ttl),
-                          milliseconds("a lock-delay", lock_delay), reason or "", on_jeopardy,
-                          on_lost, drop_on_disconnect, lease or "", secret or "")
+        session = Session(self, on_jeopardy, on_lost)
+        yield from session._open(milliseconds("a ttl", ttl),
+                                 milliseconds("a lock-delay", lock_delay), reason or "",
+                                 drop_on_disconnect, lease or "", secret or "")
         self._sessions.add(session)
         return session
 
-    def locks(self, prefix: str = "") -> list[LockInfo]:
+    @blocking
+    def locks(self, prefix: str = "") -> Steps[list[LockInfo]]:
         """The locks whose names begin with `prefix` that are held or waited for."""
         self._check_process()
         with failures_about():
-            return [lock_info(row) for row in self._native.locks(prefix)]
+            return [lock_info(row) for row in (yield from answer(self._native.locks(prefix)))]
 
-    def leases(self) -> list[LeaseInfo]:
+    @blocking
+    def leases(self) -> Steps[list[LeaseInfo]]:
         self._check_process()
         with failures_about():
-            return [lease_info(row) for row in self._native.leases()]
+            return [lease_info(row) for row in (yield from answer(self._native.leases()))]
 
-    def describe(self, name: str) -> LockInfo:
+    @blocking
+    def describe(self, name: str) -> Steps[LockInfo]:
         """One lock, also a free one."""
         self._check_process()
         with failures_about(name):
-            return lock_info(self._native.describe(name))
+            return lock_info((yield from answer(self._native.describe(name))))
 
-    def verify(self, name: str, token: int) -> bool:
+    @blocking
+    def verify(self, name: str, token: int) -> Steps[bool]:
         """That token holds that lock now, by the cell's word."""
         self._check_process()
         with failures_about(name, token):
-            return self._native.verify(name, checked_token(token))
+            return (yield from answer(self._native.verify(name, checked_token(token))))
 
-    def force_release(self, name: str, token: int, reason: str) -> None:
+    @blocking
+    def force_release(self, name: str, token: int, reason: str) -> Steps[None]:
         """An admin's act: ends the hold with that token, whosever it is; recorded with the reason.
 
         NotHeld: the token doesn't hold the lock (any more). Its holder doesn't hear of it, and may
@@ -125,21 +131,28 @@ class Cell(KeyCalls):
         """
         self._check_process()
         with failures_about(name, token):
-            self._native.force_release(name, checked_token(token), reason)
+            yield from answer(self._native.force_release(name, checked_token(token), reason))
 
-    def watch(self, prefix: str = "", from_revision: int | None = None) -> Watch:
+    @blocking
+    def watch(self, prefix: str = "", from_revision: int | None = None) -> Steps[Watch]:
         """The events of locks and keys whose names begin with `prefix`, as they happen.
 
         From `from_revision` on, inclusive; None: from now on. "": of all, and of leases as well.
         """
+        with failures_about():
+            return Watch(self, (yield from answer(self._begin_watch(prefix, from_revision))))
+
+    def _begin_watch(self, prefix: str,
+                     from_revision: int | None) -> _holdfast.Pending[_holdfast.Watch]:
         self._check_process()
         if from_revision is not None:
             check_revision(from_revision)
         with failures_about():
-            return Watch(self, self._native.watch(prefix, from_revision))
+            return self._native.watch(prefix, from_revision)
 
+    @blocking
     def history(self, name: str | None = None,
-                since: int | timedelta | None = None) -> list[Event]:
+                since: int | timedelta | None = None) -> Steps[list[Event]]:
         """What happened, oldest first: to one lock or key, or to all.
 
         `since`: a revision, inclusive, or how long ago. Compacted: it lies before the beginning of
@@ -154,42 +167,74 @@ class Cell(KeyCalls):
             check_revision(since)
             after = max(since - 1, 0)
         with failures_about(name):
-            return [event(row) for row in self._native.history(name or "", after, max_age_ms)]
+            rows = yield from answer(self._native.history(name or "", after, max_age_ms))
+        return [event(row) for row in rows]
 
-    def why(self, name: str) -> Why:
+    @blocking
+    def why(self, name: str) -> Steps[Why]:
         """Who is in the way of who would want this lock now, and who is in their way."""
         self._check_process()
         with failures_about(name):
-            return why(self._native.why(name))
+            return why((yield from answer(self._native.why(name))))
 
-    def status(self) -> CellStatus:
+    @blocking
+    def status(self) -> Steps[CellStatus]:
         """Asks every node; the role of one that doesn't answer is "unreachable"."""
         self._check_process()
         with failures_about():
-            return cell_status(self._native.status())
+            return cell_status((yield from answer(self._native.status())))
 
     def close(self) -> None:
         """Closes all sessions and the connection. Twice is fine."""
+        if _gevent.hub() is None:
+            self._close_now()
+        else:
+            run(self._close_aside())
+
+    def _close_now(self) -> None:
+        """Stops the calling thread, for a second or so if the cell doesn't answer."""
+        alive = self._begin_closing()
+        try:
+            with failures_about():
+                self._native.close()
+        finally:
+            self._end_closing(alive)
+
+    def _close_aside(self) -> Steps[None]:
+        alive = self._begin_closing()
+        try:
+            with failures_about():
+                yield from confirmed(self._native.close_aside())
+        finally:
+            self._end_closing(alive)
+
+    def _begin_closing(self) -> list[Session]:
         self._check_process()
-        self._closed = True
-        alive = [session for session in self._sessions if session.alive]
-        with failures_about():
-            self._native.close()
+        return [session for session in self._sessions if session.alive]
+
+    def _end_closing(self, alive: list[Session]) -> None:
         for session in alive:
             session._settle_all(None)
         self._events.close()
+        self._closed = True
 
     def __enter__(self) -> Cell:
         return self
 
-    def __exit__(self, exc_type: type[BaseException] | None, exc: BaseException | None,
-                 traceback: TracebackType | None) -> None:
-        if exc is None or not self._foreign:
+    def _exit(self, note: list[object], exc_type: type[BaseException] | None,
+              exc: BaseException | None, traceback: TracebackType | None) -> None:
+        if not self._foreign:
             self.close()
+
+    def _exit_anyway(self, note: list[object]) -> None:
+        if not self._closed and not self._foreign:
+            self._close_now()
+
+    __exit__ = _holdfast.guarded(_exit, _exit_anyway)
 
     def __del__(self) -> None:
         if not self._closed and not self._foreign:
-            self.close()
+            self._close_now()
 
 
 def _program() -> str:
@@ -197,15 +242,4 @@ def _program() -> str:
     name = os.path.basename(sys.argv[0]) if getattr(sys, "argv", None) else ""
     if name.startswith("-") or not name.isprintable():  # python3 -c, or a name that is no UTF-8
         return ""
-    return name.encode()[:_MAX_PROGRAM_BYTES].decode(errors="ignore")
-
-
-_open_cells: weakref.WeakSet[Cell] = weakref.WeakSet()
-
-
-@atexit.register
-def _close_all() -> None:
-    """Others can have the locks at once, and no thread of ours outlives the interpreter."""
-    for cell in list(_open_cells):
-        if not cell._foreign:
-            cell.close()
+    return name

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-import threading
 from typing import TYPE_CHECKING, Literal
 
 from holdfast import _holdfast
-from holdfast._agent import this_agent
+from holdfast._agent import Agent, this_agent
+from holdfast._attempt import Attempt
 from holdfast._durations import wait_ns
 from holdfast._errors import NotHeld, failures_about
+from holdfast._grant import Grant
 from holdfast._keys import as_bytes
-from holdfast._lock import Grant
 from holdfast._process import ProcessBound
+from holdfast._steps import Steps, answer, blocking, run
 from holdfast._values import Leader, leader
 from holdfast._watch import Observer
 
@@ -26,8 +27,8 @@ class Election(ProcessBound):
         super().__init__()
         self._session = session
         self._name = name
-        self._mutex = threading.Lock()
-        self._waiting: set[_holdfast.Lock] = set()
+        session._check(self._wish(b""))
+        self._waits: set[_holdfast.Request] = set()
         self._grant: Grant | None = None
 
     @property
@@ -39,60 +40,73 @@ class Election(ProcessBound):
 
         False: surely not elected, now or later.
         """
+        grant = run(self._campaign(value, timeout, this_agent()))
+        return grant or False
+
+    def _campaign(self, value: bytes, timeout: float | None, agent: Agent) -> Steps[Grant | None]:
         self._check_process()
         limit = wait_ns(timeout)
-        leading = self._leading()
-        if leading is not None:
-            self.proclaim(value)
-            return leading
-        lock = self._session._native_election(self._name, as_bytes(value))
-        with self._mutex:
-            self._waiting.add(lock)
-        try:
-            with failures_about(self._name):
-                native = lock.acquire(limit, this_agent())
-        finally:
-            with self._mutex:
-                self._waiting.discard(lock)
-        if native is None:
-            return False
-        grant = Grant(self._session, native, self._name)
-        self._session._holds[grant._token] = native
-        self._grant = grant
-        return grant
+        wish = self._wish(as_bytes(value))
+        attempt = Attempt(self._session, agent)
+
+        def steps() -> Steps[Grant | None]:
+            leading = self._leading()
+            if leading is not None:
+                yield from self._proclaim(value)
+                return leading
+            natives = yield from attempt.ask(
+                lambda request: self._session._native.acquire(request, wish, limit, agent.waiter),
+                self._waits, self._name)
+            if not natives:
+                return None
+            self._grant = grant = Grant(attempt, natives[0], self._name)
+            return grant
+
+        return attempt.or_nothing(steps())
+
+    def _wish(self, value: bytes) -> _holdfast.Wish:
+        return self._name, "exclusive", "", 0, 1, value
 
     def cancel(self) -> None:
         """Ends the campaigns that wait in other threads: they raise Cancelled."""
         self._check_process()
-        with self._mutex:
-            waiting = list(self._waiting)
-        for lock in waiting:
-            lock.cancel()
+        for request in list(self._waits):
+            request.cancel()
 
-    def proclaim(self, value: bytes) -> None:
+    @blocking
+    def proclaim(self, value: bytes) -> Steps[None]:
         """Says something else of the leader, this one. NotHeld: it doesn't lead."""
-        self._check_process()
-        grant = self._must_lead()
-        with failures_about(self._name, grant._token):
-            grant._native.set_value(as_bytes(value))
+        yield from self._proclaim(value)
 
-    def resign(self) -> None:
+    def _proclaim(self, value: bytes) -> Steps[None]:
+        self._check_process()
+        native = self._must_lead()._native
+        with failures_about(self._name, native.token):
+            yield from answer(native.set_value(as_bytes(value)))
+
+    @blocking
+    def resign(self) -> Steps[None]:
         """Leads no more. NotHeld: it doesn't lead. LockLost: it was lost meanwhile."""
         self._check_process()
-        self._must_lead().release()
+        yield from self._must_lead()._release()
 
-    def leader(self) -> Leader | None:
+    @blocking
+    def leader(self) -> Steps[Leader | None]:
         """Who leads, by the cell's word; None: nobody."""
         self._check_process()
         with failures_about(self._name):
-            return leader(self._session._cell._native.leader(self._name))
+            return leader((yield from answer(self._session._cell._native.leader(self._name))))
 
-    def observe(self) -> Observer:
+    @blocking
+    def observe(self) -> Steps[Observer]:
         """The leaders from now on, the present one first."""
+        with failures_about(self._name):
+            return Observer(self._session._cell, (yield from answer(self._begin_observing())))
+
+    def _begin_observing(self) -> _holdfast.Pending[_holdfast.Observer]:
         self._check_process()
         with failures_about(self._name):
-            native = self._session._cell._native.observe(self._name)
-        return Observer(self._session._cell, native)
+            return self._session._cell._native.observe(self._name)
 
     @property
     def leading(self) -> bool:
@@ -105,7 +119,7 @@ class Election(ProcessBound):
 
     def _must_lead(self) -> Grant:
         grant = self._grant
-        if grant is None or grant._count == 0:
+        if grant is None or not grant._turns:
             raise NotHeld(f"this candidate doesn't lead {self._name!r}", lock=self._name)
         return grant
 

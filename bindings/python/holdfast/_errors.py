@@ -45,7 +45,7 @@ class LockLost(NotHeld):
 
 
 class AlreadyHeld(LockError):
-    """This thread holds the lock through this very object, which is not reentrant."""
+    """This thread or task holds the lock through this very object, which is not reentrant."""
 
     code = "alreadyHeld"
 

@@ -7,16 +7,18 @@ renewals, nor may a callback. It leaves its news in a queue of C++, and this thr
 from __future__ import annotations
 
 import contextlib
+import functools
 import itertools
 import logging
-import threading
+import sys
 import weakref
-from collections.abc import MutableMapping
+from collections.abc import Generator, MutableMapping
 from concurrent.futures import Future, InvalidStateError
-from typing import Protocol
+from typing import Any, Protocol
 
-from holdfast import _holdfast
-from holdfast._errors import Error, from_native
+from holdfast import _gevent, _holdfast
+from holdfast._errors import Error, Forked, ResourceExhausted, failures_about, from_native
+from holdfast._steps import answer, run
 
 _log = logging.getLogger("holdfast")
 
@@ -30,6 +32,10 @@ class Loss(Future[Error]):
 
     def cancel(self) -> bool:
         return False
+
+    def __await__(self) -> Generator[Any, None, Error]:
+        reason: Error = yield from sys.modules["asyncio"].wrap_future(self).__await__()
+        return reason
 
     def settle(self, reason: Error | None) -> None:
         """Of several words the first one counts."""
@@ -48,12 +54,6 @@ class Loss(Future[Error]):
         pass
 
 
-def settled_loss(reason: Error | None) -> Loss:
-    loss = Loss()
-    loss.settle(reason)
-    return loss
-
-
 class Listener(Protocol):
     """A session, or the loss of one hold. Both are called on this thread."""
 
@@ -70,8 +70,7 @@ class Events:
         # Weak: callbacks alone keep no session alive.
         self._listeners: MutableMapping[int, Listener] = weakref.WeakValueDictionary()
         self._keys = itertools.count(1)
-        self._mutex = threading.Lock()
-        self._started = False
+        self._teller: dict[None, object] = {}  # at most one
 
     def register(self, listener: Listener) -> int:
         """The key under which the queue's events are this listener's."""
@@ -81,20 +80,33 @@ class Events:
 
     def start(self) -> None:
         """From now on listeners are told, also of what has happened already."""
-        with self._mutex:
-            if self._started:
-                return
-            self._started = True
+        if self._teller:
+            return
         # A daemon: whoever forgets to close a session can still exit.
-        threading.Thread(target=_tell, args=(self.queue, self._listeners), name="holdfast-events",
-                         daemon=True).start()
+        thread = _gevent.thread_or_greenlet(functools.partial(_tell, self.queue, self._listeners),
+                                            "holdfast-events")
+        if self._teller.setdefault(None, thread) is not thread:
+            return
+        try:
+            thread.start()
+        except RuntimeError as error:
+            self._teller.clear()
+            raise ResourceExhausted("this process may start no more threads (ulimit -u)") from error
 
     def close(self) -> None:
         self.queue.close()
 
 
+def _next(queue: _holdfast.Events) -> _holdfast.NewsRow | None:
+    try:
+        with failures_about():
+            return run(answer(queue.next()))
+    except Forked:  # under gevent this thread is a greenlet, and so a child has it too
+        return None
+
+
 def _tell(queue: _holdfast.Events, listeners: MutableMapping[int, Listener]) -> None:
-    while (event := queue.next()) is not None:
+    while (event := _next(queue)) is not None:
         key, seconds_left, reason = event
         listener = listeners.get(key)
         if listener is None:

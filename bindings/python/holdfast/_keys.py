@@ -8,10 +8,11 @@ from typing import TYPE_CHECKING, Literal, Union
 
 from holdfast._errors import InvalidArgument, failures_about
 from holdfast._process import ProcessBound
+from holdfast._steps import Steps, answer, blocking
 
 if TYPE_CHECKING:
     from holdfast import _holdfast
-    from holdfast._lock import Grant
+    from holdfast._grant import Grant
     from holdfast._session import Session
 
 Bytes = Union[bytes, bytearray, memoryview, str]  # str: as UTF-8
@@ -84,24 +85,29 @@ class KeyCalls(ProcessBound):
 
     _native: _holdfast.Cell
 
-    def get(self, key: str, *, stale: bool = False, anywhere: bool = False) -> KeyValue | None:
+    @blocking
+    def get(self, key: str, *, stale: bool = False,
+            anywhere: bool = False) -> Steps[KeyValue | None]:
         """The key, by the cell's word. `stale`: by whichever node's, also without a majority.
         `anywhere`: whichever node answers, but by the cell's word.
         """
         self._check_process()
         with failures_about():
-            row = self._native.get(key, stale, anywhere)
+            row = yield from answer(self._native.get(key, stale, anywhere))
         return None if row is None else _pair(row)
 
+    @blocking
     def keys(self, prefix: str = "", *, stale: bool = False,
-             anywhere: bool = False) -> list[KeyValue]:
+             anywhere: bool = False) -> Steps[list[KeyValue]]:
         """The keys whose names begin with `prefix`, ascending."""
         self._check_process()
         with failures_about():
-            return [_pair(row) for row in self._native.keys(prefix, stale, anywhere)]
+            rows = yield from answer(self._native.keys(prefix, stale, anywhere))
+        return [_pair(row) for row in rows]
 
+    @blocking
     def put(self, key: str, value: Bytes, *, lease: Session | str | None = None,
-            guard: Compare | Grant | None = None, sequential: bool = False) -> KeyValue:
+            guard: Compare | Grant | None = None, sequential: bool = False) -> Steps[KeyValue]:
         """Sets the key, and returns it as it is now.
 
         `lease`: a session, or a lease's id; the key is deleted when it ends. `guard`: it is put
@@ -113,17 +119,19 @@ class KeyCalls(ProcessBound):
         guards = [] if guard is None else [_compare(guard)]
         operation = ("put", key, as_bytes(value), _lease(lease), sequential)
         with failures_about():
-            return _pair(self._native.put(guards, operation))
+            return _pair((yield from answer(self._native.put(guards, operation))))
 
-    def delete(self, key: str) -> bool:
+    @blocking
+    def delete(self, key: str) -> Steps[bool]:
         """False: there was no such key."""
         self._check_process()
         with failures_about():
-            row = self._native.txn([], [("delete", key, b"", "", False)], [])
+            row = yield from answer(self._native.txn([], [("delete", key, b"", "", False)], []))
         return row[2][0] is True
 
+    @blocking
     def txn(self, compare: Sequence[Compare | Grant] = (), then: Sequence[Operation] = (),
-            orelse: Sequence[Operation] = ()) -> TxnResult:
+            orelse: Sequence[Operation] = ()) -> Steps[TxnResult]:
         """If all compares hold, does `then`, else `orelse`, all at once.
 
         Compares: ("value"|"version"|"revision"|"create", key, "=="|"!="|"<"|">", operand), or a
@@ -137,11 +145,13 @@ class KeyCalls(ProcessBound):
         then_rows = [_operation(each) for each in then]
         orelse_rows = [_operation(each) for each in orelse]
         with failures_about():
-            succeeded, revision, rows = self._native.txn(compares, then_rows, orelse_rows)
+            succeeded, revision, rows = yield from answer(
+                self._native.txn(compares, then_rows, orelse_rows))
         return TxnResult(succeeded, revision, tuple(
             row if row is None or isinstance(row, bool) else _pair(row) for row in rows))
 
-    def drain(self, prefix: str, reason: str) -> None:
+    @blocking
+    def drain(self, prefix: str, reason: str) -> Steps[None]:
         """An admin's act: no lock under the prefix is granted any more, until undrain().
 
         What is held stays held. Tries fail, waits and upgrades wait, those from before too. The
@@ -149,21 +159,24 @@ class KeyCalls(ProcessBound):
         """
         self._check_process()
         with failures_about():
-            self._native.drain(prefix, reason)
+            yield from answer(self._native.drain(prefix, reason))
 
-    def undrain(self, prefix: str) -> bool:
+    @blocking
+    def undrain(self, prefix: str) -> Steps[bool]:
         """Ends a drain: those who wait are served, in their order. False: there was none."""
         self._check_process()
         with failures_about():
-            return self._native.undrain(prefix)
+            return (yield from answer(self._native.undrain(prefix)))
 
-    def drains(self) -> list[Drain]:
+    @blocking
+    def drains(self) -> Steps[list[Drain]]:
         self._check_process()
         with failures_about():
-            return [Drain(*row) for row in self._native.drains()]
+            return [Drain(*row) for row in (yield from answer(self._native.drains()))]
 
+    @blocking
     def set_quota(self, *, prefix: str | None = None, owner: str | None = None, leases: int = 0,
-                  locks: int = 0, waiters: int = 0, bytes: int = 0, reason: str) -> None:
+                  locks: int = 0, waiters: int = 0, bytes: int = 0, reason: str) -> Steps[None]:
         """An admin's act: limits what is under a prefix, or what a user has; 0: no limit.
 
         Whoever would go beyond it gets ResourceExhausted. What is there already stays. A quota of
@@ -175,19 +188,21 @@ class KeyCalls(ProcessBound):
             if not isinstance(limit, int) or not 0 <= limit < 1 << 63:
                 raise InvalidArgument(f"a limit is a whole number, 0 for none, not {limit!r}")
         with failures_about():
-            self._native.set_quota(*_subject(prefix, owner), limits, reason)
+            yield from answer(self._native.set_quota(*_subject(prefix, owner), limits, reason))
 
-    def end_quota(self, *, prefix: str | None = None, owner: str | None = None) -> bool:
+    @blocking
+    def end_quota(self, *, prefix: str | None = None, owner: str | None = None) -> Steps[bool]:
         """False: there was no such quota."""
         self._check_process()
         with failures_about():
-            return self._native.end_quota(*_subject(prefix, owner))
+            return (yield from answer(self._native.end_quota(*_subject(prefix, owner))))
 
-    def quotas(self) -> list[Quota]:
+    @blocking
+    def quotas(self) -> Steps[list[Quota]]:
         """All quotas, and what is used of them."""
         self._check_process()
         with failures_about():
-            rows = self._native.quotas()
+            rows = yield from answer(self._native.quotas())
         return [Quota(None if of_owner else name, name if of_owner else None, Limits(*limits),
                       Limits(*used), reason, by, since)
                 for of_owner, name, limits, used, reason, by, since in rows]

@@ -23,11 +23,14 @@ class ProcessBound:
 
     def __init__(self) -> None:
         self._forks = _forks
+        self._pid = os.getpid()
 
     @property
     def _foreign(self) -> bool:
         """This process is a fork of the one that made the object."""
-        return self._forks != _forks
+        # A child frees its parent's thread-local objects before it counts the fork. The pid alone
+        # would not do either: a descendant may get that of a parent that has ended.
+        return self._forks != _forks or self._pid != os.getpid()
 
     def _check_process(self) -> None:
         if self._foreign:

@@ -2,20 +2,24 @@
 
 from __future__ import annotations
 
-import threading
-from collections.abc import Callable, Iterable
-from concurrent.futures import Future
+import contextlib
+import weakref
+from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from holdfast import _holdfast
-from holdfast._agent import this_agent
+from holdfast._agent import Agent, this_agent
+from holdfast._attempt import Attempt
 from holdfast._durations import wait_ns
 from holdfast._election import Election
-from holdfast._errors import Error, InvalidArgument, LeaseLost, failures_about
-from holdfast._events import Loss, settled_loss
-from holdfast._lock import Grant, Lock, Mode, check_mode
+from holdfast._errors import CycleStep, Error, InvalidArgument, LeaseLost, failures_about
+from holdfast._events import Loss
+from holdfast._grant import Grant
+from holdfast._lock import Lock
+from holdfast._modes import Mode, check_mode
 from holdfast._process import ProcessBound
 from holdfast._recipes import RecipeCalls
+from holdfast._steps import Steps, answer, blocking, confirmed, run
 
 if TYPE_CHECKING:
     from types import TracebackType
@@ -28,29 +32,30 @@ class Session(RecipeCalls, ProcessBound):
     it or to a lock or grant of it.
     """
 
-    def __init__(self, cell: Cell, ttl_ms: int, lock_delay_ms: int, reason: str,
-                 on_jeopardy: Callable[[float], object] | None,
-                 on_lost: Callable[[Error], object] | None,
-                 drop_on_disconnect: bool, lease: str, secret: str) -> None:
+    _native: _holdfast.Session  # once it is open
+
+    def __init__(self, cell: Cell, on_jeopardy: Callable[[float], object] | None,
+                 on_lost: Callable[[Error], object] | None) -> None:
         super().__init__()
         self._cell = cell  # kept open as long as the session is there
         self._jeopardy_callback = on_jeopardy
         self._lost_callback = on_lost
-        self._mutex = threading.Lock()
-        self._lost_reason: Error | None = None
-        self._over = False
-        # By token: what grants' owners wait on to hear of a loss. Whoever takes one out settles it.
-        self._losses: dict[int, Loss] = {}
-        # By token: the holds. They last until they are released or the session ends, also when
-        # nobody refers to their grants any more: to lose a lock without a word is no one's wish.
-        self._holds: dict[int, _holdfast.Grant] = {}
-        key = cell._events.register(self)
+        # Empty while it lives. The first entry says why it was lost, or None: it was closed.
+        self._ends: list[Error | None] = []
+        self._losses: set[Loss] = set()  # what grants' owners wait on, until it is settled
+        # The holds last until they are released or the session ends, also when nobody refers to
+        # their grants any more: to lose a lock without a word is no one's wish.
+        self._holds: dict[_holdfast.Grant, weakref.ref[Grant]] = {}
+
+    def _open(self, ttl_ms: int, lock_delay_ms: int, reason: str, drop_on_disconnect: bool,
+              lease: str, secret: str) -> Steps[None]:
+        events = self._cell._events
+        if self._jeopardy_callback is not None or self._lost_callback is not None:
+            events.start()
         with failures_about():
-            self._native = cell._native.open_session(ttl_ms, lock_delay_ms, reason,
-                                                     drop_on_disconnect, lease, secret,
-                                                     cell._events.queue, key)
-        if on_jeopardy is not None or on_lost is not None:
-            cell._events.start()
+            self._native = yield from answer(self._cell._native.open_session(
+                ttl_ms, lock_delay_ms, reason, drop_on_disconnect, lease, secret, events.queue,
+                events.register(self)))
 
     @property
     def lease(self) -> str:
@@ -93,11 +98,15 @@ class Session(RecipeCalls, ProcessBound):
 
     def _make_lock(self, name: str, mode: Mode, timeout: float | None, reentrant: bool,
                    reason: str | None, capacity: int, permits: int) -> Lock:
+        wish = (name, mode, reason or "", capacity, permits, None)
+        self._check(wish)
+        return Lock(self, wish, mode, timeout, reentrant)
+
+    def _check(self, wish: _holdfast.Wish) -> None:
         self._check_process()
         self._must_live()
-        with failures_about(name):
-            native = self._native.lock(name, mode, reason or "", capacity, permits)
-        return Lock(self, native, name, mode, timeout, reentrant)
+        with failures_about(wish[0]):
+            self._native.check(wish)
 
     def shared_lock(self, name: str, timeout: float | None = None, reentrant: bool = False,
                     reason: str | None = None) -> Lock:
@@ -117,14 +126,7 @@ class Session(RecipeCalls, ProcessBound):
 
     def election(self, name: str) -> Election:
         """A candidate in the election of that name; see Election."""
-        self._check_process()
-        self._native_election(name, b"")  # what is wrong with the name is told here
         return Election(self, name)
-
-    def _native_election(self, name: str, value: bytes) -> _holdfast.Lock:
-        self._must_live()
-        with failures_about(name):
-            return self._native.election(name, value)
 
     def acquire_all(self, locks: Iterable[tuple[str, Mode] | str],
                     timeout: float | None = None) -> tuple[Grant, ...] | None:
@@ -133,35 +135,54 @@ class Session(RecipeCalls, ProcessBound):
         While it waits none is held. The grants come in the order of the locks. None: surely not
         acquired, now or later.
         """
+        return run(self._acquire_all(locks, timeout, this_agent()))
+
+    def _acquire_all(self, locks: Iterable[tuple[str, Mode] | str], timeout: float | None,
+                     agent: Agent) -> Steps[tuple[Grant, ...] | None]:
         self._check_process()
         limit = wait_ns(timeout)
         if isinstance(locks, str):
             raise InvalidArgument(f"{locks!r} is one lock, not several: give a list")
-        wishes = [_wish(each) for each in locks]
-        with failures_about():
-            natives = self._native.acquire_all([(name, mode, 0, 1) for name, mode in wishes], limit,
-                                                this_agent())
-        if natives is None:
-            return None
-        # As in Lock: nothing is called from here on that a signal's handler could end.
-        grants = tuple([Grant(self, native, wish[0]) for native, wish in zip(natives, wishes)])
-        self._holds.update({grant._token: grant._native for grant in grants})
-        return grants
+        wishes: list[_holdfast.Wish] = [(*_wish(each), "", 0, 1, None) for each in locks]
+        attempt = Attempt(self, agent)
 
-    def renew(self) -> None:
+        def steps() -> Steps[tuple[Grant, ...] | None]:
+            natives = yield from attempt.ask(
+                lambda request: self._native.acquire_all(request, wishes, limit, agent.waiter))
+            grants = [Grant(attempt, native, wish[0]) for native, wish in zip(natives, wishes)]
+            return tuple(grants) or None
+
+        return attempt.or_nothing(steps())
+
+    def _has_passed_on(self, cycle: Sequence[CycleStep], agent: Agent) -> bool:
+        """True: the cycle may be no deadlock. It ends at a grant that isn't the agent's now."""
+        if not cycle or cycle[-1].lease != self._native.lease or cycle[-1].token == 0:
+            return False
+        for native, find in list(self._holds.items()):
+            if native.token == cycle[-1].token:
+                grant = find()
+                return grant is not None and grant._notice_handed(agent)
+        return True  # the receiver has released it meanwhile
+
+    @blocking
+    def renew(self) -> Steps[None]:
         """Renews the lease now, as happens by itself at a third of its ttl."""
         self._check_process()
         self._must_live()
         with failures_about():
-            self._native.renew()
+            yield from answer(self._native.renew())
 
-    def close(self) -> None:
+    @blocking
+    def close(self) -> Steps[None]:
         """Ends the lease and with it every hold and wait. Twice is fine."""
+        yield from self._close()
+
+    def _close(self) -> Steps[None]:
         self._check_process()
         lost = not self._native.alive  # then the loss is told, if it isn't yet
         try:
             with failures_about():
-                self._native.close()
+                yield from confirmed(self._native.close())
         finally:
             if not lost:
                 self._settle_all(None)
@@ -171,13 +192,24 @@ class Session(RecipeCalls, ProcessBound):
         self._must_live()
         return self
 
-    def __exit__(self, exc_type: type[BaseException] | None, exc: BaseException | None,
-                 traceback: TracebackType | None) -> None:
+    def _leave_body(self, raised: BaseException | None) -> Steps[None]:
+        if self._foreign:
+            return
         try:
-            self.close()
+            yield from self._close()
         except Error:
-            if exc is None:  # else what the body raised matters more
+            if raised is None:  # else what the body raised matters more
                 raise
+
+    def _exit(self, note: list[object], exc_type: type[BaseException] | None,
+              exc: BaseException | None, traceback: TracebackType | None) -> None:
+        run(self._leave_body(exc))
+
+    def _exit_anyway(self, note: list[object]) -> None:
+        with contextlib.suppress(Error):
+            self.close()
+
+    __exit__ = _holdfast.guarded(_exit, _exit_anyway)
 
     def _must_live(self) -> None:
         if not self._native.alive:
@@ -194,46 +226,24 @@ class Session(RecipeCalls, ProcessBound):
         if self._lost_callback is not None:
             self._lost_callback(reason)
 
-    def _loss_of(self, token: int, native: _holdfast.Grant) -> Loss:
-        """A future that tells of the loss of the grant with this token."""
-        with self._mutex:
-            if self._over:
-                return settled_loss(self._lost_reason)
-            loss = Loss()
-            self._losses[token] = loss
+    def _tell_loss(self, native: _holdfast.Grant, loss: Loss) -> None:
+        """Has `loss` settled when that hold is lost, or when the session ends."""
+        self._losses.add(loss)
+        if self._ends:
+            self._settle(loss, self._ends[0])
+            return
         events = self._cell._events
         native.tell_loss(events.queue, events.register(loss))
-        events.start()
-        return loss
 
-    def _move_hold(self, token: int, new_token: int) -> None:
-        """An upgrade has changed the hold's token."""
-        if token == new_token:
-            return
-        native = self._holds.pop(token, None)
-        if native is not None:
-            self._holds[new_token] = native
-        with self._mutex:
-            loss = self._losses.pop(token, None)
-            if loss is not None:
-                self._losses[new_token] = loss
-
-    def _end_hold(self, token: int, lost_reason: Error | None) -> None:
-        """The hold with this token was released, or found lost."""
-        self._holds.pop(token, None)
-        with self._mutex:
-            loss = self._losses.pop(token, None)
-        if loss is not None:
-            loss.settle(lost_reason)
+    def _settle(self, loss: Loss, lost_reason: Error | None) -> None:
+        loss.settle(lost_reason)
+        self._losses.discard(loss)
 
     def _settle_all(self, lost_reason: Error | None) -> None:
         """The session is over: its grants were lost for this reason, or ended with it."""
-        with self._mutex:
-            if not self._over:
-                self._over, self._lost_reason = True, lost_reason
-            losses, self._losses = self._losses, {}
-        for loss in losses.values():
-            loss.settle(lost_reason)
+        self._ends.append(lost_reason)
+        for loss in list(self._losses):
+            self._settle(loss, lost_reason)
 
 
 def _wish(wish: tuple[str, Mode] | str) -> tuple[str, Mode]:

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import time
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from holdfast import _holdfast
 from holdfast._durations import wait_ns
 from holdfast._errors import failures_about
 from holdfast._process import ProcessBound
+from holdfast._steps import Steps, T, Wait, blocking, run
 from holdfast._values import Event, Leader, event, leader
 
 if TYPE_CHECKING:
@@ -32,14 +35,14 @@ class Watch(ProcessBound):
         self._check_process()
         return self._native.revision
 
-    def next(self, timeout: float | None = None) -> Event | None:
+    @blocking
+    def next(self, timeout: float | None = None) -> Steps[Event | None]:
         """The next event; None: none came in time, or the watch is closed.
 
         Compacted: this reader fell so far behind that the history doesn't reach back to it.
         """
         self._check_process()
-        with failures_about():
-            row = self._native.next(wait_ns(timeout))
+        row = yield from _take(self._native, self._native.take, wait_ns(timeout))
         return None if row is None else event(row)
 
     def close(self) -> None:
@@ -61,7 +64,8 @@ class Watch(ProcessBound):
 
     def __exit__(self, exc_type: type[BaseException] | None, exc: BaseException | None,
                  traceback: TracebackType | None) -> None:
-        self.close()
+        if not self._foreign:
+            self.close()
 
 
 class Observer(ProcessBound):
@@ -83,16 +87,33 @@ class Observer(ProcessBound):
         return self
 
     def __next__(self) -> Leader | None:
-        self._check_process()
-        with failures_about():
-            term = self._native.next(None)
+        term = run(self._next_term())
         if term is None:
             raise StopIteration
         return leader(term[0])
+
+    def _next_term(self) -> Steps[tuple[_holdfast.LeaderRow | None] | None]:
+        self._check_process()
+        return _take(self._native, self._native.take, None)
 
     def __enter__(self) -> Observer:
         return self
 
     def __exit__(self, exc_type: type[BaseException] | None, exc: BaseException | None,
                  traceback: TracebackType | None) -> None:
-        self.close()
+        if not self._foreign:
+            self.close()
+
+
+def _take(source: _holdfast.Watch | _holdfast.Observer, take: Callable[[], T | None],
+          limit_ns: int | None) -> Steps[T | None]:
+    """None: nothing came in time, or the source is closed."""
+    began = time.monotonic_ns()
+    with failures_about():
+        while True:
+            was_closed = source.closed  # first: take() then raises the error that closed it
+            left = None if limit_ns is None else limit_ns - (time.monotonic_ns() - began)
+            row = take()
+            if row is not None or was_closed or (left is not None and left <= 0):
+                return row
+            yield Wait(source.ready(), left)

@@ -1,49 +1,53 @@
 #include "bindings/python/src/events.h"
 
+#include "bindings/python/src/errors.h"
+#include "bindings/python/src/values.h"
+
+namespace py = pybind11;
+
 namespace holdfast::python {
 
 void Events::jeopardy(uint64_t session, Deadline deadline) {
-  {
-    std::lock_guard lock(mutex_);
-    for (Event& event : events_) {
-      if (event.session != session || event.lost) continue;
-      event.deadline = deadline;  // not fetched yet: the newer one counts
-      return;
-    }
-    events_.push_back({session, deadline, std::nullopt});
+  const std::lock_guard lock(mutex_);
+  for (Event& event : events_) {
+    if (event.session != session || event.lost) continue;
+    event.deadline = deadline;  // not fetched yet: the newer one counts
+    return;
   }
-  signal_.post();
+  events_.push_back({session, deadline, std::nullopt});
+  serve_reader();
 }
 
 void Events::lost(uint64_t session, const Error& why) {
-  {
-    std::lock_guard lock(mutex_);
-    events_.push_back({session, {}, why});
-  }
-  signal_.post();
+  const std::lock_guard lock(mutex_);
+  events_.push_back({session, {}, why});
+  serve_reader();
 }
 
 void Events::close() {
-  {
-    std::lock_guard lock(mutex_);
-    closed_ = true;
-  }
-  signal_.post();
+  const std::lock_guard lock(mutex_);
+  closed_ = true;
+  serve_reader();
 }
 
-std::optional<Event> Events::next() {
-  while (true) {
-    {
-      std::lock_guard lock(mutex_);
-      if (!events_.empty()) {
-        Event event = std::move(events_.front());
-        events_.pop_front();
-        return event;
-      }
-      if (closed_) return std::nullopt;
-    }
-    signal_.wait();
-  }
+PendingPtr Events::next() {
+  check_process();
+  auto pending = make_bound<Pending>();
+  const std::lock_guard lock(mutex_);
+  reader_ = pending;
+  serve_reader();
+  return pending;
+}
+
+void Events::serve_reader() {
+  if (reader_ == nullptr || (events_.empty() && !closed_)) return;
+  const PendingPtr reader = std::exchange(reader_, nullptr);
+  if (events_.empty()) return reader->finish({});
+  reader->finish([event = std::move(events_.front())] {
+    if (event.lost) return py::make_tuple(event.session, py::none(), to_python(*event.lost));
+    return py::make_tuple(event.session, to_seconds(event.deadline.remaining()), py::none());
+  });
+  events_.pop_front();
 }
 
 }  // namespace holdfast::python

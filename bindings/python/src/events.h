@@ -10,7 +10,7 @@
 #include <mutex>
 #include <optional>
 
-#include "bindings/python/src/wait.h"
+#include "bindings/python/src/pending.h"
 
 namespace holdfast::python {
 
@@ -20,7 +20,7 @@ struct Event {
   std::optional<Error> lost;
 };
 
-class Events {
+class Events : public ProcessBound {
  public:
   // On any thread.
   void jeopardy(uint64_t session, Deadline deadline);
@@ -28,14 +28,17 @@ class Events {
   // No more events; those that are there can still be fetched.
   void close();
 
-  // With the GIL held; waits. nullopt: closed.
-  std::optional<Event> next();
+  // For one reader. (session, seconds left, None) of a jeopardy, (session, None, reason) of a loss;
+  // None: closed.
+  PendingPtr next();
 
  private:
+  void serve_reader();  // under the mutex
+
   std::mutex mutex_;  // never held while waiting for anything
   std::deque<Event> events_;
   bool closed_ = false;
-  Signal signal_;  // raised once for every event, and by close(); more often than needed is fine
+  PendingPtr reader_;  // waits for the next event
 };
 
 }  // namespace holdfast::python

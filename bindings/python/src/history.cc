@@ -2,13 +2,11 @@
 
 #include <pybind11/stl.h>
 
-#include <algorithm>
-#include <exception>
 #include <optional>
 
+#include "bindings/python/src/pending.h"
 #include "bindings/python/src/text.h"
 #include "bindings/python/src/values.h"
-#include "bindings/python/src/wait.h"
 
 namespace py = pybind11;
 using namespace pybind11::literals;
@@ -16,25 +14,6 @@ using namespace pybind11::literals;
 namespace holdfast::python {
 
 namespace {
-
-// How often a wait looks whether a signal has come for this thread.
-constexpr nanoseconds kSlice = milliseconds(200);
-
-// Runs `work`, which may wait, without the GIL; see Signal::wait() for why it is done by hand.
-template <class T, class Work>
-T without_gil(Work work) {
-  std::optional<T> result;
-  std::exception_ptr failure;
-  PyThreadState* state = PyEval_SaveThread();
-  try {
-    result.emplace(work());
-  } catch (...) {
-    failure = std::current_exception();
-  }
-  PyEval_RestoreThread(state);
-  if (failure) std::rethrow_exception(failure);
-  return std::move(*result);
-}
 
 py::tuple to_python(const ::holdfast::Event& event) {
   return py::make_tuple(event.revision, event.type, event.name, py::bytes(event.value), event.token,
@@ -57,87 +36,97 @@ py::object to_python(const std::optional<Leader>& leader) {
   return py::make_tuple(py::bytes(leader->value), leader->token, python::to_python(leader->owner));
 }
 
-Watch watch(Cell& cell, const Text& prefix, std::optional<uint64_t> from_revision) {
-  return await_work<Watch>(
-      [cell, prefix, from_revision]() mutable { return cell.watch(prefix, from_revision); });
-}
-
-Observer observe(Cell& cell, const Text& name) {
-  return await_work<Observer>([cell, name]() mutable { return cell.observe(name); });
-}
-
-py::object leader(Cell& cell, const Text& name) {
-  return to_python(
-      await_work<std::optional<Leader>>([cell, name]() mutable { return cell.leader(name); }));
-}
-
-// Waits in slices for what next(time) returns; T has_value() when there is something or all is
-// over.
-template <class T, class Next, class Over>
-std::optional<T> wait_for_next(std::optional<int64_t> timeout_ns, Next next, Over over) {
-  const Deadline start = Deadline::now();
-  for (;;) {
-    nanoseconds slice = kSlice;
-    if (timeout_ns) {
-      const nanoseconds left =
-          nanoseconds(*timeout_ns) - (Deadline::now().boottime - start.boottime);
-      slice = std::clamp(left, nanoseconds(0), kSlice);
+// A Watch or an Observer, read without waiting.
+template <class Source>
+struct Stream {
+  // Done when there may be more to take. Readers share it, so those that give up leave nothing.
+  PendingPtr ready() {
+    if (next_news == nullptr || next_news->done()) {
+      auto pending = make_bound<Pending>();
+      source.when_ready([pending] { pending->finish({}); });
+      next_news = std::move(pending);
     }
-    auto got = without_gil<std::optional<T>>([&] { return next(slice); });
-    if (got || over()) return got;
-    if (PyErr_CheckSignals() != 0) throw py::error_already_set();
-    const bool out_of_time =
-        timeout_ns && Deadline::now().boottime - start.boottime >= nanoseconds(*timeout_ns);
-    if (out_of_time) return std::nullopt;
+    return next_news;
   }
+
+  Source source;
+  PendingPtr next_news = nullptr;
+};
+
+template <class Source>
+py::object to_stream(const Source& source) {
+  return py::cast(Stream<Source>{source});
 }
 
-py::object next_of_watch(Watch& watch, std::optional<int64_t> timeout_ns) {
-  const auto event = wait_for_next<::holdfast::Event>(
-      timeout_ns, [&](nanoseconds time) { return watch.next(time); },
-      [&] { return watch.closed(); });
+PendingPtr watch(Cell& cell, const Text& prefix, std::optional<uint64_t> from_revision) {
+  return pending_value<Watch>(
+      [&](auto done) { cell.watch_async(prefix, from_revision, false, std::move(done)); },
+      &to_stream<Watch>);
+}
+
+PendingPtr observe(Cell& cell, const Text& name) {
+  return pending_value<Observer>([&](auto done) { cell.observe_async(name, std::move(done)); },
+                                 &to_stream<Observer>);
+}
+
+PendingPtr leader(Cell& cell, const Text& name) {
+  return pending_value<std::optional<Leader>>(
+      [&](auto done) { cell.leader_async(name, std::move(done)); },
+      [](const std::optional<Leader>& found) { return to_python(found); });
+}
+
+py::object take_event(Stream<Watch>& watch) {
+  const auto event = watch.source.next(nanoseconds(0));
   return event ? py::object(to_python(*event)) : py::none();
 }
 
 // A term as a tuple of one: nothing at all is None, a vacancy (None,).
-py::object next_of_observer(Observer& observer, std::optional<int64_t> timeout_ns) {
-  const auto term = wait_for_next<Observer::Term>(
-      timeout_ns, [&](nanoseconds time) { return observer.next(time); },
-      [&] { return observer.closed(); });
+py::object take_term(Stream<Observer>& observer) {
+  const auto term = observer.source.next(nanoseconds(0));
   return term ? py::object(py::make_tuple(to_python(term->leader))) : py::none();
 }
 
-py::list history(Cell& cell, const Text& name, uint64_t after, int64_t max_age_ms) {
+PendingPtr history(Cell& cell, const Text& name, uint64_t after, int64_t max_age_ms) {
   EventsQuery query;
   query.name = name;
   query.exact = !name.empty();
   query.after = after;
   query.max_age = milliseconds(max_age_ms);
-  const auto events = await_work<std::vector<::holdfast::Event>>(
-      [cell, query]() mutable { return cell.history(query); });
-  py::list all;
-  for (const ::holdfast::Event& event : events) all.append(to_python(event));
-  return all;
+  const auto convert = [](const std::vector<::holdfast::Event>& events) {
+    py::list all;
+    for (const ::holdfast::Event& event : events) all.append(to_python(event));
+    return all;
+  };
+  return pending_value<std::vector<::holdfast::Event>>(
+      [&](auto done) { cell.history_async(query, std::move(done)); }, convert);
 }
 
-py::tuple why(Cell& cell, const Text& name) {
-  const Why told = await_work<Why>([cell, name]() mutable { return cell.why(name); });
-  py::list blockers;
-  for (const Blocker& blocker : told.blockers) blockers.append(to_python(blocker));
-  return py::make_tuple(told.name, told.text, blockers);
+PendingPtr why(Cell& cell, const Text& name) {
+  const auto convert = [](const Why& told) {
+    py::list blockers;
+    for (const Blocker& blocker : told.blockers) blockers.append(to_python(blocker));
+    return py::make_tuple(told.name, told.text, blockers);
+  };
+  return pending_value<Why>([&](auto done) { cell.why_async(name, std::move(done)); }, convert);
+}
+
+template <class Source>
+py::class_<Stream<Source>> define_stream(py::module_& module, const char* name) {
+  py::class_<Stream<Source>> streams(module, name);
+  streams.def("ready", &Stream<Source>::ready)
+      .def("close", [](Stream<Source>& stream) { stream.source.close(); })
+      .def_property_readonly("closed",
+                             [](Stream<Source>& stream) { return stream.source.closed(); });
+  return streams;
 }
 
 }  // namespace
 
 void define_watches(py::module_& module) {
-  py::class_<Watch>(module, "Watch")
-      .def("next", &next_of_watch, "timeout_ns"_a)
-      .def("close", &Watch::close)
-      .def_property_readonly("closed", &Watch::closed)
-      .def_property_readonly("revision", &Watch::revision);
-  py::class_<Observer>(module, "Observer")
-      .def("next", &next_of_observer, "timeout_ns"_a)
-      .def("close", &Observer::close);
+  define_stream<Watch>(module, "Watch")
+      .def("take", &take_event)
+      .def_property_readonly("revision", [](Stream<Watch>& own) { return own.source.revision(); });
+  define_stream<Observer>(module, "Observer").def("take", &take_term);
 }
 
 void define_history(py::class_<Cell>& cell) {

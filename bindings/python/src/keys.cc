@@ -7,9 +7,9 @@
 #include <tuple>
 #include <vector>
 
+#include "bindings/python/src/pending.h"
 #include "bindings/python/src/text.h"
 #include "bindings/python/src/values.h"
-#include "bindings/python/src/wait.h"
 
 namespace py = pybind11;
 
@@ -69,84 +69,97 @@ py::object to_python(const TxnOpResult& result) {
   return to_python(*result.pair);
 }
 
-py::object get(Cell& cell, const Text& key, bool stale, bool anywhere) {
-  using Found = Cell::Dated<std::optional<KeyValue>>;
-  const Found found = await_value<Found>([&](Callback<Found> done) {
-    cell.get_async(key, {stale, anywhere}, std::move(done));
-  });
-  if (!found.value) return py::none();
-  return to_python(*found.value);
-}
-
-py::list keys(Cell& cell, const Text& prefix, bool stale, bool anywhere) {
-  using Rows = Cell::Dated<std::vector<KeyValue>>;
-  const Rows rows = await_value<Rows>([&](Callback<Rows> done) {
-    cell.keys_async(prefix, {stale, anywhere}, std::move(done));
-  });
-  py::list out;
-  for (const KeyValue& pair : rows.value) out.append(to_python(pair));
-  return out;
-}
-
-py::tuple put(Cell& cell, const std::vector<CompareRow>& guards, const OperationRow& row) {
-  TxnOp operation = operation_of(row);
-  PutOptions options{operation.lease, operation.sequential, std::nullopt};
-  if (!guards.empty()) options.guard = compare_of(guards.front());
-  return to_python(await_value<KeyValue>([&](Callback<KeyValue> done) {
-    cell.put_async(operation.key, std::move(operation.value), std::move(options), std::move(done));
-  }));
-}
-
-py::tuple txn(Cell& cell, const std::vector<CompareRow>& compare,
-              const std::vector<OperationRow>& then, const std::vector<OperationRow>& orelse) {
-  const TxnResult result = await_value<TxnResult>([&](Callback<TxnResult> done) {
-    cell.txn_async(compares_of(compare), operations_of(then), operations_of(orelse),
-                   std::move(done));
-  });
-  py::list results;
-  for (const TxnOpResult& each : result.results) results.append(to_python(each));
-  return py::make_tuple(result.succeeded, result.revision, results);
-}
-
-py::list drains(Cell& cell) {
-  using Rows = std::vector<Drain>;
-  py::list out;
-  for (const Drain& drain :
-       await_value<Rows>([&](Callback<Rows> done) { cell.drains_async(std::move(done)); })) {
-    out.append(py::make_tuple(drain.prefix, drain.reason, drain.by,
-                              static_cast<double>(drain.since_ms) / 1e3));
-  }
-  return out;
+py::tuple to_python(const Drain& drain) {
+  return py::make_tuple(drain.prefix, drain.reason, drain.by,
+                        static_cast<double>(drain.since_ms) / 1e3);
 }
 
 py::tuple to_python(const QuotaLimits& limits) {
   return py::make_tuple(limits.leases, limits.locks, limits.waiters, limits.bytes);
 }
 
-py::list quotas(Cell& cell) {
-  using Rows = std::vector<Quota>;
-  py::list out;
-  for (const Quota& quota :
-       await_value<Rows>([&](Callback<Rows> done) { cell.quotas_async(std::move(done)); })) {
-    out.append(py::make_tuple(quota.of_owner, quota.name, to_python(quota.limits),
-                              to_python(quota.used), quota.reason, quota.by,
-                              static_cast<double>(quota.since_ms) / 1e3));
-  }
-  return out;
+py::tuple to_python(const Quota& quota) {
+  return py::make_tuple(quota.of_owner, quota.name, to_python(quota.limits), to_python(quota.used),
+                        quota.reason, quota.by, static_cast<double>(quota.since_ms) / 1e3);
 }
 
-void set_quota(Cell& cell, bool of_owner, const Text& name, const std::array<uint64_t, 4>& limits,
-               Text reason) {
-  const auto [leases, locks, waiters, bytes] = limits;
-  await_finished([&](Finished done) {
-    cell.set_quota_async(of_owner, name, {leases, locks, waiters, bytes}, std::move(reason),
-                         std::move(done));
+template <class Row>
+py::list list_of(const std::vector<Row>& rows) {
+  py::list list;
+  for (const Row& row : rows) list.append(to_python(row));
+  return list;
+}
+
+PendingPtr get(Cell& cell, const Text& key, bool stale, bool anywhere) {
+  using Found = Cell::Dated<std::optional<KeyValue>>;
+  return pending_value<Found>(
+      [&](auto done) {
+        cell.get_async(key, {stale, anywhere}, std::move(done));
+      },
+      [](const Found& found) {
+        return found.value ? py::object(to_python(*found.value)) : py::none();
+      });
+}
+
+PendingPtr keys(Cell& cell, const Text& prefix, bool stale, bool anywhere) {
+  using Rows = Cell::Dated<std::vector<KeyValue>>;
+  return pending_value<Rows>(
+      [&](auto done) {
+        cell.keys_async(prefix, {stale, anywhere}, std::move(done));
+      },
+      [](const Rows& rows) { return list_of(rows.value); });
+}
+
+PendingPtr put(Cell& cell, const std::vector<CompareRow>& guards, const OperationRow& row) {
+  TxnOp operation = operation_of(row);
+  PutOptions options{operation.lease, operation.sequential, std::nullopt};
+  if (!guards.empty()) options.guard = compare_of(guards.front());
+  const auto start = [&](auto done) {
+    cell.put_async(operation.key, std::move(operation.value), std::move(options), std::move(done));
+  };
+  return pending_value<KeyValue>(start, [](const KeyValue& pair) { return to_python(pair); });
+}
+
+PendingPtr txn(Cell& cell, const std::vector<CompareRow>& compare,
+               const std::vector<OperationRow>& then, const std::vector<OperationRow>& orelse) {
+  const auto start = [&](auto done) {
+    cell.txn_async(compares_of(compare), operations_of(then), operations_of(orelse),
+                   std::move(done));
+  };
+  return pending_value<TxnResult>(start, [](const TxnResult& result) {
+    return py::make_tuple(result.succeeded, result.revision, list_of(result.results));
   });
 }
 
-bool end_quota(Cell& cell, bool of_owner, const Text& name) {
-  return await_value<bool>(
-      [&](Callback<bool> done) { cell.end_quota_async(of_owner, name, std::move(done)); });
+PendingPtr drain(Cell& cell, const Text& prefix, Text reason) {
+  return pending_end(
+      [&](auto done) { cell.drain_async(prefix, std::move(reason), std::move(done)); });
+}
+
+PendingPtr undrain(Cell& cell, const Text& prefix) {
+  return pending_bool([&](auto done) { cell.undrain_async(prefix, std::move(done)); });
+}
+
+PendingPtr drains(Cell& cell) {
+  return pending_value<std::vector<Drain>>([&](auto done) { cell.drains_async(std::move(done)); },
+                                           &list_of<Drain>);
+}
+
+PendingPtr quotas(Cell& cell) {
+  return pending_value<std::vector<Quota>>([&](auto done) { cell.quotas_async(std::move(done)); },
+                                           &list_of<Quota>);
+}
+
+PendingPtr set_quota(Cell& cell, bool of_owner, const Text& name,
+                     const std::array<uint64_t, 4>& numbers, Text reason) {
+  const QuotaLimits limits{numbers[0], numbers[1], numbers[2], numbers[3]};
+  return pending_end([&](auto done) {
+    cell.set_quota_async(of_owner, name, limits, std::move(reason), std::move(done));
+  });
+}
+
+PendingPtr end_quota(Cell& cell, bool of_owner, const Text& name) {
+  return pending_bool([&](auto done) { cell.end_quota_async(of_owner, name, std::move(done)); });
 }
 
 }  // namespace
@@ -156,17 +169,8 @@ void define_keys(py::class_<Cell>& cell) {
       .def("keys", &keys)
       .def("put", &put)
       .def("txn", &txn)
-      .def("drain",
-           [](Cell& self, const Text& prefix, Text reason) {
-             await_finished([&](Finished done) {
-               self.drain_async(prefix, std::move(reason), std::move(done));
-             });
-           })
-      .def("undrain",
-           [](Cell& self, const Text& prefix) {
-             return await_value<bool>(
-                 [&](Callback<bool> done) { self.undrain_async(prefix, std::move(done)); });
-           })
+      .def("drain", &drain)
+      .def("undrain", &undrain)
       .def("drains", &drains)
       .def("set_quota", &set_quota)
       .def("end_quota", &end_quota)

@@ -1,6 +1,5 @@
-// The extension module holdfast._holdfast: thin classes over the C++ library. Whatever waits here
-// releases the GIL and ends on a signal whose handler raises; what users see is in the package
-// around it.
+// The extension module holdfast._holdfast: thin classes over the C++ library. A call to the cell
+// returns a Pending at once; what users see is in the package around it.
 #include <holdfast/holdfast.h>
 #include <pybind11/pybind11.h>
 #include <pybind11/stl.h>
@@ -9,17 +8,21 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <system_error>
+#include <thread>
 #include <tuple>
 #include <vector>
 
 #include "bindings/python/src/errors.h"
 #include "bindings/python/src/events.h"
 #include "bindings/python/src/fence.h"
+#include "bindings/python/src/guarded.h"
 #include "bindings/python/src/history.h"
 #include "bindings/python/src/keys.h"
+#include "bindings/python/src/pending.h"
+#include "bindings/python/src/request.h"
 #include "bindings/python/src/text.h"
 #include "bindings/python/src/values.h"
-#include "bindings/python/src/wait.h"
 
 namespace py = pybind11;
 using namespace pybind11::literals;
@@ -41,9 +44,9 @@ Cell connect(std::vector<std::string> endpoints, int64_t timeout_ms, std::string
   return Cell::connect(std::move(options));
 }
 
-Session open_session(Cell& cell, int64_t ttl_ms, int64_t lock_delay_ms, Text reason,
-                     bool drop_on_disconnect, Text lease, Text secret,
-                     std::shared_ptr<Events> events, uint64_t key) {
+PendingPtr open_session(Cell& cell, int64_t ttl_ms, int64_t lock_delay_ms, Text reason,
+                        bool drop_on_disconnect, Text lease, Text secret,
+                        std::shared_ptr<Events> events, uint64_t key) {
   SessionOptions options;
   options.drop_on_disconnect = drop_on_disconnect;
   options.lease = std::move(lease);
@@ -55,31 +58,40 @@ Session open_session(Cell& cell, int64_t ttl_ms, int64_t lock_delay_ms, Text rea
     events->jeopardy(key, Deadline{Deadline::now().boottime + left});
   };
   options.on_lost = [events, key](const Error& why) { events->lost(key, why); };
-  return await_value<Session>([&](Callback<Session> done) {
-    cell.open_session_async(std::move(options), std::move(done));
+  return pending_value<Session>(
+      [&](auto done) { cell.open_session_async(std::move(options), std::move(done)); },
+      [](const Session& session) { return py::cast(Session(session)); });
+}
+
+const auto kToRows = [](const auto& value) { return to_python(value); };
+
+PendingPtr locks(Cell& cell, const Text& prefix) {
+  return pending_value<std::vector<LockInfo>>(
+      [&](auto done) { cell.locks_async(prefix, std::move(done)); }, kToRows);
+}
+
+PendingPtr leases(Cell& cell) {
+  return pending_value<std::vector<LeaseInfo>>(
+      [&](auto done) { cell.leases_async(std::move(done)); }, kToRows);
+}
+
+PendingPtr describe(Cell& cell, const Text& name) {
+  return pending_value<LockInfo>([&](auto done) { cell.describe_async(name, std::move(done)); },
+                                 kToRows);
+}
+
+PendingPtr status(Cell& cell) {
+  return pending_value<CellStatus>([&](auto done) { cell.status_async(std::move(done)); }, kToRows);
+}
+
+PendingPtr verify(Cell& cell, const Text& name, uint64_t token) {
+  return pending_bool([&](auto done) { cell.verify_async(name, token, std::move(done)); });
+}
+
+PendingPtr force_release(Cell& cell, const Text& name, uint64_t token, Text reason) {
+  return pending_end([&](auto done) {
+    cell.force_release_async(name, token, std::move(reason), std::move(done));
   });
-}
-
-py::list locks(Cell& cell, const Text& prefix) {
-  using Rows = std::vector<LockInfo>;
-  return to_python(
-      await_value<Rows>([&](Callback<Rows> done) { cell.locks_async(prefix, std::move(done)); }));
-}
-
-py::list leases(Cell& cell) {
-  using Rows = std::vector<LeaseInfo>;
-  return to_python(
-      await_value<Rows>([&](Callback<Rows> done) { cell.leases_async(std::move(done)); }));
-}
-
-py::tuple describe(Cell& cell, const Text& name) {
-  return to_python(await_value<LockInfo>(
-      [&](Callback<LockInfo> done) { cell.describe_async(name, std::move(done)); }));
-}
-
-py::tuple status(Cell& cell) {
-  return to_python(await_value<CellStatus>(
-      [&](Callback<CellStatus> done) { cell.status_async(std::move(done)); }));
 }
 
 // Takes a second or so if the cell doesn't answer; no signal shortens that.
@@ -95,6 +107,21 @@ void close_cell(Cell& cell) {
   if (failed) throw *failed;
 }
 
+// The same for an event loop, which must go on meanwhile.
+PendingPtr close_cell_aside(Cell& cell) {
+  auto pending = make_bound<Pending>();
+  try {
+    std::thread([cell, pending]() mutable {
+      cell.close();
+      pending->finish({});
+    }).detach();
+  } catch (const std::system_error&) {
+    close_cell(cell);
+    pending->finish({});
+  }
+  return pending;
+}
+
 void define_cell(py::module_& module) {
   py::class_<Cell> cells(module, "Cell");
   define_history(cells);
@@ -106,38 +133,37 @@ void define_cell(py::module_& module) {
       .def("locks", &locks, "prefix"_a)
       .def("leases", &leases)
       .def("status", &status)
-      .def("verify",
-           [](Cell& cell, const Text& name, uint64_t token) {
-             return await_value<bool>(
-                 [&](Callback<bool> done) { cell.verify_async(name, token, std::move(done)); });
-           })
-      .def("force_release",
-           [](Cell& cell, const Text& name, uint64_t token, Text reason) {
-             await_finished([&](Finished done) {
-               cell.force_release_async(name, token, std::move(reason), std::move(done));
-             });
-           })
-      .def("close", &close_cell);
+      .def("verify", &verify)
+      .def("force_release", &force_release)
+      .def("close", &close_cell)
+      .def("close_aside", &close_cell_aside);
 }
 
 // -- sessions -------------------------------------------------------------------------------------
 
-// The package has looked at the mode's name.
-LockOptions options_of(const std::string& mode, std::string reason, uint32_t capacity,
-                       uint32_t permits) {
-  return {.mode = mode_named(mode).value(),
-          .reason = std::move(reason),
-          .capacity = capacity,
-          .permits = permits};
+// Name, mode, reason, capacity, permits, and the value of an election or None. The package has
+// looked at the mode's name.
+using Wish = std::tuple<Text, std::string, Text, uint32_t, uint32_t, std::optional<std::string>>;
+
+LockWish wish_of(const Wish& wish) {
+  const auto& [name, mode, reason, capacity, permits, value] = wish;
+  return {name,
+          {.mode = mode_named(mode).value(),
+           .reason = reason,
+           .capacity = capacity,
+           .permits = permits,
+           .election = value.has_value(),
+           .value = value.value_or("")}};
 }
 
 bool modes_go_together(const std::string& one, const std::string& other) {
   return go_together(mode_named(one).value(), mode_named(other).value());
 }
 
-Lock make_lock(Session& session, const Text& name, const std::string& mode, Text reason,
-               uint32_t capacity, uint32_t permits) {
-  return session.lock(name, options_of(mode, std::move(reason), capacity, permits));
+// The package keeps track of its own lock objects: each acquire has a new one here.
+Lock make_lock(Session& session, const Wish& row) {
+  LockWish wish = wish_of(row);
+  return session.lock(wish.name, std::move(wish.options));
 }
 
 std::optional<nanoseconds> timeout_of(std::optional<int64_t> timeout_ns) {
@@ -145,56 +171,41 @@ std::optional<nanoseconds> timeout_of(std::optional<int64_t> timeout_ns) {
   return nanoseconds(*timeout_ns);
 }
 
-// Waits for what start(answer) begins, and cancels it if a signal ends the wait: what comes in
-// spite of it goes with the answer. nullopt: it was not acquired, now or later.
-template <class T, class Start>
-std::optional<T> await_pending(Start start) {
-  auto answer = std::make_shared<Answer<T>>();
-  PendingAcquire pending = start([answer](std::optional<T> value, const Error* error) {
-    answer->give(std::move(value), error);
-  });
-  try {
-    return answer->take();
-  } catch (const py::error_already_set&) {
-    pending.cancel();
-    throw;
-  }
+void acquire(Session& session, const RequestPtr& request, const Wish& wish,
+             std::optional<int64_t> timeout_ns, uint64_t agent) {
+  auto done = [request](std::optional<Grant> grant, const Error* error) {
+    std::vector<Grant> grants;
+    if (grant) grants.push_back(std::move(*grant));
+    request->give_grants(std::move(grants), error);
+  };
+  request->on_begun(make_lock(session, wish)
+                        .acquire_async(timeout_of(timeout_ns), std::move(done), Agent{agent}));
 }
 
-using Wish = std::tuple<Text, std::string, uint32_t, uint32_t>;  // as of LockOptions
-
-py::object acquire_all(Session& session, const std::vector<Wish>& wishes,
-                       std::optional<int64_t> timeout_ns, uint64_t agent) {
+void acquire_all(Session& session, const RequestPtr& request, const std::vector<Wish>& wishes,
+                 std::optional<int64_t> timeout_ns, uint64_t agent) {
   std::vector<LockWish> all;
-  for (const auto& [name, mode, capacity, permits] : wishes) {
-    all.push_back({name, options_of(mode, "", capacity, permits)});
-  }
-  auto grants = await_pending<std::vector<Grant>>([&](auto done) {
-    return session.acquire_all_async(std::move(all), timeout_of(timeout_ns), std::move(done),
-                                     Agent{agent});
-  });
-  if (!grants) return py::none();
-  py::list out;
-  for (Grant& grant : *grants) out.append(std::make_unique<Grant>(std::move(grant)));
-  return out;
-}
-
-Lock make_election(Session& session, const Text& name, std::string value) {
-  return session.election(name, std::move(value));
+  all.reserve(wishes.size());
+  for (const Wish& wish : wishes) all.push_back(wish_of(wish));
+  auto done = [request](std::optional<std::vector<Grant>> grants, const Error* error) {
+    request->give_grants(std::move(grants).value_or(std::vector<Grant>()), error);
+  };
+  request->on_begun(session.acquire_all_async(std::move(all), timeout_of(timeout_ns),
+                                              std::move(done), Agent{agent}));
 }
 
 void define_session(py::module_& module) {
   py::class_<Session>(module, "Session")
-      .def("lock", &make_lock, "name"_a, "mode"_a, "reason"_a, "capacity"_a, "permits"_a)
-      .def("election", &make_election, "name"_a, "value"_a)
-      .def("acquire_all", &acquire_all, "wishes"_a, "timeout_ns"_a, "agent"_a)
+      .def("check", [](Session& session, const Wish& wish) { make_lock(session, wish); })
+      .def("acquire", &acquire)
+      .def("acquire_all", &acquire_all)
       .def("renew",
            [](Session& session) {
-             await_finished([&](Finished done) { session.renew_async(std::move(done)); });
+             return pending_end([&](auto done) { session.renew_async(std::move(done)); });
            })
       .def("close",
            [](Session& session) {
-             await_finished([&](Finished done) { session.close_async(std::move(done)); });
+             return pending_end([&](auto done) { session.close_async(std::move(done)); });
            })
       .def_property_readonly("lease", &Session::lease)
       .def_property_readonly("secret", &Session::secret)
@@ -204,40 +215,25 @@ void define_session(py::module_& module) {
                              [](Session& session) { return to_seconds(session.deadline()); });
 }
 
-// -- locks and grants -----------------------------------------------------------------------------
+// -- grants ---------------------------------------------------------------------------------------
 
-std::unique_ptr<Grant> acquire(Lock& lock, std::optional<int64_t> timeout_ns, uint64_t agent) {
-  auto grant = await_pending<Grant>([&](auto done) {
-    return lock.acquire_async(timeout_of(timeout_ns), std::move(done), Agent{agent});
-  });
-  return grant ? std::make_unique<Grant>(std::move(*grant)) : nullptr;
-}
-
-bool convert(Grant& grant, const std::string& mode, std::optional<int64_t> timeout_ns,
-             uint64_t agent) {
-  return *await_pending<bool>([&](auto done) {
-    return grant.convert_async(mode_named(mode).value(), timeout_of(timeout_ns), std::move(done),
-                               Agent{agent});
-  });
-}
-
-void define_lock(py::module_& module) {
-  py::class_<Lock>(module, "Lock")
-      .def("acquire", &acquire, "timeout_ns"_a, "agent"_a)
-      .def("cancel", &Lock::cancel)
-      .def("info", [](Lock& lock) {
-        return to_python(await_value<LockInfo>(
-            [&](Callback<LockInfo> done) { lock.info_async(std::move(done)); }));
-      });
+void convert(Grant& grant, const RequestPtr& request, const std::string& mode,
+             std::optional<int64_t> timeout_ns, uint64_t agent) {
+  auto done = [request](std::optional<bool> is_made, const Error* error) {
+    request->give_conversion(is_made.value_or(false), error);
+  };
+  request->on_begun(grant.convert_async(mode_named(mode).value(), timeout_of(timeout_ns),
+                                        std::move(done), Agent{agent}));
 }
 
 void define_grant(py::module_& module) {
-  py::class_<Grant>(module, "Grant")
+  py::class_<Grant, std::shared_ptr<Grant>>(module, "Grant")
       .def("release",
-           [](Grant& grant) {
-             await_finished([&](Finished done) { grant.release_async(std::move(done)); });
+           [](Grant& grant, const PendingPtr& released) {
+             if (released->begin()) grant.release_async(finishing(released));
            })
-      .def("convert", &convert, "mode"_a, "timeout_ns"_a, "agent"_a)
+      .def("convert", &convert)
+      .def("hand_over", [](Grant& grant, uint64_t agent) { grant.hand_over(Agent{agent}); })
       .def(
           "tell_loss",
           [](Grant& grant, std::shared_ptr<Events> events, uint64_t key) {
@@ -247,8 +243,8 @@ void define_grant(py::module_& module) {
           "events"_a, "key"_a)
       .def("set_value",
            [](Grant& grant, std::string value) {
-             await_finished(
-                 [&](Finished done) { grant.set_value_async(std::move(value), std::move(done)); });
+             return pending_end(
+                 [&](auto done) { grant.set_value_async(std::move(value), std::move(done)); });
            })
       .def_property_readonly("token", &Grant::token)
       .def_property_readonly("mode", [](Grant& grant) { return mode_name(grant.mode()); })
@@ -260,18 +256,10 @@ void define_grant(py::module_& module) {
 
 // -- events ---------------------------------------------------------------------------------------
 
-// (session, seconds left, None) of a jeopardy, (session, None, reason) of a loss; None: closed.
-py::object next_event(Events& events) {
-  const std::optional<Event> event = events.next();
-  if (!event) return py::none();
-  if (event->lost) return py::make_tuple(event->session, py::none(), to_python(*event->lost));
-  return py::make_tuple(event->session, to_seconds(event->deadline.remaining()), py::none());
-}
-
 void define_events(py::module_& module) {
   py::class_<Events, std::shared_ptr<Events>>(module, "Events")
-      .def(py::init<>())
-      .def("next", &next_event)
+      .def(py::init(&make_bound<Events>))
+      .def("next", &Events::next)
       .def("close", &Events::close);
 }
 
@@ -283,11 +271,13 @@ PYBIND11_MODULE(_holdfast, module) {
   using namespace holdfast::python;
   module.doc() = "Private: the C++ library, for the package around it.";
   define_failure(module);
+  define_guarded(module);
+  define_pending(module);
+  define_request(module);
   define_events(module);
   define_watches(module);
   define_cell(module);
   define_session(module);
-  define_lock(module);
   define_grant(module);
   define_file_fence(module);
   module.def("go_together", &modes_go_together);

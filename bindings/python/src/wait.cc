@@ -3,7 +3,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include <cerrno>
+#include <algorithm>
+#include <chrono>
 
 namespace py = pybind11;
 
@@ -13,22 +14,16 @@ namespace {
 
 // A signal ends the main thread's wait at once (EINTR), but not in the moment between looking for
 // signals and waiting, nor if the kernel has another thread handle it. So look now and then.
-constexpr long kLookForSignalsNs = 200'000'000;
+constexpr nanoseconds kLookForSignals = milliseconds(200);
 
 // Python runs signals' handlers in the main thread only.
 bool on_main_thread() {
   return gettid() == getpid();
 }
 
-timespec soon() {
-  timespec time{};
-  clock_gettime(CLOCK_MONOTONIC, &time);
-  time.tv_nsec += kLookForSignalsNs;
-  if (time.tv_nsec >= 1'000'000'000) {
-    time.tv_nsec -= 1'000'000'000;
-    ++time.tv_sec;
-  }
-  return time;
+// CLOCK_MONOTONIC.
+nanoseconds monotonic_now() {
+  return std::chrono::steady_clock::now().time_since_epoch();
 }
 
 }  // namespace
@@ -43,23 +38,30 @@ void Signal::post() {
   sem_post(&semaphore_);
 }
 
-bool Signal::take(bool bounded) {
-  if (!bounded) return sem_wait(&semaphore_) == 0;
-  const timespec until = soon();
+bool Signal::take(std::optional<nanoseconds> patience) {
+  if (!patience) return sem_wait(&semaphore_) == 0;
+  const int64_t until_ns = (monotonic_now() + *patience).count();
+  const timespec until{until_ns / 1'000'000'000, until_ns % 1'000'000'000};
   return sem_clockwait(&semaphore_, CLOCK_MONOTONIC, &until) == 0;
 }
 
-void Signal::wait() {
-  if (sem_trywait(&semaphore_) == 0) return;
-  const bool bounded = on_main_thread();
+bool Signal::wait(std::optional<nanoseconds> timeout) {
+  if (sem_trywait(&semaphore_) == 0) return true;
+  const nanoseconds began = monotonic_now();
+  const bool is_main = on_main_thread();
   while (true) {
+    std::optional<nanoseconds> patience;
+    if (timeout) patience = *timeout - (monotonic_now() - began);
+    if (patience && patience->count() <= 0) return false;
+    if (is_main) patience = std::min(patience.value_or(kLookForSignals), kLookForSignals);
     // Not gil_scoped_release: taking the GIL back ends a daemon thread when the interpreter is
     // finishing, by unwinding the stack, which may not leave a destructor.
     PyThreadState* state = PyEval_SaveThread();
-    const bool taken = take(bounded);
+    const bool taken = take(patience);
     PyEval_RestoreThread(state);
-    if (taken) return;
+    if (taken) return true;
     if (PyErr_CheckSignals() != 0) throw py::error_already_set();
+    check_process();
   }
 }
 

@@ -3,10 +3,10 @@
 //
 // Two rules make this safe. The cell's thread never takes the GIL, so a Python program that keeps
 // it for long, or that ends, holds up no renewal: what that thread has to say waits in plain C++
-// for a Python thread to fetch it. And the extension runs no Python code: wherever a daemon thread
-// takes the GIL back it may be ended, by unwinding its stack, because the interpreter finishes, and
-// then no Python object may be on that stack. So the extension hands over plain tuples, and the
-// package makes values and exceptions of them.
+// for a Python thread to fetch it. And the extension runs no Python code, but in guarded.cc:
+// wherever a daemon thread takes the GIL back it may be ended, by unwinding its stack, because the
+// interpreter finishes, and then no Python object may be on that stack. So the extension hands over
+// plain tuples, and the package makes values and exceptions of them.
 #pragma once
 
 #include <holdfast/holdfast.h>
@@ -15,13 +15,16 @@
 
 #include <memory>
 #include <optional>
+#include <system_error>
 #include <thread>
 #include <utility>
+
+#include "bindings/python/src/process.h"
 
 namespace holdfast::python {
 
 // A counter that one side raises and the other waits for. post() may come from any thread.
-class Signal {
+class Signal : ProcessBound {
  public:
   Signal();
   ~Signal();
@@ -29,71 +32,41 @@ class Signal {
   Signal& operator=(const Signal&) = delete;
 
   void post();
-  // With the GIL held; takes one. Throws error_already_set if a signal's handler raised: then
-  // nothing was taken.
-  void wait();
+  // With the GIL held; takes one. False: the time is up. Throws error_already_set if a signal's
+  // handler raised, and `forked` if it forked: then nothing was taken.
+  bool wait(std::optional<nanoseconds> timeout = std::nullopt);
 
  private:
-  bool take(bool bounded);
+  bool take(std::optional<nanoseconds> patience);
 
   sem_t semaphore_;
 };
-
-// One answer, given on the cell's thread and awaited on a Python one, which may leave before.
-template <class T>
-class Answer {
- public:
-  void give(std::optional<T> value, const Error* error) {
-    value_ = std::move(value);
-    if (error != nullptr) error_ = *error;
-    signal_.post();
-  }
-  // nullopt: neither a value nor an error. Throws what was given as an error.
-  std::optional<T> take() {
-    signal_.wait();
-    if (error_) throw *error_;
-    return std::move(value_);
-  }
-
- private:
-  Signal signal_;
-  std::optional<T> value_;
-  std::optional<Error> error_;
-};
-
-// Waits for what start(callback) begins.
-template <class T, class Start>
-T await_value(Start start) {
-  auto answer = std::make_shared<Answer<T>>();
-  start([answer](std::optional<T> value, const Error* error) {
-    answer->give(std::move(value), error);
-  });
-  return std::move(*answer->take());
-}
 
 // Waits for work that itself waits. It is done on a thread of its own, as what waits for the cell
 // is done on the cell's: so a signal ends the wait. What comes in spite of it is let go at once.
 template <class T, class Work>
 T await_work(Work work) {
-  return await_value<T>([&](auto done) {
-    std::thread([work = std::move(work), done = std::move(done)]() mutable {
-      std::optional<T> value;
-      std::optional<Error> failed;
+  struct Answer {
+    Signal signal;
+    std::optional<T> value;
+    std::optional<Error> error;
+  };
+  auto answer = std::make_shared<Answer>();
+  try {
+    std::thread([work = std::move(work), answer]() mutable {
       try {
-        value.emplace(work());
+        answer->value.emplace(work());
       } catch (const Error& error) {
-        failed = error;
+        answer->error = error;
       }
-      done(std::move(value), failed ? &*failed : nullptr);
+      answer->signal.post();
     }).detach();
-  });
-}
-
-template <class Start>
-void await_finished(Start start) {
-  auto answer = std::make_shared<Answer<bool>>();
-  start([answer](const Error* error) { answer->give(true, error); });
-  answer->take();
+  } catch (const std::system_error&) {
+    throw Error(Code::resource_exhausted, "this process may start no more threads (ulimit -u)");
+  }
+  answer->signal.wait();
+  if (answer->error) throw Error(*answer->error);
+  return std::move(*answer->value);
 }
 
 }  // namespace holdfast::python

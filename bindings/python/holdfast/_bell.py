@@ -1,0 +1,69 @@
+"""Waking an event loop's waiters. One descriptor serves all of them, and no thread is needed."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import os
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from holdfast import _holdfast
+
+_keys = itertools.count(1)
+# listen(fd, callback) has the loop call back while the descriptor is readable, and returns what
+# ends that.
+Listen = Callable[[int, Callable[[], None]], Callable[[], object]]
+
+
+class _Waiters:
+    """Of one loop, and only while there are any."""
+
+    def __init__(self, listen: Listen, wake_in_child: bool) -> None:
+        self.bell = _holdfast.Bell()
+        self.wakers: dict[int, Callable[[], object]] = {}
+        self.wake_in_child = wake_in_child
+        self.stop = listen(self.bell.fd, self._on_ring)
+
+    def _on_ring(self) -> None:
+        for key in self.bell.take():
+            if (wake := self.wakers.get(key)) is not None:
+                wake()
+
+
+_by_loop: dict[object, _Waiters] = {}
+
+
+@contextlib.contextmanager
+def waking(loop: object, listen: Listen, pending: _holdfast.Pending[Any],
+           wake: Callable[[], object], *, wake_in_child: bool) -> Iterator[None]:
+    """In its body the loop calls `wake` when `pending` is done.
+
+    `wake_in_child`: the loop goes on in a forked child, where the answer never comes.
+    """
+    key = next(_keys)
+    waiters = _by_loop.get(loop)
+    if waiters is None:
+        waiters = _by_loop[loop] = _Waiters(listen, wake_in_child)
+    try:
+        waiters.wakers[key] = wake
+        pending.ring(waiters.bell, key)
+        yield
+    finally:
+        waiters.wakers.pop(key, None)
+        pending.forget(key)
+        if not waiters.wakers and _by_loop.get(loop) is waiters:
+            del _by_loop[loop]
+            waiters.stop()
+
+
+def _drop_inherited() -> None:
+    for waiters in _by_loop.values():
+        if waiters.wake_in_child:
+            waiters.stop()
+            for wake in waiters.wakers.values():
+                wake()
+    _by_loop.clear()
+
+
+os.register_at_fork(after_in_child=_drop_inherited)

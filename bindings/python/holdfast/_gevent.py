@@ -1,0 +1,61 @@
+"""gevent: a greenlet waits in the hub, so that the other greenlets of its thread go on.
+
+The package doesn't depend on gevent. A program that hasn't imported it has no hub.
+"""
+
+from __future__ import annotations
+
+import functools
+import importlib
+import sys
+import threading
+from collections.abc import Callable
+from typing import Any
+
+from holdfast import _holdfast
+from holdfast._bell import waking
+
+_READABLE = 1
+
+
+def hub() -> Any:
+    """The hub that the caller may switch to, or None."""
+    find = getattr(sys.modules.get("gevent._hub_local"), "get_hub_if_exists", None)
+    found = None if find is None else find()
+    return None if found is None or found is this_greenlet() else found
+
+
+def this_greenlet() -> Any:
+    return sys.modules["greenlet"].getcurrent()
+
+
+def thread_or_greenlet(work: Callable[[], None], name: str) -> Any:
+    """A daemon that is not started yet. Where gevent has patched threading, a thread is a greenlet
+    and lives on in a forked child, but can't end there without an error."""
+    monkey = sys.modules.get("gevent.monkey")
+    if monkey is not None and monkey.is_module_patched("threading"):
+        return sys.modules["gevent"].Greenlet(work)
+    return threading.Thread(target=work, name=name, daemon=True)
+
+
+def wait(pending: _holdfast.Pending[Any], timeout_ns: int | None) -> bool:
+    """False: there is no hub to wait in."""
+    own = hub()
+    if own is None:
+        return False
+    if not pending.done:
+        woken = importlib.import_module("gevent.event").Event()
+        with waking(own, functools.partial(_listen, own), pending, woken.set, wake_in_child=True):
+            woken.wait(None if timeout_ns is None else timeout_ns / 1e9)
+    return True
+
+
+def _listen(own: Any, fd: int, callback: Callable[[], None]) -> Callable[[], None]:
+    watcher = own.loop.io(fd, _READABLE)
+    watcher.start(callback)
+
+    def stop() -> None:
+        watcher.stop()
+        watcher.close()
+
+    return stop

@@ -1,0 +1,81 @@
+// This is the one place where the extension runs Python code. It uses Python's own API and no
+// object with a destructor: that code may switch greenlets, which pybind11 doesn't survive, and the
+// interpreter may end the thread in it.
+#include "bindings/python/src/guarded.h"
+
+namespace py = pybind11;
+using namespace pybind11::literals;
+
+namespace holdfast::python {
+
+namespace {
+
+// A cleanup that fails by itself, at the recursion limit for example, must not loop for ever.
+constexpr int kCleanupAttempts = 100;
+
+PyObject* take_exception() {
+  PyObject* type = nullptr;
+  PyObject* value = nullptr;
+  PyObject* traceback = nullptr;
+  PyErr_Fetch(&type, &value, &traceback);
+  PyErr_NormalizeException(&type, &value, &traceback);
+  if (traceback != nullptr) PyException_SetTraceback(value, traceback);
+  Py_XDECREF(type);
+  Py_XDECREF(traceback);
+  return value;
+}
+
+// Called with an exception set. The newest exception is set afterwards.
+void clean_up(PyObject* cleanup, PyObject* self, PyObject* note) {
+  PyObject* raised = take_exception();
+  for (int attempt = 0; attempt < kCleanupAttempts; ++attempt) {
+    if (PyObject* result = PyObject_CallFunctionObjArgs(cleanup, self, note, nullptr)) {
+      Py_DECREF(result);
+      break;
+    }
+    PyObject* newer = take_exception();
+    if (newer == raised) {
+      Py_DECREF(raised);
+    } else {
+      PyException_SetContext(newer, raised);
+    }
+    raised = newer;
+  }
+  PyErr_Restore(PyObject_Type(raised), raised, PyException_GetTraceback(raised));
+}
+
+// `parts`: the method and its cleanup.
+PyObject* call_guarded(PyObject* parts, PyObject* args) {
+  const Py_ssize_t count = PyTuple_GET_SIZE(args);
+  if (count == 0) return PyErr_Format(PyExc_TypeError, "a method needs its object");
+  PyObject* note = PyList_New(0);
+  PyObject* all = note != nullptr ? PyTuple_New(count + 1) : nullptr;
+  if (all == nullptr) {
+    Py_XDECREF(note);
+    return nullptr;
+  }
+  PyTuple_SET_ITEM(all, 1, note);
+  for (Py_ssize_t i = 0; i < count; ++i) {
+    PyTuple_SET_ITEM(all, i == 0 ? 0 : i + 1, Py_NewRef(PyTuple_GET_ITEM(args, i)));
+  }
+  PyObject* result = PyObject_CallObject(PyTuple_GET_ITEM(parts, 0), all);
+  if (result == nullptr) clean_up(PyTuple_GET_ITEM(parts, 1), PyTuple_GET_ITEM(args, 0), note);
+  Py_DECREF(all);
+  return result;
+}
+
+py::object guarded(const py::function& method, const py::function& cleanup) {
+  static PyMethodDef definition{"guarded", call_guarded, METH_VARARGS, nullptr};
+  const auto function = py::reinterpret_steal<py::object>(
+      PyCFunction_New(&definition, py::make_tuple(method, cleanup).ptr()));
+  if (!function) throw py::error_already_set();
+  return py::reinterpret_steal<py::object>(PyInstanceMethod_New(function.ptr()));
+}
+
+}  // namespace
+
+void define_guarded(py::module_& module) {
+  module.def("guarded", &guarded, "method"_a, "cleanup"_a);
+}
+
+}  // namespace holdfast::python

@@ -1,0 +1,27 @@
+// Objects of the extension that the cell's thread shares. A forked child must neither use nor
+// destroy them: that thread may have held their mutex at the moment of the fork.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+
+namespace holdfast::python {
+
+class ProcessBound {
+ public:
+  ProcessBound();
+  bool is_foreign() const;     // this process is a fork of the one that made it
+  void check_process() const;  // throws `forked`
+
+ private:
+  uint64_t forks_;
+};
+
+template <class T>
+std::shared_ptr<T> make_bound() {
+  return {new T, [](T* object) {
+            if (!object->is_foreign()) delete object;
+          }};
+}
+
+}  // namespace holdfast::python

@@ -1,0 +1,114 @@
+// A program that uses the library where things go wrong: `host SCENE [ARGUMENT]`, for fork_test.py
+// and host_test.py. It prints what it has seen.
+#include <fcntl.h>
+#include <holdfast/holdfast.h>
+#include <sys/resource.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <cstdio>
+#include <cstdlib>
+#include <filesystem>
+#include <functional>
+#include <string>
+#include <thread>
+
+namespace {
+
+using namespace std::chrono_literals;
+using holdfast::Cell;
+
+constexpr int kChildStatus = 7;
+
+std::string outcome_of(const std::function<void()>& call) {
+  try {
+    call();
+  } catch (const holdfast::Error& error) {
+    return std::string(code_name(error.code())) + ": " + error.what();
+  }
+  return "ok";
+}
+
+// Sockets, epoll sets, eventfds and timers.
+int loop_descriptors() {
+  int count = 0;
+  for (const auto& entry : std::filesystem::directory_iterator("/proc/self/fd")) {
+    std::error_code ignored;
+    const std::string target = std::filesystem::read_symlink(entry, ignored);
+    count += target.starts_with("socket:") || target.starts_with("anon_inode:");
+  }
+  return count;
+}
+
+// The child connects anew, and ends while a thread of the parent waits in a watch.
+int fork_and_end(const std::string& name, const std::string& ending) {
+  const int own_descriptors = loop_descriptors();
+  Cell cell = Cell::connect();
+  auto grant = cell.open_session({.ttl = 60s}).lock(name).acquire();
+  static holdfast::Watch watch = cell.watch(name + "/quiet");  // the child's exit() destroys it
+  std::thread([] { watch.next(); }).detach();
+  const holdfast::Agent agent = holdfast::Agent::this_thread();
+  const pid_t child = fork();
+  if (child == 0) {
+    const bool is_clean = loop_descriptors() == own_descriptors && watch.closed() &&
+                          holdfast::Agent::this_thread() != agent;
+    watch.close();
+    if (!is_clean) _exit(1);
+    Cell::connect().open_session().lock(name + "/child").acquire()->release();
+    if (ending == "exit") std::exit(kChildStatus);
+    if (ending == "_exit") _exit(kChildStatus);
+    return kChildStatus;
+  }
+  int status = 0;
+  waitpid(child, &status, 0);
+  const bool is_held = grant->held() && cell.verify(name, grant->token());
+  std::printf("%d %s\n", WIFEXITED(status) ? WEXITSTATUS(status) : -1, is_held ? "held" : "lost");
+  std::fflush(stdout);
+  _exit(0);  // the thread still waits in the watch
+}
+
+void open_a_session() {
+  Cell::connect({.request_timeout = 20s}).open_session();
+}
+
+// No loop has been made in this process before: libuv sets itself up with the first one.
+int few_descriptors(int free) {
+  const int lowest = open("/", O_PATH);
+  close(lowest);
+  rlimit limit{};
+  getrlimit(RLIMIT_NOFILE, &limit);
+  const rlimit tight{static_cast<rlim_t>(lowest + free), limit.rlim_max};
+  setrlimit(RLIMIT_NOFILE, &tight);
+  std::puts(outcome_of(open_a_session).c_str());
+  setrlimit(RLIMIT_NOFILE, &limit);
+  std::puts(outcome_of(open_a_session).c_str());
+  return 0;
+}
+
+// As a daemon does it. The streams must still be closed while the session is open.
+int closed_streams() {
+  for (int fd = 0; fd <= STDERR_FILENO; ++fd) close(fd);
+  const holdfast::Session session = Cell::connect().open_session();
+  for (int fd = 0; fd <= STDERR_FILENO; ++fd) {
+    if (fcntl(fd, F_GETFD) != -1) return 1;
+  }
+  return 0;
+}
+
+int own_name() {
+  Cell cell = Cell::connect();
+  const holdfast::Session session = cell.open_session();
+  std::puts(cell.lease(session.lease()).owner.program.c_str());
+  return 0;
+}
+
+}  // namespace
+
+int main(int argc, char** argv) {
+  const std::string scene = argc > 1 ? argv[1] : "";
+  if (scene == "fork" && argc == 4) return fork_and_end(argv[2], argv[3]);
+  if (scene == "few-descriptors" && argc == 3) return few_descriptors(std::stoi(argv[2]));
+  if (scene == "closed-streams") return closed_streams();
+  if (scene == "name") return own_name();
+  return 2;
+}
