@@ -6,6 +6,8 @@ python_tests = [
   ['acquire', 120],
   ['adoption', 120],
   ['agents', 240],
+  ['aio', 240],
+  ['aio_same', 240],
   ['election', 60],
   ['errors', 60],
   ['examples', 120],

@@ -10,6 +10,7 @@ PROGRAM = '''
 from concurrent.futures import Future
 
 import holdfast
+from holdfast import aio
 
 
 def on_lost(reason: holdfast.Error) -> None:
@@ -34,6 +35,17 @@ def work() -> int:
                                             for hold in lease.holds])
         deadline: float = lock.deadline
         return token + waited.token + lock.token + int(deadline)
+
+
+async def work_in_a_task() -> bytes:
+    async with aio.connect() as cell, cell.session(on_lost=on_lost) as session:
+        async with session.lock("billing/ledger") as grant, cell.watch("billing/") as watch:
+            await cell.put("billing/state", b"open", lease=session, guard=grant)
+            await grant.release()
+            async for event in watch:
+                print(event.revision)
+        found = await cell.get("billing/state", stale=True)
+        return found.value if found else b""
 '''
 
 # pybind11's classes have a metaclass of its own, and those that Python can't make an __init__ that

@@ -15,7 +15,8 @@ may be used from several threads; none may be used in a process forked from the 
 
 A Session also makes barriers, latches, parties, counters and queues. `only_one` runs a function in
 one place at a time. `holdfast.testing` starts cells for tests; `holdfast.tooz` and
-`holdfast.patroni` plug Holdfast into those programs.
+`holdfast.patroni` plug Holdfast into those programs. `holdfast.aio` has the same names for
+asyncio.
 """
 
 import sys

@@ -2,6 +2,9 @@
 package_files = files(
   '__init__.py',
   '_agent.py',
+  '_aio_lock.py',
+  '_aio_steps.py',
+  '_aio_watch.py',
   '_attempt.py',
   '_bell.py',
   '_cell.py',
@@ -23,6 +26,7 @@ package_files = files(
   '_steps.py',
   '_values.py',
   '_watch.py',
+  'aio.py',
   'py.typed',
 )
 package_files += files(

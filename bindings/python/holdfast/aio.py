@@ -1,0 +1,228 @@
+"""Holdfast for asyncio: the same names, with `await`, `async with` and `async for`.
+
+    from holdfast import aio
+
+    async with aio.connect() as cell, cell.session(ttl=10.0) as session:
+        async with session.lock("billing/ledger", timeout=5) as grant:
+            await storage.put(key, value, token=grant.token)
+
+Everything that talks to the cell is awaited; `held`, `token`, `deadline` and `remaining` are not.
+A wait needs no thread. A task may be cancelled at any `await`: its wait leaves the queue, a grant
+that came meanwhile is given back, and a release that has begun is finished. The agent that holds
+and waits is the task. Exceptions and values are those of `holdfast`; help(holdfast) has the details
+of every method.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import inspect
+from collections.abc import Callable, Coroutine, Generator, Iterable
+from typing import TYPE_CHECKING, Any
+
+import holdfast
+from holdfast._agent import awaiting_agent
+from holdfast._aio_lock import Election, Grant, Lock, facade_of
+from holdfast._aio_steps import Done, Facade, awaited, drive, steps_of
+from holdfast._aio_watch import Observer, Watch
+from holdfast._keys import Bytes, Compare
+from holdfast._modes import Mode
+from holdfast._steps import T
+
+if TYPE_CHECKING:
+    from types import TracebackType
+
+__all__ = ["Cell", "Election", "Grant", "Lock", "Observer", "Session", "Watch", "connect"]
+
+
+def connect(endpoints: str | Iterable[str] | None = None, *, timeout: float = 5.0) -> Cell:
+    """A connection, as holdfast.connect(). Use it in `async with`, or await its close()."""
+    return Cell(holdfast.connect(endpoints, timeout=timeout))
+
+
+class Cell(Facade[holdfast.Cell]):
+    """Made by connect(), as holdfast.Cell."""
+
+    def session(self, ttl: float = 10.0, lock_delay: float = 0.0, reason: str | None = None,
+                on_jeopardy: Callable[[float], object] | None = None,
+                on_lost: Callable[[holdfast.Error], object] | None = None,
+                drop_on_disconnect: bool = False, secret: str | None = None,
+                lease: str | None = None) -> _Opening:
+        """Opens a session, in `async with` or by `await`.
+
+        The callbacks run in the event loop, and may be coroutine functions.
+        """
+        async def opening() -> Session:
+            return Session(await drive(steps_of(holdfast.Cell.session)(
+                self._inner, ttl, lock_delay, reason, _in_loop(on_jeopardy), _in_loop(on_lost),
+                drop_on_disconnect, secret, lease)))
+
+        return _Opening(opening())
+
+    def watch(self, prefix: str = "", from_revision: int | None = None) -> Watch:
+        """The events of locks and keys whose names begin with `prefix`, for `async for`."""
+        cell = self._inner
+        return Watch(cell._begin_watch(prefix, from_revision),
+                     lambda native: holdfast.Watch(cell, native))
+
+    async def put(self, key: str, value: Bytes, *, lease: Session | str | None = None,
+                  guard: Compare | Grant | None = None,
+                  sequential: bool = False) -> holdfast.KeyValue:
+        """Sets the key, and returns it as it is now."""
+        return await drive(steps_of(holdfast.Cell.put)(
+            self._inner, key, value, lease=lease.lease if isinstance(lease, Session) else lease,
+            guard=guard.guard() if isinstance(guard, Grant) else guard, sequential=sequential))
+
+    locks = awaited(holdfast.Cell.locks)
+    leases = awaited(holdfast.Cell.leases)
+    describe = awaited(holdfast.Cell.describe)
+    verify = awaited(holdfast.Cell.verify)
+    force_release = awaited(holdfast.Cell.force_release)
+    history = awaited(holdfast.Cell.history)
+    why = awaited(holdfast.Cell.why)
+    status = awaited(holdfast.Cell.status)
+    get = awaited(holdfast.Cell.get)
+    keys = awaited(holdfast.Cell.keys)
+    delete = awaited(holdfast.Cell.delete)
+    txn = awaited(holdfast.Cell.txn)
+    drain = awaited(holdfast.Cell.drain)
+    undrain = awaited(holdfast.Cell.undrain)
+    drains = awaited(holdfast.Cell.drains)
+    set_quota = awaited(holdfast.Cell.set_quota)
+    end_quota = awaited(holdfast.Cell.end_quota)
+    quotas = awaited(holdfast.Cell.quotas)
+
+    async def close(self) -> None:
+        """Closes all sessions and the connection. Twice is fine."""
+        await drive(self._inner._close_aside())
+
+    def __await__(self) -> Generator[Any, None, Cell]:
+        yield from Done().__await__()
+        return self
+
+    async def __aenter__(self) -> Cell:
+        return self
+
+    async def __aexit__(self, exc_type: type[BaseException] | None, exc: BaseException | None,
+                        traceback: TracebackType | None) -> None:
+        if not self._inner._foreign:
+            await self.close()
+
+
+class Session(Facade[holdfast.Session]):
+    """Made by Cell.session(), as holdfast.Session. It is renewed also while the loop is busy."""
+
+    @property
+    def lease(self) -> str:
+        return self._inner.lease
+
+    @property
+    def secret(self) -> str:
+        return self._inner.secret
+
+    @property
+    def ttl(self) -> float:
+        return self._inner.ttl
+
+    @property
+    def alive(self) -> bool:
+        return self._inner.alive
+
+    @property
+    def deadline(self) -> float:
+        return self._inner.deadline
+
+    def lock(self, name: str, mode: Mode = "exclusive", timeout: float | None = None,
+             reentrant: bool = False, reason: str | None = None) -> Lock:
+        return Lock(self._inner.lock(name, mode, timeout, reentrant, reason))
+
+    def shared_lock(self, name: str, timeout: float | None = None, reentrant: bool = False,
+                    reason: str | None = None) -> Lock:
+        return Lock(self._inner.shared_lock(name, timeout, reentrant, reason))
+
+    def semaphore(self, name: str, capacity: int, permits: int = 1, timeout: float | None = None,
+                  reentrant: bool = False, reason: str | None = None) -> Lock:
+        return Lock(self._inner.semaphore(name, capacity, permits, timeout, reentrant, reason))
+
+    def election(self, name: str) -> Election:
+        return Election(self._inner.election(name))
+
+    async def acquire_all(self, locks: Iterable[tuple[str, Mode] | str],
+                          timeout: float | None = None) -> tuple[Grant, ...] | None:
+        """All of these locks or none."""
+        grants = await drive(self._inner._acquire_all(locks, timeout, awaiting_agent()))
+        return None if grants is None else tuple(facade_of(grant) for grant in grants)
+
+    renew = awaited(holdfast.Session.renew)
+    close = awaited(holdfast.Session.close)
+
+    async def __aenter__(self) -> Session:
+        self._inner.__enter__()
+        return self
+
+    async def __aexit__(self, exc_type: type[BaseException] | None, exc: BaseException | None,
+                        traceback: TracebackType | None) -> None:
+        await drive(self._inner._leave_body(exc))
+
+
+class _Opening(Coroutine[Any, Any, Session]):
+    """A coroutine that gives a session, and that `async with` takes as well."""
+
+    def __init__(self, opening: Coroutine[Any, Any, Session]) -> None:
+        self._opening = opening
+
+    def send(self, value: Any) -> Any:
+        return self._opening.send(value)
+
+    def throw(self, *raised: Any) -> Any:
+        return self._opening.throw(*raised)
+
+    def close(self) -> None:
+        self._opening.close()
+
+    def __await__(self) -> Generator[Any, None, Session]:
+        return self._opening.__await__()
+
+    async def __aenter__(self) -> Session:
+        self._session = await self._opening
+        return self._session
+
+    async def __aexit__(self, exc_type: type[BaseException] | None, exc: BaseException | None,
+                        traceback: TracebackType | None) -> None:
+        await self._session.__aexit__(exc_type, exc, traceback)
+
+    def __enter__(self) -> None:
+        self.close()
+        raise TypeError("`with` can't wait for a holdfast.aio.Session: use async with")
+
+    def __exit__(self, *raised: object) -> None:
+        """Python asks for it before it calls __enter__."""
+
+
+# The loop doesn't keep its tasks alive.
+_callback_tasks: set[asyncio.Future[Any]] = set()
+
+
+def _in_loop(callback: Callable[[T], object] | None) -> Callable[[T], None] | None:
+    """For the cell's thread of events: has the running loop make the call."""
+    if callback is None:
+        return None
+    loop, function = asyncio.get_running_loop(), callback
+
+    def call(argument: T) -> None:
+        if inspect.isawaitable(result := function(argument)):
+            task = asyncio.ensure_future(result)
+            _callback_tasks.add(task)
+            task.add_done_callback(_callback_tasks.discard)
+
+    def post(argument: T) -> None:
+        with contextlib.suppress(RuntimeError):  # the loop is closed, and nobody listens
+            loop.call_soon_threadsafe(call, argument)
+
+    return post
+
+
+for _name in __all__:
+    globals()[_name].__module__ = __name__
+del _name

@@ -1,0 +1,201 @@
+"""holdfast.aio: what only asyncio has. aio_same_test.py runs the other tests over it."""
+
+import asyncio
+import functools
+import inspect
+import itertools
+import os
+import pickle
+import types
+
+import pytest
+
+import holdfast
+from cell import wait_for
+from holdfast import aio
+
+
+def in_loop(test):
+    @functools.wraps(test)
+    def run(*args, **kwargs):
+        asyncio.run(asyncio.wait_for(test(*args, **kwargs), 100))
+    return run
+
+
+async def until_waiters(lock, count):
+    while len((await lock.info()).waiters) != count:
+        await asyncio.sleep(0.005)
+
+
+@pytest.mark.parametrize("kind", [name for name in aio.__all__ if name != "connect"])
+def test_it_has_the_names_and_the_arguments_of_the_blocking_package(kind):
+    def public(cls):
+        return {name: list(inspect.signature(member).parameters) if callable(member) else None
+                for name, member in inspect.getmembers(cls) if not name.startswith("_")}
+
+    assert public(getattr(aio, kind)) == public(getattr(holdfast, kind))
+
+
+@in_loop
+async def test_with_says_to_use_async_with(daemons, name):
+    async with aio.connect(daemons.endpoints) as cell, cell.session() as session:
+        grant = await session.lock(name + "/held").acquire()
+        for each in cell, cell.session(), session, session.lock(name), grant, cell.watch(name):
+            with pytest.raises(TypeError, match="use async with"), each:
+                pass
+        with pytest.raises(TypeError, match="can't be pickled"):
+            pickle.dumps(grant)
+        assert not await session.lock(name).locked()
+
+
+@in_loop
+async def test_many_tasks_wait_without_a_thread_and_are_served_in_order(daemons, name):
+    cell = await aio.connect(daemons.endpoints)
+    session = await asyncio.create_task(cell.session())
+    lock, order = session.lock(name), []
+
+    async def work(who):
+        async with lock:
+            order.append(who)
+
+    async with cell, lock:
+        threads, files = os.listdir("/proc/self/task"), os.listdir("/proc/self/fd")
+        tasks = asyncio.gather(*(work(who) for who in range(100)))
+        await until_waiters(lock, 100)
+        assert len(os.listdir("/proc/self/task")) <= len(threads)
+        assert len(os.listdir("/proc/self/fd")) < len(files) + 10
+        await lock.release()
+        await tasks
+    assert order == list(range(100))
+
+
+@in_loop
+async def test_more_tasks_than_the_cell_keeps_waits_for_are_served_in_order(daemons, name):
+    async with aio.connect(daemons.endpoints) as cell, cell.session(ttl=60) as session:
+        async with session.lock(name):
+            tasks = asyncio.gather(*(session.shared_lock(name).acquire() for _ in range(1100)))
+            await until_waiters(session.lock(name), 768)
+        tokens = [grant.token for grant in await tasks]
+    assert tokens == sorted(tokens)
+
+
+@in_loop
+async def test_a_task_that_has_passed_its_grant_on_waits_for_it(daemons, name):
+    async with aio.connect(daemons.endpoints) as cell, cell.session() as session:
+        lock, grants = session.lock(name), asyncio.Queue()
+
+        async def finish():
+            await until_waiters(lock, 1)
+            await (await grants.get()).release()
+
+        finishing = asyncio.create_task(finish())
+        grants.put_nowait(await lock.acquire())
+        assert await lock.acquire()
+        await finishing
+        with pytest.raises(holdfast.AlreadyHeld):
+            await lock.acquire()
+
+
+@in_loop
+async def test_async_for_tells_of_leaders_until_the_observer_is_closed(daemons, name):
+    async with aio.connect(daemons.endpoints) as cell, cell.session() as session:
+        election, seen = session.election(name), []
+        observer: aio.Observer = election.observe()
+        async for leader in observer:
+            seen.append(leader and leader.value)
+            await (observer.close() if leader else election.campaign(b"me"))
+    assert seen == [None, b"me"]
+
+
+@in_loop
+async def test_a_loss_is_awaited_and_told_in_the_loop(daemons, name):
+    told = asyncio.get_running_loop().create_future()
+
+    async def on_lost(reason):
+        told.set_result(reason)
+
+    async with aio.connect(daemons.endpoints) as cell, cell.session(on_lost=on_lost) as session:
+        grant = await session.lock(name).acquire()
+        with pytest.raises(asyncio.TimeoutError):
+            await asyncio.wait_for(grant.lost, 0.01)
+        daemons.lockctl("lease", "close", session.lease)
+        with pytest.raises(holdfast.LeaseLost):
+            await session.renew()
+        assert isinstance(await grant.lost, holdfast.LeaseLost)
+        assert isinstance(await told, holdfast.LeaseLost)
+
+
+# -- cancellation ----------------------------------------------------------------------------------
+
+
+@types.coroutine
+def cancelled_at(coroutine, moment, how):
+    """Runs it in this task, which is cancelled at its n-th await. False: it has fewer."""
+    task, steps = asyncio.current_task(), coroutine.__await__()
+    raised = None
+    for count in itertools.count(1):
+        try:
+            future = steps.send(None) if raised is None else steps.throw(raised)
+        except StopIteration:
+            assert count <= moment, "the cancellation was swallowed"
+            return False
+        except asyncio.CancelledError:
+            return True
+        if count == moment and how == "answered" and future is not None:
+            future.add_done_callback(lambda _: task.cancel())
+        elif count == moment or (count > moment and how == "again"):
+            task.cancel()
+        try:
+            raised = yield future
+        except asyncio.CancelledError as error:
+            raised = error
+
+
+async def use_everything(cell, session, name):
+    async with session.shared_lock(name + "/shared") as grant:
+        await grant.upgrade()
+        await cell.put(name + "/key", b"", guard=grant)
+    one, two = await session.acquire_all([name + "/1", name + "/2"])
+    async with one, two:
+        pass
+    async with await session.election(name + "/leader").campaign(b"me"):
+        pass
+    async with cell.session(reason=name) as own, cell.watch(name) as watch:
+        await own.lock(name + "/own").acquire()
+        await watch.next()
+
+
+@pytest.mark.parametrize("how", ["waiting", "answered", "again"])
+@in_loop
+async def test_a_task_that_is_cancelled_at_any_await_leaves_nothing(daemons, cell, name, how):
+    def left():
+        return cell.locks(name) or [each for each in cell.leases() if each.owner.reason == name]
+
+    moments = 0
+    async with aio.connect(daemons.endpoints) as own, own.session(ttl=600) as session:
+        while await asyncio.create_task(as_coroutine(
+                cancelled_at(use_everything(own, session, name), moments := moments + 1, how))):
+            wait_for(lambda: not left(), lambda: f"await {moments} has left {left()}")
+    assert moments > 1
+
+
+async def as_coroutine(awaitable):
+    return await awaitable
+
+
+@in_loop
+async def test_a_cancelled_wait_or_upgrade_leaves_the_queue(daemons, other, name):
+    async with aio.connect(daemons.endpoints) as cell, cell.session() as session:
+        lock = session.shared_lock(name)
+        with other.shared_lock(name):
+            grant = await lock.acquire()
+            token = grant.token
+            for wait in session.lock(name).acquire, grant.upgrade:
+                task = asyncio.create_task(wait())
+                await until_waiters(lock, 1)
+                task.cancel()
+                with pytest.raises(asyncio.CancelledError):
+                    await task
+                await until_waiters(lock, 0)
+        await grant.downgrade()  # it waits for the outcome of the upgrade
+        assert (grant.token, grant.mode) == (token, "shared")
