@@ -1,6 +1,8 @@
 # The Python package against real daemons, by Debian's Python.
 host_program = executable('host', 'host.cc', dependencies: [holdfast_dep, threads_dep],
   override_options: unoptimized)
+old_source = static_library('aggregates', 'interface/aggregates.cc', dependencies: holdfast_dep,
+  override_options: unoptimized)
 python_tests = [
   # name, seconds
   ['acquire', 120],
@@ -15,6 +17,7 @@ python_tests = [
   ['fork', 300],
   ['host', 120],
   ['install', 120],
+  ['interface', 180],
   ['keys', 120],
   ['modes', 120],
   ['nonsense', 60],
@@ -41,7 +44,7 @@ foreach t : python_tests
   test('python_' + t[0], python,
     args: ['-B', '-m', 'pytest', '-q', '-p', 'no:cacheprovider', files(t[0] + '_test.py')],
     env: ['HOLDFAST_BUILD=' + meson.project_build_root()],
-    depends: [holdfastd, lockctl, example_guarded_file, example_ledger, host_program]
+    depends: [holdfastd, lockctl, example_guarded_file, example_ledger, host_program, old_source]
       + python_package,
     suite: 'python', timeout: t[1])
 endforeach

@@ -1,0 +1,53 @@
+"""libholdfast keeps its interface: for sources of every release, and for programs of its soname."""
+
+import pathlib
+import shutil
+import struct
+
+import pytest
+
+import cpp_interface
+from cell import ROOT, binary
+
+INCLUDE = ROOT / "bindings/cpp/include"
+LIBRARY = binary("bindings/cpp/libholdfast.so")
+RECORDED = pathlib.Path(__file__).with_name("interface")
+
+pytestmark = pytest.mark.skipif(struct.calcsize("P") != 8, reason="recorded for 64 bits")
+
+
+@pytest.fixture(name="present", scope="module")
+def fixture_present():
+    return cpp_interface.type_facts(INCLUDE) + cpp_interface.function_facts(LIBRARY)
+
+
+@pytest.mark.parametrize("release", sorted(path.name for path in RECORDED.glob("so.*.txt")))
+def test_sources_of_every_release_find_what_they_had(present, release):
+    assert cpp_interface.source_breaks(cpp_interface.read_facts(RECORDED / release), present) == []
+
+
+def test_programs_that_were_compiled_for_this_soname_still_run(present):
+    major = LIBRARY.resolve().name.split(".")[2]
+    recorded = cpp_interface.read_facts(RECORDED / f"so.{major}.txt")
+    assert cpp_interface.binary_breaks(recorded, present) == []
+
+
+def test_only_a_number_in_a_spare_word_is_growth_without_a_break(present, tmp_path):
+    header = shutil.copytree(INCLUDE, tmp_path / "include") / "holdfast/holdfast.h"
+    text = header.read_text(encoding="utf-8")
+    for name, tail in {"LockInfo": "uint64_t later = 0; Spare<7> spare = {};",
+                       "Holder": "uint64_t later = 0; Spare<> spare = {};",
+                       "Waiter": "std::string later; Spare<4> spare = {};",
+                       "SqlRows": "Spare<> spare = {};"}.items():
+        before, start, rest = text.partition(f"struct {name} {{")
+        text = before + start + rest.replace("Spare<> spare = {};", tail, 1)
+    text = text.replace("bool more = false;", "bool more = false, later = false;")
+    header.write_text(text.replace("  would_block,\n", ""), encoding="utf-8")
+    old = [fact for fact in present if fact[0] != "function"]
+    grown = cpp_interface.type_facts(tmp_path / "include")
+    said = [each.replace("holdfast::", "") for each in cpp_interface.binary_breaks(old, grown)]
+    for broken in "size Holder", "Waiter::later", "field of SqlRows", "Code::timeout":
+        assert any(broken in each for each in said), said
+    assert not [each for each in said if "LockInfo" in each]
+    assert "holdfast::SqlRows no longer begins with the fields that it had" in (
+        cpp_interface.source_breaks(old, grown))
