@@ -1,6 +1,7 @@
 // lockctl acquire: takes a lock and leaves it to the caller, who renews, releases and closes.
 #include <fcntl.h>
 
+#include <algorithm>
 #include <chrono>
 #include <functional>
 #include <memory>
@@ -88,6 +89,21 @@ void wait_for_cell(Cell& cell, const std::string& lease) {
   }
 }
 
+// All commands under one lease count as one script, so two scripts that ask crosswise are refused.
+// But processes that share a lease may take turns at one lock: that is no deadlock.
+std::optional<Cell::RawGrant> acquire_as_script(Cell& cell, const std::string& lease,
+                                                const AcquireOptions& wish) {
+  try {
+    return cell.acquire(lease, wish.lock, wish.lock_options(), wish.timeout(), Agent::script());
+  } catch (const Error& error) {
+    const auto is_other_lock = [&](const auto& fact) {
+      return fact.first == "lock" && fact.second != wish.lock;
+    };
+    if (error.code() != Code::deadlock || std::ranges::any_of(error.detail(), is_other_lock)) throw;
+  }
+  return cell.acquire(lease, wish.lock, wish.lock_options(), wish.timeout(), Agent{});
+}
+
 // A wait that a signal ends must not leave a waiter behind: under a lease that somebody renews, it
 // would be granted some day, and nobody would know.
 std::optional<Cell::RawGrant> acquire_raw(Context& context, Signals& signals, Cell& cell,
@@ -95,7 +111,7 @@ std::optional<Cell::RawGrant> acquire_raw(Context& context, Signals& signals, Ce
   const AcquireOptions& wish = options.acquire;
   const std::string lease = options.lease.value_or("");
   Background<std::optional<Cell::RawGrant>> waiting(
-      [&] { return cell.acquire(lease, wish.lock, wish.lock_options(), wish.timeout()); });
+      [&] { return acquire_as_script(cell, lease, wish); });
   const WaitNotice notice(context, cell, wish, [&] { return lease; });
   const std::optional<int> interrupted = wait_or_signal(signals, waiting.fd());
   if (!interrupted) return waiting.get();

@@ -3,6 +3,7 @@
 #include <mutex>
 
 #include "bindings/cli/guard.h"
+#include "bindings/cli/outer_run.h"
 #include "rpc/boottime.h"
 
 namespace holdfast::cli {
@@ -67,26 +68,31 @@ Acquisition::Acquisition(const Cell& cell, const AcquireOptions& options, Guard*
   session_options.on_renewed = [state](Deadline renewed) { state->note_renewal(renewed); };
   session_options.on_jeopardy = [state](std::chrono::nanoseconds) { state->note_jeopardy(); };
   session_options.on_lost = [state](const Error& why) { state->note_loss(why); };
-  cell_.open_session_async(
-      std::move(session_options), [state, wishes = options.wishes(), timeout = options.timeout()](
-                                      std::optional<Session> session, const Error* error) {
-        if (!session) return state->settle({}, error);
-        {
-          const std::scoped_lock guard(state->mutex);
-          if (state->abandoned) return;
-          state->session = session;
-          if (state->guard_process != nullptr) state->guard_process->set_lease(session->lease());
-        }
-        session->acquire_all_async(
-            wishes, timeout,
-            [state](std::optional<std::vector<Grant>> grants, const Error* failure) {
-              if (!grants) return state->settle({}, failure);
-              for (Grant& grant : *grants) {
-                grant.on_lost([state](const Error& why) { state->note_loss(why); });
-              }
-              state->settle(std::move(*grants), failure);
-            });
-      });
+  const Callback<Session> acquire = [state, wishes = options.wishes(), timeout = options.timeout()](
+                                        std::optional<Session> session, const Error* error) {
+    if (!session) return state->settle({}, error);
+    {
+      const std::scoped_lock guard(state->mutex);
+      if (state->abandoned) return;
+      state->session = session;
+      if (state->guard_process != nullptr) state->guard_process->set_lease(session->lease());
+    }
+    const auto keep = [state](std::optional<std::vector<Grant>> grants, const Error* failure) {
+      if (!grants) return state->settle({}, failure);
+      for (Grant& grant : *grants) {
+        grant.on_lost([state](const Error& why) { state->note_loss(why); });
+      }
+      state->settle(std::move(*grants), failure);
+    };
+    session->acquire_all_async(wishes, timeout, keep, Agent::script());
+  };
+  // The destructor closes the cell, which waits for this callback.
+  find_outer_run(cell_, [this, state, session_options, acquire](std::optional<std::string> outer,
+                                                                const Error* error) mutable {
+    if (!outer) return state->settle({}, error);
+    session_options.caller = std::move(*outer);
+    cell_.open_session_async(std::move(session_options), acquire);
+  });
 }
 
 // The session's callbacks hold the state, and the state holds the session: one of them has to let

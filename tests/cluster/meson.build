@@ -43,6 +43,7 @@ cluster_tests = [
   ['lockctl, usage, help, no cell', 'lockctl_usage_test.py', 120],
   ['lockctl, history, watch, why, elect', 'lockctl_history_test.py', 120],
   ['lockctl, more options', 'lockctl_options_test.py', 120],
+  ['lockctl, nested jobs', 'lockctl_nested_test.py', 300],
   ['lockctl, run', 'lockctl_run_test.py', 120],
   ['lockctl, run loses its lease', 'lockctl_loss_test.py', 180],
   ['lockctl, run contains what it starts', 'lockctl_tree_test.py', 240],

@@ -181,6 +181,7 @@ void Cell::open_session_async(SessionOptions options, Callback<Session> done) {
   client::OpenCall call{ttl_ms(options.ttl), state_->owner(options.reason)};
   call.lock_delay_ms = static_cast<uint64_t>(options.lock_delay.count());
   call.drop_on_disconnect = options.drop_on_disconnect;
+  if (!options.caller.empty()) call.caller = detail::lease_named(options.caller);
   state_->start(opening(std::move(call)), std::move(got_it));
 }
 
@@ -241,12 +242,18 @@ void Cell::close_lease(std::string_view id, std::string_view reason) {
 std::optional<Cell::RawGrant> Cell::acquire(std::string_view lease, std::string_view lock,
                                             LockOptions options,
                                             std::optional<milliseconds> timeout) {
+  return acquire(lease, lock, std::move(options), timeout, Agent::this_thread());
+}
+
+std::optional<Cell::RawGrant> Cell::acquire(std::string_view lease, std::string_view lock,
+                                            LockOptions options,
+                                            std::optional<milliseconds> timeout, Agent agent) {
   if (timeout && timeout->count() < 0) {
     throw Error(Code::invalid_argument, "a timeout can't be negative");
   }
   client::AcquireCall call;
   call.under.lease = detail::lease_named(lease);
-  call.agent = {client::this_agent()};
+  call.agent = {agent.id};
   call.locks = {detail::to_request(lock, options)};
   call.reason = options.reason;
   call.value = options.value;

@@ -134,9 +134,9 @@ struct SessionState : std::enable_shared_from_this<SessionState> {
   Agents agents;                      // engine: of the grants and the waits
 
  private:
-  void count_holds(const client::DeadlineMoved& moved);
+  void look_for_losses(const client::DeadlineMoved& moved);
   using Held = std::pair<std::shared_ptr<GrantState>, uint64_t>;  // and its token then
-  void lose_all_but(const LeaseInfo& lease, const std::vector<Held>& sure);
+  void compare(const LeaseInfo& lease, const std::vector<Held>& sure, uint32_t losses);
 };
 
 // Something that waits at the cell.
@@ -212,7 +212,10 @@ struct GrantState : std::enable_shared_from_this<GrantState> {
 
   bool held() const;
   bool is_sure() const { return !released && !taken && converting == nullptr; }  // engine
-  void take_away(const Error& why);                                              // engine
+  // engine: the cell said whether this token held, after the lease had counted so many losses
+  void on_checked(uint64_t checked_token, bool holds, uint32_t losses);
+  uint32_t losses_checked = 0;       // engine
+  void take_away(const Error& why);  // engine
   // Gives the hold back, once; `done` may be empty.
   void release(Finished done);
   void convert(const std::shared_ptr<Wait>& wait, Mode mode, Callback<bool> done);  // engine

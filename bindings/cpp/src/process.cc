@@ -167,6 +167,9 @@ namespace holdfast {
 Agent Agent::this_thread() {
   return {client::this_agent()};
 }
+Agent Agent::script() {
+  return {base::kScriptAgent.value};
+}
 Agent Agent::create() {
   return {client::new_agent()};
 }

@@ -45,7 +45,7 @@ void SessionState::on_event(const client::SessionEvent& event) {
     certain_until_ns = moved->deadline.ns;
     deadline = std::max(deadline.load(), to_deadline(moved->deadline));
     if (options.on_renewed) options.on_renewed(deadline);
-    count_holds(*moved);
+    look_for_losses(*moved);
   } else if (const auto* jeopardy = std::get_if<client::Jeopardy>(&event.what)) {
     if (options.on_jeopardy) options.on_jeopardy(nanoseconds(jeopardy->left.ns));
   } else {
@@ -69,10 +69,12 @@ void SessionState::lose(const Failure& why) {
   for (auto& [token, callback] : told) callback(error);
 }
 
-// What was held for sure when the renewal was sent, and is still to be given back, is among what
-// the cell counted after that: if it is more than that, some of it was taken away by force.
-void SessionState::count_holds(const client::DeadlineMoved& moved) {
-  if (!moved.holds || *moved.holds >= grants.size()) return;
+// A grant is in doubt if others have ended holds of the lease since it was last checked. Older
+// cells count no losses. There the grants are in doubt if the cell counts fewer holds than were
+// sure when the renewal was sent.
+void SessionState::look_for_losses(const client::DeadlineMoved& moved) {
+  const bool counts_fewer = moved.holds && *moved.holds < grants.size();
+  if (moved.losses == 0 && !counts_fewer) return;
   std::vector<Held> sure;
   for (const auto& [grant_id, weak] : grants) {
     auto grant = weak.lock();
@@ -81,23 +83,45 @@ void SessionState::count_holds(const client::DeadlineMoved& moved) {
       sure.emplace_back(std::move(grant), token);
     }
   }
-  if (sure.size() <= *moved.holds) return;
+  if (moved.losses != 0 || sure.size() <= *moved.holds) {
+    std::erase_if(sure,
+                  [&](const Held& held) { return held.first->losses_checked == moved.losses; });
+  }
+  if (sure.empty()) return;
   cell->start(reading(client::LeaseRequest{lease}),
-              [self = shared_from_this(), sure = std::move(sure)](Outcome&& outcome) {
+              [self = shared_from_this(), sure = std::move(sure),
+               losses = moved.losses](Outcome&& outcome) {
                 if (auto* found = std::get_if<LeaseInfo>(&outcome))
-                  self->lose_all_but(*found, sure);
+                  self->compare(*found, sure, losses);
               });
 }
 
-// `sure`: held when this was asked, unless they are missing there.
-void SessionState::lose_all_but(const LeaseInfo& found, const std::vector<Held>& sure) {
-  if (found.holds.size() < found.hold_count) return;  // cut: nothing follows from what is missing
+// A list that is cut says nothing of what is missing in it. Those grants are asked for one by one,
+// and only so many after each renewal.
+void SessionState::compare(const LeaseInfo& found, const std::vector<Held>& sure, uint32_t losses) {
   std::set<uint64_t> tokens;
   for (const auto& [lock, token] : found.holds) tokens.insert(token);
-  for (const auto& [grant, token] : sure) {
-    const bool is_same = grant->is_sure() && grant->token == token;
-    if (is_same && !tokens.contains(token)) grant->take_away(taken_by_force(*grant));
+  size_t questions_left = base::kMaxListedRows;
+  for (const Held& held : sure) {
+    const bool is_listed = tokens.contains(held.second);
+    if (is_listed || found.holds.size() >= found.hold_count) {
+      held.first->on_checked(held.second, is_listed, losses);
+    } else if (questions_left > 0) {
+      --questions_left;
+      cell->start(reading(client::VerifyRequest{held.first->lock->name, {held.second}}),
+                  [held, losses](Outcome&& outcome) {
+                    const auto* verified = std::get_if<client::Verified>(&outcome);
+                    if (verified != nullptr)
+                      held.first->on_checked(held.second, verified->valid, losses);
+                  });
+    }
   }
+}
+
+void GrantState::on_checked(uint64_t checked_token, bool holds, uint32_t losses) {
+  if (!is_sure() || token != checked_token) return;
+  losses_checked = losses;
+  if (!holds) take_away(taken_by_force(*this));
 }
 
 }  // namespace detail

@@ -361,6 +361,9 @@ struct SessionOptions {
   std::function<void(nanoseconds left)> on_jeopardy = {};
   // The lease is lost: everything held under it is. Called once.
   std::function<void(const Error& why)> on_lost = {};
+  // The lease of the job that started this program and waits for its end. The cell then finds
+  // deadlocks through both, between their waits as Agent::script(). It needs feature level 3.
+  std::string caller = {};
   Spare<> spare = {};
 };
 
@@ -399,6 +402,8 @@ struct Agent {
 
   HOLDFAST_API static Agent this_thread();
   HOLDFAST_API static Agent create();  // one that is no thread, such as a task
+  // A script or a job as a whole. It is the same agent in every process that uses one lease.
+  HOLDFAST_API static Agent script();
   auto operator<=>(const Agent&) const = default;
 };
 
@@ -534,6 +539,10 @@ class HOLDFAST_API Cell {
   };
   std::optional<RawGrant> acquire(std::string_view lease, std::string_view lock,
                                   LockOptions options, std::optional<milliseconds> timeout);
+  // As this agent instead of the calling thread.
+  std::optional<RawGrant> acquire(std::string_view lease, std::string_view lock,
+                                  LockOptions options, std::optional<milliseconds> timeout,
+                                  Agent agent);
   void release(std::string_view lease, std::string_view lock, uint64_t token);  // not_held
 
   // -- small keys ---------------------------------------------------------------------------------
