@@ -302,3 +302,27 @@ print(type(loss.result()).__name__)
     (holder,) = wait_for(lambda: cell.describe(name).holders, "it holds", timeout=60)
     cell.force_release(name, holder.token, "a test")
     assert process.communicate(timeout=60) == ("LockLost\n", "")
+
+
+FENCED_GREENLETS = """
+import gevent, holdfast
+fence = holdfast.FileFence({file!r})
+
+def write(token):
+    try:
+        with fence.admit("lock", token):
+            print("admitted", token, flush=True)
+    except holdfast.Fenced:
+        print("fenced", token, flush=True)
+
+with fence.admit("lock", 2):
+    waiting = gevent.spawn(write, 1)
+    gevent.sleep(0)
+waiting.get()
+write(3)
+"""
+
+
+def test_a_greenlet_waits_for_a_fence_while_the_admitted_one_goes_on(python, tmp_path):
+    program = python(FENCED_GREENLETS.format(file=str(tmp_path / "file")))
+    assert program.communicate(timeout=60)[0].splitlines() == ["fenced 1", "admitted 3"]

@@ -13,6 +13,7 @@ import modes_test
 import release_test
 import watch_test
 from holdfast import _agent, _holdfast, aio
+from holdfast._aio_steps import Facade
 
 ONLY_BLOCKING = {
     # About threads.
@@ -23,7 +24,6 @@ ONLY_BLOCKING = {
     watch_test.test_a_slow_reader_misses_nothing,
 }
 SPECIAL = {"__enter__": "__aenter__", "__exit__": "__aexit__", "__next__": "__anext__"}
-FACADES = tuple(getattr(aio, name) for name in aio.__all__ if name != "connect")
 
 
 def in_task(call):
@@ -40,7 +40,7 @@ def in_task(call):
 
 
 def outside(value):
-    if isinstance(value, FACADES):
+    if isinstance(value, Facade):
         return vars(value).get("blocking", lambda: None)() or Blocking(value)
     return tuple(map(outside, value)) if type(value) is tuple else value
 
@@ -64,6 +64,9 @@ class Blocking:
             return member
         return lambda *args, **kwargs: in_task(
             lambda: member(*args, **{key: inside(value) for key, value in kwargs.items()}))
+
+    def __repr__(self):
+        return repr(self.facade).replace("<holdfast.aio.", "<holdfast.")
 
     def __enter__(self):
         return self.__getattr__("__enter__")()

@@ -179,6 +179,31 @@ async def test_a_task_that_is_cancelled_at_any_await_leaves_nothing(daemons, cel
     assert moments > 1
 
 
+async def use_recipes(session, name):
+    async with session.party(name), session.queue(name).take() as entry:
+        assert entry == b"entry"
+    await session.counter(name).add()
+    assert not await session.latch(name, 1).wait(0.02)
+    assert not await session.double_barrier(name, 2).enter(0.02)
+
+
+@pytest.mark.parametrize("how", ["waiting", "answered"])
+@in_loop
+async def test_a_recipe_that_is_cancelled_at_any_await_leaves_nothing(daemons, cell, name, how):
+    def left():
+        return cell.locks(name) or [key for key in cell.keys(name) if key.lease]
+
+    moments = 0
+    async with aio.connect(daemons.endpoints) as own, own.session(ttl=600) as session:
+        cancelled = True
+        while cancelled:
+            await session.queue(name).put(b"entry")
+            cancelled = await asyncio.create_task(as_coroutine(
+                cancelled_at(use_recipes(session, name), moments := moments + 1, how)))
+            wait_for(lambda: not left(), lambda: f"await {moments} has left {left()}")
+    assert moments > 10
+
+
 async def as_coroutine(awaitable):
     return await awaitable
 

@@ -10,9 +10,9 @@ import weakref
 from types import TracebackType
 from typing import Literal, get_args
 
-from holdfast import _holdfast
+from holdfast import _gevent, _holdfast
 from holdfast._errors import Error, Fenced, Forked, InvalidArgument, failures_about
-from holdfast._lock import Mode, check_mode
+from holdfast._modes import Mode, check_mode
 
 _MAX_TOKEN = 2 ** 63 - 1  # what SQLite keeps as an integer
 
@@ -295,7 +295,7 @@ class FileFence:
         """
         token, kind = _checked(lock, token, mode)
         with failures_about(lock, token):
-            return Admission(self._native.admit(lock, token, kind))
+            return Admission(_gevent.aside(lambda: self._native.admit(lock, token, kind)))
 
     def replace(self, lock: str, token: int, data: bytes | bytearray | memoryview,
                 mode: Mode = "exclusive") -> None:
@@ -310,4 +310,4 @@ class FileFence:
             raise InvalidArgument(f"a file's contents are bytes, not {type(data).__name__}: "
                                   "encode text first")
         with failures_about(lock, token):
-            self._native.replace(lock, token, bytes(data), kind)
+            _gevent.aside(lambda: self._native.replace(lock, token, bytes(data), kind))

@@ -10,10 +10,12 @@ import importlib
 import sys
 import threading
 from collections.abc import Callable
-from typing import Any
+from typing import Any, TypeVar
 
 from holdfast import _holdfast
 from holdfast._bell import waking
+
+T = TypeVar("T")
 
 _READABLE = 1
 
@@ -48,6 +50,25 @@ def wait(pending: _holdfast.Pending[Any], timeout_ns: int | None) -> bool:
         with waking(own, functools.partial(_listen, own), pending, woken.set, wake_in_child=True):
             woken.wait(None if timeout_ns is None else timeout_ns / 1e9)
     return True
+
+
+def aside(call: Callable[[], T]) -> T:
+    """Makes a call that blocks. Under gevent a thread makes it, and the other greenlets go on."""
+    own = hub()
+    if own is None:
+        return call()
+
+    def work() -> tuple[Any, Exception | None]:
+        try:
+            return call(), None
+        except Exception as error:  # the pool would print it
+            return None, error
+
+    result: T
+    result, raised = own.threadpool.apply(work)
+    if raised is not None:
+        raise raised
+    return result
 
 
 def _listen(own: Any, fd: int, callback: Callable[[], None]) -> Callable[[], None]:

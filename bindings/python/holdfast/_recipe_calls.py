@@ -15,7 +15,7 @@ from holdfast._errors import LeaseLost
 if TYPE_CHECKING:
     from holdfast._cell import Cell
     from holdfast._keys import Compare, KeyValue, Operation, TxnResult
-    from holdfast._lock import Grant
+    from holdfast._grant import Grant
     from holdfast._session import Session
     from holdfast._values import Event
     from holdfast._watch import Watch

@@ -101,8 +101,13 @@ class PartyLogic(Logic):
         self._key = f"{self._prefix}members/{_unique()}"
 
     async def join(self) -> None:
-        await self._calls.txn([_unchanged(self._key, None)],
-                              [("put", self._key, self._value, self._calls.lease)])
+        try:
+            await self._calls.txn([_unchanged(self._key, None)],
+                                  [("put", self._key, self._value, self._calls.lease)])
+        except BaseException as error:
+            if not isinstance(error, Exception):  # interrupted or cancelled: it may have joined
+                await self._undo([], [("delete", self._key)])
+            raise
 
     async def leave(self) -> bool:
         return await self._insist([_exists(self._key)], [("delete", self._key)])

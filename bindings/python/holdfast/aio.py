@@ -22,8 +22,18 @@ from collections.abc import Callable, Coroutine, Generator, Iterable
 from typing import TYPE_CHECKING, Any
 
 import holdfast
+from holdfast import _recipe_logic as logic
 from holdfast._agent import awaiting_agent
 from holdfast._aio_lock import Election, Grant, Lock, facade_of
+from holdfast._aio_recipes import (
+    AwaitedCalls,
+    Barrier,
+    Counter,
+    DoubleBarrier,
+    Latch,
+    Party,
+    Queue,
+)
 from holdfast._aio_steps import Done, Facade, awaited, drive, steps_of
 from holdfast._aio_watch import Observer, Watch
 from holdfast._keys import Bytes, Compare
@@ -33,7 +43,8 @@ from holdfast._steps import T
 if TYPE_CHECKING:
     from types import TracebackType
 
-__all__ = ["Cell", "Election", "Grant", "Lock", "Observer", "Session", "Watch", "connect"]
+__all__ = ["Barrier", "Cell", "Counter", "DoubleBarrier", "Election", "Grant", "Latch", "Lock",
+           "Observer", "Party", "Queue", "Session", "Watch", "connect"]
 
 
 def connect(endpoints: str | Iterable[str] | None = None, *, timeout: float = 5.0) -> Cell:
@@ -147,6 +158,27 @@ class Session(Facade[holdfast.Session]):
 
     def election(self, name: str) -> Election:
         return Election(self._inner.election(name))
+
+    def barrier(self, name: str) -> Barrier:
+        return Barrier(logic.BarrierLogic(self._recipe_calls(), name))
+
+    def double_barrier(self, name: str, n: int) -> DoubleBarrier:
+        return DoubleBarrier(logic.DoubleBarrierLogic(self._recipe_calls(), name, n))
+
+    def latch(self, name: str, n: int) -> Latch:
+        return Latch(logic.LatchLogic(self._recipe_calls(), name, n))
+
+    def party(self, name: str, value: Bytes = b"") -> Party:
+        return Party(logic.PartyLogic(self._recipe_calls(), name, value))
+
+    def counter(self, name: str) -> Counter:
+        return Counter(logic.CounterLogic(self._recipe_calls(), name))
+
+    def queue(self, name: str) -> Queue:
+        return Queue(logic.QueueLogic(self._recipe_calls(), name))
+
+    def _recipe_calls(self) -> AwaitedCalls:
+        return AwaitedCalls(Cell(self._inner._cell), self)
 
     async def acquire_all(self, locks: Iterable[tuple[str, Mode] | str],
                           timeout: float | None = None) -> tuple[Grant, ...] | None:

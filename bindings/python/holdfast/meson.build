@@ -3,6 +3,7 @@ package_files = files(
   '__init__.py',
   '_agent.py',
   '_aio_lock.py',
+  '_aio_recipes.py',
   '_aio_steps.py',
   '_aio_watch.py',
   '_attempt.py',
