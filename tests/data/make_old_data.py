@@ -40,6 +40,8 @@ def live(cell):
     run("acquire", "pool", "--permits", "2", "--capacity", "5", "--ttl", "24h")
     gone = run("acquire", "gone", "--ttl", "24h")
     run("release", "gone", "--lease", gone["lease"], "--token", gone["token"], "--close")
+    taken = run("acquire", "taken", "--lease", held["lease"])
+    run("release-force", "taken", "--token", taken["token"], "--reason", "it hangs")
     run("key", "put", "billing/state", "open")
     run("key", "put", "billing/state", "closed", "--if-held", "billing/ledger", "--token",
         held["token"])
@@ -49,9 +51,9 @@ def live(cell):
     run("drain", "old/", "--reason", "moved")
     run("quota", "set", "--prefix", "billing/", "--locks", "100", "--reason", "enough")
     # One who waits, and whose program is gone by now.
-    waits = [binary("bindings/cli/lockctl"), "--endpoints", cell.endpoints, "acquire",
-             "billing/ledger", "--ttl", "24h"]
-    waiter = subprocess.Popen(list(map(str, waits)), stdout=subprocess.DEVNULL)
+    waits = "import holdfast; holdfast.connect().session(86400).lock('billing/ledger').acquire()"
+    waiter = subprocess.Popen([sys.executable, "-B", "-c", waits], env={
+        "PYTHONPATH": str(binary("bindings/python")), "HOLDFAST_ENDPOINTS": cell.endpoints})
     wait_for(lambda: cell.status()["nodes"][0]["waiters"] == 1, "nobody waits")
     waiter.kill()
     waiter.wait()

@@ -23,7 +23,7 @@ struct Release {
   int log_format;
   int state_format;
 };
-constexpr Release kReleases[] = {{"log4-state9", 4, 9}};
+constexpr Release kReleases[] = {{"log4-state9", 4, 9}, {"log4-state10", 4, 10}};
 
 void unpack(const std::string& archive, const std::string& dir) {
   std::filesystem::create_directories(dir);
