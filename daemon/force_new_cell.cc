@@ -101,16 +101,18 @@ void try_others(std::vector<Other>& others) {
   kj::Vector<kj::Promise<void>> attempts;
   for (Other& other : others) {
     for (const rpc::Address& address : other.addresses) {
-      attempts.add(
-          loop.timer()
-              .timeoutAfter(kNamesFoundWithin, loop.port().resolver().resolve(address))
-              .then([&loop, &other](
-                        rpc::Resolver::Addresses found) { return try_all(loop, other, found); },
-                    [&other, address](kj::Exception&& error) {
-                      other.unknown = fmt::format("{} can't be looked up now ({})", address.text(),
-                                                  error.getDescription().cStr());
-                      return kj::Promise<void>(kj::READY_NOW);
-                    }));
+      attempts.add(loop.timer()
+                       .timeoutAfter(kNamesFoundWithin, loop.port().resolver().resolve(address))
+                       .then(
+                           [&loop, &other](const rpc::Resolver::Addresses& found) {
+                             return try_all(loop, other, found);
+                           },
+                           [&other, address](kj::Exception&& error) {
+                             other.unknown =
+                                 fmt::format("{} can't be looked up now ({})", address.text(),
+                                             error.getDescription().cStr());
+                             return kj::Promise<void>(kj::READY_NOW);
+                           }));
     }
   }
   kj::joinPromises(attempts.releaseAsArray()).wait(loop.wait_scope());

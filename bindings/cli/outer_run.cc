@@ -11,9 +11,9 @@ namespace holdfast::cli {
 namespace {
 
 // A daemon inherits the environment too, but it has a session of its own, and nothing waits for it.
-bool waits_for_this_process(int64_t pid) {
+bool waits_for_this_process(uint64_t pid) {
   for (auto above = read_process(getppid()); above; above = read_process(above->parent)) {
-    if (above->pid == pid) return above->session == getsid(0);
+    if (static_cast<uint64_t>(above->pid) == pid) return above->session == getsid(0);
   }
   return false;
 }
