@@ -74,7 +74,7 @@ async def test_more_tasks_than_the_cell_keeps_waits_for_are_served_in_order(daem
     async with aio.connect(daemons.endpoints) as cell, cell.session(ttl=60) as session:
         async with session.lock(name):
             tasks = asyncio.gather(*(session.shared_lock(name).acquire() for _ in range(1100)))
-            await until_waiters(session.lock(name), 768)
+            await until_waiters(session.lock(name), 1000)
         tokens = [grant.token for grant in await tasks]
     assert tokens == sorted(tokens)
 

@@ -101,7 +101,8 @@ struct Line {
   std::list<std::shared_ptr<Wait>> held_back;
 };
 // The rest of the client's room at the cell is for its other calls.
-constexpr size_t kCrowd = base::kMaxAnswersPerClient * 3 / 4;
+constexpr size_t kCrowd = 1'000;
+static_assert(kCrowd + client::kMinUnderWay < base::kMaxAnswersPerClient);
 
 struct SessionState : std::enable_shared_from_this<SessionState> {
   SessionState(std::shared_ptr<CellState> cell, SessionOptions options,
