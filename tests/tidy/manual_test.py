@@ -43,8 +43,8 @@ def options_of(text):
 
 
 def options_on(manual, other):
-    """Those that the page tells of, without how the other program is called in its examples."""
-    return options_of(re.sub(other + r"( --[a-z-]+ [^ ]+)+", "", page(manual)))
+    """Those that the page tells of, without how other programs are called in its examples."""
+    return options_of(re.sub(f"({other}|systemctl start)( --[a-z-]+ [^ ]+)+", "", page(manual)))
 
 
 def test_lockctl_has_the_options_that_its_page_names_and_no_others():
