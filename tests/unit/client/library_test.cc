@@ -562,12 +562,12 @@ TEST_CASE("library: without descriptors for its thread a call fails, and a later
   Cell cell = connect(node);
   rlimit before{};
   REQUIRE(getrlimit(RLIMIT_NOFILE, &before) == 0);
-  // The lowest free one, so that not a single one is left.
-  const int free = dup(0);
-  REQUIRE(free >= 0);
-  close(free);
-  const rlimit none{static_cast<rlim_t>(free), before.rlim_max};
-  REQUIRE(setrlimit(RLIMIT_NOFILE, &none) == 0);
+  // Two are left: UndefinedBehaviorSanitizer needs a pipe to check an exception's type.
+  int lowest[2] = {};
+  REQUIRE(pipe(lowest) == 0);
+  for (const int fd : lowest) close(fd);
+  const rlimit few{static_cast<rlim_t>(lowest[1]) + 1, before.rlim_max};
+  REQUIRE(setrlimit(RLIMIT_NOFILE, &few) == 0);
   const std::optional<Code> failed = failure([&] { cell.open_session(); });
   REQUIRE(setrlimit(RLIMIT_NOFILE, &before) == 0);
   node.thaw();
