@@ -1,14 +1,16 @@
 #!/usr/bin/python3
 """Linters over all sources: clang-format, shellcheck, flake8, mypy; and clang-tidy, which is slow.
 
-Usage: lint.py [--clang-tidy BUILD-DIRECTORY] [--write] [FILE...]
+Usage: lint.py [--clang-tidy BUILD-DIRECTORY] [--write | --note-passed] [FILE...]
 
 What older files had when this began is in lint.txt and clang_tidy.txt, as `PATH CODE COUNT`, or
 `PATH` alone where nothing is looked at: that much may stay, and nothing may come. So the answer
 needs no history, and is the same in a shallow clone. --write takes what is there now for allowed.
 
 What clang-tidy said of a file is remembered by the file's content, as ccache does it with objects:
-a run looks only at what has changed since the last one on this machine.
+a run looks only at what has changed since the last one on this machine. A fresh machine would need
+a quarter of an hour, so clang_tidy.passed has the digests of files that had no complaint.
+--note-passed renews it. Out of date, it is merely slower.
 """
 
 import argparse
@@ -28,6 +30,7 @@ import tidy
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME", pathlib.Path.home() / ".cache")) / (
     "holdfast-lint")
+PASSED = pathlib.Path(__file__).with_name("clang_tidy.passed")
 COMPLAINT = re.compile(r"^([^\s:][^:\n]*):(\d+):(?:\d+:)? (?!note)(.*)$", re.MULTILINE)
 SCRIPT = re.compile(r"#!.*\b(python3|bash|sh)\b")
 PYTHON_PATH = ("tests", "tests/cluster", "tests/python", "tests/tidy", "bindings/python")
@@ -96,8 +99,8 @@ class ClangTidy:
 
     def __init__(self, build):
         self.build = pathlib.Path(build).resolve()
-        version = run("clang-tidy", "--version") + (ROOT / ".clang-tidy").read_text("utf-8")
-        self.salt = version.encode()
+        version = run("clang-tidy", "--version").splitlines()[0]  # the rest names the processor
+        self.salt = (version + (ROOT / ".clang-tidy").read_text("utf-8")).encode()
         self.commands = {}  # path -> arguments of the compiler
         for entry in json.loads((self.build / "compile_commands.json").read_text("utf-8")):
             arguments = shlex.split(entry["command"])
@@ -146,7 +149,10 @@ class ClangTidy:
         """All about these files, from memory where they have not changed."""
         CACHE.mkdir(parents=True, exist_ok=True)
         groups = collections.defaultdict(dict)  # file -> the program by which it is looked at
+        passed = set(PASSED.read_text(encoding="ascii").split())
         for path in files:
+            if self.remembered(path).name in passed:
+                self.remember([path], [])
             if self.remembered(path).exists():
                 continue
             program = path if path in self.commands else self.program_with(path)
@@ -166,6 +172,11 @@ class ClangTidy:
             if self.remembered(path).exists():
                 known = json.loads(self.remembered(path).read_text(encoding="utf-8"))
                 yield from map(Complaint._make, known)
+
+    def note_passed(self, files):
+        known = [self.remembered(path) for path in files if self.remembered(path).exists()]
+        clean = sorted(file.name for file in known if not json.loads(file.read_text("utf-8")))
+        PASSED.write_text("".join(f"{digest}\n" for digest in clean), encoding="ascii")
 
 
 # -- what is allowed -------------------------------------------------------------------------------
@@ -191,6 +202,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("--clang-tidy", metavar="BUILD-DIRECTORY")
     parser.add_argument("--write", action="store_true")
+    parser.add_argument("--note-passed", action="store_true")
     parser.add_argument("files", nargs="*", help="for clang-tidy, whatever is allowed there")
     options = parser.parse_args()
     path = pathlib.Path(__file__).with_name("clang_tidy.txt" if options.clang_tidy else "lint.txt")
@@ -198,7 +210,10 @@ def main():
     if options.clang_tidy:
         os.nice(19)  # other tests, which look at the time, may run beside it
         files = options.files or [file for file in sources()["cpp"] if (file, "") not in allowed]
-        found = list(ClangTidy(options.clang_tidy).complaints(files))
+        clang_tidy = ClangTidy(options.clang_tidy)
+        found = list(clang_tidy.complaints(files))
+        if options.note_passed:
+            clang_tidy.note_passed(files)
     else:
         found = list(quick(sources()))
     if options.write:

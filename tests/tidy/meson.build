@@ -11,8 +11,8 @@ test('checkers', python,
   )],
   env: ['HOLDFAST_BUILD=' + meson.project_build_root()], suite: 'tidy')
 test('linters', python, args: ['-B', files('lint.py')], suite: 'tidy', timeout: 300)
-# It needs the generated headers. The first run on a machine looks at all files, for minutes, and lets
-# other tests go ahead: so it begins first.
+# It needs the generated headers. Many changed files take it minutes, and it lets other tests go
+# ahead: so it begins first.
 test('clang-tidy', python,
   args: ['-B', files('lint.py'), '--clang-tidy', meson.project_build_root()],
   depends: [holdfastd, lockctl], suite: 'tidy', timeout: 3600, priority: 1)
