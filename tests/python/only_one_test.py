@@ -1,6 +1,7 @@
 """@holdfast.only_one: a function that runs in one place at a time."""
 
 import inspect
+import threading
 
 import pytest
 
@@ -56,9 +57,54 @@ def test_a_function_that_calls_itself_does_not_wait_for_ever(cell, name):
         decorate = holdfast.only_one(name, wait, cell)
         return decorate(lambda: ["outer", decorate(lambda: "inner")()])()
 
-    with pytest.raises(holdfast.Deadlock, match="which its caller holds"):
+    with pytest.raises(holdfast.Deadlock, match="would wait for itself"):
         nested(None)
     assert nested(0) == ["outer", None]
+
+
+def test_of_two_functions_that_call_crosswise_one_is_refused(cell, threads, name):
+    both_hold = threading.Barrier(2)
+
+    def call(outer, inner):
+        @holdfast.only_one(name + outer, None, cell)
+        def job():
+            both_hold.wait(60)
+            return holdfast.only_one(name + inner, None, cell)(lambda: "ran")()
+        try:
+            return job()
+        except holdfast.Deadlock:
+            return "refused"
+
+    calls = [threads(call, "a", "b"), threads(call, "b", "a")]
+    assert {each.result(20) for each in calls} == {"ran", "refused"}
+
+
+def test_an_inner_call_frees_its_lock_and_leaves_the_outer_one(cell, name):
+    @holdfast.only_one(name + "/inner", cell=cell)
+    def inner():
+        raise KeyError(cell.describe(name + "/inner").holders[0].owner.reason)
+
+    @holdfast.only_one(name + "/outer", cell=cell)
+    def outer():
+        with pytest.raises(KeyError, match=r"\.inner"):
+            inner()
+        return [lock.name for lock in cell.locks(name + "/")]
+
+    assert outer() == [name + "/outer"]
+
+
+def test_greenlets_take_turns(python, name):
+    process = python(f"""
+import gevent, holdfast
+
+@holdfast.only_one({name!r}, wait=None)
+def job(number):
+    gevent.sleep(0.1)
+    return number
+
+print([each.get() for each in [gevent.spawn_later(i / 30, job, i) for i in range(3)]])
+""")
+    assert process.communicate(timeout=100) == ("[0, 1, 2]\n", "")
 
 
 def test_a_cell_that_is_down_is_an_error_and_not_a_taken_lock():

@@ -6,31 +6,39 @@ import contextlib
 import functools
 import inspect
 import os
-import threading
 from collections.abc import Callable
 from typing import ParamSpec, TypeVar
 
+from holdfast._agent import this_agent
 from holdfast._cell import Cell, connect
 from holdfast._durations import wait_ns
-from holdfast._errors import Deadlock, Error, InvalidArgument, Timeout, Unavailable
+from holdfast._errors import Error, InvalidArgument, Timeout, Unavailable
 from holdfast._session import Session
 
 P = ParamSpec("P")
 R = TypeVar("R")
 
-
-class _Running(threading.local):
-    """The locks under which this thread runs now, each with its process and its cell."""
-
-    locks: frozenset[tuple[int, Cell | None, str]] = frozenset()
+# The session of each call that runs now, by its process, agent and cell.
+_running: dict[tuple[int, int, Cell | str | None], Session] = {}
 
 
-_running = _Running()
+def _quietly(end: Callable[[], object]) -> None:
+    with contextlib.suppress(Error):  # it has ended already, or will end by itself
+        end()
 
 
-def _close(opened: Cell | Session) -> None:
-    with contextlib.suppress(Error):  # the lease then ends by itself
-        opened.close()
+def _session_of_call(stack: contextlib.ExitStack, cell: Cell | None, title: str) -> Session:
+    """An inner call uses its caller's session. Else the cell couldn't see a cycle of waits."""
+    caller = (os.getpid(), this_agent().waiter, cell or os.environ.get("HOLDFAST_ENDPOINTS"))
+    if caller not in _running:
+        if cell is None:
+            cell = connect()
+            stack.callback(_quietly, cell.close)
+        session = cell.session(reason=title)
+        stack.callback(_quietly, session.close)
+        stack.callback(lambda: _running.pop(caller, None))
+        _running[caller] = session
+    return _running[caller]
 
 
 def only_one(name: str, wait: float | None = 0, cell: Cell | None = None
@@ -50,7 +58,7 @@ def only_one(name: str, wait: float | None = 0, cell: Cell | None = None
     Without one, each call connects to $HOLDFAST_ENDPOINTS anew, so it also works in forked workers.
 
     Unavailable: the cell can't be reached, and the function has not run. LockLost, after the
-    function: the lock was lost while it ran.
+    function: the lock was lost while it ran. Deadlock: calls inside calls would wait for ever.
     """
     if not isinstance(name, str):
         raise InvalidArgument(f"{name!r} is no lock's name: write @holdfast.only_one(\"name\")")
@@ -67,24 +75,16 @@ def only_one(name: str, wait: float | None = 0, cell: Cell | None = None
 
         @functools.wraps(function)
         def locked(*args: P.args, **kwargs: P.kwargs) -> R | None:
-            mine, before = (os.getpid(), cell, name), _running.locks
-            if mine in before and wait != 0:
-                # Each call has a lease of its own, so the cell can't see this cycle.
-                raise Deadlock(f"{title} would wait for {name!r}, which its caller holds",
-                               lock=name)
             with contextlib.ExitStack() as stack:
-                connection = cell
-                if connection is None:
-                    connection = connect()
-                    stack.callback(_close, connection)
-                session = connection.session(reason=title)
-                stack.callback(_close, session)
-                grant = session.lock(name).acquire(timeout=wait)
+                lock = _session_of_call(stack, cell, title).lock(name, reason=title)
+                grant = lock.acquire(timeout=wait)
                 if not grant:
                     return None
-                stack.callback(setattr, _running, "locks", before)
-                _running.locks = before | {mine}
-                result = function(*args, **kwargs)
+                try:
+                    result = function(*args, **kwargs)
+                except BaseException:
+                    _quietly(grant.release)  # the session may be a caller's, and go on
+                    raise
                 # The function has run, so its caller must not hear that the cell is unavailable.
                 with contextlib.suppress(Unavailable, Timeout):
                     grant.release()
