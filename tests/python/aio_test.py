@@ -49,6 +49,15 @@ async def test_with_says_to_use_async_with(daemons, name):
 
 
 @in_loop
+async def test_a_recipe_shows_its_package_kind_and_name(daemons, session):
+    assert repr(session.double_barrier("step", 2)) == "<holdfast.DoubleBarrier 'step'>"
+    async with aio.connect(daemons.endpoints) as cell, cell.session() as awaited:
+        queue = awaited.queue("jobs")
+        assert queue.name == "jobs"
+        assert repr(queue) == repr(queue.take()) == "<holdfast.aio.Queue 'jobs'>"
+
+
+@in_loop
 async def test_many_tasks_wait_without_a_thread_and_are_served_in_order(daemons, name):
     cell = await aio.connect(daemons.endpoints)
     session = await asyncio.create_task(cell.session())

@@ -17,7 +17,7 @@ from holdfast._recipe_logic import (
     QueueLogic,
     Taking,
 )
-from holdfast._recipes import L
+from holdfast._recipes import Named
 
 if TYPE_CHECKING:
     from holdfast._keys import Bytes, Compare, KeyValue, Operation, TxnResult
@@ -62,17 +62,7 @@ class AwaitedCalls(BlockingCalls):
         return event
 
 
-class _Recipe(Facade[L]):
-    @property
-    def name(self) -> str:
-        """As it was given to the session."""
-        return self._inner.name
-
-    def __repr__(self) -> str:
-        return f"<holdfast.aio.{type(self).__name__} {self.name!r}>"
-
-
-class Barrier(_Recipe[BarrierLogic]):
+class Barrier(Facade[BarrierLogic], Named):
     """Made by Session.barrier(), as holdfast.Barrier."""
 
     async def create(self) -> bool:
@@ -85,7 +75,7 @@ class Barrier(_Recipe[BarrierLogic]):
         return await self._inner.wait(timeout)
 
 
-class DoubleBarrier(_Recipe[DoubleBarrierLogic]):
+class DoubleBarrier(Facade[DoubleBarrierLogic], Named):
     """Made by Session.double_barrier(), as holdfast.DoubleBarrier."""
 
     async def enter(self, timeout: float | None = None) -> bool:
@@ -95,7 +85,7 @@ class DoubleBarrier(_Recipe[DoubleBarrierLogic]):
         return await self._inner.leave(timeout)
 
 
-class Latch(_Recipe[LatchLogic]):
+class Latch(Facade[LatchLogic], Named):
     """Made by Session.latch(), as holdfast.Latch."""
 
     async def count_down(self) -> None:
@@ -108,7 +98,7 @@ class Latch(_Recipe[LatchLogic]):
         return await self._inner.wait(timeout)
 
 
-class Party(_Recipe[PartyLogic]):
+class Party(Facade[PartyLogic], Named):
     """Made by Session.party(), as holdfast.Party. It works in `async with`."""
 
     async def join(self) -> None:
@@ -133,7 +123,7 @@ class Party(_Recipe[PartyLogic]):
                 raise
 
 
-class Counter(_Recipe[CounterLogic]):
+class Counter(Facade[CounterLogic], Named):
     """Made by Session.counter(), as holdfast.Counter."""
 
     async def get(self) -> int:
@@ -146,7 +136,7 @@ class Counter(_Recipe[CounterLogic]):
         await self._inner.set(n)
 
 
-class Queue(_Recipe[QueueLogic]):
+class Queue(Facade[QueueLogic], Named):
     """Made by Session.queue(), as holdfast.Queue. A take() that is cancelled keeps the entry."""
 
     async def put(self, value: Bytes) -> None:

@@ -65,6 +65,9 @@ class Logic:
         self._calls = calls
         self._prefix = f"{name}/.{self.kind}/"
 
+    def __repr__(self) -> str:
+        return f"<holdfast.{type(self).__name__.removesuffix('Logic')} {self.name!r}>"
+
     async def _wait(self, turn: str, look: Callable[[], Awaitable[bool]], watched: str,
                     deadline: Deadline) -> bool:
         """Waits for something that lets all waiters go. `look` says whether it has happened."""

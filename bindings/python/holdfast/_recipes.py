@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Generic, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 
 from holdfast._errors import Error
 from holdfast._recipe_base import Logic
@@ -28,17 +28,23 @@ if TYPE_CHECKING:
 L = TypeVar("L", bound=Logic)
 
 
-class _Recipe(Generic[L]):
-    def __init__(self, logic: L) -> None:
-        self._logic = logic
+class Named:
+    """What the recipes here and in holdfast.aio have in common."""
+
+    _inner: Any
 
     @property
     def name(self) -> str:
         """As it was given to the session."""
-        return self._logic.name
+        return str(self._inner.name)
+
+
+class _Recipe(Named, Generic[L]):
+    def __init__(self, logic: L) -> None:
+        self._inner: L = logic
 
     def __repr__(self) -> str:
-        return f"<holdfast.{type(self).__name__} {self.name!r}>"
+        return repr(self._inner)
 
 
 class Barrier(_Recipe[BarrierLogic]):
@@ -57,15 +63,15 @@ class Barrier(_Recipe[BarrierLogic]):
 
     def create(self) -> bool:
         """Puts it up. False: it stood already."""
-        return run(self._logic.create())
+        return run(self._inner.create())
 
     def remove(self) -> bool:
         """Lets all waiters go, also if it is created again at once. False: it didn't stand."""
-        return run(self._logic.remove())
+        return run(self._inner.remove())
 
     def wait(self, timeout: float | None = None) -> bool:
         """Waits until it doesn't stand. False: the time is up."""
-        return run(self._logic.wait(timeout))
+        return run(self._inner.wait(timeout))
 
 
 class DoubleBarrier(_Recipe[DoubleBarrierLogic]):
@@ -87,14 +93,14 @@ class DoubleBarrier(_Recipe[DoubleBarrierLogic]):
         False: the time is up, and this member doesn't count any more. Nor does a member whose
         session has ended. InvalidArgument: the others wait for another `n`.
         """
-        return run(self._logic.enter(timeout))
+        return run(self._inner.enter(timeout))
 
     def leave(self, timeout: float | None = None) -> bool:
         """Leaves, and waits until all members have left or lost their sessions.
 
         False: the time is up. This member has left; call it again to wait on.
         """
-        return run(self._logic.leave(timeout))
+        return run(self._inner.leave(timeout))
 
 
 class Latch(_Recipe[LatchLogic]):
@@ -113,15 +119,15 @@ class Latch(_Recipe[LatchLogic]):
 
     def count_down(self) -> None:
         """Counts one, for good: also if the session ends. An open latch stays as it is."""
-        run(self._logic.count_down())
+        run(self._inner.count_down())
 
     def remaining(self) -> int:
         """How many count-downs are missing."""
-        return run(self._logic.remaining())
+        return run(self._inner.remaining())
 
     def wait(self, timeout: float | None = None) -> bool:
         """Waits until it is open. False: the time is up."""
-        return run(self._logic.wait(timeout))
+        return run(self._inner.wait(timeout))
 
 
 class Party(_Recipe[PartyLogic]):
@@ -137,15 +143,15 @@ class Party(_Recipe[PartyLogic]):
 
     def join(self) -> None:
         """Twice is fine."""
-        run(self._logic.join())
+        run(self._inner.join())
 
     def leave(self) -> bool:
         """False: it was no member."""
-        return run(self._logic.leave())
+        return run(self._inner.leave())
 
     def members(self) -> list[bytes]:
         """The values of all members, in the order of joining. The caller needn't be one."""
-        return run(self._logic.members())
+        return run(self._inner.members())
 
     def __enter__(self) -> Party:
         self.join()
@@ -169,15 +175,15 @@ class Counter(_Recipe[CounterLogic]):
 
     def get(self) -> int:
         """Its value now."""
-        return run(self._logic.get())
+        return run(self._inner.get())
 
     def add(self, n: int = 1) -> int:
         """Adds `n` and returns the sum. Callers are served one after the other, in order."""
-        return run(self._logic.add(n))
+        return run(self._inner.add(n))
 
     def set(self, n: int) -> None:
         """Gives it this value, whatever it had."""
-        run(self._logic.set(n))
+        run(self._inner.set(n))
 
 
 class Queue(_Recipe[QueueLogic]):
@@ -199,14 +205,14 @@ class Queue(_Recipe[QueueLogic]):
 
     def put(self, value: Bytes) -> None:
         """Appends an entry: bytes, or a str as UTF-8."""
-        run(self._logic.put(value))
+        run(self._inner.put(value))
 
     def get(self, timeout: float | None = None) -> bytes | None:
         """Removes the first entry and returns it; waits for one. None: the time is up.
 
         The entry is lost if the caller dies with it. take() prevents that.
         """
-        return run(self._logic.get(timeout))
+        return run(self._inner.get(timeout))
 
     @contextlib.contextmanager
     def take(self, timeout: float | None = None) -> Iterator[bytes | None]:
@@ -216,15 +222,15 @@ class Queue(_Recipe[QueueLogic]):
         raises or the session ends, so its work may be done twice. LeaseLost, after the body: the
         session ended first.
         """
-        taking = run(self._logic.take(timeout))
+        taking = run(self._inner.take(timeout))
         if taking is None:
             yield None
             return
         try:
             yield taking.value
-            run(self._logic.finish(taking))
+            run(self._inner.finish(taking))
         except BaseException:
-            run(self._logic.give_back(taking))
+            run(self._inner.give_back(taking))
             raise
 
 
