@@ -98,6 +98,8 @@ def test_a_leader_with_a_wrong_clock_hands_over_and_leads_no_more(cell, rate):
     assert f"node {cell.leader()}'s runs" in told["trouble"]
     assert [cell.value(i, "clock_odd") for i in cell.nodes] == [i == odd for i in cell.nodes]
     assert cell.value(odd, "clock_disagrees") == 1
+    wait_for(lambda: cell.value(odd, "clock_drift_ratio") == pytest.approx(rate - 1, abs=0.03),
+             "the metric shows the drift", 30, 0.2)
     shown = cell.lockctl("status").stdout
     assert f"node {odd} doesn't lead, its clock is wrong" in shown and "CLOCK" in shown
     assert "its clock is wrong" in cell.lockctl("members").stdout

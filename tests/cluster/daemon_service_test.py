@@ -122,6 +122,7 @@ def test_a_second_daemon_in_the_same_directory_is_an_error():
              "--listen", "unix:" + str(first.directory / "other.sock")],
             capture_output=True, text=True, timeout=30, check=False)
         assert second.returncode == IO_ERROR and str(first.nodes[1].data_dir) in second.stderr
+        assert f"is in use by process {first.nodes[1].process.pid};" in second.stderr
         assert first.nodes[1].running
 
 

@@ -328,7 +328,7 @@ def test_silent_and_many_connections_neither_stay_nor_disturb(watched, measured)
 def test_a_probe_gets_through_a_crowd_and_after_it_has_left_together(watched):
     for _ in range(3):
         with contextlib.ExitStack() as crowd:
-            for _ in range(100):
+            for _ in range(300):  # more than the HTTP library is allowed to keep
                 crowd.enter_context(connect(watched, 1))
             assert watched.ask(1, "/livez")[0] == 200
         assert watched.ask(1, "/livez")[0] == 200

@@ -80,6 +80,25 @@ def test_sql_has_limits_of_memory_and_functions(busy, client):
     assert client.locks("innocent")
 
 
+def test_questions_without_a_gap_let_the_wal_begin_anew():
+    """Three ask at once, so the node always has a question that reads its record."""
+    slow = """with recursive n(i) as (select count(*) from keys union all
+                                      select i + 1 from n where i < 150000) select max(i) from n"""
+    with (WatchedCell(nodes=1) as cell, concurrent.futures.ThreadPoolExecutor(3) as threads,
+          holdfast.connect(cell.endpoints, timeout=PATIENCE) as client):
+        cell.wait_leader()
+        answers = [threads.submit(cell.lockctl, "--timeout", PATIENCE, "sql", slow,
+                                  timeout=2 * PATIENCE) for _ in range(16)]
+        beginnings = set()
+        for answer in answers[:-3]:
+            assert answer.result().returncode == 0, answer.result().stderr
+            for _ in range(3):
+                client.txn(then=[("put-sequential", "k/", bytes(60_000))] * 8)
+            with open(cell.nodes[1].data_dir / "state.db-wal", "rb") as wal:
+                beginnings.add(wal.read(24)[16:])  # SQLite draws this salt at each beginning
+    assert len(beginnings) > 1
+
+
 def test_a_lock_with_more_holders_than_an_answer_takes_is_counted_truly(busy, client):
     with client.session(ttl=PATIENCE) as session, Shell(busy.endpoints) as shell:
         with concurrent.futures.ThreadPoolExecutor(100) as threads:
