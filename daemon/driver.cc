@@ -4,13 +4,13 @@
 
 #include <fmt/format.h>
 
-#include "daemon/backup_note.h"
 #include "daemon/cell_time.h"
+#include "daemon/config/own_address.h"
 #include "daemon/exit_codes.h"
-#include "daemon/freed_at_once.h"
-#include "daemon/own_address.h"
-#include "daemon/random.h"
-#include "daemon/wall_clock.h"
+#include "daemon/services/backup_note.h"
+#include "daemon/system/freed_at_once.h"
+#include "daemon/system/random.h"
+#include "daemon/system/wall_clock.h"
 #include "lockcore/base/assert.h"
 #include "lockcore/locks/digest.h"
 #include "rpc/peer_server.h"

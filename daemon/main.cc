@@ -6,7 +6,7 @@
 #include <cstdio>
 #include <exception>
 
-#include "daemon/config.h"
+#include "daemon/config/config.h"
 #include "daemon/exit_codes.h"
 #include "daemon/serve.h"
 

@@ -4,7 +4,7 @@
 
 #include <fmt/format.h>
 
-#include "daemon/random.h"
+#include "daemon/system/random.h"
 #include "lockcore/base/assert.h"
 #include "rpc/peer_link.h"
 #include "rpc/peer_server.h"

@@ -7,7 +7,7 @@
 #include <optional>
 #include <string>
 
-#include "daemon/log.h"
+#include "daemon/system/log.h"
 #include "lockcore/base/log_row.h"
 #include "lockcore/paxos/message.h"
 #include "lockcore/paxos/replica.h"

@@ -3,7 +3,7 @@
 
 #include <functional>
 
-#include "daemon/config.h"
+#include "daemon/config/config.h"
 
 namespace holdfast::daemon {
 

@@ -4,7 +4,7 @@
 #include <cstdlib>
 
 #include "bindings/cli/exit_codes.h"
-#include "bindings/cli/text.h"
+#include "bindings/cli/text/text.h"
 #include "bindings/cli/verb.h"
 #include "rpc/address.h"
 

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "bindings/cli/output.h"
+#include "bindings/cli/text/output.h"
 
 namespace CLI {
 class App;

@@ -14,13 +14,13 @@
 #include <system_error>
 
 #include "bindings/cli/exit_codes.h"
-#include "bindings/cli/helper_process.h"
-#include "bindings/cli/json.h"
-#include "bindings/cli/names.h"
-#include "bindings/cli/output.h"
-#include "bindings/cli/process_limit.h"
-#include "bindings/cli/signals.h"
-#include "bindings/cli/text.h"
+#include "bindings/cli/process/process_limit.h"
+#include "bindings/cli/process/signals.h"
+#include "bindings/cli/run/helper_process.h"
+#include "bindings/cli/text/json.h"
+#include "bindings/cli/text/names.h"
+#include "bindings/cli/text/output.h"
+#include "bindings/cli/text/text.h"
 #include "bindings/cli/usage.h"
 #include "bindings/cli/verb.h"
 

@@ -6,7 +6,7 @@
 #include <cstring>
 
 #include "bindings/cli/exit_codes.h"
-#include "bindings/cli/text.h"
+#include "bindings/cli/text/text.h"
 #include "bindings/cli/verb.h"
 #include "lockcore/base/nearest.h"
 

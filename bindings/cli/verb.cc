@@ -6,10 +6,10 @@
 #include <limits>
 
 #include "bindings/cli/exit_codes.h"
-#include "bindings/cli/json.h"
-#include "bindings/cli/names.h"
-#include "bindings/cli/notes.h"
-#include "bindings/cli/text.h"
+#include "bindings/cli/text/json.h"
+#include "bindings/cli/text/names.h"
+#include "bindings/cli/text/notes.h"
+#include "bindings/cli/text/text.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/locks/command.h"
 #include "lockcore/locks/validate.h"

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "bindings/cli/globals.h"
-#include "bindings/cli/output.h"
+#include "bindings/cli/text/output.h"
 #include "holdfast/holdfast.h"
 
 namespace CLI {

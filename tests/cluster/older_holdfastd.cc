@@ -4,7 +4,7 @@
 
 #include <cstdio>
 
-#include "daemon/config.h"
+#include "daemon/config/config.h"
 #include "daemon/serve.h"
 
 using namespace holdfast::daemon;

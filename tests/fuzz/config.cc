@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "daemon/config.h"
+#include "daemon/config/config.h"
 #include "daemon/exit_codes.h"
 #include "lockcore/base/assert.h"
 

@@ -15,9 +15,9 @@
 #include <string_view>
 #include <utility>
 
-#include "daemon/client_service.h"
-#include "daemon/event_polls.h"
-#include "daemon/node_access.h"
+#include "daemon/services/client_service.h"
+#include "daemon/services/event_polls.h"
+#include "daemon/services/node_access.h"
 #include "lockcore/base/assert.h"
 #include "lockcore/node/node.h"
 #include "rpc/connection.h"

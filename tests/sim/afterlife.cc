@@ -104,7 +104,7 @@ base::Revision Afterlife::draw_least_revision() {
   return {newest_->cluster().fence().newest().value + (uint64_t{1} << random_.below(50))};
 }
 
-// As daemon/force_new_cell.cc does it.
+// As daemon/start/force_new_cell.cc does it.
 Afterlife::Made Afterlife::go_on_alone(const Disk& disk) {
   const std::shared_ptr<RealStore> store = disk.real_copy(clock_of(world_));
   store->open();
@@ -125,7 +125,7 @@ Afterlife::Made Afterlife::go_on_alone(const Disk& disk) {
   return {{{log.self, look_into(*store)}}, {}, disk.last_slot()};
 }
 
-// As bindings/cli/snapshot.cc does it.
+// As bindings/cli/verbs/snapshot.cc does it.
 Afterlife::Made Afterlife::restore(const Disk& disk, uint32_t nodes) {
   const std::shared_ptr<RealStore> store = disk.real_copy(clock_of(world_));
   store->open();

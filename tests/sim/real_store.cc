@@ -66,7 +66,7 @@ void RealStore::open_once() {
                                                  std::move(state), clock_);
 }
 
-// As daemon/store.cc does it where others vote.
+// As daemon/start/store.cc does it where others vote.
 std::unique_ptr<store::StateDb> RealStore::open_state() {
   std::unique_ptr<store::StateDb> state;
   try {

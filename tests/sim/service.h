@@ -1,4 +1,4 @@
-// What a node's client service makes of a request (daemon/client_service.cc), without RPC.
+// What a node's client service makes of a request (daemon/services/client_service.cc), without RPC.
 #pragma once
 
 #include <functional>

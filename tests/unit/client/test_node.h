@@ -12,10 +12,10 @@
 #include <string>
 #include <thread>
 
-#include "daemon/client_service.h"
 #include "daemon/driver.h"
-#include "daemon/log.h"
-#include "daemon/store.h"
+#include "daemon/services/client_service.h"
+#include "daemon/start/store.h"
+#include "daemon/system/log.h"
 #include "rpc/connection.h"
 #include "rpc/listener.h"
 

@@ -1,5 +1,5 @@
 // Whose answer is built when.
-#include "daemon/answer_queue.h"
+#include "daemon/services/answer_queue.h"
 
 #include <doctest/doctest.h>
 

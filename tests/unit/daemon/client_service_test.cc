@@ -1,6 +1,6 @@
 // The client service over a real driver, store and node: a cell of one in a directory of its own,
 // called without a network.
-#include "daemon/client_service.h"
+#include "daemon/services/client_service.h"
 
 #include <capnp/message.h>
 #include <doctest/doctest.h>
@@ -11,7 +11,7 @@
 #include <string>
 
 #include "daemon/driver.h"
-#include "daemon/store.h"
+#include "daemon/start/store.h"
 #include "lockcore/base/error.h"
 #include "lockcore/base/limits.h"
 #include "rpc/connection.h"

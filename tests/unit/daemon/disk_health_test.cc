@@ -1,5 +1,5 @@
 // What `lockctl status` says of a node's disk.
-#include "daemon/disk_health.h"
+#include "daemon/watch/disk_health.h"
 
 #include <doctest/doctest.h>
 

@@ -1,5 +1,5 @@
 // Waiting for events: who is told, and when.
-#include "daemon/event_polls.h"
+#include "daemon/services/event_polls.h"
 
 #include <doctest/doctest.h>
 

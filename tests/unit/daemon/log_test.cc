@@ -1,5 +1,5 @@
 // Throttle: what repeats, or comes from strangers, must not fill the log.
-#include "daemon/log.h"
+#include "daemon/system/log.h"
 
 #include <doctest/doctest.h>
 

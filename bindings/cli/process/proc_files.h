@@ -1,0 +1,59 @@
+// What /proc says about other processes. Everything here is async-signal-safe and allocates
+// nothing: the guard process uses it too.
+#pragma once
+
+#include <sys/types.h>
+
+#include <array>
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string_view>
+
+#include "bindings/cli/process/unique_fd.h"
+
+namespace holdfast::cli {
+
+struct ProcessInfo {
+  pid_t pid = 0;
+  pid_t parent = 0;
+  pid_t group = 0;
+  pid_t session = 0;
+  uint64_t started = 0;  // in ticks since the boot; a pid can come twice, but not with this
+  bool running = false;  // more than a zombie
+  bool forked = false;   // a copy of its parent that has not called exec, such as a subshell
+  std::array<char, 16> name_bytes{};
+
+  std::string_view name() const { return name_bytes.data(); }
+  bool same_process(const ProcessInfo& other) const {
+    return pid == other.pid && started == other.started;
+  }
+};
+
+// False if /proc is missing or belongs to another pid namespace. Its pids mean nothing here then.
+bool proc_is_usable();
+
+// nullopt: the process is gone, or hidden from this user.
+std::optional<ProcessInfo> read_process(pid_t pid);
+
+// Whether the environment that the process started with has this entry, "NAME=value".
+bool environment_has(pid_t pid, std::string_view entry);
+
+// The children of a process's main thread, as the kernel lists them: "12 34 ". The text is cut at
+// the end of `buffer`. nullopt: this kernel has no such list.
+std::optional<std::string_view> read_children(pid_t pid, std::span<char> buffer);
+
+// All pids, in ascending order.
+class PidList {
+ public:
+  PidList();
+  std::optional<pid_t> next();
+
+ private:
+  UniqueFd directory_;
+  alignas(8) std::array<char, 4096> entries_{};
+  size_t size_ = 0;
+  size_t at_ = 0;
+};
+
+}  // namespace holdfast::cli

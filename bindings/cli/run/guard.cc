@@ -1,0 +1,233 @@
+#include "bindings/cli/run/guard.h"
+
+#include <poll.h>
+#include <sys/mman.h>
+#include <sys/timerfd.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <atomic>
+#include <new>
+#include <utility>
+
+#include "rpc/boottime.h"
+
+namespace holdfast::cli {
+namespace {
+
+constexpr int64_t kNever = INT64_MAX;
+constexpr int64_t kSecondNs = 1'000'000'000;
+constexpr int kLookMs = 10;       // between looks whether the tree is gone
+constexpr int kSlowLookMs = 500;  // between looks for orphans, or at what survived a KILL
+// For so long the guard tries to close the lease while the cell is away.
+constexpr std::chrono::milliseconds kClosePatience = std::chrono::minutes(5);
+
+enum class Ender { nobody, lockctl, guard };
+
+}  // namespace
+
+// The memory that lockctl and the guard process share.
+struct GuardBoard {
+  std::array<char, 32> lease{};  // written before has_lease
+  std::atomic<bool> has_lease{false};
+  uint64_t started = 0;  // written before leader
+  std::atomic<pid_t> leader{0};
+  std::atomic<bool> adopts{true};
+  std::atomic<Reach> reach{Reach::none};
+  std::atomic<int64_t> term_at{kNever};
+  std::atomic<int64_t> kill_at{kNever};        // by the lease
+  std::atomic<int64_t> early_kill_at{kNever};  // by the grace, once the tree is being ended
+  std::atomic<Ender> ender{Ender::nobody};     // the one that sends the TERM: never both
+
+  bool begin_ending(Ender who, int64_t kill_by) {
+    Ender before = Ender::nobody;
+    if (!ender.compare_exchange_strong(before, who)) return false;
+    early_kill_at = kill_by;
+    return true;
+  }
+};
+static_assert(std::atomic<int64_t>::is_always_lock_free);
+
+// -- in the guard process -------------------------------------------------------------------------
+
+namespace {
+
+class GuardProcess {
+ public:
+  GuardProcess(int socket, GuardBoard& board, ProcessTree* tree, int64_t grace_ns)
+      : socket_(socket),
+        timer_(timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK)),
+        board_(board),
+        tree_(tree),
+        grace_ns_(grace_ns) {}
+
+  // Returns when lockctl is gone. True: nothing of CMD's runs any more.
+  bool run() {
+    // Without a timer it could not keep its word. Going shows lockctl that there is no guard.
+    if (timer_.get() < 0) return false;
+    while (!other_end_is_gone(socket_)) wait(socket_, act());
+    orphaned_ = true;
+    return end_tree();
+  }
+
+ private:
+  // Sends the signals that are due. Returns the ms until the next look; -1: when woken.
+  int act() {
+    // The clock first: after a stall between these readings, the times are the newer ones.
+    const int64_t now = rpc::boottime_now().ns;
+    const int64_t term_at = board_.term_at;
+    const Reach reach = board_.reach;
+    if (reach == Reach::none) return -1;
+    // Also in a guard that was forked after lockctl began the tree: it has closed that pidfd.
+    if (!std::exchange(has_begun_, true)) tree_->begin(board_.leader, board_.started);
+    if (orphaned_ || !board_.adopts) tree_->forget_adopter();
+
+    if ((orphaned_ || now >= term_at) && board_.begin_ending(Ender::guard, now + grace_ns_)) {
+      tree_->terminate(reach);
+    }
+    if (board_.ender == Ender::nobody) {
+      rpc::arm_timerfd(timer_.get(), {term_at});
+      tree_->note_adopted();
+      return kSlowLookMs;
+    }
+    const int64_t kill_at = std::min<int64_t>(board_.kill_at, board_.early_kill_at);
+    if (now < kill_at) {
+      rpc::arm_timerfd(timer_.get(), {kill_at});
+      return orphaned_ ? kLookMs : -1;
+    }
+    tree_->kill(reach);
+    return now - kill_at < kSecondNs ? kLookMs : kSlowLookMs;
+  }
+
+  bool end_tree() {
+    const int64_t began = rpc::boottime_now().ns;
+    int64_t dead_since = kNever;
+    while (board_.reach != Reach::none) {
+      const int pause_ms = act();
+      const ProcessTree::Census census = tree_->count(board_.reach);
+      const int64_t now = rpc::boottime_now().ns;
+      if (census.running + census.untouchable == 0) {
+        // To `kill -0` a zombie looks alive. Init gets a moment to reap it; there may be no init.
+        dead_since = std::min(dead_since, now);
+        if (census.zombies == 0 || now - dead_since >= kSecondNs) break;
+      } else if (now - kSecondNs >= std::max<int64_t>(board_.kill_at, began)) {
+        return false;  // no signal ends it, and the lease is over anyway
+      }
+      wait(-1, pause_ms);
+    }
+    return true;
+  }
+
+  void wait(int socket, int timeout_ms) {
+    pollfd events[] = {{socket, POLLIN, 0}, {timer_.get(), POLLIN, 0}};
+    poll(events, 2, timeout_ms);
+    uint64_t expirations = 0;
+    [[maybe_unused]] const ssize_t got = read(timer_.get(), &expirations, sizeof expirations);
+  }
+
+  const int socket_;
+  const UniqueFd timer_;
+  GuardBoard& board_;
+  ProcessTree* const tree_;  // null only if the reach stays none
+  const int64_t grace_ns_;
+  bool has_begun_ = false;
+  bool orphaned_ = false;  // lockctl is gone
+};
+
+// A fork of a process with threads can't safely talk to the cell, so the guard becomes this.
+std::vector<std::string> close_command(const Globals& globals, std::chrono::milliseconds ttl) {
+  const auto patience = std::min(ttl, kClosePatience);
+  std::vector<std::string> command = {std::string(kGuardName), "lease", "close",
+                                      "--reason=lockctl was killed",
+                                      "--timeout=" + std::to_string(patience.count()) + "ms"};
+  std::string endpoints;
+  for (const std::string& endpoint : globals.endpoints) endpoints += endpoint + ",";
+  if (!endpoints.empty()) command.push_back("--endpoints=" + endpoints);
+  return command;
+}
+
+}  // namespace
+
+// -- in lockctl -----------------------------------------------------------------------------------
+
+Guard::Guard(const Context& context, std::chrono::milliseconds ttl, ProcessTree* tree,
+             int64_t grace_ns)
+    : inherited_(context.inherited),
+      tree_(tree),
+      grace_ns_(grace_ns),
+      close_command_(close_command(context.globals, ttl)) {
+  void* page =
+      mmap(nullptr, sizeof(GuardBoard), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+  if (page == MAP_FAILED) throw_system_error("mmap");
+  board_.reset(new (page) GuardBoard);
+  restart();
+}
+
+Guard::~Guard() = default;
+
+void Guard::Unmap::operator()(GuardBoard* board) const {
+  munmap(board, sizeof *board);
+}
+
+std::unique_ptr<Guard> Guard::for_wait(const Context& context, const AcquireOptions& options) {
+  const std::chrono::milliseconds ttl = options.lease_ttl();
+  if (options.timeout() == std::chrono::milliseconds(0)) return nullptr;
+  try {
+    return std::make_unique<Guard>(context, ttl, nullptr, 0);
+  } catch (const Failure&) {
+    return nullptr;
+  }
+}
+
+void Guard::restart() {
+  std::vector<char*> arguments;
+  for (std::string& word : close_command_) arguments.push_back(word.data());
+  arguments.insert(arguments.end(), {board_->lease.data(), nullptr});
+  process_.emplace(inherited_, kGuardName, 0, [&](int socket) {
+    const bool tree_is_gone = GuardProcess(socket, *board_, tree_, grace_ns_).run();
+    if (tree_is_gone && board_->has_lease) execv("/proc/self/exe", arguments.data());
+  });
+}
+
+void Guard::wake() const {
+  if (process_) process_->wake();
+}
+
+void Guard::set_lease(const std::string& lease) {
+  lease.copy(board_->lease.data(), board_->lease.size() - 1);
+  board_->has_lease = true;
+}
+
+void Guard::watch(pid_t leader, uint64_t started) {
+  board_->started = started;
+  board_->leader = leader;
+  set_reach(Reach::all);
+}
+
+// No wake: the times only move ahead, and the guard reads them again when the old ones come.
+void Guard::set_times(const EndTimes& times) {
+  board_->kill_at = times.kill_at;
+  board_->term_at = times.term_at;
+}
+
+void Guard::set_reach(Reach reach) {
+  board_->reach = reach;
+  wake();
+}
+
+void Guard::forget_adopter() {
+  board_->adopts = false;
+}
+
+bool Guard::begin_ending(int64_t kill_at) {
+  const bool is_first = board_->begin_ending(Ender::lockctl, kill_at);
+  wake();
+  return is_first;
+}
+
+bool Guard::has_begun_ending() const {
+  return board_->ender == Ender::guard;
+}
+
+}  // namespace holdfast::cli

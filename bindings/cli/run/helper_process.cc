@@ -1,0 +1,109 @@
+#include "bindings/cli/run/helper_process.h"
+
+#include <poll.h>
+#include <signal.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <climits>
+#include <cstring>
+
+#include "bindings/cli/process/process_limit.h"
+
+namespace holdfast::cli {
+namespace {
+
+// A helper that is frozen, or held by a debugger, can't be reaped. lockctl goes on after this.
+constexpr int kReapPatienceMs = 2000;
+
+void close_all_but(int kept) {
+  const auto number = static_cast<unsigned>(kept);
+  if (close_range(0, number - 1, 0) == 0 && close_range(number + 1, UINT_MAX, 0) == 0) return;
+  // An old kernel, or a container that forbids the call. lockctl's own descriptors are low ones.
+  for (int fd = 0; fd < 1024; ++fd) {
+    if (fd != kept) close(fd);
+  }
+}
+
+void send_byte(int socket) {
+  const char byte = 0;
+  send(socket, &byte, 1, MSG_DONTWAIT | MSG_NOSIGNAL);
+}
+
+}  // namespace
+
+HelperProcess::HelperProcess(const Inherited& inherited, std::string_view name, pid_t group,
+                             const std::function<void(int socket)>& duty) {
+  int ends[2];
+  if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) {
+    throw_system_error("socketpair");
+  }
+  socket_ = UniqueFd(ends[0]);
+  UniqueFd theirs(ends[1]);
+  pid_ = fork();
+  if (pid_ < 0) throw cannot_start("a process", errno);
+  if (pid_ == 0) {
+    sigset_t all;
+    sigfillset(&all);
+    sigprocmask(SIG_SETMASK, &all, nullptr);
+    if ((group == 0 ? setsid() : setpgid(0, group)) < 0) _exit(1);
+    // The reader of our stdout must see its end when CMD has ended.
+    close_all_but(theirs.get());
+    rename_process(inherited, name);
+    send_byte(theirs.get());
+    duty(theirs.get());
+    _exit(0);
+  }
+  theirs.reset();  // or its death would not be seen
+  // Until it has left our process group, a `kill -9` of that group would hit it too.
+  char byte = 0;
+  ssize_t got = 0;
+  do {
+    got = recv(socket_.get(), &byte, 1, 0);
+  } while (got < 0 && errno == EINTR);
+  if (got == 1) return;
+  end();
+  throw Failure(kExitLimit, "resourceExhausted", std::string(name) + " did not start");
+}
+
+HelperProcess::~HelperProcess() {
+  end();
+}
+
+void HelperProcess::end() const {
+  // If it was reaped already, its pid may be a stranger's.
+  if (waitpid(pid_, nullptr, WNOHANG) != 0) return;
+  kill(pid_, SIGKILL);
+  // Its socket closes a moment before it can be reaped.
+  pollfd closed{socket_.get(), 0, 0};
+  poll(&closed, 1, kReapPatienceMs);
+  for (int ms = 0; ms < kReapPatienceMs && waitpid(pid_, nullptr, WNOHANG) == 0; ++ms) {
+    poll(nullptr, 0, 1);
+  }
+}
+
+void HelperProcess::wake() const {
+  // If the socket is full, it is readable already.
+  send_byte(socket_.get());
+}
+
+bool other_end_is_gone(int socket) {
+  for (;;) {
+    char byte = 0;
+    const ssize_t got = recv(socket, &byte, 1, MSG_DONTWAIT);
+    if (got > 0 || (got < 0 && errno == EINTR)) continue;
+    return got == 0 || errno != EAGAIN;
+  }
+}
+
+void rename_process(const Inherited& inherited, std::string_view name) {
+  prctl(PR_SET_NAME, name.data());
+  if (inherited.arguments_size <= name.size()) return;
+  memset(inherited.arguments, 0, inherited.arguments_size);
+  name.copy(inherited.arguments, name.size());
+}
+
+}  // namespace holdfast::cli

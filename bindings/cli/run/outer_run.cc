@@ -1,0 +1,39 @@
+#include "bindings/cli/run/outer_run.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstdlib>
+
+#include "bindings/cli/process/proc_files.h"
+
+namespace holdfast::cli {
+namespace {
+
+// A daemon inherits the environment too, but it has a session of its own, and nothing waits for it.
+bool waits_for_this_process(uint64_t pid) {
+  for (auto above = read_process(getppid()); above; above = read_process(above->parent)) {
+    if (static_cast<uint64_t>(above->pid) == pid) return above->session == getsid(0);
+  }
+  return false;
+}
+
+}  // namespace
+
+void find_outer_run(Cell& cell, const Callback<std::string>& done) {
+  const char* const lock = std::getenv("HOLDFAST_LOCK");
+  const char* const named = std::getenv("HOLDFAST_LEASE");
+  if (lock == nullptr || named == nullptr) return done(std::string(), nullptr);
+  // Another cell may have a lease of that id, so the holder's process decides.
+  cell.describe_async(lock, [lease = std::string(named), done](const std::optional<LockInfo>& info,
+                                                               const Error* error) {
+    if (!info && error->code() != Code::invalid_argument) return done(std::nullopt, error);
+    const bool is_outer =
+        info && std::ranges::any_of(info->holders, [&](const Holder& holder) {
+          return holder.lease == lease && waits_for_this_process(holder.owner.pid);
+        });
+    done(is_outer ? lease : std::string(), nullptr);
+  });
+}
+
+}  // namespace holdfast::cli

@@ -1,0 +1,206 @@
+#include "bindings/cli/run/process_tree.h"
+
+#include <signal.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+// glibc 2.36 forgot to say that these are C functions.
+extern "C" {
+#include <sys/pidfd.h>
+}
+
+#include <algorithm>
+#include <cerrno>
+#include <functional>
+#include <random>
+
+#include "bindings/cli/run/helper_process.h"
+
+namespace holdfast::cli {
+namespace {
+
+// Room for so many is set aside before the guard is forked. Pages that stay unused cost nothing.
+constexpr size_t kMaxProcesses = 65'536;
+
+// `helper & exec lockctl run ...` leaves lockctl with children that are not CMD's.
+bool has_children() {
+  siginfo_t info{};
+  return waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT) == 0;
+}
+
+// The pid may be another process's by now. A pidfd stays with the process that was checked.
+void send_signal(const ProcessInfo& process, int number) {
+  const UniqueFd handle(pidfd_open(process.pid, 0));
+  const auto now = read_process(process.pid);
+  if (!now || !now->same_process(process)) return;
+  if (handle.get() >= 0) {
+    pidfd_send_signal(handle.get(), number, nullptr, 0);
+  } else {
+    kill(process.pid, number);  // an old kernel, or a container that forbids pidfds
+  }
+}
+
+}  // namespace
+
+ProcessTree::ProcessTree() {
+  std::random_device random;
+  mark_ = "HOLDFAST_RUN_" + std::to_string(uint64_t{random()} << 32U | random()) + "=1";
+  // The first process of a container adopts everybody's orphans.
+  if (getpid() != 1 && !has_children()) adopter_ = getpid();
+  processes_.reserve(kMaxProcesses);
+  earlier_.reserve(kMaxProcesses);
+}
+
+std::pair<std::string, std::string> ProcessTree::mark() const {
+  const size_t equals = mark_.find('=');
+  return {mark_.substr(0, equals), mark_.substr(equals + 1)};
+}
+
+void ProcessTree::begin(pid_t leader, uint64_t started) {
+  group_ = ProcessGroup::of(leader);
+  started_ = started;
+}
+
+// -- finding the members --------------------------------------------------------------------------
+
+const ProcessTree::Process* ProcessTree::find(const std::vector<Process>& list, pid_t pid) {
+  const auto found =
+      std::ranges::lower_bound(list, pid, {}, [](const Process& each) { return each.info.pid; });
+  return found != list.end() && found->info.pid == pid ? &*found : nullptr;
+}
+
+void ProcessTree::look() {
+  if (started_ == 0) return;
+  earlier_.swap(processes_);
+  processes_.clear();
+  const bool group_exists = group_.alive();  // else its number may be a stranger's
+  PidList pids;
+  for (auto pid = pids.next(); pid && processes_.size() < kMaxProcesses; pid = pids.next()) {
+    const auto info = read_process(*pid);
+    if (!info || info->started < started_) continue;
+    Process process{*info};
+    const Process* before = find(earlier_, *pid);
+    if (before != nullptr && before->info.same_process(*info)) process.role = before->role;
+    const bool in_group = group_exists && info->group == group_.id();
+    const bool adopted = adopter_ != 0 && info->parent == adopter_;
+    if (info->name() == kGuardName) process.role = Role::guard;
+    if (process.role == Role::stranger && (in_group || adopted)) process.role = Role::member;
+    processes_.push_back(process);
+  }
+  add_relatives();
+}
+
+// Apart from look(), and only where nothing else helps: reading the environment of a process that
+// hangs on a dead disk can block.
+void ProcessTree::look_for_marks() {
+  if (adopter_ != 0) return;
+  for (Process& process : processes_) {
+    if (process.role == Role::stranger && environment_has(process.info.pid, mark_)) {
+      process.role = Role::member;
+    }
+  }
+  add_relatives();
+}
+
+void ProcessTree::add_relatives() {
+  const auto is_member = [this](pid_t pid) {
+    const Process* found = find(processes_, pid);
+    return found != nullptr && found->role == Role::member;
+  };
+  // Pids wrap around, so a child may come before its parent.
+  for (bool grew = true; grew;) {
+    grew = false;
+    for (Process& process : processes_) {
+      const ProcessInfo& info = process.info;
+      if (process.role != Role::stranger) continue;
+      if (!is_member(info.parent) && !is_member(info.group) && !is_member(info.session)) continue;
+      process.role = Role::member;
+      grew = true;
+    }
+  }
+}
+
+void ProcessTree::note_adopted() {
+  if (adopter_ == 0) return;
+  std::array<char, 4096> buffer{};
+  const auto children = read_children(adopter_, buffer);
+  if (!children) return;
+  const size_t hash = std::hash<std::string_view>{}(*children);
+  if (std::exchange(children_hash_, hash) != hash) look();
+}
+
+ProcessTree::Census ProcessTree::count(Reach reach) {
+  if (reach == Reach::none) return {};
+  const Census census = count_once(reach);
+  // A look takes time. It misses a member that forks and ends meanwhile, and its child too.
+  return census.running > 0 ? census : count_once(reach);
+}
+
+ProcessTree::Census ProcessTree::count_once(Reach reach) {
+  look();
+  if (reach == Reach::all) look_for_marks();
+  Census census;
+  bool group_seen = false;
+  for (const Process& process : processes_) {
+    const bool in_group = process.info.group == group_.id();
+    if (process.role != Role::member || (reach == Reach::group && !in_group)) continue;
+    group_seen = group_seen || in_group;
+    if (!process.info.running) {
+      ++census.zombies;
+    } else if (!in_group && ::kill(process.info.pid, 0) != 0 && errno == EPERM) {
+      ++census.untouchable;
+    } else {
+      ++census.running;
+    }
+  }
+  if (!group_seen && group_.alive()) ++census.untouchable;
+  return census;
+}
+
+std::vector<ProcessInfo> ProcessTree::running() {
+  look();
+  look_for_marks();
+  std::vector<ProcessInfo> found;
+  for (const Process& process : processes_) {
+    if (process.role == Role::member && process.info.running) found.push_back(process.info);
+  }
+  return found;
+}
+
+// -- signals --------------------------------------------------------------------------------------
+
+void ProcessTree::signal_outside_group(int first, int second) {
+  const pid_t group = group_.alive() ? group_.id() : -1;
+  for (Process& process : processes_) {
+    if (process.role != Role::member || process.info.group == group) continue;
+    if (std::exchange(process.signalled, true)) continue;
+    send_signal(process.info, first);
+    if (second != 0) send_signal(process.info, second);
+  }
+}
+
+void ProcessTree::terminate(Reach reach) {
+  if (reach == Reach::none) return;
+  // Before any signal: a parent that dies no longer leads to its children. And the processes that
+  // a handler of TERM starts to clean up must not get the TERM.
+  if (reach == Reach::all) look();
+  group_.terminate();
+  if (reach == Reach::group) return;
+  signal_outside_group(SIGTERM, SIGCONT);
+  look_for_marks();
+  signal_outside_group(SIGTERM, SIGCONT);
+}
+
+void ProcessTree::kill(Reach reach) {
+  if (reach == Reach::none) return;
+  // The known members first: the deadline is near, and a look takes time.
+  group_.signal(SIGKILL);
+  if (reach == Reach::group) return;
+  for (Process& process : processes_) process.signalled = false;
+  signal_outside_group(SIGKILL, 0);
+  look();
+  look_for_marks();
+  signal_outside_group(SIGKILL, 0);
+}
+
+}  // namespace holdfast::cli

@@ -1,0 +1,88 @@
+// CMD and all that it has started: who they are, and signals to them.
+//
+// CMD's process group is not enough: `timeout`, `script`, `set -m` and daemons make groups of their
+// own. So the tree is read from /proc. A process that is no older than CMD is a member if
+//  - it is in CMD's process group;
+//  - lockctl has adopted it: lockctl is a subreaper, so CMD's orphans become its children;
+//  - its environment has the mark of this run; that finds the orphans when lockctl is gone;
+//  - its parent, or the leader of its group or session, is a member; or
+//  - it was a member at an earlier look.
+// A guard process is never a member: the guard of a nested run has its own lock to give back.
+//
+// Without a usable /proc the tree is CMD's process group. Only the constructor and running()
+// allocate; the rest is async-signal-safe, since the guard process uses it too.
+#pragma once
+
+#include <sys/types.h>
+
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "bindings/cli/process/proc_files.h"
+#include "bindings/cli/run/process_group.h"
+
+namespace holdfast::cli {
+
+// The part of the tree that must be gone before the lock passes on.
+enum class Reach { none, group, all };
+
+class ProcessTree {
+ public:
+  // Make it before this process forks: it looks whether there are children already.
+  ProcessTree();
+
+  // The variable for CMD's environment. Each run has a name of its own, so nested runs add up.
+  std::pair<std::string, std::string> mark() const;
+
+  // `leader` is CMD, not yet reaped; `started` is its ProcessInfo::started, or 0 if unknown.
+  void begin(pid_t leader, uint64_t started);
+  ProcessGroup& group() { return group_; }
+
+  // The process whose children are all members; 0: there is none.
+  pid_t adopter() const { return adopter_; }
+  // lockctl is gone, or it has other children too, whose orphans it adopts as well.
+  void forget_adopter() { adopter_ = 0; }
+  // Remembers the adopted members, for the time when lockctl is gone. Cheap if none has come.
+  void note_adopted();
+
+  struct Census {
+    size_t running = 0;
+    size_t untouchable = 0;  // running too, but another user's or invisible: signals may not help
+    size_t zombies = 0;
+  };
+  Census count(Reach reach);
+  // The members that run now.
+  std::vector<ProcessInfo> running();
+
+  // TERM, and CONT for those that are stopped and would not notice.
+  void terminate(Reach reach);
+  // Call it until count() finds nobody: a member may fork before the signal arrives.
+  void kill(Reach reach);
+
+ private:
+  enum class Role { stranger, member, guard };
+  struct Process {
+    ProcessInfo info;
+    Role role = Role::stranger;
+    bool signalled = false;  // since the last look
+  };
+
+  static const Process* find(const std::vector<Process>& list, pid_t pid);
+  void look();
+  void look_for_marks();
+  void add_relatives();
+  Census count_once(Reach reach);
+  void signal_outside_group(int first, int second);
+
+  std::string mark_;  // "NAME=value"
+  pid_t adopter_ = 0;
+  ProcessGroup group_;
+  uint64_t started_ = 0;      // CMD's; 0: /proc is of no use
+  size_t children_hash_ = 0;  // of the adopter's children at the last note_adopted()
+  // The processes that are no older than CMD, by pid: at the last look, and at the one before.
+  std::vector<Process> processes_;
+  std::vector<Process> earlier_;
+};
+
+}  // namespace holdfast::cli

@@ -1,0 +1,316 @@
+#include "bindings/cli/run/supervisor.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/timerfd.h>
+#include <sys/wait.h>
+
+#include <algorithm>
+#include <array>
+
+#include "rpc/boottime.h"
+
+namespace holdfast::cli {
+namespace {
+
+constexpr int64_t kSecondNs = 1'000'000'000;
+// A `tee` behind CMD's output needs a moment to finish, and `setsid daemon &` to leave the group.
+constexpr int64_t kSettleNs = 100'000'000;
+constexpr int kLookMs = 10;       // between looks whether the tree is gone
+constexpr int kSlowLookMs = 200;  // the same, when KILL has not helped for a second
+constexpr int kMaxGuardsLost = 3;
+constexpr char kLost[] = "leaseNotFound";  // as all tools call a lease that is over
+
+bool asks_to_end(int signal_number) {
+  return signal_number == SIGHUP || signal_number == SIGINT || signal_number == SIGQUIT ||
+         signal_number == SIGTERM;
+}
+
+// A shell reports the signal that ended its job as 128 + N.
+bool ended_by_signal(int wait_status) {
+  if (WIFSIGNALED(wait_status)) return true;
+  const int number = WEXITSTATUS(wait_status) - kExitSignalBase;
+  return asks_to_end(number) || number == SIGKILL;
+}
+
+// A surrounding `lockctl run` passes the terminal's Ctrl-C on with kill().
+bool is_lockctl(pid_t pid) {
+  const auto other = read_process(pid);
+  const auto self = read_process(getpid());
+  return other && self && other->name() == self->name();
+}
+
+}  // namespace
+
+EndTimes Graces::times(base::Instant certain_until) const {
+  const int64_t kill_at = certain_until.ns - margin_ns;
+  return {kill_at - grace_ns, kill_at};
+}
+
+Supervisor::Supervisor(Context& context, Signals& signals, Acquisition& acquisition, Graces graces,
+                       ProcessTree& tree, Guard& guard, JeopardyHook hook,
+                       std::optional<Reach> end_leftovers)
+    : context_(context),
+      signals_(signals),
+      acquisition_(acquisition),
+      graces_(graces),
+      tree_(tree),
+      guard_(guard),
+      hook_(std::move(hook)),
+      timer_(timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK)) {
+  if (timer_.get() < 0) throw_system_error("timerfd_create");
+  leftovers_.wish = end_leftovers;
+  // The hook is our child too, and its orphans will be. From then on only the mark tells them
+  // from CMD's.
+  hook_.before_run([this] {
+    tree_.note_adopted();
+    tree_.forget_adopter();
+    guard_.forget_adopter();
+  });
+  // CMD's orphans become our children: we can find them and reap them, wherever we run.
+  prctl(PR_SET_CHILD_SUBREAPER, 1);
+}
+
+Supervisor::~Supervisor() {
+  tree_.kill(reach_);
+}
+
+Outcome Supervisor::run(const std::vector<std::string>& command,
+                        std::vector<std::pair<std::string, std::string>> environment) {
+  if (guard_.was_killed()) guard_.restart();  // the wait for the lock may have been long
+  environment.push_back(tree_.mark());
+  Child child(command, environment, context_.inherited);
+  start(child);
+  child.start();
+  for (step(); !finished_; step()) wait();
+  set_reach(Reach::none);
+  reap();  // in a container without an init process the zombies would stay for ever
+  terminal_.take_back_from_the_dead();
+
+  if (const int error = child.exec_error(); error != 0) {
+    context_.complain("invalidArgument", "cannot run " + command[0] + ": " + strerror(error));
+    outcome_.status = error == ENOENT ? kExitNotFound : kExitCannotRun;
+  }
+  if (!outcome_.ended_early) leftovers_.report(context_);
+  return outcome_;
+}
+
+void Supervisor::start(const Child& child) {
+  leader_ = child.pid();
+  const auto info = proc_is_usable() ? read_process(leader_) : std::nullopt;
+  const uint64_t started = info ? info->started : 0;
+  tree_.begin(leader_, started);
+  leftovers_.group = leader_;
+  reach_ = Reach::all;
+  times_ = graces_.times(acquisition_.certain_until());
+  guard_.set_times(guard_times());
+  guard_.watch(leader_, started);
+  if (terminal_.interactive() && terminal_.ours()) give_terminal();
+}
+
+void Supervisor::wait() {
+  rpc::arm_timerfd(timer_.get(), {terminated_ ? kill_at_ : times_.term_at});
+  pollfd events[] = {{signals_.fd(), POLLIN, 0},
+                     {acquisition_.fd(), POLLIN, 0},
+                     {guard_.fd(), POLLIN, 0},
+                     {timer_.get(), POLLIN, 0}};
+  // Once KILL is due, the timer has nothing more to say.
+  const int64_t since_kill = terminated_ ? rpc::boottime_now().ns - kill_at_ : -1;
+  // Members that are not our children end without a SIGCHLD.
+  const int look_ms = since_kill > kSecondNs ? kSlowLookMs : kLookMs;
+  poll(events, since_kill >= 0 ? 3 : 4, leader_ended_ || terminated_ ? look_ms : -1);
+}
+
+void Supervisor::step() {
+  acquisition_.clear_fd();
+  take_signals();  // in which we may be stopped for a while
+  const int64_t now = rpc::boottime_now().ns;
+  watch_guard(now);  // it says so before it ends anybody: after a death, its word is there
+  if (terminated_ && now >= kill_at_) tree_.kill(reach_);
+  if (leader_ended_) clear_up(now);
+  if (!finished_) watch_lease(now);  // else a loss comes too late to matter
+}
+
+// -- CMD ------------------------------------------------------------------------------------------
+
+void Supervisor::take_signals() {
+  while (const auto number = signals_.next()) {
+    if (*number == SIGCHLD) {
+      reap();
+    } else if (*number == SIGCONT) {
+      resume();
+    } else {
+      forward(*number);
+    }
+  }
+}
+
+void Supervisor::forward(int number) {
+  told_to_end_ = told_to_end_ || asks_to_end(number);
+  if (number == SIGINT && (signals_.came_from_kernel() || is_lockctl(signals_.sender()))) {
+    got_ctrl_c_ = true;
+    // CMD is gone and can't decide any more, so Ctrl-C has its usual effect.
+    if (leader_ended_) outcome_.interrupted = true;
+  }
+  tree_.group().signal(number);
+}
+
+void Supervisor::reap() {
+  int status = 0;
+  for (pid_t pid = 0; (pid = waitpid(-1, &status, WNOHANG | WUNTRACED)) > 0;) {
+    if (pid != leader_ || leader_ended_) continue;  // an orphan, or a helper
+    WIFSTOPPED(status) ? on_stopped(WSTOPSIG(status)) : on_ended(status);
+  }
+}
+
+void Supervisor::on_ended(int wait_status) {
+  leader_ended_ = true;
+  terminal_.take_back(leader_);
+  const int status =
+      WIFEXITED(wait_status) ? WEXITSTATUS(wait_status) : kExitSignalBase + WTERMSIG(wait_status);
+  if (!outcome_.ended_early) outcome_.status = status;
+  if (!outcome_.ended_early && status == kExitSignalBase + SIGINT) {
+    outcome_.caller_missed_interrupt = witness_ && witness_->saw_interrupt();
+    outcome_.interrupted =
+        WIFSIGNALED(wait_status) && (got_ctrl_c_ || outcome_.caller_missed_interrupt);
+  }
+  witness_.reset();
+  leftovers_.cut_short = told_to_end_ || ended_by_signal(wait_status);
+  settled_at_ = rpc::boottime_now().ns + (leftovers_.cut_short ? 0 : kSettleNs);
+}
+
+// CMD stopped. On a terminal we stop too, so that the shell takes over; elsewhere nobody would
+// continue us, and the lease would be lost for a stop that may last a moment.
+void Supervisor::on_stopped(int number) {
+  if (!terminal_ || terminated_) return;
+  const bool wants_terminal = number == SIGTTIN || number == SIGTTOU;
+  if (wants_terminal && terminal_.ours()) {
+    // It ran beside the other parts of a pipeline and now needs the terminal itself.
+    give_terminal();
+    tree_.group().signal(SIGCONT);
+    return;
+  }
+  terminal_.take_back(leader_);
+  // The shell waits for all of our group, a script between it and us included.
+  if (signals_.stop_self(true)) return;  // the SIGCONT that woke us is the next signal
+  // No shell controls us. Without the terminal CMD would stop again and again: the kernel's answer
+  // to a group that nobody will continue is a hangup.
+  if (wants_terminal) tree_.group().signal(SIGHUP);
+  resume();
+}
+
+void Supervisor::resume() {
+  if (!leader_ended_ && terminal_.ours() && terminal_.interactive()) give_terminal();
+  tree_.group().signal(SIGCONT);
+}
+
+void Supervisor::give_terminal() {
+  try {
+    if (!witness_) witness_.emplace(context_.inherited, leader_);
+  } catch (const Failure& failure) {
+    context_.verbose(std::string("Ctrl-C will reach only the command: ") + failure.what());
+  }
+  terminal_.give(leader_);
+}
+
+// -- the end of the tree --------------------------------------------------------------------------
+
+void Supervisor::set_reach(Reach reach) {
+  reach_ = reach;
+  guard_.set_reach(reach);
+}
+
+// The usual end, and it needs no look at every process: each member has a child of ours above it.
+bool Supervisor::has_only_the_guard() const {
+  std::array<char, 64> buffer{};
+  return proc_is_usable() && read_children(getpid(), buffer) == std::to_string(guard_.pid()) + " ";
+}
+
+// CMD has ended. Ends what it left behind, and finds out when that is gone.
+void Supervisor::clear_up(int64_t now) {
+  if (has_only_the_guard()) {
+    finished_ = true;
+    return;
+  }
+  if (terminated_) {
+    // A process that is stuck in the kernel may write yet, so we wait for it however long it takes.
+    const ProcessTree::Census census = tree_.count(reach_);
+    finished_ = census.running == 0 && (census.untouchable == 0 || now > kill_at_ + kSecondNs);
+    return;
+  }
+  if (now < settled_at_) return;
+  leftovers_.processes = tree_.running();
+  set_reach(leftovers_.reach());
+  const ProcessTree::Census census = tree_.count(reach_);
+  finished_ = census.running + census.untouchable == 0;
+  if (!finished_) begin_ending(now);
+}
+
+void Supervisor::begin_ending(int64_t now) {
+  terminated_ = true;
+  kill_at_ = std::min(now + graces_.grace_ns, times_.kill_at);
+  if (guard_.begin_ending(kill_at_)) tree_.terminate(reach_);
+}
+
+// -- the guard ------------------------------------------------------------------------------------
+
+void Supervisor::watch_guard(int64_t now) {
+  if (guard_.was_killed()) replace_guard(now);
+  // It acted because we did not: we were stopped for too long.
+  if (guard_.has_begun_ending()) {
+    end_early(kExitLost, kLost,
+              "the lease was not renewed in time, since lockctl was stopped; the command was ended",
+              now);
+  }
+}
+
+// Somebody killed it. If there can't be a new one, CMD is ended: it must not run where nothing
+// would end it in time.
+void Supervisor::replace_guard(int64_t now) {
+  try {
+    guard_.stop();
+    if (++guards_lost_ > kMaxGuardsLost) throw Failure(kExitLimit, "", "it was killed repeatedly");
+    guard_.restart();
+    context_.verbose("the guard process was killed; there is a new one");
+  } catch (const Failure& error) {
+    end_early(kExitLimit, "resourceExhausted",
+              std::string("the guard process is gone (") + error.what() + "); ending the command",
+              now);
+  }
+}
+
+// The guard's TERM is the second line: late enough to leave the first word to us.
+EndTimes Supervisor::guard_times() const {
+  return {times_.term_at + graces_.margin_ns / 2, times_.kill_at};
+}
+
+// -- the lease ------------------------------------------------------------------------------------
+
+void Supervisor::watch_lease(int64_t now) {
+  const EndTimes newest = graces_.times(acquisition_.certain_until());
+  if (newest.kill_at > times_.kill_at && !outcome_.ended_early) {
+    times_ = newest;
+    guard_.set_times(guard_times());
+  }
+  if (outcome_.ended_early) return;
+  hook_.look(acquisition_.in_jeopardy(), acquisition_.deadline());
+  if (const auto why = acquisition_.lost()) {
+    end_early(kExitLost, kLost, why->what() + std::string("; ending the command"), now);
+  } else if (now >= times_.term_at) {
+    end_early(kExitLost, kLost,
+              "the lease could not be renewed and is about to end; ending the command", now);
+  }
+}
+
+void Supervisor::end_early(int exit, const std::string& code, const std::string& why, int64_t now) {
+  if (outcome_.ended_early) return;
+  outcome_ = {.status = exit, .ended_early = true};
+  set_reach(Reach::all);
+  if (!terminated_) begin_ending(now);  // first: stderr may block
+  context_.complain(code, why);
+  if (exit == kExitLost) hook_.lost(acquisition_.deadline());
+}
+
+}  // namespace holdfast::cli

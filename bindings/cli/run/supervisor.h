@@ -1,0 +1,111 @@
+// Runs CMD under a lock that is held: passes signals on, shares the terminal, and ends CMD's
+// processes (process_tree.h) before the lock can be another's. They get TERM and, after the grace,
+// KILL:
+//  - CMD ended by itself: the rest of its process group, or what --end-leftovers says;
+//  - a signal ended CMD: the whole tree;
+//  - the lease is lost, or its local deadline is near: the whole tree, with KILL before that
+//    deadline;
+//  - lockctl itself is stopped or killed: the guard ends the whole tree (guard.h).
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "bindings/cli/process/signals.h"
+#include "bindings/cli/run/child.h"
+#include "bindings/cli/run/guard.h"
+#include "bindings/cli/run/interrupt_witness.h"
+#include "bindings/cli/run/jeopardy_hook.h"
+#include "bindings/cli/run/leftovers.h"
+#include "bindings/cli/run/process_tree.h"
+#include "bindings/cli/run/terminal.h"
+#include "bindings/cli/verb.h"
+#include "bindings/cli/wait/acquisition.h"
+
+namespace holdfast::cli {
+
+struct Graces {
+  int64_t grace_ns = 0;   // between TERM and KILL
+  int64_t margin_ns = 0;  // between KILL and the lease's deadline: KILL takes a moment
+
+  // When the tree has to get what, for a lease that is certain until then.
+  EndTimes times(base::Instant certain_until) const;
+};
+
+struct Outcome {
+  int status = 0;            // CMD's exit status, or why there is none (126, 127, 76, 73)
+  bool ended_early = false;  // CMD was ended because the lock or the guard was lost
+  bool interrupted = false;  // CMD died of Ctrl-C
+  // Ctrl-C ended CMD while CMD had the terminal, so lockctl's own process group has not got it.
+  bool caller_missed_interrupt = false;
+};
+
+class Supervisor {
+ public:
+  // `guard` was made with `tree`. `end_leftovers`: what the user chose, if anything.
+  Supervisor(Context& context, Signals& signals, Acquisition& acquisition, Graces graces,
+             ProcessTree& tree, Guard& guard, JeopardyHook hook,
+             std::optional<Reach> end_leftovers);
+  // After an exception it kills the tree: the lock is about to be given back.
+  ~Supervisor();
+  Supervisor(const Supervisor&) = delete;
+  Supervisor& operator=(const Supervisor&) = delete;
+
+  // Returns when the lock may be given back.
+  Outcome run(const std::vector<std::string>& command,
+              std::vector<std::pair<std::string, std::string>> environment);
+
+ private:
+  void start(const Child& child);
+  void wait();
+  void step();
+
+  void take_signals();
+  void forward(int signal_number);
+  void reap();
+  void on_ended(int wait_status);
+  void on_stopped(int signal_number);
+  void resume();
+  void give_terminal();
+
+  void set_reach(Reach reach);
+  bool has_only_the_guard() const;
+  void clear_up(int64_t now);
+  void begin_ending(int64_t now);
+
+  void watch_guard(int64_t now);
+  void replace_guard(int64_t now);
+  EndTimes guard_times() const;
+  void watch_lease(int64_t now);
+  void end_early(int exit, const std::string& code, const std::string& why, int64_t now);
+
+  Context& context_;
+  Signals& signals_;
+  Acquisition& acquisition_;
+  const Graces graces_;
+  ProcessTree& tree_;
+  Guard& guard_;
+  JeopardyHook hook_;
+  int guards_lost_ = 0;
+  Terminal terminal_;
+  std::optional<InterruptWitness> witness_;  // from when CMD gets the terminal until it ends
+  UniqueFd timer_;
+
+  pid_t leader_ = -1;
+  bool leader_ended_ = false;  // and reaped
+  bool told_to_end_ = false;   // lockctl has passed on a signal that asks for that
+  bool got_ctrl_c_ = false;    // lockctl itself has
+  Outcome outcome_;
+
+  Leftovers leftovers_;
+  int64_t settled_at_ = 0;     // CMD's leftovers may end by themselves until then
+  Reach reach_ = Reach::none;  // none also before CMD starts, and when all is over
+  bool finished_ = false;
+
+  EndTimes times_;           // by the lease; move with every renewal
+  bool terminated_ = false;  // the tree had its TERM, by us or by the guard: never twice
+  int64_t kill_at_ = 0;      // then it gets KILL; at most times_.kill_at
+};
+
+}  // namespace holdfast::cli

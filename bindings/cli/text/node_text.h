@@ -1,0 +1,26 @@
+// How the cell's nodes are shown to people, by `status` and `members` alike.
+#pragma once
+
+#include <functional>
+#include <string>
+
+#include "bindings/cli/text/output.h"
+#include "holdfast/holdfast.h"
+
+namespace holdfast::cli {
+
+// By how much its clock runs faster than the leader's: "+0.02%"; "-" as long as that isn't known.
+std::string clock_text(const NodeStatus& node);
+
+// What needs somebody's attention, below the table: a line for each. `asked_ms`: what the wall
+// clock of this machine showed before the cell was asked.
+void print_troubles(Output& out, const CellStatus& status, int64_t asked_ms);
+
+// Each cell by itself: mostly there is one.
+void print_cells(Output& out, const CellStatus& status,
+                 const std::function<void(const CellStatus&)>& print);
+// Failure with exit 1 if the nodes that answered belong to more than one cell: whoever believes in
+// one has two that grant the same locks. After the results.
+void require_one_cell(Output& out, const CellStatus& status);
+
+}  // namespace holdfast::cli

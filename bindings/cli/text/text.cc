@@ -1,0 +1,108 @@
+#include "bindings/cli/text/text.h"
+
+#include <wchar.h>
+
+#include <algorithm>
+#include <charconv>
+#include <cmath>
+#include <cstdio>
+#include <ctime>
+
+#include "bindings/cli/text/unicode.h"
+
+namespace holdfast::cli {
+namespace {
+
+constexpr double kMaxDurationMs = 366.0 * 24 * 3600 * 1000;
+
+struct Unit {
+  std::string_view name;
+  double ms;
+};
+constexpr Unit kUnits[] = {{"", 1000}, {"ms", 1}, {"s", 1000}, {"m", 60'000}, {"h", 3'600'000}};
+
+}  // namespace
+
+std::optional<std::chrono::milliseconds> parse_duration(std::string_view text) {
+  double number = 0;
+  const auto [end, error] =
+      std::from_chars(text.data(), text.data() + text.size(), number, std::chars_format::fixed);
+  // "-0", "inf" and "nan" are numbers to from_chars.
+  if (error != std::errc{} || !std::isfinite(number) || std::signbit(number)) return std::nullopt;
+  const std::string_view name = text.substr(static_cast<size_t>(end - text.data()));
+  for (const Unit& unit : kUnits) {
+    if (unit.name != name) continue;
+    const double ms = number * unit.ms;
+    if (ms > kMaxDurationMs) return std::nullopt;
+    // Never down to 0, which means something else than "short".
+    return std::chrono::milliseconds(static_cast<int64_t>(std::ceil(ms)));
+  }
+  return std::nullopt;
+}
+
+std::string format_duration(std::chrono::milliseconds duration) {
+  const int64_t ms = std::max<int64_t>(duration.count(), 0);
+  const int64_t seconds = ms / 1000, minutes = seconds / 60, hours = minutes / 60,
+                days = hours / 24;
+  char out[48];
+  if (ms < 1000) {
+    snprintf(out, sizeof out, "%ldms", static_cast<long>(ms));
+  } else if (minutes == 0) {
+    snprintf(out, sizeof out, "%lds", static_cast<long>(seconds));
+  } else if (hours == 0) {
+    snprintf(out, sizeof out, "%ldm%02lds", static_cast<long>(minutes),
+             static_cast<long>(seconds % 60));
+  } else if (days == 0) {
+    snprintf(out, sizeof out, "%ldh%02ldm", static_cast<long>(hours),
+             static_cast<long>(minutes % 60));
+  } else {
+    snprintf(out, sizeof out, "%ldd%02ldh", static_cast<long>(days), static_cast<long>(hours % 24));
+  }
+  return out;
+}
+
+std::string format_bytes(uint64_t bytes) {
+  if (bytes < 1024) return std::to_string(bytes) + "B";
+  double size = static_cast<double>(bytes) / 1024;
+  const char* unit = "KMGTPE";
+  for (; size >= 1024; size /= 1024) ++unit;
+  char out[32];
+  std::snprintf(out, sizeof out, "%.1f%c", size, *unit);
+  return out;
+}
+
+int64_t wall_now_ms() {
+  timespec now{};
+  clock_gettime(CLOCK_REALTIME, &now);
+  return int64_t{now.tv_sec} * 1000 + now.tv_nsec / 1'000'000;
+}
+
+std::string format_age(int64_t unix_ms) {
+  if (unix_ms <= 0) return "-";
+  return format_duration(std::chrono::milliseconds(wall_now_ms() - unix_ms));
+}
+
+std::string printable(std::string_view text) {
+  std::string out;
+  for (const Character& character : characters_of(text)) {
+    if (character.is_invisible()) {
+      out += character.escaped();
+    } else if (!character.valid || wcwidth(static_cast<wchar_t>(character.code)) < 0) {
+      out += '?';
+    } else {
+      out += character.bytes;
+    }
+  }
+  return out;
+}
+
+size_t display_width(std::string_view text) {
+  size_t width = 0;
+  for (const Character& character : characters_of(text)) {
+    const int columns = character.valid ? wcwidth(static_cast<wchar_t>(character.code)) : 1;
+    width += columns < 0 ? 1 : static_cast<size_t>(columns);
+  }
+  return width;
+}
+
+}  // namespace holdfast::cli

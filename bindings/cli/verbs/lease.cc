@@ -1,0 +1,207 @@
+// lockctl lease: leases that scripts keep themselves.
+#include <algorithm>
+#include <climits>
+#include <memory>
+#include <thread>
+
+#include "bindings/cli/exit_codes.h"
+#include "bindings/cli/process/caller.h"
+#include "bindings/cli/text/json.h"
+#include "bindings/cli/text/names.h"
+#include "bindings/cli/text/notes.h"
+#include "bindings/cli/text/people.h"
+#include "bindings/cli/text/text.h"
+#include "bindings/cli/verb.h"
+
+namespace holdfast::cli {
+namespace {
+
+using std::chrono::milliseconds;
+
+// -- open -----------------------------------------------------------------------------------------
+
+struct OpenOptions {
+  std::optional<milliseconds> ttl;
+  std::string reason;
+};
+
+int open_lease(Context& context, const OpenOptions& options) {
+  const OpenedLease lease = context.connect().open_lease(checked_ttl(options.ttl), options.reason);
+  context.out.line(context.globals.json ? to_json(lease)
+                                        : "lease=" + lease.id + " secret=" + lease.secret +
+                                              " ttl_ms=" + std::to_string(lease.ttl.count()));
+  return kExitDone;
+}
+
+void add_open(Verbs& verbs, CLI::App* group) {
+  auto options = std::make_shared<OpenOptions>();
+  CLI::App* app = verbs.add_under(group, "open", "Open a lease; nobody renews it for you",
+                                  "Prints lease=... secret=... ttl_ms=...\n"
+                                  "\nExample:\n"
+                                  "  eval \"$(lockctl lease open --ttl 1m)\"");
+  add_ttl_option(app, options->ttl);
+  add_reason(app, options->reason, "Shown to whoever asks whose lease it is");
+  verbs.on(app, [options](Context& context) { return open_lease(context, *options); });
+}
+
+// -- renew ----------------------------------------------------------------------------------------
+
+struct RenewOptions {
+  std::string lease;
+  std::optional<milliseconds> every;
+  std::optional<uint64_t> while_pid;
+};
+
+void renew_once(Context& context, Cell& cell, const RenewOptions& options) {
+  const Deadline deadline = cell.renew_lease(options.lease);
+  if (context.globals.json) {
+    context.out.line(renewed_to_json(options.lease, deadline.unix_ms()));
+  } else if (!options.every) {
+    context.out.line("lease=" + options.lease + " deadline=" + std::to_string(deadline.unix_ms()));
+  } else {
+    context.verbose("renewed " + options.lease);
+  }
+  context.out.flush();
+}
+
+// An outage isn't the end: the lease may outlive it. A lease that is gone is.
+bool worth_another_try(const Error& error) {
+  const int exit = exit_code_of(error);
+  return exit == kExitUnreachable || exit == kExitTimeout;
+}
+
+// Looks at the caller now and then: its own caller may wait for the end of our output.
+void pause_until(Deadline next, const Caller& caller) {
+  constexpr milliseconds kLookEvery{250};
+  while (next.remaining().count() > 0 && !caller.has_ended()) {
+    std::this_thread::sleep_for(std::min<std::chrono::nanoseconds>(next.remaining(), kLookEvery));
+  }
+}
+
+int renew(Context& context, const RenewOptions& options) {
+  if (options.every && options.every->count() == 0) throw UsageError("--every must be above 0");
+  if (options.while_pid && !options.every) throw UsageError("--while needs --every");
+  const Caller caller = options.while_pid ? Caller::with_pid(static_cast<pid_t>(*options.while_pid))
+                                          : Caller::of_this_process();
+  Cell cell = context.connect();
+  if (!options.every) {
+    renew_once(context, cell, options);
+    return kExitDone;
+  }
+  while (!caller.has_ended()) {
+    const Deadline started = Deadline::now();
+    try {
+      renew_once(context, cell, options);
+    } catch (const Error& error) {
+      if (!worth_another_try(error)) throw;
+      context.complain(error);
+    }
+    // At that pace, however long the renewal took.
+    pause_until({started.boottime + *options.every}, caller);
+  }
+  note_unless_quiet(context, "no longer renewing " + options.lease + ": " +
+                                 (options.while_pid ? "the process of --while has ended"
+                                                    : "the script that started this has ended; "
+                                                      "--while PID names another process"));
+  return kExitDone;
+}
+
+void add_renew(Verbs& verbs, CLI::App* group) {
+  auto options = std::make_shared<RenewOptions>();
+  CLI::App* app =
+      verbs.add_under(group, "renew", "Renew a lease, once or again and again",
+                      "With --every it goes on until the script that started it has ended, or a\n"
+                      "signal ends it; it exits 76 when the lease is gone. A third of the TTL is\n"
+                      "a good pace. Started by setsid, it outlives the script.\n"
+                      "\nExample:\n"
+                      "  lockctl lease renew $lease --every 3s &");
+  add_text(app, "ID", options->lease, "The lease").type_name("").required();
+  add_duration(app, "--every", options->every, "Keep renewing, at this interval");
+  add_count(app, "--while", options->while_pid, 1, INT_MAX,
+            "With --every: while this process lives, instead of the script")
+      .type_name("PID");
+  verbs.on(app, [options](Context& context) { return renew(context, *options); });
+}
+
+// -- close, ls, show ------------------------------------------------------------------------------
+
+void add_close(Verbs& verbs, CLI::App* group) {
+  auto id = std::make_shared<std::string>();
+  CLI::App* app = verbs.add_under(
+      group, "close", "End a lease and all that is held under it",
+      "The history says who closed it. Give a --reason for another's lease: its owner may go on\n"
+      "writing until its next renewal.\n"
+      "\nExample:\n  lockctl lease close $lease");
+  auto reason = std::make_shared<std::string>();
+  add_reason(app, *reason, "Why; it is recorded in the history");
+  add_text(app, "ID", *id, "The lease").type_name("").required();
+  verbs.on(app, [id, reason](Context& context) {
+    context.connect().close_lease(*id, *reason);
+    return kExitDone;
+  });
+}
+
+void add_ls(Verbs& verbs, CLI::App* group) {
+  CLI::App* app =
+      verbs.add_under(group, "ls", "List leases", "Example:\n  lockctl lease ls -o json");
+  verbs.on(app, [](Context& context) {
+    const std::vector<LeaseInfo> leases = context.connect().leases();
+    if (context.globals.json) {
+      for (const LeaseInfo& lease : leases) context.out.line(to_json(lease));
+      return kExitDone;
+    }
+    context.out.page();
+    Table table({"LEASE", "TTL", "LEFT", "OPEN", "HOLDS", "WAITS", "WHERE", "WHO"});
+    for (const LeaseInfo& lease : leases) {
+      table.row({lease.lease, format_duration(lease.ttl), format_duration(lease.remaining),
+                 format_duration(lease.age), std::to_string(lease.hold_count),
+                 std::to_string(lease.waits), where(lease.owner), who(lease.owner)});
+    }
+    table.print(context.out);
+    return kExitDone;
+  });
+}
+
+void print_text(Output& out, const LeaseInfo& lease) {
+  out.line(out.bold("lease " + lease.lease) + ": " + format_duration(lease.remaining) +
+           " left of " + format_duration(lease.ttl) + ", open for " + format_duration(lease.age));
+  out.line("owner: " + printable(where(lease.owner) + " " + who(lease.owner)));
+  out.line("holds: " + std::to_string(lease.hold_count) +
+           ", waits: " + std::to_string(lease.waits));
+  if (lease.holds.empty()) return;
+  Table holds({"LOCK", "TOKEN"});
+  for (const auto& [lock, token] : lease.holds)
+    holds.row({shown_name(lock), std::to_string(token)});
+  holds.print(out);
+  print_left_out(out, lease.holds.size(), lease.hold_count);
+}
+
+void add_show(Verbs& verbs, CLI::App* group) {
+  auto id = std::make_shared<std::string>();
+  CLI::App* app = verbs.add_under(group, "show", "Show a lease and what is held under it",
+                                  "Example:\n  lockctl lease show $lease");
+  add_text(app, "ID", *id, "The lease").type_name("").required();
+  verbs.on(app, [id](Context& context) {
+    const LeaseInfo lease = context.connect().lease(*id);
+    if (context.globals.json) {
+      context.out.line(to_json(lease));
+    } else {
+      print_text(context.out, lease);
+    }
+    return kExitDone;
+  });
+}
+
+}  // namespace
+
+void add_lease(Verbs& verbs) {
+  CLI::App* group = verbs.add_group("lease", "Open, renew, close and list leases",
+                                    "Example:\n  lockctl lease open --ttl 1m");
+  add_open(verbs, group);
+  add_renew(verbs, group);
+  add_close(verbs, group);
+  add_ls(verbs, group);
+  add_show(verbs, group);
+}
+
+}  // namespace holdfast::cli

@@ -1,0 +1,61 @@
+// lockctl members: who belongs to the cell, who votes, who learns, who lags.
+#include "bindings/cli/exit_codes.h"
+#include "bindings/cli/text/json.h"
+#include "bindings/cli/text/node_text.h"
+#include "bindings/cli/text/text.h"
+#include "bindings/cli/verb.h"
+
+namespace holdfast::cli {
+namespace {
+
+void print_text(Output& out, const CellStatus& status, int64_t asked_ms) {
+  const uint64_t leader = leader_of(status);
+  out.line(out.bold("cell " + (status.cell.empty() ? "not founded yet" : status.cell)) +
+           "  configuration " + std::to_string(status.config_version) + "  level " +
+           std::to_string(status.level) + "  leader " +
+           (leader == 0 ? "none" : std::to_string(leader)));
+  Table table({"ID", "NAME", "ADDRESS", "VOTES", "ROLE", "BALLOT", "CHOSEN", "APPLIED", "RECORDED",
+               "LAG", "LOG", "STATE", "CLOCK", "VERSION", "LEVEL"});
+  for (const NodeStatus& node : status.nodes) {
+    const std::string votes = node.voter ? "yes" : "no";
+    if (node.role == "unreachable") {
+      table.row({std::to_string(node.id), node.name, node.address, votes, node.role, "", "", "", "",
+                 "", "", "", "", "", ""});
+      continue;
+    }
+    table.row({std::to_string(node.id), node.name, node.address, votes, node.role, node.ballot,
+               std::to_string(node.chosen), std::to_string(node.applied),
+               std::to_string(node.recorded), std::to_string(node.lag),
+               format_bytes(node.log_bytes), format_bytes(node.state_bytes), clock_text(node),
+               node.version, std::to_string(node.level)});
+  }
+  table.print(out);
+  print_troubles(out, status, asked_ms);
+}
+
+}  // namespace
+
+void add_members(Verbs& verbs) {
+  CLI::App* app = verbs.add(
+      "members", "Show who belongs to the cell: voters, learners, how far each is",
+      "LAG is how many slots a node hasn't applied yet that another knows chosen. One\n"
+      "that doesn't answer is `unreachable`. LOG and STATE are the sizes of its databases.\n"
+      "CLOCK is by how much its clock runs faster than the leader's. LEVEL is the feature\n"
+      "level that its version knows; the cell's own is in the first line.\n"
+      "Exit 1 if the endpoints belong to more than one cell: each is shown by itself.\n"
+      "\nExample:\n  lockctl members -o json");
+  verbs.on(app, [](Context& context) {
+    const int64_t asked_ms = wall_now_ms();
+    const CellStatus status = context.connect().status();
+    if (context.globals.json) {
+      context.out.line(members_to_json(status));
+    } else {
+      print_cells(context.out, status,
+                  [&](const CellStatus& cell) { print_text(context.out, cell, asked_ms); });
+    }
+    require_one_cell(context.out, status);
+    return kExitDone;
+  });
+}
+
+}  // namespace holdfast::cli

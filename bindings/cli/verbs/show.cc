@@ -1,0 +1,84 @@
+// lockctl show: one lock, who holds it and who waits.
+#include <memory>
+
+#include "bindings/cli/exit_codes.h"
+#include "bindings/cli/text/json.h"
+#include "bindings/cli/text/names.h"
+#include "bindings/cli/text/people.h"
+#include "bindings/cli/text/text.h"
+#include "bindings/cli/verb.h"
+#include "bindings/cli/wait/wait_estimate.h"
+
+namespace holdfast::cli {
+namespace {
+
+std::string state_of(const LockInfo& lock) {
+  if (lock.kind == "semaphore") {
+    uint64_t taken = 0;
+    for (const Holder& holder : lock.holders) taken += holder.permits;
+    return "a semaphore, " + std::to_string(taken) + " of " + std::to_string(lock.capacity) +
+           " permits held";
+  }
+  if (!lock.holders.empty()) return "held, " + lock.mode;
+  if (lock.delay_remaining.count() == 0) return "free";
+  return "closed for " + format_duration(lock.delay_remaining) + " more: its last holder was lost";
+}
+
+// A mode, or of a semaphore how many permits.
+template <class Claim>
+std::string share_of(const LockInfo& lock, const Claim& claim) {
+  return lock.kind == "semaphore" ? std::to_string(claim.permits) : claim.mode;
+}
+
+void print_text(Output& out, const LockInfo& lock, const Estimates& estimates) {
+  const char* share = lock.kind == "semaphore" ? "PERMITS" : "MODE";
+  out.line(out.bold(shown_name(lock.name)) + ": " + state_of(lock));
+  if (!lock.drain.empty()) out.line("drained, nothing is granted: " + printable(lock.drain));
+  if (!lock.holders.empty()) {
+    Table holders({"TOKEN", share, "LEASE", "HELD", "WHERE", "WHO"});
+    for (const Holder& holder : lock.holders) {
+      holders.row({std::to_string(holder.token), share_of(lock, holder), holder.lease,
+                   format_duration(holder.age), where(holder.owner), who(holder.owner)});
+    }
+    holders.print(out);
+    print_left_out(out, lock.holders.size(), lock.holder_count);
+  }
+  if (!lock.waiters.empty()) {
+    out.line("");
+    Table waiters({"WAITER", share, "LEASE", "WAITING", "ESTIMATE", "WHERE", "WHO"});
+    for (size_t i = 0; i < lock.waiters.size(); ++i) {
+      const Waiter& waiter = lock.waiters[i];
+      const std::string wanted = share_of(lock, waiter);
+      waiters.row({std::to_string(waiter.position), waiter.converts == 0 ? wanted : "to " + wanted,
+                   waiter.lease, format_duration(waiter.age),
+                   estimates[i] ? format_duration(*estimates[i]) : "-", where(waiter.owner),
+                   who(waiter.owner)});
+    }
+    waiters.print(out);
+    print_left_out(out, lock.waiters.size(), lock.waiter_count);
+  }
+}
+
+}  // namespace
+
+void add_show(Verbs& verbs) {
+  auto name = std::make_shared<std::string>();
+  CLI::App* app = verbs.add("show", "Show a lock's holders and queue, with owners and ages",
+                            "ESTIMATE is how much longer one will wait if the lock is held for as\n"
+                            "long as it was of late.\n"
+                            "\nExample:\n  lockctl show billing/ledger");
+  add_lock(app, *name, "Its name");
+  verbs.on(app, [name](Context& context) {
+    Cell cell = context.connect();
+    const LockInfo lock = cell.describe(*name);
+    const Estimates estimates = estimate_waits(cell, lock);
+    if (context.globals.json) {
+      context.out.line(to_json(lock, estimates));
+    } else {
+      print_text(context.out, lock, estimates);
+    }
+    return kExitDone;
+  });
+}
+
+}  // namespace holdfast::cli

@@ -1,0 +1,166 @@
+// lockctl top: a live view of the cell: nodes, contended locks, longest waits, busiest owners.
+#include <poll.h>
+#include <sys/ioctl.h>
+#include <unistd.h>
+
+#include <chrono>
+#include <climits>
+#include <memory>
+
+#include "bindings/cli/exit_codes.h"
+#include "bindings/cli/process/signals.h"
+#include "bindings/cli/run/terminal.h"
+#include "bindings/cli/text/json.h"
+#include "bindings/cli/text/text.h"
+#include "bindings/cli/text/unicode.h"
+#include "bindings/cli/verb.h"
+#include "bindings/cli/verbs/top_view.h"
+#include "bindings/cli/wait/background.h"
+
+namespace holdfast::cli {
+namespace {
+
+using std::chrono::milliseconds;
+
+struct Options {
+  std::optional<milliseconds> every;
+  uint64_t times = 0;  // 0: until ended
+};
+
+constexpr milliseconds kEvery{2000};
+constexpr milliseconds kLeast{200};
+
+// The terminal's other screen, so that what was there before comes back.
+class Screen {
+ public:
+  Screen() { fputs("\033[?1049h\033[?25l", stdout); }
+  ~Screen() {
+    fputs("\033[?25h\033[?1049l", stdout);
+    fflush(stdout);
+  }
+  Screen(const Screen&) = delete;
+  Screen& operator=(const Screen&) = delete;
+
+  void show(const std::vector<std::string>& lines) {
+    winsize size{};
+    const bool is_known = ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_row > 0;
+    const size_t rows = is_known ? size.ws_row : 24;
+    const size_t columns = is_known ? size.ws_col : 80;
+    std::string text = "\033[H";
+    for (size_t i = 0; i < lines.size() && i + 1 < rows; ++i) {
+      text += cut(lines[i], columns) + "\033[K\n";
+    }
+    text += "\033[J";
+    fwrite(text.data(), 1, text.size(), stdout);
+    fflush(stdout);
+  }
+
+ private:
+  static std::string cut(const std::string& line, size_t columns) {
+    std::string fitting;
+    size_t width = 0;
+    for (const Character& character : characters_of(line)) {
+      width += display_width(character.bytes);
+      if (width > columns) break;
+      fitting += character.bytes;
+    }
+    return fitting;
+  }
+};
+
+class Top {
+ public:
+  Top(Context& context, const Options& options)
+      : context_(context),
+        options_(options),
+        live_(!context.globals.json && isatty(STDOUT_FILENO) != 0 && options.times != 1),
+        signals_(context.inherited),
+        cell_(context.connect()) {}
+
+  void run() {
+    const milliseconds every = std::max(options_.every.value_or(kEvery), kLeast);
+    for (uint64_t shown = 0; options_.times == 0 || shown < options_.times; ++shown) {
+      if (shown > 0 && !wait(-1, Clock::now() + every)) return;
+      // A node that hangs makes a look last for seconds, and the keys must work meanwhile.
+      Background<TopView> looking([this] { return look_at(cell_); });
+      if (!wait(looking.fd(), Clock::time_point::max())) return cell_.close();
+      show(looking.get());
+    }
+  }
+
+ private:
+  using Clock = std::chrono::steady_clock;
+
+  // Until `fd` is readable, or until `end`. False: it is to end.
+  bool wait(int fd, Clock::time_point end) {
+    for (;;) {
+      const int64_t left = std::chrono::ceil<milliseconds>(end - Clock::now()).count();
+      if (left <= 0) return true;
+      pollfd events[] = {{fd, POLLIN, 0}, {signals_.fd(), POLLIN, 0}};
+      poll(events, 2, static_cast<int>(std::min<int64_t>(left, INT_MAX)));
+      while (const auto number = signals_.next()) {
+        if (Signals::ends(*number)) return false;
+        if (*number == SIGTSTP) suspend();
+        if (*number == SIGWINCH || *number == SIGCONT) draw();
+      }
+      if (events[0].revents != 0) return true;
+    }
+  }
+
+  void suspend() {
+    screen_.reset();  // the shell gets its screen and its cursor back
+    was_suspended_ = true;
+    if (!signals_.stop_self(false)) draw();
+  }
+
+  void show(const TopView& view) {
+    if (live_) {
+      lines_ = lines_of(view);
+      return draw();
+    }
+    if (context_.globals.json) {
+      context_.out.line(to_json(view));
+    } else {
+      for (const std::string& line : lines_of(view)) context_.out.line(line);
+    }
+    context_.out.flush();
+  }
+
+  void draw() {
+    // After `bg` the screen is the shell's.
+    if (lines_.empty() || (was_suspended_ && terminal_ && !terminal_.ours())) return;
+    if (!screen_) screen_.emplace();
+    screen_->show(lines_);
+  }
+
+  Context& context_;
+  const Options& options_;
+  const bool live_;
+  Signals signals_;
+  Cell cell_;
+  Terminal terminal_;
+  std::optional<Screen> screen_;
+  std::vector<std::string> lines_;  // of the live view
+  bool was_suspended_ = false;
+};
+
+}  // namespace
+
+void add_top(Verbs& verbs) {
+  auto options = std::make_shared<Options>();
+  CLI::App* app = verbs.add(
+      "top", "Show, live, what goes on: nodes, contended locks, longest waits, busiest owners",
+      "On a terminal the view is renewed until Ctrl-C; elsewhere it is printed again each time.\n"
+      "What is shown is the leader's record, a moment old. With -o json, one object each time.\n"
+      "\nExamples:\n"
+      "  lockctl top\n"
+      "  lockctl top --times 1 -o json");
+  add_duration(app, "--every", options->every, "How often (2s)");
+  add_count(app, "--times", options->times, 1, 1'000'000, "So many times, then end");
+  verbs.on(app, [options](Context& context) {
+    Top(context, *options).run();
+    return kExitDone;
+  });
+}
+
+}  // namespace holdfast::cli

@@ -1,0 +1,88 @@
+#include "bindings/cli/wait/wait_notice.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <system_error>
+
+#include "bindings/cli/text/names.h"
+#include "bindings/cli/text/notes.h"
+#include "bindings/cli/text/text.h"
+#include "bindings/cli/wait/wait_estimate.h"
+
+namespace holdfast::cli {
+namespace {
+
+constexpr std::chrono::seconds kSilence{1};
+constexpr size_t kMaxLines = 6;
+
+}  // namespace
+
+WaitNotice::WaitNotice(const Context& context, Cell cell, const AcquireOptions& options,
+                       std::function<std::string()> lease)
+    : context_(context), cell_(std::move(cell)), options_(options), lease_(std::move(lease)) {
+  const bool is_read = context.globals.verbose || isatty(STDERR_FILENO) != 0;
+  if (context.globals.quiet || !is_read || options.timeout() == milliseconds(0)) return;
+  try {
+    thread_ = std::thread([this] { run(); });
+  } catch (const std::system_error&) {
+    context.verbose("there is no thread to spare for news of the wait");
+  }
+}
+
+WaitNotice::~WaitNotice() {
+  {
+    const std::scoped_lock lock(mutex_);
+    over_ = true;
+  }
+  changed_.notify_all();
+  if (thread_.joinable()) thread_.join();
+}
+
+void WaitNotice::run() {
+  std::unique_lock lock(mutex_);
+  while (!changed_.wait_for(lock, kSilence, [this] { return over_; })) {
+    lock.unlock();
+    const std::vector<std::string> lines = ask();
+    lock.lock();
+    if (lines.empty() || over_) continue;
+    for (const std::string& line : lines) note(context_, line);
+    return;
+  }
+}
+
+// Empty: the request is not in a queue yet, or the cell doesn't answer.
+std::vector<std::string> WaitNotice::ask() try {
+  const std::string lease = lease_();
+  if (lease.empty()) return {};
+  const Why why = cell_.why_lease(lease);
+  if (why.blockers.empty()) return {};
+  std::vector<std::string> lines = lines_of(why);
+  if (lines.size() > kMaxLines) {
+    lines.resize(kMaxLines);
+    lines.back() = "and more: lockctl why --lease " + lease;
+  }
+  std::string first = "waiting for " + shown_name(options_.lock);
+  for (const std::string& name : options_.more_locks) first += ", " + shown_name(name);
+  if (options_.wait) first += " (at most " + format_duration(*options_.wait) + ")";
+  lines.insert(lines.begin(), first + "; " + how_long(lease));
+  return lines;
+} catch (const Error&) {
+  return {};  // the wait itself reports a lasting trouble
+}
+
+std::string WaitNotice::how_long(const std::string& lease) {
+  std::optional<milliseconds> longest;
+  for (const LockWish& wish : options_.wishes()) {
+    const LockInfo lock = cell_.describe(wish.name);
+    const Estimates estimates = estimate_waits(cell_, lock);
+    for (size_t i = 0; i < lock.waiters.size(); ++i) {
+      if (lock.waiters[i].lease == lease) longest = std::max(longest, estimates[i]);
+    }
+  }
+  if (!longest) return "no recent hold tells how long that may take";
+  if (longest->count() == 0) return "it is held for longer than usual";
+  return "by the last holds that may take " + format_duration(*longest);
+}
+
+}  // namespace holdfast::cli

@@ -1,0 +1,51 @@
+#include "daemon/services/answer_queue.h"
+
+#include <utility>
+
+namespace holdfast::daemon {
+
+bool AnswerQueue::has_room(Lane& lane) const {
+  if (std::exchange(lane.turn, turn_) != turn_) lane.built_bytes = 0;
+  return spent_ < kAnswerBudget && lane.connection->open() &&
+         lane.built_bytes + lane.connection->queued_bytes() < rpc::kWriteWatermarkBytes;
+}
+
+void AnswerQueue::build(Lane& lane, const Build& answer) {
+  const base::Instant began = rpc::boottime_now();
+  lane.built_bytes += answer();
+  spent_ = spent_ + (rpc::boottime_now() - began);
+}
+
+AnswerQueue::Ticket AnswerQueue::add(const std::shared_ptr<Lane>& lane, Build build) {
+  if (turn_ == 0 || (lanes_.empty() && has_room(*lane))) {
+    this->build(*lane, build);
+    return nullptr;
+  }
+  auto ticket = std::make_shared<Build>(std::move(build));
+  if (lane->waiting.empty()) lanes_.push_back(lane);
+  lane->waiting.push_back(ticket);
+  return ticket;
+}
+
+bool AnswerQueue::run(uint64_t turn) {
+  if (std::exchange(turn_, turn) != turn) spent_ = {};
+  bool has_built = false;
+  for (size_t passed = 0; passed < lanes_.size() && spent_ < kAnswerBudget;) {
+    const std::shared_ptr<Lane> lane = lanes_.front();
+    lanes_.splice(lanes_.end(), lanes_, lanes_.begin());
+    const Ticket next = lane->waiting.front().lock();
+    if (next != nullptr && !has_room(*lane)) {
+      ++passed;
+      continue;
+    }
+    passed = 0;
+    lane->waiting.pop_front();
+    if (lane->waiting.empty()) lanes_.pop_back();
+    if (next == nullptr) continue;
+    build(*lane, *next);
+    has_built = true;
+  }
+  return has_built;
+}
+
+}  // namespace holdfast::daemon

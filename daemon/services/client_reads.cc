@@ -1,0 +1,360 @@
+#include "daemon/services/client_reads.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <cmath>
+#include <vector>
+
+#include <fmt/format.h>
+
+#include "daemon/system/wall_clock.h"
+#include "lockcore/base/lease_text.h"
+#include "lockcore/base/limits.h"
+#include "rpc/convert.h"
+#include "rpc/key_convert.h"
+
+namespace holdfast::daemon {
+namespace {
+
+std::string_view view(capnp::Text::Reader text) {
+  return {text.begin(), text.size()};
+}
+
+size_t page_limit(uint32_t asked) {
+  return asked == 0 ? base::kMaxListedRows : std::min<size_t>(asked, base::kMaxListedRows);
+}
+
+// A lock may have 100 000 waiters and a lease a million holds: the longer list is cut until the row
+// fits, which keeps the front of every queue.
+void cut_to_fit(locks::LockInfo& lock) {
+  while (rpc::wire_bytes(lock) > base::kMaxMessageBytes) {
+    if (lock.waiters.size() > lock.holders.size()) {
+      lock.waiters.resize(lock.waiters.size() / 2);
+    } else {
+      lock.holders.resize(lock.holders.size() / 2);
+    }
+  }
+}
+
+void cut_to_fit(locks::LeaseInfo& lease) {
+  while (rpc::wire_bytes(lease) > base::kMaxMessageBytes) {
+    lease.holds.resize(lease.holds.size() / 2);
+  }
+}
+
+// Of what the state has only a wall time for: by this node's clock, not by that of who asks. Ages
+// are at least 1: 0 would say that this node doesn't know.
+uint64_t wall_age_ms(uint64_t since_wall_ms) {
+  const uint64_t now = wall_clock_ms();
+  return std::max<uint64_t>(now - std::min(now, since_wall_ms), 1);
+}
+
+struct LockRow {
+  locks::LockInfo lock;
+  uint64_t delay_remaining_ms;
+};
+LockRow lock_row(const node::Node& node, std::string_view name) {
+  LockRow row{node.table().describe(name, base::kMaxMessageBytes), 0};
+  row.delay_remaining_ms = node.delay_remaining_ms(row.lock.delay_until_ms, rpc::boottime_now());
+  cut_to_fit(row.lock);
+  return row;
+}
+void fill_row(const node::Node& node, const LockRow& row, wire::LockInfo::Builder to) {
+  rpc::fill_lock(row.lock, to);
+  const base::Instant now = rpc::boottime_now();
+  const auto tell_ages = [&](const auto& claims, auto told) {
+    for (unsigned i = 0; i < told.size(); ++i) {
+      told[i].setAgeMs(std::max<uint64_t>(node.age_ms(claims[i].since_cell_ms, now), 1));
+    }
+  };
+  tell_ages(row.lock.holders, to.getHolders());
+  tell_ages(row.lock.waiters, to.getWaiters());
+  to.setDelayRemainingMs(row.delay_remaining_ms);
+  to.setHolderCount(row.lock.holder_count);
+  to.setWaiterCount(row.lock.waiter_count);
+}
+
+struct LeaseRow {
+  locks::LeaseInfo lease;
+  int64_t remaining_ms;
+};
+std::optional<LeaseRow> lease_row(const node::Node& node, base::LeaseId id) {
+  auto lease = node.table().describe_lease(id, base::kMaxMessageBytes);
+  if (!lease) return std::nullopt;
+  LeaseRow row{std::move(*lease), node.remaining_ms(id, rpc::boottime_now()).value_or(0)};
+  cut_to_fit(row.lease);
+  return row;
+}
+// The state doesn't have the cell time at which a lease was opened, but that of what it holds.
+void fill_row(const node::Node& node, const LeaseRow& row, wire::LeaseInfo::Builder to) {
+  rpc::fill_lease(row.lease, row.remaining_ms, to);
+  uint64_t age_ms = wall_age_ms(row.lease.opened_wall_ms);
+  if (const uint64_t since = row.lease.claims_since_cell_ms; since != 0) {
+    age_ms = std::max(age_ms, node.age_ms(since, rpc::boottime_now()));
+  }
+  to.setAgeMs(age_ms);
+  to.setHoldCount(row.lease.hold_count);
+}
+
+base::Error no_such_lease(base::LeaseId lease) {
+  return {base::ErrorCode::kLeaseNotFound,
+          fmt::format("lease {} is not there: it expired, was closed, or never was",
+                      base::lease_text(lease)),
+          {}};
+}
+
+// Takes rows of `keys` until the page is full; returns whether some are left over. The first row
+// always fits.
+template <class Row, class Keys, class Read, class Size>
+bool take_page(const Keys& keys, size_t limit, std::vector<Row>& page, Read read, Size size) {
+  size_t bytes = 0;
+  for (const auto& key : keys) {
+    if (page.size() == limit) return true;
+    std::optional<Row> row = read(key);
+    if (!row) continue;
+    bytes += size(*row);
+    if (!page.empty() && bytes > base::kMaxMessageBytes) return true;
+    page.push_back(std::move(*row));
+  }
+  return false;
+}
+
+}  // namespace
+
+void fill_describe(const node::Node& node, wire::Cell::DescribeParams::Reader asked,
+                   wire::Cell::DescribeResults::Builder to) {
+  std::string_view name = view(asked.getName());
+  if (auto wrong = locks::validate_name(name)) {
+    rpc::fill_error(*wrong, to.initError());
+    return;
+  }
+  fill_row(node, lock_row(node, name), to.initLock());
+  to.setRevision(node.table().meta().revision.value);
+}
+
+void fill_locks(const node::Node& node, wire::Cell::LocksParams::Reader asked,
+                wire::Cell::LocksResults::Builder to) {
+  size_t limit = page_limit(asked.getLimit());
+  auto names = node.table().lock_names(view(asked.getPrefix()), view(asked.getAfter()), limit + 1);
+  std::vector<LockRow> page;
+  bool more = take_page(
+      names, limit, page,
+      [&](const std::string& name) { return std::optional(lock_row(node, name)); },
+      [](const LockRow& row) { return rpc::wire_bytes(row.lock); });
+  to.setMore(more);
+  auto list = to.initLocks(static_cast<unsigned>(page.size()));
+  for (unsigned i = 0; i < page.size(); ++i) fill_row(node, page[i], list[i]);
+}
+
+void fill_lease(const node::Node& node, wire::Cell::LeaseParams::Reader asked,
+                wire::Cell::LeaseResults::Builder to) {
+  if (auto row = lease_row(node, base::LeaseId{asked.getId()})) {
+    fill_row(node, *row, to.initLease());
+    return;
+  }
+  rpc::fill_error(no_such_lease(base::LeaseId{asked.getId()}), to.initError());
+}
+
+void fill_leases(const node::Node& node, wire::Cell::LeasesParams::Reader asked,
+                 wire::Cell::LeasesResults::Builder to) {
+  size_t limit = page_limit(asked.getLimit());
+  auto ids = node.table().lease_ids(base::LeaseId{asked.getAfter()}, limit + 1);
+  std::vector<LeaseRow> page;
+  bool more = take_page(
+      ids, limit, page, [&](base::LeaseId id) { return lease_row(node, id); },
+      [](const LeaseRow& row) { return rpc::wire_bytes(row.lease); });
+  to.setMore(more);
+  auto list = to.initLeases(static_cast<unsigned>(page.size()));
+  for (unsigned i = 0; i < page.size(); ++i) fill_row(node, page[i], list[i]);
+}
+
+void fill_verify(const locks::LockTable& table, wire::Cell::VerifyParams::Reader asked,
+                 wire::Cell::VerifyResults::Builder to) {
+  std::string_view name = view(asked.getName());
+  if (auto wrong = locks::validate_name(name)) {
+    rpc::fill_error(*wrong, to.initError());
+    return;
+  }
+  to.setValid(table.is_current(name, base::Token{asked.getToken()}));
+}
+
+void fill_get(const node::Node& node, wire::Cell::GetParams::Reader asked,
+              wire::Cell::GetResults::Builder to) {
+  std::string_view name = view(asked.getKey());
+  if (auto wrong = locks::validate_name(name)) {
+    rpc::fill_error(*wrong, to.initError());
+    return;
+  }
+  to.setRevision(node.table().meta().revision.value);
+  to.setAgeMs(node.state_age_ms(rpc::boottime_now()));
+  const std::optional<base::KeyRow> key = node.table().key(name);
+  to.setFound(key.has_value());
+  if (key) rpc::fill_key(*key, to.initPair());
+}
+
+void fill_keys(const node::Node& node, wire::Cell::KeysParams::Reader asked,
+               wire::Cell::KeysResults::Builder to) {
+  const size_t limit = page_limit(asked.getLimit());
+  std::vector<base::KeyRow> page;
+  size_t bytes = 0;
+  bool more = false;
+  node.table().for_each_key(
+      view(asked.getPrefix()), view(asked.getAfter()), [&](const base::KeyRow& key) {
+        bytes += rpc::wire_bytes(key);
+        // The first one always fits.
+        more = page.size() == limit || (!page.empty() && bytes > base::kMaxMessageBytes);
+        if (!more) page.push_back(key);
+        return !more;
+      });
+  to.setMore(more);
+  to.setRevision(node.table().meta().revision.value);
+  to.setAgeMs(node.state_age_ms(rpc::boottime_now()));
+  auto list = to.initKeys(static_cast<unsigned>(page.size()));
+  for (unsigned i = 0; i < page.size(); ++i) rpc::fill_key(page[i], list[i]);
+}
+
+void fill_policies(const locks::LockTable& table, wire::Cell::PoliciesResults::Builder to) {
+  const std::vector<locks::PolicyInfo> policies = table.policies();
+  auto list = to.initPolicies(static_cast<unsigned>(policies.size()));
+  for (unsigned i = 0; i < policies.size(); ++i) {
+    rpc::fill_policy(policies[i], list[i]);
+    list[i].setAgeMs(wall_age_ms(policies[i].row.since_wall_ms));
+  }
+}
+
+namespace {
+
+// So many are told: beyond that nobody reads on.
+constexpr size_t kMaxBlockers = 200;
+
+void fill_blocker(const node::Node& node, const locks::Blocker& blocker,
+                  wire::Blocker::Builder to) {
+  const base::Instant now = rpc::boottime_now();
+  to.setParent(blocker.parent);
+  to.setLock(blocker.lock);
+  to.setKind(static_cast<wire::Blocker::Kind>(blocker.kind));
+  to.setLease(blocker.lease.value);
+  to.setHolder(blocker.holder.value);
+  to.setToken(blocker.token.value);
+  to.setMode(rpc::wire_mode(blocker.mode));
+  to.setPermits(blocker.permits);
+  to.setPosition(blocker.position);
+  if (blocker.kind == locks::Blocker::Kind::kDelay) {
+    to.setRemainingMs(node.delay_remaining_ms(blocker.until_cell_ms, now));
+  } else if (blocker.kind == locks::Blocker::Kind::kDrain) {
+    // A policy is an administrator's act, and told by the clock that he looks at.
+    to.setAgeMs(wall_age_ms(blocker.since_wall_ms));
+  } else {
+    to.setAgeMs(node.age_ms(blocker.since_cell_ms, now));
+    const int64_t left = node.remaining_ms(blocker.lease, now).value_or(0);
+    to.setRemainingMs(static_cast<uint64_t>(std::max<int64_t>(left, 0)));
+  }
+  to.setReason(blocker.reason);
+  if (blocker.owner) rpc::fill_owner(*blocker.owner, to.initOwner());
+  to.setSeen(blocker.seen);
+}
+
+}  // namespace
+
+void fill_why(const node::Node& node, wire::Cell::WhyParams::Reader asked,
+              wire::Cell::WhyResults::Builder to) {
+  const std::string_view name = view(asked.getName());
+  const base::LeaseId lease{asked.getLease()};
+  if (name.empty() && node.table().lease(lease) == nullptr) {
+    return rpc::fill_error(no_such_lease(lease), to.initError());
+  }
+  if (!name.empty()) {
+    if (auto wrong = locks::validate_name(name)) return rpc::fill_error(*wrong, to.initError());
+  }
+  const locks::Explanation found = name.empty() ? node.table().explain_lease(lease, kMaxBlockers)
+                                                : node.table().explain_lock(name, kMaxBlockers);
+  auto list = to.initBlockers(static_cast<unsigned>(found.blockers.size()));
+  for (unsigned i = 0; i < list.size(); ++i) fill_blocker(node, found.blockers[i], list[i]);
+  to.setTruncated(found.truncated);
+  to.setRevision(node.table().meta().revision.value);
+}
+
+namespace {
+
+double ppm(double part) {
+  constexpr double kMost = 2e9;  // next to a clock that stood still
+  return std::clamp(std::round(part * 1e6), -kMost, kMost);
+}
+
+void fill_clock(const paxos::Replica& replica, wire::NodeStatus::Builder to) {
+  const paxos::Replica::ClockView clock = replica.clock();
+  to.setClockTrouble(clock.trouble);
+  to.setClockStandsBack(clock.verdict == paxos::ClockVerdict::kOdd);
+  to.setWallClockMs(wall_clock_ms());
+  to.setWallClockTrouble(clock.wall_trouble);
+  if (!clock.against_leader || replica.role() == paxos::Role::kLeader) return;
+  const auto [low, high] = *clock.against_leader;
+  to.setClockPpm(static_cast<int32_t>(ppm((low + high) / 2 - 1)));
+  to.setClockErrorPpm(static_cast<uint32_t>(std::max(ppm((high - low) / 2), 1.0)));
+}
+
+}  // namespace
+
+void fill_status(const NodeAccess& access, const Identity& identity, wire::NodeStatus::Builder to) {
+  const node::Node& node = access.node();
+  const paxos::Replica& replica = node.replica();
+  const base::Config& config = replica.config();
+  const base::MetaRow& meta = node.table().meta();
+  to.setCell(config.cell.value);
+  to.setId(identity.id.value);
+  to.setName(identity.name);
+  const base::Member* self = config.find(identity.id);
+  to.setAddress(self != nullptr ? self->address : identity.address);
+  const bool learns = replica.role() == paxos::Role::kFollower && self != nullptr && !self->voter;
+  to.setRole(learns ? "learner" : paxos::role_name(replica.role()));
+  to.setConfigVersion(config.version.value);
+  to.setActive(node.active());
+  to.setPid(static_cast<uint64_t>(getpid()));
+  to.setVersion(HOLDFAST_VERSION);
+  to.setLevel(replica.hello().level.value);
+  to.setCellLevel(config.level.value);
+  rpc::fill_ballot(replica.ballot(), to.initBallot());
+  to.setChosen(replica.chosen_upto().value);
+  to.setApplied(meta.applied.value);
+  to.setRecorded(node.recorded().value);
+  to.setRevision(meta.revision.value);
+  to.setLeader(replica.leader().value);
+  to.setWaitingFor(replica.waiting_for());
+  fill_clock(replica, to);
+  const auto& members = config.members.empty() ? identity.cluster : config.members;
+  auto listed = to.initMembers(static_cast<unsigned>(members.size()));
+  for (unsigned i = 0; i < members.size(); ++i) {
+    listed[i].setId(members[i].id.value);
+    listed[i].setAddress(members[i].address);
+    listed[i].setVoter(members[i].voter);
+    listed[i].setAway(access.why_away(members[i].id));
+    if (members[i].id == replica.leader()) to.setLeaderAddress(members[i].address);
+  }
+  locks::LockTable::Counts counts = node.table().counts();
+  to.setLeases(counts.leases);
+  to.setLocks(counts.locks);
+  to.setHolds(counts.holds);
+  to.setWaiters(counts.waiters);
+  to.setClients(counts.clients);
+  to.setLogBytes(access.log_bytes());
+  to.setStateBytes(access.state_bytes());
+  if (const auto snapshot = replica.snapshot_progress()) {
+    to.setSnapshotFrom(snapshot->source.value);
+    to.setSnapshotBytes(snapshot->stored);
+    to.setSnapshotTotal(snapshot->total);
+  }
+  const Verification verification = access.verification();
+  to.setDigestSlot(verification.digest_slot.value);
+  to.setDigest(verification.digest);
+  to.setVerifications(verification.finished);
+  to.setDamage(verification.damage);
+  to.setDamaged(verification.damaged);
+  const store::SpaceReserve::Space space = access.disk_space();
+  to.setDiskFreeBytes(space.free);
+  to.setDiskSizeBytes(space.size);
+  to.setDiskTrouble(access.disk_trouble());
+  to.setMendsThrough(replica.mending().value_or(base::Slot{}).value);
+}
+
+}  // namespace holdfast::daemon

@@ -1,0 +1,172 @@
+#include "daemon/start/first_start.h"
+
+#include <algorithm>
+#include <optional>
+#include <string>
+#include <utility>
+#include <variant>
+
+#include <fmt/format.h>
+
+#include "daemon/system/log.h"
+#include "lockcore/node/remains.h"
+#include "lockcore/store/new_cell.h"
+#include "lockcore/store/put_aside.h"
+
+namespace holdfast::daemon {
+namespace {
+
+using Kind = store::StoreError::Kind;
+
+// What a directory holds, and whose it is.
+struct Found {
+  OpenedStore opened;
+  base::NodeId owner;
+  std::optional<store::OtherOwner> other;  // set if that isn't this node
+};
+
+// The directory of another node that has others in its cell may be here by mistake: it stays as it
+// is.
+Found open_whosever(const Config& config) {
+  try {
+    return {open_store(config), config.id, std::nullopt};
+  } catch (const store::OtherOwner& other) {
+    if (!other.alone) throw;
+    Config as_owner = config;
+    as_owner.id = other.owner;
+    return {open_store(as_owner), other.owner, other};
+  }
+}
+
+std::string cell_text(base::CellId cell) {
+  return fmt::format("{:016x}", cell.value);
+}
+
+std::string list_text(const Config& config) {
+  std::string text;
+  for (const base::Member& member : config.cluster) {
+    text += fmt::format("{}{}={}", text.empty() ? "" : ",", member.id.value, member.address);
+  }
+  return text;
+}
+
+// "2 keys, 1 lease"; empty: nothing.
+std::string contents_of(const locks::LockTable& table) {
+  const locks::LockTable::Counts counts = table.counts();
+  std::string text;
+  const auto add = [&text](uint64_t count, const char* one, const char* many) {
+    if (count == 0) return;
+    text += fmt::format("{}{} {}", text.empty() ? "" : ", ", count, count == 1 ? one : many);
+  };
+  add(counts.locks, "lock", "locks");
+  add(counts.keys, "key", "keys");
+  add(counts.leases, "lease", "leases");
+  add(table.policies().size(), "policy", "policies");
+  return text;
+}
+
+// It never had another member. What was forced or restored counts as a cell that somebody made.
+bool is_alone(const Found& found) {
+  const base::RecoveredLog& log = found.opened.recovered;
+  const base::Config& recorded = found.opened.table.config();
+  // log.db knows of changes too, but not who was removed by them: the record decides, if it has
+  // any.
+  if (log.config.version > std::max(base::ConfigVersion{1}, recorded.version)) return false;
+  const base::Config& cell = recorded.version ? recorded : log.config;
+  return log.founding == base::FoundingState::kFounded && cell.removed.empty() &&
+         cell.members.size() == 1 && cell.members.front().id == found.owner;
+}
+
+bool is_asked_for_another(const Config& config, const Found& found) {
+  return found.other || config.cluster.size() > 1 || !config.join.empty();
+}
+
+void close(OpenedStore& opened) {
+  opened.state->checkpoint();
+  opened.state.reset();
+  opened.log->checkpoint();
+  opened.log.reset();
+}
+
+void put_aside(const Config& config, Found found) {
+  const base::CellId cell = found.opened.recovered.config.cell;
+  const base::Revision given_out = std::max(found.opened.table.meta().revision, config.given_out);
+  close(found.opened);
+  const std::string folder = store::put_aside(config.data_dir, cell, given_out);
+  log_warn("a cell of this node alone gives way: its files are put aside, and may be removed",
+           {{"cell", cell ? cell_text(cell) : "none yet"},
+            {"put_aside", fmt::format("{}/{}", config.data_dir, folder)},
+            {"next_revision", std::to_string(given_out.next().value)}});
+}
+
+// Applies what was accepted and isn't recorded yet. What is_alone() and the contents say counts
+// only then: somebody may have joined, or taken a lock, in the last second.
+void apply_all(const Config& config, Found& found) {
+  const auto applied = node::remains_of(found.opened.recovered, config.level, found.opened.table);
+  if (const auto* refused = std::get_if<std::string>(&applied)) {
+    throw store::StoreError(Kind::kForeign, *refused);
+  }
+}
+
+[[noreturn]] void refuse(const Config& config, const Found& found, const std::string& contents) {
+  const std::string wanted = config.join.empty() && config.cluster.size() > 1
+                                 ? fmt::format("the cell of {}", list_text(config))
+                             : config.join.empty() ? fmt::format("node {}", config.id.value)
+                                                   : std::string("the cell that it is to join");
+  throw store::StoreError(
+      Kind::kForeign,
+      fmt::format(
+          "{}: holds cell {}, of node {} alone, {}. Beside {} there would be two cells that grant "
+          "the same locks. To give it up, run holdfastd once with the same options and "
+          "--give-up-cell, and then start it as now. To keep it, start it {}without --cluster and "
+          "--join, and let the other nodes join it: see \"Started before it was configured\" in "
+          "holdfastd(8)",
+          config.data_dir, cell_text(found.opened.recovered.config.cell), found.owner.value,
+          contents.empty() ? "which was founded by a list" : "with " + contents, wanted,
+          found.other ? fmt::format("with --id {}, ", found.owner.value) : ""));
+}
+
+}  // namespace
+
+OpenedStore open_configured(Config& config) {
+  config.given_out = store::finish_putting_aside(config.data_dir);
+  Found found = open_whosever(config);
+  const bool is_empty = found.opened.recovered.founding == base::FoundingState::kEmpty;
+  if (is_empty && !found.other) {
+    if (config.founds_alone) store::note_founded_by_list(config.data_dir, list_text(config));
+    return std::move(found.opened);
+  }
+  const bool is_made_of_another = store::goes_on_from_another(found.opened.table.meta());
+  const bool gives_way = is_empty || (is_alone(found) && !is_made_of_another);
+  if (!gives_way || !is_asked_for_another(config, found)) {
+    if (found.other) throw store::OtherOwner(*found.other);
+    return std::move(found.opened);
+  }
+  apply_all(config, found);
+  if (!is_empty && !is_alone(found)) {
+    close(found.opened);
+    return open_store(config);
+  }
+  const std::string contents = contents_of(found.opened.table);
+  if (!contents.empty() || store::was_founded_by_list(config.data_dir)) {
+    refuse(config, found, contents);
+  }
+  put_aside(config, std::move(found));
+  return open_configured(config);
+}
+
+void give_up_cell(Config config) {
+  config.given_out = store::finish_putting_aside(config.data_dir);
+  Found found = open_whosever(config);
+  apply_all(config, found);
+  if (!is_alone(found)) {
+    throw store::StoreError(
+        Kind::kForeign,
+        fmt::format("{}: holds no cell of one node alone: there is nothing to give up. Start it "
+                    "without --give-up-cell",
+                    config.data_dir));
+  }
+  put_aside(config, std::move(found));
+}
+
+}  // namespace holdfast::daemon

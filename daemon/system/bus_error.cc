@@ -1,0 +1,30 @@
+#include "daemon/system/bus_error.h"
+
+#include <unistd.h>
+
+#include <csignal>
+
+#include "daemon/exit_codes.h"
+#include "daemon/system/log.h"
+
+namespace holdfast::daemon {
+namespace {
+
+// It comes in the middle of a memcpy into such a page, so nothing that the log needs is half done.
+void end_by_bus_error(int) {
+  log_error("the disk is full, or fails: ending at once",
+            {{"reason",
+              "a page of a file in memory can't be written; free some space, or check the "
+              "disk and the kernel's log, and start the node again"}});
+  _exit(kExitIo);
+}
+
+}  // namespace
+
+void end_on_bus_errors() {
+  struct sigaction action {};
+  action.sa_handler = &end_by_bus_error;
+  sigaction(SIGBUS, &action, nullptr);
+}
+
+}  // namespace holdfast::daemon

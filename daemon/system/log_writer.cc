@@ -1,0 +1,108 @@
+#include "daemon/system/log_writer.h"
+
+#include <poll.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <chrono>
+#include <condition_variable>
+#include <deque>
+#include <mutex>
+#include <string>
+#include <system_error>
+#include <thread>
+#include <utility>
+
+namespace holdfast::daemon {
+namespace {
+
+constexpr auto kLastLinesWithin = std::chrono::milliseconds(500);
+
+void write_to_stderr(std::string_view text) {
+  while (!text.empty()) {
+    const ssize_t written = write(STDERR_FILENO, text.data(), text.size());
+    if (written > 0) {
+      text.remove_prefix(static_cast<size_t>(written));
+    } else if (errno == EAGAIN) {
+      pollfd writable{STDERR_FILENO, POLLOUT, 0};
+      poll(&writable, 1, -1);
+    } else if (errno != EINTR) {
+      return;  // nobody reads any more
+    }
+  }
+}
+
+struct LogWriter {
+  LogWriter() {
+    struct stat target {};
+    // A file has no reader to wait for, and so gets even the line before a crash.
+    if (fstat(STDERR_FILENO, &target) == 0 && S_ISREG(target.st_mode)) return;
+    try {
+      std::thread([this] { serve(); }).detach();
+      has_thread = true;
+    } catch (const std::system_error&) {  // the daemon is about to say that it lacks threads
+    }
+  }
+
+  [[noreturn]] void serve() {
+    std::unique_lock lock(mutex);
+    for (;;) {
+      changed.wait(lock, [this] { return !lines.empty(); });
+      const std::string line = std::move(lines.front());
+      lines.pop_front();
+      lock.unlock();
+      write_to_stderr(line);
+      lock.lock();
+      unwritten_bytes -= line.size();
+      changed.notify_all();
+    }
+  }
+
+  bool has_thread = false;
+  std::mutex mutex;
+  std::condition_variable changed;
+  std::deque<std::string> lines;
+  size_t unwritten_bytes = 0;
+  uint64_t dropped = 0, untold = 0;
+};
+
+// Never destroyed: its thread may be stuck in a write when the process ends.
+LogWriter& log_writer() {
+  static auto* const writer = new LogWriter;
+  return *writer;
+}
+
+}  // namespace
+
+void write_log_line(std::string_view line) {
+  LogWriter& writer = log_writer();
+  if (!writer.has_thread) return write_to_stderr(line);
+  const std::lock_guard lock(writer.mutex);
+  if (writer.unwritten_bytes >= kMaxUnwrittenBytes) {
+    ++writer.dropped;
+    ++writer.untold;
+    return;
+  }
+  writer.unwritten_bytes += writer.lines.emplace_back(line).size();
+  writer.changed.notify_all();
+}
+
+uint64_t dropped_log_lines() {
+  const std::lock_guard lock(log_writer().mutex);
+  return log_writer().dropped;
+}
+
+uint64_t take_untold_drops() {
+  LogWriter& writer = log_writer();
+  const std::lock_guard lock(writer.mutex);
+  return writer.unwritten_bytes < kMaxUnwrittenBytes / 2 ? std::exchange(writer.untold, 0) : 0;
+}
+
+void finish_log() {
+  LogWriter& writer = log_writer();
+  std::unique_lock lock(writer.mutex);
+  writer.changed.wait_for(lock, kLastLinesWithin, [&] { return writer.unwritten_bytes == 0; });
+}
+
+}  // namespace holdfast::daemon

@@ -1,0 +1,154 @@
+#include "daemon/watch/disk_watch.h"
+
+#include <fcntl.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <chrono>
+#include <condition_variable>
+#include <cstdlib>
+#include <map>
+#include <mutex>
+#include <optional>
+#include <thread>
+#include <utility>
+
+namespace holdfast::daemon {
+namespace {
+
+constexpr auto kLookInterval = std::chrono::milliseconds(200);
+
+// Which file a name means. Nothing else is asked for: since Linux 6.13 a file whose times were
+// looked at costs the next fdatasync one block more.
+struct FileIdentity {
+  uint64_t device = 0;
+  uint64_t inode = 0;  // 0: there is none
+  bool operator==(const FileIdentity&) const = default;
+};
+
+// Nothing: it can't be told at the moment.
+std::optional<FileIdentity> identity_of(const std::string& path) {
+  struct statx found {};
+  if (::statx(AT_FDCWD, path.c_str(), AT_STATX_DONT_SYNC, STATX_INO, &found) != 0) {
+    const bool is_gone = errno == ENOENT || errno == ENOTDIR;
+    return is_gone ? std::optional(FileIdentity{}) : std::nullopt;
+  }
+  return FileIdentity{uint64_t{found.stx_dev_major} << 32 | found.stx_dev_minor, found.stx_ino};
+}
+
+// Whether the directory has the very file that this process holds locked, whatever its number is:
+// on some network file systems that changes by itself.
+bool holds_directory(const std::string& dir) {
+  const int file = ::open((dir + "/lock").c_str(), O_RDONLY | O_CLOEXEC);
+  if (file < 0) return false;
+  const bool is_locked = ::flock(file, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK;
+  char pid[32] = {};
+  const bool is_ours =
+      is_locked && ::pread(file, pid, sizeof pid - 1, 0) > 0 && std::atol(pid) == ::getpid();
+  ::close(file);
+  return is_ours;
+}
+
+}  // namespace
+
+struct DiskWatch::Impl {
+  Impl(std::string directory, const std::string& state_file,
+       std::shared_ptr<store::SpaceReserve> reserve, std::function<void(std::string)> call)
+      : dir(std::move(directory)), space(std::move(reserve)), on_replaced(std::move(call)) {
+    for (const char* name : {"", "/lock", "/log.db", "/log.db-wal", "/log.db-mark"}) {
+      remember(dir + name);
+    }
+    remember(state = dir + "/" + state_file);
+    thread = std::thread([this] { serve(); });
+  }
+
+  ~Impl() {
+    {
+      const std::lock_guard lock(mutex);
+      closed = true;
+    }
+    woken.notify_one();
+    thread.join();
+  }
+
+  void use(const std::string& state_file) {
+    const std::lock_guard lock(mutex);
+    next_state = dir + "/" + state_file;
+  }
+
+  // Nothing is asked of the disk under the mutex: the loop takes it, too.
+  void serve() {
+    while (!sleep()) {
+      const std::string wrong = find_replaced();
+      if (!wrong.empty() && !follow_state()) return on_replaced(wrong);
+      space->look();
+    }
+  }
+
+  // Returns whether it was woken to end.
+  bool sleep() {
+    follow_state();
+    std::unique_lock lock(mutex);
+    return woken.wait_for(lock, kLookInterval, [this] { return closed; });
+  }
+
+  // Returns whether another file is the record since the last call: the old one may be gone.
+  bool follow_state() {
+    std::string next;
+    {
+      const std::lock_guard lock(mutex);
+      next.swap(next_state);
+    }
+    if (next.empty()) return false;
+    files.erase(state);
+    remember(state = std::move(next));
+    return true;
+  }
+
+  void remember(const std::string& path) {
+    const std::optional<FileIdentity> found = identity_of(path);
+    if (found && found->inode != 0) files[path] = *found;
+  }
+
+  std::string find_replaced() {
+    const std::string lock = dir + "/lock";
+    for (const auto& [path, known] : files) {
+      const std::optional<FileIdentity> now = identity_of(path);
+      if (!now || *now == known) continue;
+      if (now->inode == 0) return path + " was removed";
+      if (identity_of(lock) == files[lock] || !holds_directory(dir)) return path + " was replaced";
+      files.clear();  // numbers mean nothing here
+      return "";
+    }
+    return "";
+  }
+
+  const std::string dir;
+  const std::shared_ptr<store::SpaceReserve> space;
+  const std::function<void(std::string)> on_replaced;
+  // The thread's own, once it runs.
+  std::map<std::string, FileIdentity> files;
+  std::string state;  // the path of the record
+  std::mutex mutex;
+  std::condition_variable woken;
+  // Under the mutex.
+  std::string next_state;
+  bool closed = false;
+  std::thread thread;
+};
+
+DiskWatch::DiskWatch(std::string dir, const std::string& state_file,
+                     std::shared_ptr<store::SpaceReserve> space,
+                     std::function<void(std::string)> on_replaced)
+    : impl_(std::make_unique<Impl>(std::move(dir), state_file, std::move(space),
+                                   std::move(on_replaced))) {}
+
+DiskWatch::~DiskWatch() = default;
+
+void DiskWatch::use(const std::string& state_file) {
+  impl_->use(state_file);
+}
+
+}  // namespace holdfast::daemon

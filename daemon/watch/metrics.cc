@@ -1,0 +1,303 @@
+#include "daemon/watch/metrics.h"
+
+#include <capnp/schema.h>
+#include <sys/statvfs.h>
+
+#include <algorithm>
+#include <limits>
+#include <map>
+#include <string_view>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "daemon/services/backup_note.h"
+#include "daemon/system/log_writer.h"
+#include "daemon/watch/process_metrics.h"
+#include "lockcore/base/limits.h"
+#include "rpc/holdfast.capnp.h"
+
+namespace holdfast::daemon {
+namespace {
+
+constexpr Buckets kCommands{1, 0, 12};
+constexpr Buckets kSecondsOfMs{1e3, 0, 26};        // 1 ms to 19 h
+constexpr Buckets kSecondsOfApplying{1e6, 0, 20};  // 1 µs to 1 s
+static_assert(base::kMaxBatchCommands <= 1 << kCommands.last);
+
+// Their counters are there from the start: a rate needs a value from before the first refusal.
+constexpr const char* kLimitNames[] = {"ackRangesPerClient",
+                                       "answerBytes",
+                                       "answerBytesPerClient",
+                                       "answers",
+                                       "answersPerClient",
+                                       "checkpointsPerCommand",
+                                       "clients",
+                                       "diskSpace",
+                                       "expirationsPerCommand",
+                                       "holds",
+                                       "holdsPerLease",
+                                       "keyBytes",
+                                       "keys",
+                                       "leases",
+                                       "locksPerAcquire",
+                                       "members",
+                                       "pendingBytes",
+                                       "pendingCommands",
+                                       "pendingReads",
+                                       "pendingRenewals",
+                                       "policies",
+                                       "quotaBytes",
+                                       "quotaLeases",
+                                       "quotaLocks",
+                                       "quotaWaiters",
+                                       "recordReads",
+                                       "removedMembers",
+                                       "renewalsPerCall",
+                                       "sequenceNumbers",
+                                       "sqlMemory",
+                                       "sqlSeconds",
+                                       "sqlSteps",
+                                       "txnAnswerBytes",
+                                       "txnBytes",
+                                       "txnOperations",
+                                       "valueBytes",
+                                       "voters",
+                                       "waitersPerLock"};
+
+// Ids, slots and counters: exact up to 2^53.
+template <class Tag>
+double number(base::Id<Tag> id) {
+  return static_cast<double>(id.value);
+}
+double number(uint64_t value) {
+  return static_cast<double>(value);
+}
+
+// Adds the methods of one interface under their names, which several interfaces may have.
+template <class Interface>
+void name_methods(const CallStats::Methods& methods,
+                  std::map<std::string, base::Histogram>& by_name) {
+  for (const auto method : capnp::Schema::from<Interface>().getMethods()) {
+    by_name[method.getProto().getName()] += methods.at(method.getOrdinal());
+  }
+}
+
+// What every client calls: there from the start, so that a rate of them begins with the first one.
+bool is_everyday(std::string_view method) {
+  return method == "acquire" || method == "release" || method == "renew";
+}
+
+}  // namespace
+
+Metrics::Metrics(const Driver& driver, const rpc::Server& server, std::string data_dir)
+    : driver_(driver), server_(server), data_dir_(std::move(data_dir)) {}
+
+std::string Metrics::text() const {
+  MetricPage page;
+  page.gauge("build_info", "The version, as a label.").add({{"version", HOLDFAST_VERSION}}, 1);
+  add_consensus(page);
+  add_speed(page);
+  add_peers(page);
+  add_locks(page);
+  add_clients(page);
+  add_storage(page);
+  add_trouble(page);
+  add_process(page);
+  return page.text();
+}
+
+void Metrics::add_consensus(MetricPage& page) const {
+  const node::Node& node = driver_.node();
+  const paxos::Replica& replica = node.replica();
+  const base::Member* self = replica.config().find(node.hello().node);
+  page.gauge("cell_info", "The cell's id, as a label; empty until it is founded.");
+  const base::CellId cell = replica.config().cell;
+  page.add({{"cell", cell ? fmt::format("{:016x}", cell.value) : ""}}, 1);
+  page.gauge("is_leader", "1: this node leads, and answers clients.", node.active());
+  page.gauge("has_leader", "1: this node knows who leads.", static_cast<bool>(replica.leader()));
+  page.gauge("is_voter", "1: this node is a voter of a founded cell; 0: it learns, or waits.",
+             self != nullptr && self->voter);
+  page.counter("leader_changes_total",
+               "Ballots in which this node saw somebody lead, the same node anew included.",
+               number(driver_.leader_changes()));
+  page.gauge("ballot", "Round of the ballot that this node leads or follows.",
+             number(replica.ballot().round));
+  page.gauge("chosen_slot", "The last slot of the log that this node knows to be chosen.",
+             number(replica.chosen_upto()));
+  page.gauge("applied_slot", "The last slot that this node has applied.",
+             number(node.table().meta().applied));
+  page.gauge("recorded_slot", "The last slot whose effect is in state.db.",
+             number(node.recorded()));
+  page.gauge("revision", "The state's revision: it grows with every change.",
+             number(node.table().meta().revision));
+}
+
+void Metrics::add_speed(MetricPage& page) const {
+  const node::Counters& counters = driver_.node().counters();
+  page.counter("proposals_total", "Slots that this node proposed something new for, as leader.",
+               number(driver_.node().replica().proposals()));
+  page.histogram("proposal_batch_commands", "Commands in a slot proposed by this node.")
+      .add({}, counters.batch_commands, kCommands);
+  page.histogram("commit_seconds",
+                 "From proposing a slot until this node, which led, knew that it was chosen.")
+      .add({}, counters.commit_us, kSecondsOfUs);
+  page.histogram("log_fsync_seconds",
+                 "A transaction of log.db: writing what came together, and its fsync.")
+      .add({}, driver_.writer().log_us(), kSecondsOfUs);
+  page.histogram("apply_seconds",
+                 "Applying the chosen slots of one turn of the loop, and what follows from it.")
+      .add({}, driver_.apply_us(), kSecondsOfApplying);
+  page.histogram("loop_turn_seconds", "What the loop did between two looks at its sockets.")
+      .add({}, driver_.port().turn_us(), kSecondsOfUs);
+  page.counter("loop_stalls_total", "Turns of the loop that took 50 ms or more.",
+               number(driver_.port().stalls()));
+}
+
+void Metrics::add_peers(MetricPage& page) const {
+  const paxos::Replica& replica = driver_.node().replica();
+  const std::vector<paxos::Replica::PeerView> peers = replica.peers();
+  const auto label = [](const paxos::Replica::PeerView& peer) {
+    return MetricPage::Labels{{"peer", std::to_string(peer.node.value)}};
+  };
+  page.gauge("peer_connected", "1: there is a link to this peer.");
+  for (const auto& peer : peers) page.add(label(peer), peer.connected);
+  page.gauge("peer_rtt_seconds", "How long this peer took to answer, when it was last asked.");
+  for (const auto& peer : peers) {
+    if (!peer.connected || !peer.round_trip) continue;
+    page.add(label(peer), static_cast<double>(peer.round_trip->ns) / 1e9);
+  }
+  page.gauge("peer_lag_slots",
+             "Slots that are chosen and that this peer, when last heard, hadn't applied; known to "
+             "the leader.");
+  if (replica.role() != paxos::Role::kLeader) return;
+  for (const auto& peer : peers) {
+    if (peer.heard_at == base::kNever) continue;
+    const base::Slot chosen = replica.chosen_upto();
+    page.add(label(peer), number(chosen.value - std::min(chosen, peer.applied).value));
+  }
+}
+
+void Metrics::add_locks(MetricPage& page) const {
+  const locks::LockTable& table = driver_.node().table();
+  const locks::LockTable::Counts counts = table.counts();
+  const locks::EventCounts& events = table.event_counts();
+  page.gauge("leases", "Leases that live.", number(counts.leases));
+  page.gauge("locks", "Locks that are held, waited for or delayed.", number(counts.locks));
+  page.gauge("holds", "Holds of locks.", number(counts.holds));
+  page.gauge("waiters", "Requests that wait for a lock.", number(counts.waiters));
+  const auto since_ms = table.oldest_wait_since_ms();
+  page.gauge("oldest_wait_seconds", "How long the oldest of them has waited; 0: none waits.",
+             since_ms ? number(driver_.node().age_ms(*since_ms, rpc::boottime_now())) / 1e3 : 0);
+  page.gauge("keys", "Keys.", number(counts.keys));
+  page.gauge("clients", "Clients that are registered.", number(counts.clients));
+  page.counter("lease_renewals_total", "Leases renewed by this node, as leader.",
+               number(driver_.node().counters().renewals));
+  page.counter("lease_expirations_total", "Leases that ended by time.", number(events.expirations));
+  page.counter("grants_total", "Locks granted, by mode.");
+  for (size_t mode = 0; mode < events.grants.size(); ++mode) {
+    page.add({{"mode", base::mode_name(static_cast<base::Mode>(mode))}},
+             number(events.grants[mode]));
+  }
+  page.histogram("wait_seconds", "How long a grant was waited for.")
+      .add({}, events.waited_ms, kSecondsOfMs);
+  page.histogram("hold_seconds", "How long a hold lasted.").add({}, events.held_ms, kSecondsOfMs);
+  page.counter("deadlocks_total", "Requests refused because they would have closed a cycle.",
+               number(events.deadlocks));
+}
+
+void Metrics::add_clients(MetricPage& page) const {
+  const CallStats& calls = driver_.call_stats();
+  std::map<std::string, base::Histogram> methods;
+  name_methods<wire::Cell>(calls.cell, methods);
+  name_methods<wire::ClientRecord>(calls.client_record, methods);
+  name_methods<wire::Lease>(calls.lease, methods);
+  page.histogram("rpc_seconds",
+                 "From a call's arrival to its answer, of calls that the node must think about.");
+  for (const auto& [name, times] : methods) {
+    if (times.total() == 0 && !is_everyday(name)) continue;  // twenty lines each
+    page.add({{"method", name}}, times, kSecondsOfUs);
+  }
+  std::map<std::string_view, uint64_t> errors;  // two codes may have one name
+  for (size_t code = 0; code < calls.errors().size(); ++code) {
+    errors[base::error_code_name(static_cast<base::ErrorCode>(code))] += calls.errors()[code];
+  }
+  page.counter("rpc_errors_total", "Answers to clients that were errors, by code.");
+  for (const auto& [code, count] : errors) page.add({{"code", std::string(code)}}, number(count));
+
+  page.gauge("connections", "Connections of clients and peers.", number(server_.counts().open));
+  page.counter("rejected_total", "What was refused or cut off because a limit was reached.")
+      .add({{"limit", "connections"}}, number(server_.counts().rejected_total))
+      .add({{"limit", "messageBytes"}}, number(server_.counts().oversized_total))
+      .add({{"limit", "unreadAnswers"}}, number(server_.counts().slow_total));
+  auto limits = calls.limits();
+  for (const char* name : kLimitNames) limits.try_emplace(name, 0);
+  for (const auto& [limit, count] : limits) page.add({{"limit", limit}}, number(count));
+
+  page.gauge("watchers", "Calls that wait for events: a watch is one after the other.",
+             number(driver_.event_polls().size()));
+  page.gauge("watch_lag_events",
+             "How far behind a watch was when it asked for more: the worst of the last minute.",
+             number(driver_.event_polls().most_lag(rpc::boottime_now())));
+}
+
+void Metrics::add_storage(MetricPage& page) const {
+  page.gauge("db_bytes", "Sizes of log.db and state.db, with their WALs.")
+      .add({{"db", "log"}}, number(driver_.log_bytes()))
+      .add({{"db", "state"}}, number(driver_.state_bytes()));
+  page.gauge("history_events", "Events in the history.", number(driver_.writer().history_events()));
+  page.gauge("record_backlog_ratio",
+             "What is applied and not in state.db yet; at 1 this node waits for its disk.",
+             driver_.node().table().unrecorded_percent() / 100.0);
+  page.gauge("disk_space_short",
+             "1: the disk is nearly full, and nothing can be added until there is room again.",
+             driver_.disk_space().is_short);
+  page.gauge("last_backup_age_seconds", "Since a backup was last read from this node; +Inf: never.",
+             seconds_since_backup(data_dir_).value_or(std::numeric_limits<double>::infinity()));
+  struct statvfs disk {};
+  if (statvfs(data_dir_.c_str(), &disk) != 0) return;
+  const uint64_t free = uint64_t{disk.f_bavail} * disk.f_frsize;
+  page.gauge("disk_free_bytes", "Free where the data directory is.", number(free));
+  page.gauge("disk_size_bytes", "Size of the file system where the data directory is.",
+             number(uint64_t{disk.f_blocks} * disk.f_frsize));
+  // What a snapshot may take: sent from here, it lets the WAL grow; received, it is a second copy.
+  page.gauge("disk_space_low", "1: a snapshot might not find room any more.",
+             free < driver_.state_bytes() + base::kMaxSnapshotWalBytes);
+}
+
+void Metrics::add_trouble(MetricPage& page) const {
+  const paxos::Replica& replica = driver_.node().replica();
+  const Verification verification = driver_.verification();
+  page.counter("damaged_rows_total",
+               "Damaged rows of the log, and damaged records, that were found.",
+               number(verification.damaged));
+  page.counter("verifications_total", "How often every page and row was looked at.",
+               number(verification.finished));
+  page.counter("log_lines_dropped_total",
+               "Lines of the log that were dropped because nobody read them.",
+               number(dropped_log_lines()));
+  page.gauge("mending", "1: this node doesn't vote until others have told it what damage cost it.",
+             replica.mending().has_value());
+  page.gauge("disk_stalled", "1: a write has been under way for too long.",
+             replica.disk_stalled(rpc::boottime_now()));
+
+  const paxos::Replica::ClockView clock = replica.clock();
+  page.gauge("clock_disagrees", "1: this node's clock and another one's run at different rates.",
+             !clock.trouble.empty());
+  page.gauge("clock_odd", "1: a majority's clocks run otherwise; this node doesn't lead.",
+             clock.verdict == paxos::ClockVerdict::kOdd);
+  page.gauge("wall_clock_differs", "1: another node's wall clock is off by more than a second.",
+             !clock.wall_trouble.empty());
+  page.gauge("clock_drift_ratio", "By how much this node's clock runs faster than the leader's.");
+  if (clock.against_leader) {
+    page.add({}, (clock.against_leader->first + clock.against_leader->second) / 2 - 1);
+  }
+
+  const auto snapshot = replica.snapshot_progress();
+  page.gauge("snapshot_received_bytes", "Of the snapshot that this node is being sent; 0: none is.",
+             number(snapshot ? snapshot->stored : 0));
+  page.gauge("snapshot_size_bytes", "How large it is, as soon as that is known.",
+             number(snapshot ? snapshot->total : 0));
+}
+
+}  // namespace holdfast::daemon

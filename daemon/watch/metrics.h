@@ -1,0 +1,36 @@
+// /metrics: what this node knows and has counted, for Prometheus (INTERFACES 8). All of it is read
+// from plain counters when somebody asks.
+#pragma once
+
+#include <string>
+
+#include "daemon/driver.h"
+#include "daemon/watch/metric_page.h"
+#include "rpc/connection.h"
+
+namespace holdfast::daemon {
+
+class Metrics {
+ public:
+  static constexpr const char* kType = "text/plain; version=0.0.4; charset=utf-8";
+
+  // Both must outlive it.
+  Metrics(const Driver& driver, const rpc::Server& server, std::string data_dir);
+
+  std::string text() const;
+
+ private:
+  void add_consensus(MetricPage& page) const;
+  void add_speed(MetricPage& page) const;
+  void add_peers(MetricPage& page) const;
+  void add_locks(MetricPage& page) const;
+  void add_clients(MetricPage& page) const;
+  void add_storage(MetricPage& page) const;
+  void add_trouble(MetricPage& page) const;
+
+  const Driver& driver_;
+  const rpc::Server& server_;
+  const std::string data_dir_;
+};
+
+}  // namespace holdfast::daemon
