@@ -12,7 +12,8 @@ add_project_arguments(cpp.get_supported_arguments(
   '-Wno-subobject-linkage', '-fno-omit-frame-pointer', '-fno-semantic-interposition'),
   language: 'cpp')
 # Several files compiled as one: what they include takes longer than what they say.
-together = ['unity=on', 'unity_size=8']
+# A build without optimization is for quick turns, and compiles only the file that changed.
+together = get_option('optimization') == '0' ? [] : ['unity=on', 'unity_size=8']
 
 threads_dep = dependency('threads')
 capnp_dep = dependency('capnp')
@@ -23,6 +24,8 @@ doctest_dep = declare_dependency()
 capnp_rpc_dep = dependency('capnp-rpc')
 kj_async_dep = dependency('kj-async')
 capnp_json_dep = dependency('capnp-json')
+fmt_dep = cpp.find_library('fmt', has_headers: 'fmt/format.h')
+openssl_dep = dependency('openssl')
 uv_dep = dependency('libuv')
 toml_dep = dependency('tomlplusplus')
 spdlog_dep = dependency('spdlog')
@@ -32,6 +35,8 @@ cli11_dep = dependency('CLI11')
 utf8proc_dep = cpp.find_library('utf8proc', has_headers: 'utf8proc.h')
 capnp_tool = find_program('capnp')
 python = find_program('/usr/bin/python3')
+# Where installed programs look for libholdfast, besides the system's places.
+install_rpath = ''
 root_inc = include_directories('.')
 
 # Of these trees ./dev builds only what their tests need. A sanitizer brings its own allocator.

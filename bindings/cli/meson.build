@@ -91,4 +91,4 @@ lockctl = executable('lockctl',
   link_with: output_lib,
   dependencies: lockctl_deps,
   include_directories: root_inc, implicit_include_directories: false,
-  install: true)
+  install: true, install_rpath: install_rpath)

@@ -132,7 +132,7 @@ def codes(_build, tests):
 
 
 def metrics(_build, tests):
-    for path in sorted(ROOT.glob("daemon/*metrics.cc")):
+    for path in sorted(ROOT.glob("daemon/watch/*metrics.cc")):
         for name in re.findall(r"\.(?:gauge|counter|histogram)\(\s*\"(\w+)\"", source(path)):
             yield f"metric {name}", {name, name.removeprefix("process_")} & tests.words
 

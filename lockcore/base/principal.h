@@ -1,0 +1,25 @@
+// Who makes a call, as proven by the connection that it came over.
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace holdfast::base {
+
+// The name of a caller that proved none. In a rule it stands for everybody.
+inline constexpr std::string_view kAnybody = "*";
+
+struct Principal {
+  std::string name{kAnybody};       // "alice" by certificate, "unix:alice" by the kernel
+  std::vector<std::string> groups;  // "@billing", "@unix:ops"
+  std::string certificate;          // "cert:" and its SHA-256 in hex; empty without one
+  // Root or the daemon's own user, on the unix socket: an administrator whatever the rules say.
+  bool local_admin = false;
+  // The certificate has run out. Its owner may renew and release, and gets nothing new.
+  bool expired = false;
+
+  bool operator==(const Principal&) const = default;
+};
+
+}  // namespace holdfast::base
