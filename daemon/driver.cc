@@ -432,7 +432,7 @@ void Driver::carry_out_snapshots() {
 
 bool Driver::end_turn() {
   base::Instant now = rpc::boottime_now();
-  // Last of all: after a stall, what lay in the sockets has been handled by now (DESIGN 6).
+  // Last of all: after a stall, what lay in the sockets has been handled by now (L4).
   look_for_damage(now);
   for (const base::NodeId peer : peers_.server().slow_senders(now, heartbeat_)) {
     node_.on_receiving(peer, now, fx_);

@@ -1,5 +1,5 @@
 // The driver: feeds the node with what happened in one turn of the loop, then carries out what the
-// node wants done (DESIGN 4). The simulator replaces exactly this.
+// node wants done (N1). The simulator replaces exactly this.
 //
 // A turn: libuv reports what became readable, KJ runs what follows from it, each event calls
 // node.on_*() with a fresh reading of the clock; at the turn's end finish_turn() is called, writes

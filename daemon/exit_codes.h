@@ -1,4 +1,4 @@
-// With what holdfastd ends. The numbers are sysexits.h's, and lockctl's (INTERFACES 3).
+// With what holdfastd ends. The numbers are sysexits.h's, and lockctl's (lockctl(1)).
 #pragma once
 
 namespace holdfast::daemon {

@@ -1,4 +1,4 @@
-// Limits of connections and peer links (DESIGN 2.10). Those of requests are in
+// Limits of connections and peer links (G10). Those of requests are in
 // lockcore/base/limits.h.
 #pragma once
 

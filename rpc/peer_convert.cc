@@ -17,7 +17,7 @@ using Wire = wire::peer::Message;
 
 // A list may claim more elements than its message has bytes for: room is made as they come.
 constexpr unsigned kReservedAtOnce = 256;
-// Voters and learners of one cell; far above what DESIGN allows.
+// Voters and learners of one cell; far above what a cell allows.
 constexpr unsigned kMaxMembers = 64;
 
 using detail::text;

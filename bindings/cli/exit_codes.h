@@ -1,4 +1,4 @@
-// lockctl's exit codes (INTERFACES 3) and what leads to them.
+// lockctl's exit codes (lockctl(1)) and what leads to them.
 #pragma once
 
 #include <stdexcept>
@@ -34,7 +34,7 @@ class Failure : public std::runtime_error {
   Failure(int exit, const std::string& code, const std::string& message)
       : std::runtime_error(message), exit_(exit), code_(code) {}
   int exit() const noexcept { return exit_; }
-  const std::string& code() const noexcept { return code_; }  // as in INTERFACES 4
+  const std::string& code() const noexcept { return code_; }  // as in lockcore/base/error.h
 
  private:
   int exit_;

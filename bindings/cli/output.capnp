@@ -1,6 +1,6 @@
 @0xc1a7e05f9b3d4826;
 # What `lockctl -o json` prints, one object a line, by capnp-json: 64-bit integers become strings,
-# smaller ones and floats numbers (INTERFACES 3). Never sent or stored: fields may move freely.
+# smaller ones and floats numbers (lockctl(1)). Never sent or stored: fields may move freely.
 
 using Cxx = import "/capnp/c++.capnp";
 $Cxx.namespace("holdfast::cli::json");

@@ -1,4 +1,4 @@
-// /metrics: what this node knows and has counted, for Prometheus (INTERFACES 8). All of it is read
+// /metrics: what this node knows and has counted, for Prometheus (holdfastd(8)). All of it is read
 // from plain counters when somebody asks.
 #pragma once
 

@@ -1,4 +1,4 @@
-// Error: the one list of error codes, shared by RPC, C++, Python and JSON (INTERFACES 4).
+// Error: the one list of error codes, shared by RPC, C++, Python and JSON.
 #pragma once
 
 #include <cstdint>
@@ -27,7 +27,7 @@ enum class ErrorCode : uint16_t {
   kPermissionDenied = 14,
   kUnauthenticated = 15,
   kUnsupported = 16,
-  kUnknownClient = 17,  // never shown: the library maps it (DESIGN 7a); JSON says "unavailable"
+  kUnknownClient = 17,  // never shown: the library maps it (G7); JSON says "unavailable"
 };
 
 // An expected outcome that is not success. Plain data, part of the replicated answers: the same

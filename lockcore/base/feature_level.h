@@ -1,5 +1,5 @@
 // Feature levels: what a build knows of the replicated log, so that builds may differ while a cell
-// is upgraded node by node (DESIGN 7).
+// is upgraded node by node (M2).
 //
 //   level  came with it
 //   1      every command through SetPolicy

@@ -36,7 +36,7 @@ constexpr AgentId kNoAgent{UINT64_MAX};
 // caller (locks/deadlock.h).
 constexpr AgentId kScriptAgent{UINT64_MAX - 1};
 
-// A fencing token is the revision of its grant (DESIGN 2.2).
+// A fencing token is the revision of its grant (G2).
 using Token = Revision;
 
 }  // namespace holdfast::base

@@ -1,4 +1,4 @@
-// Every limit of the system, in one place, with the relations between them (DESIGN 2.10).
+// Every limit of the system, in one place, with the relations between them (G10).
 #pragma once
 
 #include <cstddef>
@@ -6,7 +6,7 @@
 
 namespace holdfast::base {
 
-// Names, values, requests (INTERFACES 2).
+// Names, values, requests.
 constexpr size_t kMaxNameBytes = 512;
 constexpr size_t kMaxValueBytes = 64 * 1024;
 constexpr size_t kMaxMessageBytes = 1024 * 1024;
@@ -23,7 +23,7 @@ constexpr uint64_t kMaxQuickSearchSteps = 50'000;
 constexpr uint64_t kMaxReductionSteps = 1'000'000;
 constexpr size_t kMaxListedRows = 1'000;  // rows of one page of a list request
 
-// Keys (INTERFACES 2).
+// Keys.
 constexpr size_t kMaxTxnOps = 128;                 // compares and both branches together
 constexpr size_t kMaxTxnBytes = 512 * 1024;        // keys, values and operands of a transaction
 constexpr size_t kMaxTxnAnswerBytes = 512 * 1024;  // keys and values that it reads
@@ -52,10 +52,10 @@ constexpr size_t kMaxExpirationsPerCommand = 5'000;
 // in one batch, besides the first of each lock that a command frees.
 constexpr size_t kMaxEndsPerBatch = 1'024;
 constexpr size_t kEndsShareOfLease = 128;
-// ε: by how much the rate of any clock may be off (DESIGN 2.3), in parts per thousand.
+// ε: by how much the rate of any clock may be off (G3), in parts per thousand.
 constexpr int64_t kDriftPerMille = 10;
 
-// Exactly once (DESIGN 7a).
+// Exactly once (G7).
 constexpr size_t kMaxAnswersPerClient = 1024;
 constexpr size_t kMaxAckRangesPerClient = 1024;
 constexpr uint64_t kClientTtlMs = 3600ull * 1000;
@@ -84,7 +84,7 @@ constexpr size_t kMaxPendingReads = 65'536;     // renewals and reads that wait 
 constexpr size_t kMaxUnrecordedEvents = 400'000;
 constexpr size_t kMaxUnrecordedEventBytes = 64 * 1024 * 1024;
 
-// Trimming (DESIGN 8). Rows behind the recorded slot are kept within both of these, so that a node
+// Trimming (S3). Rows behind the recorded slot are kept within both of these, so that a node
 // that was away for a moment catches up from the log.
 constexpr uint64_t kDefaultLogSlots = 100'000;
 constexpr uint64_t kDefaultLogBytes = 64 * 1024 * 1024;
@@ -119,7 +119,7 @@ constexpr size_t kMaxAddressBytes = 300;
 // hears of what is chosen at the heartbeats, so a few hundred slots late.
 constexpr uint64_t kMaxPromotionLag = 1000;
 
-// History (INTERFACES 2).
+// History (S7).
 constexpr uint64_t kMaxHistoryEvents = 1'000'000;
 constexpr uint64_t kMaxHistoryBytes = 1024ull * 1024 * 1024;  // of names, notes and values
 constexpr uint64_t kMaxHistoryAgeMs = 7ull * 24 * 3600 * 1000;
@@ -130,7 +130,7 @@ constexpr size_t kEventRingBytes = 16 * 1024 * 1024;
 // Policies: drains and quotas together.
 constexpr size_t kMaxPolicies = 256;
 
-// Checkpoints of leases (DESIGN 6).
+// Checkpoints of leases (L5).
 constexpr uint64_t kMinCheckpointTtlMs = 60'000;  // of shorter ones none are made
 constexpr uint64_t kMaxCheckpointStepMs = 60'000;
 constexpr uint64_t kCheckpointStepsPerTtl = 4;

@@ -1,4 +1,4 @@
-// The rows of state.db: what locks/ hands to store/, and gets back at start (DESIGN 8).
+// The rows of state.db: what locks/ hands to store/, and gets back at start (S6).
 #pragma once
 
 #include <array>
@@ -144,7 +144,7 @@ struct WaiterRow {
   uint64_t since_wall_ms = 0;
   uint64_t since_cell_ms = 0;
   ClientId client;
-  // This operation's record is pending (DESIGN 7a). The rows of one operation are one request for
+  // This operation's record is pending (G7). The rows of one operation are one request for
   // several locks, in the order in which it named them.
   uint64_t number = 0;
   std::string reason;

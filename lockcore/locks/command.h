@@ -20,7 +20,7 @@
 
 namespace holdfast::locks {
 
-// Which operation of which client this is (DESIGN 7a, after RIFL). client 0: the cell itself.
+// Which operation of which client this is (G7, after RIFL). client 0: the cell itself.
 struct OpId {
   base::ClientId client;
   uint64_t number = 0;             // from 1, never reused by this client
@@ -156,7 +156,7 @@ struct Txn {
   std::vector<TxnOp> orelse;
 };
 // Remembers how much is left of leases that go unrenewed, so that leaders that come and go don't
-// keep them for ever (DESIGN 6). Does nothing in another ballot than `decided` (P13).
+// keep them for ever (L5). Does nothing in another ballot than `decided` (P13).
 struct CheckpointLeases {
   struct Remainder {
     base::LeaseId lease;
@@ -244,7 +244,7 @@ struct Answer : std::variant<ClientRegistered, LeaseOpened, Granted, Done, WaitC
 };
 
 // The schema version written into every batch; a node that meets a newer one, or a command that it
-// doesn't know, must stop (DESIGN 7).
+// doesn't know, must stop (M2).
 constexpr uint16_t kBatchVersion = 1;
 
 // The only command of a batch that has just one, if it is a Reconfigure; else null.

@@ -411,7 +411,7 @@ Body get_body(wire::Command::Reader in) {
     case wire::Command::SET_POLICY: return get_policy(in.getSetPolicy());
     case wire::Command::ADOPT_LEASE: return get_adopt(in.getAdoptLease());
   }
-  // DESIGN 7: a node stops at a command that it doesn't know. To skip it would be to diverge.
+  // M2: a node stops at a command that it doesn't know. To skip it would be to diverge.
   throw NotOfThisVersion{"command kind " + std::to_string(static_cast<uint16_t>(in.which())) +
                          " is not known to this version"};
 }

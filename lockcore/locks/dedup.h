@@ -1,4 +1,4 @@
-// Exactly once (DESIGN 7a): what each client asked, and what it was answered.
+// Exactly once (G7): what each client asked, and what it was answered.
 //
 // After RIFL (Lee et al., SOSP'15). Every operation has a number of its client's. Its record is
 // kept until the client says that it has the answer; from then on the number is settled: any copy

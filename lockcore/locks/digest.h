@@ -1,4 +1,4 @@
-// Digests of events and of the whole state: equal on all nodes at equal slots (DESIGN 7).
+// Digests of events and of the whole state: equal on all nodes at equal slots (M1).
 #pragma once
 
 #include <cstdint>

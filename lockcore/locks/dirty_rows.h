@@ -1,5 +1,5 @@
 // Which rows changed since they were last taken for state.db, so that a row that came and went in
-// between costs nothing (DESIGN 8).
+// between costs nothing (S6).
 #pragma once
 
 #include <cstddef>

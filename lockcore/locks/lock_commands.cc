@@ -133,7 +133,7 @@ std::optional<Answer> LockTable::State::take_up(Lease& lease, const OpId& op, co
     if (hold->partner != nullptr) return already_claimed(*hold);  // it waits for another mode
     claims.set_holder(*hold, body.holder, body.agent);
     // With a new token: whoever had the lease before, and may not know yet that it hasn't, is
-    // refused where the new one was seen (DESIGN 2.2).
+    // refused where the new one was seen (G2).
     if (HF_MUTANT(taken_up_with_old_token)) return Granted{{hold->id}};
     const base::Token token = upgrade(*hold, hold->mode, op.number, "adopted", 0);
     if (!body.value.empty()) proclaim(*hold, body.value);
@@ -437,7 +437,7 @@ std::optional<Answer> LockTable::State::queue_conversion(Claim& hold, const OpId
   return std::nullopt;
 }
 
-// Keeps its token: all that it fenced stays fenced (DESIGN 1).
+// Keeps its token: all that it fenced stays fenced (G2).
 base::Token LockTable::State::downgrade(Claim& hold, base::Mode mode) {
   if (mode == hold.mode) return hold.id;
   const base::Revision revision = advance();

@@ -2,7 +2,7 @@
 // locks see lock_commands.cc.
 //
 // Every command takes effect as a whole: first what it ends, then, through serve_touched(), what
-// that lets others have. So a release and the grant that follows from it are one slot (DESIGN 7).
+// that lets others have. So a release and the grant that follows from it are one slot (M3).
 #include "lockcore/locks/lock_table.h"
 
 #include <algorithm>

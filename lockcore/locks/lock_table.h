@@ -1,7 +1,7 @@
 // LockTable: the replicated state machine: clients, leases, locks, holds, queues, events.
 //
 // Contract. apply() is a pure function of the state and the batch: same result on every node and
-// at every replay (DESIGN 7). It knows no time but the batch's, no randomness, no I/O. Lease
+// at every replay (M1). It knows no time but the batch's, no randomness, no I/O. Lease
 // deadlines are not here: they are the active leader's (node/lease_clock.h). All queries are const
 // and see the state as of the last applied slot. Not thread-safe.
 #pragma once
@@ -106,7 +106,7 @@ struct LeaseInfo {
   uint64_t hold_count = 0;            // of all: the list may be cut
 };
 
-// How an operation stands (DESIGN 7a).
+// How an operation stands (G7).
 enum class OpState : uint8_t {
   kUnknownClient,  // the client was never registered, or is gone: refuse
   kNew,            // not seen: propose it

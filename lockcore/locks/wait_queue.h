@@ -1,6 +1,6 @@
 // One lock: who holds it, who waits for it, and who is next.
 //
-// Fairness (DESIGN 2.6): a request is granted when it conflicts with no holder and with nobody who
+// Fairness (G6): a request is granted when it conflicts with no holder and with nobody who
 // waits ahead of it. So nobody is overtaken by a conflicting later request, neighbouring compatible
 // waiters go together, and a shared request behind a waiting exclusive one waits as well.
 //  - A conversion waits ahead of all others: its holder has been served already.

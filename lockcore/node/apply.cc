@@ -61,7 +61,7 @@ void Node::State::apply_entry(const base::Entry& entry, Instant now, Effects& fx
     std::string why;
     batch = locks::decode_batch(*entry.value, why, options.paxos.level);
     if (!batch) {
-      // DESIGN 7: a command that this version doesn't know stops the node. Skipping it would make
+      // M2: a command that this version doesn't know stops the node. Skipping it would make
       // this state differ from everybody else's for ever.
       halted = true;
       fx.paxos.fatal = "slot " + std::to_string(entry.slot.value) + " can't be applied: " + why +
@@ -172,7 +172,7 @@ void Node::State::finish_checkpoints(const locks::Batch& batch) {
   }
 }
 
-// A slot is recorded only after this node's own log holds it durably (DESIGN 8): else a crash could
+// A slot is recorded only after this node's own log holds it durably (S1): else a crash could
 // leave a record of slots that the log has never heard of.
 // A barrier doesn't wait for the record before it: that may stand behind a long look at state.db,
 // and nothing is applied meanwhile.

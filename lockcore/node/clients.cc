@@ -56,7 +56,7 @@ void Node::on_disconnected(uint64_t via, Instant now, Effects&) {
 }
 
 void Node::State::take_renewal(ClientRef ref, RenewRequest request, Instant now, Effects& fx) {
-  // The deadline moves at once, for by DESIGN 6 a renewal that has arrived holds back the expiry of
+  // The deadline moves at once, for by L3 a renewal that has arrived holds back the expiry of
   // its lease; it is told only when a confirm round has shown that this node still leads. If the
   // round fails, the node steps down and its deadlines mean nothing any more.
   for (const base::LeaseId lease : request.leases) {
@@ -149,7 +149,7 @@ bool Node::State::wait_for_confirm(decltype(ConfirmWait::call) call) {
   return true;
 }
 
-// DESIGN 7a: first the record of the operation, then refusals, then the log.
+// G7: first the record of the operation, then refusals, then the log.
 void Node::State::take_command(ClientRef ref, locks::Command command, Effects& fx) {
   if (std::holds_alternative<locks::RegisterClient>(command.body)) {
     // It has no client yet, hence no number: a random one leads its answer back to this call.
@@ -243,10 +243,10 @@ void Node::State::answer_reads(Effects& fx) {
 }
 
 // Yes only if, at this moment, the node leads in the ballot in which the renewal arrived (else
-// step_down would have taken it away) and neither Expire nor Close of the lease is proposed (DESIGN
-// 6). A lease whose end is proposed is decided when that is applied. The others need not be looked
-// at again: until arrival + TTL nobody decides to expire them, and a close that comes later might
-// as well overtake an answer that is under way.
+// step_down would have taken it away) and neither Expire nor Close of the lease is proposed
+// (L3). A lease whose end is proposed is decided when that is applied. The others need not be
+// looked at again: until arrival + TTL nobody decides to expire them, and a close that comes later
+// might as well overtake an answer that is under way.
 void Node::State::answer_renewal(RenewCall call, Effects& fx) {
   const auto decide = [this, &call](uint32_t i) {
     const base::LeaseId lease = call.request.leases[i];
@@ -280,7 +280,7 @@ void Node::State::answer_renewal(RenewCall call, Effects& fx) {
       RenewReply{call.ref, std::move(call.answers), std::move(counts), std::nullopt});
 }
 
-// DESIGN 6: a lease that counts as checkpointed would end too early under a next leader. Its
+// L5: a lease that counts as checkpointed would end too early under a next leader. Its
 // renewal is answered when the checkpoint's end is applied; this sees to it that the end is on its
 // way.
 bool Node::State::must_end_checkpoint(base::LeaseId lease) {

@@ -1,4 +1,4 @@
-// All that a Node wants done, gathered over one turn of its driver's loop (DESIGN 4).
+// All that a Node wants done, gathered over one turn of its driver's loop (N1).
 #pragma once
 
 #include <cstdint>

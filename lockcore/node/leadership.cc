@@ -50,7 +50,7 @@ void Node::State::become_active(Instant now, Effects& fx) {
   active_ballot = led;
   active_since = now;
   active_cell_ms = table.meta().cell_time_ms;
-  // DESIGN 6: every lease has its full TTL from this moment, or what is left of it by a checkpoint.
+  // L1: every lease has its full TTL from this moment, or what is left of it by a checkpoint.
   // Whatever renewal an older leader acknowledged had arrived before a quorum promised this ballot,
   // and so before now; and if it met a checkpoint, the end of that is applied.
   clock.clear();
@@ -141,7 +141,7 @@ void Node::State::expire(Instant now) {
   batcher.add(locks::Command{{}, locks::ExpireLeases{active_ballot, std::move(due)}});
 }
 
-// DESIGN 6: what is left of leases that go unrenewed for long is kept, so that leaders that come
+// L5: what is left of leases that go unrenewed for long is kept, so that leaders that come
 // and go don't keep the leases of dead clients for ever. P13 makes it harmless under another
 // leader.
 void Node::State::checkpoint(Instant now) {

@@ -1,4 +1,4 @@
-// LeaseClock: when each lease ends, by the active leader's own clock (DESIGN 6).
+// LeaseClock: when each lease ends, by the active leader's own clock (L1).
 //
 // Deadlines live in memory only. A new leader starts over with every lease's full TTL, which is
 // safe: whatever an older leader acknowledged was confirmed by a quorum before that quorum promised
@@ -23,7 +23,7 @@
 
 namespace holdfast::node {
 
-// Leases that go unrenewed for long are to be checkpointed (DESIGN 6), again and again. That is
+// Leases that go unrenewed for long are to be checkpointed (L5), again and again. That is
 // kept in buckets in the same way.
 class LeaseClock {
  public:

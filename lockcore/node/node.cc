@@ -38,7 +38,7 @@ paxos::Options with_revision(paxos::Options options, const base::MetaRow& record
 Node::State::State(Options opts, base::RecoveredLog log, locks::LockTable recovered_table,
                    Instant now)
     : options(std::move(opts)),
-      // Everything that state.db records was chosen; the log above it is only accepted (DESIGN 8).
+      // Everything that state.db records was chosen; the log above it is only accepted (S2).
       replica(with_revision(options.paxos, recovered_table.meta()),
               with_known_chosen(std::move(log), recovered_table), recovered_table.meta().applied,
               now, recovered_table.config()),

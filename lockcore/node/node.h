@@ -1,4 +1,4 @@
-// Node: Replica + LockTable + lease clock + batching. Events in, effects out (DESIGN 4).
+// Node: Replica + LockTable + lease clock + batching. Events in, effects out (N1).
 //
 // The driver (the daemon's, or the simulator's) calls on_<event> for all that happened in one turn
 // of its loop, then finish_turn(), then carries out the effects. `now` is rpc::boottime_now(), read
@@ -30,7 +30,7 @@ struct Options {
   // What one turn applies, counted in answers or in changes of the state. Much may be chosen
   // at once; heartbeats and their answers, too, wait for the turn to end.
   size_t effects_per_turn = 4'000;
-  // Of which leases remainders are kept through the log, and how often (DESIGN 6).
+  // Of which leases remainders are kept through the log, and how often (L5).
   base::Duration checkpoint_min_ttl = base::Duration::from_ms(base::kMinCheckpointTtlMs);
   base::Duration checkpoint_longest_step = base::Duration::from_ms(base::kMaxCheckpointStepMs);
 };
@@ -83,7 +83,7 @@ class Node {
   // An operator's request: one AdminReply. A change of the membership is answered when it is
   // applied, a transfer when the next leader is heard.
   void on_admin(ClientRef ref, AdminRequest request, base::Instant now, Effects& fx);
-  // Nobody waits for this call any more. Ends the notification, never the operation (DESIGN 7a).
+  // Nobody waits for this call any more. Ends the notification, never the operation (G7).
   void on_dropped(ClientRef ref);
 
   // A living cell has made this empty node a learner (paxos::Options::join).

@@ -158,10 +158,10 @@ struct Node::State {
   };
   std::vector<HeldClose> held_closes;
   // Leases with a Close or an Expire queued or proposed, and how many: a renewal isn't answered
-  // until that is applied (DESIGN 6).
+  // until that is applied (L5).
   std::unordered_map<base::LeaseId, uint32_t> ending;
   // Leases with a CheckpointLeases queued or proposed, which may be one that ends a checkpoint.
-  // They count as checkpointed (DESIGN 6).
+  // They count as checkpointed (L5).
   struct CheckpointsUnderWay {
     uint32_t count = 0;
     bool ends = false;  // the last one of them ends the checkpoint

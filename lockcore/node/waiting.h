@@ -1,7 +1,7 @@
 // Waiting: which calls of this node's clients wait, and for what.
 //
 // Two kinds. A mutation waits for its operation to be applied, found by (client, number); several
-// calls may wait for one operation, since retries attach (DESIGN 7a). A renewal, a read or a lookup
+// calls may wait for one operation, since retries attach (G7). A renewal, a read or a lookup
 // waits for a confirm round that began after it arrived (P8).
 #pragma once
 
@@ -52,7 +52,7 @@ struct ReadCall {
   base::Slot chosen;  // was known chosen when it came: has to be applied
 };
 // A mutation whose fate may be recorded already: the record is looked up after a confirm round,
-// before anything is refused (DESIGN 7a).
+// before anything is refused (G7).
 struct LookupCall {
   ClientRef ref = 0;
   locks::Command command;

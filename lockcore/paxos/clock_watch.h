@@ -1,4 +1,4 @@
-// Clocks that run too fast or too slow: leases are safe while rates are within 1±ε (DESIGN 6).
+// Clocks that run too fast or too slow: leases are safe while rates are within 1±ε (L2, L6).
 //
 // Every node asks every other one now and then what its clock shows, and remembers between which
 // two moments of its own the answer was read. Two such readings bound how fast the other clock

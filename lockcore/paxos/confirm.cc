@@ -66,7 +66,7 @@ void send_heartbeat(ReplicaState& s, const Peer& peer, Effects& fx) {
 void on_echo(ReplicaState& s, const Peer& from, base::Confirm echoed, base::Instant now) {
   HF_ASSERT(s.role == Role::kLeader);
   if (echoed > s.lead.sent) return;  // never sent
-  // A leader whose disk stalls doesn't confirm (DESIGN 6): a lease that it kept alive meanwhile
+  // A leader whose disk stalls doesn't confirm (L4): a lease that it kept alive meanwhile
   // could not be released, nor its lock granted.
   if (s.disk_stalled(now)) return;
   const std::optional<size_t> voter = s.electorate.index_of(from.id);

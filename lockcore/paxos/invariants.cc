@@ -9,7 +9,7 @@ namespace holdfast::paxos::invariants {
 namespace {
 
 void check_learner(const ReplicaState& s) {
-  // DESIGN 8: what is trimmed is recorded; a snapshot is, once it is installed.
+  // S3: what is trimmed is recorded; a snapshot is, once it is installed.
   HF_ASSERT(s.first_retained <= s.recorded.next() || s.snapshot.install || s.mends() ||
             HF_MUTANT(votes_without_record));
   HF_ASSERT(s.trim.counted_upto <= std::min(s.applied, s.durable_upto));

@@ -20,7 +20,7 @@ std::optional<Refusal> on_hello(ReplicaState& s, const Hello& peer, Effects& fx)
 // Of this node.
 std::string removed_text(const ReplicaState& s);
 // The cell uses a feature level that this build doesn't know: it must end before it meets a command
-// of that level (DESIGN 7).
+// of that level (M2).
 bool is_too_old(const ReplicaState& s);
 std::string too_old_text(const ReplicaState& s, base::FeatureLevel needed);
 void on_refused(ReplicaState& s, base::NodeId by, const Refusal& refusal, base::Instant now,

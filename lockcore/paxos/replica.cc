@@ -417,7 +417,7 @@ void Replica::set_progress(base::Slot applied, base::Slot recorded) {
   HF_ASSERT(applied >= s.applied);
   HF_ASSERT(applied <= s.handed_upto);
   HF_ASSERT(recorded >= s.recorded);
-  HF_ASSERT(recorded <= std::min(applied, s.durable_upto));  // DESIGN 8
+  HF_ASSERT(recorded <= std::min(applied, s.durable_upto));  // S1
   s.applied = applied;
   s.recorded = recorded;
   // Only what is durable may leave memory: whoever asks for it later gets it from log.db.

@@ -1,4 +1,4 @@
-// Replica: one node's part in Multi-Paxos. Events in, effects out (DESIGN 4, 5).
+// Replica: one node's part in Multi-Paxos. Events in, effects out (N1).
 //
 // Contract between the replica and whoever drives it:
 //  1. Every on_<event> appends to Effects; finish_turn() after the events of one turn gathers what

@@ -67,7 +67,7 @@ ReplicaState::ReplicaState(Options given, base::RecoveredLog recovered, base::Sl
   saw_round(promised);
   std::erase_if(recovered.entries, [&](const auto& entry) { return entry.slot <= applied_slot; });
   for (const base::Entry& entry : recovered.entries) saw_round(entry.ballot);
-  // Rows above the applied slot are accepted values only: chosen when somebody says so (DESIGN 8).
+  // Rows above the applied slot are accepted values only: chosen when somebody says so (S2).
   mending::begin(*this, recovered);
   if (HF_MUTANT(recovered_counts_as_chosen)) {
     while (Row* row = log.find(chosen_upto.next())) {
@@ -172,7 +172,7 @@ void ReplicaState::saw_round(const base::Ballot& seen) {
 
 void ReplicaState::advance_durable() {
   // Only over chosen slots: a row that is durable but not chosen may still be replaced by another
-  // value, and state.db must not run ahead of that (DESIGN 8).
+  // value, and state.db must not run ahead of that (S1).
   while (durable_upto < chosen_upto) {
     const Row* row = log.find(durable_upto.next());
     HF_ASSERT(row != nullptr);

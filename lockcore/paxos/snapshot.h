@@ -1,5 +1,5 @@
 // Snapshots: how a node gets on that is behind the first retained slot of all who could help it
-// (P6, DESIGN 8), and what it is given.
+// (P6, S4), and what it is given.
 //
 // The follower asks for part after part of the source's state.db; what it has stored lets it ask
 // for more. When all of it is stored and checked, one write to log.db names it the current state

@@ -1,4 +1,4 @@
-// Trimming: which rows of the log go (DESIGN 8).
+// Trimming: which rows of the log go (S3).
 //
 // Rows go only when state.db durably holds what they did. Those within the limits of the settings
 // stay; kLogForFollowers times as much stays while a live follower, or one that is sent a snapshot,

@@ -1,5 +1,5 @@
 // The history as it is written: tables `event` and `event_owner` of state.db, bounded by count,
-// bytes and age (DESIGN 8). Used by StateDb, in its transactions.
+// bytes and age (S7). Used by StateDb, in its transactions.
 #pragma once
 
 #include <cstdint>

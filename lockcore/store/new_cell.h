@@ -1,5 +1,5 @@
 // Making a new cell of what an old one left: a backup, or the record of a node whose majority is
-// lost (DESIGN 8). What the old cell granted ends, and no token of it comes again.
+// lost (S5). What the old cell granted ends, and no token of it comes again.
 #pragma once
 
 #include <cstdint>

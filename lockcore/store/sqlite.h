@@ -1,4 +1,4 @@
-// SQLite, wrapped: one connection with the settings that DESIGN 8 asks for, prepared statements,
+// SQLite, wrapped: one connection with the settings that S8 asks for, prepared statements,
 // and errors as StoreError with the file's name in them. Used by store/ only.
 #pragma once
 

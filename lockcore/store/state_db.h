@@ -1,4 +1,4 @@
-// state.db: the record of leases, locks, holds, waiters, clients, answers and events (DESIGN 8).
+// state.db: the record of leases, locks, holds, waiters, clients, answers and events (S6).
 // One connection, used by one thread. Errors as in log_db.h.
 #pragma once
 

@@ -1,7 +1,7 @@
 // Reads of state.db beside its writer: the history, and people's questions in SQL.
 //
 // A connection of its own that only reads: it never writes, never checkpoints, and each question is
-// one short transaction, so that the writer's checkpoints aren't held back (DESIGN 8). Used by one
+// one short transaction, so that the writer's checkpoints aren't held back (S8). Used by one
 // thread. What goes wrong is told to who asked, and hurts nobody else.
 #pragma once
 

@@ -1,4 +1,4 @@
-// The two threads that own the two databases, reached by queues (DESIGN 9), and a third that
+// The two threads that own the two databases, reached by queues (S8), and a third that
 // checks the record beside them.
 //
 // Results are reported by calling `wake` (thread-safe, given by the owner; the daemon's posts

@@ -46,7 +46,7 @@ struct Settings {
 std::atomic<bool> stopping{false};
 std::atomic<bool> failed{false};
 
-// DESIGN 2.4: a client counts on its lease for so long from when it sent what was answered.
+// G4: a client counts on its lease for so long from when it sent what was answered.
 constexpr int64_t certain_ns(int64_t ttl_ms) {
   return ttl_ms * 980'000;
 }

@@ -4,7 +4,7 @@
         ...
     Client(guarded.path).write(lock, mode, token, client)     # True: admitted
 
-It does what DESIGN 10 asks of a resource: it keeps the greatest token that it admitted, by lock and
+It does what G2 asks of a resource: it keeps the greatest token that it admitted, by lock and
 mode, and refuses a write if a greater one was admitted in a conflicting mode. Each write that comes
 is written down with the true time, in the order in which they came, by this one thread. The socket
 is a file, so it can be reached from every network namespace.

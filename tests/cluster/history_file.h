@@ -1,4 +1,4 @@
-// Writing a history (INTERFACES 9): JSON lines of what clients saw, timed by one true clock.
+// Writing a history (HISTORY.md): JSON lines of what clients saw, timed by one true clock.
 #pragma once
 
 #include <cstdint>

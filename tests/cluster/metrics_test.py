@@ -18,7 +18,7 @@ from watched_cell import WatchedCell
 
 IO_ERROR = 74
 
-# INTERFACES 8, with the labels that each has.
+# The metrics, with the labels that each has.
 PROMISED = {
     "is_leader": (), "has_leader": (), "leader_changes_total": (), "ballot": (), "chosen_slot": (),
     "applied_slot": (), "recorded_slot": (), "proposals_total": (), "proposal_batch_commands": (),

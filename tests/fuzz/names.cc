@@ -1,4 +1,4 @@
-// Feeds: bytes as the name of a lock. Checks: validate_name() takes exactly what INTERFACES allows,
+// Feeds: bytes as the name of a lock. Checks: validate_name() takes exactly what the manual allows,
 // by a second reading of the rules that shares no code with it; a name that is taken is granted,
 // found and listed under the very same bytes; and a refusal can be shown: it is UTF-8 itself.
 #include <string>

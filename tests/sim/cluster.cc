@@ -205,7 +205,7 @@ std::optional<std::string> Cluster::unsettled() {
   return why;
 }
 
-// DESIGN 5: any node can answer, once it has asked who leads.
+// G8: any node can answer, once it has asked who leads.
 void Cluster::ask_to_read(uint32_t index) {
   read(kOperator, index, true, [this, id = machines_[index]->id()](const CallResult& result) {
     if (result.read && !result.read->error) readable_.insert(id);

@@ -101,7 +101,7 @@ void Disk::apply(const base::LogWrite& write) {
   if (write.first_retained) trim_below(*write.first_retained);
   if (!write.state_file) return;
   state_file_ = *write.state_file;
-  // DESIGN 8: the write that names it deletes the rows at or below its slot.
+  // S4: the write that names it deletes the rows at or below its slot.
   HF_ASSERT(entries_.empty() || entries_.begin()->first > state().meta.applied);
 }
 

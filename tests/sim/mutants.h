@@ -9,7 +9,7 @@ namespace holdfast::sim {
 
 struct Mutant {
   std::string_view name;   // as in HF_MUTANT(name)
-  std::string_view rule;   // of DESIGN: P1..P13, or a section
+  std::string_view rule;   // its name in the docs: P8, G4
   uint64_t seeds;          // found by one of the seeds 1..seeds
   std::string_view story;  // what is wrong with it
 };

@@ -348,7 +348,7 @@ void Drawing::draw_rot() {
   });
 }
 
-// DESIGN 7: the nodes get a newer build one by one, some go back for a while, or try to when it is
+// M2: the nodes get a newer build one by one, some go back for a while, or try to when it is
 // too late; and the cell is to use what is new from early on, which it may only when all know it.
 void Drawing::draw_builds() {
   if (options_.level != base::kFirstLevel.value) return;

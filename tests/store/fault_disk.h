@@ -1,5 +1,5 @@
 // A disk of the tests' own, in memory, under SQLite and under the files that the store touches
-// itself (DESIGN 11). It counts operations and fails, tears or shortens the n-th; a DiskImage of it
+// itself. It counts operations and fails, tears or shortens the n-th; a DiskImage of it
 // tells what a crash or a power failure leaves.
 //
 // One thread, and one connection per database at a time: its locks always say yes.

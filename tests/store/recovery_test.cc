@@ -1,4 +1,4 @@
-// Recovery: the record and the log rows above it give back the very state that was lost (DESIGN 8).
+// Recovery: the record and the log rows above it give back the very state that was lost (S5).
 #include <doctest/doctest.h>
 
 #include "lockcore/base/random.h"

@@ -1,5 +1,5 @@
 // Directories and files that a node must not use: each refusal says what is wrong, with which file,
-// and what to do (DESIGN 8, P10, P11).
+// and what to do (S2, P10, P11).
 #include <doctest/doctest.h>
 #include <signal.h>
 #include <sqlite3.h>

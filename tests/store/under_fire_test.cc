@@ -1,4 +1,4 @@
-// SQLite under fire (DESIGN 11): whichever operation on the disk fails, is torn or comes short,
+// SQLite under fire: whichever operation on the disk fails, is torn or comes short,
 // wherever the process is killed or the power fails, a restart finds all that was acknowledged, and
 // nothing is used after an error (P11).
 //

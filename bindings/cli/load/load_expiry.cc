@@ -21,7 +21,7 @@ constexpr size_t kWaitsPerHeir = 500;
 // Opened at once: each call has to be answered within the request timeout, and with all of them at
 // once the last would wait for the whole load.
 constexpr size_t kOpenedAtOnce = 1000;
-constexpr int64_t kCertain = 98;  // percent of the TTL that a client counts on (DESIGN 2.4)
+constexpr int64_t kCertain = 98;  // percent of the TTL that a client counts on (G4)
 
 // Counts what callbacks report, and wakes who waits when the last of them has.
 class Tally {

@@ -1,4 +1,4 @@
-// What torture's contenders saw, as JSON lines for any checker of histories to read (INTERFACES 9).
+// What torture's contenders saw, as JSON lines for any checker of histories to read (HISTORY.md).
 #pragma once
 
 #include <cstdint>

@@ -6,7 +6,7 @@
 //
 // When lockctl is stopped, the times of the lease pass, and the guard ends the tree at those. In
 // both cases TERM and CONT come first, and KILL after the grace, in any case before the lease's
-// local deadline, hence before the cell gives the lock to another (DESIGN 2.4).
+// local deadline, hence before the cell gives the lock to another (G4).
 //
 // The two processes share a page of memory, and no messages queue up: a guard that was stalled, or
 // a new one, finds the newest times there. The guard runs in its own session, so that neither the

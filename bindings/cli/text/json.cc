@@ -403,7 +403,7 @@ std::string to_json(const TortureResult& result) {
 
 namespace {
 
-// Never base64 where text is text (INTERFACES 3).
+// Never base64 where text is text (lockctl(1)).
 template <class Builder>
 void set_value(Builder& out, const std::string& value) {
   if (locks::is_utf8(value)) return out.setValue(text(value));

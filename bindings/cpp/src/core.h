@@ -1,4 +1,4 @@
-// Core: the client's logic as a plain object: events in, effects out (DESIGN 10).
+// Core: the client's logic as a plain object: events in, effects out (N1).
 //
 // Contract with the driver. Call on_<event>() or one of the callers' calls with `now`, a reading of
 // rpc::boottime_now() taken before anything that the call causes is sent; then carry out the
@@ -6,7 +6,7 @@
 // a little later. A completion is reported exactly once for every non-zero ref. Not thread-safe. No
 // threads, no clock, no randomness but the seed: the simulator drives the same object.
 //
-// What it sees to: exactly-once numbers (DESIGN 7a), retries on whichever node leads, sessions and
+// What it sees to: exactly-once numbers (G7), retries on whichever node leads, sessions and
 // their local deadlines (2.4), waits that are cancelled before the caller is told "no" (2.7).
 #pragma once
 

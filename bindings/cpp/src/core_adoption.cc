@@ -3,7 +3,7 @@
 // Whoever had the lease may believe in it as long as its last renewal lets it, and learns only at
 // its next one that it is gone. So the lease is taken over first, which ends the other's renewals;
 // then the leader is asked how long the lease had left, which bounds that belief; then it is
-// renewed, as any session's; and the caller has it when that time is over (DESIGN 2.4).
+// renewed, as any session's; and the caller has it when that time is over (G4).
 #include <algorithm>
 #include <utility>
 

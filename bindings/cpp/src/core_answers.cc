@@ -264,7 +264,7 @@ void Core::on_error(Op& op, const base::Error& error, ConnectionId from, Instant
 }
 
 // A limit was reached. A refusal that didn't go through the log is final only for a first and only
-// attempt (DESIGN 7a): of two copies, one may be refused while the other is being chosen.
+// attempt (G7): of two copies, one may be refused while the other is being chosen.
 void Core::on_refused(Op& op, const base::Error& error, Instant now, Effects& fx) {
   switch (op.kind) {
     case OpKind::kAcquire:

@@ -1,4 +1,4 @@
-// How long a client may count on a lease, in exact integer arithmetic (DESIGN 2.4, 6).
+// How long a client may count on a lease, in exact integer arithmetic (G4, L2).
 #pragma once
 
 #include "lockcore/base/limits.h"

@@ -30,7 +30,7 @@ Failure to_failure(const base::Error& error) {
     case ErrorCode::kPermissionDenied: code = Code::permission_denied; break;
     case ErrorCode::kUnauthenticated: code = Code::unauthenticated; break;
     case ErrorCode::kUnsupported: code = Code::unsupported; break;
-    case ErrorCode::kUnknownClient: code = Code::unavailable; break;  // DESIGN 7a: never shown
+    case ErrorCode::kUnknownClient: code = Code::unavailable; break;  // G7: never shown
   }
   return {code, error.message, error.detail};
 }

@@ -12,7 +12,7 @@
 namespace holdfast::client {
 
 enum class OpKind : uint8_t {
-  // Mutations: numbered, retried with the same number until answered (DESIGN 7a).
+  // Mutations: numbered, retried with the same number until answered (G7).
   kOpen,
   kAdopt,
   kClose,

@@ -1,7 +1,7 @@
-// Oracle: a lease that isn't renewed ends in time (DESIGN 2.5): within its TTL, or its grace after
+// Oracle: a lease that isn't renewed ends in time (G5): within its TTL, or its grace after
 // the connection that it ends with, by the clock of the node that leads. And no lease ends before,
 // whose renewal had come, be it into the socket of a process that stood still; and what is left of
-// those that go unrenewed is kept for the next leader (DESIGN 6).
+// those that go unrenewed is kept for the next leader (L5).
 //
 // A batch says when its leader sealed it. What had to be over long before is over once that batch
 // is applied, however slow disks and networks are.

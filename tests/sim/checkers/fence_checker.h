@@ -1,6 +1,6 @@
 // Oracle, and the resource that it guards: writes that carry tokens. Whatever clocks do, who admits
 // no token below one that came before in a conflicting mode never lets an older grant in after a
-// newer one (DESIGN 2.2, 10).
+// newer one (G2).
 //
 // It outlives the cells that are made of one another, and no token of an older one comes again.
 // Which grant is older it knows from the order of the chosen commands, not from tokens.

@@ -1,4 +1,4 @@
-// Oracle: what a new cell begins with that is made of what an older one left (DESIGN 8). By the
+// Oracle: what a new cell begins with that is made of what an older one left (S5). By the
 // simple model of the old one, keys without a lease, counters and rules are there, and nothing
 // else; its id is new, and so are its slots, and its revisions are above every token that any cell
 // before it granted.

@@ -1,4 +1,4 @@
-// Oracle over feature levels (DESIGN 7): the log has no command that one of its readers can't know.
+// Oracle over feature levels (M2): the log has no command that one of its readers can't know.
 #pragma once
 
 #include <map>

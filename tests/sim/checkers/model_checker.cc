@@ -274,7 +274,7 @@ locks::SimpleModel ModelChecker::model_after(base::Slot slot,
   return model;
 }
 
-// Clocks run within 1 % of true time, and a leader's goes on from what was applied (DESIGN 5).
+// Clocks run within 1 % of true time, and a leader's goes on from what was applied (L1).
 void ModelChecker::check_cell_time(uint64_t cell_time_ms) {
   const int64_t true_ms = world_.now() / 1'000'000;
   const auto cell_ms = static_cast<int64_t>(cell_time_ms);

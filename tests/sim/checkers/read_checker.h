@@ -1,5 +1,5 @@
 // Oracle: a read sees all that anybody was told, or saw in another read, before it was asked
-// (DESIGN 2.8), on whichever node.
+// (G8), on whichever node.
 #pragma once
 
 #include <algorithm>

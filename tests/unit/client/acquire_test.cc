@@ -23,7 +23,7 @@ TEST_CASE("client: a try takes no place in the queue, and a held lock is a plain
 }
 
 TEST_CASE("client: at its timeout a wait is cancelled before the caller is told no") {
-  // Why: "not acquired" means now and later (DESIGN 2.7).
+  // Why: "not acquired" means now and later (G7).
   Script s;
   SessionId session = s.open_session();
   s.acquire(2, session, 1000);

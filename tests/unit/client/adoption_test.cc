@@ -59,7 +59,7 @@ TEST_CASE("client: a wrong secret costs a process no session of its own") {
 }
 
 TEST_CASE("client: what the cell is too old for is told as unsupported, and isn't asked again") {
-  // DESIGN 7: a daemon that has no such call, or a cell whose other nodes don't know the command.
+  // M2: a daemon that has no such call, or a cell whose other nodes don't know the command.
   Script s;
   s.settle_on("a:1");
   adopt(s);

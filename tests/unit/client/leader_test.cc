@@ -49,7 +49,7 @@ TEST_CASE("client: two nodes that name each other don't keep it busy") {
 }
 
 TEST_CASE("client: what was under way when a leader died goes to the next with the same number") {
-  // Why: exactly once (DESIGN 7a): the first attempt may have been chosen.
+  // Why: exactly once (G7): the first attempt may have been chosen.
   Script s;
   SessionId session = s.open_session();
   s.acquire(2, session, std::nullopt);

@@ -81,7 +81,7 @@ TEST_CASE("library: locks exclude, tokens grow, and what goes out of scope is gi
 }
 
 TEST_CASE("library: a shared object admits its threads one at a time, each by its own turn") {
-  // Why: INTERFACES 5: ownership is the grant's; the thread that holds is told at once.
+  // Why: docs/clients.md: ownership is the grant's; the thread that holds is told at once.
   TestNode node;
   Cell cell = connect(node);
   Lock lock = cell.open_session().lock("a");
@@ -260,7 +260,7 @@ TEST_CASE("library: what an administrator takes away is lost with the next renew
 }
 
 TEST_CASE("library: with no network the loss is told at the deadline, not before, not long after") {
-  // Why: DESIGN 2.4. From then on the lock may be another's.
+  // Why: G4. From then on the lock may be another's.
   TestNode node;
   Cell cell = connect(node);
   std::atomic<int64_t> lost_at{0};

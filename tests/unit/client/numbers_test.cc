@@ -1,4 +1,4 @@
-// Exactly once, the client's half (DESIGN 7a): numbers, what was answered, unknown clients.
+// Exactly once, the client's half (G7): numbers, what was answered, unknown clients.
 #include "tests/unit/client/script.h"
 
 namespace holdfast::client {
@@ -128,7 +128,7 @@ TEST_CASE("client: a repeated acquire that meets an unknown client has an unknow
 }
 
 TEST_CASE("client: a limit that refuses a first and only attempt is final") {
-  // Why: "reaching a limit is a clear error to the one who reached it" (DESIGN 2.10).
+  // Why: "reaching a limit is a clear error to the one who reached it" (G10).
   Script s;
   SessionId session = s.open_session();
   s.acquire(2, session, std::nullopt);
@@ -137,7 +137,7 @@ TEST_CASE("client: a limit that refuses a first and only attempt is final") {
 }
 
 TEST_CASE("client: a second attempt that a limit refuses is settled before that is said") {
-  // Why: of two copies one may be refused while the other is being chosen (DESIGN 7a).
+  // Why: of two copies one may be refused while the other is being chosen (G7).
   Script s;
   SessionId session = s.open_session();
   s.acquire(3, session, std::nullopt);

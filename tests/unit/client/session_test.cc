@@ -84,7 +84,7 @@ TEST_CASE("client: all sessions can be renewed by one call before they are due")
 }
 
 TEST_CASE("client: with no network a session is in jeopardy, then lost at its local deadline") {
-  // Why: past the deadline the cell may have given the lock to another (DESIGN 2.4).
+  // Why: past the deadline the cell may have given the lock to another (G4).
   Script s;
   SessionId session = s.open_session();
   s.acquire(2, session, std::nullopt);

@@ -119,7 +119,7 @@ constexpr auto code(base::ErrorCode error) {
 
 }  // namespace
 
-// INTERFACES 7: a client opens a lease and acquires in one round trip, so nothing may have to wait
+// Pipelining: a client opens a lease and acquires in one round trip, so nothing may have to wait
 // for an id that only comes with the answer.
 TEST_CASE("client service: register, open and acquire can be sent without waiting for answers") {
   Directory directory;
@@ -171,7 +171,7 @@ TEST_CASE("client service: what follows a refused open is refused for the same r
         code(base::ErrorCode::kInvalidArgument));
 }
 
-// DESIGN 7a: an unknown client is refused, never created; and a capability speaks for one client.
+// G7: an unknown client is refused, never created; and a capability speaks for one client.
 TEST_CASE("client service: a capability speaks for its own client and lease only") {
   Directory directory;
   Cell cell(directory.path());
@@ -200,7 +200,7 @@ TEST_CASE("client service: a capability speaks for its own client and lease only
   CHECK(error_of(cell.call(acquire).getAnswer()) == code(base::ErrorCode::kInvalidArgument));
 }
 
-// DESIGN 7a: a dropped call ends only the notification, never the wait; a retry attaches to it.
+// G7: a dropped call ends only the notification, never the wait; a retry attaches to it.
 TEST_CASE("client service: a dropped acquire waits on, and a retry gets its grant") {
   Directory directory;
   Cell cell(directory.path());
@@ -255,7 +255,7 @@ TEST_CASE("client service: renewals answer for each lease in the order asked") {
   CHECK(cell.call(opened.getLease().renewRequest()).getAlive());
 }
 
-// DESIGN 2.10: nobody may keep the daemon's memory by asking for what costs the asker nothing.
+// G10: nobody may keep the daemon's memory by asking for what costs the asker nothing.
 TEST_CASE("client service: a connection keeps only so many client capabilities") {
   Directory directory;
   Cell cell(directory.path());

@@ -90,7 +90,7 @@ TEST_CASE("command: answers come back from their bytes") {
 }
 
 TEST_CASE("command: what a later version wrote is refused by name, never skipped") {
-  // DESIGN 7: to skip an unknown command would be to diverge from those who know it.
+  // M2: to skip an unknown command would be to diverge from those who know it.
   CHECK(refusal_of([](auto batch) { batch.setVersion(2); }).find("batch version 2") !=
         std::string::npos);
   const std::string why = refusal_of([](auto batch) {

@@ -1,4 +1,4 @@
-// DESIGN 7a: a retry has the first attempt's effect and answer, a late copy does nothing.
+// G7: a retry has the first attempt's effect and answer, a late copy does nothing.
 #include "lockcore/locks/dedup.h"
 #include "tests/unit/locks/table_fixture.h"
 

@@ -1,4 +1,4 @@
-// Limits (DESIGN 2.10): each is a clear error to whoever reaches it, without any other effect, and
+// Limits (G10): each is a clear error to whoever reaches it, without any other effect, and
 // giving something back is always the way out.
 #include "tests/unit/locks/table_fixture.h"
 

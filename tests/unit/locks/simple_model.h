@@ -73,7 +73,7 @@ class SimpleModel : public ModelText, public ModelClaims {
 
   uint64_t revision() const { return revision_; }
 
-  // What is left of it to a new cell (DESIGN 8): what hangs on no lease, and on no client.
+  // What is left of it to a new cell (S5): what hangs on no lease, and on no client.
   SimpleModel heir(uint64_t revision) const {
     SimpleModel heir;
     heir.revision_ = revision;

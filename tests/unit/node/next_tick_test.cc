@@ -26,7 +26,7 @@ TEST_CASE("node: a lease that is due makes no busy loop while its confirm round 
 
 TEST_CASE("node: what can't be recorded yet makes no busy loop") {
   // A follower whose disk stalls applies what the others made durable, and may record none of it
-  // before its own log has it (DESIGN 8).
+  // before its own log has it (S1).
   Bench bench(3);
   const uint32_t leader = bench.elect();
   const uint32_t slow = leader == 0 ? 1 : 0;

@@ -165,7 +165,7 @@ TEST_CASE("node: a follower that no leader answers says so, and who leads answer
 }
 
 TEST_CASE("node: a leader that was stopped reads the renewals in its sockets before it expires") {
-  // DESIGN 6. The renewal arrived while the process was stopped; the process finds the lease due
+  // L4. The renewal arrived while the process was stopped; the process finds the lease due
   // and the renewal unread at the same moment.
   Bench bench(3);
   const uint32_t leader = bench.elect();
@@ -276,7 +276,7 @@ TEST_CASE("node: of many leases renewed at once, only those whose end is propose
 }
 
 TEST_CASE("node: renewals that wait for a close are bounded like all that waits") {
-  // DESIGN 2.10. Confirm rounds go through and take renewals out of one queue; commits don't, and
+  // G10. Confirm rounds go through and take renewals out of one queue; commits don't, and
   // the other queue would grow as long as the followers' disks stall.
   Bench bench(3);
   const uint32_t leader = bench.elect();
@@ -296,7 +296,7 @@ TEST_CASE("node: renewals that wait for a close are bounded like all that waits"
 }
 
 TEST_CASE("node: renewals that wait are bounded by the leases that they name") {
-  // DESIGN 2.10: few calls may name very many leases.
+  // G10: few calls may name very many leases.
   Bench bench(3);
   const uint32_t leader = bench.elect();
   const std::vector<LeaseId> many(base::kMaxRenewalsPerCall, LeaseId{1});
@@ -314,7 +314,7 @@ TEST_CASE("node: renewals that wait are bounded by the leases that they name") {
 }
 
 TEST_CASE("node: a retry attaches to the operation under way, and both calls are answered") {
-  // DESIGN 7a: a retry, on whichever node, has the first attempt's effect and answer.
+  // G7: a retry, on whichever node, has the first attempt's effect and answer.
   Bench bench(3);
   const uint32_t leader = bench.elect();
   const auto client = bench.register_client(leader);
@@ -373,7 +373,7 @@ TEST_CASE("node: what is out of range is refused before it reaches the log") {
 }
 
 TEST_CASE("node: what a member doesn't know stays out of the log, and who that is is said") {
-  // DESIGN 7. A node can't go on past a command that it doesn't know.
+  // M2. A node can't go on past a command that it doesn't know.
   Bench bench(3, {{2}, {2}, {1}});
   const uint32_t leader = bench.elect();
   CHECK(bench.node(leader).replica().config().level == base::kFirstLevel);
@@ -450,7 +450,7 @@ TEST_CASE("node: a barrier is known by itself, whatever the state says of who le
 }
 
 TEST_CASE("node: a slot is recorded only after this node's own log holds it durably") {
-  // DESIGN 8. Node 0 stops writing while the others choose; it hears of the choice and applies it,
+  // S1. Node 0 stops writing while the others choose; it hears of the choice and applies it,
   // but must not record it. (Bench::carry_out checks every record.)
   Bench bench(3);
   uint32_t leader = bench.elect();

@@ -129,7 +129,7 @@ TEST_CASE("paxos: an accept sent twice is written once, and answered both times"
 }
 
 TEST_CASE("paxos: a leader sends accepts before its own write ends, and votes when it ends") {
-  // DESIGN 4: replication overlaps with the leader's fsync, but a vote is a durable row (P2).
+  // P12: replication overlaps with the leader's fsync, but a vote is a durable row (P2).
   Cell cell(3);
   cell.elect(1);
   const Slot slot = cell.propose(1, "x");
@@ -143,7 +143,7 @@ TEST_CASE("paxos: a leader sends accepts before its own write ends, and votes wh
 }
 
 TEST_CASE("paxos: durable_upto follows this node's own disk, not the quorum's") {
-  // DESIGN 8: state.db may not run ahead of this node's own log, or a restart would lack rows.
+  // S1: state.db may not run ahead of this node's own log, or a restart would lack rows.
   Cell cell(3);
   cell.elect(1);
   const Slot slot = cell.propose(1, "x");
@@ -159,7 +159,7 @@ TEST_CASE("paxos: durable_upto follows this node's own disk, not the quorum's") 
 }
 
 TEST_CASE("paxos: while its disk stalls, a follower keeps a bounded number of answers back") {
-  // DESIGN 2.10. The others go on without it, and the leader sends it all they choose.
+  // G10. The others go on without it, and the leader sends it all they choose.
   Cell cell(3);
   const Ballot ballot{4, NodeId{1}};
   const Accept accept{ballot, {entry(1, ballot, "x")}, Slot{}, Confirm{1}};

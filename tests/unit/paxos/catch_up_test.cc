@@ -219,7 +219,7 @@ TEST_CASE("paxos: who is given a snapshot older than what he knows goes on with 
 }
 
 TEST_CASE("paxos: accepts far above what is applied count as lost") {
-  // DESIGN 2.10: memory is bounded whatever arrives.
+  // G10: memory is bounded whatever arrives.
   Cell cell(3);
   const Ballot ballot{3, NodeId{1}};
   cell.say(

@@ -68,7 +68,7 @@ TEST_CASE("paxos: a follower doesn't take an entry of an older ballot for the ch
 }
 
 TEST_CASE("paxos: an accepted row above the applied slot is not applied at start") {
-  // DESIGN 8: it is only an accepted value.
+  // S2: it is only an accepted value.
   Cell cell(3);
   const Ballot old{1, NodeId{2}};
   cell.say(2, 3, Accept{old, {entry(1, old, "x")}, Slot{}, Confirm{1}});

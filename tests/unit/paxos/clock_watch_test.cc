@@ -1,4 +1,4 @@
-// DESIGN 6: leases are safe while clock rates keep within ε. A node whose clock doesn't is noticed,
+// L6: leases are safe while clock rates keep within ε. A node whose clock doesn't is noticed,
 // and doesn't lead.
 #include <doctest/doctest.h>
 

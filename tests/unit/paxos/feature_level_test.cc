@@ -1,4 +1,4 @@
-// DESIGN 7: builds that know different feature levels in one cell.
+// M2: builds that know different feature levels in one cell.
 #include <doctest/doctest.h>
 
 #include "tests/unit/paxos/cell.h"

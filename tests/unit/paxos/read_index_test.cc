@@ -1,4 +1,4 @@
-// DESIGN 2.8: a node that doesn't lead reads linearizably by asking the leader through where.
+// G8: a node that doesn't lead reads linearizably by asking the leader through where.
 #include <doctest/doctest.h>
 
 #include "tests/unit/paxos/cell.h"

@@ -81,7 +81,7 @@ TEST_CASE("stream: a dropped read loses nothing, and the next one gets the bytes
   CHECK(read_text(*stream, loop, 4, 8) == "kept");
 }
 
-// DESIGN 9: one system call for all that a turn writes.
+// Speed: one system call for all that a turn writes.
 TEST_CASE("stream: what is written in one turn arrives in one piece") {
   EventLoop loop;
   int fds[2];

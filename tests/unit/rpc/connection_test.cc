@@ -479,7 +479,7 @@ TEST_CASE("connection: a client that finishes its calls may make as many as it l
 
 TEST_CASE("connection: above their limit clients are told so, until an old one goes") {
   // Why: descriptors and memory are for those who are there already, and reaching a limit is a
-  // clear error (DESIGN 2.10).
+  // clear error (G10).
   World world({.max_connections = 2});
   auto first = world.client();
   auto second = world.client();

@@ -312,7 +312,7 @@ TEST_CASE("convert: the bound on a message's size holds") {
 }
 
 TEST_CASE("convert: lists beyond their limits are refused by the limit's name") {
-  // Why: DESIGN 2.10: a clear error to the one who reached it.
+  // Why: G10: a clear error to the one who reached it.
   locks::OpId op;
   op.answered.assign(base::kMaxAnswersPerClient + 1, 7);
   CHECK(refused(carried<wire::OpId>([&](auto to) { fill_op(op, to); }, read_op)) ==

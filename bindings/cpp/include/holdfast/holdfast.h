@@ -17,7 +17,7 @@
 // readings of CLOCK_BOOTTIME, which goes on while the machine sleeps. NTP may slow that clock down,
 // so they come up to 11 % of the remaining time early; held() and remaining() are exact.
 //
-// What a deadline promises (DESIGN 2.4): before it, the hold is certainly this client's, as long as
+// What a deadline promises (G4): before it, the hold is certainly this client's, as long as
 // clock rates are within 1 %. Past it, the library says that it is lost, with or without a network.
 // Nothing closes the gap between checking and acting: give the token to what you write to.
 #pragma once
