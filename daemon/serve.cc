@@ -16,6 +16,7 @@
 
 #include "daemon/driver.h"
 #include "daemon/exit_codes.h"
+#include "daemon/gate/unix_names.h"
 #include "daemon/services/client_admin.h"
 #include "daemon/services/client_service.h"
 #include "daemon/start/first_start.h"
@@ -139,12 +140,17 @@ Outcome serve_until_ended(rpc::EventLoop& loop, const Config& config, OpenedStor
     ended.fulfiller->fulfill(Ended::kToFound);
   });
   ClientService service(driver, Identity{config.id, config.name, config.advertise, config.cluster});
+  UnixNames unix_names(loop.port());
   rpc::Server server(
       loop.port(),
       [&](std::shared_ptr<rpc::ConnectionHandle> connection) {
         return service.bootstrap(std::move(connection));
       },
       log_notices(throttle), server_limits());
+  server.set_greeter([&](rpc::BufferedStream& stream, const auto& connection) {
+    if (!connection->peer().starts_with("unix:")) return kj::Promise<rpc::Proof>(rpc::Proof{});
+    return unix_names.prove(KJ_ASSERT_NONNULL(stream.getFd()));
+  });
   std::optional<ListenError> failed;
   const auto fail = [&](const std::string& why) {
     failed.emplace(why);

@@ -3,6 +3,7 @@
 #include <capnp/message.h>
 #include <kj/debug.h>
 
+#include <optional>
 #include <utility>
 
 #include "rpc/socket.h"
@@ -34,15 +35,17 @@ class Server::Accepted {
   size_t partial_bytes() const { return stream_->input().size(); }
 
  private:
+  kj::Promise<void> greet();
+  kj::Promise<void> serve_calls();
   kj::Promise<void> silence();
 
   Server& server_;
   std::shared_ptr<Handle> handle_;
   kj::Own<BufferedStream> stream_;
-  MessageNetwork network_;
+  std::optional<MessageNetwork> network_;  // once it is greeted
   kj::Own<kj::PromiseFulfiller<void>> closer_;
   kj::Promise<void> close_wanted_ = nullptr;
-  capnp::RpcSystem<capnp::rpc::twoparty::VatId> system_;  // first to go
+  std::optional<capnp::RpcSystem<capnp::rpc::twoparty::VatId>> system_;  // first to go
 };
 
 class Server::Handle final : public ConnectionHandle {
@@ -76,20 +79,13 @@ class Server::Handle final : public ConnectionHandle {
 
 Server::Accepted::Accepted(Server& server, kj::Own<BufferedStream> stream,
                            std::shared_ptr<Handle> handle)
-    : server_(server),
-      handle_(std::move(handle)),
-      stream_(kj::mv(stream)),
-      network_(*stream_, Side::SERVER, kMaxStrangerFrameBytes),
-      system_(capnp::makeRpcServer(network_, server.bootstrap_(handle_))) {
+    : server_(server), handle_(std::move(handle)), stream_(kj::mv(stream)) {
   auto paf = kj::newPromiseAndFulfiller<void>();
   closer_ = kj::mv(paf.fulfiller);
   close_wanted_ = kj::mv(paf.promise);
-  network_.set_pause_when_congested();
-  network_.set_max_open_calls(server_.limits_.max_open_calls);
   stream_->set_ends_with_other_side();
   stream_->set_max_queued_bytes(server_.limits_.max_queued_bytes);
   set_client_patience(*stream_);
-  system_.setFlowLimit(server_.limits_.max_unanswered_call_bytes / sizeof(capnp::word));
   handle_->accepted_ = this;
   ++server_.counts_.open;
 }
@@ -101,11 +97,32 @@ Server::Accepted::~Accepted() noexcept(false) {
 }
 
 kj::Promise<void> Server::Accepted::run() {
+  return (server_.greeter_ ? greet() : serve_calls())
+      .exclusiveJoin(kj::mv(close_wanted_))
+      .exclusiveJoin(silence());
+}
+
+kj::Promise<void> Server::Accepted::greet() {
+  return server_.greeter_(*stream_, handle_)
+      .then(
+          [this](Proof&& proof) {
+            handle_->proof_ = std::move(proof);
+            return serve_calls();
+          },
+          [](kj::Exception&&) -> kj::Promise<void> { return kj::READY_NOW; });
+}
+
+kj::Promise<void> Server::Accepted::serve_calls() {
+  MessageNetwork& network = network_.emplace(*stream_, Side::SERVER, kMaxStrangerFrameBytes);
+  network.set_pause_when_congested();
+  network.set_max_open_calls(server_.limits_.max_open_calls);
+  system_.emplace(capnp::makeRpcServer(network, server_.bootstrap_(handle_)))
+      .setFlowLimit(server_.limits_.max_unanswered_call_bytes / sizeof(capnp::word));
   // The RPC system hears of a failed stream only when it reads or writes next, which may be never.
-  return network_.on_disconnect()
+  return network.on_disconnect()
       .exclusiveJoin(stream_->whenWriteDisconnected())
-      .then([this]() {
-        if (const size_t bytes = network_.refused_bytes()) {
+      .then([this, &network]() {
+        if (const size_t bytes = network.refused_bytes()) {
           ++server_.counts_.oversized_total;
           server_.tell(Severity::kWarning, handle_->peer() + " sent a message of " +
                                                std::to_string(bytes) +
@@ -116,9 +133,7 @@ kj::Promise<void> Server::Accepted::run() {
         ++server_.counts_.slow_total;
         server_.tell(Severity::kWarning,
                      handle_->peer() + " does not read its answers: connection closed");
-      })
-      .exclusiveJoin(kj::mv(close_wanted_))
-      .exclusiveJoin(silence());
+      });
 }
 
 // Ends when the other side should have said something, and hasn't.
@@ -128,7 +143,8 @@ kj::Promise<void> Server::Accepted::silence() {
   auto& timer = server_.port_.timer();
   return timer.afterDelay(patience * kj::MILLISECONDS).then([this]() -> kj::Promise<void> {
     if (handle_->for_peers_only()) return kj::READY_NOW;  // people know that there is no room
-    if (network_.messages_received() > 0) return kj::NEVER_DONE;
+    if (!handle_->proof().refusal.empty()) return kj::READY_NOW;  // it had time to hear why
+    if (network_ && network_->messages_received() > 0) return kj::NEVER_DONE;
     ++server_.counts_.silent_total;
     server_.tell(Severity::kInfo, handle_->peer() + " never said anything: connection closed");
     return kj::READY_NOW;
@@ -136,8 +152,9 @@ kj::Promise<void> Server::Accepted::silence() {
 }
 
 void Server::Accepted::admit_peer(MessageNetwork::OnTold on_told) {
-  network_.set_on_told(std::move(on_told));
-  network_.set_max_frame_bytes(kMaxPeerFrameBytes);
+  if (!network_) return;
+  network_->set_on_told(std::move(on_told));
+  network_->set_max_frame_bytes(kMaxPeerFrameBytes);
   set_patience(KJ_ASSERT_NONNULL(stream_->getFd()), kPeerKeepaliveIdleS, kPeerKeepaliveIntervalS,
                kPeerUserTimeoutMs);
 }

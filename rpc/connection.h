@@ -10,12 +10,14 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <utility>
 
 #include "rpc/address.h"
 #include "rpc/buffered_stream.h"
 #include "rpc/limits.h"
 #include "rpc/message_network.h"
 #include "rpc/notice.h"
+#include "rpc/proof.h"
 #include "rpc/uv_event_port.h"
 
 namespace holdfast::rpc {
@@ -26,6 +28,7 @@ class ConnectionHandle {
  public:
   virtual ~ConnectionHandle() = default;
   virtual const std::string& peer() const = 0;  // who connected, for people
+  const Proof& proof() const { return proof_; }
   virtual bool open() const = 0;
   // Bytes of answers that its reader has not taken yet. A service that is about to build a large
   // answer may look at it first; at kMaxQueuedBytes the connection is closed.
@@ -40,6 +43,9 @@ class ConnectionHandle {
   virtual void admit_peer(MessageNetwork::OnTold on_told) = 0;
   // Ends it at the end of this turn, and tells people why.
   virtual void close(const std::string& reason) = 0;
+
+ protected:
+  Proof proof_;  // set before any service sees the connection
 };
 
 struct ServerLimits {
@@ -58,10 +64,17 @@ class Server : private kj::TaskSet::ErrorHandler {
   // Makes the bootstrap capability of one connection.
   using Bootstrap = std::function<capnp::Capability::Client(std::shared_ptr<ConnectionHandle>)>;
 
+  // Finds out who has connected, before the first message is read. If it fails, the connection
+  // ends without a word.
+  using Greeter =
+      std::function<kj::Promise<Proof>(BufferedStream&, const std::shared_ptr<ConnectionHandle>&)>;
+
   Server(UvEventPort& port, Bootstrap bootstrap, NoticeSink notices, ServerLimits limits = {});
   ~Server() noexcept(false);  // closes all connections
   KJ_DISALLOW_COPY(Server);
 
+  // Without one, nobody proves anything.
+  void set_greeter(Greeter greeter) { greeter_ = std::move(greeter); }
   // Takes a connection over; the Listener's OnAccept calls this.
   void serve(kj::Own<BufferedStream> stream, std::string peer);
 
@@ -84,6 +97,7 @@ class Server : private kj::TaskSet::ErrorHandler {
 
   UvEventPort& port_;
   Bootstrap bootstrap_;
+  Greeter greeter_;
   NoticeSink notices_;
   const ServerLimits limits_;
   Counts counts_;

@@ -44,14 +44,38 @@ interface Operator {
 interface Holdfast {
   # The bootstrap capability: says who one is, and gets what one may do.
 
-  enter @0 (protocol :UInt16, library :Text) -> (cell :Cell, protocol :UInt16, version :Text);
+  enter @0 (protocol :UInt16, library :Text)
+      -> (cell :Cell, protocol :UInt16, version :Text, tls :Peer.TlsMode);
   # For clients. `protocol` of the result is the highest that both sides speak. A node that has no
-  # room for another client answers with an exception of type `overloaded`, and hangs up.
+  # room for another client answers with an exception of type `overloaded`, and hangs up. It
+  # refuses a caller with an exception of type `disconnected`, whose reason begins with
+  # "unauthenticated: " (no TLS, or a bad certificate) or "permissionDenied: " (a ban).
 
   peer @1 (hello :Peer.Hello) -> (hello :Peer.Hello, refusal :Peer.Refusal);
   # For nodes of the same cell. `refusal` set: go away, and why. Else Peer.Delivery may follow.
 
   operate @2 () -> (node :Operator);
+
+  enterFor @3 (caller :Caller) -> (cell :Cell, node :Operator);
+  # For a node that passes a client's calls on (Cell.leader). `caller` counts only if the connection
+  # has a node's certificate; else the calls are those of `*`. Refuses as `enter` does.
+}
+
+struct Caller {
+  # Who makes calls, as proven by a connection (docs/tls.md).
+
+  name @0 :Text;                # "alice", "unix:alice", or "*" without a proof
+  groups @1 :List(Text);        # "@billing", "@unix:ops"
+  channel @2 :Channel;
+  certificate @3 :Text;         # "cert:" and its SHA-256; empty without one
+  expiresAtMs @4 :UInt64;       # wall time at which the certificate or its CA ends; 0: never
+  localAdmin @5 :Bool;          # root or the daemon's user, on a unix socket
+
+  enum Channel {
+    plain @0;
+    tls @1;
+    unix @2;
+  }
 }
 
 interface Cell {
@@ -140,6 +164,16 @@ interface Cell {
 
   policies @16 () -> (policies :List(PolicyInfo), error :Cmd.Error);
   # All drains and quotas.
+
+  leader @17 (address :Text) -> (cell :Cell, node :Operator, error :Cmd.Error);
+  # The leader's capabilities, by way of this node and under the caller's name: for a client that
+  # can't reach the leader itself. With an `address`, those of the member that the cell knows there.
+  # They stay with that node, which answers `notLeader` when it leads no more. Their calls fail with
+  # an exception of type `disconnected` when the way to it breaks. Ask again then: that also ends
+  # the capabilities that this connection got for the same node before.
+
+  whoami @18 () -> (caller :Caller, expired :Bool);
+  # As whom this node takes the calls on this capability.
 }
 
 struct MemberChange {
@@ -396,6 +430,16 @@ struct NodeStatus {
   diskFreeBytes @42 :UInt64;    # where its data directory is
   diskSizeBytes @43 :UInt64;    # 0: not known
   diskTrouble @44 :Text;        # that it fills up, or is slow, in words; empty: nothing
+  tls @45 :Peer.TlsMode;
+  certificateExpiresAtMs @46 :UInt64;  # wall time at which its own or its CA's ends; 0: it has none
+  accessWarnings @47 :List(Text);      # it is open to strangers, a certificate ends soon, ...
+  withoutTls @48 :List(PlainHost);     # where TLS is optional: who came without it in the last day
+
+  struct PlainHost {
+    host @0 :Text;
+    connections @1 :UInt32;     # that are open now
+    ageMs @2 :UInt64;           # since the last one was open
+  }
 
   struct Member {
     id @0 :UInt64;

@@ -21,6 +21,13 @@ struct Refusal {
   cell @4 :UInt64;              # the refuser's
 }
 
+enum TlsMode {
+  unknown @0;                   # an older build, which has no TLS
+  off @1;
+  optional @2;
+  required @3;
+}
+
 struct Hello {
   node @0 :UInt64;
   cell @1 :UInt64;
@@ -37,6 +44,7 @@ struct Hello {
   level @12 :UInt64 = 1;        # lockcore/base/feature_level.h
   nextRevision @13 :UInt64;     # 0: an older build, which doesn't say
   compares @14 :Bool;           # knows Batch.compare
+  tls @15 :TlsMode;
 }
 
 struct Entry {

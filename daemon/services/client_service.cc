@@ -8,8 +8,10 @@
 
 #include <fmt/format.h>
 
+#include "daemon/services/caller.h"
 #include "daemon/services/client_admin.h"
 #include "daemon/services/client_reads.h"
+#include "daemon/services/entry.h"
 #include "daemon/services/read_call.h"
 #include "daemon/services/record_calls.h"
 #include "daemon/services/waiting_call.h"
@@ -80,14 +82,14 @@ class Timed : public Interface::Server {
 };
 
 // On whose behalf a capability's calls are made, or why none can be.
-struct Caller {
+struct OnBehalf {
   base::ClientId client;
   std::optional<base::Error> refusal;  // the answer to whatever is pipelined behind a failed call
 };
 
 // The operation's id as the command will carry it. On a pipelined call the client can't know its
 // own id yet, and leaves it out.
-rpc::Read<locks::OpId> read_op(const Caller& caller, wire::OpId::Reader from) {
+rpc::Read<locks::OpId> read_op(const OnBehalf& caller, wire::OpId::Reader from) {
   if (caller.refusal) return *caller.refusal;
   auto read = rpc::read_op(from);
   if (auto* op = std::get_if<locks::OpId>(&read)) {
@@ -109,7 +111,7 @@ std::optional<base::Error> refusal_of(const locks::Answer& answer) {
 
 // Reads the operation and its body, lets `adjust` complete the body, and proposes both.
 template <class Body, class Context, class Adjust>
-kj::Promise<void> propose_read(NodeAccess& access, const Caller& caller, Context context,
+kj::Promise<void> propose_read(NodeAccess& access, const OnBehalf& caller, Context context,
                                rpc::Read<Body> read_body, Adjust adjust) {
   auto op = read_op(caller, context.getParams().getOp());
   if (auto* error = std::get_if<base::Error>(&op)) return answer_now(access, context, *error);
@@ -122,7 +124,7 @@ kj::Promise<void> propose_read(NodeAccess& access, const Caller& caller, Context
 }
 
 template <class Body, class Context>
-kj::Promise<void> propose_read(NodeAccess& access, const Caller& caller, Context context,
+kj::Promise<void> propose_read(NodeAccess& access, const OnBehalf& caller, Context context,
                                rpc::Read<Body> read_body) {
   return propose_read(access, caller, context, std::move(read_body),
                       [](Body&) { return std::optional<base::Error>(); });
@@ -161,7 +163,7 @@ class Counted {
 
 class LeaseServer final : public Timed<wire::Lease, &CallStats::lease> {
  public:
-  LeaseServer(NodeAccess& access, Caller caller, base::LeaseId lease, std::shared_ptr<Kept> kept)
+  LeaseServer(NodeAccess& access, OnBehalf caller, base::LeaseId lease, std::shared_ptr<Kept> kept)
       : Timed(access),
         caller_(std::move(caller)),
         lease_(lease),
@@ -212,14 +214,14 @@ class LeaseServer final : public Timed<wire::Lease, &CallStats::lease> {
                        {}};
   }
 
-  const Caller caller_;
+  const OnBehalf caller_;
   const base::LeaseId lease_;
   const Counted counted_;
 };
 
 class ClientRecordServer final : public Timed<wire::ClientRecord, &CallStats::client_record> {
  public:
-  ClientRecordServer(NodeAccess& access, Caller caller, std::shared_ptr<Kept> kept)
+  ClientRecordServer(NodeAccess& access, OnBehalf caller, std::shared_ptr<Kept> kept)
       : Timed(access), caller_(std::move(caller)), counted_(std::move(kept), &Kept::clients) {}
 
   kj::Promise<void> openLease(OpenLeaseContext context) override {
@@ -295,11 +297,11 @@ class ClientRecordServer final : public Timed<wire::ClientRecord, &CallStats::cl
   template <class Results>
   void give_lease(Results& results, std::optional<base::Error> refusal, base::LeaseId lease) {
     if (counted_.kept()->leases >= kMaxLeasesPerConnection) return;
-    results.setLease(kj::heap<LeaseServer>(access_, Caller{caller_.client, std::move(refusal)},
+    results.setLease(kj::heap<LeaseServer>(access_, OnBehalf{caller_.client, std::move(refusal)},
                                            lease, counted_.kept()));
   }
 
-  const Caller caller_;
+  const OnBehalf caller_;
   const Counted counted_;
 };
 
@@ -307,9 +309,11 @@ class ClientRecordServer final : public Timed<wire::ClientRecord, &CallStats::cl
 class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
  public:
   CellServer(NodeAccess& access, const Identity& identity,
-             std::shared_ptr<rpc::ConnectionHandle> connection)
+             std::shared_ptr<rpc::ConnectionHandle> connection,
+             std::shared_ptr<const Caller> caller)
       : Timed(access),
         identity_(identity),
+        caller_(std::move(caller)),
         kept_(std::make_shared<Kept>(access)),
         lane_(std::make_shared<AnswerQueue::Lane>(AnswerQueue::Lane{std::move(connection)})) {}
 
@@ -319,13 +323,13 @@ class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
     return propose(access_, std::move(command), context, kAnswerWithCapability,
                    [this](const locks::Answer& answer, auto& results) {
                      const auto* registered = std::get_if<locks::ClientRegistered>(&answer);
-                     Caller caller{registered == nullptr ? base::ClientId{} : registered->client,
-                                   refusal_of(answer)};
+                     OnBehalf caller{registered == nullptr ? base::ClientId{} : registered->client,
+                                     refusal_of(answer)};
                      results.setClient(client(std::move(caller)));
                    });
   }
   kj::Promise<void> attach(AttachContext context) override {
-    Caller caller{base::ClientId{context.getParams().getClient()}, std::nullopt};
+    OnBehalf caller{base::ClientId{context.getParams().getClient()}, std::nullopt};
     context.getResults(kAnswerWithCapability).setClient(client(std::move(caller)));
     return kj::READY_NOW;
   }
@@ -429,6 +433,10 @@ class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
     fill_status(access_, identity_, context.getResults().initStatus());
     return kj::READY_NOW;
   }
+  kj::Promise<void> whoami(WhoamiContext context) override {
+    fill_whoami(*caller_, context.getResults());
+    return kj::READY_NOW;
+  }
 
  private:
   template <class Context>
@@ -439,7 +447,7 @@ class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
                                                           by);
   }
 
-  kj::Own<ClientRecordServer> client(Caller caller) {
+  kj::Own<ClientRecordServer> client(OnBehalf caller) {
     if (kept_->clients >= kMaxClientsPerConnection) {
       kj::throwFatalException(KJ_EXCEPTION(OVERLOADED,
                                            "too many client capabilities are kept on "
@@ -449,6 +457,7 @@ class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
   }
 
   const Identity& identity_;
+  const std::shared_ptr<const Caller> caller_;
   const std::shared_ptr<Kept> kept_;
   const AnswerLane lane_;
 };
@@ -456,7 +465,8 @@ class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
 // What operators ask of this node, whatever its role.
 class OperatorServer final : public wire::Operator::Server {
  public:
-  explicit OperatorServer(NodeAccess& access) : access_(access) {}
+  OperatorServer(NodeAccess& access, std::shared_ptr<const Caller> caller)
+      : access_(access), caller_(std::move(caller)) {}
 
   kj::Promise<void> readSnapshot(ReadSnapshotContext context) override {
     auto asked = context.getParams();
@@ -487,6 +497,7 @@ class OperatorServer final : public wire::Operator::Server {
 
  private:
   NodeAccess& access_;
+  const std::shared_ptr<const Caller> caller_;
 };
 
 class HoldfastServer final : public wire::Holdfast::Server {
@@ -494,7 +505,8 @@ class HoldfastServer final : public wire::Holdfast::Server {
   HoldfastServer(NodeAccess& access, const Identity& identity,
                  std::shared_ptr<rpc::ConnectionHandle> connection)
       : access_(access),
-        cell_(kj::heap<CellServer>(access, identity, connection)),
+        caller_(std::make_shared<Caller>(connection->proof())),
+        cell_(kj::heap<CellServer>(access, identity, connection, caller_)),
         connection_(std::move(connection)) {}
 
   kj::Promise<void> enter(EnterContext context) override {
@@ -503,6 +515,7 @@ class HoldfastServer final : public wire::Holdfast::Server {
                                            "this node has as many connections as it "
                                            "may have: ask another one, or later"));
     }
+    check_entry(access_, *caller_);
     auto results = context.getResults();
     results.setCell(cell_);
     results.setProtocol(std::min(wire::PROTOCOL_VERSION, context.getParams().getProtocol()));
@@ -510,7 +523,8 @@ class HoldfastServer final : public wire::Holdfast::Server {
     return kj::READY_NOW;
   }
   kj::Promise<void> operate(OperateContext context) override {
-    context.getResults(kAnswerWithCapability).setNode(kj::heap<OperatorServer>(access_));
+    check_entry(access_, *caller_);
+    context.getResults(kAnswerWithCapability).setNode(kj::heap<OperatorServer>(access_, caller_));
     return kj::READY_NOW;
   }
   kj::Promise<void> peer(PeerContext context) override {
@@ -519,6 +533,7 @@ class HoldfastServer final : public wire::Holdfast::Server {
 
  private:
   NodeAccess& access_;
+  const std::shared_ptr<const Caller> caller_;
   wire::Cell::Client cell_;
   const std::shared_ptr<rpc::ConnectionHandle> connection_;
 };

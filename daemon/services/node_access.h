@@ -14,6 +14,7 @@
 #include "daemon/services/answer_queue.h"
 #include "daemon/services/call_stats.h"
 #include "daemon/services/calls.h"
+#include "lockcore/base/principal.h"
 #include "lockcore/node/node.h"
 #include "lockcore/store/reader_thread.h"
 #include "lockcore/store/space_reserve.h"
@@ -86,6 +87,15 @@ class NodeAccess {
   virtual EventPolls& event_polls() = 0;
   // Why there is no link with this member; empty: there is one.
   virtual std::string why_away(base::NodeId) const { return {}; }
+  // The members, this node included, that are not known to run with tls = required just now.
+  virtual std::vector<base::NodeId> members_without_required_tls() const {
+    std::vector<base::NodeId> all;
+    for (const base::Member& member : node().replica().config().members) all.push_back(member.id);
+    return all;
+  }
+  // By the rules as this node has applied them.
+  virtual bool rules_enabled() const { return false; }
+  virtual bool is_banned(const base::Principal&) const { return false; }
   // What is wrong with this node's disk, in words, and how much room it has.
   virtual std::string disk_trouble() const { return {}; }
   virtual store::SpaceReserve::Space disk_space() const { return {}; }

@@ -1,0 +1,58 @@
+// The name and groups of the process at the other end of a unix socket (A2).
+//
+// The kernel says its numbers. Their names are looked up on a thread, since the user database may
+// be a slow LDAP server, and are remembered.
+#pragma once
+
+#include <kj/async.h>
+#include <sys/types.h>
+
+#include <compare>
+#include <map>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "lockcore/base/time.h"
+#include "rpc/proof.h"
+#include "rpc/uv_event_port.h"
+
+namespace holdfast::daemon {
+
+class UnixNames {
+ public:
+  explicit UnixNames(rpc::UvEventPort& port);
+  ~UnixNames();
+  KJ_DISALLOW_COPY(UnixNames);
+
+  kj::Promise<rpc::Proof> prove(int socket);
+
+ private:
+  struct Ids {
+    uid_t user = 0;
+    std::vector<gid_t> groups;
+    auto operator<=>(const Ids&) const = default;
+  };
+  struct Known {
+    std::optional<base::Principal> principal;  // as last looked up
+    base::Instant at;
+    bool is_asked = false;
+    std::vector<kj::Own<kj::PromiseFulfiller<void>>> waiting;
+  };
+  struct WayBack;
+
+  std::optional<Ids> ids_of(int socket) const;
+  void look_up(const Ids& ids);
+  void finish(const Ids& ids, const std::optional<base::Principal>& found);
+  rpc::Proof proof_of(const Ids& ids) const;
+
+  rpc::UvEventPort& port_;
+  // What the kernel shows for an id that has no number in this user namespace.
+  const uid_t overflow_user_;
+  const gid_t overflow_group_;
+  const std::shared_ptr<WayBack> way_back_;  // shared with the threads
+  std::map<Ids, Known> known_;
+  size_t lookups_ = 0;  // under way
+};
+
+}  // namespace holdfast::daemon

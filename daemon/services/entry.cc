@@ -1,0 +1,36 @@
+#include "daemon/services/entry.h"
+
+#include <kj/debug.h>
+
+#include <fmt/format.h>
+
+#include "rpc/proof_convert.h"
+
+namespace holdfast::daemon {
+
+void check_entry(const NodeAccess& access, const Caller& caller) {
+  const rpc::Proof& proof = caller.proof();
+  if (!proof.refusal.empty()) {
+    kj::throwFatalException(rpc::refused_entry(base::ErrorCode::kUnauthenticated, proof.refusal));
+  }
+  if (proof.principal.local_admin) return;  // A2
+  // The rules know this user by name: under a number it would escape a ban.
+  if (proof.is_unnamed && access.rules_enabled()) {
+    kj::throwFatalException(KJ_EXCEPTION(
+        OVERLOADED, "the user database of this machine doesn't answer: try again later"));
+  }
+  if (access.is_banned(caller.principal())) {
+    kj::throwFatalException(rpc::refused_entry(
+        base::ErrorCode::kPermissionDenied,
+        fmt::format("{} is banned from this cell: an administrator finds the rule with `lockctl "
+                    "acl ls`",
+                    proof.principal.name)));
+  }
+}
+
+void fill_whoami(const Caller& caller, wire::Cell::WhoamiResults::Builder to) {
+  rpc::fill_caller(caller.proof(), to.initCaller());
+  to.setExpired(caller.principal().expired);
+}
+
+}  // namespace holdfast::daemon

@@ -1,0 +1,15 @@
+// Who may enter at all, and what a caller is told about itself.
+#pragma once
+
+#include "daemon/services/caller.h"
+#include "daemon/services/node_access.h"
+#include "rpc/holdfast.capnp.h"
+
+namespace holdfast::daemon {
+
+// Throws the refusal, in words, if this caller gets no capability from this node.
+void check_entry(const NodeAccess& access, const Caller& caller);
+
+void fill_whoami(const Caller& caller, wire::Cell::WhoamiResults::Builder to);
+
+}  // namespace holdfast::daemon
