@@ -7,6 +7,7 @@
 #include "daemon/cell_time.h"
 #include "daemon/config/own_address.h"
 #include "daemon/exit_codes.h"
+#include "daemon/gate/gate.h"
 #include "daemon/services/backup_note.h"
 #include "daemon/system/freed_at_once.h"
 #include "daemon/system/random.h"
@@ -109,7 +110,8 @@ Driver::Driver(rpc::EventLoop& loop, const Config& config, OpenedStore store,
       heartbeat_(config.heartbeat),
       node_(make_node(config, store)),
       timer_(new Timer(loop.uv())),
-      peers_(loop.port(), config.id, *this),
+      gate_(std::make_unique<Gate>(loop.port(), config, *this)),
+      peers_(loop.port(), config.id, *gate_, *this),
       space_(std::move(store.space)),
       verification_(before),
       scrub_interval_(config.scrub_interval),
@@ -142,7 +144,7 @@ void Driver::join(const Config& config) {
   if (!config.cannot_join.empty()) end_refused(config.cannot_join);
   log_info("asking a living cell to take this node in as a learner");
   joiner_ = std::make_unique<Joiner>(
-      loop_.port(),
+      loop_.port(), *gate_,
       Joiner::Self{config.id, node_.hello().incarnation, config.advertise, config.level,
                    config.given_out},
       config.join, [this](const base::Config& cell) { node_.on_joined(cell, event(), fx_); });
@@ -549,6 +551,14 @@ std::string Driver::why_away(base::NodeId member) const {
     if (peer.node == member && !peer.refusal.empty()) return "refused: " + peer.refusal;
   }
   return peers_.trouble_with(member);
+}
+
+std::vector<base::NodeId> Driver::members_without_required_tls() const {
+  std::vector<base::NodeId> members = NodeAccess::members_without_required_tls();
+  std::erase_if(members, [this](base::NodeId id) {
+    return (id == hello().node ? gate_->mode() : peers_.tls_of(id)) == rpc::TlsMode::kRequired;
+  });
+  return members;
 }
 
 void Driver::follow_space() {

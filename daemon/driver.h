@@ -71,6 +71,8 @@ class Driver final : public NodeAccess, private PeerHandler {
   const node::Node& node() const override { return node_; }
   rpc::PeerServer& peer_server() override { return peers_.server(); }
   std::string why_away(base::NodeId member) const override;
+  std::vector<base::NodeId> members_without_required_tls() const override;
+  Gate* gate() const override { return gate_.get(); }
   std::string disk_trouble() const override { return disk_.trouble(rpc::boottime_now()); }
   store::SpaceReserve::Space disk_space() const override { return disk_.space(); }
   uint64_t log_bytes() const override { return writer_->log_bytes(); }
@@ -140,6 +142,7 @@ class Driver final : public NodeAccess, private PeerHandler {
   node::Effects fx_;  // of this turn; empty between turns
   bool fed_ = true;   // the node was given an event since the last finish_turn()
   Timer* timer_;      // freed in its close callback
+  const std::unique_ptr<Gate> gate_;
   Peers peers_;
   uint64_t dialled_ = 0;  // the version of the contacts that peers_ was last told of
   const std::shared_ptr<store::SpaceReserve> space_;

@@ -4,6 +4,7 @@
 
 #include <fmt/format.h>
 
+#include "daemon/gate/gate.h"
 #include "daemon/system/random.h"
 #include "lockcore/base/assert.h"
 #include "rpc/peer_link.h"
@@ -16,8 +17,8 @@ constexpr auto kRepeatNotices = base::Duration::from_ms(30'000);
 
 }  // namespace
 
-Peers::Peers(rpc::UvEventPort& port, base::NodeId self, PeerHandler& handler)
-    : port_(port), self_(self), handler_(handler), throttle_(kRepeatNotices) {
+Peers::Peers(rpc::UvEventPort& port, base::NodeId self, Gate& gate, PeerHandler& handler)
+    : port_(port), self_(self), gate_(gate), handler_(handler), throttle_(kRepeatNotices) {
   rpc::PeerServerEvents events;
   events.hello = [this] { return handler_.hello(); };
   events.on_hello = [this](const paxos::Hello& peer) {
@@ -30,10 +31,42 @@ Peers::Peers(rpc::UvEventPort& port, base::NodeId self, PeerHandler& handler)
   };
   events.on_down = [this](base::NodeId peer) { set_inbound(peer, false); };
   events.notices = log_notices(throttle_);
+  events.tls = gate.mode();
+  events.refuse = [this](const rpc::Proof& proof, base::NodeId id) {
+    std::string why = refuse(proof, id);
+    if (!why.empty() && throttle_.admit(why, rpc::boottime_now())) {
+      log_warn("refused a node", {{"node", std::to_string(id.value)}, {"reason", why}});
+    }
+    return why;
+  };
   server_ = std::make_unique<rpc::PeerServer>(std::move(events));
+  gate_.set_on_review([this] {
+    server_->review();
+    for (auto& [id, peer] : peers_) {
+      if (peer.link) peer.link->review();
+    }
+  });
 }
 
-Peers::~Peers() = default;
+Peers::~Peers() {
+  gate_.set_on_review(nullptr);
+}
+
+std::string Peers::refuse(const rpc::Proof& proof, base::NodeId id) const {
+  std::string why = gate_.refuse_as_node(proof);
+  if (!why.empty() || proof.is_node()) return why;
+  // A10: a node that has a certificate shows it on both links. The plain one is a stranger's.
+  const auto known = peers_.find(id);
+  const bool is_proven = server_->is_proven(id) || (known != peers_.end() && known->second.link &&
+                                                    known->second.link->is_proven());
+  return is_proven ? fmt::format("node {} has a link with a certificate", id.value) : "";
+}
+
+rpc::TlsMode Peers::tls_of(base::NodeId id) const {
+  const auto found = peers_.find(id);
+  return found != peers_.end() && found->second.link ? found->second.link->peer_tls()
+                                                     : rpc::TlsMode::kUnknown;
+}
 
 void Peers::set_members(const std::vector<base::Member>& members) {
   std::vector<base::NodeId> ids;
@@ -90,6 +123,11 @@ void Peers::dial(const base::Member& member) {
     set_outbound(id, false);
   };
   events.notices = log_notices(throttle_);
+  events.tls = gate_.mode();
+  events.dial = [this](const rpc::Address& to) {
+    return gate_.dial(to, rpc::TlsSession::Role::kPeer);
+  };
+  events.refuse = [this, id](const rpc::Proof& proof) { return refuse(proof, id); };
   known.link =
       std::make_unique<rpc::PeerLink>(port_, id, *address, random_number(), std::move(events));
 }

@@ -12,6 +12,7 @@
 #include "lockcore/paxos/message.h"
 #include "lockcore/paxos/replica.h"
 #include "rpc/notice.h"
+#include "rpc/proof.h"
 
 namespace holdfast::rpc {
 class PeerLink;
@@ -20,6 +21,8 @@ class UvEventPort;
 }  // namespace holdfast::rpc
 
 namespace holdfast::daemon {
+
+class Gate;
 
 // Whom the links report to: the driver.
 class PeerHandler {
@@ -38,7 +41,7 @@ class PeerHandler {
 
 class Peers {
  public:
-  Peers(rpc::UvEventPort& port, base::NodeId self, PeerHandler& handler);
+  Peers(rpc::UvEventPort& port, base::NodeId self, Gate& gate, PeerHandler& handler);
   ~Peers();
 
   // Dials these members, this node aside, and hangs up on whoever isn't among them any more.
@@ -49,6 +52,7 @@ class Peers {
   void send(base::NodeId to, paxos::Message message);
   void flush();
   std::string trouble_with(base::NodeId id) const;  // why it can't be dialled; empty: it can
+  rpc::TlsMode tls_of(base::NodeId id) const;       // unknown without a proven link
   // The receiving end, to which the RPC server hands Holdfast.peer().
   rpc::PeerServer& server() { return *server_; }
 
@@ -60,6 +64,8 @@ class Peers {
     bool outbound = false;  // we have a link to it
   };
   void dial(const base::Member& member);
+  // Why a connection with this proof can't be a link with that node; empty: it can.
+  std::string refuse(const rpc::Proof& proof, base::NodeId id) const;
   void set_inbound(base::NodeId id, bool up);
   void set_outbound(base::NodeId id, bool up);
   void follow_address(const paxos::Hello& peer);
@@ -68,6 +74,7 @@ class Peers {
 
   rpc::UvEventPort& port_;
   const base::NodeId self_;
+  Gate& gate_;
   PeerHandler& handler_;
   std::map<base::NodeId, Peer> peers_;
   std::unique_ptr<rpc::PeerServer> server_;

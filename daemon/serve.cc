@@ -16,11 +16,12 @@
 
 #include "daemon/driver.h"
 #include "daemon/exit_codes.h"
-#include "daemon/gate/unix_names.h"
+#include "daemon/gate/gate.h"
 #include "daemon/services/client_admin.h"
 #include "daemon/services/client_service.h"
 #include "daemon/start/first_start.h"
 #include "daemon/start/force_new_cell.h"
+#include "daemon/start/require_tls.h"
 #include "daemon/start/store.h"
 #include "daemon/system/bus_error.h"
 #include "daemon/system/listeners.h"
@@ -69,19 +70,19 @@ rpc::ServerLimits server_limits() {
 }
 
 // Tried before the databases are opened: the daemon can't do without any of its threads.
-bool may_start_threads() {
-  constexpr size_t kThreads = 8;
+bool may_start_threads(const Config& config) {
+  const size_t needed = config.credentials ? 12 : 8;  // TLS has up to four for handshakes
   std::mutex all_have_started;
   std::vector<std::jthread> threads;
   const std::lock_guard starting(all_have_started);
   try {
-    while (threads.size() < kThreads) {
+    while (threads.size() < needed) {
       threads.emplace_back([&] { const std::lock_guard started(all_have_started); });
     }
     return true;
   } catch (const std::system_error&) {
     log_error("too few threads may be started: raise ulimit -u, TasksMax= or the limit of pids",
-              {{"needed", std::to_string(kThreads)}, {"got", std::to_string(threads.size())}});
+              {{"needed", std::to_string(needed)}, {"got", std::to_string(threads.size())}});
     return false;
   }
 }
@@ -108,12 +109,16 @@ HttpAnswer answer(const HttpRequest& request, const Driver& driver, const Metric
   return {404, "not here: there are /metrics, /livez and /readyz\n"};
 }
 
-void reload(const Invocation& again) {
+void reload(const Config& running, const Invocation& again) {
   if (again.action == Invocation::Action::kFail) {
     return log_error("the configuration can't be reread", {{"reason", again.text}});
   }
   set_log_level(LogLevel::kInfo);  // whatever it was and will be, this is told
   log_info("reread the configuration: the log level is now in effect");
+  if (again.config.tls != running.tls) log_warn("another value of tls takes a restart");
+  if (running.credentials && again.config.credentials) {
+    *running.credentials = *again.config.credentials;
+  }
   set_log_level(again.config.log_level);
 }
 
@@ -128,8 +133,10 @@ Outcome serve_until_ended(rpc::EventLoop& loop, const Config& config, OpenedStor
                           const std::function<Invocation()>& reread, Verification& verification) {
   auto ended = kj::newPromiseAndFulfiller<Ended>();
   Signals signals(
-      loop.uv(), [&] { ended.fulfiller->fulfill(Ended::kStopped); }, [&] { reload(reread()); });
+      loop.uv(), [&] { ended.fulfiller->fulfill(Ended::kStopped); },
+      [&] { reload(config, reread()); });
   Throttle throttle(kRepeatServerNotices);
+  check_others_speak_tls(loop, config, other_nodes(config, store.table.config()));
   // Destroyed in the opposite order: nobody is let in any more, connections and links are closed,
   // so that followers elect at once, and then the writers finish what was handed to them.
   Driver driver(loop, config, std::move(store), verification);
@@ -140,7 +147,6 @@ Outcome serve_until_ended(rpc::EventLoop& loop, const Config& config, OpenedStor
     ended.fulfiller->fulfill(Ended::kToFound);
   });
   ClientService service(driver, Identity{config.id, config.name, config.advertise, config.cluster});
-  UnixNames unix_names(loop.port());
   rpc::Server server(
       loop.port(),
       [&](std::shared_ptr<rpc::ConnectionHandle> connection) {
@@ -148,9 +154,9 @@ Outcome serve_until_ended(rpc::EventLoop& loop, const Config& config, OpenedStor
       },
       log_notices(throttle), server_limits());
   server.set_greeter([&](rpc::BufferedStream& stream, const auto& connection) {
-    if (!connection->peer().starts_with("unix:")) return kj::Promise<rpc::Proof>(rpc::Proof{});
-    return unix_names.prove(KJ_ASSERT_NONNULL(stream.getFd()));
+    return driver.gate()->greet(stream, connection);
   });
+  driver.gate()->log_if_open();
   std::optional<ListenError> failed;
   const auto fail = [&](const std::string& why) {
     failed.emplace(why);
@@ -233,7 +239,7 @@ int serve(const Config& config, const std::function<Invocation()>& reread) {
                         {"data_dir", config.data_dir}});
   for (const std::string& warning : config.warnings) log_warn(warning);
   raise_descriptor_limit();
-  if (!may_start_threads()) return kExitIo;
+  if (!may_start_threads(config)) return kExitIo;
   try {
     if (config.give_up_cell) {
       give_up_cell(config);
@@ -250,6 +256,9 @@ int serve(const Config& config, const std::function<Invocation()>& reread) {
     log_error("the data directory can't be used",
               {{"data_dir", config.data_dir}, {"reason", error.what()}});
     return exit_code(error.kind);
+  } catch (const TlsStepSkipped& error) {
+    log_error("tls can't be \"required\" yet", {{"reason", error.what()}});
+    return kExitConfig;
   } catch (const ListenError& error) {
     log_error("can't listen", {{"reason", error.what()}});
     return kExitIo;

@@ -10,8 +10,10 @@
 #include <cerrno>
 #include <cstring>
 #include <utility>
+#include <vector>
 
 #include "rpc/socket.h"
+#include "rpc/tls_session.h"
 
 namespace holdfast::rpc {
 
@@ -63,6 +65,7 @@ BufferedStream::BufferedStream(UvEventPort& port, kj::AutoCloseFd fd)
 }
 
 BufferedStream::~BufferedStream() noexcept(false) {
+  seal();
   if (!failed() && !kernel_full_ && !outbox_.empty()) write_now(outbox_.data(), outbox_.size());
   const auto gone = KJ_EXCEPTION(DISCONNECTED, "the stream was closed");
   if (reader_ != nullptr) reader_->reject(gone);
@@ -92,6 +95,17 @@ size_t BufferedStream::take_input(void* buffer, size_t min_bytes, size_t max_byt
   if (taken > 0) std::memcpy(buffer, inbox_.data(), taken);
   consume(taken);
   return taken;
+}
+
+kj::Promise<void> BufferedStream::when_input(size_t bytes) {
+  const auto check = [this, bytes]() -> kj::Promise<void> {
+    if (inbox_.size() >= bytes) return kj::READY_NOW;
+    if (failed()) return kj::cp(error());
+    return KJ_EXCEPTION(DISCONNECTED, "the connection was closed");
+  };
+  if (input_suffices(bytes)) return check();
+  want_input(bytes);
+  return kj::newAdaptedPromise<void, Waiter>(reader_, bytes).then(kj::cp(check));
 }
 
 void BufferedStream::set_sink(Sink* sink) {
@@ -141,7 +155,7 @@ void BufferedStream::read_some() {
   const size_t missing = wanted_ > inbox_.size() ? wanted_ - inbox_.size() : 0;
   // A large message goes straight where it belongs, in steps, so that a header which claims a lot
   // takes memory only as its bytes come.
-  const bool large = missing > scratch.size();
+  const bool large = missing > scratch.size() && !tls_;
   constexpr size_t kStep = 4 * kReadAheadBytes;
   const size_t room = large ? std::min(missing, kStep) : scratch.size();
   kj::byte* const to = large ? inbox_.prepare(room) : scratch.begin();
@@ -155,6 +169,8 @@ void BufferedStream::read_some() {
   }
   if (count == 0) {
     end_of_input_ = true;
+  } else if (tls_) {
+    decrypt(to, static_cast<size_t>(count));
   } else if (large) {
     inbox_.commit(static_cast<size_t>(count));
   } else {
@@ -192,14 +208,14 @@ void BufferedStream::queue(const void* bytes, size_t size) {
   if (failed()) return;
   const auto* from = static_cast<const kj::byte*>(bytes);
   // Something large with nothing before it needn't be copied.
-  if (outbox_.empty() && size > kWriteWatermarkBytes) {
+  if (!tls_ && outbox_.empty() && size > kWriteWatermarkBytes) {
     const size_t written = write_now(from, size);
     from += written;
     size -= written;
     if (failed()) return;
   }
-  if (size > 0) outbox_.append(from, size);
-  if (outbox_.size() > kWriteWatermarkBytes) {
+  (tls_ ? unsealed_ : outbox_).append(from, size);
+  if (queued_bytes() > kWriteWatermarkBytes) {
     congested_ = true;
     flush();
     if (outbox_.size() > max_queued_) {
@@ -215,6 +231,7 @@ void BufferedStream::on_turn_end() {
 }
 
 void BufferedStream::flush() {
+  seal();
   if (failed()) return;
   if (!outbox_.empty()) outbox_.consume(write_now(outbox_.data(), outbox_.size()));
   if (!failed()) after_flush();
@@ -257,11 +274,47 @@ void BufferedStream::after_flush() {
 void BufferedStream::shutdownWrite() {
   if (shutdown_wanted_) return;
   shutdown_wanted_ = true;
+  seal();
+  if (tls_ && !failed()) tls_->close(outbox_);
   enrol();
 }
 
 kj::Promise<void> BufferedStream::whenWriteDisconnected() {
   return write_disconnected_promise_.addBranch();
+}
+
+// -- TLS ------------------------------------------------------------------------------------------
+
+void BufferedStream::start_tls(std::shared_ptr<TlsSession> session) {
+  tls_ = std::move(session);
+  const std::vector<kj::byte> early(inbox_.data(), inbox_.data() + inbox_.size());
+  inbox_.clear();
+  decrypt(early.data(), early.size());
+  update_mask();
+}
+
+const Proof& BufferedStream::proof() const {
+  static const Proof kNothing;
+  return tls_ ? tls_->proof() : kNothing;
+}
+
+void BufferedStream::decrypt(const kj::byte* bytes, size_t size) {
+  const size_t queued = outbox_.size();
+  tls_->decrypt({bytes, size}, inbox_, outbox_);
+  if (outbox_.size() != queued) enrol();
+  if (tls_->state() == TlsSession::State::kClosed) end_of_input_ = true;
+  if (tls_->state() == TlsSession::State::kFailed) {
+    fail({kj::Exception::Type::DISCONNECTED, __FILE__, __LINE__, kj::str(tls_->failure().c_str())});
+  }
+}
+
+void BufferedStream::seal() {
+  if (unsealed_.empty()) return;
+  tls_->encrypt({unsealed_.data(), unsealed_.size()}, outbox_);
+  unsealed_.clear();
+  if (tls_->state() == TlsSession::State::kFailed) {
+    fail({kj::Exception::Type::DISCONNECTED, __FILE__, __LINE__, kj::str(tls_->failure().c_str())});
+  }
 }
 
 // -- both -----------------------------------------------------------------------------------------
@@ -270,6 +323,7 @@ void BufferedStream::fail(kj::Exception error) {
   if (failed()) return;
   error_ = kj::mv(error);
   outbox_.clear();
+  unsealed_.clear();
   congested_ = false;
   write_disconnected_->fulfill();
   if (writer_ != nullptr) writer_->reject(this->error());

@@ -5,6 +5,8 @@
 // below kWriteWatermarkBytes of queue and waits for the queue to drain above it: backpressure.
 // The first error is the last word: every later read and write fails with it. EPIPE, ECONNRESET
 // and their like are DISCONNECTED.
+//
+// After start_tls() its users still see plain bytes. What a turn has gathered becomes one record.
 #pragma once
 
 #include <kj/async-io.h>
@@ -12,13 +14,17 @@
 #include <kj/io.h>
 
 #include <functional>
+#include <memory>
 
 #include "rpc/byte_queue.h"
 #include "rpc/fd_watcher.h"
 #include "rpc/limits.h"
+#include "rpc/proof.h"
 #include "rpc/uv_event_port.h"
 
 namespace holdfast::rpc {
+
+class TlsSession;
 
 class BufferedStream final : public kj::AsyncIoStream, private TurnObserver {
  public:
@@ -53,6 +59,15 @@ class BufferedStream final : public kj::AsyncIoStream, private TurnObserver {
   void getpeername(struct sockaddr* addr, uint* length) override;
   kj::Maybe<int> getFd() const override { return fd_.get(); }
 
+  // -- for a handshake: tls_handshake.h ----------------------------------------------------------
+  // Waits until input() has so many bytes. Fails if it ends before.
+  kj::Promise<void> when_input(size_t bytes);
+  // The session is open. What is queued goes out as it is, and what is left of input() is
+  // decrypted.
+  void start_tls(std::shared_ptr<TlsSession> session);
+  // Of the other side, by TLS; without TLS, nothing.
+  const Proof& proof() const;
+
   // -- as a source and drain of messages: MessageNetwork -----------------------------------------
   void set_sink(Sink* sink);
   // What was read and not consumed yet. Valid until the next consume() or turn of the loop.
@@ -67,7 +82,7 @@ class BufferedStream final : public kj::AsyncIoStream, private TurnObserver {
   void queue(const void* bytes, size_t size);
   // Writes as much of what is queued as the kernel takes, now rather than at the turn's end.
   void flush();
-  size_t queued_bytes() const { return outbox_.size(); }
+  size_t queued_bytes() const { return outbox_.size() + unsealed_.size(); }
   void set_max_queued_bytes(size_t bytes) { max_queued_ = bytes; }
   // Fails as DISCONNECTED when the other side hangs up at a time when nobody reads on. Without this
   // its end lies behind input that may never be taken.
@@ -86,6 +101,8 @@ class BufferedStream final : public kj::AsyncIoStream, private TurnObserver {
   void on_turn_end() override;  // flushes
   void on_poll(int status, int events);
   void read_some();
+  void decrypt(const kj::byte* bytes, size_t size);
+  void seal();
   void input_changed();
   bool input_suffices(size_t bytes) const { return inbox_.size() >= bytes || input_ended(); }
   size_t take_input(void* buffer, size_t min_bytes, size_t max_bytes);
@@ -107,7 +124,9 @@ class BufferedStream final : public kj::AsyncIoStream, private TurnObserver {
   size_t wanted_ = 0;  // see want_input()
   size_t max_queued_ = ~size_t{0};
   ByteQueue inbox_;
-  ByteQueue outbox_;
+  ByteQueue outbox_;                 // as it goes on the wire
+  ByteQueue unsealed_;               // to be encrypted into the outbox
+  std::shared_ptr<TlsSession> tls_;  // null: plain
   kj::Maybe<kj::Exception> error_;
   Sink* sink_ = nullptr;
   Waiter* reader_ = nullptr;  // the pending tryRead(); at most one of reader_ and sink_

@@ -31,6 +31,7 @@ class Server::Accepted {
   kj::Promise<void> run();
   void admit_peer(MessageNetwork::OnTold on_told);
   void close(const std::string& reason);
+  bool take_another_place();
   size_t queued_bytes() const { return stream_->queued_bytes(); }
   size_t partial_bytes() const { return stream_->input().size(); }
 
@@ -40,6 +41,7 @@ class Server::Accepted {
   kj::Promise<void> silence();
 
   Server& server_;
+  size_t other_places_ = 0;
   std::shared_ptr<Handle> handle_;
   kj::Own<BufferedStream> stream_;
   std::optional<MessageNetwork> network_;  // once it is greeted
@@ -65,6 +67,9 @@ class Server::Handle final : public ConnectionHandle {
   void admit_peer(MessageNetwork::OnTold on_told) override {
     for_peers_only_ = false;
     if (accepted_ != nullptr) accepted_->admit_peer(std::move(on_told));
+  }
+  bool take_another_place() override {
+    return accepted_ != nullptr && accepted_->take_another_place();
   }
   void close(const std::string& reason) override {
     if (accepted_ != nullptr) accepted_->close(reason);
@@ -93,7 +98,8 @@ Server::Accepted::Accepted(Server& server, kj::Own<BufferedStream> stream,
 Server::Accepted::~Accepted() noexcept(false) {
   handle_->accepted_ = nullptr;
   --server_.counts_.open;
-  if (server_.counts_.open < server_.limits_.max_connections) server_.told_full_ = false;
+  server_.other_places_ -= other_places_;
+  if (server_.places() < server_.limits_.max_connections) server_.told_full_ = false;
 }
 
 kj::Promise<void> Server::Accepted::run() {
@@ -159,6 +165,13 @@ void Server::Accepted::admit_peer(MessageNetwork::OnTold on_told) {
                kPeerUserTimeoutMs);
 }
 
+bool Server::Accepted::take_another_place() {
+  if (server_.places() >= server_.limits_.max_connections) return false;
+  ++other_places_;
+  ++server_.other_places_;
+  return true;
+}
+
 void Server::Accepted::close(const std::string& reason) {
   if (!closer_->isWaiting()) return;
   server_.tell(Severity::kInfo, handle_->peer() + ": connection closed: " + reason);
@@ -175,7 +188,7 @@ Server::Server(UvEventPort& port, Bootstrap bootstrap, NoticeSink notices, Serve
 Server::~Server() noexcept(false) = default;
 
 void Server::serve(kj::Own<BufferedStream> stream, std::string peer) {
-  const bool full = counts_.open >= limits_.max_connections;
+  const bool full = places() >= limits_.max_connections;
   if (full) {
     ++counts_.rejected_total;
     if (!told_full_) {
@@ -183,7 +196,7 @@ void Server::serve(kj::Own<BufferedStream> stream, std::string peer) {
                                    " connections reached: new clients are refused");
     }
     told_full_ = true;
-    if (counts_.open >= limits_.max_connections + limits_.places_for_peers) return;
+    if (places() >= limits_.max_connections + limits_.places_for_peers) return;
   }
   ++counts_.accepted_total;
   auto accepted =

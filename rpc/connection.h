@@ -41,6 +41,9 @@ class ConnectionHandle {
   // Admitted as a node of the cell: larger messages, quicker notice of a dead host, and what it
   // tells goes to `on_told`, which lives as long as the connection.
   virtual void admit_peer(MessageNetwork::OnTold on_told) = 0;
+  // For a connection that a service makes on this one's behalf: it counts against max_connections
+  // until this one ends. False: there is no room.
+  virtual bool take_another_place() { return false; }
   // Ends it at the end of this turn, and tells people why.
   virtual void close(const std::string& reason) = 0;
 
@@ -94,6 +97,7 @@ class Server : private kj::TaskSet::ErrorHandler {
 
   void taskFailed(kj::Exception&& exception) override;
   void tell(Severity severity, std::string text);
+  size_t places() const { return counts_.open + other_places_; }
 
   UvEventPort& port_;
   Bootstrap bootstrap_;
@@ -101,6 +105,7 @@ class Server : private kj::TaskSet::ErrorHandler {
   NoticeSink notices_;
   const ServerLimits limits_;
   Counts counts_;
+  size_t other_places_ = 0;  // see take_another_place()
   bool told_full_ = false;   // people know that max_connections was reached
   kj::TaskSet connections_;  // last: each one, while it ends, counts itself out
 };

@@ -47,6 +47,14 @@ constexpr int64_t kFirstMessageTimeoutMs = 10'000;
 constexpr int kAcceptsPerTurn = 64;
 constexpr int64_t kAcceptPauseMs = 200;  // after running out of descriptors
 
+// TLS. A record has at most 16 KiB; a handshake, at most this much from the other side.
+constexpr size_t kMaxHandshakeBytes = 48 * 1024;
+constexpr long kMaxCertificateChainBytes = 24 * 1024;
+constexpr int kMaxIntermediateCas = 4;
+constexpr size_t kMaxCertificateNameBytes = 64;  // of its CN, and of each O
+constexpr size_t kMaxCertificateGroups = 32;
+constexpr long kMaxPemFileBytes = 1024 * 1024;
+
 constexpr int64_t kStallMs = 50;  // a turn of the loop that takes so long counts as a stall
 
 // A silent host of a client is noticed within about a minute, of a peer within a few seconds.

@@ -17,10 +17,18 @@ rpc_wire_dep = declare_dependency(link_with: rpc_wire_lib,
   compile_args: cpp.get_supported_arguments('-Wno-maybe-uninitialized'),
   include_directories: root_inc)
 
-# Addresses and the clock by themselves, for those who need nothing else from here.
-rpc_plain_lib = static_library('holdfast_rpc_plain', 'address.cc', 'boottime.cc',
+# Addresses, what people type, and the clock by themselves, for programs that need no more.
+rpc_plain_lib = static_library('holdfast_rpc_plain', 'address.cc', 'boottime.cc', 'typed_text.cc',
   include_directories: root_inc, implicit_include_directories: false, pic: true)
 rpc_plain_dep = declare_dependency(link_with: rpc_plain_lib, include_directories: root_inc)
+
+# Certificates by themselves, which lockctl makes and shows.
+rpc_certificate_lib = static_library('holdfast_rpc_certificate', 'certificate.cc',
+  'certificate_issue.cc',
+  dependencies: [fmt_dep, openssl_dep],
+  include_directories: root_inc, implicit_include_directories: false, pic: true)
+rpc_certificate_dep = declare_dependency(link_with: rpc_certificate_lib,
+  dependencies: [fmt_dep, openssl_dep], include_directories: root_inc)
 
 # KJ on libuv, connections, peer links, conversions.
 rpc_lib = static_library('holdfast_rpc',
@@ -28,6 +36,7 @@ rpc_lib = static_library('holdfast_rpc',
   'byte_queue.cc',
   'connection.cc',
   'convert.cc',
+  'credentials.cc',
   'dial.cc',
   'event_convert.cc',
   'fd_watcher.cc',
@@ -40,9 +49,11 @@ rpc_lib = static_library('holdfast_rpc',
   'proof_convert.cc',
   'resolver.cc',
   'socket.cc',
+  'tls_handshake.cc',
+  'tls_session.cc',
   'uv_event_port.cc',
-  dependencies: [rpc_plain_dep, rpc_wire_dep, kj_async_dep, uv_dep],
+  dependencies: [rpc_plain_dep, rpc_certificate_dep, rpc_wire_dep, kj_async_dep, uv_dep],
   include_directories: root_inc, implicit_include_directories: false, pic: true,
   override_options: together)
 rpc_dep = declare_dependency(link_with: rpc_lib,
-  dependencies: [rpc_plain_dep, rpc_wire_dep, kj_async_dep, uv_dep])
+  dependencies: [rpc_plain_dep, rpc_certificate_dep, rpc_wire_dep, kj_async_dep, uv_dep])

@@ -12,6 +12,7 @@
 #include "rpc/holdfast.capnp.h"
 #include "rpc/limits.h"
 #include "rpc/peer_convert.h"
+#include "rpc/proof_convert.h"
 #include "rpc/socket.h"
 
 namespace holdfast::rpc {
@@ -71,7 +72,8 @@ struct PeerLink::State {
   PeerLinkEvents events;
   Counts counts;
 
-  kj::Own<Client> client;               // null: the link is down
+  kj::Own<Client> client;  // null: the link is down
+  TlsMode peer_tls = TlsMode::kUnknown;
   std::vector<paxos::Message> pending;  // until the flush
   int64_t pause_ms = kMinRedialMs;
   kj::Own<kj::PromiseFulfiller<void>> hurry;  // while pausing
@@ -94,18 +96,23 @@ kj::Promise<void> PeerLink::State::attempt() {
                      .then([]() -> kj::Own<BufferedStream> {
                        fail("no answer from that address, or from the name servers");
                      });
-  return dial(port, dialled())
+  return (events.dial ? events.dial(dialled()) : dial(port, dialled()))
       .exclusiveJoin(kj::mv(silence))
       .then([this](kj::Own<BufferedStream> stream) { return introduce(kj::mv(stream)); })
       .then([this]() { return client->on_disconnect(); });
 }
 
 kj::Promise<void> PeerLink::State::introduce(kj::Own<BufferedStream> stream) {
+  // A10: before our hello, with which the other side could pass as this node.
+  if (const std::string why = events.refuse ? events.refuse(stream->proof()) : ""; !why.empty()) {
+    fail("we refuse it: " + why);
+  }
   set_patience(KJ_ASSERT_NONNULL(stream->getFd()), kPeerKeepaliveIdleS, kPeerKeepaliveIntervalS,
                kPeerUserTimeoutMs);
   auto its = kj::heap<Client>(kj::mv(stream));
   auto request = its->bootstrap().castAs<wire::Holdfast>().peerRequest();
   fill_hello(events.hello(), request.initHello());
+  request.getHello().setTls(wire_tls_mode(events.tls));
   auto answer = request.send();
   return port.timer()
       .timeoutAfter(kHelloTimeoutMs * kj::MILLISECONDS, kj::mv(answer))
@@ -139,12 +146,17 @@ void PeerLink::State::admitted(kj::Own<Client> its, wire::Holdfast::PeerResults:
                                            id + "=" + found + "`");
   }
   client = kj::mv(its);
+  peer_tls = read_tls_mode(answer.getHello().getTls());
   pause_ms = kMinRedialMs;
   for (std::string& told : last_trouble) told.clear();
 }
 
 void PeerLink::State::ended(const kj::Exception* error) {
-  const std::string why = error == nullptr ? "the connection was closed" : what(*error);
+  std::string why = error == nullptr ? "the connection was closed" : what(*error);
+  if (const auto refused = error != nullptr ? read_refused_entry(*error) : std::nullopt) {
+    why = refused->message;
+    pause_ms = kMaxRedialMs;
+  }
   const bool was_up = client.get() != nullptr;
   client = nullptr;
   if (was_up) {
@@ -248,6 +260,19 @@ void PeerLink::move_to(Address address) {
   hurry();
 }
 
+void PeerLink::review() {
+  if (!up() || !state_->events.refuse) return;
+  BufferedStream& stream = state_->client->stream();
+  const std::string why = state_->events.refuse(stream.proof());
+  if (!why.empty()) stream.fail(refused_entry(base::ErrorCode::kPermissionDenied, why));
+}
+
+bool PeerLink::is_proven() const {
+  return up() && state_->client->stream().proof().is_node();
+}
+TlsMode PeerLink::peer_tls() const {
+  return is_proven() ? state_->peer_tls : TlsMode::kUnknown;
+}
 bool PeerLink::up() const {
   return state_->client.get() != nullptr;
 }

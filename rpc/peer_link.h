@@ -16,7 +16,9 @@
 #include "lockcore/paxos/message.h"
 #include "lockcore/paxos/replica.h"
 #include "rpc/address.h"
+#include "rpc/buffered_stream.h"
 #include "rpc/notice.h"
+#include "rpc/proof.h"
 #include "rpc/uv_event_port.h"
 
 namespace holdfast::rpc {
@@ -33,6 +35,11 @@ struct PeerLinkEvents {
   // The link was up and is no more.
   std::function<void(const std::string& why)> on_down;
   NoticeSink notices;
+  // The rest may be left out: then the link is plain, and anybody may answer.
+  TlsMode tls = TlsMode::kOff;  // this node's, which its hello tells
+  std::function<kj::Promise<kj::Own<BufferedStream>>(const Address&)> dial;
+  // Why the side that answered can't be the peer; empty: it can.
+  std::function<std::string(const Proof&)> refuse;
 };
 
 class PeerLink {
@@ -61,7 +68,12 @@ class PeerLink {
   // may be wrong. The old one is tried too, as by also_try().
   void move_to(Address address);
 
+  // Ends the link if events.refuse has come to refuse it. It is redialled.
+  void review();
+
   bool up() const;
+  bool is_proven() const;              // it is up, and the peer has shown a node's certificate
+  TlsMode peer_tls() const;            // by its hello; unknown unless is_proven()
   const std::string& trouble() const;  // why the last attempt failed; empty: it is up
   base::NodeId peer() const;
   const Address& address() const;

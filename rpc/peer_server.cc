@@ -10,6 +10,7 @@
 
 #include "rpc/limits.h"
 #include "rpc/peer_convert.h"
+#include "rpc/proof_convert.h"
 
 namespace holdfast::rpc {
 
@@ -38,7 +39,7 @@ class PeerServer::Link {
   }
   KJ_DISALLOW_COPY(Link);
 
-  void close() { connection_->close("the cell has no such member any more"); }
+  ConnectionHandle& connection() { return *connection_; }
 
   void take(wire::peer::Delivery::Reader delivery) {
     report_at_ = base::kNever;
@@ -95,9 +96,19 @@ PeerServer::~PeerServer() noexcept(false) {
 kj::Promise<void> PeerServer::peer(Context context, std::shared_ptr<ConnectionHandle> connection) {
   const auto hello = read_hello(context.getParams().getHello());
   KJ_REQUIRE(hello.has_value() && hello->node, "this is not a hello");
-  const std::optional<paxos::Refusal> refusal = state_->events.on_hello(*hello);
+  const PeerServerEvents& events = state_->events;
+  const Proof& proof = connection->proof();
   auto results = context.getResults();
-  fill_hello(state_->events.hello(), results.initHello());
+  // A10: with this node's hello a stranger could pass as this node, so the hello stays empty.
+  if (std::string why = events.refuse ? events.refuse(proof, hello->node) : ""; !why.empty()) {
+    fill_refusal(paxos::Refusal{std::move(why)}, results.initRefusal());
+    return kj::READY_NOW;
+  }
+  const std::optional<paxos::Refusal> refusal = events.on_hello(*hello);
+  if (!refusal || proof.is_node() || events.tls == TlsMode::kOff) {
+    fill_hello(events.hello(), results.initHello());
+    results.getHello().setTls(wire_tls_mode(events.tls));
+  }
   if (refusal) {
     fill_refusal(*refusal, results.initRefusal());
     return kj::READY_NOW;
@@ -133,7 +144,26 @@ void PeerServer::keep_only(const std::vector<base::NodeId>& peers) {
 void PeerServer::hang_up_on(base::NodeId peer) {
   const auto found = state_->links.find(peer);
   if (found == state_->links.end()) return;
-  for (Link* link : found->second) link->close();  // at the end of this turn
+  for (Link* link : found->second) {
+    link->connection().close("the cell has no such member any more");  // at the end of this turn
+  }
+}
+
+void PeerServer::review() {
+  if (!state_->events.refuse) return;
+  for (const auto& [peer, links] : state_->links) {
+    for (Link* link : links) {
+      const std::string why = state_->events.refuse(link->connection().proof(), peer);
+      if (!why.empty()) link->connection().close(why);
+    }
+  }
+}
+
+bool PeerServer::is_proven(base::NodeId peer) const {
+  const auto found = state_->links.find(peer);
+  return found != state_->links.end() && std::ranges::any_of(found->second, [](Link* link) {
+           return link->connection().proof().is_node();
+         });
 }
 
 }  // namespace holdfast::rpc

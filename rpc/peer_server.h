@@ -7,6 +7,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "lockcore/paxos/message.h"
@@ -28,6 +29,10 @@ struct PeerServerEvents {
   // The last link from this peer is gone.
   std::function<void(base::NodeId peer)> on_down;
   NoticeSink notices;
+  // The rest may be left out: then anybody may say hello.
+  TlsMode tls = TlsMode::kOff;  // this node's, which its hello tells
+  // Why a connection with this proof can't be that node's; empty: it can.
+  std::function<std::string(const Proof&, base::NodeId)> refuse;
 };
 
 class PeerServer {
@@ -47,6 +52,10 @@ class PeerServer {
   // Ends the connections of all other peers: who was removed is told so when it says hello again.
   void keep_only(const std::vector<base::NodeId>& peers);
   void hang_up_on(base::NodeId peer);
+  // Ends the links that events.refuse has come to refuse.
+  void review();
+  // Whether a link from this peer has shown a node's certificate.
+  bool is_proven(base::NodeId peer) const;
 
  private:
   class Link;

@@ -6,7 +6,6 @@
 #include <algorithm>
 #include <array>
 #include <cctype>
-#include <charconv>
 #include <cmath>
 #include <cstdlib>
 #include <filesystem>
@@ -20,7 +19,9 @@
 #include "daemon/exit_codes.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/locks/validate.h"
+#include "rpc/certificate.h"
 #include "rpc/limits.h"
+#include "rpc/typed_text.h"
 
 namespace holdfast::daemon {
 namespace {
@@ -41,6 +42,9 @@ using rpc::parse_reachable;
 
 constexpr std::array<std::string_view, 5> kLogLevels{"trace", "debug", "info", "warn", "error"};
 constexpr std::array<std::string_view, 2> kLogFormats{"text", "json"};
+constexpr std::array<std::string_view, 3> kTlsWords{"off", "optional", "required"};
+constexpr std::array kTlsModes{rpc::TlsMode::kOff, rpc::TlsMode::kOptional,
+                               rpc::TlsMode::kRequired};
 
 // Reads the merged settings one by one; gathers what is wrong with them.
 class Builder {
@@ -79,6 +83,7 @@ class Builder {
   void build_advertise(Config& config);
   void check_joins_as(const rpc::Address& advertised, Config& config);
   void build_http(Config& config);
+  void build_tls(Config& config);
   std::optional<base::Member> member(const Given& given, std::string_view item);
   void check_cluster(const Given& given, const Config& config);
 
@@ -118,19 +123,10 @@ std::string directory_of_unit(const char* variable) {
   return all.substr(0, all.find(':'));
 }
 
-// A whole number from 1 to what TOML and SQLite, too, can hold.
-std::optional<uint64_t> parse_number(std::string_view text) {
-  uint64_t value = 0;
-  auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  if (value == 0 || value > std::numeric_limits<int64_t>::max()) return std::nullopt;
-  return value;
-}
-
 uint64_t Builder::number(std::string_view key, uint64_t fallback, uint64_t least) {
   const Given* given = find(key);
   if (given == nullptr) return fallback;
-  auto value = parse_number(given->values.front());
+  auto value = rpc::parse_positive(given->values.front());
   if (!value || *value < least) {
     refuse(*given, fmt::format("'{}' is not a whole number from {} to {}", given->values.front(),
                                least, std::numeric_limits<int64_t>::max()));
@@ -162,24 +158,16 @@ base::Duration Builder::duration(std::string_view key, base::Duration fallback,
   const Given* given = find(key);
   if (given == nullptr) return fallback;
   const std::string& text = given->values.front();
-  double value = 0;
-  auto [rest, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-  std::string_view unit(rest, static_cast<size_t>(text.data() + text.size() - rest));
-  double scale_ms = unit == "ms"                  ? 1
-                    : unit == "s" || unit.empty() ? 1e3
-                    : unit == "m"                 ? 60e3
-                    : unit == "h"                 ? 3600e3
-                                                  : 0;
-  double ms = value * scale_ms;
-  bool sensible = error == std::errc() && scale_ms > 0 &&
-                  ms >= static_cast<double>(shortest.ms_floor()) &&
-                  ms <= static_cast<double>(longest.ms_floor());
+  const double ms = rpc::parse_duration_ms(text).value_or(0);
+  const bool sensible = ms >= static_cast<double>(shortest.ms_floor()) &&
+                        ms <= static_cast<double>(longest.ms_floor());
   if (!sensible) {
     refuse(*given, fmt::format("'{}' is not a duration from {} to {}: write 50ms, 2s or 1m", text,
                                duration_text(shortest), duration_text(longest)));
     return fallback;
   }
-  if (unit.empty() && longest == kLongestElection && value >= kLikelyMilliseconds) {
+  const bool has_unit = std::isalpha(static_cast<unsigned char>(text.back())) != 0;
+  if (!has_unit && longest == kLongestElection && ms / 1e3 >= kLikelyMilliseconds) {
     warnings_.push_back(
         fmt::format("{0}: '{1}' means {1} seconds; if milliseconds are meant, write {1}ms",
                     given->origin, text));
@@ -265,19 +253,11 @@ void Builder::build_timing(Config& config) {
 }
 
 std::optional<base::Member> Builder::member(const Given& given, std::string_view item) {
-  size_t equals = item.find('=');
-  auto id = parse_number(item.substr(0, equals));
-  if (equals == std::string_view::npos || !id) {
-    refuse(given, fmt::format("'{}' is not ID=HOST:PORT, such as 1=node1.example.org:7420", item));
-    return std::nullopt;
-  }
   std::string why;
-  auto address = parse_reachable(item.substr(equals + 1), why);
-  if (!address) {
-    refuse(given, why);
-    return std::nullopt;
-  }
-  return base::Member{base::NodeId{*id}, {}, address->text(), true};
+  const auto typed = rpc::parse_member(item, why);
+  if (typed) return base::Member{base::NodeId{typed->id}, {}, typed->address.text(), true};
+  refuse(given, why);
+  return std::nullopt;
 }
 
 void Builder::build_cluster(Config& config) {
@@ -416,6 +396,34 @@ void Builder::build_http(Config& config) {
          fmt::format("'{}' is not HOST:PORT, such as 127.0.0.1:7430", given->values.front()));
 }
 
+void Builder::build_tls(Config& config) {
+  config.tls = kTlsModes[word("tls", kTlsWords, size_t{0})];
+  rpc::TlsFiles& files = config.tls_files;
+  files = {with_home(text("cacert", "")),
+           with_home(text("cert", "")),
+           with_home(text("key", "")),
+           true,
+           {}};
+  if (config.tls == rpc::TlsMode::kOff) {
+    if (find("tls") == nullptr && files != rpc::TlsFiles{.is_of_node = true}) {
+      warnings_.emplace_back("cacert, cert and key are not used: tls is off unless it is set");
+    }
+    return;
+  }
+  if (files.cacert.empty() || files.cert.empty() || files.key.empty()) {
+    return refuse_relation(*find("tls"),
+                           "needs cacert, cert and key: `lockctl cert ca` and `lockctl cert node "
+                           "HOST` make them");
+  }
+  std::string why;
+  if (const auto advertised = parse_reachable(config.advertise, why)) files.host = advertised->host;
+  try {
+    config.credentials = std::make_shared<rpc::Credentials>(files);
+  } catch (const rpc::TlsFileError& error) {
+    problems_.push_back({error.what()});
+  }
+}
+
 void Builder::check_texts() {
   for (const auto& [key, given] : given_) {
     if (!std::ranges::all_of(given.values, locks::is_utf8)) refuse(given, "is not valid UTF-8");
@@ -442,6 +450,7 @@ Config Builder::build() {
   build_listen(config);
   build_advertise(config);
   build_http(config);
+  build_tls(config);
   config.founds_alone = config.cluster.size() == 1;
   if (config.cluster.empty() && config.join.empty())
     config.cluster = {{config.id, {}, config.advertise, true}};
@@ -465,6 +474,10 @@ std::string describe(const Config& config) {
   }
   for (const rpc::Address& address : config.join) set("join", address.text());
   if (config.http) set("http", config.http->text());
+  set("tls", std::string(rpc::tls_mode_name(config.tls)));
+  if (!config.tls_files.cacert.empty()) set("cacert", config.tls_files.cacert);
+  if (!config.tls_files.cert.empty()) set("cert", config.tls_files.cert);
+  if (!config.tls_files.key.empty()) set("key", config.tls_files.key);
   set("heartbeat", duration_text(config.heartbeat));
   set("election", duration_text(config.election));
   set("log-slots", std::to_string(config.log_slots));

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -13,6 +14,8 @@
 #include "lockcore/base/log_row.h"
 #include "lockcore/base/time.h"
 #include "rpc/address.h"
+#include "rpc/credentials.h"
+#include "rpc/proof.h"
 
 namespace holdfast::daemon {
 
@@ -29,6 +32,9 @@ struct Config {
   std::vector<rpc::Address> join;     // nodes of a living cell; `cluster` is empty then
   std::string cannot_join;            // and why it can't join them, if it hasn't yet
   std::optional<rpc::Address> http;   // for whoever watches; nullopt: nowhere
+  rpc::TlsMode tls = rpc::TlsMode::kOff;
+  rpc::TlsFiles tls_files;
+  std::shared_ptr<rpc::Credentials> credentials;  // of those files; null while tls is off
   base::Duration heartbeat;
   base::Duration election;
   uint64_t log_slots = 0;  // so much of the log is kept behind what is recorded

@@ -20,7 +20,7 @@ struct Setting {
   std::string_view help;
 };
 
-constexpr std::array<Setting, 15> kSettings{{
+constexpr std::array<Setting, 19> kSettings{{
     {"id", SettingKind::kNumber, "N",
      "This node's id: permanent, never given to another (default 1)"},
     {"name", SettingKind::kText, "NAME", "This node's name, for people (default node-ID)"},
@@ -38,6 +38,12 @@ constexpr std::array<Setting, 15> kSettings{{
      "Nodes of a living cell, which takes this one in as a learner if its data directory is empty"},
     {"http", SettingKind::kText, "HOST:PORT",
      "Serve /metrics, /livez and /readyz there, to whoever may reach it (default: nowhere)"},
+    {"tls", SettingKind::kText, "MODE",
+     "off, optional (TLS and plain on one port) or required; a running cell takes each step on all "
+     "nodes before the next (default off)"},
+    {"cacert", SettingKind::kText, "FILE", "The cell's CA certificate, or several"},
+    {"cert", SettingKind::kText, "FILE", "This node's certificate, from `lockctl cert node`"},
+    {"key", SettingKind::kText, "FILE", "Its private key"},
     {"heartbeat", SettingKind::kDuration, "DURATION",
      "Between a leader's heartbeats (default 50ms)"},
     {"election", SettingKind::kDuration, "DURATION",

@@ -14,6 +14,7 @@
 #include "daemon/services/entry.h"
 #include "daemon/services/read_call.h"
 #include "daemon/services/record_calls.h"
+#include "daemon/services/relay.h"
 #include "daemon/services/waiting_call.h"
 #include "daemon/system/random.h"
 #include "lockcore/base/lease_text.h"
@@ -23,6 +24,7 @@
 #include "rpc/key_convert.h"
 #include "rpc/peer_convert.h"
 #include "rpc/peer_server.h"
+#include "rpc/proof_convert.h"
 #include "rpc/wire_text.h"
 
 namespace holdfast::daemon {
@@ -305,6 +307,8 @@ class ClientRecordServer final : public Timed<wire::ClientRecord, &CallStats::cl
   const Counted counted_;
 };
 
+wire::Operator::Client new_operator(NodeAccess& access, std::shared_ptr<const Caller> caller);
+
 // One per connection, which may keep only so many capabilities.
 class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
  public:
@@ -314,6 +318,7 @@ class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
       : Timed(access),
         identity_(identity),
         caller_(std::move(caller)),
+        relay_(access, caller_, connection),
         kept_(std::make_shared<Kept>(access)),
         lane_(std::make_shared<AnswerQueue::Lane>(AnswerQueue::Lane{std::move(connection)})) {}
 
@@ -431,7 +436,14 @@ class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
   kj::Promise<void> status(StatusContext context) override {
     if (context.getParams().getVerify()) access_.verify();
     fill_status(access_, identity_, context.getResults().initStatus());
+    fill_protection(access_, context.getResults().getStatus());
     return kj::READY_NOW;
+  }
+  kj::Promise<void> leader(LeaderContext context) override {
+    return relay_.answer(context, [this](Relay::Results results) {
+      results.setCell(thisCap());
+      results.setNode(new_operator(access_, caller_));
+    });
   }
   kj::Promise<void> whoami(WhoamiContext context) override {
     fill_whoami(*caller_, context.getResults());
@@ -458,6 +470,7 @@ class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
 
   const Identity& identity_;
   const std::shared_ptr<const Caller> caller_;
+  Relay relay_;
   const std::shared_ptr<Kept> kept_;
   const AnswerLane lane_;
 };
@@ -500,31 +513,44 @@ class OperatorServer final : public wire::Operator::Server {
   const std::shared_ptr<const Caller> caller_;
 };
 
+wire::Operator::Client new_operator(NodeAccess& access, std::shared_ptr<const Caller> caller) {
+  return kj::heap<OperatorServer>(access, std::move(caller));
+}
+
 class HoldfastServer final : public wire::Holdfast::Server {
  public:
   HoldfastServer(NodeAccess& access, const Identity& identity,
                  std::shared_ptr<rpc::ConnectionHandle> connection)
       : access_(access),
+        identity_(identity),
         caller_(std::make_shared<Caller>(connection->proof())),
         cell_(kj::heap<CellServer>(access, identity, connection, caller_)),
         connection_(std::move(connection)) {}
 
   kj::Promise<void> enter(EnterContext context) override {
-    if (connection_->for_peers_only()) {
-      kj::throwFatalException(KJ_EXCEPTION(OVERLOADED,
-                                           "this node has as many connections as it "
-                                           "may have: ask another one, or later"));
-    }
+    check_room();
     check_entry(access_, *caller_);
     auto results = context.getResults();
     results.setCell(cell_);
     results.setProtocol(std::min(wire::PROTOCOL_VERSION, context.getParams().getProtocol()));
     results.setVersion(HOLDFAST_VERSION);
+    results.setTls(rpc::wire_tls_mode(tls_mode_of(access_)));
+    return kj::READY_NOW;
+  }
+  kj::Promise<void> enterFor(EnterForContext context) override {
+    check_room();
+    check_entry(access_, *caller_);
+    // The limits of a connection are counted by its CellServer.
+    KJ_REQUIRE(!std::exchange(passes_on_, true), "a connection passes on one client's calls");
+    const auto client = passed_on_caller(access_, *caller_, context.getParams().getCaller());
+    check_entry(access_, *client);
+    context.getResults().setCell(kj::heap<CellServer>(access_, identity_, connection_, client));
+    context.getResults().setNode(new_operator(access_, client));
     return kj::READY_NOW;
   }
   kj::Promise<void> operate(OperateContext context) override {
     check_entry(access_, *caller_);
-    context.getResults(kAnswerWithCapability).setNode(kj::heap<OperatorServer>(access_, caller_));
+    context.getResults(kAnswerWithCapability).setNode(new_operator(access_, caller_));
     return kj::READY_NOW;
   }
   kj::Promise<void> peer(PeerContext context) override {
@@ -532,8 +558,16 @@ class HoldfastServer final : public wire::Holdfast::Server {
   }
 
  private:
+  void check_room() const {
+    if (!connection_->for_peers_only()) return;
+    kj::throwFatalException(KJ_EXCEPTION(
+        OVERLOADED, "this node has as many connections as it may have: ask another one, or later"));
+  }
+
   NodeAccess& access_;
+  const Identity& identity_;
   const std::shared_ptr<const Caller> caller_;
+  bool passes_on_ = false;
   wire::Cell::Client cell_;
   const std::shared_ptr<rpc::ConnectionHandle> connection_;
 };

@@ -4,6 +4,7 @@
 
 #include <fmt/format.h>
 
+#include "daemon/gate/gate.h"
 #include "rpc/proof_convert.h"
 
 namespace holdfast::daemon {
@@ -26,6 +27,14 @@ void check_entry(const NodeAccess& access, const Caller& caller) {
                     "acl ls`",
                     proof.principal.name)));
   }
+}
+
+rpc::TlsMode tls_mode_of(const NodeAccess& access) {
+  return access.gate() != nullptr ? access.gate()->mode() : rpc::TlsMode::kOff;
+}
+
+void fill_protection(const NodeAccess& access, wire::NodeStatus::Builder to) {
+  if (Gate* gate = access.gate()) gate->fill_status(to);
 }
 
 void fill_whoami(const Caller& caller, wire::Cell::WhoamiResults::Builder to) {

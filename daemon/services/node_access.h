@@ -26,6 +26,7 @@ class PeerServer;
 namespace holdfast::daemon {
 
 class EventPolls;
+class Gate;
 
 // Questions to the record that may be under way on one node.
 constexpr size_t kMaxRecordReads = 256;
@@ -93,6 +94,8 @@ class NodeAccess {
     for (const base::Member& member : node().replica().config().members) all.push_back(member.id);
     return all;
   }
+  // Null: this node has no TLS, and passes no calls on.
+  virtual Gate* gate() const { return nullptr; }
   // By the rules as this node has applied them.
   virtual bool rules_enabled() const { return false; }
   virtual bool is_banned(const base::Principal&) const { return false; }

@@ -6,10 +6,10 @@
 #include <optional>
 #include <utility>
 
+#include "daemon/gate/gate.h"
 #include "daemon/system/log.h"
 #include "rpc/connection.h"
 #include "rpc/convert.h"
-#include "rpc/dial.h"
 #include "rpc/peer_convert.h"
 
 namespace holdfast::daemon {
@@ -21,9 +21,10 @@ constexpr auto kPause = 300 * kj::MILLISECONDS;
 }  // namespace
 
 struct Joiner::State {
-  State(rpc::UvEventPort& port_in, Self self_in, std::vector<rpc::Address> cell_in,
+  State(rpc::UvEventPort& port_in, Gate& gate_in, Self self_in, std::vector<rpc::Address> cell_in,
         std::function<void(const base::Config&)> joined_in)
       : port(port_in),
+        gate(gate_in),
         self(std::move(self_in)),
         cell(std::move(cell_in)),
         joined(std::move(joined_in)) {}
@@ -36,6 +37,7 @@ struct Joiner::State {
   void trouble(const std::string& text);
 
   rpc::UvEventPort& port;
+  Gate& gate;
   const Self self;
   const std::vector<rpc::Address> cell;
   const std::function<void(const base::Config&)> joined;
@@ -63,7 +65,8 @@ kj::Promise<void> Joiner::State::run() {
 }
 
 kj::Promise<void> Joiner::State::ask(rpc::Address address) {
-  return rpc::dial(port, address).then([this, address](kj::Own<rpc::BufferedStream> stream) {
+  auto dialled = gate.dial(address, rpc::TlsSession::Role::kPeer);
+  return dialled.then([this, address](kj::Own<rpc::BufferedStream> stream) {
     auto client = kj::heap<rpc::Client>(kj::mv(stream));
     auto enter = client->bootstrap().castAs<wire::Holdfast>().enterRequest();
     enter.setProtocol(wire::PROTOCOL_VERSION);
@@ -141,9 +144,10 @@ void Joiner::State::trouble(const std::string& text) {
   log_warn("joining the cell: not yet", {{"reason", text}});
 }
 
-Joiner::Joiner(rpc::UvEventPort& port, Self self, std::vector<rpc::Address> cell,
+Joiner::Joiner(rpc::UvEventPort& port, Gate& gate, Self self, std::vector<rpc::Address> cell,
                std::function<void(const base::Config&)> joined)
-    : state_(std::make_unique<State>(port, std::move(self), std::move(cell), std::move(joined))) {
+    : state_(std::make_unique<State>(port, gate, std::move(self), std::move(cell),
+                                     std::move(joined))) {
   state_->running = kj::evalLater([state = state_.get()] {
                       return state->run();
                     }).eagerlyEvaluate([](kj::Exception&& error) { KJ_LOG(FATAL, error); });

@@ -13,6 +13,8 @@
 
 namespace holdfast::daemon {
 
+class Gate;
+
 class Joiner {
  public:
   struct Self {
@@ -25,7 +27,7 @@ class Joiner {
     base::Revision given_out;
   };
   // `joined` is called once, from a KJ event.
-  Joiner(rpc::UvEventPort& port, Self self, std::vector<rpc::Address> cell,
+  Joiner(rpc::UvEventPort& port, Gate& gate, Self self, std::vector<rpc::Address> cell,
          std::function<void(const base::Config&)> joined);
   ~Joiner();
 

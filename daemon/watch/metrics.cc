@@ -11,6 +11,7 @@
 
 #include <fmt/format.h>
 
+#include "daemon/gate/gate.h"
 #include "daemon/services/backup_note.h"
 #include "daemon/system/log_writer.h"
 #include "daemon/watch/process_metrics.h"
@@ -102,6 +103,7 @@ std::string Metrics::text() const {
   add_locks(page);
   add_clients(page);
   add_storage(page);
+  add_tls(page);
   add_trouble(page);
   add_process(page);
   return page.text();
@@ -263,6 +265,29 @@ void Metrics::add_storage(MetricPage& page) const {
   // What a snapshot may take: sent from here, it lets the WAL grow; received, it is a second copy.
   page.gauge("disk_space_low", "1: a snapshot might not find room any more.",
              free < driver_.state_bytes() + base::kMaxSnapshotWalBytes);
+}
+
+void Metrics::add_tls(MetricPage& page) const {
+  Gate& gate = *driver_.gate();
+  page.gauge("tls_info", "The setting `tls`, as a label.");
+  page.add({{"mode", std::string(rpc::tls_mode_name(gate.mode()))}}, 1);
+  if (gate.mode() == rpc::TlsMode::kOff) return;
+  const Gate::Counts counts = gate.counts();
+  page.gauge("certificate_expiry_timestamp_seconds",
+             "When this node's certificate or its CA expires, in unix time.",
+             static_cast<double>(counts.expires_ms) / 1000);
+  page.gauge("certificate_expires_soon", "1: that is less than 30 days away, or past.",
+             counts.expires_soon);
+  page.gauge("tls_files_faulty", "1: the TLS files can't be used, and the old ones stay.",
+             counts.files_are_faulty);
+  page.gauge("plain_connections", "Open TCP connections without TLS.",
+             number(counts.plain_connections));
+  page.counter("tls_handshakes_total", "Handshakes of connections that came in, by their result.")
+      .add({{"result", "done"}}, number(counts.done_total))
+      .add({{"result", "refused"}}, number(counts.refused_total))
+      .add({{"result", "failed"}}, number(counts.failed_total));
+  page.counter("tls_handshakes_dropped_total", "Of the failed ones: those that met a limit.",
+               number(counts.dropped_total));
 }
 
 void Metrics::add_trouble(MetricPage& page) const {

@@ -1,0 +1,240 @@
+#include "daemon/gate/gate.h"
+
+#include <kj/debug.h>
+
+#include <algorithm>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "daemon/services/node_access.h"
+#include "daemon/system/wall_clock.h"
+#include "rpc/certificate.h"
+#include "rpc/dial.h"
+#include "rpc/proof_convert.h"
+
+namespace holdfast::daemon {
+namespace {
+
+constexpr int64_t kDayMs = int64_t{24} * 3600 * 1000;
+constexpr int64_t kWarnBeforeExpiryMs = 30 * kDayMs;
+constexpr auto kRepeatExpiryWarning = base::Duration::from_ms(kDayMs);
+constexpr auto kRepeatGateRefusals = base::Duration::from_ms(30'000);
+constexpr auto kReviewEvery = 1 * kj::SECONDS;
+
+bool is_beyond_loopback(const rpc::Address& address) {
+  return address.kind == rpc::Address::Kind::kTcp && reach_of(address) != rpc::Reach::kOwnMachine;
+}
+
+}  // namespace
+
+Gate::Gate(rpc::UvEventPort& port, const Config& config, const NodeAccess& access)
+    : port_(port),
+      access_(access),
+      mode_(config.tls),
+      listens_beyond_loopback_(std::ranges::any_of(config.listen, is_beyond_loopback)),
+      credentials_(config.credentials),
+      handshakes_(credentials_ ? std::make_unique<Handshakes>(port) : nullptr),
+      unix_names_(port),
+      refusals_(kRepeatGateRefusals),
+      expiries_(kRepeatExpiryWarning) {
+  if (!credentials_) return;
+  reviewing_ = kj::evalLater([this] {
+                 return review_for_ever();
+               }).eagerlyEvaluate([](kj::Exception&& error) { KJ_LOG(FATAL, error); });
+}
+
+// -- connections that come in ---------------------------------------------------------------------
+
+kj::Promise<rpc::Proof> Gate::greet(rpc::BufferedStream& stream,
+                                    const std::shared_ptr<rpc::ConnectionHandle>& connection) {
+  const std::string& peer = connection->peer();
+  if (peer.starts_with("unix:")) return unix_names_.prove(KJ_ASSERT_NONNULL(stream.getFd()));
+  if (mode_ == rpc::TlsMode::kOff) return rpc::Proof{};
+  return rpc::await_opening(stream).then(
+      [this, &stream, connection](rpc::Opening opening) -> kj::Promise<rpc::Proof> {
+        const std::string host = connection->peer().substr(0, connection->peer().rfind(':'));
+        if (opening != rpc::Opening::kPlain) {
+          return greet_by_tls(stream, {opening == rpc::Opening::kTlsOfPeer, host}, connection);
+        }
+        plain_hosts_.add(host, connection, rpc::boottime_now());
+        rpc::Proof proof{.refusal = refuse_channel(rpc::Proof::Channel::kPlain)};
+        if (!proof.refusal.empty()) tell_refusal(connection->peer(), "it came without TLS");
+        return proof;
+      });
+}
+
+kj::Promise<rpc::Proof> Gate::greet_by_tls(
+    rpc::BufferedStream& stream, Handshakes::Lane lane,
+    const std::shared_ptr<rpc::ConnectionHandle>& connection) {
+  const auto done = [this, &stream, connection]() -> kj::Promise<rpc::Proof> {
+    const rpc::Proof& proof = stream.proof();
+    ++(proof.refusal.empty() ? counts_.done_total : counts_.refused_total);
+    if (!proof.refusal.empty()) tell_refusal(connection->peer(), proof.refusal);
+    if (proof.is_node()) of_nodes_.push_back(connection);
+    return rpc::Proof(proof);
+  };
+  const auto failed = [this, connection](kj::Exception&& error) -> kj::Promise<rpc::Proof> {
+    ++counts_.failed_total;
+    if (const auto refused = rpc::read_refused_entry(error)) {
+      tell_refusal(connection->peer(), rpc::speaks_no_tls(error)
+                                           ? "it broke off TLS for other bytes"
+                                           : refused->message);
+    }
+    return kj::mv(error);
+  };
+  return handshakes_->accept(stream, context(), std::move(lane)).then(kj::cp(done), kj::cp(failed));
+}
+
+std::string Gate::refuse_channel(rpc::Proof::Channel channel) const {
+  if (channel != rpc::Proof::Channel::kPlain || mode_ != rpc::TlsMode::kRequired) return {};
+  return "this node requires TLS: give the client the cell's CA and a certificate (--cacert, "
+         "--cert and --key, or client.toml)";
+}
+
+void Gate::tell_refusal(const std::string& peer, const std::string& why) {
+  if (const auto held_back = refusals_.admit(why, rpc::boottime_now())) {
+    log_warn("refused a connection",
+             {{"from", peer}, {"reason", why}, {"again", std::to_string(*held_back)}});
+  }
+}
+
+// -- other nodes ----------------------------------------------------------------------------------
+
+// Rules mean nothing if a stranger can vote, whatever somebody has made of this node's setting.
+bool Gate::takes_plain_nodes() const {
+  return mode_ != rpc::TlsMode::kRequired && !access_.rules_enabled();
+}
+
+std::string Gate::refuse_as_node(const rpc::Proof& proof) const {
+  if (proof.channel != rpc::Proof::Channel::kTls) {
+    if (takes_plain_nodes()) return {};
+    return "nodes must show a certificate here: set tls = \"optional\" or \"required\" on each";
+  }
+  if (!proof.refusal.empty()) return proof.refusal;
+  if (!proof.is_node()) {
+    return fmt::format("{} is no node: a node's certificate has the CN {}", proof.principal.name,
+                       rpc::kNodeName);
+  }
+  if (access_.is_banned(proof.principal)) return proof.principal.certificate + " is banned";
+  return {};
+}
+
+kj::Promise<kj::Own<rpc::BufferedStream>> Gate::dial(const rpc::Address& address,
+                                                     rpc::TlsSession::Role role) {
+  using Stream = kj::Own<rpc::BufferedStream>;
+  if (mode_ == rpc::TlsMode::kOff) return rpc::dial(port_, address);
+  const auto secure = [this, role, host = address.host](Stream stream) {
+    auto session = std::make_shared<rpc::TlsSession>(context(), role);
+    auto shaken =
+        rpc::shake_hands(*stream, std::move(session),
+                         handshakes_->runner({role == rpc::TlsSession::Role::kPeer, "to " + host}));
+    return shaken.then([stream = kj::mv(stream)]() mutable { return kj::mv(stream); });
+  };
+  // A node that is away, or slow, is no reason to do without TLS.
+  const auto fall_back = [this, address](kj::Exception&& error) -> kj::Promise<Stream> {
+    const auto refused = rpc::read_refused_entry(error);
+    if (!refused || !takes_plain_nodes()) return kj::mv(error);
+    if (!rpc::speaks_no_tls(error) && refusals_.admit(refused->message, rpc::boottime_now())) {
+      log_warn("dials a node without TLS",
+               {{"address", address.text()}, {"reason", refused->message}});
+    }
+    return rpc::dial(port_, address);
+  };
+  return rpc::dial(port_, address).then(kj::cp(secure)).catch_(kj::cp(fall_back));
+}
+
+// -- what operators are told ----------------------------------------------------------------------
+
+const rpc::TlsContext& Gate::context() {
+  const rpc::TlsContext& current = credentials_->current();
+  if (current.openssl != told_context_.openssl) {
+    told_context_ = current;
+    log_info("uses its certificate", {{"tls", std::string(rpc::tls_mode_name(mode_))},
+                                      {"until", rpc::utc_text(current.expires_ms)}});
+  }
+  if (std::exchange(told_fault_, credentials_->fault()) != credentials_->fault() &&
+      !told_fault_.empty()) {
+    log_error("the new TLS files can't be used: the old ones stay", {{"reason", told_fault_}});
+  }
+  return current;
+}
+
+kj::Promise<void> Gate::review_for_ever() {
+  const base::Instant now = rpc::boottime_now();
+  plain_hosts_.prune(now);
+  std::erase_if(of_nodes_, [this](const auto& weak) {
+    const auto connection = weak.lock();
+    if (connection == nullptr || !connection->open()) return true;
+    if (access_.is_banned(connection->proof().principal)) connection->close("it is banned");
+    return false;
+  });
+  if (on_review_) on_review_();
+  const std::string warning = expiry_warning();
+  if (!warning.empty() && expiries_.admit(warning, now)) log_warn(warning);
+  return port_.timer().afterDelay(kReviewEvery).then([this] { return review_for_ever(); });
+}
+
+std::string Gate::expiry_warning() {
+  const int64_t expires_ms = context().expires_ms;
+  const int64_t left_ms = expires_ms - static_cast<int64_t>(wall_clock_ms());
+  if (left_ms > kWarnBeforeExpiryMs) return {};
+  return fmt::format(
+      "the node's certificate or its CA {} on {}: replace it, and those of clients that are as old",
+      left_ms < 0 ? "expired" : "expires", rpc::utc_text(expires_ms));
+}
+
+std::string Gate::open_warning() const {
+  const bool has_rules = access_.rules_enabled();
+  if (!listens_beyond_loopback_ || (has_rules && mode_ == rpc::TlsMode::kRequired)) return {};
+  if (has_rules) return "listens beyond loopback and doesn't require TLS: set tls = \"required\"";
+  return fmt::format(
+      "listens beyond loopback without {}: anybody who reaches its port may take and end any "
+      "lock. holdfastd(8) tells how to close a cell",
+      mode_ == rpc::TlsMode::kRequired   ? "rules"
+      : mode_ == rpc::TlsMode::kOptional ? "rules, and doesn't require TLS"
+                                         : "TLS and rules");
+}
+
+void Gate::log_if_open() const {
+  if (const std::string warning = open_warning(); !warning.empty()) log_warn(warning);
+}
+
+void Gate::fill_status(wire::NodeStatus::Builder to) {
+  to.setTls(rpc::wire_tls_mode(mode_));
+  std::vector<std::string> warnings{open_warning()};
+  if (credentials_) {
+    to.setCertificateExpiresAtMs(static_cast<uint64_t>(context().expires_ms));
+    warnings.push_back(expiry_warning());
+    // The reason names files, and anybody may ask for a status.
+    if (!told_fault_.empty()) warnings.emplace_back("can't use its new TLS files: see its log");
+  }
+  std::erase(warnings, "");
+  auto told = to.initAccessWarnings(static_cast<unsigned>(warnings.size()));
+  for (unsigned i = 0; i < told.size(); ++i) told.set(i, warnings[i]);
+  if (mode_ != rpc::TlsMode::kOptional) return;
+  const base::Instant now = rpc::boottime_now();
+  const auto& hosts = plain_hosts_.prune(now);
+  auto listed = to.initWithoutTls(static_cast<unsigned>(hosts.size()));
+  unsigned next = 0;
+  for (const auto& [name, host] : hosts) {
+    auto row = listed[next++];
+    row.setHost(name);
+    row.setConnections(static_cast<uint32_t>(host.open.size()));
+    row.setAgeMs(static_cast<uint64_t>((now - host.seen).ms_floor()));
+  }
+}
+
+Gate::Counts Gate::counts() {
+  Counts all = counts_;
+  all.dropped_total = handshakes_->dropped_total();
+  for (const auto& [name, host] : plain_hosts_.prune(rpc::boottime_now())) {
+    all.plain_connections += host.open.size();
+  }
+  all.expires_ms = context().expires_ms;
+  all.expires_soon = !expiry_warning().empty();
+  all.files_are_faulty = !told_fault_.empty();
+  return all;
+}
+
+}  // namespace holdfast::daemon

@@ -1,0 +1,86 @@
+// The gate of a node: it finds out who is at the other end of each connection, in both directions,
+// as the setting `tls` says (A10).
+#pragma once
+
+#include <kj/async.h>
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "daemon/config/config.h"
+#include "daemon/gate/handshakes.h"
+#include "daemon/gate/plain_hosts.h"
+#include "daemon/gate/unix_names.h"
+#include "daemon/system/log.h"
+#include "rpc/connection.h"
+#include "rpc/holdfast.capnp.h"
+
+namespace holdfast::daemon {
+
+class NodeAccess;
+
+class Gate {
+ public:
+  Gate(rpc::UvEventPort& port, const Config& config, const NodeAccess& access);
+  KJ_DISALLOW_COPY(Gate);
+
+  rpc::TlsMode mode() const { return mode_; }
+  // For rpc::Server::set_greeter().
+  kj::Promise<rpc::Proof> greet(rpc::BufferedStream& stream,
+                                const std::shared_ptr<rpc::ConnectionHandle>& connection);
+  // Dials another node, with this node's certificate if it can. `role` is kPeer for a link.
+  kj::Promise<kj::Own<rpc::BufferedStream>> dial(const rpc::Address& address,
+                                                 rpc::TlsSession::Role role);
+  // Why the other side can't be a node of this cell; empty: it can.
+  std::string refuse_as_node(const rpc::Proof& proof) const;
+  // Why a client that came this way can't call here; empty: it can.
+  std::string refuse_channel(rpc::Proof::Channel channel) const;
+  // Called once a second while TLS is on: a ban also ends connections that are open.
+  void set_on_review(std::function<void()> call) { on_review_ = std::move(call); }
+
+  void log_if_open() const;
+  void fill_status(wire::NodeStatus::Builder to);
+
+  // -- for /metrics, while TLS is on --------------------------------------------------------------
+  struct Counts {
+    uint64_t done_total = 0, refused_total = 0, failed_total = 0, dropped_total = 0;  // handshakes
+    size_t plain_connections = 0;
+    int64_t expires_ms = 0;
+    bool expires_soon = false, files_are_faulty = false;
+  };
+  Counts counts();
+
+ private:
+  bool takes_plain_nodes() const;
+  kj::Promise<rpc::Proof> greet_by_tls(rpc::BufferedStream& stream, Handshakes::Lane lane,
+                                       const std::shared_ptr<rpc::ConnectionHandle>& connection);
+  void tell_refusal(const std::string& peer, const std::string& why);
+  // Tells the log when the files have changed.
+  const rpc::TlsContext& context();
+  kj::Promise<void> review_for_ever();
+  // Each is a sentence; empty: there is nothing to say.
+  std::string open_warning() const;
+  std::string expiry_warning();
+
+  rpc::UvEventPort& port_;
+  const NodeAccess& access_;
+  const rpc::TlsMode mode_;
+  const bool listens_beyond_loopback_;
+  const std::shared_ptr<rpc::Credentials> credentials_;  // null while TLS is off
+  const std::unique_ptr<Handshakes> handshakes_;         // likewise
+  UnixNames unix_names_;
+  PlainHosts plain_hosts_;
+  std::vector<std::weak_ptr<rpc::ConnectionHandle>> of_nodes_;  // connections that came in
+  std::function<void()> on_review_;
+  Counts counts_;
+  rpc::TlsContext told_context_;
+  std::string told_fault_;
+  Throttle refusals_, expiries_;
+  kj::Promise<void> reviewing_ = nullptr;  // last: uses all of the above
+};
+
+}  // namespace holdfast::daemon

@@ -1,0 +1,212 @@
+#include "daemon/gate/handshakes.h"
+
+#include <kj/debug.h>
+
+#include <algorithm>
+#include <array>
+#include <condition_variable>
+#include <deque>
+#include <functional>
+#include <map>
+#include <mutex>
+#include <thread>
+#include <utility>
+#include <vector>
+
+namespace holdfast::daemon {
+namespace {
+
+// A handshake that is younger keeps its place: else a crowd would push itself out, and none would
+// ever finish.
+constexpr auto kHandshakeHadItsTime = base::Duration::from_ms(1000);
+constexpr unsigned kMaxHandshakeThreads = 4;
+
+struct HandshakeStep {
+  uint64_t name = 0;
+  std::function<void()> work;
+};
+
+// The steps that wait for a thread.
+class StepLanes {
+ public:
+  bool empty() const { return turns_.empty(); }
+
+  void add(const std::string& host, HandshakeStep step, bool in_front) {
+    const auto [lane, is_new] = lanes_.try_emplace(host);
+    if (is_new) turns_.push_back(host);
+    lane->second.insert(in_front ? lane->second.begin() : lane->second.end(), std::move(step));
+  }
+
+  void remove(const std::string& host, uint64_t name) {
+    const auto lane = lanes_.find(host);
+    if (lane == lanes_.end()) return;
+    const auto step = std::ranges::find(lane->second, name, &HandshakeStep::name);
+    if (step != lane->second.end()) lane->second.erase(step);
+    if (!lane->second.empty()) return;
+    lanes_.erase(lane);
+    std::erase(turns_, host);
+  }
+
+  HandshakeStep take() {
+    const auto lane = lanes_.find(turns_.front());
+    turns_.pop_front();
+    HandshakeStep step = std::move(lane->second.front());
+    lane->second.pop_front();
+    if (lane->second.empty()) {
+      lanes_.erase(lane);
+    } else {
+      turns_.push_back(lane->first);
+    }
+    return step;
+  }
+
+ private:
+  std::map<std::string, std::deque<HandshakeStep>> lanes_;  // none is empty
+  std::deque<std::string> turns_;                           // their hosts
+};
+
+}  // namespace
+
+struct Handshakes::State : std::enable_shared_from_this<State> {
+  explicit State(rpc::UvEventPort& port_in) : port(port_in) {}
+
+  kj::Promise<void> run(const Lane& lane, std::function<void()> work, bool in_front);
+  void work_until_stopped();
+  bool make_room(const Lane& lane);
+
+  rpc::UvEventPort& port;
+  std::vector<std::thread> threads;
+
+  // Only the loop's thread uses these. The arrays are by Lane::is_of_peers.
+  uint64_t last_name = 0;
+  uint64_t dropped_total = 0;
+  std::map<uint64_t, kj::Own<kj::PromiseFulfiller<void>>> awaited;  // steps
+  using Places = std::map<uint64_t, Place*>;                        // the oldest first
+  std::array<Places, 2> places;
+  std::array<std::map<std::string, Places>, 2> places_of_host;
+
+  std::mutex mutex;  // for the rest
+  std::condition_variable changed;
+  std::array<StepLanes, 2> waiting;
+  bool peers_had_turn = false;
+  bool stops = false;
+};
+
+// The place of one unfinished handshake. Its promise fails when another handshake takes it.
+class Handshakes::Place {
+ public:
+  Place(kj::PromiseFulfiller<void>& taken, std::shared_ptr<State> state, Lane lane)
+      : taken_(taken), state_(std::move(state)), lane_(std::move(lane)) {
+    state_->places[lane_.is_of_peers][name_] = this;
+    state_->places_of_host[lane_.is_of_peers][lane_.host][name_] = this;
+  }
+  ~Place() { leave(); }
+  KJ_DISALLOW_COPY(Place);
+
+  bool give_up() {
+    if (rpc::boottime_now() - since_ < kHandshakeHadItsTime) return false;
+    leave();
+    taken_.reject(KJ_EXCEPTION(OVERLOADED, "the TLS handshake took too long"));
+    return true;
+  }
+
+ private:
+  void leave() {
+    if (state_->places[lane_.is_of_peers].erase(name_) == 0) return;
+    auto& hosts = state_->places_of_host[lane_.is_of_peers];
+    hosts[lane_.host].erase(name_);
+    if (hosts[lane_.host].empty()) hosts.erase(lane_.host);
+  }
+
+  kj::PromiseFulfiller<void>& taken_;
+  const std::shared_ptr<State> state_;
+  const Lane lane_;
+  const uint64_t name_ = ++state_->last_name;
+  const base::Instant since_ = rpc::boottime_now();
+};
+
+bool Handshakes::State::make_room(const Lane& lane) {
+  const auto& hosts = places_of_host[lane.is_of_peers];
+  const auto of_host = hosts.find(lane.host);
+  const bool is_host_full =
+      of_host != hosts.end() && of_host->second.size() >= kMaxHandshakesPerHost;
+  if (!is_host_full && places[lane.is_of_peers].size() < kMaxHandshakes) return true;
+  ++dropped_total;
+  return (is_host_full ? of_host->second : places[lane.is_of_peers]).begin()->second->give_up();
+}
+
+kj::Promise<void> Handshakes::State::run(const Lane& lane, std::function<void()> work,
+                                         bool in_front) {
+  const uint64_t name = ++last_name;
+  auto done = kj::newPromiseAndFulfiller<void>();
+  awaited.emplace(name, kj::mv(done.fulfiller));
+  {
+    const std::lock_guard lock(mutex);
+    waiting[lane.is_of_peers].add(lane.host, {name, std::move(work)}, in_front);
+  }
+  changed.notify_one();
+  return done.promise.attach(kj::defer([self = shared_from_this(), lane, name] {
+    if (self->awaited.erase(name) == 0) return;
+    const std::lock_guard lock(self->mutex);
+    self->waiting[lane.is_of_peers].remove(lane.host, name);
+  }));
+}
+
+void Handshakes::State::work_until_stopped() {
+  for (;;) {
+    std::unique_lock lock(mutex);
+    changed.wait(lock, [this] { return stops || !waiting[0].empty() || !waiting[1].empty(); });
+    if (stops) return;
+    // Anybody can claim to be a peer, so peers don't get every turn.
+    peers_had_turn = !waiting[1].empty() && (!peers_had_turn || waiting[0].empty());
+    const HandshakeStep step = waiting[peers_had_turn].take();
+    lock.unlock();
+    step.work();
+    port.post([self = shared_from_this(), name = step.name] {
+      if (auto found = self->awaited.extract(name)) found.mapped()->fulfill();
+    });
+  }
+}
+
+Handshakes::Handshakes(rpc::UvEventPort& port) : state_(std::make_shared<State>(port)) {
+  const unsigned count =
+      std::clamp(std::thread::hardware_concurrency() / 2, 1U, kMaxHandshakeThreads);
+  while (state_->threads.size() < count) {
+    state_->threads.emplace_back([state = state_.get()] { state->work_until_stopped(); });
+  }
+}
+
+Handshakes::~Handshakes() {
+  {
+    const std::lock_guard lock(state_->mutex);
+    state_->stops = true;
+  }
+  state_->changed.notify_all();
+  for (std::thread& thread : state_->threads) thread.join();
+  state_->awaited.clear();
+}
+
+rpc::RunStep Handshakes::runner(Lane lane) {
+  // A handshake that has begun goes first, so that the work spent on it isn't lost.
+  return [state = state_, lane = std::move(lane),
+          has_begun = std::make_shared<bool>(false)](std::function<void()> work) {
+    return state->run(lane, std::move(work), std::exchange(*has_begun, true));
+  };
+}
+
+kj::Promise<void> Handshakes::accept(rpc::BufferedStream& stream, const rpc::TlsContext& context,
+                                     Lane lane) {
+  if (!state_->make_room(lane)) {
+    return KJ_EXCEPTION(OVERLOADED, "too many TLS handshakes are under way");
+  }
+  auto place = kj::newAdaptedPromise<void, Place>(state_, lane);
+  auto session = std::make_shared<rpc::TlsSession>(context, rpc::TlsSession::Role::kServer);
+  return rpc::shake_hands(stream, std::move(session), runner(std::move(lane)))
+      .exclusiveJoin(kj::mv(place));
+}
+
+uint64_t Handshakes::dropped_total() const {
+  return state_->dropped_total;
+}
+
+}  // namespace holdfast::daemon

@@ -1,0 +1,52 @@
+// The hosts that still come without TLS: an operator reads them before requiring it.
+#pragma once
+
+#include <algorithm>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "lockcore/base/time.h"
+#include "rpc/connection.h"
+
+namespace holdfast::daemon {
+
+class PlainHosts {
+ public:
+  struct Host {
+    std::vector<std::weak_ptr<const rpc::ConnectionHandle>> open;  // as of the last prune()
+    base::Instant seen;
+  };
+
+  void add(const std::string& name, const std::shared_ptr<const rpc::ConnectionHandle>& connection,
+           base::Instant now) {
+    if (hosts_.size() >= kMaxHosts && !hosts_.contains(name)) {
+      hosts_.erase(
+          std::ranges::min_element(hosts_, {}, [](const auto& each) { return each.second.seen; }));
+    }
+    hosts_[name].open.push_back(connection);
+    hosts_[name].seen = now;
+  }
+
+  const std::map<std::string, Host>& prune(base::Instant now) {
+    for (auto& [name, host] : hosts_) {
+      std::erase_if(host.open, [](const auto& weak) {
+        const auto connection = weak.lock();
+        return connection == nullptr || !connection->open();
+      });
+      if (!host.open.empty()) host.seen = now;
+    }
+    std::erase_if(hosts_, [now](const auto& each) { return now - each.second.seen > kKeptFor; });
+    return hosts_;
+  }
+
+ private:
+  static constexpr size_t kMaxHosts = 64;
+  // A nightly job shows as well.
+  static constexpr auto kKeptFor = base::Duration::from_ms(int64_t{25} * 3600 * 1000);
+
+  std::map<std::string, Host> hosts_;
+};
+
+}  // namespace holdfast::daemon

@@ -1,0 +1,52 @@
+// Passes one client's calls on to other members, under the client's name (A3).
+//
+// The relay dials the member and gets capabilities for the caller, and Cap'n Proto forwards the
+// calls on them. Each client has connections of its own, which end with the client's: so the member
+// applies its limits to each client, and notices when one is gone (drop_on_disconnect).
+#pragma once
+
+#include <kj/async.h>
+
+#include <functional>
+#include <map>
+#include <memory>
+
+#include "daemon/services/caller.h"
+#include "daemon/services/node_access.h"
+#include "rpc/connection.h"
+#include "rpc/holdfast.capnp.h"
+
+namespace holdfast::daemon {
+
+class Relay {
+ public:
+  using Context = capnp::CallContext<wire::Cell::LeaderParams, wire::Cell::LeaderResults>;
+  using Results = wire::Cell::LeaderResults::Builder;
+
+  Relay(NodeAccess& access, std::shared_ptr<const Caller> caller,
+        std::shared_ptr<rpc::ConnectionHandle> connection);
+
+  // Answers Cell.leader(). `give_own` fills in this node's capabilities, if it is the one asked
+  // for.
+  kj::Promise<void> answer(Context context, const std::function<void(Results)>& give_own);
+
+ private:
+  struct Way {
+    kj::Own<rpc::Client> client;  // null: it is being dialled
+    kj::Canceler opening;
+  };
+
+  kj::Promise<void> open(Way& way, const rpc::Address& address, Context context);
+  kj::Promise<void> enter(Way& way, Context context);
+
+  NodeAccess& access_;
+  const std::shared_ptr<const Caller> caller_;
+  const std::shared_ptr<rpc::ConnectionHandle> connection_;
+  std::map<base::NodeId, Way> ways_;
+};
+
+// As whom the calls count that the connection of `sender` passes on for `claimed`.
+std::shared_ptr<const Caller> passed_on_caller(const NodeAccess& access, const Caller& sender,
+                                               wire::Caller::Reader claimed);
+
+}  // namespace holdfast::daemon

@@ -1,0 +1,34 @@
+// Owners of OpenSSL's objects, and its errors as text.
+#pragma once
+
+#include <openssl/err.h>
+#include <openssl/pem.h>
+#include <openssl/x509v3.h>
+
+#include <memory>
+#include <string>
+
+namespace holdfast::rpc {
+
+template <auto release>
+struct FreedBy {
+  template <class T>
+  void operator()(T* object) const {
+    release(object);
+  }
+};
+template <class T, auto release>
+using Owned = std::unique_ptr<T, FreedBy<release>>;
+
+using OwnedBio = Owned<BIO, BIO_free>;
+using OwnedKey = Owned<EVP_PKEY, EVP_PKEY_free>;
+using OwnedX509 = Owned<X509, X509_free>;
+
+// The reason of this thread's last error. Forgets all its errors.
+inline std::string take_openssl_error() {
+  const char* reason = ERR_reason_error_string(ERR_peek_last_error());
+  ERR_clear_error();
+  return reason != nullptr ? reason : "OpenSSL names no reason";
+}
+
+}  // namespace holdfast::rpc
