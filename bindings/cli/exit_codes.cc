@@ -5,9 +5,9 @@
 namespace holdfast::cli {
 namespace {
 
-bool names_leader(const Error& error) {
+bool has_detail(const Error& error, std::string_view name) {
   return std::any_of(error.detail().begin(), error.detail().end(),
-                     [](const auto& fact) { return fact.first == "leader"; });
+                     [name](const auto& fact) { return fact.first == name; });
 }
 
 }  // namespace
@@ -17,11 +17,12 @@ int exit_code_of(const Error& error) {
     case Code::would_block:
     case Code::lock_delay:
     case Code::conflict: return kExitNo;
-    case Code::invalid_argument: return kExitUsage;
+    case Code::invalid_argument:
+      return has_detail(error, "configuration") ? kExitConfig : kExitUsage;
     case Code::not_leader: return kExitUnreachable;
     case Code::unavailable:
       // With an unknown outcome, but a leader that was there: it just didn't answer in time.
-      return names_leader(error) ? kExitTimeout : kExitUnreachable;
+      return has_detail(error, "leader") ? kExitTimeout : kExitUnreachable;
     case Code::resource_exhausted: return kExitLimit;
     case Code::timeout:
     case Code::cancelled: return kExitTimeout;

@@ -31,9 +31,16 @@ bool wants_json(const std::string& typed) {
 
 void GlobalFlags::add_to(CLI::App& app) {
   add_text(&app, "--endpoints", endpoints_,
-           "HOST:PORT or unix:PATH, separated by commas (env HOLDFAST_ENDPOINTS; else the "
-           "local socket, then 127.0.0.1:7420)")
+           "HOST:PORT or unix:PATH, separated by commas (env HOLDFAST_ENDPOINTS; else "
+           "client.toml, the local socket, 127.0.0.1:7420)")
       .type_name("LIST");
+  add_flag(&app, "--local", globals_.local,
+           "Use this machine's socket, whatever files and variables say")
+      .excludes("--endpoints");
+  add_text(&app, "--cacert", globals_.cacert, "The cell's CA: use TLS (env HOLDFAST_CACERT)")
+      .type_name("FILE");
+  add_text(&app, "--cert", globals_.cert, "Your certificate (env HOLDFAST_CERT)").type_name("FILE");
+  add_text(&app, "--key", globals_.key, "Its private key (env HOLDFAST_KEY)").type_name("FILE");
   add_duration(&app, "--timeout", timeout_, "Of a request (5s)");
   add_choice(&app, "-o,--output", output_, {"table", "json"},
              "How results are printed (env HOLDFAST_OUTPUT; else table)");
@@ -52,6 +59,7 @@ Globals GlobalFlags::settle() const {
     throw UsageError("--endpoints: '" + printable(*endpoints_) +
                      "' names no address; write HOST:PORT or unix:PATH");
   }
+  if (out.local) out.endpoints = {local_endpoint()};
   if (timeout_) out.timeout = *timeout_;
   if (out.timeout.count() == 0) throw UsageError("--timeout must be above 0");
   out.json = wants_json(output_);

@@ -16,6 +16,8 @@ namespace holdfast::cli {
 
 struct Globals {
   std::vector<std::string> endpoints;  // empty: the library's default
+  bool local = false;                  // --local: `endpoints` is this machine's socket
+  std::string cacert, cert, key;       // empty: the library's default
   std::chrono::milliseconds timeout{5000};
   bool json = false;
   bool quiet = false;

@@ -11,8 +11,8 @@ output_lib = static_library('lockctl_output', output_capnp,
 
 # bench puts load on a cell from one thread: the faster the allocator, the less it takes from the
 # cell.
-lockctl_deps = [allocator_dep, rpc_plain_dep, holdfast_dep, locks_dep, store_dep, capnp_json_dep,
-  cli11_dep, threads_dep, utf8proc_dep]
+lockctl_deps = [allocator_dep, rpc_plain_dep, rpc_certificate_dep, holdfast_dep, locks_dep, store_dep,
+  capnp_json_dep, cli11_dep, threads_dep, utf8proc_dep]
 lockctl = executable('lockctl',
   'exit_codes.cc',
   'globals.cc',
@@ -53,6 +53,7 @@ lockctl = executable('lockctl',
   'text/text.cc',
   'text/unicode.cc',
   'verbs/acquire.cc',
+  'verbs/cert.cc',
   'verbs/check.cc',
   'verbs/completion.cc',
   'verbs/drain.cc',
@@ -80,6 +81,7 @@ lockctl = executable('lockctl',
   'verbs/verify.cc',
   'verbs/waits.cc',
   'verbs/watch.cc',
+  'verbs/whoami.cc',
   'verbs/why.cc',
   'wait/acquisition.cc',
   'wait/outage_notice.cc',

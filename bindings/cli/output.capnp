@@ -258,7 +258,41 @@ struct CellStatus {
     snapshot @21 :SnapshotProgress;
     level @22 :UInt32;          # the feature level that its version knows
     disk @23 :Disk;
+    tls @25 :Text;              # off, optional, required; empty: it didn't answer
+    certificateExpiresAt @26 :UInt64;  # unix ms; 0: it has none
+    accessWarnings @27 :List(Text);
+    withoutTls @28 :List(PlainHost);   # while TLS is optional
   }
+
+  struct PlainHost {
+    host @0 :Text;
+    connections @1 :UInt32;     # that are open now
+    ageMs @2 :Float64;          # since the last one was open
+  }
+}
+
+struct Whoami {
+  name @0 :Text;
+  groups @1 :List(Text);
+  via @2 :Text;          # tls, unix, none
+  certificate @3 :Text;  # its fingerprint; empty without one
+  expiresAt @4 :UInt64;  # unix ms; 0 without a certificate
+  expired @5 :Bool;
+  localAdmin @6 :Bool;
+}
+
+struct Certificate {
+  file @0 :Text;
+  keyFile @1 :Text;      # only of one that was just made
+  kind @2 :Text;         # ca, node, client
+  name @3 :Text;
+  groups @4 :List(Text);
+  hosts @5 :List(Text);
+  issuer @6 :Text;
+  fingerprint @7 :Text;
+  validFrom @8 :UInt64;  # unix ms
+  expiresAt @9 :UInt64;
+  fault @10 :Text;       # why a cell doesn't take its name; empty: it does
 }
 
 # Where a node's data directory is.

@@ -46,6 +46,7 @@ void check(const char* name, const std::optional<base::Error>& error) {
 CellOptions Context::cell_options() const {
   CellOptions options;
   options.endpoints = globals.endpoints;
+  options.tls = {globals.cacert, globals.cert, globals.key};
   options.request_timeout = globals.timeout;
   options.program = "lockctl";
   return options;
@@ -124,6 +125,16 @@ Argument add_text(CLI::App* app, const char* name, std::string& target, const ch
 Argument add_text(CLI::App* app, const char* name, std::optional<std::string>& target,
                   const char* help) {
   return add_value(app, name, "TEXT", help, [&target](const std::string& text) { target = text; });
+}
+
+Argument add_texts(CLI::App* app, const char* name, std::vector<std::string>& target,
+                   const char* help) {
+  const auto take = [&target](const std::vector<std::string>& values) {
+    for (const std::string& value : values) target.push_back(unshielded(value));
+  };
+  auto* option = app->add_option_function<std::vector<std::string>>(name, take, help);
+  return option->allow_extra_args(option->get_positional())
+      ->multi_option_policy(CLI::MultiOptionPolicy::TakeAll);
 }
 
 Argument add_duration(CLI::App* app, const char* name,

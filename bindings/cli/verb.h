@@ -93,6 +93,9 @@ Argument add_flag(CLI::App* app, const char* name, bool& target, const char* hel
 Argument add_text(CLI::App* app, const char* name, std::string& target, const char* help);
 Argument add_text(CLI::App* app, const char* name, std::optional<std::string>& target,
                   const char* help);
+// One value each time that it is given; as a positional, all that are left.
+Argument add_texts(CLI::App* app, const char* name, std::vector<std::string>& target,
+                   const char* help);
 Argument add_duration(CLI::App* app, const char* name,
                       std::optional<std::chrono::milliseconds>& target, const char* help);
 Argument add_count(CLI::App* app, const char* name, uint64_t& target, uint64_t least, uint64_t most,
@@ -185,6 +188,8 @@ void add_drain(Verbs& verbs);
 void add_quota(Verbs& verbs);
 void add_torture(Verbs& verbs);
 void add_top(Verbs& verbs);
+void add_whoami(Verbs& verbs);
+void add_cert(Verbs& verbs);
 void add_completion(Verbs& verbs);
 
 }  // namespace holdfast::cli

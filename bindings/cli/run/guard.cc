@@ -144,6 +144,9 @@ std::vector<std::string> close_command(const Globals& globals, std::chrono::mill
   std::string endpoints;
   for (const std::string& endpoint : globals.endpoints) endpoints += endpoint + ",";
   if (!endpoints.empty()) command.push_back("--endpoints=" + endpoints);
+  if (!globals.cacert.empty()) command.push_back("--cacert=" + globals.cacert);
+  if (!globals.cert.empty()) command.push_back("--cert=" + globals.cert);
+  if (!globals.key.empty()) command.push_back("--key=" + globals.key);
   return command;
 }
 

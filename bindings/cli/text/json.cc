@@ -12,6 +12,7 @@
 #include "bindings/cli/load/bench_result.h"
 #include "bindings/cli/load/torture_result.h"
 #include "bindings/cli/output.capnp.h"
+#include "bindings/cli/text/json_line.h"
 #include "bindings/cli/text/json_text.h"
 #include "bindings/cli/verbs/top_view.h"
 #include "lockcore/locks/validate.h"
@@ -87,6 +88,18 @@ void fill_snapshot(json::SnapshotProgress::Builder out, const NodeStatus& node) 
   out.setTotal(static_cast<double>(node.snapshot_total));
 }
 
+void fill_protection(json::CellStatus::Node::Builder out, const Protection& protection) {
+  out.setTls(text(protection.tls));
+  out.setCertificateExpiresAt(static_cast<uint64_t>(protection.certificate_expires_at_ms));
+  fill_texts(out.initAccessWarnings(number(protection.warnings.size())), protection.warnings);
+  auto hosts = out.initWithoutTls(number(protection.without_tls.size()));
+  for (unsigned i = 0; i < hosts.size(); ++i) {
+    hosts[i].setHost(text(protection.without_tls[i].host));
+    hosts[i].setConnections(number(protection.without_tls[i].connections));
+    hosts[i].setAgeMs(static_cast<double>(protection.without_tls[i].age.count()));
+  }
+}
+
 void fill_node(json::CellStatus::Node::Builder out, const NodeStatus& node) {
   out.setId(number(node.id));
   out.setName(text(node.name));
@@ -112,6 +125,7 @@ void fill_node(json::CellStatus::Node::Builder out, const NodeStatus& node) {
   out.setMendsThrough(node.mends_through);
   fill_clock(out.initClock(), node);
   fill_snapshot(out.initSnapshot(), node);
+  fill_protection(out, protection_of(node));
   auto disk = out.initDisk();
   disk.setFree(static_cast<double>(node.disk_free));
   disk.setSize(static_cast<double>(node.disk_size));

@@ -2,6 +2,10 @@
 
 #include <algorithm>
 #include <cstdio>
+#include <map>
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/text/text.h"
@@ -60,11 +64,35 @@ void print_wall_clocks(Output& out, const CellStatus& status, int64_t asked_ms) 
            (is_behind ? " behind that of " : " ahead of that of ") + name);
 }
 
+// Nodes that say the same share a line.
+void print_protection(Output& out, const CellStatus& status) {
+  std::map<std::string, std::vector<uint64_t>> nodes_by_warning;
+  for (const NodeStatus& node : status.nodes) {
+    const Protection protection = protection_of(node);
+    for (const std::string& warning : protection.warnings) {
+      nodes_by_warning[warning].push_back(node.id);
+    }
+    std::vector<std::string> hosts;
+    hosts.reserve(protection.without_tls.size());
+    for (const auto& [host, connections, age] : protection.without_tls) {
+      hosts.push_back(connections != 0 ? fmt::format("{} ({} open)", host, connections)
+                                       : fmt::format("{} ({} ago)", host, format_duration(age)));
+    }
+    if (hosts.empty()) continue;
+    out.line(printable(
+        fmt::format("node {} is reached without TLS from {}", node.id, fmt::join(hosts, ", "))));
+  }
+  for (const auto& [warning, nodes] : nodes_by_warning) {
+    out.line(printable(fmt::format("node {}: {}", fmt::join(nodes, ", "), warning)));
+  }
+}
+
 }  // namespace
 
 void print_troubles(Output& out, const CellStatus& status, int64_t asked_ms) {
   print_level(out, status);
   print_wall_clocks(out, status, asked_ms);
+  print_protection(out, status);
   for (const NodeStatus& node : status.nodes) {
     const std::string name = "node " + std::to_string(node.id);
     if (!node.away.empty()) out.line(name + " is away: " + printable(node.away));

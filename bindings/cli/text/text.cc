@@ -3,41 +3,26 @@
 #include <wchar.h>
 
 #include <algorithm>
-#include <charconv>
 #include <cmath>
 #include <cstdio>
 #include <ctime>
 
 #include "bindings/cli/text/unicode.h"
+#include "rpc/typed_text.h"
 
 namespace holdfast::cli {
 namespace {
 
 constexpr double kMaxDurationMs = 366.0 * 24 * 3600 * 1000;
 
-struct Unit {
-  std::string_view name;
-  double ms;
-};
-constexpr Unit kUnits[] = {{"", 1000}, {"ms", 1}, {"s", 1000}, {"m", 60'000}, {"h", 3'600'000}};
-
 }  // namespace
 
 std::optional<std::chrono::milliseconds> parse_duration(std::string_view text) {
-  double number = 0;
-  const auto [end, error] =
-      std::from_chars(text.data(), text.data() + text.size(), number, std::chars_format::fixed);
-  // "-0", "inf" and "nan" are numbers to from_chars.
-  if (error != std::errc{} || !std::isfinite(number) || std::signbit(number)) return std::nullopt;
-  const std::string_view name = text.substr(static_cast<size_t>(end - text.data()));
-  for (const Unit& unit : kUnits) {
-    if (unit.name != name) continue;
-    const double ms = number * unit.ms;
-    if (ms > kMaxDurationMs) return std::nullopt;
-    // Never down to 0, which means something else than "short".
-    return std::chrono::milliseconds(static_cast<int64_t>(std::ceil(ms)));
-  }
-  return std::nullopt;
+  const std::optional<double> ms = rpc::parse_duration_ms(text);
+  const bool has_exponent = text.find_first_of("eE") != text.npos;
+  if (!ms || *ms > kMaxDurationMs || has_exponent) return std::nullopt;
+  // Never down to 0, which means something else than "short".
+  return std::chrono::milliseconds(static_cast<int64_t>(std::ceil(*ms)));
 }
 
 std::string format_duration(std::chrono::milliseconds duration) {

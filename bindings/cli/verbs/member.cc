@@ -10,6 +10,7 @@
 #include "bindings/cli/text/output.h"
 #include "bindings/cli/text/text.h"
 #include "bindings/cli/verb.h"
+#include "rpc/typed_text.h"
 
 namespace holdfast::cli {
 namespace {
@@ -30,18 +31,10 @@ struct Named {
 
 // "4=host:7420"
 Named parse_named(const std::string& text) {
-  const size_t equals = text.find('=');
-  Named named;
-  bool sound = equals != std::string::npos && equals > 0 && equals < 19;
-  for (size_t i = 0; sound && i < equals; ++i) {
-    sound = text[i] >= '0' && text[i] <= '9';
-    named.id = named.id * 10 + static_cast<uint64_t>(text[i] - '0');
-  }
-  if (!sound || named.id == 0 || equals + 1 == text.size()) {
-    throw UsageError("'" + printable(text) + "' is not ID=HOST:PORT, such as 4=10.0.0.4:7420");
-  }
-  named.address = text.substr(equals + 1);
-  return named;
+  std::string why;
+  const auto typed = rpc::parse_member(text, why);
+  if (!typed) throw UsageError(why);
+  return {typed->id, typed->address.text()};
 }
 
 void print(Context& context, const Membership& membership) {

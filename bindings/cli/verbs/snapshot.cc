@@ -6,7 +6,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <charconv>
 #include <chrono>
 #include <cstdio>
 #include <cstring>
@@ -22,6 +21,7 @@
 #include "lockcore/base/kinship.h"
 #include "lockcore/store/new_cell.h"
 #include "rpc/address.h"
+#include "rpc/typed_text.h"
 
 namespace holdfast::cli {
 namespace {
@@ -196,21 +196,11 @@ uint64_t random_number() {
 }
 
 base::Member parse_member(const std::string& text, base::Incarnation origin) {
-  const size_t equals = text.find('=');
-  const std::string id = text.substr(0, equals);
-  uint64_t number = 0;
-  const auto read = std::from_chars(id.data(), id.data() + id.size(), number);
-  const std::string address = equals == std::string::npos ? "" : text.substr(equals + 1);
-  const bool is_number = read.ec == std::errc() && read.ptr == id.data() + id.size() && number != 0;
-  if (!is_number || address.find(':') == std::string::npos) {
-    throw UsageError("--cluster: '" + text +
-                     "' is not ID=HOST:PORT, such as 1=node1.example.org:7420");
-  }
   std::string why;
-  const auto reachable = rpc::parse_reachable(address, why);
-  if (!reachable) throw UsageError("--cluster: " + why);
-  return {base::NodeId{number}, base::descendant_of(origin, random_number()), reachable->text(),
-          true};
+  const auto typed = rpc::parse_member(text, why);
+  if (!typed) throw UsageError("--cluster: " + why);
+  return {base::NodeId{typed->id}, base::descendant_of(origin, random_number()),
+          typed->address.text(), true};
 }
 
 // The founding record of the new cell. `origin`: of the directory from which the backup came.

@@ -5,6 +5,7 @@
 
 #include "bindings/cpp/src/cell_state.h"
 #include "bindings/cpp/src/lease_time.h"
+#include "bindings/cpp/src/tls_files.h"
 #include "lockcore/base/lease_text.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/locks/validate.h"
@@ -15,8 +16,10 @@ namespace detail {
 
 using base::Instant;
 
-CellState::CellState(client::Options options, const std::string& own_program, milliseconds timeout)
-    : engine(std::make_unique<Engine>(std::move(options), client::seed_from_system())),
+CellState::CellState(client::Options options, client::LinkSetup links,
+                     const std::string& own_program, milliseconds timeout)
+    : engine(std::make_unique<Engine>(std::move(options), client::seed_from_system(),
+                                      std::move(links))),
       program(client::owner_field(own_program)),
       request_timeout(timeout) {}
 
@@ -86,9 +89,9 @@ using client::Core;
 using client::Effects;
 using client::Ref;
 
-client::Options core_options(const CellOptions& options) {
+client::Options core_options(const CellOptions& options, const Location& location) {
   client::Options to;
-  to.endpoints = options.endpoints.empty() ? client::default_endpoints() : options.endpoints;
+  to.endpoints = location.endpoints;
   for (const std::string& endpoint : to.endpoints) {
     std::string why;
     const auto address = rpc::parse_address(endpoint, why);
@@ -105,13 +108,25 @@ client::Options core_options(const CellOptions& options) {
   return to;
 }
 
+client::LinkSetup link_setup(const Location& location) {
+  client::LinkSetup setup;
+  setup.only_sockets = std::ranges::all_of(
+      location.endpoints, [](const std::string& each) { return each.starts_with("unix:"); });
+  setup.never_plain = !location.tls.cacert.empty();
+  // The socket is the way back in: a spoilt certificate must not bar it.
+  if (!setup.only_sockets) setup.credentials = client::load_credentials(location.tls);
+  return setup;
+}
+
 }  // namespace
 
 Cell::Cell(std::shared_ptr<detail::CellState> state) : state_(std::move(state)) {}
 
 Cell Cell::connect(CellOptions options) {
-  return Cell(client::make_process_bound<detail::CellState>(core_options(options), options.program,
-                                                            options.request_timeout));
+  const Location location = locate(options);
+  client::Options of_core = core_options(options, location);
+  return Cell(client::make_process_bound<detail::CellState>(
+      std::move(of_core), link_setup(location), options.program, options.request_timeout));
 }
 
 void Cell::close() {

@@ -42,7 +42,8 @@ base::LeaseId lease_named(std::string_view text);  // throws invalid_argument
 struct Feed;
 
 struct CellState : std::enable_shared_from_this<CellState> {
-  CellState(client::Options options, const std::string& program, milliseconds request_timeout);
+  CellState(client::Options options, client::LinkSetup links, const std::string& program,
+            milliseconds request_timeout);
   ~CellState();
 
   // Starts a call: begin(core, ref, now, effects), on the engine's thread; `done` gets its outcome

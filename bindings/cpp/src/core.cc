@@ -233,7 +233,8 @@ Core::AcquireId Core::read(Ref ref, ReadRequest request, Instant now, Effects& f
   const auto* keys = std::get_if<KeysRequest>(&request);
   const bool anywhere = (get != nullptr && (get->stale || get->anywhere)) ||
                         (keys != nullptr && (keys->stale || keys->anywhere)) ||
-                        std::holds_alternative<SqlRequest>(request);
+                        std::holds_alternative<SqlRequest>(request) ||
+                        std::holds_alternative<WhoamiRequest>(request);
   const OpKind kind = anywhere ? OpKind::kReadAnywhere : OpKind::kRead;
   Op& op = make(kind, ref, waits ? kNever : now + options_.request_timeout);
   op.wait = waits;
@@ -262,6 +263,21 @@ void Core::on_disconnected(ConnectionId connection, const std::string& why, Inst
   begin_event();
   router_.on_disconnected(connection, why, now);
   if (!HF_MUTANT(calls_end_with_connection)) requeue_in_flight(connection, now, fx);
+  settle(now, fx);
+}
+
+void Core::on_turned_away(ConnectionId connection, const Failure& why, Instant now, Effects& fx) {
+  begin_event();
+  router_.on_turned_away(connection, why, now);
+  requeue_in_flight(connection, now, fx);
+  if (const std::optional<Failure> refusal = router_.refusal()) {
+    // A session's calls go on waiting: its files may be mended before its lease ends.
+    for (uint32_t slot = 0; slot < ops_.slots(); ++slot) {
+      Op* op = ops_.find(slot);
+      if (op == nullptr || op->ref == 0 || !op->queued || op->session != 0) continue;
+      if (op->attempts == 0 && !is_owed(*op)) conclude(*op, *refusal, fx);
+    }
+  }
   settle(now, fx);
 }
 
@@ -666,6 +682,7 @@ Failure Core::out_of_time(const Op& op, Instant now) const {
   const std::string unknown = may_happen ? "; the outcome is unknown" : "";
   // What isn't sent although there is a leader waits for something else that it doesn't answer.
   bool reached = router_.leader() != 0 && (op.in_flight == 0 || op.connection == router_.leader());
+  if (auto refusal = router_.refusal(); refusal && !may_happen) return std::move(*refusal);
   if (!reached) {
     return {Code::unavailable,
             "no active leader was found in time (" + router_.complaint(now) + ")" + unknown,

@@ -144,6 +144,9 @@ class Core {
   // Also: connecting failed. What was in flight there gets no response any more.
   void on_disconnected(ConnectionId connection, const std::string& why, base::Instant now,
                        Effects& fx);
+  // The same, if one side didn't take the other's certificate or name. When that leaves no way to a
+  // leader, calls that were never sent fail at once.
+  void on_turned_away(ConnectionId connection, const Failure& why, base::Instant now, Effects& fx);
   void on_response(RequestId request, Response response, base::Instant now, Effects& fx);
   void on_timer(base::Instant now, Effects& fx);
   base::Instant next_timer() const;

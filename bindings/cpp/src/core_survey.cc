@@ -162,7 +162,7 @@ bool Core::survey_over(const Survey& survey, Instant now) const {
     bool failed = asked.tried && router_.nodes()[i].state == Router::Node::State::kBackingOff;
     if (!asked.status && !failed) return false;
   }
-  return answered;
+  return answered || router_.refusal().has_value();
 }
 
 void Core::end_survey(Survey& survey, Instant now, Effects& fx) {
@@ -171,10 +171,10 @@ void Core::end_survey(Survey& survey, Instant now, Effects& fx) {
     if (asked.status) cells[asked.status->cell].push_back(&*asked.status);
   }
   if (cells.empty()) {
-    fx.completions.push_back({survey.ref, Failure{Code::unavailable,
-                                                  "no node of the cell was reached in time (" +
-                                                      router_.complaint(now) + ")",
-                                                  {}}});
+    Failure silence{Code::unavailable,
+                    "no node of the cell was reached in time (" + router_.complaint(now) + ")",
+                    {}};
+    fx.completions.push_back({survey.ref, router_.refusal().value_or(std::move(silence))});
     return;
   }
   // Nodes without a cell, which are being founded or join one, are shown with the first.

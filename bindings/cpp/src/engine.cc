@@ -18,8 +18,8 @@ namespace holdfast::client {
 using base::Instant;
 
 struct Engine::Outside {
-  Outside(rpc::EventLoop& loop, std::function<void()> on_time)
-      : transport(loop.port()), timer(loop.uv(), std::move(on_time)) {}
+  Outside(rpc::EventLoop& loop, const LinkSetup& links, std::function<void()> on_time)
+      : transport(loop.port(), links), timer(loop.uv(), std::move(on_time)) {}
 
   kj::PromiseFulfillerPair<void> finished = kj::newPromiseAndFulfiller<void>();
   Transport transport;
@@ -27,7 +27,8 @@ struct Engine::Outside {
   std::vector<Transport::Event> events;
 };
 
-Engine::Engine(Options options, uint64_t seed) : core_(std::move(options), seed) {}
+Engine::Engine(Options options, uint64_t seed, LinkSetup links)
+    : links_(std::move(links)), core_(std::move(options), seed) {}
 
 Engine::~Engine() {
   if (!on_thread()) stop();
@@ -76,7 +77,7 @@ void Engine::thread_main() {
 void Engine::serve() {
   std::optional<RoomForLoop> room(std::in_place);
   rpc::EventLoop loop;
-  Outside outside(loop, [this] { on_time(); });
+  Outside outside(loop, links_, [this] { on_time(); });
   room.reset();
   const ClosedInChild inherited(descriptors_of(loop.uv()));
   outside_ = &outside;
@@ -190,6 +191,7 @@ void Engine::take_events() {
       auto& gone = std::get<Transport::Disconnected>(event);
       outside_->transport.close(gone.connection);
       with_core([&](Core& core, Instant now, Effects& fx) {
+        if (gone.refusal) return core.on_turned_away(gone.connection, *gone.refusal, now, fx);
         core.on_disconnected(gone.connection, gone.why, now, fx);
       });
     }

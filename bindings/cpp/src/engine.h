@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "bindings/cpp/src/core.h"
+#include "bindings/cpp/src/link_setup.h"
 #include "rpc/boottime.h"
 
 namespace holdfast::rpc {
@@ -28,7 +29,7 @@ class Engine {
   using Done = std::function<void(Outcome&&)>;
   using OnSession = std::function<void(const SessionEvent&)>;
 
-  Engine(Options options, uint64_t seed);
+  Engine(Options options, uint64_t seed, LinkSetup links = {});
   // From another thread: shuts down, and waits for it. From its own: shuts down by itself, later;
   // use retire() then.
   ~Engine();
@@ -98,6 +99,7 @@ class Engine {
   // What the core's effects become on the loop. Only engine.cc needs to know KJ for it.
   struct Outside;
 
+  const LinkSetup links_;
   Core core_;
   Effects effects_;
   Outside* outside_ = nullptr;  // while the thread serves

@@ -16,6 +16,7 @@ namespace {
 // fork() holds the mutex, so the child finds both lists whole.
 struct Descriptors {
   std::mutex mutex;
+  std::mutex of_openssl;  // see without_fork(); taken first
   std::set<int> of_loops;
   // KJ closes sockets without telling us, and the program may have the number by now. The inode
   // shows whether it is still our socket.
@@ -36,6 +37,16 @@ ino_t socket_inode(int fd) {
   return fstat(fd, &status) == 0 && S_ISSOCK(status.st_mode) ? status.st_ino : 0;
 }
 
+void hold_for_fork() {
+  descriptors().of_openssl.lock();
+  descriptors().mutex.lock();
+}
+
+void let_go_after_fork() {
+  descriptors().mutex.unlock();
+  descriptors().of_openssl.unlock();
+}
+
 void drop_inherited() {
   ++forks;
   Descriptors& all = descriptors();
@@ -45,11 +56,10 @@ void drop_inherited() {
   }
   all.of_loops.clear();
   all.sockets.clear();
-  all.mutex.unlock();
+  let_go_after_fork();
 }
 
-const int fork_watch = pthread_atfork([] { descriptors().mutex.lock(); },
-                                      [] { descriptors().mutex.unlock(); }, drop_inherited);
+const int fork_watch = pthread_atfork(hold_for_fork, let_go_after_fork, drop_inherited);
 
 // A program that has closed its standard output must not print into our connection.
 int above_standard_streams(int fd) {
@@ -65,6 +75,10 @@ int above_standard_streams(int fd) {
 
 uint64_t fork_count() {
   return forks;
+}
+
+std::unique_lock<std::mutex> without_fork() {
+  return std::unique_lock(descriptors().of_openssl);
 }
 
 ClosedInChild::ClosedInChild(std::vector<int> own) : descriptors_(std::move(own)) {

@@ -9,6 +9,7 @@
 #include <atomic>
 #include <cstdint>
 #include <memory>
+#include <mutex>
 #include <utility>
 #include <vector>
 
@@ -47,6 +48,10 @@ class PerProcess {
   };
   std::atomic<Made*> made_{nullptr};
 };
+
+// A fork waits while this is held. OpenSSL has locks of its own, and a child that inherits one that
+// is taken could never make a connection.
+std::unique_lock<std::mutex> without_fork();
 
 // While this lives, a child closes these descriptors. The library's sockets need no such object.
 class ClosedInChild {

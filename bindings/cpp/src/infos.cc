@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include "bindings/cpp/src/identity.h"
 
 #include "lockcore/base/lease_text.h"
 #include "rpc/convert.h"
@@ -238,6 +239,7 @@ Response status_of(wire::NodeStatus::Reader from) {
   to.node.disk_free = from.getDiskFreeBytes();
   to.node.disk_size = from.getDiskSizeBytes();
   to.node.disk_trouble = text(from.getDiskTrouble());
+  read_protection(from, to.node);
   to.cell = from.getCell();
   to.revision = from.getRevision();
   to.active = from.getActive();

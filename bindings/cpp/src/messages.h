@@ -91,6 +91,7 @@ struct KeysRequest {
 };
 struct PoliciesRequest {};
 struct BarrierRequest {};
+struct WhoamiRequest {};
 struct StatusRequest {
   bool verify = false;
 };
@@ -105,15 +106,15 @@ struct MemberRequest {
 
 // What may be repeated as it is, without a number. The last two are no reads, but say how things
 // are to be.
-using ReadRequest =
-    std::variant<DescribeRequest, VerifyRequest, LocksRequest, LeaseRequest, LeasesRequest,
-                 EventsRequest, SqlRequest, WhyRequest, SnapshotRequest, BarrierRequest,
-                 TransferRequest, MemberRequest, GetRequest, KeysRequest, PoliciesRequest>;
+using ReadRequest = std::variant<DescribeRequest, VerifyRequest, LocksRequest, LeaseRequest,
+                                 LeasesRequest, EventsRequest, SqlRequest, WhyRequest,
+                                 SnapshotRequest, BarrierRequest, TransferRequest, MemberRequest,
+                                 GetRequest, KeysRequest, PoliciesRequest, WhoamiRequest>;
 struct Request
     : std::variant<locks::Command, RegisterRequest, RenewRequest, DescribeRequest, VerifyRequest,
                    LocksRequest, LeaseRequest, LeasesRequest, EventsRequest, SqlRequest, WhyRequest,
                    SnapshotRequest, BarrierRequest, StatusRequest, TransferRequest, MemberRequest,
-                   GetRequest, KeysRequest, PoliciesRequest> {
+                   GetRequest, KeysRequest, PoliciesRequest, WhoamiRequest> {
   HF_DECLARE_VALUE(Request);
 };
 
@@ -176,7 +177,7 @@ struct Transferred {
 struct Response : std::variant<CallFailed, base::Error, locks::Answer, RenewResponse, LockInfo,
                                Verified, LocksPage, LeaseInfo, LeasesPage, EventsPage, SqlRows, Why,
                                base::SnapshotPart, Barrier, StatusResponse, Transferred, Membership,
-                               KeyFound, KeysPage, PolicyList> {
+                               KeyFound, KeysPage, PolicyList, Identity> {
   HF_DECLARE_VALUE(Response);
 };
 
@@ -201,7 +202,7 @@ struct Renewed {
 struct Outcome : std::variant<Failure, Opened, Granted, NotAcquired, Done, Renewed, LockInfo,
                               Verified, LocksPage, LeaseInfo, LeasesPage, EventsPage, SqlRows, Why,
                               base::SnapshotPart, Barrier, CellStatus, Transferred, Membership,
-                              KeyFound, KeysPage, PolicyList, locks::TxnDone> {
+                              KeyFound, KeysPage, PolicyList, locks::TxnDone, Identity> {
   HF_DECLARE_VALUE(Outcome);
 };
 

@@ -4,8 +4,6 @@
 #include <holdfast/holdfast.h>
 #include <pwd.h>
 #include <sys/random.h>
-#include <sys/socket.h>
-#include <sys/un.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -19,7 +17,6 @@
 #include "bindings/cpp/src/fork.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/locks/validate.h"
-#include "rpc/address.h"
 
 namespace holdfast::client {
 
@@ -72,23 +69,6 @@ base::Owner read_process() {
   return owner;
 }
 
-bool somebody_listens(const std::string& path) {
-  sockaddr_un address{};
-  address.sun_family = AF_UNIX;
-  if (path.size() >= sizeof address.sun_path) return false;
-  std::memcpy(address.sun_path, path.c_str(), path.size() + 1);
-  int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-  if (fd < 0) return false;
-  bool connected = connect(fd, reinterpret_cast<sockaddr*>(&address), sizeof address) == 0;
-  close(fd);
-  return connected;
-}
-
-const char* environment(const char* name) {
-  const char* value = std::getenv(name);
-  return value != nullptr && *value != 0 ? value : nullptr;
-}
-
 }  // namespace
 
 const base::Owner& this_process() {
@@ -134,30 +114,6 @@ uint64_t seed_from_system() {
   uint64_t seed = 0;
   if (getrandom(&seed, sizeof seed, 0) == static_cast<ssize_t>(sizeof seed)) return seed;
   return static_cast<uint64_t>(clock_ms(CLOCK_BOOTTIME)) ^ static_cast<uint64_t>(getpid()) << 32;
-}
-
-std::vector<std::string> default_endpoints() {
-  std::vector<std::string> endpoints;
-  if (const char* list = environment("HOLDFAST_ENDPOINTS")) {
-    endpoints = rpc::split_list(list);
-    std::erase(endpoints, "");
-    if (!endpoints.empty()) return endpoints;
-  }
-  // Where a daemon without arguments puts its socket.
-  std::vector<std::string> paths;
-  if (const char* runtime = environment("XDG_RUNTIME_DIR"); runtime && geteuid() != 0) {
-    paths.push_back(std::string(runtime) + "/holdfast/holdfast.sock");
-  }
-  if (const char* state = environment("XDG_STATE_HOME"); state && geteuid() != 0) {
-    paths.push_back(std::string(state) + "/holdfast/holdfast.sock");
-  } else if (const char* home = environment("HOME"); home && geteuid() != 0) {
-    paths.push_back(std::string(home) + "/.local/state/holdfast/holdfast.sock");
-  }
-  paths.push_back("/run/holdfast/holdfast.sock");
-  for (const std::string& path : paths) {
-    if (somebody_listens(path)) return {"unix:" + path};
-  }
-  return {"127.0.0.1:7420"};
 }
 
 }  // namespace holdfast::client

@@ -4,7 +4,6 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "lockcore/base/state_rows.h"
 
@@ -25,9 +24,5 @@ uint64_t new_agent();
 
 // A number that differs between processes and calls.
 uint64_t seed_from_system();
-
-// HOLDFAST_ENDPOINTS, else the first of the user's socket and /run's where somebody listens, else
-// the default port on loopback.
-std::vector<std::string> default_endpoints();
 
 }  // namespace holdfast::client

@@ -73,6 +73,21 @@ std::string Router::complaint(Instant now) const {
   return text;
 }
 
+std::optional<Failure> Router::refusal() const {
+  if (leader_ != kNone) return std::nullopt;
+  if (named_ != kNone && nodes_[named_].refusal) return nodes_[named_].refusal;
+  std::optional<Failure> first;
+  for (size_t i = 0; i < nodes_.size(); ++i) {
+    const Node& node = nodes_[i];
+    if (node.refusal) {
+      if (!first) first = node.refusal;
+    } else if (node.state == Node::State::kUp || (i < configured_ && node.last_error.empty())) {
+      return std::nullopt;  // it lets us in, or may yet
+    }
+  }
+  return first;
+}
+
 ConnectionId Router::anybody() const {
   for (const Node& node : nodes_) {
     // A stopped process is connected to as well: it must have answered something.
@@ -152,6 +167,7 @@ void Router::fail(Node& node, const std::string& why, Instant now) {
   node.connection = 0;
   node.asked = false;
   node.last_error = why;
+  node.refusal.reset();
   // Growing waits are for a cell that is gone altogether. While others answer, this one is as
   // likely to be the next leader as any.
   Duration cap = any_up() ? kMaxBackoffBesideLiving : kMaxBackoff;
@@ -232,6 +248,15 @@ void Router::on_disconnected(ConnectionId connection, const std::string& why, In
   if (std::optional<uint32_t> index = node_of(connection)) fail(nodes_[*index], why, now);
 }
 
+void Router::on_turned_away(ConnectionId connection, const Failure& why, Instant now) {
+  const std::optional<uint32_t> index = node_of(connection);
+  if (!index) return;
+  Node& node = nodes_[*index];
+  node.backoff = kMaxBackoff;  // every attempt costs the node a handshake
+  fail(node, why.message, now);
+  node.refusal = Failure{why.code, node.address + ": " + why.message, why.detail};
+}
+
 void Router::on_asked(uint32_t node, Instant now) {
   if (!nodes_[node].asked) nodes_[node].asked_at = now;
   nodes_[node].asked = true;
@@ -242,6 +267,8 @@ bool Router::on_status(uint32_t index, const StatusResponse& status, const Load&
   Node& node = nodes_[index];
   node.asked = false;
   node.answered = true;
+  node.refusal.reset();
+  named_ = kNone;
   node.id = status.node.id;
   node.cell = status.cell;
   bool other_cell = status.active && cell_ != 0 && status.cell != cell_;
@@ -270,6 +297,7 @@ bool Router::on_status(uint32_t index, const StatusResponse& status, const Load&
   if (seeking_ && status.leader != 0 && status.leader != status.node.id) {
     uint32_t hinted = find_and_keep(status.leader, status.leader_address, status.cell);
     if (hinted == kNone) return true;
+    named_ = hinted;
     // The named one says for itself whether it leads. Its address may be new, or have been
     // refused a moment ago.
     Node& named = nodes_[hinted];

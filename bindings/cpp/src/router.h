@@ -60,10 +60,11 @@ class Router {
     base::Instant since;          // of the connecting
     base::Instant retry_at;       // while backing off
     base::Duration backoff;
-    bool asked = false;      // a status question is under way on `connection`
-    base::Instant asked_at;  // the oldest of them
-    bool answered = false;   // an earlier one was answered there
-    std::string last_error;  // why it couldn't be reached; empty: it could
+    bool asked = false;              // a status question is under way on `connection`
+    base::Instant asked_at;          // the oldest of them
+    bool answered = false;           // an earlier one was answered there
+    std::string last_error;          // why it couldn't be reached; empty: it could
+    std::optional<Failure> refusal;  // how the last attempt ended, if TLS or a ban ended it
   };
   // What waits for the leader's answers.
   struct Load {
@@ -86,6 +87,10 @@ class Router {
   // "127.0.0.1:7421: connection refused; ...": what stands in the way of finding a leader.
   std::string complaint(base::Instant now) const;
 
+  // Why waiting won't help: the leader, or every given node that is reached, turns this client
+  // away.
+  std::optional<Failure> refusal() const;
+
   // -- events -------------------------------------------------------------------------------------
   // Somebody needs a leader. Does nothing if there is one or one is sought.
   void seek(base::Instant now, Effects& fx, Questions& ask);
@@ -93,6 +98,7 @@ class Router {
   void rest() { seeking_ = false; }
   void on_connected(ConnectionId connection, base::Instant now, Questions& ask);
   void on_disconnected(ConnectionId connection, const std::string& why, base::Instant now);
+  void on_turned_away(ConnectionId connection, const Failure& why, base::Instant now);
   void on_asked(uint32_t node, base::Instant now);
   // False: it leads another cell than the one that was known so far, and is followed.
   bool on_status(uint32_t node, const StatusResponse& status, const Load& load, base::Instant now,
@@ -138,6 +144,7 @@ class Router {
   base::Random& random_;
   std::vector<Node> nodes_;
   uint32_t leader_ = kNone;
+  uint32_t named_ = kNone;      // as the leader, by the last follower that answered
   size_t configured_ = 0;       // the first of nodes_, which are never forgotten
   bool members_known_ = false;  // as the present leader knows them
   uint64_t config_version_ = 0;

@@ -1,10 +1,10 @@
-// Transport: connecting, calling, and what the results are as plain data.
+// Transport: calling, and what the results are as plain data.
 #include "bindings/cpp/src/transport.h"
 
+#include "bindings/cpp/src/identity.h"
 #include "bindings/cpp/src/infos.h"
 #include "lockcore/base/lease_text.h"
 #include "rpc/convert.h"
-#include "rpc/dial.h"
 #include "rpc/key_convert.h"
 
 namespace holdfast::client {
@@ -52,48 +52,7 @@ std::optional<CallFailed> refuse_size(const Request& request) {
 
 }  // namespace
 
-// -- connections ----------------------------------------------------------------------------------
-
-void Transport::connect(ConnectionId id, const std::string& address) {
-  Link& link = links_[id];
-  link.task = run(id, link, address).eagerlyEvaluate([this, id](kj::Exception&& error) {
-    events_.push_back(Disconnected{id, text_of(error)});
-  });
-}
-
-kj::Promise<void> Transport::run(ConnectionId id, Link& link, const std::string& text) {
-  std::string why;
-  std::optional<rpc::Address> address = rpc::parse_address(text, why);
-  if (!address) return KJ_EXCEPTION(FAILED, "not an address", why.c_str());
-  return rpc::dial(port_, *address).then([this, id, &link](kj::Own<rpc::BufferedStream> stream) {
-    return serve(id, link, kj::mv(stream));
-  });
-}
-
-// Lasts as long as the connection.
-kj::Promise<void> Transport::serve(ConnectionId id, Link& link,
-                                   kj::Own<rpc::BufferedStream> stream) {
-  link.client = kj::heap<rpc::Client>(kj::mv(stream));
-  auto request = link.client->bootstrap().castAs<wire::Holdfast>().enterRequest();
-  request.setProtocol(wire::PROTOCOL_VERSION);
-  request.setLibrary(("holdfast-cpp " + std::string(version())).c_str());
-  auto entered = request.send();
-  link.cell = entered.getCell();  // calls on it are sent along with enter()
-  events_.push_back(Connected{id});
-  auto refused = entered.then([](auto&& results) -> kj::Promise<void> {
-    if (results.getProtocol() < 1) return KJ_EXCEPTION(FAILED, "speaks no common protocol");
-    return kj::NEVER_DONE;
-  });
-  return link.client->on_disconnect()
-      .exclusiveJoin(kj::mv(refused))
-      .then([]() -> kj::Promise<void> {
-        return KJ_EXCEPTION(DISCONNECTED, "the connection was closed");
-      });
-}
-
-void Transport::close(ConnectionId id) {
-  links_.erase(id);
-}
+// -- capabilities ---------------------------------------------------------------------------------
 
 wire::ClientRecord::Client& Transport::record(Link& link, uint64_t client) {
   auto found = link.records.find(client);
@@ -117,13 +76,14 @@ void Transport::send(ConnectionId connection, RequestId id, const Request& body)
   size_t slot = id & kSlotMask;
   if (slot >= flights_.size()) flights_.resize(slot + 1);
   auto link = links_.find(connection);
-  if (link == links_.end() || link->second.client.get() == nullptr) return;  // its end is reported
+  if (link == links_.end() || !link->second.is_up()) return;  // its end is reported
   flights_[slot].request = id;
   const auto refused = refuse_size(body);
   const auto refuse = [this, id, refused] { events_.push_back(Arrived{id, *refused}); };
-  flights_[slot].promise =
-      (refused ? kj::evalLater(kj::cp(refuse)) : call(link->second, id, body))
-          .eagerlyEvaluate([this, id](kj::Exception&& error) { fail(id, error); });
+  flights_[slot].promise = (refused ? kj::evalLater(kj::cp(refuse)) : call(link->second, id, body))
+                               .eagerlyEvaluate([this, connection, id](kj::Exception&& error) {
+                                 fail(connection, id, error);
+                               });
 }
 
 void Transport::drop(RequestId id) {
@@ -138,7 +98,13 @@ void Transport::take_events(std::vector<Event>& events) {
   events.swap(events_);
 }
 
-void Transport::fail(RequestId id, const kj::Exception& error) {
+void Transport::fail(ConnectionId connection, RequestId id, const kj::Exception& error) {
+  // The way behind the node in between has no end of its own that could be watched.
+  const auto link = links_.find(connection);
+  if (link != links_.end() && link->second.carrier != 0 &&
+      error.getType() == kj::Exception::Type::DISCONNECTED) {
+    link->second.broken->reject(kj::cp(error));
+  }
   switch (error.getType()) {
     case kj::Exception::Type::DISCONNECTED: return;  // the link's own end is reported once for all
     case kj::Exception::Type::OVERLOADED:
@@ -380,7 +346,14 @@ struct Transport::Call {
   kj::Promise<void> operator()(const StatusRequest& status) {
     auto request = link.cell.statusRequest();
     request.setVerify(status.verify);
-    return then(request.send(), [](auto&& results) { return status_of(results.getStatus()); });
+    return then(request.send(), [&owner = transport, &asked = link](auto&& results) {
+      asked.heard = ++owner.last_heard_;
+      return status_of(results.getStatus());
+    });
+  }
+  kj::Promise<void> operator()(const WhoamiRequest&) {
+    return then(link.cell.whoamiRequest().send(),
+                [](auto&& results) { return identity_of(results); });
   }
 };
 

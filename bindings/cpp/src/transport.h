@@ -14,6 +14,7 @@
 #include <variant>
 #include <vector>
 
+#include "bindings/cpp/src/link_setup.h"
 #include "bindings/cpp/src/messages.h"
 #include "rpc/connection.h"
 #include "rpc/holdfast.capnp.h"
@@ -29,6 +30,7 @@ class Transport {
   struct Disconnected {
     ConnectionId connection = 0;
     std::string why;
+    std::optional<Failure> refusal = {};  // one side doesn't take the other's certificate or name
   };
   struct Arrived {
     RequestId request = 0;
@@ -36,7 +38,7 @@ class Transport {
   };
   using Event = std::variant<Arrived, Connected, Disconnected>;
 
-  explicit Transport(rpc::UvEventPort& port) : port_(port) {}
+  Transport(rpc::UvEventPort& port, LinkSetup setup) : port_(port), setup_(std::move(setup)) {}
 
   void connect(ConnectionId connection, const std::string& address);
   void close(ConnectionId connection);
@@ -49,7 +51,16 @@ class Transport {
 
  private:
   struct Link {
-    kj::Own<rpc::Client> client;  // null: still connecting
+    bool is_up() const { return client.get() != nullptr || carrier != 0; }
+
+    // One of these two once it is up.
+    kj::Own<rpc::Client> client;
+    ConnectionId carrier = 0;                   // the link whose node passes this one's calls on
+    bool is_local = false;                      // to a unix socket
+    bool is_reached = false;                    // by dialling
+    rpc::TlsMode tls = rpc::TlsMode::kUnknown;  // of its node
+    uint64_t heard = 0;  // greater if its node has answered later; 0: not yet, or it has ended
+    kj::Own<kj::PromiseFulfiller<void>> broken;  // ends the task
     wire::Cell::Client cell = nullptr;
     std::unordered_map<uint64_t, wire::ClientRecord::Client> records;  // by client id
     std::optional<wire::Operator::Client> operated;                    // made when first needed
@@ -61,9 +72,17 @@ class Transport {
     kj::Promise<void> promise = nullptr;
   };
   struct Call;
+  struct Way;
 
-  kj::Promise<void> run(ConnectionId id, Link& link, const std::string& address);
+  // transport_links.cc
+  bool stays_on_socket() const;
+  kj::Promise<Way> find_way(Link& link, const std::string& address);
+  kj::Promise<Way> dial(Link& link, const rpc::Address& address);
+  kj::Promise<Way> pass_through(const std::string& address);
+  kj::Promise<void> ride(ConnectionId id, Link& link, Way way);
   kj::Promise<void> serve(ConnectionId id, Link& link, kj::Own<rpc::BufferedStream> stream);
+
+  // transport.cc
   wire::ClientRecord::Client& record(Link& link, uint64_t client);
   wire::Operator::Client& operated(Link& link);
   kj::Promise<void> call(Link& link, RequestId request, const Request& body);
@@ -73,9 +92,12 @@ class Transport {
   kj::Promise<void> answer(RequestId request, Promise&& promise);
   template <class Promise, class Convert>
   kj::Promise<void> then(RequestId request, Promise&& promise, Convert convert);
-  void fail(RequestId request, const kj::Exception& error);
+  void fail(ConnectionId connection, RequestId request, const kj::Exception& error);
 
   rpc::UvEventPort& port_;
+  const LinkSetup setup_;
+  bool must_stay_on_socket_ = false;
+  uint64_t last_heard_ = 0;
   std::unordered_map<ConnectionId, Link> links_;
   std::vector<Flight> flights_;
   std::vector<Event> events_;

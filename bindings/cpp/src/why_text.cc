@@ -21,7 +21,7 @@ std::string span(milliseconds time) {
   return two(seconds / 86400, " d", seconds % 86400 / 3600, " h");
 }
 
-std::string quoted(std::string_view text) {
+std::string in_quotes(std::string_view text) {
   return "\"" + std::string(text) + "\"";
 }
 
@@ -36,7 +36,7 @@ std::string who(const Blocker& blocker) {
 }
 
 std::string what_for(const Blocker& blocker) {
-  return blocker.owner.reason.empty() ? "" : ": " + quoted(blocker.owner.reason);
+  return blocker.owner.reason.empty() ? "" : ": " + in_quotes(blocker.owner.reason);
 }
 
 std::string claim(const Blocker& blocker) {
@@ -50,7 +50,7 @@ std::string in_mode(const Blocker& blocker) {
 }
 
 std::string line(const Blocker& blocker) {
-  const std::string lock = quoted(blocker.lock);
+  const std::string lock = in_quotes(blocker.lock);
   if (blocker.kind == "delay") {
     return lock + " stays closed for another " + span(blocker.remaining) +
            ": its last holder was lost and may still be writing (lock-delay)";

@@ -2,7 +2,7 @@
 
     import holdfast
 
-    cell = holdfast.connect()                     # $HOLDFAST_ENDPOINTS, then the defaults
+    cell = holdfast.connect()                     # $HOLDFAST_ENDPOINTS, client.toml, the defaults
     with cell.session(ttl=10.0) as session:       # a lease, renewed in the background
         with session.lock("billing/ledger", timeout=5) as grant:
             storage.put(key, value, token=grant.token)
@@ -58,6 +58,7 @@ from holdfast._lock import Lock
 from holdfast._only_one import only_one
 from holdfast._recipes import Barrier, Counter, DoubleBarrier, Latch, Party, Queue
 from holdfast._session import Session
+from holdfast._tls import TLS, Identity
 from holdfast._values import (
     Blocker,
     CellStatus,
@@ -83,7 +84,7 @@ __all__ = [
     "LeaseInfo", "LeaseLost", "Limits", "Lock", "LockDelay", "LockError", "LockInfo", "LockLost",
     "LockTimeout", "NodeStatus", "NotHeld", "Observer", "Owner", "PermissionDenied", "Quota",
     "ResourceExhausted", "Session", "SqliteFence", "Timeout", "TxnResult", "Unavailable", "Waiter",
-    "Watch", "Why", "connect",
+    "Watch", "Why", "connect", "Identity", "TLS",
     "Barrier", "Counter", "DoubleBarrier", "Latch", "Party", "Queue", "only_one",
 ]
 

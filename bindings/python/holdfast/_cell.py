@@ -18,6 +18,7 @@ from holdfast._fence import check_revision, checked_token
 from holdfast._keys import KeyCalls
 from holdfast._session import Session
 from holdfast._steps import Steps, answer, blocking, confirmed, run
+from holdfast._tls import TLS, Identity, file_names, identity
 from holdfast._values import (
     CellStatus,
     Event,
@@ -36,32 +37,36 @@ if TYPE_CHECKING:
     from types import TracebackType
 
 
-def connect(endpoints: str | Iterable[str] | None = None, *, timeout: float = 5.0) -> Cell:
+def connect(endpoints: str | Iterable[str] | None = None, *, timeout: float = 5.0,
+            tls: TLS | None = None) -> Cell:
     """A connection to the cell at these endpoints: "host:7421,host:7422" or a list of such.
 
-    None: $HOLDFAST_ENDPOINTS, then the user's socket, /run/holdfast/holdfast.sock and
-    127.0.0.1:7420. Doesn't wait for the cell: the first request does, for `timeout` seconds at
-    most, like every request but a waiting acquire.
+    None: $HOLDFAST_ENDPOINTS, ~/.config/holdfast/client.toml, /etc/holdfast/client.toml, this
+    machine's socket, 127.0.0.1:7420. Without `tls`: $HOLDFAST_CACERT, $HOLDFAST_CERT and
+    $HOLDFAST_KEY, else those of the client.toml that names the endpoints.
+
+    Doesn't wait for the cell: the first request does, for `timeout` seconds at most, like every
+    request but a waiting acquire. It raises PermissionDenied if a certificate is refused.
     """
     if endpoints is None:
-        return Cell([], timeout)
+        return Cell([], timeout, tls)
     if not isinstance(endpoints, str):
         endpoints = ",".join(endpoints)
     addresses = [address for each in endpoints.split(",") if (address := each.strip())]
     if not addresses:
         raise InvalidArgument("no endpoint was given; for the defaults, give None")
-    return Cell(addresses, timeout)
+    return Cell(addresses, timeout, tls)
 
 
 class Cell(KeyCalls):
     """Finds and follows the leader, reconnects, retries. Make one and share it among threads."""
 
-    def __init__(self, endpoints: list[str], timeout: float) -> None:
+    def __init__(self, endpoints: list[str], timeout: float, tls: TLS | None = None) -> None:
         super().__init__()
         self._closed = True  # nothing to close yet
         timeout_ms = milliseconds("a timeout", timeout)
         with failures_about():
-            self._native = _holdfast.Cell(endpoints, timeout_ms, _program())
+            self._native = _holdfast.Cell(endpoints, timeout_ms, _program(), file_names(tls))
         self._events = Events()
         self._sessions: weakref.WeakSet[Session] = weakref.WeakSet()
         self._closed = False
@@ -94,6 +99,13 @@ class Cell(KeyCalls):
                                  drop_on_disconnect, lease or "", secret or "")
         self._sessions.add(session)
         return session
+
+    @blocking
+    def whoami(self) -> Steps[Identity]:
+        """As whom the cell takes this client's calls."""
+        self._check_process()
+        with failures_about():
+            return identity((yield from answer(self._native.whoami())))
 
     @blocking
     def locks(self, prefix: str = "") -> Steps[list[LockInfo]]:

@@ -47,9 +47,10 @@ __all__ = ["Barrier", "Cell", "Counter", "DoubleBarrier", "Election", "Grant", "
            "Observer", "Party", "Queue", "Session", "Watch", "connect"]
 
 
-def connect(endpoints: str | Iterable[str] | None = None, *, timeout: float = 5.0) -> Cell:
+def connect(endpoints: str | Iterable[str] | None = None, *, timeout: float = 5.0,
+            tls: holdfast.TLS | None = None) -> Cell:
     """A connection, as holdfast.connect(). Use it in `async with`, or await its close()."""
-    return Cell(holdfast.connect(endpoints, timeout=timeout))
+    return Cell(holdfast.connect(endpoints, timeout=timeout, tls=tls))
 
 
 class Cell(Facade[holdfast.Cell]):
@@ -93,6 +94,7 @@ class Cell(Facade[holdfast.Cell]):
     history = awaited(holdfast.Cell.history)
     why = awaited(holdfast.Cell.why)
     status = awaited(holdfast.Cell.status)
+    whoami = awaited(holdfast.Cell.whoami)
     get = awaited(holdfast.Cell.get)
     keys = awaited(holdfast.Cell.keys)
     delete = awaited(holdfast.Cell.delete)

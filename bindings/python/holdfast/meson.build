@@ -25,6 +25,7 @@ package_files = files(
   '_process.py',
   '_session.py',
   '_steps.py',
+  '_tls.py',
   '_values.py',
   '_watch.py',
   'aio.py',

@@ -4,6 +4,7 @@
 #include <pybind11/pybind11.h>
 #include <pybind11/stl.h>
 
+#include <array>
 #include <chrono>
 #include <memory>
 #include <optional>
@@ -36,8 +37,10 @@ using std::chrono::nanoseconds;
 
 // -- cells ----------------------------------------------------------------------------------------
 
-Cell connect(std::vector<std::string> endpoints, int64_t timeout_ms, std::string program) {
+Cell connect(std::vector<std::string> endpoints, int64_t timeout_ms, std::string program,
+             const std::array<std::string, 3>& tls) {
   CellOptions options;
+  options.tls = {tls[0], tls[1], tls[2]};
   options.endpoints = std::move(endpoints);
   options.request_timeout = milliseconds(timeout_ms);
   options.program = std::move(program);
@@ -84,6 +87,15 @@ PendingPtr status(Cell& cell) {
   return pending_value<CellStatus>([&](auto done) { cell.status_async(std::move(done)); }, kToRows);
 }
 
+PendingPtr whoami(Cell& cell) {
+  return pending_value<Identity>([&](auto done) { cell.whoami_async(std::move(done)); },
+                                 [](const Identity& me) {
+                                   return py::make_tuple(me.name, me.groups, me.via, me.certificate,
+                                                         me.expires_at_ms, me.expired,
+                                                         me.local_admin);
+                                 });
+}
+
 PendingPtr verify(Cell& cell, const Text& name, uint64_t token) {
   return pending_bool([&](auto done) { cell.verify_async(name, token, std::move(done)); });
 }
@@ -126,13 +138,14 @@ void define_cell(py::module_& module) {
   py::class_<Cell> cells(module, "Cell");
   define_history(cells);
   define_keys(cells);
-  cells.def(py::init(&connect), "endpoints"_a, "timeout_ms"_a, "program"_a)
+  cells.def(py::init(&connect), "endpoints"_a, "timeout_ms"_a, "program"_a, "tls"_a)
       .def("open_session", &open_session, "ttl_ms"_a, "lock_delay_ms"_a, "reason"_a,
            "drop_on_disconnect"_a, "lease"_a, "secret"_a, "events"_a, "key"_a)
       .def("describe", &describe, "name"_a)
       .def("locks", &locks, "prefix"_a)
       .def("leases", &leases)
       .def("status", &status)
+      .def("whoami", &whoami)
       .def("verify", &verify)
       .def("force_release", &force_release)
       .def("close", &close_cell)

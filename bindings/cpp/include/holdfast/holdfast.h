@@ -37,6 +37,7 @@
 
 #include <holdfast/keys.h>
 #include <holdfast/spare.h>
+#include <holdfast/tls.h>
 
 #if defined(__GNUC__)
 #define HOLDFAST_API __attribute__((visibility("default")))
@@ -298,6 +299,7 @@ struct NodeStatus {
   std::string away;  // why the others have no link with it, as one of them says; empty: they have
   Spare<> spare = {};
 };
+HOLDFAST_API Protection protection_of(const NodeStatus& node);
 struct CellStatus {
   std::string cell;  // 16 hex digits; empty before founding
   uint64_t revision = 0;
@@ -329,13 +331,28 @@ struct SnapshotPiece {
 };
 
 struct CellOptions {
-  // HOST:PORT or unix:PATH; empty: HOLDFAST_ENDPOINTS, then the user's socket,
-  // /run/holdfast/holdfast.sock, 127.0.0.1:7420.
+  // HOST:PORT or unix:PATH; one node that can be reached is enough. Empty: see locate().
   std::vector<std::string> endpoints = {};
   milliseconds request_timeout{5000};  // of every request but a waiting acquire
   std::string program = {};            // shown as the owner's program; empty: this process's name
+  alignas(8) TlsOptions tls = {};      // what is left empty: see locate()
+  Spare<5> spare = {};
+};
+
+// Where Cell::connect() looks for the cell, and with which files.
+struct Location {
+  std::vector<std::string> endpoints = {};
+  TlsOptions tls = {};
+  std::string source = {};  // of the endpoints, for people: a variable, a file, "the caller"
   Spare<> spare = {};
 };
+// The first place that names endpoints wins: the options, HOLDFAST_ENDPOINTS,
+// $XDG_CONFIG_HOME/holdfast/client.toml, /etc/holdfast/client.toml, this machine's socket,
+// 127.0.0.1:7420. Each TLS file comes from the options, else from HOLDFAST_CACERT, HOLDFAST_CERT or
+// HOLDFAST_KEY, else from a client.toml that was read on that way. invalid_argument: a bad file.
+HOLDFAST_API Location locate(const CellOptions& options = {});
+// The unix socket of this machine's node, whatever files and variables say.
+HOLDFAST_API std::string local_endpoint();
 
 struct SessionOptions {
   milliseconds ttl{10000};     // 500 ms to 24 h
@@ -441,7 +458,8 @@ struct ObserverState;
 // thread and one client identity per Cell; make one and share it.
 class HOLDFAST_API Cell {
  public:
-  // Doesn't wait for the cell: the first request does. invalid_argument: a malformed endpoint.
+  // Doesn't wait for the cell: the first request does. invalid_argument: a malformed endpoint, or
+  // a file that can't be used. Requests fail with `unauthenticated` if TLS is refused.
   static Cell connect(CellOptions options = {});
 
   // Opens a lease and renews it on the cell's thread until the session is closed or lost.
@@ -451,6 +469,10 @@ class HOLDFAST_API Cell {
   // than 10 000 of them the next 10 000 in turn. A session that turns out to be lost says so
   // itself.
   void renew_async(Finished done);
+
+  // As whom the cell takes this client's calls. Any node answers.
+  Identity whoami();
+  void whoami_async(Callback<Identity> done);
 
   // -- what is there (linearizable) --------------------------------------------------------------
   LockInfo describe(std::string_view name);

@@ -1,0 +1,269 @@
+// lockctl cert: makes a cell's CA and the certificates of nodes and clients, and shows them. It
+// needs no cell.
+#include <algorithm>
+#include <cctype>
+#include <filesystem>
+#include <memory>
+#include <random>
+#include <utility>
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include "bindings/cli/exit_codes.h"
+#include "bindings/cli/output.capnp.h"
+#include "bindings/cli/text/json_line.h"
+#include "bindings/cli/text/text.h"
+#include "bindings/cli/verb.h"
+#include "lockcore/locks/validate.h"
+#include "rpc/address.h"
+#include "rpc/certificate.h"
+#include "rpc/certificate_issue.h"
+#include "rpc/limits.h"
+#include "rpc/proof.h"
+
+namespace holdfast::cli {
+namespace {
+
+namespace fs = std::filesystem;
+using rpc::Issued;
+using rpc::Subject;
+
+constexpr uint64_t kCaDays = 7300, kCertificateDays = 3650, kMaxDays = 36500;
+
+struct CertOptions {
+  Subject subject;
+  std::string out = ".";
+  std::string ca;  // empty: `out` if it has a CA, else the current directory
+};
+
+// -- showing --------------------------------------------------------------------------------------
+
+const char* kind_of(X509& certificate, const rpc::Certificate& read) {
+  if (read.principal.name == rpc::kNodeName) return "node";
+  return X509_check_ca(&certificate) != 0 ? "ca" : "client";
+}
+
+// `key_file` is empty unless the certificate was just made.
+std::string certificate_to_json(X509& certificate, const std::string& file,
+                                const std::string& key_file) {
+  const rpc::Certificate read = rpc::read_certificate(certificate);
+  const std::vector<std::string> hosts = rpc::hosts_of(certificate);
+  const std::vector<std::string>& groups = read.principal.groups;
+  capnp::MallocMessageBuilder message;
+  auto out = message.initRoot<json::Certificate>();
+  out.setFile(file.c_str());
+  if (!key_file.empty()) out.setKeyFile(key_file.c_str());
+  out.setKind(kind_of(certificate, read));
+  out.setName(read.principal.name.c_str());
+  fill_texts(out.initGroups(static_cast<unsigned>(groups.size())), groups);
+  fill_texts(out.initHosts(static_cast<unsigned>(hosts.size())), hosts);
+  out.setIssuer(rpc::issuer_of(certificate).c_str());
+  out.setFingerprint(read.principal.certificate.c_str());
+  out.setValidFrom(static_cast<uint64_t>(read.begins_ms));
+  out.setExpiresAt(static_cast<uint64_t>(read.expires_ms));
+  out.setFault(read.fault.c_str());
+  return json_line(out);
+}
+
+void print_certificate(Output& out, X509& certificate) {
+  const rpc::Certificate read = rpc::read_certificate(certificate);
+  const auto row = [&out](const char* label, const std::string& value) {
+    if (!value.empty()) out.line(fmt::format("{:<13}{}", label, printable(value)));
+  };
+  row("kind", kind_of(certificate, read));
+  row("name", read.fault.empty() ? read.principal.name : "none that a cell takes: " + read.fault);
+  row("groups", fmt::format("{}", fmt::join(read.principal.groups, " ")));
+  row("hosts", fmt::format("{}", fmt::join(rpc::hosts_of(certificate), " ")));
+  row("issuer", rpc::issuer_of(certificate));
+  row("valid from", rpc::utc_text(read.begins_ms));
+  row(read.expires_ms < wall_now_ms() ? "expired" : "expires", rpc::utc_text(read.expires_ms));
+  row("fingerprint", read.principal.certificate);
+}
+
+int show(Context& context, const std::string& file) {
+  bool is_first = true;
+  for (const rpc::OwnedX509& certificate : rpc::read_certificates(file)) {
+    if (context.globals.json) {
+      context.out.line(certificate_to_json(*certificate, file, {}));
+      continue;
+    }
+    if (!std::exchange(is_first, false)) context.out.line("");
+    print_certificate(context.out, *certificate);
+  }
+  return kExitDone;
+}
+
+// -- making ---------------------------------------------------------------------------------------
+
+bool has_ca(const fs::path& directory) {
+  std::error_code ignored;
+  return fs::exists(directory / "ca.crt", ignored) || fs::exists(directory / "ca.key", ignored);
+}
+
+Issued read_ca(const CertOptions& options) {
+  const fs::path directory = !options.ca.empty()   ? options.ca
+                             : has_ca(options.out) ? options.out
+                                                   : ".";
+  if (!has_ca(directory)) {
+    throw UsageError(fmt::format(
+        "there is no ca.crt and ca.key in '{}': make them with `lockctl cert ca`, or name their "
+        "directory with --ca",
+        options.ca.empty() ? options.out : options.ca));
+  }
+  Issued ca{nullptr, rpc::read_private_key(directory / "ca.key")};
+  // While a CA is exchanged the file has two.
+  for (rpc::OwnedX509& each : rpc::read_certificates(directory / "ca.crt")) {
+    if (X509_check_private_key(each.get(), ca.key.get()) == 1) ca.certificate = std::move(each);
+  }
+  if (ca.certificate) return ca;
+  throw rpc::TlsFileError(fmt::format("ca.key is not the key of ca.crt in {}", directory.string()));
+}
+
+int make(Context& context, const CertOptions& options, std::string stem, const Issued* ca) {
+  const Issued made = rpc::issue(options.subject, ca);
+  std::error_code ignored;  // writing says what is wrong
+  fs::create_directories(options.out, ignored);
+  std::ranges::replace(stem, '/', '_');
+  stem = (fs::path(options.out) / stem).lexically_normal();
+  rpc::save(made, stem);
+  if (context.globals.json) {
+    context.out.line(certificate_to_json(*made.certificate, stem + ".crt", stem + ".key"));
+  } else {
+    context.out.line(printable(stem + ".crt"));
+    context.out.line(printable(stem + ".key"));
+  }
+  return kExitDone;
+}
+
+int make_ca(Context& context, CertOptions& options) {
+  if (has_ca(options.out)) {
+    throw Failure(kExitNo, "conflict",
+                  fmt::format("'{}' has a CA already, and its certificates would be lost with it: "
+                              "give --out another directory",
+                              options.out));
+  }
+  // Two CAs differ by name, so that a refusal can say which one signed.
+  options.subject.name = fmt::format("Holdfast CA {:08x}", std::random_device()());
+  return make(context, options, "ca", nullptr);
+}
+
+// As a certificate has it: without brackets, and without the port that was given with it.
+std::string checked_host(const std::string& typed) {
+  std::string why;
+  const bool is_bare_v6 = std::ranges::count(typed, ':') > 1 && !typed.starts_with('[');
+  const bool is_wildcard = typed.starts_with("*.");
+  const auto address = rpc::parse_address(
+      is_bare_v6 ? "[" + typed + "]" : typed.substr(is_wildcard ? 2 : 0), why, 1);
+  const auto fits = [](unsigned char c) {
+    return std::isalnum(c) != 0 ||
+           std::string_view(".-_:").find(static_cast<char>(c)) != ~size_t{0};
+  };
+  if (!address || address->kind != rpc::Address::Kind::kTcp ||
+      !std::ranges::all_of(address->host, fits)) {
+    throw UsageError(fmt::format("HOST: '{}' is neither a DNS name nor an IP address", typed));
+  }
+  return (is_wildcard ? "*." : "") + address->host;
+}
+
+int make_node(Context& context, CertOptions& options) {
+  options.subject.name = rpc::kNodeName;
+  for (std::string& host : options.subject.hosts) host = checked_host(host);
+  std::string stem = "node-" + options.subject.hosts.front();
+  std::ranges::replace(stem, '*', '_');
+  const Issued ca = read_ca(options);
+  return make(context, options, stem, &ca);
+}
+
+void check_name(const char* what, const std::string& name) {
+  const std::string fault = locks::is_utf8(name) ? rpc::fault_of_name(name) : "is not valid UTF-8";
+  if (!fault.empty()) throw UsageError(fmt::format("{}: '{}' {}", what, name, fault));
+}
+
+int make_client(Context& context, CertOptions& options) {
+  Subject& subject = options.subject;
+  check_name("NAME", subject.name);
+  if (subject.name == rpc::kNodeName) {
+    throw UsageError("NAME: that is the name of nodes, whose certificates `cert node` makes");
+  }
+  for (std::string& group : subject.groups) {
+    if (group.starts_with('@')) group.erase(0, 1);  // as rules write it
+    check_name("--group", group);
+  }
+  if (subject.groups.size() > rpc::kMaxCertificateGroups) {
+    throw UsageError(fmt::format("--group: at most {} are allowed", rpc::kMaxCertificateGroups));
+  }
+  // Its files must not replace those of the CA or of a node.
+  const bool is_taken = subject.name == "ca" || subject.name.starts_with("node-");
+  const Issued ca = read_ca(options);
+  return make(context, options, (is_taken ? "client-" : "") + subject.name, &ca);
+}
+
+Action reading_files(Action action) {
+  return [action = std::move(action)](Context& context) {
+    try {
+      return action(context);
+    } catch (const rpc::TlsFileError& error) {
+      throw Failure(kExitIo, "invalidArgument", error.what());
+    }
+  };
+}
+
+std::shared_ptr<CertOptions> add_maker(Verbs& verbs, CLI::App* app, Subject::Kind kind,
+                                       int (*maker)(Context&, CertOptions&)) {
+  const bool is_ca = kind == Subject::Kind::kCa;
+  auto options = std::make_shared<CertOptions>();
+  options->subject = {.kind = kind, .days = is_ca ? kCaDays : kCertificateDays};
+  add_text(app, "--out", options->out, "Where to write the files (.)").type_name("DIR");
+  if (!is_ca) {
+    add_text(app, "--ca", options->ca, "Where ca.crt and ca.key are (in --out, else in .)")
+        .type_name("DIR");
+  }
+  add_count(app, "--days", options->subject.days, 1, kMaxDays,
+            is_ca ? "How long it is valid (7300)" : "How long it is valid (3650)");
+  verbs.on(app,
+           reading_files([options, maker](Context& context) { return maker(context, *options); }));
+  return options;
+}
+
+}  // namespace
+
+void add_cert(Verbs& verbs) {
+  CLI::App* group =
+      verbs.add_group("cert", "Make and show the certificates of a cell",
+                      "These need no cell. Any other CA works as well: see holdfastd(8).\n"
+                      "\nExample:\n  lockctl cert ca\n  lockctl cert node node1.example.org\n"
+                      "  lockctl cert client alice --group billing");
+  CLI::App* app = verbs.add_under(
+      group, "ca", "Make a cell's CA: ca.crt and ca.key",
+      "Every node and client gets ca.crt. Keep ca.key away from all of them: its owner can take\n"
+      "any name. Exit 1 if the directory has a CA already.\n"
+      "\nExample:\n  lockctl cert ca --out certs");
+  add_maker(verbs, app, Subject::Kind::kCa, make_ca);
+
+  app = verbs.add_under(
+      group, "node", "Make a node's certificate: node-HOST.crt and node-HOST.key",
+      "Name every host by which clients reach the node: its advertised one, a load balancer,\n"
+      "localhost for a tunnel. The files are named after the first, and replace older ones.\n"
+      "\nExample:\n  lockctl cert node node1.example.org 10.0.0.1 --out certs");
+  auto options = add_maker(verbs, app, Subject::Kind::kNode, make_node);
+  add_texts(app, "HOST", options->subject.hosts, "DNS names and IP addresses").required();
+
+  app = verbs.add_under(
+      group, "client", "Make a client's certificate: NAME.crt and NAME.key",
+      "Rules know the client as NAME, and each group as @G. The files replace older ones.\n"
+      "\nExample:\n  lockctl cert client alice --group billing --out certs");
+  options = add_maker(verbs, app, Subject::Kind::kClient, make_client);
+  add_text(app, "NAME", options->subject.name, "Up to 64 bytes, without a colon").required();
+  add_texts(app, "--group", options->subject.groups, "A group of the client; may be repeated")
+      .type_name("G");
+
+  app = verbs.add_under(group, "show", "Show the certificates in a file",
+                        "A rule for the fingerprint bans one certificate.\n"
+                        "\nExample:\n  lockctl cert show certs/alice.crt");
+  auto file = std::make_shared<std::string>();
+  add_text(app, "FILE", *file, "In PEM form").required();
+  verbs.on(app, reading_files([file](Context& context) { return show(context, *file); }));
+}
+
+}  // namespace holdfast::cli
