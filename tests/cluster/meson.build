@@ -27,6 +27,8 @@ cluster_tests = [
   ['the manual, its procedures', 'procedures_test.py', 300],
   ['messages, their advice', 'advice_test.py', 300],
   ['membership and leader transfer', 'membership_test.py', 600],
+  ['TLS and names', 'tls_test.py', 600],
+  ['finding the cell, and reaching it through one node', 'one_node_test.py', 300],
   ['rolling upgrade', 'upgrade_test.py', 300],
   ['many leases', 'capacity_test.py', 300],
   ['metrics and health', 'metrics_test.py', 180],

@@ -3,6 +3,7 @@ daemon_tests = executable('daemon_tests',
   'client_service_test.cc',
   'disk_health_test.cc',
   'event_polls_test.cc',
+  'gate_test.cc',
   'log_test.cc',
   dependencies: [daemon_dep, doctest_main_dep],
   include_directories: root_inc, implicit_include_directories: false)
