@@ -2,6 +2,7 @@
 test('style', python, args: [files('tidy.py'), meson.project_source_root()], suite: 'tidy')
 test('checkers', python,
   args: ['-B', '-m', 'pytest', '-q', '-p', 'no:cacheprovider', files(
+    'citations_test.py',
     'cpp_functions_test.py',
     'lint_test.py',
     'named_test.py',

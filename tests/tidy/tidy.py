@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """The style that a program can check: who may include whom, what the core must not touch, lengths,
-opening comments, dead files, strays. `tidy.py ROOT` prints path:line: complaint and exits 1.
+opening comments, dead files, strays, citations. `tidy.py ROOT` prints path:line: complaint and
+exits 1.
 """
 
 import ast
@@ -10,6 +11,7 @@ import subprocess
 import sys
 from pathlib import PurePosixPath
 
+import citations
 import cpp_functions
 
 MAX_COLUMNS = 100
@@ -98,6 +100,8 @@ class Tidy:
     def run(self):
         self.check_top_level()
         self.check_dead_files()
+        for complaint in citations.Citations(self.files, self.read).check():
+            self.complain(*complaint)
         for path, text in self.text.items():
             lines = text.splitlines()
             self.check_words(path, lines)
