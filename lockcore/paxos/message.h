@@ -1,7 +1,9 @@
-// What nodes say to each other. Plain data; rpc/convert turns it into Cap'n Proto.
+// The messages between the nodes of a cell. They are plain data: rpc/peer_convert.cc converts them
+// to and from Cap'n Proto (rpc/peer.capnp).
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <variant>
 #include <vector>
@@ -12,7 +14,7 @@
 
 namespace holdfast::paxos {
 
-// The first word on every link, in both directions (P10).
+// The first message on every link, in both directions (P10; members/admission.h).
 struct Hello {
   base::NodeId node;
   base::CellId cell;  // 0: founds none yet
@@ -27,17 +29,31 @@ struct Hello {
   std::string address;  // where others reach this node
   std::string cluster;  // the --cluster list in canonical form, compared while founding
   base::FeatureLevel level = base::kFirstLevel;  // what this build knows
-  // The first revision that nothing which this node knows of was given: of its cell, or, while it
-  // has none, of the cells that gave way to the one that it founds. 0: an older build doesn't say.
+  // The first unused revision of this node's cell. A node without a cell reports that of the
+  // earlier cells that the new one replaces. 0: an older build doesn't report it.
   base::Revision next_revision;
   bool compares = false;  // locks::Batch::compare
 };
 
-// Founding (P10). The proposer is the voter with the lowest id.
+// The answer to a Hello that isn't admitted. The refused node must not count on the refuser.
+struct Refusal {
+  std::string reason;
+  bool disk_lost = false;  // the refused node must never vote again with this directory (P10)
+  // P9: the refused node was removed. It may end once this many nodes report the configuration
+  // `removed_by`, which the refuser has recorded. 0: the refusal has another reason.
+  uint32_t removal_votes = 0;
+  base::ConfigVersion removed_by;
+  // The cell uses this feature level, and the refused build doesn't know it. 0: another reason.
+  base::FeatureLevel needs;
+  base::CellId cell;  // the refuser's; 0: it has none, or it is an older build
+  std::shared_ptr<const Hello> hello = nullptr;  // the refuser's own, if it sent one
+};
+
+// Founding (P10; members/founding.h). The proposer is the voter with the lowest id.
 struct FoundPropose {
   base::Config config;
-  // Cells that gave way to this one gave out revisions through here: it goes on above them, so that
-  // no token comes twice. 0: there were none.
+  // The last revision of the earlier cells that this one replaces. It starts above them, so that
+  // no token is issued twice. 0: there were none.
   base::Revision above;
 };
 struct FoundAck {
@@ -49,7 +65,7 @@ struct FoundCommit {
 
 // P7: would you promise, if I asked?
 struct Probe {
-  base::Ballot ballot;  // the one that it would use
+  base::Ballot ballot;  // the ballot that the sender would use
 };
 struct ProbeReply {
   base::Ballot ballot;  // of the probe
@@ -62,19 +78,19 @@ struct Prepare {
   base::Ballot ballot;
   base::Slot from;         // first of the slots asked about: not known chosen to the candidate
   uint64_t max_bytes = 0;  // of the rows in the answer; 0: as many as a message takes
-  bool of_pair = false;  // the candidate and the receiver are the ballot's only voters (mending.h)
+  bool of_pair = false;    // the ballot has only these two voters (catch_up/mending.h)
 };
-// A Prepare from here asks about no slot: it says that the candidate is still at work.
+// A Prepare with this `from` asks about no slot. It says that the candidate is still at work.
 constexpr base::Slot kNoSlots{(uint64_t{1} << 62) - 1};
-// Rows that are more than one message takes come part by part, each asked for when the one before
-// has come: a cell that was killed under load may have accepted more than any link takes at once.
+// A long promise comes in parts, and the candidate asks for one part at a time. A cell that was
+// killed under load may have accepted more rows than a link carries in one message.
 struct Promise {
   base::Ballot ballot;
   base::Slot first_retained;         // P6
   base::Slot chosen_upto;            // slots through here are fetched, not re-proposed
   std::vector<base::Entry> entries;  // accepted rows above max(from - 1, chosen_upto)
   base::Slot from;                   // as asked
-  base::Slot next;                   // what is accepted from here on is to be asked for; 0: nothing
+  base::Slot next;                   // the next part starts here; 0: this is the last part
 };
 
 // Phase 2.
@@ -101,7 +117,7 @@ struct HeartbeatReply {
   base::Slot applied;
   base::Slot recorded;
   bool mends = false;         // P11: it neither promises nor accepts
-  bool is_receiving = false;  // answers no message: a long one is still coming in (slow_link.h)
+  bool is_receiving = false;  // unasked: a long message is still arriving (members/slow_link.h)
 };
 // Your ballot is below my promise.
 struct Reject {
@@ -109,8 +125,8 @@ struct Reject {
   base::Ballot promised;  // why
 };
 
-// The leader of `ballot` hands over: the receiver may skip the probe (P7), as long as it has
-// promised nobody else anything since.
+// The leader of `ballot` hands over. The receiver may skip the probe (P7), unless it has promised a
+// higher ballot since.
 struct TakeOver {
   base::Ballot ballot;
   base::Slot chosen_upto;  // P5
@@ -128,8 +144,8 @@ struct FetchReply {
   std::vector<base::Entry> entries;  // contiguous from `from`; may end early
 };
 
-// A snapshot, for whom the log doesn't reach back far enough. Who gets it asks for part after part,
-// a few at a time: so it is never sent more than it takes in, and goes on where it was cut off.
+// A node needs a snapshot if the others have trimmed the slots that it lacks. It asks for a few
+// parts at a time, so it never gets more than it can store, and it can resume after a lost link.
 struct SnapshotFetch {
   base::SnapshotId id = 0;  // 0: whichever the answerer can give
   uint64_t offset = 0;
@@ -140,11 +156,11 @@ struct SnapshotReply {
   base::SnapshotPart part;  // without an id: none is to be had now
 };
 
-// How a node's record (state.db) is. Damaged: the node goes on by what is in memory. Lost: it began
-// with an empty one, and doesn't vote (mending.h).
+// The health of a node's state.db. Damaged: the node continues with the state in its memory. Lost:
+// it mends, and doesn't vote (catch_up/mending.h).
 enum class RecordHealth : uint8_t { kWhole, kDamaged, kLost };
 
-// What does your clock show? (clock_watch.h)
+// What does your clock show? (watch/clock_watch.h)
 struct ClockQuery {
   base::Instant sent;  // by the asker's clock
 };
@@ -154,10 +170,10 @@ struct ClockReply {
   RecordHealth record = RecordHealth::kWhole;
   base::Slot chosen_upto;  // as far as the answerer knows; 0: an older build doesn't say
   uint64_t wall_ms = 0;    // its wall clock, for people; 0: an older build doesn't say
-  bool is_short = false;   // little room is left on its disk (space_watch.h)
+  bool is_short = false;   // little room is left on its disk (watch/space_watch.h)
 };
 
-// From which slot on may what I know be read? (read_index.h)
+// Which slot must I apply before I answer a read? (consensus/read_index.h)
 struct ReadIndexQuery {
   uint64_t process = 0;  // the asker's: an answer to its predecessor proves nothing
   uint64_t number = 0;

@@ -22,6 +22,15 @@ class VoterSet {
   bool has(size_t voter) const { return (bits_ >> voter & 1) != 0; }
   size_t size() const { return static_cast<size_t>(__builtin_popcountll(bits_)); }
   void clear() { bits_ = 0; }
+  VoterSet operator&(VoterSet other) const {
+    other.bits_ &= bits_;
+    return other;
+  }
+  VoterSet without(VoterSet other) const {
+    other.bits_ = bits_ & ~other.bits_;
+    return other;
+  }
+  bool operator==(const VoterSet&) const = default;
 
  private:
   uint64_t bits_ = 0;

@@ -20,7 +20,7 @@ base::Entry entry(uint64_t slot, base::Ballot ballot, const std::string& value,
 
 Options Cell::at_once() {
   Options options;
-  options.rest_delay = {};
+  options.defer_delay = {};
   return options;
 }
 

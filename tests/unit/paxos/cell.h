@@ -54,7 +54,7 @@ class Cell {
  public:
   // `voters` nodes that are up, linked and founded already, or with empty disks.
   enum class Start { kFounded, kEmpty };
-  // `timing` gives heartbeat, election and rest_delay; by default every message goes to everybody
+  // `timing` gives heartbeat, election and defer_delay; by default every message goes to everybody
   // at once, so that a test sees it where it looks for it.
   explicit Cell(size_t voters, Start start = Start::kFounded, uint64_t seed = 1,
                 const Options& timing = at_once());

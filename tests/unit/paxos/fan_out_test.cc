@@ -10,7 +10,7 @@ using base::Confirm;
 
 namespace {
 
-constexpr int kFrontHeartbeats = 20;  // after so many, whoever chooses the next slot is the front
+constexpr int kHeartbeatsPreferred = 20;  // then the preferred quorum is chosen anew
 
 void heartbeat(Cell& cell) {
   cell.pass(50);
@@ -18,11 +18,11 @@ void heartbeat(Cell& cell) {
   cell.settle();
 }
 
-// Node 1 leads, and node 2 is the front.
+// Node 1 leads, and node 2 is preferred.
 Cell thrifty_cell(size_t voters = 3) {
   Cell cell(voters, Cell::Start::kFounded, 1, Options{});
   cell.elect(1);
-  for (int i = 0; i < kFrontHeartbeats; ++i) heartbeat(cell);
+  for (int i = 0; i < kHeartbeatsPreferred; ++i) heartbeat(cell);
   cell.propose(1, "who is quick?");
   REQUIRE(cell.count<Accept>() == voters - 1);
   cell.flush(1);
@@ -65,7 +65,7 @@ TEST_CASE("paxos: a proposal goes to a quorum at once, and to the others in bulk
   CHECK(cell.node(3).applied.size() == chosen);
 }
 
-TEST_CASE("paxos: while more is proposed the rest waits until the next heartbeat") {
+TEST_CASE("paxos: while more is proposed deferred voters wait until the next heartbeat") {
   // Why: serving it costs the processors and disks of a busy cell something each time.
   Cell cell = thrifty_cell();
   bool overlap = false;  // one is always under way, or there are gaps between them
@@ -86,10 +86,10 @@ TEST_CASE("paxos: while more is proposed the rest waits until the next heartbeat
   CHECK(cell.find<Accept>(1, 3)->entries.size() == 50);
 }
 
-TEST_CASE("paxos: the front stays in front for some heartbeats, and then whoever is faster is") {
+TEST_CASE("paxos: a quorum stays preferred for some heartbeats, and then the fastest is") {
   // Why: each change moves the work of every commit to another process and disk.
   Cell cell = thrifty_cell();
-  for (int i = 1; i < kFrontHeartbeats; ++i) heartbeat(cell);
+  for (int i = 1; i < kHeartbeatsPreferred; ++i) heartbeat(cell);
   cell.propose(1, "x");
   CHECK(cell.count<Accept>() == 1);
   CHECK(cell.count<Accept>(1, 2) == 1);
@@ -117,7 +117,7 @@ TEST_CASE("paxos: of five voters two are asked beside the leader") {
   CHECK(last_slot(cell) == before + 1);
 }
 
-TEST_CASE("paxos: a front that doesn't answer is replaced after the rest's delay") {
+TEST_CASE("paxos: a preferred voter that is silent for the delay is replaced") {
   // Why: a stopped process keeps its links; it must cost a moment once, not one for every commit.
   Cell cell = thrifty_cell();
   const uint64_t before = last_slot(cell);
@@ -137,7 +137,7 @@ TEST_CASE("paxos: a front that doesn't answer is replaced after the rest's delay
   CHECK(last_slot(cell) == before + 2);
 }
 
-TEST_CASE("paxos: when the front's link is lost the rest is asked at once") {
+TEST_CASE("paxos: when a preferred voter loses its link the others are asked at once") {
   Cell cell = thrifty_cell();
   const uint64_t before = last_slot(cell);
   cell.propose(1, "x");
@@ -148,7 +148,7 @@ TEST_CASE("paxos: when the front's link is lost the rest is asked at once") {
   CHECK(last_slot(cell) == before + 1);
 }
 
-TEST_CASE("paxos: a confirm round goes to the front, and to the others if it stays silent") {
+TEST_CASE("paxos: a confirm round goes to the preferred voters, and to all if they are silent") {
   Cell cell = thrifty_cell();
   Confirm wanted = cell.want_confirm(1);
   CHECK(cell.count<Heartbeat>(1, 2) == 1);
@@ -158,7 +158,7 @@ TEST_CASE("paxos: a confirm round goes to the front, and to the others if it sta
   cell.pass(5);
   cell.tick_due();
   cell.drop_if(is<ClockQuery>());
-  CHECK(cell.mail.empty());  // there is nothing that the rest lacks
+  CHECK(cell.mail.empty());  // the deferred voter lacks nothing
 
   wanted = cell.want_confirm(1);
   cell.drop_if(everything);
@@ -169,7 +169,7 @@ TEST_CASE("paxos: a confirm round goes to the front, and to the others if it sta
   CHECK(cell[1].confirmed() >= wanted);
 }
 
-TEST_CASE("paxos: a heartbeat comes after what the rest lacks, which it needn't fetch") {
+TEST_CASE("paxos: a heartbeat comes after the deferred entries, which saves a fetch") {
   Cell cell = thrifty_cell();
   cell.propose(1, "x");
   cell.settle();
@@ -185,7 +185,7 @@ TEST_CASE("paxos: a heartbeat comes after what the rest lacks, which it needn't 
 
 TEST_CASE("paxos: a leader whose own disk is the slowest still asks no more than a quorum") {
   Cell cell = thrifty_cell();
-  for (int i = 0; i < kFrontHeartbeats; ++i) heartbeat(cell);
+  for (int i = 0; i < kHeartbeatsPreferred; ++i) heartbeat(cell);
   cell.propose(1, "x");
   for (const uint64_t id : {3, 2}) {
     cell.deliver_if(is<Accept>(1, id));
@@ -198,7 +198,7 @@ TEST_CASE("paxos: a leader whose own disk is the slowest still asks no more than
   CHECK(cell.count<Accept>(1, 2) == 0);
 }
 
-TEST_CASE("paxos: the rest is not kept waiting for more than a message can take") {
+TEST_CASE("paxos: no more is deferred than a message can take") {
   // Why: a burst above the socket's buffers, every few milliseconds, would make it a laggard.
   Cell cell = thrifty_cell();
   cell.propose(1, std::string(200 * 1024, 'x'));
@@ -208,7 +208,7 @@ TEST_CASE("paxos: the rest is not kept waiting for more than a message can take"
   CHECK(cell.find<Accept>(1, 3)->entries.size() == 2);
 }
 
-TEST_CASE("paxos: a voter that comes back gets what it missed while it was in the rest") {
+TEST_CASE("paxos: a voter that comes back gets what it missed while it was deferred") {
   Cell cell = thrifty_cell();
   cell.propose(1, "x");
   cell.settle();

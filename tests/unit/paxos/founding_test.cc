@@ -280,7 +280,7 @@ TEST_CASE("paxos: a cell begins above the revisions of all that gave way to it")
     CHECK(cell[id].founding() == FoundingState::kFounded);
     CHECK(cell[id].config() == cell[1].config());
     CHECK(cell.node(id).options.given_out.value == 70);
-    CHECK(cell[id].first_retained() == Slot{2});
+    CHECK(cell[id].chosen_upto() == Slot{1});  // the first state stands for slot 1
   }
   cell.elect(2);
   CHECK(cell.value_at(2, 2) == "leader 2");

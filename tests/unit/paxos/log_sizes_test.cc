@@ -1,7 +1,7 @@
 // LogSizes: what is left is within the limits, and what goes is whole pieces.
 #include <doctest/doctest.h>
 
-#include "lockcore/paxos/log_sizes.h"
+#include "lockcore/paxos/log/log_sizes.h"
 
 using namespace holdfast;
 using base::Slot;
@@ -23,8 +23,9 @@ TEST_CASE("log sizes: a limit by count leaves at most so many slots, from the st
   const Slot first = sizes.first_within(30, 10'000);
   CHECK(first == Slot{73});  // 28 are left: with the piece before it there would be 36
   sizes.forget_below(first);
-  CHECK(sizes.slots() == 28);
-  CHECK(sizes.bytes() == 280);
+  CHECK(sizes.first_within(28, 280) == Slot{});
+  CHECK(sizes.first_within(27, 280) == Slot{81});
+  CHECK(sizes.first_within(28, 279) == Slot{81});
 }
 
 TEST_CASE("log sizes: a limit by bytes counts as well") {
@@ -51,6 +52,6 @@ TEST_CASE("log sizes: what goes at once is bounded, and lies below what is neede
 TEST_CASE("log sizes: what was found at a start counts as what came later") {
   LogSizes sizes({{Slot{63}, 63, 630}, {Slot{127}, 64, 640}}, 64);
   sizes.add({128}, 10);
-  CHECK(sizes.slots() == 128);
+  CHECK(sizes.first_within(128, 10'000) == Slot{});
   CHECK(sizes.first_within(70, 10'000) == Slot{64});
 }

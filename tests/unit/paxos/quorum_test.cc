@@ -3,7 +3,7 @@
 
 #include <array>
 
-#include "lockcore/paxos/log_window.h"
+#include "lockcore/paxos/log/log_window.h"
 #include "lockcore/paxos/quorum.h"
 #include "tests/unit/paxos/cell.h"
 

@@ -52,7 +52,7 @@ class Storm {
   Cell& cell() { return cell_; }
 
  private:
-  // Quick elections let many more ballots meet; a long rest_delay lets a voter lag.
+  // Quick elections let many more ballots meet; a long defer_delay lets a voter lag.
   static Options timing(uint64_t seed) {
     Options options;
     if (seed % 2 == 1) {
@@ -60,7 +60,7 @@ class Storm {
       options.election = base::Duration::from_ms(60);
     }
     const int64_t delays_ms[] = {0, 1, 5, 40};
-    options.rest_delay = base::Duration::from_ms(delays_ms[seed / 2 % 4]);
+    options.defer_delay = base::Duration::from_ms(delays_ms[seed / 2 % 4]);
     return options;
   }
 

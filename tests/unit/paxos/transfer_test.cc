@@ -1,4 +1,4 @@
-// P7: a leader that hands over gives leave to skip the probe.
+// P7: a leader that hands over lets its successor skip the probe.
 #include <doctest/doctest.h>
 
 #include "tests/unit/paxos/cell.h"
@@ -100,7 +100,7 @@ TEST_CASE("paxos: a node that never had to promise anything can take over") {
   CHECK(cell[3].role() == Role::kLeader);
 }
 
-TEST_CASE("paxos: leave that comes late unseats nobody") {
+TEST_CASE("paxos: a TakeOver that comes late unseats nobody") {
   // The message is delayed, and another leads by then.
   Cell cell = led_by_1();
   const Ballot old = cell[1].ballot();

@@ -1,0 +1,57 @@
+// ElectionTimer: decides when a node that doesn't lead asks to lead, and whether it still hears a
+// leader (P7). It makes all random draws of a replica. Safety doesn't depend on it.
+#pragma once
+
+#include <cstdint>
+
+#include "lockcore/base/random.h"
+#include "lockcore/base/time.h"
+#include "lockcore/paxos/options.h"
+
+namespace holdfast::paxos {
+
+class ElectionTimer {
+ public:
+  explicit ElectionTimer(const Options& options)
+      : heartbeat_(options.heartbeat), election_(options.election), random_(options.random_seed) {}
+
+  // A follower probes at the deadline. A probing node or a candidate starts over.
+  base::Instant deadline() const { return deadline_; }
+  void set_deadline(base::Instant deadline) { deadline_ = deadline; }
+  void postpone_to(base::Instant earliest);
+  // These two forget the leader, and set a random deadline.
+  void restart(base::Instant now);       // one to two election timeouts away
+  void restart_soon(base::Instant now);  // a fraction of one timeout away
+
+  // The leader spoke, or a candidate that has this node's promise.
+  void on_heard(base::NodeId from, base::Instant now);
+  base::NodeId heard_from() const { return heard_from_; }  // 0: none, or it was forgotten
+  bool hears_leader(base::Instant now) const;
+  void forget_leader() { heard_from_ = {}; }
+  void on_leader_link_closed(base::Instant now);
+  void on_probe_sent(base::Instant now);
+  void on_election_won() { failed_probes_ = 0; }
+
+  // A long message is on its way, so silence proves nothing before `until` (members/slow_link.h).
+  void on_slow_link(base::Instant until) { slow_until_ = until; }
+  // The process was paused. False: the pause is not forgiven, because the last one was too recent.
+  bool forgive_pause(base::Instant now);
+  base::Instant paused_until() const { return paused_until_; }
+  // A leader doesn't step down before this, even if no quorum answers.
+  base::Instant patient_until() const;
+
+ private:
+  base::Duration jitter();
+  base::Duration short_wait();
+
+  base::Duration heartbeat_, election_;
+  base::Random random_;
+  base::Instant deadline_;
+  base::NodeId heard_from_;
+  base::Instant heard_at_;
+  base::Instant slow_until_;
+  base::Instant paused_until_;
+  uint32_t failed_probes_ = 0;  // since the last leader
+};
+
+}  // namespace holdfast::paxos

@@ -1,0 +1,59 @@
+#include "lockcore/paxos/consensus/read_index.h"
+
+#include <algorithm>
+
+#include "lockcore/base/mutant.h"
+#include "lockcore/paxos/well_formed.h"
+
+namespace holdfast::paxos {
+
+// Counter-example to joining a question that is already sent: the leader takes the question, and
+// then grants a lock. The client that got the lock reads here. The answer is older than the grant.
+uint64_t ReadIndexClient::want() {
+  const bool joins =
+      wanted_ > asked_ || (HF_MUTANT(read_joins_older_question) && asked_ > answered_);
+  if (!joins) ++wanted_;
+  return wanted_;
+}
+
+void ReadIndexClient::finish_turn(base::NodeId leader, base::Instant now, Effects& fx) {
+  if (wanted_ == answered_) return;
+  const bool is_under_way = asked_ > answered_ && asked_of_ == leader;
+  if (is_under_way && now < ask_again_at_) return;
+  asked_ = wanted_;
+  asked_of_ = leader;
+  ask_again_at_ = now + heartbeat_ * 2;
+  fx.send(leader, ReadIndexQuery{process_, asked_});
+}
+
+bool ReadIndexClient::on_reply(base::NodeId from, const ReadIndexReply& message) {
+  if (!is_ballot_of(from, message.ballot)) return false;
+  if (message.slot.value >= kMaxCounter || message.process != process_) return false;
+  if (message.number <= answered_ || message.number > asked_) return false;
+  answered_ = message.number;
+  slot_ = std::max(slot_, message.slot);
+  return true;
+}
+
+bool ReadIndexServer::is_repeated(base::NodeId from, const ReadIndexQuery& query) const {
+  const auto known = std::ranges::find(questions_, from, &Question::peer);
+  return known != questions_.end() && known->query.process == query.process &&
+         known->query.number >= query.number;
+}
+
+void ReadIndexServer::add(base::NodeId from, const ReadIndexQuery& query, base::Confirm needed) {
+  auto known = std::ranges::find(questions_, from, &Question::peer);
+  if (known == questions_.end()) known = questions_.emplace(known);
+  *known = {from, query, needed};
+}
+
+std::vector<ReadIndexServer::Question> ReadIndexServer::take_confirmed(base::Confirm confirmed) {
+  std::vector<Question> ready;
+  std::erase_if(questions_, [&](const Question& question) {
+    if (question.needed <= confirmed) ready.push_back(question);
+    return question.needed <= confirmed;
+  });
+  return ready;
+}
+
+}  // namespace holdfast::paxos

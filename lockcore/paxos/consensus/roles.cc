@@ -1,0 +1,141 @@
+#include "lockcore/paxos/consensus/roles.h"
+
+#include <fmt/core.h>
+
+#include <utility>
+
+#include "lockcore/base/assert.h"
+#include "lockcore/base/ballot_text.h"
+#include "lockcore/base/mutant.h"
+
+namespace holdfast::paxos {
+
+void Roles::start(bool soon, base::Instant now) {
+  HF_ASSERT(is(Role::kFounding));
+  HF_ASSERT(gate_.facts().founding == base::FoundingState::kFounded);
+  role_ = Role::kFollower;
+  if (soon) {
+    timer_.restart_soon(now);
+  } else {
+    timer_.restart(now);
+  }
+  // A single voter has no other leader to wait for.
+  if (members_.electorate().voters() == 1 && members_.self_votes()) timer_.set_deadline(now);
+}
+
+void Roles::become_probing(base::Instant now) {
+  HF_ASSERT(is(Role::kFollower) || is(Role::kProbing));
+  role_ = Role::kProbing;
+  own_ballot_ = {acceptor_.highest_round() + 1, members_.self()};
+  leader_ballot_ = {};
+  supporters_.clear();
+  supporters_.add(members_.own_index());
+  timer_.on_probe_sent(now);
+}
+
+// P1: the ballot is above every ballot seen, and durable before it is used. It is never used again,
+// because the promise that a restart finds in log.db is at least this high.
+void Roles::become_candidate(base::Instant now, Effects& fx) {
+  HF_ASSERT(!is(Role::kLeader));
+  const uint64_t step = HF_MUTANT(ballot_used_again) ? 0 : 1;
+  role_ = Role::kCandidate;
+  own_ballot_ = {acceptor_.highest_round() + step, members_.self()};
+  leader_ballot_ = {};
+  acceptor_.promise(own_ballot_);
+  phase1_.emplace(options_, own_ballot_, log_.chosen_upto(), gate_.last());
+  timer_.set_deadline(now + options_.election);
+  fx.info(fmt::format("asks to lead in ballot {}", base::ballot_text(own_ballot_)));
+}
+
+void Roles::become_leader(const EntriesBySlot& reported, base::Instant now, Effects& fx) {
+  HF_ASSERT(acceptor_.promised() == own_ballot_);
+  role_ = Role::kLeader;
+  leader_ballot_ = own_ballot_;
+  phase1_.reset();
+  timer_.on_election_won();
+  for (Peer& peer : members_.peers()) peer.heard_at = base::kNever;
+  leading_.emplace(options_, members_, acceptor_, gate_, log_, reported, now);
+  fx.info(fmt::format("leads in ballot {}, proposes {} slots again", base::ballot_text(own_ballot_),
+                      leading_->proposer().reproposals_left()));
+}
+
+void Roles::step_down(std::string_view why, base::Instant now, Effects& fx) {
+  HF_ASSERT(!is(Role::kFounding));
+  if (is(Role::kLeader)) {
+    fx.warn(fmt::format("leads no more in ballot {}: {}", base::ballot_text(own_ballot_), why));
+    followed_at_ = followed_at(now);
+  }
+  if (!is(Role::kFollower)) timer_.restart(now);
+  role_ = Role::kFollower;
+  own_ballot_ = leader_ballot_ = {};
+  phase1_.reset();
+  leading_.reset();  // P1: the ballot is never resumed, and its queued proposals are never sent
+}
+
+void Roles::follow(const base::Ballot& ballot, base::Instant now, Effects& fx) {
+  HF_ASSERT(ballot >= acceptor_.promised());
+  if (ballot < leader_ballot_) return;  // a late message of an older leader is only answered
+  if (ballot != leader_ballot_) {
+    step_down(fmt::format("heard ballot {}", base::ballot_text(ballot)), now, fx);
+    leader_ballot_ = ballot;
+  }
+  followed_at_ = now;
+  timer_.on_heard(ballot.node, now);
+}
+
+void Roles::forget_leader(base::Instant now) {
+  leader_ballot_ = {};
+  timer_.forget_leader();
+  timer_.set_deadline(now + options_.election);
+}
+
+void Roles::on_peer_lost(base::NodeId peer, base::Instant now) {
+  if (!is(Role::kFollower) || (timer_.heard_from() != peer && leader() != peer)) return;
+  leader_ballot_ = {};
+  timer_.on_leader_link_closed(now);
+}
+
+base::Ballot Roles::shown_ballot() const {
+  if (has_own_ballot()) return own_ballot_;
+  return leader() ? leader_ballot_ : acceptor_.promised();
+}
+
+base::Instant Roles::followed_at(base::Instant now) const {
+  // Once a leader has applied its NewLeader, it knew every chosen slot at its last confirmed round.
+  const base::Slot new_leader = leading_ ? leading_->proposer().new_leader_slot() : base::Slot{};
+  if (!new_leader || log_.applied() < new_leader) return followed_at_;
+  return members_.electorate().voters() == 1 ? now : leading_->rounds().confirmed_at();
+}
+
+bool Roles::take_change() {
+  const std::tuple present{role_, leader(), shown_ballot()};
+  return std::exchange(reported_, present) != present;
+}
+
+void Roles::grant_permit(const base::Ballot& ballot, base::Instant now) {
+  permit_ = ballot;
+  permit_until_ = now + options_.election;
+}
+
+// The promise may be lower than the permit's ballot, if this node was away at that election.
+bool Roles::has_permit(base::Instant now) const {
+  return permit_ && acceptor_.promised() <= permit_ && now < permit_until_;
+}
+
+void Roles::check_invariants() const {
+  HF_ASSERT(is(Role::kFounding) || is(Role::kFollower) || members_.self_votes());
+  HF_ASSERT(phase1_.has_value() == is(Role::kCandidate));
+  HF_ASSERT(leading_.has_value() == is(Role::kLeader));
+  if (is(Role::kFollower)) HF_ASSERT(!own_ballot_);
+  if (has_own_ballot()) {
+    HF_ASSERT(acceptor_.promised() == own_ballot_);  // P1, P2: a higher promise ends the role
+    HF_ASSERT(own_ballot_.node == members_.self());
+  }
+  if (phase1_) phase1_->check_invariants(gate_);
+  if (leading_) {
+    HF_ASSERT(leader_ballot_ == own_ballot_);
+    leading_->check_invariants();
+  }
+}
+
+}  // namespace holdfast::paxos

@@ -1,0 +1,99 @@
+// Roles: every change of this node's role, and of the leader that it follows, happens here.
+//
+//   founding -> follower -> probing -> candidate -> leader
+//                  |                      ^
+//                  +-- hand-over permit --+          step_down(): any later role -> follower
+//
+// Each role has its own state, which exists only while the node has that role: the answers to the
+// probe, a Phase1, or a Leader. handlers/election.h decides when a role changes.
+#pragma once
+
+#include <cstddef>
+#include <optional>
+#include <string_view>
+#include <tuple>
+
+#include "lockcore/paxos/consensus/acceptor.h"
+#include "lockcore/paxos/consensus/election_timer.h"
+#include "lockcore/paxos/consensus/leader.h"
+#include "lockcore/paxos/consensus/phase1.h"
+#include "lockcore/paxos/effects.h"
+#include "lockcore/paxos/status.h"
+
+namespace holdfast::paxos {
+
+class Roles {
+ public:
+  Roles(const Options& options, Membership& members, Acceptor& acceptor, const WriteGate& gate,
+        Log& log, ElectionTimer& timer)
+      : options_(options),
+        members_(members),
+        acceptor_(acceptor),
+        gate_(gate),
+        log_(log),
+        timer_(timer) {}
+
+  // -- the changes
+  // The cell is founded. `soon`: the node doesn't wait a whole timeout before it probes.
+  void start(bool soon, base::Instant now);
+  void become_probing(base::Instant now);
+  void become_candidate(base::Instant now, Effects& fx);
+  void become_leader(const EntriesBySlot& reported, base::Instant now, Effects& fx);
+  // Becomes a follower without a leader. A leader logs `why`.
+  void step_down(std::string_view why, base::Instant now, Effects& fx);
+  // A leader's message arrived, and its ballot is not below the promise.
+  void follow(const base::Ballot& ballot, base::Instant now, Effects& fx);
+  // A follower stops naming a leader that it no longer hears.
+  void forget_leader(base::Instant now);
+  void on_peer_lost(base::NodeId peer, base::Instant now);
+
+  // -- the present role
+  Role role() const { return role_; }
+  bool is(Role role) const { return role_ == role; }
+  // nullptr in every other role. A change of role invalidates the pointer.
+  Phase1* candidate() { return phase1_ ? &*phase1_ : nullptr; }
+  const Phase1* candidate() const { return phase1_ ? &*phase1_ : nullptr; }
+  Leader* leading() { return leading_ ? &*leading_ : nullptr; }
+  const Leader* leading() const { return leading_ ? &*leading_ : nullptr; }
+  bool has_own_ballot() const { return is(Role::kCandidate) || is(Role::kLeader); }
+  // 0 for a follower. While probing, it is only a guess at the next ballot.
+  const base::Ballot& own_ballot() const { return own_ballot_; }
+  const base::Ballot& leader_ballot() const { return leader_ballot_; }  // 0: no leader is known
+  base::NodeId leader() const { return leader_ballot_.node; }
+  base::Ballot shown_ballot() const;                   // see Replica::ballot()
+  base::Instant followed_at(base::Instant now) const;  // see Replica::followed_at()
+  // True: the role, the leader or the shown ballot has changed since the last call.
+  bool take_change();
+
+  // -- the probe (P7)
+  void add_supporter(size_t voter) { supporters_.add(voter); }
+  bool has_support() const { return members_.electorate().is_quorum(supporters_); }
+  // The leader of `ballot` lets this node skip the probe. The permit ends when a higher ballot is
+  // promised, or after an election timeout, when that leader resumes its work.
+  void grant_permit(const base::Ballot& ballot, base::Instant now);
+  bool has_permit(base::Instant now) const;
+  void use_permit() { permit_ = {}; }
+
+  void check_invariants() const;
+
+ private:
+  const Options& options_;
+  Membership& members_;
+  Acceptor& acceptor_;
+  const WriteGate& gate_;
+  Log& log_;
+  ElectionTimer& timer_;
+
+  Role role_ = Role::kFounding;
+  base::Ballot own_ballot_;
+  base::Ballot leader_ballot_;
+  VoterSet supporters_;            // kProbing: the voters that would promise
+  std::optional<Phase1> phase1_;   // kCandidate
+  std::optional<Leader> leading_;  // kLeader
+  base::Instant followed_at_;
+  base::Ballot permit_;
+  base::Instant permit_until_;
+  std::tuple<Role, base::NodeId, base::Ballot> reported_{Role::kFounding, {}, {}};
+};
+
+}  // namespace holdfast::paxos

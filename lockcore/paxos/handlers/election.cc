@@ -1,0 +1,154 @@
+#include "lockcore/paxos/handlers/election.h"
+
+#include <algorithm>
+#include <optional>
+
+#include "lockcore/base/ballot_text.h"
+#include "lockcore/base/mutant.h"
+#include "lockcore/paxos/well_formed.h"
+
+namespace holdfast::paxos::election {
+
+namespace {
+
+// A node doesn't ask for promises while it can't give its own: its disk stalls, or it mends (P11).
+// It must also know the voters of the next slot (P9).
+bool can_run(const ReplicaState& s) {
+  return !s.disk_stalled() && !s.mends() && s.members.is_current(s.log);
+}
+
+bool can_start_from_handover(const ReplicaState& s) {
+  return s.roles.has_permit(s.now) && s.roles.is(Role::kFollower) && s.members.self_votes() &&
+         can_run(s) && !s.clocks.stands_back(s.now);
+}
+
+void run_if_supported(ReplicaState& s, Effects& fx) {
+  // P9: if a Reconfigure waits to be applied, the node probes again afterwards.
+  if (s.roles.has_support() && s.members.is_current(s.log)) s.roles.become_candidate(s.now, fx);
+}
+
+void probe(ReplicaState& s, Effects& fx) {
+  s.roles.become_probing(s.now);
+  for (const Peer& peer : s.members.peers()) {
+    if (peer.connected && s.members.is_voter(peer.id)) {
+      fx.send(peer.id, Probe{s.roles.own_ballot()});
+    }
+  }
+  run_if_supported(s, fx);  // a single voter needs no answer
+  if (HF_MUTANT(no_probe)) s.roles.become_candidate(s.now, fx);
+}
+
+void on_timeout(ReplicaState& s, Effects& fx) {
+  if (!s.members.self_votes()) return s.roles.forget_leader(s.now);
+  if (s.roles.is(Role::kCandidate)) s.roles.step_down("", s.now, fx);
+  if (!can_run(s)) return s.timer.set_deadline(s.now + s.options.heartbeat);
+  // L6: leases might end early by this node's clock, so it lets the others lead.
+  if (s.clocks.stands_back(s.now)) {
+    s.roles.step_down("", s.now, fx);  // it may be probing
+    return s.roles.forget_leader(s.now);
+  }
+  probe(s, fx);
+}
+
+// Leads if a quorum has promised, and this node has every slot that they know to be chosen.
+void try_to_lead(ReplicaState& s, Phase1& phase1, Effects& fx) {
+  if (!phase1.is_ballot_durable(s.gate)) return;
+  const std::optional<Phase1::Answer> furthest = phase1.furthest_of_quorum(s.members);
+  if (!furthest) return;
+  const base::Slot chosen_upto = s.log.chosen_upto();
+  if (furthest->chosen_upto > chosen_upto && !HF_MUTANT(chosen_not_fetched)) {
+    // P3: the promise left out the chosen slots, so they are fetched.
+    if (furthest->first_retained <= chosen_upto.next()) {
+      return s.catch_up.fetch_from(furthest->from, furthest->chosen_upto);
+    }
+    // P6: the voter has trimmed them. They are chosen, so nothing may be proposed there.
+    s.snapshot_receiver.request(*s.members.find(furthest->from), s.members, chosen_upto, s.now, fx);
+    return s.roles.step_down("", s.now, fx);
+  }
+  // P9: a fetched Reconfigure ends this ballot when it is applied.
+  if (!s.members.is_current(s.log)) return;
+  s.roles.become_leader(phase1.take_values(chosen_upto), s.now, fx);
+}
+
+}  // namespace
+
+void on_probe(ReplicaState& s, const Peer& from, const Probe& message, Effects& fx) {
+  if (!is_ballot_of(from.id, message.ballot)) return;
+  // P7: a leader without a quorum steps down within an election timeout, and a candidate without
+  // promises gives up within one. Until then both count as working.
+  const bool has_leader = s.roles.has_own_ballot() || s.timer.hears_leader(s.now);
+  // The asker would wait in vain for a promise that waits for a stalled disk or for mending (P11).
+  const bool can_promise = !s.disk_stalled() && s.mending.may_accept(s.members, s.log);
+  const bool yes = (!has_leader && can_promise) || HF_MUTANT(probe_always_yes);
+  fx.send(from.id, ProbeReply{message.ballot, yes, s.acceptor.promised()});
+}
+
+void on_probe_reply(ReplicaState& s, const Peer& from, const ProbeReply& message, Effects& fx) {
+  if (message.promised.round >= kMaxCounter) return;
+  s.acceptor.note_ballot(message.promised);
+  if (!s.roles.is(Role::kProbing) || message.ballot != s.roles.own_ballot() || !message.yes) return;
+  const std::optional<size_t> voter = s.members.electorate().index_of(from.id);
+  if (!voter) return;
+  s.roles.add_supporter(*voter);
+  run_if_supported(s, fx);
+}
+
+void on_promise(ReplicaState& s, Peer& from, const Promise& message, Effects& fx) {
+  Phase1* phase1 = s.roles.candidate();
+  if (phase1 == nullptr || message.ballot != s.roles.own_ballot()) return;
+  if (!Phase1::is_plausible(message) || !s.members.is_voter(from.id)) return;
+  from.mark.promised = std::max(from.mark.promised, message.ballot);
+  if (!phase1->on_promise(from.id, message)) return;
+  s.timer.postpone_to(s.now + s.options.election);
+  for (const base::Entry& entry : message.entries) s.acceptor.note_ballot(entry.ballot);
+  if (message.next) return phase1->ask(from.id, s.members, s.now, fx);
+  try_to_lead(s, *phase1, fx);
+}
+
+void on_reject(ReplicaState& s, const Reject& message, Effects& fx) {
+  if (message.promised.round >= kMaxCounter) return;
+  s.acceptor.note_ballot(message.promised);
+  const base::Ballot& own = s.roles.own_ballot();
+  if (s.roles.has_own_ballot() && message.ballot == own && message.promised > own) {
+    s.roles.step_down("another node promised ballot " + base::ballot_text(message.promised), s.now,
+                      fx);
+  }
+}
+
+void start_from_handover(ReplicaState& s, Effects& fx) {
+  if (!can_start_from_handover(s)) return;
+  s.roles.use_permit();
+  s.roles.become_candidate(s.now, fx);
+}
+
+void on_caught_up(ReplicaState& s, Effects& fx) {
+  Phase1* phase1 = s.roles.candidate();
+  if (phase1 == nullptr) return;
+  s.timer.postpone_to(s.now + s.options.election);  // it makes progress
+  try_to_lead(s, *phase1, fx);
+}
+
+void on_written(ReplicaState& s, Effects& fx) {
+  Phase1* phase1 = s.roles.candidate();
+  if (phase1 == nullptr || phase1->has_sent_prepares()) return;
+  if (!phase1->is_ballot_durable(s.gate)) return;
+  s.timer.set_deadline(s.now + s.options.election);
+  phase1->send_prepares(s.members, s.now, fx);
+  try_to_lead(s, *phase1, fx);  // a single voter's own promise is a quorum
+}
+
+void on_tick(ReplicaState& s, Effects& fx) {
+  if (s.roles.is(Role::kLeader)) return;
+  start_from_handover(s, fx);
+  if (s.now >= s.timer.deadline()) return on_timeout(s, fx);
+  if (Phase1* phase1 = s.roles.candidate()) phase1->on_tick(s.members, s.now, fx);
+}
+
+base::Instant next_tick(const ReplicaState& s) {
+  if (s.roles.is(Role::kLeader)) return base::kNever;
+  if (can_start_from_handover(s)) return s.now;
+  const Phase1* phase1 = s.roles.candidate();
+  return std::min(s.timer.deadline(), phase1 != nullptr ? phase1->next_tick() : base::kNever);
+}
+
+}  // namespace holdfast::paxos::election

@@ -1,0 +1,106 @@
+#include "lockcore/paxos/handlers/following.h"
+
+#include <fmt/core.h>
+
+#include <optional>
+#include <utility>
+
+#include "lockcore/base/ballot_text.h"
+#include "lockcore/base/mutant.h"
+#include "lockcore/paxos/handlers/election.h"
+#include "lockcore/paxos/well_formed.h"
+
+namespace holdfast::paxos::following {
+
+namespace {
+
+// The leader of `ballot` says "chosen through `upto`". The slots that P5 doesn't cover are fetched.
+void learn_chosen(ReplicaState& s, const base::Ballot& ballot, base::Slot upto) {
+  s.log.take_chosen(ballot, upto);
+  s.catch_up.on_chosen_elsewhere(ballot.node, upto, s.log.chosen_upto(), s.now);
+}
+
+HeartbeatReply heartbeat_reply(const ReplicaState& s, const base::Ballot& ballot,
+                               base::Confirm echo) {
+  return {ballot, echo, s.log.chosen_upto(), s.log.applied(), s.log.recorded(), s.mends()};
+}
+
+}  // namespace
+
+void on_prepare(ReplicaState& s, const Peer& from, const Prepare& message, Effects& fx) {
+  if (!message.from || message.from.value >= kMaxCounter) return;
+  if (!s.acceptor.admit(from.id, message.ballot, fx)) return;
+  const bool is_reminder = message.from == kNoSlots && message.ballot == s.acceptor.promised();
+  const bool may_promise = s.mending.may_promise(message, s.log);  // P11
+  if (!may_promise && !is_reminder && !HF_MUTANT(promises_while_mending)) return;
+  if (message.ballot > s.acceptor.promised()) {
+    s.roles.step_down("promised ballot " + base::ballot_text(message.ballot), s.now, fx);
+    s.acceptor.promise(message.ballot);
+  } else if (s.roles.leader_ballot() == message.ballot) {
+    return;  // a late copy: the sender already leads in this ballot
+  }
+  // The candidate may need longer than an election timeout to receive all promises.
+  s.timer.on_heard(from.id, s.now);
+  if (message.from != kNoSlots) s.acceptor.answer_prepare(from.id, message, fx);
+}
+
+void on_accept(ReplicaState& s, const Peer& from, Accept message, Effects& fx) {
+  const base::Ballot ballot = message.ballot;
+  const base::Slot chosen_upto = message.chosen_upto;
+  for (const base::Entry& entry : message.entries) {
+    if (!well_formed(entry) || entry.ballot != ballot) return;
+  }
+  // P11: a node that mends doesn't vote. But its promise is intact, so it may echo the counter
+  // (P8). And the chosen slots may be the ones that it needs.
+  if (!s.mending.may_accept(s.members, s.log) && !HF_MUTANT(accepts_while_mending)) {
+    return on_heartbeat(s, from, {ballot, chosen_upto, message.confirm}, fx);
+  }
+  if (!s.acceptor.admit(from.id, ballot, fx)) return;
+  s.roles.follow(ballot, s.now, fx);
+  if (const auto diverged = s.acceptor.accept(from.id, std::move(message), s.mends(), fx)) {
+    return s.fail(fmt::format("slot {} holds another value here than ballot {} proposes: the logs "
+                              "of the cell have diverged",
+                              diverged->value, base::ballot_text(ballot)),
+                  fx);
+  }
+  if (!HF_MUTANT(accept_before_durable)) learn_chosen(s, ballot, chosen_upto);
+}
+
+void on_heartbeat(ReplicaState& s, const Peer& from, const Heartbeat& message, Effects& fx) {
+  if (HF_MUTANT(deposed_leader_confirmed) && message.ballot < s.acceptor.promised()) {
+    return fx.send(from.id, heartbeat_reply(s, message.ballot, message.confirm));
+  }
+  if (!s.acceptor.admit(from.id, message.ballot, fx)) return;
+  s.roles.follow(message.ballot, s.now, fx);
+  learn_chosen(s, message.ballot, message.chosen_upto);
+  fx.send(from.id, heartbeat_reply(s, message.ballot, message.confirm));
+}
+
+void on_take_over(ReplicaState& s, const Peer& from, const TakeOver& message, Effects& fx) {
+  if (!is_ballot_of(from.id, message.ballot)) return;
+  // Only the leader that this node follows may hand over. A deposed one would unseat a working one.
+  if (s.roles.leader_ballot() != message.ballot) return;
+  learn_chosen(s, message.ballot, message.chosen_upto);
+  s.roles.grant_permit(message.ballot, s.now);
+  // P9: the new slots may have to be applied first. Then the next tick uses the permit.
+  election::start_from_handover(s, fx);
+}
+
+void on_read_index_reply(ReplicaState& s, const Peer& from, const ReadIndexReply& message) {
+  if (s.read_index.on_reply(from.id, message) && s.roles.leader_ballot() == message.ballot) {
+    learn_chosen(s, message.ballot, message.slot);
+  }
+}
+
+void on_receiving(ReplicaState& s, const Peer& from, base::Instant until, Effects& fx) {
+  if (!s.roles.is(Role::kFollower) || s.timer.heard_from() != from.id) return;
+  s.timer.on_slow_link(until);
+  s.timer.on_heard(from.id, s.now);
+  // The long message may be the first one from a candidate that has won. The shown ballot is then
+  // the promised one.
+  HeartbeatReply reply = heartbeat_reply(s, s.roles.shown_ballot(), {});
+  reply.is_receiving = true;
+  fx.send(from.id, reply);
+}
+
+}  // namespace holdfast::paxos::following

@@ -1,0 +1,62 @@
+#include "lockcore/paxos/handlers/leading.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <string_view>
+
+namespace holdfast::paxos::leading {
+
+void on_heartbeat_reply(ReplicaState& s, Peer& from, const HeartbeatReply& message) {
+  Leader* leader = s.roles.leading();
+  if (leader == nullptr || message.ballot != s.roles.own_ballot()) return;
+  from.heard_at = s.now;
+  from.chosen = std::max(from.chosen, message.chosen_upto);
+  from.applied = message.applied;
+  from.recorded = message.recorded;
+  from.mends = message.mends;
+  if (message.is_receiving && leader->on_slow_link(from, s.now)) {
+    s.timer.on_slow_link(s.now + slow_link_patience(s.options));
+  }
+  // A follower may know more chosen slots than the quorum of phase 1 did, and no longer vote there.
+  s.catch_up.on_chosen_elsewhere(from.id, message.chosen_upto, s.log.chosen_upto(), s.now);
+  leader->on_echo(from.id, message.confirm, s.now);
+}
+
+void on_tick(ReplicaState& s, Effects& fx) {
+  Leader* leader = s.roles.leading();
+  if (leader == nullptr) return;
+  const std::string_view reason = leader->reason_to_step_down(s.timer.patient_until(), s.now);
+  if (!reason.empty()) return s.roles.step_down(reason, s.now, fx);
+  leader->on_tick(s.now, fx);
+}
+
+Successors successors(const ReplicaState& s) {
+  return {s.members, s.clocks, s.space, s.log.chosen_upto(), s.now};
+}
+
+std::optional<base::Error> hand_over(ReplicaState& s, base::NodeId to, Effects& fx) {
+  Leader* leader = s.roles.leading();
+  if (leader == nullptr) return base::Error{base::ErrorCode::kNotLeader, "this node does not lead"};
+  if (const std::optional<base::NodeId> other = leader->transfers_to()) {
+    return base::Error{base::ErrorCode::kConflict,
+                       fmt::format("node {} is handing over to node {} already",
+                                   s.members.self().value, other->value)};
+  }
+  const Successors candidates = successors(s);
+  if (const Peer* best = to ? nullptr : candidates.best()) to = best->id;
+  if (std::optional<base::Error> why_not = candidates.check(to)) return why_not;
+  leader->start_transfer(*s.members.find(to), s.now, fx);
+  return std::nullopt;
+}
+
+// If no voter can take over, the node leads on, and the watch asks again later.
+void tend_transfer(ReplicaState& s, Effects& fx) {
+  Leader* leader = s.roles.leading();
+  if (leader == nullptr) return;
+  if (!leader->transfers_to() && s.clocks.asks_to_hand_over(s.now)) hand_over(s, {}, fx);
+  if (!leader->transfers_to() && s.space.asks_to_hand_over(s.members, s.now)) hand_over(s, {}, fx);
+  leader->check_transfer(s.now, fx);
+}
+
+}  // namespace holdfast::paxos::leading

@@ -1,0 +1,118 @@
+#include "lockcore/paxos/handlers/links.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "lockcore/paxos/handlers/following.h"
+#include "lockcore/paxos/members/succession.h"
+
+namespace holdfast::paxos::links {
+
+namespace {
+
+// Forgets the facts that only the peer's former process knew. docs/protocol.md ("What falls back at
+// a restart") lists them. `accepted` and `mark` stay, because they describe the peer's disk.
+void on_peer_restarted(ReplicaState& s, Peer& peer) {
+  peer.chosen = peer.applied = peer.recorded = {};
+  // The new process may be mending. It must answer once before the leader counts on its vote.
+  peer.heard_at = base::kNever;
+  peer.state_health.reset();
+  s.clocks.on_peer_restarted(peer.id);
+  s.space.forget(peer.id);
+  if (Phase1* phase1 = s.roles.candidate()) phase1->on_peer_restarted(peer.id, s.log.chosen_upto());
+  s.snapshot_receiver.on_peer_restarted(peer.id, s.now);
+}
+
+// Messages on the old link may be lost, so each role repeats its open request.
+void on_peer_admitted(ReplicaState& s, const Peer& peer, Effects& fx) {
+  const base::NodeId id = peer.id;  // founding may rebuild the peers
+  s.founding.on_peer_admitted(peer, s.now, fx);
+  if (s.roles.is(Role::kProbing)) {
+    fx.send(id, Probe{s.roles.own_ballot()});
+  } else if (Phase1* phase1 = s.roles.candidate()) {
+    if (phase1->has_sent_prepares()) phase1->ask(id, s.members, s.now, fx);
+  } else if (Leader* leader = s.roles.leading()) {
+    leader->on_peer_admitted(id, s.now, fx);
+  }
+}
+
+}  // namespace
+
+std::optional<Refusal> on_hello(ReplicaState& s, const Hello& hello, Effects& fx) {
+  const Peer* before = s.members.find(hello.node);
+  const bool has_restarted =
+      before != nullptr && before->hello && before->hello->process_nonce != hello.process_nonce;
+  Admission::Verdict verdict =
+      s.admission.on_hello(hello, s.log.recorded(), s.roles.is(Role::kLeader), fx);
+  if (verdict.refusal) {
+    if (verdict.is_fatal) s.fail(verdict.refusal->reason, fx);
+    return std::move(verdict.refusal);
+  }
+  Peer& peer = *s.members.find(hello.node);
+  if (has_restarted) on_peer_restarted(s, peer);
+  on_peer_admitted(s, peer, fx);
+  return std::nullopt;
+}
+
+void on_cell_ahead(ReplicaState& s, base::NodeId member, const Hello& hello, Effects& fx) {
+  if (!s.is_founded()) return;
+  if (const auto reason = check_succession(s.members.config(), member, hello)) {
+    s.admission.ban_directory(*reason, s.now, fx);
+    s.fail(*reason, fx);
+  }
+}
+
+void on_peer_lost(ReplicaState& s, Peer& peer, Effects& fx) {
+  peer.connected = false;
+  s.catch_up.on_peer_lost(peer.id);
+  s.fetch_server.on_peer_lost(peer.id);
+  if (Leader* leader = s.roles.leading()) leader->on_peer_lost(peer.id, s.now, fx);
+  s.roles.on_peer_lost(peer.id, s.now);
+}
+
+void on_receiving(ReplicaState& s, Peer& from, Effects& fx) {
+  const base::Instant until = s.now + slow_link_patience(s.options);
+  s.catch_up.on_slow_link(from.id, until);
+  s.snapshot_receiver.on_slow_link(from.id, until);
+  if (const Leader* leader = s.roles.leading()) {
+    if (leader->on_slow_link(from, s.now)) s.timer.on_slow_link(until);
+  } else if (s.roles.is(Role::kCandidate) && s.members.is_voter(from.id)) {
+    s.timer.on_slow_link(until);
+    s.timer.set_deadline(until);
+  } else {
+    following::on_receiving(s, from, until, fx);
+  }
+}
+
+void on_clock_query(const ReplicaState& s, const Peer& from, const ClockQuery& message,
+                    Effects& fx) {
+  fx.send(from.id, ClockReply{message.sent, s.now, s.mending.health(s.log), s.log.chosen_upto(),
+                              s.wall_clocks.own_ms(s.now), s.space.is_short()});
+}
+
+void on_clock_reply(ReplicaState& s, Peer& from, const ClockReply& message) {
+  // A moment in the future belongs to a query of this node's former process, before a reboot.
+  if (message.asked <= s.now) from.echoed = std::max(from.echoed, message.asked);
+  // A node without a leader fetches from any peer that knows more. Counter-example to waiting for a
+  // leader: a learner is promoted, and the only other voter is removed. The new voter crashes
+  // before either change is in its state.db. It comes back as a learner, and no other node can
+  // lead.
+  if (!s.roles.leader()) {
+    s.catch_up.on_chosen_elsewhere(from.id, message.chosen_upto, s.log.chosen_upto(), s.now);
+  }
+  if (!s.clocks.on_reply(from.id, message, s.now)) return;
+  from.state_health = message.record;
+  s.wall_clocks.on_reply(from.id, message, s.now);
+  s.space.on_reply(from.id, message.is_short, s.now);
+}
+
+void on_tick(ReplicaState& s, Effects& fx) {
+  if (s.now >= s.clocks.next_round()) {
+    s.clocks.run_round(s.members, s.now, fx);
+    s.wall_clocks.report(s.members, fx);
+  }
+  if (s.roles.leader()) s.clocks.on_leader_known(s.now);
+}
+
+}  // namespace holdfast::paxos::links

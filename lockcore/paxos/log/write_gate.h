@@ -1,0 +1,81 @@
+// WriteGate: collects the writes to log.db, and holds messages back until they are durable (P2).
+//
+// One turn makes one LogWrite, so one transaction stores all of it (P12). A message that depends on
+// a write waits here, first in, first out, until written().
+#pragma once
+
+#include <deque>
+#include <optional>
+
+#include "lockcore/base/log_row.h"
+#include "lockcore/base/time.h"
+#include "lockcore/paxos/effects.h"
+
+namespace holdfast::paxos {
+
+// What a restart would find. A Hello reports only this: the peer remembers it, and takes a later
+// Hello that reports less for an old copy of the disk (P10).
+struct DurableFacts {
+  base::Ballot promised;
+  base::Slot highest_accepted;
+  base::FoundingState founding = base::FoundingState::kEmpty;
+};
+
+class WriteGate {
+ public:
+  // The disk counts as stalled when a write takes longer than `stall_timeout`.
+  WriteGate(const base::RecoveredLog& recovered, base::Duration stall_timeout);
+
+  // The write of this turn; opened when first asked for.
+  base::LogWrite& open();
+  // Puts a row into that write.
+  base::WriteId add(const base::Entry& entry);
+  size_t bytes() const { return added_bytes_ - durable_bytes_; }  // of rows not durable yet
+  bool is_open() const { return open_.has_value(); }
+  // Hands the turn's write to the driver, if there is one.
+  void seal(base::Instant now, Effects& fx);
+  // Sends `out` once everything handed over so far, this turn's write included, is durable: at once
+  // if it all is.
+  void hold(Outgoing out, Effects& fx);
+  // Everything through `id` is durable: its messages go. False: that was known before.
+  bool written(base::WriteId id, Effects& fx);
+
+  base::WriteId last() const { return last_; }  // the newest one, opened or handed over
+  bool is_durable(base::WriteId id) const { return id <= durable_; }
+  bool idle() const { return sealed_.empty(); }  // nothing is with the writer
+  const DurableFacts& facts() const { return durable_facts_; }
+  // When the oldest write that is still with the writer was handed over.
+  std::optional<base::Instant> oldest() const;
+  // A write has taken so long that the node can't count on its disk.
+  bool is_stalled(base::Instant now) const;
+  base::Instant stalls_at() const;  // if no write ends before; kNever: none is under way
+  // The whole process was paused, so the writer's answer may still be unread. No write that is
+  // under way counts as stalled before `until`.
+  void forgive(base::Instant until);
+  size_t held() const { return held_.size(); }
+  base::WriteId first_held() const { return held_.empty() ? base::WriteId{} : held_.front().after; }
+
+ private:
+  struct Sealed {
+    base::WriteId id;
+    base::Instant at;
+    DurableFacts facts;  // true once it is durable
+    uint64_t added_bytes;
+  };
+  struct Held {
+    base::WriteId after;
+    Outgoing out;
+  };
+
+  base::Duration stall_timeout_;
+  std::optional<base::LogWrite> open_;
+  std::deque<Sealed> sealed_;  // by id, all above durable_
+  std::deque<Held> held_;      // by `after`, all above durable_
+  base::WriteId last_;
+  base::WriteId durable_;                         // <= last_
+  uint64_t added_bytes_ = 0, durable_bytes_ = 0;  // of rows, since the start
+  DurableFacts durable_facts_;
+  DurableFacts facts_;  // with everything sealed
+};
+
+}  // namespace holdfast::paxos

@@ -1,0 +1,330 @@
+#include "lockcore/paxos/members/admission.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "lockcore/base/ballot_text.h"
+#include "lockcore/base/mutant.h"
+#include "lockcore/paxos/text.h"
+
+namespace holdfast::paxos {
+
+using base::FoundingState;
+
+namespace {
+
+constexpr uint16_t kProtocol = 2;
+
+template <class... Args>
+Refusal refuse(fmt::format_string<Args...> format, Args&&... args) {
+  return {fmt::format(format, std::forward<Args>(args)...)};
+}
+
+std::string sender_text(const Hello& hello) {
+  return node_text(hello.node, hello.address);
+}
+
+}  // namespace
+
+// -- this node ------------------------------------------------------------------------------------
+
+std::optional<std::string> Admission::check_self(Effects& fx) const {
+  const base::NodeId self = members_.self();
+  if (founding_.state() == FoundingState::kEmpty) {
+    const bool is_listed = std::ranges::count(members_.listed(), self, &base::Member::id) != 0;
+    if (options_.join || is_listed) return std::nullopt;
+    return fmt::format("node {} is not in the cluster list {}", self.value, members_.listed_text());
+  }
+  const base::Config& config = members_.config();
+  const base::Member* member = config.find(self);
+  if (member == nullptr) fx.warn(members_.removed_text());
+  // P10: the stored membership beats the list on the command line.
+  const std::string stored = cluster_text(config.members);
+  if (!options_.cluster.empty() && stored != members_.listed_text()) {
+    fx.warn(fmt::format(
+        "the cluster list given, {}, differs from the cell's own, {}, which counts; the addresses "
+        "are tried",
+        members_.listed_text(), stored));
+  }
+  if (member != nullptr && member->incarnation != incarnation_) {
+    return refuse_as_lost(self, "knows it with another disk").reason;
+  }
+  if (members_.is_build_too_old()) return members_.too_old_text(config.level);
+  return std::nullopt;
+}
+
+Hello Admission::hello() const {
+  const DurableFacts& facts = gate_.facts();
+  Hello hello;
+  hello.node = members_.self();
+  if (facts.founding != FoundingState::kEmpty) {
+    hello.cell = members_.config().cell;
+    hello.config_version = members_.config().version;
+  }
+  hello.incarnation = incarnation_;
+  hello.start_count = start_count_;
+  hello.process_nonce = options_.process_nonce;
+  hello.founding = facts.founding;
+  hello.promised = facts.promised;
+  hello.highest_accepted = facts.highest_accepted;
+  hello.protocol = kProtocol;
+  hello.level = options_.level;
+  hello.compares = true;
+  hello.address = options_.address;
+  hello.cluster = founding_.list_for_hello();
+  hello.next_revision = options_.given_out.next();
+  return hello;
+}
+
+void Admission::ban_directory(const std::string& reason, base::Instant now, Effects& fx) {
+  gate_.open().disk_lost = reason;
+  gate_.seal(now, fx);  // the turn won't be finished
+}
+
+bool Admission::is_removal_confirmed(base::NodeId by, const Refusal& refusal) {
+  if (refusal.removal_votes == 0 || gate_.facts().founding != FoundingState::kFounded) return false;
+  removal_reports_[by] = refusal.removed_by;
+  // A node that reported another configuration may have been removed itself since.
+  const auto reports = std::ranges::count_if(removal_reports_, [&refusal](const auto& report) {
+    return report.second == refusal.removed_by;
+  });
+  return reports >= refusal.removal_votes;
+}
+
+std::optional<std::string> Admission::on_refused(base::NodeId by, const Refusal& refusal,
+                                                 base::Instant now, Effects& fx) {
+  std::string text = fmt::format("node {} refuses this node: {}", by.value, refusal.reason);
+  // A node that comes back from an older cell may know our id from there. If this node was empty
+  // when it said hello, and has joined its cell since, the refusal is about a different node.
+  const base::CellId cell = members_.config().cell;
+  const bool is_of_another_cell = refusal.cell && cell && refusal.cell != cell;
+  if (!is_of_another_cell) {
+    if (refusal.disk_lost) {
+      ban_directory(refusal.reason, now, fx);
+      return text;
+    }
+    if (refusal.needs > options_.level) return members_.too_old_text(refusal.needs);
+    if (is_removal_confirmed(by, refusal)) return text;
+  }
+  // Only a warning: the hello may just be early, as before a new node is added.
+  Peer* peer = members_.find(by);
+  if (peer != nullptr && peer->its_refusal != refusal.reason) {
+    peer->its_refusal = refusal.reason;
+    fx.warn(std::move(text));
+  }
+  return std::nullopt;
+}
+
+// -- the peers ------------------------------------------------------------------------------------
+
+Admission::Verdict Admission::on_hello(const Hello& peer, base::Slot recorded, bool leads,
+                                       Effects& fx) {
+  Verdict verdict = check(peer, recorded, leads);
+  if (!verdict.refusal) {
+    admit(peer);
+    return verdict;
+  }
+  Refusal& refusal = *verdict.refusal;
+  refusal.cell = members_.config().cell;
+  Peer* known = members_.find(peer.node);
+  const bool is_news =
+      known != nullptr
+          ? std::exchange(known->our_refusal, refusal.reason) != refusal.reason
+          : refused_unknown_.size() < kMaxVoters && refused_unknown_.insert(peer.node).second;
+  if (is_news) fx.warn("refused a peer: " + refusal.reason);
+  return verdict;
+}
+
+void Admission::admit(const Hello& peer) {
+  Peer* known = members_.find(peer.node);
+  if (known == nullptr) known = &members_.add_stranger(peer);
+  known->admitted = known->connected = true;
+  known->our_refusal.clear();
+  known->hello = peer;
+  if (founding_.state() != FoundingState::kFounded) return;
+  known->raise_mark();
+  if (known->mark != known->stored_mark) {
+    gate_.open().peers.push_back(known->stored_mark = known->mark);
+  }
+}
+
+Admission::Verdict Admission::check(const Hello& peer, base::Slot recorded, bool leads) const {
+  const base::NodeId self = members_.self();
+  if (peer.protocol != kProtocol) {
+    return {refuse("{} speaks protocol {}, node {} speaks {}", sender_text(peer), peer.protocol,
+                   self.value, kProtocol)};
+  }
+  if (peer.node == self) {
+    return {refuse("two nodes call themselves node {}: the one at {} and the one at {}", self.value,
+                   options_.address, peer.address)};
+  }
+  if (founding_.state() == FoundingState::kEmpty) return check_founder(peer);
+  const base::Config& config = members_.config();
+  if (peer.founding != FoundingState::kEmpty && peer.cell != config.cell) {
+    return {refuse("{} belongs to {}, node {} to {}", sender_text(peer), cell_text(peer.cell),
+                   self.value, cell_text(config.cell))};
+  }
+  if (config.has_removed(peer.node)) {
+    Refusal removed = refuse(
+        "{} was removed from {}. A node that is to come back takes a new node id and an empty data "
+        "directory, and joins with --join",
+        sender_text(peer), cell_text(config.cell));
+    removed.removal_votes = removal_votes(recorded, leads);
+    removed.removed_by = config.version;
+    return {std::move(removed)};
+  }
+  return {check_member(peer)};
+}
+
+// This node's disk is empty.
+Admission::Verdict Admission::check_founder(const Hello& peer) const {
+  const uint64_t self = members_.self().value;
+  if (options_.join) return {refuse("node {} is still waiting to be taken in as a learner", self)};
+  if (peer.founding == FoundingState::kFounded) {
+    // No node is founded before all members have stored the proposal. So this node is no member, or
+    // it was one and lost its disk.
+    return {refuse("node {0} has an empty disk, and {1} belongs to {2}, which is founded already. "
+                   "If node {0} was a member of it, its disk was lost or wiped: a voter that "
+                   "forgot its promises must never vote again; bring it back under a new node id "
+                   "with `lockctl member replace {0} NEW=HOST:PORT`. If it never was, its "
+                   "--cluster list names a cell that it can't found again.",
+                   self, sender_text(peer), cell_text(peer.cell)),
+            true};
+  }
+  if (!founding_.is_our_list(peer.cluster)) {
+    return {refuse("the cluster lists differ: {} was given {}, node {} was given {}",
+                   sender_text(peer), peer.cluster, self, members_.listed_text())};
+  }
+  if (members_.find(peer.node) == nullptr) {
+    return {refuse("{} is not in the cluster list {}", sender_text(peer), members_.listed_text())};
+  }
+  if (peer.founding == FoundingState::kProposed && founding_.is_proposer()) {
+    // Only this node can have made the peer's proposal, and it did so with another disk.
+    return {refuse("{} has a record of {}, which node {} proposed and does not know: its disk was "
+                   "lost or wiped while the cell was founded. If no node of the list is founded "
+                   "yet, empty all their data directories, but for a file `gave-way`, and start "
+                   "again; else use `lockctl member replace`.",
+                   sender_text(peer), cell_text(peer.cell), self),
+            true};
+  }
+  return {};
+}
+
+// This node has a configuration, founded or proposed. The peer is empty, or of the same cell.
+std::optional<Refusal> Admission::check_member(const Hello& peer) const {
+  const base::Config& config = members_.config();
+  const base::Member* member = config.find(peer.node);
+  const bool is_founded = founding_.state() == FoundingState::kFounded;
+  // Then this node lags. It is safe to admit a stranger: the node that asks for votes counts them
+  // (P9). And it is needed: all the members that this node knows may be gone.
+  const bool is_newer = is_founded && peer.founding == FoundingState::kFounded &&
+                        peer.config_version > config.version;
+  if (member == nullptr) {
+    if (is_newer && members_.peers().size() < kMaxVoters) return std::nullopt;
+    return refuse(
+        "{} does not know {}. It is founded already: a new node joins with --join, a lost one is "
+        "replaced with `lockctl member replace`",
+        cell_text(config.cell), sender_text(peer));
+  }
+  if (!member->incarnation) {
+    if (is_newer && !HF_MUTANT(joined_since_refused)) return std::nullopt;  // it has joined since
+    return refuse(
+        "{} was added, but hasn't joined yet: start it with an empty data directory and --join",
+        sender_text(peer));
+  }
+  if (member->incarnation != peer.incarnation) {
+    if (HF_MUTANT(wiped_disk_admitted)) return std::nullopt;
+    return refuse_as_lost(peer.node, "knows it with another disk");
+  }
+  if (!is_founded) return std::nullopt;  // no node has promised anything yet
+  const Peer& known = *members_.find(peer.node);
+  if (std::optional<Refusal> refusal = check_for_copy(known, peer)) return refusal;
+  if (peer.level < config.level) {
+    Refusal too_old = refuse("{} knows feature level {}, and {} uses {}", sender_text(peer),
+                             peer.level.value, cell_text(config.cell), config.level.value);
+    too_old.needs = config.level;
+    return too_old;
+  }
+  if (peer.founding == FoundingState::kEmpty && peer.start_count != known.mark.start_count) {
+    // Every member stored the proposal before any node was founded. But the founding may have
+    // overtaken this hello, so it proves no loss. A healthy process soon sends a better hello. An
+    // old copy ends by itself when it gets ours.
+    return refuse("{} has no record of {}, which was founded with it", sender_text(peer),
+                  cell_text(config.cell));
+  }
+  return std::nullopt;
+}
+
+// Finds an old copy of a directory, or a second process with the same one. A hello reports only
+// durable facts, so the true owner of the directory always reports at least as much as before.
+std::optional<Refusal> Admission::check_for_copy(const Peer& known, const Hello& peer) const {
+  if (HF_MUTANT(old_copy_admitted)) return std::nullopt;
+  const base::PeerMark& mark = known.mark;
+  const auto old_copy = [&](const std::string& how) {
+    return refuse_as_lost(peer.node, how + ": this is an old copy");
+  };
+  if (peer.start_count < mark.start_count) {
+    return old_copy(fmt::format("heard of its start number {} before this one, number {}",
+                                mark.start_count, peer.start_count));
+  }
+  if (peer.start_count == mark.start_count) {
+    // The hello of one process may be older than its messages on another link. So nothing else is
+    // compared: a false alarm would cost a voter.
+    const bool is_same = peer.process_nonce == mark.process_nonce;
+    if (is_same || HF_MUTANT(second_copy_admitted)) return std::nullopt;
+    return refuse_as_lost(
+        peer.node,
+        fmt::format("heard of start number {} from another process: this is a second copy",
+                    peer.start_count));
+  }
+  if (peer.promised < mark.promised) {
+    return old_copy(fmt::format("heard it promise ballot {}, and it knows nothing of that",
+                                base::ballot_text(mark.promised)));
+  }
+  if (peer.highest_accepted < mark.highest_accepted && !HF_MUTANT(shorter_log_admitted)) {
+    return old_copy(fmt::format("heard it accept slot {}, and its log ends at {}",
+                                mark.highest_accepted.value, peer.highest_accepted.value));
+  }
+  if (known.connected) {
+    // A copy that was made while the cell was idle reports the same as its original. It looks like
+    // a restart whose old link hasn't closed here yet. So the refusal doesn't call the disk lost.
+    return refuse(
+        "another process of node {} is still connected. If it doesn't end in a moment, one of the "
+        "two runs on a copy of the data directory, and must be stopped",
+        peer.node.value);
+  }
+  return std::nullopt;
+}
+
+Refusal Admission::refuse_as_lost(base::NodeId node, const std::string& how) const {
+  Refusal refusal = refuse(
+      "the disk of node {0} was lost or wiped: {1} {2}. A voter that forgot its promises must "
+      "never vote again. Bring it back with an empty data directory under a new node id, with "
+      "`lockctl member replace {0} NEW=HOST:PORT`.",
+      node.value, cell_text(members_.config().cell), how);
+  refusal.disk_lost = true;
+  return refusal;
+}
+
+// P9: how many nodes must report a removal before the removed node may end. 0: this node's refusal
+// isn't such a report.
+//
+// Counter-example to ending at the first report: the voters are A and B, and only A has learnt that
+// its own removal is chosen. B needs A's promise to find that out, and waits for ever if A is gone.
+// So a majority of the remaining voters must have recorded the removal. They name the size of that
+// majority, because the removed node may have missed other changes. The leader knows what the
+// others have recorded, and may speak for them.
+uint32_t Admission::removal_votes(base::Slot recorded, bool leads) const {
+  if (HF_MUTANT(removed_leaves_by_one_word)) return 1;
+  if (recorded < members_.changed_at() || !members_.self_votes()) return 0;
+  const auto majority = static_cast<uint32_t>(members_.config().voters() / 2 + 1);
+  if (!leads) return majority;
+  const auto others = std::ranges::count_if(members_.peers(), [this](const Peer& peer) {
+    return members_.is_voter(peer.id) && peer.recorded >= members_.changed_at();
+  });
+  return others + 1 >= majority ? 1 : majority;
+}
+
+}  // namespace holdfast::paxos

@@ -1,0 +1,285 @@
+#include "lockcore/paxos/members/founding.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "lockcore/base/assert.h"
+#include "lockcore/base/mutant.h"
+#include "lockcore/paxos/text.h"
+#include "lockcore/paxos/well_formed.h"
+
+namespace holdfast::paxos {
+
+using base::FoundingState;
+
+namespace {
+
+// A node that comes from an earlier cell appends this to the list in its hello. An older build
+// can't start above that cell's revisions. It sees a different list, and founds no cell with it.
+constexpr std::string_view kAboveRevision = " above revision ";
+
+}  // namespace
+
+base::NodeId Founding::proposer() const {
+  const auto& all = state_ == FoundingState::kEmpty ? members_.listed() : members_.config().members;
+  return all.empty() ? base::NodeId{} : all.front().id;
+}
+
+std::string Founding::list_for_hello() const {
+  if (state_ != FoundingState::kEmpty || !options_.given_out) return members_.listed_text();
+  return fmt::format("{}{}{}", members_.listed_text(), kAboveRevision, options_.given_out.value);
+}
+
+bool Founding::is_our_list(std::string_view list) const {
+  const std::string& ours = members_.listed_text();
+  return list == ours ||
+         (list.starts_with(ours) && list.substr(ours.size()).starts_with(kAboveRevision));
+}
+
+// -- the proposer ---------------------------------------------------------------------------------
+
+bool Founding::is_ready(const Peer& peer) const {
+  const bool is_there = HF_MUTANT(gone_founder_counts) ? peer.hello.has_value() : peer.connected;
+  return is_there && peer.hello->founding == FoundingState::kEmpty &&
+         is_our_list(peer.hello->cluster);
+}
+
+// Of the earlier cells that the new one replaces.
+base::Revision Founding::last_revision() const {
+  base::Revision highest = options_.given_out;
+  for (const Peer& peer : members_.peers()) {
+    const uint64_t next = peer.hello ? peer.hello->next_revision.value : 0;
+    if (next != 0 && next < kMaxCounter) highest = std::max(highest, base::Revision{next - 1});
+  }
+  return highest;
+}
+
+// Such a build would start with an empty state, and issue the revisions of an earlier cell again.
+const Peer* Founding::find_older_build() const {
+  if (!last_revision()) return nullptr;
+  for (const Peer& peer : members_.peers()) {
+    if (is_ready(peer) && !peer.hello->next_revision) return &peer;
+  }
+  return nullptr;
+}
+
+void Founding::propose_if_ready(base::Instant now, Effects& fx) {
+  if (state_ != FoundingState::kEmpty || !is_proposer()) return;
+  size_t missing = 0;
+  for (const Peer& peer : members_.peers()) missing += !is_ready(peer);
+  if (missing > (HF_MUTANT(founded_by_a_majority) ? members_.peers().size() / 2 : 0)) return;
+  if (find_older_build() != nullptr) return;  // waiting_for() tells the operator
+
+  base::Config config{
+      options_.new_cell, base::ConfigVersion{1}, members_.listed(), {}, options_.level};
+  HF_ASSERT(static_cast<bool>(config.cell));
+  for (base::Member& member : config.members) {
+    const Peer* peer = members_.find(member.id);
+    if (HF_MUTANT(founded_by_a_majority) && peer != nullptr && !peer->hello) continue;
+    member.incarnation = peer != nullptr ? peer->hello->incarnation : incarnation_;
+    if (peer != nullptr) config.level = std::min(config.level, peer->hello->level);
+  }
+  fx.info(fmt::format("founds {} of {}", cell_text(config.cell), members_.listed_text()));
+  store_proposal({std::move(config), last_revision()}, fx);
+  resend_at_ = now;
+}
+
+bool Founding::collects_acks() const {
+  return state_ == FoundingState::kProposed && is_proposer() && gate_.is_durable(proposal_write_);
+}
+
+void Founding::send_proposal(const Peer& peer, Effects& fx) const {
+  if (!peer.connected || acked_.contains(peer.id)) return;
+  fx.send(peer.id, FoundPropose{members_.config(), options_.given_out});
+}
+
+void Founding::on_ack(base::NodeId from, const FoundAck& message) {
+  if (state_ != FoundingState::kProposed || message.cell != members_.config().cell) return;
+  acked_.insert(from);
+  found_if_all_acked();
+}
+
+void Founding::found_if_all_acked() {
+  if (!collects_acks()) return;  // the proposer's own copy must be durable too
+  const size_t others = members_.peers().size();
+  if (acked_.size() >= (HF_MUTANT(founded_by_a_majority) ? others / 2 : others)) become_founded();
+}
+
+void Founding::on_tick(base::Instant now, Effects& fx) {
+  if (!collects_acks() || now < resend_at_) return;
+  resend_at_ = now + options_.heartbeat * 2;
+  for (const Peer& peer : members_.peers()) send_proposal(peer, fx);
+  found_if_all_acked();
+}
+
+void Founding::finish_turn(base::Instant now, Effects& fx) {
+  if (members_.peers().empty()) propose_if_ready(now, fx);  // a cell of one waits for no hello
+}
+
+base::Instant Founding::next_tick() const {
+  return collects_acks() ? resend_at_ : base::kNever;
+}
+
+// -- every founder --------------------------------------------------------------------------------
+
+// The proposal names our list and our disk.
+bool Founding::is_acceptable(const FoundPropose& proposal) const {
+  const base::Config& config = proposal.config;
+  const std::vector<base::Member>& listed = members_.listed();
+  if (proposal.above < options_.given_out || proposal.above.value >= kMaxCounter) return false;
+  if (!config.cell || config.version != base::ConfigVersion{1}) return false;
+  if (config.members.size() != listed.size() || config.level > options_.level) return false;
+  for (size_t i = 0; i < listed.size(); ++i) {
+    const base::Member& member = config.members[i];
+    if (member.id != listed[i].id || member.address != listed[i].address) return false;
+    if (!member.voter) return false;
+    if (member.id == members_.self() && member.incarnation != incarnation_) return false;
+  }
+  return true;
+}
+
+void Founding::store_proposal(FoundPropose proposal, Effects& fx) {
+  if (proposal.above) {
+    // The first state, as of slot 1, holds that revision. A later member gets it in a snapshot
+    // (P6).
+    fx.found_above = std::move(proposal);
+    must_restart_ = true;
+    return;
+  }
+  members_.set_config(std::move(proposal.config));
+  members_.store_config(gate_);
+  gate_.open().founding = state_ = FoundingState::kProposed;
+  proposal_write_ = gate_.last();
+  // A peer may have got a new disk between its hello to this node and its hello to the proposer.
+  // The hello of the former disk no longer counts.
+  for (Peer& peer : members_.peers()) {
+    if (peer.hello && peer.hello->incarnation != members_.config().find(peer.id)->incarnation) {
+      peer.admitted = peer.connected = false;
+      peer.hello.reset();
+    }
+  }
+}
+
+void Founding::on_propose(base::NodeId from, const FoundPropose& message, base::Instant now,
+                          Effects& fx) {
+  if (state_ == FoundingState::kEmpty) {
+    if (from != proposer()) return;
+    if (!is_acceptable(message)) {
+      return fx.error(fmt::format(
+          "refused to found {} with {}: its record is of {}, or of another disk or a newer version "
+          "of this node",
+          cell_text(message.config.cell), node_text(from, members_.find(from)->address),
+          cluster_text(message.config.members)));
+    }
+    store_proposal(message, fx);
+    if (must_restart_) return;
+    resend_at_ = now;
+  }
+  if (message.config != members_.config()) return;
+  const FoundAck ack{members_.config().cell};
+  if (HF_MUTANT(founding_before_durable)) return fx.send(from, ack);
+  gate_.hold({from, ack}, fx);
+}
+
+void Founding::on_commit(const FoundCommit& message) {
+  if (message.cell == members_.config().cell) on_founded_peer();
+}
+
+// The sender is a member of the proposed cell, with the disk that the proposal names, and it is
+// founded. So every member has stored the proposal. The FoundCommit itself may have been lost.
+void Founding::on_founded_peer() {
+  if (state_ == FoundingState::kProposed) become_founded();
+}
+
+void Founding::on_peer_admitted(const Peer& peer, base::Instant now, Effects& fx) {
+  const bool peer_is_founded = peer.hello->founding == FoundingState::kFounded;
+  switch (state_) {
+    case FoundingState::kEmpty: propose_if_ready(now, fx); break;
+    case FoundingState::kProposed:
+      if (peer_is_founded) {
+        become_founded();  // Admission has checked that it is the same cell
+      } else if (collects_acks()) {
+        send_proposal(peer, fx);
+      }
+      break;
+    case FoundingState::kFounded:
+      if (gate_.is_durable(founded_write_) && !peer_is_founded) {
+        fx.send(peer.id, FoundCommit{members_.config().cell});
+      }
+      break;
+  }
+}
+
+std::optional<std::string> Founding::on_joined(const base::Config& config, Effects& fx) {
+  if (!options_.join || state_ != FoundingState::kEmpty) return std::nullopt;  // a second answer
+  const base::Member* self = config.find(members_.self());
+  if (self == nullptr || self->incarnation != incarnation_ || self->voter || !config.cell) {
+    fx.error("the record of the cell that it was to join makes no sense");
+    return std::nullopt;
+  }
+  members_.set_config(config);
+  if (members_.is_build_too_old()) return members_.too_old_text(config.level);
+  members_.store_config(gate_);
+  become_founded();
+  return std::nullopt;
+}
+
+void Founding::become_founded() {
+  base::LogWrite& write = gate_.open();
+  write.founding = state_ = FoundingState::kFounded;
+  founded_write_ = write.id;
+  // P10: from now on, a hello that reports less than these comes from an old copy.
+  for (Peer& peer : members_.peers()) {
+    if (!peer.hello) continue;
+    peer.raise_mark();
+    write.peers.push_back(peer.stored_mark = peer.mark);
+  }
+}
+
+bool Founding::on_written(base::Instant now, Effects& fx) {
+  if (state_ != FoundingState::kFounded) {
+    on_tick(now, fx);
+    return false;
+  }
+  if (!gate_.is_durable(founded_write_)) return false;
+  const base::CellId cell = members_.config().cell;
+  fx.info(fmt::format("is a founded member of {}", cell_text(cell)));
+  for (const Peer& peer : members_.peers()) {
+    if (is_proposer() && peer.connected) fx.send(peer.id, FoundCommit{cell});
+  }
+  return true;
+}
+
+std::string Founding::waiting_for() const {
+  if (options_.join && state_ == FoundingState::kEmpty) {
+    return "a living cell to take it in as a learner";
+  }
+  std::string names;
+  const auto add = [&names](const Peer& peer, const std::string& why) {
+    names +=
+        fmt::format("{}{}{}", names.empty() ? "" : "; ", node_text(peer.id, peer.address), why);
+  };
+  const Peer* older = find_older_build();
+  for (const Peer& peer : members_.peers()) {
+    if (&peer == older) {
+      add(peer, fmt::format(", which runs an older version of holdfastd: install this one there. "
+                            "It can't found a cell above revision {}, through which cells before "
+                            "this one gave them out",
+                            last_revision().value));
+    } else if (state_ == FoundingState::kEmpty) {
+      const bool has_proposal = peer.hello && peer.hello->founding != FoundingState::kEmpty;
+      if (is_ready(peer) || has_proposal) continue;
+      add(peer, peer.our_refusal.empty() ? "" : ": " + peer.our_refusal);
+    } else if (is_proposer() && !acked_.contains(peer.id)) {
+      add(peer, ", to store the cell's record");
+    }
+  }
+  // No other node is missing, so it is the proposer's turn.
+  const Peer* first = members_.find(proposer());
+  if (names.empty() && first != nullptr) add(*first, ", to found the cell");
+  return names;
+}
+
+}  // namespace holdfast::paxos

@@ -1,0 +1,102 @@
+// ClockWatch: finds clocks that run too fast or too slow. Leases are safe only while all clock
+// rates are within 1±ε (L2, L6).
+//
+// Once per election timeout, each node asks the others what their clocks show. It notes when it
+// sent the question and when it received the answer. Two such readings bound the rate of the other
+// clock, whatever the network did to the messages:
+//
+//    theirs2 - theirs1                theirs2 - theirs1
+//   ------------------  <=  rate  <=  ------------------
+//    received2 - sent1                sent2 - received1
+//
+// Two good clocks differ by a factor of at most (1+ε)/(1-ε). A node is *odd* if the bounds prove
+// that its clock differs by more from a majority of the voters, and those agree with each other.
+// While any majority has good clocks, no good clock is called odd: that majority shares a voter
+// with the accusing one, and the bounds never prove two good clocks apart. All nodes can't be odd
+// at once either, because the agreeing majority isn't.
+//
+// An odd leader hands over to a node of that majority. An odd follower doesn't ask to lead, and
+// doesn't take over. But it asks anyway if the cell has no leader for a long time, and an odd
+// leader stays if no node takes over. A cell that stands still is worse than a lease that ends
+// early, which tokens guard against. The verdict decides nothing else.
+#pragma once
+
+#include <deque>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "lockcore/paxos/effects.h"
+#include "lockcore/paxos/members/membership.h"
+#include "lockcore/paxos/options.h"
+#include "lockcore/paxos/status.h"
+
+namespace holdfast::paxos {
+
+// The other clock showed `theirs` at some moment between these two readings of ours.
+struct ClockReading {
+  base::Instant sent, received;
+  base::Instant theirs;
+};
+// Bounds on the rate of another clock, as a multiple of ours. low > 0.
+struct ClockRate {
+  double low = 1, high = 1;
+  double middle() const { return (low + high) / 2; }
+};
+
+class ClockWatch {
+ public:
+  explicit ClockWatch(const Options& options) : election_(options.election) {}
+
+  void start(base::Instant now) { round_at_ = now + election_; }
+  void hurry(base::Instant now);  // makes the next round due at once
+  base::Instant next_round() const { return round_at_; }
+  // Judges the readings so far, and sends a new ClockQuery to every connected peer.
+  void run_round(const Membership& members, base::Instant now, Effects& fx);
+  // False: the reply doesn't answer the newest query to this peer, and was ignored.
+  bool on_reply(base::NodeId from, const ClockReply& message, base::Instant now);
+  // The peer's machine may have rebooted, and its clock with it.
+  void on_peer_restarted(base::NodeId peer);
+  void forget(base::NodeId peer) { peers_.erase(peer); }
+  // Call this at every tick while the cell has a leader.
+  void on_leader_known(base::Instant now);
+
+  // This node must not try to lead now.
+  bool stands_back(base::Instant now) const;
+  // Asked on the leader. True: hand over now. If that fails, it says so again after a while.
+  bool asks_to_hand_over(base::Instant now);
+  // The peer's clock is no good for a leader.
+  bool is_unfit(base::NodeId peer) const;
+
+  ClockVerdict verdict() const { return verdict_; }
+  const std::string& trouble() const { return trouble_; }  // the clocks that differ, in words
+  std::optional<ClockRate> rate_of(base::NodeId peer) const;
+  std::optional<base::Duration> round_trip(base::NodeId peer) const;  // of its last reply
+
+ private:
+  struct PeerClock {
+    std::deque<ClockReading> readings;      // oldest first
+    base::Instant asked_at = base::kNever;  // kNever: the newest query is answered
+    std::optional<ClockRate> rate;          // nullopt: too few readings
+    bool differs() const;                   // from ours, by more than two good clocks can
+  };
+
+  void judge(const Membership& members, base::Instant now, Effects& fx);
+  ClockVerdict compare(const Membership& members, std::vector<base::NodeId>& accusers) const;
+  std::string describe_trouble(const Membership& members) const;
+  void report(ClockVerdict before, bool any_differed, Effects& fx) const;
+
+  base::Duration election_;
+  std::map<base::NodeId, PeerClock> peers_;
+  base::Instant round_at_;
+  ClockVerdict verdict_ = ClockVerdict::kUnknown;
+  base::Instant judged_at_;
+  std::string trouble_;
+  // While the verdict is kOdd:
+  std::vector<base::NodeId> accusers_;  // a majority whose clocks agree
+  base::Instant stands_back_until_;
+  base::Instant hand_over_at_;
+};
+
+}  // namespace holdfast::paxos
