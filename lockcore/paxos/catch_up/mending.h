@@ -55,7 +55,7 @@ class Mending {
   base::Slot take_trim_point(const Log& log);
   void on_state_damaged() { is_state_damaged_ = true; }
   // Whether this node may restart with an empty state.db now. Two nodes must never do that at once:
-  // the rest might be no quorum, or have no intact state.
+  // the others might be no quorum, or have no intact state.
   static bool may_discard_state(const Membership& members);
 
  private:

@@ -27,7 +27,7 @@ class SpaceWatch {
   void on_reply(base::NodeId from, bool is_short, base::Instant now);
   void forget(base::NodeId peer) { peers_.erase(peer); }
 
-  // The rest is asked on the leader.
+  // These three are asked on the leader.
   DiskRoom room(const Membership& members, base::Instant now) const;
   // True: hand over now. If that fails, it says so again after a while.
   bool asks_to_hand_over(const Membership& members, base::Instant now);
