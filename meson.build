@@ -15,39 +15,88 @@ add_project_arguments(cpp.get_supported_arguments(
 # A build without optimization is for quick turns, and compiles only the file that changed.
 together = get_option('optimization') == '0' ? [] : ['unity=on', 'unity_size=8']
 
-threads_dep = dependency('threads')
-capnp_dep = dependency('capnp')
-sqlite_dep = dependency('sqlite3')
-# Debian's doctest and mimalloc have no pkg-config file, only CMake's.
-cpp.check_header('doctest/doctest.h', required: true)
-doctest_dep = declare_dependency()
-capnp_rpc_dep = dependency('capnp-rpc')
-kj_async_dep = dependency('kj-async')
-capnp_json_dep = dependency('capnp-json')
-fmt_dep = cpp.find_library('fmt', has_headers: 'fmt/format.h')
-openssl_dep = dependency('openssl')
-uv_dep = dependency('libuv')
-toml_dep = dependency('tomlplusplus')
-spdlog_dep = dependency('spdlog')
-microhttpd_dep = dependency('libmicrohttpd')
-prometheus_dep = dependency('prometheus-cpp-core')
-cli11_dep = dependency('CLI11')
-utf8proc_dep = cpp.find_library('utf8proc', has_headers: 'utf8proc.h')
-capnp_tool = find_program('capnp')
-python = find_program('/usr/bin/python3')
-# Where installed programs look for libholdfast, besides the system's places.
-install_rpath = ''
-root_inc = include_directories('.')
-
+with_daemon = get_option('daemon')
+with_clients = get_option('clients')
+with_python = get_option('python')
+with_programs = with_daemon or with_clients
+with_tests = get_option('tests').require(with_daemon and with_clients and with_python,
+  error_message: 'the tests need the daemon, the clients and the Python package')
 # Of these trees ./dev builds only what their tests need. A sanitizer brings its own allocator.
 sanitized = get_option('b_sanitize') != 'none'
-allocator_dep = sanitized ? [] : cpp.find_library('mimalloc')
+
+threads_dep = dependency('threads')
+capnp_dep = dependency('capnp', required: false)
+capnp_json_dep = dependency('capnp-json', required: false)
+capnp_rpc_dep = dependency('capnp-rpc', required: false)
+kj_async_dep = dependency('kj-async', required: false)
+cli11_dep = dependency('CLI11', required: false)
+microhttpd_dep = dependency('libmicrohttpd', required: false)
+openssl_dep = dependency('openssl', required: false)
+prometheus_dep = dependency('prometheus-cpp-core', required: false)
+pybind11_dep = dependency('pybind11', required: false)
+spdlog_dep = dependency('spdlog', required: false)
+sqlite_dep = dependency('sqlite3', required: false)
+toml_dep = dependency('tomlplusplus', required: false)
+uv_dep = dependency('libuv', required: false)
+fmt_dep = cpp.find_library('fmt', has_headers: 'fmt/format.h', required: false)
+utf8proc_dep = cpp.find_library('utf8proc', has_headers: 'utf8proc.h', required: false)
+# Debian's doctest and mimalloc have no pkg-config file, only CMake's.
+mimalloc_dep = cpp.find_library('mimalloc', required: false)
+allocator_dep = sanitized ? [] : mimalloc_dep
+has_doctest = cpp.has_header('doctest/doctest.h')
+doctest_dep = declare_dependency()
+capnp_tool = find_program('capnp', required: false)
+if with_python
+  python = import('python').find_installation(get_option('python_interpreter'))
+  python_dep = python.dependency(required: false)
+endif
+
+# One error names all that is missing, so that one command installs it.
+missing = []
+foreach package, is_missing : {
+  'capnproto': not capnp_tool.found(),
+  'doctest-dev': with_tests.enabled() and not has_doctest,
+  'libcapnp-dev': not (capnp_dep.found() and capnp_json_dep.found() and capnp_rpc_dep.found()
+    and kj_async_dep.found()),
+  'libcli11-dev': with_programs and not cli11_dep.found(),
+  'libfmt-dev': not fmt_dep.found(),
+  'libmicrohttpd-dev': with_daemon and not microhttpd_dep.found(),
+  'libmimalloc-dev': with_programs and not sanitized and not mimalloc_dep.found(),
+  'libspdlog-dev': with_daemon and not spdlog_dep.found(),
+  'libsqlite3-dev': not sqlite_dep.found(),
+  'libssl-dev': not openssl_dep.found(),
+  'libtomlplusplus-dev': not toml_dep.found(),
+  'libutf8proc-dev': with_clients and not utf8proc_dep.found(),
+  'libuv1-dev': not uv_dep.found(),
+  'libxxhash-dev': not cpp.has_header('xxhash.h'),
+  'pkg-config': not find_program('pkg-config', 'pkgconf', required: false).found(),
+  'prometheus-cpp-dev': with_daemon and not prometheus_dep.found(),
+  'pybind11-dev': with_python and not pybind11_dep.found(),
+  'python3-dev': with_python and not python_dep.found(),
+}
+  if is_missing
+    missing += package
+  endif
+endforeach
+if missing.length() > 0
+  error('The build needs more libraries or tools. On Debian: apt install ' + ' '.join(missing))
+endif
+
+# Where installed programs look for libholdfast, besides the system's places. Distributions want
+# no such path below /usr.
+install_rpath = get_option('prefix') == '/usr' ? '' : get_option('prefix') / get_option('libdir')
+doc_dir = get_option('datadir') / 'doc/holdfast'
+root_inc = include_directories('.')
 
 subdir('lockcore')
 subdir('bindings/cpp/src')
 subdir('rpc')
-subdir('daemon')
+if with_daemon
+  subdir('daemon')
+endif
 subdir('bindings')
 subdir('man')
 subdir('packaging')
-subdir('tests')
+if with_tests.allowed() and has_doctest
+  subdir('tests')
+endif

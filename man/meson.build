@@ -1,1 +1,6 @@
-install_man('lockctl.1', 'holdfastd.8', 'holdfastd.toml.5')
+if with_daemon
+  install_man('holdfastd.8', 'holdfastd.toml.5')
+endif
+if with_clients
+  install_man('lockctl.1')
+endif

@@ -2,5 +2,4 @@
 metadata = configure_file(input: 'METADATA.in', output: 'METADATA',
   configuration: {'version': meson.project_version()})
 python_package += fs.copyfile('entry_points.txt')
-install_data(metadata, 'entry_points.txt',
-  install_dir: fs.parent(package_dir) / 'holdfast.dist-info')
+install_data(metadata, 'entry_points.txt', install_dir: site_dir / 'holdfast.dist-info')

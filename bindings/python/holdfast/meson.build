@@ -46,19 +46,10 @@ python_package = []
 foreach file : package_files
   python_package += fs.copyfile(file)
 endforeach
-# Debian's Python looks below /usr where Meson thinks; in other prefixes, /usr/local above all, only
-# in the directory of its own version.
-package_dir = python_module.get_install_dir(subdir: 'holdfast', pure: false)
-if get_option('prefix') != '/usr' and get_option('python.platlibdir') == ''
-  package_dir = (get_option('prefix') / 'lib' / 'python' + python_module.language_version()
-    / 'dist-packages' / 'holdfast')
-endif
 install_data(package_files, install_dir: package_dir)
 
-python_package += python_module.extension_module('_holdfast', extension_sources,
-  dependencies: [holdfast_dep, pybind11_dep, python_module.dependency().as_system('system'),
-    threads_dep],
+python_package += python.extension_module('_holdfast', extension_sources,
+  dependencies: [holdfast_dep, pybind11_dep, python_dep.as_system('system'), threads_dep],
   include_directories: root_inc, implicit_include_directories: false,
   gnu_symbol_visibility: 'hidden', install: true, install_dir: package_dir,
-  # The library's directory in that prefix needn't be one where the loader looks.
-  install_rpath: get_option('prefix') / get_option('libdir'))
+  install_rpath: install_rpath)
