@@ -253,7 +253,8 @@ class LocalCell:
 def _program(name: str, built_in: str) -> str:
     """The one that was built or installed with this package, else the one on the PATH."""
     package = pathlib.Path(__file__).resolve().parent
-    path = [f"{package}/../../../{built_in}", f"{package}/../../../../bin", *os.get_exec_path()]
+    in_wheel, in_build, in_prefix = "bin", f"../../../{built_in}", "../../../../bin"
+    path = [*(f"{package}/{way}" for way in (in_wheel, in_build, in_prefix)), *os.get_exec_path()]
     found = shutil.which(name, path=os.pathsep.join(path))
     if found is None:
         raise FileNotFoundError(f"a LocalCell needs {name}: install it, or put it on the PATH")

@@ -1,0 +1,106 @@
+# A cell of three in Kubernetes. Name your registry's copy of the image, then: kubectl apply -f
+#
+# Programs in the same namespace reach it with
+#   HOLDFAST_ENDPOINTS=holdfast-0.holdfast:7420,holdfast-1.holdfast:7420,holdfast-2.holdfast:7420
+# Changing `replicas` doesn't change the cell: see "Changing the cell" in lockctl(1).
+apiVersion: v1
+kind: Service
+metadata:
+  name: holdfast
+spec:
+  clusterIP: None
+  # A node is ready only after it has found the others by these names.
+  publishNotReadyAddresses: true
+  selector: {app.kubernetes.io/name: holdfast}
+  ports:
+    - {name: rpc, port: 7420}
+    - {name: http, port: 7430}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: holdfast
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app.kubernetes.io/name: holdfast}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: holdfast
+spec:
+  serviceName: holdfast
+  replicas: 3
+  # No node is ready alone, so all start together. An update still takes one after the other.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: {app.kubernetes.io/name: holdfast}
+  template:
+    metadata:
+      labels: {app.kubernetes.io/name: holdfast}
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      # A leader gives itself 20 s to hand over.
+      terminationGracePeriodSeconds: 30
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
+      affinity:
+        podAntiAffinity:
+          # Preferred, so that it also starts on one machine. In production, require it.
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {app.kubernetes.io/name: holdfast}
+      containers:
+        - name: holdfastd
+          image: localhost/holdfast:0.1.0
+          # Pods count from 0, nodes from 1. Kubernetes turns $$ into $.
+          args: [sh, -c, 'exec holdfastd --id $$((${POD_NAME##*-} + 1)) --name "$POD_NAME"']
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef: {fieldPath: metadata.name}
+            - name: HOLDFASTD_CLUSTER
+              value: >-
+                1=holdfast-0.holdfast:7420,
+                2=holdfast-1.holdfast:7420,
+                3=holdfast-2.holdfast:7420
+          ports:
+            - {name: rpc, containerPort: 7420}
+            - {name: http, containerPort: 7430}
+          # A start checks all of the databases before it listens.
+          startupProbe:
+            httpGet: {path: /livez, port: http}
+            periodSeconds: 2
+            failureThreshold: 300
+          livenessProbe:
+            httpGet: {path: /livez, port: http}
+            timeoutSeconds: 5
+          readinessProbe:
+            httpGet: {path: /readyz, port: http}
+            periodSeconds: 2
+          # No limit on the processor: a throttled leader misses its heartbeats.
+          resources:
+            requests: {cpu: 100m, memory: 128Mi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/holdfast}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: {storage: 2Gi}

@@ -1,0 +1,82 @@
+"""The image, made of the tested build: alone, and as compose.yaml and statefulset.yaml start it."""
+
+import contextlib
+
+import pytest
+import yaml
+
+from cell import ROOT, wait_for
+from containers import ALONE, Container, Image
+from network import Network
+from tools import PYTHON, may_make_namespaces, run, build_under_test
+
+pytestmark = pytest.mark.skipif(not may_make_namespaces(), reason="needs root, for namespaces")
+
+
+@pytest.fixture(name="image", scope="module")
+def fixture_image(tmp_path_factory):
+    directory = tmp_path_factory.mktemp("image")
+    run("meson", "install", "-C", build_under_test(), "--no-rebuild", "--strip", "--destdir",
+        directory / "installed")
+    run(PYTHON, "-B", ROOT / "packaging/make_image.py", directory / "installed",
+        directory / "image.tar")
+    return Image(directory / "image.tar", directory)
+
+
+def documents(name):
+    return list(yaml.safe_load_all((ROOT / "packaging" / name).read_text(encoding="utf-8")))
+
+
+def test_alone_it_serves_without_root_reaps_orphans_and_ends_by_its_signal(image, tmp_path):
+    with Container(image, tmp_path, ALONE) as container:
+        container.check_main_job()
+        assert container.exec("id", "-un").stdout == "holdfast\n"
+        assert "Read-only" in container.exec("mkdir", "/tmp/folder").stdout
+        orphan = container.exec("sh", "-c", "sleep 600 >/dev/null 2>&1 & echo $!").stdout.strip()
+        assert container.exec("kill", orphan).returncode == 0
+        wait_for(lambda: container.exec("ls", f"/proc/{orphan}").returncode != 0, "a zombie stays")
+        assert container.stop() == 0
+
+
+def check_cell_of_three(image, directory, nodes):
+    """`nodes`: host name -> (command, environment)."""
+    with Network("a", "b", "c") as network, contextlib.ExitStack() as stack:
+        places = dict(zip(nodes, "abc", strict=True))
+        hosts = "".join(f"{network.address(place)} {name}\n" for name, place in places.items())
+        first, *others = [
+            stack.enter_context(
+                Container(image, directory / name, network.enter(place), hosts, *nodes[name]))
+            for name, place in places.items()]
+        for container in (first, *others):
+            container.check_main_job()
+        assert [container.stop() for container in others] == [0, 0]
+        wait_for(lambda: not first.is_healthy(), "healthy without a majority", interval=0.1)
+
+
+def test_the_services_of_the_compose_file_are_a_cell(image, tmp_path):
+    services = documents("compose.yaml")[0]["services"]
+    for name, service in services.items():
+        assert service["healthcheck"]["test"] == image.config["Healthcheck"]["Test"]
+        assert service["volumes"] == [f"{name}:{path}" for path in image.config["Volumes"]]
+    check_cell_of_three(image, tmp_path, {name: (service["command"], service["environment"])
+                                          for name, service in services.items()})
+
+
+def test_the_pods_of_the_stateful_set_are_a_cell(image, tmp_path):
+    service, _, stateful_set = documents("statefulset.yaml")
+    spec = stateful_set["spec"]
+    pod = spec["template"]["spec"]
+    (container,) = pod["containers"]
+    # Without these two, each pod would wait for another one to be ready.
+    assert service["spec"]["publishNotReadyAddresses"] and spec["podManagementPolicy"] == "Parallel"
+    assert spec["serviceName"] == service["metadata"]["name"]
+    assert "{runAsUser}:{runAsGroup}".format(**pod["securityContext"]) == image.config["User"]
+    assert {f"{port['containerPort']}/tcp" for port in container["ports"]} == set(
+        image.config["ExposedPorts"])
+    assert [mount["mountPath"] for mount in container["volumeMounts"]] == [*image.config["Volumes"]]
+    command = [argument.replace("$$", "$") for argument in container["args"]]
+    names = [f"{stateful_set['metadata']['name']}-{n}" for n in range(spec["replicas"])]
+    check_cell_of_three(image, tmp_path, {
+        f"{name}.{spec['serviceName']}":
+            (command, {each["name"]: each.get("value", name) for each in container["env"]})
+        for name in names})

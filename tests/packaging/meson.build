@@ -1,0 +1,14 @@
+# What is shipped: Debian packages, the wheel, the image. The fresh root needs HOLDFAST_LONG.
+pytest = ['-B', '-m', 'pytest', '-q', '-p', 'no:cacheprovider']
+foreach t : [
+  # name, seconds, whether others may run beside it
+  ['debian', 120, true],
+  ['wheel', 1200, true],
+  ['image', 300, true],
+  ['fresh_root', 5400, false],
+]
+  test('packaging_' + t[0], python, args: pytest + files(t[0] + '_test.py'),
+    env: ['HOLDFAST_BUILD=' + meson.project_build_root()],
+    depends: [holdfastd, lockctl] + python_package, suite: 'packaging', timeout: t[1],
+    is_parallel: t[2])
+endforeach
