@@ -95,7 +95,7 @@ class Container:
         return self.process.wait(60)
 
     def exec(self, *command):
-        return attempt("nsenter", f"--target={self.pid}", "-mnp", "--root", "--wd", *self.as_user,
+        return attempt("nsenter", f"--target={self.pid}", "--all", "--root", "--wd", *self.as_user,
                        *command, env=self.environment)
 
     def is_healthy(self):

@@ -23,7 +23,8 @@ def fixture_venv(tmp_path_factory):
     options = [f"-D{each['name']}={str(each['value']).lower()}"
                for each in introspect(build, "buildoptions")
                if each["name"] in ("optimization", "debug", "werror")]
-    compiler = introspect(build, "compilers")["host"]["cpp"]["exelist"]
+    compiler = next(sources["compiler"] for target in introspect(build, "targets")
+                    for sources in target["target_sources"] if sources["language"] == "cpp")
     venv = tmp_path_factory.mktemp("venv")
     run(PYTHON, "-m", "venv", "--without-pip", venv)
     shutil.rmtree(beside, ignore_errors=True)
