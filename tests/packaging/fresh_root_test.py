@@ -63,7 +63,7 @@ def check_removal(root):
 
 def test_without_an_init_system(root, debs):
     root.put(debs, "new")
-    root.download("./new/*.deb autopkgtest g++ pkgconf")
+    root.download("./new/*.deb autopkgtest dpkg-dev g++ pkgconf")
     with root.without_init():
         put_older_daemon(root)
         said = root.run(f"{APT} install {OLDER}")
@@ -76,7 +76,7 @@ def test_without_an_init_system(root, debs):
         root.run(f"lockctl --timeout 60s verify kept {held['token']}")
         # The program against -dev and the Python package are among these.
         shutil.copytree(ROOT / "debian", root.path / "source/debian")
-        root.run(f"{APT} install autopkgtest")
+        root.run(f"{APT} install autopkgtest dpkg-dev")
         said = root.run("autopkgtest --no-built-binaries /source -- null")
         assert len(set(re.findall(r"^(\S+) +PASS", said, re.MULTILINE))) == 3, said
         check_removal(root)
@@ -99,7 +99,7 @@ def make_cell_of_three(root):
                  done""")
     root.wait_until(f"{LOCKCTL} run demo -- true")
     root.wait_until("systemctl is-active holdfastd")
-    root.run("test -d /var/lib/holdfast/gave-way-cell*")
+    root.run("test -d /var/lib/holdfast/gave-way-*")
 
 
 def test_under_systemd(root, debs):

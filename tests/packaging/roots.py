@@ -74,8 +74,10 @@ class Root:
 
     def booted(self):
         """With systemd as process 1. It must have been installed."""
+        # Only a systemd on this machine could give it a unit of its own.
+        unit = [] if pathlib.Path("/run/systemd/system").exists() else ["--keep-unit"]
         return self._running("systemd", signal.SIGRTMIN + 4, [
-            "systemd-nspawn", "--quiet", "--boot", "--register=no", "--keep-unit",
+            "systemd-nspawn", "--quiet", "--boot", "--register=no", *unit,
             "--private-network", "--link-journal=no", "--machine=holdfast-test",
             f"--directory={self.path}"])
 
