@@ -142,7 +142,7 @@ def test_the_wheel(root):
         root.run(f"{APT} install python3-venv; python3 -m venv venv\n"
                  "venv/bin/pip install --no-index wheel/*.whl")
         advice = root.attempt("venv/bin/python -c 'import holdfast'").stdout
-        libraries = re.search(r"apt install (.*)", advice)[1]
+        libraries = re.search(r"\nImportError: .* apt install (.*)", advice)[1]
         root.download(libraries)
         root.run(f"{APT} install {libraries}; venv/bin/python -c {shlex.quote(LOCAL_CELL)}")
 
