@@ -66,7 +66,7 @@ def test_the_extension_finds_the_library_and_shows_only_its_entry(root):
     assert os.path.samefile(path, BUILD / "bindings/cpp/libholdfast.so.1")
 
 
-def setup(build, *options, **env):
+def configure(build, *options, **env):
     return subprocess.run(["meson", "setup", build, ROOT, *options], env={**os.environ, **env},
                           capture_output=True, text=True, timeout=100, check=False)
 
@@ -79,9 +79,9 @@ PARTS = {"daemon": {"bin/holdfastd", "lib/systemd/system/holdfastd.service"},
 @pytest.mark.parametrize("part", PARTS)
 def test_each_part_is_installed_alone_and_below_any_prefix(part, tmp_path):
     # Python looks for a user's packages there.
-    done = setup(tmp_path, "--prefix=/opt/any", "--libdir=lib64",
-                 *(f"-D{each}={str(each == part).lower()}" for each in PARTS),
-                 PYTHONUSERBASE="/opt/any")
+    done = configure(tmp_path, "--prefix=/opt/any", "--libdir=lib64",
+                     *(f"-D{each}={str(each == part).lower()}" for each in PARTS),
+                     PYTHONUSERBASE="/opt/any")
     assert done.returncode == 0, done.stdout
     paths = json.loads((tmp_path / "meson-info/intro-installed.json").read_text("utf-8")).values()
     assert all(path.startswith("/opt/any/") for path in paths)
@@ -91,7 +91,7 @@ def test_each_part_is_installed_alone_and_below_any_prefix(part, tmp_path):
 
 
 def test_missing_libraries_are_named_by_their_debian_packages(tmp_path):
-    done = setup(tmp_path / "build", "-Ddaemon=false", "-Dpython=false",
-                 PKG_CONFIG_LIBDIR=str(tmp_path), CMAKE="false")
+    done = configure(tmp_path / "build", "-Ddaemon=false", "-Dpython=false",
+                     PKG_CONFIG_LIBDIR=str(tmp_path), CMAKE="false")
     (packages,) = re.findall(r"ERROR: .* apt install (.*)", done.stdout)
     assert "libuv1-dev" in packages.split() and "libmicrohttpd-dev" not in packages.split()
