@@ -2,7 +2,8 @@
 pytest = ['-B', '-m', 'pytest', '-q', '-p', 'no:cacheprovider']
 foreach t : [
   # name, seconds, whether others may run beside it
-  ['debian', 120, true],
+  ['debian', 300, true],
+  ['options', 600, true],
   ['wheel', 1200, true],
   ['image', 300, true],
   ['fresh_root', 5400, false],

@@ -1,6 +1,5 @@
 """What `meson install` puts where, and that it works from there."""
 
-import json
 import os
 import re
 import shutil
@@ -8,7 +7,7 @@ import subprocess
 
 import pytest
 
-from cell import ROOT, binary
+from cell import binary
 
 BUILD = binary("bindings/python/holdfast/__init__.py").parents[3]
 PYTHON = "/usr/bin/python3"
@@ -64,34 +63,3 @@ def test_the_extension_finds_the_library_and_shows_only_its_entry(root):
                            check=True).stdout
     (path,) = re.findall(r"libholdfast\.so\.1 => (\S+)", found)
     assert os.path.samefile(path, BUILD / "bindings/cpp/libholdfast.so.1")
-
-
-def configure(build, *options, **env):
-    return subprocess.run(["meson", "setup", build, ROOT, *options], env={**os.environ, **env},
-                          capture_output=True, text=True, timeout=100, check=False)
-
-
-PARTS = {"daemon": {"bin/holdfastd", "lib/systemd/system/holdfastd.service"},
-         "clients": {"bin/lockctl", "share/man/man1/lockctl.1"},
-         "python": {"lib/python3.11/site-packages/holdfast/__init__.py"}}
-
-
-@pytest.mark.parametrize("part", PARTS)
-def test_each_part_is_installed_alone_and_below_any_prefix(part, tmp_path):
-    # Python looks for a user's packages there.
-    done = configure(tmp_path, "--prefix=/opt/any", "--libdir=lib64",
-                     *(f"-D{each}={str(each == part).lower()}" for each in PARTS),
-                     PYTHONUSERBASE="/opt/any")
-    assert done.returncode == 0, done.stdout
-    paths = json.loads((tmp_path / "meson-info/intro-installed.json").read_text("utf-8")).values()
-    assert all(path.startswith("/opt/any/") for path in paths)
-    files = {path.removeprefix("/opt/any/") for path in paths}
-    assert files & set().union(*PARTS.values()) == PARTS[part]
-    assert ("lib64/libholdfast.so.1" in files) == (part != "daemon")
-
-
-def test_missing_libraries_are_named_by_their_debian_packages(tmp_path):
-    done = configure(tmp_path / "build", "-Ddaemon=false", "-Dpython=false",
-                     PKG_CONFIG_LIBDIR=str(tmp_path), CMAKE="false")
-    (packages,) = re.findall(r"ERROR: .* apt install (.*)", done.stdout)
-    assert "libuv1-dev" in packages.split() and "libmicrohttpd-dev" not in packages.split()
