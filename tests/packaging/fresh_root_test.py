@@ -10,7 +10,7 @@ import shlex
 import shutil
 
 import pytest
-import yaml
+import yaml  # type: ignore[import]
 
 from cell import ROOT
 from containers import ALONE, Container, Image

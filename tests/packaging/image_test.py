@@ -3,7 +3,7 @@
 import contextlib
 
 import pytest
-import yaml
+import yaml  # type: ignore[import]
 
 from cell import ROOT, wait_for
 from containers import ALONE, Container, Image
