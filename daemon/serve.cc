@@ -14,7 +14,7 @@
 
 #include <fmt/format.h>
 
-#include "daemon/driver.h"
+#include "daemon/driver/driver.h"
 #include "daemon/exit_codes.h"
 #include "daemon/gate/gate.h"
 #include "daemon/services/client_admin.h"

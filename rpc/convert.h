@@ -1,9 +1,7 @@
 // Between the RPC structs of clients' calls and plain structs.
 //
-// read_* that return Read<T>: what clients send. Every list has a limit; a message beyond it, or
-// one that can't be read, gives an Error (invalidArgument or resourceExhausted), never an exception
-// or a large allocation. Names, ranges and sizes of fields are locks::validate's business.
-// fill_*: into a builder; the caller bounds how much there is.
+// Commands and answers use the codec of the log (locks/codec.h). This file adds what only the RPC
+// has: errors as values for whatever a client sends, and the results of reads.
 #pragma once
 
 #include <optional>
@@ -12,7 +10,7 @@
 
 #include "lockcore/base/command.capnp.h"
 #include "lockcore/base/error.h"
-#include "lockcore/locks/command.h"
+#include "lockcore/locks/codec.h"
 #include "lockcore/locks/lock_table.h"
 #include "rpc/holdfast.capnp.h"
 
@@ -21,34 +19,41 @@ namespace holdfast::rpc {
 template <class T>
 using Read = std::variant<T, base::Error>;
 
-Read<locks::OpId> read_op(wire::OpId::Reader from);
-Read<locks::Acquire> read_acquire(wire::Acquire::Reader from);
-Read<locks::OpenLease> read_open_lease(wire::OpenLease::Reader from);
-Read<locks::AdoptLease> read_adopt_lease(wire::AdoptLease::Reader from);
-Read<locks::Release> read_release(wire::Release::Reader from);
-Read<locks::Convert> read_convert(wire::Convert::Reader from);
-Read<locks::SetHoldValue> read_set_value(wire::SetHoldValue::Reader from);
-Read<locks::ForceRelease> read_force(wire::ForceRelease::Reader from);
+// The codec of the log does the work.
+using locks::codec::fill_answer;
+using locks::codec::fill_ballot;
+using locks::codec::fill_error;
+using locks::codec::fill_key;
+using locks::codec::fill_owner;
+using locks::codec::read_error;
+using locks::codec::read_key;
+
+// Calls `read` on a client's message, and turns all that the codec throws into an Error.
+template <class ReadIt>
+auto read_request(ReadIt read) -> Read<decltype(read())> {
+  try {
+    return read();
+  } catch (const locks::codec::TooMany& too_many) {
+    return too_many.error;
+  } catch (const locks::codec::NotOfThisVersion& unknown) {
+    return base::Error{base::ErrorCode::kUnsupported, unknown.why, {}};
+  } catch (const kj::Exception& damage) {
+    return base::Error{base::ErrorCode::kInvalidArgument,
+                       std::string("the request can't be read: ") + damage.getDescription().cStr(),
+                       {}};
+  }
+}
 Read<std::vector<base::LeaseId>> read_leases(capnp::List<uint64_t>::Reader from);
-// Of answers, which come from a server: an unknown kind is an Error `unsupported`. These throw
-// kj::Exception if the message is damaged, as Cap'n Proto's own readers do: a promise breaks.
+
+// Of a server's answers. These throw kj::Exception if the message is damaged, which breaks the
+// call's promise. An answer of an unknown kind is an Error `unsupported`.
 locks::Answer read_answer(wire::Answer::Reader from);
-base::Error read_error(wire::Error::Reader from);
-base::Owner read_owner(wire::Owner::Reader from);
+base::Owner read_owner(wire::Owner::Reader from);  // with its proven name
+locks::PolicyInfo read_policy(wire::PolicyInfo::Reader from);
+base::RuleRow read_rule(wire::RuleInfo::Reader from);
 
-void fill_op(const locks::OpId& op, wire::OpId::Builder to);
-void fill_acquire(const locks::Acquire& acquire, wire::Acquire::Builder to);
-void fill_open_lease(const locks::OpenLease& open, wire::OpenLease::Builder to);
-void fill_adopt_lease(const locks::AdoptLease& adopt, wire::AdoptLease::Builder to);
-void fill_release(const locks::Release& release, wire::Release::Builder to);
-void fill_convert(const locks::Convert& convert, wire::Convert::Builder to);
-void fill_set_value(const locks::SetHoldValue& set, wire::SetHoldValue::Builder to);
-void fill_force(const locks::ForceRelease& force, wire::ForceRelease::Builder to);
-void fill_answer(const locks::Answer& answer, wire::Answer::Builder to);
-void fill_error(const base::Error& error, wire::Error::Builder to);
-void fill_owner(const base::Owner& owner, wire::Owner::Builder to);
-void fill_ballot(base::Ballot ballot, wire::Ballot::Builder to);
-
+void fill_rule(const base::RuleRow& rule, wire::RuleInfo::Builder to);
+void fill_policy(const locks::PolicyInfo& policy, wire::PolicyInfo::Builder to);
 void fill_lock(const locks::LockInfo& lock, wire::LockInfo::Builder to);
 void fill_lease(const locks::LeaseInfo& lease, int64_t remaining_ms, wire::LeaseInfo::Builder to);
 locks::LockInfo read_lock(wire::LockInfo::Reader from);
@@ -58,6 +63,8 @@ locks::LeaseInfo read_lease(wire::LeaseInfo::Reader from);
 // (base::kMaxMessageBytes).
 size_t wire_bytes(const locks::LockInfo& lock);
 size_t wire_bytes(const locks::LeaseInfo& lease);
+size_t wire_bytes(const base::KeyRow& key);
+size_t wire_bytes(const std::shared_ptr<const base::Owner>& owner);
 
 base::Mode read_mode(wire::Mode mode);  // of an answer; an unknown one reads as kNull
 wire::Mode wire_mode(base::Mode mode);

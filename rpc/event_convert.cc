@@ -32,14 +32,9 @@ void fill_event(const base::EventRow& event, wire::Event::Builder to) {
 }
 
 size_t wire_bytes(const base::EventRow& event) {
-  constexpr size_t kStructs = 256;  // of the event and its owner, cause and paddings included
-  size_t size = kStructs + event.name.size() + event.note.size() + event.value.size();
-  if (event.owner) {
-    const base::Owner& owner = *event.owner;
-    size += owner.host.size() + owner.boot_id.size() + owner.program.size() + owner.user.size() +
-            owner.reason.size() + owner.version.size();
-  }
-  return size;
+  constexpr size_t kStruct = 160;  // its cause and paddings included
+  return kStruct + event.name.size() + event.note.size() + event.value.size() +
+         wire_bytes(event.owner);
 }
 
 }  // namespace holdfast::rpc

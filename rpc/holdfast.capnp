@@ -14,7 +14,7 @@
 #  4. A client may count on a lease until `time of sending + ttl * (1 - 2ε)`, on a clock that
 #     counts suspend and that NTP doesn't slew (docs/guarantees.md), where the sending is that of
 #     the renewal attempt that was answered, or the *first* attempt of the open.
-# The schema only ever grows.
+# The schema only ever grows. docs/access.md says which right each method needs.
 #
 # `ageMs` of what is held, waits or is open: for how long, at least 1 ms, by the cell's own time. 0:
 # the node is of an older version; then only wall times are there, of whichever node led.
@@ -88,7 +88,7 @@ interface Cell {
 
   renew @2 (leases :List(UInt64), client :UInt64)
       -> (alive :List(Bool), error :Cmd.Error, configVersion :UInt64, holds :List(UInt32),
-          losses :List(UInt32));
+          losses :List(UInt32), unnamed :List(Bool), refusal :Cmd.Error);
   # Renews all of them at once. alive[i] false: that lease is gone. `error` set: none was renewed.
   # client: whose leases they are, so that one from whom a lease was adopted is told that it is
   # gone; 0: whoever knows their ids. configVersion: of the cell's membership; when it has grown,
@@ -96,6 +96,8 @@ interface Cell {
   # holds[i]: how many that lease has; fewer than its owner counts on were taken from it by force.
   # losses[i], from feature level 3 on: how many of its holds an admin or another client has ended
   # so far. When it grows, the owner asks which of its holds are left.
+  # unnamed[i]: the lease has no proven name, and the caller has one: send a ClaimLease.
+  # refusal: why the first lease that the rules forbid was not renewed. Its `alive` is false.
 
   describe @3 (name :Text) -> (lock :LockInfo, error :Cmd.Error, revision :UInt64);
   # Holders and waiters of one lock, also of a free one. Linearizable.
@@ -162,8 +164,8 @@ interface Cell {
   # Keys that begin with prefix, ascending, above `after`. Pages: go on from the last key; each page
   # is of its own revision.
 
-  policies @16 () -> (policies :List(PolicyInfo), error :Cmd.Error);
-  # All drains and quotas.
+  policies @16 () -> (policies :List(PolicyInfo), error :Cmd.Error, capacities :List(PolicyInfo));
+  # All drains and quotas, and the capacities that administrators set (in `limits.locks`).
 
   leader @17 (address :Text) -> (cell :Cell, node :Operator, error :Cmd.Error);
   # The leader's capabilities, by way of this node and under the caller's name: for a client that
@@ -174,6 +176,11 @@ interface Cell {
 
   whoami @18 () -> (caller :Caller, expired :Bool);
   # As whom this node takes the calls on this capability.
+
+  rules @19 (prefix :Text, who :Text)
+      -> (enabled :Bool, rules :List(RuleInfo), more :Bool, error :Cmd.Error);
+  # The rules of access that concern the caller, by prefix and who, from this one on. With `more`,
+  # the last rule is the first of the next page.
 }
 
 struct MemberChange {
@@ -224,6 +231,10 @@ interface ClientRecord {
   # secret is another one. Whoever had it may believe in it as long as `remainingMs` of a `lease`
   # call that comes after this, and nobody else may believe in it before that is over. Renew it
   # meanwhile. A hold is taken up by acquiring it alone and as it is held, and gets a new token.
+
+  command @12 (command :Cmd.Command) -> (answer :Cmd.Answer);
+  # Any command that a client may send, as the log has it. Commands from feature level 4 on have no
+  # method of their own. A node that lacks this method throws `unimplemented`.
 }
 
 interface Lease {
@@ -325,6 +336,7 @@ struct HolderInfo {
   owner @7 :Cmd.Owner;
   value @8 :Data;               # what the holder says of itself
   ageMs @9 :UInt64;
+  endsInMs @10 :Int64 = -1;     # by its maximum hold, or a minimum hold; -1: neither
 }
 
 struct WaiterInfo {
@@ -363,6 +375,14 @@ struct PolicyInfo {
   by @5 :Text;
   sinceMs @6 :UInt64;           # wall time, for people
   ageMs @7 :UInt64;
+}
+
+struct RuleInfo {
+  prefix @0 :Text;
+  who @1 :Text;
+  right @2 :Cmd.Right;
+  by @3 :Text;                  # the proven name that set it
+  sinceMs @4 :UInt64;           # wall time, for people
 }
 
 struct LeaseInfo {

@@ -40,7 +40,6 @@ rpc_lib = static_library('holdfast_rpc',
   'dial.cc',
   'event_convert.cc',
   'fd_watcher.cc',
-  'key_convert.cc',
   'listener.cc',
   'message_network.cc',
   'peer_convert.cc',
@@ -52,8 +51,8 @@ rpc_lib = static_library('holdfast_rpc',
   'tls_handshake.cc',
   'tls_session.cc',
   'uv_event_port.cc',
-  dependencies: [rpc_plain_dep, rpc_certificate_dep, rpc_wire_dep, kj_async_dep, uv_dep],
+  dependencies: [locks_dep, rpc_plain_dep, rpc_certificate_dep, rpc_wire_dep, kj_async_dep, uv_dep],
   include_directories: root_inc, implicit_include_directories: false, pic: true,
   override_options: together)
 rpc_dep = declare_dependency(link_with: rpc_lib,
-  dependencies: [rpc_plain_dep, rpc_certificate_dep, rpc_wire_dep, kj_async_dep, uv_dep])
+  dependencies: [locks_dep, rpc_plain_dep, rpc_certificate_dep, rpc_wire_dep, kj_async_dep, uv_dep])

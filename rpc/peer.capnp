@@ -148,7 +148,7 @@ struct Message {
     clockReply :group {
       asked @39 :Int64;
       clock @40 :Int64;
-      record @46 :UInt8;        # RecordHealth
+      record @46 :UInt8;        # StateHealth
       chosen @47 :UInt64;
       wallMs @48 :UInt64;       # its wall clock; 0: an older build doesn't say
       isShort @50 :Bool;        # of room on its disk

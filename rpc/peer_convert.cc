@@ -310,7 +310,7 @@ std::optional<paxos::Message> read_kind(Wire::Reader from, std::string& why) {
       // Another value is of a later version: no help to be counted on.
       const uint8_t record = std::min<uint8_t>(it.getRecord(), 2);
       return paxos::ClockReply{
-          {it.getAsked()},  {it.getClock()}, static_cast<paxos::RecordHealth>(record),
+          {it.getAsked()},  {it.getClock()}, static_cast<paxos::StateHealth>(record),
           {it.getChosen()}, it.getWallMs(),  it.getIsShort()};
     }
     case Wire::READ_INDEX_QUERY: {

@@ -43,6 +43,7 @@ struct Owner {
   reason @5 :Text;
   version @6 :Text;
   startedAt @7 :UInt64;
+  name @8 :Text;         # the proven one; left out if there is none
 }
 
 struct Holder {
@@ -54,6 +55,7 @@ struct Holder {
   acquiredAt @5 :UInt64;
   owner @6 :Owner;
   ageMs @7 :Float64;     # held for so long, by the cell's own time
+  endsInMs @8 :Float64;  # by --max-hold, or by --at-least after its command; 0: neither
 }
 
 struct Waiter {
@@ -369,6 +371,30 @@ struct TopView {
     program @2 :Text;
     holds @3 :UInt32;
   }
+}
+
+struct Rule {
+  who @0 :Text;
+  prefix @1 :Text;
+  right @2 :Text;
+  by @3 :Text;
+  since @4 :UInt64;
+}
+
+struct Verdict {
+  who @0 :Text;
+  name @1 :Text;
+  right @2 :Text;
+  rule @3 :Text;         # as `acl set` takes it; empty: none applies
+  enabled @4 :Bool;
+}
+
+struct Capacity {
+  name @0 :Text;
+  capacity @1 :UInt32;
+  reason @2 :Text;
+  by @3 :Text;
+  since @4 :UInt64;
 }
 
 struct TortureResult {

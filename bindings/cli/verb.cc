@@ -302,7 +302,9 @@ LockOptions AcquireOptions::lock_options() const {
           .capacity = static_cast<uint32_t>(capacity),
           .permits = static_cast<uint32_t>(permits),
           .election = election,
-          .value = value};
+          .value = value,
+          .max_hold = max_hold,
+          .release_by_hand = true};  // CMD may outlive its KILL
 }
 
 std::vector<LockWish> AcquireOptions::wishes() const {

@@ -146,6 +146,8 @@ struct AcquireOptions {
   std::optional<std::chrono::milliseconds> wait;
   std::optional<std::chrono::milliseconds> ttl;
   std::string reason;
+  std::chrono::milliseconds at_least{0};  // as SessionOptions::hold_at_least
+  std::chrono::milliseconds max_hold{0};  // as in LockOptions
 
   // 0 with -n, none without -n and -w.
   std::optional<std::chrono::milliseconds> timeout() const;
@@ -186,6 +188,8 @@ void add_key_verbs(Verbs& verbs);
 void add_txn(Verbs& verbs);
 void add_drain(Verbs& verbs);
 void add_quota(Verbs& verbs);
+void add_semaphore(Verbs& verbs);
+void add_acl(Verbs& verbs);
 void add_torture(Verbs& verbs);
 void add_top(Verbs& verbs);
 void add_whoami(Verbs& verbs);

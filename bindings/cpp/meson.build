@@ -27,6 +27,7 @@ holdfast_lib = library('holdfast',
   'src/policies.cc',
   'src/process.cc',
   'src/reads.cc',
+  'src/rules.cc',
   'src/session.cc',
   'src/tls_files.cc',
   'src/transport.cc',
@@ -45,7 +46,8 @@ holdfast_lib = library('holdfast',
   version: '1.0.0', install: true,
   override_options: together)
 holdfast_dep = declare_dependency(link_with: holdfast_lib, include_directories: client_inc)
-install_headers('include/holdfast/fence.h', 'include/holdfast/holdfast.h',
+install_headers('include/holdfast/access.h', 'include/holdfast/fence.h',
+  'include/holdfast/holdfast.h',
   'include/holdfast/keys.h', 'include/holdfast/spare.h', 'include/holdfast/sqlite_fence.h',
   'include/holdfast/tls.h', subdir: 'holdfast')
 import('pkgconfig').generate(holdfast_lib, name: 'holdfast', filebase: 'holdfast',

@@ -5,6 +5,8 @@
 #include <utility>
 #include <variant>
 
+#include "daemon/services/entry.h"
+#include "daemon/services/reader.h"
 #include "daemon/services/waiting_call.h"
 #include "daemon/system/log.h"
 #include "lockcore/base/limits.h"
@@ -59,9 +61,44 @@ Contents read_change(wire::MemberChange::Reader from) {
   return base::Error{base::ErrorCode::kUnsupported, "this version knows no such change", {}};
 }
 
+// Only the active leader is sure to have the newest rules, so the others leave the refusal to it.
+// True: the call is answered.
+template <class Context>
+bool refuse_as_leader(NodeAccess& access, const Caller& caller, Context& context) {
+  if (access.node().active()) return refuse_unless_admin(access, caller, context);
+  if (!Reader(access.node().table(), caller).refuse_unless_admin()) return false;
+  refuse_call(access, access.node().not_leader(), context.getResults());
+  return true;
+}
+
+const node::AddMember* addition_in(const Contents& change) {
+  const auto* request = std::get_if<node::AdminRequest>(&change);
+  return request == nullptr ? nullptr : std::get_if<node::AddMember>(request);
+}
+
+// A node may ask to join where an administrator has added it, and for nothing else.
+bool is_expected_joiner(const NodeAccess& access, const Caller& caller, const Contents& change) {
+  const node::AddMember* add = addition_in(change);
+  if (add == nullptr || !caller.is_node() || caller.is_passed_on()) return false;
+  if (access.is_banned(caller.principal())) return false;
+  const base::Member* member = access.node().replica().config().find(add->id);
+  return member != nullptr && member->address == add->address;
+}
+
+// A5. A cell of one may have rules without TLS, but it can't grow then.
+locks::Refusal refuse_member_without_tls(const NodeAccess& access, const Contents& change) {
+  if (addition_in(change) == nullptr || !access.rules_enabled()) return std::nullopt;
+  if (tls_mode_of(access) == rpc::TlsMode::kRequired) return std::nullopt;
+  return base::Error{base::ErrorCode::kConflict,
+                     "a cell with rules gets more members only with tls = \"required\"",
+                     {}};
+}
+
 }  // namespace
 
-kj::Promise<void> transfer_leader(NodeAccess& access, TransferLeaderContext context) {
+kj::Promise<void> transfer_leader(NodeAccess& access, const Caller& caller,
+                                  TransferLeaderContext context) {
+  if (refuse_as_leader(access, caller, context)) return kj::READY_NOW;
   const base::NodeId to{context.getParams().getTo()};
   context.allowCancellation();
   return wait_for_node<node::AdminReply>(
@@ -76,8 +113,13 @@ kj::Promise<void> transfer_leader(NodeAccess& access, TransferLeaderContext cont
       });
 }
 
-kj::Promise<void> change_member(NodeAccess& access, ChangeMemberContext context) {
+kj::Promise<void> change_member(NodeAccess& access, const Caller& caller,
+                                ChangeMemberContext context) {
   auto change = read_change(context.getParams().getChange());
+  if (!is_expected_joiner(access, caller, change) && refuse_as_leader(access, caller, context)) {
+    return kj::READY_NOW;
+  }
+  if (auto refusal = refuse_member_without_tls(access, change)) change = std::move(*refusal);
   if (const auto* error = std::get_if<base::Error>(&change)) {
     refuse_call(access, *error, context.getResults());
     return kj::READY_NOW;

@@ -3,6 +3,7 @@
 
 #include <kj/async.h>
 
+#include "daemon/services/caller.h"
 #include "daemon/services/node_access.h"
 #include "rpc/holdfast.capnp.h"
 
@@ -12,8 +13,10 @@ using TransferLeaderContext =
     capnp::CallContext<wire::Cell::TransferLeaderParams, wire::Cell::TransferLeaderResults>;
 using ChangeMemberContext =
     capnp::CallContext<wire::Cell::ChangeMemberParams, wire::Cell::ChangeMemberResults>;
-kj::Promise<void> transfer_leader(NodeAccess& access, TransferLeaderContext context);
-kj::Promise<void> change_member(NodeAccess& access, ChangeMemberContext context);
+kj::Promise<void> transfer_leader(NodeAccess& access, const Caller& caller,
+                                  TransferLeaderContext context);
+kj::Promise<void> change_member(NodeAccess& access, const Caller& caller,
+                                ChangeMemberContext context);
 
 // This node is about to end: if it leads, another one is to lead first. Never fails.
 kj::Promise<void> hand_over(NodeAccess& access);

@@ -12,9 +12,11 @@
 #include "lockcore/base/lease_text.h"
 #include "lockcore/base/limits.h"
 #include "rpc/convert.h"
-#include "rpc/key_convert.h"
 
 namespace holdfast::daemon {
+
+using locks::Refusal;
+
 namespace {
 
 std::string_view view(capnp::Text::Reader text) {
@@ -70,6 +72,11 @@ void fill_row(const node::Node& node, const LockRow& row, wire::LockInfo::Builde
   };
   tell_ages(row.lock.holders, to.getHolders());
   tell_ages(row.lock.waiters, to.getWaiters());
+  for (unsigned i = 0; i < row.lock.holders.size(); ++i) {
+    if (const uint64_t ends_ms = row.lock.holders[i].ends_cell_ms; ends_ms != 0) {
+      to.getHolders()[i].setEndsInMs(static_cast<int64_t>(node.delay_remaining_ms(ends_ms, now)));
+    }
+  }
   to.setDelayRemainingMs(row.delay_remaining_ms);
   to.setHolderCount(row.lock.holder_count);
   to.setWaiterCount(row.lock.waiter_count);
@@ -79,9 +86,13 @@ struct LeaseRow {
   locks::LeaseInfo lease;
   int64_t remaining_ms;
 };
-std::optional<LeaseRow> lease_row(const node::Node& node, base::LeaseId id) {
+std::optional<LeaseRow> lease_row(const node::Node& node, const Reader& reader, base::LeaseId id) {
   auto lease = node.table().describe_lease(id, base::kMaxMessageBytes);
   if (!lease) return std::nullopt;
+  if (!reader.rights().is_owner(*lease->owner)) {  // it has no name: anybody may ask by its id
+    lease->hold_count -= std::erase_if(
+        lease->holds, [&](const auto& hold) { return !reader.rights().may_read(hold.first); });
+  }
   LeaseRow row{std::move(*lease), node.remaining_ms(id, rpc::boottime_now()).value_or(0)};
   cut_to_fit(row.lease);
   return row;
@@ -104,6 +115,11 @@ base::Error no_such_lease(base::LeaseId lease) {
           {}};
 }
 
+Refusal refuse_lease(const node::Node& node, const Reader& reader, base::LeaseId id) {
+  const base::LeaseRow* lease = node.table().lease(id);
+  return lease == nullptr ? no_such_lease(id) : reader.rights().refuse_lease(*lease);
+}
+
 // Takes rows of `keys` until the page is full; returns whether some are left over. The first row
 // always fits.
 template <class Row, class Keys, class Read, class Size>
@@ -122,105 +138,133 @@ bool take_page(const Keys& keys, size_t limit, std::vector<Row>& page, Read read
 
 }  // namespace
 
-void fill_describe(const node::Node& node, wire::Cell::DescribeParams::Reader asked,
-                   wire::Cell::DescribeResults::Builder to) {
-  std::string_view name = view(asked.getName());
-  if (auto wrong = locks::validate_name(name)) {
-    rpc::fill_error(*wrong, to.initError());
-    return;
-  }
+Refusal fill_describe(const node::Node& node, const Reader& reader,
+                      wire::Cell::DescribeParams::Reader asked,
+                      wire::Cell::DescribeResults::Builder to) {
+  const std::string_view name = view(asked.getName());
+  if (auto refusal = reader.refuse_name(name)) return refusal;
   fill_row(node, lock_row(node, name), to.initLock());
   to.setRevision(node.table().meta().revision.value);
+  return std::nullopt;
 }
 
-void fill_locks(const node::Node& node, wire::Cell::LocksParams::Reader asked,
-                wire::Cell::LocksResults::Builder to) {
-  size_t limit = page_limit(asked.getLimit());
-  auto names = node.table().lock_names(view(asked.getPrefix()), view(asked.getAfter()), limit + 1);
+Refusal fill_locks(const node::Node& node, const Reader& reader,
+                   wire::Cell::LocksParams::Reader asked, wire::Cell::LocksResults::Builder to) {
+  const size_t limit = page_limit(asked.getLimit());
+  const auto names = node.table().lock_names(view(asked.getPrefix()), view(asked.getAfter()),
+                                             limit + 1, reader.rights());
   std::vector<LockRow> page;
-  bool more = take_page(
+  to.setMore(take_page(
       names, limit, page,
       [&](const std::string& name) { return std::optional(lock_row(node, name)); },
-      [](const LockRow& row) { return rpc::wire_bytes(row.lock); });
-  to.setMore(more);
+      [](const LockRow& row) { return rpc::wire_bytes(row.lock); }));
   auto list = to.initLocks(static_cast<unsigned>(page.size()));
   for (unsigned i = 0; i < page.size(); ++i) fill_row(node, page[i], list[i]);
+  return std::nullopt;
 }
 
-void fill_lease(const node::Node& node, wire::Cell::LeaseParams::Reader asked,
-                wire::Cell::LeaseResults::Builder to) {
-  if (auto row = lease_row(node, base::LeaseId{asked.getId()})) {
-    fill_row(node, *row, to.initLease());
-    return;
-  }
-  rpc::fill_error(no_such_lease(base::LeaseId{asked.getId()}), to.initError());
+Refusal fill_lease(const node::Node& node, const Reader& reader,
+                   wire::Cell::LeaseParams::Reader asked, wire::Cell::LeaseResults::Builder to) {
+  const base::LeaseId id{asked.getId()};
+  if (auto refusal = refuse_lease(node, reader, id)) return refusal;
+  const auto row = lease_row(node, reader, id);
+  if (!row) return no_such_lease(id);
+  fill_row(node, *row, to.initLease());
+  return std::nullopt;
 }
 
-void fill_leases(const node::Node& node, wire::Cell::LeasesParams::Reader asked,
-                 wire::Cell::LeasesResults::Builder to) {
-  size_t limit = page_limit(asked.getLimit());
-  auto ids = node.table().lease_ids(base::LeaseId{asked.getAfter()}, limit + 1);
+Refusal fill_leases(const node::Node& node, const Reader& reader,
+                    wire::Cell::LeasesParams::Reader asked, wire::Cell::LeasesResults::Builder to) {
+  const size_t limit = page_limit(asked.getLimit());
+  const auto ids =
+      node.table().lease_ids(base::LeaseId{asked.getAfter()}, limit + 1, reader.rights());
   std::vector<LeaseRow> page;
-  bool more = take_page(
-      ids, limit, page, [&](base::LeaseId id) { return lease_row(node, id); },
-      [](const LeaseRow& row) { return rpc::wire_bytes(row.lease); });
-  to.setMore(more);
+  to.setMore(take_page(
+      ids, limit, page, [&](base::LeaseId id) { return lease_row(node, reader, id); },
+      [](const LeaseRow& row) { return rpc::wire_bytes(row.lease); }));
   auto list = to.initLeases(static_cast<unsigned>(page.size()));
   for (unsigned i = 0; i < page.size(); ++i) fill_row(node, page[i], list[i]);
+  return std::nullopt;
 }
 
-void fill_verify(const locks::LockTable& table, wire::Cell::VerifyParams::Reader asked,
-                 wire::Cell::VerifyResults::Builder to) {
-  std::string_view name = view(asked.getName());
-  if (auto wrong = locks::validate_name(name)) {
-    rpc::fill_error(*wrong, to.initError());
-    return;
-  }
-  to.setValid(table.is_current(name, base::Token{asked.getToken()}));
+Refusal fill_verify(const node::Node& node, const Reader& reader,
+                    wire::Cell::VerifyParams::Reader asked, wire::Cell::VerifyResults::Builder to) {
+  const std::string_view name = view(asked.getName());
+  if (auto refusal = reader.refuse_name(name)) return refusal;
+  to.setValid(node.table().is_current(name, base::Token{asked.getToken()}));
+  return std::nullopt;
 }
 
-void fill_get(const node::Node& node, wire::Cell::GetParams::Reader asked,
-              wire::Cell::GetResults::Builder to) {
-  std::string_view name = view(asked.getKey());
-  if (auto wrong = locks::validate_name(name)) {
-    rpc::fill_error(*wrong, to.initError());
-    return;
-  }
+Refusal fill_get(const node::Node& node, const Reader& reader, wire::Cell::GetParams::Reader asked,
+                 wire::Cell::GetResults::Builder to) {
+  const std::string_view name = view(asked.getKey());
+  if (auto refusal = reader.refuse_name(name)) return refusal;
   to.setRevision(node.table().meta().revision.value);
   to.setAgeMs(node.state_age_ms(rpc::boottime_now()));
   const std::optional<base::KeyRow> key = node.table().key(name);
   to.setFound(key.has_value());
   if (key) rpc::fill_key(*key, to.initPair());
+  return std::nullopt;
 }
 
-void fill_keys(const node::Node& node, wire::Cell::KeysParams::Reader asked,
-               wire::Cell::KeysResults::Builder to) {
+Refusal fill_keys(const node::Node& node, const Reader& reader,
+                  wire::Cell::KeysParams::Reader asked, wire::Cell::KeysResults::Builder to) {
   const size_t limit = page_limit(asked.getLimit());
   std::vector<base::KeyRow> page;
   size_t bytes = 0;
   bool more = false;
-  node.table().for_each_key(
-      view(asked.getPrefix()), view(asked.getAfter()), [&](const base::KeyRow& key) {
-        bytes += rpc::wire_bytes(key);
-        // The first one always fits.
-        more = page.size() == limit || (!page.empty() && bytes > base::kMaxMessageBytes);
-        if (!more) page.push_back(key);
-        return !more;
-      });
+  const auto take = [&](const base::KeyRow& key) {
+    bytes += rpc::wire_bytes(key);
+    // The first one always fits.
+    more = page.size() == limit || (!page.empty() && bytes > base::kMaxMessageBytes);
+    if (!more) page.push_back(key);
+    return !more;
+  };
+  node.table().for_each_key(view(asked.getPrefix()), view(asked.getAfter()), take, reader.rights());
   to.setMore(more);
   to.setRevision(node.table().meta().revision.value);
   to.setAgeMs(node.state_age_ms(rpc::boottime_now()));
   auto list = to.initKeys(static_cast<unsigned>(page.size()));
   for (unsigned i = 0; i < page.size(); ++i) rpc::fill_key(page[i], list[i]);
+  return std::nullopt;
 }
 
-void fill_policies(const locks::LockTable& table, wire::Cell::PoliciesResults::Builder to) {
-  const std::vector<locks::PolicyInfo> policies = table.policies();
-  auto list = to.initPolicies(static_cast<unsigned>(policies.size()));
-  for (unsigned i = 0; i < policies.size(); ++i) {
-    rpc::fill_policy(policies[i], list[i]);
-    list[i].setAgeMs(wall_age_ms(policies[i].row.since_wall_ms));
+Refusal fill_policies(const node::Node& node, const Reader& reader,
+                      wire::Cell::PoliciesParams::Reader, wire::Cell::PoliciesResults::Builder to) {
+  // Clients of the first release would take a capacity for a drain, so it has a list of its own.
+  std::vector<locks::PolicyInfo> policies, capacities;
+  for (locks::PolicyInfo& policy : node.table().policies()) {
+    if (!reader.may_see(policy.row.key)) continue;
+    const bool is_capacity = policy.row.key.kind == base::PolicyKind::kCapacity;
+    (is_capacity ? capacities : policies).push_back(std::move(policy));
   }
+  const auto fill = [](const std::vector<locks::PolicyInfo>& from, auto list) {
+    for (unsigned i = 0; i < list.size(); ++i) {
+      rpc::fill_policy(from[i], list[i]);
+      list[i].setAgeMs(wall_age_ms(from[i].row.since_wall_ms));
+    }
+  };
+  fill(policies, to.initPolicies(static_cast<unsigned>(policies.size())));
+  fill(capacities, to.initCapacities(static_cast<unsigned>(capacities.size())));
+  return std::nullopt;
+}
+
+Refusal fill_rules(const node::Node& node, const Reader& reader,
+                   wire::Cell::RulesParams::Reader asked, wire::Cell::RulesResults::Builder to) {
+  constexpr size_t kRulesPerPage = 500;  // of the longest kind, they fit a message
+  std::vector<const base::RuleRow*> page;
+  const base::RuleKey first{std::string(view(asked.getPrefix())),
+                            std::string(view(asked.getWho()))};
+  const auto may_see = reader.rule_filter(node.table().rules());
+  node.table().rules().visit_from(first, [&](const base::RuleRow& rule) {
+    if (may_see(rule)) page.push_back(&rule);
+    return page.size() < kRulesPerPage;
+  });
+  to.setEnabled(node.table().meta().rules_enabled);
+  to.setMore(page.size() == kRulesPerPage);
+  auto list = to.initRules(static_cast<unsigned>(page.size()));
+  for (unsigned i = 0; i < page.size(); ++i) rpc::fill_rule(*page[i], list[i]);
+  return std::nullopt;
 }
 
 namespace {
@@ -248,31 +292,46 @@ void fill_blocker(const node::Node& node, const locks::Blocker& blocker,
   } else {
     to.setAgeMs(node.age_ms(blocker.since_cell_ms, now));
     const int64_t left = node.remaining_ms(blocker.lease, now).value_or(0);
-    to.setRemainingMs(static_cast<uint64_t>(std::max<int64_t>(left, 0)));
+    to.setRemainingMs(blocker.until_cell_ms != 0
+                          ? node.delay_remaining_ms(blocker.until_cell_ms, now)
+                          : static_cast<uint64_t>(std::max<int64_t>(left, 0)));
   }
   to.setReason(blocker.reason);
   if (blocker.owner) rpc::fill_owner(*blocker.owner, to.initOwner());
   to.setSeen(blocker.seen);
 }
 
+// Leaves out the blockers at locks that the caller may not read, with all that is behind them.
+void drop_unreadable(std::vector<locks::Blocker>& blockers, const locks::Rights& rights) {
+  constexpr int kDropped = -2;
+  std::vector<int> new_index;
+  std::vector<locks::Blocker> kept;
+  for (locks::Blocker& blocker : blockers) {
+    if (blocker.parent >= 0) blocker.parent = new_index[blocker.parent];
+    const bool is_kept = blocker.parent != kDropped && rights.may_read(blocker.lock);
+    new_index.push_back(is_kept ? static_cast<int>(kept.size()) : kDropped);
+    if (is_kept) kept.push_back(std::move(blocker));
+  }
+  blockers = std::move(kept);
+}
+
 }  // namespace
 
-void fill_why(const node::Node& node, wire::Cell::WhyParams::Reader asked,
-              wire::Cell::WhyResults::Builder to) {
+Refusal fill_why(const node::Node& node, const Reader& reader, wire::Cell::WhyParams::Reader asked,
+                 wire::Cell::WhyResults::Builder to) {
   const std::string_view name = view(asked.getName());
   const base::LeaseId lease{asked.getLease()};
-  if (name.empty() && node.table().lease(lease) == nullptr) {
-    return rpc::fill_error(no_such_lease(lease), to.initError());
+  if (auto refusal = name.empty() ? refuse_lease(node, reader, lease) : reader.refuse_name(name)) {
+    return refusal;
   }
-  if (!name.empty()) {
-    if (auto wrong = locks::validate_name(name)) return rpc::fill_error(*wrong, to.initError());
-  }
-  const locks::Explanation found = name.empty() ? node.table().explain_lease(lease, kMaxBlockers)
-                                                : node.table().explain_lock(name, kMaxBlockers);
+  locks::Explanation found = name.empty() ? node.table().explain_lease(lease, kMaxBlockers)
+                                          : node.table().explain_lock(name, kMaxBlockers);
+  drop_unreadable(found.blockers, reader.rights());
   auto list = to.initBlockers(static_cast<unsigned>(found.blockers.size()));
   for (unsigned i = 0; i < list.size(); ++i) fill_blocker(node, found.blockers[i], list[i]);
   to.setTruncated(found.truncated);
   to.setRevision(node.table().meta().revision.value);
+  return std::nullopt;
 }
 
 namespace {
@@ -337,13 +396,17 @@ void fill_status(const NodeAccess& access, const Identity& identity, wire::NodeS
   to.setHolds(counts.holds);
   to.setWaiters(counts.waiters);
   to.setClients(counts.clients);
-  to.setLogBytes(access.log_bytes());
-  to.setStateBytes(access.state_bytes());
   if (const auto snapshot = replica.snapshot_progress()) {
     to.setSnapshotFrom(snapshot->source.value);
     to.setSnapshotBytes(snapshot->stored);
     to.setSnapshotTotal(snapshot->total);
   }
+  to.setMendsThrough(replica.mending().value_or(base::Slot{}).value);
+}
+
+void fill_deep_status(const NodeAccess& access, wire::NodeStatus::Builder to) {
+  to.setLogBytes(access.log_bytes());
+  to.setStateBytes(access.state_bytes());
   const Verification verification = access.verification();
   to.setDigestSlot(verification.digest_slot.value);
   to.setDigest(verification.digest);
@@ -354,7 +417,6 @@ void fill_status(const NodeAccess& access, const Identity& identity, wire::NodeS
   to.setDiskFreeBytes(space.free);
   to.setDiskSizeBytes(space.size);
   to.setDiskTrouble(access.disk_trouble());
-  to.setMendsThrough(replica.mending().value_or(base::Slot{}).value);
 }
 
 }  // namespace holdfast::daemon

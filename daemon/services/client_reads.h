@@ -1,33 +1,32 @@
-// The results of clients' reads: rows of the lock table and the node's status, cut to fit a
-// message.
+// The results of clients' reads: what the caller may see of the lock table and of the node's
+// status, cut to fit a message.
 #pragma once
 
-#include <optional>
-
 #include "daemon/services/client_service.h"
-#include "lockcore/base/error.h"
+#include "daemon/services/reader.h"
 #include "rpc/holdfast.capnp.h"
 
 namespace holdfast::daemon {
 
-void fill_describe(const node::Node& node, wire::Cell::DescribeParams::Reader asked,
-                   wire::Cell::DescribeResults::Builder to);
-void fill_locks(const node::Node& node, wire::Cell::LocksParams::Reader asked,
-                wire::Cell::LocksResults::Builder to);
-void fill_lease(const node::Node& node, wire::Cell::LeaseParams::Reader asked,
-                wire::Cell::LeaseResults::Builder to);
-void fill_leases(const node::Node& node, wire::Cell::LeasesParams::Reader asked,
-                 wire::Cell::LeasesResults::Builder to);
-void fill_verify(const locks::LockTable& table, wire::Cell::VerifyParams::Reader asked,
-                 wire::Cell::VerifyResults::Builder to);
+// Writes the results of a method of Cell, or returns why not.
+template <class Params, class Results>
+using FillRead = locks::Refusal(const node::Node& node, const Reader& reader,
+                                typename Params::Reader asked, typename Results::Builder to);
+
+FillRead<wire::Cell::DescribeParams, wire::Cell::DescribeResults> fill_describe;
+FillRead<wire::Cell::LocksParams, wire::Cell::LocksResults> fill_locks;
+FillRead<wire::Cell::LeaseParams, wire::Cell::LeaseResults> fill_lease;
+FillRead<wire::Cell::LeasesParams, wire::Cell::LeasesResults> fill_leases;
+FillRead<wire::Cell::VerifyParams, wire::Cell::VerifyResults> fill_verify;
+FillRead<wire::Cell::PoliciesParams, wire::Cell::PoliciesResults> fill_policies;
+FillRead<wire::Cell::WhyParams, wire::Cell::WhyResults> fill_why;
+FillRead<wire::Cell::RulesParams, wire::Cell::RulesResults> fill_rules;
 // These two may be asked of any node: they say as of when they are true.
-void fill_get(const node::Node& node, wire::Cell::GetParams::Reader asked,
-              wire::Cell::GetResults::Builder to);
-void fill_keys(const node::Node& node, wire::Cell::KeysParams::Reader asked,
-               wire::Cell::KeysResults::Builder to);
-void fill_policies(const locks::LockTable& table, wire::Cell::PoliciesResults::Builder to);
-void fill_why(const node::Node& node, wire::Cell::WhyParams::Reader asked,
-              wire::Cell::WhyResults::Builder to);
+FillRead<wire::Cell::GetParams, wire::Cell::GetResults> fill_get;
+FillRead<wire::Cell::KeysParams, wire::Cell::KeysResults> fill_keys;
+
 void fill_status(const NodeAccess& access, const Identity& identity, wire::NodeStatus::Builder to);
+// What only administrators are told: the node's files and disk.
+void fill_deep_status(const NodeAccess& access, wire::NodeStatus::Builder to);
 
 }  // namespace holdfast::daemon

@@ -97,8 +97,10 @@ class NodeAccess {
   // Null: this node has no TLS, and passes no calls on.
   virtual Gate* gate() const { return nullptr; }
   // By the rules as this node has applied them.
-  virtual bool rules_enabled() const { return false; }
-  virtual bool is_banned(const base::Principal&) const { return false; }
+  bool rules_enabled() const { return node().table().meta().rules_enabled; }
+  bool is_banned(const base::Principal& who) const {
+    return node().table().rights_of(who).refuse_banned().has_value();
+  }
   // What is wrong with this node's disk, in words, and how much room it has.
   virtual std::string disk_trouble() const { return {}; }
   virtual store::SpaceReserve::Space disk_space() const { return {}; }

@@ -7,6 +7,7 @@
 #include <variant>
 
 #include "daemon/services/event_polls.h"
+#include "daemon/services/reader.h"
 #include "daemon/services/waiting_call.h"
 #include "daemon/system/wall_clock.h"
 #include "lockcore/base/assert.h"
@@ -53,9 +54,13 @@ store::EventsQuery query_of(wire::Cell::EventsParams::Reader asked) {
 // Lives in the promise that the RPC system holds, as every call does (calls.h).
 class EventsCall final : public Call, private EventPoll {
  public:
-  EventsCall(kj::PromiseFulfiller<void>& fulfiller, NodeAccess& access, AnswerLane lane,
-             EventsContext context)
-      : fulfiller_(fulfiller), access_(access), lane_(std::move(lane)), context_(context) {
+  EventsCall(kj::PromiseFulfiller<void>& fulfiller, NodeAccess& access,
+             std::shared_ptr<const Caller> caller, AnswerLane lane, EventsContext context)
+      : fulfiller_(fulfiller),
+        access_(access),
+        caller_(std::move(caller)),
+        lane_(std::move(lane)),
+        context_(context) {
     auto asked = context.getParams();
     query_ = query_of(asked);
     from_now_ = asked.getFromNow();
@@ -103,8 +108,16 @@ class EventsCall final : public Call, private EventPoll {
     in_turn([this] { look(); });
   }
 
+  // A9: asked each time before events are told, since the rules may change while the call waits.
+  locks::Refusal refusal_for(const Reader& reader) const {
+    if (auto refusal = reader.refuse_list()) return refusal;
+    return query_.exact ? reader.rights().refuse(base::Right::kRead, query_.name) : std::nullopt;
+  }
+
   void look() {
     const locks::LockTable& table = access_.node().table();
+    const Reader reader(table, *caller_);
+    if (auto refusal = refusal_for(reader)) return refuse(*refusal);
     const base::Revision newest = table.meta().revision;
     if (from_now_) return answer({}, newest);
     if (query_.after < table.events_floor()) return read_record();
@@ -113,14 +126,14 @@ class EventsCall final : public Call, private EventPoll {
     size_t bytes = 0;
     table.visit_events(query_.after, [&](const base::EventRow& event) {
       const bool matches = store::names_match(query_.name, query_.exact, event.name) &&
-                           event.at_wall_ms >= query_.since_wall_ms;
+                           event.at_wall_ms >= query_.since_wall_ms && reader.may_see(event);
       if (!matches) return true;
       bytes += rpc::wire_bytes(event);
       if (events.size() == query_.limit || (bytes > query_.max_bytes && !events.empty())) {
         upto = events.back().revision;
         return false;
       }
-      events.push_back(event);
+      events.push_back(reader.without_unreadable(event));
       return true;
     });
     if (events.empty() && rpc::boottime_now() < until_) {
@@ -145,7 +158,13 @@ class EventsCall final : public Call, private EventPoll {
     if (query_.after && query_.after < page.pruned_through) {
       return refuse(compacted(page.pruned_through));
     }
-    answer(page.events, page.upto);
+    const Reader reader(access_.node().table(), *caller_);
+    if (auto refusal = refusal_for(reader)) return refuse(*refusal);
+    base::EventRows events;
+    for (const base::EventRow& event : page.events) {
+      if (reader.may_see(event)) events.push_back(reader.without_unreadable(event));
+    }
+    answer(events, page.upto);
   }
 
   void answer(const base::EventRows& events, base::Revision upto) {
@@ -168,6 +187,7 @@ class EventsCall final : public Call, private EventPoll {
   kj::PromiseFulfiller<void>& fulfiller_;
   NodeAccess& access_;
   const std::shared_ptr<const bool> alive_ = access_.alive();
+  const std::shared_ptr<const Caller> caller_;
   const AnswerLane lane_;
   AnswerQueue::Ticket ticket_;
   size_t answer_bytes_ = 0;
@@ -195,8 +215,9 @@ void fill_value(const store::SqlValue& value, wire::SqlValue::Builder to) {
 // could say what that is, the record is asked as it is: it may be all that is left of a cell.
 class SqlCall final : public Call {
  public:
-  SqlCall(kj::PromiseFulfiller<void>& fulfiller, NodeAccess& access, SqlContext context)
-      : fulfiller_(fulfiller), access_(access), context_(context) {
+  SqlCall(kj::PromiseFulfiller<void>& fulfiller, NodeAccess& access,
+          std::shared_ptr<const Caller> caller, SqlContext context)
+      : fulfiller_(fulfiller), access_(access), caller_(std::move(caller)), context_(context) {
     auto asked = context.getParams();
     query_.text = std::string(asked.getQuery().begin(), asked.getQuery().size());
     query_.max_rows = base::kMaxListedRows;
@@ -220,6 +241,7 @@ class SqlCall final : public Call {
 
  private:
   void read_record() {
+    if (refuse_unless_admin(access_, *caller_, context_)) return fulfiller_.fulfill();
     reading_ = access_.ask_record(std::move(query_), [this](store::StateAnswer&& answered) {
       reading_ = 0;
       fulfiller_.rejectIfThrows([&] { take(std::move(answered)); });
@@ -250,6 +272,7 @@ class SqlCall final : public Call {
   kj::PromiseFulfiller<void>& fulfiller_;
   NodeAccess& access_;
   const std::shared_ptr<const bool> alive_ = access_.alive();
+  const std::shared_ptr<const Caller> caller_;
   SqlContext context_;
   store::SqlQuery query_;
   node::ClientRef ref_ = 0;
@@ -258,14 +281,16 @@ class SqlCall final : public Call {
 
 }  // namespace
 
-kj::Promise<void> answer_events(NodeAccess& access, const AnswerLane& lane, EventsContext context) {
+kj::Promise<void> answer_events(NodeAccess& access, std::shared_ptr<const Caller> caller,
+                                const AnswerLane& lane, EventsContext context) {
   context.allowCancellation();
-  return kj::newAdaptedPromise<void, EventsCall>(access, lane, context);
+  return kj::newAdaptedPromise<void, EventsCall>(access, std::move(caller), lane, context);
 }
 
-kj::Promise<void> answer_sql(NodeAccess& access, SqlContext context) {
+kj::Promise<void> answer_sql(NodeAccess& access, std::shared_ptr<const Caller> caller,
+                             SqlContext context) {
   context.allowCancellation();
-  return kj::newAdaptedPromise<void, SqlCall>(access, context);
+  return kj::newAdaptedPromise<void, SqlCall>(access, std::move(caller), context);
 }
 
 }  // namespace holdfast::daemon

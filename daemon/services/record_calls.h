@@ -5,6 +5,9 @@
 #include <capnp/capability.h>
 #include <kj/async.h>
 
+#include <memory>
+
+#include "daemon/services/caller.h"
 #include "daemon/services/read_call.h"
 #include "rpc/holdfast.capnp.h"
 
@@ -13,7 +16,9 @@ namespace holdfast::daemon {
 using EventsContext = capnp::CallContext<wire::Cell::EventsParams, wire::Cell::EventsResults>;
 using SqlContext = capnp::CallContext<wire::Cell::SqlParams, wire::Cell::SqlResults>;
 
-kj::Promise<void> answer_events(NodeAccess& access, const AnswerLane& lane, EventsContext context);
-kj::Promise<void> answer_sql(NodeAccess& access, SqlContext context);
+kj::Promise<void> answer_events(NodeAccess& access, std::shared_ptr<const Caller> caller,
+                                const AnswerLane& lane, EventsContext context);
+kj::Promise<void> answer_sql(NodeAccess& access, std::shared_ptr<const Caller> caller,
+                             SqlContext context);
 
 }  // namespace holdfast::daemon

@@ -9,7 +9,7 @@
 #include <fmt/format.h>
 
 #include "daemon/system/log.h"
-#include "lockcore/node/remains.h"
+#include "lockcore/node/last_state.h"
 #include "lockcore/store/new_cell.h"
 #include "lockcore/store/put_aside.h"
 
@@ -62,6 +62,7 @@ std::string contents_of(const locks::LockTable& table) {
   add(counts.keys, "key", "keys");
   add(counts.leases, "lease", "leases");
   add(table.policies().size(), "policy", "policies");
+  add(table.rules().size(), "rule", "rules");
   return text;
 }
 
@@ -102,7 +103,8 @@ void put_aside(const Config& config, Found found) {
 // Applies what was accepted and isn't recorded yet. What is_alone() and the contents say counts
 // only then: somebody may have joined, or taken a lock, in the last second.
 void apply_all(const Config& config, Found& found) {
-  const auto applied = node::remains_of(found.opened.recovered, config.level, found.opened.table);
+  const auto applied =
+      node::last_state_of(found.opened.recovered, config.level, found.opened.table);
   if (const auto* refused = std::get_if<std::string>(&applied)) {
     throw store::StoreError(Kind::kForeign, *refused);
   }

@@ -14,7 +14,7 @@
 #include "daemon/system/log.h"
 #include "daemon/system/random.h"
 #include "daemon/system/wall_clock.h"
-#include "lockcore/node/remains.h"
+#include "lockcore/node/last_state.h"
 #include "lockcore/store/new_cell.h"
 #include "rpc/address.h"
 #include "rpc/dial.h"
@@ -160,14 +160,14 @@ void check_lost(const Config& config, const base::Config& cell) {
 void force_new_cell(const Config& config, OpenedStore opened) {
   const base::RecoveredLog& log = opened.recovered;
   check_founded(config, log);
-  auto stock = node::remains_of(log, config.level, opened.table);
+  auto stock = node::last_state_of(log, config.level, opened.table);
   if (const auto* refused = std::get_if<std::string>(&stock)) {
     throw store::StoreError(Kind::kForeign, *refused);
   }
-  auto& remains = std::get<node::Remains>(stock);
-  check_need(config, remains.cell);
-  check_lost(config, remains.cell);
-  const base::FeatureLevel level = remains.cell.level;
+  auto& last = std::get<node::LastState>(stock);
+  check_need(config, last.cell);
+  check_lost(config, last.cell);
+  const base::FeatureLevel level = last.cell.level;
   if (level > config.level) {
     throw store::StoreError(Kind::kForeign,
                             fmt::format("{}: its cell uses feature level {}, and this holdfastd "
@@ -178,8 +178,8 @@ void force_new_cell(const Config& config, OpenedStore opened) {
   opened.state.reset();
 
   store::NewCell cell =
-      store::cell_after(remains.last, remains.last_slot, wall_clock_ms(), base::Revision{});
-  cell.unrecorded = std::move(remains.unrecorded);
+      store::cell_after(last.meta, last.last_slot, wall_clock_ms(), base::Revision{});
+  cell.unrecorded = std::move(last.unrecorded);
   cell.config = {base::CellId{random_number()},
                  base::ConfigVersion{1},
                  {{config.id, log.incarnation, config.advertise, true}},
@@ -188,13 +188,13 @@ void force_new_cell(const Config& config, OpenedStore opened) {
   cell.note = fmt::format(
       "--force-new-cell on node {}: a new cell of this node alone, from slot {} of the old one; "
       "what only the lost nodes knew is lost, all leases ended",
-      config.id.value, remains.last.applied.value);
+      config.id.value, last.meta.applied.value);
   log_error(
       "FORCING A NEW CELL of this node alone: all leases end, what only the lost nodes knew "
       "is lost, and the old cell must never run again",
       {{"old_cell", fmt::format("{:016x}", log.config.cell.value)},
        {"new_cell", fmt::format("{:016x}", cell.config.cell.value)},
-       {"slot", std::to_string(remains.last.applied.value)},
+       {"slot", std::to_string(last.meta.applied.value)},
        {"revision", std::to_string(cell.revision.value)}});
   store::found_from(fmt::format("{}/{}", config.data_dir, opened.log->state_file()),
                     config.data_dir, *opened.log, cell);

@@ -55,6 +55,7 @@ constexpr const char* kLimitNames[] = {"ackRangesPerClient",
                                        "recordReads",
                                        "removedMembers",
                                        "renewalsPerCall",
+                                       "rules",
                                        "sequenceNumbers",
                                        "sqlMemory",
                                        "sqlSeconds",
@@ -206,6 +207,10 @@ void Metrics::add_locks(MetricPage& page) const {
   page.histogram("hold_seconds", "How long a hold lasted.").add({}, events.held_ms, kSecondsOfMs);
   page.counter("deadlocks_total", "Requests refused because they would have closed a cycle.",
                number(events.deadlocks));
+  page.gauge("rules", "Rules of access.", number(table.rules().size()));
+  page.gauge("rules_enabled", "1: the rules of access count.", table.meta().rules_enabled ? 1 : 0);
+  page.counter("rule_changes_total", "Rules set or removed, and switches of them all.",
+               number(events.rule_changes));
 }
 
 void Metrics::add_clients(MetricPage& page) const {

@@ -4,7 +4,7 @@
 
 #include <string>
 
-#include "daemon/driver.h"
+#include "daemon/driver/driver.h"
 #include "daemon/watch/metric_page.h"
 #include "rpc/connection.h"
 

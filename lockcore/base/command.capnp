@@ -19,6 +19,14 @@ struct OpId {
   answered @3 :List(UInt64);
 }
 
+struct Principal {             # lockcore/base/principal.h
+  name @0 :Text;               # empty: none was proven
+  groups @1 :List(Text);
+  certificate @2 :Text;
+  localAdmin @3 :Bool;
+  expired @4 :Bool;
+}
+
 struct Owner {
   host @0 :Text;
   pid @1 :UInt64;
@@ -28,6 +36,7 @@ struct Owner {
   reason @5 :Text;
   version @6 :Text;
   startedAtMs @7 :UInt64;      # wall time, unix ms
+  proven @8 :Principal;        # in answers only: a node ignores it in a request
 }
 
 enum Mode {
@@ -54,9 +63,11 @@ struct OpenLease {
   lockDelayMs @1 :UInt64;
   secret @2 :Data;             # 16 random bytes; empty: the leader makes them
   owner @3 :Owner;
-  dropOnDisconnect @4 :Bool;   # see Cell.renew in rpc/holdfast.capnp
+  dropOnDisconnect @4 :Bool;   # it ends 1.5 s after the connection over which it is renewed
   caller @5 :UInt64;           # a lease whose script started this one's and waits for its end; 0:
                                # none. A script is the agent 2^64-2. Ignored below feature level 3
+  minHoldMs @6 :UInt64;        # if the lease ends, its holds stay until so long after its last
+                               # grant. Send it by ClientRecord.command: older nodes refuse that
 }
 
 struct AdoptLease {
@@ -81,12 +92,14 @@ struct Acquire {
   wait @4 :Bool = true;
   reason @5 :Text;
   value @6 :Data;              # what the holder says of itself from its grant on
+  maxHoldMs @7 :UInt64;        # the client will release it after so long; shown to others
 }
 
 struct Release {
   lease @0 :UInt64;
   lock @1 :Text;
   token @2 :UInt64;
+  overdue @3 :Bool;            # maxHoldMs is over: the hold is lost, and the lock-delay follows
 }
 
 struct Convert {
@@ -221,6 +234,37 @@ struct CloseWithNote {
   note @1 :Text;               # why, and who did it
 }
 
+struct SetLeaseTtl {
+  lease @0 :UInt64;
+  ttlMs @1 :UInt64;
+}
+
+struct ClaimLease {
+  lease @0 :UInt64;
+  secret @1 :Data;
+}
+
+struct SetCapacity {
+  lock @0 :Text;
+  capacity @1 :UInt32;         # 0: the clients' own number counts again
+  reason @2 :Text;
+  by @3 :Text;                 # who does it, in words
+}
+
+enum Right {
+  none @0;
+  read @1;
+  use @2;
+  admin @3;
+}
+
+struct SetRule {
+  who @0 :Text;
+  prefix @1 :Text;
+  right @2 :Right;
+  remove @3 :Bool;
+}
+
 struct Command {
   op @0 :OpId;
   union {
@@ -246,7 +290,13 @@ struct Command {
     setPolicy @18 :SetPolicy;
     adoptLease @19 :AdoptLease;
     closeWithNote @20 :CloseWithNote;
+    setLeaseTtl @22 :SetLeaseTtl;
+    claimLease @23 :ClaimLease;
+    setCapacity @24 :SetCapacity;
+    setRule @25 :SetRule;
+    enableRules @26 :Bool;               # false: disable them
   }
+  by @21 :Principal;           # the leader writes it; a node ignores it in a request
 }
 
 struct Batch {

@@ -7,16 +7,18 @@
 //   3      CloseLease with a note; OpenLease with a caller; Batch.level, with which large leases
 //          end and long queues are served in slices, leases count their losses, and every deadlock
 //          through semaphores is found
+//   4      proven names in commands, and the rules: SetRule, EnableRules, ClaimLease; SetLeaseTtl,
+//          SetCapacity; OpenLease with a minimum hold; Acquire and Release with a maximum hold
 //
-// Whoever adds a kind of command, or a field that changes what one does, adds a line here, raises
-// kFeatureLevel, and says in locks::level_of() which commands need it. What nodes that don't know
-// it may ignore needs no level: fields of hellos, answers, status. But the limits that apply() goes
-// by do: tests/tidy/replicated_limits_test.py lists them.
+// A release that adds a command, or a field that changes what one does, adds a line here and raises
+// kFeatureLevel. Each command names its level in its traits (locks/command.h). Fields that older
+// nodes may ignore need no level: those of hellos, answers and status. The limits that apply() uses
+// do need one: tests/tidy/replicated_limits_test.py lists them.
 //
 // A cell has a level too, as part of its configuration (config.h). It is founded with the least of
-// its nodes', and an operator raises it (node/admin.cc) when all members know more. It never goes
-// down. Until it is raised no command of a higher level is in the log, so every node may go back to
-// the build that it came from.
+// its nodes', and an operator raises it (node/member_changes.cc) when all members know more. It
+// never goes down. Until it is raised no command of a higher level is in the log, so every node may
+// go back to the build that it came from.
 #pragma once
 
 #include "lockcore/base/ids.h"
@@ -26,7 +28,9 @@ namespace holdfast::base {
 using FeatureLevel = Id<struct FeatureTag>;
 
 constexpr FeatureLevel kFirstLevel{1};
+constexpr FeatureLevel kAdoptionLevel{2};
 constexpr FeatureLevel kBoundedWorkLevel{3};
-constexpr FeatureLevel kFeatureLevel{3};  // of this build
+constexpr FeatureLevel kRulesLevel{4};
+constexpr FeatureLevel kFeatureLevel{4};  // of this build
 
 }  // namespace holdfast::base

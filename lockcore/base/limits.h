@@ -42,6 +42,8 @@ constexpr uint64_t kDefaultLeaseTtlMs = 10'000;
 // is less: time to come back on another one. Its client counts on no more from any renewal on.
 constexpr uint64_t kDisconnectGraceMs = 1'500;
 constexpr uint64_t kMaxLockDelayMs = 60'000;
+constexpr uint64_t kLongestMinHoldMs = 7ull * 24 * 3600 * 1000;
+constexpr uint64_t kLongestMaxHoldMs = 365ull * 24 * 3600 * 1000;
 constexpr size_t kMaxLeases = 4'000'000;
 constexpr size_t kMaxHoldsPerLease = 1'000'000;
 constexpr size_t kMaxHolds = 4'000'000;  // of all leases together, waits included
@@ -127,8 +129,15 @@ constexpr uint64_t kMaxHistoryAgeMs = 7ull * 24 * 3600 * 1000;
 constexpr size_t kEventRing = 16'384;
 constexpr size_t kEventRingBytes = 16 * 1024 * 1024;
 
-// Policies: drains and quotas together.
+// Policies: drains, quotas and capacities together.
 constexpr size_t kMaxPolicies = 256;
+
+// Rules of access, and the proven names that they are about.
+constexpr size_t kMaxRules = 10'000;
+constexpr size_t kMaxWhoBytes = 300;  // "@unix:" and the longest name that a system gives a group
+// The history notes a burst of so many refusals, and after that one in each period.
+constexpr uint64_t kRefusalsNotedAtOnce = 10;
+constexpr uint64_t kRefusalNoteEveryMs = 60'000;
 
 // Checkpoints of leases (L5).
 constexpr uint64_t kMinCheckpointTtlMs = 60'000;  // of shorter ones none are made

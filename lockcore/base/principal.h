@@ -19,6 +19,7 @@ struct Principal {
   // The certificate has run out. Its owner may renew and release, and gets nothing new.
   bool expired = false;
 
+  bool is_named() const { return name != kAnybody; }
   bool operator==(const Principal&) const = default;
 };
 

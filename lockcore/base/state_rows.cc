@@ -10,7 +10,10 @@ uint64_t hash_of(const Owner& owner) {
        {&owner.host, &owner.boot_id, &owner.program, &owner.user, &owner.reason, &owner.version}) {
     sum = checksum(*field, sum);
   }
-  return sum;
+  if (!owner.proven.is_named()) return sum;  // as in releases that know no names
+  sum = checksum(owner.proven.name, checksum(owner.proven.certificate, sum));
+  for (const std::string& group : owner.proven.groups) sum = checksum(group, sum);
+  return sum + (owner.proven.local_admin ? 1 : 0);
 }
 
 const char* event_type_name(EventType type) {
@@ -62,6 +65,17 @@ const char* policy_name(PolicyKind kind) {
     case PolicyKind::kDrain: return "drain";
     case PolicyKind::kPrefixQuota: return "prefix-quota";
     case PolicyKind::kOwnerQuota: return "owner-quota";
+    case PolicyKind::kCapacity: return "capacity";
+  }
+  return "unknown";
+}
+
+const char* right_name(Right right) {
+  switch (right) {
+    case Right::kNone: return "none";
+    case Right::kRead: return "read";
+    case Right::kUse: return "use";
+    case Right::kAdmin: return "admin";
   }
   return "unknown";
 }

@@ -16,6 +16,7 @@
 #include "lockcore/base/config.h"
 #include "lockcore/base/ids.h"
 #include "lockcore/base/limits.h"
+#include "lockcore/base/principal.h"
 
 namespace holdfast::base {
 
@@ -29,6 +30,7 @@ struct Owner {
   std::string reason;
   std::string version;         // of the client library
   uint64_t started_at_ms = 0;  // wall time of the process's start, unix ms
+  Principal proven = {};       // the one field that the cell fills in, from feature level 4 on
 
   bool operator==(const Owner&) const = default;
 };
@@ -63,6 +65,9 @@ struct MetaRow {
   uint64_t event_digest = 0;     // chained over all events ever; part of the digest
   // Sequential names under a prefix that has no SequenceRow begin above this.
   uint64_t sequence_floor = 0;
+  bool rules_enabled = false;
+  // Each refusal in the history moves this cell time on. While it is too far ahead, none is noted.
+  uint64_t refusals_noted_until_ms = 0;
 
   bool operator==(const MetaRow&) const = default;
 };
@@ -97,11 +102,13 @@ struct LeaseRow {
   // It has ended in this way, and stays until its last hold and key have gone. 0: it lives.
   static constexpr uint32_t kClosed = 1, kExpired = 2;
   uint32_t ended = 0;
-  uint32_t losses = 0;  // holds that an admin or another client than its own has ended
-  LeaseId caller = {};  // the script of that lease waits for this one's; 0: none
-
-  // Older releases can neither store nor digest these fields.
-  bool needs_level_3() const { return ended != 0 || losses != 0 || caller; }
+  uint32_t losses = 0;      // holds that an admin or another client than its own has ended
+  LeaseId caller = {};      // the script of that lease waits for this one's; 0: none
+  uint64_t ttl_number = 0;  // the operation by which `client` last changed the TTL; 0: none
+  // If the lease ends, its holds stay until this long after its last grant: until the cell time
+  // `kept_until_ms`.
+  uint64_t min_hold_ms = 0;
+  uint64_t kept_until_ms = 0;
 };
 
 // A lock exists while it has holders or waiters, or stays closed after the loss of a holder.
@@ -116,6 +123,8 @@ struct LockRow {
   uint64_t delay_permits = 0;  // of a semaphore: how many are missing
   // More waiters were due than one batch grants. Later batches serve the rest. Feature level 3.
   bool backlog = false;
+  // An administrator has changed its capacity, so more permits may be held than it has now.
+  bool capacity_set = false;
 };
 
 struct HoldRow {
@@ -130,7 +139,8 @@ struct HoldRow {
   uint64_t acquired_cell_ms = 0;
   uint64_t number = 0;  // the client's number of the acquire, or of the last upgrade
   std::string reason;
-  std::string value;  // what its holder says of itself: an election's leader
+  std::string value;         // what its holder says of itself: an election's leader
+  uint64_t max_hold_ms = 0;  // its client gives it back after so long; 0: no limit
 };
 
 struct WaiterRow {
@@ -150,6 +160,7 @@ struct WaiterRow {
   std::string reason;
   Token converts;     // the hold whose mode it is to change; none: a new hold
   std::string value;  // what its holder will say of itself
+  uint64_t max_hold_ms = 0;
 };
 
 struct ClientRow {
@@ -158,6 +169,7 @@ struct ClientRow {
   std::vector<std::pair<uint64_t, uint64_t>> acked;  // closed ranges above lowest_unanswered
   uint64_t last_use_cell_ms = 0;
   uint64_t ttl_ms = 0;
+  Principal proven = {};  // of its last command
 };
 
 struct AnswerKey {
@@ -194,6 +206,7 @@ enum class PolicyKind : uint8_t {  // wire values
   kDrain = 0,
   kPrefixQuota = 1,
   kOwnerQuota = 2,
+  kCapacity = 3,  // of the semaphore of that name; the number is in QuotaLimits::locks
 };
 
 struct PolicyKey {
@@ -213,12 +226,35 @@ struct QuotaLimits {
   bool operator==(const QuotaLimits&) const = default;
 };
 
-// A rule that an admin made.
+// A drain, quota or capacity that an administrator has set.
 struct PolicyRow {
   PolicyKey key;
   QuotaLimits limits;
   std::string reason;
   std::string by;
+  uint64_t since_wall_ms = 0;
+};
+
+// Each right includes those before it.
+enum class Right : uint8_t {  // wire values
+  kNone = 0,
+  kRead = 1,
+  kUse = 2,
+  kAdmin = 3,
+};
+
+struct RuleKey {
+  std::string prefix;
+  std::string who;  // a name, a group, a certificate, or kAnybody
+
+  auto operator<=>(const RuleKey&) const = default;
+};
+
+// A rule of access.
+struct RuleRow {
+  RuleKey key;
+  Right right = Right::kNone;
+  std::string by;  // the proven name that set it
   uint64_t since_wall_ms = 0;
 };
 
@@ -239,7 +275,7 @@ enum class EventType : uint8_t {
   kLeaseExpire = 13,
   kDeadlock = 14,
   kMember = 15,  // a membership change
-  kPolicy = 16,
+  kPolicy = 16,  // also a change of the rules, and a refusal by them
 };
 constexpr EventType kLastEventType = EventType::kPolicy;
 
@@ -284,6 +320,7 @@ struct StateWrite {
   Changes<SequenceRow, std::string> sequences;
   Changes<PolicyRow, PolicyKey> policies;
   std::shared_ptr<const EventRows> events;  // ascending; null: none
+  Changes<RuleRow, RuleKey> rules = {};
 };
 
 // Everything in state.db but the events.
@@ -299,14 +336,16 @@ struct StateRows {
   std::vector<KeyRow> keys;
   std::vector<SequenceRow> sequences;
   std::vector<PolicyRow> policies;
+  std::vector<RuleRow> rules = {};
 };
 
 // The same piece by piece, in that order, for a reader that must not hold all of it in memory. The
-// number of a table's rows comes before them.
+// number of a table's rows comes before them. The rules are left out if there are none, because
+// older releases have no such table.
 using StatePiece =
     std::variant<uint64_t, const MetaRow*, const LeaseRow*, const LockRow*, const HoldRow*,
                  const WaiterRow*, const ClientRow*, const AnswerRow*, const Config*, const KeyRow*,
-                 const SequenceRow*, const PolicyRow*>;
+                 const SequenceRow*, const PolicyRow*, const RuleRow*>;
 
 // "grant", "lease-open" and so on, as users see them.
 const char* event_type_name(EventType type);
@@ -314,7 +353,9 @@ const char* event_type_name(EventType type);
 const char* mode_name(Mode mode);
 // "lock", "semaphore", "election"
 const char* kind_name(LockKind kind);
-// "drain", "prefix-quota", "owner-quota"
+// "drain", "prefix-quota", "owner-quota", "capacity"
 const char* policy_name(PolicyKind kind);
+// "none", "read", "use", "admin"
+const char* right_name(Right right);
 
 }  // namespace holdfast::base

@@ -1,13 +1,21 @@
-// Answers as bytes, as they are kept for retries. As batches are: see command_codec.cc.
-#include "lockcore/base/command.capnp.h"
+// Answers as Cap'n Proto messages, and the values that they share with commands.
+#include <fmt/format.h>
+
+#include "lockcore/base/limits.h"
 #include "lockcore/locks/codec.h"
-#include "lockcore/locks/command.h"
 
 namespace holdfast::locks {
 
-using namespace codec;
+HF_DEFINE_VALUE(Answer);
 
+namespace codec {
 namespace {
+
+// A reader takes no more elements than a node writes, whatever length the list claims.
+template <class List, class Take>
+void take_at_most(size_t most, const List& list, Take take) {
+  for (unsigned i = 0; i < list.size() && i < most; ++i) take(list[i]);
+}
 
 void put_answer(wire::Answer::Builder out, const ClientRegistered& answer) {
   out.setClientRegistered(answer.client.value);
@@ -29,14 +37,6 @@ void put_answer(wire::Answer::Builder out, const Done& answer) {
 void put_answer(wire::Answer::Builder out, const WaitCancelled&) {
   out.setWaitCancelled();
 }
-void put_row(wire::KeyValue::Builder out, const base::KeyRow& row) {
-  out.setKey(text(row.key));
-  out.setValue(data(row.value));
-  out.setCreateRevision(row.create.value);
-  out.setRevision(row.revision.value);
-  out.setVersion(row.version);
-  out.setLease(row.lease.value);
-}
 void put_answer(wire::Answer::Builder out, const TxnDone& answer) {
   auto done = out.initTxnDone();
   done.setSucceeded(answer.succeeded);
@@ -46,50 +46,23 @@ void put_answer(wire::Answer::Builder out, const TxnDone& answer) {
     const OpResult& result = answer.results[i];
     switch (result.kind) {
       case OpResult::Kind::kNone: results[i].setNone(); break;
-      case OpResult::Kind::kFound: put_row(results[i].initFound(), result.row); break;
-      case OpResult::Kind::kStored: put_row(results[i].initStored(), result.row); break;
+      case OpResult::Kind::kFound: fill_key(result.row, results[i].initFound()); break;
+      case OpResult::Kind::kStored: fill_key(result.row, results[i].initStored()); break;
       case OpResult::Kind::kDeleted: results[i].setDeleted(true); break;
       case OpResult::Kind::kNotDeleted: results[i].setDeleted(false); break;
     }
   }
 }
 void put_answer(wire::Answer::Builder out, const base::Error& answer) {
-  auto error = out.initError();
-  error.setCode(static_cast<uint16_t>(answer.code));
-  error.setMessage(text(answer.message));
-  auto detail = error.initDetail(static_cast<unsigned>(answer.detail.size()));
-  for (unsigned i = 0; i < detail.size(); ++i) {
-    detail[i].setName(text(answer.detail[i].first));
-    detail[i].setValue(text(answer.detail[i].second));
-  }
-}
-
-base::Error get_error(wire::Error::Reader in) {
-  if (in.getCode() > static_cast<uint16_t>(base::ErrorCode::kUnknownClient)) {
-    throw NotOfThisVersion{"error code " + std::to_string(in.getCode()) + " is not known"};
-  }
-  base::Error error{static_cast<base::ErrorCode>(in.getCode()), get_text(in.getMessage()), {}};
-  for (const auto& detail : in.getDetail()) {
-    error.detail.emplace_back(get_text(detail.getName()), get_text(detail.getValue()));
-  }
-  return error;
-}
-
-base::KeyRow get_row(wire::KeyValue::Reader in) {
-  return {get_text(in.getKey()),
-          get_data(in.getValue()),
-          base::Revision{in.getCreateRevision()},
-          base::Revision{in.getRevision()},
-          in.getVersion(),
-          base::LeaseId{in.getLease()}};
+  fill_error(answer, out.initError());
 }
 
 OpResult get_result(wire::OpResult::Reader in) {
   using Kind = OpResult::Kind;
   switch (in.which()) {
     case wire::OpResult::NONE: return {};
-    case wire::OpResult::FOUND: return {Kind::kFound, get_row(in.getFound())};
-    case wire::OpResult::STORED: return {Kind::kStored, get_row(in.getStored())};
+    case wire::OpResult::FOUND: return {Kind::kFound, read_key(in.getFound())};
+    case wire::OpResult::STORED: return {Kind::kStored, read_key(in.getStored())};
     case wire::OpResult::DELETED: return {in.getDeleted() ? Kind::kDeleted : Kind::kNotDeleted, {}};
   }
   throw NotOfThisVersion{"a result of a transaction is of a kind that is not known"};
@@ -97,11 +70,71 @@ OpResult get_result(wire::OpResult::Reader in) {
 
 TxnDone get_txn_done(wire::Answer::TxnDone::Reader in) {
   TxnDone done{in.getSucceeded(), base::Revision{in.getRevision()}, {}};
-  for (const auto& result : in.getResults()) done.results.push_back(get_result(result));
+  take_at_most(base::kMaxTxnOps, in.getResults(),
+               [&](auto result) { done.results.push_back(get_result(result)); });
   return done;
 }
 
-Answer get_answer(wire::Answer::Reader in) {
+}  // namespace
+
+void fill_answer(const Answer& answer, wire::Answer::Builder out) {
+  std::visit([&](const auto& body) { put_answer(out, body); }, answer);
+}
+
+void fill_error(const base::Error& error, wire::Error::Builder out) {
+  out.setCode(static_cast<uint16_t>(error.code));
+  out.setMessage(text(error.message));
+  auto detail = out.initDetail(static_cast<unsigned>(error.detail.size()));
+  for (unsigned i = 0; i < detail.size(); ++i) {
+    detail[i].setName(text(error.detail[i].first));
+    detail[i].setValue(text(error.detail[i].second));
+  }
+}
+
+void fill_key(const base::KeyRow& row, wire::KeyValue::Builder out) {
+  out.setKey(text(row.key));
+  out.setValue(data(row.value));
+  out.setCreateRevision(row.create.value);
+  out.setRevision(row.revision.value);
+  out.setVersion(row.version);
+  out.setLease(row.lease.value);
+}
+
+// A text that is absent reads as empty, and takes no bytes.
+void fill_owner(const base::Owner& owner, wire::Owner::Builder out) {
+  if (!owner.host.empty()) out.setHost(text(owner.host));
+  out.setPid(owner.pid);
+  if (!owner.boot_id.empty()) out.setBootId(text(owner.boot_id));
+  if (!owner.program.empty()) out.setProgram(text(owner.program));
+  if (!owner.user.empty()) out.setUser(text(owner.user));
+  if (!owner.reason.empty()) out.setReason(text(owner.reason));
+  if (!owner.version.empty()) out.setVersion(text(owner.version));
+  out.setStartedAtMs(owner.started_at_ms);
+  if (owner.proven.is_named()) fill_principal(owner.proven, out.initProven());
+}
+
+void fill_principal(const base::Principal& principal, wire::Principal::Builder out) {
+  if (principal.is_named()) out.setName(text(principal.name));
+  if (!principal.certificate.empty()) out.setCertificate(text(principal.certificate));
+  out.setLocalAdmin(principal.local_admin);
+  out.setExpired(principal.expired);
+  auto groups = out.initGroups(static_cast<unsigned>(principal.groups.size()));
+  for (unsigned i = 0; i < groups.size(); ++i) groups.set(i, text(principal.groups[i]));
+}
+
+void fill_ballot(const base::Ballot& ballot, wire::Ballot::Builder out) {
+  out.setRound(ballot.round);
+  out.setNode(ballot.node.value);
+}
+
+void fill_limits(const base::QuotaLimits& limits, wire::Limits::Builder out) {
+  out.setLeases(limits.leases);
+  out.setLocks(limits.locks);
+  out.setWaiters(limits.waiters);
+  out.setBytes(limits.bytes);
+}
+
+Answer read_answer(wire::Answer::Reader in) {
   switch (in.which()) {
     case wire::Answer::NONE: break;
     case wire::Answer::CLIENT_REGISTERED:
@@ -113,33 +146,85 @@ Answer get_answer(wire::Answer::Reader in) {
     }
     case wire::Answer::GRANTED: {
       Granted granted;
-      for (uint64_t token : in.getGranted()) granted.tokens.push_back(base::Token{token});
+      take_at_most(base::kMaxLocksPerAcquire, in.getGranted(),
+                   [&](uint64_t token) { granted.tokens.push_back({token}); });
       return granted;
     }
     case wire::Answer::DONE: return Done{base::Revision{in.getDone()}};
     case wire::Answer::WAIT_CANCELLED: return WaitCancelled{};
-    case wire::Answer::ERROR: return get_error(in.getError());
+    case wire::Answer::ERROR: return read_error(in.getError());
     case wire::Answer::TXN_DONE: return get_txn_done(in.getTxnDone());
   }
-  throw NotOfThisVersion{"answer kind " + std::to_string(static_cast<uint16_t>(in.which())) +
-                         " is not known to this version"};
+  throw NotOfThisVersion{fmt::format("answer kind {} is not known to this version",
+                                     static_cast<uint16_t>(in.which()))};
 }
 
-}  // namespace
+base::Error read_error(wire::Error::Reader in) {
+  base::Error error{static_cast<base::ErrorCode>(in.getCode()), get_text(in.getMessage()), {}};
+  // A deadlock has the most: four for each step of its cycle.
+  take_at_most(4 * base::kMaxCycleSteps, in.getDetail(), [&](auto detail) {
+    error.detail.emplace_back(get_text(detail.getName()), get_text(detail.getValue()));
+  });
+  return error;
+}
+
+base::KeyRow read_key(wire::KeyValue::Reader in) {
+  return {get_text(in.getKey()),
+          get_data(in.getValue()),
+          base::Revision{in.getCreateRevision()},
+          base::Revision{in.getRevision()},
+          in.getVersion(),
+          base::LeaseId{in.getLease()}};
+}
+
+base::Owner read_owner(wire::Owner::Reader in) {
+  return {get_text(in.getHost()),    in.getPid(),
+          get_text(in.getBootId()),  get_text(in.getProgram()),
+          get_text(in.getUser()),    get_text(in.getReason()),
+          get_text(in.getVersion()), in.getStartedAtMs()};
+}
+
+base::Principal read_principal(wire::Principal::Reader in) {
+  base::Principal principal;
+  if (in.getName().size() != 0) principal.name = get_text(in.getName());
+  for (const auto group : in.getGroups()) principal.groups.push_back(get_text(group));
+  principal.certificate = get_text(in.getCertificate());
+  principal.local_admin = in.getLocalAdmin();
+  principal.expired = in.getExpired();
+  return principal;
+}
+
+base::QuotaLimits read_limits(wire::Limits::Reader in) {
+  return {in.getLeases(), in.getLocks(), in.getWaiters(), in.getBytes()};
+}
+
+}  // namespace codec
 
 std::string encode_answer(const Answer& answer) {
-  capnp::MallocMessageBuilder message(scratch());
-  auto out = message.initRoot<wire::Answer>();
-  std::visit([&](const auto& body) { put_answer(out, body); }, answer);
-  return to_bytes(message);
+  capnp::MallocMessageBuilder message(codec::scratch());
+  codec::fill_answer(answer, message.initRoot<wire::Answer>());
+  return codec::to_bytes(message);
 }
 
 std::optional<Answer> decode_answer(std::string_view bytes) {
   Answer answer;
-  const auto wrong = read_message(
-      bytes, [&](auto& message) { answer = get_answer(message.template getRoot<wire::Answer>()); });
-  if (wrong) return std::nullopt;
+  const auto wrong = codec::read_message(bytes, [&](auto& message) {
+    answer = codec::read_answer(message.template getRoot<wire::Answer>());
+  });
+  const auto* error = std::get_if<base::Error>(&answer);
+  if (wrong || (error != nullptr && error->code > base::ErrorCode::kUnknownClient))
+    return std::nullopt;
   return answer;
+}
+
+size_t answer_bytes(const Answer& answer) {
+  const auto* done = std::get_if<TxnDone>(&answer);
+  if (done == nullptr) return 0;
+  size_t size = 0;
+  for (const OpResult& result : done->results) {
+    size += sizeof(OpResult) + result.row.key.size() + result.row.value.size();
+  }
+  return size;
 }
 
 }  // namespace holdfast::locks

@@ -196,6 +196,19 @@ void ClaimTable::set_value(Claim& hold, const std::string& value) {
   dirty_claims_.add(hold);
 }
 
+void ClaimTable::set_max_hold(Claim& hold, uint64_t max_hold_ms) {
+  if (hold.words == nullptr && max_hold_ms == 0) return;
+  if (hold.words == nullptr) hold.words = std::make_unique<Words>();
+  hold.words->max_hold_ms = max_hold_ms;
+  dirty_claims_.add(hold);
+}
+
+void ClaimTable::set_forbidden(Claim& hold, bool forbidden) {
+  hold.lease->forbidden_count -= hold.forbidden;
+  hold.forbidden = forbidden;
+  hold.lease->forbidden_count += hold.forbidden;
+}
+
 void ClaimTable::remove(Claim& claim) {
   HF_ASSERT(!claim.held || claim.partner == nullptr);
   unlink(claim);
@@ -218,6 +231,7 @@ void ClaimTable::link(Claim& claim) {
     claim.lease->holds.push_back(&claim);
     ++claim.lease->hold_count;
     claim.lease->orphan_count += is_orphan(claim);
+    claim.lease->forbidden_count += claim.forbidden;
     ++hold_count_;
     if (lock.crowded) by_token_.emplace(claim.id, &claim);
   } else {
@@ -242,6 +256,7 @@ void ClaimTable::unlink(Claim& claim) {
     claim.lease->holds.remove(&claim);
     --claim.lease->hold_count;
     claim.lease->orphan_count -= is_orphan(claim);
+    claim.lease->forbidden_count -= claim.forbidden;
     --hold_count_;
     if (lock.crowded) by_token_.erase(claim.id);
   } else {
@@ -357,7 +372,8 @@ base::HoldRow hold_row(const Claim& claim) {
           claim.since_cell_ms,
           claim.number,
           words.reason,
-          words.value};
+          words.value,
+          words.max_hold_ms};
 }
 
 base::WaiterRow waiter_row(const Claim& claim) {
@@ -375,7 +391,8 @@ base::WaiterRow waiter_row(const Claim& claim) {
           claim.op->key.number,
           words.reason,
           claim.converts ? claim.partner->id : base::Token(),
-          words.value};
+          words.value,
+          words.max_hold_ms};
 }
 
 base::LockRow lock_row(const LockMap::value_type& lock) {
@@ -383,7 +400,8 @@ base::LockRow lock_row(const LockMap::value_type& lock) {
   return {std::string(lock.first), lock.second.revision,
           lock.second.capacity,    lock.second.kind,
           delay.until_ms,          delay.blocks,
-          delay.permits,           lock.second.backlog && !HF_MUTANT(backlog_unrecorded)};
+          delay.permits,           lock.second.backlog && !HF_MUTANT(backlog_unrecorded),
+          lock.second.capacity_set};
 }
 
 }  // namespace holdfast::locks

@@ -53,6 +53,8 @@ class ClaimTable {
   void convert(Claim& hold, base::Mode mode, base::Token token);
   void set_holder(Claim& hold, base::HolderId holder, base::AgentId agent);
   void set_value(Claim& hold, const std::string& value);
+  void set_max_hold(Claim& hold, uint64_t max_hold_ms);
+  static void set_forbidden(Claim& hold, bool forbidden);
   // Leaves the lock standing, even if unused: see drop_if_unused(). A waiter leaves its ring; a
   // hold must have no conversion any more.
   void remove(Claim& claim);

@@ -1,135 +1,17 @@
-// Batches as bytes: Cap'n Proto messages of base/command.capnp, one segment if small.
-//
-// Bytes come from peers and from disks. Whatever is wrong with them becomes a returned reason:
-// Cap'n Proto's exceptions end here.
-#include "lockcore/base/command.capnp.h"
+// Commands and batches as Cap'n Proto messages, and back.
+#include <fmt/format.h>
+
 #include "lockcore/base/limits.h"
 #include "lockcore/locks/codec.h"
-#include "lockcore/locks/command.h"
+#include "lockcore/locks/refusal.h"
 
 namespace holdfast::locks {
-
-using namespace codec;
-
-namespace {
+namespace codec {
 
 // -- writing --------------------------------------------------------------------------------------
 
-// Absent is read as empty, and takes no bytes.
-#define HF_SET_TEXT(builder, Field, value) \
-  if (!(value).empty()) (builder).set##Field(text(value))
+namespace {
 
-void put_ballot(wire::Ballot::Builder out, const base::Ballot& ballot) {
-  out.setRound(ballot.round);
-  out.setNode(ballot.node.value);
-}
-
-void put_op(wire::OpId::Builder out, const OpId& op) {
-  out.setClient(op.client.value);
-  out.setNumber(op.number);
-  out.setLowestUnanswered(op.lowest_unanswered);
-  if (op.answered.empty()) return;
-  auto answered = out.initAnswered(static_cast<unsigned>(op.answered.size()));
-  for (unsigned i = 0; i < answered.size(); ++i) answered.set(i, op.answered[i]);
-}
-
-void put_owner(wire::Owner::Builder out, const base::Owner& owner) {
-  HF_SET_TEXT(out, Host, owner.host);
-  out.setPid(owner.pid);
-  HF_SET_TEXT(out, BootId, owner.boot_id);
-  HF_SET_TEXT(out, Program, owner.program);
-  HF_SET_TEXT(out, User, owner.user);
-  HF_SET_TEXT(out, Reason, owner.reason);
-  HF_SET_TEXT(out, Version, owner.version);
-  out.setStartedAtMs(owner.started_at_ms);
-}
-
-void put_body(wire::Command::Builder out, const RegisterClient& body) {
-  out.initRegisterClient().setTtlMs(body.ttl_ms);
-}
-void put_body(wire::Command::Builder out, const ForgetClient&) {
-  out.setForgetClient();
-}
-void put_body(wire::Command::Builder out, const OpenLease& body) {
-  auto open = out.initOpenLease();
-  open.setTtlMs(body.ttl_ms);
-  open.setLockDelayMs(body.lock_delay_ms);
-  open.setSecret(data(body.secret));
-  open.setDropOnDisconnect(body.drop_on_disconnect);
-  open.setCaller(body.caller.value);
-  put_owner(open.initOwner(), body.owner);
-}
-void put_body(wire::Command::Builder out, const AdoptLease& body) {
-  auto adopt = out.initAdoptLease();
-  adopt.setLease(body.lease.value);
-  adopt.setSecret(data(body.secret));
-  put_owner(adopt.initOwner(), body.owner);
-}
-void put_body(wire::Command::Builder out, const CloseLease& body) {
-  if (body.note.empty()) return out.setCloseLease(body.lease.value);
-  auto close = out.initCloseWithNote();
-  close.setLease(body.lease.value);
-  close.setNote(body.note);
-}
-void put_body(wire::Command::Builder out, const ExpireLeases& body) {
-  auto expire = out.initExpireLeases();
-  put_ballot(expire.initDecided(), body.decided);
-  auto leases = expire.initLeases(static_cast<unsigned>(body.leases.size()));
-  for (unsigned i = 0; i < leases.size(); ++i) leases.set(i, body.leases[i].value);
-}
-void put_body(wire::Command::Builder out, const Acquire& body) {
-  auto acquire = out.initAcquire();
-  acquire.setLease(body.lease.value);
-  acquire.setHolder(body.holder.value);
-  acquire.setAgent(body.agent.value);
-  acquire.setWait(body.wait);
-  HF_SET_TEXT(acquire, Reason, body.reason);
-  if (!body.value.empty()) acquire.setValue(data(body.value));
-  auto locks = acquire.initLocks(static_cast<unsigned>(body.locks.size()));
-  for (unsigned i = 0; i < locks.size(); ++i) {
-    const LockRequest& request = body.locks[i];
-    locks[i].setName(text(request.name));
-    locks[i].setMode(static_cast<wire::Mode>(request.mode));
-    locks[i].setPermits(request.permits);
-    locks[i].setCapacity(request.capacity);
-    locks[i].setKind(static_cast<wire::LockKind>(request.kind));
-  }
-}
-void put_body(wire::Command::Builder out, const CancelWait& body) {
-  out.setCancelWait(body.target);
-}
-void put_body(wire::Command::Builder out, const Release& body) {
-  auto release = out.initRelease();
-  release.setLease(body.lease.value);
-  release.setLock(text(body.lock));
-  release.setToken(body.token.value);
-}
-void put_body(wire::Command::Builder out, const Convert& body) {
-  auto convert = out.initConvert();
-  convert.setLease(body.lease.value);
-  convert.setLock(text(body.lock));
-  convert.setToken(body.token.value);
-  convert.setMode(static_cast<wire::Mode>(body.mode));
-  convert.setAgent(body.agent.value);
-  convert.setWait(body.wait);
-}
-void put_body(wire::Command::Builder out, const SetHoldValue& body) {
-  auto set = out.initSetHoldValue();
-  set.setLease(body.lease.value);
-  set.setLock(text(body.lock));
-  set.setToken(body.token.value);
-  set.setValue(data(body.value));
-}
-void put_body(wire::Command::Builder out, const ForceRelease& body) {
-  auto force = out.initForceRelease();
-  force.setLock(text(body.lock));
-  force.setToken(body.token.value);
-  HF_SET_TEXT(force, Reason, body.reason);
-  HF_SET_TEXT(force, By, body.by);
-}
-void put_body(wire::Command::Builder out, const AdvanceTime& body) {
-  put_ballot(out.initAdvanceTime(), body.decided);
-}
 void put_compare(wire::Compare::Builder out, const Compare& compare) {
   out.setKey(text(compare.key));
   out.setRelation(static_cast<wire::Relation>(compare.relation));
@@ -141,6 +23,7 @@ void put_compare(wire::Compare::Builder out, const Compare& compare) {
     case Compare::Target::kHolds: return out.setHolds(compare.number);
   }
 }
+
 void put_txn_op(wire::TxnOp::Builder out, const TxnOp& op) {
   out.setKey(text(op.key));
   switch (op.kind) {
@@ -153,45 +36,171 @@ void put_txn_op(wire::TxnOp::Builder out, const TxnOp& op) {
   put.setLease(op.lease.value);
   put.setSequential(op.sequential);
 }
-void put_body(wire::Command::Builder out, const Txn& body) {
-  auto txn = out.initTxn();
-  auto compare = txn.initCompare(static_cast<unsigned>(body.compare.size()));
+
+}  // namespace
+
+void fill(const OpId& op, wire::OpId::Builder out) {
+  out.setClient(op.client.value);
+  out.setNumber(op.number);
+  out.setLowestUnanswered(op.lowest_unanswered);
+  if (op.answered.empty()) return;
+  auto answered = out.initAnswered(static_cast<unsigned>(op.answered.size()));
+  for (unsigned i = 0; i < answered.size(); ++i) answered.set(i, op.answered[i]);
+}
+
+void fill(const OpenLease& body, wire::OpenLease::Builder out) {
+  out.setTtlMs(body.ttl_ms);
+  out.setLockDelayMs(body.lock_delay_ms);
+  out.setSecret(data(body.secret));
+  out.setDropOnDisconnect(body.drop_on_disconnect);
+  out.setCaller(body.caller.value);
+  out.setMinHoldMs(body.min_hold_ms);
+  fill_owner(body.owner, out.initOwner());
+}
+
+void fill(const AdoptLease& body, wire::AdoptLease::Builder out) {
+  out.setLease(body.lease.value);
+  out.setSecret(data(body.secret));
+  fill_owner(body.owner, out.initOwner());
+}
+
+void fill(const Acquire& body, wire::Acquire::Builder out) {
+  out.setLease(body.lease.value);
+  out.setHolder(body.holder.value);
+  out.setAgent(body.agent.value);
+  out.setWait(body.wait);
+  out.setMaxHoldMs(body.max_hold_ms);
+  if (!body.reason.empty()) out.setReason(text(body.reason));
+  if (!body.value.empty()) out.setValue(data(body.value));
+  auto locks = out.initLocks(static_cast<unsigned>(body.locks.size()));
+  for (unsigned i = 0; i < locks.size(); ++i) {
+    const LockRequest& request = body.locks[i];
+    locks[i].setName(text(request.name));
+    locks[i].setMode(static_cast<wire::Mode>(request.mode));
+    locks[i].setPermits(request.permits);
+    locks[i].setCapacity(request.capacity);
+    locks[i].setKind(static_cast<wire::LockKind>(request.kind));
+  }
+}
+
+void fill(const Release& body, wire::Release::Builder out) {
+  out.setLease(body.lease.value);
+  out.setLock(text(body.lock));
+  out.setToken(body.token.value);
+  out.setOverdue(body.overdue);
+}
+
+void fill(const Convert& body, wire::Convert::Builder out) {
+  out.setLease(body.lease.value);
+  out.setLock(text(body.lock));
+  out.setToken(body.token.value);
+  out.setMode(static_cast<wire::Mode>(body.mode));
+  out.setAgent(body.agent.value);
+  out.setWait(body.wait);
+}
+
+void fill(const SetHoldValue& body, wire::SetHoldValue::Builder out) {
+  out.setLease(body.lease.value);
+  out.setLock(text(body.lock));
+  out.setToken(body.token.value);
+  out.setValue(data(body.value));
+}
+
+void fill(const ForceRelease& body, wire::ForceRelease::Builder out) {
+  out.setLock(text(body.lock));
+  out.setToken(body.token.value);
+  if (!body.reason.empty()) out.setReason(text(body.reason));
+  if (!body.by.empty()) out.setBy(text(body.by));
+}
+
+void fill(const Txn& body, wire::Txn::Builder out) {
+  auto compare = out.initCompare(static_cast<unsigned>(body.compare.size()));
   for (unsigned i = 0; i < compare.size(); ++i) put_compare(compare[i], body.compare[i]);
-  auto then = txn.initThen(static_cast<unsigned>(body.then.size()));
+  auto then = out.initThen(static_cast<unsigned>(body.then.size()));
   for (unsigned i = 0; i < then.size(); ++i) put_txn_op(then[i], body.then[i]);
-  auto orelse = txn.initOrelse(static_cast<unsigned>(body.orelse.size()));
+  auto orelse = out.initOrelse(static_cast<unsigned>(body.orelse.size()));
   for (unsigned i = 0; i < orelse.size(); ++i) put_txn_op(orelse[i], body.orelse[i]);
+}
+
+void fill(const SetPolicy& body, wire::SetPolicy::Builder out) {
+  out.setKind(static_cast<wire::PolicyKind>(body.key.kind));
+  out.setName(text(body.key.name));
+  out.setEnd(body.end);
+  fill_limits(body.limits, out.initLimits());
+  if (!body.reason.empty()) out.setReason(text(body.reason));
+  if (!body.by.empty()) out.setBy(text(body.by));
+}
+
+namespace {
+
+void put_body(wire::Command::Builder out, const OpenLease& body) {
+  fill(body, out.initOpenLease());
+}
+void put_body(wire::Command::Builder out, const AdoptLease& body) {
+  fill(body, out.initAdoptLease());
+}
+void put_body(wire::Command::Builder out, const Acquire& body) {
+  fill(body, out.initAcquire());
+}
+void put_body(wire::Command::Builder out, const Release& body) {
+  fill(body, out.initRelease());
+}
+void put_body(wire::Command::Builder out, const Convert& body) {
+  fill(body, out.initConvert());
+}
+void put_body(wire::Command::Builder out, const SetHoldValue& body) {
+  fill(body, out.initSetHoldValue());
+}
+void put_body(wire::Command::Builder out, const ForceRelease& body) {
+  fill(body, out.initForceRelease());
+}
+void put_body(wire::Command::Builder out, const Txn& body) {
+  fill(body, out.initTxn());
+}
+void put_body(wire::Command::Builder out, const SetPolicy& body) {
+  fill(body, out.initSetPolicy());
+}
+void put_body(wire::Command::Builder out, const RegisterClient& body) {
+  out.initRegisterClient().setTtlMs(body.ttl_ms);
+}
+void put_body(wire::Command::Builder out, const ForgetClient&) {
+  out.setForgetClient();
+}
+void put_body(wire::Command::Builder out, const CloseLease& body) {
+  if (body.note.empty()) return out.setCloseLease(body.lease.value);
+  auto close = out.initCloseWithNote();
+  close.setLease(body.lease.value);
+  close.setNote(body.note);
+}
+void put_body(wire::Command::Builder out, const ExpireLeases& body) {
+  auto expire = out.initExpireLeases();
+  fill_ballot(body.decided, expire.initDecided());
+  auto leases = expire.initLeases(static_cast<unsigned>(body.leases.size()));
+  for (unsigned i = 0; i < leases.size(); ++i) leases.set(i, body.leases[i].value);
+}
+void put_body(wire::Command::Builder out, const CancelWait& body) {
+  out.setCancelWait(body.target);
+}
+void put_body(wire::Command::Builder out, const AdvanceTime& body) {
+  fill_ballot(body.decided, out.initAdvanceTime());
 }
 void put_body(wire::Command::Builder out, const CheckpointLeases& body) {
   auto checkpoint = out.initCheckpointLeases();
-  put_ballot(checkpoint.initDecided(), body.decided);
+  fill_ballot(body.decided, checkpoint.initDecided());
   auto leases = checkpoint.initLeases(static_cast<unsigned>(body.leases.size()));
   for (unsigned i = 0; i < leases.size(); ++i) {
     leases[i].setLease(body.leases[i].lease.value);
     leases[i].setLeftMs(body.leases[i].left_ms);
   }
 }
-void put_body(wire::Command::Builder out, const SetPolicy& body) {
-  auto set = out.initSetPolicy();
-  set.setKind(static_cast<wire::PolicyKind>(body.key.kind));
-  set.setName(text(body.key.name));
-  set.setEnd(body.end);
-  auto limits = set.initLimits();
-  limits.setLeases(body.limits.leases);
-  limits.setLocks(body.limits.locks);
-  limits.setWaiters(body.limits.waiters);
-  limits.setBytes(body.limits.bytes);
-  HF_SET_TEXT(set, Reason, body.reason);
-  HF_SET_TEXT(set, By, body.by);
-}
 void put_body(wire::Command::Builder out, const NewLeader& body) {
-  put_ballot(out.initNewLeader(), body.ballot);
+  fill_ballot(body.ballot, out.initNewLeader());
 }
 void put_body(wire::Command::Builder out, const Reconfigure& body) {
   auto to = out.initReconfigure();
   to.setVersion(body.config.version.value);
   to.setLevel(body.config.level.value);
-  HF_SET_TEXT(to, Note, body.note);
+  if (!body.note.empty()) to.setNote(text(body.note));
   auto members = to.initMembers(static_cast<unsigned>(body.config.members.size()));
   for (unsigned i = 0; i < members.size(); ++i) {
     const base::Member& member = body.config.members[i];
@@ -203,39 +212,66 @@ void put_body(wire::Command::Builder out, const Reconfigure& body) {
   auto removed = to.initRemoved(static_cast<unsigned>(body.config.removed.size()));
   for (unsigned i = 0; i < removed.size(); ++i) removed.set(i, body.config.removed[i].value);
 }
+void put_body(wire::Command::Builder out, const SetLeaseTtl& body) {
+  auto set = out.initSetLeaseTtl();
+  set.setLease(body.lease.value);
+  set.setTtlMs(body.ttl_ms);
+}
+void put_body(wire::Command::Builder out, const ClaimLease& body) {
+  auto claim = out.initClaimLease();
+  claim.setLease(body.lease.value);
+  claim.setSecret(data(body.secret));
+}
+void put_body(wire::Command::Builder out, const SetCapacity& body) {
+  auto set = out.initSetCapacity();
+  set.setLock(text(body.lock));
+  set.setCapacity(body.capacity);
+  set.setReason(text(body.reason));
+  set.setBy(text(body.by));
+}
+void put_body(wire::Command::Builder out, const SetRule& body) {
+  auto set = out.initSetRule();
+  set.setWho(text(body.key.who));
+  set.setPrefix(text(body.key.prefix));
+  set.setRight(static_cast<wire::Right>(body.right));
+  set.setRemove(body.remove);
+}
+void put_body(wire::Command::Builder out, const EnableRules& body) {
+  out.setEnableRules(body.enable);
+}
+
+}  // namespace
+
+void fill_command(const Command& command, wire::Command::Builder out) {
+  fill(command.op, out.initOp());
+  std::visit([&](const auto& body) { put_body(out, body); }, command.body);
+  if (command.by.is_named()) fill_principal(command.by, out.initBy());
+}
 
 // -- reading --------------------------------------------------------------------------------------
 
+namespace {
+
+// `last` is the greatest value that this version knows.
+template <class Enum, class WireEnum>
+Enum get_enum(WireEnum in, Enum last, const char* what) {
+  const auto value = static_cast<uint16_t>(in);
+  if (value <= static_cast<uint16_t>(last)) return static_cast<Enum>(value);
+  throw NotOfThisVersion{fmt::format("{} {} is not known to this version", what, value)};
+}
+
+base::Mode get_mode(wire::Mode in) {
+  return get_enum(in, base::Mode::kExclusive, "lock mode");
+}
+
+void measure(From from, const char* what, size_t count, const char* limit, size_t most) {
+  if (from == From::kLog || count <= most) return;
+  throw TooMany{exhausted(
+      limit, most, fmt::format("{} {} are too many: at most {} fit one call", count, what, most))};
+}
+
 base::Ballot get_ballot(wire::Ballot::Reader in) {
   return {in.getRound(), base::NodeId{in.getNode()}};
-}
-
-OpId get_op(wire::OpId::Reader in) {
-  OpId op{base::ClientId{in.getClient()}, in.getNumber(), in.getLowestUnanswered(), {}};
-  const auto answered = in.getAnswered();
-  op.answered.reserve(answered.size());
-  for (uint64_t number : answered) op.answered.push_back(number);
-  return op;
-}
-
-base::Owner get_owner(wire::Owner::Reader in) {
-  return {get_text(in.getHost()),    in.getPid(),
-          get_text(in.getBootId()),  get_text(in.getProgram()),
-          get_text(in.getUser()),    get_text(in.getReason()),
-          get_text(in.getVersion()), in.getStartedAtMs()};
-}
-
-OpenLease get_open(wire::OpenLease::Reader in) {
-  return {in.getTtlMs(),
-          in.getLockDelayMs(),
-          get_data(in.getSecret()),
-          get_owner(in.getOwner()),
-          in.getDropOnDisconnect(),
-          {in.getCaller()}};
-}
-
-AdoptLease get_adopt(wire::AdoptLease::Reader in) {
-  return {base::LeaseId{in.getLease()}, get_data(in.getSecret()), get_owner(in.getOwner())};
 }
 
 ExpireLeases get_expire(wire::Command::ExpireLeases::Reader in) {
@@ -244,56 +280,6 @@ ExpireLeases get_expire(wire::Command::ExpireLeases::Reader in) {
   body.leases.reserve(leases.size());
   for (uint64_t lease : leases) body.leases.push_back(base::LeaseId{lease});
   return body;
-}
-
-base::Mode get_mode(wire::Mode in) {
-  const auto mode = static_cast<uint16_t>(in);
-  if (mode > static_cast<uint16_t>(base::Mode::kExclusive)) {
-    throw NotOfThisVersion{"lock mode " + std::to_string(mode) + " is not known to this version"};
-  }
-  return static_cast<base::Mode>(mode);
-}
-
-LockRequest get_lock(wire::LockRequest::Reader in) {
-  const auto kind = static_cast<uint16_t>(in.getKind());
-  if (kind > static_cast<uint16_t>(base::LockKind::kElection)) {
-    throw NotOfThisVersion{"lock kind " + std::to_string(kind) + " is not known to this version"};
-  }
-  return {get_text(in.getName()), get_mode(in.getMode()), in.getPermits(), in.getCapacity(),
-          static_cast<base::LockKind>(kind)};
-}
-
-Acquire get_acquire(wire::Acquire::Reader in) {
-  Acquire body;
-  body.lease = {in.getLease()};
-  body.holder = {in.getHolder()};
-  body.agent = {in.getAgent()};
-  body.wait = in.getWait();
-  body.reason = get_text(in.getReason());
-  body.value = get_data(in.getValue());
-  const auto locks = in.getLocks();
-  body.locks.reserve(locks.size());
-  for (const auto& lock : locks) body.locks.push_back(get_lock(lock));
-  return body;
-}
-
-Release get_release(wire::Release::Reader in) {
-  return {base::LeaseId{in.getLease()}, get_text(in.getLock()), base::Token{in.getToken()}};
-}
-
-Convert get_convert(wire::Convert::Reader in) {
-  return {base::LeaseId{in.getLease()}, get_text(in.getLock()),       base::Token{in.getToken()},
-          get_mode(in.getMode()),       base::AgentId{in.getAgent()}, in.getWait()};
-}
-
-SetHoldValue get_set_value(wire::SetHoldValue::Reader in) {
-  return {base::LeaseId{in.getLease()}, get_text(in.getLock()), base::Token{in.getToken()},
-          get_data(in.getValue())};
-}
-
-ForceRelease get_force(wire::ForceRelease::Reader in) {
-  return {get_text(in.getLock()), base::Token{in.getToken()}, get_text(in.getReason()),
-          get_text(in.getBy())};
 }
 
 Reconfigure get_reconfigure(wire::Reconfigure::Reader in) {
@@ -311,17 +297,18 @@ Reconfigure get_reconfigure(wire::Reconfigure::Reader in) {
   return body;
 }
 
-Relation get_relation(wire::Relation in) {
-  const auto relation = static_cast<uint16_t>(in);
-  if (relation > static_cast<uint16_t>(Relation::kGreater)) {
-    throw NotOfThisVersion{"relation " + std::to_string(relation) + " is not known"};
+CheckpointLeases get_checkpoint(wire::CheckpointLeases::Reader in) {
+  CheckpointLeases body{get_ballot(in.getDecided()), {}};
+  for (const auto& lease : in.getLeases()) {
+    body.leases.push_back({base::LeaseId{lease.getLease()}, lease.getLeftMs()});
   }
-  return static_cast<Relation>(relation);
+  return body;
 }
 
 Compare get_compare(wire::Compare::Reader in) {
   using Target = Compare::Target;
-  Compare compare{get_text(in.getKey()), {}, get_relation(in.getRelation()), 0, {}};
+  Compare compare{
+      get_text(in.getKey()), {}, get_enum(in.getRelation(), Relation::kGreater, "relation"), 0, {}};
   const auto of = [&compare](Target target, uint64_t number) {
     compare.target = target;
     compare.number = number;
@@ -358,62 +345,144 @@ TxnOp get_txn_op(wire::TxnOp::Reader in) {
   throw NotOfThisVersion{"an operation of a transaction is of a kind that is not known"};
 }
 
-Txn get_txn(wire::Txn::Reader in) {
+}  // namespace
+
+OpId read(wire::OpId::Reader in, From from) {
+  OpId op{base::ClientId{in.getClient()}, in.getNumber(), in.getLowestUnanswered(), {}};
+  const auto answered = in.getAnswered();
+  measure(from, "answered numbers", answered.size(), "answersPerClient",
+          base::kMaxAnswersPerClient);
+  op.answered.reserve(answered.size());
+  for (const uint64_t number : answered) op.answered.push_back(number);
+  return op;
+}
+
+OpenLease read(wire::OpenLease::Reader in) {
+  return {.ttl_ms = in.getTtlMs(),
+          .lock_delay_ms = in.getLockDelayMs(),
+          .secret = get_data(in.getSecret()),
+          .owner = read_owner(in.getOwner()),
+          .drop_on_disconnect = in.getDropOnDisconnect(),
+          .caller = {in.getCaller()},
+          .min_hold_ms = in.getMinHoldMs()};
+}
+
+AdoptLease read(wire::AdoptLease::Reader in) {
+  return {{in.getLease()}, get_data(in.getSecret()), read_owner(in.getOwner())};
+}
+
+Acquire read(wire::Acquire::Reader in, From from) {
+  const auto locks = in.getLocks();
+  measure(from, "locks", locks.size(), "locksPerAcquire", base::kMaxLocksPerAcquire);
+  Acquire body{.lease = {in.getLease()},
+               .holder = {in.getHolder()},
+               .agent = {in.getAgent()},
+               .locks = {},
+               .wait = in.getWait(),
+               .reason = get_text(in.getReason()),
+               .value = get_data(in.getValue()),
+               .max_hold_ms = in.getMaxHoldMs()};
+  body.locks.reserve(locks.size());
+  for (const auto& lock : locks) {
+    body.locks.push_back({get_text(lock.getName()), get_mode(lock.getMode()), lock.getPermits(),
+                          lock.getCapacity(),
+                          get_enum(lock.getKind(), base::LockKind::kElection, "lock kind")});
+  }
+  return body;
+}
+
+Release read(wire::Release::Reader in) {
+  return {{in.getLease()}, get_text(in.getLock()), {in.getToken()}, in.getOverdue()};
+}
+
+Convert read(wire::Convert::Reader in) {
+  return {base::LeaseId{in.getLease()}, get_text(in.getLock()),       base::Token{in.getToken()},
+          get_mode(in.getMode()),       base::AgentId{in.getAgent()}, in.getWait()};
+}
+
+SetHoldValue read(wire::SetHoldValue::Reader in) {
+  return {base::LeaseId{in.getLease()}, get_text(in.getLock()), base::Token{in.getToken()},
+          get_data(in.getValue())};
+}
+
+ForceRelease read(wire::ForceRelease::Reader in) {
+  return {get_text(in.getLock()), base::Token{in.getToken()}, get_text(in.getReason()),
+          get_text(in.getBy())};
+}
+
+Txn read(wire::Txn::Reader in, From from) {
+  const auto compares = in.getCompare();
+  const auto then = in.getThen();
+  const auto orelse = in.getOrelse();
+  measure(from, "compares and operations", size_t{compares.size()} + then.size() + orelse.size(),
+          "txnOperations", base::kMaxTxnOps);
   Txn body;
-  for (const auto& compare : in.getCompare()) body.compare.push_back(get_compare(compare));
-  for (const auto& op : in.getThen()) body.then.push_back(get_txn_op(op));
-  for (const auto& op : in.getOrelse()) body.orelse.push_back(get_txn_op(op));
+  for (const auto& compare : compares) body.compare.push_back(get_compare(compare));
+  for (const auto& op : then) body.then.push_back(get_txn_op(op));
+  for (const auto& op : orelse) body.orelse.push_back(get_txn_op(op));
   return body;
 }
 
-CheckpointLeases get_checkpoint(wire::CheckpointLeases::Reader in) {
-  CheckpointLeases body{get_ballot(in.getDecided()), {}};
-  for (const auto& lease : in.getLeases()) {
-    body.leases.push_back({base::LeaseId{lease.getLease()}, lease.getLeftMs()});
-  }
-  return body;
-}
-
-SetPolicy get_policy(wire::SetPolicy::Reader in) {
-  const auto kind = static_cast<uint16_t>(in.getKind());
-  if (kind > static_cast<uint16_t>(base::PolicyKind::kOwnerQuota)) {
-    throw NotOfThisVersion{"policy kind " + std::to_string(kind) + " is not known"};
-  }
-  const auto limits = in.getLimits();
-  return {{static_cast<base::PolicyKind>(kind), get_text(in.getName())},
+SetPolicy read(wire::SetPolicy::Reader in) {
+  const auto kind = get_enum(in.getKind(), base::PolicyKind::kOwnerQuota, "policy kind");
+  return {{kind, get_text(in.getName())},
           in.getEnd(),
-          {limits.getLeases(), limits.getLocks(), limits.getWaiters(), limits.getBytes()},
+          read_limits(in.getLimits()),
           get_text(in.getReason()),
           get_text(in.getBy())};
 }
 
-Body get_body(wire::Command::Reader in) {
+namespace {
+
+SetCapacity get_capacity(wire::SetCapacity::Reader in) {
+  return {get_text(in.getLock()), in.getCapacity(), get_text(in.getReason()), get_text(in.getBy())};
+}
+
+SetRule get_rule(wire::SetRule::Reader in) {
+  return {{get_text(in.getPrefix()), get_text(in.getWho())},
+          get_enum(in.getRight(), base::Right::kAdmin, "right"),
+          in.getRemove()};
+}
+
+// The switch has no default, so the compiler names a command of the schema that is missing here.
+// The leader's own commands have long lists, and no client may send them: they stay unread then.
+Body get_body(wire::Command::Reader in, From from) {
+  using Wire = wire::Command;
+  const bool of_log = from == From::kLog;
   switch (in.which()) {
-    case wire::Command::REGISTER_CLIENT: return RegisterClient{in.getRegisterClient().getTtlMs()};
-    case wire::Command::FORGET_CLIENT: return ForgetClient{};
-    case wire::Command::OPEN_LEASE: return get_open(in.getOpenLease());
-    case wire::Command::CLOSE_LEASE: return CloseLease{base::LeaseId{in.getCloseLease()}};
-    case wire::Command::CLOSE_WITH_NOTE:
+    case Wire::REGISTER_CLIENT: return RegisterClient{in.getRegisterClient().getTtlMs()};
+    case Wire::FORGET_CLIENT: return ForgetClient{};
+    case Wire::CANCEL_WAIT: return CancelWait{in.getCancelWait()};
+    case Wire::OPEN_LEASE: return read(in.getOpenLease());
+    case Wire::ADOPT_LEASE: return read(in.getAdoptLease());
+    case Wire::CLAIM_LEASE:
+      return ClaimLease{{in.getClaimLease().getLease()}, get_data(in.getClaimLease().getSecret())};
+    case Wire::SET_LEASE_TTL:
+      return SetLeaseTtl{{in.getSetLeaseTtl().getLease()}, in.getSetLeaseTtl().getTtlMs()};
+    case Wire::CLOSE_LEASE: return CloseLease{base::LeaseId{in.getCloseLease()}};
+    case Wire::CLOSE_WITH_NOTE:
       return CloseLease{{in.getCloseWithNote().getLease()},
                         get_text(in.getCloseWithNote().getNote())};
-    case wire::Command::EXPIRE_LEASES: return get_expire(in.getExpireLeases());
-    case wire::Command::ACQUIRE: return get_acquire(in.getAcquire());
-    case wire::Command::CANCEL_WAIT: return CancelWait{in.getCancelWait()};
-    case wire::Command::RELEASE: return get_release(in.getRelease());
-    case wire::Command::NEW_LEADER: return NewLeader{get_ballot(in.getNewLeader())};
-    case wire::Command::CONVERT: return get_convert(in.getConvert());
-    case wire::Command::SET_HOLD_VALUE: return get_set_value(in.getSetHoldValue());
-    case wire::Command::FORCE_RELEASE: return get_force(in.getForceRelease());
-    case wire::Command::ADVANCE_TIME: return AdvanceTime{get_ballot(in.getAdvanceTime())};
-    case wire::Command::RECONFIGURE: return get_reconfigure(in.getReconfigure());
-    case wire::Command::TXN: return get_txn(in.getTxn());
-    case wire::Command::CHECKPOINT_LEASES: return get_checkpoint(in.getCheckpointLeases());
-    case wire::Command::SET_POLICY: return get_policy(in.getSetPolicy());
-    case wire::Command::ADOPT_LEASE: return get_adopt(in.getAdoptLease());
+    case Wire::ACQUIRE: return read(in.getAcquire(), from);
+    case Wire::RELEASE: return read(in.getRelease());
+    case Wire::CONVERT: return read(in.getConvert());
+    case Wire::SET_HOLD_VALUE: return read(in.getSetHoldValue());
+    case Wire::TXN: return read(in.getTxn(), from);
+    case Wire::FORCE_RELEASE: return read(in.getForceRelease());
+    case Wire::SET_POLICY: return read(in.getSetPolicy());
+    case Wire::SET_CAPACITY: return get_capacity(in.getSetCapacity());
+    case Wire::SET_RULE: return get_rule(in.getSetRule());
+    case Wire::ENABLE_RULES: return EnableRules{in.getEnableRules()};
+    case Wire::NEW_LEADER: return NewLeader{get_ballot(in.getNewLeader())};
+    case Wire::ADVANCE_TIME: return AdvanceTime{get_ballot(in.getAdvanceTime())};
+    case Wire::EXPIRE_LEASES: return of_log ? get_expire(in.getExpireLeases()) : ExpireLeases{};
+    case Wire::CHECKPOINT_LEASES:
+      return of_log ? get_checkpoint(in.getCheckpointLeases()) : CheckpointLeases{};
+    case Wire::RECONFIGURE: return of_log ? get_reconfigure(in.getReconfigure()) : Reconfigure{};
   }
   // M2: a node stops at a command that it doesn't know. To skip it would be to diverge.
-  throw NotOfThisVersion{"command kind " + std::to_string(static_cast<uint16_t>(in.which())) +
-                         " is not known to this version"};
+  throw NotOfThisVersion{fmt::format("command kind {} is not known to this version",
+                                     static_cast<uint16_t>(in.which()))};
 }
 
 void require_level(const std::string& what, base::FeatureLevel needed, base::FeatureLevel known) {
@@ -437,8 +506,8 @@ Batch get_batch(wire::Batch::Reader in, base::FeatureLevel level) {
   }
   batch.commands.reserve(commands.size());
   for (const auto& command : commands) {
-    batch.commands.push_back({get_op(command.getOp()), get_body(command)});
-    require_level("a command", level_of(batch.commands.back().body), level);
+    batch.commands.push_back(read_command(command, From::kLog));
+    require_level("a command", level_of(batch.commands.back()), level);
   }
   require_level("a batch", batch.level, level);
   return batch;
@@ -446,8 +515,16 @@ Batch get_batch(wire::Batch::Reader in, base::FeatureLevel level) {
 
 }  // namespace
 
+Command read_command(wire::Command::Reader in, From from) {
+  Command command{read(in.getOp(), from), get_body(in, from)};
+  if (from == From::kLog && in.hasBy()) command.by = read_principal(in.getBy());
+  return command;
+}
+
+}  // namespace codec
+
 std::string encode_batch(const Batch& batch) {
-  capnp::MallocMessageBuilder message(scratch());
+  capnp::MallocMessageBuilder message(codec::scratch());
   auto out = message.initRoot<wire::Batch>();
   out.setVersion(kBatchVersion);
   out.setCellTimeMs(batch.cell_time_ms);
@@ -456,11 +533,9 @@ std::string encode_batch(const Batch& batch) {
   out.setLevel(static_cast<uint8_t>(batch.level.value));
   auto commands = out.initCommands(static_cast<unsigned>(batch.commands.size()));
   for (unsigned i = 0; i < commands.size(); ++i) {
-    auto command = commands[i];
-    put_op(command.initOp(), batch.commands[i].op);
-    std::visit([&](const auto& body) { put_body(command, body); }, batch.commands[i].body);
+    codec::fill_command(batch.commands[i], commands[i]);
   }
-  return to_bytes(message);
+  return codec::to_bytes(message);
 }
 
 std::optional<Batch> decode_batch(std::string_view bytes, std::string& why,
@@ -470,8 +545,8 @@ std::optional<Batch> decode_batch(std::string_view bytes, std::string& why,
     return std::nullopt;
   }
   Batch batch;
-  const auto wrong = read_message(bytes, [&](auto& message) {
-    batch = get_batch(message.template getRoot<wire::Batch>(), level);
+  const auto wrong = codec::read_message(bytes, [&](auto& message) {
+    batch = codec::get_batch(message.template getRoot<wire::Batch>(), level);
   });
   if (!wrong) return batch;
   why = "not a batch of this version: " + *wrong;

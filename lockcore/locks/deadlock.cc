@@ -411,7 +411,8 @@ base::Error would_wait_for_itself(const Claim& own) {
 
 }  // namespace
 
-base::Error deadlock(const std::vector<const Claim*>& cycle, const Lease& asking) {
+base::Error deadlock(const std::vector<const Claim*>& cycle, const Lease& asking,
+                     const Rights& rights) {
   const bool ends_at_caller = cycle.back()->lease != &asking;
   const bool is_own = cycle.size() == 1 && !ends_at_caller;
   base::Error error;
@@ -423,9 +424,15 @@ base::Error deadlock(const std::vector<const Claim*>& cycle, const Lease& asking
   }
   for (size_t i = 0; i < std::min(cycle.size(), base::kMaxCycleSteps); ++i) {
     const Claim& claim = *cycle[i];
+    const bool is_readable = rights.may_read(claim.lock->first);
     if (!is_own) {
       error.message += i == 0 ? ": it would wait for " : "; who waits for ";
-      error.message += step_text(claim);
+      error.message += is_readable ? step_text(claim) : "a lock that the caller may not read";
+    }
+    if (!is_readable) {
+      error.detail.insert(error.detail.end(),
+                          {{"lock", ""}, {"lease", ""}, {"token", "0"}, {"owner", ""}});
+      continue;
     }
     error.detail.emplace_back("lock", claim.lock->first);
     error.detail.emplace_back("lease", base::lease_text(claim.lease->row.id));

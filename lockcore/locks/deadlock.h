@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "lockcore/base/error.h"
+#include "lockcore/locks/rule_table.h"
 #include "lockcore/locks/wait_queue.h"
 
 namespace holdfast::locks {
@@ -32,6 +33,8 @@ std::vector<const Claim*> find_cycle(const Claim& hold, base::Mode wanted);
 
 // Detail: one step of the cycle after another, each with "lock" (what is waited for), "lease" and
 // "owner" (who has it), and "token" (0: it waits for it as well, ahead).
-base::Error deadlock(const std::vector<const Claim*>& cycle, const Lease& asking);
+// A9: a step at a lock that the asker may not read is blank.
+base::Error deadlock(const std::vector<const Claim*>& cycle, const Lease& asking,
+                     const Rights& rights);
 
 }  // namespace holdfast::locks

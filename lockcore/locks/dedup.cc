@@ -88,6 +88,16 @@ void ClientTable::touch(Client& client, uint64_t cell_time_ms) {
   if (idle_ms > client.row.ttl_ms / kStepsPerTtl) set_last_use(client, cell_time_ms);
 }
 
+void ClientTable::set_principal(Client& client, const base::Principal& by) {
+  base::Principal& known = client.row.proven;
+  known.expired = by.expired;  // only to compare them: it isn't stored
+  if (known != by) {
+    known = by;
+    dirty_clients_.add(client);
+  }
+  known.expired = false;
+}
+
 void ClientTable::set_last_use(Client& client, uint64_t cell_time_ms) {
   auto node = by_idle_end_.extract(idle_key(client));
   client.row.last_use_cell_ms = cell_time_ms;

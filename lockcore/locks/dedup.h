@@ -60,6 +60,8 @@ class ClientTable {
   // The client was heard of. Its row follows in steps of a part of its TTL: a write for every
   // operation would buy nothing.
   void touch(Client& client, uint64_t cell_time_ms);
+  // The record takes the name, groups and certificate of its client's newest command.
+  void set_principal(Client& client, const base::Principal& by);
   // Looks at a few clients that have been idle longest, and removes those that are idle longer than
   // their TTL. A live lease or a waiting acquire counts as use.
   void drop_idle(uint64_t cell_time_ms);

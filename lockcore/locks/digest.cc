@@ -3,9 +3,11 @@
 #include <cstring>
 #include <string>
 #include <string_view>
+#include <type_traits>
 
 #include "lockcore/base/checksum.h"
 #include "lockcore/base/mutant.h"
+#include "lockcore/base/row_fields.h"
 
 namespace holdfast::locks {
 namespace {
@@ -33,9 +35,20 @@ class Digest {
     if (size_ > kPiece) fold();
     return *this;
   }
-  Digest& operator<<(const base::Owner& owner) {
-    return *this << owner.host << owner.pid << owner.boot_id << owner.program << owner.user
-                 << owner.reason << owner.version << owner.started_at_ms;
+  template <class Enum>
+  requires std::is_enum_v<Enum> Digest& operator<<(Enum value) {
+    return *this << static_cast<uint64_t>(value);
+  }
+  Digest& operator<<(base::Blob<const std::string> blob) { return *this << blob.bytes; }
+  Digest& operator<<(base::ProvenName<const std::string> proven) { return *this << proven.name; }
+  Digest& operator<<(const std::pair<uint64_t, uint64_t>& range) {
+    return *this << range.first << range.second;
+  }
+  template <class Element>
+  Digest& operator<<(const std::vector<Element>& list) {
+    *this << list.size();
+    for (const Element& element : list) *this << element;
+    return *this;
   }
   uint64_t finish() {
     fold();
@@ -63,45 +76,38 @@ void add(Digest& d, uint64_t rows) {
   d << rows;
 }
 
-void add(Digest& d, const base::MetaRow* meta) {
-  d << meta->applied << meta->revision << meta->cell_time_ms << meta->wall_ms
-    << meta->config_version << meta->leader.round << meta->leader.node << meta->event_digest
-    << meta->sequence_floor;
-}
+// One walk over a row's fields (base/row_fields.h). It digests the fields of one part of the row.
+struct RowPart {
+  enum class Kind : uint8_t { kFirst, kLast, kAdded };
+  Digest& digest;
+  Kind kind = Kind::kFirst;
+  base::FeatureLevel level = {};  // of kAdded
 
-void add(Digest& d, const base::LeaseRow* row) {
-  d << row->id << row->client << row->ttl_ms << row->lock_delay_ms << row->secret
-    << row->opened_wall_ms << *row->owner << row->left_ms << row->adopted
-    << uint64_t{row->drop_on_disconnect};
-  if (row->needs_level_3()) d << row->ended << row->losses << row->caller;
-}
+  void operator()(const char*, const auto& field) {
+    if (kind == Kind::kFirst) digest << field;
+  }
+  void digested_last(const char*, const auto& field) {
+    if (kind == Kind::kLast) digest << field;
+  }
+  void owner(const std::shared_ptr<const base::Owner>& owner) {
+    base::OwnerColumns::visit(*this, *owner);
+  }
+  void added(base::FeatureLevel since, const char*, const auto& field) {
+    if (kind == Kind::kAdded && since == level) digest << field;
+  }
+};
 
-void add(Digest& d, const base::LockRow* row) {
-  d << row->name << row->revision << static_cast<uint64_t>(row->kind) << row->capacity
-    << row->delay_until_ms << row->delay_blocks << row->delay_permits;
-  if (row->backlog) d << uint64_t{1};  // else as in releases that don't know it
-}
-
-void add(Digest& d, const base::HoldRow* row) {
-  d << row->token << row->lock << row->lease << row->holder << row->agent
-    << static_cast<uint64_t>(row->mode) << row->permits << row->acquired_wall_ms
-    << row->acquired_cell_ms << row->number << row->reason << row->value;
-}
-
-void add(Digest& d, const base::WaiterRow* row) {
-  d << row->queued << row->lock << row->lease << row->holder << row->agent
-    << static_cast<uint64_t>(row->mode) << row->permits << row->since_wall_ms << row->since_cell_ms
-    << row->client << row->number << row->reason << row->converts << row->value;
-}
-
-void add(Digest& d, const base::ClientRow* row) {
-  d << row->id << row->lowest_unanswered << row->last_use_cell_ms << row->ttl_ms
-    << row->acked.size();
-  for (const auto& [first, last] : row->acked) d << first << last;
-}
-
-void add(Digest& d, const base::AnswerRow* row) {
-  d << row->key.client << row->key.number << row->answer;
+// A row has the digest of the oldest release that knows all it says, so mixed cells can be
+// compared.
+template <class Row>
+void add(Digest& d, const Row* row) {
+  const auto add_part = [row](RowPart part) { base::Table<Row>::visit(part, *row); };
+  add_part({d, RowPart::Kind::kFirst});
+  add_part({d, RowPart::Kind::kLast});
+  const base::FeatureLevel newest = base::LevelOfRow::of(*row);
+  for (auto level = base::kFirstLevel.next(); level <= newest; level = level.next()) {
+    add_part({d, RowPart::Kind::kAdded, level});
+  }
 }
 
 void add(Digest& d, const base::Config* config) {
@@ -111,20 +117,6 @@ void add(Digest& d, const base::Config* config) {
   }
   d << config->removed.size();
   for (const base::NodeId removed : config->removed) d << removed;
-}
-
-void add(Digest& d, const base::KeyRow* row) {
-  d << row->key << row->value << row->create << row->revision << row->version << row->lease;
-}
-
-void add(Digest& d, const base::SequenceRow* row) {
-  d << row->prefix << row->last << row->revision;
-}
-
-void add(Digest& d, const base::PolicyRow* row) {
-  d << static_cast<uint64_t>(row->key.kind) << row->key.name << row->limits.leases
-    << row->limits.locks << row->limits.waiters << row->limits.bytes << row->reason << row->by
-    << row->since_wall_ms;
 }
 
 template <class Row>
@@ -166,6 +158,7 @@ uint64_t digest_of(const base::StateRows& rows) {
   if (!HF_MUTANT(digest_without_keys)) add(d, rows.keys);
   add(d, rows.sequences);
   add(d, rows.policies);
+  if (!rows.rules.empty()) add(d, rows.rules);
   return d.finish();
 }
 

@@ -4,6 +4,7 @@
 
 #include <array>
 #include <cstdint>
+#include <string_view>
 
 #include "lockcore/base/histogram.h"
 #include "lockcore/base/state_rows.h"
@@ -16,6 +17,7 @@ struct EventCounts {
   base::Histogram held_ms;           // holds that ended, likewise
   uint64_t expirations = 0;          // of leases
   uint64_t deadlocks = 0;
+  uint64_t rule_changes = 0;
 
   void add(const base::EventRow& event) {
     using base::EventType;
@@ -29,6 +31,8 @@ struct EventCounts {
       ++expirations;
     } else if (event.type == EventType::kDeadlock) {
       ++deadlocks;
+    } else if (event.type == EventType::kPolicy) {
+      rule_changes += std::string_view(event.cause).starts_with("rule") ? 1 : 0;
     }
   }
 };

@@ -100,6 +100,7 @@ class Explainer {
     blocker->since_cell_ms = claim.since_cell_ms;
     blocker->owner = claim.lease->row.owner;
     if (claim.held) blocker->token = claim.id;
+    if (claim.lease->row.ended != 0) blocker->until_cell_ms = end_of_hold(claim);
     if (!claim.held) blocker->position = position;
     if (claim.words != nullptr) blocker->reason = claim.words->reason;
     blocker->seen = std::any_of(seen_.begin(), seen_.end(), [&](const Claim* other) {

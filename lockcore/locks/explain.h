@@ -25,7 +25,7 @@ struct Blocker {
   uint32_t permits = 0;
   uint64_t position = 0;       // of a waiter, from 1
   uint64_t since_cell_ms = 0;  // held or waiting since
-  uint64_t until_cell_ms = 0;  // of a delay
+  uint64_t until_cell_ms = 0;  // of a delay, or of a hold that outlives its lease
   uint64_t since_wall_ms = 0;  // of a drain
   std::string reason;
   std::shared_ptr<const base::Owner> owner;

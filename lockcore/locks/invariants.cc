@@ -31,7 +31,7 @@ struct LockCheck {
       permits += c->permits;
     }
     HF_ASSERT(permits == lock.held_permits);
-    if (lock.counts_permits() && permits > lock.capacity) {
+    if (lock.counts_permits() && permits > lock.capacity && !lock.capacity_set) {
       return what + " has more permits held than its capacity";
     }
     if (lock.queue == nullptr && lock.backlog) return what + " has a backlog and no waiters";
@@ -134,6 +134,18 @@ void LockTable::State::check_indexes() const {
     HF_ASSERT(!lease.ending && lease.row.owner != nullptr);
     HF_ASSERT(count_claims(lease, lease.holds, true) == lease.hold_count);
     HF_ASSERT(count_claims(lease, lease.waits, false) == lease.wait_count);
+    const Rights rights = rights_of(lease.row.owner->proven);
+    uint32_t forbidden = 0;
+    for (const Claim* hold = lease.holds.front(); hold != nullptr;
+         hold = ClaimsOfLease::next(hold)) {
+      HF_ASSERT(hold->forbidden != rights.may(base::Right::kUse, hold->lock->first));
+      forbidden += hold->forbidden;
+    }
+    for (const Key* key = lease.keys.front(); key != nullptr; key = KeysOfLease::next(key)) {
+      HF_ASSERT(key->forbidden != rights.may(base::Right::kUse, *key->name));
+      forbidden += key->forbidden;
+    }
+    HF_ASSERT(forbidden == lease.forbidden_count);
     leased_holds += lease.hold_count;
     leased_waits += lease.wait_count;
     return true;

@@ -34,9 +34,18 @@ KeyMap::iterator KeyTable::find_or_add(const std::string& name) {
 
 // At the end of the lease's keys: they are in the order of their last changes.
 void KeyTable::bind(Key& key, Lease* lease) {
-  if (key.lease != nullptr) key.lease->keys.remove(&key);
+  if (key.lease != nullptr) {
+    set_forbidden(key, false);
+    key.lease->keys.remove(&key);
+  }
   key.lease = lease;
   if (lease != nullptr) lease->keys.push_back(&key);
+}
+
+void KeyTable::set_forbidden(Key& key, bool forbidden) {
+  key.lease->forbidden_count -= key.forbidden;
+  key.forbidden = forbidden;
+  key.lease->forbidden_count += key.forbidden;
 }
 
 const Key& KeyTable::put(const std::string& name, std::string value, Lease* lease,

@@ -26,6 +26,7 @@ struct Key {
   uint64_t version = 0;     // changes since it came to be, that one included
   Lease* lease = nullptr;   // it goes with this one; null: it stays
   RowMark mark;
+  bool forbidden = false;  // the name of its lease may not use it any more
 };
 
 using KeyMap = std::map<std::string, Key, std::less<>>;
@@ -46,6 +47,15 @@ class KeyTable {
   // Makes the key, or changes it. `lease` null: it is bound to none from now on.
   const Key& put(const std::string& name, std::string value, Lease* lease, base::Revision revision);
   void remove(const Key& key);
+  static void set_forbidden(Key& key, bool forbidden);  // it has a lease
+  // Calls visit(key) for the keys that begin so and have a lease.
+  template <class Visit>
+  void visit_leased(std::string_view prefix, Visit visit) {
+    for (auto at = keys_.lower_bound(prefix); at != keys_.end() && at->first.starts_with(prefix);
+         ++at) {
+      if (at->second.lease != nullptr) visit(at->second);
+    }
+  }
 
   // The last number given under this prefix: names to come have greater ones.
   uint64_t last_number(std::string_view prefix) const;

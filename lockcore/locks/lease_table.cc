@@ -41,9 +41,37 @@ Lease* LeaseTable::find_living(base::LeaseId id) {
 void LeaseTable::mark_ended(Lease& lease, uint32_t how) {
   lease.row.ended = how;
   lease.ending = false;
-  ended_.insert(lease.row.id);
+  file_ended(lease.row);
   unlink_calls(lease);
   if (!HF_MUTANT(end_of_lease_unrecorded)) dirty_.add(lease);
+}
+
+void LeaseTable::file_ended(const base::LeaseRow& row) {
+  if (row.kept_until_ms == 0) {
+    ended_.insert(row.id);
+  } else {
+    kept_.emplace(row.kept_until_ms, row.id);
+  }
+}
+
+void LeaseTable::set_kept_until(Lease& lease, uint64_t cell_time_ms) {
+  if (std::exchange(lease.row.kept_until_ms, cell_time_ms) != cell_time_ms) dirty_.add(lease);
+}
+
+void LeaseTable::stop_keeping(uint64_t cell_time_ms) {
+  while (!kept_.empty() && kept_.begin()->first <= cell_time_ms) {
+    Lease& lease = *find(kept_.extract(kept_.begin()).value().second);
+    set_kept_until(lease, 0);
+    ended_.insert(lease.row.id);
+  }
+}
+
+void LeaseTable::set_ttl(Lease& lease, uint64_t ttl_ms, uint64_t number) {
+  lease.row.ttl_ms = ttl_ms;
+  bound_ += !is_bound(lease.row);
+  lease.row.ttl_number = number;
+  lease.row.left_ms = std::min(lease.row.left_ms, ttl_ms);
+  dirty_.add(lease);
 }
 
 Lease& LeaseTable::add(base::LeaseRow row, const base::Owner& owner) {
@@ -54,7 +82,7 @@ Lease& LeaseTable::add(base::LeaseRow row, const base::Owner& owner) {
   lease.row = std::move(row);
   lease.row.owner = owners_.share(owner);
   order_.push_back(lease.row.id);
-  if (lease.row.ended != 0) ended_.insert(lease.row.id);
+  if (lease.row.ended != 0) file_ended(lease.row);
   link_to_caller(lease);
   bound_ += is_bound(lease.row);
   dirty_.add(lease);
@@ -103,6 +131,7 @@ void LeaseTable::adopt(Lease& lease, base::ClientId by, uint64_t number) {
   bound_ -= is_bound(lease.row);
   lease.row.client = by;
   lease.row.adopted = number;
+  lease.row.ttl_number = 0;
   bound_ += is_bound(lease.row);
   lease.row.left_ms = 0;
   dirty_.add(lease);

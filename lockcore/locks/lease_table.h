@@ -37,7 +37,8 @@ struct Lease {
   std::unique_ptr<Calls> calls;              // null for most
   uint32_t hold_count = 0;
   uint32_t wait_count = 0;
-  uint32_t orphan_count = 0;  // holds of before it was adopted that nobody has taken up
+  uint32_t orphan_count = 0;     // holds of before it was adopted that nobody has taken up
+  uint32_t forbidden_count = 0;  // holds and keys that its name may not use any more
   RowMark mark;
   bool ending = false;  // the command at hand ends it
 };
@@ -65,7 +66,7 @@ class OwnerPool {
 };
 
 inline bool is_bound(const base::LeaseRow& row) {
-  return row.adopted != 0 || row.drop_on_disconnect;
+  return row.adopted != 0 || row.drop_on_disconnect || row.ttl_number != 0;
 }
 
 class LeaseTable {
@@ -78,7 +79,12 @@ class LeaseTable {
   size_t size() const { return leases_.size(); }
   // Leases that have ended, and still have holds or keys.
   const std::set<base::LeaseId>& ended() const { return ended_; }
+  // Leases that have ended and keep their holds for now (LeaseRow::min_hold_ms), by that time.
+  const std::set<std::pair<uint64_t, base::LeaseId>>& kept() const { return kept_; }
+  // It joins kept() if it has a kept_until_ms, and else ended().
   void mark_ended(Lease& lease, uint32_t how);
+  void set_kept_until(Lease& lease, uint64_t cell_time_ms);  // of a living lease
+  void stop_keeping(uint64_t cell_time_ms);  // moves the leases whose time is over to ended()
 
   void reserve(size_t leases) { leases_.reserve(leases); }
   // `row.owner` is replaced by the shared copy. Ids come in ascending order.
@@ -92,6 +98,7 @@ class LeaseTable {
   void adopt(Lease& lease, base::ClientId by, uint64_t number);
   void set_owner(Lease& lease, const base::Owner& owner);
   void count_loss(Lease& lease);
+  void set_ttl(Lease& lease, uint64_t ttl_ms, uint64_t number);
   // What is left of it, by a checkpoint; 0: all.
   void set_left(Lease& lease, uint64_t left_ms);
 
@@ -106,6 +113,7 @@ class LeaseTable {
  private:
   size_t first_above(base::LeaseId after) const;
   void compact();
+  void file_ended(const base::LeaseRow& row);
   void link_to_caller(Lease& lease);
   static void unlink_calls(Lease& lease);
 
@@ -114,6 +122,7 @@ class LeaseTable {
   // Ascending; ids of leases that ended stay in it until they are the greater part.
   std::vector<base::LeaseId> order_;
   std::set<base::LeaseId> ended_;
+  std::set<std::pair<uint64_t, base::LeaseId>> kept_;
   size_t bound_ = 0;
   OwnerPool owners_;
   DirtyRows<Lease> dirty_;

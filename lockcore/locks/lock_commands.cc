@@ -83,12 +83,40 @@ base::Mode mode_of(const LockRequest& request) {
 std::optional<Answer> LockTable::State::execute(const OpId& op, const Acquire& body, Applied&) {
   Lease* lease = lease_for(op, body.lease);
   if (lease == nullptr) return lease_not_found(body.lease);
-  if (auto held = take_up(*lease, op, body)) return held;
-  if (auto error = refuse_acquire(*lease, body)) return std::move(*error);
+  auto changed = with_set_capacities(body);
+  if (auto* error = std::get_if<base::Error>(&changed)) return std::move(*error);
+  const auto* resized = std::get_if<Acquire>(&changed);
+  return acquire(*lease, op, resized != nullptr ? *resized : body);
+}
+
+std::variant<std::monostate, Acquire, base::Error> LockTable::State::with_set_capacities(
+    const Acquire& body) const {
+  std::variant<std::monostate, Acquire, base::Error> result;
+  for (size_t i = 0; i < body.locks.size(); ++i) {
+    const LockRequest& request = body.locks[i];
+    const uint32_t capacity = policies.capacity_of(request.name);
+    if (capacity == 0 || HF_MUTANT(clients_capacity_counts)) continue;
+    if (request.kind != base::LockKind::kSemaphore) {
+      return invalid("\"" + request.name +
+                     "\" is a semaphore: an administrator has set its capacity");
+    }
+    if (std::holds_alternative<std::monostate>(result)) result = body;
+    std::get<Acquire>(result).locks[i].capacity = capacity;
+  }
+  return result;
+}
+
+std::optional<Answer> LockTable::State::acquire(Lease& lease, const OpId& op, const Acquire& body) {
+  if (auto held = take_up(lease, op, body)) return held;
+  for (const LockRequest& request : body.locks) {
+    if (request.capacity == 0 || request.permits <= request.capacity) continue;
+    return too_many_permits(request.name, request.permits, request.capacity);  // it was set lower
+  }
+  if (auto error = refuse_acquire(lease, body)) return std::move(*error);
   const LockRequest* busy = first_busy(body);
-  if (busy == nullptr) return grant_at_once(*lease, op, body);
+  if (busy == nullptr) return grant_at_once(lease, op, body);
   if (!body.wait) return refuse_busy(*busy);
-  return queue_up(*lease, op, body, *busy);
+  return queue_up(lease, op, body, *busy);
 }
 
 namespace {
@@ -132,6 +160,7 @@ std::optional<Answer> LockTable::State::take_up(Lease& lease, const OpId& op, co
     }
     if (hold->partner != nullptr) return already_claimed(*hold);  // it waits for another mode
     claims.set_holder(*hold, body.holder, body.agent);
+    claims.set_max_hold(*hold, body.max_hold_ms == 0 ? 0 : age_ms(*hold) + body.max_hold_ms);
     // With a new token: whoever had the lease before, and may not know yet that it hasn't, is
     // refused where the new one was seen (G2).
     if (HF_MUTANT(taken_up_with_old_token)) return Granted{{hold->id}};
@@ -216,7 +245,7 @@ std::optional<base::Error> LockTable::State::refuse_waiter(std::string_view name
 
 base::Error LockTable::State::refused_for(const std::vector<const Claim*>& cycle,
                                           const Lease& lease) {
-  base::Error error = deadlock(cycle, lease);
+  base::Error error = deadlock(cycle, lease, rights_of(lease.row.owner->proven));
   base::EventRow& event = log_event(EventType::kDeadlock, advance(), lease, "deadlock");
   event.name = cycle.front()->lock->first;
   event.note = error.message;
@@ -248,8 +277,8 @@ Claim LockTable::State::make_claim(LockRef lock, Lease& lease, const Acquire& bo
   claim.agent = body.agent;
   claim.since_wall_ms = meta.wall_ms;
   claim.since_cell_ms = meta.cell_time_ms;
-  if (!body.reason.empty() || !body.value.empty()) {
-    claim.words = std::make_unique<Words>(Words{body.reason, body.value});
+  if (!body.reason.empty() || !body.value.empty() || body.max_hold_ms != 0) {
+    claim.words = std::make_unique<Words>(Words{body.reason, body.value, body.max_hold_ms});
   }
   claim.permits = request.permits;
   claim.mode = mode_of(request);
@@ -278,6 +307,7 @@ void tell_intent(base::EventRow& event, const Claim& claim) {
 Granted LockTable::State::grant_at_once(Lease& lease, const OpId& op, const Acquire& body) {
   Granted granted;
   granted.tokens.reserve(body.locks.size());
+  note_grant(lease);
   for (const LockRequest& request : body.locks) {
     const base::Token token = HF_MUTANT(token_of_the_release) ? meta.revision : advance();
     Claim claim = make_claim(lock_for(request), lease, body, request);
@@ -343,7 +373,11 @@ std::optional<Answer> LockTable::State::execute(const OpId& op, const Release& b
   if (hold == nullptr) return refuse_not_held(body.lease, body.lock, body.token);
   end_conversion_of(*hold, "released", "was released while it waited for another mode", out);
   if (op.client != hold->lease->row.client) count_loss(*hold);
-  end_hold(*hold, EventType::kRelease, "released");
+  if (body.overdue && !HF_MUTANT(overdue_is_no_loss)) {
+    end_hold(*hold, EventType::kExpire, "max-hold");
+  } else {
+    end_hold(*hold, EventType::kRelease, "released");
+  }
   if (HF_MUTANT(release_wakes_nobody)) {
     for (LockRef lock : touched_) lock->second.touched = false;
     touched_.clear();
@@ -496,6 +530,7 @@ void LockTable::State::grant_waiter(Claim& waiter, Applied& out) {
 // All claims of the request, in the order in which it named their locks.
 void LockTable::State::grant_request(Claim& first, Granted& granted) {
   const bool is_alone = first.partner == &first;
+  note_grant(*first.lease);
   for (Claim* claim = &first; claim != nullptr;) {
     Claim* next = next_of_request(*claim);
     const base::Token token = advance();

@@ -21,6 +21,7 @@
 #include "lockcore/locks/command.h"
 #include "lockcore/locks/event_counts.h"
 #include "lockcore/locks/explain.h"
+#include "lockcore/locks/rule_table.h"
 
 namespace holdfast::locks {
 
@@ -48,9 +49,10 @@ struct Reply {
 
 // What one apply() brought about. Cleared and reused by the caller.
 struct Applied {
-  std::vector<Reply> replies;         // in the order in which they came about
-  std::vector<base::LeaseId> opened;  // leases that now live, with full TTL from now on
-  std::vector<base::LeaseId> ended;   // leases that are gone
+  std::vector<Reply> replies;          // in the order in which they came about
+  std::vector<base::LeaseId> opened;   // leases that now live, with full TTL from now on
+  std::vector<base::LeaseId> ended;    // leases that are gone
+  std::vector<base::LeaseId> retimed;  // leases that have another TTL
   void clear();
 };
 
@@ -65,6 +67,8 @@ struct HolderInfo {
   std::string value;
   std::shared_ptr<const base::Owner> owner;
   uint64_t since_cell_ms = 0;
+  uint64_t ends_cell_ms =
+      0;  // by its maximum hold, or the minimum hold of its ended lease; 0: none
 };
 struct WaiterInfo {
   base::LeaseId lease;
@@ -136,27 +140,33 @@ class LockTable {
   // -- exactly once ------------------------------------------------------------------------------
   OpState op_state(base::ClientId client, uint64_t number) const;
   std::optional<Answer> recorded_answer(base::ClientId client, uint64_t number) const;
+  // Why this caller may not use the client's record (A7). Ask this before the two above.
+  Refusal refuse_stranger(base::ClientId client, const base::Principal& by) const;
+
+  // -- rights ------------------------------------------------------------------------------------
+  const RuleTable& rules() const;  // they count while meta().rules_enabled
+  Rights rights_of(const base::Principal& who) const;
+  Refusal refuse_renewal(base::LeaseId id, const base::Principal& by) const;
 
   // -- queries -----------------------------------------------------------------------------------
   const base::LeaseRow* lease(base::LeaseId id) const;  // null: not there
   // By this client, or by whoever knows its id (0)? Some leases only their own client renews.
   bool may_renew(base::LeaseId id, base::ClientId client) const;
   bool drops_on_disconnect(base::LeaseId id) const;
-  // How many holds whoever has the lease may count on: not those that he hasn't taken up since he
-  // adopted it.
+  // Holds the current owner can rely on. Adopted holds count once they are acquired again.
   uint32_t holds_of(base::LeaseId id) const;
   // Each list ends after about `max_bytes`. A free lock has no holders and no waiters.
   LockInfo describe(std::string_view name, size_t max_bytes = SIZE_MAX) const;
   std::optional<LeaseInfo> describe_lease(base::LeaseId id, size_t max_bytes = SIZE_MAX) const;
-  // Who is in the way of who would ask for this lock now, exclusively; of all that the lease waits
-  // for. At most `limit`, the nearest.
+  // The blockers of an exclusive request made now, or of every lock that the lease waits for: the
+  // nearest `limit` of them.
   Explanation explain_lock(std::string_view name, size_t limit) const;
   Explanation explain_lease(base::LeaseId id, size_t limit) const;
   bool is_held(std::string_view name) const;
   // Would a try of one permit in this mode be granted now?
   bool could_acquire(std::string_view name, base::Mode mode) const;
   bool is_current(std::string_view name, base::Token token) const;
-  // The cell time at which the next lock-delay ends.
+  // The cell time at which the next lock-delay or minimum hold ends.
   std::optional<uint64_t> next_delay_end() const;
   // Leases that have ended with more holds and keys than one batch ends. They are gone for every
   // purpose but those, of which each AdvanceTime ends some more.
@@ -164,14 +174,16 @@ class LockTable {
   // There are such leases, or locks with a backlog (LockRow), of which it serves some more.
   bool needs_slices() const;
   std::optional<uint64_t> oldest_wait_since_ms() const;  // cell time, to a tenth of a second
-  // Names with `prefix`, ascending, above `after`, at most `limit`.
-  std::vector<std::string> lock_names(std::string_view prefix, std::string_view after,
-                                      size_t limit) const;
-  std::vector<base::LeaseId> lease_ids(base::LeaseId after, size_t limit) const;
+  // Names with `prefix` that the reader may read, ascending, above `after`, at most `limit`.
+  std::vector<std::string> lock_names(std::string_view prefix, std::string_view after, size_t limit,
+                                      const Rights& reader = {}) const;
+  std::vector<base::LeaseId> lease_ids(base::LeaseId after, size_t limit,
+                                       const Rights& reader = {}) const;
   std::optional<base::KeyRow> key(std::string_view name) const;
   // Keys with `prefix`, ascending, above `after`, while `take` returns true.
   void for_each_key(std::string_view prefix, std::string_view after,
-                    const std::function<bool(const base::KeyRow&)>& take) const;
+                    const std::function<bool(const base::KeyRow&)>& take,
+                    const Rights& reader = {}) const;
   std::vector<PolicyInfo> policies() const;
   // Calls `visit` for every lease.
   void for_each_lease(void (*visit)(void* context, const base::LeaseRow&), void* context) const;

@@ -25,6 +25,19 @@ std::optional<Answer> LockTable::recorded_answer(base::ClientId client, uint64_t
   return *answer;
 }
 
+Refusal LockTable::refuse_stranger(base::ClientId client, const base::Principal& by) const {
+  const Client* found = state_->meta.rules_enabled ? state_->clients.find(client) : nullptr;
+  return found == nullptr ? std::nullopt : state_->refuse_stranger(*found, by);
+}
+
+const RuleTable& LockTable::rules() const {
+  return state_->rules;
+}
+
+Rights LockTable::rights_of(const base::Principal& who) const {
+  return state_->rights_of(who);
+}
+
 bool LockTable::may_renew(base::LeaseId id, base::ClientId client) const {
   if (state_->leases.bound() == 0 || HF_MUTANT(former_goes_on_renewing)) return true;
   const Lease* lease = state_->leases.find(id);
@@ -63,7 +76,11 @@ LockInfo LockTable::describe(std::string_view name, size_t max_bytes) const {
   info.name = name;
   if (const base::PolicyRow* drain = state_->policies.drain_of(name)) info.drain = drain->reason;
   const LockRef found = state_->claims.find(name);
-  if (found == state_->claims.end()) return info;
+  if (found == state_->claims.end()) {
+    info.capacity = state_->policies.capacity_of(info.name);
+    if (info.capacity != 0) info.kind = base::LockKind::kSemaphore;
+    return info;
+  }
   const Lock& lock = found->second;
   info.kind = lock.kind;
   info.mode = lock.held_modes.strongest();
@@ -79,7 +96,7 @@ LockInfo LockTable::describe(std::string_view name, size_t max_bytes) const {
     base::HoldRow row = hold_row(*c);
     info.holders.push_back({row.lease, row.holder, row.mode, row.permits, row.token,
                             row.acquired_wall_ms, std::move(row.reason), std::move(row.value),
-                            c->lease->row.owner, row.acquired_cell_ms});
+                            c->lease->row.owner, row.acquired_cell_ms, end_of_hold(*c)});
   }
   if (lock.queue == nullptr) return info;
   bytes = 0;
@@ -131,7 +148,10 @@ bool LockTable::is_current(std::string_view name, base::Token token) const {
 }
 
 std::optional<uint64_t> LockTable::next_delay_end() const {
-  return state_->claims.next_delay_end();
+  const std::optional<uint64_t> delay = state_->claims.next_delay_end();
+  const auto& kept = state_->leases.kept();
+  if (kept.empty() || HF_MUTANT(min_hold_has_no_timer)) return delay;
+  return std::min(delay.value_or(UINT64_MAX), kept.begin()->first);
 }
 
 const std::set<base::LeaseId>& LockTable::ended_leases() const {
@@ -147,22 +167,26 @@ std::optional<uint64_t> LockTable::oldest_wait_since_ms() const {
 }
 
 std::vector<std::string> LockTable::lock_names(std::string_view prefix, std::string_view after,
-                                               size_t limit) const {
+                                               size_t limit, const Rights& reader) const {
   const LockMap& locks = state_->claims.locks();
   auto lock = after < prefix ? locks.lower_bound(prefix) : locks.upper_bound(after);
   std::vector<std::string> names;
-  for (; lock != locks.end() && names.size() < limit; ++lock) {
-    if (!lock->first.starts_with(prefix)) break;
+  for (; names.size() < limit; ++lock) {
+    lock = reader.first_readable(locks, lock);
+    if (lock == locks.end() || !lock->first.starts_with(prefix)) break;
     names.emplace_back(lock->first);
   }
   return names;
 }
 
-std::vector<base::LeaseId> LockTable::lease_ids(base::LeaseId after, size_t limit) const {
+std::vector<base::LeaseId> LockTable::lease_ids(base::LeaseId after, size_t limit,
+                                                const Rights& reader) const {
+  const bool sees_all = reader.is_admin();
   std::vector<base::LeaseId> ids;
   state_->leases.visit_above(after, [&](const Lease& lease) {
     if (ids.size() >= limit) return false;
-    if (lease.row.ended == 0) ids.push_back(lease.row.id);
+    if (lease.row.ended != 0) return true;
+    if (sees_all || reader.has_name_of(*lease.row.owner)) ids.push_back(lease.row.id);
     return true;
   });
   return ids;
@@ -183,11 +207,13 @@ std::optional<base::KeyRow> LockTable::key(std::string_view name) const {
 }
 
 void LockTable::for_each_key(std::string_view prefix, std::string_view after,
-                             const std::function<bool(const base::KeyRow&)>& take) const {
+                             const std::function<bool(const base::KeyRow&)>& take,
+                             const Rights& reader) const {
   const KeyMap& keys = state_->keys.keys();
   auto key = after < prefix ? keys.lower_bound(prefix) : keys.upper_bound(after);
-  for (; key != keys.end() && key->first.starts_with(prefix); ++key) {
-    if (!take(key_row(key->second))) return;
+  for (;; ++key) {
+    key = reader.first_readable(keys, key);
+    if (key == keys.end() || !key->first.starts_with(prefix) || !take(key_row(key->second))) return;
   }
 }
 
@@ -201,7 +227,7 @@ std::vector<PolicyInfo> LockTable::policies() const {
 
 LockTable::Counts LockTable::counts() const {
   const State& state = *state_;
-  return {state.leases.size() - state.leases.ended().size(),
+  return {state.leases.size() - state.leases.ended().size() - state.leases.kept().size(),
           state.claims.locks().size(),
           state.claims.hold_count(),
           state.claims.waiter_count(),

@@ -21,6 +21,7 @@ base::StateWrite LockTable::take_changes() {
   if (std::exchange(state.config_changed, false)) out.config = state.config;
   state.keys.take_changes(out);
   state.policies.take_changes(out.policies);
+  state.rules.take_changes(out.rules);
   out.events = state.events.take();
   state.taken = state.meta.applied;
   return out;
@@ -118,6 +119,10 @@ base::StateRows LockTable::State::rows() const {
   for (const auto& [name, key] : keys.keys()) out.keys.push_back(key_row(key));
   keys.visit_sequences([&](base::SequenceRow row) { out.sequences.push_back(std::move(row)); });
   for (const auto& [key, policy] : policies.policies()) out.policies.push_back(policy.row);
+  rules.visit_from({}, [&](const base::RuleRow& rule) {
+    out.rules.push_back(rule);
+    return true;
+  });
   sort_rows(out);
   return out;
 }
@@ -235,6 +240,7 @@ class Loader {
     const LockRef lock = claims_.find_or_add(row.name);
     lock->second.kind = row.kind;
     lock->second.capacity = row.capacity;
+    lock->second.capacity_set = row.capacity_set;
     require(row.delay_blocks <= kAllModes, what + " has a delay for modes that there aren't");
     if (row.delay_until_ms != 0) {
       claims_.set_delay(
@@ -262,8 +268,8 @@ class Loader {
     claim.agent = row.agent;
     claim.mode = row.mode;
     claim.permits = row.permits;
-    if (!row.reason.empty() || !row.value.empty()) {
-      claim.words = std::make_unique<Words>(Words{row.reason, row.value});
+    if (!row.reason.empty() || !row.value.empty() || row.max_hold_ms != 0) {
+      claim.words = std::make_unique<Words>(Words{row.reason, row.value, row.max_hold_ms});
     }
     return claim;
   }
@@ -281,8 +287,9 @@ class Loader {
     auto claim = make_claim(row, what);
     if (!claim || !require_alone(*claim, what)) return;
     const Lock& lock = claim->lock->second;
-    const bool fits = lock.counts_permits() ? lock.held_permits + row.permits <= lock.capacity
-                                            : (lock.held_modes.conflicts() & set_of(row.mode)) == 0;
+    const bool fits = lock.counts_permits()
+                          ? lock.capacity_set || lock.held_permits + row.permits <= lock.capacity
+                          : (lock.held_modes.conflicts() & set_of(row.mode)) == 0;
     require(fits, what + " conflicts with another hold of lock \"" + row.lock + "\"");
     claim->id = row.token;
     claim->held = true;
@@ -373,10 +380,20 @@ std::optional<std::string> LockTable::State::load(base::StateRows rows) {
   config = std::move(rows.config);
   if (config.version != meta.config_version) return "the members are of another configuration";
   events = EventLog(meta.revision);
+  policies.count_by_proven_names(meta.rules_enabled);
+  for (base::RuleRow& rule : rows.rules) rules.set(std::move(rule));
   if (auto problem = Loader(meta, policies, leases, claims, keys, clients).load(rows)) {
     return problem;
   }
+  for (LockRef lock = claims.lower_bound(""); meta.rules_enabled && lock != claims.end(); ++lock) {
+    for (Claim* hold = lock->second.holders.front(); hold != nullptr;
+         hold = ClaimsOfLock::next(hold)) {
+      mark_forbidden(*hold);
+    }
+  }
+  if (meta.rules_enabled) keys.visit_leased("", [this](Key& key) { mark_forbidden(key); });
   taken = meta.applied;
+  rules.mark_recorded();
   leases.mark_recorded();
   claims.mark_recorded();
   clients.mark_recorded();

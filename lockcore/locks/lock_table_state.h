@@ -2,6 +2,7 @@
 #pragma once
 
 #include <optional>
+#include <variant>
 #include <vector>
 
 #include "lockcore/locks/claim_table.h"
@@ -11,6 +12,7 @@
 #include "lockcore/locks/lease_table.h"
 #include "lockcore/locks/lock_table.h"
 #include "lockcore/locks/policy_table.h"
+#include "lockcore/locks/rule_table.h"
 
 namespace holdfast::locks {
 
@@ -24,6 +26,7 @@ struct LockTable::State {
   ClaimTable claims{policies};
   KeyTable keys{policies};
   ClientTable clients;
+  RuleTable rules;
   EventLog events;
   // Of the batch at hand: its rules, how many more holds and keys of ended leases may go in it, and
   // how many more waiters may be granted.
@@ -35,6 +38,11 @@ struct LockTable::State {
   void apply(const Command& command, Applied& out);
   // Those whose time has come, as the batch at hand says what time it is.
   void end_delays(Applied& out);
+
+  // -- rights (access.cc) ------------------------------------------------------------------------
+  Rights rights_of(const base::Principal& who) const;
+  Refusal refuse_stranger(const Client& client, const base::Principal& by) const;
+  Refusal refuse_more_time(const Lease& lease) const;  // it has what its name may not use
 
   // -- the record (lock_table_rows.cc) -----------------------------------------------------------
   // Fills an empty state. Returns what contradicts what.
@@ -50,33 +58,40 @@ struct LockTable::State {
   void check_quotas() const;
 
  private:
-  // Each of these carries out one command; nullopt: the answer comes later.
+  // One for each command. nullopt: the answer comes later, or nobody waits for one.
+  std::optional<Answer> execute(const OpId& op, const RegisterClient& body, Applied& out);
+  std::optional<Answer> execute(const OpId& op, const ForgetClient& body, Applied& out);
+  std::optional<Answer> execute(const OpId& op, const CancelWait& body, Applied& out);
   std::optional<Answer> execute(const OpId& op, const OpenLease& body, Applied& out);
+  std::optional<Answer> execute(const OpId& op, const AdoptLease& body, Applied& out);
+  std::optional<Answer> execute(const OpId& op, const ClaimLease& body, Applied& out);
+  std::optional<Answer> execute(const OpId& op, const SetLeaseTtl& body, Applied& out);
   std::optional<Answer> execute(const OpId& op, const CloseLease& body, Applied& out);
   std::optional<Answer> execute(const OpId& op, const Acquire& body, Applied& out);
   std::optional<Answer> execute(const OpId& op, const Release& body, Applied& out);
   std::optional<Answer> execute(const OpId& op, const Convert& body, Applied& out);
   std::optional<Answer> execute(const OpId& op, const SetHoldValue& body, Applied& out);
-  std::optional<Answer> execute(const OpId& op, const ForceRelease& body, Applied& out);
-  std::optional<Answer> execute(const OpId& op, const CancelWait& body, Applied& out);
-  std::optional<Answer> execute(const OpId& op, const ForgetClient& body, Applied& out);
   std::optional<Answer> execute(const OpId& op, const Txn& body, Applied& out);
+  std::optional<Answer> execute(const OpId& op, const ForceRelease& body, Applied& out);
   std::optional<Answer> execute(const OpId& op, const SetPolicy& body, Applied& out);
-  std::optional<Answer> execute(const OpId& op, const AdoptLease& body, Applied& out);
+  std::optional<Answer> execute(const OpId& op, const SetCapacity& body, Applied& out);
+  std::optional<Answer> execute(const OpId& op, const SetRule& body, Applied& out);
+  std::optional<Answer> execute(const OpId& op, const EnableRules& body, Applied& out);
+  std::optional<Answer> execute(const OpId& op, const NewLeader& body, Applied& out);
+  std::optional<Answer> execute(const OpId& op, const ExpireLeases& body, Applied& out);
+  std::optional<Answer> execute(const OpId& op, const CheckpointLeases& body, Applied& out);
+  std::optional<Answer> execute(const OpId& op, const AdvanceTime& body, Applied& out);
+  std::optional<Answer> execute(const OpId& op, const Reconfigure& body, Applied& out);
 
-  // The lease, for its client and, until it is adopted, for strangers who know its id; null for all
-  // others, to whom it has ended.
-  Lease* lease_for(const OpId& op, base::LeaseId id);
-  void set_owner(Lease& lease, const base::Owner& owner);
-
-  // Commands without an operation's number.
-  Answer register_client(const RegisterClient& body);
-  void expire_leases(const ExpireLeases& body, Applied& out);
-  void reconfigure(const Reconfigure& body);
-  void checkpoint_leases(const CheckpointLeases& body);
+  // -- lock_table.cc -----------------------------------------------------------------------------
+  std::optional<Answer> check_and_execute(const Command& command, Applied& out);
   void apply_unnumbered(const Command& command, Applied& out);
-  std::optional<base::Error> refuse_answer(const Client& client) const;
   void apply_new(Client& client, const Command& command, Applied& out);
+  Refusal refuse_answer(const Client& client) const;
+  // The caller of the numbered command at hand.
+  const base::Principal& principal_of(const OpId& op) const {
+    return clients.find(op.client)->row.proven;
+  }
 
   base::Revision advance();
   // Tells what came about. The caller may add to the event before it makes the next one.
@@ -84,6 +99,33 @@ struct LockTable::State {
                             const char* cause);
   base::EventRow& log_event(base::EventType type, base::Revision revision, const Claim& claim,
                             const char* cause);
+  // An act of an administrator, or a refusal. It takes the next revision.
+  void log_policy(const base::Principal& by, const std::string& name, const char* cause,
+                  std::string note);
+
+  // -- access.cc ---------------------------------------------------------------------------------
+  Refusal refuse_caller(const Command& command) const;
+  void note_refusal(const base::Principal& who, const base::Error& refusal);
+
+  // -- rule_commands.cc --------------------------------------------------------------------------
+  // Ends the waits that the rules forbid, and marks the holds and keys.
+  void enforce_rules(const std::string& prefix, Applied& out);
+  void enforce_rules(Lease& lease, Applied& out);
+  bool end_if_forbidden(Claim& wait, Applied& out);
+  void mark_forbidden(Claim& hold);
+  void mark_forbidden(Key& key);
+
+  // -- lease_commands.cc -------------------------------------------------------------------------
+  // The lease, for its client and, until it is adopted, for strangers who know its id; null for all
+  // others, to whom it has ended.
+  Lease* lease_for(const OpId& op, base::LeaseId id);
+  void set_owner(Lease& lease, base::Owner owner, const base::Principal& proven, Applied& out);
+  void note_grant(Lease& lease);
+  void end_leases(const std::vector<Lease*>& ending, base::EventType type, const std::string& note,
+                  Applied& out);
+  // Ends holds and keys of an ended lease, as many as this batch may. True: the lease is gone.
+  bool clear_lease(Lease& lease, bool expired, const std::string& note);
+  void clear_ended_leases(Applied& out);
 
   // -- txn.cc ------------------------------------------------------------------------------------
   bool holds(const Compare& compare) const;
@@ -96,10 +138,16 @@ struct LockTable::State {
                      const char* cause);
 
   // -- policy.cc ---------------------------------------------------------------------------------
+  Refusal refuse_policy(const base::PolicyKey& key, bool end) const;
+  void resize(LockRef lock, uint32_t capacity, Applied& out);
+  void count_owner_quotas();
   void mark_drained(const std::string& prefix);
   base::QuotaLimits use_of(const base::PolicyRow& quota) const;
 
   // -- lock_commands.cc --------------------------------------------------------------------------
+  // The request with the capacities that administrators have set; monostate: it needs no change.
+  std::variant<std::monostate, Acquire, base::Error> with_set_capacities(const Acquire& body) const;
+  std::optional<Answer> acquire(Lease& lease, const OpId& op, const Acquire& body);
   // What speaks against an acquire, whether it waits or not; and against waiting.
   std::optional<base::Error> refuse_acquire(const Lease& lease, const Acquire& body);
   std::optional<base::Error> refuse_claims(const Lease& lease, size_t count) const;  // so many more
@@ -141,11 +189,6 @@ struct LockTable::State {
   void count_loss(const Claim& hold);
   // Ends a wait whose client wants no answer to be kept.
   void give_up(Claim& waiter, const char* cause, const char* why, Applied& out);
-  void end_leases(const std::vector<Lease*>& ending, base::EventType type, const std::string& note,
-                  Applied& out);
-  // Ends holds and keys of an ended lease, as many as this batch may. True: the lease is gone.
-  bool clear_lease(Lease& lease, bool expired, const std::string& note);
-  void clear_ended_leases(Applied& out);
 
   // A lock lost a holder or a waiter: serve_touched() will see who is next.
   void touch(LockRef lock, base::Revision revision);

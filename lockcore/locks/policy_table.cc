@@ -15,16 +15,6 @@ using base::PolicyKind;
 
 namespace {
 
-// A lock's or key's name; of a lease, which has none, `name` is null.
-bool applies(const base::PolicyKey& key, const std::string_view* name, const base::Owner* owner) {
-  switch (key.kind) {
-    case PolicyKind::kDrain: return false;
-    case PolicyKind::kPrefixQuota: return name != nullptr && name->starts_with(key.name);
-    case PolicyKind::kOwnerQuota: return owner != nullptr && owner->user == key.name;
-  }
-  return false;
-}
-
 base::Error over_quota(const base::PolicyRow& row, const char* what, const char* limit,
                        uint64_t most) {
   const bool is_prefix = row.key.kind == PolicyKind::kPrefixQuota;
@@ -42,6 +32,29 @@ bool exceeds(uint64_t limit, uint64_t used, uint64_t more) {
 
 }  // namespace
 
+// A lock's or key's name; of a lease, which has none, `name` is null.
+bool PolicyTable::applies(const base::PolicyKey& key, const std::string_view* name,
+                          const base::Owner* owner) const {
+  switch (key.kind) {
+    case PolicyKind::kDrain:
+    case PolicyKind::kCapacity: return false;
+    case PolicyKind::kPrefixQuota: return name != nullptr && name->starts_with(key.name);
+    case PolicyKind::kOwnerQuota:
+      return owner != nullptr && (by_proven_names_ ? owner->proven.name : owner->user) == key.name;
+  }
+  return false;
+}
+
+size_t& PolicyTable::count_of(PolicyKind kind) {
+  if (kind == PolicyKind::kDrain) return drains_;
+  return kind == PolicyKind::kCapacity ? capacities_ : quotas_;
+}
+
+uint32_t PolicyTable::capacity_of(const std::string& lock) const {
+  const Policy* set = capacities_ == 0 ? nullptr : find({PolicyKind::kCapacity, lock});
+  return set == nullptr ? 0 : static_cast<uint32_t>(set->row.limits.locks);
+}
+
 const Policy* PolicyTable::find(const base::PolicyKey& key) const {
   const auto found = policies_.find(key);
   return found == policies_.end() ? nullptr : &found->second;
@@ -50,7 +63,7 @@ const Policy* PolicyTable::find(const base::PolicyKey& key) const {
 Policy& PolicyTable::set(base::PolicyRow row) {
   const auto [entry, added] = policies_.try_emplace(row.key);
   if (added) {
-    ++(row.key.kind == PolicyKind::kDrain ? drains_ : quotas_);
+    ++count_of(row.key.kind);
     // Perhaps still on the disk under this key: then a put replaces that row.
     entry->second.mark.recorded = std::erase(erased_, row.key) != 0;
   }
@@ -62,7 +75,7 @@ Policy& PolicyTable::set(base::PolicyRow row) {
 void PolicyTable::end(const base::PolicyKey& key) {
   const auto entry = policies_.find(key);
   HF_ASSERT(entry != policies_.end());
-  --(key.kind == PolicyKind::kDrain ? drains_ : quotas_);
+  --count_of(key.kind);
   dirty_.forget(*entry);
   if (entry->second.mark.recorded) erased_.push_back(key);
   policies_.erase(entry);
@@ -96,7 +109,7 @@ std::optional<base::Error> PolicyTable::refuse_claims(const std::vector<std::str
   for (const auto& [key, policy] : policies_) {
     const auto more = static_cast<uint64_t>(std::count_if(
         locks.begin(), locks.end(),
-        [&key = key, &owner](std::string_view lock) { return applies(key, &lock, &owner); }));
+        [this, &key = key, &owner](std::string_view lock) { return applies(key, &lock, &owner); }));
     const base::QuotaLimits& limits = policy.row.limits;
     if (exceeds(limits.locks, policy.used.locks, more)) {
       return over_quota(policy.row, "locks held or waited for", "quotaLocks", limits.locks);

@@ -1,4 +1,5 @@
-// What admins allow: drains, under which nothing is granted, and quotas, with what is used of them.
+// What administrators have set: drains, under which nothing is granted; capacities of semaphores;
+// and quotas, with what is used of them.
 //
 // A quota counts as things come and go. Its use is not part of the record: it follows from the
 // other tables, and is counted anew when a quota is set or the state restored.
@@ -48,6 +49,11 @@ class PolicyTable {
 
   // The drain that keeps this lock from being granted; null: none.
   const base::PolicyRow* drain_of(std::string_view lock) const;
+  // The capacity that an administrator has set for this semaphore; 0: none.
+  uint32_t capacity_of(const std::string& lock) const;
+  // While the rules are enabled, an owner's quota counts the proven name and not the user that the
+  // client says it is. The quotas are to be counted anew after a change.
+  void count_by_proven_names(bool proven) { by_proven_names_ = proven; }
 
   // What speaks against so much more.
   std::optional<base::Error> refuse_lease(const base::Owner& owner) const;
@@ -67,7 +73,13 @@ class PolicyTable {
   template <class Visit>
   void visit_quotas(std::string_view name, const base::Owner* owner, Visit visit);
 
+  bool applies(const base::PolicyKey& key, const std::string_view* name,
+               const base::Owner* owner) const;
+  size_t& count_of(base::PolicyKind kind);
+
   PolicyMap policies_;
+  bool by_proven_names_ = false;
+  size_t capacities_ = 0;
   size_t drains_ = 0;  // of policies_
   size_t quotas_ = 0;
   DirtyRows<PolicyMap::value_type> dirty_;

@@ -1,5 +1,7 @@
 #include "lockcore/locks/refusal.h"
 
+#include <fmt/format.h>
+
 #include "lockcore/base/lease_text.h"
 
 namespace holdfast::locks {
@@ -33,6 +35,12 @@ Error lease_adopted(base::LeaseId lease) {
   return {ErrorCode::kLeaseNotFound,
           "lease " + id + " was adopted by another session",
           {{"lease", id}, {"adopted", "true"}}};
+}
+
+Error too_many_permits(std::string_view lock, uint32_t permits, uint32_t capacity) {
+  return invalid(fmt::format(
+      "{} permits of semaphore \"{}\" are too many: an administrator has set its capacity to {}",
+      permits, lock, capacity));
 }
 
 Error unknown_client(base::ClientId client) {

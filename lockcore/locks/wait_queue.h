@@ -61,10 +61,11 @@ struct Lock {
   std::unique_ptr<WaitQueue> queue;  // null: nobody waits
   std::unique_ptr<Delay> delay;      // null: none
   RowMark mark;
-  bool crowded = false;  // has so many claims that they are looked up in an index
-  bool touched = false;  // in the list of those that a command has yet to serve
-  bool drained = false;  // a drain keeps it from being granted to anybody
-  bool backlog = false;  // LockRow::backlog
+  bool crowded = false;       // has so many claims that they are looked up in an index
+  bool touched = false;       // in the list of those that a command has yet to serve
+  bool drained = false;       // a drain keeps it from being granted to anybody
+  bool backlog = false;       // LockRow::backlog
+  bool capacity_set = false;  // LockRow::capacity_set
 
   bool unused() const { return holders.empty() && queue == nullptr && delay == nullptr; }
   uint32_t claim_count() const { return held_modes.total() + waiter_count(); }
@@ -82,6 +83,7 @@ struct OpRecord;
 struct Words {
   std::string reason;  // what for
   std::string value;   // what it says of itself
+  uint64_t max_hold_ms = 0;
 };
 
 // One request of one lock under a lease: waiting, then held. Which one it is, is told by
@@ -109,11 +111,20 @@ struct Claim {
   base::Mode mode = base::Mode::kExclusive;
   bool held = false;
   bool converts = false;
+  bool forbidden = false;  // a hold of a lock that the name of its lease may not use any more
 };
 
 // A hold whose lease was adopted, and that nobody has taken up since.
 inline bool is_orphan(const Claim& claim) {
   return claim.held && claim.agent == base::kNoAgent;
+}
+
+// The cell time at which a hold ends by its maximum, or by the minimum of its ended lease; 0:
+// never.
+inline uint64_t end_of_hold(const Claim& hold) {
+  if (hold.lease->row.ended != 0) return hold.lease->row.kept_until_ms;
+  const uint64_t most_ms = hold.words == nullptr ? 0 : hold.words->max_hold_ms;
+  return most_ms == 0 ? 0 : hold.since_cell_ms + most_ms;
 }
 
 // Would a new request be granted now?

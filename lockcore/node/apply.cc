@@ -101,6 +101,10 @@ void Node::State::tell_applied(const locks::Batch* own, Instant now, Effects& fx
     // Opened and ended in one batch: nothing to time.
     if (table.lease(lease)) clock.add(lease, full_ttl(lease), full_ttl(lease), now);
   }
+  for (const base::LeaseId lease : applied_scratch.retimed) {
+    if (table.lease(lease) && !HF_MUTANT(clock_keeps_old_ttl))
+      clock.set_ttl(lease, full_ttl(lease), now);
+  }
   for (const base::LeaseId lease : applied_scratch.ended) {
     clock.remove(lease);
     bound_leases.remove(lease);

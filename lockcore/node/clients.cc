@@ -59,17 +59,24 @@ void Node::State::take_renewal(ClientRef ref, RenewRequest request, Instant now,
   // The deadline moves at once, for by L3 a renewal that has arrived holds back the expiry of
   // its lease; it is told only when a confirm round has shown that this node still leads. If the
   // round fails, the node steps down and its deadlines mean nothing any more.
-  for (const base::LeaseId lease : request.leases) {
+  RenewCall call{ref, {}, std::vector(request.leases.size(), Renewal::kNotFound), {}};
+  for (uint32_t i = 0; i < request.leases.size(); ++i) {
+    const base::LeaseId lease = request.leases[i];
+    call.undecided.push_back(i);
     if (HF_MUTANT(renewal_moves_nothing)) continue;
     if (!table.may_renew(lease, request.client)) continue;
+    // A8: before the deadline moves, or refused renewals would keep the lease alive.
+    // It stays refused if the rules change again before the answer: the deadline has not moved.
+    if (is_refused(call, i, lease, request.by) && !HF_MUTANT(refused_renewal_counts)) continue;
     clock.renew(lease, now);
     if (request.via != 0 && table.drops_on_disconnect(lease)) bound_leases.bind(lease, request.via);
   }
   const size_t count = request.leases.size();
+  call.request = std::move(request);
   if (renewing_leases + count > base::kMaxLeases) {
     fx.renewals.push_back(
         RenewReply{ref, {}, {}, too_many("leases to renew", "pendingRenewals", base::kMaxLeases)});
-  } else if (!wait_for_confirm(RenewCall{ref, std::move(request), {}, {}})) {
+  } else if (!wait_for_confirm(std::move(call))) {
     fx.renewals.push_back(RenewReply{
         ref, {}, {}, too_many("renewals and reads", "pendingReads", base::kMaxPendingReads)});
   } else {
@@ -166,6 +173,10 @@ void Node::State::take_command(ClientRef ref, locks::Command command, Effects& f
     return;
   }
   const AnswerKey key{command.op.client, command.op.number};
+  // A7: a stranger must not wait beside the client for the same answer.
+  if (table.refuse_stranger(key.client, command.by) && !HF_MUTANT(stranger_gets_the_answer)) {
+    return look_up(ref, std::move(command), fx);
+  }
   if (operations.contains(key)) {
     operations.add(key, ref);  // a retry: the same answer goes to both
     return;
@@ -175,14 +186,15 @@ void Node::State::take_command(ClientRef ref, locks::Command command, Effects& f
     case OpState::kNew: propose_command(ref, std::move(command), fx); return;
     case OpState::kUnknownClient:
     case OpState::kAnswered:
-    case OpState::kSettled:
-      // What this node knows may be old news; it is told after a confirm round.
-      if (!wait_for_confirm(LookupCall{ref, std::move(command)})) {
-        fx.replies.push_back(CommandReply{
-            ref, too_many("renewals and reads", "pendingReads", base::kMaxPendingReads)});
-      }
-      return;
+    case OpState::kSettled: return look_up(ref, std::move(command), fx);
   }
+}
+
+// What this node knows may be out of date, so it answers after a confirm round.
+void Node::State::look_up(ClientRef ref, locks::Command command, Effects& fx) {
+  if (wait_for_confirm(LookupCall{ref, std::move(command)})) return;
+  fx.replies.push_back(
+      CommandReply{ref, too_many("renewals and reads", "pendingReads", base::kMaxPendingReads)});
 }
 
 void Node::State::propose_command(ClientRef ref, locks::Command command, Effects& fx) {
@@ -190,8 +202,16 @@ void Node::State::propose_command(ClientRef ref, locks::Command command, Effects
     fx.replies.push_back(CommandReply{ref, std::move(*refused)});
     return;
   }
-  locks::leave_out_extras(command.body, replica.config().level);
-  if (auto refused = refuse_level(locks::level_of(command.body))) {
+  // Below that level the log can't say who calls, so apply() can't refuse it.
+  if (replica.config().level < base::kRulesLevel &&
+      locks::traits_of(command.body).effect != locks::Effect::kGivesBack) {
+    if (auto refused = locks::refuse_expired(command.by)) {
+      fx.replies.push_back(CommandReply{ref, std::move(*refused)});
+      return;
+    }
+  }
+  locks::leave_out_extras(command, replica.config().level);
+  if (auto refused = refuse_level(locks::level_of(command))) {
     fx.replies.push_back(CommandReply{ref, std::move(*refused)});
     return;
   }
@@ -251,33 +271,45 @@ void Node::State::answer_renewal(RenewCall call, Effects& fx) {
   const auto decide = [this, &call](uint32_t i) {
     const base::LeaseId lease = call.request.leases[i];
     if (ending.contains(lease) && !HF_MUTANT(renewed_while_ending)) return false;
+    if (is_refused(call, i, lease, call.request.by)) return true;
     if (must_end_checkpoint(lease)) return false;
     const bool alive = clock.deadline(lease) && table.may_renew(lease, call.request.client);
     call.answers[i] = alive ? Renewal::kAlive : Renewal::kNotFound;
     counters.renewals += alive;
     return true;
   };
-  if (call.answers.empty()) {
-    call.answers.resize(call.request.leases.size());
-    for (uint32_t i = 0; i < call.answers.size(); ++i) {
-      if (!decide(i)) call.undecided.push_back(i);
-    }
-  } else {
-    std::erase_if(call.undecided, decide);
-  }
+  std::erase_if(call.undecided, decide);
   if (!call.undecided.empty()) {
     held_renewals.push_back(std::move(call));
     return;
   }
   renewing_leases -= call.request.leases.size();
+  const base::Principal& by = call.request.by;
+  const bool may_claim =
+      by.is_named() && !by.expired && replica.config().level >= base::kRulesLevel;
   std::vector<HoldCounts> counts;
   counts.reserve(call.request.leases.size());
   for (const base::LeaseId lease : call.request.leases) {
     const base::LeaseRow* row = table.lease(lease);
-    counts.push_back({table.holds_of(lease), row == nullptr ? 0 : row->losses});
+    if (row == nullptr || call.answers[counts.size()] == Renewal::kRefused) {
+      counts.emplace_back();
+    } else {
+      counts.push_back(
+          {table.holds_of(lease), row->losses, may_claim && !row->owner->proven.is_named()});
+    }
   }
-  fx.renewals.push_back(
-      RenewReply{call.ref, std::move(call.answers), std::move(counts), std::nullopt});
+  fx.renewals.push_back(RenewReply{call.ref, std::move(call.answers), std::move(counts),
+                                   std::nullopt, std::move(call.refusal)});
+}
+
+bool Node::State::is_refused(RenewCall& call, uint32_t i, base::LeaseId lease,
+                             const base::Principal& by) const {
+  if (call.answers[i] == Renewal::kRefused) return true;
+  locks::Refusal refusal = table.refuse_renewal(lease, by);
+  if (!refusal) return false;
+  call.answers[i] = Renewal::kRefused;
+  if (!call.refusal) call.refusal = std::move(refusal);
+  return true;
 }
 
 // L5: a lease that counts as checkpointed would end too early under a next leader. Its
@@ -304,6 +336,10 @@ void Node::State::answer_held_renewals(Effects& fx) {
 
 void Node::State::answer_lookup(LookupCall& call, Effects& fx) {
   const AnswerKey op{call.command.op.client, call.command.op.number};
+  auto stranger = table.refuse_stranger(op.client, call.command.by);
+  if (stranger && !HF_MUTANT(stranger_gets_the_answer)) {
+    return fx.replies.push_back(CommandReply{call.ref, std::move(*stranger)});
+  }
   switch (table.op_state(op.client, op.number)) {
     case OpState::kUnknownClient:
       fx.replies.push_back(

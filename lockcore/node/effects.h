@@ -10,7 +10,7 @@
 #include "lockcore/base/error.h"
 #include "lockcore/base/state_rows.h"
 #include "lockcore/locks/command.h"
-#include "lockcore/node/admin.h"
+#include "lockcore/node/member_changes.h"
 #include "lockcore/paxos/replica.h"
 
 namespace holdfast::node {
@@ -23,6 +23,7 @@ struct RenewRequest {
   std::vector<base::LeaseId> leases;
   base::ClientId client;  // whose leases they are; 0: it isn't said
   uint64_t via = 0;       // the connection on which it came, for on_disconnected(); 0: none
+  base::Principal by = {};
 };
 
 struct CommandReply {
@@ -31,16 +32,18 @@ struct CommandReply {
 };
 
 // The answer to one lease of a renewal call: kAlive, or why not.
-enum class Renewal : uint8_t { kAlive, kNotFound };
+enum class Renewal : uint8_t { kAlive, kNotFound, kRefused };
 struct HoldCounts {
   uint32_t holds = 0;
-  uint32_t losses = 0;  // LeaseRow::losses
+  uint32_t losses = 0;   // LeaseRow::losses
+  bool unnamed = false;  // the caller has a name and the lease has none: see locks::ClaimLease
 };
 struct RenewReply {
   ClientRef ref = 0;
-  std::vector<Renewal> leases;       // in the order asked
-  std::vector<HoldCounts> counts;    // of each of them
-  std::optional<base::Error> error;  // notLeader and the like: nothing was renewed
+  std::vector<Renewal> leases;              // in the order asked
+  std::vector<HoldCounts> counts;           // of each of them
+  std::optional<base::Error> error;         // notLeader and the like: nothing was renewed
+  std::optional<base::Error> refusal = {};  // why the first kRefused was refused
 };
 
 // The driver may now read the LockTable for this call, or answer the error.

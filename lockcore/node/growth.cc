@@ -21,8 +21,7 @@ bool adds_something(const locks::Body& body) {
     return puts(txn->then) || puts(txn->orelse);
   }
   if (const auto* value = std::get_if<locks::SetHoldValue>(&body)) return !value->value.empty();
-  return std::holds_alternative<locks::OpenLease>(body) ||
-         std::holds_alternative<locks::Acquire>(body);
+  return locks::traits_of(body).effect == locks::Effect::kAdds;
 }
 
 }  // namespace

@@ -79,22 +79,22 @@ void Node::State::step_down(Effects& fx) {
   led = {};
   led_slot = {};
   active_ballot = {};
-  operations.take_all([&](ClientRef ref) { owed.commands.push_back(ref); });
+  operations.take_all([&](ClientRef ref) { to_redirect.commands.push_back(ref); });
   for (ConfirmWait& wait : confirms) {
     if (const auto* renewal = std::get_if<RenewCall>(&wait.call)) {
-      owed.renewals.push_back(renewal->ref);
+      to_redirect.renewals.push_back(renewal->ref);
     } else if (const auto* read = std::get_if<ReadCall>(&wait.call)) {
-      owed.reads.push_back(read->ref);
+      to_redirect.reads.push_back(read->ref);
     } else if (const auto* request = std::get_if<AdminCall>(&wait.call)) {
-      owed.admin.push_back(request->ref);
+      to_redirect.admin.push_back(request->ref);
     } else {
-      owed.commands.push_back(std::get<LookupCall>(wait.call).ref);
+      to_redirect.commands.push_back(std::get<LookupCall>(wait.call).ref);
     }
   }
-  for (const ReadCall& read : confirmed_reads) owed.reads.push_back(read.ref);
+  for (const ReadCall& read : confirmed_reads) to_redirect.reads.push_back(read.ref);
   if (HF_MUTANT(held_renewals_forgotten)) held_renewals.clear();
-  for (const RenewCall& call : held_renewals) owed.renewals.push_back(call.ref);
-  if (change) owed.admin.push_back(change->ref);
+  for (const RenewCall& call : held_renewals) to_redirect.renewals.push_back(call.ref);
+  if (change) to_redirect.admin.push_back(change->ref);
   change.reset();
   confirms.clear();
   confirmed_reads.clear();
@@ -110,7 +110,7 @@ void Node::State::step_down(Effects& fx) {
   ending.clear();
   checkpoints.clear();
   fx.stepped_down |= was_active;
-  if (!replica.expects_leader()) pay_owed(fx);
+  if (!replica.expects_leader()) redirect_now(fx);
 }
 
 // -- what only an active leader does: finish_turn() asks once whether it is one -------------------

@@ -1,6 +1,7 @@
 #include "lockcore/node/lease_clock.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "lockcore/base/assert.h"
 #include "lockcore/base/limits.h"
@@ -37,7 +38,16 @@ void LeaseClock::add(LeaseId lease, Duration ttl, Duration left, Instant now) {
   entry.deadline = now + left * (HF_MUTANT(lease_ends_early) ? 9 : 10) / 10;
   entry.noted = now;
   file(lease, entry);
-  if (ttl >= checkpoints_.min_ttl) file_unrenewed(lease, entry);
+  file_unrenewed(lease, entry);
+}
+
+void LeaseClock::set_ttl(LeaseId lease, Duration ttl, Instant now) {
+  Entry& entry = leases_.at(lease);
+  entry.ttl_ms = static_cast<uint32_t>(ttl.ms_ceil());
+  shorten(lease, now + ttl);
+  file_unrenewed(lease, entry);
+  // Each change may leave an id behind in each kind of bucket.
+  if (++filed_ > 2 * leases_.size() + base::limits.closed_in_clock) drop_ghosts();
 }
 
 Duration LeaseClock::step_of(const Entry& entry) const {
@@ -45,9 +55,12 @@ Duration LeaseClock::step_of(const Entry& entry) const {
                   checkpoints_.longest_step);
 }
 
-void LeaseClock::file_unrenewed(LeaseId lease, const Entry& entry) {
+void LeaseClock::file_unrenewed(LeaseId lease, Entry& entry) {
   const Instant due = entry.noted + step_of(entry);
-  unrenewed_[(due.ns + kBucketNs - 1) / kBucketNs].push_back(lease);
+  const bool is_long = entry.ttl() >= checkpoints_.min_ttl;
+  const int64_t bucket = is_long ? (due.ns + kBucketNs - 1) / kBucketNs : kNoBucket;
+  if (std::exchange(entry.unrenewed_bucket, bucket) == bucket || !is_long) return;
+  unrenewed_[bucket].push_back(lease);
 }
 
 void LeaseClock::take_unrenewed(Instant now, size_t limit, std::vector<Left>& due) {
@@ -58,7 +71,7 @@ void LeaseClock::take_unrenewed(Instant now, size_t limit, std::vector<Left>& du
       const LeaseId id = ids.back();
       ids.pop_back();
       const auto it = leases_.find(id);
-      if (it == leases_.end()) continue;
+      if (it == leases_.end() || it->second.unrenewed_bucket != unrenewed_.begin()->first) continue;
       Entry& entry = it->second;
       // Else it was renewed since it was filed. Its bucket is a later one: this loop ends.
       if (entry.noted + step_of(entry) <= now) {
@@ -94,7 +107,10 @@ void LeaseClock::drop_ghosts() {
     it = ids.empty() ? buckets_.erase(it) : std::next(it);
   }
   for (auto it = unrenewed_.begin(); it != unrenewed_.end();) {
-    std::erase_if(it->second, [this](LeaseId id) { return !leases_.contains(id); });
+    std::erase_if(it->second, [&](LeaseId id) {
+      const auto found = leases_.find(id);
+      return found == leases_.end() || found->second.unrenewed_bucket != it->first;
+    });
     it = it->second.empty() ? unrenewed_.erase(it) : std::next(it);
   }
 }

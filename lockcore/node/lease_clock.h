@@ -3,7 +3,7 @@
 // Deadlines live in memory only. A new leader starts over with every lease's full TTL, which is
 // safe: whatever an older leader acknowledged was confirmed by a quorum before that quorum promised
 // the new ballot. Deadlines move forward only, but for those of leases that end with their
-// connection.
+// connection, or get a shorter TTL.
 //
 // Renewals are far more frequent than ends, so renewing is O(1): it stores the new deadline and
 // leaves the lease in the bucket of an older one. When that bucket falls due the lease moves on to
@@ -42,6 +42,8 @@ class LeaseClock {
   bool renew(base::LeaseId lease, base::Instant arrival);
   // Moves the deadline back to `end`, if it is later.
   void shorten(base::LeaseId lease, base::Instant end);
+  // A shorter TTL counts from now on, a longer one from the next renewal.
+  void set_ttl(base::LeaseId lease, base::Duration ttl, base::Instant now);
   std::optional<base::Instant> deadline(base::LeaseId lease) const;
 
   // Removes from the buckets, and appends to `due`, every lease whose deadline is at or before
@@ -72,13 +74,14 @@ class LeaseClock {
     base::Instant deadline;
     base::Instant noted;         // when it was last renewed or checkpointed, or came here
     int64_t bucket = kNoBucket;  // where it is filed; in other buckets its id means nothing
-    uint32_t ttl_ms = 0;         // at most a day
+    int64_t unrenewed_bucket = kNoBucket;  // the same, in unrenewed_
+    uint32_t ttl_ms = 0;                   // at most a day
 
     base::Duration ttl() const { return base::Duration::from_ms(ttl_ms); }
   };
   void file(base::LeaseId lease, Entry& entry);
   base::Duration step_of(const Entry& entry) const;
-  void file_unrenewed(base::LeaseId lease, const Entry& entry);
+  void file_unrenewed(base::LeaseId lease, Entry& entry);
   void drop_ghosts();
 
   const Checkpoints checkpoints_;

@@ -152,8 +152,8 @@ void Node::on_log_damaged(base::Slot slot, Instant now, Effects& fx) {
   state_->replica.on_log_damaged(slot, now, fx.paxos);
 }
 
-void Node::on_record_damaged() {
-  state_->replica.on_record_damaged();
+void Node::on_state_damaged() {
+  state_->replica.on_state_damaged();
 }
 
 std::variant<base::Slot, base::Error> Node::propose_barrier(Instant now, Effects& fx) {
@@ -194,7 +194,7 @@ void Node::finish_turn(Instant now, WallClock wall, Effects& fx,
     if (tell_now) tell_now();
     if (!state.applies_later) state.apply_chosen(now, fx);
     state.let_in(now, fx);
-    state.answer_owed(now, fx);
+    state.redirect_when_due(now, fx);
     state.answer_transfer(now, fx);
     state.answer_reads_here(now, fx);
     state.record(now, fx);
@@ -202,7 +202,7 @@ void Node::finish_turn(Instant now, WallClock wall, Effects& fx,
   }
   state.apply_chosen(now, fx);
   state.let_in(now, fx);
-  state.answer_owed(now, fx);
+  state.redirect_when_due(now, fx);
   state.answer_transfer(now, fx);
   state.answer_reads_here(now, fx);
   state.answer_confirmed(now, fx);
@@ -220,7 +220,7 @@ void Node::finish_turn(Instant now, WallClock wall, Effects& fx,
   // A cell of one confirms by itself in the line above, with nobody's message to wait for.
   state.follow_role(fx);
   state.let_in(now, fx);
-  state.answer_owed(now, fx);
+  state.redirect_when_due(now, fx);
   state.answer_confirmed(now, fx);
   state.record(now, fx);
 }
@@ -239,7 +239,7 @@ Instant Node::next_tick() const {
   }
   if (!state.arrivals.empty()) next = std::min(next, state.arrivals_until);
   if (!state.asked_reads.empty()) next = std::min(next, state.asked_reads.front().until);
-  if (!state.owed.empty()) next = std::min(next, state.owed.until);
+  if (!state.to_redirect.empty()) next = std::min(next, state.to_redirect.until);
   if (state.transfer) next = std::min(next, state.transfer->until);
   if (state.can_record()) next = std::min(next, state.record_due);
   return next;
@@ -255,6 +255,10 @@ const paxos::Replica& Node::replica() const {
 }
 bool Node::active() const {
   return state_->is_active();
+}
+
+base::Error Node::not_leader() const {
+  return state_->not_leader();
 }
 base::Slot Node::recorded() const {
   return state_->recorded;

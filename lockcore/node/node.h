@@ -96,12 +96,12 @@ class Node {
                    Effects& fx);
   // A row of log.db fails its checksum, as a reading or a verification found.
   void on_log_damaged(base::Slot slot, base::Instant now, Effects& fx);
-  void on_record_damaged();  // state.db, the same; then paxos::Replica::may_lose_record() counts
+  void on_state_damaged();  // state.db, the same; then paxos::Replica::may_discard_state() counts
   // Little room is left on this node's disk, or no longer so.
   void on_space(bool is_short, base::Instant now);
   // A backup is wanted: records everything through here, without waiting for the interval.
   void record_soon(base::Slot through);
-  // Snapshots (paxos/snapshot.h): what the driver read, stored, and checked or refused.
+  // Snapshots (paxos/catch_up): what the driver read, stored, and checked or refused.
   void on_snapshot_read(base::NodeId peer, base::SnapshotId asked, base::SnapshotPart part,
                         base::Instant now, Effects& fx);
   void on_snapshot_stored(base::SnapshotId id, uint64_t upto, base::Instant now, Effects& fx);
@@ -123,7 +123,8 @@ class Node {
   // -- what is known ------------------------------------------------------------------------------
   const locks::LockTable& table() const;
   const paxos::Replica& replica() const;
-  bool active() const;  // leads, and its NewLeader is applied
+  bool active() const;             // leads, and its NewLeader is applied
+  base::Error not_leader() const;  // what it answers while it isn't
   base::Slot recorded() const;
   // Milliseconds left by this leader's clock, nullopt: not the active leader, or no such lease.
   std::optional<int64_t> remaining_ms(base::LeaseId lease, base::Instant now) const;

@@ -1,11 +1,11 @@
 // Node's inside, shared by its source files. Nobody else includes this.
 //
-//   node.cc          events and the order of a turn
-//   admin.cc         membership changes and transfers
-//   leadership.cc    becoming active, stepping down, proposing, expiring
-//   clients.cc       commands, renewals and reads of clients
-//   interregnum.cc   calls between two leaders
-//   apply.cc         applying chosen slots, recording them
+//   node.cc            events and the order of a turn
+//   member_changes.cc  membership changes and transfers
+//   leadership.cc      becoming active, stepping down, proposing, expiring
+//   clients.cc         commands, renewals and reads of clients
+//   deferred_calls.cc  calls between two leaders
+//   apply.cc           applying chosen slots, recording them
 #pragma once
 
 #include <deque>
@@ -29,7 +29,7 @@ namespace holdfast::node {
 struct Node::State {
   State(Options options, base::RecoveredLog log, locks::LockTable table, base::Instant now);
 
-  // -- leadership.cc -----------------------------------------------------------------------------
+  // -- leadership.cc ------------------------------------------------------------------------------
   bool is_active() const;
   // Compares what the replica is with what this node acts as. Called whenever an event may have
   // changed the role, before anything else is done in a role.
@@ -51,12 +51,16 @@ struct Node::State {
   uint64_t known_cell_time_ms(base::Instant now) const;
   base::Error not_leader() const;
 
-  // -- clients.cc --------------------------------------------------------------------------------
+  // -- clients.cc ---------------------------------------------------------------------------------
   void take_command(ClientRef ref, locks::Command command, Effects& fx);
   void take_renewal(ClientRef ref, RenewRequest request, base::Instant now, Effects& fx);
   void take_read(ClientRef ref, Effects& fx);
   void answer_reads(Effects& fx);
   void answer_reads_here(base::Instant now, Effects& fx);
+  void look_up(ClientRef ref, locks::Command command, Effects& fx);
+  // Notes in `call` if the rules refuse its lease number `i`.
+  bool is_refused(RenewCall& call, uint32_t i, base::LeaseId lease,
+                  const base::Principal& by) const;
   void answer_lookup(LookupCall& call, Effects& fx);
   void propose_command(ClientRef ref, locks::Command command, Effects& fx);
   void answer_confirmed(base::Instant now, Effects& fx);
@@ -66,7 +70,7 @@ struct Node::State {
   // Queues a call for the next confirm round. False: too many wait already.
   bool wait_for_confirm(decltype(ConfirmWait::call) call);
 
-  // -- interregnum.cc ----------------------------------------------------------------------------
+  // -- deferred_calls.cc --------------------------------------------------------------------------
   struct CommandArrival {
     ClientRef ref = 0;
     locks::Command command;
@@ -79,10 +83,10 @@ struct Node::State {
   base::Duration patience() const;
   bool keep_arrival(Arrival arrival);
   void let_in(base::Instant now, Effects& fx);
-  void answer_owed(base::Instant now, Effects& fx);
-  void pay_owed(Effects& fx);
+  void redirect_when_due(base::Instant now, Effects& fx);
+  void redirect_now(Effects& fx);
 
-  // -- admin.cc ----------------------------------------------------------------------------------
+  // -- member_changes.cc --------------------------------------------------------------------------
   // `leaves`: so that this node can be removed.
   void begin_transfer(ClientRef ref, base::NodeId to, bool leaves, base::Instant now, Effects& fx);
   void answer_transfer(base::Instant now, Effects& fx);
@@ -94,7 +98,7 @@ struct Node::State {
   void propose_change(base::Instant now, WallClock wall, Effects& fx);
   void on_reconfigured(base::Slot slot, base::Instant now, Effects& fx);
 
-  // -- apply.cc ----------------------------------------------------------------------------------
+  // -- apply.cc -----------------------------------------------------------------------------------
   void apply_chosen(base::Instant now, Effects& fx);
   void apply_entry(const base::Entry& entry, base::Instant now, Effects& fx);
   void tell_applied(const locks::Batch* own, base::Instant now, Effects& fx);
@@ -203,7 +207,7 @@ struct Node::State {
   std::vector<Arrival> arrivals;
   base::Instant arrivals_until = base::kNever;  // kNever: not looked at yet
   // Calls that are told notLeader as soon as it is known who leads instead.
-  struct Owed {
+  struct ToRedirect {
     std::vector<ClientRef> commands, renewals, reads, admin;
     base::Instant until = base::kNever;  // kNever: not looked at yet
 
@@ -211,7 +215,7 @@ struct Node::State {
       return commands.empty() && renewals.empty() && reads.empty() && admin.empty();
     }
   };
-  Owed owed;
+  ToRedirect to_redirect;
 
   Counters counters;
   locks::Applied applied_scratch;

@@ -44,8 +44,11 @@ class OperationWaits {
 struct RenewCall {
   ClientRef ref = 0;
   RenewRequest request;
-  std::vector<Renewal> answers;     // empty before the round is through, then one for every lease;
-  std::vector<uint32_t> undecided;  // but not yet for these: their end is proposed
+  std::vector<Renewal> answers;  // one for every lease
+  // Indexes of those that are open: all before the round is through, then the leases whose end is
+  // proposed.
+  std::vector<uint32_t> undecided;
+  std::optional<base::Error> refusal = {};
 };
 struct ReadCall {
   ClientRef ref = 0;

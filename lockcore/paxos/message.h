@@ -158,7 +158,7 @@ struct SnapshotReply {
 
 // The health of a node's state.db. Damaged: the node continues with the state in its memory. Lost:
 // it mends, and doesn't vote (catch_up/mending.h).
-enum class RecordHealth : uint8_t { kWhole, kDamaged, kLost };
+enum class StateHealth : uint8_t { kWhole, kDamaged, kLost };
 
 // What does your clock show? (watch/clock_watch.h)
 struct ClockQuery {
@@ -167,7 +167,7 @@ struct ClockQuery {
 struct ClockReply {
   base::Instant asked;  // the query's `sent`
   base::Instant clock;  // the answerer's, when it took the query
-  RecordHealth record = RecordHealth::kWhole;
+  StateHealth record = StateHealth::kWhole;
   base::Slot chosen_upto;  // as far as the answerer knows; 0: an older build doesn't say
   uint64_t wall_ms = 0;    // its wall clock, for people; 0: an older build doesn't say
   bool is_short = false;   // little room is left on its disk (watch/space_watch.h)

@@ -226,7 +226,7 @@ void Replica::on_log_damaged(base::Slot slot, base::Instant now, Effects& fx) {
   if (begin_event(*state_, now)) learning::on_log_damaged(*state_, slot, fx);
 }
 
-void Replica::on_record_damaged() {
+void Replica::on_state_damaged() {
   state_->mending.on_state_damaged();
 }
 
@@ -424,7 +424,7 @@ std::optional<base::Slot> Replica::mending() const {
   return s.mends() ? std::optional(s.mending.upto(s.log)) : std::nullopt;
 }
 
-bool Replica::may_lose_record() const {
+bool Replica::may_discard_state() const {
   return Mending::may_discard_state(state_->members);
 }
 

@@ -71,7 +71,7 @@ class Replica {
                    Effects& fx);
   // A read or a scrub found a row of log.db that fails its checksum (P11). A read ends before it.
   void on_log_damaged(base::Slot slot, base::Instant now, Effects& fx);
-  void on_record_damaged();  // the same for state.db; see may_lose_record()
+  void on_state_damaged();  // the same for state.db; see may_discard_state()
   // This node's disk is nearly full, or no longer is; see room().
   void on_space(bool is_short, base::Instant now);
   // What this machine's wall clock shows. It decides nothing (watch/wall_clocks.h).
@@ -161,7 +161,7 @@ class Replica {
   std::optional<base::Slot> mending() const;
   // Nodes with a damaged state.db restart with an empty one, one node at a time. True: it is this
   // node's turn, the others are a quorum without it, and one of them has an intact state.db.
-  bool may_lose_record() const;
+  bool may_discard_state() const;
   // All connected nodes know locks::Batch::compare.
   bool all_compare() const;
   using Room = DiskRoom;

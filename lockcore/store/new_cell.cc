@@ -116,9 +116,9 @@ NewCell cell_after(const base::MetaRow& last, base::Slot last_slot, uint64_t wal
 BackupInfo inspect_backup(const std::string& path, FileSystem& files) {
   const StateDb::Contents contents = StateDb::inspect(path, files);
   const base::StateRows& rows = contents.rows;
-  return {contents.incarnation, rows.meta,           contents.bytes,
-          rows.leases.size(),   rows.locks.size(),   rows.holds.size(),
-          rows.waiters.size(),  rows.clients.size(), contents.events};
+  return {contents.incarnation, rows.meta,         contents.bytes,      rows.leases.size(),
+          rows.locks.size(),    rows.holds.size(), rows.waiters.size(), rows.clients.size(),
+          contents.events,      rows.rules};
 }
 
 // All founders write the same: nothing here may be the node's own.

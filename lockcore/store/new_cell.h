@@ -18,6 +18,7 @@ struct BackupInfo {
   base::MetaRow meta;
   uint64_t bytes = 0;
   uint64_t leases = 0, locks = 0, holds = 0, waiters = 0, clients = 0, events = 0;
+  std::vector<base::RuleRow> rules = {};
 };
 // Throws StoreError: damaged, or not a backup. Writes nothing.
 BackupInfo inspect_backup(const std::string& path, FileSystem& files = FileSystem::real());

@@ -1,4 +1,4 @@
-// Rows of state.db to statements and back, by the column lists of state_columns.h.
+// Rows of state.db to statements and back, by the column lists of base/row_fields.h.
 //
 // RowWriter binds every column and its checksum; RowReader reads them and says whether the checksum
 // holds; both see the same columns in the same order, so what one writes the other checks.
@@ -21,10 +21,17 @@
 
 namespace holdfast::store {
 
+using base::Blob;
+using base::Table;
+using Ranges = std::vector<std::pair<uint64_t, uint64_t>>;
+
+// One on each line.
+std::string format_lines(const std::vector<std::string>& lines);
+std::vector<std::string> parse_lines(std::string_view text);
 // "3-5 9-9": the closed ranges, as text for people.
-std::string format_ranges(const std::vector<std::pair<uint64_t, uint64_t>>& ranges);
+std::string format_ranges(const Ranges& ranges);
 // False: not such a text.
-bool parse_ranges(std::string_view text, std::vector<std::pair<uint64_t, uint64_t>>& ranges);
+bool parse_ranges(std::string_view text, Ranges& ranges);
 
 // Equal owners become one object: 100 000 leases of one program shouldn't keep as many copies.
 class OwnerPool {
@@ -51,60 +58,66 @@ class Columns {
  public:
   struct Column {
     std::string name;
-    const char* type = nullptr;  // of one that a later release added
-    const char* fallback = nullptr;
+    std::string_view type;
+    bool is_added = false;  // by a later release: an older file lacks it
+
+    std::string_view fallback() const { return type == "INTEGER" ? "0" : "''"; }
   };
 
-  template <class Field>
-  void operator()(const char* name, const Field&) {
-    list.push_back({name});
-  }
-  template <class Field>
-  void added(const char* name, const Field&) {
-    constexpr bool kIsText = std::is_same_v<Field, std::string>;
-    list.push_back({name, kIsText ? "TEXT" : "INTEGER", kIsText ? "''" : "0"});
-  }
-  void owner(const std::shared_ptr<const base::Owner>&) {
-    const base::Owner none;
-    OwnerColumns::visit(*this, none);
-  }
   template <class Row>
   static std::vector<Column> of() {
     Columns columns;
     const Row row;
     Table<Row>::visit(columns, row);
-    columns("sum", 0);
-    return std::move(columns.list);
-  }
-  // Separated by commas, each as `text_of` says.
-  template <class TextOf>
-  static std::string join(const std::vector<Column>& columns, TextOf text_of) {
-    std::string text;
-    for (const Column& column : columns) text += (text.empty() ? "" : ", ") + text_of(column);
-    return text;
-  }
-  static bool is_missing(Connection& db, const std::string& table, const Column& column) {
-    if (column.type == nullptr) return false;
-    Statement find(
-        db, "SELECT 1 FROM pragma_table_info('" + table + "') WHERE name = '" + column.name + "'");
-    return !find.step();
+    columns("sum", uint64_t{0});
+    return std::move(columns.list_);
   }
 
-  std::vector<Column> list;
+  void operator()(const char* name, const auto& field) { list_.push_back({name, type_of(field)}); }
+  void digested_last(const char* name, const auto& field) { (*this)(name, field); }
+  void added(base::FeatureLevel, const char* name, const auto& field) {
+    list_.push_back({name, type_of(field), true});
+  }
+  void owner(const std::shared_ptr<const base::Owner>&) {
+    const base::Owner none;
+    base::OwnerColumns::visit(*this, none);
+  }
+
+ private:
+  template <class Field>
+  static std::string_view type_of(const Field&) {
+    return std::is_integral_v<Field> ? "INTEGER" : "TEXT";
+  }
+  template <class Tag>
+  static std::string_view type_of(const base::Id<Tag>&) {
+    return "INTEGER";
+  }
+  static std::string_view type_of(const base::Blob<const std::string>&) { return "BLOB"; }
+  static std::string_view type_of(const base::Secret&) { return "BLOB"; }
+
+  std::vector<Column> list_;
 };
 
-// From one format of a table to the next (state_columns.h): adds the columns that it hasn't got.
+using ColumnList = std::vector<Columns::Column>;
+bool has_table(Connection& db, std::string_view table);
+// Makes the table if it is missing, and adds the columns that it lacks.
+void complete_table(Connection& db, std::string_view table, const ColumnList& columns,
+                    size_t key_columns);
+std::string insert_statement(std::string_view table, const ColumnList& columns);
+// Columns that the file lacks read as their defaults.
+std::string select_statement(Connection& db, std::string_view table, const ColumnList& columns);
+std::string delete_statement(std::string_view table, const ColumnList& columns, size_t key_columns);
+
+template <class Row>
+constexpr size_t key_columns_of() {
+  if constexpr (requires { Table<Row>::kKeyColumns; }) return Table<Row>::kKeyColumns;
+  return 1;
+}
+
+// Brings a new file, or one of an earlier release, to the tables of this one.
 template <class... Rows>
-void add_columns(Connection& db) {
-  const auto add_to = [&db](const std::string& table, const std::vector<Columns::Column>& columns) {
-    for (const Columns::Column& column : columns) {
-      if (!Columns::is_missing(db, table, column)) continue;
-      db.exec(("ALTER TABLE " + table + " ADD COLUMN " + column.name + " " + column.type +
-               " NOT NULL DEFAULT " + column.fallback)
-                  .c_str());
-    }
-  };
-  (add_to(Table<Rows>::kName, Columns::of<Rows>()), ...);
+void complete_tables(Connection& db) {
+  (complete_table(db, Table<Rows>::kName, Columns::of<Rows>(), key_columns_of<Rows>()), ...);
 }
 
 // INSERT OR REPLACE of one type of row, used again and again.
@@ -116,11 +129,22 @@ class RowWriter {
   // `row`: a Row, or what has the same members.
   template <class Like = Row>
   void put(const Like& row) {
-    if (!statement_) prepare();  // a file that is only looked at may lack columns
+    // Not before: a file that is only looked at may lack columns.
+    if (!statement_)
+      statement_.emplace(db_, insert_statement(Table<Row>::kName, Columns::of<Row>()));
     index_ = 0;
     Table<Row>::visit(*this, row);
     statement_->bind(++index_, sum_.take());
     statement_->run();
+  }
+  // Deletes the row that has these values in its key columns.
+  void erase(const auto&... key) {
+    if (!eraser_) {
+      eraser_.emplace(db_, delete_statement(Table<Row>::kName, Columns::of<Row>(), sizeof...(key)));
+    }
+    int index = 0;
+    (bind_key(++index, key), ...);
+    eraser_->run();
   }
 
   template <class Tag>
@@ -137,33 +161,34 @@ class RowWriter {
   void operator()(const char*, const base::LockKind& kind) { text(base::kind_name(kind)); }
   void operator()(const char*, const base::PolicyKind& kind) { text(base::policy_name(kind)); }
   // Left out of the sum while it says nothing, as an older release leaves it out.
-  template <class Field>
-  void added(const char* name, const Field& field) {
+  void added(base::FeatureLevel, const char* name, const auto& field) {
     const size_t before = sum_.size();
     (*this)(name, field);
-    if (field == Field{}) sum_.cut(before);
+    if (base::is_unset(field)) sum_.cut(before);
+  }
+  void digested_last(const char* name, const auto& field) { (*this)(name, field); }
+  void operator()(const char*, const base::Right& right) { text(base::right_name(right)); }
+  void operator()(const char*, base::ProvenName<const std::string> proven) {
+    text(base::is_unset(proven) ? std::string_view("") : proven.name);
+  }
+  void operator()(const char*, const std::vector<std::string>& lines) {
+    list_ = format_lines(lines);
+    text(list_);
   }
   void operator()(const char*, Blob<const std::string> blob) { bytes(blob.bytes); }
   void operator()(const char*, const base::Secret& secret) { bytes(secret); }
-  template <class Ranges>
-  void operator()(const char*, AckedRanges<Ranges> acked) {
-    ranges_ = format_ranges(acked.ranges);
+  void operator()(const char*, const Ranges& ranges) {
+    ranges_ = format_ranges(ranges);
     text(ranges_);
   }
   void owner(const std::shared_ptr<const base::Owner>& owner) {
     static const base::Owner kNobody;
-    OwnerColumns::visit(*this, owner ? *owner : kNobody);
+    base::OwnerColumns::visit(*this, owner ? *owner : kNobody);
   }
 
  private:
-  void prepare() {
-    const auto columns = Columns::of<Row>();
-    statement_.emplace(
-        db_, std::string("INSERT OR REPLACE INTO ") + Table<Row>::kName + " (" +
-                 Columns::join(columns, [](const auto& column) { return column.name; }) +
-                 ") VALUES (" +
-                 Columns::join(columns, [](const auto&) { return std::string("?"); }) + ")");
-  }
+  void bind_key(int index, uint64_t value) { eraser_->bind(index, value); }
+  void bind_key(int index, std::string_view value) { eraser_->bind_text(index, value); }
   void number(uint64_t value) {
     sum_.add(value);
     statement_->bind(++index_, value);
@@ -180,8 +205,9 @@ class RowWriter {
   Connection& db_;
   RowSum sum_;
   std::optional<Statement> statement_;
+  std::optional<Statement> eraser_;
   int index_ = 0;
-  std::string ranges_;
+  std::string ranges_, list_;  // bound texts live until the statement has run
 };
 
 // SELECT of rows of one type: of all in the order of their key, if nothing else is said.
@@ -190,7 +216,7 @@ class RowReader {
  public:
   RowReader(Connection& db, OwnerPool& owners, const std::string& which = "ORDER BY 1, 2")
       : sum_(Table<Row>::kName),
-        statement_(db, "SELECT " + names_in(db) + " FROM " + Table<Row>::kName + " " + which),
+        statement_(db, select_statement(db, Table<Row>::kName, Columns::of<Row>()) + " " + which),
         owners_(owners) {}
 
   Statement& statement() { return statement_; }  // to bind what `which` asks for, and to reset it
@@ -220,7 +246,10 @@ class RowReader {
     named(kind, base::LockKind::kElection, base::kind_name);
   }
   void operator()(const char*, base::PolicyKind& kind) {
-    named(kind, base::PolicyKind::kOwnerQuota, base::policy_name);
+    named(kind, base::PolicyKind::kCapacity, base::policy_name);
+  }
+  void operator()(const char*, base::Right& right) {
+    named(right, base::Right::kAdmin, base::right_name);
   }
   void operator()(const char*, base::EventType& type) {
     named(type, base::kLastEventType, base::event_type_name);
@@ -231,28 +260,24 @@ class RowReader {
     readable_ &= bytes.size() == base::kSecretBytes;
     secret = base::Secret(bytes);
   }
-  template <class Field>
-  void added(const char* name, Field& field) {
+  void added(base::FeatureLevel, const char* name, auto&& field) {
     const size_t before = sum_.size();
     (*this)(name, field);
-    if (field == Field{}) sum_.cut(before);
+    if (base::is_unset(field)) sum_.cut(before);
   }
-  template <class Ranges>
-  void operator()(const char*, AckedRanges<Ranges> acked) {
-    readable_ &= parse_ranges(text(), acked.ranges);
+  void digested_last(const char* name, auto& field) { (*this)(name, field); }
+  void operator()(const char*, base::ProvenName<std::string> proven) {
+    const std::string_view name = text();
+    proven.name = name.empty() ? base::kAnybody : name;
   }
+  void operator()(const char*, std::vector<std::string>& lines) { lines = parse_lines(text()); }
+  void operator()(const char*, Ranges& ranges) { readable_ &= parse_ranges(text(), ranges); }
   void owner(std::shared_ptr<const base::Owner>& owner) {
-    OwnerColumns::visit(*this, owner_);
+    base::OwnerColumns::visit(*this, owner_);
     owner = owners_.intern(owner_);
   }
 
  private:
-  static std::string names_in(Connection& db) {
-    return Columns::join(Columns::of<Row>(), [&db](const Columns::Column& column) {
-      const bool is_missing = Columns::is_missing(db, Table<Row>::kName, column);
-      return is_missing ? std::string(column.fallback) : column.name;
-    });
-  }
   // Of an enum's values up to `last`, the one with the name that is read.
   template <class Enum>
   void named(Enum& value, Enum last, const char* (*name_of)(Enum)) {

@@ -17,12 +17,19 @@ namespace {
 
 using Kind = StoreError::Kind;
 
-constexpr FormatVersion kStateVersions[] = {{9, base::kFirstLevel}, {10, base::kBoundedWorkLevel}};
+constexpr FormatVersion kStateVersions[] = {
+    {9, base::kFirstLevel}, {10, base::kBoundedWorkLevel}, {11, base::kRulesLevel}};
 constexpr FileFormat kStateFormat{"state database", 0x48465354 /* HFST */, kStateVersions};
 constexpr int kStateCacheKib = 4096;
 // So many events at once are those of a burst, whose answers are still on their way.
 constexpr size_t kBurstEvents = 100'000;
 constexpr auto kBurstPatience = std::chrono::milliseconds(1500);
+
+void complete_state_tables(Connection& db) {
+  complete_tables<StateMeta, base::LeaseRow, base::LockRow, base::HoldRow, base::WaiterRow,
+                  base::ClientRow, base::AnswerRow, MemberRow, base::KeyRow, base::SequenceRow,
+                  base::PolicyRow, StoredEvent, EventOwnerRow, base::RuleRow>(db);
+}
 
 }  // namespace
 
@@ -67,9 +74,9 @@ struct StateDb::Impl {
                            "that was here, else ") +
                    kReplaceAdvice);
     }
-    add_columns<StateMeta, base::LeaseRow, base::LockRow, base::HoldRow, base::WaiterRow,
-                base::ClientRow, base::AnswerRow, base::KeyRow, base::SequenceRow, base::PolicyRow,
-                MemberRow, StoredEvent, EventOwnerRow>(db_);
+    db_.exec("BEGIN");  // it writes only if the file is of an earlier release
+    complete_state_tables(db_);
+    db_.exec("COMMIT");
   }
 
   void check_all() {
@@ -106,7 +113,8 @@ struct StateDb::Impl {
     // LogDb refuses a directory whose log needs a record that isn't there.
     if (!files.exists(path_)) {
       create_database(files, dir, file, kStateFormat, [incarnation](Connection& db) {
-        db.exec(kStateSchema);
+        complete_state_tables(db);
+        db.exec("CREATE INDEX event_owner_by_use ON event_owner (last_event)");
         RowWriter<StateMeta>(db).put(StateMeta{.incarnation = incarnation});
       });
     }
@@ -129,6 +137,7 @@ struct StateDb::Impl {
     load_table(rows.keys, owners);
     load_table(rows.sequences, owners);
     rows.policies = load_policies();
+    if (has_table(db_, "rule")) load_table(rows.rules, owners);
     events_.check(meta_);
     check_reach();
     db_.give_way();  // until now nothing else ran
@@ -209,6 +218,7 @@ struct StateDb::Impl {
     const std::vector<base::PolicyRow> policies = load_policies();
     take(policies.size());
     for (const base::PolicyRow& policy : policies) take(&policy);
+    if (has_table(db_, "rule") && count_rows<base::RuleRow>() != 0) read_table<base::RuleRow>(take);
   }
 
   std::optional<std::string> verify() {
@@ -235,39 +245,28 @@ struct StateDb::Impl {
       db_.go_easy_until(std::chrono::steady_clock::now() + kBurstPatience);
     }
     begin_.run();
-    for (const auto id : changes.leases.erase) erase(erase_lease_, id.value);
-    for (const auto& name : changes.locks.erase) erase(erase_lock_, name);
-    for (const auto token : changes.holds.erase) erase(erase_hold_, token.value);
-    for (const auto queued : changes.waiters.erase) erase(erase_waiter_, queued.value);
-    for (const auto id : changes.clients.erase) erase(erase_client_, id.value);
-    for (const auto& key : changes.answers.erase) erase(key);
-    for (const auto& key : changes.keys.erase) erase(erase_key_, key);
-    for (const auto& prefix : changes.sequences.erase) erase(erase_sequence_, prefix);
-    for (const auto& key : changes.policies.erase) erase(key);
-    for (const auto& row : changes.leases.put) put_lease_.put(row);
-    for (const auto& row : changes.locks.put) put_lock_.put(row);
-    for (const auto& row : changes.holds.put) put_hold_.put(row);
-    for (const auto& row : changes.waiters.put) put_waiter_.put(row);
-    for (const auto& row : changes.clients.put) put_client_.put(row);
-    for (const auto& row : changes.answers.put) put_answer_.put(row);
-    bool is_raised = changes.config && put_config(*changes.config);
-    // The record of a cell that was founded at that level was never told of it.
-    if (std::ranges::any_of(changes.leases.put, &base::LeaseRow::needs_level_3) ||
-        std::ranges::any_of(changes.locks.put, &base::LockRow::backlog)) {
-      is_raised |= raise_version(db_, kStateFormat, base::kBoundedWorkLevel);
-    }
-    for (const auto& row : changes.keys.put) put_key_.put(row);
-    for (const auto& row : changes.sequences.put) put_sequence_.put(row);
-    for (const auto& row : changes.policies.put) put_policy_.put(row);
+    write_table(leases_, changes.leases);
+    write_table(locks_, changes.locks);
+    write_table(holds_, changes.holds);
+    write_table(waiters_, changes.waiters);
+    write_table(clients_, changes.clients);
+    write_table(answers_, changes.answers);
+    write_table(keys_, changes.keys);
+    write_table(sequences_, changes.sequences);
+    write_table(policies_, changes.policies);
+    write_table(rules_, changes.rules);
+    if (changes.config) put_config(*changes.config);
+    level_ = std::max(level_, base::LevelOfRow::of(changes.meta));
     if (changes.events != nullptr) events_.append(*changes.events, meta_);
     events_.prune(changes.events == nullptr ? 0 : changes.events->size(), meta_);
     put_meta_.put(meta_);
+    const bool is_raised = level_ > version_level_ && raise_version(db_, kStateFormat, level_);
+    version_level_ = level_;
     commit_.run();
     if (is_raised) checkpoint();
   }
 
-  // Returns whether the file has another version now.
-  bool put_config(const base::Config& config) {
+  void put_config(const base::Config& config) {
     meta_.level = config.level;
     db_.exec("DELETE FROM member");
     RowWriter<MemberRow> put(db_);
@@ -275,28 +274,31 @@ struct StateDb::Impl {
       put.put({member, member.voter ? kVoter : kLearner});
     }
     for (const base::NodeId removed : config.removed) put.put({{removed, {}, {}, false}, kRemoved});
-    return raise_version(db_, kStateFormat, config.level);
+    level_ = std::max(level_, config.level);
   }
 
-  static void erase(Statement& statement, uint64_t key) {
-    statement.bind(1, key);
-    statement.run();
+  // The record of a cell that was founded at a level is never told of that level. So the rows, too,
+  // say which version the file needs.
+  template <class Row, class Key>
+  void write_table(RowWriter<Row>& writer, const base::Changes<Row, Key>& changes) {
+    for (const Key& key : changes.erase) erase(writer, key);
+    for (const Row& row : changes.put) {
+      writer.put(row);
+      level_ = std::max(level_, base::LevelOfRow::of(row));
+    }
   }
-  static void erase(Statement& statement, const std::string& key) {
-    statement.bind_text(1, key);
-    statement.run();
+  template <class Tag>
+  static void erase(auto& writer, base::Id<Tag> id) {
+    writer.erase(id.value);
   }
-  void erase(const base::AnswerKey& key) {
-    erase_answer_.bind(1, key.client.value);
-    erase_answer_.bind(2, key.number);
-    erase_answer_.run();
+  static void erase(auto& writer, const std::string& name) { writer.erase(name); }
+  static void erase(auto& writer, const base::AnswerKey& key) {
+    writer.erase(key.client.value, key.number);
   }
-
-  void erase(const base::PolicyKey& key) {
-    erase_policy_.bind_text(1, base::policy_name(key.kind));
-    erase_policy_.bind_text(2, key.name);
-    erase_policy_.run();
+  static void erase(auto& writer, const base::PolicyKey& key) {
+    writer.erase(std::string_view(base::policy_name(key.kind)), key.name);
   }
+  static void erase(auto& writer, const base::RuleKey& key) { writer.erase(key.prefix, key.who); }
 
   // -- giving a snapshot away ---------------------------------------------------------------------
   void checkpoint() {
@@ -361,24 +363,18 @@ struct StateDb::Impl {
   Statement begin_{db_, "BEGIN IMMEDIATE"};
   Statement commit_{db_, "COMMIT"};
   RowWriter<StateMeta> put_meta_{db_};
-  RowWriter<base::LeaseRow> put_lease_{db_};
-  RowWriter<base::LockRow> put_lock_{db_};
-  RowWriter<base::HoldRow> put_hold_{db_};
-  RowWriter<base::WaiterRow> put_waiter_{db_};
-  RowWriter<base::ClientRow> put_client_{db_};
-  RowWriter<base::AnswerRow> put_answer_{db_};
-  RowWriter<base::KeyRow> put_key_{db_};
-  RowWriter<base::SequenceRow> put_sequence_{db_};
-  RowWriter<base::PolicyRow> put_policy_{db_};
-  Statement erase_lease_{db_, "DELETE FROM lease WHERE lease = ?"};
-  Statement erase_lock_{db_, "DELETE FROM lock WHERE name = ?"};
-  Statement erase_hold_{db_, "DELETE FROM hold WHERE token = ?"};
-  Statement erase_waiter_{db_, "DELETE FROM waiter WHERE queued = ?"};
-  Statement erase_client_{db_, "DELETE FROM client WHERE client = ?"};
-  Statement erase_answer_{db_, "DELETE FROM answer WHERE client = ? AND number = ?"};
-  Statement erase_key_{db_, "DELETE FROM key WHERE key = ?"};
-  Statement erase_sequence_{db_, "DELETE FROM sequence WHERE prefix = ?"};
-  Statement erase_policy_{db_, "DELETE FROM policy WHERE kind = ? AND name = ?"};
+  RowWriter<base::LeaseRow> leases_{db_};
+  RowWriter<base::LockRow> locks_{db_};
+  RowWriter<base::HoldRow> holds_{db_};
+  RowWriter<base::WaiterRow> waiters_{db_};
+  RowWriter<base::ClientRow> clients_{db_};
+  RowWriter<base::AnswerRow> answers_{db_};
+  RowWriter<base::KeyRow> keys_{db_};
+  RowWriter<base::SequenceRow> sequences_{db_};
+  RowWriter<base::PolicyRow> policies_{db_};
+  RowWriter<base::RuleRow> rules_{db_};
+  // The level that the rows written so far need, and that for which the file's version was set.
+  base::FeatureLevel level_ = base::kFirstLevel, version_level_ = base::kFirstLevel;
   EventTable events_;
 };
 
@@ -467,6 +463,7 @@ void StateDb::take_over(FileSystem& files, const std::string& path, std::optiona
   }
   meta.incarnation = incarnation;
   db.exec("BEGIN IMMEDIATE");
+  complete_state_tables(db);
   RowWriter<StateMeta>(db).put(meta);
   db.exec("COMMIT");
   db.checkpoint();

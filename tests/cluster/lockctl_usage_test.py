@@ -22,8 +22,10 @@ VERBS = [["run"], ["acquire"], ["release"], ["try"], ["held"], ["ls"], ["show"],
          ["waits"], ["sql"], ["top"], ["torture"], ["members"], ["member", "add"],
          ["member", "promote"], ["member", "remove"], ["member", "replace"], ["member", "update"],
          ["member", "upgrade"], ["leader"], ["leader", "transfer"], ["check"], ["snapshot", "save"],
-         ["snapshot", "inspect"], ["snapshot", "restore"]]
-NOT_YET = ["--join", "--http", "--cacert", "--cert", "--key", "--token"]
+         ["snapshot", "inspect"], ["snapshot", "restore"], ["semaphore", "set"],
+         ["semaphore", "reset"], ["semaphore", "ls"], ["acl", "set"], ["acl", "rm"], ["acl", "ls"],
+         ["acl", "test"], ["acl", "enable"], ["acl", "disable"]]
+NOT_YET = ["--join", "--http", "--token"]
 KNOWN = [(["release"], "--token"), (["release-force"], "--token"), (["key", "put"], "--token")]
 
 # Nobody listens there, so whoever asked the cell would exit with 69, not with 2.
@@ -48,7 +50,7 @@ NONSENSE = [
     (["help"], "did you mean '--help'?"),
     (["-5"], "unknown option '-5'"),
     (["--", "run"], "a verb is missing"),
-    (["--cacert", "x", "ls"], "unknown option '--cacert'"),
+    (["--local", "--endpoints", "a:1", "ls"], "--local"),
     (["--endpoint", "x", "ls"], "did you mean '--endpoints'?"),
     (["--endpoints", "here", "ls"], "'here'"),
     (["--endpoints", "a:b", "ls"], "'a:b'"),

@@ -28,6 +28,8 @@ cluster_tests = [
   ['messages, their advice', 'advice_test.py', 300],
   ['membership and leader transfer', 'membership_test.py', 600],
   ['TLS and names', 'tls_test.py', 600],
+  ['rules of access', 'access_test.py', 600],
+  ['holding at least and at most, capacities', 'hold_limits_test.py', 180],
   ['finding the cell, and reaching it through one node', 'one_node_test.py', 300],
   ['rolling upgrade', 'upgrade_test.py', 300],
   ['many leases', 'capacity_test.py', 300],

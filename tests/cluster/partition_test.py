@@ -167,7 +167,11 @@ def test_a_stopped_leader_answers_for_nothing_when_it_continues_as_root(net, spl
             woken = true_ns()
             load.wait_grants(100, since=woken)
             wait_passed(woken, 0.3)
-            assert_told_nothing(pinned, since=stopped)
+            if alone:
+                assert_told_nothing(pinned, since=stopped)
+            else:
+                # It passes their calls on to the new leader. The history judges what they heard.
+                wait_all_get_some(pinned)
             net.heal()
         load.finish()
 

@@ -72,7 +72,7 @@ class SecuredCell(WatchedCell):
     def __init__(self, ca, mode="required", nodes=3, files=None, **how):
         super().__init__(nodes=nodes, start=False, **how)
         self.files = files or ca.node()
-        self.admin = ca.client("admin") if mode != "off" else None
+        self.admin = ca.client("admin") if ca and mode != "off" else None
         self.env.update(variables(self.files, "HOLDFASTD_"), HOLDFASTD_TLS=mode)
 
     def __enter__(self):

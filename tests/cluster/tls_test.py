@@ -9,6 +9,7 @@ import shutil
 import signal
 import socket
 import ssl
+import time
 
 import pytest
 
@@ -71,6 +72,37 @@ def test_a_certificate_proves_a_name_and_groups(closed):
         async with aio.connect(cell.endpoints, tls=alice) as awaited:
             return await awaited.whoami()
     assert asyncio.run(in_a_loop()).name == "alice"
+
+
+def test_files_go_where_they_are_asked_for_and_last_as_long(tmp_path):
+    ca, out = tmp_path / "ca", tmp_path / "out"
+    for words in (["cert", "ca", "--days", "30", "--out", ca],
+                  ["cert", "node", own_address(), "--days", "20", "--ca", ca, "--out", out],
+                  ["cert", "client", "bob", "--group", "ops", "--days", "10", "--ca", ca,
+                   "--out", out]):
+        done = lockctl(*words)
+        assert done.returncode == 0, done.stderr
+    node = out / f"node-{own_address()}"
+    files = holdfast.TLS(ca / "ca.crt", f"{node}.crt", f"{node}.key")
+    bob = holdfast.TLS(ca / "ca.crt", out / "bob.crt", out / "bob.key")
+
+    def days_until(moment):
+        return round((moment - time.time()) / DAY)
+
+    with SecuredCell(None, "optional", nodes=1, files=files) as cell:
+        done = lockctl("--endpoints", cell.endpoints, "--cacert", bob.cacert, "--cert", bob.cert,
+                       "--key", bob.key, "whoami")
+        assert done.stdout.splitlines()[0] == "bob"
+        with holdfast.connect(cell.endpoints, tls=bob) as connection:
+            me = connection.whoami()
+        assert me.certificate.startswith("cert:") and not me.expired
+        assert days_until(me.expires_at) == 10
+        assert days_until(cell.value(1, "certificate_expiry_timestamp_seconds")) == 20
+        assert cell.value(1, "tls_info", mode="optional") == 1
+        assert cell.value(1, "tls_handshakes_total", result="done") >= 2
+        with holdfast.connect(cell.endpoints) as plain:
+            plain.whoami()
+            assert cell.value(1, "plain_connections") >= 1
 
 
 def test_without_a_certificate_the_name_is_anybody_or_the_unix_user(closed):

@@ -23,6 +23,7 @@ python_tests = [
   ['install', 120],
   ['interface', 180],
   ['keys', 120],
+  ['lifetimes', 120],
   ['losses', 300],
   ['modes', 120],
   ['nonsense', 60],

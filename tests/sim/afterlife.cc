@@ -6,7 +6,7 @@
 
 #include "lockcore/base/assert.h"
 #include "lockcore/base/kinship.h"
-#include "lockcore/node/remains.h"
+#include "lockcore/node/last_state.h"
 #include "lockcore/store/new_cell.h"
 #include "tests/sim/library_process.h"
 #include "tests/sim/run.h"
@@ -111,10 +111,10 @@ Afterlife::Made Afterlife::go_on_alone(const Disk& disk) {
   locks::LockTable table;
   HF_ASSERT(!table.restore(store->load()));
   const base::RecoveredLog log = store->recover(table.meta().applied);
-  auto remains = node::remains_of(log, base::kFeatureLevel, table);
-  HF_ASSERT(std::holds_alternative<node::Remains>(remains));
-  auto& left = std::get<node::Remains>(remains);
-  store::NewCell cell = store::cell_after(left.last, left.last_slot, draw_wall_clock(), least_);
+  auto last = node::last_state_of(log, base::kFeatureLevel, table);
+  HF_ASSERT(std::holds_alternative<node::LastState>(last));
+  auto& left = std::get<node::LastState>(last);
+  store::NewCell cell = store::cell_after(left.meta, left.last_slot, draw_wall_clock(), least_);
   cell.unrecorded = std::move(left.unrecorded);
   cell.config = {base::CellId{random_.next() | 1},
                  base::ConfigVersion{1},

@@ -267,7 +267,7 @@ void Client::renew_now(uint64_t renewal) {
     }
     on_renewed(*lease, sent, *result.renewal);
   };
-  cluster_.renew(index_, leader_guess_, {base::LeaseId{~uint64_t{0}}, lease_->id},
+  cluster_.renew(index_, leader_guess_, {{base::LeaseId{~uint64_t{0}}, lease_->id}, {}},
                  when_called_back(std::move(done)));
   after(lease_->ttl / 8, [answered, retry] {
     if (!*answered) {

@@ -81,13 +81,12 @@ void Cluster::command(uint32_t client, uint32_t index, locks::Command command, C
       std::move(done));
 }
 
-void Cluster::renew(uint32_t client, uint32_t index, std::vector<base::LeaseId> leases,
-                    CallDone done) {
+void Cluster::renew(uint32_t client, uint32_t index, node::RenewRequest request, CallDone done) {
   call(
       client, index, {},
-      [&machine = *machines_[index], leases = std::move(leases)](node::Node&, node::ClientRef ref,
-                                                                 base::Instant, node::Effects& fx) {
-        machine.renew(ref, {leases, {}}, fx);
+      [&machine = *machines_[index], request = std::move(request)](
+          node::Node&, node::ClientRef ref, base::Instant, node::Effects& fx) {
+        machine.renew(ref, request, fx);
       },
       std::move(done));
 }

@@ -25,7 +25,7 @@ class Cluster {
   uint32_t size() const { return static_cast<uint32_t>(machines_.size()); }
   // Calls of clients, subject to the network's delays and losses; `done` may never be called.
   void command(uint32_t client, uint32_t node, locks::Command command, CallDone done);
-  void renew(uint32_t client, uint32_t node, std::vector<base::LeaseId> leases, CallDone done);
+  void renew(uint32_t client, uint32_t node, node::RenewRequest request, CallDone done);
   // `here`: by whichever node, else by the leader.
   void read(uint32_t client, uint32_t node, bool here, CallDone done);
   void admin(uint32_t node, node::AdminRequest request, CallDone done);

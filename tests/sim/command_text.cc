@@ -79,12 +79,27 @@ struct Tell {
     return (c.end ? "ends " : "sets ") + std::string(base::policy_name(c.key.kind)) + " " +
            c.key.name;
   }
+  std::string operator()(const locks::SetLeaseTtl& c) {
+    return "gives lease " + text(c.lease) + " a TTL of " + std::to_string(c.ttl_ms) + " ms";
+  }
+  std::string operator()(const locks::ClaimLease& c) { return "claims lease " + text(c.lease); }
+  std::string operator()(const locks::SetCapacity& c) {
+    return "gives " + c.lock + " the capacity " + std::to_string(c.capacity);
+  }
+  std::string operator()(const locks::SetRule& c) {
+    return "gives " + c.key.who + " at '" + c.key.prefix + "' " +
+           (c.remove ? "no rule" : base::right_name(c.right));
+  }
+  std::string operator()(const locks::EnableRules& c) {
+    return c.enable ? "enables the rules" : "disables the rules";
+  }
 };
 
 }  // namespace
 
 std::string text_of(const locks::Command& command) {
-  const std::string what = std::visit(Tell(), command.body);
+  std::string what = std::visit(Tell(), command.body);
+  if (command.by.is_named()) what += ", as " + command.by.name;
   if (!command.op.client) return what;
   return "client " + text(command.op.client) + ", number " + std::to_string(command.op.number) +
          ": " + what;

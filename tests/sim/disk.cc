@@ -53,6 +53,7 @@ base::StateWrite as_write(const base::StateRows& rows) {
   write.keys.put = rows.keys;
   write.sequences.put = rows.sequences;
   write.policies.put = rows.policies;
+  write.rules.put = rows.rules;
   write.config = rows.config;
   return write;
 }
@@ -124,6 +125,7 @@ void StateImage::apply(const base::StateWrite& write) {
   apply_changes(keys, write.keys, [](const base::KeyRow& r) { return r.key; });
   apply_changes(sequences, write.sequences, [](const base::SequenceRow& r) { return r.prefix; });
   apply_changes(policies, write.policies, [](const base::PolicyRow& r) { return r.key; });
+  apply_changes(rules, write.rules, [](const base::RuleRow& r) { return r.key; });
   if (write.config) config = *write.config;
 }
 
@@ -139,6 +141,7 @@ base::StateRows StateImage::rows() const {
   copy_rows(keys, out.keys);
   copy_rows(sequences, out.sequences);
   copy_rows(policies, out.policies);
+  copy_rows(rules, out.rules);
   out.config = config;
   return out;
 }

@@ -36,6 +36,7 @@ struct StateImage {
   std::map<std::string, base::KeyRow> keys;
   std::map<std::string, base::SequenceRow> sequences;
   std::map<base::PolicyKey, base::PolicyRow> policies;
+  std::map<base::RuleKey, base::RuleRow> rules;
   base::Config config;
 
   void apply(const base::StateWrite& write);

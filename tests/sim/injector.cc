@@ -329,7 +329,7 @@ void Injector::rot(const Fault& fault, Machine& machine) {
 void Injector::mend_record(Machine& machine, uint64_t process) {
   world_.after(1'000 * kMs, [this, &machine, process] {
     if (!machine.up() || machine.process() != process) return;  // its next start sees to it
-    if (machine.stands_still() || !machine.node()->replica().may_lose_record()) {
+    if (machine.stands_still() || !machine.node()->replica().may_discard_state()) {
       return mend_record(machine, process);
     }
     check_others_vote(machine);

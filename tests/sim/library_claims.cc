@@ -102,7 +102,7 @@ void LibraryThread::force() {
       },
       Duration::from_ms(user.options.request_timeout_ms));
   user.process->with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
-    core.force(ref, {lock, seen, "in the way", "an admin"}, now, fx);
+    core.command(ref, locks::ForceRelease{lock, seen, "in the way", "an admin"}, now, fx);
   });
 }
 
@@ -184,7 +184,7 @@ void LibraryThread::change_keys() {
       },
       Duration::from_ms(user.options.request_timeout_ms));
   user.process->with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
-    core.txn(ref, txn, now, fx);
+    core.command(ref, txn, now, fx);
   });
 }
 

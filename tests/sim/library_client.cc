@@ -141,13 +141,15 @@ void LibraryClient::open_session() {
     if (auto known = leases_.draw(random_)) return adopt_session(std::move(*known));
   }
   ++opening_;
+  const bool by_hand = options_.by_hand > 0 && chance_of(random_, options_.by_hand);
   const client::Ref ref = user_->process->expect(
-      [this](client::Outcome&& outcome) {
+      [this, by_hand](client::Outcome&& outcome) {
         --opening_;
-        on_opened(std::move(outcome), false);
+        on_opened(std::move(outcome), false, by_hand);
       },
       Duration::from_ms(options_.request_timeout_ms));
   client::OpenCall call = plain_session();
+  call.renew_by_hand = by_hand;
   call.drop_on_disconnect = options_.drop > 0 && chance_of(random_, options_.drop);
   user_->process->with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
     core.open(ref, call, now, fx);
@@ -169,7 +171,7 @@ void LibraryClient::adopt_session(LeasePool::Known known) {
         if (guesses && std::holds_alternative<client::Opened>(outcome)) {
           return world_.fail(user_->process->name() + " adopted a lease without its secret");
         }
-        on_opened(std::move(outcome), true);
+        on_opened(std::move(outcome), true, false);
       },
       Duration::from_ms(most_ms));
   user_->process->with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
@@ -199,7 +201,7 @@ void LibraryClient::on_not_opened(const client::Failure& failure, bool adopted) 
   });
 }
 
-void LibraryClient::on_opened(client::Outcome&& outcome, bool adopted) {
+void LibraryClient::on_opened(client::Outcome&& outcome, bool adopted, bool by_hand) {
   if (const auto* failure = std::get_if<client::Failure>(&outcome)) {
     return on_not_opened(*failure, adopted);
   }
@@ -209,6 +211,7 @@ void LibraryClient::on_opened(client::Outcome&& outcome, bool adopted) {
   session->id = opened.session;
   session->lease = opened.lease;
   session->adopted = adopted;
+  session->may_be_renewed = !by_hand;
   session->ttl = Duration::from_ms(static_cast<int64_t>(opened.ttl_ms));
   session->deadline = opened.deadline;
   session->moved_at = user_->process->now();
@@ -227,6 +230,10 @@ void LibraryClient::on_session(const std::shared_ptr<UserSession>& session,
   if (const auto* moved = std::get_if<client::DeadlineMoved>(&event.what)) {
     if (now >= session->deadline && beliefs_.trusts(user_->client)) {
       world_.fail("a session of " + user_->process->name() + " came back after its deadline");
+    }
+    if (!session->may_be_renewed) {
+      world_.fail("a session of " + user_->process->name() +
+                  " is renewed, and nobody asked for it");
     }
     session->deadline = moved->deadline;
     session->moved_at = now;
@@ -294,6 +301,7 @@ void LibraryClient::chore() {
   if (options_.errands != 0 && chance_of(random_, options_.errands)) return run_errand();
   user_->process->after({}, [this] {
     if (user_->shutting_down || user_->draining) return;
+    if (options_.retimed != 0 && chance_of(random_, options_.retimed)) return set_ttl();
     switch (random_.below(16)) {
       case 0: return shut_down();
       case 1:
@@ -328,12 +336,25 @@ void LibraryClient::renew() {
   if (session == nullptr) return;
   const client::Ref ref = expect_any();
   const bool all = random_.chance(0.3);
+  for (const auto& each : user_->sessions) each->may_be_renewed |= all || each == session;
   user_->process->with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
     if (all) {
       core.renew_sessions(ref, now, fx);
     } else {
       core.renew(ref, {session->id, {}}, now, fx);
     }
+  });
+}
+
+void LibraryClient::set_ttl() {
+  const auto session = some_session();
+  if (session == nullptr) return;
+  session->may_be_renewed = true;
+  const client::Ref ref = expect_any();
+  const auto ttl_ms =
+      random_.chance(0.5) ? base::kMinLeaseTtlMs : static_cast<uint64_t>(options_.ttl_ms);
+  user_->process->with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
+    core.set_ttl(ref, session->id, ttl_ms, now, fx);
   });
 }
 

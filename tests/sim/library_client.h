@@ -61,7 +61,7 @@ class LibraryClient {
   void open_session();
   void adopt_session(LeasePool::Known known);
   std::string user_name() const;
-  void on_opened(client::Outcome&& outcome, bool adopted);
+  void on_opened(client::Outcome&& outcome, bool adopted, bool by_hand);
   void on_not_opened(const client::Failure& failure, bool adopted);
   void on_session(const std::shared_ptr<UserSession>& session, const client::SessionEvent& event);
   void check_warned(const UserSession& session) const;
@@ -71,6 +71,7 @@ class LibraryClient {
   void chore();
   void run_errand();
   void renew();
+  void set_ttl();
   void close_session(const std::shared_ptr<UserSession>& session);
   void detach_session();
   void ask_status();

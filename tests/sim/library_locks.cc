@@ -44,7 +44,7 @@ std::string LibraryThread::describe() const {
 
 void LibraryThread::sleep(Duration time, Then then) {
   // In naps: the clock by which it sleeps may come to run at another rate.
-  constexpr Duration kNap = Duration::from_ms(500);
+  static constexpr Duration kNap = Duration::from_ms(500);
   if (time > kNap) {
     return sleep(kNap, [this, time, then = std::move(then)] { sleep(time - kNap, then); });
   }

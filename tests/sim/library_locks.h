@@ -24,8 +24,9 @@ struct UserSession {
   base::Instant moved_at;    // when the deadline was last heard of
   bool in_jeopardy = false;  // told so since
   bool adopted = false;
-  bool over = false;    // lost, closed or detached
-  bool closed = false;  // on purpose
+  bool may_be_renewed = true;  // it renews itself, or its program has asked for that
+  bool over = false;           // lost, closed or detached
+  bool closed = false;         // on purpose
   bool alive(base::Instant now) const { return !over && now < deadline; }
 };
 

@@ -250,7 +250,7 @@ void Links::tell_lost(Machine& machine, Machine& peer) {
                });
 }
 
-// As daemon/peers.cc has it: old news, if a new connection is there already.
+// As daemon/driver/peers.cc has it: old news, if a new connection is there already.
 void Links::lose_peer(Machine& machine, const Machine& peer, base::Instant now, node::Effects& fx) {
   if (link(machine, peer).up) return;
   machine.node()->on_peer_lost(peer.id(), now, fx);

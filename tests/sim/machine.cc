@@ -250,7 +250,7 @@ void Machine::damage_record() {
   has_damaged_record_ = true;
   world_.trace("the state of " + name() + " is damaged, and it finds that");
   deliver(process_,
-          [](node::Node& node, base::Instant, node::Effects&) { node.on_record_damaged(); });
+          [](node::Node& node, base::Instant, node::Effects&) { node.on_state_damaged(); });
 }
 
 void Machine::forget(const char* how) {
@@ -670,7 +670,7 @@ void Machine::verify_log(uint64_t process) {
   }
 }
 
-// Section 6: a new leader gives a lease that was checkpointed what was left of it, and no more.
+// L5: a new leader gives a lease that was checkpointed what was left of it, and no more.
 void Machine::check_remainders() {
   const locks::LockTable& table = node_->table();
   for (const base::LeaseId id : table.lease_ids({}, SIZE_MAX)) {

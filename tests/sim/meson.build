@@ -8,7 +8,7 @@ endif
 # The core with its deliberate bugs compiled in, all of them off until one is named. Not for a
 # library: so the compiler may inline what others could replace there.
 mutant_core = static_library('holdfast_mutant_core', paxos_sources, locks_sources, node_sources,
-  client_core_sources, new_cell_sources, dependencies: [base_dep, sqlite_dep],
+  client_core_sources, new_cell_sources, dependencies: [base_dep, fmt_dep, sqlite_dep],
   include_directories: [root_inc, client_inc], implicit_include_directories: false,
   cpp_args: ['-DHOLDFAST_MUTANTS', '-fomit-frame-pointer'], pic: false, override_options: seeds_fast)
 holdfast_sim = executable('holdfast_sim',
@@ -58,6 +58,7 @@ holdfast_sim = executable('holdfast_sim',
   'seeds.cc',
   'service.cc',
   'shrink.cc',
+  'tenant.cc',
   'workload.cc',
   'world.cc',
   '../store/disk_image.cc',

@@ -54,7 +54,7 @@ constexpr std::array kOfPaxos = std::to_array<Mutant>({
     {"old_copy_admitted", "P10", 400, "a node is let in with an older copy of its directory"},
     {"shorter_log_admitted", "P10", 1600, "a copy is let in whose log lacks what it once accepted"},
     {"second_copy_admitted", "P10", 400, "a second process with the same directory is let in"},
-    {"recovered_counts_as_chosen", "P11", 400, "rows found in the log at start count as chosen"},
+    {"recovered_counts_as_chosen", "S2", 400, "rows found in the log at start count as chosen"},
     {"promises_while_mending", "P11", 400, "a node with a damaged row promises all the same"},
     {"accepts_while_mending", "P11", 400, "a node with a damaged row accepts all the same"},
     {"damaged_row_forgotten", "P11", 400, "a damaged row counts as one that never was"},
@@ -218,16 +218,50 @@ constexpr std::array kOfNewCells = std::to_array<Mutant>({
     {"old_peers_remembered", "S5", 400, "a new cell takes its nodes for those of the old one"},
 });
 
+constexpr std::array kOfTenants = std::to_array<Mutant>({
+    {"removed_rule_stays_recorded", "S2", 800, "a rule that was removed stays in the record"},
+    {"group_wins_over_name", "A4", 800, "a group's rule wins over the name's own"},
+    {"ban_is_a_plain_rule", "A4", 800, "a longer rule wins over a ban"},
+    {"admin_is_reduced", "A4", 800, "a longer rule takes `admin` away"},
+    {"anybody_registers", "A6", 800, "a client registers without any right"},
+    {"user_forces", "A6", 800, "`use` is enough to force a lock"},
+    {"anybody_sets_rules", "A6", 800, "anybody sets rules"},
+    {"first_lock_decides", "A6", 800, "only the first of several locks is checked"},
+    {"every_refusal_noted", "A6", 800, "a flood of refusals fills the history"},
+    {"client_is_anybodys", "A7", 800, "a client's record serves any name"},
+    {"stranger_gets_the_answer", "A7", 800, "the node tells a stranger a recorded answer"},
+    {"lease_is_anybodys", "A7", 800, "a lease serves any name"},
+    {"claimed_without_secret", "A7", 800, "a lease gets a name without its secret"},
+    {"forbidden_wait_goes_on", "A8", 800, "a wait outlives the right to its lock"},
+    {"forbidden_hold_is_renewed", "A8", 800, "a lease is renewed that holds what it may not use"},
+    {"refused_renewal_counts", "A8", 800, "a refused renewal moves the deadline"},
+    {"orelse_unchecked", "A9", 800, "only the first branch of a transaction is checked"},
+    {"expired_gets_more", "A11", 800, "an expired certificate gets new locks"},
+    {"older_ttl_wins", "G4", 800, "a late copy of an older call sets the TTL"},
+    {"shorter_ttl_counts_later", "G4", 800, "a session counts on its old TTL until the answer"},
+    {"clock_keeps_old_ttl", "G5", 800, "the leader goes on with the old TTL"},
+    {"hung_program_is_renewed", "G5", 800, "the library renews what the program should"},
+    {"min_hold_ends_early", "G5", 800, "a minimum hold ends early"},
+    {"min_hold_has_no_timer", "G5", 800, "nothing ends a minimum hold in a quiet cell"},
+    {"overdue_is_no_loss", "G4", 800, "no lock-delay follows a maximum hold"},
+    {"clients_capacity_counts", "G1", 800,
+     "the clients' number counts, and not the one that is set"},
+    {"raised_capacity_wakes_nobody", "G5", 800, "a higher capacity lets no waiter in"},
+    {"too_large_wait_stays", "G5", 800, "a request that can't fit any more blocks the queue"},
+});
+
 constexpr auto kMutants = [] {
   constexpr size_t kAll = kOfPaxos.size() + kOfLeaseTime.size() + kOfTheLibrary.size() +
-                          kOfTheStateMachine.size() + kOfSlices.size() + kOfNewCells.size();
+                          kOfTheStateMachine.size() + kOfSlices.size() + kOfNewCells.size() +
+                          kOfTenants.size();
   std::array<Mutant, kAll> all{};
   auto end = std::ranges::copy(kOfPaxos, all.begin()).out;
   end = std::ranges::copy(kOfLeaseTime, end).out;
   end = std::ranges::copy(kOfTheLibrary, end).out;
   end = std::ranges::copy(kOfTheStateMachine, end).out;
   end = std::ranges::copy(kOfSlices, end).out;
-  std::ranges::copy(kOfNewCells, end);
+  end = std::ranges::copy(kOfNewCells, end).out;
+  std::ranges::copy(kOfTenants, end);
   return all;
 }();
 

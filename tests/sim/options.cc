@@ -89,6 +89,9 @@ constexpr std::array kOfTheWorkload = std::to_array<Field>({
     {"errands", &Options::errands},
     {"forced", &Options::forced},
     {"leased_keys", &Options::leased_keys},
+    {"retimed", &Options::retimed},
+    {"by_hand", &Options::by_hand},
+    {"tenants", &Options::tenants},
     {"last_crash", &Options::last_crash},
     {"last_wait", &Options::last_wait},
     {"client_ttl_ms", &Options::client_ttl_ms},
@@ -198,6 +201,14 @@ void draw_end(Options& o, base::Random& random) {
   if (o.nodes >= 3 && random.chance(0.15)) o.last_wait = 1;
 }
 
+void draw_tenants(Options& o, base::Random& random) {
+  o.tenants = draw_between(random, 3, 6);
+  if (o.programs == 0 || o.last_crash != 0) return;
+  if (o.chore_ms == 0) o.chore_ms = 500;
+  o.retimed = 100 * draw_between(random, 1, 6);
+  o.by_hand = 100 * draw_between(random, 0, 3);
+}
+
 }  // namespace
 
 void set_limits(const Options& options) {
@@ -286,6 +297,7 @@ Options draw_options(uint64_t seed) {
   draw_end(o, random);
   draw_slices(o, random);
   if (random.chance(0.2)) o.callers = 100 * between(3, 9);
+  if (random.below(6) == 0) draw_tenants(o, random);
   return o;
 }
 

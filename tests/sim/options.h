@@ -17,6 +17,9 @@ namespace holdfast::sim {
 // The cell is founded, and little goes wrong, for so long: every run grants something.
 constexpr int64_t kCalmStartMs = 2'000;
 
+// Administrators change its capacity while it is in use.
+constexpr std::string_view kResizedSemaphore = "t/pool";
+
 struct Options {
   uint64_t seed = 1;
   int64_t nodes = 3;
@@ -106,6 +109,9 @@ struct Options {
   int64_t errands = 0;      // of the chores: a program that waits for one lock, and ends
   int64_t forced = 0;       // of the acquires: a lock that admins take from its holders
   int64_t leased_keys = 0;  // of the transactions: put their key under the lease of a session
+  int64_t retimed = 0;      // of the chores: give a session another TTL
+  int64_t by_hand = 0;      // of the sessions: only their program's chores renew them
+  int64_t tenants = 0;      // clients with proven names, under rules that change (tenant.h)
   // 1: in the end, when all is calm, the leader dies, and sessions that do nothing outlive it.
   int64_t last_crash = 0;
   int64_t last_wait = 0;  // 1: then somebody waits for a lock-delay to end (last_wait.h)

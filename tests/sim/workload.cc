@@ -24,6 +24,9 @@ Workload::Workload(World& world, Cluster& cluster, const Options& options,
                                                         holds_, reads_, cluster.fence(), options,
                                                         options.client_count() + i));
   }
+  for (uint32_t i = 0; i < options.tenants; ++i) {
+    tenants_.push_back(std::make_unique<Tenant>(world, cluster, reads_, tenancy_, options, i));
+  }
   for (Survivor& survivor : survivors) {
     const uint32_t host = survivor.host;
     program(host)->begin_with(std::move(survivor));
@@ -36,11 +39,13 @@ void Workload::start() {
   for (size_t i = 1; i < clients_.size(); ++i) clients_[i]->set_caller(*clients_[i - 1]);
   for (auto& client : clients_) client->start();
   for (auto& program : programs_) program->start();
+  for (auto& tenant : tenants_) tenant->start();
 }
 
 void Workload::drain() {
   for (auto& client : clients_) client->drain();
   for (auto& program : programs_) program->drain();
+  for (auto& tenant : tenants_) tenant->drain();
 }
 
 void Workload::keep_sessions() {
@@ -61,6 +66,9 @@ std::optional<std::string> Workload::unsettled() const {
   for (const auto& client : clients_) {
     if (!client->idle()) return "not everything was answered: " + client->describe();
   }
+  for (const auto& tenant : tenants_) {
+    if (!tenant->idle()) return "not everything was answered: " + tenant->describe();
+  }
   // A program that began, or was cut off, while all nodes were gone that it had been told of knows
   // nobody to ask.
   const bool knows_anybody = cluster_.is_found();
@@ -77,7 +85,7 @@ std::optional<std::string> Workload::unsettled() const {
   return unsettled_leases();
 }
 
-// 2.5: what nobody keeps any more has ended: leases of those who vanished, and holds that were
+// G5: what nobody keeps any more has ended: leases of those who vanished, and holds that were
 // released, whether anybody waited for the answer or not.
 std::optional<std::string> Workload::unsettled_leases() const {
   const auto active = cluster_.active_node();

@@ -17,6 +17,7 @@
 #include "tests/sim/connections.h"
 #include "tests/sim/lease_pool.h"
 #include "tests/sim/survivor.h"
+#include "tests/sim/tenant.h"
 
 namespace holdfast::sim {
 
@@ -67,6 +68,8 @@ class Workload {
   LeasePool leases_;
   std::vector<std::unique_ptr<Client>> clients_;
   std::vector<std::unique_ptr<LibraryClient>> programs_;
+  Tenancy tenancy_;
+  std::vector<std::unique_ptr<Tenant>> tenants_;
 };
 
 }  // namespace holdfast::sim

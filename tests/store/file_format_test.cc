@@ -1,5 +1,5 @@
 // From one file format to the next: an older release opens what a newer one left, and the other way
-// round, until the cell's feature level is raised (data_dir.h, state_columns.h).
+// round, until the cell's feature level is raised (data_dir.h, base/row_fields.h).
 #include <doctest/doctest.h>
 
 #include "lockcore/store/data_dir.h"
@@ -26,7 +26,7 @@ struct NewRow {
 
 }  // namespace
 
-namespace holdfast::store {
+namespace holdfast::base {
 
 template <>
 struct Table<OldRow> {
@@ -44,12 +44,12 @@ struct Table<NewRow> {
   static void visit(V& visitor, R& row) {
     visitor("id", row.id);
     visitor("name", row.name);
-    visitor.added("weight", row.weight);
-    visitor.added("colour", row.colour);
+    visitor.added(kBoundedWorkLevel, "weight", row.weight);
+    visitor.added(kBoundedWorkLevel, "colour", row.colour);
   }
 };
 
-}  // namespace holdfast::store
+}  // namespace holdfast::base
 
 namespace {
 
@@ -95,8 +95,8 @@ TEST_CASE("file format: a later release adds its columns, and an older one reads
     // Only looked at, it lacks the columns.
     CHECK(rows_of<NewRow>(db, are_whole).at(0).colour.empty());
     CHECK(are_whole);
-    store::add_columns<NewRow>(db);
-    store::add_columns<NewRow>(db);  // at every opening
+    store::complete_tables<NewRow>(db);
+    store::complete_tables<NewRow>(db);  // at every opening
     store::RowWriter<NewRow>(db).put({2, "new", 0, ""});
   }
   {

@@ -1,4 +1,4 @@
-// Recovery: the record and the log rows above it give back the very state that was lost (S5).
+// Recovery: the record and the log rows above it give back the very state that was lost (S2).
 #include <doctest/doctest.h>
 
 #include "lockcore/base/random.h"

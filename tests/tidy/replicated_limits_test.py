@@ -70,6 +70,18 @@ NUMBERS[3] = NUMBERS[2] | {
     "kMaxEndsPerBatch": "1'024",
     "kMaxQuickSearchSteps": "50'000",
 }
+NUMBERS[4] = NUMBERS[3] | {
+    "kLongestMaxHoldMs": "365ull * 24 * 3600 * 1000",
+    "kLongestMinHoldMs": "7ull * 24 * 3600 * 1000",
+    "kMaxRules": "10'000",
+    "kMaxWhoBytes": "300",
+    "kRefusalNoteEveryMs": "60'000",
+    "kRefusalsNotedAtOnce": "10",
+    "access.cc kBurstMs": "base::kRefusalsNotedAtOnce * base::kRefusalNoteEveryMs",
+    "rule_table.cc kRulesTold": "3",
+    "validate.cc kMost": "base::kMaxOwnerFieldBytes",
+    "validate.cc kSha256Digits": "64",
+}
 
 NOT_REPLICATED = {
     "claim_table.cc kAgeStepMs": "how exact a metric is",

@@ -27,7 +27,11 @@ void find_outer_run(Cell& cell, const Callback<std::string>& done) {
   // Another cell may have a lease of that id, so the holder's process decides.
   cell.describe_async(lock, [lease = std::string(named), done](const std::optional<LockInfo>& info,
                                                                const Error* error) {
-    if (!info && error->code() != Code::invalid_argument) return done(std::nullopt, error);
+    // An inner job may have another name, which can't read the outer lock.
+    if (!info && error->code() != Code::invalid_argument &&
+        error->code() != Code::permission_denied) {
+      return done(std::nullopt, error);
+    }
     const bool is_outer =
         info && std::ranges::any_of(info->holders, [&](const Holder& holder) {
           return holder.lease == lease && waits_for_this_process(holder.owner.pid);

@@ -12,6 +12,7 @@
 #include "bindings/cli/verb.h"
 #include "bindings/cli/wait/acquisition.h"
 #include "bindings/cli/wait/wait_for_lock.h"
+#include "lockcore/base/limits.h"
 
 namespace holdfast::cli {
 namespace {
@@ -31,6 +32,25 @@ Graces graces(const RunOptions& options) {
     throw UsageError("--kill-grace must be at most half of the TTL, " + format_duration(ttl / 2));
   }
   return {nanoseconds(grace).count(), nanoseconds(std::min(kMaxMargin, ttl / 20)).count()};
+}
+
+// CMD gets its TERM at --max-hold. The hold itself lasts until the KILL has had its effect.
+AcquireOptions what_to_acquire(const RunOptions& options, const Graces& times) {
+  AcquireOptions acquire = options.acquire;
+  acquire.at_least = options.at_least.value_or(milliseconds(0));
+  if (acquire.at_least > milliseconds(base::kLongestMinHoldMs)) {
+    throw UsageError("--at-least must be at most " +
+                     format_duration(milliseconds(base::kLongestMinHoldMs)));
+  }
+  if (!options.max_hold) return acquire;
+  acquire.max_hold = *options.max_hold +
+                     std::chrono::ceil<milliseconds>(nanoseconds(times.grace_ns + times.margin_ns));
+  if (options.max_hold->count() == 0 || acquire.max_hold > milliseconds(base::kLongestMaxHoldMs)) {
+    throw UsageError("--max-hold must be above 0, and less than a year");
+  }
+  if (*options.max_hold < acquire.at_least)
+    throw UsageError("--max-hold can't be shorter than --at-least");
+  return acquire;
 }
 
 std::vector<std::pair<std::string, std::string>> environment(const RunOptions& options,
@@ -87,7 +107,8 @@ std::string program_name(const Context& context, const RunOptions& options) {
 
 Outcome hold_and_run(Context& context, const RunOptions& options) {
   const Graces times = graces(options);
-  options.acquire.lock_options();  // what doesn't go together is an error before anything is done
+  const AcquireOptions wanted = what_to_acquire(options, times);
+  wanted.lock_options();  // what doesn't go together is an error before anything is done
   Signals signals(context.inherited);
   ProcessTree tree;
   Guard guard(context, options.acquire.lease_ttl(), &tree, times.grace_ns);
@@ -95,7 +116,7 @@ Outcome hold_and_run(Context& context, const RunOptions& options) {
   CellOptions cell_options = context.cell_options();
   cell_options.program = program_name(context, options);
   Cell cell = Cell::connect(cell_options);
-  Acquisition acquisition(cell, options.acquire, &guard);
+  Acquisition acquisition(cell, wanted, &guard);
   wait_for_lock(context, signals, cell, options.acquire, acquisition);
   if (!acquisition.acquired()) {
     context.say_not_acquired(options.acquire);
@@ -155,7 +176,7 @@ constexpr char kDetails[] =
     "\n"
     "Examples:\n"
     "  lockctl run billing/ledger -- ./close-the-month 2024\n"
-    "  lockctl run -n -E 0 cron/backup -- ./backup.sh\n"
+    "  lockctl run -n -E 0 --at-least 5m --max-hold 2h cron/backup -- ./backup.sh\n"
     "  lockctl run -s -w 30s config -- cat /srv/config\n"
     "  lockctl run --capacity 3 builders -- make";
 
@@ -169,6 +190,9 @@ void add_run(Verbs& verbs) {
   add_count(app, "-E,--not-acquired", options->not_acquired, 0, 255,
             "Exit code if -n or -w did not get it (1)")
       .type_name("CODE");
+  add_duration(app, "--at-least", options->at_least,
+               "The cell keeps the lock so long after its grant, though CMD has ended");
+  add_duration(app, "--max-hold", options->max_hold, "End CMD after so long, and exit 76");
   add_run_options(app, *options);
   verbs.on(app, [options](Context& context) {
     if (context.command.empty()) {

@@ -14,6 +14,7 @@ struct RunOptions {
   std::string verb = "run";
   AcquireOptions acquire;
   std::optional<std::chrono::milliseconds> kill_grace;
+  std::optional<std::chrono::milliseconds> at_least, max_hold;
   std::string on_jeopardy;          // for /bin/sh; empty: nothing
   std::string end_leftovers;        // group, all or none; empty: the user has not chosen
   uint64_t not_acquired = kExitNo;  // exit code

@@ -298,6 +298,8 @@ void Supervisor::watch_lease(int64_t now) {
   hook_.look(acquisition_.in_jeopardy(), acquisition_.deadline());
   if (const auto why = acquisition_.lost()) {
     end_early(kExitLost, kLost, why->what() + std::string("; ending the command"), now);
+  } else if (now >= times_.term_at && acquisition_.ends_by_max_hold()) {
+    end_early(kExitLost, "timeout", "the lock was held for --max-hold; ending the command", now);
   } else if (now >= times_.term_at) {
     end_early(kExitLost, kLost,
               "the lease could not be renewed and is about to end; ending the command", now);

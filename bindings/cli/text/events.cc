@@ -50,9 +50,10 @@ std::string event_line(const Output& out, const Event& event) {
   text += out.bold(padded(shown_name(event.name.empty() ? event.lease : event.name), 24)) + "  ";
   text += padded(event.token == 0 ? "-" : std::to_string(event.token), 8) + "  ";
   const bool is_owned = event.owner.pid != 0 || !event.owner.host.empty();
-  if (is_owned) text += printable(where(event.owner) + " " + event.owner.user);
+  const std::string owner = (is_owned ? where(event.owner) + " " : "") + user_of(event.owner);
+  text += printable(owner);
   const std::string more = details(event);
-  if (!more.empty()) text += (is_owned ? "  " : "") + out.dim(more);
+  if (!more.empty()) text += (owner.empty() ? "" : "  ") + out.dim(more);
   return text;
 }
 

@@ -48,6 +48,7 @@ void fill_owner(json::Owner::Builder out, const Owner& owner) {
   out.setReason(text(owner.reason));
   out.setVersion(text(owner.version));
   out.setStartedAt(static_cast<uint64_t>(owner.started_at_ms));
+  if (const std::string name = proven_of(owner).name; name != "*") out.setName(text(name));
 }
 
 void fill_holder(json::Holder::Builder out, const Holder& holder) {
@@ -58,6 +59,7 @@ void fill_holder(json::Holder::Builder out, const Holder& holder) {
   out.setToken(holder.token);
   out.setAcquiredAt(static_cast<uint64_t>(holder.acquired_at_ms));
   out.setAgeMs(static_cast<double>(holder.age.count()));
+  out.setEndsInMs(static_cast<double>(holder.ends_in.count()));
   fill_owner(out.initOwner(), holder.owner);
 }
 

@@ -91,7 +91,8 @@ bool takes_a_vote(const NodeStatus* old, const Membership& now, uint64_t next) {
   return old != nullptr ? old->voter : std::ranges::count_if(now.members, &Member::voter) % 2 == 0;
 }
 
-// The cell refuses a second member at one address, in these words (lockcore/node/admin.cc).
+// The cell refuses a second member at one address, in these words
+// (lockcore/node/member_changes.cc).
 bool is_address_of(uint64_t node, const Error& error) {
   const std::string words = " is the address of node " + std::to_string(node) + " already";
   return error.code() == Code::invalid_argument &&

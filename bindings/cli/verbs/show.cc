@@ -42,6 +42,11 @@ void print_text(Output& out, const LockInfo& lock, const Estimates& estimates) {
     }
     holders.print(out);
     print_left_out(out, lock.holders.size(), lock.holder_count);
+    for (const Holder& holder : lock.holders) {
+      if (holder.ends_in.count() == 0) continue;
+      out.line("token " + std::to_string(holder.token) + " ends in " +
+               format_duration(holder.ends_in) + " at the latest");
+    }
   }
   if (!lock.waiters.empty()) {
     out.line("");

@@ -19,6 +19,7 @@
 #include "bindings/cli/text/text.h"
 #include "bindings/cli/verb.h"
 #include "lockcore/base/kinship.h"
+#include "lockcore/locks/rule_table.h"
 #include "lockcore/store/new_cell.h"
 #include "rpc/address.h"
 #include "rpc/typed_text.h"
@@ -223,6 +224,16 @@ base::Config new_config(const std::string& cluster, base::Incarnation origin) {
   return config;
 }
 
+// A backup may bring back a right that was taken away after it was saved.
+void tell_rules(const Context& context, const store::BackupInfo& info) {
+  if (info.rules.empty()) return;
+  note(context, std::string("these rules of access come back, and are ") +
+                    (info.meta.rules_enabled ? "enabled:" : "disabled:"));
+  for (const base::RuleRow& rule : info.rules) note(context, "  " + locks::rule_text(rule));
+  if (!info.meta.rules_enabled) return;
+  note(context, "give every node tls = \"required\": else a stranger can pass as a node");
+}
+
 int restore(Context& context, const RestoreOptions& options) {
   const store::BackupInfo info = with_store([&] { return store::inspect_backup(options.path); });
   const auto since_epoch = std::chrono::system_clock::now().time_since_epoch();
@@ -248,6 +259,7 @@ int restore(Context& context, const RestoreOptions& options) {
                                  "): " + dir));
     }
   }
+  if (!context.globals.quiet) tell_rules(context, info);
   if (!context.globals.json && !context.globals.quiet) {
     note(context,
          "all leases are ended, and revisions go on from " + std::to_string(cell.revision.value) +

@@ -43,7 +43,7 @@ void add_whoami(Verbs& verbs) {
   CLI::App* app =
       verbs.add("whoami", "Show as whom the cell takes your calls",
                 "The name is the CN of your certificate, unix:USER on a unix socket, and else *.\n"
-                "\nExample:\n  lockctl --cacert ca.crt --cert alice.crt --key alice.key whoami");
+                "\nExample:\n  lockctl whoami --cacert ca.crt --cert alice.crt --key alice.key");
   verbs.on(app, [](Context& context) {
     const Identity me = context.connect().whoami();
     context.globals.json ? context.out.line(identity_to_json(me)) : print_identity(context.out, me);

@@ -11,6 +11,7 @@ namespace holdfast::cli {
 struct Acquisition::State {
   mutable std::mutex mutex;
   Bell bell;
+  AcquireOptions options;
   Guard* guard_process = nullptr;  // not to be used once abandoned
   std::optional<Session> session;
   std::vector<Grant> grants;
@@ -19,6 +20,7 @@ struct Acquisition::State {
   std::optional<Error> lost;
   Deadline deadline;            // only ever grows
   base::Instant certain_until;  // the same
+  base::Instant max_hold_ends = base::kNever;
   bool in_jeopardy = false;
   bool abandoned = false;  // nobody wants the session any more
 
@@ -28,6 +30,9 @@ struct Acquisition::State {
     if (abandoned) return;
     grants = std::move(granted);
     if (!grants.empty()) move_end(grants.front().deadline());
+    if (options.max_hold.count() != 0) {
+      max_hold_ends = rpc::boottime_now() + base::Duration::from_ms(options.max_hold.count());
+    }
     if (failure != nullptr) error = *failure;
     bell.ring();
   }
@@ -61,10 +66,12 @@ struct Acquisition::State {
 Acquisition::Acquisition(const Cell& cell, const AcquireOptions& options, Guard* guard_process)
     : cell_(cell), state_(std::make_shared<State>()) {
   const auto state = state_;
+  state->options = options;
   state->guard_process = guard_process;
   SessionOptions session_options;
   session_options.ttl = options.lease_ttl();
   session_options.reason = options.reason;
+  session_options.hold_at_least = options.at_least;
   session_options.on_renewed = [state](Deadline renewed) { state->note_renewal(renewed); };
   session_options.on_jeopardy = [state](std::chrono::nanoseconds) { state->note_jeopardy(); };
   session_options.on_lost = [state](const Error& why) { state->note_loss(why); };
@@ -99,14 +106,16 @@ Acquisition::Acquisition(const Cell& cell, const AcquireOptions& options, Guard*
 // go. And a callback that hasn't quite returned may be the last to hold it: this waits for the end
 // of the cell's thread, or the process could be gone before the lease is closed.
 Acquisition::~Acquisition() {
+  std::optional<Session> session;
+  std::vector<Grant> grants;
   {
-    std::optional<Session> session;
-    std::vector<Grant> grants;
     const std::scoped_lock guard(state_->mutex);
     state_->abandoned = true;
     session.swap(state_->session);
     grants.swap(state_->grants);
   }
+  // A release would cut a minimum hold short. Closing the lease doesn't.
+  if (state_->options.at_least.count() == 0) grants.clear();
   cell_.close();
 }
 
@@ -145,12 +154,18 @@ bool Acquisition::in_jeopardy() const {
 
 Deadline Acquisition::deadline() const {
   const std::scoped_lock guard(state_->mutex);
-  return state_->deadline;
+  const bool is_capped = state_->max_hold_ends < state_->certain_until && !state_->grants.empty();
+  return is_capped ? state_->grants.front().deadline() : state_->deadline;
 }
 
 base::Instant Acquisition::certain_until() const {
   const std::scoped_lock guard(state_->mutex);
-  return state_->certain_until;
+  return std::min(state_->certain_until, state_->max_hold_ends);
+}
+
+bool Acquisition::ends_by_max_hold() const {
+  const std::scoped_lock guard(state_->mutex);
+  return state_->max_hold_ends <= state_->certain_until;
 }
 
 std::vector<uint64_t> Acquisition::tokens() const {
@@ -166,6 +181,7 @@ std::string Acquisition::lease() const {
 }
 
 void Acquisition::release() {
+  if (state_->options.at_least.count() != 0) return close_and_keep();
   // Not under the mutex: release() waits for the cell's thread, which may be about to leave word.
   std::vector<Grant> grants;
   {
@@ -175,13 +191,23 @@ void Acquisition::release() {
   for (Grant& grant : grants) grant.release();
 }
 
-OpenedLease Acquisition::detach() {
-  std::optional<Session> session;
-  {
-    const std::scoped_lock guard(state_->mutex);
-    session = state_->session;
+void Acquisition::close_and_keep() {
+  const std::vector<LockWish> wishes = state_->options.wishes();
+  const std::vector<uint64_t> held = tokens();
+  for (size_t i = 0; i < held.size(); ++i) {
+    if (cell_.verify(wishes[i].name, held[i])) continue;
+    throw Error(Code::lock_lost, "'" + wishes[i].name + "' was lost");
   }
-  return session->detach();
+  session().close();
+}
+
+Session Acquisition::session() const {
+  const std::scoped_lock guard(state_->mutex);
+  return state_->session.value();
+}
+
+OpenedLease Acquisition::detach() {
+  return session().detach();
 }
 
 }  // namespace holdfast::cli

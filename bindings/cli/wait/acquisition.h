@@ -38,17 +38,22 @@ class Acquisition {
   bool in_jeopardy() const;             // the renewal is overdue
   Deadline deadline() const;            // of the newest renewal, for people and other programs
   base::Instant certain_until() const;  // the same, exactly, by rpc::boottime_now()
+  bool ends_by_max_hold() const;        // and not by the lease
   uint64_t token() const { return tokens().front(); }
   std::vector<uint64_t> tokens() const;  // of all locks, as AcquireOptions::wishes() has them
   std::string lease() const;             // empty until it is open
 
-  // Gives the locks and the lease back. Throws what Grant::release() throws.
+  // Gives the locks back, or with `at_least` leaves them to the cell. Throws what Grant::release()
+  // throws.
   void release();
   // Leaves lock and lease to whoever has their names.
   OpenedLease detach();
 
  private:
   struct State;
+  void close_and_keep();
+  Session session() const;
+
   Cell cell_;
   std::shared_ptr<State> state_;  // also held by callbacks that may still come
 };

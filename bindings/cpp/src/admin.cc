@@ -15,7 +15,7 @@ using client::Ref;
 
 // Requests that may be repeated as they are: like reads, they are sent to whoever leads.
 template <class T>
-T ask(detail::CellState& cell, client::ReadRequest request) {
+T ask(detail::CellState& cell, client::RepeatableRequest request) {
   return cell.wait_for<T>(
       [request = std::move(request)](Core& core, Ref ref, Instant now, Effects& fx) mutable {
         core.read(ref, std::move(request), now, fx);

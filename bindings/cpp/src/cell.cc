@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "bindings/cpp/src/cell_state.h"
+#include "bindings/cpp/src/commanding.h"
 #include "bindings/cpp/src/lease_time.h"
 #include "bindings/cpp/src/tls_files.h"
 #include "lockcore/base/lease_text.h"
@@ -155,7 +156,8 @@ client::AdoptCall adoption(const SessionOptions& options, base::Owner owner) {
         Code::invalid_argument,
         "a lease's secret is " + std::to_string(2 * base::kSecretBytes) + " hexadecimal digits");
   }
-  return {detail::lease_named(options.lease), std::move(*secret), std::move(owner)};
+  return {detail::lease_named(options.lease), std::move(*secret), std::move(owner),
+          options.renew_by_hand};
 }
 
 auto opening(client::OpenCall call) {
@@ -175,6 +177,13 @@ uint64_t ttl_ms(milliseconds ttl) {
 void Cell::open_session_async(SessionOptions options, Callback<Session> done) {
   if (options.lock_delay.count() < 0) {
     throw Error(Code::invalid_argument, "a lock-delay can't be negative");
+  }
+  if (options.renew_by_hand && options.drop_on_disconnect) {
+    throw Error(Code::invalid_argument,
+                "drop_on_disconnect needs the library's own renewals, twice a second");
+  }
+  if (options.hold_at_least.count() < 0) {
+    throw Error(Code::invalid_argument, "hold_at_least can't be negative");
   }
   auto got_it = [cell = state_, options, done = std::move(done)](client::Outcome&& outcome) {
     if (auto* failure = std::get_if<client::Failure>(&outcome)) {
@@ -196,6 +205,8 @@ void Cell::open_session_async(SessionOptions options, Callback<Session> done) {
   client::OpenCall call{ttl_ms(options.ttl), state_->owner(options.reason)};
   call.lock_delay_ms = static_cast<uint64_t>(options.lock_delay.count());
   call.drop_on_disconnect = options.drop_on_disconnect;
+  call.min_hold_ms = static_cast<uint64_t>(options.hold_at_least.count());
+  call.renew_by_hand = options.renew_by_hand;
   if (!options.caller.empty()) call.caller = detail::lease_named(options.caller);
   state_->start(opening(std::move(call)), std::move(got_it));
 }
@@ -266,6 +277,9 @@ std::optional<Cell::RawGrant> Cell::acquire(std::string_view lease, std::string_
   if (timeout && timeout->count() < 0) {
     throw Error(Code::invalid_argument, "a timeout can't be negative");
   }
+  if (options.max_hold.count() != 0) {
+    throw Error(Code::invalid_argument, "max_hold needs a session, whose library ends the hold");
+  }
   client::AcquireCall call;
   call.under.lease = detail::lease_named(lease);
   call.agent = {agent.id};
@@ -296,9 +310,7 @@ std::optional<Cell::RawGrant> Cell::acquire(std::string_view lease, std::string_
 void Cell::force_release_async(std::string_view name, uint64_t token, std::string reason,
                                Finished done) {
   locks::ForceRelease body{std::string(name), {token}, std::move(reason), state_->who()};
-  state_->start([body = std::move(body)](Core& core, Ref ref, Instant now,
-                                         Effects& fx) { core.force(ref, body, now, fx); },
-                detail::report(std::move(done)));
+  detail::send_command(*state_, std::move(body), std::move(done));
 }
 
 void Cell::force_release(std::string_view name, uint64_t token, std::string reason) {

@@ -115,6 +115,7 @@ struct SessionState : std::enable_shared_from_this<SessionState> {
   void on_event(const client::SessionEvent& event);  // engine
   void end_on_purpose();                             // engine
   void lose(const Failure& why);                     // engine
+  void count_on_at_most(base::Duration ttl);         // engine: from now on, until the next renewal
   client::LeaseName name() const { return {id, lease}; }
 
   const std::shared_ptr<CellState> cell;
@@ -122,7 +123,7 @@ struct SessionState : std::enable_shared_from_this<SessionState> {
   const client::SessionId id;
   const base::LeaseId lease;
   const std::string secret;
-  const uint64_t ttl_ms;
+  std::atomic<uint64_t> ttl_ms;
   std::atomic<int64_t> certain_until_ns;  // by rpc::boottime_now()
   std::atomic<Deadline> deadline;         // the same for programs
   std::atomic<bool> over{false};          // closed, detached or lost
@@ -139,6 +140,10 @@ struct SessionState : std::enable_shared_from_this<SessionState> {
   void look_for_losses(const client::DeadlineMoved& moved);
   using Held = std::pair<std::shared_ptr<GrantState>, uint64_t>;  // and its token then
   void compare(const LeaseInfo& lease, const std::vector<Held>& sure, uint32_t losses);
+
+  // engine: renewals that were sent until `shortened_at_` promise nothing beyond `shortened_to_`
+  base::Instant shortened_at_;
+  base::Instant shortened_to_ = base::kNever;
 };
 
 // Something that waits at the cell.
@@ -176,6 +181,7 @@ constexpr base::Mode to_core(Mode mode) {
 static_assert(to_core(Mode::null) == base::Mode::kNull);
 static_assert(to_core(Mode::shared) == base::Mode::kShared);
 static_assert(to_core(Mode::exclusive) == base::Mode::kExclusive);
+uint64_t max_hold_ms(const LockOptions& options);  // throws invalid_argument
 locks::LockRequest to_request(std::string_view name, const LockOptions& options);
 
 struct LockState : std::enable_shared_from_this<LockState> {
@@ -193,6 +199,7 @@ struct LockState : std::enable_shared_from_this<LockState> {
   struct Hold {
     uint64_t owner = 0;
     bool taken = false;
+    base::Instant ends = base::kNever;  // by its max_hold
   };
   std::mutex mutex;
   // Under the mutex: by GrantState::id, so the newest is last; until somebody begins to release it.
@@ -212,7 +219,8 @@ struct GrantState : std::enable_shared_from_this<GrantState> {
                                           Claimant claimant);
   GrantState(std::shared_ptr<LockState> lock, uint64_t token);
 
-  bool held() const;
+  bool held() const { return left().ns > 0; }
+  base::Duration left() const;  // while it is certainly held; else 0
   bool is_sure() const { return !released && !taken && converting == nullptr; }  // engine
   // engine: the cell said whether this token held, after the lease had counted so many losses
   void on_checked(uint64_t checked_token, bool holds, uint32_t losses);
@@ -230,18 +238,22 @@ struct GrantState : std::enable_shared_from_this<GrantState> {
   std::atomic<bool> released{false};
   std::atomic<bool> taken{false};    // by force, while the session lives on
   const base::Instant since;         // the cell had granted it by then
+  const base::Instant ends;          // by its max_hold
   std::shared_ptr<Wait> converting;  // engine: the conversion under way
+  Error why_taken() const;           // engine
 
  private:
   void on_converted(Mode to, const Callback<bool>& done, Outcome&& outcome);
-  void give_back(Finished done);  // engine
+  void give_back_soon(Finished done);  // engine: after its conversion, if one is under way
+  void give_back(Finished done);       // engine
+  void on_max_hold();                  // engine
 
   Claimant claimant_;           // engine
   Finished after_converting_;   // engine: how to go on with a release that waits for it
   bool release_waits_ = false;  // engine
+  bool is_overdue_ = false;     // engine: its max_hold is over
+  Engine::TimerId max_hold_timer_;
 };
-
-Error taken_by_force(const GrantState& grant);
 
 template <class Begin>
 void CellState::start(Begin begin, Engine::Done done) {

@@ -35,10 +35,11 @@ void Core::open(Ref ref, OpenCall call, Instant now, Effects& fx) {
   begin_event();
   Op& op = make(OpKind::kOpen, ref, now + options_.request_timeout);
   op.keep = call.keep;
+  op.renew_by_hand = call.renew_by_hand;
   op.ttl = Duration::from_ms(static_cast<int64_t>(call.ttl_ms));
-  make_command(op).body =
-      locks::OpenLease{call.ttl_ms,           call.lock_delay_ms,      {},
-                       std::move(call.owner), call.drop_on_disconnect, call.caller};
+  make_command(op).body = locks::OpenLease{
+      call.ttl_ms, call.lock_delay_ms, {}, std::move(call.owner), call.drop_on_disconnect,
+      call.caller, call.min_hold_ms};
   submit(op);
   settle(now, fx);
 }
@@ -66,6 +67,7 @@ Core::AcquireId Core::acquire(Ref ref, AcquireCall call, Instant now, Effects& f
   body.wait = op.wait;
   body.reason = std::move(call.reason);
   body.value = std::move(call.value);
+  body.max_hold_ms = call.max_hold_ms;
   if (may_hold_already(op)) {
     held_back_.emplace_back(op.slot, op.order);
     arm(op);
@@ -81,9 +83,7 @@ Core::AcquireId Core::convert(Ref ref, ConvertCall call, Instant now, Effects& f
   begin_event();
   AcquireId id = 0;
   if (Session* session = living(call.session, ref, fx)) {
-    Op& op = make(OpKind::kConvert, ref, kNever);
-    op.session = session->id;
-    ++session->ops;
+    Op& op = make_under(*session, OpKind::kConvert, ref, kNever);
     set_patience(op, call.timeout, now);
     make_command(op).body = locks::Convert{session->lease, std::move(call.lock), call.token,
                                            call.mode,      call.agent,           op.wait};
@@ -97,9 +97,7 @@ Core::AcquireId Core::convert(Ref ref, ConvertCall call, Instant now, Effects& f
 void Core::set_value(Ref ref, SetValueCall call, Instant now, Effects& fx) {
   begin_event();
   if (Session* session = living(call.session, ref, fx)) {
-    Op& op = make(OpKind::kSetValue, ref, now + options_.request_timeout);
-    op.session = session->id;
-    ++session->ops;
+    Op& op = make_under(*session, OpKind::kSetValue, ref, now + options_.request_timeout);
     make_command(op).body = locks::SetHoldValue{session->lease, std::move(call.lock), call.token,
                                                 std::move(call.value)};
     submit(op);
@@ -107,20 +105,9 @@ void Core::set_value(Ref ref, SetValueCall call, Instant now, Effects& fx) {
   settle(now, fx);
 }
 
-void Core::force(Ref ref, locks::ForceRelease body, Instant now, Effects& fx) {
-  command(OpKind::kForce, ref, std::move(body), now, fx);
-}
-
-void Core::txn(Ref ref, locks::Txn body, Instant now, Effects& fx) {
-  command(OpKind::kTxn, ref, std::move(body), now, fx);
-}
-
-void Core::set_policy(Ref ref, locks::SetPolicy body, Instant now, Effects& fx) {
-  command(OpKind::kPolicy, ref, std::move(body), now, fx);
-}
-
-void Core::command(OpKind kind, Ref ref, locks::Body body, Instant now, Effects& fx) {
+void Core::command(Ref ref, locks::Body body, Instant now, Effects& fx) {
   begin_event();
+  const OpKind kind = std::holds_alternative<locks::Txn>(body) ? OpKind::kTxn : OpKind::kCommand;
   Op& op = make(kind, ref, now + options_.request_timeout);
   make_command(op).body = std::move(body);
   submit(op);
@@ -169,7 +156,7 @@ void Core::cancel(AcquireId acquire, Instant now, Effects& fx) {
 }
 
 void Core::release(Ref ref, const LeaseName& under, std::string lock, base::Token token,
-                   Instant now, Effects& fx) {
+                   Instant now, Effects& fx, bool overdue) {
   begin_event();
   Session* session = sessions_.find(under.session);
   if (under.session != 0 && (session == nullptr || !session->alive)) {
@@ -189,6 +176,7 @@ void Core::release(Ref ref, const LeaseName& under, std::string lock, base::Toke
   body.lease = session != nullptr ? session->lease : under.lease;
   body.lock = std::move(lock);
   body.token = token;
+  body.overdue = overdue;
   submit(op);
   settle(now, fx);
 }
@@ -225,7 +213,7 @@ void Core::renew_sessions(Ref ref, Instant now, Effects& fx) {
   settle(now, fx);
 }
 
-Core::AcquireId Core::read(Ref ref, ReadRequest request, Instant now, Effects& fx) {
+Core::AcquireId Core::read(Ref ref, RepeatableRequest request, Instant now, Effects& fx) {
   begin_event();
   const auto* events = std::get_if<EventsRequest>(&request);
   const bool waits = events != nullptr && events->wait_ms != 0;
@@ -368,6 +356,13 @@ Op& Core::make(OpKind kind, Ref ref, Instant deadline) {
   op.order = ++last_order_;
   asking_ += kind == OpKind::kQuestion;
   renewing_ += kind == OpKind::kRenew;
+  return op;
+}
+
+Op& Core::make_under(Session& session, OpKind kind, Ref ref, Instant deadline) {
+  Op& op = make(kind, ref, deadline);
+  op.session = session.id;
+  ++session.ops;
   return op;
 }
 

@@ -7,7 +7,7 @@
 // threads, no clock, no randomness but the seed: the simulator drives the same object.
 //
 // What it sees to: exactly-once numbers (G7), retries on whichever node leads, sessions and
-// their local deadlines (2.4), waits that are cancelled before the caller is told "no" (2.7).
+// their local deadlines (G4), waits that are cancelled before the caller is told "no" (G7).
 #pragma once
 
 #include <cstdint>
@@ -60,11 +60,14 @@ struct OpenCall {
   uint64_t lock_delay_ms = 0;
   bool drop_on_disconnect = false;
   base::LeaseId caller = {};
+  uint64_t min_hold_ms = 0;
+  bool renew_by_hand = false;
 };
 struct AdoptCall {
   base::LeaseId lease;
   std::string secret;
   base::Owner owner;
+  bool renew_by_hand = false;
 };
 // Of a session, or of a bare lease when session is 0.
 struct LeaseName {
@@ -79,6 +82,7 @@ struct AcquireCall {
   std::string value;  // of the hold
   // 0: try, without a place in the queue. nullopt: wait for ever.
   std::optional<base::Duration> timeout;
+  uint64_t max_hold_ms = 0;  // for the cell to show: ending the hold is the caller's job
 };
 // Of a session's hold: nobody else knows what its token is afterwards.
 struct ConvertCall {
@@ -114,14 +118,15 @@ class Core {
   // the session is over: a hold whose token nobody knows could not be released. Granted,
   // NotAcquired: the hold is as it was.
   AcquireId convert(Ref ref, ConvertCall call, base::Instant now, Effects& fx);
-  void set_value(Ref ref, SetValueCall call, base::Instant now, Effects& fx);       // Done
-  void force(Ref ref, locks::ForceRelease body, base::Instant now, Effects& fx);    // Done
-  void txn(Ref ref, locks::Txn body, base::Instant now, Effects& fx);               // TxnDone
-  void set_policy(Ref ref, locks::SetPolicy body, base::Instant now, Effects& fx);  // Done
+  void set_value(Ref ref, SetValueCall call, base::Instant now, Effects& fx);  // Done
+  // Any command that belongs to no session. TxnDone for a Txn, else Done.
+  void command(Ref ref, locks::Body body, base::Instant now, Effects& fx);
+  // Changes the TTL, and then renews. Renewed.
+  void set_ttl(Ref ref, SessionId session, uint64_t ttl_ms, base::Instant now, Effects& fx);
   // Ends the wait with `cancelled`; does nothing if it is over.
   void cancel(AcquireId acquire, base::Instant now, Effects& fx);
   void release(Ref ref, const LeaseName& under, std::string lock, base::Token token,
-               base::Instant now, Effects& fx);                                 // Done
+               base::Instant now, Effects& fx, bool overdue = false);           // Done
   void renew(Ref ref, const LeaseName& lease, base::Instant now, Effects& fx);  // Renewed
   // All sessions with one call, or the next that fit in it. Renewed, or Done if there are none.
   void renew_sessions(Ref ref, base::Instant now, Effects& fx);
@@ -131,7 +136,7 @@ class Core {
   void detach(SessionId session, base::Instant now, Effects& fx);
   // With the answer's type. A read of events that waits is sent anew, wherever a leader is, until
   // it is answered or cancelled.
-  AcquireId read(Ref ref, ReadRequest request, base::Instant now, Effects& fx);
+  AcquireId read(Ref ref, RepeatableRequest request, base::Instant now, Effects& fx);
   void status(Ref ref, base::Instant now, Effects& fx, StatusRequest asked = {});  // CellStatus
   // Closes all sessions, says goodbye, then Effects::shut_down. Calls under way end with
   // `cancelled`.
@@ -171,8 +176,7 @@ class Core {
   void set_patience(Op& op, const std::optional<base::Duration>& timeout, base::Instant now);
   static AcquireId id_of(const Op& op);
   locks::Command& make_command(Op& op);
-  // A mutation of no session.
-  void command(OpKind kind, Ref ref, locks::Body body, base::Instant now, Effects& fx);
+  Op& make_under(Session& session, OpKind kind, Ref ref, base::Instant deadline);
   void submit(Op& op);
   bool may_hold_already(const Op& op);
   void submit_held_back();
@@ -207,6 +211,7 @@ class Core {
                 Effects& fx);
   void on_refused(Op& op, const base::Error& error, base::Instant now, Effects& fx);
   void on_unknown_client(Op& op, base::Instant now, Effects& fx);
+  void on_register_refused(Op& op, const base::Error& error, base::Instant now, Effects& fx);
   void on_final_error(Op& op, const base::Error& error, base::Instant now, Effects& fx);
   void on_call_failed(Op& op, const CallFailed& failed, base::Instant now, Effects& fx);
   void on_opened(Op& op, const locks::LeaseOpened& opened, base::Instant now, Effects& fx);
@@ -228,8 +233,12 @@ class Core {
   void on_op_timer(Op& op, base::Instant now, Effects& fx);
   bool is_owed(const Op& op) const;
   void on_out_of_time(Op& op, base::Instant now, Effects& fx);
-  base::Duration counted_ttl(const locks::LeaseOpened& lease) const;
-  Session& add_session(const locks::LeaseOpened& lease, base::Instant sent, base::Instant now);
+  static base::Duration counted_ttl(uint64_t ttl_ms, bool drop_on_disconnect);
+  Session& add_session(const Op& op, const locks::LeaseOpened& lease, base::Instant sent,
+                       base::Instant now);
+  void on_ttl_set(Op& op, base::Instant now, Effects& fx);
+  void on_ttl_refused(const Op& op, base::Instant now);
+  void claim(Session& session, base::Instant now);
   static RenewRequest& renewal_of(Op& op, base::ClientId client);
   void renew_due(base::Instant now, Effects& fx);
   void unanswered(Op& renewal, base::Instant again);

@@ -30,6 +30,7 @@ void Core::adopt(Ref ref, AdoptCall call, Instant now, Effects& fx) {
   } else {
     end_sessions_of(call.lease, now, fx);
     Op& op = make(OpKind::kAdopt, ref, now + options_.request_timeout);
+    op.renew_by_hand = call.renew_by_hand;
     make_command(op).body =
         locks::AdoptLease{call.lease, std::move(call.secret), std::move(call.owner)};
     submit(op);
@@ -72,6 +73,7 @@ void Core::end_sessions_of(base::LeaseId lease, Instant now, Effects& fx) {
 Op& Core::go_on_with(Op& op, OpKind kind, Effects& fx) {
   Op& next = make(kind, std::exchange(op.ref, 0), op.deadline);
   next.adoption = std::move(op.adoption);
+  next.renew_by_hand = op.renew_by_hand;
   finish(op, fx);
   return next;
 }
@@ -96,7 +98,9 @@ void Core::on_time_left(Op& op, Duration left, Instant now, Effects& fx) {
 }
 
 void Core::on_adoption_renewed(Op& op, Instant sent, Instant now, Effects& fx) {
-  Session& session = add_session(op.adoption->lease, sent, now);
+  Session& session = add_session(op, op.adoption->lease, sent, now);
+  // Its program can't renew it before it has it.
+  sessions_.renew_by_hand(session, false, now);
   Op& wait = go_on_with(op, OpKind::kAdopted, fx);
   wait.session = session.id;
   ++session.ops;
@@ -111,6 +115,7 @@ void Core::on_usable(Op& op, Instant now, Effects& fx) {
     return conclude(op, Failure{Code::lease_lost, "the lease ended while it was adopted", {}}, fx);
   }
   sessions_.hand_out(*session, now);
+  sessions_.renew_by_hand(*session, op.renew_by_hand, now);
   const locks::LeaseOpened& lease = op.adoption->lease;
   conclude(op, Opened{session->id, lease.lease, lease.secret, lease.ttl_ms, session->deadline}, fx);
 }

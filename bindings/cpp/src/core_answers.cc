@@ -31,8 +31,8 @@ bool may_come_before_the_log(ErrorCode code) {
 // Of a limit that the cell's state has reached, not of what it has under way at the moment: then
 // the refusal came through the log and is recorded, and no copy of the command gets another answer.
 bool is_recorded(const base::Error& refusal) {
-  constexpr std::string_view kOfTheState[] = {"leases",   "policies",        "keys",
-                                              "keyBytes", "sequenceNumbers", "txnAnswerBytes"};
+  constexpr std::string_view kOfTheState[] = {
+      "leases", "policies", "keys", "keyBytes", "rules", "sequenceNumbers", "txnAnswerBytes"};
   if (refusal.detail.empty()) return false;
   const std::string_view limit = refusal.detail.front().second;
   return limit.starts_with("quota") ||
@@ -68,6 +68,7 @@ void Core::on_answer(Op& op, const locks::Answer& answer, Instant now, Effects& 
     if (op.kind == OpKind::kTxn) return on_txn_done(op, *done, fx);
   } else if (std::holds_alternative<locks::Done>(answer)) {
     if (op.giving_up != GivingUp::kNo) return on_given_back(op, fx);
+    if (op.kind == OpKind::kSetTtl) return on_ttl_set(op, now, fx);
     return conclude(op, Done{}, fx);
   }
   conclude(op, Failure{Code::internal, "the cell's answer doesn't fit the question", {}}, fx);
@@ -76,7 +77,8 @@ void Core::on_answer(Op& op, const locks::Answer& answer, Instant now, Effects& 
 void Core::on_opened(Op& op, const locks::LeaseOpened& opened, Instant now, Effects& fx) {
   Duration ttl = Duration::from_ms(static_cast<int64_t>(opened.ttl_ms));
   const Instant since = HF_MUTANT(open_counts_from_retry) ? op.last_sent : op.first_sent;
-  Instant deadline = local_deadline(since, op.keep ? counted_ttl(opened) : ttl);
+  Instant deadline =
+      local_deadline(since, op.keep ? counted_ttl(opened.ttl_ms, opened.drop_on_disconnect) : ttl);
   if (op.ref == 0 || deadline <= now) {
     // Nobody waits for it any more, or it is of no use any more: others needn't wait for its end.
     close_lease(0, 0, opened.lease, ttl, now + ttl + kCancelGrace);
@@ -84,7 +86,7 @@ void Core::on_opened(Op& op, const locks::LeaseOpened& opened, Instant now, Effe
   }
   Opened outcome{0, opened.lease, opened.secret, opened.ttl_ms, deadline};
   if (op.keep) {
-    const Session& session = add_session(opened, since, now);
+    const Session& session = add_session(op, opened, since, now);
     outcome.session = session.id;
     outcome.deadline = session.deadline;
   }
@@ -161,6 +163,7 @@ void Core::on_renew_response(Op& op, const RenewResponse& response, Instant now,
   if (op.sessions.empty()) {
     if (single && op.adoption) return on_adoption_renewed(op, sent, now, fx);
     if (single) return conclude(op, Renewed{{}, sent}, fx);
+    if (response.refusal) return conclude(op, to_failure(*response.refusal), fx);
     return conclude(op, Failure{Code::lease_not_found, "the lease is not there any more", {}}, fx);
   }
   for (size_t i = 0; i < op.sessions.size(); ++i) {
@@ -169,9 +172,12 @@ void Core::on_renew_response(Op& op, const RenewResponse& response, Instant now,
     if (i >= response.alive.size()) {
       sessions_.on_unanswered(*session, now + kRefusedPause);
     } else if (!response.alive[i]) {
-      lose(*session, {Code::lease_lost, "the cell says that the lease is not there any more", {}},
-           now, fx);
+      const std::string why =
+          response.refusal ? "the cell refuses to renew the lease: " + response.refusal->message
+                           : "the cell says that the lease is not there any more";
+      lose(*session, {Code::lease_lost, why, {}}, now, fx);
     } else if (sessions_.on_renewed(*session, sent)) {
+      if (i < response.unnamed.size() && response.unnamed[i]) claim(*session, now);
       DeadlineMoved moved{session->deadline, sent, {}};
       if (i < response.holds.size()) moved.holds = response.holds[i];
       if (i < response.losses.size()) moved.losses = response.losses[i];
@@ -277,7 +283,8 @@ void Core::on_refused(Op& op, const base::Error& error, Instant now, Effects& fx
     case OpKind::kOpen:
     case OpKind::kAdopt:
     case OpKind::kTxn:
-    case OpKind::kPolicy:
+    case OpKind::kSetTtl:
+    case OpKind::kCommand:
       if (op.attempts == 1 || is_recorded(error)) break;
       return pause(op, now);
     case OpKind::kClose:
@@ -353,6 +360,24 @@ void Core::leave_cell(Instant now, Effects& fx) {
   }
 }
 
+// The rules allow this client nothing. That is the answer to the calls that wait for an id.
+void Core::on_register_refused(Op& op, const base::Error& error, Instant now, Effects& fx) {
+  if (error.code != ErrorCode::kPermissionDenied) return pause(op, now);
+  bool is_needed = false;
+  for (uint32_t slot = 0; slot < ops_.slots(); ++slot) {
+    Op* waiting = ops_.find(slot);
+    if (waiting == nullptr || !waiting->is_mutation() || !waiting->queued) continue;
+    if (waiting->attempts == 0 && !is_owed(*waiting)) {
+      conclude(*waiting, to_failure(error), fx);
+    } else {
+      is_needed = true;
+    }
+  }
+  if (is_needed) return pause(op, now);
+  registering_ = false;
+  finish(op, fx);
+}
+
 void Core::on_final_error(Op& op, const base::Error& error, Instant now, Effects& fx) {
   op.heard = !may_come_before_the_log(error.code);
   switch (op.kind) {
@@ -360,7 +385,10 @@ void Core::on_final_error(Op& op, const base::Error& error, Instant now, Effects
     case OpKind::kConvert: return on_acquire_error(op, error, now, fx);
     case OpKind::kCancelWait: return on_cancel_answer(op, error, now, fx);
     case OpKind::kRelease: return on_release_error(op, error, now, fx);
-    case OpKind::kRegister: return pause(op, now);
+    case OpKind::kRegister: return on_register_refused(op, error, now, fx);
+    case OpKind::kSetTtl:
+      if (error.code == ErrorCode::kUnsupported) on_ttl_refused(op, now);
+      break;
     case OpKind::kClose:
       // The session's lease is over, which is what was asked for.
       if (op.keep && error.code == ErrorCode::kLeaseNotFound) return conclude(op, Done{}, fx);
@@ -413,6 +441,9 @@ void Core::on_call_failed(Op& op, const CallFailed& failed, Instant now, Effects
   Failure why{failed.code, failed.message, {}};
   switch (op.kind) {
     case OpKind::kRegister: return pause(op, now);
+    case OpKind::kSetTtl:
+      if (failed.code == Code::unsupported) on_ttl_refused(op, now);
+      break;
     case OpKind::kAcquire:
     case OpKind::kConvert:
       if (op.ref == 0 || op.giving_up != GivingUp::kNo) return;  // its cancelling settles it

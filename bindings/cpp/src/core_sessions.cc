@@ -1,5 +1,6 @@
 // Core: time: renewals, jeopardy and loss, callers' timeouts, closing, and the end.
 #include <algorithm>
+#include <utility>
 
 #include "bindings/cpp/src/core.h"
 #include "lockcore/base/mutant.h"
@@ -23,17 +24,29 @@ constexpr Duration kMinPatience = Duration::from_ms(50);
 
 // What a session may count on from a renewal on. One that ends with its connection may be cut to
 // the grace at any time after it was renewed.
-Duration Core::counted_ttl(const locks::LeaseOpened& lease) const {
-  const Duration ttl = Duration::from_ms(static_cast<int64_t>(lease.ttl_ms));
-  if (!lease.drop_on_disconnect || HF_MUTANT(drop_counts_on_all_of_it)) return ttl;
+Duration Core::counted_ttl(uint64_t ttl_ms, bool drop_on_disconnect) {
+  const Duration ttl = Duration::from_ms(static_cast<int64_t>(ttl_ms));
+  if (!drop_on_disconnect || HF_MUTANT(drop_counts_on_all_of_it)) return ttl;
   return std::min(ttl, Duration::from_ms(base::kDisconnectGraceMs));
 }
 
 // The first renewal of one that ends with its connection also says on which it is.
-Session& Core::add_session(const locks::LeaseOpened& lease, Instant sent, Instant now) {
-  Session& session = sessions_.add(lease.lease, lease.secret, counted_ttl(lease), sent);
+Session& Core::add_session(const Op& op, const locks::LeaseOpened& lease, Instant sent,
+                           Instant now) {
+  const Duration ttl = counted_ttl(lease.ttl_ms, lease.drop_on_disconnect);
+  Session& session = sessions_.add(lease.lease, lease.secret, ttl, sent, op.renew_by_hand);
+  session.drop_on_disconnect = lease.drop_on_disconnect;
   if (lease.drop_on_disconnect) sessions_.on_unanswered(session, now);
   return session;
+}
+
+// A7: the lease was opened before the cell knew names. Its secret proves that it is this client's.
+void Core::claim(Session& session, Instant now) {
+  if (now < session.claim_again_at) return;
+  session.claim_again_at = now + options_.request_timeout;
+  Op& op = make_under(session, OpKind::kCommand, 0, session.claim_again_at);
+  make_command(op).body = locks::ClaimLease{session.lease, session.secret};
+  submit(op);
 }
 
 // The request of a kRenew, still without leases; a reused one with its memory.
@@ -58,6 +71,46 @@ void Core::unanswered(Op& renewal, Instant again) {
   for (SessionId id : renewal.sessions) {
     if (Session* session = sessions_.find(id)) sessions_.on_unanswered(*session, again);
   }
+}
+
+// -- another TTL ----------------------------------------------------------------------------------
+
+// G4: the cell may apply the call at any time from now on, or never. So the session counts on the
+// shorter of the two TTLs until it has the answer.
+void Core::set_ttl(Ref ref, SessionId id, uint64_t ttl_ms, Instant now, Effects& fx) {
+  begin_event();
+  if (Session* session = living(id, ref, fx)) {
+    Op& op = make_under(*session, OpKind::kSetTtl, ref, now + options_.request_timeout);
+    op.ttl = session->ttl;
+    session->ttl_call = op.order;
+    const Duration ttl = counted_ttl(ttl_ms, session->drop_on_disconnect);
+    if (!HF_MUTANT(shorter_ttl_counts_later) && sessions_.shorten(*session, ttl, now)) {
+      fx.session_events.push_back({id, DeadlineMoved{session->deadline, {}, {}}});
+    }
+    make_command(op).body = locks::SetLeaseTtl{session->lease, ttl_ms};
+    submit(op);
+  }
+  settle(now, fx);
+}
+
+void Core::on_ttl_set(Op& op, Instant now, Effects& fx) {
+  Session& session = *sessions_.find(op.session);
+  if (!session.alive) return conclude(op, Done{}, fx);  // its caller has heard of that
+  if (session.ttl_call == op.order) {
+    const uint64_t ttl_ms = std::get<locks::SetLeaseTtl>(op.command().body).ttl_ms;
+    session.next_ttl = {counted_ttl(ttl_ms, session.drop_on_disconnect), now};
+  }
+  Op& renewal = make_under(session, OpKind::kRenew, std::exchange(op.ref, 0), op.deadline);
+  renewal_of(renewal, client_).leases.push_back(session.lease);
+  renewal.sessions.push_back(session.id);
+  submit(renewal);
+  finish(op, fx);
+}
+
+// The cell doesn't know the command. Only a first attempt surely had no effect.
+void Core::on_ttl_refused(const Op& op, Instant now) {
+  Session& session = *sessions_.find(op.session);
+  if (op.attempts == 1 && session.ttl_call == op.order) session.next_ttl = {op.ttl, now};
 }
 
 // -- jeopardy and loss ----------------------------------------------------------------------------

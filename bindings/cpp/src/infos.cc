@@ -3,11 +3,11 @@
 
 #include <algorithm>
 #include <chrono>
-#include "bindings/cpp/src/identity.h"
 
+#include "bindings/cpp/src/identity.h"
+#include "lockcore/base/ballot_text.h"
 #include "lockcore/base/lease_text.h"
 #include "rpc/convert.h"
-#include "rpc/key_convert.h"
 #include "rpc/peer_convert.h"
 #include "rpc/wire_text.h"
 
@@ -56,6 +56,9 @@ LockInfo lock_of(wire::LockInfo::Reader reader) {
                           static_cast<int64_t>(holder.acquired_wall_ms),
                           owner_of(holder.owner, holder.reason),
                           age_of(holders[i].getAgeMs(), holder.acquired_wall_ms)});
+    if (const int64_t ends_in_ms = holders[i].getEndsInMs(); ends_in_ms >= 0) {
+      to.holders.back().ends_in = milliseconds(std::max<int64_t>(ends_in_ms, 1));
+    }
   }
   for (const locks::WaiterInfo& waiter : from.waiters) {
     const auto i = static_cast<unsigned>(to.waiters.size());
@@ -129,12 +132,37 @@ Response policy_list(wire::Cell::PoliciesResults::Reader from) {
                            age});
     }
   }
+  for (auto reader : from.getCapacities()) {
+    const base::PolicyRow row = rpc::read_policy(reader).row;
+    to.capacities.push_back({row.key.name, static_cast<uint32_t>(row.limits.locks), row.reason,
+                             row.by, static_cast<int64_t>(row.since_wall_ms)});
+  }
   return to;
 }
 
+Response rules_page(wire::Cell::RulesResults::Reader from) {
+  if (from.hasError()) return rpc::read_error(from.getError());
+  RulesPage page{from.getEnabled()};
+  for (auto reader : from.getRules()) {
+    const base::RuleRow row = rpc::read_rule(reader);
+    page.rules.push_back({row.key.who, row.key.prefix, static_cast<Right>(row.right), row.by,
+                          static_cast<int64_t>(row.since_wall_ms)});
+  }
+  if (from.getMore() && page.rules.size() > 1) {
+    page.next = {page.rules.back().prefix, page.rules.back().who};
+    page.rules.pop_back();
+  }
+  return page;
+}
+
 Owner public_owner(const base::Owner& from) {
-  return {from.host, from.pid,    from.boot_id, from.program,
-          from.user, from.reason, from.version, static_cast<int64_t>(from.started_at_ms)};
+  Owner to{from.host, from.pid,    from.boot_id, from.program,
+           from.user, from.reason, from.version, static_cast<int64_t>(from.started_at_ms)};
+  if (const base::Principal& who = from.proven; who.is_named()) {
+    to.spare.more =
+        std::make_shared<Proven>(Proven{who.name, who.groups, who.certificate, who.local_admin});
+  }
+  return to;
 }
 
 Response renewed(wire::Cell::RenewResults::Reader from) {
@@ -146,6 +174,8 @@ Response renewed(wire::Cell::RenewResults::Reader from) {
   to.holds.reserve(from.getHolds().size());
   for (const uint32_t holds : from.getHolds()) to.holds.push_back(holds);
   for (const uint32_t losses : from.getLosses()) to.losses.push_back(losses);
+  for (const bool unnamed : from.getUnnamed()) to.unnamed.push_back(unnamed);
+  if (from.hasRefusal()) to.refusal = rpc::read_error(from.getRefusal());
   return to;
 }
 
@@ -206,7 +236,7 @@ Response status_of(wire::NodeStatus::Reader from) {
   to.node.version = text(from.getVersion());
   to.node.level = from.getLevel();
   to.ballot = {from.getBallot().getRound(), {from.getBallot().getNode()}};
-  to.node.ballot = std::to_string(to.ballot.round) + "." + std::to_string(to.ballot.node.value);
+  to.node.ballot = base::ballot_text(to.ballot);
   to.node.chosen = from.getChosen();
   to.node.applied = from.getApplied();
   to.node.recorded = from.getRecorded();

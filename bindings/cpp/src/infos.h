@@ -20,6 +20,7 @@ Response snapshot_part(wire::Operator::ReadSnapshotResults::Reader from);
 Response key_found(wire::Cell::GetResults::Reader from);
 Response keys_page(wire::Cell::KeysResults::Reader from);
 Response policy_list(wire::Cell::PoliciesResults::Reader from);
+Response rules_page(wire::Cell::RulesResults::Reader from);
 Response events_page(wire::Cell::EventsResults::Reader from);
 Response sql_rows(wire::Cell::SqlResults::Reader from);
 Response why_told(wire::Cell::WhyResults::Reader from, std::string name);

@@ -156,10 +156,12 @@ void Cell::txn_async(std::vector<Compare> compare, std::vector<TxnOp> then,
   for (Compare& each : compare) txn.compare.push_back(to_core(std::move(each)));
   txn.then = to_core(std::move(then));
   txn.orelse = to_core(std::move(orelse));
-  state_->start([txn = std::move(txn)](Core& core, Ref ref, Instant now,
-                                       Effects& fx) { core.txn(ref, txn, now, fx); },
-                detail::report_value<locks::TxnDone>(
-                    converting<TxnResult, locks::TxnDone>(std::move(done), to_result)));
+  state_->start(
+      [txn = std::move(txn)](Core& core, Ref ref, Instant now, Effects& fx) mutable {
+        core.command(ref, std::move(txn), now, fx);
+      },
+      detail::report_value<locks::TxnDone>(
+          converting<TxnResult, locks::TxnDone>(std::move(done), to_result)));
 }
 
 TxnResult Cell::txn(std::vector<Compare> compare, std::vector<TxnOp> then,

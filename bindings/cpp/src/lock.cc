@@ -68,6 +68,7 @@ void LockState::send(const std::shared_ptr<Wait>& wait, Lock::Done done) {
   call.reason = options.reason;
   call.value = options.value;
   call.timeout = wait->left();
+  call.max_hold_ms = max_hold_ms(options);
   waits.insert(wait);
   Ref ref =
       engine.expect([self = shared_from_this(), wait, done = std::move(done)](Outcome&& outcome) {
@@ -112,21 +113,24 @@ bool LockState::held() {
   if (!session->alive()) return false;  // also in a forked child, which must not touch the mutex
   const uint64_t caller = client::this_agent();
   const std::lock_guard lock(mutex);
+  const auto is_good = [](const Hold& hold) {
+    return !hold.taken && (hold.ends == base::kNever || rpc::boottime_now() < hold.ends);
+  };
   for (auto hold = holds.rbegin(); hold != holds.rend(); ++hold) {
-    if (hold->second.owner == caller) return !hold->second.taken;
+    if (hold->second.owner == caller) return is_good(hold->second);
   }
-  return !holds.empty() && !holds.rbegin()->second.taken;
+  return !holds.empty() && is_good(holds.rbegin()->second);
 }
 
 // -- holding --------------------------------------------------------------------------------------
 
-Error taken_by_force(const GrantState& grant) {
-  return Error(Code::lock_lost, "'" + grant.lock->name + "' was taken away by force");
-}
-
 namespace {
 
 std::atomic<uint64_t> last_grant_id{0};
+
+Instant end_of_hold(Instant since, milliseconds max_hold) {
+  return max_hold.count() == 0 ? base::kNever : since + Duration::from_ms(max_hold.count());
+}
 
 }  // namespace
 
@@ -135,7 +139,8 @@ GrantState::GrantState(std::shared_ptr<LockState> own_lock, uint64_t own_token)
       id(++last_grant_id),
       token(own_token),
       mode(lock->options.capacity != 0 ? Mode::shared : lock->options.mode),
-      since(rpc::boottime_now()) {}
+      since(rpc::boottime_now()),
+      ends(end_of_hold(since, lock->options.max_hold)) {}
 
 std::shared_ptr<GrantState> GrantState::make(std::shared_ptr<LockState> lock, uint64_t token,
                                              Claimant claimant) {
@@ -143,13 +148,36 @@ std::shared_ptr<GrantState> GrantState::make(std::shared_ptr<LockState> lock, ui
   grant->claimant_ = claimant;
   lock->session->agents.add(claimant);
   lock->session->grants.emplace(grant->id, grant);
+  if (grant->ends != base::kNever) {
+    grant->max_hold_timer_ =
+        lock->session->cell->engine->at(grant->ends, [weak = std::weak_ptr(grant)] {
+          if (const auto overdue = weak.lock()) overdue->on_max_hold();
+        });
+  }
   const std::lock_guard guard(lock->mutex);
-  lock->holds[grant->id].owner = claimant.owner;
+  lock->holds[grant->id] = {.owner = claimant.owner, .ends = grant->ends};
   return grant;
 }
 
-bool GrantState::held() const {
-  return !released && !taken && lock->session->alive();
+Duration GrantState::left() const {
+  if (released || taken) return {};
+  const Duration of_session = lock->session->left();
+  if (ends == base::kNever) return of_session;
+  return std::clamp(ends - rpc::boottime_now(), Duration{}, of_session);
+}
+
+Error GrantState::why_taken() const {
+  const char* why =
+      is_overdue_ ? "' was held for longer than its max_hold" : "' was taken away by force";
+  return Error(Code::lock_lost, "'" + lock->name + why);
+}
+
+// The holder is told first: it must not believe in the hold when the cell passes it on.
+void GrantState::on_max_hold() {
+  if (released || taken || lock->session->over) return;
+  is_overdue_ = true;
+  take_away(why_taken());
+  if (!lock->options.release_by_hand) give_back_soon(nullptr);
 }
 
 void GrantState::take_away(const Error& why) {
@@ -192,11 +220,10 @@ void GrantState::release(Finished done) {
     lock->holds.erase(id);
   }
   auto releasing = [self = shared_from_this(), done] {
-    // Until the conversion's outcome is there, nobody knows what the token is.
-    if (self->converting == nullptr) return self->give_back(done);
-    self->release_waits_ = true;
-    self->after_converting_ = done;
-    self->converting->cancel();
+    const bool is_given_back = self->is_overdue_ && !self->lock->options.release_by_hand;
+    if (!is_given_back) return self->give_back_soon(done);
+    const Error error = self->why_taken();
+    if (done) done(&error);
   };
   CellState& cell = *lock->session->cell;
   if (cell.engine->on_thread()) return releasing();
@@ -206,8 +233,17 @@ void GrantState::release(Finished done) {
   }
 }
 
+// Until the conversion's outcome is there, nobody knows what the token is.
+void GrantState::give_back_soon(Finished done) {
+  if (converting == nullptr) return give_back(std::move(done));
+  release_waits_ = true;
+  after_converting_ = std::move(done);
+  converting->cancel();
+}
+
 void GrantState::give_back(Finished done) {
   SessionState& session = *lock->session;
+  if (ends != base::kNever) session.cell->engine->drop_timer(max_hold_timer_);
   session.agents.remove(claimant_);
   session.watchers.erase(id);
   session.grants.erase(id);
@@ -220,7 +256,7 @@ void GrantState::give_back(Finished done) {
   Ref ref = 0;
   if (done) ref = engine.expect(report(done));
   engine.with_core([&](Core& core, Instant now, Effects& fx) {
-    core.release(ref, session.name(), lock->name, {token}, now, fx);
+    core.release(ref, session.name(), lock->name, {token}, now, fx, is_overdue_);
   });
 }
 
@@ -230,7 +266,8 @@ void GrantState::convert(const std::shared_ptr<Wait>& wait, Mode to, Callback<bo
     done(std::nullopt, &error);
   };
   Engine& engine = *lock->session->cell->engine;
-  if (engine.stopping() || lock->session->over) return refuse(Code::lock_lost, "was lost");
+  if (engine.stopping() || lock->session->over || is_overdue_)
+    return refuse(Code::lock_lost, "was lost");
   if (released) return refuse(Code::not_held, "was released already");
   if (converting) return refuse(Code::invalid_argument, "waits for another mode already");
   converting = wait;
@@ -371,10 +408,12 @@ bool Grant::held() const {
   return state_->held();
 }
 Deadline Grant::deadline() const {
-  return state_->lock->session->deadline;
+  const Deadline of_session = state_->lock->session->deadline;
+  if (state_->ends == base::kNever) return of_session;
+  return std::min(of_session, detail::to_deadline(state_->ends));
 }
 nanoseconds Grant::remaining() const {
-  return held() ? nanoseconds(state_->lock->session->left().ns) : nanoseconds(0);
+  return nanoseconds(state_->left().ns);
 }
 
 PendingAcquire Grant::convert_async(Mode mode, std::optional<nanoseconds> timeout,
@@ -444,7 +483,7 @@ void Grant::on_lost(std::function<void(const Error& why)> callback) {
     detail::SessionState& session = *state->lock->session;
     if (state->released || session.closed) return;
     if (session.over) return callback(Error(Code::lock_lost, "the lock was lost with its session"));
-    if (state->taken) return callback(detail::taken_by_force(*state));
+    if (state->taken) return callback(state->why_taken());
     session.watchers[state->id] = callback;
   });
 }

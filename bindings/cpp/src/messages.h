@@ -90,6 +90,9 @@ struct KeysRequest {
   bool anywhere = false;
 };
 struct PoliciesRequest {};
+struct RulesRequest {
+  base::RuleKey first;
+};
 struct BarrierRequest {};
 struct WhoamiRequest {};
 struct StatusRequest {
@@ -104,17 +107,18 @@ struct MemberRequest {
   std::string address;  // of add and update
 };
 
-// What may be repeated as it is, without a number. The last two are no reads, but say how things
-// are to be.
-using ReadRequest = std::variant<DescribeRequest, VerifyRequest, LocksRequest, LeaseRequest,
-                                 LeasesRequest, EventsRequest, SqlRequest, WhyRequest,
-                                 SnapshotRequest, BarrierRequest, TransferRequest, MemberRequest,
-                                 GetRequest, KeysRequest, PoliciesRequest, WhoamiRequest>;
+// What may be sent any number of times, and so needs no operation number: reads, and requests that
+// say how things are to be.
+using RepeatableRequest =
+    std::variant<DescribeRequest, VerifyRequest, LocksRequest, LeaseRequest, LeasesRequest,
+                 EventsRequest, SqlRequest, WhyRequest, SnapshotRequest, BarrierRequest,
+                 TransferRequest, MemberRequest, GetRequest, KeysRequest, PoliciesRequest,
+                 WhoamiRequest, RulesRequest>;
 struct Request
     : std::variant<locks::Command, RegisterRequest, RenewRequest, DescribeRequest, VerifyRequest,
                    LocksRequest, LeaseRequest, LeasesRequest, EventsRequest, SqlRequest, WhyRequest,
                    SnapshotRequest, BarrierRequest, StatusRequest, TransferRequest, MemberRequest,
-                   GetRequest, KeysRequest, PoliciesRequest, WhoamiRequest> {
+                   GetRequest, KeysRequest, PoliciesRequest, WhoamiRequest, RulesRequest> {
   HF_DECLARE_VALUE(Request);
 };
 
@@ -125,10 +129,12 @@ struct CallFailed {
   std::string message;
 };
 struct RenewResponse {
-  std::vector<bool> alive;            // in the order asked
-  uint64_t config_version = 0;        // of the cell's membership, as the leader knows it
-  std::vector<uint32_t> holds = {};   // of each; empty: an older daemon doesn't say
-  std::vector<uint32_t> losses = {};  // likewise
+  std::vector<bool> alive;                  // in the order asked
+  uint64_t config_version = 0;              // of the cell's membership, as the leader knows it
+  std::vector<uint32_t> holds = {};         // of each; empty: an older daemon doesn't say
+  std::vector<uint32_t> losses = {};        // likewise
+  std::vector<bool> unnamed = {};           // it has no proven name yet, and this client has one
+  std::optional<base::Error> refusal = {};  // why the rules forbid one that isn't alive
 };
 struct Verified {
   bool valid = false;
@@ -156,6 +162,12 @@ struct KeysPage {
 struct PolicyList {
   std::vector<Drain> drains;
   std::vector<Quota> quotas;
+  std::vector<Capacity> capacities;
+};
+struct RulesPage {
+  bool enabled = false;
+  std::vector<Rule> rules;
+  std::optional<base::RuleKey> next;  // the first of the next page
 };
 struct StatusResponse {
   NodeStatus node;
@@ -177,7 +189,7 @@ struct Transferred {
 struct Response : std::variant<CallFailed, base::Error, locks::Answer, RenewResponse, LockInfo,
                                Verified, LocksPage, LeaseInfo, LeasesPage, EventsPage, SqlRows, Why,
                                base::SnapshotPart, Barrier, StatusResponse, Transferred, Membership,
-                               KeyFound, KeysPage, PolicyList, Identity> {
+                               KeyFound, KeysPage, PolicyList, Identity, RulesPage> {
   HF_DECLARE_VALUE(Response);
 };
 
@@ -202,7 +214,7 @@ struct Renewed {
 struct Outcome : std::variant<Failure, Opened, Granted, NotAcquired, Done, Renewed, LockInfo,
                               Verified, LocksPage, LeaseInfo, LeasesPage, EventsPage, SqlRows, Why,
                               base::SnapshotPart, Barrier, CellStatus, Transferred, Membership,
-                              KeyFound, KeysPage, PolicyList, locks::TxnDone, Identity> {
+                              KeyFound, KeysPage, PolicyList, locks::TxnDone, Identity, RulesPage> {
   HF_DECLARE_VALUE(Outcome);
 };
 

@@ -21,9 +21,9 @@ enum class OpKind : uint8_t {
   kCancelWait,
   kRelease,
   kSetValue,
-  kForce,
+  kSetTtl,
   kTxn,
-  kPolicy,
+  kCommand,  // any other whose answer is Done
   kForget,
   // The others may be sent as often as one likes.
   kRegister,
@@ -87,8 +87,10 @@ struct Op {
   Failure refusal;                     // of kRefused
 
   // kOpen: becomes a session. kClose: the time after which the lease is surely over.
+  // kSetTtl: what the session counted on before.
   bool keep = false;
   base::Duration ttl;
+  bool renew_by_hand = false;  // kOpen, and each step of an adoption
 
   // kRenew: the sessions, parallel to the leases of the request; empty: a lease of no session.
   std::vector<SessionId> sessions;

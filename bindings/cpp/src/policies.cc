@@ -1,23 +1,19 @@
-// Cell: what admins allow: drains and quotas.
+// Cell: what admins allow: drains, quotas and capacities.
 #include <holdfast/holdfast.h>
 
 #include "bindings/cpp/src/cell_state.h"
+#include "bindings/cpp/src/commanding.h"
 #include "bindings/cpp/src/reading.h"
 
 namespace holdfast {
 
 namespace {
 
-using base::Instant;
-using client::Core;
-using client::Effects;
-using client::Ref;
+using detail::was_there;
 
 void set(detail::CellState& state, locks::SetPolicy body, Finished done) {
   body.by = state.who();
-  state.start([body = std::move(body)](Core& core, Ref ref, Instant now,
-                                       Effects& fx) { core.set_policy(ref, body, now, fx); },
-              detail::report(std::move(done)));
+  detail::send_command(state, std::move(body), std::move(done));
 }
 
 locks::SetPolicy policy(base::PolicyKind kind, std::string_view name) {
@@ -32,15 +28,6 @@ locks::SetPolicy end_of(base::PolicyKind kind, std::string_view name) {
 
 base::PolicyKind quota_kind(bool of_owner) {
   return of_owner ? base::PolicyKind::kOwnerQuota : base::PolicyKind::kPrefixQuota;
-}
-
-// That there is nothing to be ended is an answer, not an error.
-Finished was_there(Callback<bool> done) {
-  return [done = std::move(done)](const Error* error) {
-    if (error == nullptr) return done(true, nullptr);
-    if (error->code() == Code::not_held) return done(false, nullptr);
-    done(std::nullopt, error);
-  };
 }
 
 // Of the list of all policies, those of one kind.
@@ -116,6 +103,35 @@ void Cell::quotas_async(Callback<std::vector<Quota>> done) {
 std::vector<Quota> Cell::quotas() {
   return detail::wait_for_value<std::vector<Quota>>(
       *state_, [&](Callback<std::vector<Quota>> done) { quotas_async(std::move(done)); });
+}
+
+void Cell::set_capacity_async(std::string_view name, uint32_t capacity, std::string reason,
+                              Finished done) {
+  if (capacity == 0) throw Error(Code::invalid_argument, "a semaphore's capacity is at least 1");
+  detail::send_command(
+      *state_, locks::SetCapacity{std::string(name), capacity, std::move(reason), state_->who()},
+      std::move(done));
+}
+
+void Cell::set_capacity(std::string_view name, uint32_t capacity, std::string reason) {
+  detail::wait_for_finished(*state_, [&](Finished done) {
+    set_capacity_async(name, capacity, std::move(reason), std::move(done));
+  });
+}
+
+void Cell::reset_capacity_async(std::string_view name, Callback<bool> done) {
+  detail::send_command(*state_, locks::SetCapacity{std::string(name), 0, {}, state_->who()},
+                       was_there(std::move(done)));
+}
+
+bool Cell::reset_capacity(std::string_view name) {
+  return detail::wait_for_value<bool>(
+      *state_, [&](Callback<bool> done) { reset_capacity_async(name, std::move(done)); });
+}
+
+std::vector<Capacity> Cell::capacities() {
+  return state_->wait_for<client::PolicyList>(detail::reading(client::PoliciesRequest{}))
+      .capacities;
 }
 
 }  // namespace holdfast

@@ -7,7 +7,7 @@
 
 namespace holdfast::detail {
 
-inline auto reading(client::ReadRequest request) {
+inline auto reading(client::RepeatableRequest request) {
   return
       [request = std::move(request)](Core& core, Ref ref, base::Instant now, Effects& fx) mutable {
         core.read(ref, std::move(request), now, fx);

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "bindings/cpp/src/cell_state.h"
+#include "bindings/cpp/src/lease_time.h"
 #include "bindings/cpp/src/reading.h"
 #include "lockcore/base/lease_text.h"
 #include "lockcore/locks/validate.h"
@@ -42,8 +43,11 @@ void SessionState::on_event(const client::SessionEvent& event) {
   if (std::holds_alternative<client::Closed>(event.what)) {
     end_on_purpose();
   } else if (const auto* moved = std::get_if<client::DeadlineMoved>(&event.what)) {
-    certain_until_ns = moved->deadline.ns;
-    deadline = std::max(deadline.load(), to_deadline(moved->deadline));
+    const bool is_from_before = moved->sent <= shortened_at_;
+    const Instant until =
+        is_from_before ? std::min(moved->deadline, shortened_to_) : moved->deadline;
+    certain_until_ns = until.ns;
+    deadline = std::max(deadline.load(), to_deadline(until));
     if (options.on_renewed) options.on_renewed(deadline);
     look_for_losses(*moved);
   } else if (const auto* jeopardy = std::get_if<client::Jeopardy>(&event.what)) {
@@ -51,6 +55,14 @@ void SessionState::on_event(const client::SessionEvent& event) {
   } else {
     lose(std::get<client::Lost>(event.what).why);
   }
+}
+
+// The core does the same, but its event might come after the cell has heard of the new TTL.
+void SessionState::count_on_at_most(base::Duration ttl) {
+  shortened_at_ = rpc::boottime_now();
+  shortened_to_ = std::min(client::local_deadline(shortened_at_, ttl), Instant{certain_until_ns});
+  certain_until_ns = shortened_to_.ns;
+  deadline = std::min(deadline.load(), to_deadline(shortened_to_));
 }
 
 void SessionState::end_on_purpose() {
@@ -121,7 +133,7 @@ void SessionState::compare(const LeaseInfo& found, const std::vector<Held>& sure
 void GrantState::on_checked(uint64_t checked_token, bool holds, uint32_t losses) {
   if (!is_sure() || token != checked_token) return;
   losses_checked = losses;
-  if (!holds) take_away(taken_by_force(*this));
+  if (!holds) take_away(why_taken());
 }
 
 }  // namespace detail
@@ -135,9 +147,10 @@ Session::Session(std::shared_ptr<detail::SessionState> state) : state_(std::move
 
 Lock Session::lock(std::string_view name, LockOptions options) {
   state_->cell->check_fork();
-  if (const auto error = locks::validate_request(detail::to_request(name, options))) {
+  if (const auto error = detail::to_request(name, options).check()) {
     throw detail::to_error(client::to_failure(*error));
   }
+  detail::max_hold_ms(options);
   return Lock(
       client::make_process_bound<detail::LockState>(state_, std::string(name), std::move(options)));
 }
@@ -163,7 +176,7 @@ std::string Session::secret() const {
   return base::hex_text(state_->secret);
 }
 milliseconds Session::ttl() const {
-  return milliseconds(state_->ttl_ms);
+  return milliseconds(state_->ttl_ms.load());
 }
 bool Session::alive() const {
   return state_->alive();
@@ -183,6 +196,27 @@ void Session::renew_async(Finished done) {
 
 void Session::renew() {
   detail::wait_for_finished(*state_->cell, [&](Finished done) { renew_async(std::move(done)); });
+}
+
+void Session::set_ttl_async(milliseconds ttl, Finished done) {
+  const auto ttl_ms = static_cast<uint64_t>(std::max<int64_t>(ttl.count(), 0));
+  if (const auto error = locks::validate_ttl("lease's TTL", ttl_ms)) {
+    throw detail::to_error(client::to_failure(*error));
+  }
+  state_->cell->start(
+      [session = state_, ttl_ms](Core& core, Ref ref, Instant now, Effects& fx) {
+        session->count_on_at_most(base::Duration::from_ms(static_cast<int64_t>(ttl_ms)));
+        core.set_ttl(ref, session->id, ttl_ms, now, fx);
+      },
+      detail::report([session = state_, ttl_ms, done = std::move(done)](const Error* error) {
+        if (error == nullptr) session->ttl_ms = ttl_ms;
+        if (done) done(error);
+      }));
+}
+
+void Session::set_ttl(milliseconds ttl) {
+  detail::wait_for_finished(*state_->cell,
+                            [&](Finished done) { set_ttl_async(ttl, std::move(done)); });
 }
 
 void Session::close_async(Finished done) {

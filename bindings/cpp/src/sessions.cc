@@ -2,6 +2,7 @@
 #include "bindings/cpp/src/sessions.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "bindings/cpp/src/lease_time.h"
 #include "lockcore/base/limits.h"
@@ -34,18 +35,20 @@ Instant jeopardy_of(const Session& session) {
 
 }  // namespace
 
-Session& Sessions::add(base::LeaseId lease, std::string secret, Duration ttl, Instant sent) {
+Session& Sessions::add(base::LeaseId lease, std::string secret, Duration ttl, Instant sent,
+                       bool by_hand) {
   Session& session = pool_.take();
   HF_ASSERT(session.slot < (1u << kSessionSlotBits));
   session.id = (++last_id_ << kSessionSlotBits) | session.slot;
   session.lease = lease;
   session.secret = std::move(secret);
   session.ttl = ttl;
+  session.by_hand = by_hand;
   session.alive = true;
   ++alive_;
   session.good_sent = sent;
   session.deadline = deadline_of(sent, ttl);
-  due_.set(session.slot, sent + ttl / kRenewParts);
+  set_due(session, sent + ttl / kRenewParts);
   watch(session);
   return session;
 }
@@ -94,22 +97,48 @@ void Sessions::take_turn(Instant now, std::vector<SessionId>& sessions,
     if (session == nullptr || !session->alive) continue;
     sessions.push_back(session->id);
     leases.push_back(session->lease);
-    due_.set(session->slot, now + session->ttl / kRetryParts);
+    set_due(*session, now + session->ttl / kRetryParts);
   }
 }
 
 bool Sessions::on_renewed(Session& session, Instant sent) {
   if (!session.alive || sent <= session.good_sent) return false;
+  if (session.next_ttl && sent >= session.next_ttl->from) {
+    session.ttl = std::exchange(session.next_ttl, std::nullopt)->ttl;
+  }
   session.good_sent = sent;
   session.jeopardy_told = false;
   session.deadline = std::max(session.deadline, deadline_of(sent, session.ttl));
-  due_.set(session.slot, sent + session.ttl / kRenewParts);
+  set_due(session, sent + session.ttl / kRenewParts);
   watch(session);
   return true;
 }
 
 void Sessions::on_unanswered(Session& session, Instant again) {
-  if (session.alive) due_.set(session.slot, again);
+  if (session.alive) set_due(session, again);
+}
+
+void Sessions::renew_by_hand(Session& session, bool by_hand, Instant now) {
+  if (std::exchange(session.by_hand, by_hand) == by_hand) return;
+  by_hand ? due_.drop(session.slot) : set_due(session, now);
+}
+
+bool Sessions::shorten(Session& session, Duration ttl, Instant now) {
+  session.next_ttl.reset();
+  if (ttl >= session.ttl) return false;
+  const Instant before = session.deadline;
+  session.ttl = ttl;
+  session.deadline = std::min(before, deadline_of(now, ttl));
+  // As if a renewal with this TTL had given that deadline.
+  session.good_sent = now - (deadline_of(now, ttl) - session.deadline);
+  if (session.deadline != before) session.jeopardy_told = false;  // of the new deadline
+  set_due(session, session.good_sent + ttl / kRenewParts);
+  watch(session);
+  return session.deadline != before;
+}
+
+void Sessions::set_due(const Session& session, Instant at) {
+  if (!session.by_hand || HF_MUTANT(hung_program_is_renewed)) due_.set(session.slot, at);
 }
 
 void Sessions::watch(Session& session) {

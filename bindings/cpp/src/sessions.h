@@ -3,6 +3,7 @@
 // Knows instants only; the Core sends the renewals and says how they went.
 #pragma once
 
+#include <optional>
 #include <unordered_map>
 #include <vector>
 
@@ -22,9 +23,19 @@ struct Session {
   std::string secret;
   bool alive = false;          // neither closed nor lost
   base::Instant good_sent;     // of the newest attempt that was answered yes
-  base::Instant deadline;      // local_deadline(good_sent, ttl); only moves forward
+  base::Instant deadline;      // local_deadline(good_sent, ttl); only shorten() moves it back
   bool jeopardy_told = false;  // since good_sent
   uint32_t ops = 0;            // operations under it that aren't over
+  bool drop_on_disconnect = false;
+  bool by_hand = false;  // its program renews it: it is never due
+  base::Instant claim_again_at;
+
+  uint64_t ttl_call = 0;  // the order of the newest op that changes the TTL
+  struct NextTtl {
+    base::Duration ttl;
+    base::Instant from;  // it counts for the renewals that are sent from then on
+  };
+  std::optional<NextTtl> next_ttl;
 
   void reset() { *this = Session{}; }
 };
@@ -32,7 +43,8 @@ struct Session {
 class Sessions {
  public:
   // `sent`: when the open was first sent.
-  Session& add(base::LeaseId lease, std::string secret, base::Duration ttl, base::Instant sent);
+  Session& add(base::LeaseId lease, std::string secret, base::Duration ttl, base::Instant sent,
+               bool by_hand = false);
   Session* find(SessionId id);
   size_t alive() const { return alive_; }
   template <class Visit>
@@ -62,6 +74,9 @@ class Sessions {
   bool on_renewed(Session& session, base::Instant sent);
   // Not answered, or by one who couldn't tell: due at `again`.
   void on_unanswered(Session& session, base::Instant again);
+  void renew_by_hand(Session& session, bool by_hand, base::Instant now);
+  // From `now` on it counts on no more than this TTL. Returns whether the deadline moved.
+  bool shorten(Session& session, base::Duration ttl, base::Instant now);
 
   // -- watching -----------------------------------------------------------------------------------
   base::Instant next_watch() const { return watch_.next(); }
@@ -72,6 +87,7 @@ class Sessions {
   void hand_out(Session& session, base::Instant now);
 
  private:
+  void set_due(const Session& session, base::Instant at);
   void watch(Session& session);
 
   Pool<Session> pool_;

@@ -5,7 +5,6 @@
 #include "bindings/cpp/src/infos.h"
 #include "lockcore/base/lease_text.h"
 #include "rpc/convert.h"
-#include "rpc/key_convert.h"
 
 namespace holdfast::client {
 
@@ -112,7 +111,10 @@ void Transport::fail(ConnectionId connection, RequestId id, const kj::Exception&
           Arrived{id, base::Error{base::ErrorCode::kUnavailable, text_of(error), {}}});
       return;
     case kj::Exception::Type::UNIMPLEMENTED:
-      events_.push_back(Arrived{id, CallFailed{Code::unsupported, text_of(error)}});
+      events_.push_back(Arrived{
+          id,
+          CallFailed{Code::unsupported,
+                     "the node is of an older release, which can't do this: upgrade the cell"}});
       return;
     case kj::Exception::Type::FAILED:
       events_.push_back(Arrived{id, CallFailed{Code::internal, text_of(error)}});
@@ -142,78 +144,61 @@ kj::Promise<void> Transport::register_client(Link& link, RequestId id) {
   });
 }
 
+// Nodes of the first release have a method for each command, and lack `command`. So commands that
+// they know go by those methods. A new command needs nothing here.
 kj::Promise<void> Transport::mutate(Link& link, RequestId id, const locks::Command& command) {
+  namespace codec = locks::codec;
   wire::ClientRecord::Client& client = record(link, command.op.client.value);
-  if (const auto* acquire = std::get_if<locks::Acquire>(&command.body)) {
-    auto request = client.acquireRequest();
-    rpc::fill_op(command.op, request.initOp());
-    rpc::fill_acquire(*acquire, request.initAcquire());
+  const auto send = [&](auto request, auto fill_body) {
+    codec::fill(command.op, request.initOp());
+    fill_body(request);
     return answer(id, request.send());
+  };
+  if (locks::required_level(command.body) < base::kRulesLevel) {
+    const locks::Body& body = command.body;
+    if (const auto* it = std::get_if<locks::Acquire>(&body)) {
+      return send(client.acquireRequest(), [it](auto& to) { codec::fill(*it, to.initAcquire()); });
+    }
+    if (const auto* it = std::get_if<locks::Release>(&body)) {
+      return send(client.releaseRequest(), [it](auto& to) { codec::fill(*it, to.initRelease()); });
+    }
+    if (const auto* it = std::get_if<locks::CancelWait>(&body)) {
+      return send(client.cancelWaitRequest(), [it](auto& to) { to.setTarget(it->target); });
+    }
+    if (const auto* it = std::get_if<locks::Convert>(&body)) {
+      return send(client.convertRequest(), [it](auto& to) { codec::fill(*it, to.initConvert()); });
+    }
+    if (const auto* it = std::get_if<locks::SetHoldValue>(&body)) {
+      return send(client.setHoldValueRequest(), [it](auto& to) { codec::fill(*it, to.initSet()); });
+    }
+    if (const auto* it = std::get_if<locks::ForceRelease>(&body)) {
+      return send(client.forceReleaseRequest(),
+                  [it](auto& to) { codec::fill(*it, to.initForce()); });
+    }
+    if (const auto* it = std::get_if<locks::Txn>(&body)) {
+      return send(client.txnRequest(), [it](auto& to) { codec::fill(*it, to.initTxn()); });
+    }
+    if (const auto* it = std::get_if<locks::SetPolicy>(&body)) {
+      return send(client.setPolicyRequest(), [it](auto& to) { codec::fill(*it, to.initPolicy()); });
+    }
+    if (const auto* it = std::get_if<locks::OpenLease>(&body)) {
+      return send(client.openLeaseRequest(), [it](auto& to) { codec::fill(*it, to.initOpen()); });
+    }
+    if (const auto* it = std::get_if<locks::AdoptLease>(&body)) {
+      return send(client.adoptLeaseRequest(), [it](auto& to) { codec::fill(*it, to.initAdopt()); });
+    }
+    if (const auto* it = std::get_if<locks::CloseLease>(&body)) {
+      return send(client.closeLeaseRequest(), [it](auto& to) {
+        to.setLease(it->lease.value);
+        to.setNote(it->note);
+      });
+    }
+    if (std::holds_alternative<locks::ForgetClient>(body)) {
+      return send(client.forgetRequest(), [](auto&) {});
+    }
   }
-  if (const auto* release = std::get_if<locks::Release>(&command.body)) {
-    auto request = client.releaseRequest();
-    rpc::fill_op(command.op, request.initOp());
-    rpc::fill_release(*release, request.initRelease());
-    return answer(id, request.send());
-  }
-  if (const auto* cancel = std::get_if<locks::CancelWait>(&command.body)) {
-    auto request = client.cancelWaitRequest();
-    rpc::fill_op(command.op, request.initOp());
-    request.setTarget(cancel->target);
-    return answer(id, request.send());
-  }
-  if (const auto* convert = std::get_if<locks::Convert>(&command.body)) {
-    auto request = client.convertRequest();
-    rpc::fill_op(command.op, request.initOp());
-    rpc::fill_convert(*convert, request.initConvert());
-    return answer(id, request.send());
-  }
-  if (const auto* set = std::get_if<locks::SetHoldValue>(&command.body)) {
-    auto request = client.setHoldValueRequest();
-    rpc::fill_op(command.op, request.initOp());
-    rpc::fill_set_value(*set, request.initSet());
-    return answer(id, request.send());
-  }
-  if (const auto* force = std::get_if<locks::ForceRelease>(&command.body)) {
-    auto request = client.forceReleaseRequest();
-    rpc::fill_op(command.op, request.initOp());
-    rpc::fill_force(*force, request.initForce());
-    return answer(id, request.send());
-  }
-  if (const auto* txn = std::get_if<locks::Txn>(&command.body)) {
-    auto request = client.txnRequest();
-    rpc::fill_op(command.op, request.initOp());
-    rpc::fill_txn(*txn, request.initTxn());
-    return answer(id, request.send());
-  }
-  if (const auto* policy = std::get_if<locks::SetPolicy>(&command.body)) {
-    auto request = client.setPolicyRequest();
-    rpc::fill_op(command.op, request.initOp());
-    rpc::fill_set_policy(*policy, request.initPolicy());
-    return answer(id, request.send());
-  }
-  if (const auto* open = std::get_if<locks::OpenLease>(&command.body)) {
-    auto request = client.openLeaseRequest();
-    rpc::fill_op(command.op, request.initOp());
-    rpc::fill_open_lease(*open, request.initOpen());
-    return answer(id, request.send());
-  }
-  if (const auto* adopt = std::get_if<locks::AdoptLease>(&command.body)) {
-    auto request = client.adoptLeaseRequest();
-    rpc::fill_op(command.op, request.initOp());
-    rpc::fill_adopt_lease(*adopt, request.initAdopt());
-    return answer(id, request.send());
-  }
-  if (const auto* close = std::get_if<locks::CloseLease>(&command.body)) {
-    auto request = client.closeLeaseRequest();
-    rpc::fill_op(command.op, request.initOp());
-    request.setLease(close->lease.value);
-    request.setNote(close->note);
-    return answer(id, request.send());
-  }
-  KJ_REQUIRE(std::holds_alternative<locks::ForgetClient>(command.body), "not a client's command");
-  auto request = client.forgetRequest();
-  rpc::fill_op(command.op, request.initOp());
+  auto request = client.commandRequest();
+  codec::fill_command(command, request.initCommand());
   return answer(id, request.send());
 }
 
@@ -342,6 +327,12 @@ struct Transport::Call {
   kj::Promise<void> operator()(const PoliciesRequest&) {
     return then(link.cell.policiesRequest().send(),
                 [](auto&& results) { return policy_list(results); });
+  }
+  kj::Promise<void> operator()(const RulesRequest& list) {
+    auto request = link.cell.rulesRequest();
+    request.setPrefix(list.first.prefix);
+    request.setWho(list.first.who);
+    return then(request.send(), [](auto&& results) { return rules_page(results); });
   }
   kj::Promise<void> operator()(const StatusRequest& status) {
     auto request = link.cell.statusRequest();

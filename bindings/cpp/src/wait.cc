@@ -70,6 +70,14 @@ void Wait::cancel() {
       [&](Core& core, Instant now, Effects& fx) { core.cancel(acquire, now, fx); });
 }
 
+uint64_t max_hold_ms(const LockOptions& options) {
+  const auto ms = static_cast<uint64_t>(options.max_hold.count());
+  if (ms <= base::kLongestMaxHoldMs) return ms;
+  throw Error(Code::invalid_argument, "max_hold is between 0 (no limit) and " +
+                                          std::to_string(base::kLongestMaxHoldMs / 1000) +
+                                          " seconds");
+}
+
 locks::LockRequest to_request(std::string_view name, const LockOptions& options) {
   locks::LockRequest request{std::string(name), to_core(options.mode), options.permits,
                              options.capacity};
@@ -106,6 +114,8 @@ PendingAcquire Session::acquire_all_async(std::vector<LockWish> wishes,
     call.locks.push_back(detail::to_request(wish.name, wish.options));
     if (call.reason.empty()) call.reason = wish.options.reason;
     if (call.value.empty()) call.value = wish.options.value;
+    // The cell shows one end for all of them: the last.
+    call.max_hold_ms = std::max(call.max_hold_ms, detail::max_hold_ms(wish.options));
   }
   auto finish = [session = state_, wait, wishes = std::move(wishes),
                  done = std::move(done)](client::Outcome&& outcome) {

@@ -16,7 +16,7 @@ from holdfast._events import Events
 from holdfast._exit import close_at_exit
 from holdfast._fence import check_revision, checked_token
 from holdfast._keys import KeyCalls
-from holdfast._session import Session
+from holdfast._session import Session, check_count
 from holdfast._steps import Steps, answer, blocking, confirmed, run
 from holdfast._tls import TLS, Identity, file_names, identity
 from holdfast._values import (
@@ -77,7 +77,7 @@ class Cell(KeyCalls):
                 on_jeopardy: Callable[[float], object] | None = None,
                 on_lost: Callable[[Error], object] | None = None,
                 drop_on_disconnect: bool = False, secret: str | None = None,
-                lease: str | None = None) -> Steps[Session]:
+                lease: str | None = None, renew: bool = True) -> Steps[Session]:
         """Opens a lease that is renewed in the background until the session is closed or lost.
 
         `on_jeopardy(seconds_left)`: the renewal is overdue. `on_lost(reason)`: the lease is lost,
@@ -85,6 +85,9 @@ class Cell(KeyCalls):
 
         `drop_on_disconnect`: the lease ends 1.5 s after the connection, if the session hasn't come
         back by then; it is renewed twice a second for that.
+
+        `renew=False`: the program calls session.renew() itself, within each ttl. So it loses its
+        lease if its loop hangs.
 
         `lease` and `secret`, of a session of before: adopts that lease instead of opening one. It
         keeps its ttl, lock-delay and drop_on_disconnect, and what is held under it: to acquire such
@@ -96,7 +99,7 @@ class Cell(KeyCalls):
         session = Session(self, on_jeopardy, on_lost)
         yield from session._open(milliseconds("a ttl", ttl),
                                  milliseconds("a lock-delay", lock_delay), reason or "",
-                                 drop_on_disconnect, lease or "", secret or "")
+                                 drop_on_disconnect, lease or "", secret or "", renew)
         self._sessions.add(session)
         return session
 
@@ -161,6 +164,21 @@ class Cell(KeyCalls):
             check_revision(from_revision)
         with failures_about():
             return self._native.watch(prefix, from_revision)
+
+    @blocking
+    def set_capacity(self, name: str, capacity: int, reason: str) -> Steps[None]:
+        """Sets a semaphore's capacity, also in use. Until it is reset, clients' are ignored."""
+        self._check_process()
+        check_count("capacity", capacity)
+        with failures_about(name):
+            yield from answer(self._native.set_capacity(name, capacity, reason))
+
+    @blocking
+    def reset_capacity(self, name: str) -> Steps[bool]:
+        """Lets the clients' own number count again. False: no capacity was set."""
+        self._check_process()
+        with failures_about(name):
+            return (yield from answer(self._native.reset_capacity(name)))
 
     @blocking
     def history(self, name: str | None = None,

@@ -65,7 +65,7 @@ class Election(ProcessBound):
         return attempt.or_nothing(steps())
 
     def _wish(self, value: bytes) -> _holdfast.Wish:
-        return self._name, "exclusive", "", 0, 1, value
+        return self._name, "exclusive", "", 0, 1, value, 0
 
     def cancel(self) -> None:
         """Ends the campaigns that wait in other threads: they raise Cancelled."""

@@ -8,7 +8,14 @@ from holdfast import _holdfast
 from holdfast._agent import Agent, this_agent
 from holdfast._attempt import Attempt
 from holdfast._durations import wait_ns
-from holdfast._errors import AlreadyHeld, InvalidArgument, LockTimeout, NotHeld, failures_about
+from holdfast._errors import (
+    AlreadyHeld,
+    InvalidArgument,
+    LockLost,
+    LockTimeout,
+    NotHeld,
+    failures_about,
+)
 from holdfast._grant import Grant, Leaving
 from holdfast._modes import Mode, check_mode
 from holdfast._process import ProcessBound
@@ -87,6 +94,10 @@ class Lock(ProcessBound):
 
     def _obtain(self, attempt: Attempt, limit_ns: int | None) -> Steps[Grant | None]:
         own = self._own(attempt.agent)
+        if own is not None and self._reentrant and not own.held and self._session.alive:
+            # With a new grant, the code around this call would go on as if nothing had happened.
+            raise LockLost(f"{self._name!r} was lost: release it before you acquire it again",
+                           lock=self._name)
         if own is not None and own.held:
             if self._reentrant:
                 attempt.grants.append(own)

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from holdfast import _holdfast
 from holdfast._agent import Agent, this_agent
 from holdfast._attempt import Attempt
-from holdfast._durations import wait_ns
+from holdfast._durations import milliseconds, wait_ns
 from holdfast._election import Election
 from holdfast._errors import CycleStep, Error, InvalidArgument, LeaseLost, failures_about
 from holdfast._events import Loss
@@ -48,14 +48,14 @@ class Session(RecipeCalls, ProcessBound):
         self._holds: dict[_holdfast.Grant, weakref.ref[Grant]] = {}
 
     def _open(self, ttl_ms: int, lock_delay_ms: int, reason: str, drop_on_disconnect: bool,
-              lease: str, secret: str) -> Steps[None]:
+              lease: str, secret: str, renew: bool) -> Steps[None]:
         events = self._cell._events
         if self._jeopardy_callback is not None or self._lost_callback is not None:
             events.start()
         with failures_about():
             self._native = yield from answer(self._cell._native.open_session(
-                ttl_ms, lock_delay_ms, reason, drop_on_disconnect, lease, secret, events.queue,
-                events.register(self)))
+                ttl_ms, lock_delay_ms, reason, drop_on_disconnect, lease, secret, renew,
+                events.queue, events.register(self)))
 
     @property
     def lease(self) -> str:
@@ -86,19 +86,24 @@ class Session(RecipeCalls, ProcessBound):
         return self._native.deadline
 
     def lock(self, name: str, mode: Mode = "exclusive", timeout: float | None = None,
-             reentrant: bool = False, reason: str | None = None) -> Lock:
+             reentrant: bool = False, reason: str | None = None,
+             max_hold: float | None = None) -> Lock:
         """A lock object. Two of one name contend, also in one session.
 
         `timeout`: how long `with` and acquire() wait unless told otherwise. `reentrant`: the thread
         that holds it may acquire it again, and then releases it as often. `reason`: shown to others
-        instead of the session's.
+        instead of the session's. `max_hold`: so many seconds after its grant the lock is lost and
+        given back, in case its thread has died or hangs.
         """
         check_mode(mode)
-        return self._make_lock(name, mode, timeout, reentrant, reason, capacity=0, permits=1)
+        return self._make_lock(name, mode, timeout, reentrant, reason, 0, 1, max_hold)
 
     def _make_lock(self, name: str, mode: Mode, timeout: float | None, reentrant: bool,
-                   reason: str | None, capacity: int, permits: int) -> Lock:
-        wish = (name, mode, reason or "", capacity, permits, None)
+                   reason: str | None, capacity: int, permits: int, max_hold: float | None) -> Lock:
+        max_hold_ms = 0 if max_hold is None else milliseconds("max_hold", max_hold)
+        if max_hold is not None and max_hold_ms == 0:
+            raise InvalidArgument("max_hold is at least 0.001 seconds, or None for no limit")
+        wish = (name, mode, reason or "", capacity, permits, None, max_hold_ms)
         self._check(wish)
         return Lock(self, wish, mode, timeout, reentrant)
 
@@ -109,20 +114,21 @@ class Session(RecipeCalls, ProcessBound):
             self._native.check(wish)
 
     def shared_lock(self, name: str, timeout: float | None = None, reentrant: bool = False,
-                    reason: str | None = None) -> Lock:
+                    reason: str | None = None, max_hold: float | None = None) -> Lock:
         """Held by any number at once, but not together with an exclusive holder."""
-        return self.lock(name, "shared", timeout, reentrant, reason)
+        return self.lock(name, "shared", timeout, reentrant, reason, max_hold)
 
     def semaphore(self, name: str, capacity: int, permits: int = 1, timeout: float | None = None,
-                  reentrant: bool = False, reason: str | None = None) -> Lock:
+                  reentrant: bool = False, reason: str | None = None,
+                  max_hold: float | None = None) -> Lock:
         """`permits` of `capacity`, on which all who use the name at one time must agree.
 
         Served in order: a small request waits behind a large one.
         """
-        for what, count in (("capacity", capacity), ("permits", permits)):
-            if not 0 < count < 2 ** 32:
-                raise InvalidArgument(f"{what} must be from 1 to {2 ** 32 - 1}, not {count}")
-        return self._make_lock(name, "shared", timeout, reentrant, reason, capacity, permits)
+        check_count("capacity", capacity)
+        check_count("permits", permits)
+        return self._make_lock(name, "shared", timeout, reentrant, reason, capacity, permits,
+                               max_hold)
 
     def election(self, name: str) -> Election:
         """A candidate in the election of that name; see Election."""
@@ -143,7 +149,7 @@ class Session(RecipeCalls, ProcessBound):
         limit = wait_ns(timeout)
         if isinstance(locks, str):
             raise InvalidArgument(f"{locks!r} is one lock, not several: give a list")
-        wishes: list[_holdfast.Wish] = [(*_wish(each), "", 0, 1, None) for each in locks]
+        wishes: list[_holdfast.Wish] = [(*_wish(each), "", 0, 1, None, 0) for each in locks]
         attempt = Attempt(self, agent)
 
         def steps() -> Steps[tuple[Grant, ...] | None]:
@@ -166,11 +172,19 @@ class Session(RecipeCalls, ProcessBound):
 
     @blocking
     def renew(self) -> Steps[None]:
-        """Renews the lease now, as happens by itself at a third of its ttl."""
+        """Renews the lease now. Unless `renew=False`, that happens at each third of its ttl."""
         self._check_process()
         self._must_live()
         with failures_about():
             yield from answer(self._native.renew())
+
+    @blocking
+    def set_ttl(self, seconds: float) -> Steps[None]:
+        """Changes the ttl and renews. A shorter one counts at once, also if the call fails."""
+        self._check_process()
+        self._must_live()
+        with failures_about():
+            yield from answer(self._native.set_ttl(milliseconds("a ttl", seconds)))
 
     @blocking
     def close(self) -> Steps[None]:
@@ -244,6 +258,11 @@ class Session(RecipeCalls, ProcessBound):
         self._ends.append(lost_reason)
         for loss in list(self._losses):
             self._settle(loss, lost_reason)
+
+
+def check_count(what: str, count: int) -> None:
+    if not 0 < count < 2 ** 32:
+        raise InvalidArgument(f"{what} must be from 1 to {2 ** 32 - 1}, not {count}")
 
 
 def _wish(wish: tuple[str, Mode] | str) -> tuple[str, Mode]:

@@ -25,6 +25,7 @@ class Owner:
     reason: str
     version: str  # of its client library
     started_at: float
+    name: str = field(default="*", compare=False)  # what its connection proved; "*": nothing
 
 
 @dataclass(frozen=True)
@@ -37,6 +38,8 @@ class Holder:
     acquired_at: float
     owner: Owner
     age: float = field(default=0.0, compare=False)
+    # Seconds until its max_hold, or the end of `lockctl run --at-least`.
+    ends_in: float | None = field(default=None, compare=False)
 
 
 @dataclass(frozen=True)
@@ -186,9 +189,10 @@ class CellStatus:
 # -- from the extension module's tuples ------------------------------------------------------------
 
 
-def _holder(row: _holdfast.ClaimRow) -> Holder:
-    lease, holder, mode, permits, token, acquired_at, owner, age = row
-    return Holder(lease, holder, mode, permits, token, acquired_at, Owner(*owner), age)
+def _holder(row: _holdfast.HolderRow) -> Holder:
+    lease, holder, mode, permits, token, acquired_at, owner, age, ends_in = row
+    return Holder(lease, holder, mode, permits, token, acquired_at, Owner(*owner), age,
+                  ends_in or None)
 
 
 def _waiter(row: _holdfast.ClaimRow) -> Waiter:

@@ -60,7 +60,7 @@ class Cell(Facade[holdfast.Cell]):
                 on_jeopardy: Callable[[float], object] | None = None,
                 on_lost: Callable[[holdfast.Error], object] | None = None,
                 drop_on_disconnect: bool = False, secret: str | None = None,
-                lease: str | None = None) -> _Opening:
+                lease: str | None = None, renew: bool = True) -> _Opening:
         """Opens a session, in `async with` or by `await`.
 
         The callbacks run in the event loop, and may be coroutine functions.
@@ -68,7 +68,7 @@ class Cell(Facade[holdfast.Cell]):
         async def opening() -> Session:
             return Session(await drive(steps_of(holdfast.Cell.session)(
                 self._inner, ttl, lock_delay, reason, _in_loop(on_jeopardy), _in_loop(on_lost),
-                drop_on_disconnect, secret, lease)))
+                drop_on_disconnect, secret, lease, renew)))
 
         return _Opening(opening())
 
@@ -91,6 +91,8 @@ class Cell(Facade[holdfast.Cell]):
     describe = awaited(holdfast.Cell.describe)
     verify = awaited(holdfast.Cell.verify)
     force_release = awaited(holdfast.Cell.force_release)
+    set_capacity = awaited(holdfast.Cell.set_capacity)
+    reset_capacity = awaited(holdfast.Cell.reset_capacity)
     history = awaited(holdfast.Cell.history)
     why = awaited(holdfast.Cell.why)
     status = awaited(holdfast.Cell.status)
@@ -147,16 +149,19 @@ class Session(Facade[holdfast.Session]):
         return self._inner.deadline
 
     def lock(self, name: str, mode: Mode = "exclusive", timeout: float | None = None,
-             reentrant: bool = False, reason: str | None = None) -> Lock:
-        return Lock(self._inner.lock(name, mode, timeout, reentrant, reason))
+             reentrant: bool = False, reason: str | None = None,
+             max_hold: float | None = None) -> Lock:
+        return Lock(self._inner.lock(name, mode, timeout, reentrant, reason, max_hold))
 
     def shared_lock(self, name: str, timeout: float | None = None, reentrant: bool = False,
-                    reason: str | None = None) -> Lock:
-        return Lock(self._inner.shared_lock(name, timeout, reentrant, reason))
+                    reason: str | None = None, max_hold: float | None = None) -> Lock:
+        return Lock(self._inner.shared_lock(name, timeout, reentrant, reason, max_hold))
 
     def semaphore(self, name: str, capacity: int, permits: int = 1, timeout: float | None = None,
-                  reentrant: bool = False, reason: str | None = None) -> Lock:
-        return Lock(self._inner.semaphore(name, capacity, permits, timeout, reentrant, reason))
+                  reentrant: bool = False, reason: str | None = None,
+                  max_hold: float | None = None) -> Lock:
+        return Lock(self._inner.semaphore(name, capacity, permits, timeout, reentrant, reason,
+                                          max_hold))
 
     def election(self, name: str) -> Election:
         return Election(self._inner.election(name))
@@ -189,6 +194,7 @@ class Session(Facade[holdfast.Session]):
         return None if grants is None else tuple(facade_of(grant) for grant in grants)
 
     renew = awaited(holdfast.Session.renew)
+    set_ttl = awaited(holdfast.Session.set_ttl)
     close = awaited(holdfast.Session.close)
 
     async def __aenter__(self) -> Session:

@@ -48,10 +48,11 @@ Cell connect(std::vector<std::string> endpoints, int64_t timeout_ms, std::string
 }
 
 PendingPtr open_session(Cell& cell, int64_t ttl_ms, int64_t lock_delay_ms, Text reason,
-                        bool drop_on_disconnect, Text lease, Text secret,
+                        bool drop_on_disconnect, Text lease, Text secret, bool renew,
                         std::shared_ptr<Events> events, uint64_t key) {
   SessionOptions options;
   options.drop_on_disconnect = drop_on_disconnect;
+  options.renew_by_hand = !renew;
   options.lease = std::move(lease);
   options.secret = std::move(secret);
   options.ttl = milliseconds(ttl_ms);
@@ -106,6 +107,16 @@ PendingPtr force_release(Cell& cell, const Text& name, uint64_t token, Text reas
   });
 }
 
+PendingPtr set_capacity(Cell& cell, const Text& name, uint32_t capacity, Text reason) {
+  return pending_end([&](auto done) {
+    cell.set_capacity_async(name, capacity, std::move(reason), std::move(done));
+  });
+}
+
+PendingPtr reset_capacity(Cell& cell, const Text& name) {
+  return pending_bool([&](auto done) { cell.reset_capacity_async(name, std::move(done)); });
+}
+
 // Takes a second or so if the cell doesn't answer; no signal shortens that.
 void close_cell(Cell& cell) {
   std::optional<Error> failed;
@@ -140,7 +151,7 @@ void define_cell(py::module_& module) {
   define_keys(cells);
   cells.def(py::init(&connect), "endpoints"_a, "timeout_ms"_a, "program"_a, "tls"_a)
       .def("open_session", &open_session, "ttl_ms"_a, "lock_delay_ms"_a, "reason"_a,
-           "drop_on_disconnect"_a, "lease"_a, "secret"_a, "events"_a, "key"_a)
+           "drop_on_disconnect"_a, "lease"_a, "secret"_a, "renew"_a, "events"_a, "key"_a)
       .def("describe", &describe, "name"_a)
       .def("locks", &locks, "prefix"_a)
       .def("leases", &leases)
@@ -148,25 +159,29 @@ void define_cell(py::module_& module) {
       .def("whoami", &whoami)
       .def("verify", &verify)
       .def("force_release", &force_release)
+      .def("set_capacity", &set_capacity)
+      .def("reset_capacity", &reset_capacity)
       .def("close", &close_cell)
       .def("close_aside", &close_cell_aside);
 }
 
 // -- sessions -------------------------------------------------------------------------------------
 
-// Name, mode, reason, capacity, permits, and the value of an election or None. The package has
-// looked at the mode's name.
-using Wish = std::tuple<Text, std::string, Text, uint32_t, uint32_t, std::optional<std::string>>;
+// Name, mode, reason, capacity, permits, the value of an election or None, and max_hold in ms. The
+// package has checked the mode's name.
+using Wish =
+    std::tuple<Text, std::string, Text, uint32_t, uint32_t, std::optional<std::string>, int64_t>;
 
 LockWish wish_of(const Wish& wish) {
-  const auto& [name, mode, reason, capacity, permits, value] = wish;
+  const auto& [name, mode, reason, capacity, permits, value, max_hold_ms] = wish;
   return {name,
           {.mode = mode_named(mode).value(),
            .reason = reason,
            .capacity = capacity,
            .permits = permits,
            .election = value.has_value(),
-           .value = value.value_or("")}};
+           .value = value.value_or(""),
+           .max_hold = milliseconds(max_hold_ms)}};
 }
 
 bool modes_go_together(const std::string& one, const std::string& other) {
@@ -215,6 +230,11 @@ void define_session(py::module_& module) {
       .def("renew",
            [](Session& session) {
              return pending_end([&](auto done) { session.renew_async(std::move(done)); });
+           })
+      .def("set_ttl",
+           [](Session& session, int64_t ttl_ms) {
+             return pending_end(
+                 [&](auto done) { session.set_ttl_async(milliseconds(ttl_ms), std::move(done)); });
            })
       .def("close",
            [](Session& session) {

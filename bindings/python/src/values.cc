@@ -17,13 +17,14 @@ double wall_seconds(int64_t unix_ms) {
 
 py::tuple to_python(const Owner& owner) {
   return py::make_tuple(owner.host, owner.pid, owner.boot_id, owner.program, owner.user,
-                        owner.reason, owner.version, wall_seconds(owner.started_at_ms));
+                        owner.reason, owner.version, wall_seconds(owner.started_at_ms),
+                        proven_of(owner).name);
 }
 
 py::tuple to_python(const Holder& holder) {
   return py::make_tuple(holder.lease, holder.holder, holder.mode, holder.permits, holder.token,
                         wall_seconds(holder.acquired_at_ms), to_python(holder.owner),
-                        to_seconds(holder.age));
+                        to_seconds(holder.age), to_seconds(holder.ends_in));
 }
 
 py::tuple to_python(const Waiter& waiter) {

@@ -47,9 +47,9 @@ base::Slot Mending::upto(const Log& log) const {
   return std::max(rows_upto_, log.gap_upto());
 }
 
-RecordHealth Mending::health(const Log& log) const {
-  if (is_active(log)) return RecordHealth::kLost;
-  return is_state_damaged_ ? RecordHealth::kDamaged : RecordHealth::kWhole;
+StateHealth Mending::health(const Log& log) const {
+  if (is_active(log)) return StateHealth::kLost;
+  return is_state_damaged_ ? StateHealth::kDamaged : StateHealth::kWhole;
 }
 
 // Counter-example to promising without the damaged row: A and B chose x at slot 5, and A's row is
@@ -118,11 +118,11 @@ bool Mending::may_discard_state(const Membership& members) {
   bool has_source = false;
   for (const Peer& peer : members.peers()) {
     if (!peer.connected || !peer.state_health) continue;
-    has_source |= peer.state_health == RecordHealth::kWhole;
+    has_source |= peer.state_health == StateHealth::kWhole;
     if (!members.is_voter(peer.id)) continue;
-    const bool goes_first = peer.state_health == RecordHealth::kDamaged && peer.id < members.self();
+    const bool goes_first = peer.state_health == StateHealth::kDamaged && peer.id < members.self();
     if (goes_first && !HF_MUTANT(records_given_up_together)) return false;
-    voting += peer.state_health != RecordHealth::kLost || HF_MUTANT(lost_record_counts);
+    voting += peer.state_health != StateHealth::kLost || HF_MUTANT(lost_record_counts);
   }
   return has_source && voting >= members.electorate().quorum();
 }

@@ -35,7 +35,7 @@ class Mending {
 
   bool is_active(const Log& log) const { return log.durable_upto() < rows_upto_ || has_gap(log); }
   base::Slot upto(const Log& log) const;  // the last slot in doubt
-  RecordHealth health(const Log& log) const;
+  StateHealth health(const Log& log) const;
   // These two are true for an undamaged node, and in a pair.
   bool may_promise(const Prepare& message, const Log& log) const;
   bool may_accept(const Membership& members, const Log& log) const;

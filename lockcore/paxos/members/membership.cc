@@ -144,7 +144,7 @@ Presence Membership::presence(base::NodeId peer, base::Instant now) const {
                        now - known->heard_at < election_;
   if (!answers) return Presence::kSilent;
   // An older build reports that it mends only in a ClockReply.
-  const bool mends = known->mends || known->state_health == RecordHealth::kLost;
+  const bool mends = known->mends || known->state_health == StateHealth::kLost;
   return mends && !HF_MUTANT(mending_node_counts) ? Presence::kMends : Presence::kVotes;
 }
 

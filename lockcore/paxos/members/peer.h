@@ -34,8 +34,8 @@ struct Peer {
   base::Slot accepted, chosen, applied, recorded;
 
   // -- its answers to ClockQuery
-  std::optional<RecordHealth> state_health;  // nullopt: its current process hasn't answered
-  base::Instant echoed;                      // when the newest query that it answered was sent
+  std::optional<StateHealth> state_health;  // nullopt: its current process hasn't answered
+  base::Instant echoed;                     // when the newest query that it answered was sent
 
   // When a long message to or from it last made progress (slow_link.h).
   base::Instant busy_at = base::kNever;

@@ -13,7 +13,7 @@ template <class Type, class... Types>
 concept OneOf = (std::same_as<Type, Types> || ...);
 
 // By structured bindings: a row that gets another field doesn't compile until it is looked at too.
-auto fields(OneOf<base::Ballot, base::AnswerKey, base::AnswerRow, base::PolicyKey,
+auto fields(OneOf<base::Ballot, base::AnswerKey, base::AnswerRow, base::PolicyKey, base::RuleKey,
                   std::pair<uint64_t, uint64_t>> auto& row) {
   auto& [a, b] = row;
   return std::tie(a, b);
@@ -22,37 +22,45 @@ auto fields(OneOf<base::SequenceRow> auto& row) {
   auto& [a, b, c] = row;
   return std::tie(a, b, c);
 }
-auto fields(OneOf<base::QuotaLimits, base::Member> auto& row) {
+auto fields(OneOf<base::QuotaLimits, base::Member, base::RuleRow> auto& row) {
   auto& [a, b, c, d] = row;
   return std::tie(a, b, c, d);
 }
-auto fields(OneOf<base::ClientRow, base::PolicyRow> auto& row) {
+auto fields(OneOf<base::PolicyRow> auto& row) {
   auto& [a, b, c, d, e] = row;
   return std::tie(a, b, c, d, e);
 }
-auto fields(OneOf<base::KeyRow> auto& row) {
+auto fields(OneOf<base::KeyRow, base::ClientRow> auto& row) {
   auto& [a, b, c, d, e, f] = row;
   return std::tie(a, b, c, d, e, f);
 }
-auto fields(OneOf<base::LockRow, base::Owner, base::MetaRow> auto& row) {
-  auto& [a, b, c, d, e, f, g, h] = row;
-  return std::tie(a, b, c, d, e, f, g, h);
+auto fields(OneOf<base::LockRow, base::Owner> auto& row) {
+  auto& [a, b, c, d, e, f, g, h, i] = row;
+  return std::tie(a, b, c, d, e, f, g, h, i);
+}
+auto fields(OneOf<base::MetaRow> auto& row) {
+  auto& [a, b, c, d, e, f, g, h, i, j] = row;
+  return std::tie(a, b, c, d, e, f, g, h, i, j);
 }
 auto fields(OneOf<base::StateRows> auto& row) {
-  auto& [a, b, c, d, e, f, g, h, i, j, k] = row;
-  return std::tie(a, b, c, d, e, f, g, h, i, j, k);
-}
-auto fields(OneOf<base::HoldRow> auto& row) {
   auto& [a, b, c, d, e, f, g, h, i, j, k, l] = row;
   return std::tie(a, b, c, d, e, f, g, h, i, j, k, l);
 }
-auto fields(OneOf<base::LeaseRow> auto& row) {
+auto fields(OneOf<base::HoldRow> auto& row) {
   auto& [a, b, c, d, e, f, g, h, i, j, k, l, m] = row;
   return std::tie(a, b, c, d, e, f, g, h, i, j, k, l, m);
 }
 auto fields(OneOf<base::WaiterRow> auto& row) {
-  auto& [a, b, c, d, e, f, g, h, i, j, k, l, m, n] = row;
-  return std::tie(a, b, c, d, e, f, g, h, i, j, k, l, m, n);
+  auto& [a, b, c, d, e, f, g, h, i, j, k, l, m, n, o] = row;
+  return std::tie(a, b, c, d, e, f, g, h, i, j, k, l, m, n, o);
+}
+auto fields(OneOf<base::LeaseRow> auto& row) {
+  auto& [a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p] = row;
+  return std::tie(a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p);
+}
+auto fields(base::Principal& who) {
+  auto& [name, groups, certificate, local_admin, expired] = who;  // the last one is never stored
+  return std::tie(name, groups, certificate, local_admin);
 }
 auto fields(base::Config& config) {
   auto& [cell, version, members, removed, level] = config;  // the cell's id is no part of the state
@@ -98,6 +106,10 @@ class FieldChanger {
   }
   void change(std::string& text, const std::string& path) {
     text.empty() ? try_other(text, std::string("x"), path) : change(text.back(), path);
+  }
+  // One without a name has nothing else either.
+  void change(base::Principal& who, const std::string& path) {
+    who.is_named() ? change<base::Principal>(who, path) : change(who.name, path);
   }
   void change(base::Secret& secret, const std::string& path) {
     try_other(secret, base::Secret("another secret"), path);

@@ -15,9 +15,11 @@ uint64_t cell_ms(const node::Node& node, base::Instant now) {
 }
 
 // Else it was somebody else's before.
-bool may_renew(const base::LeaseRow& lease, base::ClientId client) {
-  const bool is_bound = lease.adopted != 0 || lease.drop_on_disconnect;
-  return !is_bound || lease.client == client;
+bool may_renew(const node::Node& node, const base::LeaseRow& lease,
+               const node::RenewRequest& request) {
+  const bool is_bound = lease.adopted != 0 || lease.drop_on_disconnect || lease.ttl_number != 0;
+  if (is_bound && lease.client != request.client) return false;
+  return !node.table().refuse_renewal(lease.id, request.by);  // tenants check that by the model
 }
 
 }  // namespace
@@ -43,7 +45,7 @@ void EndingChecker::on_renewal(const node::Node& node, const node::RenewRequest&
   for (const base::LeaseId id : request.leases) {
     const base::LeaseRow* row = node.table().lease(id);
     if (row == nullptr) continue;
-    if (!may_renew(*row, request.client)) continue;
+    if (!may_renew(node, *row, request)) continue;
     const uint64_t due_ms = cell_ms(node, now) + row->ttl_ms;
     Lease& lease = leases_[id];
     if (cell_ms(node, arrived) < lease.until_ms) {
@@ -60,7 +62,7 @@ void EndingChecker::on_renewed(const node::Node& node, const node::RenewRequest&
   if (!node.active()) return;
   for (const base::LeaseId id : request.leases) {
     const base::LeaseRow* row = node.table().lease(id);
-    if (row == nullptr || !may_renew(*row, request.client)) continue;
+    if (row == nullptr || !may_renew(node, *row, request)) continue;
     const auto left_ms = static_cast<uint64_t>(node.remaining_ms(id, now).value_or(0));
     if (left_ms >= row->ttl_ms) continue;
     world_.fail("lease " + std::to_string(id.value) + " has " + std::to_string(left_ms) + " of " +
@@ -107,17 +109,25 @@ void EndingChecker::on_turn(const node::Node& node, base::Instant now) {
   for (const base::LeaseId id : node.table().lease_ids({}, SIZE_MAX)) {
     const base::LeaseRow& row = *node.table().lease(id);
     const uint64_t left_ms = row.left_ms != 0 ? row.left_ms : row.ttl_ms;
-    const Lease& lease =
-        leases_.try_emplace(id, Lease{now_ms + left_ms, before_ms + left_ms, now_ms, 0})
-            .first->second;
+    Lease& lease = leases_.try_emplace(id, Lease{now_ms + left_ms, before_ms + left_ms, now_ms, 0})
+                       .first->second;
+    // Since the last look it may have had any TTL, and a shorter one counts at once.
+    if (std::exchange(lease.ttl_number, row.ttl_number) != row.ttl_number) {
+      lease.until_ms = std::min(lease.until_ms, before_ms + base::kMinLeaseTtlMs);
+      lease.due_ms = std::min(lease.due_ms, now_ms + row.ttl_ms);
+      lease.was_retimed = true;
+    }
     // Another leader would give it `left_ms`, which may be too much by what passes between two
     // checkpoints.
     const bool is_kept = row.left_ms != 0;
     const uint64_t end_ms = is_kept ? lease.due_ms : lease.renewed_ms + row.ttl_ms;
     const uint64_t kept_ms = end_ms + row.ttl_ms / base::kCheckpointStepsPerTtl;
     const bool was_cut_short = is_kept && row.drop_on_disconnect;  // maybe, by a disconnect
-    if (options_.checkpoints != 0 && !was_cut_short && row.adopted == 0 &&
-        applied_ms + left_ms > kept_ms + patience_ms && applied_ms > resumed_ms_ + patience_ms) {
+    const bool is_long =
+        row.ttl_ms >= static_cast<uint64_t>(options_.ttl_ms);  // as machine.cc says
+    if (options_.checkpoints != 0 && is_long && !was_cut_short && row.adopted == 0 &&
+        !lease.was_retimed && applied_ms + left_ms > kept_ms + patience_ms &&
+        applied_ms > resumed_ms_ + patience_ms) {
       return world_.fail("of lease " + std::to_string(id.value) + " it is kept that " +
                          std::to_string(left_ms) + " ms are left, unrenewed since " +
                          std::to_string(lease.renewed_ms) + " ms of cell time");

@@ -38,6 +38,8 @@ class EndingChecker {
     uint64_t until_ms = 0;
     uint64_t renewed_ms = 0;
     uint64_t via = 0;  // the connection of its last renewal
+    uint64_t ttl_number = 0;
+    bool was_retimed = false;
   };
   void begin_reign(const node::Node& node, base::Instant now);
   void check_not_early(const locks::LockTable& table);

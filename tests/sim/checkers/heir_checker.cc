@@ -65,7 +65,10 @@ void HeirChecker::check_state(const base::StateRows& rows, const Old& old) {
   };
   compare("keys", keys, heir.keys());
   compare("counters", sequences, heir.sequences());
-  compare("rules", policies, heir.policies());
+  compare("policies", policies, heir.policies());
+  locks::ModelRules rules{rows.meta.rules_enabled, {}};
+  for (const base::RuleRow& row : rows.rules) rules.rules.emplace(row.key, row.right);
+  if (rules != heir.rules()) fail("begins with other rules of access than the old one had");
 }
 
 }  // namespace holdfast::sim

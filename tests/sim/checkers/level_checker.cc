@@ -9,7 +9,17 @@ namespace holdfast::sim {
 namespace {
 
 // By itself, not by locks::level_of().
-uint64_t level_needed(const locks::Body& body) {
+uint64_t level_needed(const locks::Command& command) {
+  const locks::Body& body = command.body;
+  const auto is_of_level_4 = []<class Body>(const Body& it) {
+    if constexpr (std::is_same_v<Body, locks::OpenLease>) return it.min_hold_ms != 0;
+    if constexpr (std::is_same_v<Body, locks::Acquire>) return it.max_hold_ms != 0;
+    if constexpr (std::is_same_v<Body, locks::Release>) return it.overdue;
+    return std::is_same_v<Body, locks::SetLeaseTtl> || std::is_same_v<Body, locks::ClaimLease> ||
+           std::is_same_v<Body, locks::SetCapacity> || std::is_same_v<Body, locks::SetRule> ||
+           std::is_same_v<Body, locks::EnableRules>;
+  };
+  if (command.by.is_named() || std::visit(is_of_level_4, body)) return 4;
   const auto* close = std::get_if<locks::CloseLease>(&body);
   if (close != nullptr && !close->note.empty()) return 3;
   const auto* open = std::get_if<locks::OpenLease>(&body);
@@ -42,7 +52,7 @@ void LevelChecker::on_chosen(const base::Entry& entry, base::FeatureLevel level)
   const auto batch = locks::decode_batch(*entry.value, why);
   if (!batch) return;  // the model says so
   for (const locks::Command& command : batch->commands) {
-    if (std::max(batch->level.value, level_needed(command.body)) <= level.value) continue;
+    if (std::max(batch->level.value, level_needed(command)) <= level.value) continue;
     world_.fail("slot " + std::to_string(entry.slot.value) +
                 " has a command above the feature level of the cell, " +
                 std::to_string(level.value));

@@ -52,7 +52,8 @@ uint64_t fingerprint_of(const base::LeaseRow& lease) {
   Fingerprint print;
   print << lease.id << lease.client << lease.ttl_ms << lease.lock_delay_ms << lease.left_ms
         << lease.adopted << uint64_t{lease.drop_on_disconnect} << lease.ended << lease.losses
-        << lease.caller;
+        << lease.caller << lease.ttl_number << lease.min_hold_ms << lease.kept_until_ms
+        << lease.owner->proven.name;
   return print.value();
 }
 
@@ -103,6 +104,7 @@ bool is_outside_the_log(const locks::Answer& answer) {
     case base::ErrorCode::kUnavailable:
     case base::ErrorCode::kResourceExhausted:
     case base::ErrorCode::kUnsupported:
+    case base::ErrorCode::kUnauthenticated:
     case base::ErrorCode::kUnknownClient: return true;
     default: return false;
   }
@@ -112,7 +114,8 @@ using Told = locks::SimpleModel::Event;
 
 // The model doesn't know by which lock a cycle begins.
 bool is_same(const Told& told, Told known) {
-  if (known.type == base::EventType::kDeadlock) known.name = told.name;
+  if (known.type == base::EventType::kDeadlock || known.name == locks::ModelText::kAnyName)
+    known.name = told.name;
   return told == known;
 }
 
@@ -294,6 +297,9 @@ void ModelChecker::on_told(base::NodeId node, const base::AnswerKey& key,
   if (!key.client) return;
   const auto* error = std::get_if<base::Error>(&answer);
   const bool is_unknown = error != nullptr && error->code == base::ErrorCode::kUnknownClient;
+  // The caller may be a stranger to this client. Tenants check what strangers are told.
+  const bool is_denied = error != nullptr && error->code == base::ErrorCode::kPermissionDenied;
+  if ((is_unknown || is_denied) && model_.rights_changed_at() != 0) return;
   if (is_unknown && model_.has_client(key.client)) {
     world_.fail(name(node) + " told client " + std::to_string(key.client.value) +
                 " that nobody knows it; by the chosen commands it is registered");

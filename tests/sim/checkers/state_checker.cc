@@ -76,7 +76,8 @@ void StateChecker::check_holds(base::NodeId node, const locks::LockTable& table,
   check_conflicts(node, table, lock);
   Seen& seen = seen_[lock.name];
   for (const locks::HolderInfo& hold : lock.holders) {
-    if (table.lease(hold.lease) == nullptr && !table.ended_leases().contains(hold.lease)) {
+    const bool has_ended = table.ended_leases().contains(hold.lease) || hold.ends_cell_ms != 0;
+    if (table.lease(hold.lease) == nullptr && !has_ended) {
       world_.fail("a hold of " + lock.name + " has no lease");
     }
     if (hold.token > table.meta().revision) world_.fail("a token above the revision");
@@ -94,6 +95,7 @@ void StateChecker::check_holds(base::NodeId node, const locks::LockTable& table,
 
 void StateChecker::check_conflicts(base::NodeId node, const locks::LockTable& table,
                                    const locks::LockInfo& lock) {
+  if (lock.name == kResizedSemaphore) return;  // it may be over its capacity: the model knows
   uint64_t permits = 0;
   bool conflicts = false;
   for (size_t i = 0; i < lock.holders.size(); ++i) {
@@ -185,6 +187,7 @@ std::string StateChecker::differences(const base::StateRows& rows) {
   compare("key", &base::StateRows::keys);
   compare("sequence", &base::StateRows::sequences);
   compare("policy", &base::StateRows::policies);
+  compare("rule", &base::StateRows::rules);
   return text;
 }
 
@@ -221,7 +224,7 @@ void StateChecker::check_hold_counts(base::NodeId node, const locks::LockTable& 
     counts[hold.lease.value] += hold.agent != base::kNoAgent;
   }
   for (const auto& [lease, count] : counts) {
-    if (table.holds_of({lease}) == count || table.ended_leases().contains({lease})) continue;
+    if (table.holds_of({lease}) == count || table.lease({lease}) == nullptr) continue;
     return world_.fail(name(node) + " counts other holds of lease " + std::to_string(lease) +
                        " than the " + std::to_string(count) + " that somebody has");
   }

@@ -47,6 +47,32 @@ TEST_CASE_FIXTURE(HoldsTest, "holds: an upgrade has a new token, a downgrade let
   CHECK(lock.info().holders.size() == 2);
 }
 
+TEST_CASE_FIXTURE(HoldsTest, "holds: one is lost at its max_hold, and given back if so wished") {
+  // Why: `lockctl run --max-hold` must keep the lock while its command outlives the KILL.
+  auto kept = session.lock("kept", {.max_hold = 10ms, .release_by_hand = true}).acquire(5s);
+  REQUIRE(kept.has_value());
+  auto freed = session.lock("freed", {.max_hold = 20ms}).acquire(5s);
+  REQUIRE(freed.has_value());
+  CHECK(other.lock("freed").acquire(30s).has_value());
+  CHECK_FALSE(freed->held());
+  CHECK_FALSE(kept->held());
+  CHECK_FALSE(other.lock("kept").try_acquire().has_value());
+  kept->release();
+  CHECK(other.lock("kept").try_acquire().has_value());
+}
+
+TEST_CASE_FIXTURE(HoldsTest, "holds: they outlast a change of their session's TTL") {
+  auto grant = session.lock("a").acquire(5s);
+  REQUIRE(grant.has_value());
+  session.set_ttl(1h);
+  CHECK(session.ttl() == 1h);
+  CHECK(cell.lease(session.lease()).ttl == 1h);
+  CHECK(grant->remaining() > 30min);
+  session.set_ttl(1min);
+  CHECK(grant->remaining() <= 1min);
+  CHECK(grant->held());
+}
+
 TEST_CASE_FIXTURE(HoldsTest, "holds: a guard lets a transaction through as long as it is held") {
   auto grant = session.lock("a").acquire(5s);
   REQUIRE(grant.has_value());

@@ -163,7 +163,7 @@ TEST_CASE("client: a second attempt that a limit refuses tries again, unless tha
   s.open_session();
   locks::Txn txn;
   txn.then.push_back({locks::TxnOp::Kind::kPut, "k", "v", {}, false});
-  s.with([&](Effects& fx) { s.core.txn(2, txn, s.now, fx); });
+  s.with([&](Effects& fx) { s.core.command(2, txn, s.now, fx); });
   s.fail_over();
   s.respond(s.find<locks::Txn>().request, full());
   CHECK(!s.completed(2));

@@ -12,7 +12,7 @@
 #include <string>
 #include <thread>
 
-#include "daemon/driver.h"
+#include "daemon/driver/driver.h"
 #include "daemon/services/client_service.h"
 #include "daemon/start/store.h"
 #include "daemon/system/log.h"

@@ -6,13 +6,15 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
-#include "daemon/driver.h"
+#include "daemon/driver/driver.h"
 #include "daemon/services/client_service.h"
 #include "daemon/start/store.h"
 #include "rpc/dial.h"
 #include "rpc/listener.h"
 #include "rpc/peer_convert.h"
+#include "rpc/peer_server.h"
 #include "rpc/proof_convert.h"
 #include "tests/unit/daemon/certificates.h"
 

@@ -1,4 +1,5 @@
 daemon_tests = executable('daemon_tests',
+  'access_table_test.cc',
   'answer_queue_test.cc',
   'client_service_test.cc',
   'disk_health_test.cc',

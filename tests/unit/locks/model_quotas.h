@@ -21,7 +21,7 @@ struct Share {
 inline bool exceeds(const ModelPolicies& policies, uint64_t base::QuotaLimits::*limit,
                     const std::vector<Share>& present, const std::vector<Share>& more) {
   for (const auto& [key, limits] : policies) {
-    if (limits.*limit == 0) continue;
+    if (limits.*limit == 0 || key.kind == base::PolicyKind::kCapacity) continue;
     const auto sum = [&key = key](const std::vector<Share>& shares) {
       int64_t total = 0;
       for (const Share& share : shares) {

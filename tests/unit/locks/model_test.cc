@@ -319,7 +319,7 @@ struct Run {
     if (steady.needs_slices() && random.chance(0.5)) {
       batch.commands.push_back({{}, AdvanceTime{{1, {1}}}});
     }
-    for (Command& command : batch.commands) leave_out_extras(command.body, level);
+    for (Command& command : batch.commands) leave_out_extras(command, level);
 
     Applied applied, again;
     steady.apply(steady.meta().applied.next(), &batch, applied);

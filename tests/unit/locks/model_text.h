@@ -12,6 +12,8 @@
 namespace holdfast::locks {
 
 struct ModelText {
+  static constexpr const char* kAnyName = "?";  // the model doesn't say what a refusal was about
+
   // What a revision came about by: one of these for each, but for those that became a client's id.
   struct Event {
     uint64_t revision;
@@ -52,7 +54,8 @@ struct ModelText {
            number(", left", lease.left_ms) + number(", lock-delay", lease.lock_delay_ms) +
            number(", losses", lease.losses) + number(", called by", lease.caller.value) +
            (lease.drop_on_disconnect ? ", ends with its connection" : "") + ", user " +
-           lease.owner->user;
+           lease.owner->user + ", name " + lease.owner->proven.name +
+           number(", kept until", lease.kept_until_ms);
   }
   static std::string key_text(const base::KeyRow& key) {
     return key.key + "=" + key.value + "@" + std::to_string(key.create.value) + "," +

@@ -23,6 +23,7 @@ class ShadowRows {
     apply(keys_, write.keys, &base::KeyRow::key);
     apply(sequences_, write.sequences, &base::SequenceRow::prefix);
     apply(policies_, write.policies, &base::PolicyRow::key);
+    apply(rules_, write.rules, &base::RuleRow::key);
   }
 
   base::StateRows rows() const {
@@ -36,7 +37,8 @@ class ShadowRows {
             config_,
             values(keys_),
             values(sequences_),
-            values(policies_)};
+            values(policies_),
+            values(rules_)};
   }
 
  private:
@@ -67,6 +69,7 @@ class ShadowRows {
   std::map<std::string, base::KeyRow> keys_;
   std::map<std::string, base::SequenceRow> sequences_;
   std::map<base::PolicyKey, base::PolicyRow> policies_;
+  std::map<base::RuleKey, base::RuleRow> rules_;
 };
 
 }  // namespace holdfast::locks

@@ -15,24 +15,23 @@
 #include "lockcore/base/limits.h"
 #include "lockcore/base/state_rows.h"
 #include "lockcore/locks/command.h"
-#include "tests/unit/locks/model_claims.h"
-#include "tests/unit/locks/model_quotas.h"
-#include "tests/unit/locks/model_text.h"
+#include "tests/unit/locks/model_access.h"
 
 namespace holdfast::locks {
 
-class SimpleModel : public ModelText, public ModelClaims {
+class SimpleModel : public ModelAccess {
  public:
-  std::vector<std::string> replies;  // of the slot at hand
-
-  std::vector<Event> events;  // of the slot at hand
-
   void apply(uint64_t cell_time_ms, const Command& command) {
     pass(cell_time_ms);
     const OpId& op = command.op;
     if (!op.client) return apply_unnumbered(command);
     auto client = clients_.find(op.client.value);
     if (client == clients_.end()) return reply(op, "error unavailable");
+    if (auto refusal = refuse_stranger(client->second, command.by); !refusal.empty()) {
+      return reply(op, refusal);
+    }
+    client->second.by = command.by;
+    client->second.by.expired = false;
     use(op.client.value);
     acknowledge(op);
     auto& ops = client->second.ops;
@@ -41,8 +40,10 @@ class SimpleModel : public ModelText, public ModelClaims {
       if (known->second != "pending") reply(op, known->second);
       return;
     }
-    const std::string outcome =
-        std::visit([&](const auto& body) { return execute(op, body); }, command.body);
+    std::string outcome = refuse(command);
+    if (outcome.empty()) {
+      outcome = std::visit([&](const auto& body) { return execute(op, body); }, command.body);
+    }
     if (outcome != "pending") reply(op, outcome);
     if (!std::holds_alternative<ForgetClient>(command.body)) ops[op.number] = outcome;
     serve();
@@ -59,6 +60,9 @@ class SimpleModel : public ModelText, public ModelClaims {
   // Cell time moves on: delays end.
   void pass(uint64_t cell_time_ms) {
     now_ = std::max(now_, cell_time_ms);
+    for (auto& [id, lease] : leases_) {
+      if (lease.ended != 0 && lease.kept_until_ms <= now_) lease.kept_until_ms = 0;
+    }
     std::vector<std::pair<uint64_t, std::string>> over;
     for (const auto& [lock, delay] : delays_) {
       if (delay.until <= now_) over.emplace_back(delay.until, lock);
@@ -71,8 +75,6 @@ class SimpleModel : public ModelText, public ModelClaims {
     serve();
   }
 
-  uint64_t revision() const { return revision_; }
-
   // What is left of it to a new cell (S5): what hangs on no lease, and on no client.
   SimpleModel heir(uint64_t revision) const {
     SimpleModel heir;
@@ -83,151 +85,13 @@ class SimpleModel : public ModelText, public ModelClaims {
     }
     heir.sequences_ = sequences_;
     heir.policies_ = policies_;
+    heir.rules_ = rules_;
+    heir.rights_changed_at_ = rights_changed_at_;
+    heir.refusals_until_ = refusals_until_;
     return heir;
-  }
-  const std::map<std::string, uint64_t>& sequences() const { return sequences_; }
-  const ModelPolicies& policies() const { return policies_; }
-
-  // What a copy of this operation would be told now; empty: it would act.
-  std::string told_again(base::ClientId id, uint64_t number) const {
-    const auto client = clients_.find(id.value);
-    if (client == clients_.end()) return "";
-    if (is_settled(client->second, number)) return "error cancelled";
-    const auto known = client->second.ops.find(number);
-    return known == client->second.ops.end() ? "" : known->second;
-  }
-
-  // Does it hold or wait for anything? What awaits being taken up is nobody's.
-  bool has_claim(base::LeaseId lease, base::HolderId holder) const {
-    return std::any_of(claims_.begin(), claims_.end(), [&](const Claim& c) {
-      return c.lease == lease.value && c.holder == holder.value && c.agent != kNobody;
-    });
-  }
-  std::vector<base::Token> tokens_of(base::LeaseId lease, base::AgentId agent) const {
-    std::vector<base::Token> tokens;
-    for (const Claim& c : claims_) {
-      const bool its = c.lease == lease.value && c.agent == agent.value;
-      if (its && c.token != 0) tokens.push_back(base::Token{c.token});
-    }
-    return tokens;
-  }
-  bool has_client(base::ClientId client) const { return clients_.contains(client.value); }
-  bool has_lease(base::LeaseId lease) const {
-    return leases_.contains(lease.value) && leases_.at(lease.value).ended == 0;
-  }
-  // No new hold: one that an adopted lease had already, or in another mode.
-  bool goes_on(base::Token token) const { return going_on_.contains(token.value); }
-  bool is_held(const std::string& lock, base::Token token) const {
-    return std::any_of(claims_.begin(), claims_.end(), [&](const Claim& c) {
-      return c.token != 0 && c.token == token.value && c.lock == lock;
-    });
-  }
-
-  // Who holds and waits, without copies of texts.
-  struct ClaimView {
-    const std::string& lock;
-    uint64_t lease, holder, token;
-    base::Mode mode;
-    uint64_t permits;
-    std::string_view value;
-  };
-  template <class Visit>
-  void visit_claims(Visit visit) const {
-    for (const Claim& c : claims_) {
-      // Permits have no modes, and say shared.
-      const auto mode = c.kind == base::LockKind::kSemaphore ? base::Mode::kShared : c.mode;
-      const std::string_view value = c.token == 0 ? std::string_view() : c.value;
-      visit(ClaimView{c.lock, c.lease, c.holder, c.token, mode, c.permits, value});
-    }
-  }
-  // Of a lock only what a delay makes of it.
-  template <class Visit>
-  void visit_delays(Visit visit) const {
-    for (const auto& [name, delay] : delays_) {
-      uint64_t permits = 0;
-      for (const Claim& lost : delay.lost) permits += lost.permits;
-      visit(name, delay.until, permits);
-    }
-  }
-  const std::map<uint64_t, base::LeaseRow>& leases() const { return leases_; }
-  // What it knows of what state.db would hold.
-  base::StateRows rows() const {
-    base::StateRows rows;
-    rows.meta.revision = {revision_};
-    visit_claims([&rows](const ClaimView& c) {
-      const base::LeaseId lease{c.lease};
-      const base::HolderId holder{c.holder};
-      const auto permits = static_cast<uint32_t>(c.permits);
-      if (c.token == 0) {
-        rows.waiters.push_back(
-            {.lock = c.lock, .lease = lease, .holder = holder, .mode = c.mode, .permits = permits});
-      } else {
-        rows.holds.push_back({.token = {c.token},
-                              .lock = c.lock,
-                              .lease = lease,
-                              .holder = holder,
-                              .mode = c.mode,
-                              .permits = permits,
-                              .value = std::string(c.value)});
-      }
-    });
-    visit_delays([&rows](const std::string& name, uint64_t until_ms, uint64_t permits) {
-      rows.locks.push_back({.name = name, .delay_until_ms = until_ms, .delay_permits = permits});
-    });
-    for (const auto& [id, lease] : leases_) rows.leases.push_back(lease);
-    for (const auto& [name, key] : keys_) rows.keys.push_back(key);
-    return rows;
-  }
-  const std::map<std::string, base::KeyRow>& keys() const { return keys_; }
-  // What a key is, as of the last command; null: it isn't there.
-  const base::KeyRow* key(const std::string& name) const {
-    const auto found = keys_.find(name);
-    return found == keys_.end() ? nullptr : &found->second;
-  }
-  // The newest token of those that hold this lock; none: nobody does.
-  base::Token newest_token(const std::string& lock) const {
-    base::Token newest;
-    for (const Claim& c : claims_) {
-      if (c.lock == lock) newest = std::max(newest, base::Token{c.token});
-    }
-    return newest;
   }
 
  private:
-  using EventType = base::EventType;
-  static constexpr const char* kExhausted = "error resourceExhausted";
-  static constexpr uint64_t kNobody = UINT64_MAX;  // the agent of holds that await being taken up
-
-  struct ClientState {
-    uint64_t ttl = 0, last_use = 0, lowest = 1;
-    std::set<uint64_t> acked;
-    std::map<uint64_t, std::string> ops;
-  };
-
-  // The state changes. Returns the revision of that.
-  uint64_t note(EventType type, const std::string& name = "", uint64_t lease = 0,
-                uint64_t token = 0, const std::string& value = "") {
-    events.push_back({++revision_, type, name, lease, token, value});
-    return revision_;
-  }
-  void note(EventType type, const Claim& claim, const std::string& value = "") {
-    note(type, claim.lock, claim.lease, claim.token, value);
-  }
-
-  static bool is_settled(const ClientState& client, uint64_t number) {
-    return number < client.lowest || client.acked.contains(number);
-  }
-  void reply(const OpId& op, const std::string& text) {
-    replies.push_back(reply_text(op.client, op.number, text));
-  }
-
-  // A client that is heard of, or whose lease or wait ends; noted in steps.
-  void use(uint64_t id) {
-    const auto client = clients_.find(id);
-    if (client == clients_.end()) return;
-    if (now_ - client->second.last_use > client->second.ttl / 64) client->second.last_use = now_;
-  }
-
   void acknowledge(const OpId& op) {
     ClientState& client = clients_.at(op.client.value);
     client.lowest = std::max(client.lowest, op.lowest_unanswered);
@@ -254,14 +118,17 @@ class SimpleModel : public ModelText, public ModelClaims {
 
   void apply_unnumbered(const Command& command) {
     if (const auto* body = std::get_if<RegisterClient>(&command.body)) {
+      if (auto refusal = refuse(command); !refusal.empty()) return reply(command.op, refusal);
       drop_idle();
       clients_[++revision_] = {body->ttl_ms == 0 ? 3'600'000 : body->ttl_ms, now_};
+      clients_[revision_].by = command.by;
+      clients_[revision_].by.expired = false;
       reply(command.op, number("client", revision_));
     } else if (const auto* leader = std::get_if<NewLeader>(&command.body)) {
       leader_ = leader->ballot;
     } else if (std::holds_alternative<AdvanceTime>(command.body)) {
       for (const auto& [id, lease] : std::map(leases_)) {
-        if (lease.ended != 0 && !clear(id)) break;
+        if (lease.ended != 0 && lease.kept_until_ms == 0 && !clear(id)) break;
       }
       serve();
       while (!backlogs_.empty()) {
@@ -311,16 +178,20 @@ class SimpleModel : public ModelText, public ModelClaims {
   }
 
   std::string execute(const OpId& op, const OpenLease& body) {
-    if (exceeds_leases(body.owner.user)) return kExhausted;
+    const auto owner = owned_by(op, body.owner);
+    if (exceeds_leases(counted_as(*owner))) return kExhausted;
+    const bool is_foreign =
+        has_lease(body.caller) && !rules_.may_act_for(owner->proven, name_of(body.caller.value));
     base::LeaseRow& lease = leases_[note(EventType::kLeaseOpen, "", revision_ + 1)];
     lease.id = {revision_};
     lease.client = op.client;
     lease.ttl_ms = body.ttl_ms == 0 ? base::kDefaultLeaseTtlMs : body.ttl_ms;
     lease.lock_delay_ms = body.lock_delay_ms;
     lease.secret = base::Secret(body.secret);
-    lease.owner = std::make_shared<const base::Owner>(body.owner);
+    lease.owner = owner;
+    lease.min_hold_ms = body.min_hold_ms;
     lease.drop_on_disconnect = body.drop_on_disconnect;
-    if (body.caller < lease.id) lease.caller = body.caller;
+    if (body.caller < lease.id && !is_foreign) lease.caller = body.caller;
     return number("lease", revision_);
   }
   std::string execute(const OpId& op, const AdoptLease& body) {
@@ -337,9 +208,39 @@ class SimpleModel : public ModelText, public ModelClaims {
     lease.client = op.client;
     lease.adopted = op.number;
     lease.left_ms = 0;
-    lease.owner = std::make_shared<const base::Owner>(body.owner);
+    lease.ttl_number = 0;
+    const bool is_renamed = lease.owner->proven != clients_.at(op.client.value).by;
+    lease.owner = owned_by(op, body.owner);
     note(EventType::kLeaseOpen, "", id);
+    if (is_renamed) rights_changed_at_ = revision_;
     return number("lease", id);
+  }
+  std::shared_ptr<const base::Owner> owned_by(const OpId& op, base::Owner owner) const {
+    owner.proven = clients_.at(op.client.value).by;
+    return std::make_shared<const base::Owner>(std::move(owner));
+  }
+  std::string execute(const OpId& op, const ClaimLease& body) {
+    if (!is_there(op, body.lease)) return "error leaseNotFound";
+    base::LeaseRow& lease = leases_.at(body.lease.value);
+    if (std::string_view(lease.secret) != body.secret) return kDenied;
+    if (lease.owner->proven.name == "*" && clients_.at(op.client.value).by.name != "*") {
+      lease.owner = owned_by(op, *lease.owner);
+      end_waits([&](const Claim& c) { return c.lease == lease.id.value && is_forbidden(c); },
+                kDenied);
+      rights_changed_at_ = note(EventType::kLeaseOpen, "", lease.id.value);
+    }
+    return number("done", revision_);
+  }
+  std::string execute(const OpId& op, const SetLeaseTtl& body) {
+    if (!is_there(op, body.lease)) return "error leaseNotFound";
+    base::LeaseRow& lease = leases_.at(body.lease.value);
+    if (lease.client != op.client) return "error invalidArgument";
+    if (op.number < lease.ttl_number) return "error conflict";
+    if (has_forbidden(body.lease)) return kDenied;
+    lease.ttl_ms = body.ttl_ms;
+    lease.ttl_number = op.number;
+    lease.left_ms = std::min(lease.left_ms, body.ttl_ms);
+    return number("done", revision_);
   }
   // There, and if it was adopted, this client's.
   bool is_there(const OpId& op, base::LeaseId lease) const {
@@ -354,9 +255,23 @@ class SimpleModel : public ModelText, public ModelClaims {
     end_leases({body.lease.value});
     return outcome;
   }
-  std::string execute(const OpId& op, const Acquire& body) {
+  std::string execute(const OpId& op, Acquire body) {
     if (!is_there(op, body.lease)) return "error leaseNotFound";
+    for (LockRequest& request : body.locks) {
+      const auto set = policies_.find({base::PolicyKind::kCapacity, request.name});
+      if (set == policies_.end()) continue;
+      request.capacity = static_cast<uint32_t>(set->second.locks);
+      if (request.kind != base::LockKind::kSemaphore) return "error invalidArgument";
+    }
+    return acquire(op, body);
+  }
+  std::string acquire(const OpId& op, const Acquire& body) {
     if (auto taken_up = take_up(op, body)) return *taken_up;
+    for (const LockRequest& request : body.locks) {
+      if (request.capacity != 0 && request.permits > request.capacity) {
+        return "error invalidArgument";
+      }
+    }
     std::vector<Claim> wanted;
     bool free = true;
     for (const LockRequest& request : body.locks) {
@@ -384,6 +299,7 @@ class SimpleModel : public ModelText, public ModelClaims {
     if (!free && !body.wait) return refuse_busy(wanted);
     if (!free && exceeds_claims(wanted, true)) return kExhausted;
     if (!free && would_deadlock(wanted, agent_of)) return refuse_deadlock(body.lease);
+    if (free) keep_from_now(body.lease.value);
     std::vector<uint64_t> tokens;
     for (Claim& claim : wanted) {
       if (free) tokens.push_back(claim.token = revision_ + 1);
@@ -392,6 +308,10 @@ class SimpleModel : public ModelText, public ModelClaims {
       claims_.push_back(claim);
     }
     return free ? token_text(tokens) : "pending";
+  }
+  void keep_from_now(uint64_t id) {
+    base::LeaseRow& lease = leases_.at(id);
+    if (lease.min_hold_ms != 0) lease.kept_until_ms = now_ + lease.min_hold_ms;
   }
   // The first hold of an adopted lease that is as the request has it, or the last that isn't.
   std::optional<std::string> take_up(const OpId& op, const Acquire& body) {
@@ -565,42 +485,77 @@ class SimpleModel : public ModelText, public ModelClaims {
     return outcome;
   }
 
-  // -- quotas -------------------------------------------------------------------------------------
-  std::string user_of(uint64_t lease) const {
-    return lease == 0 ? "" : leases_.at(lease).owner->user;
+  std::string execute(const OpId&, const SetCapacity& body) {
+    const base::PolicyKey key{base::PolicyKind::kCapacity, body.lock};
+    if (body.capacity == 0) {
+      if (policies_.erase(key) == 0) return "error notHeld";
+      return number("done", note(EventType::kPolicy, body.lock));
+    }
+    std::vector<Claim*> concerned;
+    for (Claim& c : claims_) {
+      if (c.lock == body.lock) concerned.push_back(&c);
+    }
+    if (const auto delay = delays_.find(body.lock); delay != delays_.end()) {
+      for (Claim& lost : delay->second.lost) concerned.push_back(&lost);
+    }
+    if (!concerned.empty() && concerned[0]->kind != base::LockKind::kSemaphore) {
+      return "error invalidArgument";
+    }
+    for (Claim* c : concerned) c->capacity = body.capacity;
+    policies_[key] = {.locks = body.capacity};
+    const std::string outcome = number("done", note(EventType::kPolicy, body.lock));
+    free_up(body.lock);
+    end_waits([&](const Claim& c) { return c.lock == body.lock && c.permits > body.capacity; },
+              "error invalidArgument");
+    return outcome;
   }
-  bool exceeds_leases(const std::string& user) const {
-    std::vector<Share> present;
-    for (const auto& [id, lease] : leases_) present.push_back({"", lease.owner->user});
-    return exceeds(policies_, &base::QuotaLimits::leases, present, {{"", user}});
+
+  std::string execute(const OpId&, const SetRule& body) {
+    if (!body.remove) {
+      rules_.rules[body.key] = body.right;
+    } else if (rules_.rules.erase(body.key) == 0) {
+      return "error notHeld";
+    }
+    return change_rights(body.key.prefix);
   }
-  bool exceeds_claims(const std::vector<Claim>& wanted, bool waiting) const {
-    if (policies_.empty()) return false;  // to count for nothing, at every command
-    std::vector<Share> claims, waiters, more;
+  std::string execute(const OpId& op, const EnableRules& body) {
+    if (body.enable == rules_.enabled) return number("done", revision_);
+    const bool stays_admin = rules_.right_of(clients_.at(op.client.value).by, "") == Right::kAdmin;
+    if (body.enable && !stays_admin) return "error conflict";
+    rules_.enabled = body.enable;
+    return change_rights("");
+  }
+  // The waits that are forbidden now end: lock by lock, conversions first.
+  std::string change_rights(const std::string& prefix) {
+    rights_changed_at_ = note(EventType::kPolicy, prefix);
+    std::set<std::string> locks;
     for (const Claim& c : claims_) {
-      claims.push_back({c.lock, user_of(c.lease)});
-      if (c.token == 0) waiters.push_back(claims.back());
+      if (c.lock.starts_with(prefix)) locks.insert(c.lock);
     }
-    for (const Claim& c : wanted) more.push_back({c.lock, user_of(c.lease)});
-    return exceeds(policies_, &base::QuotaLimits::locks, claims, more) ||
-           (waiting && exceeds(policies_, &base::QuotaLimits::waiters, waiters, more));
+    for (const std::string& lock : locks) {
+      for (const bool converts : {true, false}) {
+        end_waits(
+            [&](const Claim& c) {
+              return c.lock == lock && (c.converts != 0) == converts && is_forbidden(c);
+            },
+            kDenied);
+      }
+    }
+    return number("done", rights_changed_at_);
   }
-  bool exceeds_bytes(const std::vector<TxnOp>& ops) const {
-    const auto share = [this](const std::string& name, const std::string& value,
-                              base::LeaseId lease, int sign) {
-      const auto bytes = static_cast<int64_t>(name.size() + value.size());
-      return Share{name, user_of(lease.value), sign * bytes};
-    };
-    std::vector<Share> present, more;
-    for (const auto& [name, row] : keys_) present.push_back(share(name, row.value, row.lease, 1));
-    for (const TxnOp& op : ops) {
-      if (op.kind == TxnOp::Kind::kGet) continue;
-      const base::KeyRow* row = op.sequential ? nullptr : key(op.key);
-      if (row != nullptr) more.push_back(share(op.key, row->value, row->lease, -1));
-      if (op.kind != TxnOp::Kind::kPut) continue;
-      more.push_back(share(op.sequential ? op.key + "0123456789" : op.key, op.value, op.lease, 1));
+  bool is_forbidden(const Claim& wait) const {
+    return !rules_.may(clients_.at(wait.client).by, Right::kUse, wait.lock) ||
+           !rules_.may(name_of(wait.lease), Right::kUse, wait.lock);
+  }
+  // In the order of their queues, each with its whole request.
+  template <class Which>
+  void end_waits(Which which, const char* outcome) {
+    const auto is_next = [&](const Claim& c) { return c.token == 0 && which(c); };
+    for (auto next = std::ranges::find_if(claims_, is_next); next != claims_.end();
+         next = std::ranges::find_if(claims_, is_next)) {
+      settle(*next, outcome);
+      drop_wait(next->client, next->number);
     }
-    return exceeds(policies_, &base::QuotaLimits::bytes, present, more);
   }
 
   // The first lock that can't be had; if only a delay keeps it from that, so it says.
@@ -628,7 +583,8 @@ class SimpleModel : public ModelText, public ModelClaims {
     base::LeaseRow& lease = leases_.at(body.lease.value);
     lease.losses += counts_losses_ && op.client != lease.client;
     end_conversion_of(body.token.value);
-    drop_claims([&](const Claim& c) { return c.token == body.token.value; });
+    drop_claims([&](const Claim& c) { return c.token == body.token.value; },
+                body.overdue ? EventType::kExpire : EventType::kRelease);
     return number("done", revision_);
   }
   std::string execute(const OpId& op, const CancelWait& body) {
@@ -695,8 +651,12 @@ class SimpleModel : public ModelText, public ModelClaims {
       end_waits_of(lease);
     }
     for (uint64_t lease : ending) {
-      leases_.at(lease).ended = lost ? 2 : 1;
+      base::LeaseRow& row = leases_.at(lease);
+      row.ended = lost ? 2 : 1;
       ends_left_ = std::max(ends_left_, least_ends_);
+      const bool holds = std::ranges::find(claims_, lease, &Claim::lease) != claims_.end();
+      if (holds && row.kept_until_ms > now_) continue;
+      row.kept_until_ms = 0;
       clear(lease);
     }
   }
@@ -791,6 +751,7 @@ class SimpleModel : public ModelText, public ModelClaims {
       tokens.push_back(hold.token);
       std::erase_if(claims_, [&](const Claim& c) { return c.converts == any.converts; });
     } else {
+      keep_from_now(any.lease);
       for (Claim& c : claims_) {
         if (c.token != 0 || c.client != client || c.number != number) continue;
         tokens.push_back(c.token = revision_ + 1);
@@ -862,17 +823,9 @@ class SimpleModel : public ModelText, public ModelClaims {
     return "error deadlock";
   }
 
-  uint64_t revision_ = 0, now_ = 0;
-  std::map<std::string, base::KeyRow> keys_;
-  std::map<std::string, uint64_t> sequences_;  // the last number under each prefix
-  base::Ballot leader_;
-  uint64_t config_version_ = 1;
-  std::map<uint64_t, ClientState> clients_;
-  std::map<uint64_t, base::LeaseRow> leases_;
   size_t ends_left_ = SIZE_MAX, least_ends_ = 0, grants_left_ = SIZE_MAX;
   std::set<std::string> backlogs_;  // locks
   bool counts_losses_ = false;
-  std::set<uint64_t> going_on_;     // tokens
   std::vector<std::string> freed_;  // locks that are still to be served
 };
 

@@ -250,7 +250,7 @@ TEST_CASE("paxos: an older build says that it mends when it is asked for its clo
   cell.tick(1);
   const auto* query = cell.find<ClockQuery>(1, 3);
   REQUIRE(query != nullptr);
-  cell.say(3, 1, ClockReply{query->sent, cell.now(), RecordHealth::kLost, Slot{1}});
+  cell.say(3, 1, ClockReply{query->sent, cell.now(), StateHealth::kLost, Slot{1}});
   cell.deliver_if(is<Heartbeat>(1, 3));
   cell.deliver_if(is<HeartbeatReply>(3, 1));
   CHECK(cell[1].presence(NodeId{3}, cell.now()) == Presence::kMends);
@@ -261,12 +261,12 @@ TEST_CASE(
   Cell cell(3);
   fill(cell);
   live_on(cell);
-  CHECK(cell[3].may_lose_record());
-  cell[2].on_record_damaged();
-  cell[3].on_record_damaged();
+  CHECK(cell[3].may_discard_state());
+  cell[2].on_state_damaged();
+  cell[3].on_state_damaged();
   live_on(cell);
-  CHECK(cell[2].may_lose_record());
-  CHECK_FALSE(cell[3].may_lose_record());
+  CHECK(cell[2].may_discard_state());
+  CHECK_FALSE(cell[3].may_discard_state());
   // Node 2 has done so, and doesn't vote before it is mended: without node 3 nobody could commit.
   cell.crash(2);
   cell.lose_record(2, 4);
@@ -276,14 +276,14 @@ TEST_CASE(
   for (uint64_t id : {1, 3}) cell.tick(id);
   cell.deliver_if(is<ClockQuery>());
   cell.deliver_if(is<ClockReply>());
-  CHECK_FALSE(cell[3].may_lose_record());
+  CHECK_FALSE(cell[3].may_discard_state());
 }
 
 TEST_CASE("paxos: where nobody has a whole record, none is given up") {
   // Why: what is in memory is whole, and would be lost with the last process.
   Cell cell(3);
   fill(cell);
-  for (uint64_t id : {1, 2, 3}) cell[id].on_record_damaged();
+  for (uint64_t id : {1, 2, 3}) cell[id].on_state_damaged();
   live_on(cell);
-  for (uint64_t id : {1, 2, 3}) CHECK_FALSE(cell[id].may_lose_record());
+  for (uint64_t id : {1, 2, 3}) CHECK_FALSE(cell[id].may_discard_state());
 }

@@ -74,7 +74,7 @@ TEST_CASE("wall clocks: an older node, which doesn't tell its own, and one that 
   for (const uint64_t wall_ms : {uint64_t{0}, ~uint64_t{0}}) {
     cell.tick(1);
     cell.drop_if([](const Envelope& e) { return std::holds_alternative<ClockReply>(e.message); });
-    const ClockReply reply{cell.clock(1), cell.clock(2), RecordHealth::kWhole, {}, wall_ms};
+    const ClockReply reply{cell.clock(1), cell.clock(2), StateHealth::kWhole, {}, wall_ms};
     cell.say(2, 1, reply);
     run(cell, {0, 0, 0});
     CHECK(cell[1].clock().wall_trouble.empty());

@@ -156,6 +156,11 @@ auto carried(Fill fill, Read read) {
   return read(reader.getRoot<Wire>());
 }
 
+// As the daemon reads a part of a client's request.
+constexpr auto kAsDaemon = [](auto from) {
+  return read_request([from] { return locks::codec::read(from); });
+};
+
 template <class T>
 T good(Read<T> read) {
   const auto* error = std::get_if<base::Error>(&read);
@@ -176,47 +181,48 @@ TEST_CASE("convert: what a client asks arrives as it was asked") {
   Samples samples(1);
   for (int round = 0; round < kRounds; ++round) {
     const locks::OpId op = samples.op();
-    const auto op2 = good(carried<wire::OpId>([&](auto to) { fill_op(op, to); }, read_op));
+    const auto op2 =
+        good(carried<wire::OpId>([&](auto to) { locks::codec::fill(op, to); }, kAsDaemon));
     CHECK(std::tie(op2.client, op2.number, op2.lowest_unanswered, op2.answered) ==
           std::tie(op.client, op.number, op.lowest_unanswered, op.answered));
 
     const locks::Acquire acquire = samples.acquire();
     const auto acquire2 =
-        good(carried<wire::Acquire>([&](auto to) { fill_acquire(acquire, to); }, read_acquire));
+        good(carried<wire::Acquire>([&](auto to) { locks::codec::fill(acquire, to); }, kAsDaemon));
     CHECK(
         std::tie(acquire2.lease, acquire2.holder, acquire2.agent, acquire2.wait, acquire2.reason) ==
         std::tie(acquire.lease, acquire.holder, acquire.agent, acquire.wait, acquire.reason));
     CHECK(same(acquire2.locks, acquire.locks));
 
     const locks::AdoptLease adopt = samples.adopt_lease();
-    const auto adopt2 = good(
-        carried<wire::AdoptLease>([&](auto to) { fill_adopt_lease(adopt, to); }, read_adopt_lease));
+    const auto adopt2 =
+        good(carried<wire::AdoptLease>([&](auto to) { locks::codec::fill(adopt, to); }, kAsDaemon));
     CHECK(std::tie(adopt2.lease, adopt2.secret) == std::tie(adopt.lease, adopt.secret));
     CHECK(same(adopt2.owner, adopt.owner));
     const locks::OpenLease open = samples.open_lease();
-    const auto open2 = good(
-        carried<wire::OpenLease>([&](auto to) { fill_open_lease(open, to); }, read_open_lease));
+    const auto open2 =
+        good(carried<wire::OpenLease>([&](auto to) { locks::codec::fill(open, to); }, kAsDaemon));
     CHECK(std::tie(open2.ttl_ms, open2.lock_delay_ms, open2.secret, open2.drop_on_disconnect) ==
           std::tie(open.ttl_ms, open.lock_delay_ms, open.secret, open.drop_on_disconnect));
     CHECK(same(open2.owner, open.owner));
 
     const locks::Release release = samples.release();
     const auto release2 =
-        good(carried<wire::Release>([&](auto to) { fill_release(release, to); }, read_release));
+        good(carried<wire::Release>([&](auto to) { locks::codec::fill(release, to); }, kAsDaemon));
     CHECK(std::tie(release2.lease, release2.lock, release2.token) ==
           std::tie(release.lease, release.lock, release.token));
 
     const locks::Convert convert = samples.convert();
     const auto convert2 =
-        good(carried<wire::Convert>([&](auto to) { fill_convert(convert, to); }, read_convert));
+        good(carried<wire::Convert>([&](auto to) { locks::codec::fill(convert, to); }, kAsDaemon));
     const auto fields = [](const locks::Convert& c) {
       return std::tie(c.lease, c.lock, c.token, c.mode, c.agent, c.wait);
     };
     CHECK(fields(convert2) == fields(convert));
 
     const locks::SetHoldValue set = samples.set_value();
-    const auto set2 = good(
-        carried<wire::SetHoldValue>([&](auto to) { fill_set_value(set, to); }, read_set_value));
+    const auto set2 =
+        good(carried<wire::SetHoldValue>([&](auto to) { locks::codec::fill(set, to); }, kAsDaemon));
     CHECK(std::tie(set2.lease, set2.lock, set2.token, set2.value) ==
           std::tie(set.lease, set.lock, set.token, set.value));
   }
@@ -315,12 +321,12 @@ TEST_CASE("convert: lists beyond their limits are refused by the limit's name") 
   // Why: G10: a clear error to the one who reached it.
   locks::OpId op;
   op.answered.assign(base::kMaxAnswersPerClient + 1, 7);
-  CHECK(refused(carried<wire::OpId>([&](auto to) { fill_op(op, to); }, read_op)) ==
+  CHECK(refused(carried<wire::OpId>([&](auto to) { locks::codec::fill(op, to); }, kAsDaemon)) ==
         base::ErrorCode::kResourceExhausted);
   locks::Acquire acquire;
   acquire.locks.resize(base::kMaxLocksPerAcquire + 1);
-  CHECK(refused(carried<wire::Acquire>([&](auto to) { fill_acquire(acquire, to); },
-                                       read_acquire)) == base::ErrorCode::kResourceExhausted);
+  CHECK(refused(carried<wire::Acquire>([&](auto to) { locks::codec::fill(acquire, to); },
+                                       kAsDaemon)) == base::ErrorCode::kResourceExhausted);
   capnp::MallocMessageBuilder message;
   auto leases =
       message.initRoot<wire::Cell::RenewParams>().initLeases(base::kMaxRenewalsPerCall + 1);
@@ -335,7 +341,7 @@ TEST_CASE("convert: a mode of a later version is refused, never taken for a weak
   auto lock = acquire.initLocks(1)[0];
   lock.setName("a");
   lock.setMode(static_cast<wire::Mode>(6));
-  CHECK(refused(read_acquire(acquire.asReader())) == base::ErrorCode::kUnsupported);
+  CHECK(refused(kAsDaemon(acquire.asReader())) == base::ErrorCode::kUnsupported);
 }
 
 TEST_CASE("convert: a hello that is no hello, and one of absurd length, is none") {
@@ -418,10 +424,10 @@ void read_as_everything(kj::ArrayPtr<const capnp::word> words) {
   };
   // The root pointer itself may be damaged: the RPC system throws for that.
   const auto caught = [&](auto read) { kj::runCatchingExceptions([&] { with_reader(read); }); };
-  caught([](auto& r) { read_op(r.template getRoot<wire::OpId>()); });
-  caught([](auto& r) { read_acquire(r.template getRoot<wire::Acquire>()); });
-  caught([](auto& r) { read_open_lease(r.template getRoot<wire::OpenLease>()); });
-  caught([](auto& r) { read_release(r.template getRoot<wire::Release>()); });
+  caught([](auto& r) { kAsDaemon(r.template getRoot<wire::OpId>()); });
+  caught([](auto& r) { kAsDaemon(r.template getRoot<wire::Acquire>()); });
+  caught([](auto& r) { kAsDaemon(r.template getRoot<wire::OpenLease>()); });
+  caught([](auto& r) { kAsDaemon(r.template getRoot<wire::Release>()); });
   caught([](auto& r) { read_answer(r.template getRoot<wire::Answer>()); });
   caught([](auto& r) { read_lock(r.template getRoot<wire::LockInfo>()); });
   caught([](auto& r) { read_lease(r.template getRoot<wire::LeaseInfo>()); });
@@ -440,8 +446,9 @@ TEST_CASE("convert: no damage to a message does more than have it refused") {
   Samples samples(20'250'101);
   const auto sample = [&]() -> kj::Array<capnp::word> {
     switch (samples.below(6)) {
-      case 0: return packed<wire::OpId>([&](auto to) { fill_op(samples.op(), to); });
-      case 1: return packed<wire::Acquire>([&](auto to) { fill_acquire(samples.acquire(), to); });
+      case 0: return packed<wire::OpId>([&](auto to) { locks::codec::fill(samples.op(), to); });
+      case 1:
+        return packed<wire::Acquire>([&](auto to) { locks::codec::fill(samples.acquire(), to); });
       case 2: return packed<wire::Answer>([&](auto to) { fill_answer(samples.answer(), to); });
       case 3: return packed<wire::LockInfo>([&](auto to) { fill_lock(samples.lock_info(), to); });
       case 4: return packed<wire::peer::Hello>([&](auto to) { fill_hello(samples.hello(), to); });

@@ -195,7 +195,7 @@ class Samples {
       case 16: return paxos::SnapshotReply{number(), snapshot_part()};
       case 17: return paxos::ClockQuery{instant()};
       case 18:
-        return paxos::ClockReply{instant(), instant(), paxos::RecordHealth::kDamaged,
+        return paxos::ClockReply{instant(), instant(), paxos::StateHealth::kDamaged,
                                  slot(),    number(),  true};
       case 19: return paxos::ReadIndexQuery{number(), number()};
       default: return paxos::ReadIndexReply{ballot(), number(), number(), slot()};

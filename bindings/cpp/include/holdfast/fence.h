@@ -1,5 +1,5 @@
 // Holdfast's fences: what stands in front of the writes to a resource, so that a former holder's
-// come too late (G2; M. Burrows, "The Chubby lock service", OSDI'06, 2.4: sequencers).
+// come too late (M. Burrows, "The Chubby lock service", OSDI'06, 2.4: sequencers).
 //
 // A fence remembers, of each lock and mode, the greatest token that it has admitted, and refuses a
 // token if a greater one was admitted in a mode that doesn't go together with its own: shared

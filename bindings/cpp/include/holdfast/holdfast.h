@@ -17,7 +17,7 @@
 // readings of CLOCK_BOOTTIME, which goes on while the machine sleeps. NTP may slow that clock down,
 // so they come up to 11 % of the remaining time early; held() and remaining() are exact.
 //
-// What a deadline promises (G4): before it, the hold is certainly this client's, as long as
+// What a deadline promises: before it, the hold is certainly this client's, as long as
 // clock rates are within 1 %. Past it, the library says that it is lost, with or without a network.
 // Nothing closes the gap between checking and acting: give the token to what you write to.
 #pragma once
@@ -35,6 +35,7 @@
 #include <variant>
 #include <vector>
 
+#include <holdfast/access.h>
 #include <holdfast/keys.h>
 #include <holdfast/spare.h>
 #include <holdfast/tls.h>
@@ -138,9 +139,11 @@ struct Owner {
   int64_t started_at_ms = 0;
   Spare<> spare = {};
 };
-// Of holders, waiters and the like: times that end in at_ms or since_ms are wall times, by the
-// clock of the node that led then. `age` is for how long, by the cell's own time: no wall clock is
-// asked.
+HOLDFAST_API Proven proven_of(const Owner& owner);
+HOLDFAST_API std::string_view right_name(Right right);  // "none", "read", "use", "admin"
+
+// In the structs below, fields that end in at_ms or since_ms are wall times of the node that led
+// then. `age` is measured by the cell's own steady time.
 struct Holder {
   std::string lease;
   uint64_t holder = 0;
@@ -150,7 +153,9 @@ struct Holder {
   int64_t acquired_at_ms = 0;
   Owner owner;  // reason: the acquire's own, if it gave one, else the lease's
   milliseconds age{0};
-  Spare<> spare = {};
+  // Until its max_hold is over, or the hold_at_least of its closed session. At least 1; 0: neither.
+  alignas(8) milliseconds ends_in{0};
+  Spare<7> spare = {};
 };
 struct Waiter {
   std::string lease;
@@ -176,7 +181,7 @@ struct LockInfo {
   std::string value;                // what an election's leader says of itself
   uint64_t as_of = 0;               // the cell's revision when it was read
   std::string drain;                // why a drain keeps it from being granted; empty: none does
-  // Of all: `holders` and `waiters` end where the message would be too large.
+  // The true numbers: the two lists are cut where a message would be too large.
   uint64_t holder_count = 0, waiter_count = 0;
   Spare<> spare = {};
 };
@@ -196,7 +201,7 @@ struct LeaseInfo {
 struct Event {
   uint64_t revision = 0;
   // grant, release, expire, force, queue, cancel, convert, delay, value, put, delete, lease-open,
-  // lease-close, lease-expire, deadlock
+  // lease-close, lease-expire, deadlock, member, policy
   std::string type;
   std::string name;  // of the lock or key; empty for a lease
   std::string value;
@@ -252,13 +257,13 @@ struct Blocker {
   milliseconds age{0};        // held, or waiting, for so long
   milliseconds remaining{0};  // of a delay; of a holder: until its lease ends if it isn't renewed
   Owner owner;
-  bool seen = false;              // what keeps it waiting is told elsewhere
+  bool seen = false;              // it appears earlier in the tree, with its blockers
   std::vector<Blocker> blockers;  // what keeps it waiting
   Spare<> spare = {};
 };
 struct Why {
   std::string name;  // of the lock, or the lease
-  std::string text;  // all of it in words
+  std::string text;  // the whole explanation, for people
   std::vector<Blocker> blockers;
   bool truncated = false;  // there are more than 200
 };
@@ -358,30 +363,33 @@ struct SessionOptions {
   milliseconds ttl{10000};     // 500 ms to 24 h
   milliseconds lock_delay{0};  // how long its locks stay closed when it expires; up to 60 s
   std::string reason = {};     // shown wherever the holder is shown
-  // Ends the lease 1.5 s after the connection over which it is renewed, unless it has been renewed
-  // over another one by then: so that what a crash leaves behind comes free at once. The library
-  // counts on no more than that from any renewal on, and renews twice a second. (After a change of
-  // leaders the lease of a client that is gone lasts its ttl.)
+  // Frees the locks of a crashed program quickly: the lease ends 1.5 s after its connection closes,
+  // unless it is renewed over another one by then. The library then counts on only 1.5 s after each
+  // renewal, and renews twice a second. If the leader changes too, the lease lasts its full ttl.
   bool drop_on_disconnect = false;
-  // Both given: no lease is opened, but this living one is adopted, as a restarted program does
-  // with what it wrote down: Session::lease() and secret(). It keeps its ttl, lock-delay and
-  // drop_on_disconnect, and all that is held under it; its waits end. To acquire a lock that it
-  // holds, alone and in the mode held, takes up that hold, with a new token. Whoever had the lease
-  // before loses it; the session is given when that one can't believe in it any more: after what
-  // is left of the lease, at most its ttl. permission_denied: it has another secret.
+  // Give both to adopt a living lease instead of opening one. A restarted program does this with
+  // the Session::lease() and secret() that it wrote down. The lease keeps its options and its
+  // holds; its waits end. Acquire a held lock alone and in the held mode to take the hold over,
+  // with a new token. The former owner loses the lease, and open_session() waits until that one
+  // can't count on it any more: at most one ttl. permission_denied: the secret is wrong.
   std::string lease = {};
   std::string secret = {};
-  // The lease was renewed: what deadline() says from now on. For those who keep watch elsewhere.
+  // Called whenever deadline() changes, with its new value.
   std::function<void(Deadline)> on_renewed = {};
-  // Renewal is overdue: how much is left until the deadline. Again "safe" is told by nothing but
-  // the next renewal; see Session::deadline().
+  // Called when a renewal is overdue, with the time left. The next on_renewed means "safe again".
   std::function<void(nanoseconds left)> on_jeopardy = {};
   // The lease is lost: everything held under it is. Called once.
   std::function<void(const Error& why)> on_lost = {};
   // The lease of the job that started this program and waits for its end. The cell then finds
   // deadlocks through both, between their waits as Agent::script(). It needs feature level 3.
   std::string caller = {};
-  Spare<> spare = {};
+  // When the session ends, its locks stay held until this long after its last grant. A release()
+  // frees a lock at once all the same. It needs feature level 4.
+  alignas(8) milliseconds hold_at_least{0};
+  // The library doesn't renew: call Session::renew() within each ttl. So a program whose main loop
+  // hangs loses its lease.
+  alignas(8) bool renew_by_hand = false;
+  Spare<6> spare = {};
 };
 
 struct LockOptions {
@@ -395,7 +403,13 @@ struct LockOptions {
   // must agree on that, too.
   bool election = false;
   std::string value = {};  // what the holder says of itself from its grant on, up to 64 KiB
-  Spare<> spare = {};
+  // So long after its grant the hold is lost, and the library gives it back; 0: no limit. It frees
+  // the lock of a thread that died or hangs while its session lives on.
+  alignas(8) milliseconds max_hold{0};
+  // The hold is lost at its max_hold, but stays until release(): for a program that first has to
+  // stop a writer.
+  alignas(8) bool release_by_hand = false;
+  Spare<6> spare = {};
 };
 
 // Who leads, and what it says of itself.
@@ -411,7 +425,7 @@ struct LockWish {
   LockOptions options = {};
 };
 
-// Who waits: by default the calling thread, in the callback forms nobody that waits elsewhere. An
+// Whoever waits. It is the calling thread by default, and a new agent in the callback forms. An
 // agent that would wait for a hold of its own, in the same session, is refused with `deadlock`.
 // A grant belongs to the agent that acquired it, until Grant::hand_over().
 struct Agent {
@@ -465,9 +479,8 @@ class HOLDFAST_API Cell {
   // Opens a lease and renews it on the cell's thread until the session is closed or lost.
   Session open_session(SessionOptions options = {});
   void open_session_async(SessionOptions options, Callback<Session> done);
-  // Renews all sessions now, with one call, as is done for those that are due: all, or with more
-  // than 10 000 of them the next 10 000 in turn. A session that turns out to be lost says so
-  // itself.
+  // Renews all sessions now, in one call; of more than 10 000, the next 10 000 in turn. A lost
+  // session reports that through its own callbacks.
   void renew_async(Finished done);
 
   // As whom the cell takes this client's calls. Any node answers.
@@ -534,8 +547,8 @@ class HOLDFAST_API Cell {
   // All of it, page by page, as of when it is called.
   std::vector<Event> history(EventsQuery query);
   void history_async(EventsQuery query, Callback<std::vector<Event>> done);
-  // The same, told one by one as it is read; returns the revision through which it was. If what is
-  // the oldest by then goes before it is read, and `query` wants all, `on_gap` is told, once a gap.
+  // The same, event by event; returns the last revision that it covered. If `query` asks for all
+  // and the cell prunes events before they are read, `on_gap` is called once for each gap.
   uint64_t read_history(EventsQuery query, const std::function<void(const Event&)>& take,
                         const std::function<void()>& on_gap = {});
   // One SELECT over the record of the node that is reached first, also without a majority: tables
@@ -618,7 +631,23 @@ class HOLDFAST_API Cell {
   void end_quota_async(bool of_owner, std::string_view name, Callback<bool> done);
   void quotas_async(Callback<std::vector<Quota>> done);
 
-  // An admin's act: ends the hold with that token, whosever it is. It is recorded with the reason
+  // Sets the capacity of a semaphore, also while it is in use. Until it is reset, the number that
+  // clients give is ignored. It needs feature level 4.
+  void set_capacity(std::string_view name, uint32_t capacity, std::string reason);
+  bool reset_capacity(std::string_view name);  // false: none was set
+  std::vector<Capacity> capacities();
+  void set_capacity_async(std::string_view name, uint32_t capacity, std::string reason,
+                          Finished done);
+  void reset_capacity_async(std::string_view name, Callback<bool> done);
+
+  // The rules of access; see `man lockctl`. They need feature level 4.
+  void set_rule(std::string_view who, std::string_view prefix, Right right);
+  bool remove_rule(std::string_view who, std::string_view prefix);  // false: there was none
+  // conflict: a node doesn't require TLS, or the caller would not be an administrator any more.
+  void enable_rules(bool enable = true);
+  Rules rules();  // those that apply to the caller, or that the caller administers
+
+  // An admin's act: ends the hold with that token, whoever has it. It is recorded with the reason
   // and with who this process is. not_held: the token doesn't hold the lock (any more).
   void force_release(std::string_view name, uint64_t token, std::string reason);
   void force_release_async(std::string_view name, uint64_t token, std::string reason,
@@ -718,6 +747,10 @@ class HOLDFAST_API Session {
   nanoseconds remaining() const;  // how much longer it is certainly alive; 0: it isn't
   void renew();                   // now; lease_lost
   void renew_async(Finished done);
+  // Changes the TTL and renews. A shorter one counts at once, also if the call fails: forget any
+  // deadline() that you read before. It needs feature level 4.
+  void set_ttl(milliseconds ttl);
+  void set_ttl_async(milliseconds ttl, Finished done);
   void close();  // twice is fine; later use throws lease_lost
   void close_async(Finished done);
   // Stops renewing and leaves the lease to whoever has its id; it ends by its TTL.
@@ -808,8 +841,8 @@ class HOLDFAST_API Grant {
   // touches a newer grant. A conversion that waits is cancelled before.
   void release();
   void release_async(Finished done);
-  // Calls back once if the hold is lost, with its lease or because an administrator took it away;
-  // never after a release. Of the latter it hears with the lease's next renewal.
+  // Calls back once if the hold is lost: with its lease, at its max_hold, or by an administrator's
+  // force, which the next renewal reveals. Never after a release.
   void on_lost(std::function<void(const Error& why)> callback);
 
  private:

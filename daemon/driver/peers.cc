@@ -1,4 +1,4 @@
-#include "daemon/peers.h"
+#include "daemon/driver/peers.h"
 
 #include <algorithm>
 

@@ -1,4 +1,4 @@
-#include "daemon/cell_time.h"
+#include "daemon/driver/cell_time.h"
 
 #include <fcntl.h>
 #include <unistd.h>

@@ -8,16 +8,18 @@
 
 #include <uv.h>
 
-#include <deque>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <string>
-#include <unordered_map>
 #include <vector>
 
 #include "daemon/config/config.h"
-#include "daemon/peers.h"
+#include "daemon/driver/backup_readers.h"
+#include "daemon/driver/damage_watch.h"
+#include "daemon/driver/node_news.h"
+#include "daemon/driver/peers.h"
+#include "daemon/driver/record_questions.h"
 #include "daemon/services/calls.h"
 #include "daemon/services/event_polls.h"
 #include "daemon/services/node_access.h"
@@ -27,7 +29,6 @@
 #include "daemon/watch/disk_health.h"
 #include "daemon/watch/disk_watch.h"
 #include "lockcore/node/node.h"
-#include "lockcore/store/reader_thread.h"
 #include "lockcore/store/writer_thread.h"
 #include "rpc/uv_event_port.h"
 
@@ -63,11 +64,11 @@ class Driver final : public NodeAccess, private PeerHandler {
                                                 size_t max_bytes, base::Slot at_least) override;
   uint64_t ask_record(store::StateQuestion question,
                       std::function<void(store::StateAnswer&&)> answered) override;
-  void forget_record(uint64_t name) override;
+  void forget_record(uint64_t name) override { questions_->forget(name); }
   EventPolls& event_polls() override { return event_polls_; }
   std::variant<base::Slot, base::Error> propose_barrier() override;
   void verify() override;
-  Verification verification() const override { return verification_; }
+  Verification verification() const override { return damage_.found(); }
   const node::Node& node() const override { return node_; }
   rpc::PeerServer& peer_server() override { return peers_.server(); }
   std::string why_away(base::NodeId member) const override;
@@ -82,7 +83,7 @@ class Driver final : public NodeAccess, private PeerHandler {
   const store::WriterThreads& writer() const { return *writer_; }
   const EventPolls& event_polls() const { return event_polls_; }
   const rpc::UvEventPort& port() const { return loop_.port(); }
-  uint64_t leader_changes() const { return leader_changes_; }
+  uint64_t leader_changes() const { return news_.leader_changes(); }
   // What turns that applied something took for it, in microseconds.
   const base::Histogram& apply_us() const { return apply_us_; }
 
@@ -108,22 +109,14 @@ class Driver final : public NodeAccess, private PeerHandler {
   void drain_writer();
   void drain_snapshots(store::Finished& finished, base::Instant now);
   void carry_out_snapshots();
-  void ask_for_snapshots();
-  void ask_waiting();
   void carry_out_comparison();
-  void drain_damage(const store::Finished& finished, base::Instant now);
-  void drain_verification(store::Finished& finished);
+  void drain_damage(store::Finished& finished, base::Instant now);
   void look_for_damage(base::Instant now);
-  void drain_reader(store::ReaderThread& reader);
   // The present moment, for an event that came just now; says that the node has something to
   // finish.
   base::Instant event();
 
   // -- what people are told -----------------------------------------------------------------------
-  void tell_notices();
-  void count_leader();
-  void tell_role();
-  void tell_founding();
   void tell_slow_disk(uint64_t fsync_us);
   void follow_space();
 
@@ -135,6 +128,7 @@ class Driver final : public NodeAccess, private PeerHandler {
   struct Timer;
 
   rpc::EventLoop& loop_;
+  const base::NodeId id_;
   const std::string data_dir_;
   const base::Duration heartbeat_;
   CallTable calls_;
@@ -149,43 +143,17 @@ class Driver final : public NodeAccess, private PeerHandler {
   DiskHealth disk_{space_};
   std::unique_ptr<store::WriterThreads> writer_;
   std::unique_ptr<DiskWatch> watch_;
-  // Operators who wait for a part of a snapshot.
-  struct SnapshotReader {
-    kj::Own<kj::PromiseFulfiller<base::SnapshotPart>> fulfiller;
-    base::SnapshotId asked = 0;
-    uint64_t offset = 0;
-    size_t max_bytes = 0;
-    base::Slot at_least;  // through here it must be recorded first
-  };
-  std::vector<SnapshotReader> waiting_readers_;  // for the recording
-  std::deque<SnapshotReader> snapshot_readers_;  // for the writer, in the order of asking
-  Verification verification_;
-  int verifying_ = 0;  // databases whose verification is under way
-  const base::Duration scrub_interval_;
-  base::Instant scrub_at_;
-  base::Instant mend_at_ = base::kNever;  // the record is damaged: it is to be mended then
+  BackupReaders backups_;
+  DamageWatch damage_;
   std::function<void()> on_mendable_;
   std::function<void(paxos::FoundPropose)> on_found_above_;
   std::shared_ptr<locks::LockTable> loaded_;  // of the snapshot that the writer checks
   EventPolls event_polls_;
-  std::unordered_map<uint64_t, std::function<void(store::StateAnswer&&)>> asked_;
-  uint64_t last_asked_ = 0;
-  struct RecordQuestion {
-    uint64_t name = 0;    // in asked_
-    base::Slot at_least;  // through here it must be recorded first
-    store::StateQuestion question;
-  };
-  std::vector<RecordQuestion> unasked_;
-  std::unique_ptr<store::ReaderThread> reader_, sql_reader_;  // watchers don't wait for SQL
-  std::unique_ptr<Joiner> joiner_;                            // as long as this node hasn't joined
-  uint64_t leader_changes_ = 0;
-  base::Ballot last_led_;  // the last one in which somebody led, as far as known
+  std::unique_ptr<RecordQuestions> questions_;
+  std::unique_ptr<Joiner> joiner_;  // as long as this node hasn't joined
+  NodeNews news_;
   base::Histogram apply_us_;
   Throttle slow_disk_;
-  Throttle unmended_;
-  std::string told_role_;
-  std::string told_waiting_for_;
-  bool told_founded_ = false;
 };
 
 }  // namespace holdfast::daemon

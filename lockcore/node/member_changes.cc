@@ -4,7 +4,7 @@
 // and changes one voter at most. It carries the version that it makes, so that one which was
 // decided beside another, by an older leader, comes to nothing when it is applied. The cell's
 // feature level is raised in the same way (base/feature_level.h).
-#include "lockcore/node/admin.h"
+#include "lockcore/node/member_changes.h"
 
 #include <algorithm>
 #include <utility>

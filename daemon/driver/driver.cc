@@ -1,11 +1,9 @@
-#include "daemon/driver.h"
+#include "daemon/driver/driver.h"
 
 #include <algorithm>
 
-#include <fmt/format.h>
-
-#include "daemon/cell_time.h"
 #include "daemon/config/own_address.h"
+#include "daemon/driver/cell_time.h"
 #include "daemon/exit_codes.h"
 #include "daemon/gate/gate.h"
 #include "daemon/services/backup_note.h"
@@ -19,13 +17,8 @@
 namespace holdfast::daemon {
 namespace {
 
-constexpr size_t kMaxSnapshotReaders = 16;  // parts that operators wait for
-// From the finding to the mending, so that whoever asked for the look is told what it found; and
-// as long again while the cell can't do without this node.
-constexpr auto kMendAfter = base::Duration::from_ms(10'000);
 constexpr uint64_t kSlowFsyncUs = 100'000;
 constexpr auto kRepeatSlowDisk = base::Duration::from_ms(10'000);
-constexpr auto kRepeatUnmended = base::Duration::from_ms(600'000);
 constexpr auto kLongWait = base::Duration::from_ms(1'000);
 
 node::Options node_options(const Config& config) {
@@ -53,18 +46,6 @@ node::Node make_node(const Config& config, OpenedStore& store) {
       noted_cell_time_ms(config.data_dir, store.table.config().cell, store.table.meta().applied);
   return {std::move(options), std::move(store.recovered), std::move(store.table),
           rpc::boottime_now()};
-}
-
-std::string ballot_text(base::Ballot ballot) {
-  return fmt::format("{}.{}", ballot.round, ballot.node.value);
-}
-
-std::string members_text(const std::vector<base::Member>& members) {
-  std::string text;
-  for (const base::Member& member : members) {
-    text += fmt::format("{}{}={}", text.empty() ? "" : ",", member.id.value, member.address);
-  }
-  return text;
 }
 
 }  // namespace
@@ -106,6 +87,7 @@ struct Driver::Timer {
 Driver::Driver(rpc::EventLoop& loop, const Config& config, OpenedStore store,
                const Verification& before)
     : loop_(loop),
+      id_(config.id),
       data_dir_(config.data_dir),
       heartbeat_(config.heartbeat),
       node_(make_node(config, store)),
@@ -113,22 +95,15 @@ Driver::Driver(rpc::EventLoop& loop, const Config& config, OpenedStore store,
       gate_(std::make_unique<Gate>(loop.port(), config, *this)),
       peers_(loop.port(), config.id, *gate_, *this),
       space_(std::move(store.space)),
-      verification_(before),
-      scrub_interval_(config.scrub_interval),
-      scrub_at_(rpc::boottime_now() + scrub_interval_),
-      slow_disk_(kRepeatSlowDisk),
-      unmended_(kRepeatUnmended) {
+      damage_(before, config.scrub_interval, rpc::boottime_now()),
+      slow_disk_(kRepeatSlowDisk) {
   const std::string record = store.log->state_file();
   // Called on a writer's thread, once for all that finishes until the next drain.
   auto wake = [this] { loop_.post([this] { drain_writer(); }); };
   writer_ = std::make_unique<store::WriterThreads>(config.data_dir, std::move(store.log),
                                                    std::move(store.state), std::move(wake), space_);
-  reader_ = std::make_unique<store::ReaderThread>(
-      config.data_dir + "/" + record, [this] { loop_.post([this] { drain_reader(*reader_); }); });
-  sql_reader_ = std::make_unique<store::ReaderThread>(
-      config.data_dir + "/" + record,
-      [this] { loop_.post([this] { drain_reader(*sql_reader_); }); },
-      [this] { writer_->await_checkpoint(); });
+  questions_ = std::make_unique<RecordQuestions>(loop_, config.data_dir + "/" + record,
+                                                 [this] { writer_->await_checkpoint(); });
   space_->on_change([this] { loop_.post([this] { follow_space(); }); });
   follow_space();
   watch_ = std::make_unique<DiskWatch>(config.data_dir, record, space_, [this](std::string what) {
@@ -203,42 +178,16 @@ void Driver::drop(node::ClientRef ref) {
 
 uint64_t Driver::ask_record(store::StateQuestion question,
                             std::function<void(store::StateAnswer&&)> answered) {
-  if (asked_.size() >= kMaxRecordReads) return 0;
-  asked_.emplace(++last_asked_, std::move(answered));
+  if (!std::holds_alternative<store::SqlQuery>(question)) {
+    return questions_->ask_events(std::move(question), std::move(answered));  // they are old ones
+  }
+  // Whoever asks by SQL wants to see what they have just done.
   const base::Slot applied = node_.table().meta().applied;
-  // Whoever asks by SQL wants to see what he has just done. Events that are asked for here are old.
-  if (std::holds_alternative<store::SqlQuery>(question)) {
-    unasked_.push_back({last_asked_, applied, std::move(question)});
-    node_.record_soon(applied);
-    event();
-    ask_waiting();
-  } else {
-    reader_->ask(last_asked_, std::move(question));
-  }
-  return last_asked_;
-}
-
-// Puts the questions for which enough is recorded by now.
-void Driver::ask_waiting() {
-  std::erase_if(unasked_, [this](RecordQuestion& waiting) {
-    if (node_.recorded() < waiting.at_least) return false;
-    sql_reader_->ask(waiting.name, std::move(waiting.question));
-    return true;
-  });
-}
-
-void Driver::forget_record(uint64_t name) {
-  if (asked_.erase(name) == 0) return;
-  std::erase_if(unasked_, [name](const RecordQuestion& waiting) { return waiting.name == name; });
-  reader_->forget(name);
-  sql_reader_->forget(name);
-}
-
-void Driver::drain_reader(store::ReaderThread& reader) {
-  for (store::ReaderThread::Answered& answered : reader.drain()) {
-    auto waiting = asked_.extract(answered.id);
-    if (!waiting.empty()) waiting.mapped()(std::move(answered.answer));
-  }
+  const uint64_t name = questions_->ask_sql(std::move(question), applied, std::move(answered));
+  node_.record_soon(applied);
+  event();
+  questions_->on_recorded(node_.recorded());
+  return name;
 }
 
 std::optional<paxos::Refusal> Driver::on_hello(const paxos::Hello& peer) {
@@ -273,14 +222,14 @@ void Driver::drain_writer() {
     note_cell_time(loop_.uv(), data_dir_,
                    {node_.table().config().cell, finished.recorded, node_.cell_time_ms(now)});
   }
-  if (!waiting_readers_.empty()) ask_for_snapshots();
-  if (!unasked_.empty()) ask_waiting();
+  backups_.ask(*writer_, node_.recorded());
+  questions_->on_recorded(node_.recorded());
   for (store::LogReadResult& read : finished.reads) {
     node_.on_log_read(read.id, std::move(read.entries), now, fx_);
   }
-  drain_damage(finished, now);
+  for (const base::Slot slot : finished.damaged) node_.on_log_damaged(slot, now, fx_);
   drain_snapshots(finished, now);
-  drain_verification(finished);
+  drain_damage(finished, now);
   tell_slow_disk(finished.last_fsync_us);
 }
 
@@ -288,8 +237,7 @@ void Driver::drain_snapshots(store::Finished& finished, base::Instant now) {
   for (store::SnapshotReadResult& read : finished.snapshot_reads) {
     if (!read.peer) {
       if (read.part.id != 0 && read.part.end() == read.part.total_bytes) note_backup(data_dir_);
-      snapshot_readers_.front().fulfiller->fulfill(std::move(read.part));
-      snapshot_readers_.pop_front();
+      backups_.on_part(std::move(read.part));
       continue;
     }
     node_.on_snapshot_read(read.peer, read.asked, std::move(read.part), now, fx_);
@@ -309,30 +257,12 @@ void Driver::drain_snapshots(store::Finished& finished, base::Instant now) {
 
 kj::Promise<base::SnapshotPart> Driver::read_snapshot(base::SnapshotId asked, uint64_t offset,
                                                       size_t max_bytes, base::Slot at_least) {
-  if (snapshot_readers_.size() + waiting_readers_.size() >= kMaxSnapshotReaders) {
-    return base::SnapshotPart{};
-  }
-  auto paf = kj::newPromiseAndFulfiller<base::SnapshotPart>();
   if (asked == 0 && !at_least) at_least = node_.table().meta().applied;
-  waiting_readers_.push_back({kj::mv(paf.fulfiller), asked, offset, max_bytes, at_least});
+  auto part = backups_.add({asked, offset, max_bytes, at_least});
   if (asked == 0) node_.record_soon(at_least);
   event();
-  ask_for_snapshots();
-  return kj::mv(paf.promise);
-}
-
-// The writer, on behalf of those for whom everything is recorded.
-void Driver::ask_for_snapshots() {
-  std::vector<SnapshotReader> still_waiting;
-  for (SnapshotReader& reader : waiting_readers_) {
-    if (reader.asked == 0 && node_.recorded() < reader.at_least) {
-      still_waiting.push_back(std::move(reader));
-      continue;
-    }
-    writer_->read_snapshot({}, reader.asked, reader.offset, reader.max_bytes, reader.at_least);
-    snapshot_readers_.push_back(std::move(reader));
-  }
-  waiting_readers_ = std::move(still_waiting);
+  backups_.ask(*writer_, node_.recorded());
+  return part;
 }
 
 std::variant<base::Slot, base::Error> Driver::propose_barrier() {
@@ -340,63 +270,18 @@ std::variant<base::Slot, base::Error> Driver::propose_barrier() {
 }
 
 void Driver::verify() {
-  if (verifying_ != 0) return;
-  verifying_ = 2;
-  verification_.damage.clear();
-  writer_->verify(node_.recorded());
+  if (damage_.begin_check()) writer_->verify(node_.recorded());
 }
 
-void Driver::drain_damage(const store::Finished& finished, base::Instant now) {
-  for (const base::Slot slot : finished.damaged) {
-    ++verification_.damaged;
-    log_error("a row of the log is damaged, and not used", {{"slot", std::to_string(slot.value)}});
-    node_.on_log_damaged(slot, now, fx_);
-  }
+void Driver::drain_damage(store::Finished& finished, base::Instant now) {
+  const bool has_others = others_vote(node_.replica().config(), id_);
+  if (damage_.on_finished(finished, has_others, now)) node_.on_state_damaged();
 }
 
-void Driver::drain_verification(store::Finished& finished) {
-  if (finished.compared) {
-    verification_.digest_slot = finished.compared->slot;
-    verification_.digest = finished.compared->digest;
-  }
-  for (store::Verified& verified : finished.verified) {
-    if (verified.damage) {
-      log_error("a database is damaged", {{"database", verified.of_state ? "state.db" : "log.db"},
-                                          {"reason", *verified.damage}});
-      verification_.damage = std::move(*verified.damage);
-      if (verified.of_state) {
-        ++verification_.damaged;
-        node_.on_record_damaged();
-        if (!others_vote(node_.replica().config(), node_.hello().node)) {
-          log_error(
-              "no other node votes, so nobody can mend the record: this one goes on, but won't "
-              "start again. Restore a backup");
-        } else if (mend_at_ == base::kNever) {
-          mend_at_ = rpc::boottime_now() + kMendAfter;
-        }
-      }
-    }
-    if (--verifying_ == 0) ++verification_.finished;
-  }
-}
-
-// Begins a look at everything when it is due, and the mending of what one found.
 void Driver::look_for_damage(base::Instant now) {
-  if (now >= scrub_at_) {
-    scrub_at_ = now + scrub_interval_;
-    verify();
-  }
-  if (now < mend_at_) return;
-  if (node_.replica().may_lose_record()) {
-    mend_at_ = base::kNever;
-    return on_mendable_();
-  }
-  mend_at_ = now + kMendAfter;
-  if (const auto held_back = unmended_.admit("record", now)) {
-    log_warn(
-        "the damaged record isn't mended yet: too few of the other nodes are up with a whole one",
-        {{"again", std::to_string(*held_back)}});
-  }
+  if (now < damage_.next_due()) return;
+  if (damage_.take_due_check(now)) verify();
+  if (damage_.take_due_mending(now, node_.replica().may_discard_state())) on_mendable_();
 }
 
 // The state as of a barrier, as state.db says it: digested beside the writer.
@@ -423,8 +308,7 @@ void Driver::carry_out_snapshots() {
   }
   if (fx_.state_file) {
     // Before the old one is removed.
-    reader_->use(data_dir_ + "/" + *fx_.state_file);
-    sql_reader_->use(data_dir_ + "/" + *fx_.state_file);
+    questions_->use(data_dir_ + "/" + *fx_.state_file);
     watch_->use(*fx_.state_file);
     writer_->switch_state();
   }
@@ -452,8 +336,7 @@ bool Driver::end_turn() {
   }
   answered |= event_polls_.look(node_.table(), now);
   answered |= answers().run(loop_.port().polls());
-  timer_->arm(answers().is_behind() ? now : std::min({node_.next_tick(), scrub_at_, mend_at_}),
-              now);
+  timer_->arm(answers().is_behind() ? now : std::min(node_.next_tick(), damage_.next_due()), now);
   return answered;
 }
 
@@ -472,7 +355,7 @@ void Driver::finish_node(base::Instant now) {
 }
 
 bool Driver::carry_out() {
-  tell_notices();
+  tell_notices(fx_);
   tell_peers_and_disk();
   carry_out_snapshots();  // before what is recorded in the new state file
   if (fx_.record) writer_->write_state(std::move(*fx_.record));
@@ -482,8 +365,8 @@ bool Driver::carry_out() {
   }
   if (fx_.paxos.fatal) end_refused(*fx_.paxos.fatal);
   if (fx_.paxos.found_above) on_found_above_(std::move(*fx_.paxos.found_above));
-  tell_role();
-  tell_founding();
+  news_.tell_role(node_, fx_);
+  news_.tell_founding(node_.replica(), joiner_ != nullptr);
   follow_members();
   bool answered = answer_calls();
   fx_.clear();
@@ -530,8 +413,8 @@ bool Driver::answer_calls() {
 
 void Driver::end_refused(const std::string& reason) {
   log_error("this node can't go on", {{"reason", reason}});
-  sql_reader_.reset();  // which waits for the writer
-  writer_.reset();      // finishes what is queued: that the disk is lost must be on it
+  questions_.reset();  // its SQL thread waits for the writer
+  writer_.reset();     // finishes what is queued: that the disk is lost must be on it
   end_process(kExitConfig);
 }
 
@@ -556,71 +439,13 @@ std::string Driver::why_away(base::NodeId member) const {
 std::vector<base::NodeId> Driver::members_without_required_tls() const {
   std::vector<base::NodeId> members = NodeAccess::members_without_required_tls();
   std::erase_if(members, [this](base::NodeId id) {
-    return (id == hello().node ? gate_->mode() : peers_.tls_of(id)) == rpc::TlsMode::kRequired;
+    return (id == id_ ? gate_->mode() : peers_.tls_of(id)) == rpc::TlsMode::kRequired;
   });
   return members;
 }
 
 void Driver::follow_space() {
   node_.on_space(disk_.tell_space(), event());
-}
-
-void Driver::tell_notices() {
-  for (const paxos::Notice& notice : fx_.paxos.notices) {
-    using Level = paxos::Notice::Level;
-    log(notice.level == Level::kInfo      ? LogLevel::kInfo
-        : notice.level == Level::kWarning ? LogLevel::kWarn
-                                          : LogLevel::kError,
-        notice.text);
-  }
-}
-
-// Every ballot in which somebody leads is a change, also if it is the same node anew: it was felt.
-void Driver::count_leader() {
-  const paxos::Replica& replica = node_.replica();
-  if (!replica.leader() || replica.ballot() == last_led_) return;
-  last_led_ = replica.ballot();
-  ++leader_changes_;
-}
-
-void Driver::tell_role() {
-  if (!fx_.stepped_down && !fx_.paxos.role_changed && !fx_.became_active) return;
-  count_leader();
-  const paxos::Replica& replica = node_.replica();
-  std::string ballot = ballot_text(replica.ballot());
-  if (fx_.stepped_down) log_warn("no longer leading", {{"ballot", ballot}});
-  if (fx_.paxos.role_changed) {
-    std::string role =
-        fmt::format("{} {} {}", paxos::role_name(replica.role()), ballot, replica.leader().value);
-    if (role != told_role_) {
-      told_role_ = std::move(role);
-      log_info("role", {{"role", paxos::role_name(replica.role())},
-                        {"ballot", ballot},
-                        {"leader", std::to_string(replica.leader().value)}});
-    }
-  }
-  if (fx_.became_active) {
-    log_info("leading", {{"ballot", ballot},
-                         {"applied", std::to_string(node_.table().meta().applied.value)},
-                         {"leases", std::to_string(node_.table().counts().leases)}});
-  }
-}
-
-void Driver::tell_founding() {
-  if (told_founded_) return;
-  const paxos::Replica& replica = node_.replica();
-  if (replica.founding() == base::FoundingState::kFounded) {
-    told_founded_ = true;
-    log_info("member of a founded cell",
-             {{"cell", fmt::format("{:016x}", replica.config().cell.value)},
-              {"members", members_text(replica.config().members)}});
-    return;
-  }
-  std::string waiting_for = replica.waiting_for();
-  if (waiting_for.empty() || waiting_for == told_waiting_for_) return;
-  const std::string what = joiner_ ? "joining a cell" : "founding the cell";
-  log_info(what + ": waiting", {{"for", waiting_for}});
-  told_waiting_for_ = std::move(waiting_for);
 }
 
 void Driver::tell_slow_disk(uint64_t fsync_us) {

@@ -11,16 +11,17 @@
 
 namespace holdfast::node {
 
-struct Remains {
+struct LastState {
   base::Config cell;            // who belonged to it, and which level it used
-  base::MetaRow last;           // of the state, with all that was accepted
+  base::MetaRow meta;           // of the state, with all that was accepted
   base::Slot last_slot;         // nothing of the old log is above it
   base::StateWrite unrecorded;  // what state.db doesn't have yet; without a slot: nothing
 };
 
 // Applies to `table`, which is as recorded, what this node accepted behind that. A text: why this
 // build, which knows `level`, can't.
-std::variant<Remains, std::string> remains_of(const base::RecoveredLog& log,
-                                              base::FeatureLevel level, locks::LockTable& table);
+std::variant<LastState, std::string> last_state_of(const base::RecoveredLog& log,
+                                                   base::FeatureLevel level,
+                                                   locks::LockTable& table);
 
 }  // namespace holdfast::node

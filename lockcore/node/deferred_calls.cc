@@ -1,9 +1,9 @@
-// Calls between two leaders. A client that is told "not I" before it can be told who else asks
-// around in vain, and then pauses for longer than a leader takes to hand over.
+// Calls that come between two leaders. A client that hears "not me" without a name asks around in
+// vain, and then pauses for longer than a handover takes.
 //
-// So a leader whose NewLeader isn't applied yet keeps the calls that come until it is: in effect
-// they come later. And one that steps down because somebody else is about to lead tells its callers
-// when it hears from that one, and names it. Neither keeps them for longer than a few heartbeats.
+// So a new leader keeps the calls that come until it is active. A leader that steps down for
+// another one answers its callers when it can name that one. Neither waits for more than a few
+// heartbeats.
 #include <utility>
 
 #include "lockcore/base/limits.h"
@@ -39,38 +39,39 @@ void Node::State::let_in(Instant now, Effects& fx) {
       if (active) {
         take_command(command->ref, std::move(command->command), fx);
       } else {
-        owed.commands.push_back(command->ref);
+        to_redirect.commands.push_back(command->ref);
       }
     } else if (auto* renewal = std::get_if<RenewArrival>(&arrival)) {
       if (active) {
         take_renewal(renewal->ref, std::move(renewal->request), now, fx);
       } else {
-        owed.renewals.push_back(renewal->ref);
+        to_redirect.renewals.push_back(renewal->ref);
       }
     } else if (active) {
       take_read(std::get<ReadCall>(arrival).ref, fx);
     } else {
-      owed.reads.push_back(std::get<ReadCall>(arrival).ref);
+      to_redirect.reads.push_back(std::get<ReadCall>(arrival).ref);
     }
   }
 }
 
-void Node::State::answer_owed(Instant now, Effects& fx) {
-  if (owed.empty()) return;
+void Node::State::redirect_when_due(Instant now, Effects& fx) {
+  if (to_redirect.empty()) return;
   if (replica.expects_leader()) {
-    if (owed.until == base::kNever) owed.until = now + patience();
-    if (now < owed.until) return;
+    if (to_redirect.until == base::kNever) to_redirect.until = now + patience();
+    if (now < to_redirect.until) return;
   }
-  pay_owed(fx);
+  redirect_now(fx);
 }
 
-void Node::State::pay_owed(Effects& fx) {
+void Node::State::redirect_now(Effects& fx) {
   const base::Error error = not_leader();
-  for (const ClientRef ref : owed.commands) fx.replies.push_back(CommandReply{ref, error});
-  for (const ClientRef ref : owed.renewals) fx.renewals.push_back(RenewReply{ref, {}, {}, error});
-  for (const ClientRef ref : owed.reads) fx.reads.push_back(ReadReply{ref, error});
-  for (const ClientRef ref : owed.admin) fx.admin.push_back(AdminReply{ref, error, {}, {}});
-  owed = {};
+  for (const ClientRef ref : to_redirect.commands) fx.replies.push_back(CommandReply{ref, error});
+  for (const ClientRef ref : to_redirect.renewals)
+    fx.renewals.push_back(RenewReply{ref, {}, {}, error});
+  for (const ClientRef ref : to_redirect.reads) fx.reads.push_back(ReadReply{ref, error});
+  for (const ClientRef ref : to_redirect.admin) fx.admin.push_back(AdminReply{ref, error, {}, {}});
+  to_redirect = {};
 }
 
 }  // namespace holdfast::node

@@ -1,4 +1,4 @@
-#include "lockcore/node/remains.h"
+#include "lockcore/node/last_state.h"
 
 #include <algorithm>
 #include <optional>
@@ -34,18 +34,19 @@ std::optional<std::string> apply_accepted(const base::RecoveredLog& log, base::F
 
 }  // namespace
 
-std::variant<Remains, std::string> remains_of(const base::RecoveredLog& log,
-                                              base::FeatureLevel level, locks::LockTable& table) {
+std::variant<LastState, std::string> last_state_of(const base::RecoveredLog& log,
+                                                   base::FeatureLevel level,
+                                                   locks::LockTable& table) {
   const base::Slot recorded = table.meta().applied;
   if (!HF_MUTANT(accepted_rows_ignored)) {
     if (auto refused = apply_accepted(log, level, table)) return std::move(*refused);
   }
-  Remains remains;
-  remains.cell = base::config_in_force(log.config, table.config());
-  remains.last = table.meta();
-  remains.last_slot = std::max(log.last_slot, remains.last.applied);
-  if (remains.last.applied != recorded) remains.unrecorded = table.take_changes();
-  return remains;
+  LastState last;
+  last.cell = base::config_in_force(log.config, table.config());
+  last.meta = table.meta();
+  last.last_slot = std::max(log.last_slot, last.meta.applied);
+  if (last.meta.applied != recorded) last.unrecorded = table.take_changes();
+  return last;
 }
 
 }  // namespace holdfast::node

@@ -1,0 +1,271 @@
+// lockctl acl: the rules that say who may read, use and administer what.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cctype>
+#include <memory>
+
+#include "bindings/cli/exit_codes.h"
+#include "bindings/cli/output.capnp.h"
+#include "bindings/cli/text/json_line.h"
+#include "bindings/cli/text/names.h"
+#include "bindings/cli/text/notes.h"
+#include "bindings/cli/text/text.h"
+#include "bindings/cli/verb.h"
+#include "bindings/cli/verbs/acl_users.h"
+
+namespace holdfast::cli {
+namespace {
+
+constexpr size_t kMaxLinesTold = 20;
+
+// openssl prints a fingerprint in capitals, with colons.
+std::string canonical_who(std::string who) {
+  constexpr std::string_view kCertificate = "cert:";
+  if (!who.starts_with(kCertificate)) return who;
+  std::string digits = who.substr(kCertificate.size());
+  std::erase(digits, ':');
+  for (char& digit : digits)
+    digit = static_cast<char>(std::tolower(static_cast<unsigned char>(digit)));
+  return std::string(kCertificate) + digits;
+}
+
+base::RuleKey checked_key(const std::string& who, const std::string& prefix) {
+  base::RuleKey key{prefix, canonical_who(who)};
+  if (const auto error = locks::validate_rule(key)) throw UsageError(error->message);
+  return key;
+}
+
+void add_who(CLI::App* app, std::string& who) {
+  add_text(app, "WHO", who, "alice, @billing, unix:alice, @unix:ops, cert:FINGERPRINT, or *")
+      .required();
+}
+
+void tell_lines(const Context& context, const std::vector<std::string>& lines) {
+  for (size_t i = 0; i < std::min(lines.size(), kMaxLinesTold); ++i) note(context, "  " + lines[i]);
+  if (lines.size() > kMaxLinesTold) {
+    note(context, fmt::format("  and {} more", lines.size() - kMaxLinesTold));
+  }
+}
+
+// A8: before the change is made. No right: the rule is removed.
+void warn_of_losses(const Context& context, Cell& cell, const base::RuleKey& key,
+                    std::optional<base::Right> right) {
+  const Rules rules = cell.rules();
+  if (!rules.enabled) return;
+  locks::RuleTable after = table_of(rules);
+  if (right) {
+    after.set({key, *right});
+  } else if (after.find(key) != nullptr) {
+    after.remove(key);
+  }
+  const std::vector<std::string> lines = leases_without_use(cell, after, key.prefix);
+  if (lines.empty()) return;
+  note(context, "with this change these waits end, and these holders' leases are not renewed:");
+  tell_lines(context, lines);
+}
+
+struct RuleOptions {
+  std::string who, prefix, right;
+};
+
+void add_set(Verbs& verbs, CLI::App* group) {
+  static const std::vector<std::string> kRights = {"none", "read", "use", "admin"};
+  auto options = std::make_shared<RuleOptions>();
+  CLI::App* app = verbs.add_under(
+      group, "set", "Give somebody a right below a prefix",
+      "read: show, why, history, watch, get. use: also acquire, elect, put, txn. admin: also\n"
+      "release-force, drain, quota, semaphore, and the rules below the prefix. The longest prefix\n"
+      "decides; '' is the whole cell. `none` at '' bans a name, a group or a certificate.\n"
+      "\nExamples:\n"
+      "  lockctl acl set alice '' admin\n"
+      "  lockctl acl set @billing billing/ use");
+  add_who(app, options->who);
+  add_prefix(app, options->prefix, "Of locks and keys, such as billing/").required();
+  add_choice(app, "RIGHT", options->right, kRights, "What WHO may do there").required();
+  verbs.on(app, [options](Context& context) {
+    const base::RuleKey key = checked_key(options->who, options->prefix);
+    const auto number = std::ranges::find(kRights, options->right) - kRights.begin();
+    Cell cell = context.connect();
+    warn_of_losses(context, cell, key, static_cast<base::Right>(number));
+    cell.set_rule(key.who, key.prefix, static_cast<Right>(number));
+    return kExitDone;
+  });
+}
+
+void add_rm(Verbs& verbs, CLI::App* group) {
+  auto options = std::make_shared<RuleOptions>();
+  CLI::App* app = verbs.add_under(group, "rm", "Remove a rule",
+                                  "Exit 1 if there is no such rule.\n"
+                                  "\nExample:\n  lockctl acl rm @billing billing/");
+  add_who(app, options->who);
+  add_prefix(app, options->prefix, "As `acl ls` shows it").required();
+  verbs.on(app, [options](Context& context) {
+    const base::RuleKey key = checked_key(options->who, options->prefix);
+    Cell cell = context.connect();
+    warn_of_losses(context, cell, key, std::nullopt);
+    if (cell.remove_rule(key.who, key.prefix)) return kExitDone;
+    if (!context.globals.quiet) {
+      context.complain("notHeld",
+                       fmt::format("there is no rule for {} at '{}'", key.who, key.prefix));
+    }
+    return kExitNo;
+  });
+}
+
+std::string rule_to_json(const Rule& rule) {
+  capnp::MallocMessageBuilder message;
+  auto out = message.initRoot<json::Rule>();
+  out.setWho(rule.who);
+  out.setPrefix(rule.prefix);
+  out.setRight(std::string(right_name(rule.right)));
+  out.setBy(rule.by);
+  out.setSince(static_cast<uint64_t>(rule.since_ms));
+  return json_line(out);
+}
+
+void add_list(Verbs& verbs, CLI::App* group) {
+  CLI::App* app = verbs.add_under(group, "ls", "List the rules",
+                                  "You see the rules that apply to you, and those that reach what\n"
+                                  "you administer.\n\nExample:\n  lockctl acl ls");
+  verbs.on(app, [](Context& context) {
+    const Rules rules = context.connect().rules();
+    Table table({"WHO", "PREFIX", "RIGHT", "BY"});
+    for (const Rule& rule : rules.rules) {
+      if (context.globals.json) context.out.line(rule_to_json(rule));
+      table.row({rule.who, rule.prefix.empty() ? "\"\"" : shown_name(rule.prefix),
+                 std::string(right_name(rule.right)), rule.by});
+    }
+    if (context.globals.json) return kExitDone;
+    table.print(context.out);
+    if (!rules.enabled)
+      note_unless_quiet(context, "the rules don't count until `lockctl acl enable`");
+    return kExitDone;
+  });
+}
+
+struct TestOptions {
+  std::string who, name;
+  std::vector<std::string> groups;
+};
+
+base::Principal principal_to_test(const TestOptions& options) {
+  const std::string who = checked_key(options.who, options.name).who;
+  base::Principal principal;
+  // A group or a certificate is tried under a name that no rule can have.
+  const bool is_name = !who.starts_with('@') && !who.starts_with("cert:");
+  principal.name = is_name ? who : ":";
+  principal.local_admin = who == "unix:root";
+  if (who.starts_with('@')) principal.groups.push_back(who);
+  if (who.starts_with("cert:")) principal.certificate = who;
+  for (const std::string& group : options.groups) {
+    principal.groups.push_back(group.starts_with('@') ? group : "@" + group);
+  }
+  return principal;
+}
+
+int test_right(Context& context, const TestOptions& options) {
+  const base::Principal tested = principal_to_test(options);
+  Cell cell = context.connect();
+  const Rules rules = cell.rules();
+  const locks::RuleTable table = table_of(rules);
+  // Others may be shown too few rules for a true answer.
+  const Identity me = cell.whoami();
+  const base::Principal caller{me.name, me.groups, me.certificate, me.local_admin};
+  const auto is_own = [&me](const std::string& group) {
+    return std::ranges::count(me.groups, group) != 0;
+  };
+  const bool is_self = tested.name == me.name && std::ranges::all_of(tested.groups, is_own);
+  if (rules.enabled && !is_self) {
+    if (const auto refusal =
+            locks::Rights(table, caller).refuse(base::Right::kAdmin, options.name)) {
+      throw Error(Code::permission_denied, refusal->message, refusal->detail);
+    }
+  }
+  const locks::Verdict verdict = table.judge(tested, options.name);
+  const std::string rule = verdict.rule == nullptr ? "" : locks::rule_text(*verdict.rule);
+  if (context.globals.json) {
+    capnp::MallocMessageBuilder message;
+    auto out = message.initRoot<json::Verdict>();
+    out.setWho(options.who);
+    out.setName(options.name);
+    out.setRight(base::right_name(verdict.right));
+    out.setRule(rule);
+    out.setEnabled(rules.enabled);
+    context.out.line(json_line(out));
+  } else {
+    const std::string why = tested.local_admin ? "root on a node's socket"
+                            : rule.empty()     ? "no rule applies"
+                                               : "rule: " + rule;
+    context.out.line(printable(fmt::format("{} ({})", base::right_name(verdict.right), why)));
+  }
+  return verdict.right >= base::Right::kUse ? kExitDone : kExitNo;
+}
+
+void add_test(Verbs& verbs, CLI::App* group) {
+  auto options = std::make_shared<TestOptions>();
+  CLI::App* app = verbs.add_under(
+      group, "test", "Say what somebody may do with a lock or key, and by which rule",
+      "Exit 0 if WHO may use it, else 1; also before the rules are enabled. The cell doesn't know\n"
+      "the groups of a name until it connects, so give them.\n"
+      "\nExample:\n  lockctl acl test alice billing/ledger --group staff");
+  add_who(app, options->who);
+  add_text(app, "NAME", options->name, "A lock or key; '' is the whole cell").required();
+  add_texts(app, "--group", options->groups, "WHO is in this group").type_name("G");
+  verbs.on(app, [options](Context& context) { return test_right(context, *options); });
+}
+
+// A5: enabling the rules must not be what stops a service.
+bool would_lock_out(const Context& context, Cell& cell, const Rules& rules) {
+  const locks::RuleTable table = table_of(rules);
+  std::vector<std::string> lines = leases_without_use(cell, table, "");
+  std::ranges::move(recent_users_without_use(cell, table), std::back_inserter(lines));
+  if (lines.empty()) return false;
+  note(context, "these users of the cell would not have the right `use`:");
+  tell_lines(context, lines);
+  return true;
+}
+
+void add_enable(Verbs& verbs, CLI::App* group) {
+  auto force = std::make_shared<bool>(false);
+  CLI::App* app = verbs.add_under(
+      group, "enable", "Let the rules count",
+      "All nodes must require TLS, unless the cell has one node. You must be an administrator by\n"
+      "the rules. Everybody who holds or waits for a lock, or did in the last 7 days, must keep\n"
+      "the right to use it. Else it says what is missing, and exits 1.\n"
+      "\nExample:\n  lockctl acl enable");
+  add_flag(app, "--force", *force, "Also if present or recent users lose their right");
+  verbs.on(app, [force](Context& context) {
+    Cell cell = context.connect();
+    const Rules rules = cell.rules();
+    if (!*force && !rules.enabled && would_lock_out(context, cell, rules)) {
+      context.complain("conflict",
+                       "the rules are not enabled: give those names their rights with "
+                       "`lockctl acl set`, or use --force");
+      return kExitNo;
+    }
+    cell.enable_rules(true);
+    return kExitDone;
+  });
+}
+
+void add_disable(Verbs& verbs, CLI::App* group) {
+  CLI::App* app =
+      verbs.add_under(group, "disable", "Let everybody do everything again",
+                      "The rules are kept. Root can always do this on a node's socket.\n"
+                      "\nExample:\n  sudo lockctl --local acl disable");
+  verbs.on(app, [](Context& context) {
+    context.connect().enable_rules(false);
+    return kExitDone;
+  });
+}
+
+}  // namespace
+
+void add_acl(Verbs& verbs) {
+  CLI::App* group = verbs.add_group("acl", "Say who may read, use and administer what",
+                                    "Example:\n  lockctl acl ls");
+  for (auto add : {add_set, add_rm, add_list, add_test, add_enable, add_disable}) add(verbs, group);
+}
+
+}  // namespace holdfast::cli

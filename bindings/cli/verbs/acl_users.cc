@@ -1,0 +1,86 @@
+#include "bindings/cli/verbs/acl_users.h"
+
+#include <fmt/format.h>
+
+#include <map>
+#include <optional>
+
+#include "bindings/cli/text/names.h"
+#include "bindings/cli/text/people.h"
+
+namespace holdfast::cli {
+namespace {
+
+bool may_use(const locks::RuleTable& rules, const Owner& owner, const std::string& lock) {
+  return rules.judge(principal_of(proven_of(owner)), lock).right >= base::Right::kUse;
+}
+
+// Nothing if the lease has just ended, or the caller administers only a prefix.
+std::optional<Owner> owner_of(Cell& cell, const std::string& lease) {
+  try {
+    return cell.lease(lease).owner;
+  } catch (const Error& error) {
+    if (error.code() != Code::lease_not_found && error.code() != Code::permission_denied) throw;
+    return std::nullopt;
+  }
+}
+
+}  // namespace
+
+locks::RuleTable table_of(const Rules& rules) {
+  locks::RuleTable table;
+  for (const Rule& rule : rules.rules) {
+    table.set({{rule.prefix, rule.who}, static_cast<base::Right>(rule.right), rule.by});
+  }
+  return table;
+}
+
+base::Principal principal_of(const Proven& proven) {
+  return {proven.name, proven.groups, proven.certificate, proven.local_admin};
+}
+
+std::vector<std::string> leases_without_use(Cell& cell, const locks::RuleTable& rules,
+                                            const std::string& prefix) {
+  std::vector<std::string> lines;
+  for (const LockInfo& lock : cell.locks(prefix)) {
+    const auto look_at = [&](const auto& claim, const char* verb) {
+      if (may_use(rules, claim.owner, lock.name)) return;
+      lines.push_back(fmt::format("{} {} {} (lease {}, {})", proven_of(claim.owner).name, verb,
+                                  shown_name(lock.name), claim.lease, where(claim.owner)));
+    };
+    for (const Holder& holder : lock.holders) look_at(holder, "holds");
+    for (const Waiter& waiter : lock.waiters) look_at(waiter, "waits for");
+  }
+  std::map<std::string, std::optional<Owner>> owners;  // by lease
+  for (const KeyValue& key : cell.keys(prefix)) {
+    if (key.lease.empty()) continue;
+    const auto [entry, is_new] = owners.try_emplace(key.lease);
+    if (is_new) entry->second = owner_of(cell, key.lease);
+    const std::optional<Owner>& owner = entry->second;
+    if (!owner || may_use(rules, *owner, key.key)) continue;
+    lines.push_back(fmt::format("{} keeps the key {} (lease {}, {})", proven_of(*owner).name,
+                                shown_name(key.key), key.lease, where(*owner)));
+  }
+  return lines;
+}
+
+std::vector<std::string> recent_users_without_use(Cell& cell, const locks::RuleTable& rules) {
+  std::map<std::string, std::string> newest;  // by name; without one, by host, user and program
+  const auto look_at = [&](const Event& event) {
+    if (event.type != "grant" && event.type != "queue") return;
+    const Owner& owner = event.owner;
+    const std::string name = proven_of(owner).name;
+    const std::string unnamed = fmt::format("* {} {} {}", owner.host, owner.user, owner.program);
+    if (name != "*") newest.erase(unnamed);  // it has been given a certificate since
+    if (may_use(rules, owner, event.name)) return;
+    newest[name == "*" ? unnamed : name] =
+        fmt::format("{} used {} lately ({} {})", name, shown_name(event.name), where(event.owner),
+                    who(event.owner));
+  };
+  cell.read_history({.max_age = std::chrono::days(7)}, look_at, [] {});
+  std::vector<std::string> lines;
+  for (auto& [name, line] : newest) lines.push_back(std::move(line));
+  return lines;
+}
+
+}  // namespace holdfast::cli

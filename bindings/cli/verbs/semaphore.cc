@@ -1,0 +1,92 @@
+// lockctl semaphore: an administrator sets the capacity of a semaphore, also while it is in use.
+#include <limits>
+#include <memory>
+
+#include "bindings/cli/exit_codes.h"
+#include "bindings/cli/output.capnp.h"
+#include "bindings/cli/text/json_line.h"
+#include "bindings/cli/text/names.h"
+#include "bindings/cli/verb.h"
+
+namespace holdfast::cli {
+namespace {
+
+void add_set(Verbs& verbs, CLI::App* group) {
+  struct Options {
+    std::string name;
+    uint64_t capacity = 0;
+    std::string reason;
+  };
+  auto options = std::make_shared<Options>();
+  CLI::App* app = verbs.add_under(
+      group, "set", "Set the capacity, whatever number the clients give",
+      "A higher capacity lets waiters in at once. With a lower one the holders stay, and nobody\n"
+      "is let in until enough of them have left.\n"
+      "\nExample:\n"
+      "  lockctl semaphore set builders --capacity 5 --reason 'two new machines'");
+  add_name(app, options->name, "The semaphore");
+  add_count(app, "--capacity", options->capacity, 1, std::numeric_limits<uint32_t>::max(),
+            "How many permits it has")
+      .required();
+  add_reason(app, options->reason, "Recorded in the history").required();
+  verbs.on(app, [options](Context& context) {
+    context.connect().set_capacity(options->name, static_cast<uint32_t>(options->capacity),
+                                   options->reason);
+    return kExitDone;
+  });
+}
+
+void add_reset(Verbs& verbs, CLI::App* group) {
+  auto name = std::make_shared<std::string>();
+  CLI::App* app = verbs.add_under(
+      group, "reset", "Let the clients' own number count again",
+      "While it is in use the semaphore keeps the capacity that was set, and a client with\n"
+      "another number is refused. Exit 1 if none was set.\n"
+      "\nExample:\n"
+      "  lockctl semaphore reset builders");
+  add_name(app, *name, "The semaphore");
+  verbs.on(app, [name](Context& context) {
+    if (context.connect().reset_capacity(*name)) return kExitDone;
+    if (!context.globals.quiet) {
+      context.complain("notHeld", "no capacity is set for " + shown_name(*name));
+    }
+    return kExitNo;
+  });
+}
+
+std::string capacity_to_json(const Capacity& set) {
+  capnp::MallocMessageBuilder message;
+  auto out = message.initRoot<json::Capacity>();
+  out.setName(set.name);
+  out.setCapacity(set.capacity);
+  out.setReason(set.reason);
+  out.setBy(set.by);
+  out.setSince(static_cast<uint64_t>(set.since_ms));
+  return json_line(out);
+}
+
+void add_list(Verbs& verbs, CLI::App* group) {
+  CLI::App* app = verbs.add_under(group, "ls", "List the capacities that are set",
+                                  "Example:\n  lockctl semaphore ls");
+  verbs.on(app, [](Context& context) {
+    Table table({"NAME", "CAPACITY", "REASON", "BY"});
+    for (const Capacity& set : context.connect().capacities()) {
+      if (context.globals.json) context.out.line(capacity_to_json(set));
+      table.row({shown_name(set.name), std::to_string(set.capacity), set.reason, set.by});
+    }
+    if (!context.globals.json) table.print(context.out);
+    return kExitDone;
+  });
+}
+
+}  // namespace
+
+void add_semaphore(Verbs& verbs) {
+  CLI::App* group = verbs.add_group("semaphore", "Change the capacity of a semaphore in use",
+                                    "Example:\n  lockctl semaphore ls");
+  add_set(verbs, group);
+  add_reset(verbs, group);
+  add_list(verbs, group);
+}
+
+}  // namespace holdfast::cli

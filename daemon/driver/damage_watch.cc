@@ -1,0 +1,76 @@
+#include "daemon/driver/damage_watch.h"
+
+#include <string>
+#include <utility>
+
+namespace holdfast::daemon {
+namespace {
+
+// From the finding to the mending, so that whoever asked for the check hears what it found.
+constexpr auto kMendAfter = base::Duration::from_ms(10'000);
+constexpr auto kRepeatUnmended = base::Duration::from_ms(600'000);
+
+}  // namespace
+
+DamageWatch::DamageWatch(Verification before, base::Duration check_every, base::Instant now)
+    : found_(std::move(before)),
+      check_every_(check_every),
+      check_at_(now + check_every),
+      unmended_(kRepeatUnmended) {}
+
+bool DamageWatch::begin_check() {
+  if (checking_ != 0) return false;
+  checking_ = 2;
+  found_.damage.clear();
+  return true;
+}
+
+bool DamageWatch::take_due_check(base::Instant now) {
+  if (now < check_at_) return false;
+  check_at_ = now + check_every_;
+  return true;
+}
+
+bool DamageWatch::take_due_mending(base::Instant now, bool may_discard_state) {
+  if (now < mend_at_) return false;
+  mend_at_ = may_discard_state ? base::kNever : now + kMendAfter;
+  if (may_discard_state) return true;
+  if (const auto held_back = unmended_.admit("record", now)) {
+    log_warn(
+        "the damaged record isn't mended yet: too few of the other nodes are up with a whole one",
+        {{"again", std::to_string(*held_back)}});
+  }
+  return false;
+}
+
+bool DamageWatch::on_finished(store::Finished& finished, bool others_vote, base::Instant now) {
+  for (const base::Slot slot : finished.damaged) {
+    ++found_.damaged;
+    log_error("a row of the log is damaged, and not used", {{"slot", std::to_string(slot.value)}});
+  }
+  if (finished.compared) {
+    found_.digest_slot = finished.compared->slot;
+    found_.digest = finished.compared->digest;
+  }
+  bool record_is_damaged = false;
+  for (store::Verified& verified : finished.verified) {
+    if (--checking_ == 0) ++found_.finished;
+    if (!verified.damage) continue;
+    log_error("a database is damaged", {{"database", verified.of_state ? "state.db" : "log.db"},
+                                        {"reason", *verified.damage}});
+    found_.damage = std::move(*verified.damage);
+    record_is_damaged |= verified.of_state;
+  }
+  if (!record_is_damaged) return false;
+  ++found_.damaged;
+  if (others_vote) {
+    mend_at_ = std::min(mend_at_, now + kMendAfter);
+  } else {
+    log_error(
+        "no other node votes, so nobody can mend the record: this one goes on, but won't "
+        "start again. Restore a backup");
+  }
+  return true;
+}
+
+}  // namespace holdfast::daemon

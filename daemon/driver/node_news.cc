@@ -1,0 +1,63 @@
+#include "daemon/driver/node_news.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "daemon/system/log.h"
+#include "lockcore/base/ballot_text.h"
+#include "lockcore/paxos/text.h"
+
+namespace holdfast::daemon {
+
+void tell_notices(const node::Effects& fx) {
+  for (const paxos::Notice& notice : fx.paxos.notices) {
+    using Level = paxos::Notice::Level;
+    log(notice.level == Level::kInfo      ? LogLevel::kInfo
+        : notice.level == Level::kWarning ? LogLevel::kWarn
+                                          : LogLevel::kError,
+        notice.text);
+  }
+}
+
+void NodeNews::tell_role(const node::Node& node, const node::Effects& fx) {
+  if (!fx.stepped_down && !fx.paxos.role_changed && !fx.became_active) return;
+  const paxos::Replica& replica = node.replica();
+  if (replica.leader() && std::exchange(last_led_, replica.ballot()) != replica.ballot())
+    ++leader_changes_;
+  const std::string ballot = base::ballot_text(replica.ballot());
+  if (fx.stepped_down) log_warn("no longer leading", {{"ballot", ballot}});
+  if (fx.paxos.role_changed) {
+    std::string role =
+        fmt::format("{} {} {}", paxos::role_name(replica.role()), ballot, replica.leader().value);
+    if (role != told_role_) {
+      told_role_ = std::move(role);
+      log_info("role", {{"role", paxos::role_name(replica.role())},
+                        {"ballot", ballot},
+                        {"leader", std::to_string(replica.leader().value)}});
+    }
+  }
+  if (fx.became_active) {
+    log_info("leading", {{"ballot", ballot},
+                         {"applied", std::to_string(node.table().meta().applied.value)},
+                         {"leases", std::to_string(node.table().counts().leases)}});
+  }
+}
+
+void NodeNews::tell_founding(const paxos::Replica& replica, bool is_joining) {
+  if (told_founded_) return;
+  if (replica.founding() == base::FoundingState::kFounded) {
+    told_founded_ = true;
+    log_info("member of a founded cell",
+             {{"cell", fmt::format("{:016x}", replica.config().cell.value)},
+              {"members", paxos::cluster_text(replica.config().members)}});
+    return;
+  }
+  std::string waiting_for = replica.waiting_for();
+  if (waiting_for.empty() || waiting_for == told_waiting_for_) return;
+  const std::string what = is_joining ? "joining a cell" : "founding the cell";
+  log_info(what + ": waiting", {{"for", waiting_for}});
+  told_waiting_for_ = std::move(waiting_for);
+}
+
+}  // namespace holdfast::daemon

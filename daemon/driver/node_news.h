@@ -1,0 +1,28 @@
+// Writes to the log what a turn changed for the node: its notices, its role, its founding.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "lockcore/node/node.h"
+
+namespace holdfast::daemon {
+
+void tell_notices(const node::Effects& fx);
+
+class NodeNews {
+ public:
+  void tell_role(const node::Node& node, const node::Effects& fx);
+  void tell_founding(const paxos::Replica& replica, bool is_joining);
+  // Each ballot in which somebody leads counts, also if the same node leads again: clients felt it.
+  uint64_t leader_changes() const { return leader_changes_; }
+
+ private:
+  uint64_t leader_changes_ = 0;
+  base::Ballot last_led_;
+  std::string told_role_;
+  std::string told_waiting_for_;
+  bool told_founded_ = false;
+};
+
+}  // namespace holdfast::daemon

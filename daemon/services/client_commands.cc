@@ -1,0 +1,322 @@
+#include "daemon/services/client_commands.h"
+
+#include <fmt/format.h>
+
+#include <optional>
+#include <utility>
+#include <variant>
+
+#include "daemon/services/timed.h"
+#include "daemon/services/waiting_call.h"
+#include "daemon/system/random.h"
+#include "lockcore/base/lease_text.h"
+#include "lockcore/base/limits.h"
+#include "lockcore/locks/refusal.h"
+#include "rpc/convert.h"
+
+namespace holdfast::daemon {
+
+ClientConnection::ClientConnection(NodeAccess& to, std::shared_ptr<const Caller> from)
+    : access(to), access_alive(to.alive()), caller(std::move(from)), via(to.name_connection()) {}
+
+ClientConnection::~ClientConnection() {
+  if (*access_alive) access.disconnected(via);
+}
+
+namespace {
+
+namespace codec = locks::codec;
+
+// Capabilities that one connection may keep: attach(), or an open that is refused, costs the caller
+// nothing. Leases beyond that come without one, and are renewed and closed by their ids.
+constexpr size_t kMaxClientsPerConnection = 4096;
+constexpr size_t kMaxLeasesPerConnection = 100'000;
+
+// What a capability stands for. Calls may be pipelined behind the call that makes it; if that one
+// failed, its error is the answer to all of them.
+struct Scope {
+  std::shared_ptr<ClientConnection> connection;
+  base::ClientId client;
+  base::LeaseId lease;  // of a Lease capability
+  locks::Refusal refusal;
+};
+
+locks::Refusal refusal_in(const locks::Answer& answer) {
+  const auto* error = std::get_if<base::Error>(&answer);
+  return error == nullptr ? std::nullopt : std::optional(*error);
+}
+
+// A pipelined call can't know the ids of its client and lease yet, and leaves them out.
+locks::Refusal fill_in_ids(const Scope& scope, locks::Command& command) {
+  if (!command.op.client) command.op.client = scope.client;
+  if (command.op.client != scope.client) {
+    return locks::invalid(fmt::format("the operation is client {}'s, the capability client {}'s",
+                                      command.op.client.value, scope.client.value));
+  }
+  const auto fill_in_lease = [&scope](auto& body) -> locks::Refusal {
+    if constexpr (requires { body.lease; }) {
+      if (!body.lease) body.lease = scope.lease;
+      if (body.lease == scope.lease) return std::nullopt;
+      return locks::invalid(fmt::format("the request names lease {}, the capability lease {}",
+                                        base::lease_text(body.lease),
+                                        base::lease_text(scope.lease)));
+    }
+    return std::nullopt;
+  };
+  return scope.lease ? std::visit(fill_in_lease, command.body) : std::nullopt;
+}
+
+// A5: peers are trusted with the whole state, so the rules are worth nothing if a stranger can
+// pass as one.
+locks::Refusal refuse_rules_without_tls(const NodeAccess& access) {
+  const std::vector<base::NodeId> open = access.members_without_required_tls();
+  if (open.empty() || access.node().replica().config().members.size() == 1) return std::nullopt;
+  // A leader that is about to be active would keep the command, and propose it unchecked.
+  if (!access.node().active()) return access.node().not_leader();
+  if (access.rules_enabled()) return std::nullopt;
+  std::vector<uint64_t> ids;
+  for (const base::NodeId id : open) ids.push_back(id.value);
+  return base::Error{base::ErrorCode::kConflict,
+                     fmt::format("the rules need tls = \"required\" on all nodes; not known to "
+                                 "have it now: {}",
+                                 fmt::join(ids, ", ")),
+                     {}};
+}
+
+// Adds to a command what only the daemon knows.
+locks::Refusal complete(const Scope& scope, locks::Command& command) {
+  if (scope.refusal) return scope.refusal;
+  command.by = scope.connection->caller->principal();
+  // Drawn here and not in the core: it travels in the command, so that every node knows the same.
+  auto* open = std::get_if<locks::OpenLease>(&command.body);
+  if (open != nullptr && open->secret.empty()) open->secret = random_bytes(base::kSecretBytes);
+  const auto* rules = std::get_if<locks::EnableRules>(&command.body);
+  if (rules != nullptr && rules->enable) {
+    if (auto refusal = refuse_rules_without_tls(scope.connection->access)) return refusal;
+  }
+  return fill_in_ids(scope, command);
+}
+
+// read() gives the command. Then filled(answer, results) may add a capability to the results.
+template <class Context, class ReadIt, class Filled>
+kj::Promise<void> propose(const Scope& scope, Context context, ReadIt read, capnp::MessageSize size,
+                          Filled filled) {
+  NodeAccess& access = scope.connection->access;
+  auto tell = [context, size, filled = std::move(filled)](const locks::Answer& answer) mutable {
+    auto results = context.getResults(size);
+    rpc::fill_answer(answer, results.initAnswer());
+    filled(answer, results);
+  };
+  auto request = rpc::read_request(read);
+  auto* command = std::get_if<locks::Command>(&request);
+  if (const locks::Refusal refusal =
+          command != nullptr ? complete(scope, *command) : std::get<base::Error>(request)) {
+    access.call_stats().refused(*refusal);
+    tell(*refusal);
+    return kj::READY_NOW;
+  }
+  context.releaseParams();
+  context.allowCancellation();
+  return wait_for_node<node::CommandReply>(
+      access, [&](node::ClientRef ref) { access.command(ref, std::move(*command)); },
+      [tell = std::move(tell)](const node::CommandReply& reply) mutable { tell(reply.answer); });
+}
+
+// For a method that has the parameter `op`. read_body(parameters) gives the rest.
+template <class Context, class ReadBody>
+auto with_op(Context context, ReadBody read_body) {
+  return [context, read_body]() mutable {
+    const auto asked = context.getParams();
+    return locks::Command{codec::read(asked.getOp()), read_body(asked)};
+  };
+}
+
+template <class Context, class ReadBody>
+kj::Promise<void> propose(const Scope& scope, Context context, ReadBody read_body) {
+  return propose(scope, context, with_op(context, read_body), kSmallAnswer, [](auto&, auto&) {});
+}
+
+class LeaseServer final : public Timed<wire::Lease, &CallStats::lease> {
+ public:
+  explicit LeaseServer(Scope scope) : Timed(scope.connection->access), scope_(std::move(scope)) {
+    ++scope_.connection->leases;
+  }
+  ~LeaseServer() { --scope_.connection->leases; }
+  KJ_DISALLOW_COPY(LeaseServer);
+
+  kj::Promise<void> acquire(AcquireContext context) override {
+    return propose(scope_, context, [](auto asked) { return codec::read(asked.getAcquire()); });
+  }
+  kj::Promise<void> release(ReleaseContext context) override {
+    return propose(scope_, context, [](auto asked) { return codec::read(asked.getRelease()); });
+  }
+  kj::Promise<void> close(CloseContext context) override {
+    return propose(scope_, context, [](auto) { return locks::CloseLease{}; });
+  }
+  kj::Promise<void> renew(RenewContext context) override {
+    if (scope_.refusal) {
+      refuse_call(access_, *scope_.refusal, context.getResults(kSmallAnswer));
+      return kj::READY_NOW;
+    }
+    context.allowCancellation();
+    const ClientConnection& connection = *scope_.connection;
+    node::RenewRequest request{
+        {scope_.lease}, scope_.client, connection.via, connection.caller->principal()};
+    return wait_for_node<node::RenewReply>(
+        access_, [&](node::ClientRef ref) { access_.renew(ref, std::move(request)); },
+        [context](const node::RenewReply& reply) mutable {
+          auto results = context.getResults(kSmallAnswer);
+          if (const auto& error = reply.error ? reply.error : reply.refusal) {
+            return rpc::fill_error(*error, results.initError());
+          }
+          results.setAlive(reply.leases.front() == node::Renewal::kAlive);
+        });
+  }
+
+ private:
+  const Scope scope_;
+};
+
+class ClientRecordServer final : public Timed<wire::ClientRecord, &CallStats::client_record> {
+ public:
+  explicit ClientRecordServer(Scope scope)
+      : Timed(scope.connection->access), scope_(std::move(scope)) {
+    ++scope_.connection->clients;
+  }
+  ~ClientRecordServer() { --scope_.connection->clients; }
+  KJ_DISALLOW_COPY(ClientRecordServer);
+
+  // Takes every command. A new command needs nothing in this file.
+  kj::Promise<void> command(CommandContext context) override {
+    const auto read = [&context] {
+      return codec::read_command(context.getParams().getCommand(), codec::From::kClient);
+    };
+    return propose(scope_, context, read, kSmallAnswer, [](auto&, auto&) {});
+  }
+
+  // The methods of the first release, which took one kind of command each.
+  kj::Promise<void> openLease(OpenLeaseContext context) override {
+    const auto read = with_op(context, [](auto asked) { return codec::read(asked.getOpen()); });
+    return propose(scope_, context, read, kAnswerWithCapability,
+                   [this](const locks::Answer& answer, auto& results) {
+                     if (scope_.connection->leases >= kMaxLeasesPerConnection) return;
+                     const auto* opened = std::get_if<locks::LeaseOpened>(&answer);
+                     results.setLease(kj::heap<LeaseServer>(Scope{
+                         scope_.connection, scope_.client,
+                         opened == nullptr ? base::LeaseId{} : opened->lease, refusal_in(answer)}));
+                   });
+  }
+  kj::Promise<void> closeLease(CloseLeaseContext context) override {
+    return propose(scope_, context, [](auto asked) {
+      return locks::CloseLease{{asked.getLease()}, codec::get_text(asked.getNote())};
+    });
+  }
+  kj::Promise<void> acquire(AcquireContext context) override {
+    return propose(scope_, context, [](auto asked) { return codec::read(asked.getAcquire()); });
+  }
+  kj::Promise<void> cancelWait(CancelWaitContext context) override {
+    return propose(scope_, context,
+                   [](auto asked) { return locks::CancelWait{asked.getTarget()}; });
+  }
+  kj::Promise<void> release(ReleaseContext context) override {
+    return propose(scope_, context, [](auto asked) { return codec::read(asked.getRelease()); });
+  }
+  kj::Promise<void> convert(ConvertContext context) override {
+    return propose(scope_, context, [](auto asked) { return codec::read(asked.getConvert()); });
+  }
+  kj::Promise<void> setHoldValue(SetHoldValueContext context) override {
+    return propose(scope_, context, [](auto asked) { return codec::read(asked.getSet()); });
+  }
+  kj::Promise<void> forceRelease(ForceReleaseContext context) override {
+    return propose(scope_, context, [](auto asked) { return codec::read(asked.getForce()); });
+  }
+  kj::Promise<void> txn(TxnContext context) override {
+    return propose(scope_, context, [](auto asked) { return codec::read(asked.getTxn()); });
+  }
+  kj::Promise<void> setPolicy(SetPolicyContext context) override {
+    return propose(scope_, context, [](auto asked) { return codec::read(asked.getPolicy()); });
+  }
+  kj::Promise<void> adoptLease(AdoptLeaseContext context) override {
+    return propose(scope_, context, [](auto asked) { return codec::read(asked.getAdopt()); });
+  }
+  kj::Promise<void> forget(ForgetContext context) override {
+    return propose(scope_, context, [](auto) { return locks::ForgetClient{}; });
+  }
+
+ private:
+  const Scope scope_;
+};
+
+wire::ClientRecord::Client new_client(Scope scope) {
+  if (scope.connection->clients >= kMaxClientsPerConnection) {
+    kj::throwFatalException(KJ_EXCEPTION(
+        OVERLOADED, "too many client capabilities are kept on this connection: drop some"));
+  }
+  return kj::heap<ClientRecordServer>(std::move(scope));
+}
+
+void fill_renewals(const node::RenewReply& reply, wire::Cell::RenewResults::Builder results) {
+  const auto count = static_cast<unsigned>(reply.leases.size());
+  auto alive = results.initAlive(count);
+  auto holds = results.initHolds(count);
+  auto losses = results.initLosses(count);
+  auto unnamed = results.initUnnamed(count);
+  for (unsigned i = 0; i < count; ++i) {
+    alive.set(i, reply.leases[i] == node::Renewal::kAlive);
+    holds.set(i, reply.counts[i].holds);
+    losses.set(i, reply.counts[i].losses);
+    unnamed.set(i, reply.counts[i].unnamed);
+  }
+  if (reply.refusal) rpc::fill_error(*reply.refusal, results.initRefusal());
+}
+
+}  // namespace
+
+kj::Promise<void> answer_register(const std::shared_ptr<ClientConnection>& connection,
+                                  RegisterContext context) {
+  const auto read = [&context] {
+    return locks::Command{{}, locks::RegisterClient{context.getParams().getTtlMs()}};
+  };
+  return propose(Scope{connection}, context, read, kAnswerWithCapability,
+                 [connection](const locks::Answer& answer, auto& results) {
+                   const auto* registered = std::get_if<locks::ClientRegistered>(&answer);
+                   const auto client =
+                       registered == nullptr ? base::ClientId{} : registered->client;
+                   results.setClient(new_client({connection, client, {}, refusal_in(answer)}));
+                 });
+}
+
+kj::Promise<void> answer_attach(const std::shared_ptr<ClientConnection>& connection,
+                                AttachContext context) {
+  const base::ClientId client{context.getParams().getClient()};
+  context.getResults(kAnswerWithCapability).setClient(new_client({connection, client}));
+  return kj::READY_NOW;
+}
+
+kj::Promise<void> answer_renew(ClientConnection& connection, RenewContext context) {
+  NodeAccess& access = connection.access;
+  auto leases = rpc::read_leases(context.getParams().getLeases());
+  if (auto* error = std::get_if<base::Error>(&leases)) {
+    refuse_call(access, *error, context.getResults(kSmallAnswer));
+    return kj::READY_NOW;
+  }
+  node::RenewRequest request{std::get<std::vector<base::LeaseId>>(std::move(leases)),
+                             {context.getParams().getClient()},
+                             connection.via,
+                             connection.caller->principal()};
+  context.releaseParams();
+  context.allowCancellation();
+  return wait_for_node<node::RenewReply>(
+      access, [&](node::ClientRef ref) { access.renew(ref, std::move(request)); },
+      [&access, context](const node::RenewReply& reply) mutable {
+        auto size = kSmallAnswer;
+        size.wordCount += reply.leases.size() / 32 + reply.leases.size();
+        auto results = context.getResults(size);
+        results.setConfigVersion(access.node().replica().config().version.value);
+        if (reply.error) return rpc::fill_error(*reply.error, results.initError());
+        if (reply.refusal) access.call_stats().refused(*reply.refusal);
+        fill_renewals(reply, results);
+      });
+}
+
+}  // namespace holdfast::daemon

@@ -1,0 +1,184 @@
+// Whether the caller of a command has the right to it.
+//
+// A6: apply() decides this, after it has looked for a recorded answer. A refusal before the log
+// might come from an old table, or meet a retry, and would then claim "no effect" falsely.
+#include <algorithm>
+#include <type_traits>
+
+#include "lockcore/base/limits.h"
+#include "lockcore/base/mutant.h"
+#include "lockcore/locks/lock_table_state.h"
+#include "lockcore/locks/refusal.h"
+
+namespace holdfast::locks {
+
+using base::Right;
+
+namespace {
+
+// One command's caller before the rules. Each command with Needs::kOwnCheck has a check() here.
+struct Gate {
+  const Rights caller;
+  const RuleTable& rules;
+  const LeaseTable& leases;
+  const ClaimTable& claims;
+
+  template <class Body>
+  Refusal operator()(const Body& body) const {
+    constexpr Needs kNeeds = Body::kTraits.needs;
+    if constexpr (kNeeds == Needs::kOwnCheck) {
+      return check(body);
+    } else {
+      if constexpr (requires { body.lease; }) {
+        if (auto refusal = check_lease(body.lease)) return refusal;
+      }
+      if constexpr (kNeeds == Needs::kUseOfLock) return caller.refuse(Right::kUse, body.lock);
+      if constexpr (kNeeds == Needs::kAdminOfLock) {
+        return caller.refuse(HF_MUTANT(user_forces) ? Right::kUse : Right::kAdmin, body.lock);
+      }
+      if constexpr (kNeeds == Needs::kAdminOfCell) return caller.refuse(Right::kAdmin, "");
+      return std::nullopt;
+    }
+  }
+
+ private:
+  // A lease that isn't there is the command's own error.
+  Refusal check_lease(base::LeaseId id) const {
+    const Lease* lease = leases.find(id);
+    return lease == nullptr || lease->row.ended != 0 ? std::nullopt
+                                                     : caller.refuse_lease(lease->row);
+  }
+
+  // The lease's name needs a right as well as the caller: it decides about renewals (A8).
+  Rights rights_of_lease(base::LeaseId id) const {
+    const Lease* lease = leases.find(id);
+    return lease == nullptr || lease->row.ended != 0 ? Rights()
+                                                     : Rights(rules, lease->row.owner->proven);
+  }
+
+  // A6: else any stranger could fill the cell with clients and leases.
+  Refusal check(const RegisterClient&) const {
+    return HF_MUTANT(anybody_registers) ? std::nullopt : caller.refuse_without_use();
+  }
+  Refusal check(const OpenLease&) const { return caller.refuse_without_use(); }
+
+  Refusal check(const AdoptLease& body) const {
+    return first_of(check_lease(body.lease), caller.refuse_without_use());
+  }
+  Refusal check(const ClaimLease& body) const { return check_lease(body.lease); }
+
+  Refusal check(const Acquire& body) const {
+    if (auto refusal = check_lease(body.lease)) return refusal;
+    const Rights of_lease = rights_of_lease(body.lease);
+    for (const LockRequest& lock : body.locks) {
+      if (auto refusal = caller.refuse(Right::kUse, lock.name)) return refusal;
+      if (auto refusal = of_lease.refuse(Right::kUse, lock.name)) return refusal;
+      if (HF_MUTANT(first_lock_decides)) break;
+    }
+    return std::nullopt;
+  }
+
+  // A holder may always give its lock back. But the error for a wrong token tells who holds it.
+  Refusal check(const Release& body) const {
+    if (auto refusal = check_lease(body.lease)) return refusal;
+    const Claim* hold = claims.find_hold(body.lock, body.token);
+    if (hold != nullptr && hold->lease->row.id == body.lease) return std::nullopt;
+    return caller.refuse(Right::kRead, body.lock);
+  }
+
+  // A9: both branches, whichever is taken.
+  Refusal check(const Txn& body) const {
+    for (const Compare& compare : body.compare) {
+      if (auto refusal = caller.refuse(Right::kRead, compare.key)) return refusal;
+    }
+    for (const auto* branch : {&body.then, &body.orelse}) {
+      for (const TxnOp& op : *branch) {
+        const Right needed = op.kind == TxnOp::Kind::kGet ? Right::kRead : Right::kUse;
+        const auto refuse = [&](const Rights& rights) {
+          return op.sequential ? rights.refuse_sequence(op.key) : rights.refuse(needed, op.key);
+        };
+        if (auto refusal = first_of(refuse(caller), check_lease(op.lease))) return refusal;
+        if (auto refusal = refuse(rights_of_lease(op.lease))) return refusal;
+      }
+      if (HF_MUTANT(orelse_unchecked)) break;
+    }
+    return std::nullopt;
+  }
+
+  // A drain of "bill" would reach "billing/" too. So a prefix without a slash at its end is for
+  // the cell's administrators.
+  Refusal check_prefix(const std::string& prefix) const {
+    return caller.refuse(Right::kAdmin, prefix.ends_with('/') ? prefix : "");
+  }
+  Refusal check(const SetPolicy& body) const {
+    return check_prefix(body.key.kind == base::PolicyKind::kOwnerQuota ? "" : body.key.name);
+  }
+  Refusal check(const SetRule& body) const {
+    return HF_MUTANT(anybody_sets_rules) ? std::nullopt : check_prefix(body.key.prefix);
+  }
+};
+
+}  // namespace
+
+Rights LockTable::State::rights_of(const base::Principal& who) const {
+  return meta.rules_enabled ? Rights(rules, who) : Rights();
+}
+
+// A7: ids of clients can be guessed, and recorded answers hold the secrets of leases.
+Refusal LockTable::State::refuse_stranger(const Client& client, const base::Principal& by) const {
+  const base::Principal& owner = client.row.proven;
+  if (!meta.rules_enabled || HF_MUTANT(client_is_anybodys)) return std::nullopt;
+  if (by.name == owner.name) {
+    // A stolen and banned certificate must not settle the numbers of its successor.
+    return by.certificate == owner.certificate ? std::nullopt : rights_of(by).refuse_banned();
+  }
+  // It may be the same program, which has a name now, or another one: from the unix socket it went
+  // on to TLS. On this answer it registers anew, and claims nothing about calls under way.
+  return unknown_client(client.row.id);
+}
+
+Refusal LockTable::State::refuse_caller(const Command& command) const {
+  const Traits& traits = traits_of(command.body);
+  if (traits.effect != Effect::kGivesBack) {
+    if (auto refusal = refuse_expired(command.by)) return refusal;
+  }
+  if (!meta.rules_enabled || traits.sender == Sender::kCell) return std::nullopt;
+  const Gate gate{rights_of(command.by), rules, leases, claims};
+  if (auto ban = gate.caller.refuse_banned()) return ban;
+  return std::visit(gate, command.body);
+}
+
+// A8.
+Refusal LockTable::refuse_renewal(base::LeaseId id, const base::Principal& by) const {
+  if (!state_->meta.rules_enabled) return std::nullopt;
+  const Lease* lease = state_->leases.find_living(id);
+  if (lease == nullptr) return std::nullopt;
+  const Rights caller = state_->rights_of(by);
+  if (auto refusal = first_of(caller.refuse_banned(), caller.refuse_lease(lease->row))) {
+    return refusal;
+  }
+  return HF_MUTANT(forbidden_hold_is_renewed) ? std::nullopt : state_->refuse_more_time(*lease);
+}
+
+Refusal LockTable::State::refuse_more_time(const Lease& lease) const {
+  if (lease.forbidden_count == 0) return std::nullopt;
+  const Rights rights = rights_of(lease.row.owner->proven);
+  for (const Claim* hold = lease.holds.front(); hold != nullptr; hold = ClaimsOfLease::next(hold)) {
+    if (hold->forbidden) return rights.refuse(Right::kUse, hold->lock->first);
+  }
+  const Key* key = lease.keys.front();
+  while (!key->forbidden) key = KeysOfLease::next(key);
+  return rights.refuse(Right::kUse, *key->name);
+}
+
+// A token bucket in one number, so that a flood of refusals can't push the history out.
+void LockTable::State::note_refusal(const base::Principal& who, const base::Error& refusal) {
+  const uint64_t until_ms = std::max(meta.refusals_noted_until_ms, meta.cell_time_ms);
+  constexpr uint64_t kBurstMs = base::kRefusalsNotedAtOnce * base::kRefusalNoteEveryMs;
+  const bool is_full = until_ms + base::kRefusalNoteEveryMs > meta.cell_time_ms + kBurstMs;
+  if (is_full && !HF_MUTANT(every_refusal_noted)) return;
+  meta.refusals_noted_until_ms = until_ms + base::kRefusalNoteEveryMs;
+  log_policy(who, refusal.detail.front().second, "refused", refusal.message);
+}
+
+}  // namespace holdfast::locks
