@@ -50,6 +50,8 @@ def live(cell):
     run("key", "put", "large", "-", input="large " * 5000)
     run("drain", "old/", "--reason", "moved")
     run("quota", "set", "--prefix", "billing/", "--locks", "100", "--reason", "enough")
+    run("semaphore", "set", "pool", "--capacity", "4", "--reason", "one is broken")
+    run("acl", "set", "@billing", "billing/", "use")
     # One who waits, and whose program is gone by now.
     waits = "import holdfast; holdfast.connect().session(86400).lock('billing/ledger').acquire()"
     waiter = subprocess.Popen([sys.executable, "-B", "-c", waits], env={

@@ -23,7 +23,8 @@ struct Release {
   int log_format;
   int state_format;
 };
-constexpr Release kReleases[] = {{"log4-state9", 4, 9}, {"log4-state10", 4, 10}};
+constexpr Release kReleases[] = {
+    {"log4-state9", 4, 9}, {"log4-state10", 4, 10}, {"log4-state11", 4, 11}};
 
 void unpack(const std::string& archive, const std::string& dir) {
   std::filesystem::create_directories(dir);
@@ -120,7 +121,9 @@ TEST_CASE(
       CHECK(opened.log.promised);
       CHECK(opened.rows.holds.size() == 3);
       CHECK(opened.rows.waiters.size() == 1);
-      CHECK(opened.rows.policies.size() == 2);
+      const bool knows_rules = release.state_format >= 11;
+      CHECK(opened.rows.policies.size() == (knows_rules ? 3 : 2));
+      CHECK(opened.rows.rules.size() == (knows_rules ? 1 : 0));
       CHECK(std::ranges::any_of(opened.rows.keys, [](const base::KeyRow& key) {
         return key.key == "billing/state" && key.value == "closed";
       }));
