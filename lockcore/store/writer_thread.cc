@@ -2,14 +2,12 @@
 
 #include <pthread.h>
 #include <sched.h>
-#include <semaphore.h>
 #include <sys/resource.h>
-#include <time.h>
 
 #include <algorithm>
 #include <atomic>
-#include <cerrno>
 #include <chrono>
+#include <condition_variable>
 #include <exception>
 #include <future>
 #include <iterator>
@@ -33,7 +31,7 @@ constexpr uint64_t kClosingBytes = 64 * 1024 * 1024;  // of state.db's WAL
 // While rows of the log are looked at: between two slices, none of which holds up a commit by much.
 constexpr auto kVerifyPause = std::chrono::milliseconds(1);
 
-struct ReadRequest {
+struct LogRead {
   uint64_t id = 0;
   base::Slot from;
   base::Slot to;
@@ -71,7 +69,7 @@ constexpr size_t kSmallWriteBytes = 1024;
 
 struct LogWork {
   std::vector<base::LogWrite> writes;
-  std::vector<ReadRequest> reads;
+  std::vector<LogRead> reads;
   std::optional<base::Slot> verify_through;
 
   bool empty() const { return writes.empty() && reads.empty() && !verify_through; }
@@ -95,37 +93,6 @@ struct CheckWork {
   bool empty() const { return !compare && !verify; }
 };
 
-// Wakes one thread: one system call on either side. A condition variable costs two more, for the
-// mutex that it gives back as if others waited for it.
-class Bell {
- public:
-  Bell() { sem_init(&rings_, 0, 0); }
-  ~Bell() { sem_destroy(&rings_); }
-  Bell(const Bell&) = delete;
-  Bell& operator=(const Bell&) = delete;
-
-  void ring() { sem_post(&rings_); }
-  void wait() {
-    while (sem_wait(&rings_) != 0 && errno == EINTR) {
-    }
-  }
-  // False: it wasn't rung for so long.
-  bool wait(std::chrono::milliseconds patience) {
-    timespec until{};
-    clock_gettime(CLOCK_MONOTONIC, &until);
-    const auto ns = std::chrono::nanoseconds(patience).count() + until.tv_nsec;
-    until.tv_sec += ns / 1'000'000'000;
-    until.tv_nsec = ns % 1'000'000'000;
-    int result = 0;
-    do result = sem_clockwait(&rings_, CLOCK_MONOTONIC, &until);
-    while (result != 0 && errno == EINTR);
-    return result == 0;
-  }
-
- private:
-  sem_t rings_;
-};
-
 // What one thread is to do. take() hands over all that came since the last time.
 template <class Work>
 class Queue {
@@ -146,42 +113,35 @@ class Queue {
   // Swaps the queued work into `work`, which must be empty: both sides keep their buffers. Waits
   // for it, if `patience` isn't 0 no longer than that.
   Taken take(Work& work, std::chrono::milliseconds patience) {
-    for (;;) {
-      {
-        const std::lock_guard lock(mutex_);
-        if (!work_.empty()) {
-          std::swap(work, work_);
-          return Taken::kWork;
-        }
-        if (closed_) return Taken::kClosed;  // the queue is finished first
-        sleeps_ = true;
-      }
-      if (patience == patience.zero()) {
-        bell_.wait();
-      } else if (!bell_.wait(patience)) {
-        const std::lock_guard lock(mutex_);
-        if (std::exchange(sleeps_, false)) return Taken::kIdle;
-        bell_.wait();  // it is being rung at this very moment
-      }
+    std::unique_lock lock(mutex_);
+    const auto is_needed = [this] { return closed_ || !work_.empty(); };
+    sleeps_ = true;
+    if (patience == patience.zero()) {
+      changed_.wait(lock, is_needed);
+    } else {
+      changed_.wait_for(lock, patience, is_needed);
     }
+    sleeps_ = false;
+    if (work_.empty()) return closed_ ? Taken::kClosed : Taken::kIdle;
+    std::swap(work, work_);  // a queue that is closed is finished first
+    return Taken::kWork;
   }
 
  private:
   template <class Change>
   void change(Change change) {
-    bool must_ring = false;
     {
       const std::lock_guard lock(mutex_);
       change();
-      must_ring = std::exchange(sleeps_, false);
+      sleeps_ = false;
     }
-    if (must_ring) bell_.ring();
+    changed_.notify_one();
   }
 
   std::mutex mutex_;
-  Bell bell_;
+  std::condition_variable changed_;
   Work work_;
-  bool sleeps_ = false;  // the taker does, and has to be woken
+  bool sleeps_ = false;  // the taker does, and hasn't been woken
   bool closed_ = false;
 };
 
@@ -307,7 +267,7 @@ struct WriterThreads::Impl {
         give_back(work.writes, finished.spent_log);
       });
     }
-    for (const ReadRequest& read : work.reads) {
+    for (const LogRead& read : work.reads) {
       std::optional<base::Slot> damaged;
       LogReadResult result{read.id, log->read(read.from, read.to, read.max_bytes, &damaged)};
       outbox.report([&](Finished& finished) {
