@@ -612,14 +612,14 @@ class HOLDFAST_API Cell {
                  Callback<TxnResult> done);
 
   // -- what admins allow --------------------------------------------------------------------------
-  // Nothing is granted under the prefix from now on: neither to newcomers, whose tries fail and
-  // whose waits wait, nor to those who wait already, nor as an upgrade. What is held stays. The
-  // reason is shown to those who wait.
+  // The cell grants nothing under the prefix from now on, not even an upgrade. A try fails, and a
+  // wait goes on until the drain ends. Existing holds stay.
+  // Waiters are shown the reason.
   void drain(std::string_view prefix, std::string reason);
   bool undrain(std::string_view prefix);  // false: there was no such drain
   std::vector<Drain> drains();
-  // Limits what is under a prefix, or what a user's leases have. Whoever would go beyond it gets
-  // resource_exhausted; what is there already stays.
+  // Limits the locks and keys under a prefix, or those of a user's leases. A request beyond the
+  // quota gets resource_exhausted; existing locks and keys stay.
   void set_quota(bool of_owner, std::string_view name, QuotaLimits limits, std::string reason);
   bool end_quota(bool of_owner, std::string_view name);  // false: there was no such quota
   std::vector<Quota> quotas();
@@ -753,7 +753,7 @@ class HOLDFAST_API Session {
   void set_ttl_async(milliseconds ttl, Finished done);
   void close();  // twice is fine; later use throws lease_lost
   void close_async(Finished done);
-  // Stops renewing and leaves the lease to whoever has its id; it ends by its TTL.
+  // Stops renewing. The lease ends by its TTL, unless another program renews it by its id.
   OpenedLease detach();
 
  private:
