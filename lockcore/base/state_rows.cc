@@ -5,15 +5,16 @@
 namespace holdfast::base {
 
 uint64_t hash_of(const Owner& owner) {
-  uint64_t sum = checksum(&owner.pid, sizeof owner.pid, owner.started_at_ms);
-  for (const std::string* field :
-       {&owner.host, &owner.boot_id, &owner.program, &owner.user, &owner.reason, &owner.version}) {
+  // A new field doesn't compile until it is named here.
+  const auto& [host, pid, boot_id, program, user, reason, version, started_at_ms, proven] = owner;
+  uint64_t sum = checksum(&pid, sizeof pid, started_at_ms);
+  for (const std::string* field : {&host, &boot_id, &program, &user, &reason, &version}) {
     sum = checksum(*field, sum);
   }
-  if (!owner.proven.is_named()) return sum;  // as in releases that know no names
-  sum = checksum(owner.proven.name, checksum(owner.proven.certificate, sum));
-  for (const std::string& group : owner.proven.groups) sum = checksum(group, sum);
-  return sum + (owner.proven.local_admin ? 1 : 0);
+  if (!proven.is_named()) return sum;  // as in releases that know no names
+  sum = checksum(proven.name, checksum(proven.certificate, sum));
+  for (const std::string& group : proven.groups) sum = checksum(group, sum);
+  return sum + (proven.local_admin ? 1 : 0);
 }
 
 const char* event_type_name(EventType type) {

@@ -2,6 +2,8 @@
 // which feature level it needs.
 #include "lockcore/locks/command.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 
 #include "lockcore/base/limits.h"
@@ -28,8 +30,8 @@ Refusal check_cancel(const OpId& op, const CancelWait& body) {
   // A client numbers its cancel after what it cancels. A cancel of itself, or of a number to come,
   // would settle numbers that the client is going to use.
   if (body.target != 0 && body.target < op.number) return std::nullopt;
-  return invalid("operation " + std::to_string(op.number) + " can't cancel " +
-                 std::to_string(body.target) + ": only an earlier number");
+  return invalid(
+      fmt::format("operation {} can't cancel {}: only an earlier number", op.number, body.target));
 }
 
 Refusal check_key(const TxnOp& op) {
@@ -111,8 +113,9 @@ Refusal LockRequest::check() const {
       return invalid(what() + " has a capacity of 0; it must be at least 1");
     }
     if (permits >= 1 && permits <= capacity) return std::nullopt;
-    return invalid(std::to_string(permits) + " permits of " + what() + " are out of range; 1 to " +
-                   std::to_string(capacity) + ", its capacity, are allowed");
+    return invalid(
+        fmt::format("{} permits of {} are out of range; 1 to {}, its capacity, are allowed",
+                    permits, what(), capacity));
   }
   if (capacity != 0 || permits != 1) {
     return invalid(what() + " has no capacity and one permit; only semaphores have more");
@@ -129,7 +132,7 @@ Refusal Acquire::check() const {
   if (agent == base::kNoAgent) return invalid("agent 2^64-1 means nobody: give another");
   if (locks.size() > base::kMaxLocksPerAcquire) {
     return exhausted("locksPerAcquire", base::kMaxLocksPerAcquire,
-                     "an acquire names " + std::to_string(locks.size()) + " locks");
+                     fmt::format("an acquire names {} locks", locks.size()));
   }
   for (const LockRequest& lock : locks) {
     if (auto error = lock.check()) return error;
@@ -155,7 +158,7 @@ Refusal Txn::check() const {
   if (count == 0) return invalid("a transaction must compare or do something");
   if (count > base::kMaxTxnOps) {
     return exhausted("txnOperations", base::kMaxTxnOps,
-                     "a transaction has " + std::to_string(count) + " compares and operations");
+                     fmt::format("a transaction has {} compares and operations", count));
   }
   size_t size = 0;
   for (const Compare& each : compare) {
@@ -167,7 +170,7 @@ Refusal Txn::check() const {
   if (auto error = check_branch(orelse, size)) return error;
   if (size <= base::kMaxTxnBytes) return std::nullopt;
   return exhausted("txnBytes", base::kMaxTxnBytes,
-                   "a transaction's keys and values have " + std::to_string(size) + " bytes");
+                   fmt::format("a transaction's keys and values have {} bytes", size));
 }
 
 size_t Txn::bytes() const {
@@ -231,9 +234,8 @@ Refusal Reconfigure::check() const {
   if (config.voters() == 0) return invalid("a cell must have a voter");
   if (config.voters() > base::kMaxCellVoters || config.members.size() > base::kMaxMembers ||
       config.removed.size() > base::kMaxRemovedMembers) {
-    return invalid("a cell has at most " + std::to_string(base::kMaxCellVoters) + " voters, " +
-                   std::to_string(base::kMaxMembers) + " members and " +
-                   std::to_string(base::kMaxRemovedMembers) + " former members");
+    return invalid(fmt::format("a cell has at most {} voters, {} members and {} former members",
+                               base::kMaxCellVoters, base::kMaxMembers, base::kMaxRemovedMembers));
   }
   base::NodeId last;
   for (const base::Member& member : config.members) {
@@ -274,9 +276,10 @@ Refusal validate_op(const Command& command) {
   if (!op.client) return invalid("a client id is missing; register first");
   if (op.number == 0) return invalid("an operation's number is missing; they count from 1");
   if (op.lowest_unanswered > op.number) {
-    return invalid("operation " + std::to_string(op.number) + " says that " +
-                   std::to_string(op.lowest_unanswered) +
-                   " is the lowest unanswered; it can't be above the operation itself");
+    return invalid(
+        fmt::format("operation {} says that {} is the lowest unanswered; "
+                    "it can't be above the operation itself",
+                    op.number, op.lowest_unanswered));
   }
   if (op.number > kMaxNumber) return invalid("an operation's number is absurdly large");
   if (op.answered.size() > base::kMaxAckRangesPerClient) {
@@ -285,8 +288,8 @@ Refusal validate_op(const Command& command) {
   }
   for (uint64_t number : op.answered) {
     if (number == op.number || number > kMaxNumber) {
-      return invalid("operation " + std::to_string(op.number) + " says that " +
-                     std::to_string(number) + " was answered, which can't be");
+      return invalid(
+          fmt::format("operation {} says that {} was answered, which can't be", op.number, number));
     }
   }
   return std::nullopt;

@@ -446,6 +446,7 @@ SetRule get_rule(wire::SetRule::Reader in) {
 
 // The switch has no default, so the compiler names a command of the schema that is missing here.
 // The leader's own commands have long lists, and no client may send them: they stay unread then.
+#pragma GCC diagnostic error "-Wswitch"
 Body get_body(wire::Command::Reader in, From from) {
   using Wire = wire::Command;
   const bool of_log = from == From::kLog;

@@ -137,7 +137,7 @@ void ClientTable::lease_ended(base::ClientId client, uint64_t cell_time_ms) {
 std::optional<base::Error> ClientTable::acknowledge(Client& client, const OpId& op, size_t limit,
                                                     std::vector<Claim*>& give_up) {
   base::ClientRow& row = client.row;
-  const auto drop = [&](std::map<uint64_t, OpRecord>::iterator record) {
+  const auto drop = [&](std::map<uint64_t, OpEntry>::iterator record) {
     if (record->second.waiting != nullptr)
       give_up.push_back(record->second.waiting);
     else
@@ -175,24 +175,24 @@ OpState ClientTable::state(const Client& client, uint64_t number) const {
   return record->second.waiting != nullptr ? OpState::kWaiting : OpState::kAnswered;
 }
 
-const Answer* ClientTable::recorded(const Client& client, uint64_t number) const {
+const Answer* ClientTable::kept_answer(const Client& client, uint64_t number) const {
   const auto record = client.ops.find(number);
   if (record == client.ops.end() || record->second.waiting != nullptr) return nullptr;
   return &record->second.answer;
 }
 
-OpRecord& ClientTable::add_op(Client& client, uint64_t number) {
+OpEntry& ClientTable::add_op(Client& client, uint64_t number) {
   // Numbers mostly come in ascending order.
   const size_t before = client.ops.size();
-  OpRecord& record = client.ops.try_emplace(client.ops.end(), number)->second;
+  OpEntry& record = client.ops.try_emplace(client.ops.end(), number)->second;
   HF_ASSERT(client.ops.size() == before + 1);
   ++op_count_;
   record.key = {client.row.id, number};
   return record;
 }
 
-void ClientTable::erase_op(Client& client, std::map<uint64_t, OpRecord>::iterator op) {
-  OpRecord& record = op->second;
+void ClientTable::erase_op(Client& client, std::map<uint64_t, OpEntry>::iterator op) {
+  OpEntry& record = op->second;
   HF_ASSERT(record.waiting == nullptr);
   dirty_ops_.forget(record);
   if (record.mark.recorded) erased_ops_.push_back(record.key);
@@ -203,8 +203,8 @@ void ClientTable::erase_op(Client& client, std::map<uint64_t, OpRecord>::iterato
   --op_count_;
 }
 
-const Answer& ClientTable::record(Client& client, uint64_t number, Answer answer) {
-  OpRecord& record = add_op(client, number);
+const Answer& ClientTable::keep_answer(Client& client, uint64_t number, Answer answer) {
+  OpEntry& record = add_op(client, number);
   record.answer = std::move(answer);
   const size_t bytes = locks::answer_bytes(record.answer);
   client.answer_bytes += bytes;
@@ -214,14 +214,14 @@ const Answer& ClientTable::record(Client& client, uint64_t number, Answer answer
 }
 
 // A pending record has no row of its own: the waiter's row names it.
-OpRecord& ClientTable::record_waiting(Client& client, uint64_t number, Claim& waiter) {
-  OpRecord& op = add_op(client, number);
+OpEntry& ClientTable::add_waiting(Client& client, uint64_t number, Claim& waiter) {
+  OpEntry& op = add_op(client, number);
   op.waiting = &waiter;
   ++client.wait_count;
   return op;
 }
 
-const Answer& ClientTable::settle_wait(OpRecord& op, Answer answer, uint64_t cell_time_ms) {
+const Answer& ClientTable::settle_wait(OpEntry& op, Answer answer, uint64_t cell_time_ms) {
   HF_ASSERT(op.waiting != nullptr);
   Client& client = *find(op.key.client);
   --client.wait_count;
@@ -232,7 +232,7 @@ const Answer& ClientTable::settle_wait(OpRecord& op, Answer answer, uint64_t cel
   return op.answer;
 }
 
-void ClientTable::forget_wait(const OpRecord& op) {
+void ClientTable::forget_wait(const OpEntry& op) {
   HF_ASSERT(op.waiting != nullptr);
   Client& client = *find(op.key.client);
   --client.wait_count;
@@ -244,17 +244,17 @@ void ClientTable::forget_wait(const OpRecord& op) {
 
 void ClientTable::take_changes(base::StateWrite& out) {
   dirty_clients_.take([&](const Client& client) { out.clients.put.push_back(client.row); });
-  dirty_ops_.take([&](const OpRecord& record) { out.answers.put.push_back(answer_row(record)); });
+  dirty_ops_.take([&](const OpEntry& record) { out.answers.put.push_back(answer_row(record)); });
   out.clients.erase.swap(erased_clients_);
   out.answers.erase.swap(erased_ops_);
 }
 
 void ClientTable::mark_recorded() {
   dirty_clients_.take([](const Client&) {});
-  dirty_ops_.take([](const OpRecord&) {});
+  dirty_ops_.take([](const OpEntry&) {});
 }
 
-base::AnswerRow answer_row(const OpRecord& record) {
+base::AnswerRow answer_row(const OpEntry& record) {
   return {record.key, encode_answer(record.answer)};
 }
 

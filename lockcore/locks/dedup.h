@@ -29,7 +29,7 @@ void add_number(NumberRanges& ranges, uint64_t number);
 uint64_t drop_below(NumberRanges& ranges, uint64_t lowest);
 
 // An operation whose client hasn't got its answer, as far as the client has said.
-struct OpRecord {
+struct OpEntry {
   base::AnswerKey key;
   Claim* waiting = nullptr;  // not null: pending, this waiter will bring the answer
   Answer answer;             // meaningless while pending
@@ -38,10 +38,10 @@ struct OpRecord {
 
 struct Client {
   base::ClientRow row;  // everything below row.lowest_unanswered and in row.acked is settled
-  std::map<uint64_t, OpRecord> ops;  // none of them settled
-  uint64_t lease_count = 0;          // live leases that it opened
-  uint64_t wait_count = 0;           // pending ones among ops
-  size_t answer_bytes = 0;           // sum of answer_bytes() over ops
+  std::map<uint64_t, OpEntry> ops;  // none of them settled
+  uint64_t lease_count = 0;         // live leases that it opened
+  uint64_t wait_count = 0;          // pending ones among ops
+  size_t answer_bytes = 0;          // sum of answer_bytes() over ops
   RowMark mark;
 };
 
@@ -73,17 +73,17 @@ class ClientTable {
                                          std::vector<Claim*>& give_up);
 
   OpState state(const Client& client, uint64_t number) const;
-  // The record's answer; null: none is recorded.
-  const Answer* recorded(const Client& client, uint64_t number) const;
+  // Null: the operation has no answer.
+  const Answer* kept_answer(const Client& client, uint64_t number) const;
 
   // Returns the answer where it is kept.
-  const Answer& record(Client& client, uint64_t number, Answer answer);
-  OpRecord& record_waiting(Client& client, uint64_t number, Claim& waiter);
-  // The waiter of this pending operation has come to its end. Records its answer, and returns it
+  const Answer& keep_answer(Client& client, uint64_t number, Answer answer);
+  OpEntry& add_waiting(Client& client, uint64_t number, Claim& waiter);
+  // The waiter of this pending operation has come to its end. Keeps its answer, and returns it
   // where it is kept. The client counts as heard of: it must have time to fetch it.
-  const Answer& settle_wait(OpRecord& op, Answer answer, uint64_t cell_time_ms);
+  const Answer& settle_wait(OpEntry& op, Answer answer, uint64_t cell_time_ms);
   // The same, without an answer for anybody.
-  void forget_wait(const OpRecord& op);
+  void forget_wait(const OpEntry& op);
 
   // A lease of this client, which may be gone, was opened.
   void lease_opened(base::ClientId client);
@@ -105,8 +105,8 @@ class ClientTable {
     return {client.row.last_use_cell_ms + client.row.ttl_ms, client.row.id};
   }
   void set_last_use(Client& client, uint64_t cell_time_ms);
-  OpRecord& add_op(Client& client, uint64_t number);
-  void erase_op(Client& client, std::map<uint64_t, OpRecord>::iterator op);
+  OpEntry& add_op(Client& client, uint64_t number);
+  void erase_op(Client& client, std::map<uint64_t, OpEntry>::iterator op);
 
   std::unordered_map<base::ClientId, Client> clients_;
   size_t op_count_ = 0;
@@ -115,11 +115,11 @@ class ClientTable {
   // same clients as the others.
   std::set<IdleKey> by_idle_end_;
   DirtyRows<Client> dirty_clients_;
-  DirtyRows<OpRecord> dirty_ops_;
+  DirtyRows<OpEntry> dirty_ops_;
   std::vector<base::ClientId> erased_clients_;
   std::vector<base::AnswerKey> erased_ops_;
 };
 
-base::AnswerRow answer_row(const OpRecord& record);  // of one that isn't pending
+base::AnswerRow answer_row(const OpEntry& record);  // of one that isn't pending
 
 }  // namespace holdfast::locks

@@ -128,21 +128,24 @@ void add(Digest& d, const std::vector<Row>& table) {
 }  // namespace
 
 uint64_t chain_event(uint64_t digest, const base::EventRow& event) {
-  // Every event pays for this: a few hashes, no allocation.
-  const uint64_t fields[] = {event.revision.value,
-                             static_cast<uint64_t>(event.type),
-                             event.token.value,
-                             event.lease.value,
-                             event.at_wall_ms,
-                             event.at_cell_ms,
-                             static_cast<uint64_t>(event.mode),
-                             event.permits,
-                             event.waited_ms,
-                             event.held_ms,
-                             base::checksum(std::string_view(event.cause)),
-                             event.note.empty() ? 0 : base::checksum(event.note),
-                             event.value.empty() ? 0 : base::checksum(event.value)};
-  return base::checksum(fields, sizeof(fields), base::checksum(event.name, digest));
+  // Every event pays for this: a few hashes, no allocation. A new field doesn't compile until it
+  // is named here. The lease stands for its owner.
+  const auto& [revision, type, name, token, lease, owner, cause, at_wall_ms, at_cell_ms, mode,
+               permits, waited_ms, held_ms, note, value] = event;
+  const uint64_t fields[] = {revision.value,
+                             static_cast<uint64_t>(type),
+                             token.value,
+                             lease.value,
+                             at_wall_ms,
+                             at_cell_ms,
+                             static_cast<uint64_t>(mode),
+                             permits,
+                             waited_ms,
+                             held_ms,
+                             base::checksum(std::string_view(cause)),
+                             note.empty() ? 0 : base::checksum(note),
+                             value.empty() ? 0 : base::checksum(value)};
+  return base::checksum(fields, sizeof(fields), base::checksum(name, digest));
 }
 
 uint64_t digest_of(const base::StateRows& rows) {

@@ -64,7 +64,6 @@ class KeyTable {
   std::string next_name(const std::string& prefix, base::Revision revision);
   uint64_t sequence_floor() const { return floor_; }
   void set_sequence_floor(uint64_t floor) { floor_ = floor; }
-  size_t sequence_count() const { return sequences_.size(); }
 
   // -- the record ---------------------------------------------------------------------------------
   // False: there is one of that name. Keys of one lease come in the order of their revisions.

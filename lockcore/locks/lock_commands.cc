@@ -1,4 +1,4 @@
-// What commands do to locks: acquire, convert, release, and who is served next.
+// What commands do to locks: acquire, convert, release, and who is served next (M3).
 #include <algorithm>
 #include <utility>
 
@@ -340,7 +340,7 @@ std::optional<Answer> LockTable::State::queue_up(Lease& lease, const OpId& op, c
   }
   if (auto error = refuse_deadlock(*first)) return std::move(*error);
   meta.revision = id;
-  OpRecord& record = clients.record_waiting(*clients.find(op.client), op.number, *first);
+  OpEntry& record = clients.add_waiting(*clients.find(op.client), op.number, *first);
   for (Claim* claim = first; claim != nullptr; claim = next_of_request(*claim, first)) {
     claim->op = &record;
     claims.change(claim->lock, claim->id);
@@ -466,7 +466,7 @@ std::optional<Answer> LockTable::State::queue_conversion(Claim& hold, const OpId
   if (auto error = refuse_deadlock(conversion)) return std::move(*error);
   advance();
   claims.change(hold.lock, conversion.id);
-  conversion.op = &clients.record_waiting(*clients.find(op.client), op.number, conversion);
+  conversion.op = &clients.add_waiting(*clients.find(op.client), op.number, conversion);
   log_event(EventType::kQueue, conversion.id, conversion, "converts").token = hold.id;
   return std::nullopt;
 }
@@ -512,7 +512,7 @@ base::Revision LockTable::State::proclaim(Claim& hold, const std::string& value)
 // -- who is next ----------------------------------------------------------------------------------
 
 void LockTable::State::grant_waiter(Claim& waiter, Applied& out) {
-  OpRecord& op = *waiter.op;
+  OpEntry& op = *waiter.op;
   Granted granted;
   if (waiter.converts) {
     Claim& hold = *waiter.partner;
@@ -578,7 +578,7 @@ void LockTable::State::end_delays(Applied& out) {
 
 void LockTable::State::end_wait(Claim& waiter, const char* cause, const Answer* answer,
                                 Applied& out) {
-  OpRecord& op = *waiter.op;
+  OpEntry& op = *waiter.op;
   Claim* claim = op.waiting;
   if (answer != nullptr) {
     out.replies.push_back({op.key.client, op.key.number, *answer});

@@ -92,7 +92,7 @@ void LockTable::State::apply(const Command& command, Applied& out) {
       return reply(op, already_answered(op.number), out);
     case OpState::kAnswered:
       if (HF_MUTANT(retry_acts_again)) break;
-      return reply(op, *clients.recorded(*client, op.number), out);
+      return reply(op, *clients.kept_answer(*client, op.number), out);
     case OpState::kWaiting: return;  // a copy of a waiting acquire: the answer will be for both
     case OpState::kUnknownClient:
     case OpState::kNew: break;
@@ -140,7 +140,7 @@ void LockTable::State::apply_new(Client& client, const Command& command, Applied
   const OpId& op = command.op;
   if (std::optional<Answer> answer = check_and_execute(command, out)) {
     const bool gone = std::holds_alternative<ForgetClient>(command.body);
-    reply(op, gone ? *answer : clients.record(client, op.number, std::move(*answer)), out);
+    reply(op, gone ? *answer : clients.keep_answer(client, op.number, std::move(*answer)), out);
   }
   // After the command's own answer, so that replies come in the order of what they tell.
   serve_touched(out);
@@ -187,7 +187,7 @@ std::optional<Answer> LockTable::State::execute(const OpId& op, const CancelWait
     case OpState::kNew:
       // A copy of the target may still be under way: settle the number before it arrives.
       if (!HF_MUTANT(cancel_settles_nothing)) {
-        clients.record(client, body.target, wait_cancelled("its client gave it up"));
+        clients.keep_answer(client, body.target, wait_cancelled("its client gave it up"));
       }
       return WaitCancelled{};
     case OpState::kWaiting: {
@@ -197,7 +197,7 @@ std::optional<Answer> LockTable::State::execute(const OpId& op, const CancelWait
     }
     case OpState::kAnswered: {
       // What has happened has happened: the client learns it from here as well.
-      const Answer& answer = *clients.recorded(client, body.target);
+      const Answer& answer = *clients.kept_answer(client, body.target);
       if (std::holds_alternative<base::Error>(answer)) return WaitCancelled{};
       return answer;
     }

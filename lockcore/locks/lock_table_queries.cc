@@ -20,7 +20,7 @@ OpState LockTable::op_state(base::ClientId client, uint64_t number) const {
 std::optional<Answer> LockTable::recorded_answer(base::ClientId client, uint64_t number) const {
   const Client* found = state_->clients.find(client);
   if (found == nullptr) return std::nullopt;
-  const Answer* answer = state_->clients.recorded(*found, number);
+  const Answer* answer = state_->clients.kept_answer(*found, number);
   if (answer == nullptr) return std::nullopt;
   return *answer;
 }

@@ -323,7 +323,7 @@ class Loader {
       return;
     }
     Claim& added = claims_.add(std::move(*claim), last);
-    added.op = last != nullptr ? last->op : &clients_.record_waiting(*client, row.number, added);
+    added.op = last != nullptr ? last->op : &clients_.add_waiting(*client, row.number, added);
     last = &added;
   }
 
@@ -352,7 +352,7 @@ class Loader {
     if (!require_new(*client, row.key.number, what)) return;
     auto answer = decode_answer(row.answer);
     if (!require(answer.has_value(), what + " can't be read")) return;
-    clients_.record(*client, row.key.number, std::move(*answer));
+    clients_.keep_answer(*client, row.key.number, std::move(*answer));
   }
 
   bool require_new(const Client& client, uint64_t number, const std::string& what) {

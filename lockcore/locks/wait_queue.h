@@ -77,7 +77,7 @@ struct Lock {
 using LockMap = std::map<CompactName, Lock, std::less<>>;
 using LockRef = LockMap::iterator;
 
-struct OpRecord;
+struct OpEntry;
 
 // What its holder says. Most say nothing.
 struct Words {
@@ -100,8 +100,8 @@ struct Claim {
   base::HolderId holder;
   base::AgentId agent;
   union {
-    OpRecord* op = nullptr;  // while it waits: the pending operation that asked for it
-    uint64_t number;         // held: which of its client's operations that was
+    OpEntry* op = nullptr;  // while it waits: the pending operation that asked for it
+    uint64_t number;        // held: which of its client's operations that was
   };
   uint64_t since_wall_ms = 0;    // held or waiting since
   uint64_t since_cell_ms = 0;    // the same moment

@@ -1,4 +1,4 @@
-// Applying chosen slots, recording what they changed, and going on from a snapshot instead.
+// Applying chosen slots, recording what they changed (S6), and going on from a snapshot instead.
 #include <algorithm>
 #include <utility>
 

@@ -1,4 +1,4 @@
-// Becoming active, stepping down, and what a leader decides by itself.
+// Becoming active, stepping down, and what a leader decides by itself (L4).
 #include <algorithm>
 #include <utility>
 

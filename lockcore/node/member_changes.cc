@@ -6,6 +6,8 @@
 // feature level is raised in the same way (base/feature_level.h).
 #include "lockcore/node/member_changes.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -51,17 +53,18 @@ std::optional<Error> refuse_stranger(const Config& config, NodeId id) {
 
 std::optional<Error> refuse_address(const Config& config, NodeId id, const std::string& address) {
   if (address.empty() || address.size() > base::kMaxAddressBytes) {
-    return refuse(ErrorCode::kInvalidArgument, "an address has 1 to " +
-                                                   std::to_string(base::kMaxAddressBytes) +
-                                                   " bytes, and is HOST:PORT");
+    return refuse(
+        ErrorCode::kInvalidArgument,
+        fmt::format("an address has 1 to {} bytes, and is HOST:PORT", base::kMaxAddressBytes));
   }
   for (const Member& member : config.members) {
     if (member.id == id || member.address != address) continue;
     std::string why = address + " is the address of " + name(member.id) + " already";
     if (config.find(id) == nullptr) {
-      why += "; if " + name(id) + " takes its place there, as after the loss of its disk, use " +
-             "`lockctl member replace " + std::to_string(member.id.value) + " " +
-             std::to_string(id.value) + "=" + address + "`";
+      why += fmt::format(
+          "; if {} takes its place there, as after the loss of its disk, "
+          "use `lockctl member replace {} {}={}`",
+          name(id), member.id.value, id.value, address);
     }
     return refuse(ErrorCode::kInvalidArgument, std::move(why));
   }
@@ -137,9 +140,9 @@ Decision decide(const Config& now, const AddMember& request) {
   if (auto error = refuse_address(now, request.id, request.address)) return *error;
   if (request.incarnation && request.level < now.level) {
     return refuse(ErrorCode::kUnsupported,
-                  name(request.id) + " knows feature level " + std::to_string(request.level.value) +
-                      ", and the cell uses " + std::to_string(now.level.value) +
-                      ": start the version that the other nodes run");
+                  fmt::format("{} knows feature level {}, and the cell uses {}: "
+                              "start the version that the other nodes run",
+                              name(request.id), request.level.value, now.level.value));
   }
   Change change{now, {}};
   if (Member* known = find(change.next, request.id)) {
@@ -196,14 +199,13 @@ Decision decide(const Config& now, const PromoteMember& request, const View& vie
   const base::Slot has = std::min(chosen, view.peer(request.id)->applied);
   const uint64_t lag = chosen.value - has.value;
   if (lag > base::kMaxPromotionLag && !HF_MUTANT(laggard_promoted)) {
-    return Error{ErrorCode::kConflict,
-                 name(request.id) + " is " + std::to_string(lag) + " slots behind, at " +
-                     std::to_string(has.value) + " of " + std::to_string(chosen.value) +
-                     ": it can be promoted once it is within " +
-                     std::to_string(base::kMaxPromotionLag),
-                 {{"lag", std::to_string(lag)},
-                  {"applied", std::to_string(has.value)},
-                  {"chosen", std::to_string(chosen.value)}}};
+    return Error{
+        ErrorCode::kConflict,
+        fmt::format("{} is {} slots behind, at {} of {}: it can be promoted once it is within {}",
+                    name(request.id), lag, has.value, chosen.value, base::kMaxPromotionLag),
+        {{"lag", std::to_string(lag)},
+         {"applied", std::to_string(has.value)},
+         {"chosen", std::to_string(chosen.value)}}};
   }
   member.voter = true;
   change.note = name(request.id) + " is a voter";
@@ -269,7 +271,7 @@ Decision decide(const Config& now, const RaiseLevel&, const View& view) {
   }
   if (!change.note.empty()) return change;
   return refuse(ErrorCode::kConflict,
-                "the cell stays at feature level " + std::to_string(now.level.value) + ": " + lack);
+                fmt::format("the cell stays at feature level {}: {}", now.level.value, lack));
 }
 
 }  // namespace

@@ -1,3 +1,4 @@
+// S2: a start believes only what it has checked.
 #include "lockcore/store/data_dir.h"
 
 #include <cerrno>

@@ -1,4 +1,4 @@
-// log.db: the promise and the log, on disk (S8). One connection, used by one thread.
+// log.db: the promise and the log, on disk (S2, S8). One connection, used by one thread.
 //
 // Contract. write() makes all of its writes durable in one transaction (fdatasync included) or
 // throws StoreError, after which the process must end: nothing is ever retried (P11). Every row

@@ -1,3 +1,4 @@
+// S4: a snapshot takes the place of the record only when all of it is checked and durable.
 #include "lockcore/store/snapshot_draft.h"
 
 #include <utility>

@@ -19,6 +19,8 @@ using Kind = StoreError::Kind;
 
 constexpr FormatVersion kStateVersions[] = {
     {9, base::kFirstLevel}, {10, base::kBoundedWorkLevel}, {11, base::kRulesLevel}};
+static_assert(kStateVersions[std::size(kStateVersions) - 1].since == base::kFeatureLevel,
+              "a new feature level needs a new version: else an older release drops its columns");
 constexpr FileFormat kStateFormat{"state database", 0x48465354 /* HFST */, kStateVersions};
 constexpr int kStateCacheKib = 4096;
 // So many events at once are those of a burst, whose answers are still on their way.

@@ -1,4 +1,4 @@
-// Looks for damage in the middle of a write-ahead log, which SQLite takes for its end.
+// Looks for damage in the middle of a write-ahead log, which SQLite takes for its end (S2).
 //
 // SQLite's recovery reads frames until the first whose checksum fails, and takes that one for the
 // torn end of a transaction that was never acknowledged. A flipped bit further up looks the same

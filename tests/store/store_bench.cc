@@ -1,5 +1,5 @@
 // What the two databases cost: microseconds per log transaction, per event row, per loaded row.
-// Run by hand: `build/dev/tests/store/store_bench`.
+// `./dev bench` builds it as build/release/tests/store/store_bench.
 #include <algorithm>
 #include <chrono>
 #include <condition_variable>

@@ -39,8 +39,6 @@ class ProcessTree {
   void begin(pid_t leader, uint64_t started);
   ProcessGroup& group() { return group_; }
 
-  // The process whose children are all members; 0: there is none.
-  pid_t adopter() const { return adopter_; }
   // lockctl is gone, or it has other children too, whose orphans it adopts as well.
   void forget_adopter() { adopter_ = 0; }
   // Remembers the adopted members, for the time when lockctl is gone. Cheap if none has come.
@@ -75,8 +73,8 @@ class ProcessTree {
   Census count_once(Reach reach);
   void signal_outside_group(int first, int second);
 
-  std::string mark_;  // "NAME=value"
-  pid_t adopter_ = 0;
+  std::string mark_;   // "NAME=value"
+  pid_t adopter_ = 0;  // the process whose children are all members; 0: there is none
   ProcessGroup group_;
   uint64_t started_ = 0;      // CMD's; 0: /proc is of no use
   size_t children_hash_ = 0;  // of the adopter's children at the last note_adopted()

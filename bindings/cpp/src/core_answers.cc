@@ -30,7 +30,7 @@ bool may_come_before_the_log(ErrorCode code) {
 
 // Of a limit that the cell's state has reached, not of what it has under way at the moment: then
 // the refusal came through the log and is recorded, and no copy of the command gets another answer.
-bool is_recorded(const base::Error& refusal) {
+bool came_through_log(const base::Error& refusal) {
   constexpr std::string_view kOfTheState[] = {
       "leases", "policies", "keys", "keyBytes", "rules", "sequenceNumbers", "txnAnswerBytes"};
   if (refusal.detail.empty()) return false;
@@ -285,7 +285,7 @@ void Core::on_refused(Op& op, const base::Error& error, Instant now, Effects& fx
     case OpKind::kTxn:
     case OpKind::kSetTtl:
     case OpKind::kCommand:
-      if (op.attempts == 1 || is_recorded(error)) break;
+      if (op.attempts == 1 || came_through_log(error)) break;
       return pause(op, now);
     case OpKind::kClose:
     case OpKind::kCancelWait:

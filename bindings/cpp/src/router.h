@@ -80,7 +80,6 @@ class Router {
   ConnectionId leader() const;                // 0: none, or not connected yet
   const std::string& leader_address() const;  // empty: none
   ConnectionId anybody() const;               // to a node that is reached; 0: none is
-  bool seeking() const { return seeking_; }
   uint64_t config_version() const { return config_version_; }  // of the members that it knows
   const std::vector<Node>& nodes() const { return nodes_; }
   std::optional<uint32_t> node_of(ConnectionId connection) const;

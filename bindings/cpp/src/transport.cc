@@ -53,7 +53,7 @@ std::optional<CallFailed> refuse_size(const Request& request) {
 
 // -- capabilities ---------------------------------------------------------------------------------
 
-wire::ClientRecord::Client& Transport::record(Link& link, uint64_t client) {
+wire::ClientRecord::Client& Transport::capability_of(Link& link, uint64_t client) {
   auto found = link.records.find(client);
   if (found != link.records.end()) return found->second;
   auto request = link.cell.attachRequest();
@@ -148,7 +148,7 @@ kj::Promise<void> Transport::register_client(Link& link, RequestId id) {
 // they know go by those methods. A new command needs nothing here.
 kj::Promise<void> Transport::mutate(Link& link, RequestId id, const locks::Command& command) {
   namespace codec = locks::codec;
-  wire::ClientRecord::Client& client = record(link, command.op.client.value);
+  wire::ClientRecord::Client& client = capability_of(link, command.op.client.value);
   const auto send = [&](auto request, auto fill_body) {
     codec::fill(command.op, request.initOp());
     fill_body(request);

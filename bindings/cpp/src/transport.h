@@ -83,7 +83,7 @@ class Transport {
   kj::Promise<void> serve(ConnectionId id, Link& link, kj::Own<rpc::BufferedStream> stream);
 
   // transport.cc
-  wire::ClientRecord::Client& record(Link& link, uint64_t client);
+  wire::ClientRecord::Client& capability_of(Link& link, uint64_t client);
   wire::Operator::Client& operated(Link& link);
   kj::Promise<void> call(Link& link, RequestId request, const Request& body);
   kj::Promise<void> mutate(Link& link, RequestId request, const locks::Command& command);

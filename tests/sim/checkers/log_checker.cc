@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "lockcore/base/ballot_text.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/locks/command.h"
 #include "tests/sim/options.h"
@@ -15,7 +16,7 @@ bool same(const base::Entry& a, const base::Entry& b) {
 
 std::string name_of(const base::Entry& entry) {
   return "slot " + std::to_string(entry.slot.value) + " in ballot " +
-         std::to_string(entry.ballot.round) + "." + std::to_string(entry.ballot.node.value);
+         base::ballot_text(entry.ballot);
 }
 
 }  // namespace

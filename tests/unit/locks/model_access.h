@@ -111,6 +111,7 @@ class ModelAccess : public ModelState {
   bool allows(const Who& by, const EnableRules&) const { return administers(by, ""); }
   template <class Other>
   bool allows(const Who&, const Other&) const {
+    static_assert(Other::kTraits.needs == Needs::kNothing, "the model must know this right too");
     return true;
   }
 };
