@@ -272,8 +272,8 @@ void Node::State::answer_renewal(RenewCall call, Effects& fx) {
     const base::LeaseId lease = call.request.leases[i];
     if (ending.contains(lease) && !HF_MUTANT(renewed_while_ending)) return false;
     if (is_refused(call, i, lease, call.request.by)) return true;
-    if (must_end_checkpoint(lease)) return false;
     const bool alive = clock.deadline(lease) && table.may_renew(lease, call.request.client);
+    if (alive && must_end_checkpoint(lease)) return false;
     call.answers[i] = alive ? Renewal::kAlive : Renewal::kNotFound;
     counters.renewals += alive;
     return true;
