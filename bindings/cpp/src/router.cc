@@ -2,6 +2,7 @@
 #include "bindings/cpp/src/router.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "lockcore/base/mutant.h"
 
@@ -199,6 +200,7 @@ void Router::close_all(Effects& fx) {
 void Router::seek(Instant now, Effects& fx, Questions& ask) {
   if (leader_ != kNone || seeking_) return;
   seeking_ = true;
+  slack_ = {};
   // A node that names itself active and yet refuses must not be asked without a pause.
   next_round_ = last_round_.ns == 0 ? now : std::max(now, last_round_ + kMinRound);
   if (next_round_ <= now) round(now, fx, ask);
@@ -214,12 +216,14 @@ void Router::round(Instant now, Effects& fx, Questions& ask) {
         if (node.retry_at <= now) connect(i, now, fx);
         break;
       case Node::State::kConnecting:
-        if (now - node.since >= kConnectTimeout) drop_silent(node, "connecting timed out", now, fx);
+        if (is_overdue(node.since, kConnectTimeout, now)) {
+          drop_silent(node, "connecting timed out", now, fx);
+        }
         break;
       case Node::State::kUp:
         if (!node.asked) {
           ask.push_back(i);
-        } else if (now - node.asked_at >= kDeadConnection) {
+        } else if (is_overdue(node.asked_at, kDeadConnection, now)) {
           drop_silent(node, "does not answer", now, fx);
         }
         break;
@@ -227,7 +231,22 @@ void Router::round(Instant now, Effects& fx, Questions& ask) {
   }
   last_round_ = now;
   auto span = static_cast<uint64_t>((kMaxRound - kMinRound).ns);
-  next_round_ = now + kMinRound + Duration{static_cast<int64_t>(random_.below(span))};
+  next_round_ = now + slack_ + kMinRound + Duration{static_cast<int64_t>(random_.below(span))};
+}
+
+// The quickest answer tells the distance. Neither a delay below a round nor a single one is a
+// crowd.
+void Router::note_delay(Node& node, Instant now) {
+  const Duration took = now - node.asked_at;
+  node.quickest = std::min(node.quickest.value_or(took), took);
+  const Duration newest = std::max(took - *node.quickest - kMaxRound, Duration{});
+  const Duration delay = std::min(newest, std::exchange(node.delay, newest));
+  const bool is_lease_short = patience_ < kPatience;
+  slack_ = std::min(delay * kSlackPerDelay, is_lease_short ? patience_ : kMaxSlack);
+}
+
+bool Router::is_overdue(Instant since, Duration limit, Instant now) const {
+  return now - since >= limit + slack_ * kSlackPerDelay;
 }
 
 void Router::on_connected(ConnectionId connection, Instant now, Questions& ask) {
@@ -265,6 +284,7 @@ void Router::on_asked(uint32_t node, Instant now) {
 bool Router::on_status(uint32_t index, const StatusResponse& status, const Load& load, Instant now,
                        Effects& fx) {
   Node& node = nodes_[index];
+  if (node.asked && seeking_) note_delay(node, now);
   node.asked = false;
   node.answered = true;
   node.refusal.reset();
@@ -302,7 +322,8 @@ bool Router::on_status(uint32_t index, const StatusResponse& status, const Load&
     // refused a moment ago.
     Node& named = nodes_[hinted];
     if (named.state == Node::State::kIdle) connect(hinted, now, fx);
-    if (named.state == Node::State::kUp && named.asked && now - named.asked_at >= kDeafToLeader) {
+    if (named.state == Node::State::kUp && named.asked &&
+        is_overdue(named.asked_at, kDeafToLeader, now)) {
       drop_silent(named, "does not answer", now, fx);
     }
   }

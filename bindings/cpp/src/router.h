@@ -4,6 +4,10 @@
 // nodes that it isn't connected to and asks all others for their status, all at once, until one
 // says that it is the active leader. A follower's hint is followed at once, without asking first.
 //
+// Thousands of clients seek at once after a failover, and could keep the nodes from electing. So a
+// client whose questions wait in a queue asks less often, and gives a connection more time: a new
+// one costs a TLS handshake.
+//
 // A leader may also fall silent with its connection open (a stopped process, a cut cable). When
 // something waits and nothing was heard for a while, the leader is asked for its status; if that
 // goes unanswered too, seeking begins, and what lies with the silent node stays there until another
@@ -43,6 +47,9 @@ constexpr base::Duration kConnectTimeout = base::Duration::from_ms(2000);
 constexpr base::Duration kDeadConnection = base::Duration::from_ms(3000);
 // The same while others name that node as the leader: leases may be waiting for it.
 constexpr base::Duration kDeafToLeader = base::Duration::from_ms(500);
+// So many times the delay of an answer is added to the pause between rounds, up to a limit.
+constexpr int64_t kSlackPerDelay = 8;
+constexpr base::Duration kMaxSlack = base::Duration::from_ms(1000);
 constexpr size_t kMaxNodes = 32;
 // Hints followed in a row without an answer from a leader: two confused nodes can't play ping-pong.
 constexpr int kMaxHops = 2;
@@ -60,11 +67,13 @@ class Router {
     base::Instant since;          // of the connecting
     base::Instant retry_at;       // while backing off
     base::Duration backoff;
-    bool asked = false;              // a status question is under way on `connection`
-    base::Instant asked_at;          // the oldest of them
-    bool answered = false;           // an earlier one was answered there
-    std::string last_error;          // why it couldn't be reached; empty: it could
-    std::optional<Failure> refusal;  // how the last attempt ended, if TLS or a ban ended it
+    bool asked = false;                      // a status question is under way on `connection`
+    base::Instant asked_at;                  // the oldest of them
+    bool answered = false;                   // an earlier one was answered there
+    std::optional<base::Duration> quickest;  // of its answers
+    base::Duration delay;                    // of the last one, beyond that
+    std::string last_error;                  // why it couldn't be reached; empty: it could
+    std::optional<Failure> refusal;          // how the last attempt ended, if TLS or a ban ended it
   };
   // What waits for the leader's answers.
   struct Load {
@@ -138,6 +147,8 @@ class Router {
   void ask_leader(Questions& ask);
   void learn_members(const StatusResponse& status);
   bool any_up() const;
+  void note_delay(Node& node, base::Instant now);
+  bool is_overdue(base::Instant since, base::Duration limit, base::Instant now) const;
   void check_leader(const Load& load, base::Instant now, Questions& ask);
 
   base::Random& random_;
@@ -154,6 +165,7 @@ class Router {
   bool seeking_ = false;
   base::Instant next_round_;
   base::Instant last_round_;
+  base::Duration slack_;  // 0 unless the nodes are crowded
   ConnectionId last_connection_ = 0;
 
   // The watch on the leader's silence.

@@ -81,6 +81,23 @@ TEST_CASE("client: after the leader's death the others are asked every 20 to 50 
   CHECK(questions >= 20);  // two nodes, ten times
 }
 
+TEST_CASE("client: nodes whose answers come late are asked less often") {
+  // Why: 5000 clients that ask every 35 ms keep the nodes from electing.
+  Script s;
+  s.open_session();
+  s.cut("a:1");
+  s.advance(60);
+  s.answer_status("");  // the first answers are quick
+  for (const int64_t pause_ms : {300, 300, 50}) {
+    s.advance(pause_ms);
+    s.answer_status("");
+  }
+  s.advance(500);
+  CHECK(s.count<StatusRequest>() == 0);
+  s.advance(600);
+  CHECK(s.count<StatusRequest>() >= 2);
+}
+
 TEST_CASE("client: a leader that falls silent is left for the one that the others know") {
   // Why: a stopped process keeps its connections open; nothing but silence tells.
   Script s;
