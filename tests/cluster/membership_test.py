@@ -257,8 +257,14 @@ def test_a_newcomer_that_mends_isnt_made_a_voter(tmp_path):
         lose_rows(cell.nodes[2])
         cell.start(2)
         cell.wait_logged(2, "neither promises nor accepts")
-        wait_for(lambda: "mends damage" in refused(cell, 1, "member", "promote", 2),
-                 "a node that mends is promoted")
+
+        def is_decided():
+            promoted = cell.lockctl("member", "promote", 2)
+            if promoted.returncode == 0:  # mending may take only milliseconds
+                assert cell.nodes[2].logged("is mended")
+            return promoted.returncode == 0 or "mends damage" in promoted.stderr
+
+        wait_for(is_decided, "the promotion is refused for the mending, or comes after it")
         assert cell.lockctl("key", "put", "k", "v").returncode == 0
 
 
