@@ -75,6 +75,7 @@ locks::Refusal refuse_rules_without_tls(const NodeAccess& access) {
   if (!access.node().active()) return access.node().not_leader();
   if (access.rules_enabled()) return std::nullopt;
   std::vector<uint64_t> ids;
+  ids.reserve(open.size());
   for (const base::NodeId id : open) ids.push_back(id.value);
   return base::Error{base::ErrorCode::kConflict,
                      fmt::format("the rules need tls = \"required\" on all nodes; not known to "

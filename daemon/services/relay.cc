@@ -76,7 +76,9 @@ kj::Promise<void> Relay::open(Way& way, const rpc::Address& address, Context con
   return gate.dial(address, rpc::TlsSession::Role::kClient)
       .then([this, &gate, &way, context](kj::Own<rpc::BufferedStream> stream) {
         const std::string why = gate.refuse_as_node(stream->proof());
-        KJ_REQUIRE(why.empty(), "the member is refused", why);
+        if (!why.empty()) {
+          kj::throwFatalException(KJ_EXCEPTION(FAILED, "the member is refused", why));
+        }
         way.client = kj::heap<rpc::Client>(kj::mv(stream));
         return enter(way, context);
       });

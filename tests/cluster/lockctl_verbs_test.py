@@ -265,7 +265,7 @@ def test_show_tells_of_holders_and_queue(shell, lease):
     assert is_number_in_string(info["revision"])
     (holder,), (waiter,) = info["holders"], info["waiters"]
     assert set(holder) == {"lease", "holder", "mode", "permits", "token", "acquiredAt", "owner",
-                           "ageMs"}
+                           "ageMs", "endsInMs"}
     assert (holder["lease"], holder["token"], holder["permits"]) == (lease, got["token"], 1)
     assert isinstance(holder["acquiredAt"], str) and is_now(holder["acquiredAt"])
     assert set(holder["owner"]) == OWNER == set(waiter["owner"])

@@ -36,7 +36,7 @@ def test_only_a_number_in_a_spare_word_is_growth_without_a_break(present, tmp_pa
     header = shutil.copytree(INCLUDE, tmp_path / "include") / "holdfast/holdfast.h"
     text = header.read_text(encoding="utf-8")
     for name, tail in {"LockInfo": "uint64_t later = 0; Spare<7> spare = {};",
-                       "Holder": "uint64_t later = 0; Spare<> spare = {};",
+                       "LeaseInfo": "uint64_t later = 0; Spare<> spare = {};",
                        "Waiter": "std::string later; Spare<4> spare = {};",
                        "SqlRows": "Spare<> spare = {};"}.items():
         before, start, rest = text.partition(f"struct {name} {{")
@@ -46,7 +46,7 @@ def test_only_a_number_in_a_spare_word_is_growth_without_a_break(present, tmp_pa
     old = [fact for fact in present if fact[0] != "function"]
     grown = cpp_interface.type_facts(tmp_path / "include")
     said = [each.replace("holdfast::", "") for each in cpp_interface.binary_breaks(old, grown)]
-    for broken in "size Holder", "Waiter::later", "field of SqlRows", "Code::timeout":
+    for broken in "size LeaseInfo", "Waiter::later", "field of SqlRows", "Code::timeout":
         assert any(broken in each for each in said), said
     assert not [each for each in said if "LockInfo" in each]
     assert "holdfast::SqlRows no longer begins with the fields that it had" in (

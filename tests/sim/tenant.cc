@@ -269,7 +269,9 @@ std::function<bool()> Tenant::settled(std::function<bool(const locks::SimpleMode
   const locks::SimpleModel& model = cluster_.model().model();
   const uint64_t changed_at = model.rights_changed_at();
   const bool held = changed_at <= reads_.told().value && holds(model);
-  return [=, &model] { return held && model.rights_changed_at() == changed_at && holds(model); };
+  return [=, &model, holds = std::move(holds)] {
+    return held && model.rights_changed_at() == changed_at && holds(model);
+  };
 }
 
 void Tenant::renew() {

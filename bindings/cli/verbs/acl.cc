@@ -250,10 +250,10 @@ void add_enable(Verbs& verbs, CLI::App* group) {
 }
 
 void add_disable(Verbs& verbs, CLI::App* group) {
-  CLI::App* app =
-      verbs.add_under(group, "disable", "Let everybody do everything again",
-                      "The rules are kept. Root can always do this on a node's socket.\n"
-                      "\nExample:\n  sudo lockctl --local acl disable");
+  CLI::App* app = verbs.add_under(
+      group, "disable", "Let everybody do everything again",
+      "The rules are kept. Root can always do this on a node's socket, with --local.\n"
+      "\nExample:\n  lockctl acl disable");
   verbs.on(app, [](Context& context) {
     context.connect().enable_rules(false);
     return kExitDone;

@@ -79,6 +79,7 @@ std::vector<std::string> recent_users_without_use(Cell& cell, const locks::RuleT
   };
   cell.read_history({.max_age = std::chrono::days(7)}, look_at, [] {});
   std::vector<std::string> lines;
+  lines.reserve(newest.size());
   for (auto& [name, line] : newest) lines.push_back(std::move(line));
   return lines;
 }

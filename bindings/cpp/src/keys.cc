@@ -116,6 +116,7 @@ KeyValue to_pair(base::KeyRow row) {
 
 }  // namespace detail
 
+// NOLINTNEXTLINE(performance-unnecessary-value-param): the public signature stays
 void Cell::get_async(std::string_view key, ReadOptions options,
                      Callback<Dated<std::optional<KeyValue>>> done) {
   using Found = Dated<std::optional<KeyValue>>;
@@ -135,6 +136,7 @@ std::optional<KeyValue> Cell::get(std::string_view key, ReadOptions options, AsO
   return std::move(found.value);
 }
 
+// NOLINTNEXTLINE(performance-unnecessary-value-param): the public signature stays
 void Cell::keys_async(std::string_view prefix, ReadOptions options,
                       Callback<Dated<std::vector<KeyValue>>> done) {
   read_keys(state_,

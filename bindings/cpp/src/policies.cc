@@ -72,6 +72,7 @@ std::vector<Drain> Cell::drains() {
       *state_, [&](Callback<std::vector<Drain>> done) { drains_async(std::move(done)); });
 }
 
+// NOLINTNEXTLINE(performance-unnecessary-value-param): the public signature stays
 void Cell::set_quota_async(bool of_owner, std::string_view name, QuotaLimits limits,
                            std::string reason, Finished done) {
   locks::SetPolicy body = policy(quota_kind(of_owner), name);

@@ -20,7 +20,7 @@ kj::Exception link_ended(const std::string& why) {
   return {kj::Exception::Type::DISCONNECTED, __FILE__, __LINE__, kj::str(why.c_str())};
 }
 
-kj::Promise<void> run_step_here(std::function<void()> step) {
+kj::Promise<void> run_step_here(const std::function<void()>& step) {
   const auto guard = without_fork();
   step();
   return kj::READY_NOW;
