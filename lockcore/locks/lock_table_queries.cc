@@ -150,7 +150,7 @@ bool LockTable::is_current(std::string_view name, base::Token token) const {
 std::optional<uint64_t> LockTable::next_delay_end() const {
   const std::optional<uint64_t> delay = state_->claims.next_delay_end();
   const auto& kept = state_->leases.kept();
-  if (kept.empty() || HF_MUTANT(min_hold_has_no_timer)) return delay;
+  if (kept.empty()) return delay;
   return std::min(delay.value_or(UINT64_MAX), kept.begin()->first);
 }
 

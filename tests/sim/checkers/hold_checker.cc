@@ -40,7 +40,10 @@ void HoldChecker::on_deadlock(Acquire acquire) {
 }
 
 void HoldChecker::on_released(Acquire acquire, const std::string& lock, base::Token token) {
-  if (model_.model().is_held(lock, token)) {
+  // A close may overtake the release. The holds of its lease then end in slices, soon after.
+  const base::LeaseId lease = fates_[acquire].lease;
+  const bool is_closed = lease && !model_.model().has_lease(lease);
+  if (!is_closed && model_.model().is_held(lock, token)) {
     fail(acquire, "was told that it is released, and yet it is held");
   }
   if (forced_.contains(token)) {
