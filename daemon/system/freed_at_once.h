@@ -1,7 +1,8 @@
 // FreedAtOnce: while it lives, what is freed goes back to the system at once.
 //
 // Else mimalloc waits a moment, and then does it when something near is freed: after a start with
-// very many leases, or a burst of them, that may be never.
+// very many leases, or a burst of them, that may be never. With 100 000 leases a leader has 108 MB
+// instead of 113, and after a restart 94 instead of 112 (./dev bench --only memory-100000).
 #pragma once
 
 #ifdef HOLDFAST_MIMALLOC
