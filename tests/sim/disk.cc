@@ -201,9 +201,9 @@ void Disk::crash(base::Random& random) {
 
 // The real one may end in the middle of a transaction.
 void Disk::interrupt(base::Random& random) {
+  if (!store_->is_open()) return;  // then the writes of an earlier end are still in doubt
   torn_log_.reset();
   torn_state_.reset();
-  if (!store_->is_open()) return;
   const bool is_plain = !pending_log_.empty() && !pending_log_.front().state_file;
   if (is_plain && random.chance(0.5)) {
     if (store_->is_through(pending_log_.front(), random)) {
