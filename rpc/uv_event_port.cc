@@ -4,6 +4,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include <thread>
 #include <utility>
 
 #include "rpc/limits.h"
@@ -60,6 +61,8 @@ UvEventPort::UvEventPort(uv_loop_t& loop)
 }
 
 UvEventPort::~UvEventPort() noexcept(false) {
+  // What was posted may have ended the loop before the thread that posted it has signalled.
+  while (posting_.load(std::memory_order_acquire) != 0) std::this_thread::yield();
   uv_close(reinterpret_cast<uv_handle_t*>(uv_timer_),
            [](uv_handle_t* closed) { delete reinterpret_cast<uv_timer_t*>(closed); });
 }
@@ -72,6 +75,8 @@ void UvEventPort::signal() const {
 }
 
 void UvEventPort::post(std::function<void()> work) {
+  posting_.fetch_add(1, std::memory_order_relaxed);
+  KJ_DEFER(posting_.fetch_sub(1, std::memory_order_release));
   bool first = false;
   {
     std::lock_guard lock(posted_mutex_);

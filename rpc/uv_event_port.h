@@ -109,6 +109,7 @@ class UvEventPort final : public kj::EventPort {
   std::vector<std::function<void()>> running_;  // the batch being run; keeps its capacity
   size_t next_running_ = 0;                     // next_running_ <= running_.size()
   std::atomic<bool> has_posted_{false};
+  std::atomic<int> posting_{0};  // threads that are inside post()
   uint64_t polls_ = 0, stalls_ = 0;
   base::Histogram turn_us_;
   Resolver resolver_{*this};  // last: its threads post until it is gone

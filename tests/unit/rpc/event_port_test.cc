@@ -67,6 +67,18 @@ TEST_CASE(
   CHECK(on_loop);
 }
 
+// A signal that came after the loop's end would be written into whichever file has its number.
+TEST_CASE("event port: a loop may end by what is posted to it, while the poster still signals") {
+  for (int round = 0; round < 200; ++round) {
+    std::jthread poster;  // joined after the loop is gone
+    EventLoop loop;
+    bool ran = false;
+    poster = std::jthread([&] { loop.post([&] { ran = true; }); });
+    while (!ran) loop.port().poll();
+    CHECK(ran);
+  }
+}
+
 // What posted work throws is the process's business, not libuv's; and it takes nothing with it.
 TEST_CASE(
     "event port: an exception of posted work comes out of the wait, and the rest still runs") {
