@@ -11,6 +11,10 @@ add_project_arguments(cpp.get_supported_arguments(
   '-Wshadow', '-Wconversion', '-Wno-sign-conversion', '-Wno-missing-field-initializers',
   '-Wno-subobject-linkage', '-fno-omit-frame-pointer', '-fno-semantic-interposition'),
   language: 'cpp')
+# No path of the build gets into a program, so ccache serves every clone and tree with one object.
+add_project_arguments(
+  cpp.get_supported_arguments('-ffile-prefix-map=' + meson.project_build_root() + '=.'),
+  language: 'cpp')
 # Several files compiled as one: what they include takes longer than what they say.
 # A build without optimization is for quick turns, and compiles only the file that changed.
 together = get_option('optimization') == '0' ? [] : ['unity=on', 'unity_size=8']
