@@ -216,14 +216,14 @@ void Router::round(Instant now, Effects& fx, Questions& ask) {
         if (node.retry_at <= now) connect(i, now, fx);
         break;
       case Node::State::kConnecting:
-        if (is_overdue(node.since, kConnectTimeout, now)) {
+        if (deadline(node.since, kConnectTimeout) <= now) {
           drop_silent(node, "connecting timed out", now, fx);
         }
         break;
       case Node::State::kUp:
         if (!node.asked) {
           ask.push_back(i);
-        } else if (is_overdue(node.asked_at, kDeadConnection, now)) {
+        } else if (deadline(node.asked_at, kDeadConnection) <= now) {
           drop_silent(node, "does not answer", now, fx);
         }
         break;
@@ -245,8 +245,8 @@ void Router::note_delay(Node& node, Instant now) {
   slack_ = std::min(delay * kSlackPerDelay, is_lease_short ? patience_ : kMaxSlack);
 }
 
-bool Router::is_overdue(Instant since, Duration limit, Instant now) const {
-  return now - since >= limit + slack_ * kSlackPerDelay;
+Instant Router::deadline(Instant since, Duration limit) const {
+  return since + limit + slack_ * kPatiencePerSlack;
 }
 
 void Router::on_connected(ConnectionId connection, Instant now, Questions& ask) {
@@ -323,7 +323,7 @@ bool Router::on_status(uint32_t index, const StatusResponse& status, const Load&
     Node& named = nodes_[hinted];
     if (named.state == Node::State::kIdle) connect(hinted, now, fx);
     if (named.state == Node::State::kUp && named.asked &&
-        is_overdue(named.asked_at, kDeafToLeader, now)) {
+        deadline(named.asked_at, kDeafToLeader) <= now) {
       drop_silent(named, "does not answer", now, fx);
     }
   }
@@ -413,7 +413,7 @@ void Router::check_leader(const Load& load, Instant now, Questions& ask) {
 
 void Router::on_timer(const Load& load, Instant now, Effects& fx, Questions& ask) {
   if (leader_ != kNone && nodes_[leader_].state == Node::State::kConnecting &&
-      now - nodes_[leader_].since >= kConnectTimeout) {
+      deadline(nodes_[leader_].since, kConnectTimeout) <= now) {
     drop_silent(nodes_[leader_], "connecting timed out", now, fx);
   }
   if (ping_until_ <= now) lose_leader();  // what lies with it stays there until another one leads
@@ -425,7 +425,7 @@ Instant Router::next_timer() const {
   Instant next = std::min(check_at_, ping_until_);
   if (seeking_) next = std::min(next, next_round_);
   if (leader_ != kNone && nodes_[leader_].state == Node::State::kConnecting) {
-    next = std::min(next, nodes_[leader_].since + kConnectTimeout);
+    next = std::min(next, deadline(nodes_[leader_].since, kConnectTimeout));
   }
   return next;
 }

@@ -50,6 +50,8 @@ constexpr base::Duration kDeafToLeader = base::Duration::from_ms(500);
 // So many times the delay of an answer is added to the pause between rounds, up to a limit.
 constexpr int64_t kSlackPerDelay = 8;
 constexpr base::Duration kMaxSlack = base::Duration::from_ms(1000);
+// So many times that slack is added to the time that a node gets to connect or to answer.
+constexpr int64_t kPatiencePerSlack = 8;
 constexpr size_t kMaxNodes = 32;
 // Hints followed in a row without an answer from a leader: two confused nodes can't play ping-pong.
 constexpr int kMaxHops = 2;
@@ -148,7 +150,7 @@ class Router {
   void learn_members(const StatusResponse& status);
   bool any_up() const;
   void note_delay(Node& node, base::Instant now);
-  bool is_overdue(base::Instant since, base::Duration limit, base::Instant now) const;
+  base::Instant deadline(base::Instant since, base::Duration limit) const;
   void check_leader(const Load& load, base::Instant now, Questions& ask);
 
   base::Random& random_;
