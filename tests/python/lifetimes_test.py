@@ -9,6 +9,7 @@ import pytest
 import holdfast
 from cell import wait_for
 from holdfast import aio
+from holdfast.testing import LocalCell
 
 
 def test_the_lock_of_a_thread_that_died_comes_back(cell, session, other, name):
@@ -50,6 +51,16 @@ def test_a_ttl_grows_and_shrinks_while_a_lock_is_held(cell, name):
         with pytest.raises(holdfast.InvalidArgument):
             session.set_ttl(0.1)
         assert grant.held
+
+
+def test_a_shorter_ttl_counts_also_if_the_cell_does_not_answer():
+    with LocalCell(1) as local, holdfast.connect(local.endpoints, timeout=2) as cell:
+        session = cell.session(ttl=600)
+        local.kill(1)
+        for asked, counted in [(900, 600), (300, 300)]:
+            with pytest.raises(holdfast.Unavailable):
+                session.set_ttl(asked)
+            assert session.ttl == counted
 
 
 def test_a_program_that_stops_renewing_loses_its_lease(cell, other, name):

@@ -209,7 +209,9 @@ void Session::set_ttl_async(milliseconds ttl, Finished done) {
         core.set_ttl(ref, session->id, ttl_ms, now, fx);
       },
       detail::report([session = state_, ttl_ms, done = std::move(done)](const Error* error) {
-        if (error == nullptr) session->ttl_ms = ttl_ms;
+        const bool may_be_shorter = error != nullptr && error->code() != Code::unsupported;
+        if (error == nullptr || (may_be_shorter && ttl_ms < session->ttl_ms))
+          session->ttl_ms = ttl_ms;
         if (done) done(error);
       }));
 }
