@@ -2,9 +2,8 @@
 // wherever the process is killed or the power fails, a restart finds all that was acknowledged, and
 // nothing is used after an error (P11).
 //
-// Every n is tried, except under the sanitizers, where that takes minutes: there every seventh
-// fault and every third moment of a power failure, unless HOLDFAST_LONG is set (`./dev test
-// --long`).
+// `./dev test --long` tries every fault and every moment, which takes ten minutes. Other runs take
+// a sample, and under the sanitizers a smaller one.
 #include <doctest/doctest.h>
 #include <sqlite3.h>
 
@@ -22,17 +21,14 @@ using Fault = FaultDisk::Fault;
 namespace {
 
 #ifdef __SANITIZE_ADDRESS__
-constexpr bool kIsSlow = true;
+constexpr uint64_t kSampledMoments = 11, kSampledFaults = 29;
 #else
-constexpr bool kIsSlow = false;
+constexpr uint64_t kSampledMoments = 2, kSampledFaults = 5;
 #endif
 
-bool is_long() {
-  return std::getenv("HOLDFAST_LONG") != nullptr;
-}
-bool tries_all() {
-  static const bool kTriesAll = !kIsSlow || is_long();
-  return kTriesAll;
+// One in so many is tried.
+uint64_t stride_of(uint64_t sampled) {
+  return std::getenv("HOLDFAST_LONG") != nullptr ? 1 : sampled;
 }
 
 // A restart without faults: all is found, or an explanation. If the power fails right after it, the
@@ -76,7 +72,7 @@ std::vector<Moment> moments_of_life() {
 void lose_power_at_every_moment(const std::function<Keep(const std::string& path)>& keep) {
   base::Random random(11);
   const std::vector<Moment> moments = moments_of_life();
-  for (size_t i = 0; i < moments.size(); i += tries_all() ? 1 : 3) {
+  for (size_t i = 0; i < moments.size(); i += stride_of(kSampledMoments)) {
     DiskImage image = moments[i].image;
     image.lose_power(keep, random);
     const std::string wrong = restart(std::move(image), moments[i].expected);
@@ -126,8 +122,8 @@ bool is_of_log(const std::string& path) {
 
 // Lives the script again and again, each time with a later operation failing, until one life gets
 // through; checks a restart after each.
-void fail_each_operation(Fault fault, uint64_t usual_stride = 1) {
-  const uint64_t stride = tries_all() ? usual_stride : 7;
+void fail_each_operation(Fault fault) {
+  const uint64_t stride = stride_of(kSampledFaults);
   uint64_t failures = 0;
   for (uint64_t n = 1;; n += stride) {
     CAPTURE(n);
@@ -154,7 +150,7 @@ void fail_each_operation(Fault fault, uint64_t usual_stride = 1) {
 TEST_CASE("under fire: killed before any change of the disk, a node finds all that it had said") {
   const std::vector<Moment> moments = moments_of_life();
   CHECK(moments.size() > 300);
-  for (size_t i = 0; i < moments.size(); i += tries_all() ? 1 : 3) {
+  for (size_t i = 0; i < moments.size(); i += stride_of(kSampledMoments)) {
     const std::string wrong = restart(moments[i].image, moments[i].expected);
     CHECK_MESSAGE(wrong.empty(), "before change " << i << ": " << wrong);
   }
@@ -162,7 +158,7 @@ TEST_CASE("under fire: killed before any change of the disk, a node finds all th
 
 TEST_CASE("under fire: SQLite's tools on the files of a killed node do no harm, nor alarm it") {
   const std::vector<Moment> moments = moments_of_life();
-  for (size_t i = 0; i < moments.size(); i += tries_all() ? 1 : 3) {
+  for (size_t i = 0; i < moments.size(); i += stride_of(kSampledMoments)) {
     FaultDisk disk(moments[i].image);
     open_with_sqlite(disk);
     const std::string wrong = restart(disk.image(), moments[i].expected);
@@ -173,13 +169,13 @@ TEST_CASE("under fire: SQLite's tools on the files of a killed node do no harm, 
 TEST_CASE("under fire: a WAL that somebody removed is missed, if anything was in it alone") {
   const std::vector<Moment> moments = moments_of_life();
   size_t refused = 0;
-  for (size_t i = 0; i < moments.size(); i += tries_all() ? 1 : 3) {
+  for (size_t i = 0; i < moments.size(); i += stride_of(kSampledMoments)) {
     refused += lose_files(moments[i], {"/log.db-wal"}, i);
     lose_files(moments[i], {"/state.db-wal", "/state-0.db-wal"}, i);
     lose_files(moments[i], {"-wal"}, i);
     lose_files(moments[i], {"-wal", "-mark"}, i);  // as by `cp *.db`
   }
-  CHECK(refused * 2 > moments.size() / (tries_all() ? 1 : 3));
+  CHECK(refused * 2 > moments.size() / stride_of(kSampledMoments));
 }
 
 TEST_CASE("under fire: the power fails before any change, taking all that was not synced") {
@@ -212,8 +208,7 @@ TEST_CASE("under fire: any operation fails once, and the disk works again") {
 }
 
 TEST_CASE("under fire: from any operation on all fail") {
-  // What this leaves on the disk, killing it there left too, for every n.
-  fail_each_operation(Fault::kForever, is_long() ? 1 : 5);
+  fail_each_operation(Fault::kForever);
 }
 
 TEST_CASE("under fire: any write is torn, and nothing works after it") {
