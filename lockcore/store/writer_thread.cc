@@ -1,7 +1,5 @@
 #include "lockcore/store/writer_thread.h"
 
-#include <pthread.h>
-#include <sched.h>
 #include <sys/resource.h>
 
 #include <algorithm>
@@ -37,35 +35,6 @@ struct LogRead {
   base::Slot to;
   size_t max_bytes = 0;
 };
-
-// Keeps a thread on the processor of another that it takes turns with, so that neither has to wake
-// a sleeping one: that takes longer than what there is to do, in a virtual machine above all. The
-// other one moves it while it sleeps, which costs next to nothing; a thread that runs is stopped
-// for it, and a commit with it.
-class Companion {
- public:
-  static constexpr int kAnywhere = -1;
-
-  explicit Companion(std::thread& thread) : thread_(thread.native_handle()) {
-    pthread_getaffinity_np(thread_, sizeof allowed_, &allowed_);
-  }
-
-  // Where the kernel says no, because that processor is no longer ours, the thread stays as it is.
-  void lead_to(int processor) {
-    if (processor == std::exchange(processor_, processor)) return;
-    cpu_set_t only{};
-    if (processor != kAnywhere) CPU_SET(processor, &only);
-    pthread_setaffinity_np(thread_, sizeof only, processor == kAnywhere ? &allowed_ : &only);
-  }
-
- private:
-  pthread_t thread_;
-  cpu_set_t allowed_{};
-  int processor_ = kAnywhere;
-};
-
-// A commit with fewer bytes has the processor to itself; with more, both threads are busy.
-constexpr size_t kSmallWriteBytes = 1024;
 
 struct LogWork {
   std::vector<base::LogWrite> writes;
@@ -104,24 +73,17 @@ class Queue {
   void close() {
     change([&] { closed_ = true; });
   }
-  // Whether whoever takes has nothing to do.
-  bool sleeps() {
-    const std::lock_guard lock(mutex_);
-    return sleeps_;
-  }
   enum class Taken { kWork, kIdle, kClosed };
   // Swaps the queued work into `work`, which must be empty: both sides keep their buffers. Waits
   // for it, if `patience` isn't 0 no longer than that.
   Taken take(Work& work, std::chrono::milliseconds patience) {
     std::unique_lock lock(mutex_);
     const auto is_needed = [this] { return closed_ || !work_.empty(); };
-    sleeps_ = true;
     if (patience == patience.zero()) {
       changed_.wait(lock, is_needed);
     } else {
       changed_.wait_for(lock, patience, is_needed);
     }
-    sleeps_ = false;
     if (work_.empty()) return closed_ ? Taken::kClosed : Taken::kIdle;
     std::swap(work, work_);  // a queue that is closed is finished first
     return Taken::kWork;
@@ -133,7 +95,6 @@ class Queue {
     {
       const std::lock_guard lock(mutex_);
       change();
-      sleeps_ = false;
     }
     changed_.notify_one();
   }
@@ -141,7 +102,6 @@ class Queue {
   std::mutex mutex_;
   std::condition_variable changed_;
   Work work_;
-  bool sleeps_ = false;  // the taker does, and hasn't been woken
   bool closed_ = false;
 };
 
@@ -205,7 +165,6 @@ struct WriterThreads::Impl {
     state_bytes = state->bytes();
     history_events = state->events();
     log_thread = std::thread([this] { guarded([this] { serve_log(); }); });
-    log_companion.emplace(log_thread);
     state_thread = std::thread([this] { guarded([this] { serve_state(); }); });
     check_thread = std::thread([this] { guarded([this] { serve_checks(); }); });
   }
@@ -407,7 +366,6 @@ struct WriterThreads::Impl {
   std::atomic<uint64_t> state_bytes{0};
   std::atomic<uint64_t> history_events{0};
   std::thread log_thread;
-  std::optional<Companion> log_companion;  // used by the loop's thread
   std::thread state_thread;
   std::thread check_thread;
 };
@@ -421,10 +379,6 @@ WriterThreads::WriterThreads(const std::string& dir, std::unique_ptr<LogDb> log,
 WriterThreads::~WriterThreads() = default;
 
 void WriterThreads::write_log(base::LogWrite write) {
-  const bool is_small = write.entries.empty() ||
-                        (write.entries.size() == 1 && write.entries[0].bytes() < kSmallWriteBytes);
-  const int near = is_small ? sched_getcpu() : Companion::kAnywhere;
-  if (impl_->log_queue.sleeps()) impl_->log_companion->lead_to(near);
   impl_->log_queue.push([&](LogWork& work) { work.writes.push_back(std::move(write)); });
 }
 
