@@ -29,44 +29,50 @@ def ratios(services, rounds):
     return found
 
 
+def judged(figure, text):
+    """The figure, and its line for people."""
+    return figure, text + ("" if figure["met"] else "  missed")
+
+
+def figures(services, rounds):
+    """Measures one after the other."""
+    cell = services["tls"].cell
+    leader = cell.nodes[cell.wait_leader()]
+    with idle_connections(cell, leader) as (total_mb, added_mb):
+        yield judged({"row": "idle", "connections": IDLE, "residentMb": total_mb,
+                      "addedMb": added_mb, "met": total_mb < IDLE_AT_MOST_MB},
+                     f"a node with {IDLE} idle TLS connections: {total_mb:.0f} MB, "
+                     f"{added_mb:.0f} MB of it for them; at most {IDLE_AT_MOST_MB}")
+        for call, (usual, beside) in beside_rude(cell, leader).items():
+            yield judged({"row": f"rude-{call}", "usualMs": usual, "besideMs": beside,
+                          "met": beside <= BESIDE_RUDE_AT_MOST * usual},
+                         f"p99 of a {call} beside them: {usual:.2f} ms; "
+                         f"with {RUDE} rude ones too: {beside:.2f} ms")
+    for name, (plain, tls, ratio) in ratios(services, rounds).items():
+        yield judged({"row": name, "plain": plain, "tls": tls, "ratio": ratio,
+                      "met": ratio >= AT_LEAST[name]},
+                     f"{name}: {plain:.0f}/s plain, {tls:.0f}/s with TLS; "
+                     f"ratio {ratio:.2f}, at least {AT_LEAST[name]}")
+    elections, lost = after_failover(cell)
+    yield judged({"row": "failover", "clients": RETURNING, "elections": elections, "lost": lost,
+                  "met": (elections, lost) == (1, 0)},
+                 f"{RETURNING} clients after kill -9 of the leader: "
+                 f"elections: {elections}, leases lost: {lost}")
+
+
 def measure_tls(directory, rounds, seconds, output):
-    """Prints the figures, and returns the exit status."""
+    """Prints each figure as it is measured, and returns the exit status."""
     from secured import Ca, SecuredCell  # needs the built Python package
     services = {name: HoldfastService(directory / name, seconds) for name in ("plain", "tls")}
+    all_met = True
     with contextlib.ExitStack() as running:
         for service in services.values():
             running.callback(service.stop)
         services["plain"].start()
         place = services["tls"].directory
         shutil.rmtree(place, ignore_errors=True)
-        cell = services["tls"].cell = SecuredCell(Ca(place / "ca"), directory=place).__enter__()
-        leader = cell.nodes[cell.wait_leader()]
-        with idle_connections(cell, leader) as (total_mb, added_mb):
-            beside = beside_rude(cell, leader)
-        found = ratios(services, rounds)
-        elections, lost = after_failover(cell)
-    rows = [{"row": name, "plain": plain, "tls": tls, "ratio": ratio, "atLeast": AT_LEAST[name],
-             "met": ratio >= AT_LEAST[name]} for name, (plain, tls, ratio) in found.items()]
-    idle = {"connections": IDLE, "residentMb": total_mb, "addedMb": added_mb,
-            "atMostMb": IDLE_AT_MOST_MB, "met": total_mb < IDLE_AT_MOST_MB}
-    rude = [{"call": call, "usualMs": usual, "besideMs": slowed,
-             "met": slowed <= BESIDE_RUDE_AT_MOST * usual}
-            for call, (usual, slowed) in beside.items()]
-    failover = {"clients": RETURNING, "elections": elections, "lost": lost,
-                "met": (elections, lost) == (1, 0)}
-    if output == "json":
-        print(json.dumps({"rows": rows, "idle": idle, "rude": rude, "failover": failover}))
-    else:
-        print(f"{'':10}{'plain 1/s':>12}{'TLS 1/s':>12}{'ratio':>8}{'at least':>10}")
-        for row in rows:
-            print(f"{row['row']:10}{row['plain']:12.0f}{row['tls']:12.0f}{row['ratio']:8.2f}"
-                  f"{row['atLeast']:10.2f}{'' if row['met'] else '  missed'}")
-        print(f"a node with {IDLE} idle TLS connections: {total_mb:.0f} MB, "
-              f"{added_mb:.0f} MB of it for them; at most {IDLE_AT_MOST_MB}"
-              f"{'' if idle['met'] else '  missed'}")
-        for row in rude:
-            print(f"p99 of a {row['call']} beside them: {row['usualMs']:.2f} ms; with {RUDE} rude "
-                  f"ones too: {row['besideMs']:.2f} ms{'' if row['met'] else '  missed'}")
-        print(f"{RETURNING} clients after kill -9 of the leader: "
-              f"elections: {elections}, leases lost: {lost}{'' if failover['met'] else '  missed'}")
-    return 0 if all(each["met"] for each in [*rows, idle, *rude, failover]) else 1
+        services["tls"].cell = SecuredCell(Ca(place / "ca"), directory=place).__enter__()
+        for figure, line in figures(services, rounds):
+            print(json.dumps(figure) if output == "json" else line, flush=True)
+            all_met &= figure["met"]
+    return 0 if all_met else 1
