@@ -2,7 +2,7 @@
 //
 // Else mimalloc waits a moment, and then does it when something near is freed: after a start with
 // very many leases, or a burst of them, that may be never. With 100 000 leases a leader has 108 MB
-// instead of 113, and after a restart 94 instead of 112 (./dev bench --only memory-100000).
+// resident instead of 113 without this class, and after a restart 94 instead of 112.
 #pragma once
 
 #ifdef HOLDFAST_MIMALLOC

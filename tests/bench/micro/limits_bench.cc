@@ -132,6 +132,14 @@ double lease_is_adopted(Programs& cell, size_t holds) {
   return cell.send(AdoptLease{cell.lease, std::string(base::kSecretBytes, 's'), {}});
 }
 
+double rules_are_enabled(Programs& cell, size_t holds) {
+  cell.hold(holds);
+  cell.send(SetRule{{"", std::string(base::kAnybody)}, base::Right::kAdmin});
+  const double ms = cell.send(EnableRules{});
+  HF_ASSERT(cell.table.meta().rules_enabled);
+  return ms;
+}
+
 void measure(const char* what, size_t limit, double (*run)(Programs&, size_t)) {
   std::printf("%-52s %9zu", what, limit);
   for (const size_t size : {limit / 10, limit}) {
@@ -153,4 +161,5 @@ int main() {
   measure("a lease with so many holds is closed", base::kMaxHoldsPerLease, lease_is_closed);
   measure("it is shown", base::kMaxHoldsPerLease, lease_is_shown);
   measure("it is adopted", base::kMaxHoldsPerLease, lease_is_adopted);
+  measure("the rules are enabled beside it", base::kMaxHoldsPerLease, rules_are_enabled);
 }
