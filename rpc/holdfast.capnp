@@ -29,12 +29,14 @@ const protocolVersion :UInt16 = 1;
 interface Operator {
   # What an operator asks of one node, whatever its role.
 
-  readSnapshot @0 (id :UInt64, offset :UInt64, maxBytes :UInt64, atLeast :UInt64)
+  readSnapshot @0 (id :UInt64, offset :UInt64, maxBytes :UInt64, atLeast :UInt64,
+                   level :UInt64 = 2)
       -> (part :Peer.SnapshotPart, error :Cmd.Error);
   # A part of a backup: of the bytes of a database that holds the whole state after one slot. `id` 0
   # begins one, of a slot that is not below `atLeast`; 0: what this node has applied by now. It is
   # to be had as long as somebody goes on reading and nobody asks for a newer one; after that
-  # `error` is `compacted`. Whoever begins anew asks for at least the slot that it had.
+  # `error` is `compacted`. Whoever begins anew asks for at least the slot that it had. `level` is
+  # the feature level that the caller knows: the database has no later format, if it can (S5).
 
   barrier @1 () -> (slot :UInt64, error :Cmd.Error);
   # The leader's: proposes a no-op. Every node that applies it digests its record as of this slot:

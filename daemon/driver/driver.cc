@@ -178,12 +178,12 @@ void Driver::drop(node::ClientRef ref) {
 
 uint64_t Driver::ask_record(store::StateQuestion question,
                             std::function<void(store::StateAnswer&&)> answered) {
-  if (!std::holds_alternative<store::SqlQuery>(question)) {
+  if (std::holds_alternative<store::EventsQuery>(question)) {
     return questions_->ask_events(std::move(question), std::move(answered));  // they are old ones
   }
-  // Whoever asks by SQL wants to see what they have just done.
+  // Whoever asks by SQL, or for a backup, wants to see what they have just done.
   const base::Slot applied = node_.table().meta().applied;
-  const uint64_t name = questions_->ask_sql(std::move(question), applied, std::move(answered));
+  const uint64_t name = questions_->ask_current(std::move(question), applied, std::move(answered));
   node_.record_soon(applied);
   event();
   questions_->on_recorded(node_.recorded());

@@ -1,14 +1,17 @@
 #include "daemon/driver/record_questions.h"
 
+#include <filesystem>
 #include <utility>
 
+#include "daemon/services/backup_note.h"
 #include "daemon/services/node_access.h"
 
 namespace holdfast::daemon {
 
 RecordQuestions::RecordQuestions(rpc::EventLoop& loop, const std::string& path,
                                  std::function<void()> await_checkpoint)
-    : events_(path, [this, &loop] { loop.post([this] { drain(events_); }); }),
+    : data_dir_(std::filesystem::path(path).parent_path()),
+      events_(path, [this, &loop] { loop.post([this] { drain(events_); }); }),
       sql_(
           path, [this, &loop] { loop.post([this] { drain(sql_); }); },
           std::move(await_checkpoint)) {}
@@ -25,8 +28,8 @@ uint64_t RecordQuestions::ask_events(store::StateQuestion question, Answered ans
   return name;
 }
 
-uint64_t RecordQuestions::ask_sql(store::StateQuestion question, base::Slot at_least,
-                                  Answered answered) {
+uint64_t RecordQuestions::ask_current(store::StateQuestion question, base::Slot at_least,
+                                      Answered answered) {
   const uint64_t name = add(std::move(answered));
   if (name != 0) waiting_.push_back({name, at_least, std::move(question)});
   return name;
@@ -54,6 +57,8 @@ void RecordQuestions::use(const std::string& path) {
 
 void RecordQuestions::drain(store::ReaderThread& reader) {
   for (store::ReaderThread::Answered& answered : reader.drain()) {
+    const auto* part = std::get_if<base::SnapshotPart>(&answered.answer);
+    if (part != nullptr && part->id != 0 && part->is_last()) note_backup(data_dir_);
     auto waiting = asked_.extract(answered.id);
     if (!waiting.empty()) waiting.mapped()(std::move(answered.answer));
   }

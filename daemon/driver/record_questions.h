@@ -1,4 +1,4 @@
-// Questions to state.db, answered on threads of their own: old events, and SQL.
+// Questions to state.db, answered on threads of their own: old events, SQL, older backups.
 #pragma once
 
 #include <cstdint>
@@ -24,7 +24,7 @@ class RecordQuestions {
   // the loop, unless the question is forgotten before.
   uint64_t ask_events(store::StateQuestion question, Answered answered);
   // It waits for an on_recorded() that reaches `at_least`.
-  uint64_t ask_sql(store::StateQuestion question, base::Slot at_least, Answered answered);
+  uint64_t ask_current(store::StateQuestion question, base::Slot at_least, Answered answered);
   void forget(uint64_t name);
 
   void on_recorded(base::Slot recorded);
@@ -42,6 +42,7 @@ class RecordQuestions {
   std::unordered_map<uint64_t, Answered> asked_;
   uint64_t last_name_ = 0;
   std::vector<Waiting> waiting_;
+  const std::string data_dir_;
   store::ReaderThread events_, sql_;  // two, so that watchers don't wait for SQL
 };
 

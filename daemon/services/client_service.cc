@@ -18,14 +18,11 @@
 #include "daemon/services/waiting_call.h"
 #include "rpc/connection.h"
 #include "rpc/convert.h"
-#include "rpc/peer_convert.h"
 #include "rpc/peer_server.h"
 #include "rpc/proof_convert.h"
 
 namespace holdfast::daemon {
 namespace {
-
-constexpr size_t kMaxSnapshotReadBytes = 512 * 1024;  // of one answer
 
 wire::Operator::Client new_operator(NodeAccess& access, std::shared_ptr<const Caller> caller);
 
@@ -143,23 +140,7 @@ class OperatorServer final : public wire::Operator::Server {
       : access_(access), caller_(std::move(caller)) {}
 
   kj::Promise<void> readSnapshot(ReadSnapshotContext context) override {
-    if (refuse_unless_admin(access_, *caller_, context)) return kj::READY_NOW;
-    auto asked = context.getParams();
-    const size_t bytes = std::min<uint64_t>(asked.getMaxBytes(), kMaxSnapshotReadBytes);
-    context.allowCancellation();
-    return access_
-        .read_snapshot(asked.getId(), asked.getOffset(), bytes, base::Slot{asked.getAtLeast()})
-        .then([this, context](base::SnapshotPart&& part) mutable {
-          // A9: the rules may have changed while it waited, or come to this node only now.
-          if (refuse_unless_admin(access_, *caller_, context)) return;
-          if (part.id != 0) return rpc::fill_snapshot_part(part, context.getResults().initPart());
-          refuse_call(access_,
-                      {base::ErrorCode::kCompacted,
-                       "the snapshot is not to be had (any more): begin anew; a cell in which "
-                       "nothing was ever recorded has none",
-                       {}},
-                      context.getResults(kSmallAnswer));
-        });
+    return answer_backup(access_, caller_, context);
   }
 
   kj::Promise<void> barrier(BarrierContext context) override {

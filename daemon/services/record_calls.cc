@@ -8,12 +8,14 @@
 
 #include "daemon/services/event_polls.h"
 #include "daemon/services/reader.h"
+#include "daemon/services/timed.h"
 #include "daemon/services/waiting_call.h"
 #include "daemon/system/wall_clock.h"
 #include "lockcore/base/assert.h"
 #include "lockcore/base/limits.h"
 #include "rpc/convert.h"
 #include "rpc/event_convert.h"
+#include "rpc/peer_convert.h"
 #include "rpc/uv_event_port.h"
 
 namespace holdfast::daemon {
@@ -22,6 +24,7 @@ namespace {
 // Of one answer. Half a message leaves room for whatever an event has beside its texts.
 constexpr size_t kMaxEvents = 1000;
 constexpr size_t kMaxEventsBytes = base::kMaxMessageBytes / 2;
+constexpr size_t kMaxBackupPartBytes = base::kMaxMessageBytes / 2;
 constexpr int64_t kMaxWaitMs = 60'000;
 
 base::Error too_many_read() {
@@ -279,7 +282,56 @@ class SqlCall final : public Call {
   uint64_t reading_ = 0;
 };
 
+kj::Promise<store::StateAnswer> read_older_backup(NodeAccess& access,
+                                                  store::OlderBackupQuery query) {
+  if (!query.at_least) query.at_least = access.node().table().meta().applied;
+  auto pair = kj::newPromiseAndFulfiller<store::StateAnswer>();
+  const uint64_t name = access.ask_record(
+      query, [to = pair.fulfiller.get()](store::StateAnswer&& part) { to->fulfill(kj::mv(part)); });
+  if (name == 0) return store::StateAnswer(too_many_read());
+  return pair.promise.attach(kj::mv(pair.fulfiller),
+                             kj::defer([&access, name, alive = access.alive()] {
+                               if (*alive) access.forget_record(name);
+                             }));
+}
+
+kj::Promise<store::StateAnswer> read_backup(NodeAccess& access,
+                                            wire::Operator::ReadSnapshotParams::Reader asked) {
+  const base::FeatureLevel level{std::max(asked.getLevel(), base::kAdoptionLevel.value)};
+  const size_t bytes = std::min<uint64_t>(asked.getMaxBytes(), kMaxBackupPartBytes);
+  const base::Slot at_least{asked.getAtLeast()};
+  if (level < access.node().replica().config().level) {
+    return read_older_backup(access, {level, asked.getId(), asked.getOffset(), bytes, at_least});
+  }
+  return access.read_snapshot(asked.getId(), asked.getOffset(), bytes, at_least)
+      .then([](base::SnapshotPart&& part) { return store::StateAnswer(std::move(part)); });
+}
+
+base::Error backup_is_gone() {
+  return {base::ErrorCode::kCompacted,
+          "the snapshot is not to be had (any more): begin anew; a cell in which nothing was ever "
+          "recorded has none",
+          {}};
+}
+
 }  // namespace
+
+kj::Promise<void> answer_backup(NodeAccess& access, std::shared_ptr<const Caller> caller,
+                                BackupContext context) {
+  if (refuse_unless_admin(access, *caller, context)) return kj::READY_NOW;
+  context.allowCancellation();
+  return read_backup(access, context.getParams())
+      .then([&access, caller = std::move(caller), context](store::StateAnswer&& answer) mutable {
+        // A9: the rules may have changed while it waited, or come to this node only now.
+        if (refuse_unless_admin(access, *caller, context)) return;
+        const auto* part = std::get_if<base::SnapshotPart>(&answer);
+        if (part != nullptr && part->id != 0) {
+          return rpc::fill_snapshot_part(*part, context.getResults().initPart());
+        }
+        refuse_call(access, part == nullptr ? std::get<base::Error>(answer) : backup_is_gone(),
+                    context.getResults(kSmallAnswer));
+      });
+}
 
 kj::Promise<void> answer_events(NodeAccess& access, std::shared_ptr<const Caller> caller,
                                 const AnswerLane& lane, EventsContext context) {

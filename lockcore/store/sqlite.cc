@@ -159,6 +159,12 @@ void Connection::give_way() {
   sqlite3_progress_handler(db_, kStepsBetweenYields, &let_others_go_first, &easy_until_);
 }
 
+void Connection::stop_at(const std::atomic<bool>& stop) {
+  constexpr int kStepsPerLook = 10'000;
+  const auto stops = [](void* flag) -> int { return *static_cast<std::atomic<bool>*>(flag); };
+  sqlite3_progress_handler(db_, kStepsPerLook, stops, const_cast<std::atomic<bool>*>(&stop));
+}
+
 void Connection::open_read_only() {
   const int code = sqlite3_open_v2(
       path_.c_str(), &db_, SQLITE_OPEN_READONLY | SQLITE_OPEN_NOMUTEX | SQLITE_OPEN_EXRESCODE,

@@ -4,6 +4,7 @@
 
 #include <sqlite3.h>
 
+#include <atomic>
 #include <chrono>
 #include <cstdint>
 #include <initializer_list>
@@ -67,6 +68,8 @@ class Connection {
   bool main_file_has(const PageSum& page);
   // From now on its thread, which works in bulk, lets others go first again and again.
   void give_way();
+  // From now on what it does ends with an error once `stop` is set.
+  void stop_at(const std::atomic<bool>& stop);
   // Until then it works only a fifth of the time.
   void go_easy_until(std::chrono::steady_clock::time_point until) { easy_until_ = until; }
   // Copies the WAL into the main file, with its fsyncs; the next commit starts the WAL afresh.

@@ -1,5 +1,5 @@
-// The rows of state.db that only the store knows, with their columns. base/row_fields.h has those
-// of the replicated state, and explains the lists.
+// The format of state.db, and the rows that only the store knows, with their columns.
+// base/row_fields.h has those of the replicated state, and explains the lists.
 #pragma once
 
 #include <cstdint>
@@ -7,8 +7,15 @@
 #include <string>
 
 #include "lockcore/base/row_fields.h"
+#include "lockcore/store/data_dir.h"
 
 namespace holdfast::store {
+
+inline constexpr FormatVersion kStateVersions[] = {
+    {9, base::kFirstLevel}, {10, base::kBoundedWorkLevel}, {11, base::kRulesLevel}};
+static_assert(kStateVersions[std::size(kStateVersions) - 1].since == base::kFeatureLevel,
+              "a new feature level needs a new version: else an older release drops its columns");
+inline constexpr FileFormat kStateFormat{"state database", 0x48465354 /* HFST */, kStateVersions};
 
 // The one row of `meta`.
 struct StateMeta {

@@ -17,11 +17,6 @@ namespace {
 
 using Kind = StoreError::Kind;
 
-constexpr FormatVersion kStateVersions[] = {
-    {9, base::kFirstLevel}, {10, base::kBoundedWorkLevel}, {11, base::kRulesLevel}};
-static_assert(kStateVersions[std::size(kStateVersions) - 1].since == base::kFeatureLevel,
-              "a new feature level needs a new version: else an older release drops its columns");
-constexpr FileFormat kStateFormat{"state database", 0x48465354 /* HFST */, kStateVersions};
 constexpr int kStateCacheKib = 4096;
 // So many events at once are those of a burst, whose answers are still on their way.
 constexpr size_t kBurstEvents = 100'000;
@@ -56,10 +51,7 @@ struct StateDb::Impl {
         events_(db_, {}) {
     db_.exec("BEGIN");
     load_meta();
-    constexpr int kStepsPerLook = 10'000;
-    const auto stops = [](void* flag) -> int { return *static_cast<std::atomic<bool>*>(flag); };
-    sqlite3_progress_handler(db_.handle(), kStepsPerLook, stops,
-                             const_cast<std::atomic<bool>*>(&stop));
+    db_.stop_at(stop);
   }
 
   Impl(const std::string& dir, const std::string& file, base::Incarnation incarnation,

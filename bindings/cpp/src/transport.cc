@@ -261,6 +261,7 @@ struct Transport::Call {
     request.setOffset(snapshot.offset);
     request.setMaxBytes(kSnapshotReadBytes);
     request.setAtLeast(snapshot.at_least.value);
+    request.setLevel(base::kFeatureLevel.value);
     return then(request.send(), [](auto&& results) { return snapshot_part(results); });
   }
   kj::Promise<void> operator()(const TransferRequest& transfer) {

@@ -4,10 +4,14 @@
 #include <capnp/message.h>
 #include <doctest/doctest.h>
 
+#include <fstream>
 #include <string>
 
+#include "daemon/services/backup_note.h"
 #include "lockcore/base/error.h"
 #include "lockcore/base/limits.h"
+#include "lockcore/store/new_cell.h"
+#include "rpc/peer_convert.h"
 #include "tests/unit/daemon/served_cell.h"
 
 namespace holdfast::daemon {
@@ -291,6 +295,46 @@ TEST_CASE("client service: what was granted is there after a restart") {
   CHECK(status.getHolds() == 1);
   CHECK(status.getLeaderAddress() == "127.0.0.1:1");
   CHECK(std::string(status.getRole().cStr()) == "leader");
+}
+
+TEST_CASE(
+    "client service: a client of the first release gets a backup in the format that it knows") {
+  Directory directory;
+  Cell cell(directory.path() + "/data");
+  auto open = cell.cell.registerRequest().send().getClient().openLeaseRequest();
+  number(open.initOp(), 1);
+  open.initOpen().setTtlMs(60'000);
+  open.getOpen().setMinHoldMs(1'000);  // format 9 has no such column
+  auto acquire = open.send().getLease().acquireRequest();
+  number(acquire.initOp(), 2);
+  ask_for(acquire.initAcquire(), "a", 1, true);
+  REQUIRE(cell.call(acquire).getAnswer().isGranted());
+
+  auto node = cell.holdfast().operateRequest().send().getNode();
+  const auto format_saved = [&](std::optional<base::FeatureLevel> known) {
+    std::string bytes;
+    for (uint64_t id = 0, total = 1; bytes.size() < total;) {
+      auto request = node.readSnapshotRequest();
+      request.setId(id);
+      request.setOffset(bytes.size());
+      request.setMaxBytes(10'000);
+      if (known) request.setLevel(known->value);
+      const auto answer = cell.call(request);
+      REQUIRE_FALSE(answer.hasError());
+      const base::SnapshotPart part = rpc::read_snapshot_part(answer.getPart());
+      bytes += *part.bytes;
+      id = part.id;
+      total = part.total_bytes;
+    }
+    const std::string path = directory.path() + "/cell.hf";
+    std::ofstream(path, std::ios::binary) << bytes;
+    CHECK(store::inspect_backup(path).holds == 1);
+    constexpr size_t kLowByteOfUserVersion = 63;
+    return bytes[kLowByteOfUserVersion];
+  };
+  CHECK(format_saved(std::nullopt) == 9);
+  CHECK(seconds_since_backup(directory.path() + "/data"));
+  CHECK(format_saved(base::kFeatureLevel) > 9);
 }
 
 }  // namespace holdfast::daemon
