@@ -11,6 +11,15 @@ namespace detail {
 using base::Duration;
 using base::Instant;
 
+namespace {
+
+// A max_hold ends by the clock, also while its timer has not fired yet.
+bool has_run_out(Instant ends) {
+  return ends != base::kNever && rpc::boottime_now() >= ends;
+}
+
+}  // namespace
+
 LockState::LockState(std::shared_ptr<SessionState> own_session, std::string own_name,
                      LockOptions own_options)
     : session(std::move(own_session)), name(std::move(own_name)), options(std::move(own_options)) {}
@@ -113,9 +122,7 @@ bool LockState::held() {
   if (!session->alive()) return false;  // also in a forked child, which must not touch the mutex
   const uint64_t caller = client::this_agent();
   const std::lock_guard lock(mutex);
-  const auto is_good = [](const Hold& hold) {
-    return !hold.taken && (hold.ends == base::kNever || rpc::boottime_now() < hold.ends);
-  };
+  const auto is_good = [](const Hold& hold) { return !hold.taken && !has_run_out(hold.ends); };
   for (auto hold = holds.rbegin(); hold != holds.rend(); ++hold) {
     if (hold->second.owner == caller) return is_good(hold->second);
   }
@@ -151,7 +158,8 @@ std::shared_ptr<GrantState> GrantState::make(std::shared_ptr<LockState> lock, ui
   if (grant->ends != base::kNever) {
     grant->max_hold_timer_ =
         lock->session->cell->engine->at(grant->ends, [weak = std::weak_ptr(grant)] {
-          if (const auto overdue = weak.lock()) overdue->on_max_hold();
+          const auto overdue = weak.lock();
+          if (overdue && !overdue->released) overdue->on_max_hold();
         });
   }
   const std::lock_guard guard(lock->mutex);
@@ -174,7 +182,7 @@ Error GrantState::why_taken() const {
 
 // The holder is told first: it must not believe in the hold when the cell passes it on.
 void GrantState::on_max_hold() {
-  if (released || taken || lock->session->over) return;
+  if (taken || lock->session->over) return;
   is_overdue_ = true;
   take_away(why_taken());
   if (!lock->options.release_by_hand) give_back_soon(nullptr);
@@ -219,7 +227,9 @@ void GrantState::release(Finished done) {
     const std::lock_guard guard(lock->mutex);
     lock->holds.erase(id);
   }
-  auto releasing = [self = shared_from_this(), done] {
+  auto releasing = [self = shared_from_this(), done, is_late = has_run_out(ends)] {
+    self->lock->session->watchers.erase(self->id);
+    if (is_late) self->on_max_hold();
     const bool is_given_back = self->is_overdue_ && !self->lock->options.release_by_hand;
     if (!is_given_back) return self->give_back_soon(done);
     const Error error = self->why_taken();
@@ -266,8 +276,9 @@ void GrantState::convert(const std::shared_ptr<Wait>& wait, Mode to, Callback<bo
     done(std::nullopt, &error);
   };
   Engine& engine = *lock->session->cell->engine;
-  if (engine.stopping() || lock->session->over || is_overdue_)
+  if (engine.stopping() || lock->session->over || has_run_out(ends)) {
     return refuse(Code::lock_lost, "was lost");
+  }
   if (released) return refuse(Code::not_held, "was released already");
   if (converting) return refuse(Code::invalid_argument, "waits for another mode already");
   converting = wait;

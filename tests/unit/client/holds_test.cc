@@ -61,6 +61,21 @@ TEST_CASE_FIXTURE(HoldsTest, "holds: one is lost at its max_hold, and given back
   CHECK(other.lock("kept").try_acquire().has_value());
 }
 
+TEST_CASE_FIXTURE(HoldsTest, "holds: a release after max_hold fails, also before its timer") {
+  // Why: held() goes by the clock. Whoever saw it false was told by release() that all went well.
+  std::promise<std::optional<Code>> told;
+  Lock lock = session.lock("a", {.max_hold = 20ms});
+  lock.acquire_async(5s, [&told](std::optional<Grant> grant, const Error* error) {
+    if (!grant) return told.set_value(error != nullptr ? error->code() : Code::timeout);
+    while (grant->held()) continue;  // on the cell's thread: no timer fires meanwhile
+    grant->release_async([&told](const Error* failed) {
+      told.set_value(failed != nullptr ? std::optional(failed->code()) : std::nullopt);
+    });
+  });
+  CHECK(told.get_future().get() == Code::lock_lost);
+  CHECK(other.lock("a").acquire(30s).has_value());
+}
+
 TEST_CASE_FIXTURE(HoldsTest, "holds: they outlast a change of their session's TTL") {
   auto grant = session.lock("a").acquire(5s);
   REQUIRE(grant.has_value());
