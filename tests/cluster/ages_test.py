@@ -41,7 +41,8 @@ class Queue:
         return [claim["ageMs"] for claim in shown["holders"] + shown["waiters"]]
 
     def grow_old(self):
-        wait_for(lambda: min(self.ages()) >= IDLE * 1000, "it grows old", 20, 0.2)
+        """A second more: the next leader counts 2 % less, from when it heard of the wait."""
+        wait_for(lambda: min(self.ages()) >= (IDLE + 1) * 1000, "it grows old", 20, 0.2)
 
     def check(self):
         """The wait, as it is told before its end and after."""
