@@ -333,6 +333,7 @@ void Core::settle(Instant now, Effects& fx) {
   forget_closed(now, fx);
   pump(now, fx);
   renew_due(now, fx);
+  router_.set_needed_by(sessions_.next_watch());
   if (!in_need()) {
     router_.rest();
   } else {

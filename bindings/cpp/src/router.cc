@@ -246,7 +246,8 @@ void Router::note_delay(Node& node, Instant now) {
 }
 
 Instant Router::deadline(Instant since, Duration limit) const {
-  return since + limit + slack_ * kPatiencePerSlack;
+  const Duration spare = needed_by_ == kNever ? Duration{} : (needed_by_ - since) / kSpareParts;
+  return since + std::max(limit + slack_ * kPatiencePerSlack, std::min(spare, kMaxSpare));
 }
 
 void Router::on_connected(ConnectionId connection, Instant now, Questions& ask) {
@@ -411,23 +412,21 @@ void Router::check_leader(const Load& load, Instant now, Questions& ask) {
   check_at_ = kNever;
 }
 
+// How long a hint is believed whose node isn't reached yet.
+Instant Router::hint_until() const {
+  if (leader_ == kNone || nodes_[leader_].state != Node::State::kConnecting) return kNever;
+  return nodes_[leader_].since + kConnectTimeout;
+}
+
 void Router::on_timer(const Load& load, Instant now, Effects& fx, Questions& ask) {
-  if (leader_ != kNone && nodes_[leader_].state == Node::State::kConnecting &&
-      deadline(nodes_[leader_].since, kConnectTimeout) <= now) {
-    drop_silent(nodes_[leader_], "connecting timed out", now, fx);
-  }
-  if (ping_until_ <= now) lose_leader();  // what lies with it stays there until another one leads
+  // Its connection stays, and what lies with it stays there until another one leads.
+  if (std::min(ping_until_, hint_until()) <= now) lose_leader();
   if (leader() != 0 && check_at_ <= now) check_leader(load, now, ask);
   if (seeking_ && next_round_ <= now) round(now, fx, ask);
 }
 
 Instant Router::next_timer() const {
-  Instant next = std::min(check_at_, ping_until_);
-  if (seeking_) next = std::min(next, next_round_);
-  if (leader_ != kNone && nodes_[leader_].state == Node::State::kConnecting) {
-    next = std::min(next, deadline(nodes_[leader_].since, kConnectTimeout));
-  }
-  return next;
+  return std::min({check_at_, ping_until_, hint_until(), seeking_ ? next_round_ : kNever});
 }
 
 }  // namespace holdfast::client

@@ -5,8 +5,8 @@
 // says that it is the active leader. A follower's hint is followed at once, without asking first.
 //
 // Thousands of clients seek at once after a failover, and could keep the nodes from electing. So a
-// client whose questions wait in a queue asks less often, and gives a connection more time: a new
-// one costs a TLS handshake.
+// client whose questions wait in a queue asks less often. And it gives a silent connection more
+// time, as it does when its leases can spare some: a new one costs a TLS handshake.
 //
 // A leader may also fall silent with its connection open (a stopped process, a cut cable). When
 // something waits and nothing was heard for a while, the leader is asked for its status; if that
@@ -52,6 +52,9 @@ constexpr int64_t kSlackPerDelay = 8;
 constexpr base::Duration kMaxSlack = base::Duration::from_ms(1000);
 // So many times that slack is added to the time that a node gets to connect or to answer.
 constexpr int64_t kPatiencePerSlack = 8;
+// A node gets at least this part of the time that the leases have left, up to a limit.
+constexpr int64_t kSpareParts = 3;
+constexpr base::Duration kMaxSpare = base::Duration::from_ms(5000);
 constexpr size_t kMaxNodes = 32;
 // Hints followed in a row without an answer from a leader: two confused nodes can't play ping-pong.
 constexpr int kMaxHops = 2;
@@ -106,6 +109,8 @@ class Router {
   void seek(base::Instant now, Effects& fx, Questions& ask);
   // Nobody needs a leader any more.
   void rest() { seeking_ = false; }
+  // The first lease needs a renewal by then. kNever: there is no lease.
+  void set_needed_by(base::Instant when) { needed_by_ = when; }
   void on_connected(ConnectionId connection, base::Instant now, Questions& ask);
   void on_disconnected(ConnectionId connection, const std::string& why, base::Instant now);
   void on_turned_away(ConnectionId connection, const Failure& why, base::Instant now);
@@ -151,6 +156,7 @@ class Router {
   bool any_up() const;
   void note_delay(Node& node, base::Instant now);
   base::Instant deadline(base::Instant since, base::Duration limit) const;
+  base::Instant hint_until() const;
   void check_leader(const Load& load, base::Instant now, Questions& ask);
 
   base::Random& random_;
@@ -168,6 +174,7 @@ class Router {
   base::Instant next_round_;
   base::Instant last_round_;
   base::Duration slack_;  // 0 unless the nodes are crowded
+  base::Instant needed_by_ = base::kNever;
   ConnectionId last_connection_ = 0;
 
   // The watch on the leader's silence.

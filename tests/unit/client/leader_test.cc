@@ -9,6 +9,31 @@ void read(Script& s) {
   s.with([&](Effects& fx) { s.core.read(1, DescribeRequest{"l"}, s.now, fx); });
 }
 
+// The leader dies. c names b as the next one, and b says nothing.
+int64_t ms_until_a_silent_leader_is_dialled_anew(uint64_t ttl_ms) {
+  Script s;
+  s.open_session(ttl_ms);
+  s.advance(100);
+  s.cut("a:1");
+  const ConnectionId dead = s.open.at("b:1");
+  int64_t waited_ms = 0;
+  for (; s.open.at("b:1") == dead && waited_ms < 10'000; waited_ms += 50) {
+    for (const Script::Sent& one : std::vector<Script::Sent>(s.sent)) {
+      const bool is_question = std::holds_alternative<StatusRequest>(one.body);
+      if (!is_question || s.address_of(one.connection) != "c:1") continue;
+      StatusResponse status;
+      status.cell = s.cell;
+      status.node.id = 3;
+      status.leader = 2;
+      status.leader_address = "b:1";
+      s.respond(one.request, status);
+    }
+    s.advance(50);
+    s.accept_all();
+  }
+  return waited_ms;
+}
+
 }  // namespace
 
 TEST_CASE("client: it asks all endpoints at once, and sends to the one that leads") {
@@ -112,27 +137,16 @@ TEST_CASE("client: a leader that falls silent is left for the one that the other
 TEST_CASE("client: the connection to a new leader that only others hear is made anew") {
   // Why: it may have died without a word long ago; with short leases there is no time to wait until
   // that is certain.
-  Script s;
-  s.open_session(2000);
-  s.advance(100);
-  s.cut("a:1");
-  const ConnectionId dead = s.open.at("b:1");
-  int64_t waited_ms = 0;
-  for (; s.open.at("b:1") == dead && waited_ms < 2000; waited_ms += 50) {
-    for (const Script::Sent& one : std::vector<Script::Sent>(s.sent)) {
-      if (!std::holds_alternative<StatusRequest>(one.body) || s.address_of(one.connection) != "c:1")
-        continue;
-      StatusResponse status;
-      status.cell = s.cell;
-      status.node.id = 3;
-      status.leader = 2;
-      status.leader_address = "b:1";
-      s.respond(one.request, status);
-    }
-    s.advance(50);
-    s.accept_all();
+  CHECK(ms_until_a_silent_leader_is_dialled_anew(2000) < 800);
+}
+
+TEST_CASE("client: long leases leave a new leader time for its crowd") {
+  // Why: 5000 clients that dialled it anew after 500 ms buried it in TLS handshakes.
+  for (const uint64_t ttl_ms : {30'000, 3'600'000}) {
+    const int64_t waited_ms = ms_until_a_silent_leader_is_dialled_anew(ttl_ms);
+    CHECK(waited_ms >= 5000);
+    CHECK(waited_ms < 5300);
   }
-  CHECK(waited_ms < 800);
 }
 
 TEST_CASE("client: a slow leader that still answers questions keeps what it has") {
