@@ -1,5 +1,6 @@
 #include "daemon/driver/damage_watch.h"
 
+#include <algorithm>
 #include <string>
 #include <utility>
 
@@ -8,13 +9,17 @@ namespace {
 
 // From the finding to the mending, so that whoever asked for the check hears what it found.
 constexpr auto kMendAfter = base::Duration::from_ms(10'000);
+// And so that the other nodes hear of it: each asks once per election timeout.
+constexpr int64_t kMendAfterElections = 2;
 constexpr auto kRepeatUnmended = base::Duration::from_ms(600'000);
 
 }  // namespace
 
-DamageWatch::DamageWatch(Verification before, base::Duration check_every, base::Instant now)
+DamageWatch::DamageWatch(Verification before, base::Duration check_every, base::Duration election,
+                         base::Instant now)
     : found_(std::move(before)),
       check_every_(check_every),
+      mend_after_(std::max(kMendAfter, election * kMendAfterElections)),
       check_at_(now + check_every),
       unmended_(kRepeatUnmended) {}
 
@@ -33,7 +38,7 @@ bool DamageWatch::take_due_check(base::Instant now) {
 
 bool DamageWatch::take_due_mending(base::Instant now, bool may_discard_state) {
   if (now < mend_at_) return false;
-  mend_at_ = may_discard_state ? base::kNever : now + kMendAfter;
+  mend_at_ = may_discard_state ? base::kNever : now + mend_after_;
   if (may_discard_state) return true;
   if (const auto held_back = unmended_.admit("record", now)) {
     log_warn(
@@ -64,7 +69,7 @@ bool DamageWatch::on_finished(store::Finished& finished, bool others_vote, base:
   if (!record_is_damaged) return false;
   ++found_.damaged;
   if (others_vote) {
-    mend_at_ = std::min(mend_at_, now + kMendAfter);
+    mend_at_ = std::min(mend_at_, now + mend_after_);
   } else {
     log_error(
         "no other node votes, so nobody can mend the record: this one goes on, but won't "

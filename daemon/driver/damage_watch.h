@@ -12,7 +12,8 @@ namespace holdfast::daemon {
 class DamageWatch {
  public:
   // `before`: what this process knew of the databases when it last had them open.
-  DamageWatch(Verification before, base::Duration check_every, base::Instant now);
+  DamageWatch(Verification before, base::Duration check_every, base::Duration election,
+              base::Instant now);
 
   const Verification& found() const { return found_; }
   base::Instant next_due() const { return std::min(check_at_, mend_at_); }
@@ -29,6 +30,7 @@ class DamageWatch {
   Verification found_;
   int checking_ = 0;  // databases whose check is under way
   const base::Duration check_every_;
+  const base::Duration mend_after_;
   base::Instant check_at_;
   base::Instant mend_at_ = base::kNever;
   Throttle unmended_;

@@ -95,7 +95,7 @@ Driver::Driver(rpc::EventLoop& loop, const Config& config, OpenedStore store,
       gate_(std::make_unique<Gate>(loop.port(), config, *this)),
       peers_(loop.port(), config.id, *gate_, *this),
       space_(std::move(store.space)),
-      damage_(before, config.scrub_interval, rpc::boottime_now()),
+      damage_(before, config.scrub_interval, config.election, rpc::boottime_now()),
       slow_disk_(kRepeatSlowDisk) {
   const std::string record = store.log->state_file();
   // Called on a writer's thread, once for all that finishes until the next drain.

@@ -327,7 +327,8 @@ void Injector::rot(const Fault& fault, Machine& machine) {
 
 // As the daemon does it: it asks now and then, until it may.
 void Injector::mend_record(Machine& machine, uint64_t process) {
-  world_.after(1'000 * kMs, [this, &machine, process] {
+  const int64_t pause_ms = std::max<int64_t>(1'000, 2 * machine.options().election_ms);
+  world_.after(pause_ms * kMs, [this, &machine, process] {
     if (!machine.up() || machine.process() != process) return;  // its next start sees to it
     if (machine.stands_still() || !machine.node()->replica().may_discard_state()) {
       return mend_record(machine, process);
