@@ -7,6 +7,7 @@
 #include "lockcore/base/assert.h"
 #include "lockcore/store/mend_state.h"
 #include "lockcore/store/sqlite.h"
+#include "lockcore/store/wal_mark.h"
 
 namespace holdfast::sim {
 namespace {
@@ -21,6 +22,13 @@ constexpr uint64_t kCheckpointBytes = 256 * 1024;
 Keep draw_keep(base::Random& random) {
   constexpr Keep kKinds[] = {Keep::kNothing, Keep::kEverything, Keep::kSectors, Keep::kBlocks};
   return kKinds[random.below(4)];
+}
+
+// Damage in the page that a checkpoint copied last looks like a checkpoint that has lost its WAL,
+// and the node refuses to start. The damage that is simulated lies in other pages.
+void forget_last_checkpoint(FaultDisk& disk) {
+  store::WalMarkFile mark(disk, std::string(kDir) + "/log.db-mark");
+  if (const auto main = mark.found_main()) mark.put(store::MainMark{main->reached, 0, {}});
 }
 
 }  // namespace
@@ -220,6 +228,7 @@ void RealStore::damage_log(const std::set<base::Slot>& slots, base::Random& rand
   for (const base::Slot slot : slots) {
     flip_bit("log.db", "log", "slot = " + std::to_string(slot.value), random);
   }
+  forget_last_checkpoint(*disk_);
 }
 
 void RealStore::lose_log() {
@@ -241,6 +250,7 @@ void RealStore::lose_log() {
   const auto file = disk_->open(path);
   file->write(root, std::string(8, '\0'));
   file->sync();
+  forget_last_checkpoint(*disk_);
 }
 
 void RealStore::damage_state(const std::string& file, base::Random& random) {

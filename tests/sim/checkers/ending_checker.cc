@@ -111,8 +111,10 @@ void EndingChecker::on_turn(const node::Node& node, base::Instant now) {
     const uint64_t left_ms = row.left_ms != 0 ? row.left_ms : row.ttl_ms;
     Lease& lease = leases_.try_emplace(id, Lease{now_ms + left_ms, before_ms + left_ms, now_ms, 0})
                        .first->second;
-    // Since the last look it may have had any TTL, and a shorter one counts at once.
-    if (std::exchange(lease.ttl_number, row.ttl_number) != row.ttl_number) {
+    // Since the last look it may have had any TTL, and a shorter one counts at once. An adoption
+    // resets the number that tells of it.
+    if (std::exchange(lease.ttl_number, row.ttl_number) != row.ttl_number ||
+        (row.adopted != 0 && lease.until_ms > now_ms + row.ttl_ms)) {
       lease.until_ms = std::min(lease.until_ms, before_ms + base::kMinLeaseTtlMs);
       lease.due_ms = std::min(lease.due_ms, now_ms + row.ttl_ms);
       lease.was_retimed = true;

@@ -786,8 +786,30 @@ class SimpleModel : public ModelAccess {
     return all;
   }
 
+  // Through those of `among` that it waits for, and that they wait for, and so on.
+  bool waits_for_itself(Who first, const std::set<Who>& among, Who (*who)(const Claim&)) const {
+    std::set<Who> awaited;
+    for (std::vector<Who> todo{first}; !todo.empty();) {
+      const Who one = todo.back();
+      todo.pop_back();
+      for (size_t i = 0; i < claims_.size(); ++i) {
+        const Claim& c = claims_[i];
+        if (c.token != 0 || !with_callers(who(c)).contains(one)) continue;
+        for (const Claim& other : claims_) {
+          if (other.lock != c.lock || !among.contains(who(other))) continue;
+          const bool has_permits = c.kind == base::LockKind::kSemaphore && other.token != 0;
+          const auto is_other = [&other](const Claim& each) { return &each == &other; };
+          if (!has_permits && !is_blocked(c, i, is_other)) continue;
+          if (awaited.insert(who(other)).second) todo.push_back(who(other));
+        }
+      }
+    }
+    return std::ranges::any_of(with_callers(first), [&](Who one) { return awaited.contains(one); });
+  }
+
   // By the definition: the request waits. Whoever could be served, if all those were gone who can
-  // be served, goes too, until nobody more can. Is whoever asks left?
+  // be served, goes too, until nobody more can. Is whoever asks left, as a part of a cycle and not
+  // just behind one?
   bool would_deadlock(const std::vector<Claim>& wanted, Who (*who)(const Claim&)) {
     const Who asks = who(wanted.front());
     if (asks == Who{}) return false;
@@ -813,10 +835,11 @@ class SimpleModel : public ModelAccess {
         if (is_served) changed = stuck.erase(one) != 0;
       }
     }
+    const bool is_in_cycle = stuck.contains(asks) && waits_for_itself(asks, stuck, who);
     claims_ = before;
     delays_ = delays;
     policies_ = policies;
-    return stuck.contains(asks);
+    return is_in_cycle;
   }
   std::string refuse_deadlock(base::LeaseId asks) {
     note(EventType::kDeadlock, "", asks.value);
