@@ -18,6 +18,7 @@ import pytest
 import faults
 from cell import Cell, wait_for
 from load import PROBE, Load, true_ns
+from shell import Shell
 
 LONG = 10 if os.environ.get("HOLDFAST_LONG") else 1
 IO_ERROR = 74
@@ -240,8 +241,8 @@ def test_a_disk_that_stalls_as_root(disk, tmp_path, role, measured):
             load.wait_grants(100)
             before = bench(cell)
             with faults.frozen(disk):
+                wait_for(lambda: cell.leader() not in (None, 1), "another node leads", 30)
                 load.wait_grants(100)
-                assert cell.leader() != 1
                 measured(f"pairs a second with a {role}'s disk frozen: {bench(cell):.0f}, "
                          f"before: {before:.0f}")
             load.wait_grants(100)
@@ -249,6 +250,24 @@ def test_a_disk_that_stalls_as_root(disk, tmp_path, role, measured):
         if role == "leader":
             assert cell.nodes[1].logged("its disk has not finished a write")
         cell.wait_caught_up()
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root: freezes a filesystem")
+def test_a_disk_that_stalls_under_all_nodes_as_root(disk):
+    """Nobody would lead better, so the leader stays and renews leases."""
+    with Cell(nodes=3, args=["--election", "2s"], start=False) as cell:
+        for node in cell.nodes.values():
+            node.data_dir = disk / str(node.id)
+        cell.start()
+        leader = cell.wait_leader()
+        with Shell(cell.endpoints) as shell:
+            lease = shell.object("lease", "open", "--ttl", "1m")["lease"]
+            with faults.frozen(disk):
+                waiting = shell.start("--timeout", "1m", "key", "put", "a", "b")
+                time.sleep(5)  # the fault: more than two election timeouts
+                assert shell.code("lease", "renew", lease) == 0
+            assert waiting.wait(60) == 0
+        assert not cell.nodes[leader].logged("its disk has not finished a write")
 
 
 def bench(cell):

@@ -375,6 +375,7 @@ void Machine::tell_peers_and_disk() {
     for (const base::Entry& entry : write.entries) {
       oracles_.log.on_written(id_, entry);
       oracles_.levels.on_written(entry);
+      highest_written_ = std::max(highest_written_, entry.slot);
       if (entry.kind == base::EntryKind::kReconfigure) {
         oracles_.leaders.on_change_written(id_, entry, now());
       }
@@ -469,9 +470,26 @@ void Machine::check_confirmed(node::ClientRef ref, bool is_error) {
 
 // A leader without a quorum's word for an election timeout steps down (P8). After a standstill it
 // has a moment to read what came meanwhile.
+// L4: it has longer while the others haven't chosen what it writes.
+void Machine::check_disk_of_leader(int64_t patience) {
+  if (log_group_ == 0 || wild_clock_) return;
+  if (node_->replica().chosen_upto() < log_group_upto_) others_slow_at_ = world_.now();
+  const int64_t could_notice = std::max({disk_moved_at_, leads_since_, resumed_at_});
+  if (world_.now() - std::max(could_notice, others_slow_at_) > patience) {
+    world_.fail(name() + " leads on although its disk does nothing");
+  }
+  if (world_.now() - could_notice > patience + 8 * options_.election_ms_of(id_) * kMs) {
+    world_.fail(name() + " waits for ever for disks that all do nothing");
+  }
+}
+
 void Machine::check_leader() {
   const paxos::Replica& replica = node_->replica();
   if (replica.role() != paxos::Role::kLeader) {
+    if (options_.outlasts_stalls != 0 && leads_in_ != base::Ballot{} &&
+        disk_stalled_until_ > world_.now()) {
+      world_.fail(name() + " steps down although no disk does better than its own (L4)");
+    }
     leads_in_ = {};
     return;
   }
@@ -490,10 +508,7 @@ void Machine::check_leader() {
   if (world_.now() - std::max(keeps_office_at_, resumed_at_) > 2 * patience && !wild_clock_) {
     world_.fail(name() + " neither leads nor gives up handing over");
   }
-  const int64_t could_notice = std::max({disk_moved_at_, leads_since_, resumed_at_});
-  if (log_group_ != 0 && world_.now() - could_notice > patience && !wild_clock_) {
-    world_.fail(name() + " leads on although its disk does nothing");
-  }
+  check_disk_of_leader(patience);
   if (replica.config().voters() == 1) return;
   const int64_t slow_patience = patience + base::kSlowLinkElections * options_.election_ms * kMs;
   if (slow_link_at_ && world_.now() - *slow_link_at_ < slow_patience) return;
@@ -580,6 +595,7 @@ int64_t Machine::disk_delay(int64_t times) {
 void Machine::write_log() {
   if (log_group_ != 0) return;
   log_group_ = disk_->log_writes();
+  log_group_upto_ = highest_written_;
   disk_moved_at_ = world_.now();
   world_.after(disk_delay(), [this, process = process_] { finish_log_write(process); });
 }

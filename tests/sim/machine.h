@@ -153,6 +153,7 @@ class Machine {
   void answer(node::ClientRef ref, const CallResult& result);
   void follow_members();
   void check_confirmed(node::ClientRef ref, bool is_error);
+  void check_disk_of_leader(int64_t patience);
   void check_leader();
   void crash_in(int64_t ns, int64_t most_down_ns);
   int64_t draw_below(int64_t most) {
@@ -209,6 +210,9 @@ class Machine {
   bool turn_planned_ = false;
   int64_t tick_planned_at_ = -1;   // true time of the earliest planned tick; -1: none
   size_t log_group_ = 0;           // writes in the log transaction under way; 0: there is none
+  base::Slot highest_written_;     // that any of its processes has given to the disk
+  base::Slot log_group_upto_;      // that, when the write under way began
+  int64_t others_slow_at_ = 0;     // it led, and knew that slot not to be chosen
   int64_t disk_moved_at_ = 0;      // when it began, or ended, a write to the log
   std::deque<bool> state_writes_;  // under way: whether the nodes are compared after it
   std::deque<Event> state_tasks_;  // of snapshots

@@ -31,6 +31,8 @@ constexpr std::array kOfPaxos = std::to_array<Mutant>({
     {"no_probe", "P7", 50, "a candidate doesn't ask before phase 1"},
     {"probe_always_yes", "P7", 50, "a probe is answered yes although a leader is heard"},
     {"disk_stall_unnoticed", "L4", 400, "a leader whose disk does nothing leads on"},
+    {"shared_stall_deposes", "L4", 800, "a leader steps down although all disks stall"},
+    {"shared_stall_never_ends", "L4", 800, "a leader waits for ever while all disks stall"},
     {"confirm_drawn_early", "P8", 400, "a confirm round that began before the request counts"},
     {"half_confirms", "P8", 400, "half of an even number of voters confirms a round"},
     {"deposed_leader_confirmed", "P8", 400, "a heartbeat is echoed below the promise"},

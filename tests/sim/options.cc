@@ -101,6 +101,7 @@ constexpr std::array kOfTheWorkload = std::to_array<Field>({
     {"hasty", &Options::hasty},
     {"hasty_election_ms", &Options::hasty_election_ms},
     {"snapshot_ms", &Options::snapshot_ms},
+    {"outlasts_stalls", &Options::outlasts_stalls},
     {"most_snapshots", &Options::most_snapshots},
     {"most_leaders", &Options::most_leaders},
     {"many_records", &Options::many_records},

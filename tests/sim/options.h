@@ -130,10 +130,11 @@ struct Options {
   // Set by scenes (scene.h).
   int64_t hasty = 0;  // nodes with a heartbeat of 10 ms and this election timeout: bit 0 is node 1
   int64_t hasty_election_ms = 100;
-  int64_t snapshot_ms = 0;     // so long a node checks a snapshot that it has got
-  int64_t most_snapshots = 0;  // that one process may need; 0: any number
-  int64_t most_leaders = 0;    // ballots in which somebody leads over narrow links; 0: any number
-  int64_t many_records = 0;    // 1: the records of a majority may be damaged while they run
+  int64_t snapshot_ms = 0;      // so long a node checks a snapshot that it has got
+  int64_t most_snapshots = 0;   // that one process may need; 0: any number
+  int64_t most_leaders = 0;     // ballots in which somebody leads over narrow links; 0: any number
+  int64_t outlasts_stalls = 0;  // 1: no leader steps down while its disk stalls
+  int64_t many_records = 0;     // 1: the records of a majority may be damaged while they run
 
   bool is_hasty(base::NodeId node) const { return (hasty >> (node.value - 1) & 1) != 0; }
   int64_t heartbeat_ms_of(base::NodeId node) const { return is_hasty(node) ? 10 : heartbeat_ms; }

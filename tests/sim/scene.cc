@@ -24,6 +24,7 @@ class Stage {
       case 5: return damaged_pair();
       case 6: return narrow_links();
       case 7: return two_timings();
+      case 8: return shared_disk();
       default: return;
     }
   }
@@ -139,6 +140,16 @@ class Stage {
     const int64_t at = kCalmStartMs + between(1'000, 4'000);
     add({FaultKind::kCrash, at, between(1, 100), kEverybody});
     add({FaultKind::kNarrow, at, end() - at, 0, 0, between(15, 125)});
+  }
+
+  // The storage under all nodes stands still: for less time than a leader waits for it, or for
+  // more.
+  void shared_disk() {
+    clear(3, 8'000);
+    o_.clients = 10;
+    o_.outlasts_stalls = between(0, 1);
+    const int64_t for_ms = o_.outlasts_stalls != 0 ? between(700, 3'500) : between(5'500, 6'500);
+    add({FaultKind::kStall, kCalmStartMs + between(500, 1'000), for_ms, kEverybody});
   }
 
   // As in the middle of a rolling change of the settings.

@@ -17,6 +17,7 @@ namespace {
 constexpr size_t kAcceptBytes = base::kMaxPeerMessageBytes / 2;
 constexpr size_t kResendBytes = 1024 * 1024;  // to one follower, at one tick
 constexpr int64_t kVoteHeartbeats = 2;
+constexpr int64_t kSharedStallElections = 8;
 
 // A voter's log may end this far above the chosen slots: it may hold proposals of two leaders that
 // no other node has, and it may have lost rows.
@@ -69,6 +70,7 @@ uint64_t Leader::slots_to_fill() const {
 void Leader::on_accepted(Peer& from, const Accepted& message, base::Instant now) {
   const Follower* follower = find_follower(from.id);
   if (message.ballot != ballot_ || follower == nullptr) return;
+  if (is_quorum_as_slow()) quorum_slow_at_ = now;
   from.heard_at = now;
   from.mark.promised = std::max(from.mark.promised, message.ballot);
   for (const base::Slot slot : message.slots) {
@@ -102,7 +104,7 @@ void Leader::on_echo(base::NodeId from, base::Confirm echoed, base::Instant now)
   HF_ASSERT(acceptor_.promised() == ballot_);
   // L4: a leader whose disk stalls confirms nothing. It would keep a lease alive that it can't
   // release, and whose lock it can't grant.
-  if (gate_.is_stalled(now)) return;
+  if (is_stalled(now)) return;
   // A learner's echo decides nothing.
   if (const Follower* follower = find_follower(from)) rounds_.on_echo(follower->index, echoed, now);
 }
@@ -120,9 +122,30 @@ base::Instant Leader::quorum_deadline(base::Instant patient_until) const {
 
 std::string_view Leader::reason_to_step_down(base::Instant patient_until, base::Instant now) const {
   if (HF_MUTANT(leads_without_quorum)) return {};
-  if (gate_.is_stalled(now)) return "its disk has not finished a write for an election timeout";
+  if (is_stalled(now)) return "its disk has not finished a write for an election timeout";
   if (now >= quorum_deadline(patient_until)) return "no quorum answered for an election timeout";
   return {};
+}
+
+// -- a stalled disk (L4) --------------------------------------------------------------------------
+
+// The oldest write that is still under way has a slot that the others haven't chosen either.
+bool Leader::is_quorum_as_slow() const {
+  return members_.electorate().voters() > 1 && gate_.oldest_write_upto() > log_.chosen_upto();
+}
+
+// While all disks are slow, no other node would lead better, and an election costs leases. The wait
+// is bounded, because this node may just be cut off from the voter that is missing.
+base::Instant Leader::stalls_at() const {
+  const base::Instant own = gate_.stalls_at();
+  if (own == base::kNever || HF_MUTANT(shared_stall_deposes)) return own;
+  const base::Instant latest = own + options_.election * (kSharedStallElections - 1);
+  if (is_quorum_as_slow()) return HF_MUTANT(shared_stall_never_ends) ? base::kNever : latest;
+  return std::clamp(quorum_slow_at_ + options_.election, own, latest);
+}
+
+bool Leader::is_stalled(base::Instant now) const {
+  return gate_.is_stalled(now) && now >= stalls_at();
 }
 
 // -- transfer -------------------------------------------------------------------------------------
@@ -191,7 +214,7 @@ void Leader::finish_turn(base::Instant now, Effects& fx) {
   HF_ASSERT(acceptor_.promised() == ballot_);  // P2, P8
   send_proposals(now, fx);
   send_round(now, fx);
-  if (!gate_.is_stalled(now)) rounds_.count_own_echo(now);
+  if (!is_stalled(now)) rounds_.count_own_echo(now);
   answer_reads(fx);
   // The successor should find nothing to propose again. And a Reconfigure ends this ballot anyway.
   if (transfer_ && proposer_.is_drained() && transfer_->is_time_to_send(now)) {
@@ -280,7 +303,7 @@ void Leader::serve_deferred(base::Instant now, Effects& fx) {
 
 base::Instant Leader::next_tick(base::Instant patient_until, base::Instant now) const {
   base::Instant next = std::min({rounds_.next_heartbeat(), quorum_deadline(patient_until),
-                                 gate_.stalls_at(), fan_out_.next_tick()});
+                                 stalls_at(), fan_out_.next_tick()});
   for (const Follower& follower : followers_) next = std::min(next, follower.votes.next_tick());
   return transfer_ ? std::min(next, transfer_->next_tick(now)) : next;
 }

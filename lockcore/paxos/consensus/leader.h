@@ -82,6 +82,9 @@ class Leader {
   VoterSet linked_followers() const;
   FanOut::Progress sent() const;
   base::Instant quorum_deadline(base::Instant patient_until) const;
+  bool is_quorum_as_slow() const;
+  base::Instant stalls_at() const;
+  bool is_stalled(base::Instant now) const;
   void count_vote(base::Slot slot, size_t voter, base::Instant now);
   void await_votes(Follower& follower, base::Instant now);
   void give_up_transfer(std::string_view why, Effects& fx);
@@ -108,6 +111,7 @@ class Leader {
   ReadIndexServer reads_;
   std::optional<Transfer> transfer_;
   std::vector<Follower> followers_;
+  base::Instant quorum_slow_at_;  // of the last vote that came while is_quorum_as_slow()
 };
 
 }  // namespace holdfast::paxos

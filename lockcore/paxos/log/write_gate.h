@@ -46,6 +46,7 @@ class WriteGate {
   const DurableFacts& facts() const { return durable_facts_; }
   // When the oldest write that is still with the writer was handed over.
   std::optional<base::Instant> oldest() const;
+  base::Slot oldest_write_upto() const;  // the log's end with that write; 0: there is none
   // A write has taken so long that the node can't count on its disk.
   bool is_stalled(base::Instant now) const;
   base::Instant stalls_at() const;  // if no write ends before; kNever: none is under way
