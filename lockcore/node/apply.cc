@@ -15,6 +15,7 @@ using base::Instant;
 void Node::State::apply_chosen(Instant now, Effects& fx) {
   const base::Slot before = table.meta().applied;
   size_t effects = 0;
+  waits_applied = 0;
   apply_due = base::kNever;
   // Events that state.db hasn't taken yet are bounded: apply waits for the disk, and with it every
   // answer, which is what slows the clients down.
@@ -24,7 +25,7 @@ void Node::State::apply_chosen(Instant now, Effects& fx) {
       record(now, fx);
       if (!recording) break;  // until this node's own log has caught up
     }
-    if (effects >= options.effects_per_turn) {
+    if (effects >= options.effects_per_turn || waits_applied >= kMaxWaitsAtOnce) {
       apply_due = now;
       break;
     }
@@ -77,7 +78,10 @@ void Node::State::apply_entry(const base::Entry& entry, Instant now, Effects& fx
   }
   applied_scratch.clear();
   table.apply(entry.slot, batch ? &*batch : nullptr, applied_scratch);
-  if (batch) cell_clock.set(table.meta().cell_time_ms, now);
+  if (batch) {
+    cell_clock.set(table.meta().cell_time_ms, now);
+    waits_applied += static_cast<size_t>(std::ranges::count_if(batch->commands, may_wait));
+  }
 
   // An older leader's is a no-op: those that fill gaps stand below the NewLeader of their ballot.
   const bool by_no_op = entry.kind == EntryKind::kNoOp && entry.ballot == table.meta().leader;

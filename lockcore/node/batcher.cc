@@ -18,6 +18,12 @@ bool is_large(const locks::Command& command, size_t bytes) {
 
 }  // namespace
 
+bool may_wait(const locks::Command& command) {
+  if (const auto* acquire = std::get_if<locks::Acquire>(&command.body)) return acquire->wait;
+  const auto* convert = std::get_if<locks::Convert>(&command.body);
+  return convert != nullptr && convert->wait;
+}
+
 bool Batcher::has_room_for(const locks::Command& command) const {
   return queued_bytes_ < base::kMaxPendingBytes ||
          !is_large(command, locks::command_bytes(command));
@@ -58,12 +64,14 @@ locks::Batch Batcher::seal(uint64_t cell_time_ms, uint64_t wall_ms) {
   HF_ASSERT(ready());
   locks::Batch batch{.cell_time_ms = cell_time_ms, .wall_ms = wall_ms, .commands = {}};
   batch.commands.reserve(std::min(queue_.size(), base::limits.batch_commands));
-  size_t bytes = 0;
+  size_t bytes = 0, waits = 0;
   // At least one, whatever its size: validate() bounds a single command far below a message.
-  while (ready() && batch.commands.size() < base::limits.batch_commands) {
+  while (ready() && batch.commands.size() < base::limits.batch_commands &&
+         waits < kMaxWaitsAtOnce) {
     bytes += (is_large_next() ? large_ : queue_).front().bytes;
     if (!batch.commands.empty() && bytes > base::kMaxBatchBytes) break;
     batch.commands.push_back(take_next().command);
+    waits += may_wait(batch.commands.back());
   }
   if (HF_MUTANT(batch_loses_a_command) && batch.commands.size() > 1) batch.commands.pop_back();
   return batch;

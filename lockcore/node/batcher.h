@@ -14,6 +14,11 @@
 
 namespace holdfast::node {
 
+// A request that has to wait is tested for a deadlock, which looks at all waits of its lease. So a
+// batch has no more commands that may wait, and a turn that has applied as many applies no more.
+constexpr size_t kMaxWaitsAtOnce = 256;
+bool may_wait(const locks::Command& command);
+
 class Batcher {
  public:
   // A batch in a slot of the present ballot, kept decoded so that the leader need not decode it.

@@ -117,6 +117,7 @@ struct Node::State {
   locks::LockTable table;
   base::Random random;
   base::Instant apply_due = base::kNever;  // more is chosen than one turn applies
+  size_t waits_applied = 0;                // in this turn: commands that may wait
   bool applies_later = false;              // a follower's last turn left it to the next one
   bool halted = false;  // met a value that it can't read: applies nothing any more
   CellClock cell_clock;

@@ -2,6 +2,7 @@
 // can bring, or its loop would spin.
 #include <doctest/doctest.h>
 
+#include "lockcore/node/batcher.h"
 #include "tests/unit/node/bench.h"
 
 using namespace holdfast;
@@ -40,6 +41,31 @@ TEST_CASE("node: what can't be recorded yet makes no busy loop") {
   bench.disk_stalled[slow] = false;
   bench.settle();
   CHECK(bench.node(slow).recorded() == bench.node(slow).table().meta().applied);
+}
+
+TEST_CASE("node: a crowd of requests that may wait is applied by the piece") {
+  // Why: each is tested for a deadlock, and 4096 of them in one batch unseated the leader.
+  Bench bench(3);
+  const uint32_t leader = bench.elect();
+  const uint32_t late = leader == 0 ? 1 : 0;
+  const auto client = bench.register_client(leader);
+  locks::Acquire acquire;
+  acquire.lease = bench.open_lease(leader, client, 1, 60'000);
+  acquire.locks = {{.name = "hot"}};
+  bench.pass_ms(200);
+  const base::Slot before = bench.node(leader).table().meta().applied;
+  bench.lost = [late](uint32_t, uint32_t to, const paxos::Message&) { return to == late; };
+  for (uint64_t number = 2; number < 2 + 3 * kMaxWaitsAtOnce; ++number) {
+    acquire.holder = {number};
+    bench.command(leader, {{client, number, 2, {}}, acquire});
+  }
+  bench.pass_ms(10);
+  CHECK(bench.node(leader).table().meta().applied.value == before.value + 3);
+  bench.lost = [](uint32_t, uint32_t, const paxos::Message&) { return false; };
+  bench.most_applied = 0;
+  bench.pass_ms(300);
+  CHECK(bench.most_applied == 1);
+  CHECK(bench.node(late).table().meta().applied == bench.node(leader).table().meta().applied);
 }
 
 TEST_CASE("node: what is chosen at once is applied by the piece, at once") {
