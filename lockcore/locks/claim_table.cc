@@ -184,6 +184,7 @@ void ClaimTable::set_holder(Claim& hold, base::HolderId holder, base::AgentId ag
   hold.lease->orphan_count -= is_orphan(hold);
   hold.holder = holder;
   hold.agent = agent;
+  hold.lease->highest_agent = std::max(hold.lease->highest_agent, agent);
   hold.lease->orphan_count += is_orphan(hold);
   if (crowded) by_identity_.insert(&hold);
   dirty_claims_.add(hold);
@@ -224,6 +225,7 @@ void ClaimTable::remove(Claim& claim) {
 
 void ClaimTable::link(Claim& claim) {
   Lock& lock = claim.lock->second;
+  claim.lease->highest_agent = std::max(claim.lease->highest_agent, claim.agent);
   if (claim.held) {
     lock.holders.push_back(&claim);
     lock.held_modes.add(claim.mode);

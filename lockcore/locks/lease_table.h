@@ -35,6 +35,7 @@ struct Lease {
   IntrusiveList<Claim, kLinkInLease> waits;  // in queue order
   KeysOfLease keys;                          // in the order of their last changes
   std::unique_ptr<Calls> calls;              // null for most
+  base::AgentId highest_agent;               // no claim has a higher one; nodes may differ in it
   uint32_t hold_count = 0;
   uint32_t wait_count = 0;
   uint32_t orphan_count = 0;     // holds of before it was adopted that nobody has taken up

@@ -328,6 +328,9 @@ std::optional<Answer> LockTable::State::queue_up(Lease& lease, const OpId& op, c
     if (auto error = refuse_waiter(request.name)) return std::move(*error);
   }
   if (auto error = refuse_quota(lease, body, true)) return std::move(*error);
+  // Nothing waits for an agent without claims or a caller. The library numbers its agents upwards,
+  // so this spares most new ones a look at all claims of their lease.
+  const bool is_newcomer = body.agent > lease.highest_agent && lease.calls == nullptr;
   Claim* first = nullptr;
   Claim* last = nullptr;
   base::Revision id = meta.revision;
@@ -338,7 +341,9 @@ std::optional<Answer> LockTable::State::queue_up(Lease& lease, const OpId& op, c
     last = &claims.add(std::move(claim), last);
     if (first == nullptr) first = last;
   }
-  if (auto error = refuse_deadlock(*first)) return std::move(*error);
+  if (!is_newcomer) {
+    if (auto error = refuse_deadlock(*first)) return std::move(*error);
+  }
   meta.revision = id;
   OpEntry& record = clients.add_waiting(*clients.find(op.client), op.number, *first);
   for (Claim* claim = first; claim != nullptr; claim = next_of_request(*claim, first)) {
