@@ -34,9 +34,15 @@ def judged(figure, text):
     return figure, text + ("" if figure["met"] else "  missed")
 
 
-def figures(services, rounds):
-    """Measures one after the other."""
-    cell = services["tls"].cell
+def of_throughput(services, rounds):
+    for name, (plain, tls, ratio) in ratios(services, rounds).items():
+        yield judged({"row": name, "plain": plain, "tls": tls, "ratio": ratio,
+                      "met": ratio >= AT_LEAST[name]},
+                     f"{name}: {plain:.0f}/s plain, {tls:.0f}/s with TLS; "
+                     f"ratio {ratio:.2f}, at least {AT_LEAST[name]}")
+
+
+def of_crowds(cell):
     leader = cell.nodes[cell.wait_leader()]
     with idle_connections(cell, leader) as (total_mb, added_mb):
         yield judged({"row": "idle", "connections": IDLE, "residentMb": total_mb,
@@ -48,11 +54,6 @@ def figures(services, rounds):
                           "met": beside <= BESIDE_RUDE_AT_MOST * usual},
                          f"p99 of a {call} beside them: {usual:.2f} ms; "
                          f"with {RUDE} rude ones too: {beside:.2f} ms")
-    for name, (plain, tls, ratio) in ratios(services, rounds).items():
-        yield judged({"row": name, "plain": plain, "tls": tls, "ratio": ratio,
-                      "met": ratio >= AT_LEAST[name]},
-                     f"{name}: {plain:.0f}/s plain, {tls:.0f}/s with TLS; "
-                     f"ratio {ratio:.2f}, at least {AT_LEAST[name]}")
     elections, lost = after_failover(cell)
     yield judged({"row": "failover", "clients": RETURNING, "elections": elections, "lost": lost,
                   "met": (elections, lost) == (1, 0)},
@@ -60,19 +61,29 @@ def figures(services, rounds):
                  f"elections: {elections}, leases lost: {lost}")
 
 
-def measure_tls(directory, rounds, seconds, output):
-    """Prints each figure as it is measured, and returns the exit status."""
+def figures(directory, rounds, seconds):
+    """The crowds get a cell of their own: the two that are compared must have had the same life."""
     from secured import Ca, SecuredCell  # needs the built Python package
+
+    def secured(place):
+        shutil.rmtree(place, ignore_errors=True)
+        return SecuredCell(Ca(place / "ca"), directory=place)
+
     services = {name: HoldfastService(directory / name, seconds) for name in ("plain", "tls")}
-    all_met = True
     with contextlib.ExitStack() as running:
         for service in services.values():
             running.callback(service.stop)
         services["plain"].start()
-        place = services["tls"].directory
-        shutil.rmtree(place, ignore_errors=True)
-        services["tls"].cell = SecuredCell(Ca(place / "ca"), directory=place).__enter__()
-        for figure, line in figures(services, rounds):
-            print(json.dumps(figure) if output == "json" else line, flush=True)
-            all_met &= figure["met"]
+        services["tls"].cell = secured(services["tls"].directory).__enter__()
+        yield from of_throughput(services, rounds)
+    with secured(directory / "crowds") as cell:
+        yield from of_crowds(cell)
+
+
+def measure_tls(directory, rounds, seconds, output):
+    """Prints each figure as it is measured, and returns the exit status."""
+    all_met = True
+    for figure, line in figures(directory, rounds, seconds):
+        print(json.dumps(figure) if output == "json" else line, flush=True)
+        all_met &= figure["met"]
     return 0 if all_met else 1
