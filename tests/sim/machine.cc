@@ -468,9 +468,8 @@ void Machine::check_confirmed(node::ClientRef ref, bool is_error) {
   oracles_.leaders.on_confirmed_answer(id_, node_->replica().ballot(), it->second.since);
 }
 
-// A leader without a quorum's word for an election timeout steps down (P8). After a standstill it
-// has a moment to read what came meanwhile.
-// L4: it has longer while the others haven't chosen what it writes.
+// L4: a leader whose disk does nothing steps down. It has longer while
+// the others haven't chosen what it writes.
 void Machine::check_disk_of_leader(int64_t patience) {
   if (log_group_ == 0 || wild_clock_) return;
   if (node_->replica().chosen_upto() < log_group_upto_) others_slow_at_ = world_.now();
@@ -483,6 +482,8 @@ void Machine::check_disk_of_leader(int64_t patience) {
   }
 }
 
+// A leader without a quorum's word for an election timeout steps down (P8). After a standstill it
+// has a moment to read what came meanwhile.
 void Machine::check_leader() {
   const paxos::Replica& replica = node_->replica();
   if (replica.role() != paxos::Role::kLeader) {
