@@ -70,7 +70,7 @@ uint64_t Leader::slots_to_fill() const {
 void Leader::on_accepted(Peer& from, const Accepted& message, base::Instant now) {
   const Follower* follower = find_follower(from.id);
   if (message.ballot != ballot_ || follower == nullptr) return;
-  if (is_quorum_as_slow()) quorum_slow_at_ = now;
+  if (is_quorum_as_slow(now)) quorum_slow_at_ = now;
   from.heard_at = now;
   from.mark.promised = std::max(from.mark.promised, message.ballot);
   for (const base::Slot slot : message.slots) {
@@ -129,23 +129,28 @@ std::string_view Leader::reason_to_step_down(base::Instant patient_until, base::
 
 // -- a stalled disk (L4) --------------------------------------------------------------------------
 
-// The oldest write that is still under way has a slot that the others haven't chosen either.
-bool Leader::is_quorum_as_slow() const {
-  return members_.electorate().voters() > 1 && gate_.oldest_write_upto() > log_.chosen_upto();
+// The oldest write that is still under way isn't chosen, and a voter that answers lacks it too.
+bool Leader::is_quorum_as_slow(base::Instant now) const {
+  const base::Slot slot = gate_.oldest_write_upto();
+  const auto is_as_slow = [&](const Peer& peer) {
+    const bool answers = peer.heard_at != base::kNever && now - peer.heard_at < options_.election;
+    return members_.is_voter(peer.id) && peer.connected && answers && peer.accepted < slot;
+  };
+  return slot > log_.chosen_upto() && std::ranges::any_of(members_.peers(), is_as_slow);
 }
 
 // While all disks are slow, no other node would lead better, and an election costs leases. The wait
-// is bounded, because this node may just be cut off from the voter that is missing.
-base::Instant Leader::stalls_at() const {
+// is bounded, because voters that this node doesn't reach may have a quorum with working disks.
+base::Instant Leader::stalls_at(base::Instant now) const {
   const base::Instant own = gate_.stalls_at();
   if (own == base::kNever || HF_MUTANT(shared_stall_deposes)) return own;
   const base::Instant latest = own + options_.election * (kSharedStallElections - 1);
-  if (is_quorum_as_slow()) return HF_MUTANT(shared_stall_never_ends) ? base::kNever : latest;
+  if (is_quorum_as_slow(now)) return HF_MUTANT(shared_stall_never_ends) ? base::kNever : latest;
   return std::clamp(quorum_slow_at_ + options_.election, own, latest);
 }
 
 bool Leader::is_stalled(base::Instant now) const {
-  return gate_.is_stalled(now) && now >= stalls_at();
+  return gate_.is_stalled(now) && now >= stalls_at(now);
 }
 
 // -- transfer -------------------------------------------------------------------------------------
@@ -303,7 +308,7 @@ void Leader::serve_deferred(base::Instant now, Effects& fx) {
 
 base::Instant Leader::next_tick(base::Instant patient_until, base::Instant now) const {
   base::Instant next = std::min({rounds_.next_heartbeat(), quorum_deadline(patient_until),
-                                 stalls_at(), fan_out_.next_tick()});
+                                 stalls_at(now), fan_out_.next_tick()});
   for (const Follower& follower : followers_) next = std::min(next, follower.votes.next_tick());
   return transfer_ ? std::min(next, transfer_->next_tick(now)) : next;
 }

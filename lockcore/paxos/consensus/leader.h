@@ -82,8 +82,8 @@ class Leader {
   VoterSet linked_followers() const;
   FanOut::Progress sent() const;
   base::Instant quorum_deadline(base::Instant patient_until) const;
-  bool is_quorum_as_slow() const;
-  base::Instant stalls_at() const;
+  bool is_quorum_as_slow(base::Instant now) const;
+  base::Instant stalls_at(base::Instant now) const;
   bool is_stalled(base::Instant now) const;
   void count_vote(base::Slot slot, size_t voter, base::Instant now);
   void await_votes(Follower& follower, base::Instant now);

@@ -266,7 +266,13 @@ TEST_CASE("paxos: a leader goes on while its followers' disks stall like its own
     CHECK(leads_after(450));
     CHECK_FALSE(leads_after(150));
   }
-  SUBCASE("but not for ever: it may just not hear the one that would vote") {
+  SUBCASE("also if one has recovered and the other is out of reach: those two may do better") {
+    cell.flush(2);
+    REQUIRE(leads_after(50));
+    cell.cut(1, 3);
+    CHECK_FALSE(leads_after(600));
+  }
+  SUBCASE("but not for ever") {
     CHECK(leads_after(1900));
     CHECK_FALSE(leads_after(100));
   }
