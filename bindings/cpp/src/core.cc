@@ -333,7 +333,8 @@ void Core::settle(Instant now, Effects& fx) {
   forget_closed(now, fx);
   pump(now, fx);
   renew_due(now, fx);
-  router_.set_needed_by(sessions_.next_watch());
+  router_.set_needed_by(sessions_.alive() == 0 ? kNever
+                                               : std::min(sessions_.next_watch(), timers_.next()));
   if (!in_need()) {
     router_.rest();
   } else {

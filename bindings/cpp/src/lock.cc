@@ -276,7 +276,8 @@ void GrantState::convert(const std::shared_ptr<Wait>& wait, Mode to, Callback<bo
     done(std::nullopt, &error);
   };
   Engine& engine = *lock->session->cell->engine;
-  if (engine.stopping() || lock->session->over || has_run_out(ends)) {
+  const bool is_late = is_overdue_ || (!released && has_run_out(ends));
+  if (engine.stopping() || lock->session->over || is_late) {
     return refuse(Code::lock_lost, "was lost");
   }
   if (released) return refuse(Code::not_held, "was released already");

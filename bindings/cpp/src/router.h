@@ -52,7 +52,7 @@ constexpr int64_t kSlackPerDelay = 8;
 constexpr base::Duration kMaxSlack = base::Duration::from_ms(1000);
 // So many times that slack is added to the time that a node gets to connect or to answer.
 constexpr int64_t kPatiencePerSlack = 8;
-// A node gets at least this part of the time that the leases have left, up to a limit.
+// A node gets at least this part of the time that leases and calls have left, up to a limit.
 constexpr int64_t kSpareParts = 3;
 constexpr base::Duration kMaxSpare = base::Duration::from_ms(5000);
 constexpr size_t kMaxNodes = 32;
@@ -109,7 +109,7 @@ class Router {
   void seek(base::Instant now, Effects& fx, Questions& ask);
   // Nobody needs a leader any more.
   void rest() { seeking_ = false; }
-  // The first lease needs a renewal by then. kNever: there is no lease.
+  // A lease or a call needs the leader by then. kNever: there is no lease.
   void set_needed_by(base::Instant when) { needed_by_ = when; }
   void on_connected(ConnectionId connection, base::Instant now, Questions& ask);
   void on_disconnected(ConnectionId connection, const std::string& why, base::Instant now);

@@ -10,11 +10,12 @@ void read(Script& s) {
 }
 
 // The leader dies. c names b as the next one, and b says nothing.
-int64_t ms_until_a_silent_leader_is_dialled_anew(uint64_t ttl_ms) {
+int64_t ms_until_a_silent_leader_is_dialled_anew(uint64_t ttl_ms, bool with_call = false) {
   Script s;
   s.open_session(ttl_ms);
   s.advance(100);
   s.cut("a:1");
+  if (with_call) read(s);
   const ConnectionId dead = s.open.at("b:1");
   int64_t waited_ms = 0;
   for (; s.open.at("b:1") == dead && waited_ms < 10'000; waited_ms += 50) {
@@ -146,6 +147,7 @@ TEST_CASE("client: long leases leave a new leader time for its crowd") {
     const int64_t waited_ms = ms_until_a_silent_leader_is_dialled_anew(ttl_ms);
     CHECK(waited_ms >= 5000);
     CHECK(waited_ms < 5300);
+    CHECK(ms_until_a_silent_leader_is_dialled_anew(ttl_ms, true) < 2000);  // the call has 5 s
   }
 }
 
