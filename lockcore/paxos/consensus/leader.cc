@@ -133,8 +133,8 @@ std::string_view Leader::reason_to_step_down(base::Instant patient_until, base::
 bool Leader::is_quorum_as_slow(base::Instant now) const {
   const base::Slot slot = gate_.oldest_write_upto();
   const auto is_as_slow = [&](const Peer& peer) {
-    const bool answers = peer.heard_at != base::kNever && now - peer.heard_at < options_.election;
-    return members_.is_voter(peer.id) && peer.connected && answers && peer.accepted < slot;
+    return members_.is_voter(peer.id) && peer.accepted < slot &&
+           members_.presence(peer.id, now) != Presence::kSilent;
   };
   return slot > log_.chosen_upto() && std::ranges::any_of(members_.peers(), is_as_slow);
 }
