@@ -90,17 +90,27 @@ class Node:
         self.listed = None  # its address in the founders' list, if it has moved since
         self.process = None
         self.earlier_errors = []  # those of a log that was cleared
+        self._earlier_bytes = 0  # of the log: what earlier processes wrote
 
     @property
     def running(self):
         return self.process is not None and self.process.poll() is None
 
-    def log(self):
-        """All log lines so far, as objects; a line that isn't JSON (a crash's) as {"message"}."""
+    def spawn(self, command, env):
+        with open(self.log_path, "ab") as log:
+            self._earlier_bytes = log.tell()
+            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log,
+                                            stderr=log, env=env)
+
+    def log(self, since_start=False):
+        """The log lines so far, as objects; a line that isn't JSON (a crash's) as {"message"}."""
         if not self.log_path.exists():
             return []
+        written = self.log_path.read_bytes()[self._earlier_bytes if since_start else 0:]
+        if self.running:
+            written = written[:written.rfind(b"\n") + 1]  # the rest is being written
         lines = []
-        for line in self.log_path.read_text(errors="replace").splitlines():
+        for line in written.decode(errors="replace").splitlines():
             try:
                 lines.append(json.loads(line, object_pairs_hook=without_repeats))
             except json.JSONDecodeError:
@@ -110,6 +120,7 @@ class Node:
     def clear_log(self):
         """Forgets what was logged so far, so that only what comes now is found."""
         self.earlier_errors = self.errors()
+        self._earlier_bytes = 0
         with contextlib.suppress(FileNotFoundError):
             os.truncate(self.log_path, 0)
 
@@ -118,9 +129,10 @@ class Node:
         return self.earlier_errors + [line for line in self.log()
                                       if line["level"] in ("error", "raw")]
 
-    def logged(self, words):
+    def logged(self, words, since_start=False):
         """The log lines that hold these words somewhere."""
-        return [line for line in self.log() if words in " ".join(str(v) for v in line.values())]
+        return [line for line in self.log(since_start)
+                if words in " ".join(str(v) for v in line.values())]
 
 
 class Cell:
@@ -153,11 +165,16 @@ class Cell:
 
     def __exit__(self, failed, *_):
         if failed:
-            for node in self.nodes.values():
-                print(f"--- log of node {node.id}")
-                for line in node.log()[-40:]:
-                    print(" ".join(f"{k}={v}" for k, v in line.items()))
+            print(self.last_log_lines())
         self.close()
+
+    def last_log_lines(self):
+        """For the report of a test that failed."""
+        lines = []
+        for node in self.nodes.values():
+            lines.append(f"--- log of node {node.id}")
+            lines += (" ".join(f"{k}={v}" for k, v in line.items()) for line in node.log()[-40:])
+        return "\n".join(lines)
 
     def close(self):
         for node in self.nodes.values():
@@ -191,9 +208,7 @@ class Cell:
             command = [*node.enter, str(binary(node.program)), "--id", str(node.id),
                        *belongs, "--data-dir", str(node.data_dir),
                        "--log-format", self.log_format, *self.args, *args]
-            with open(node.log_path, "ab") as log:
-                node.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log,
-                                                stderr=log, env={**self.env, **node.env})
+            node.spawn(command, {**self.env, **node.env})
 
     def join(self, i, program="daemon/holdfastd", address=None):
         """Starts another node, which asks the cell to take it in."""
@@ -230,8 +245,9 @@ class Cell:
     # -- what is going on --------------------------------------------------------------------------
 
     def wait_logged(self, i, words, timeout=20):
+        """Waits until the node's latest process has said so; returns those lines."""
         node = self.nodes[i]
-        return wait_for(lambda: node.logged(words),
+        return wait_for(lambda: node.logged(words, since_start=True),
                         lambda: f"node {i} never said '{words}' but {node.log()[-10:]}", timeout)
 
     def lockctl(self, *args, input=None, timeout=30, endpoints=None):
@@ -254,19 +270,19 @@ class Cell:
         return next((n for n in nodes if int(n["id"]) == i and n["role"] != "unreachable"), {})
 
     def members(self):
-        """`lockctl members` by id; None if it can't be had."""
+        """`lockctl members` by id; None if it can't be had, or the cell isn't founded yet."""
         with contextlib.suppress(subprocess.TimeoutExpired, json.JSONDecodeError):
             done = self.lockctl("-o", "json", "--timeout", "1s", "members")
-            if done.returncode == 0:
-                return {m["id"]: m for m in json.loads(done.stdout)["members"]}
+            if done.returncode == 0 and (told := json.loads(done.stdout)).get("cell"):
+                return {m["id"]: m for m in told["members"]}
         return None
 
     def leader(self, other_than=None):
         """The node that leads by its own log, or None. The newest of several that think so."""
         found = None
         for node in self.nodes.values():
-            turns = [line for line in node.log()
-                     if line["message"] in ("leading", "no longer leading", "starting")]
+            turns = [line for line in node.log(since_start=True)
+                     if line["message"] in ("leading", "no longer leading")]
             if not node.running or not turns or turns[-1]["message"] != "leading":
                 continue
             if node.id != other_than and (found is None or turns[-1]["time"] > found[0]):

@@ -23,6 +23,15 @@ def measured(request):
     return lambda text: _measured.append(f"{request.node.name}: {text}")
 
 
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item):
+    """A fixture isn't told that its test failed, so it can't print its cell's logs itself."""
+    report = (yield).get_result()
+    for name, given in item.funcargs.items():
+        if report.failed and isinstance(given, Cell):
+            report.sections.append((name, given.last_log_lines()))
+
+
 def pytest_terminal_summary(terminalreporter):
     for line in _measured:
         terminalreporter.write_line("measured: " + line)

@@ -16,9 +16,7 @@ def start_unconfigured(cell, i, *args):
     node = cell.nodes[i]
     command = [str(binary("daemon/holdfastd")), "--data-dir", str(node.data_dir),
                "--listen", node.address, "--log-format", "json", *args]
-    with open(node.log_path, "ab") as log:
-        node.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                                        env=cell.env)
+    node.spawn(command, cell.env)
 
 
 def run_alone(cell, i, *args):

@@ -21,6 +21,7 @@ cluster_tests = [
   ['data directories and full disks', 'disk_test.py', 300],
   ['data of earlier releases', 'old_data_test.py', 120],
   ['faults, partitions', 'partition_test.py', 1200],
+  ['what the tests believe of a cell', 'cell_test.py', 60],
   ['faults, what a killed run leaves behind', 'guardian_test.py', 120],
   ['faults, the checker of histories', 'history_test.py', 60],
   ['faults, the search for an order', 'linearizable_test.py', 60],
