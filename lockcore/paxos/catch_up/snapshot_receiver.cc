@@ -64,7 +64,8 @@ void SnapshotReceiver::finish_turn(const Membership& members, base::Slot chosen_
   Download& d = download_;
   const Peer* source = members.find(d.source);
   const bool log_was_faster = d.id != 0 && d.slot <= chosen_upto;
-  if (log_was_faster || source == nullptr) {
+  // Before the first part there is nothing to continue, so another node can be asked at once.
+  if (log_was_faster || source == nullptr || (d.id == 0 && !source->connected)) {
     d = {};
     return;
   }

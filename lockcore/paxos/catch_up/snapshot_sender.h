@@ -14,7 +14,8 @@ class SnapshotSender {
  public:
   explicit SnapshotSender(const Options& options) : election_(options.election) {}
 
-  // `first_retained` describes this node's log. A new snapshot must reach `at_least`.
+  // `first_retained` describes this node's log. A receiver that is alone gets a snapshot that
+  // reaches `at_least`.
   void on_fetch(base::NodeId from, const SnapshotFetch& message, base::Slot first_retained,
                 base::Slot at_least, base::Instant now, Effects& fx);
   // The driver has done a SnapshotRead.

@@ -76,6 +76,28 @@ TEST_CASE_FIXTURE(PartBench, "snapshot sender: the log stays while a receiver ke
   CHECK(sender.first_needed() > base::Slot{1'000'000});
 }
 
+TEST_CASE_FIXTURE(PartBench, "snapshot sender: a second receiver joins while the log continues") {
+  SnapshotSender sender(options);
+  sender.on_fetch(kNode2, {0, 0, 10}, {30}, {45}, now, fx);
+  sender.on_read(kNode2, 0, snapshot_part(0), now, fx);
+  sender.on_fetch(kNode2, {0, 0, 10}, {51}, {90}, now, fx);
+  CHECK(fx.snapshot_reads.back().at_least == base::Slot{90});  // it is alone
+  sender.on_fetch(kNode3, {0, 0, 10}, {51}, {90}, now, fx);
+  CHECK(fx.snapshot_reads.back().at_least == base::Slot{50});
+}
+
+TEST_CASE_FIXTURE(PartBench, "snapshot receiver: a lost source is awaited only to continue") {
+  SnapshotReceiver receiver(options);
+  receiver.request(*members.find(kNode2), members, {}, now, fx);
+  receiver.on_reply(kNode2, {0, snapshot_part(0)}, {}, now, fx);
+  members.find(kNode2)->connected = false;
+  receiver.finish_turn(members, {}, now, fx);
+  CHECK(receiver.is_under_way());
+  receiver.on_peer_restarted(kNode2, now);
+  receiver.finish_turn(members, {}, now, fx);
+  CHECK_FALSE(receiver.is_under_way());
+}
+
 TEST_CASE_FIXTURE(PartBench, "snapshot receiver: all parts are stored, and then checked") {
   SnapshotReceiver receiver(options);
   receiver.request(*members.find(kNode2), members, {}, now, fx);
