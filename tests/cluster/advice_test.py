@@ -12,7 +12,7 @@ import sqlite3
 
 import pytest
 
-from cell import Cell, wait_for
+from cell import Cell
 
 OLDER = "tests/cluster/older_holdfastd"
 REFUSED = 78
@@ -142,8 +142,8 @@ def test_an_id_that_was_removed_takes_another_one():
     with Cell(nodes=3) as cell:
         cell.wait_leader()
         cell.join(4)
-        wait_for(lambda: 4 in (cell.members() or {}), "node 4 joins")
-        assert cell.lockctl("member", "remove", 4).returncode == 0
+        cell.wait_learner(4)
+        cell.change("member", "remove", 4)
         assert cell.wait_exit(4) == REFUSED
         cell.wipe(4)
         cell.nodes[4].clear_log()
@@ -152,7 +152,7 @@ def test_an_id_that_was_removed_takes_another_one():
         cell.kill(4)
         cell.wipe(4)
         cell.join(5)
-        wait_for(lambda: 5 in (cell.members() or {}), "node 5 joins")
+        cell.wait_learner(5)
 
 
 def test_another_backup_or_the_record_of_a_node_that_is_left(cell, tmp_path):

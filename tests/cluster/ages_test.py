@@ -88,7 +88,7 @@ def test_a_new_leader_goes_on_counting(cell, shell, how):
     queue.grow_old()
     leader = cell.leader()
     if how == "transfer":
-        assert cell.lockctl("leader", "transfer").returncode == 0
+        cell.change("leader", "transfer")
     elif how == "crash":
         cell.kill(leader)
     else:  # one after the other, as for an upgrade
@@ -114,9 +114,10 @@ def test_wall_clocks_that_differ_are_reported():
     with Cell(nodes=3, start=False) as cell:
         cell.nodes[2].env = clocks(WALL_CLOCK_AHEAD=HOUR)
         cell.start()
-        for i, said in (1, "node 2's is 3600"), (2, "s behind"), (3, "node 2's is 3600"):
+        for i, other in (1, 2), (2, 1), (2, 3), (3, 2):
             cell.wait_logged(i, "wall clocks differ", 20)
-            cell.wait_logged(i, said)
+            cell.wait_logged(i, f"node {other}'s is 3600")
+        assert cell.nodes[2].logged("s behind")
         told = wait_for(lambda: [n["clock"]["wallTrouble"] for n in cell.status()["nodes"]],
                         "status tells", 20)
         assert "node 2's is 3600" in told[0] and "s ahead" in told[0] and "node 3" not in told[0]

@@ -257,6 +257,17 @@ class Cell:
              "--endpoints", endpoints or self.endpoints, *map(str, args)],
             input=input, capture_output=True, text=True, timeout=timeout, check=False)
 
+    def change(self, *args):
+        """A change of members or of the leader that must succeed; returns what lockctl printed.
+        It is refused while the leader hasn't heard of a node that is slow, so it is asked again.
+        """
+        def succeeds():
+            done = self.lockctl(*args, timeout=60)
+            is_early = "does not answer" in done.stderr or "take over in time" in done.stderr
+            assert done.returncode == 0 or is_early, f"{args}: {done.stderr}"
+            return done.returncode == 0 and done
+        return wait_for(succeeds, f"{args} succeeds", 30).stdout
+
     def status(self, i=None):
         """`lockctl status` of node i, or of the cell; None if it can't be had."""
         endpoints = self.nodes[i].address if i else None
@@ -293,6 +304,11 @@ class Cell:
         return wait_for(lambda: self.leader(other_than),
                         lambda: f"nobody leads: {[n.log()[-5:] for n in self.nodes.values()]}",
                         timeout)
+
+    def wait_learner(self, i):
+        """`members` lists a node as soon as it answers, before the cell has taken it in."""
+        wait_for(lambda: (self.members() or {}).get(i, {}).get("role") == "learner",
+                 lambda: f"node {i} never joined: {self.members()}")
 
     def wait_caught_up(self, timeout=20):
         """Waits until all nodes answer and have applied the same: for when all is quiet."""

@@ -250,7 +250,7 @@ def test_a_leader_whose_disk_alone_fills_up_hands_over_as_root(tmp_path):
     with small_disk(tmp_path / "1", "48m"), Cell(nodes=3, directory=tmp_path) as cell:
         cell.wait_leader()
         if cell.leader() != 1:
-            assert cell.lockctl("leader", "transfer", "1").returncode == 0
+            cell.change("leader", "transfer", "1")
             wait_for(lambda: cell.leader() == 1, "it doesn't lead")
         fill(tmp_path / "1" / "filler", leave=5_000_000)
         wait_for(lambda: cell.leader() in (2, 3), "nobody takes over")

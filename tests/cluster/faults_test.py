@@ -235,7 +235,7 @@ def test_a_disk_that_stalls_as_root(disk, tmp_path, role, measured):
         cell.wait_leader()
         wanted = 1 if role == "leader" else 2
         if cell.leader() != wanted:
-            assert cell.lockctl("leader", "transfer", str(wanted)).returncode == 0
+            cell.change("leader", "transfer", str(wanted))
         wait_for(lambda: cell.leader() == wanted, "it doesn't lead")
         with Load(cell) as load:
             load.wait_grants(100)

@@ -69,7 +69,7 @@ def test_no_token_comes_again(cell):
     assert token(cell) > last
     # All begin with the same state, and who comes later gets it.
     cell.join(4)
-    wait_for(lambda: 4 in (cell.members() or {}), "node 4 joins")
+    cell.wait_learner(4)
     cell.wait_caught_up()
     checked = json.loads(cell.lockctl("-o", "json", "check").stdout)
     assert checked["agrees"] and checked["complete"], checked
@@ -192,7 +192,7 @@ def test_one_joins_a_living_cell(cell):
         node = living.nodes[4] = cell.nodes[1]
         node.id, node.joins = 4, living.endpoints
         living.start(4)
-        wait_for(lambda: 4 in (living.members() or {}), "it joins")
+        living.wait_learner(4)
         living.wait_caught_up()
         assert node.logged("gives way")
 
@@ -209,7 +209,7 @@ def test_one_joins_no_cell_that_would_give_out_its_tokens_again(cell):
         living.wait_logged(4, "waits until the cell is beyond")
         while token(living) < last:
             pass
-        wait_for(lambda: 4 in (living.members() or {}), "it joins")
+        living.wait_learner(4)
 
 
 def test_a_cell_that_was_founded_by_a_list_gives_way_to_none():

@@ -42,7 +42,7 @@ def test_a_quick_job_runs_once_though_three_machines_start_it(cell):
 def test_the_minimum_outlasts_a_failure_and_a_change_of_leaders_and_then_ends(cell):
     began = time.monotonic()
     assert cell.lockctl("run", "--at-least", "3s", "brief", "--", "false").returncode == 1
-    assert cell.lockctl("leader", "transfer").returncode == 0
+    cell.change("leader", "transfer")
     assert cell.lockctl("run", "-w", "20s", "brief", "--", "true").returncode == 0
     assert time.monotonic() - began > 2.9
 

@@ -4,11 +4,12 @@ import json
 import re
 import signal
 import subprocess
+import time
 
 import pytest
 
 from cell import Cell, binary, own_address, wait_for
-from shell import Shell, error_of
+from shell import Shell, children, error_of
 
 DONE, NO, USAGE, LOST, DENIED = 0, 1, 2, 76, 77
 EVENT = {"revision", "type", "name", "value", "token", "lease", "owner", "cause", "at", "mode",
@@ -73,13 +74,16 @@ def test_history_tells_who_what_when_why_and_how_long(shell):
 
 
 def test_history_tells_how_long_was_waited(shell):
-    first = shell.start("run", "h/wait", "--", "sleep", "0.4")
+    first = shell.start("run", "h/wait", "--", "cat", stdin=subprocess.PIPE)
     shell.wait_held("h/wait")
-    shell.run("run", "h/wait", "--", "true")
-    assert first.wait(timeout=10) == DONE
+    second = shell.start("run", "h/wait", "--", "true")
+    shell.wait_waiters("h/wait")
+    time.sleep(0.05)  # the wait's length
+    first.stdin.close()
+    assert first.wait(timeout=10) == second.wait(timeout=10) == DONE
     events = shell.objects("history", "h/wait")
     assert kinds(events) == ["grant", "queue", "release", "grant", "release"]
-    assert events[3]["cause"] == "waited" and events[3]["waitedMs"] > 0
+    assert events[3]["cause"] == "waited" and events[3]["waitedMs"] >= 40
 
 
 def test_history_from_a_revision_and_of_a_time(shell):
@@ -258,6 +262,7 @@ def test_one_leads_and_the_next_follows(shell):
     assert first.wait(timeout=10) == -signal.SIGTERM
     following = observer.object()["leader"]  # without a vacancy: it was waiting
     assert following["value"] == "host-2" and int(following["token"]) > int(leader["token"])
+    wait_for(lambda: "sleep" in children(second).values(), "its command runs")
     second.terminate()
     assert second.wait(timeout=10) == 128 + signal.SIGTERM
     assert observer.object()["leader"] is None

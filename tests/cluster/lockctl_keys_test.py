@@ -234,9 +234,13 @@ def test_a_quota_of_an_owner_counts_what_his_leases_have(shell, lease):
 def test_bench_says_why_it_has_errors(shell, workload):
     assert shell.code("quota", "set", "--prefix", "bench/", "--locks", 1, "--reason",
                       "small") == DONE
-    done = shell.run("-o", "json", "bench", "--workload", workload, "--clients", 4, "--duration",
-                     "200ms", "--warm-up", "1ms")
-    assert json.loads(done.stdout)["errors"] > 0
+
+    def with_errors():  # one slow write to the disk can leave so short a bench with nothing
+        done = shell.run("-o", "json", "bench", "--workload", workload, "--clients", 4,
+                         "--duration", "200ms", "--warm-up", "1ms")
+        return json.loads(done.stdout)["errors"] > 0 and done
+
+    done = wait_for(with_errors, "errors")
     assert error_of(done)["code"] == "resourceExhausted"
     assert "small" in error_of(done)["message"]
     assert shell.code("quota", "rm", "--prefix", "bench/") == DONE

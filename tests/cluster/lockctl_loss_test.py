@@ -132,12 +132,12 @@ def test_lockctl_is_stopped_for_a_moment(drama):
 @stubbornness
 def test_lockctl_is_killed(drama, stubborn):
     """kill -9: the guard ends the group at once, long before the deadline."""
-    victim = drama.begin("--kill-grace", "200ms", stubborn=stubborn, ttl=6)
+    victim = drama.begin("--kill-grace", "1s", stubborn=stubborn, ttl=9)
     killed = time.clock_gettime_ns(time.CLOCK_MONOTONIC_RAW)
+    drama.check_alive()
     victim.kill()
     drama.check()
-    grace = 0.2e9 if stubborn else 0
-    assert grace - 0.01e9 < drama.life()[0] - killed < 3e9
+    assert (0.5e9 if stubborn else 0) < drama.life()[0] - killed < 4e9
 
 
 def test_lockctl_is_killed_with_its_whole_group(cell, tmp_path):
@@ -253,8 +253,8 @@ def test_jeopardy_is_told_when_it_begins_and_how_it_ends(tmp_path):
     hook = f'echo "$HOLDFAST_EVENT $HOLDFAST_LOCK $HOLDFAST_LEFT_MS" >> {told}'
     with Cell(nodes=1) as cell, Shell(cell.endpoints) as shell:
         cell.wait_leader()
-        victim = shell.start("run", "lock", "--ttl", "3s", "--on-jeopardy", hook, "--", "sleep",
-                             "60", stderr=subprocess.PIPE)
+        victim = shell.start("run", "lock", "--ttl", "6s", "--kill-grace", "100ms",
+                             "--on-jeopardy", hook, "--", "sleep", "60", stderr=subprocess.PIPE)
         shell.wait_held("lock")
         cell.pause(1)
         wait_for(lambda: told.exists() and told.read_text(), "jeopardy is told")

@@ -338,9 +338,12 @@ def test_lease_open_as_json(shell):
     assert shell.code("lease", "close", got["lease"]) == DONE
 
 
-@pytest.mark.parametrize("ttl", ["500ms", "0.5", "24h", "1440m"])
-def test_the_bounds_of_a_ttl_are_within(shell, ttl):
-    assert shell.code("lease", "close", shell.object("lease", "open", "--ttl", ttl)["lease"]) == 0
+@pytest.mark.parametrize("ttl, ms", [("500ms", 500), ("0.5", 500), ("24h", 86_400_000),
+                                     ("1440m", 86_400_000)])
+def test_the_bounds_of_a_ttl_are_within(shell, ttl, ms):
+    opened = shell.object("lease", "open", "--ttl", ttl)
+    assert opened["ttlMs"] == ms
+    assert shell.code("lease", "close", opened["lease"]) in ((DONE, LOST) if ms == 500 else (DONE,))
 
 
 def test_lease_show_and_ls(shell, lease):
@@ -434,15 +437,20 @@ def test_members_tells_who_votes_and_how_far_each_is(shell, cell):
     assert f"node {leader} " in told and cell.nodes[leader].address in told
 
 
+def with_operations(shell, *args):
+    """What a short bench measured. One slow write to the disk can leave it with nothing."""
+    return wait_for(lambda: (got := shell.object(*args))["operations"] > 0 and got, "operations")
+
+
 @pytest.mark.parametrize("workload", ["pairs", "handoff", "renew", "watch", "mixed"])
 def test_bench_measures(shell, workload):
     args = ["bench", "--workload", workload, "--clients", "8", "--connections", "2",
             "--duration", "300ms", "--warm-up", "100ms"]
-    got = shell.object(*args)
+    got = with_operations(shell, *args)
     assert set(got) == {"workload", "clients", "connections", "seconds", "operations",
                         "opsPerSecond", "p50Us", "p90Us", "p99Us", "p999Us", "maxUs", "errors"}
     assert (got["workload"], got["clients"], got["connections"]) == (workload, 8, 2)
-    assert got["errors"] == 0 and got["seconds"] >= 0.3 and got["operations"] > 0
+    assert got["errors"] == 0 and got["seconds"] >= 0.3
     assert got["opsPerSecond"] == pytest.approx(got["operations"] / got["seconds"], rel=0.01)
     assert 0 < got["p50Us"] <= got["p90Us"] <= got["p99Us"] <= got["p999Us"] <= got["maxUs"]
     done = shell.run(*args, "--locks", "4")
@@ -462,9 +470,9 @@ def test_bench_measures_how_soon_what_ends_by_itself_passes_on(shell):
 
 def test_bench_renews_in_batches(shell):
     """One call for all leases of a connection: as many operations as leases."""
-    got = shell.object("bench", "--workload", "renew", "--batch", "--clients", "100",
-                       "--connections", "2", "--duration", "200ms", "--warm-up", "10ms")
-    assert got["operations"] % 50 == 0 and got["operations"] > 0 and got["errors"] == 0
+    got = with_operations(shell, "bench", "--workload", "renew", "--batch", "--clients", "100",
+                          "--connections", "2", "--duration", "200ms", "--warm-up", "10ms")
+    assert got["operations"] % 50 == 0 and got["errors"] == 0
 
 
 def test_a_signal_ends_bench_and_its_leases(shell):

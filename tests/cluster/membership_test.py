@@ -39,19 +39,10 @@ def wait_learnt(cell, i):
     wait_for(learnt, lambda: f"node {i} never caught up: {cell.members()}", 30, interval=0.1)
 
 
-def promote(cell, i):
-    """A leader that has just won its ballot may not have heard of the learner yet."""
-    def promoted():
-        said = cell.lockctl("member", "promote", i)
-        assert said.returncode == 0 or "does not answer" in said.stderr, said.stderr
-        return said.returncode == 0
-    wait_for(promoted, f"node {i} is promoted")
-
-
 def add_voter(cell, i):
     cell.join(i)
     wait_learnt(cell, i)
-    promote(cell, i)
+    cell.change("member", "promote", i)
 
 
 def lose_rows(node):
@@ -72,11 +63,11 @@ def test_a_leader_hands_over_and_clients_follow(cell):
         for _ in range(3):
             for to in (1, 2, 3):
                 load.wait_grants(20)
-                said = json.loads(done(cell, "-o", "json", "leader", "transfer", to))
+                said = json.loads(cell.change("-o", "json", "leader", "transfer", to))
                 assert said == {"leader": to, "address": cell.nodes[to].address}
                 assert json.loads(done(cell, "-o", "json", "leader"))["leader"] == to
         before = cell.wait_leader()
-        after = json.loads(done(cell, "-o", "json", "leader", "transfer"))["leader"]
+        after = json.loads(cell.change("-o", "json", "leader", "transfer"))["leader"]
         assert after != before
         load.wait_grants(20)
         load.finish()
@@ -104,7 +95,7 @@ def test_who_cant_lead_is_refused_with_the_reason(cell):
     cell.pause(silent)
     wait_for(lambda: "does not answer" in refused(cell, 1, "leader", "transfer", silent),
              "a silent node")
-    assert f"node {other} " in done(cell, "leader", "transfer", other)
+    assert f"node {other} " in cell.change("leader", "transfer", other)
 
 
 # -- membership -----------------------------------------------------------------------------------
@@ -117,13 +108,13 @@ def test_three_become_five_and_three_again_under_load_while_nodes_are_killed(cel
         victim = next(i for i in (1, 2, 3) if i != cell.wait_leader())
         cell.kill(victim)
         wait_learnt(cell, 5)
-        promote(cell, 5)
+        cell.change("member", "promote", 5)
         load.wait_grants(50)
         cell.start(victim)
         assert voters(cell) == [1, 2, 3, 4, 5]
         # Every node, the leader as well, may be the one that goes.
         cell.kill(cell.wait_leader())
-        done(cell, "member", "remove", 1, timeout=60)
+        cell.change("member", "remove", 1)
         cell.start(*[i for i in (2, 3, 4, 5)])
         load.wait_grants(50)
         leader = cell.wait_leader()
@@ -144,7 +135,7 @@ def test_one_becomes_five_and_one_again(tmp_path):
                 load.wait_grants(20)
             assert voters(cell) == [1, 2, 3, 4, 5]
             for i in (1, 2, 4, 5):
-                done(cell, "member", "remove", i)
+                cell.change("member", "remove", i)
                 assert cell.wait_exit(i) == 78
                 load.wait_grants(20)
             assert voters(cell) == [3]
@@ -319,7 +310,9 @@ def test_a_node_that_moved_is_found_and_the_advice_about_it_is_right(cell):
     cell.start(mover)
     cell.wait_caught_up()
     others = [other for i, other in cell.nodes.items() if i != mover]
-    command = advised(others[0], f"node {mover} answers at {node.address}, not at {old}")
+    told = f"node {mover} answers at {node.address}, not at {old}"
+    cell.wait_logged(others[0].id, told)
+    command = advised(others[0], told)
     assert command == ["member", "update", f"{mover}={node.address}"]
     done(cell, *command)
     cell.wait_caught_up()  # who stops before it knows of the change can't know it afterwards
@@ -345,13 +338,13 @@ def test_what_would_harm_the_cell_is_refused_with_the_reason(cell):
     assert "is the address of node 7" in refused(cell, 2, "member", "add", f"8={nobody}:1")
     assert "member update" in refused(cell, 1, "member", "add", f"7={nobody}:2")
     done(cell, "member", "add", f"7={nobody}:1")
-    done(cell, "member", "remove", 7)
+    cell.change("member", "remove", 7)
     assert "never used again" in refused(cell, 2, "member", "add", f"7={nobody}:1")
     assert "ID=HOST:PORT" in refused(cell, 2, "member", "add", "x")
     cell.kill(one)
     wait_for(lambda: "would stop" in refused(cell, 1, "member", "remove", two),
              "a live node's removal is refused")
-    done(cell, "member", "remove", one)
+    cell.change("member", "remove", one)
     assert voters(cell) == sorted({leader, two})
 
 

@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from cell import Cell, wait_for
+from cell import Cell
 
 
 @pytest.fixture
@@ -31,8 +31,7 @@ def get(cell, i, how="--anywhere"):
 
 def test_followers_and_learners_answer_as_the_leader_would(cell):
     cell.join(4)
-    wait_for(lambda: (cell.members() or {}).get(4, {}).get("role") == "learner",
-             lambda: f"node 4 never joined: {cell.members()}", 30, 0.1)
+    cell.wait_learner(4)
     leader = cell.wait_leader()
     ages = {i: [] for i in cell.nodes if i != leader}
     for turn in range(10):

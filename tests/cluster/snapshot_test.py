@@ -39,7 +39,7 @@ def wait_slots(cell, i, more):
 def wait_trimmed(cell, i):
     """Under load, until the log of node i no longer reaches back to now (SHORT_LOG)."""
     now = wait_for(lambda: applied(cell, i), f"node {i} says nothing")
-    wait_for(lambda: int(cell.node_status(i)["recorded"]) >= now + 2500,
+    wait_for(lambda: int(cell.node_status(i).get("recorded", 0)) >= now + 2500,
              f"node {i} doesn't record what comes after slot {now}", 300, interval=0.2)
     wait_slots(cell, i, 100)  # rows go with a write that is made anyway
 
@@ -95,19 +95,12 @@ def test_killed_while_receiving_or_sending_nothing_is_lost(short_log):
     subprocess.run([str(binary("tests/bench/fill_leases")), cell.endpoints, str(LEASES // 10)],
                    stdout=subprocess.DEVNULL, check=True)
     away = next(i for i in cell.nodes if i != leader)
-    cell.kill(away)
     with bench_load(cell):
-        wait_trimmed(cell, leader)
-        for _ in range(5):
-            cell.nodes[away].clear_log()
-            cell.start(away)
-            wait_for(lambda: cell.nodes[away].logged("receives a snapshot")
-                     or cell.nodes[away].logged("installed a snapshot"), "nothing comes", 60)
+        for _ in range(6):
             cell.kill(away)
-        cell.nodes[away].clear_log()
-        cell.start(away)
-        wait_for(lambda: cell.nodes[away].logged("receives a snapshot")
-                 or cell.nodes[away].logged("installed a snapshot"), "nothing comes", 60)
+            wait_trimmed(cell, leader)  # each time: the last snapshot may have been installed
+            cell.start(away)
+            cell.wait_logged(away, "receives a snapshot", 60)
         cell.kill(leader)
         leader = cell.wait_leader(other_than=leader)
         cell.start()
@@ -123,26 +116,27 @@ def test_how_long_a_large_snapshot_takes(short_log, measured):
     subprocess.run([str(binary("tests/bench/fill_leases")), cell.endpoints, str(LEASES)],
                    stdout=subprocess.DEVNULL, check=True)
     away = next(i for i in cell.nodes if i != leader)
-    cell.kill(away)
-    with bench_load(cell):
-        wait_trimmed(cell, leader)
-    cell.nodes[away].clear_log()
-    cell.start(away)
-    wait_for(lambda: cell.nodes[away].logged("for a snapshot"), "it asks for none", 120)
-    began = time.monotonic()
-    progress = []
+    seen = []  # what `status` said meanwhile: whom it comes from, and how far it is
 
     def installed():
-        progress.append((cell.node_status(away) or {}).get("snapshot"))
-        return cell.nodes[away].logged("installed a snapshot")
+        if (progress := cell.node_status(away).get("snapshot")) and progress["source"]:
+            seen.append(progress)
+        return cell.nodes[away].logged("installed a snapshot", since_start=True)
 
-    wait_for(installed, "no snapshot came", 120)
-    took = time.monotonic() - began
-    # What `status` said meanwhile: whom it comes from, and how far it is.
-    seen = [each for each in progress if each and each["source"]]
+    for _ in range(5):  # a transfer may be over before one `status` is
+        cell.kill(away)
+        with bench_load(cell):
+            wait_trimmed(cell, leader)
+        cell.start(away)
+        cell.wait_logged(away, "for a snapshot", 120)
+        began = time.monotonic()
+        wait_for(installed, "no snapshot came", 120)
+        took = time.monotonic() - began
+        if seen:
+            break
     assert seen and all(each["source"] != away and each["bytes"] <= each["total"] for each in seen)
     assert [each["bytes"] for each in seen] == sorted(each["bytes"] for each in seen)
     assert cell.node_status(away)["snapshot"]["source"] == 0
-    size = sum(p.stat().st_size for p in pathlib.Path(cell.nodes[away].data_dir).glob("state-*.db"))
+    size = sum(p.stat().st_size for p in pathlib.Path(cell.nodes[away].data_dir).glob("state*.db"))
     measured(f"a snapshot of {LEASES} leases, {size / 1e6:.0f} MB, took {took:.1f} s")
     cell.wait_recorded()

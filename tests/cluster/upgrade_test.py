@@ -117,5 +117,5 @@ def test_an_older_node_that_comes_late_is_refused_and_let_in_when_it_is_upgraded
     cell.stop(4)
     cell.nodes[4].program = NEWER
     cell.start(4)
-    wait_for(lambda: (cell.members() or {}).get(4, {}).get("role") == "learner", "node 4 joins", 20)
+    cell.wait_learner(4)
     cell.wait_caught_up()

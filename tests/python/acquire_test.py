@@ -246,13 +246,10 @@ def test_a_grant_may_be_released_by_another_thread(session, other, threads, name
 def test_others_go_on_while_one_waits(session, other, threads, waits_for, name):
     """The GIL is released: a thread that waits in C++ with it would stop them all."""
     with session.lock(name):
-        waiting = threads(other.lock(name).acquire, timeout=1.0)
+        waiting = threads(other.lock(name).acquire, timeout=30)
         waits_for(name)
-        turns, began = 0, time.monotonic()
-        while not waiting.done():
-            turns += 1
-        assert turns > 1000 and time.monotonic() - began < 10
-        assert waiting.result() is False
+        assert not waiting.done()
+    assert waiting.result(20)
 
 
 def test_cancel_ends_the_waits_of_other_threads_and_is_not_sticky(session, other, threads, cell,

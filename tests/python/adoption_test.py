@@ -62,7 +62,7 @@ def test_the_session_is_given_when_the_other_cannot_believe_in_it_any_more(cell,
 def test_whoever_had_the_lease_loses_it(daemons, cell):
     lost = []
     with holdfast.connect(daemons.endpoints) as old:
-        former = old.session(ttl=2.0, on_lost=lost.append)
+        former = old.session(ttl=4.0, on_lost=lost.append)
         with cell.session(lease=former.lease, secret=former.secret) as session:
             assert not former.alive
             wait_for(lambda: lost, "the loss is told")
@@ -74,7 +74,7 @@ def test_whoever_had_the_lease_loses_it(daemons, cell):
 
 
 def test_a_session_of_the_same_connection_can_be_adopted(cell, name):
-    former = cell.session(ttl=2.0)
+    former = cell.session(ttl=4.0)
     token = former.lock(name).acquire().token
     with cell.session(lease=former.lease, secret=former.secret) as session:
         assert not former.alive
@@ -124,7 +124,7 @@ def test_it_survives_a_change_of_leaders(daemons, cell, name):
     with cell.session(ttl=30, drop_on_disconnect=True) as session:
         grant = session.lock(name).acquire()
         leader = daemons.wait_leader()
-        assert daemons.lockctl("leader", "transfer").returncode == 0
+        daemons.change("leader", "transfer")
         wait_for(lambda: daemons.wait_leader() != leader, "another leads")
         time.sleep(2)
         assert session.alive and cell.verify(name, grant.token)

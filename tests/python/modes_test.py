@@ -152,7 +152,7 @@ def test_a_release_ends_an_upgrade_that_waits(session, other, threads, waits_for
 
 
 def test_the_loss_of_an_upgraded_hold_is_told(cell, name):
-    with cell.session(ttl=2.0) as session:
+    with cell.session(ttl=4.0) as session:
         lock = session.shared_lock(name)
         grant = lock.acquire()
         loss = grant.lost

@@ -111,8 +111,8 @@ def test_renewing_moves_the_deadline(session):
 
 
 def test_a_session_lives_as_long_as_it_is_there(cell, name):
-    with cell.session(ttl=2.0) as session, session.lock(name) as grant:
-        ends = time.monotonic() + 4
+    with cell.session(ttl=4.0) as session, session.lock(name) as grant:
+        ends = time.monotonic() + 7
         while time.monotonic() < ends:
             assert grant.held
             time.sleep(0.01)
@@ -164,13 +164,13 @@ def test_without_the_cell_a_session_ends_at_its_deadline(fragile, name):
 
     left = []
     with holdfast.connect(fragile.endpoints) as cell:
-        session = cell.session(ttl=3.0, on_lost=on_lost, on_jeopardy=left.append)
+        session = cell.session(ttl=6.0, on_lost=on_lost, on_jeopardy=left.append)
         lock = session.lock(name)
         grant = lock.acquire()
         lost = grant.lost
         stop_all(fragile)
         wait_for(lambda: left, "jeopardy")
-        assert grant.held and 0 < left[0] < 3
+        assert grant.held and 0 < left[0] < 6
         deadline = grant.deadline
         assert told.wait(20)
         reason, at = warned[0]
@@ -209,7 +209,7 @@ def test_a_loss_is_told_also_when_the_session_is_closed_before(cell, daemons, na
 
 
 def test_pending_acquires_of_a_lost_session_raise(fragile, threads, name):
-    with holdfast.connect(fragile.endpoints) as cell, cell.session(ttl=2.0) as session:
+    with holdfast.connect(fragile.endpoints) as cell, cell.session(ttl=4.0) as session:
         holder, lock = session.lock(name), session.lock(name)
         holder.acquire()
         waiting = [threads(lock.acquire), threads(lock.acquire, timeout=60),
@@ -232,7 +232,7 @@ def test_a_body_that_outlives_its_lease_ends_with_lock_lost(fragile, name):
 
 
 def test_what_a_body_raises_matters_more_than_a_close_that_fails(fragile):
-    with holdfast.connect(fragile.endpoints, timeout=0.5) as cell:
+    with holdfast.connect(fragile.endpoints, timeout=2) as cell:
         first, second = cell.session(), cell.session()
         stop_all(fragile)
         with pytest.raises(KeyError):
@@ -326,8 +326,11 @@ def test_locks_are_listed_by_prefix(cell, session, name):
 
 
 def test_the_status_tells_of_all_nodes(cell, daemons):
-    status = cell.status()
+    def settled():
+        status = cell.status()
+        roles = {node.role for node in status.nodes}
+        return status.leader == daemons.leader() and roles == {"leader", "follower"} and status
+
+    status = wait_for(settled, "one leads, and the others follow")
     assert [node.id for node in status.nodes] == [1, 2, 3]
-    assert status.leader == daemons.leader()
-    assert {node.role for node in status.nodes} == {"leader", "follower"}
     assert status.revision > 0 and len(status.cell) == 16

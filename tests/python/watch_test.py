@@ -59,11 +59,10 @@ def test_whoever_watches_needs_nothing_else(daemons, session, name):
 
 
 def test_close_from_another_thread_ends_the_iteration(cell, name, threads):
-    watch = cell.watch(name)
-    told = threads(list, watch)
-    time.sleep(0.05)
-    watch.close()
-    watch.close()
+    with cell.watch(name) as watch:
+        told = threads(list, watch)
+        time.sleep(0.05)
+        watch.close()
     assert told.result(timeout=10) == []
     with pytest.raises(StopIteration):
         next(watch)

@@ -267,8 +267,8 @@ TEST_CASE("library: with no network the loss is told at the deadline, not before
   std::atomic<bool> jeopardy{false};
   std::atomic<bool> grant_lost{false};
   Session session = cell.open_session(
-      {.ttl = 3s,
-       .on_jeopardy = [&](nanoseconds left) { jeopardy = left > 0ns && left < 1500ms; },
+      {.ttl = 6s,
+       .on_jeopardy = [&](nanoseconds left) { jeopardy = left > 0ns && left < 3s; },
        .on_lost = [&](const Error&) { lost_at = Deadline::now().boottime.count(); }});
   auto grant = session.lock("a").acquire(5s);
   REQUIRE(grant.has_value());

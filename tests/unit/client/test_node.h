@@ -82,7 +82,7 @@ class TestNode {
     config.advertise = "127.0.0.1:1";
     config.cluster = {{base::NodeId{1}, {}, config.advertise, true}};
     config.heartbeat = base::Duration::from_ms(5);
-    config.election = base::Duration::from_ms(20);
+    config.election = base::Duration::from_ms(1'000);  // a slower write would depose it
     return config;
   }
   void run(std::promise<void>& ready) {

@@ -265,12 +265,13 @@ TEST_CASE("dial: a dropped attempt leaves nothing behind") {
   REQUIRE(::listen(busy.fd.get(), 0) == 0);
   dial(loop.port(), busy.address).wait(loop.wait_scope());  // fills the queue: nobody accepts
   const size_t before = open_descriptors();
-  { auto dropped = dial(loop.port(), {Address::Kind::kTcp, "localhost", busy.address.port}); }
   {
     auto dropped = dial(loop.port(), busy.address);
     CHECK_FALSE(dropped.poll(loop.wait_scope()));
     CHECK(open_descriptors() == before + 1);
   }
+  // Last, because the thread that looks a name up opens files of its own.
+  { auto dropped = dial(loop.port(), {Address::Kind::kTcp, "localhost", busy.address.port}); }
   CHECK(run_until(loop, [&] { return open_descriptors() == before; }));
 }
 

@@ -11,8 +11,8 @@ namespace holdfast::rpc {
 
 // Everything that waits for time stands on this: never early, never much too late.
 TEST_CASE("event port: timers fire in order and not before their time") {
+  const auto start = boottime_now();  // first: timers count from the loop's own reading
   EventLoop loop;
-  const auto start = boottime_now();
   std::vector<int> fired;
   auto late = loop.timer()
                   .afterDelay(30 * kj::MILLISECONDS)
