@@ -66,10 +66,7 @@ node::Options Machine::node_options() {
   options.paxos.log_bytes = static_cast<uint64_t>(options_.log_bytes);
   options.paxos.message_bytes = static_cast<size_t>(options_.message_bytes);
   options.paxos.log_cache_bytes = static_cast<size_t>(options_.log_cache_bytes);
-  // A real snapshot is that much larger than the twin's: it comes in about as many parts.
-  const int64_t larger = options_.store != 0 ? 64 : 1;
-  options.paxos.snapshot_part_bytes = std::min(
-      static_cast<size_t>(options_.snapshot_part_bytes * larger), base::kSnapshotPartBytes);
+  options.paxos.snapshot_part_bytes = options_.part_bytes_in_use();
   // Leases here are short.
   if (options_.checkpoints != 0) {
     options.checkpoint_min_ttl = base::Duration::from_ms(options_.ttl_ms);

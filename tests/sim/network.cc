@@ -52,9 +52,9 @@ int64_t Network::draw_lateness() {
 }
 
 size_t Network::window() const {
-  constexpr int64_t kFullMessages = 8;
-  const int64_t full = std::max(options_.message_bytes, options_.snapshot_part_bytes);
-  return static_cast<size_t>(full * kFullMessages);
+  constexpr size_t kFullMessages = 8;
+  const auto message_bytes = static_cast<size_t>(options_.message_bytes);
+  return std::max(message_bytes, options_.part_bytes_in_use()) * kFullMessages;
 }
 
 bool Network::reaches(base::NodeId from, base::NodeId to) const {

@@ -2,6 +2,7 @@
 // everything is (swarm testing).
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <string>
 #include <string_view>
@@ -140,6 +141,11 @@ struct Options {
   int64_t heartbeat_ms_of(base::NodeId node) const { return is_hasty(node) ? 10 : heartbeat_ms; }
   int64_t election_ms_of(base::NodeId node) const {
     return is_hasty(node) ? hasty_election_ms : election_ms;
+  }
+  // A real snapshot is that much larger than the twin's: it comes in about as many parts.
+  size_t part_bytes_in_use() const {
+    const int64_t larger = store != 0 ? 64 : 1;
+    return std::min(static_cast<size_t>(snapshot_part_bytes * larger), base::kSnapshotPartBytes);
   }
   uint32_t machines() const { return static_cast<uint32_t>(nodes + spares); }
   // What a node's first build knows.
