@@ -35,7 +35,7 @@
 #include "daemon/watch/readiness.h"
 #include "daemon/watch/sd_notify.h"
 #include "lockcore/store/new_cell.h"
-#include "rpc/connection.h"
+#include "rpc/net/connection.h"
 
 namespace holdfast::daemon {
 namespace {

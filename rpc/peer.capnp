@@ -9,8 +9,8 @@ $Cxx.namespace("holdfast::wire::peer");
 struct Delivery {
   messages @0 :List(Message);
 }
-# What an admitted peer tells on its connection, beside the RPC (rpc/message_network.h): one way, in
-# order.
+# What an admitted peer tells on its connection, beside the RPC (rpc/net/message_network.h): one
+# way, in order.
 
 struct Refusal {
   reason @0 :Text;

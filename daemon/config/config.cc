@@ -19,8 +19,8 @@
 #include "daemon/exit_codes.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/locks/validate.h"
-#include "rpc/certificate.h"
 #include "rpc/limits.h"
+#include "rpc/tls/certificate.h"
 #include "rpc/typed_text.h"
 
 namespace holdfast::daemon {

@@ -14,8 +14,8 @@
 #include "lockcore/base/log_row.h"
 #include "lockcore/base/time.h"
 #include "rpc/address.h"
-#include "rpc/credentials.h"
 #include "rpc/proof.h"
+#include "rpc/tls/credentials.h"
 
 namespace holdfast::daemon {
 

@@ -9,7 +9,7 @@
 #include <fmt/format.h>
 
 #include "lockcore/node/cell_clock.h"
-#include "rpc/boottime.h"
+#include "rpc/loop/boottime.h"
 
 namespace holdfast::daemon {
 namespace {

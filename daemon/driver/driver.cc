@@ -12,7 +12,7 @@
 #include "daemon/system/wall_clock.h"
 #include "lockcore/base/assert.h"
 #include "lockcore/locks/digest.h"
-#include "rpc/peer_server.h"
+#include "rpc/peer/peer_server.h"
 
 namespace holdfast::daemon {
 namespace {

@@ -30,7 +30,7 @@
 #include "daemon/watch/disk_watch.h"
 #include "lockcore/node/node.h"
 #include "lockcore/store/writer_thread.h"
-#include "rpc/uv_event_port.h"
+#include "rpc/loop/uv_event_port.h"
 
 namespace holdfast::daemon {
 

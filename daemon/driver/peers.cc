@@ -7,8 +7,8 @@
 #include "daemon/gate/gate.h"
 #include "daemon/system/random.h"
 #include "lockcore/base/assert.h"
-#include "rpc/peer_link.h"
-#include "rpc/peer_server.h"
+#include "rpc/peer/peer_link.h"
+#include "rpc/peer/peer_server.h"
 
 namespace holdfast::daemon {
 namespace {

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "lockcore/store/reader_thread.h"
-#include "rpc/uv_event_port.h"
+#include "rpc/loop/uv_event_port.h"
 
 namespace holdfast::daemon {
 

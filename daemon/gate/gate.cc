@@ -9,9 +9,9 @@
 
 #include "daemon/services/node_access.h"
 #include "daemon/system/wall_clock.h"
-#include "rpc/certificate.h"
-#include "rpc/dial.h"
-#include "rpc/proof_convert.h"
+#include "rpc/net/dial.h"
+#include "rpc/tls/certificate.h"
+#include "rpc/wire/proof_convert.h"
 
 namespace holdfast::daemon {
 namespace {

@@ -16,8 +16,8 @@
 #include "daemon/gate/plain_hosts.h"
 #include "daemon/gate/unix_names.h"
 #include "daemon/system/log.h"
-#include "rpc/connection.h"
 #include "rpc/holdfast.capnp.h"
+#include "rpc/net/connection.h"
 
 namespace holdfast::daemon {
 

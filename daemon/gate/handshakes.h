@@ -11,8 +11,8 @@
 #include <memory>
 #include <string>
 
-#include "rpc/tls_handshake.h"
-#include "rpc/uv_event_port.h"
+#include "rpc/loop/uv_event_port.h"
+#include "rpc/net/tls_handshake.h"
 
 namespace holdfast::daemon {
 

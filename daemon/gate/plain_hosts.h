@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "lockcore/base/time.h"
-#include "rpc/connection.h"
+#include "rpc/net/connection.h"
 
 namespace holdfast::daemon {
 

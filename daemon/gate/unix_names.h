@@ -14,8 +14,8 @@
 #include <vector>
 
 #include "lockcore/base/time.h"
+#include "rpc/loop/uv_event_port.h"
 #include "rpc/proof.h"
-#include "rpc/uv_event_port.h"
 
 namespace holdfast::daemon {
 

@@ -11,7 +11,7 @@
 #include <memory>
 
 #include "lockcore/base/time.h"
-#include "rpc/connection.h"
+#include "rpc/net/connection.h"
 
 namespace holdfast::daemon {
 

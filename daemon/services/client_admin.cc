@@ -12,9 +12,9 @@
 #include "lockcore/base/limits.h"
 #include "lockcore/locks/validate.h"
 #include "rpc/address.h"
-#include "rpc/convert.h"
-#include "rpc/peer_convert.h"
-#include "rpc/wire_text.h"
+#include "rpc/peer/peer_convert.h"
+#include "rpc/wire/convert.h"
+#include "rpc/wire/wire_text.h"
 
 namespace holdfast::daemon {
 namespace {

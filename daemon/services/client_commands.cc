@@ -12,7 +12,7 @@
 #include "lockcore/base/lease_text.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/locks/refusal.h"
-#include "rpc/convert.h"
+#include "rpc/wire/convert.h"
 
 namespace holdfast::daemon {
 

@@ -11,7 +11,7 @@
 #include "daemon/system/wall_clock.h"
 #include "lockcore/base/lease_text.h"
 #include "lockcore/base/limits.h"
-#include "rpc/convert.h"
+#include "rpc/wire/convert.h"
 
 namespace holdfast::daemon {
 

@@ -16,10 +16,10 @@
 #include "daemon/services/relay.h"
 #include "daemon/services/timed.h"
 #include "daemon/services/waiting_call.h"
-#include "rpc/connection.h"
-#include "rpc/convert.h"
-#include "rpc/peer_server.h"
-#include "rpc/proof_convert.h"
+#include "rpc/net/connection.h"
+#include "rpc/peer/peer_server.h"
+#include "rpc/wire/convert.h"
+#include "rpc/wire/proof_convert.h"
 
 namespace holdfast::daemon {
 namespace {

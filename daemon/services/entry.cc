@@ -5,7 +5,7 @@
 #include <fmt/format.h>
 
 #include "daemon/gate/gate.h"
-#include "rpc/proof_convert.h"
+#include "rpc/wire/proof_convert.h"
 
 namespace holdfast::daemon {
 

@@ -13,10 +13,10 @@
 #include "daemon/system/wall_clock.h"
 #include "lockcore/base/assert.h"
 #include "lockcore/base/limits.h"
-#include "rpc/convert.h"
-#include "rpc/event_convert.h"
-#include "rpc/peer_convert.h"
-#include "rpc/uv_event_port.h"
+#include "rpc/loop/uv_event_port.h"
+#include "rpc/peer/peer_convert.h"
+#include "rpc/wire/convert.h"
+#include "rpc/wire/event_convert.h"
 
 namespace holdfast::daemon {
 namespace {

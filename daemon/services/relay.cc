@@ -10,8 +10,8 @@
 #include <fmt/format.h>
 
 #include "daemon/gate/gate.h"
-#include "rpc/convert.h"
-#include "rpc/proof_convert.h"
+#include "rpc/wire/convert.h"
+#include "rpc/wire/proof_convert.h"
 
 namespace holdfast::daemon {
 namespace {

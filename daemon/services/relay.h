@@ -13,8 +13,8 @@
 
 #include "daemon/services/caller.h"
 #include "daemon/services/node_access.h"
-#include "rpc/connection.h"
 #include "rpc/holdfast.capnp.h"
+#include "rpc/net/connection.h"
 
 namespace holdfast::daemon {
 

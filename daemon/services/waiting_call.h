@@ -7,7 +7,7 @@
 
 #include "daemon/services/calls.h"
 #include "daemon/services/node_access.h"
-#include "rpc/convert.h"
+#include "rpc/wire/convert.h"
 
 namespace holdfast::daemon {
 

@@ -17,8 +17,8 @@
 #include "lockcore/node/last_state.h"
 #include "lockcore/store/new_cell.h"
 #include "rpc/address.h"
-#include "rpc/dial.h"
-#include "rpc/uv_event_port.h"
+#include "rpc/loop/uv_event_port.h"
+#include "rpc/net/dial.h"
 
 namespace holdfast::daemon {
 namespace {

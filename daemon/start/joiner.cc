@@ -8,9 +8,9 @@
 
 #include "daemon/gate/gate.h"
 #include "daemon/system/log.h"
-#include "rpc/connection.h"
-#include "rpc/convert.h"
-#include "rpc/peer_convert.h"
+#include "rpc/net/connection.h"
+#include "rpc/peer/peer_convert.h"
+#include "rpc/wire/convert.h"
 
 namespace holdfast::daemon {
 namespace {

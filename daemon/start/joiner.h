@@ -9,7 +9,7 @@
 
 #include "lockcore/base/config.h"
 #include "rpc/address.h"
-#include "rpc/uv_event_port.h"
+#include "rpc/loop/uv_event_port.h"
 
 namespace holdfast::daemon {
 

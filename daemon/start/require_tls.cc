@@ -8,8 +8,8 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
-#include "rpc/dial.h"
-#include "rpc/tls_handshake.h"
+#include "rpc/net/dial.h"
+#include "rpc/net/tls_handshake.h"
 
 namespace holdfast::daemon {
 namespace {

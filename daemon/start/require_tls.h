@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "daemon/config/config.h"
-#include "rpc/uv_event_port.h"
+#include "rpc/loop/uv_event_port.h"
 
 namespace holdfast::daemon {
 

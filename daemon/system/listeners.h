@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "rpc/listener.h"
+#include "rpc/net/listener.h"
 
 namespace holdfast::daemon {
 

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "daemon/system/log_writer.h"
-#include "rpc/uv_event_port.h"
+#include "rpc/loop/uv_event_port.h"
 
 namespace holdfast::daemon {
 namespace {

@@ -6,7 +6,7 @@
 
 #include <functional>
 
-#include "rpc/fd_watcher.h"
+#include "rpc/loop/fd_watcher.h"
 
 namespace holdfast::daemon {
 

@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "lockcore/base/assert.h"
-#include "rpc/fd_watcher.h"
+#include "rpc/loop/fd_watcher.h"
 
 namespace holdfast::daemon {
 namespace {

@@ -12,7 +12,7 @@
 #include <string_view>
 
 #include "rpc/address.h"
-#include "rpc/uv_event_port.h"
+#include "rpc/loop/uv_event_port.h"
 
 namespace holdfast::daemon {
 

@@ -6,7 +6,7 @@
 
 #include "daemon/driver/driver.h"
 #include "daemon/watch/metric_page.h"
-#include "rpc/connection.h"
+#include "rpc/net/connection.h"
 
 namespace holdfast::daemon {
 

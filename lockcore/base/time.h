@@ -23,7 +23,7 @@ struct Duration {
   friend constexpr Duration operator/(Duration a, int64_t k) { return {a.ns / k}; }
 };
 
-// A reading of the clock by which leases run (rpc/boottime.h), in nanoseconds.
+// A reading of the clock by which leases run (rpc/loop/boottime.h), in nanoseconds.
 struct Instant {
   int64_t ns = 0;
 

@@ -1,5 +1,5 @@
-// The messages between the nodes of a cell. They are plain data: rpc/peer_convert.cc converts them
-// to and from Cap'n Proto (rpc/peer.capnp).
+// The messages between the nodes of a cell. They are plain data: rpc/peer/peer_convert.cc converts
+// them to and from Cap'n Proto (rpc/peer.capnp).
 #pragma once
 
 #include <cstdint>

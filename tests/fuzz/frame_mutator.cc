@@ -18,7 +18,7 @@ namespace {
 constexpr size_t kWord = 8;
 
 // The frames at the head of `bytes`, each with its table; the last may be anything that is left.
-// The mark before what a peer tells (rpc/message_network.h) is one by itself, without a body.
+// The mark before what a peer tells (rpc/net/message_network.h) is one by itself, without a body.
 std::vector<std::string> split(std::string_view bytes) {
   std::vector<std::string> frames;
   while (!bytes.empty()) {

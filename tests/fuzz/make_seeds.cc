@@ -10,9 +10,9 @@
 #include <fstream>
 #include <functional>
 
-#include "rpc/convert.h"
 #include "rpc/holdfast.capnp.h"
-#include "rpc/peer_convert.h"
+#include "rpc/peer/peer_convert.h"
+#include "rpc/wire/convert.h"
 #include "tests/fuzz/rpc_cell.h"
 
 namespace holdfast::fuzz {

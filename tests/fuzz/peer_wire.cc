@@ -10,7 +10,7 @@
 
 #include "lockcore/base/assert.h"
 #include "rpc/limits.h"
-#include "rpc/peer_convert.h"
+#include "rpc/peer/peer_convert.h"
 
 namespace holdfast::fuzz {
 namespace {
@@ -58,7 +58,7 @@ void check_refusal(wire::peer::Refusal::Reader from) {
 // connection.
 template <class Root>
 void check_as(kj::ArrayPtr<const capnp::word> words, void (*check)(typename Root::Reader)) {
-  capnp::ReaderOptions limits;  // as rpc/message_network.cc has them
+  capnp::ReaderOptions limits;  // as rpc/net/message_network.cc has them
   limits.traversalLimitInWords = rpc::kTraversalBytes / sizeof(capnp::word);
   limits.nestingLimit = rpc::kNestingLimit;
   std::optional<capnp::FlatArrayMessageReader> message;

@@ -20,8 +20,8 @@
 #include "daemon/services/node_access.h"
 #include "lockcore/base/assert.h"
 #include "lockcore/node/node.h"
-#include "rpc/connection.h"
-#include "rpc/peer_server.h"
+#include "rpc/net/connection.h"
+#include "rpc/peer/peer_server.h"
 
 namespace holdfast::fuzz {
 

@@ -10,7 +10,7 @@
 #include <memory>
 #include <string_view>
 
-#include "rpc/tls_handshake.h"
+#include "rpc/net/tls_handshake.h"
 #include "tests/unit/daemon/certificates.h"
 
 namespace holdfast::fuzz {

@@ -13,7 +13,7 @@
 #include <string>
 #include <vector>
 
-#include "bindings/cpp/src/messages.h"
+#include "bindings/cpp/src/core/messages.h"
 #include "tests/sim/cluster.h"
 #include "tests/sim/world.h"
 

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "bindings/cpp/src/core.h"
+#include "bindings/cpp/src/core/core.h"
 #include "tests/sim/clock.h"
 #include "tests/sim/connections.h"
 #include "tests/sim/options.h"

@@ -31,7 +31,8 @@ class Network {
   std::optional<int64_t> delay(base::NodeId from, base::NodeId to, const paxos::Message& message);
   // How often it arrives.
   int copies() { return random_.chance(duplication_) ? 2 : 1; }
-  // So many bytes may be under way on a link. What comes on top is lost, as in rpc/peer_link.cc.
+  // So many bytes may be under way on a link. What comes on top is lost, as in
+  // rpc/peer/peer_link.cc.
   size_t window() const;
   // Asked at arrival.
   bool reaches(base::NodeId from, base::NodeId to) const;

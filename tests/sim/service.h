@@ -4,7 +4,7 @@
 #include <functional>
 #include <optional>
 
-#include "bindings/cpp/src/messages.h"
+#include "bindings/cpp/src/core/messages.h"
 #include "tests/sim/machine.h"
 
 namespace holdfast::sim {

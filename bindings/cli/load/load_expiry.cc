@@ -8,7 +8,7 @@
 #include "bindings/cli/load/histogram.h"
 #include "bindings/cli/load/load.h"
 #include "bindings/cli/load/load_clock.h"
-#include "rpc/boottime.h"
+#include "rpc/loop/boottime.h"
 
 namespace holdfast::cli {
 namespace {

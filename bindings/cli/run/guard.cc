@@ -11,7 +11,7 @@
 #include <new>
 #include <utility>
 
-#include "rpc/boottime.h"
+#include "rpc/loop/boottime.h"
 
 namespace holdfast::cli {
 namespace {

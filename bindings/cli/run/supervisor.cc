@@ -10,7 +10,7 @@
 #include <algorithm>
 #include <array>
 
-#include "rpc/boottime.h"
+#include "rpc/loop/boottime.h"
 
 namespace holdfast::cli {
 namespace {

@@ -18,7 +18,7 @@
 #include "bindings/cli/wait/stand_in.h"
 #include "bindings/cli/wait/wait_for_lock.h"
 #include "bindings/cli/wait/wait_notice.h"
-#include "rpc/boottime.h"
+#include "rpc/loop/boottime.h"
 
 namespace holdfast::cli {
 namespace {

@@ -17,10 +17,10 @@
 #include "bindings/cli/verb.h"
 #include "lockcore/locks/validate.h"
 #include "rpc/address.h"
-#include "rpc/certificate.h"
-#include "rpc/certificate_issue.h"
 #include "rpc/limits.h"
 #include "rpc/proof.h"
+#include "rpc/tls/certificate.h"
+#include "rpc/tls/certificate_issue.h"
 
 namespace holdfast::cli {
 namespace {

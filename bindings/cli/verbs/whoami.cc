@@ -7,7 +7,7 @@
 #include "bindings/cli/text/json_line.h"
 #include "bindings/cli/text/text.h"
 #include "bindings/cli/verb.h"
-#include "rpc/certificate.h"
+#include "rpc/tls/certificate.h"
 
 namespace holdfast::cli {
 namespace {

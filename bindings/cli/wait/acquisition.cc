@@ -4,7 +4,7 @@
 
 #include "bindings/cli/run/guard.h"
 #include "bindings/cli/run/outer_run.h"
-#include "rpc/boottime.h"
+#include "rpc/loop/boottime.h"
 
 namespace holdfast::cli {
 

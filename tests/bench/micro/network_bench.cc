@@ -8,8 +8,8 @@
 #include <ctime>
 
 #include "rpc/holdfast.capnp.h"
-#include "rpc/message_network.h"
-#include "rpc/uv_event_port.h"
+#include "rpc/loop/uv_event_port.h"
+#include "rpc/net/message_network.h"
 
 namespace {
 

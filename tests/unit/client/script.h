@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "bindings/cpp/src/core.h"
+#include "bindings/cpp/src/core/core.h"
 
 namespace holdfast::client {
 

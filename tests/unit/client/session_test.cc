@@ -1,5 +1,5 @@
 // Sessions: the arithmetic of deadlines, renewals in one call, jeopardy, loss.
-#include "bindings/cpp/src/lease_time.h"
+#include "bindings/cpp/src/core/lease_time.h"
 #include "tests/unit/client/script.h"
 
 namespace holdfast::client {

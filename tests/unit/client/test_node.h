@@ -16,8 +16,8 @@
 #include "daemon/services/client_service.h"
 #include "daemon/start/store.h"
 #include "daemon/system/log.h"
-#include "rpc/connection.h"
-#include "rpc/listener.h"
+#include "rpc/net/connection.h"
+#include "rpc/net/listener.h"
 
 namespace holdfast {
 

@@ -11,7 +11,7 @@
 #include <thread>
 #include <vector>
 
-#include "bindings/cpp/src/history_pages.h"
+#include "bindings/cpp/src/api/history_pages.h"
 #include "tests/unit/client/test_node.h"
 
 namespace holdfast {

@@ -6,9 +6,9 @@
 #include <string>
 
 #include "lockcore/base/assert.h"
-#include "rpc/certificate_issue.h"
-#include "rpc/credentials.h"
 #include "rpc/proof.h"
+#include "rpc/tls/certificate_issue.h"
+#include "rpc/tls/credentials.h"
 
 namespace holdfast::test {
 

@@ -11,7 +11,7 @@
 #include "lockcore/base/error.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/store/new_cell.h"
-#include "rpc/peer_convert.h"
+#include "rpc/peer/peer_convert.h"
 #include "tests/unit/daemon/served_cell.h"
 
 namespace holdfast::daemon {

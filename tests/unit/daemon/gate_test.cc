@@ -11,11 +11,11 @@
 #include "daemon/driver/driver.h"
 #include "daemon/services/client_service.h"
 #include "daemon/start/store.h"
-#include "rpc/dial.h"
-#include "rpc/listener.h"
-#include "rpc/peer_convert.h"
-#include "rpc/peer_server.h"
-#include "rpc/proof_convert.h"
+#include "rpc/net/dial.h"
+#include "rpc/net/listener.h"
+#include "rpc/peer/peer_convert.h"
+#include "rpc/peer/peer_server.h"
+#include "rpc/wire/proof_convert.h"
 #include "tests/unit/daemon/certificates.h"
 
 namespace holdfast::daemon {

@@ -11,8 +11,8 @@
 #include "daemon/driver/driver.h"
 #include "daemon/services/client_service.h"
 #include "daemon/start/store.h"
-#include "rpc/connection.h"
-#include "rpc/convert.h"
+#include "rpc/net/connection.h"
+#include "rpc/wire/convert.h"
 
 namespace holdfast::daemon {
 

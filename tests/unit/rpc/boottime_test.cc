@@ -1,5 +1,5 @@
 // The clock by which leases run, on machines that are slewed, sleep and preempt.
-#include "rpc/boottime.h"
+#include "rpc/loop/boottime.h"
 
 #include <doctest/doctest.h>
 #include <poll.h>

@@ -8,8 +8,8 @@
 #include <iterator>
 #include <string>
 
-#include "rpc/dial.h"
-#include "rpc/listener.h"
+#include "rpc/net/dial.h"
+#include "rpc/net/listener.h"
 #include "tests/unit/rpc/rpc_fixture.h"
 
 namespace holdfast::rpc {

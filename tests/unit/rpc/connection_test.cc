@@ -1,5 +1,5 @@
 // Server and Client over real sockets: what strangers may do, and that it harms nobody but them.
-#include "rpc/connection.h"
+#include "rpc/net/connection.h"
 
 #include <capnp/message.h>
 #include <capnp/rpc.capnp.h>
@@ -12,9 +12,9 @@
 #include <vector>
 
 #include "lockcore/base/limits.h"
-#include "rpc/dial.h"
 #include "rpc/holdfast.capnp.h"
-#include "rpc/listener.h"
+#include "rpc/net/dial.h"
+#include "rpc/net/listener.h"
 #include "tests/unit/rpc/rpc_fixture.h"
 
 namespace holdfast::rpc {

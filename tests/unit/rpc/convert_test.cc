@@ -1,6 +1,6 @@
 // Conversions: what goes over the wire comes back the same, and what makes no sense is refused
 // without an exception that nobody expects, and without more memory than it came with.
-#include "rpc/convert.h"
+#include "rpc/wire/convert.h"
 
 #include <capnp/message.h>
 #include <capnp/serialize.h>
@@ -12,7 +12,7 @@
 
 #include "lockcore/base/limits.h"
 #include "rpc/limits.h"
-#include "rpc/peer_convert.h"
+#include "rpc/peer/peer_convert.h"
 #include "tests/unit/rpc/samples.h"
 
 namespace holdfast::rpc {

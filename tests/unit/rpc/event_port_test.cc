@@ -4,7 +4,7 @@
 #include <thread>
 #include <vector>
 
-#include "rpc/uv_event_port.h"
+#include "rpc/loop/uv_event_port.h"
 #include "tests/unit/rpc/rpc_fixture.h"
 
 namespace holdfast::rpc {

@@ -1,5 +1,5 @@
 // PeerLink and PeerServer over real sockets: hellos, refusals, redialling, order, pressure.
-#include "rpc/peer_link.h"
+#include "rpc/peer/peer_link.h"
 
 #include <capnp/message.h>
 #include <doctest/doctest.h>
@@ -8,13 +8,13 @@
 #include <string>
 #include <vector>
 
-#include "rpc/connection.h"
-#include "rpc/dial.h"
 #include "rpc/holdfast.capnp.h"
 #include "rpc/limits.h"
-#include "rpc/listener.h"
-#include "rpc/peer_convert.h"
-#include "rpc/peer_server.h"
+#include "rpc/net/connection.h"
+#include "rpc/net/dial.h"
+#include "rpc/net/listener.h"
+#include "rpc/peer/peer_convert.h"
+#include "rpc/peer/peer_server.h"
 #include "tests/unit/rpc/rpc_fixture.h"
 
 namespace holdfast::rpc {

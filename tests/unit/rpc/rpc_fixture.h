@@ -12,9 +12,9 @@
 #include <string>
 
 #include "rpc/address.h"
-#include "rpc/buffered_stream.h"
-#include "rpc/listener.h"
-#include "rpc/uv_event_port.h"
+#include "rpc/loop/uv_event_port.h"
+#include "rpc/net/buffered_stream.h"
+#include "rpc/net/listener.h"
 
 namespace holdfast::rpc {
 

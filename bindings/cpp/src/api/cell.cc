@@ -1,0 +1,330 @@
+// Cell: connecting, sessions, and leases that their owners keep alive.
+#include <holdfast/holdfast.h>
+
+#include <algorithm>
+
+#include "bindings/cpp/src/api/cell_state.h"
+#include "bindings/cpp/src/api/commanding.h"
+#include "bindings/cpp/src/core/lease_time.h"
+#include "bindings/cpp/src/wire/tls_files.h"
+#include "lockcore/base/lease_text.h"
+#include "lockcore/base/limits.h"
+#include "lockcore/locks/validate.h"
+#include "rpc/address.h"
+
+namespace holdfast {
+namespace detail {
+
+using base::Instant;
+
+CellState::CellState(client::Options options, client::LinkSetup links,
+                     const std::string& own_program, milliseconds timeout)
+    : engine(std::make_unique<Engine>(std::move(options), client::seed_from_system(),
+                                      std::move(links))),
+      program(client::owner_field(own_program)),
+      request_timeout(timeout) {}
+
+CellState::~CellState() {
+  closed = true;
+  Engine::retire(std::move(engine));
+}
+
+Failure CellState::closed_failure() {
+  return {Code::cancelled, "the connection to the cell was closed", {{"connection", "closed"}}};
+}
+
+void CellState::check_fork() const {
+  if (forked()) {
+    throw Error(Code::forked, "this object belongs to the parent process; connect anew after fork");
+  }
+}
+
+void CellState::check_may_wait() const {
+  check_fork();
+  if (engine->on_thread()) {
+    throw Error(Code::invalid_argument,
+                "a call that waits was made on the cell's own thread; use its _async form");
+  }
+}
+
+base::Owner CellState::owner(const std::string& reason) const {
+  base::Owner owner = client::this_process();
+  if (!program.empty()) owner.program = program;
+  owner.reason = reason;
+  return owner;
+}
+
+std::string CellState::who() const {
+  const base::Owner me = owner({});
+  return me.user + "@" + me.host + ", " + me.program + ", pid " + std::to_string(me.pid);
+}
+
+void CellState::remember(base::LeaseId lease, BareLease facts) {
+  std::lock_guard lock(bare_mutex);
+  bare_leases[lease] = facts;
+  if (bare_leases.size() < prune_at) return;
+  const Deadline now = Deadline::now();
+  std::erase_if(bare_leases, [&](const auto& entry) { return entry.second.deadline < now; });
+  prune_at = std::max<size_t>(1024, 2 * bare_leases.size());
+}
+
+std::optional<CellState::BareLease> CellState::recall(base::LeaseId lease) {
+  std::lock_guard lock(bare_mutex);
+  auto found = bare_leases.find(lease);
+  if (found == bare_leases.end()) return std::nullopt;
+  return found->second;
+}
+
+base::LeaseId lease_named(std::string_view text) {
+  if (std::optional<base::LeaseId> id = base::parse_lease(text)) return *id;
+  throw Error(Code::invalid_argument, "'" + std::string(text) + "' is not the id of a lease");
+}
+
+}  // namespace detail
+
+namespace {
+
+using base::Duration;
+using base::Instant;
+using client::Core;
+using client::Effects;
+using client::Ref;
+
+client::Options core_options(const CellOptions& options, const Location& location) {
+  client::Options to;
+  to.endpoints = location.endpoints;
+  for (const std::string& endpoint : to.endpoints) {
+    std::string why;
+    const auto address = rpc::parse_address(endpoint, why);
+    if (address && address->kind == rpc::Address::Kind::kTcp && address->port == 0) {
+      why = "nobody can be reached at port 0";
+    }
+    if (!why.empty()) throw Error(Code::invalid_argument, "endpoint '" + endpoint + "': " + why);
+  }
+  if (options.request_timeout.count() <= 0) {
+    throw Error(Code::invalid_argument, "the request timeout must be above 0");
+  }
+  constexpr int64_t kLongest = 365ll * 24 * 3600 * 1000;  // clear of the end of time
+  to.request_timeout = Duration::from_ms(std::min(options.request_timeout.count(), kLongest));
+  return to;
+}
+
+client::LinkSetup link_setup(const Location& location) {
+  client::LinkSetup setup;
+  setup.only_sockets = std::ranges::all_of(
+      location.endpoints, [](const std::string& each) { return each.starts_with("unix:"); });
+  setup.never_plain = !location.tls.cacert.empty();
+  // The socket is the way back in: a spoilt certificate must not bar it.
+  if (!setup.only_sockets) setup.credentials = client::load_credentials(location.tls);
+  return setup;
+}
+
+}  // namespace
+
+Cell::Cell(std::shared_ptr<detail::CellState> state) : state_(std::move(state)) {}
+
+Cell Cell::connect(CellOptions options) {
+  const Location location = locate(options);
+  client::Options of_core = core_options(options, location);
+  return Cell(client::make_process_bound<detail::CellState>(
+      std::move(of_core), link_setup(location), options.program, options.request_timeout));
+}
+
+void Cell::close() {
+  state_->check_fork();
+  state_->closed = true;
+  state_->engine->stop();
+}
+
+// -- sessions -------------------------------------------------------------------------------------
+
+namespace {
+
+auto adopting(client::AdoptCall call) {
+  return [call = std::move(call)](Core& core, Ref ref, Instant now, Effects& fx) mutable {
+    core.adopt(ref, std::move(call), now, fx);
+  };
+}
+
+client::AdoptCall adoption(const SessionOptions& options, base::Owner owner) {
+  if (options.lease.empty() || options.secret.empty()) {
+    throw Error(Code::invalid_argument, "to adopt a lease takes both its id and its secret");
+  }
+  auto secret = base::parse_hex(options.secret);
+  if (!secret || secret->size() != base::kSecretBytes) {
+    throw Error(
+        Code::invalid_argument,
+        "a lease's secret is " + std::to_string(2 * base::kSecretBytes) + " hexadecimal digits");
+  }
+  return {detail::lease_named(options.lease), std::move(*secret), std::move(owner),
+          options.renew_by_hand};
+}
+
+auto opening(client::OpenCall call) {
+  return [call = std::move(call)](Core& core, Ref ref, Instant now, Effects& fx) mutable {
+    core.open(ref, std::move(call), now, fx);
+  };
+}
+
+// For the cell zero means its default; the rest of the range it knows itself.
+uint64_t ttl_ms(milliseconds ttl) {
+  if (ttl.count() <= 0) throw Error(Code::invalid_argument, "a ttl must be above 0");
+  return static_cast<uint64_t>(ttl.count());
+}
+
+}  // namespace
+
+void Cell::open_session_async(SessionOptions options, Callback<Session> done) {
+  if (options.lock_delay.count() < 0) {
+    throw Error(Code::invalid_argument, "a lock-delay can't be negative");
+  }
+  if (options.renew_by_hand && options.drop_on_disconnect) {
+    throw Error(Code::invalid_argument,
+                "drop_on_disconnect needs the library's own renewals, twice a second");
+  }
+  if (options.hold_at_least.count() < 0) {
+    throw Error(Code::invalid_argument, "hold_at_least can't be negative");
+  }
+  auto got_it = [cell = state_, options, done = std::move(done)](client::Outcome&& outcome) {
+    if (auto* failure = std::get_if<client::Failure>(&outcome)) {
+      Error error = detail::to_error(*failure);
+      return done(std::nullopt, &error);
+    }
+    const auto& opened = std::get<client::Opened>(outcome);
+    auto state = client::make_process_bound<detail::SessionState>(cell, options, opened);
+    cell->engine->watch_session(opened.session,
+                                [weak = std::weak_ptr(state)](const client::SessionEvent& event) {
+                                  if (auto session = weak.lock()) session->on_event(event);
+                                });
+    done(Session(std::move(state)), nullptr);
+  };
+  if (!options.lease.empty() || !options.secret.empty()) {
+    return state_->start(adopting(adoption(options, state_->owner(options.reason))),
+                         std::move(got_it));
+  }
+  client::OpenCall call{ttl_ms(options.ttl), state_->owner(options.reason)};
+  call.lock_delay_ms = static_cast<uint64_t>(options.lock_delay.count());
+  call.drop_on_disconnect = options.drop_on_disconnect;
+  call.min_hold_ms = static_cast<uint64_t>(options.hold_at_least.count());
+  call.renew_by_hand = options.renew_by_hand;
+  if (!options.caller.empty()) call.caller = detail::lease_named(options.caller);
+  state_->start(opening(std::move(call)), std::move(got_it));
+}
+
+Session Cell::open_session(SessionOptions options) {
+  return detail::wait_for_value<Session>(*state_, [&](Callback<Session> done) {
+    open_session_async(std::move(options), std::move(done));
+  });
+}
+
+void Cell::renew_async(Finished done) {
+  state_->start(
+      [](Core& core, Ref ref, Instant now, Effects& fx) { core.renew_sessions(ref, now, fx); },
+      detail::report(std::move(done)));
+}
+
+// -- leases that their owners keep alive ----------------------------------------------------------
+
+OpenedLease Cell::open_lease(milliseconds ttl, std::string reason) {
+  auto opened = state_->wait_for<client::Opened>(
+      opening({ttl_ms(ttl), state_->owner(reason), /*keep=*/false}));
+  const Deadline deadline = detail::to_deadline(opened.deadline);
+  state_->remember(opened.lease, {opened.ttl_ms, deadline});
+  return {base::lease_text(opened.lease), base::hex_text(opened.secret),
+          milliseconds(opened.ttl_ms), deadline};
+}
+
+Deadline Cell::renew_lease(std::string_view id) {
+  client::LeaseName name{0, detail::lease_named(id)};
+  state_->check_fork();  // before its mutex is used, which the parent may have held
+  auto known = state_->recall(name.lease);
+  uint64_t ttl_ms = known ? known->ttl_ms : static_cast<uint64_t>(lease(id).ttl.count());
+  auto renewed = state_->wait_for<client::Renewed>(
+      [name](Core& core, Ref ref, Instant now, Effects& fx) { core.renew(ref, name, now, fx); });
+  const Deadline deadline = detail::to_deadline(
+      client::local_deadline(renewed.sent, Duration::from_ms(static_cast<int64_t>(ttl_ms))));
+  state_->remember(name.lease, {ttl_ms, deadline});
+  return deadline;
+}
+
+void Cell::close_lease(std::string_view id) {
+  close_lease(id, {});
+}
+
+void Cell::close_lease(std::string_view id, std::string_view reason) {
+  client::LeaseName name{0, detail::lease_named(id)};
+  if (const auto error = locks::validate_text("reason", reason, base::kMaxReasonBytes)) {
+    throw Error(Code::invalid_argument, error->message);
+  }
+  std::string note =
+      reason.empty() ? "by " + state_->who() : std::string(reason) + " (" + state_->who() + ")";
+  state_->wait_for<client::Done>([name, note](Core& core, Ref ref, Instant now, Effects& fx) {
+    core.close(ref, name, now, fx, note);
+  });
+  std::lock_guard lock(state_->bare_mutex);
+  state_->bare_leases.erase(name.lease);
+}
+
+std::optional<Cell::RawGrant> Cell::acquire(std::string_view lease, std::string_view lock,
+                                            LockOptions options,
+                                            std::optional<milliseconds> timeout) {
+  return acquire(lease, lock, std::move(options), timeout, Agent::this_thread());
+}
+
+std::optional<Cell::RawGrant> Cell::acquire(std::string_view lease, std::string_view lock,
+                                            LockOptions options,
+                                            std::optional<milliseconds> timeout, Agent agent) {
+  if (timeout && timeout->count() < 0) {
+    throw Error(Code::invalid_argument, "a timeout can't be negative");
+  }
+  if (options.max_hold.count() != 0) {
+    throw Error(Code::invalid_argument, "max_hold needs a session, whose library ends the hold");
+  }
+  client::AcquireCall call;
+  call.under.lease = detail::lease_named(lease);
+  call.agent = {agent.id};
+  call.locks = {detail::to_request(lock, options)};
+  call.reason = options.reason;
+  call.value = options.value;
+  if (timeout && *timeout < std::chrono::hours(24 * 365 * 100)) {  // else for ever
+    call.timeout = Duration::from_ms(timeout->count());
+  }
+
+  state_->check_may_wait();
+  std::promise<client::Outcome> promise;
+  auto future = promise.get_future();
+  base::LeaseId under = call.under.lease;
+  state_->start(
+      [call = std::move(call)](Core& core, Ref ref, Instant now, Effects& fx) mutable {
+        core.acquire(ref, std::move(call), now, fx);
+      },
+      [&promise](client::Outcome&& outcome) { promise.set_value(std::move(outcome)); });
+  client::Outcome outcome = future.get();
+  if (auto* failure = std::get_if<client::Failure>(&outcome)) throw detail::to_error(*failure);
+  if (std::holds_alternative<client::NotAcquired>(outcome)) return std::nullopt;
+  auto known = state_->recall(under);
+  return RawGrant{std::get<client::Granted>(outcome).tokens.at(0).value,
+                  known ? known->deadline : Deadline{}};
+}
+
+void Cell::force_release_async(std::string_view name, uint64_t token, std::string reason,
+                               Finished done) {
+  locks::ForceRelease body{std::string(name), {token}, std::move(reason), state_->who()};
+  detail::send_command(*state_, std::move(body), std::move(done));
+}
+
+void Cell::force_release(std::string_view name, uint64_t token, std::string reason) {
+  detail::wait_for_finished(*state_, [&](Finished done) {
+    force_release_async(name, token, std::move(reason), std::move(done));
+  });
+}
+
+void Cell::release(std::string_view lease, std::string_view lock, uint64_t token) {
+  client::LeaseName name{0, detail::lease_named(lease)};
+  state_->wait_for<client::Done>(
+      [name, lock = std::string(lock), token](Core& core, Ref ref, Instant now, Effects& fx) {
+        core.release(ref, name, lock, {token}, now, fx);
+      });
+}
+
+}  // namespace holdfast

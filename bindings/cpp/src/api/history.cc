@@ -1,0 +1,88 @@
+// Cell: what happened, and why somebody waits.
+#include <holdfast/holdfast.h>
+
+#include "bindings/cpp/src/api/cell_state.h"
+#include "bindings/cpp/src/api/history_pages.h"
+#include "bindings/cpp/src/api/reading.h"
+
+namespace holdfast {
+
+namespace {
+
+struct HistoryRead {
+  Cell cell;
+  detail::HistoryCursor cursor;
+  Callback<std::vector<Event>> done;
+  std::vector<Event> events;
+};
+
+void read_on(const std::shared_ptr<HistoryRead>& read) {
+  auto on_page = [read](std::optional<EventsPage> page, const Error* error) {
+    if (!page) {
+      if (!read->cursor.skip_gap(*error)) return read->done(std::nullopt, error);
+      read->events.clear();
+    } else if (read->cursor.on_page(*page,
+                                    [&](const Event& one) { read->events.push_back(one); })) {
+      return read->done(std::move(read->events), nullptr);
+    }
+    read_on(read);
+  };
+  read->cell.events_async(read->cursor.query(), std::move(on_page));
+}
+
+}  // namespace
+
+EventsPage Cell::events(const EventsQuery& query) {
+  return detail::wait_for_value<EventsPage>(
+      *state_, [&](Callback<EventsPage> done) { events_async(query, std::move(done)); });
+}
+
+void Cell::events_async(const EventsQuery& query, Callback<EventsPage> done) {
+  client::EventsRequest request;
+  request.query = query;
+  state_->start(detail::reading(std::move(request)), detail::report_value(std::move(done)));
+}
+
+uint64_t Cell::read_history(EventsQuery query, const std::function<void(const Event&)>& take,
+                            const std::function<void()>& on_gap) {
+  return detail::read_pages_of_history([this](const EventsQuery& page) { return events(page); },
+                                       std::move(query), take, on_gap);
+}
+
+void Cell::history_async(EventsQuery query, Callback<std::vector<Event>> done) {
+  read_on(std::make_shared<HistoryRead>(
+      HistoryRead{*this, detail::HistoryCursor(std::move(query)), std::move(done), {}}));
+}
+
+std::vector<Event> Cell::history(EventsQuery query) {
+  using Events = std::vector<Event>;
+  return detail::wait_for_value<Events>(
+      *state_, [&](Callback<Events> done) { history_async(std::move(query), std::move(done)); });
+}
+
+SqlRows Cell::sql(std::string_view query) {
+  client::SqlRequest request{std::string(query)};
+  return detail::wait_for_value<SqlRows>(*state_, [&](Callback<SqlRows> done) {
+    state_->start(detail::reading(std::move(request)), detail::report_value(std::move(done)));
+  });
+}
+
+void Cell::why_async(std::string_view name, Callback<Why> done) {
+  if (name.empty()) throw Error(Code::invalid_argument, "the name of a lock is missing");
+  state_->start(detail::reading(client::WhyRequest{std::string(name), {}}),
+                detail::report_value(std::move(done)));
+}
+
+Why Cell::why(std::string_view name) {
+  return detail::wait_for_value<Why>(*state_,
+                                     [&](Callback<Why> done) { why_async(name, std::move(done)); });
+}
+
+Why Cell::why_lease(std::string_view id) {
+  client::WhyRequest request{{}, detail::lease_named(id)};
+  return detail::wait_for_value<Why>(*state_, [&](Callback<Why> done) {
+    state_->start(detail::reading(std::move(request)), detail::report_value(std::move(done)));
+  });
+}
+
+}  // namespace holdfast

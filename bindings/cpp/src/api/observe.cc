@@ -1,0 +1,125 @@
+// Elections seen from outside: who leads, and who comes next.
+#include <holdfast/holdfast.h>
+
+#include "bindings/cpp/src/api/watch.h"
+
+namespace holdfast {
+namespace detail {
+
+namespace {
+
+bool ends_a_hold(const Event& event) {
+  return event.type == "release" || event.type == "expire" || event.type == "force";
+}
+
+std::optional<Leader> leader_of(const LockInfo& lock) {
+  if (lock.holders.empty()) return std::nullopt;
+  const Holder& holder = lock.holders.front();
+  return Leader{lock.value, holder.token, holder.owner};
+}
+
+}  // namespace
+
+// One thread at a time looks for the next change.
+struct ObserverState {
+  explicit ObserverState(std::shared_ptr<WatchState> of_name) : watch(std::move(of_name)) {}
+
+  std::optional<Observer::Term> next(std::optional<nanoseconds> timeout);
+  // What this changes about who leads; nullopt: nothing.
+  std::optional<Observer::Term> change(const Event& event);
+
+  const std::shared_ptr<WatchState> watch;
+  std::mutex mutex;
+  std::optional<Leader> leader;
+  uint64_t as_of = 0;  // `leader` was read at this revision
+  bool told = false;   // who led at the beginning
+};
+
+std::optional<Observer::Term> ObserverState::change(const Event& event) {
+  if (event.type == "grant") {
+    leader = Leader{event.value, event.token, event.owner};
+  } else if (event.type == "convert" && event.cause == "adopted") {
+    // The same hold, taken up with a new token by the program that adopted its lease.
+    leader = Leader{leader ? leader->value : "", event.token, event.owner};
+    if (watch->comes_next(event.revision + 1, "value")) return std::nullopt;
+  } else if (event.type == "value" && leader && event.token == leader->token) {
+    leader->value = event.value;
+  } else if (ends_a_hold(event) && leader && event.token == leader->token) {
+    leader.reset();
+    // The next one was waiting: there was no vacancy.
+    if (watch->comes_next(event.revision + 1, "grant")) return std::nullopt;
+  } else {
+    return std::nullopt;
+  }
+  return Observer::Term{leader};
+}
+
+std::optional<Observer::Term> ObserverState::next(std::optional<nanoseconds> timeout) {
+  const std::lock_guard lock(mutex);
+  if (!std::exchange(told, true)) return Observer::Term{leader};
+  const Deadline start = Deadline::now();
+  for (;;) {
+    std::optional<nanoseconds> left;
+    if (timeout) left = *timeout - (Deadline::now().boottime - start.boottime);
+    const auto event = watch->next(left);
+    if (!event) return std::nullopt;
+    if (event->revision <= as_of) continue;
+    if (auto term = change(*event)) return term;
+  }
+}
+
+}  // namespace detail
+
+std::optional<Leader> Cell::leader(std::string_view name) {
+  return detail::leader_of(describe(name));
+}
+
+void Cell::leader_async(std::string_view name, Callback<std::optional<Leader>> done) {
+  describe_async(name, [done = std::move(done)](std::optional<LockInfo> lock, const Error* error) {
+    if (!lock) return done(std::nullopt, error);
+    done(std::make_optional(detail::leader_of(*lock)), nullptr);
+  });
+}
+
+Observer Cell::observe(std::string_view name) {
+  return detail::wait_for_value<Observer>(
+      *state_, [&](Callback<Observer> done) { observe_async(name, std::move(done)); });
+}
+
+void Cell::observe_async(std::string_view name, Callback<Observer> done) {
+  // The lock is read after the watch has begun, so that nothing falls between the two.
+  auto on_watch = [cell = *this, done = std::move(done)](std::optional<Watch> watched,
+                                                         const Error* failure) mutable {
+    if (!watched) return done(std::nullopt, failure);
+    auto state = client::make_process_bound<detail::ObserverState>(watched->state_);
+    auto on_lock = [state, done](std::optional<LockInfo> lock, const Error* error) {
+      if (!lock) return done(std::nullopt, error);
+      state->leader = detail::leader_of(*lock);
+      state->as_of = lock->as_of;
+      done(Observer(state), nullptr);
+    };
+    cell.describe_async(state->watch->name, std::move(on_lock));
+  };
+  watch_async(name, std::nullopt, true, std::move(on_watch));
+}
+
+Observer::Observer(std::shared_ptr<detail::ObserverState> state) : state_(std::move(state)) {}
+
+std::optional<Observer::Term> Observer::next(std::optional<nanoseconds> timeout) {
+  state_->watch->cell->check_may_wait();
+  return state_->next(timeout);
+}
+
+void Observer::when_ready(std::function<void()> ready) {
+  state_->watch->when_ready(std::move(ready));
+}
+
+bool Observer::closed() const {
+  return state_->watch->closed();
+}
+
+void Observer::close() {
+  state_->watch->close();
+}
+
+}  // namespace holdfast

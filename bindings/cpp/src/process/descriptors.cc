@@ -1,0 +1,68 @@
+#include "bindings/cpp/src/process/descriptors.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <mutex>
+#include <system_error>
+
+#include "bindings/cpp/src/process/fork.h"
+
+namespace holdfast::client {
+namespace {
+
+// Two pipes, the epoll set and an eventfd of libuv; our eventfd and timer; one connection.
+constexpr size_t kLoopDescriptors = 9;
+
+// One loop at a time: another thread's placeholders would go while this one counts on them.
+std::mutex& room_mutex() {
+  static PerProcess<std::mutex> mutex;
+  return mutex.get([] { return std::mutex(); });
+}
+
+void close_all(const std::vector<int>& all) {
+  for (const int fd : all) close(fd);
+}
+
+}  // namespace
+
+RoomForLoop::RoomForLoop() {
+  std::unique_lock lock(room_mutex());
+  std::vector<int> free;
+  while (free.size() < kLoopDescriptors) {
+    // Reading and writing fail on it, as they do on a closed descriptor.
+    const int fd = open("/", O_PATH | O_CLOEXEC);
+    if (fd < 0) {
+      const int error = errno;
+      close_all(free);
+      close_all(placeholders_);
+      throw std::system_error(error, std::generic_category(),
+                              "this process may open no more files (ulimit -n)");
+    }
+    (fd <= STDERR_FILENO ? placeholders_ : free).push_back(fd);
+  }
+  close_all(free);
+  lock.release();
+}
+
+RoomForLoop::~RoomForLoop() {
+  close_all(placeholders_);
+  room_mutex().unlock();
+}
+
+std::vector<int> descriptors_of(uv_loop_t& loop) {
+  // libuv has no function that tells of its pipe and its eventfd.
+  std::vector<int> all{uv_backend_fd(&loop), loop.signal_pipefd[0], loop.signal_pipefd[1],
+                       loop.async_io_watcher.fd};
+  uv_walk(
+      &loop,
+      [](uv_handle_t* handle, void* found) {
+        int fd = -1;
+        if (uv_fileno(handle, &fd) == 0) static_cast<std::vector<int>*>(found)->push_back(fd);
+      },
+      &all);
+  return all;
+}
+
+}  // namespace holdfast::client

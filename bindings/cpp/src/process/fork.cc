@@ -1,0 +1,106 @@
+#include "bindings/cpp/src/process/fork.h"
+
+#include <fcntl.h>
+#include <pthread.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <map>
+#include <mutex>
+#include <set>
+
+namespace holdfast::client {
+namespace {
+
+// fork() holds the mutex, so the child finds both lists whole.
+struct Descriptors {
+  std::mutex mutex;
+  std::mutex of_openssl;  // see without_fork(); taken first
+  std::set<int> of_loops;
+  // KJ closes sockets without telling us, and the program may have the number by now. The inode
+  // shows whether it is still our socket.
+  std::map<int, ino_t> sockets;
+};
+
+// Never destroyed: threads may outlive all static objects.
+Descriptors& descriptors() {
+  static Descriptors& all = *new Descriptors;
+  return all;
+}
+
+std::atomic<uint64_t> forks{0};
+
+// 0: it is no socket.
+ino_t socket_inode(int fd) {
+  struct stat status {};
+  return fstat(fd, &status) == 0 && S_ISSOCK(status.st_mode) ? status.st_ino : 0;
+}
+
+void hold_for_fork() {
+  descriptors().of_openssl.lock();
+  descriptors().mutex.lock();
+}
+
+void let_go_after_fork() {
+  descriptors().mutex.unlock();
+  descriptors().of_openssl.unlock();
+}
+
+void drop_inherited() {
+  ++forks;
+  Descriptors& all = descriptors();
+  for (const int fd : all.of_loops) close(fd);
+  for (const auto& [fd, inode] : all.sockets) {
+    if (socket_inode(fd) == inode) close(fd);
+  }
+  all.of_loops.clear();
+  all.sockets.clear();
+  let_go_after_fork();
+}
+
+const int fork_watch = pthread_atfork(hold_for_fork, let_go_after_fork, drop_inherited);
+
+// A program that has closed its standard output must not print into our connection.
+int above_standard_streams(int fd) {
+  if (fd < 0 || fd > STDERR_FILENO) return fd;
+  const int moved = fcntl(fd, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
+  const int error = errno;
+  close(fd);
+  errno = error;
+  return moved;
+}
+
+}  // namespace
+
+uint64_t fork_count() {
+  return forks;
+}
+
+std::unique_lock<std::mutex> without_fork() {
+  return std::unique_lock(descriptors().of_openssl);
+}
+
+ClosedInChild::ClosedInChild(std::vector<int> own) : descriptors_(std::move(own)) {
+  const std::lock_guard lock(descriptors().mutex);
+  descriptors().of_loops.insert(descriptors_.begin(), descriptors_.end());
+}
+
+ClosedInChild::~ClosedInChild() {
+  const std::lock_guard lock(descriptors().mutex);
+  for (const int fd : descriptors_) descriptors().of_loops.erase(fd);
+}
+
+// The linker sends every socket() of this library here (--wrap=socket), also those of the RPC
+// layer. So no fork can come between making a socket and noting it.
+int system_socket(int family, int type, int protocol) asm("__real_socket");
+int noted_socket(int family, int type, int protocol) asm("__wrap_socket");
+
+int noted_socket(int family, int type, int protocol) {
+  const std::lock_guard lock(descriptors().mutex);
+  const int fd = above_standard_streams(system_socket(family, type, protocol));
+  if (fd >= 0) descriptors().sockets[fd] = socket_inode(fd);
+  return fd;
+}
+
+}  // namespace holdfast::client

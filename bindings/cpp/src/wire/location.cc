@@ -1,0 +1,179 @@
+// Where the cell is, and with which files a client proves its name: from the caller, the
+// environment, client.toml, or this machine's socket.
+#include <holdfast/holdfast.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstdlib>
+#include <cstring>
+#include <filesystem>
+#include <fstream>
+
+#include <fmt/format.h>
+#include <toml++/toml.h>
+
+#include "bindings/cpp/src/wire/tls_files.h"
+#include "lockcore/base/nearest.h"
+#include "rpc/address.h"
+
+namespace holdfast {
+namespace {
+
+constexpr const char* kMachineClientFile = "/etc/holdfast/client.toml";
+constexpr const char* kMachineSocket = "/run/holdfast/holdfast.sock";
+constexpr const char* kDefaultEndpoint = "127.0.0.1:7420";
+
+// A setuid program doesn't let its caller choose the cell, or the key.
+std::string variable(const char* name) {
+  const char* value = secure_getenv(name);
+  return value != nullptr ? value : "";
+}
+
+std::vector<std::string> endpoints_in(const std::string& list) {
+  std::vector<std::string> endpoints = rpc::split_list(list);
+  std::erase(endpoints, "");
+  return endpoints;
+}
+
+// -- client.toml ----------------------------------------------------------------------------------
+
+// `place` is "FILE:LINE".
+std::vector<std::string> read_endpoints(const toml::node& value, const std::string& place) {
+  std::string list = value.value_or(std::string());
+  if (const toml::array* items = value.as_array()) {
+    for (const toml::node& item : *items) list += item.value_or(std::string("?")) + ",";
+  }
+  std::vector<std::string> endpoints = endpoints_in(list);
+  std::string why = endpoints.empty() ? "write endpoints = [\"HOST:PORT\", ...]" : "";
+  for (const std::string& endpoint : endpoints) {
+    if (why.empty()) rpc::parse_address(endpoint, why);
+  }
+  if (!why.empty()) throw client::bad_setup(fmt::format("{}: endpoints: {}", place, why));
+  return endpoints;
+}
+
+void read_key(Location& to, const std::string& key, const toml::node& value,
+              const std::string& place) {
+  if (key == "endpoints") {
+    to.endpoints = read_endpoints(value, place);
+    return;
+  }
+  FileName* file = key == "cacert" ? &to.tls.cacert
+                   : key == "cert" ? &to.tls.cert
+                   : key == "key"  ? &to.tls.key
+                                   : nullptr;
+  if (file == nullptr) {
+    // A mistyped `endpoints` must not send every machine to its own local cell.
+    const auto near = base::nearest(key, {"endpoints", "cacert", "cert", "key"});
+    throw client::bad_setup(fmt::format(
+        "{}: unknown key '{}': {}", place, key,
+        near ? "did you mean '" + *near + "'?" : "there are endpoints, cacert, cert and key"));
+  }
+  std::string name = value.value_or(std::string());
+  if (name.empty()) {
+    throw client::bad_setup(fmt::format("{}: write {} = \"FILE\"", place, key));
+  }
+  if (name.starts_with("~/")) name = variable("HOME") + name.substr(1);
+  *file = (std::filesystem::path(to.source).parent_path() / name).string();
+}
+
+// A file that isn't there says nothing.
+Location read_client_file(const std::string& path) {
+  Location read{.source = path};
+  std::error_code ignored;
+  if (!std::filesystem::exists(path, ignored)) return read;
+  if (!std::filesystem::is_regular_file(path, ignored)) {
+    throw client::bad_setup(path + " is not a regular file");
+  }
+  std::ifstream file(path);
+  if (!file) throw client::bad_setup(fmt::format("{}: {}", path, std::strerror(errno)));
+  try {
+    for (const auto& [key, value] : toml::parse(file, path)) {
+      read_key(read, std::string(key.str()), value,
+               fmt::format("{}:{}", path, key.source().begin.line));
+    }
+  } catch (const toml::parse_error& wrong) {
+    throw client::bad_setup(fmt::format("{}:{}: not valid TOML: {}", path,
+                                        wrong.source().begin.line, wrong.description()));
+  }
+  return read;
+}
+
+std::vector<std::string> client_files() {
+  std::string directory = variable("XDG_CONFIG_HOME");
+  if (directory.empty() && !variable("HOME").empty()) directory = variable("HOME") + "/.config";
+  if (directory.empty()) return {kMachineClientFile};
+  return {directory + "/holdfast/client.toml", kMachineClientFile};
+}
+
+// -- this machine's socket ------------------------------------------------------------------------
+
+bool somebody_listens(const std::string& path) {
+  sockaddr_un address{};
+  address.sun_family = AF_UNIX;
+  if (path.size() >= sizeof address.sun_path) return false;
+  std::memcpy(address.sun_path, path.c_str(), path.size() + 1);
+  int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+  if (fd < 0) return false;
+  bool connected = connect(fd, reinterpret_cast<sockaddr*>(&address), sizeof address) == 0;
+  close(fd);
+  return connected;
+}
+
+// Where a daemon without arguments puts its socket. Empty: nobody listens there.
+std::string living_socket() {
+  std::vector<std::string> paths;
+  if (geteuid() != 0) {
+    if (const std::string runtime = variable("XDG_RUNTIME_DIR"); !runtime.empty()) {
+      paths.push_back(runtime + "/holdfast/holdfast.sock");
+    }
+    if (const std::string state = variable("XDG_STATE_HOME"); !state.empty()) {
+      paths.push_back(state + "/holdfast/holdfast.sock");
+    } else if (const std::string home = variable("HOME"); !home.empty()) {
+      paths.push_back(home + "/.local/state/holdfast/holdfast.sock");
+    }
+  }
+  paths.emplace_back(kMachineSocket);
+  for (const std::string& path : paths) {
+    if (somebody_listens(path)) return path;
+  }
+  return {};
+}
+
+// An earlier place wins, file by file.
+void complete(Location& found, const Location& place) {
+  if (found.tls.cacert.empty()) found.tls.cacert = place.tls.cacert;
+  if (found.tls.cert.empty()) found.tls.cert = place.tls.cert;
+  if (found.tls.key.empty()) found.tls.key = place.tls.key;
+  if (!found.endpoints.empty()) return;
+  found.endpoints = place.endpoints;
+  found.source = place.source;
+}
+
+}  // namespace
+
+std::string local_endpoint() {
+  const std::string path = living_socket();
+  return "unix:" + (path.empty() ? kMachineSocket : path);
+}
+
+Location locate(const CellOptions& options) {
+  Location found{options.endpoints, options.tls, "the caller"};
+  complete(found,
+           {endpoints_in(variable("HOLDFAST_ENDPOINTS")),
+            {variable("HOLDFAST_CACERT"), variable("HOLDFAST_CERT"), variable("HOLDFAST_KEY")},
+            "HOLDFAST_ENDPOINTS"});
+  // A file's credentials are for the file's cell, never for endpoints that were named before it.
+  for (const std::string& path : client_files()) {
+    if (found.endpoints.empty()) complete(found, read_client_file(path));
+  }
+  if (!found.endpoints.empty()) return found;
+  const std::string path = living_socket();
+  found.endpoints = {path.empty() ? kDefaultEndpoint : "unix:" + path};
+  found.source = path.empty() ? "the default" : "this machine's socket";
+  return found;
+}
+
+}  // namespace holdfast

@@ -1,0 +1,356 @@
+// Transport: calling, and what the results are as plain data.
+#include "bindings/cpp/src/wire/transport.h"
+
+#include "bindings/cpp/src/wire/identity.h"
+#include "bindings/cpp/src/wire/infos.h"
+#include "lockcore/base/lease_text.h"
+#include "rpc/wire/convert.h"
+
+namespace holdfast::client {
+
+namespace {
+
+constexpr uint64_t kSnapshotReadBytes = 512 * 1024;
+constexpr uint64_t kSlotMask = (1u << 24) - 1;  // of a RequestId: the core's op slot
+
+std::string text_of(const kj::Exception& error) {
+  return std::string(error.getDescription().begin(), error.getDescription().end());
+}
+
+// Of all in a request that its caller can make long.
+template <class Body>
+size_t bytes_of(const Body& body) {
+  if constexpr (std::is_same_v<Body, locks::Command>)
+    return locks::command_bytes(body);
+  else if constexpr (std::is_same_v<Body, EventsRequest>)
+    return body.query.name.size();
+  else if constexpr (std::is_same_v<Body, SqlRequest>)
+    return body.query.size();
+  else if constexpr (requires { body.prefix; })
+    return body.prefix.size() + body.after.size();
+  else if constexpr (requires { body.name; })
+    return body.name.size();
+  else if constexpr (requires { body.key; })
+    return body.key.size();
+  else if constexpr (requires { body.address; })
+    return body.address.size();
+  else
+    return 0;
+}
+
+// A node would hang up on it, and so on the renewals of all sessions as well.
+std::optional<CallFailed> refuse_size(const Request& request) {
+  const size_t bytes = std::visit([](const auto& body) { return bytes_of(body); }, request);
+  if (bytes <= base::kMaxMessageBytes) return std::nullopt;
+  return CallFailed{Code::resource_exhausted,
+                    "the request has " + std::to_string(bytes) + " bytes, and may have " +
+                        std::to_string(base::kMaxMessageBytes) + "; a value may have " +
+                        std::to_string(base::kMaxValueBytes) + ", a name " +
+                        std::to_string(base::kMaxNameBytes)};
+}
+
+}  // namespace
+
+// -- capabilities ---------------------------------------------------------------------------------
+
+wire::ClientRecord::Client& Transport::capability_of(Link& link, uint64_t client) {
+  auto found = link.records.find(client);
+  if (found != link.records.end()) return found->second;
+  auto request = link.cell.attachRequest();
+  request.setClient(client);
+  return link.records.emplace(client, request.send().getClient()).first->second;
+}
+
+wire::Operator::Client& Transport::operated(Link& link) {
+  if (!link.operated) {
+    auto request = link.client->bootstrap().castAs<wire::Holdfast>().operateRequest();
+    link.operated = request.send().getNode();
+  }
+  return *link.operated;
+}
+
+// -- requests -------------------------------------------------------------------------------------
+
+void Transport::send(ConnectionId connection, RequestId id, const Request& body) {
+  size_t slot = id & kSlotMask;
+  if (slot >= flights_.size()) flights_.resize(slot + 1);
+  auto link = links_.find(connection);
+  if (link == links_.end() || !link->second.is_up()) return;  // its end is reported
+  flights_[slot].request = id;
+  const auto refused = refuse_size(body);
+  const auto refuse = [this, id, refused] { events_.push_back(Arrived{id, *refused}); };
+  flights_[slot].promise = (refused ? kj::evalLater(kj::cp(refuse)) : call(link->second, id, body))
+                               .eagerlyEvaluate([this, connection, id](kj::Exception&& error) {
+                                 fail(connection, id, error);
+                               });
+}
+
+void Transport::drop(RequestId id) {
+  Flight& flight = flights_[id & kSlotMask];
+  if (flight.request != id) return;
+  flight.promise = nullptr;
+  flight.request = 0;
+}
+
+void Transport::take_events(std::vector<Event>& events) {
+  events.clear();
+  events.swap(events_);
+}
+
+void Transport::fail(ConnectionId connection, RequestId id, const kj::Exception& error) {
+  // The way behind the node in between has no end of its own that could be watched.
+  const auto link = links_.find(connection);
+  if (link != links_.end() && link->second.carrier != 0 &&
+      error.getType() == kj::Exception::Type::DISCONNECTED) {
+    link->second.broken->reject(kj::cp(error));
+  }
+  switch (error.getType()) {
+    case kj::Exception::Type::DISCONNECTED: return;  // the link's own end is reported once for all
+    case kj::Exception::Type::OVERLOADED:
+      events_.push_back(
+          Arrived{id, base::Error{base::ErrorCode::kUnavailable, text_of(error), {}}});
+      return;
+    case kj::Exception::Type::UNIMPLEMENTED:
+      events_.push_back(Arrived{
+          id,
+          CallFailed{Code::unsupported,
+                     "the node is of an older release, which can't do this: upgrade the cell"}});
+      return;
+    case kj::Exception::Type::FAILED:
+      events_.push_back(Arrived{id, CallFailed{Code::internal, text_of(error)}});
+  }
+}
+
+template <class Promise, class Convert>
+kj::Promise<void> Transport::then(RequestId id, Promise&& promise, Convert convert) {
+  return promise.then([this, id, convert](auto&& results) {
+    events_.push_back(Arrived{id, convert(results)});
+  });
+}
+
+template <class Promise>
+kj::Promise<void> Transport::answer(RequestId id, Promise&& promise) {
+  return then(id, promise,
+              [](auto&& results) -> Response { return rpc::read_answer(results.getAnswer()); });
+}
+
+kj::Promise<void> Transport::register_client(Link& link, RequestId id) {
+  return link.cell.registerRequest().send().then([this, id, &link](auto&& results) {
+    locks::Answer answer = rpc::read_answer(results.getAnswer());
+    if (const auto* registered = std::get_if<locks::ClientRegistered>(&answer)) {
+      link.records.emplace(registered->client.value, results.getClient());
+    }
+    events_.push_back(Arrived{id, std::move(answer)});
+  });
+}
+
+// Nodes of the first release have a method for each command, and lack `command`. So commands that
+// they know go by those methods. A new command needs nothing here.
+kj::Promise<void> Transport::mutate(Link& link, RequestId id, const locks::Command& command) {
+  namespace codec = locks::codec;
+  wire::ClientRecord::Client& client = capability_of(link, command.op.client.value);
+  const auto send = [&](auto request, auto fill_body) {
+    codec::fill(command.op, request.initOp());
+    fill_body(request);
+    return answer(id, request.send());
+  };
+  if (locks::required_level(command.body) < base::kRulesLevel) {
+    const locks::Body& body = command.body;
+    if (const auto* it = std::get_if<locks::Acquire>(&body)) {
+      return send(client.acquireRequest(), [it](auto& to) { codec::fill(*it, to.initAcquire()); });
+    }
+    if (const auto* it = std::get_if<locks::Release>(&body)) {
+      return send(client.releaseRequest(), [it](auto& to) { codec::fill(*it, to.initRelease()); });
+    }
+    if (const auto* it = std::get_if<locks::CancelWait>(&body)) {
+      return send(client.cancelWaitRequest(), [it](auto& to) { to.setTarget(it->target); });
+    }
+    if (const auto* it = std::get_if<locks::Convert>(&body)) {
+      return send(client.convertRequest(), [it](auto& to) { codec::fill(*it, to.initConvert()); });
+    }
+    if (const auto* it = std::get_if<locks::SetHoldValue>(&body)) {
+      return send(client.setHoldValueRequest(), [it](auto& to) { codec::fill(*it, to.initSet()); });
+    }
+    if (const auto* it = std::get_if<locks::ForceRelease>(&body)) {
+      return send(client.forceReleaseRequest(),
+                  [it](auto& to) { codec::fill(*it, to.initForce()); });
+    }
+    if (const auto* it = std::get_if<locks::Txn>(&body)) {
+      return send(client.txnRequest(), [it](auto& to) { codec::fill(*it, to.initTxn()); });
+    }
+    if (const auto* it = std::get_if<locks::SetPolicy>(&body)) {
+      return send(client.setPolicyRequest(), [it](auto& to) { codec::fill(*it, to.initPolicy()); });
+    }
+    if (const auto* it = std::get_if<locks::OpenLease>(&body)) {
+      return send(client.openLeaseRequest(), [it](auto& to) { codec::fill(*it, to.initOpen()); });
+    }
+    if (const auto* it = std::get_if<locks::AdoptLease>(&body)) {
+      return send(client.adoptLeaseRequest(), [it](auto& to) { codec::fill(*it, to.initAdopt()); });
+    }
+    if (const auto* it = std::get_if<locks::CloseLease>(&body)) {
+      return send(client.closeLeaseRequest(), [it](auto& to) {
+        to.setLease(it->lease.value);
+        to.setNote(it->note);
+      });
+    }
+    if (std::holds_alternative<locks::ForgetClient>(body)) {
+      return send(client.forgetRequest(), [](auto&) {});
+    }
+  }
+  auto request = client.commandRequest();
+  codec::fill_command(command, request.initCommand());
+  return answer(id, request.send());
+}
+
+// One call for each kind of request.
+struct Transport::Call {
+  Transport& transport;
+  Link& link;
+  RequestId id;
+
+  template <class Promise, class Convert>
+  kj::Promise<void> then(Promise&& promise, Convert convert) {
+    return transport.then(id, promise, std::move(convert));
+  }
+
+  kj::Promise<void> operator()(const locks::Command& command) {
+    return transport.mutate(link, id, command);
+  }
+  kj::Promise<void> operator()(const RegisterRequest&) {
+    return transport.register_client(link, id);
+  }
+  kj::Promise<void> operator()(const RenewRequest& renew) {
+    auto request = link.cell.renewRequest();
+    request.setClient(renew.client.value);
+    auto leases = request.initLeases(static_cast<unsigned>(renew.leases.size()));
+    for (unsigned i = 0; i < leases.size(); ++i) leases.set(i, renew.leases[i].value);
+    return then(request.send(), [](auto&& results) { return renewed(results); });
+  }
+  kj::Promise<void> operator()(const DescribeRequest& describe) {
+    auto request = link.cell.describeRequest();
+    request.setName(describe.name);
+    return then(request.send(), [](auto&& results) { return described(results); });
+  }
+  kj::Promise<void> operator()(const VerifyRequest& verify) {
+    auto request = link.cell.verifyRequest();
+    request.setName(verify.name);
+    request.setToken(verify.token.value);
+    return then(request.send(), [](auto&& results) { return verified(results); });
+  }
+  kj::Promise<void> operator()(const LocksRequest& list) {
+    auto request = link.cell.locksRequest();
+    request.setPrefix(list.prefix);
+    request.setAfter(list.after);
+    request.setLimit(list.limit);
+    return then(request.send(), [](auto&& results) { return locks_page(results); });
+  }
+  kj::Promise<void> operator()(const LeaseRequest& lease) {
+    auto request = link.cell.leaseRequest();
+    request.setId(lease.lease.value);
+    return then(request.send(), [](auto&& results) { return lease_described(results); });
+  }
+  kj::Promise<void> operator()(const LeasesRequest& list) {
+    auto request = link.cell.leasesRequest();
+    request.setAfter(list.after.value);
+    request.setLimit(list.limit);
+    return then(request.send(), [](auto&& results) { return leases_page(results); });
+  }
+  kj::Promise<void> operator()(const SnapshotRequest& snapshot) {
+    auto request = transport.operated(link).readSnapshotRequest();
+    request.setId(snapshot.id);
+    request.setOffset(snapshot.offset);
+    request.setMaxBytes(kSnapshotReadBytes);
+    request.setAtLeast(snapshot.at_least.value);
+    request.setLevel(base::kFeatureLevel.value);
+    return then(request.send(), [](auto&& results) { return snapshot_part(results); });
+  }
+  kj::Promise<void> operator()(const TransferRequest& transfer) {
+    auto request = link.cell.transferLeaderRequest();
+    request.setTo(transfer.to);
+    return then(request.send(), [](auto&& results) { return transferred(results); });
+  }
+  kj::Promise<void> operator()(const EventsRequest& events) {
+    auto request = link.cell.eventsRequest();
+    request.setName(events.query.name);
+    request.setExact(events.query.exact);
+    request.setAfter(events.query.after);
+    request.setFromNow(events.from_now);
+    request.setMaxAgeMs(static_cast<uint64_t>(events.query.max_age.count()));
+    request.setLimit(events.query.limit);
+    request.setWaitMs(events.wait_ms);
+    request.setStale(events.stale);
+    return then(request.send(), [](auto&& results) { return events_page(results); });
+  }
+  kj::Promise<void> operator()(const SqlRequest& sql) {
+    auto request = link.cell.sqlRequest();
+    request.setQuery(sql.query);
+    return then(request.send(), [](auto&& results) { return sql_rows(results); });
+  }
+  kj::Promise<void> operator()(const WhyRequest& why) {
+    auto request = link.cell.whyRequest();
+    request.setName(why.name);
+    request.setLease(why.lease.value);
+    std::string name = why.name.empty() ? base::lease_text(why.lease) : why.name;
+    return then(request.send(),
+                [name = std::move(name)](auto&& results) { return why_told(results, name); });
+  }
+  kj::Promise<void> operator()(const GetRequest& get) {
+    auto request = link.cell.getRequest();
+    request.setKey(get.key);
+    request.setStale(get.stale);
+    return then(request.send(), [](auto&& results) { return key_found(results); });
+  }
+  kj::Promise<void> operator()(const KeysRequest& list) {
+    auto request = link.cell.keysRequest();
+    request.setPrefix(list.prefix);
+    request.setAfter(list.after);
+    request.setLimit(list.limit);
+    request.setStale(list.stale);
+    return then(request.send(), [](auto&& results) { return keys_page(results); });
+  }
+  kj::Promise<void> operator()(const MemberRequest& change) {
+    auto request = link.cell.changeMemberRequest();
+    auto to = request.initChange();
+    to.setNode(change.node);
+    switch (change.kind) {
+      case MemberRequest::Kind::add: to.initAdd().setAddress(change.address); break;
+      case MemberRequest::Kind::promote: to.setPromote(); break;
+      case MemberRequest::Kind::remove: to.setRemove(); break;
+      case MemberRequest::Kind::update: to.setUpdate(change.address); break;
+      case MemberRequest::Kind::raise_level: to.setRaiseLevel(); break;
+    }
+    return then(request.send(), [](auto&& results) { return member_changed(results); });
+  }
+  kj::Promise<void> operator()(const BarrierRequest&) {
+    return then(transport.operated(link).barrierRequest().send(),
+                [](auto&& results) { return barrier_of(results); });
+  }
+  kj::Promise<void> operator()(const PoliciesRequest&) {
+    return then(link.cell.policiesRequest().send(),
+                [](auto&& results) { return policy_list(results); });
+  }
+  kj::Promise<void> operator()(const RulesRequest& list) {
+    auto request = link.cell.rulesRequest();
+    request.setPrefix(list.first.prefix);
+    request.setWho(list.first.who);
+    return then(request.send(), [](auto&& results) { return rules_page(results); });
+  }
+  kj::Promise<void> operator()(const StatusRequest& status) {
+    auto request = link.cell.statusRequest();
+    request.setVerify(status.verify);
+    return then(request.send(), [&owner = transport, &asked = link](auto&& results) {
+      asked.heard = ++owner.last_heard_;
+      return status_of(results.getStatus());
+    });
+  }
+  kj::Promise<void> operator()(const WhoamiRequest&) {
+    return then(link.cell.whoamiRequest().send(),
+                [](auto&& results) { return identity_of(results); });
+  }
+};
+
+kj::Promise<void> Transport::call(Link& link, RequestId id, const Request& body) {
+  return std::visit(Call{*this, link, id}, body);
+}
+
+}  // namespace holdfast::client

@@ -1,0 +1,106 @@
+// Transport: the core's connections and requests as Cap'n Proto calls.
+//
+// Nothing that arrives is handed to the core at once: it is put aside as plain data, and the engine
+// takes it at the end of the loop's turn. By then no promise of ours is running, so the core may
+// send and drop whatever it likes, and what a turn brought is answered in one write.
+#pragma once
+
+#include <kj/async.h>
+
+#include <optional>
+#include <string>
+#include <unordered_map>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "bindings/cpp/src/core/messages.h"
+#include "bindings/cpp/src/wire/link_setup.h"
+#include "rpc/holdfast.capnp.h"
+#include "rpc/loop/uv_event_port.h"
+#include "rpc/net/connection.h"
+
+namespace holdfast::client {
+
+class Transport {
+ public:
+  struct Connected {
+    ConnectionId connection = 0;
+  };
+  struct Disconnected {
+    ConnectionId connection = 0;
+    std::string why;
+    std::optional<Failure> refusal = {};  // one side doesn't take the other's certificate or name
+  };
+  struct Arrived {
+    RequestId request = 0;
+    Response response;
+  };
+  using Event = std::variant<Arrived, Connected, Disconnected>;
+
+  Transport(rpc::UvEventPort& port, LinkSetup setup) : port_(port), setup_(std::move(setup)) {}
+
+  void connect(ConnectionId connection, const std::string& address);
+  void close(ConnectionId connection);
+  void send(ConnectionId connection, RequestId request, const Request& body);
+  void drop(RequestId request);
+
+  // What has happened since the last call, in order. Swaps, so that the memory is kept.
+  void take_events(std::vector<Event>& events);
+  bool has_events() const { return !events_.empty(); }
+
+ private:
+  struct Link {
+    bool is_up() const { return client.get() != nullptr || carrier != 0; }
+
+    // One of these two once it is up.
+    kj::Own<rpc::Client> client;
+    ConnectionId carrier = 0;                   // the link whose node passes this one's calls on
+    bool is_local = false;                      // to a unix socket
+    bool is_reached = false;                    // by dialling
+    rpc::TlsMode tls = rpc::TlsMode::kUnknown;  // of its node
+    uint64_t heard = 0;  // greater if its node has answered later; 0: not yet, or it has ended
+    kj::Own<kj::PromiseFulfiller<void>> broken;  // ends the task
+    wire::Cell::Client cell = nullptr;
+    std::unordered_map<uint64_t, wire::ClientRecord::Client> records;  // by client id
+    std::optional<wire::Operator::Client> operated;                    // made when first needed
+    kj::Promise<void> task = nullptr;  // connecting, then watching for the end
+  };
+  // One per op slot of the core, which has at most one request under way per slot.
+  struct Flight {
+    RequestId request = 0;
+    kj::Promise<void> promise = nullptr;
+  };
+  struct Call;
+  struct Way;
+
+  // transport_links.cc
+  bool stays_on_socket() const;
+  kj::Promise<Way> find_way(Link& link, const std::string& address);
+  kj::Promise<Way> dial(Link& link, const rpc::Address& address);
+  kj::Promise<Way> pass_through(const std::string& address);
+  kj::Promise<void> ride(ConnectionId id, Link& link, Way way);
+  kj::Promise<void> serve(ConnectionId id, Link& link, kj::Own<rpc::BufferedStream> stream);
+
+  // transport.cc
+  wire::ClientRecord::Client& capability_of(Link& link, uint64_t client);
+  wire::Operator::Client& operated(Link& link);
+  kj::Promise<void> call(Link& link, RequestId request, const Request& body);
+  kj::Promise<void> mutate(Link& link, RequestId request, const locks::Command& command);
+  kj::Promise<void> register_client(Link& link, RequestId request);
+  template <class Promise>
+  kj::Promise<void> answer(RequestId request, Promise&& promise);
+  template <class Promise, class Convert>
+  kj::Promise<void> then(RequestId request, Promise&& promise, Convert convert);
+  void fail(ConnectionId connection, RequestId request, const kj::Exception& error);
+
+  rpc::UvEventPort& port_;
+  const LinkSetup setup_;
+  bool must_stay_on_socket_ = false;
+  uint64_t last_heard_ = 0;
+  std::unordered_map<ConnectionId, Link> links_;
+  std::vector<Flight> flights_;
+  std::vector<Event> events_;
+};
+
+}  // namespace holdfast::client

@@ -1,0 +1,180 @@
+// Transport: making connections. A node that can't be dialled is reached through one that is
+// connected already, which passes the calls on (Cell.leader). The core doesn't see the difference.
+#include <algorithm>
+#include <memory>
+
+#include "bindings/cpp/src/process/fork.h"
+#include "bindings/cpp/src/wire/transport.h"
+#include "rpc/net/dial.h"
+#include "rpc/net/tls_handshake.h"
+#include "rpc/wire/convert.h"
+#include "rpc/wire/proof_convert.h"
+
+namespace holdfast::client {
+namespace {
+
+// A firewall may drop packets without a word: another way is tried after this long.
+constexpr auto kTryOtherWayAfter = 250 * kj::MILLISECONDS;
+
+kj::Exception link_ended(const std::string& why) {
+  return {kj::Exception::Type::DISCONNECTED, __FILE__, __LINE__, kj::str(why.c_str())};
+}
+
+kj::Promise<void> run_step_here(const std::function<void()>& step) {
+  const auto guard = without_fork();
+  step();
+  return kj::READY_NOW;
+}
+
+}  // namespace
+
+// A connection of its own, or capabilities that came over another link.
+struct Transport::Way {
+  kj::Own<rpc::BufferedStream> stream;
+  ConnectionId carrier = 0;
+  wire::Cell::Client cell = nullptr;
+  wire::Operator::Client operated = nullptr;
+};
+
+void Transport::connect(ConnectionId id, const std::string& address) {
+  Link& link = links_[id];
+  auto broken = kj::newPromiseAndFulfiller<void>();
+  link.broken = kj::mv(broken.fulfiller);
+  link.task = find_way(link, address)
+                  .then([this, id, &link](Way&& way) {
+                    return way.carrier != 0 ? ride(id, link, kj::mv(way))
+                                            : serve(id, link, kj::mv(way.stream));
+                  })
+                  .exclusiveJoin(kj::mv(broken.promise))
+                  .eagerlyEvaluate([this, id, &link](kj::Exception&& error) {
+                    link.heard = 0;
+                    Disconnected gone{id, error.getDescription().cStr()};
+                    if (const auto refused = rpc::read_refused_entry(error)) {
+                      gone.refusal = to_failure(*refused);
+                    }
+                    events_.push_back(std::move(gone));
+                  });
+}
+
+void Transport::close(ConnectionId id) {
+  for (auto& [other, link] : links_) {
+    if (link.carrier == id) link.broken->reject(link_ended("the node in between is gone"));
+  }
+  links_.erase(id);
+}
+
+// A3: only the local node can vouch for the name of a unix socket's user. Without certificates it
+// can't, and the client may as well go to the leader itself.
+bool Transport::stays_on_socket() const {
+  if (!setup_.only_sockets) return false;
+  return must_stay_on_socket_ || std::ranges::any_of(links_, [](const auto& each) {
+           return each.second.is_local && each.second.tls == rpc::TlsMode::kOptional;
+         });
+}
+
+kj::Promise<Transport::Way> Transport::find_way(Link& link, const std::string& text) {
+  std::string why;
+  const std::optional<rpc::Address> address = rpc::parse_address(text, why);
+  if (!address) return KJ_EXCEPTION(FAILED, "not an address", why.c_str());
+  link.is_local = address->kind == rpc::Address::Kind::kUnix;
+  if (link.is_local) return dial(link, *address);
+  if (stays_on_socket()) return pass_through(text);
+
+  // The first way that comes about wins. If none does, the reason is that of the direct one.
+  auto failed = kj::newPromiseAndFulfiller<kj::Exception>();
+  auto failure = failed.promise.fork();
+  auto direct = dial(link, *address)
+                    .catch_([told = kj::mv(failed.fulfiller)](
+                                kj::Exception&& error) mutable -> kj::Promise<Way> {
+                      told->fulfill(kj::mv(error));
+                      return kj::NEVER_DONE;
+                    });
+  auto silent = port_.timer().afterDelay(kTryOtherWayAfter).then([&link]() -> kj::Promise<void> {
+    if (link.is_reached) return kj::NEVER_DONE;
+    return kj::READY_NOW;
+  });
+  // A node that hangs up in a handshake has too many of them: a second way would add to that.
+  const auto unless_busy = [&link](kj::Exception&& error) -> kj::Promise<void> {
+    if (link.is_reached && !rpc::read_refused_entry(error)) return kj::mv(error);
+    return kj::READY_NOW;
+  };
+  auto other = failure.addBranch()
+                   .then(kj::cp(unless_busy))
+                   .exclusiveJoin(kj::mv(silent))
+                   .then([this, text] { return pass_through(text); })
+                   .catch_([of_direct = failure.addBranch()](kj::Exception&&) mutable {
+                     return of_direct.then(
+                         [](kj::Exception&& error) -> kj::Promise<Way> { return kj::mv(error); });
+                   });
+  return direct.exclusiveJoin(kj::mv(other));
+}
+
+kj::Promise<Transport::Way> Transport::dial(Link& link, const rpc::Address& address) {
+  return rpc::dial(port_, address)
+      .then([this, &link,
+             host = address.host](kj::Own<rpc::BufferedStream> stream) -> kj::Promise<Way> {
+        link.is_reached = true;
+        if (link.is_local || !setup_.credentials) return Way{kj::mv(stream)};
+        auto guard = without_fork();
+        auto session = std::make_shared<rpc::TlsSession>(setup_.credentials->current(),
+                                                         rpc::TlsSession::Role::kClient, host);
+        guard.unlock();
+        auto shaken = rpc::shake_hands(*stream, std::move(session), run_step_here);
+        return shaken.then([stream = kj::mv(stream)]() mutable { return Way{kj::mv(stream)}; });
+      });
+}
+
+kj::Promise<Transport::Way> Transport::pass_through(const std::string& address) {
+  // The node that answered last is the least likely to stand still.
+  const bool only_local = stays_on_socket();
+  const auto rank = [only_local](const auto& each) {
+    const Link& link = each.second;
+    return link.carrier == 0 && (link.is_local || !only_local) ? link.heard : 0;
+  };
+  const auto best = std::ranges::max_element(links_, {}, rank);
+  if (rank(*best) == 0) return link_ended("the local node, which passes calls on, isn't reached");
+  auto request = best->second.cell.leaderRequest();
+  request.setAddress(address);
+  return request.send().then([this, carrier = best->first](auto&& results) -> kj::Promise<Way> {
+    if (!links_.contains(carrier)) return link_ended("the node in between is gone");
+    if (!results.hasError()) return Way{{}, carrier, results.getCell(), results.getNode()};
+    const base::Error error = rpc::read_error(results.getError());
+    const kj::Exception refused = rpc::refused_entry(error.code, error.message);
+    return rpc::read_refused_entry(refused) ? kj::cp(refused) : link_ended(error.message);
+  });
+}
+
+// These two last as long as the link.
+kj::Promise<void> Transport::ride(ConnectionId id, Link& link, Way way) {
+  link.carrier = way.carrier;
+  link.cell = kj::mv(way.cell);
+  link.operated = kj::mv(way.operated);
+  events_.push_back(Connected{id});
+  return kj::NEVER_DONE;
+}
+
+kj::Promise<void> Transport::serve(ConnectionId id, Link& link,
+                                   kj::Own<rpc::BufferedStream> stream) {
+  link.client = kj::heap<rpc::Client>(kj::mv(stream));
+  auto request = link.client->bootstrap().castAs<wire::Holdfast>().enterRequest();
+  request.setProtocol(wire::PROTOCOL_VERSION);
+  request.setLibrary(("holdfast-cpp " + std::string(version())).c_str());
+  auto entered = request.send();
+  link.cell = entered.getCell();  // calls on it are sent along with enter()
+  events_.push_back(Connected{id});
+  auto refused = entered.then([this, &link](auto&& results) -> kj::Promise<void> {
+    if (results.getProtocol() < 1) return KJ_EXCEPTION(FAILED, "speaks no common protocol");
+    link.heard = ++last_heard_;
+    link.tls = rpc::read_tls_mode(results.getTls());
+    // Also while the local node restarts: under another name the leases would be lost.
+    if (link.is_local) {
+      must_stay_on_socket_ = setup_.never_plain || link.tls == rpc::TlsMode::kRequired;
+    }
+    return kj::NEVER_DONE;
+  });
+  return link.client->on_disconnect()
+      .exclusiveJoin(kj::mv(refused))
+      .then([]() -> kj::Promise<void> { return link_ended("the connection was closed"); });
+}
+
+}  // namespace holdfast::client

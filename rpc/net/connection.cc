@@ -1,0 +1,233 @@
+#include "rpc/net/connection.h"
+
+#include <capnp/message.h>
+#include <kj/debug.h>
+
+#include <optional>
+#include <utility>
+
+#include "rpc/net/socket.h"
+
+namespace holdfast::rpc {
+
+namespace {
+
+using capnp::rpc::twoparty::Side;
+
+void set_client_patience(BufferedStream& stream) {
+  set_patience(KJ_ASSERT_NONNULL(stream.getFd()), kClientKeepaliveIdleS, kClientKeepaliveIntervalS,
+               kClientUserTimeoutMs);
+}
+
+}  // namespace
+
+// One accepted connection, owned by its task.
+class Server::Accepted {
+ public:
+  Accepted(Server& server, kj::Own<BufferedStream> stream, std::shared_ptr<Handle> handle);
+  ~Accepted() noexcept(false);
+  KJ_DISALLOW_COPY(Accepted);
+
+  kj::Promise<void> run();
+  void admit_peer(MessageNetwork::OnTold on_told);
+  void close(const std::string& reason);
+  bool take_another_place();
+  size_t queued_bytes() const { return stream_->queued_bytes(); }
+  size_t partial_bytes() const { return stream_->input().size(); }
+
+ private:
+  kj::Promise<void> greet();
+  kj::Promise<void> serve_calls();
+  kj::Promise<void> silence();
+
+  Server& server_;
+  size_t other_places_ = 0;
+  std::shared_ptr<Handle> handle_;
+  kj::Own<BufferedStream> stream_;
+  std::optional<MessageNetwork> network_;  // once it is greeted
+  kj::Own<kj::PromiseFulfiller<void>> closer_;
+  kj::Promise<void> close_wanted_ = nullptr;
+  std::optional<capnp::RpcSystem<capnp::rpc::twoparty::VatId>> system_;  // first to go
+};
+
+class Server::Handle final : public ConnectionHandle {
+ public:
+  Handle(std::string peer, bool for_peers_only)
+      : peer_(std::move(peer)), for_peers_only_(for_peers_only) {}
+
+  const std::string& peer() const override { return peer_; }
+  bool open() const override { return accepted_ != nullptr; }
+  size_t queued_bytes() const override {
+    return accepted_ == nullptr ? 0 : accepted_->queued_bytes();
+  }
+  size_t partial_bytes() const override {
+    return accepted_ == nullptr ? 0 : accepted_->partial_bytes();
+  }
+  bool for_peers_only() const override { return for_peers_only_; }
+  void admit_peer(MessageNetwork::OnTold on_told) override {
+    for_peers_only_ = false;
+    if (accepted_ != nullptr) accepted_->admit_peer(std::move(on_told));
+  }
+  bool take_another_place() override {
+    return accepted_ != nullptr && accepted_->take_another_place();
+  }
+  void close(const std::string& reason) override {
+    if (accepted_ != nullptr) accepted_->close(reason);
+  }
+
+ private:
+  friend class Accepted;
+  const std::string peer_;
+  bool for_peers_only_;           // and not admitted
+  Accepted* accepted_ = nullptr;  // null: not open yet, or closed
+};
+
+Server::Accepted::Accepted(Server& server, kj::Own<BufferedStream> stream,
+                           std::shared_ptr<Handle> handle)
+    : server_(server), handle_(std::move(handle)), stream_(kj::mv(stream)) {
+  auto paf = kj::newPromiseAndFulfiller<void>();
+  closer_ = kj::mv(paf.fulfiller);
+  close_wanted_ = kj::mv(paf.promise);
+  stream_->set_ends_with_other_side();
+  stream_->set_max_queued_bytes(server_.limits_.max_queued_bytes);
+  set_client_patience(*stream_);
+  handle_->accepted_ = this;
+  ++server_.counts_.open;
+}
+
+Server::Accepted::~Accepted() noexcept(false) {
+  handle_->accepted_ = nullptr;
+  --server_.counts_.open;
+  server_.other_places_ -= other_places_;
+  if (server_.places() < server_.limits_.max_connections) server_.told_full_ = false;
+}
+
+kj::Promise<void> Server::Accepted::run() {
+  return (server_.greeter_ ? greet() : serve_calls())
+      .exclusiveJoin(kj::mv(close_wanted_))
+      .exclusiveJoin(silence());
+}
+
+kj::Promise<void> Server::Accepted::greet() {
+  return server_.greeter_(*stream_, handle_)
+      .then(
+          [this](Proof&& proof) {
+            handle_->proof_ = std::move(proof);
+            return serve_calls();
+          },
+          [](kj::Exception&&) -> kj::Promise<void> { return kj::READY_NOW; });
+}
+
+kj::Promise<void> Server::Accepted::serve_calls() {
+  MessageNetwork& network = network_.emplace(*stream_, Side::SERVER, kMaxStrangerFrameBytes);
+  network.set_pause_when_congested();
+  network.set_max_open_calls(server_.limits_.max_open_calls);
+  system_.emplace(capnp::makeRpcServer(network, server_.bootstrap_(handle_)))
+      .setFlowLimit(server_.limits_.max_unanswered_call_bytes / sizeof(capnp::word));
+  // The RPC system hears of a failed stream only when it reads or writes next, which may be never.
+  return network.on_disconnect()
+      .exclusiveJoin(stream_->whenWriteDisconnected())
+      .then([this, &network]() {
+        if (const size_t bytes = network.refused_bytes()) {
+          ++server_.counts_.oversized_total;
+          server_.tell(Severity::kWarning, handle_->peer() + " sent a message of " +
+                                               std::to_string(bytes) +
+                                               " bytes, which is too large: connection closed");
+        }
+        if (!stream_->failed()) return;
+        if (stream_->error().getType() != kj::Exception::Type::OVERLOADED) return;
+        ++server_.counts_.slow_total;
+        server_.tell(Severity::kWarning,
+                     handle_->peer() + " does not read its answers: connection closed");
+      });
+}
+
+// Ends when the other side should have said something, and hasn't.
+kj::Promise<void> Server::Accepted::silence() {
+  const auto patience = handle_->for_peers_only() ? server_.limits_.peers_only_timeout_ms
+                                                  : server_.limits_.first_message_timeout_ms;
+  auto& timer = server_.port_.timer();
+  return timer.afterDelay(patience * kj::MILLISECONDS).then([this]() -> kj::Promise<void> {
+    if (handle_->for_peers_only()) return kj::READY_NOW;  // people know that there is no room
+    if (!handle_->proof().refusal.empty()) return kj::READY_NOW;  // it had time to hear why
+    if (network_ && network_->messages_received() > 0) return kj::NEVER_DONE;
+    ++server_.counts_.silent_total;
+    server_.tell(Severity::kInfo, handle_->peer() + " never said anything: connection closed");
+    return kj::READY_NOW;
+  });
+}
+
+void Server::Accepted::admit_peer(MessageNetwork::OnTold on_told) {
+  if (!network_) return;
+  network_->set_on_told(std::move(on_told));
+  network_->set_max_frame_bytes(kMaxPeerFrameBytes);
+  set_patience(KJ_ASSERT_NONNULL(stream_->getFd()), kPeerKeepaliveIdleS, kPeerKeepaliveIntervalS,
+               kPeerUserTimeoutMs);
+}
+
+bool Server::Accepted::take_another_place() {
+  if (server_.places() >= server_.limits_.max_connections) return false;
+  ++other_places_;
+  ++server_.other_places_;
+  return true;
+}
+
+void Server::Accepted::close(const std::string& reason) {
+  if (!closer_->isWaiting()) return;
+  server_.tell(Severity::kInfo, handle_->peer() + ": connection closed: " + reason);
+  closer_->fulfill();
+}
+
+Server::Server(UvEventPort& port, Bootstrap bootstrap, NoticeSink notices, ServerLimits limits)
+    : port_(port),
+      bootstrap_(std::move(bootstrap)),
+      notices_(std::move(notices)),
+      limits_(limits),
+      connections_(*this) {}
+
+Server::~Server() noexcept(false) = default;
+
+void Server::serve(kj::Own<BufferedStream> stream, std::string peer) {
+  const bool full = places() >= limits_.max_connections;
+  if (full) {
+    ++counts_.rejected_total;
+    if (!told_full_) {
+      tell(Severity::kWarning, "limit of " + std::to_string(limits_.max_connections) +
+                                   " connections reached: new clients are refused");
+    }
+    told_full_ = true;
+    if (places() >= limits_.max_connections + limits_.places_for_peers) return;
+  }
+  ++counts_.accepted_total;
+  auto accepted =
+      kj::heap<Accepted>(*this, kj::mv(stream), std::make_shared<Handle>(std::move(peer), full));
+  auto task = accepted->run();
+  connections_.add(task.attach(kj::mv(accepted)));
+}
+
+void Server::taskFailed(kj::Exception&& exception) {
+  tell(Severity::kError,
+       std::string("a connection ended with: ") + exception.getDescription().cStr());
+}
+
+void Server::tell(Severity severity, std::string text) {
+  if (notices_) notices_(severity, std::move(text));
+}
+
+// -- Client ---------------------------------------------------------------------------------------
+
+Client::Client(kj::Own<BufferedStream> stream)
+    : stream_(kj::mv(stream)),
+      network_(*stream_, Side::CLIENT, kMaxPeerFrameBytes),
+      system_(capnp::makeRpcClient(network_)) {}
+
+Client::~Client() noexcept(false) = default;
+
+capnp::Capability::Client Client::bootstrap() {
+  capnp::MallocMessageBuilder message(4);
+  auto server = message.initRoot<capnp::rpc::twoparty::VatId>();
+  server.setSide(Side::SERVER);
+  return system_.bootstrap(server);
+}
+
+}  // namespace holdfast::rpc

@@ -1,0 +1,17 @@
+// Connecting to an address.
+#pragma once
+
+#include <kj/async.h>
+#include <kj/memory.h>
+
+#include "rpc/address.h"
+#include "rpc/net/buffered_stream.h"
+
+namespace holdfast::rpc {
+
+// Resolves the name and dials its addresses, the next one when the one before has failed or is
+// silent (RFC 8305). Fails with DISCONNECTED and a sentence saying what was tried. Has no timeout
+// of its own: drop the promise, or timer.timeoutAfter(). The port must outlive the promise.
+kj::Promise<kj::Own<BufferedStream>> dial(UvEventPort& port, const Address& address);
+
+}  // namespace holdfast::rpc

@@ -1,0 +1,97 @@
+#include "rpc/net/tls_handshake.h"
+
+#include <kj/debug.h>
+
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "rpc/wire/proof_convert.h"
+
+namespace holdfast::rpc {
+namespace {
+
+// A record begins with its type, a version whose first byte is 3, and its length in two bytes.
+constexpr size_t kRecordHeaderBytes = 5;
+constexpr unsigned char kFirstRecordType = 20, kHandshakeRecord = 22, kLastRecordType = 23;
+constexpr const char* kSpeaksNoTls =
+    "the node doesn't speak TLS (it runs with tls = off), and a client with a CA never does "
+    "without";
+
+kj::Exception handshake_refused(const std::string& why) {
+  return refused_entry(base::ErrorCode::kUnauthenticated, why);
+}
+
+kj::Promise<void> await_record(BufferedStream& stream) {
+  return stream.when_input(kRecordHeaderBytes).then([&stream]() -> kj::Promise<void> {
+    const auto header = stream.input();
+    if (header[0] < kFirstRecordType || header[0] > kLastRecordType || header[1] != 3) {
+      return handshake_refused(kSpeaksNoTls);
+    }
+    return stream.when_input(kRecordHeaderBytes + size_t{header[3]} * 256 + header[4]);
+  });
+}
+
+// What the loop and the thread of a step hand each other.
+struct Shaking {
+  std::shared_ptr<TlsSession> session;
+  std::vector<unsigned char> input;
+  ByteQueue output;
+  size_t taken = 0;        // of `input`
+  size_t taken_total = 0;  // of all steps
+};
+
+kj::Promise<void> shake_on(BufferedStream& stream, const std::shared_ptr<Shaking>& shaking,
+                           const RunStep& run) {
+  shaking->input.assign(stream.input().begin(), stream.input().end());
+  const auto step = [shaking] {
+    shaking->taken = shaking->session->shake(shaking->input, shaking->output);
+  };
+  return run(step).then([&stream, shaking, run]() -> kj::Promise<void> {
+    stream.consume(shaking->taken);
+    stream.queue(shaking->output.data(), shaking->output.size());
+    shaking->output.clear();
+    shaking->taken_total += shaking->taken;
+    if (shaking->session->state() == TlsSession::State::kFailed) {
+      return handshake_refused(shaking->session->failure());
+    }
+    if (shaking->session->state() == TlsSession::State::kOpen) {
+      stream.start_tls(std::move(shaking->session));
+      return kj::READY_NOW;
+    }
+    if (shaking->taken_total > kMaxHandshakeBytes) {
+      return handshake_refused("the TLS handshake is too long");
+    }
+    return await_record(stream).then(
+        [&stream, shaking, run] { return shake_on(stream, shaking, run); });
+  });
+}
+
+}  // namespace
+
+kj::Promise<Opening> await_opening(BufferedStream& stream) {
+  return stream.when_input(2).then([&stream]() -> kj::Promise<Opening> {
+    // No Cap'n Proto frame begins with 16 03: it would claim more than 512 segments.
+    if (stream.input()[0] != kHandshakeRecord || stream.input()[1] != 3) return Opening::kPlain;
+    return await_record(stream).then([&stream] {
+      const auto hello = stream.input().asChars();
+      const bool is_of_peer =
+          std::string_view(hello.begin(), hello.size()).find(kPeerProtocol) != std::string::npos;
+      return is_of_peer ? Opening::kTlsOfPeer : Opening::kTls;
+    });
+  });
+}
+
+kj::Promise<void> shake_hands(BufferedStream& stream, std::shared_ptr<TlsSession> session,
+                              RunStep run) {
+  auto shaking = std::make_shared<Shaking>();
+  shaking->session = std::move(session);
+  return kj::evalNow(
+      [&stream, &shaking, run = std::move(run)] { return shake_on(stream, shaking, run); });
+}
+
+bool speaks_no_tls(const kj::Exception& error) {
+  return error.getDescription().endsWith(kSpeaksNoTls);
+}
+
+}  // namespace holdfast::rpc

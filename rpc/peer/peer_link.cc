@@ -1,0 +1,293 @@
+#include "rpc/peer/peer_link.h"
+
+#include <capnp/message.h>
+#include <kj/debug.h>
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "rpc/holdfast.capnp.h"
+#include "rpc/limits.h"
+#include "rpc/net/connection.h"
+#include "rpc/net/dial.h"
+#include "rpc/net/socket.h"
+#include "rpc/peer/peer_convert.h"
+#include "rpc/wire/proof_convert.h"
+
+namespace holdfast::rpc {
+
+namespace {
+
+// Puts a delivery on the wire of a connection that is up. False: too much waits there already.
+bool tell(Client& client, const paxos::Message* messages, unsigned count, size_t bytes) {
+  if (client.queued_bytes() + bytes > kMaxQueuedDeliveryBytes) return false;
+  constexpr size_t kFrame = 64;
+  capnp::MallocMessageBuilder delivery(
+      static_cast<unsigned>((bytes + kFrame) / sizeof(capnp::word)));
+  auto list = delivery.initRoot<wire::peer::Delivery>().initMessages(count);
+  for (unsigned i = 0; i < count; ++i) fill_message(messages[i], list[i]);
+  client.tell(delivery);
+  return true;
+}
+
+std::string what(const kj::Exception& error) {
+  return error.getDescription().cStr();
+}
+
+// For people: KJ_REQUIRE would say it in the words of the code.
+[[noreturn]] void fail(const std::string& why) {
+  kj::throwFatalException(
+      kj::Exception(kj::Exception::Type::FAILED, __FILE__, __LINE__, kj::str(why.c_str())));
+}
+
+}  // namespace
+
+struct PeerLink::State {
+  State(UvEventPort& port_in, base::NodeId peer_in, Address address_in, uint64_t seed,
+        PeerLinkEvents events_in)
+      : port(port_in),
+        peer(peer_in),
+        address(std::move(address_in)),
+        random(seed),
+        events(std::move(events_in)) {}
+
+  kj::Promise<void> run();
+  kj::Promise<void> attempt();
+  kj::Promise<void> introduce(kj::Own<BufferedStream> stream);
+  void admitted(kj::Own<Client> its, wire::Holdfast::PeerResults::Reader answer);
+  void ended(const kj::Exception* error);
+  kj::Promise<void> pause();
+  const Address& dialled() const { return dials_other ? *other : address; }
+  void trouble(const std::string& text);
+  void flush();
+  void deliver(const paxos::Message* messages, unsigned count, size_t bytes);
+
+  UvEventPort& port;
+  const base::NodeId peer;
+  Address address;
+  std::optional<Address> other;  // where it was, or says that it is, if that is elsewhere
+  bool dials_other = false;
+  base::Random random;
+  PeerLinkEvents events;
+  Counts counts;
+
+  kj::Own<Client> client;  // null: the link is down
+  TlsMode peer_tls = TlsMode::kUnknown;
+  std::vector<paxos::Message> pending;  // until the flush
+  int64_t pause_ms = kMinRedialMs;
+  kj::Own<kj::PromiseFulfiller<void>> hurry;  // while pausing
+  std::string last_trouble[2];                // by dials_other
+  kj::Promise<void> running = nullptr;        // last: uses all of the above
+};
+
+// Dials for ever. Each attempt ends with the link down again.
+kj::Promise<void> PeerLink::State::run() {
+  return attempt()
+      .then([this]() { ended(nullptr); }, [this](kj::Exception&& error) { ended(&error); })
+      .then([this]() { return pause(); })
+      .then([this]() { return run(); });
+}
+
+kj::Promise<void> PeerLink::State::attempt() {
+  ++counts.dials_total;
+  auto silence = port.timer()
+                     .afterDelay(kDialTimeoutMs * kj::MILLISECONDS)
+                     .then([]() -> kj::Own<BufferedStream> {
+                       fail("no answer from that address, or from the name servers");
+                     });
+  return (events.dial ? events.dial(dialled()) : dial(port, dialled()))
+      .exclusiveJoin(kj::mv(silence))
+      .then([this](kj::Own<BufferedStream> stream) { return introduce(kj::mv(stream)); })
+      .then([this]() { return client->on_disconnect(); });
+}
+
+kj::Promise<void> PeerLink::State::introduce(kj::Own<BufferedStream> stream) {
+  // A10: before our hello, with which the other side could pass as this node.
+  if (const std::string why = events.refuse ? events.refuse(stream->proof()) : ""; !why.empty()) {
+    fail("we refuse it: " + why);
+  }
+  set_patience(KJ_ASSERT_NONNULL(stream->getFd()), kPeerKeepaliveIdleS, kPeerKeepaliveIntervalS,
+               kPeerUserTimeoutMs);
+  auto its = kj::heap<Client>(kj::mv(stream));
+  auto request = its->bootstrap().castAs<wire::Holdfast>().peerRequest();
+  fill_hello(events.hello(), request.initHello());
+  request.getHello().setTls(wire_tls_mode(events.tls));
+  auto answer = request.send();
+  return port.timer()
+      .timeoutAfter(kHelloTimeoutMs * kj::MILLISECONDS, kj::mv(answer))
+      .then([this, its = kj::mv(its)](auto response) mutable { admitted(kj::mv(its), response); });
+}
+
+void PeerLink::State::admitted(kj::Own<Client> its, wire::Holdfast::PeerResults::Reader answer) {
+  const auto hello = read_hello(answer.getHello());
+  if (answer.hasRefusal()) {
+    paxos::Refusal refusal = read_refusal(answer.getRefusal());
+    if (hello) refusal.hello = std::make_shared<const paxos::Hello>(*hello);
+    pause_ms = kMaxRedialMs;
+    events.on_refused(refusal);
+    fail("refused: " + refusal.reason);
+  }
+  if (!hello) fail("the peer's answer to our hello makes no sense");
+  if (hello->node != peer) {
+    fail("it is node " + std::to_string(hello->node.value) + " that lives at this address");
+  }
+  if (auto refusal = events.on_up(*hello)) {
+    pause_ms = kMaxRedialMs;
+    fail("we refuse it: " + refusal->reason);
+  }
+  // Only now is it certain that the other address is right, and that the advice cuts nobody off.
+  if (dials_other && events.notices) {
+    const std::string id = std::to_string(peer.value), found = other->text();
+    events.notices(Severity::kWarning, "node " + id + " answers at " + found + ", not at " +
+                                           address.text() +
+                                           ", where the cell knows it: if it has "
+                                           "moved, say so with `lockctl member update " +
+                                           id + "=" + found + "`");
+  }
+  client = kj::mv(its);
+  peer_tls = read_tls_mode(answer.getHello().getTls());
+  pause_ms = kMinRedialMs;
+  for (std::string& told : last_trouble) told.clear();
+}
+
+void PeerLink::State::ended(const kj::Exception* error) {
+  std::string why = error == nullptr ? "the connection was closed" : what(*error);
+  if (const auto refused = error != nullptr ? read_refused_entry(*error) : std::nullopt) {
+    why = refused->message;
+    pause_ms = kMaxRedialMs;
+  }
+  const bool was_up = client.get() != nullptr;
+  client = nullptr;
+  if (was_up) {
+    events.on_down(why);
+  } else {
+    trouble(why);
+    dials_other = other && !dials_other;
+  }
+}
+
+kj::Promise<void> PeerLink::State::pause() {
+  // Half of it is chance: nodes that lost each other at one moment don't meet again at one.
+  const auto half = static_cast<uint64_t>(pause_ms / 2);
+  const auto wait_ms = static_cast<int64_t>(half + random.below(half + 1));
+  pause_ms = std::min(pause_ms * 2, kMaxRedialMs);
+  auto paf = kj::newPromiseAndFulfiller<void>();
+  hurry = kj::mv(paf.fulfiller);
+  return port.timer().afterDelay(wait_ms * kj::MILLISECONDS).exclusiveJoin(kj::mv(paf.promise));
+}
+
+// Said once, until it is something else.
+void PeerLink::State::trouble(const std::string& text) {
+  if (text == last_trouble[dials_other]) return;
+  last_trouble[dials_other] = text;
+  if (!events.notices) return;
+  events.notices(Severity::kWarning, "no link to node " + std::to_string(peer.value) + " at " +
+                                         dialled().text() + ": " + text);
+}
+
+void PeerLink::State::flush() {
+  if (pending.empty()) return;
+  std::vector<paxos::Message> messages;
+  messages.swap(pending);
+  size_t first = 0;
+  size_t bytes = 0;
+  const auto deliver_upto = [&](size_t end) {
+    if (end > first) deliver(&messages[first], static_cast<unsigned>(end - first), bytes);
+    first = end;
+    bytes = 0;
+  };
+  for (size_t i = 0; i < messages.size(); ++i) {
+    const size_t size = wire_bytes(messages[i]);
+    const bool full =
+        bytes + size > base::kMaxPeerMessageBytes || i - first >= kMaxMessagesPerDelivery;
+    if (full) deliver_upto(i);
+    bytes += size;
+  }
+  deliver_upto(messages.size());
+  if (client.get() != nullptr) client->stream().flush();
+}
+
+void PeerLink::State::deliver(const paxos::Message* messages, unsigned count, size_t bytes) {
+  const bool sendable = client.get() != nullptr && bytes <= kMaxPeerFrameBytes;
+  if (!sendable || !tell(*client, messages, count, bytes)) {
+    counts.dropped_total += count;
+    return;
+  }
+  ++counts.deliveries_total;
+  counts.messages_total += count;
+}
+
+PeerLink::PeerLink(UvEventPort& port, base::NodeId peer, Address address, uint64_t random_seed,
+                   PeerLinkEvents events)
+    : state_(
+          std::make_unique<State>(port, peer, std::move(address), random_seed, std::move(events))) {
+  // Not from within the constructor: the events may not be expected yet.
+  state_->running = kj::evalLater([state = state_.get()]() {
+                      return state->run();
+                    }).eagerlyEvaluate([](kj::Exception&& error) { KJ_LOG(FATAL, error); });
+}
+
+PeerLink::~PeerLink() noexcept(false) = default;
+
+void PeerLink::send(paxos::Message message) {
+  State& state = *state_;
+  if (state.client.get() == nullptr) {
+    ++state.counts.dropped_total;
+    return;
+  }
+  state.pending.push_back(std::move(message));
+}
+
+void PeerLink::flush() {
+  state_->flush();
+}
+
+void PeerLink::hurry() {
+  if (state_->hurry.get() != nullptr && state_->hurry->isWaiting()) state_->hurry->fulfill();
+}
+
+void PeerLink::also_try(Address address) {
+  State& state = *state_;
+  if (address == state.address || address == state.other) return;
+  state.other = std::move(address);
+  hurry();
+}
+
+void PeerLink::move_to(Address address) {
+  State& state = *state_;
+  state.other = std::exchange(state.address, std::move(address));
+  hurry();
+}
+
+void PeerLink::review() {
+  if (!up() || !state_->events.refuse) return;
+  BufferedStream& stream = state_->client->stream();
+  const std::string why = state_->events.refuse(stream.proof());
+  if (!why.empty()) stream.fail(refused_entry(base::ErrorCode::kPermissionDenied, why));
+}
+
+bool PeerLink::is_proven() const {
+  return up() && state_->client->stream().proof().is_node();
+}
+TlsMode PeerLink::peer_tls() const {
+  return is_proven() ? state_->peer_tls : TlsMode::kUnknown;
+}
+bool PeerLink::up() const {
+  return state_->client.get() != nullptr;
+}
+const std::string& PeerLink::trouble() const {
+  return state_->last_trouble[0];
+}
+base::NodeId PeerLink::peer() const {
+  return state_->peer;
+}
+const Address& PeerLink::address() const {
+  return state_->address;
+}
+
+PeerLink::Counts PeerLink::counts() const {
+  return state_->counts;
+}
+
+}  // namespace holdfast::rpc

@@ -1,0 +1,41 @@
+// What a certificate says about its owner (A1), and the files that hold certificates and keys.
+#pragma once
+
+#include <cstdint>
+#include <stdexcept>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "lockcore/base/principal.h"
+#include "rpc/tls/openssl.h"
+
+namespace holdfast::rpc {
+
+// A file can't be used. The text names it, and says what would be right.
+class TlsFileError : public std::runtime_error {
+  using std::runtime_error::runtime_error;
+};
+
+struct Certificate {
+  base::Principal principal;
+  std::string fault;  // why it proves no name; empty: it does
+  int64_t begins_ms = 0, expires_ms = 0;
+};
+Certificate read_certificate(X509& certificate);
+
+// Why this can't be a CN or an O, as the end of a sentence; empty: it can.
+std::string fault_of_name(std::string_view name);
+// The DNS names and IP addresses that it is for.
+std::vector<std::string> hosts_of(X509& certificate);
+bool covers_host(X509& certificate, const std::string& host);
+std::string issuer_of(X509& certificate);
+// "2031-05-17 09:30 UTC"
+std::string utc_text(int64_t unix_ms);
+
+// These read PEM, and throw TlsFileError. There is at least one certificate.
+std::vector<OwnedX509> read_certificates(const std::string& path);
+// Refuses a file that everybody may read.
+OwnedKey read_private_key(const std::string& path);
+
+}  // namespace holdfast::rpc

@@ -1,0 +1,158 @@
+#include "rpc/tls/credentials.h"
+
+#include <openssl/ssl.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include "rpc/limits.h"
+#include "rpc/loop/boottime.h"
+#include "rpc/proof.h"
+#include "rpc/tls/certificate.h"
+
+namespace holdfast::rpc {
+namespace {
+
+constexpr auto kLookAtFilesEvery = base::Duration::from_ms(1000);
+
+std::shared_ptr<SSL_CTX> new_openssl_context() {
+  // A client's thread may still renew its leases while the program exits.
+  OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT, nullptr);
+  std::shared_ptr<SSL_CTX> owner(SSL_CTX_new(TLS_method()), SSL_CTX_free);
+  SSL_CTX* context = owner.get();
+  // Some distributions put P-384 first, which is several times slower.
+  if (context == nullptr || SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) != 1 ||
+      SSL_CTX_set1_groups_list(context, "X25519:P-256") != 1) {
+    throw TlsFileError("OpenSSL offers no TLS 1.3: " + take_openssl_error());
+  }
+  // No resumption: every connection shows its certificate, and the CAs of today judge it.
+  SSL_CTX_set_num_tickets(context, 0);
+  SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
+  SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_NO_AUTO_CHAIN);
+  SSL_CTX_set_max_cert_list(context, kMaxCertificateChainBytes);
+  SSL_CTX_set_verify_depth(context, kMaxIntermediateCas);
+  // The cell's CA may be an intermediate one: the company's root need not be trusted.
+  X509_STORE_set_flags(SSL_CTX_get_cert_store(context), X509_V_FLAG_PARTIAL_CHAIN);
+  return owner;
+}
+
+void use_certificate(SSL_CTX* context, const TlsFiles& files) {
+  const std::vector<OwnedX509> chain = read_certificates(files.cert);
+  const OwnedKey key = read_private_key(files.key);
+  if (X509_check_private_key(chain[0].get(), key.get()) != 1) {
+    ERR_clear_error();
+    throw TlsFileError(fmt::format("{} is not the key of {}", files.key, files.cert));
+  }
+  bool is_used = SSL_CTX_use_certificate(context, chain[0].get()) == 1 &&
+                 SSL_CTX_use_PrivateKey(context, key.get()) == 1;
+  for (size_t i = 1; is_used && i < chain.size(); ++i) {
+    is_used = SSL_CTX_add1_chain_cert(context, chain[i].get()) == 1;
+  }
+  if (!is_used) throw TlsFileError(fmt::format("{}: {}", files.cert, take_openssl_error()));
+}
+
+int pass_over_dates(int is_good, X509_STORE_CTX* check) {
+  const int error = X509_STORE_CTX_get_error(check);
+  return is_good != 0 || error == X509_V_ERR_CERT_HAS_EXPIRED ||
+         error == X509_V_ERR_CERT_NOT_YET_VALID;
+}
+
+// Judges the node's certificate as the other side will. Returns when its chain ends.
+int64_t check_own_chain(SSL_CTX* context, const TlsFiles& files, int purpose) {
+  STACK_OF(X509)* between = nullptr;
+  SSL_CTX_get0_chain_certs(context, &between);
+  const Owned<X509_STORE_CTX, X509_STORE_CTX_free> check(X509_STORE_CTX_new());
+  X509_STORE_CTX_init(check.get(), SSL_CTX_get_cert_store(context),
+                      SSL_CTX_get0_certificate(context), between);
+  X509_STORE_CTX_set_purpose(check.get(), purpose);
+  X509_STORE_CTX_set_verify_cb(check.get(), pass_over_dates);  // A11
+  if (X509_verify_cert(check.get()) != 1) {
+    ERR_clear_error();
+    const int error = X509_STORE_CTX_get_error(check.get());
+    throw TlsFileError(
+        error == X509_V_ERR_INVALID_PURPOSE
+            ? fmt::format("{} must be good for both serverAuth and clientAuth", files.cert)
+            : fmt::format("{} is not signed by a CA in {}: {}", files.cert, files.cacert,
+                          X509_verify_cert_error_string(error)));
+  }
+  int64_t expires_ms = INT64_MAX;
+  const STACK_OF(X509)* chain = X509_STORE_CTX_get0_chain(check.get());
+  for (int i = 0; i < sk_X509_num(chain); ++i) {
+    expires_ms = std::min(expires_ms, read_certificate(*sk_X509_value(chain, i)).expires_ms);
+  }
+  return expires_ms;
+}
+
+int64_t check_as_node(SSL_CTX* context, const TlsFiles& files) {
+  X509& own = *SSL_CTX_get0_certificate(context);
+  const Certificate read = read_certificate(own);
+  if (read.principal.name != kNodeName) {
+    throw TlsFileError(fmt::format(
+        "{} is not a node's certificate: {}. `lockctl cert node HOST` makes one", files.cert,
+        read.fault.empty() ? fmt::format("its CN is {}, not {}", read.principal.name, kNodeName)
+                           : read.fault));
+  }
+  if (!files.host.empty() && !covers_host(own, files.host)) {
+    throw TlsFileError(fmt::format("{} is for [{}], not for {}, where clients reach this node",
+                                   files.cert, fmt::join(hosts_of(own), ", "), files.host));
+  }
+  check_own_chain(context, files, X509_PURPOSE_SSL_SERVER);
+  return check_own_chain(context, files, X509_PURPOSE_SSL_CLIENT);
+}
+
+TlsContext load_context(const TlsFiles& files) {
+  TlsContext loaded{new_openssl_context()};
+  SSL_CTX* context = loaded.openssl.get();
+  for (const OwnedX509& authority : read_certificates(files.cacert)) {
+    X509_STORE_add_cert(SSL_CTX_get_cert_store(context), authority.get());
+  }
+  if (files.is_of_node || !files.cert.empty()) use_certificate(context, files);
+  if (files.is_of_node) loaded.expires_ms = check_as_node(context, files);
+  return loaded;
+}
+
+}  // namespace
+
+Credentials::Credentials(TlsFiles files)
+    : files_(std::move(files)),
+      loaded_(stamps()),
+      looked_at_(boottime_now()),
+      context_(load_context(files_)) {}
+
+Credentials::Stamps Credentials::stamps() const {
+  Stamps all{};
+  size_t next = 0;
+  for (const std::string* path : {&files_.cacert, &files_.cert, &files_.key}) {
+    struct stat file {};
+    if (stat(path->c_str(), &file) != 0) file = {};
+    all[next++] = static_cast<int64_t>(file.st_ino);
+    all[next++] = file.st_size;
+    all[next++] = file.st_ctim.tv_sec;
+    all[next++] = file.st_ctim.tv_nsec;
+  }
+  return all;
+}
+
+const TlsContext& Credentials::current() {
+  const base::Instant now = boottime_now();
+  if (now - looked_at_ < kLookAtFilesEvery) return context_;
+  looked_at_ = now;
+  const Stamps found = stamps();
+  // A fault may pass by itself: the process may have been out of descriptors.
+  if (found == loaded_ && fault_.empty()) return context_;
+  loaded_ = found;
+  try {
+    context_ = load_context(files_);
+    fault_.clear();
+  } catch (const TlsFileError& error) {
+    fault_ = error.what();
+  }
+  return context_;
+}
+
+}  // namespace holdfast::rpc
