@@ -9,10 +9,7 @@
 #include "daemon/config/config.h"
 #include "daemon/exit_codes.h"
 #include "daemon/serve.h"
-
-#ifdef HOLDFAST_MIMALLOC
-#include <mimalloc.h>
-#endif
+#include "daemon/system/freed_at_once.h"
 
 using namespace holdfast::daemon;
 
@@ -22,7 +19,7 @@ namespace {
 // ms and has it faulted in anew: a tenth of what a leader does while very many leases end.
 void keep_free_memory_a_while() {
 #ifdef HOLDFAST_MIMALLOC
-  mi_option_set(mi_option_decommit_delay, 2'000);  // ms
+  mi_option_set(kFreeingDelay, 2'000);  // ms
 #endif
 }
 

@@ -1,56 +1,18 @@
 # daemon -> rpc, node, store. Nobody includes it.
 daemon_deps = [node_dep, store_dep, rpc_dep, capnp_json_dep, cli11_dep, microhttpd_dep, prometheus_dep,
-  spdlog_dep, toml_dep, uv_dep]
+  spdlog_dep, toml_dep, uv_dep, version_dep]
 # A fast allocator is worth a third of a small call.
 daemon_deps += allocator_dep
 allocator_args = sanitized ? [] : ['-DHOLDFAST_MIMALLOC']
-daemon_lib = static_library('holdfast_daemon',
-  'serve.cc',
-  'config/config.cc',
-  'config/own_address.cc',
-  'config/settings.cc',
-  'config/settings_file.cc',
-  'driver/backup_readers.cc',
-  'driver/cell_time.cc',
-  'driver/damage_watch.cc',
-  'driver/driver.cc',
-  'driver/node_news.cc',
-  'driver/peers.cc',
-  'driver/record_questions.cc',
-  'gate/gate.cc',
-  'gate/handshakes.cc',
-  'gate/unix_names.cc',
-  'services/answer_queue.cc',
-  'services/client_admin.cc',
-  'services/client_commands.cc',
-  'services/client_reads.cc',
-  'services/client_service.cc',
-  'services/entry.cc',
-  'services/event_polls.cc',
-  'services/reader.cc',
-  'services/record_calls.cc',
-  'services/relay.cc',
-  'start/first_start.cc',
-  'start/force_new_cell.cc',
-  'start/joiner.cc',
-  'start/require_tls.cc',
-  'start/store.cc',
-  'system/bus_error.cc',
-  'system/listeners.cc',
-  'system/log.cc',
-  'system/log_writer.cc',
-  'system/random.cc',
-  'system/signals.cc',
-  'system/sockets.cc',
-  'watch/disk_health.cc',
-  'watch/disk_watch.cc',
-  'watch/health.cc',
-  'watch/http_server.cc',
-  'watch/metric_page.cc',
-  'watch/metrics.cc',
-  'watch/process_metrics.cc',
-  'watch/readiness.cc',
-  'watch/sd_notify.cc',
+daemon_sources = files('serve.cc')
+subdir('config')
+subdir('driver')
+subdir('gate')
+subdir('services')
+subdir('start')
+subdir('system')
+subdir('watch')
+daemon_lib = static_library('holdfast_daemon', daemon_sources,
   dependencies: daemon_deps,
   cpp_args: ['-DHOLDFAST_VERSION="@0@"'.format(meson.project_version())] + allocator_args,
   include_directories: root_inc, implicit_include_directories: false,

@@ -62,7 +62,7 @@ spec:
                   matchLabels: {app.kubernetes.io/name: holdfast}
       containers:
         - name: holdfastd
-          image: localhost/holdfast:0.1.0
+          image: localhost/holdfast:0.2.0
           # Pods count from 0, nodes from 1. Kubernetes turns $$ into $.
           args: [sh, -c, 'exec holdfastd --id $$((${POD_NAME##*-} + 1)) --name "$POD_NAME"']
           env:

@@ -6,6 +6,7 @@
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/text/text.h"
 #include "bindings/cli/verb.h"
+#include "lockcore/base/version.h"
 #include "rpc/address.h"
 
 namespace holdfast::cli {
@@ -49,7 +50,7 @@ void GlobalFlags::add_to(CLI::App& app) {
   app.add_flag("--no-pager", globals_.no_pager, "Don't show long lists in $PAGER");
   add_choice(&app, "--color", color_, {"auto", "always", "never"},
              "Headings (auto: on a terminal)");
-  app.set_version_flag("--version", "lockctl " + std::string(version()), "Print the version");
+  app.set_version_flag("--version", base::version_line("lockctl"), "Print the version");
 }
 
 Globals GlobalFlags::settle() const {

@@ -18,6 +18,7 @@
 #include "daemon/config/settings.h"
 #include "daemon/exit_codes.h"
 #include "lockcore/base/limits.h"
+#include "lockcore/base/version.h"
 #include "lockcore/locks/validate.h"
 #include "rpc/limits.h"
 #include "rpc/tls/certificate.h"
@@ -508,7 +509,7 @@ Invocation read_configuration(int argc, const char* const* argv, const char* con
     return failed({{"--lost: goes with --force-new-cell", true}});
   }
   if (line.version) {
-    return {Invocation::Action::kPrint, {}, "holdfastd " HOLDFAST_VERSION "\n", kExitDone};
+    return {Invocation::Action::kPrint, {}, base::version_line("holdfastd") + "\n", kExitDone};
   }
   std::string file_of_environment;
   GivenSettings merged = std::move(line.settings);

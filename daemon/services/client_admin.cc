@@ -100,7 +100,6 @@ kj::Promise<void> transfer_leader(NodeAccess& access, const Caller& caller,
                                   TransferLeaderContext context) {
   if (refuse_as_leader(access, caller, context)) return kj::READY_NOW;
   const base::NodeId to{context.getParams().getTo()};
-  context.allowCancellation();
   return wait_for_node<node::AdminReply>(
       access, [&](node::ClientRef ref) { access.admin(ref, node::TransferLeader{to}); },
       [context](const node::AdminReply& reply) mutable {
@@ -124,7 +123,6 @@ kj::Promise<void> change_member(NodeAccess& access, const Caller& caller,
     refuse_call(access, *error, context.getResults());
     return kj::READY_NOW;
   }
-  context.allowCancellation();
   return wait_for_node<node::AdminReply>(
       access, [&](node::ClientRef ref) { access.admin(ref, std::get<node::AdminRequest>(change)); },
       [context](const node::AdminReply& reply) mutable {

@@ -1,6 +1,7 @@
 #include "daemon/services/client_commands.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <optional>
 #include <utility>
@@ -117,7 +118,6 @@ kj::Promise<void> propose(const Scope& scope, Context context, ReadIt read, capn
     return kj::READY_NOW;
   }
   context.releaseParams();
-  context.allowCancellation();
   return wait_for_node<node::CommandReply>(
       access, [&](node::ClientRef ref) { access.command(ref, std::move(*command)); },
       [tell = std::move(tell)](const node::CommandReply& reply) mutable { tell(reply.answer); });
@@ -159,7 +159,6 @@ class LeaseServer final : public Timed<wire::Lease, &CallStats::lease> {
       refuse_call(access_, *scope_.refusal, context.getResults(kSmallAnswer));
       return kj::READY_NOW;
     }
-    context.allowCancellation();
     const ClientConnection& connection = *scope_.connection;
     node::RenewRequest request{
         {scope_.lease}, scope_.client, connection.via, connection.caller->principal()};
@@ -306,7 +305,6 @@ kj::Promise<void> answer_renew(ClientConnection& connection, RenewContext contex
                              connection.via,
                              connection.caller->principal()};
   context.releaseParams();
-  context.allowCancellation();
   return wait_for_node<node::RenewReply>(
       access, [&](node::ClientRef ref) { access.renew(ref, std::move(request)); },
       [&access, context](const node::RenewReply& reply) mutable {

@@ -122,7 +122,6 @@ class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
       if (!refusal) refusal = fill(node, reader, call.getParams(), call.getResults());
       if (refusal) rpc::fill_error(*refusal, call.getResults().initError());
     };
-    context.allowCancellation();
     return kj::newAdaptedPromise<void, ReadCall<Context>>(access_, lane_, context, answer, by);
   }
 
@@ -134,7 +133,7 @@ class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
 };
 
 // What operators ask of this node, whatever its role.
-class OperatorServer final : public wire::Operator::Server {
+class OperatorServer final : public rpc::Cancellable<wire::Operator> {
  public:
   OperatorServer(NodeAccess& access, std::shared_ptr<const Caller> caller)
       : access_(access), caller_(std::move(caller)) {}

@@ -319,7 +319,6 @@ base::Error backup_is_gone() {
 kj::Promise<void> answer_backup(NodeAccess& access, std::shared_ptr<const Caller> caller,
                                 BackupContext context) {
   if (refuse_unless_admin(access, *caller, context)) return kj::READY_NOW;
-  context.allowCancellation();
   return read_backup(access, context.getParams())
       .then([&access, caller = std::move(caller), context](store::StateAnswer&& answer) mutable {
         // A9: the rules may have changed while it waited, or come to this node only now.
@@ -335,13 +334,11 @@ kj::Promise<void> answer_backup(NodeAccess& access, std::shared_ptr<const Caller
 
 kj::Promise<void> answer_events(NodeAccess& access, std::shared_ptr<const Caller> caller,
                                 const AnswerLane& lane, EventsContext context) {
-  context.allowCancellation();
   return kj::newAdaptedPromise<void, EventsCall>(access, std::move(caller), lane, context);
 }
 
 kj::Promise<void> answer_sql(NodeAccess& access, std::shared_ptr<const Caller> caller,
                              SqlContext context) {
-  context.allowCancellation();
   return kj::newAdaptedPromise<void, SqlCall>(access, std::move(caller), context);
 }
 

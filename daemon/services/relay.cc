@@ -61,7 +61,6 @@ kj::Promise<void> Relay::answer(Context context, const std::function<void(Result
   Way& way = ways_[member.id];
   way.opening.cancel("the client has asked anew");
   way.client = nullptr;
-  context.allowCancellation();
   return way.opening.wrap(open(way, *address, context))
       .catch_([context](kj::Exception&& exception) mutable {
         const base::Error away{

@@ -4,6 +4,7 @@
 #include <capnp/capability.h>
 
 #include "daemon/services/node_access.h"
+#include "rpc/net/cancellable.h"
 
 namespace holdfast::daemon {
 
@@ -12,7 +13,7 @@ constexpr capnp::MessageSize kSmallAnswer{32, 0};
 constexpr capnp::MessageSize kAnswerWithCapability{48, 1};
 
 template <class Interface, CallStats::Methods CallStats::*methods>
-class Timed : public Interface::Server {
+class Timed : public rpc::Cancellable<Interface> {
  public:
   explicit Timed(NodeAccess& access) : access_(access) {}
 
@@ -20,7 +21,7 @@ class Timed : public Interface::Server {
       uint64_t interface, uint16_t method,
       capnp::CallContext<capnp::AnyPointer, capnp::AnyPointer> context) override {
     const CallStats::Dispatch dispatch(access_.call_stats(), access_.call_stats().*methods, method);
-    return Interface::Server::dispatchCall(interface, method, context);
+    return rpc::Cancellable<Interface>::dispatchCall(interface, method, context);
   }
 
  protected:

@@ -11,19 +11,28 @@
 
 namespace holdfast::daemon {
 
+#ifdef HOLDFAST_MIMALLOC
+// The option for how long mimalloc keeps free memory. Version 2.1.2 renamed it.
+#if MI_MALLOC_VERSION >= 212
+constexpr mi_option_t kFreeingDelay = mi_option_purge_delay;
+#else
+constexpr mi_option_t kFreeingDelay = mi_option_decommit_delay;
+#endif
+#endif
+
 class FreedAtOnce {
  public:
 #ifdef HOLDFAST_MIMALLOC
   FreedAtOnce() {
-    mi_option_set(mi_option_decommit_delay, 0);
+    mi_option_set(kFreeingDelay, 0);
   }
   ~FreedAtOnce() {
-    mi_option_set(mi_option_decommit_delay, delay_);
+    mi_option_set(kFreeingDelay, delay_);
   }
   FreedAtOnce(const FreedAtOnce&) = delete;
 
  private:
-  const long delay_ = mi_option_get(mi_option_decommit_delay);
+  const long delay_ = mi_option_get(kFreeingDelay);
 #else
   FreedAtOnce() {}  // a sanitizer's allocator keeps what was freed, on purpose
 #endif

@@ -1,4 +1,4 @@
-// Deliberate bugs, by which the simulator's oracles are checked: tests/sim/mutants.cc says what
+// Deliberate bugs, by which the simulator's oracles are checked: tests/sim/planted says what
 // each of them is and who finds it. HF_MUTANT(name) stands where the bug would be.
 //
 // Only the simulator compiles them in. Everywhere else it is the constant false.

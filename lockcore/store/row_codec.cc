@@ -1,6 +1,7 @@
 #include "lockcore/store/row_codec.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 

@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from cell import Cell, own_address, wait_for
+from cell import ROOT, Cell, own_address, wait_for
 from proxy import Proxy
 from shell import Shell, error_of
 
@@ -218,7 +218,10 @@ def test_help_is_there_without_a_cell(nobody, verb):
 
 def test_version(nobody):
     done = nobody.run("--version")
-    assert done.returncode == 0 and re.fullmatch(r"lockctl \d+\.\d+\.\d+\n", done.stdout)
+    assert done.returncode == 0
+    commit = subprocess.run([ROOT / "packaging/commit.sh"], capture_output=True).stdout
+    assert re.fullmatch(r"lockctl \d+\.\d+\.\d+" + (r" \(commit [0-9a-f]{7,}\)" if commit else "")
+                        + "\n", done.stdout)
 
 
 COMPLETIONS = [

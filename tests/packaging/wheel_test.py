@@ -37,7 +37,8 @@ def fixture_venv(tmp_path_factory):
 
 def test_a_local_cell_works_with_nothing_but_the_wheel(venv):
     run(venv / "bin/python", "-c", LOCAL_CELL, env=BARE, cwd=venv)
-    assert run(venv / "bin/holdfastd", "--version", env=BARE) == f"holdfastd {version()}\n"
+    assert run(venv / "bin/holdfastd", "--version", env=BARE).split()[:2] == [
+        "holdfastd", version()]
 
 
 def test_the_command_of_lockctl_inherits_nothing_from_python(venv, tmp_path):

@@ -8,7 +8,7 @@
 #include "lockcore/base/kinship.h"
 #include "lockcore/node/last_state.h"
 #include "lockcore/store/new_cell.h"
-#include "tests/sim/library_process.h"
+#include "tests/sim/library/library_process.h"
 #include "tests/sim/run.h"
 #include "tests/sim/schedule.h"
 

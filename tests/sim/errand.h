@@ -5,7 +5,7 @@
 #include <memory>
 #include <string>
 
-#include "tests/sim/library_process.h"
+#include "tests/sim/library/library_process.h"
 
 namespace holdfast::sim {
 

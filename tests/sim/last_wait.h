@@ -7,7 +7,7 @@
 
 #include "tests/sim/cluster.h"
 #include "tests/sim/connections.h"
-#include "tests/sim/library_process.h"
+#include "tests/sim/library/library_process.h"
 
 namespace holdfast::sim {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "tests/sim/client.h"
-#include "tests/sim/library_client.h"
+#include "tests/sim/library/library_client.h"
 
 namespace holdfast::sim {
 

@@ -36,7 +36,7 @@ CPP_TOKEN = re.compile(
 IN_BRACKETS = re.compile(rf"\({NAME}(?:, {NAME})*\)")  # as in the messages of the oracles
 HASH_COMMENT = re.compile(r"(?:^|(?<=\s))#.*", re.MULTILINE)
 
-PLANTED_BUGS = "tests/sim/mutants.cc"
+PLANTED_BUGS = "tests/sim/planted/"
 OWN_TEST = "tests/tidy/citations_test.py"  # full of bad examples
 HASH_COMMENTED = (".capnp", ".sh", ".plan", ".toml", ".service", "meson.build")
 SCRIPTS = ("dev", ".ci/run", "tests/cluster/torture")
@@ -56,7 +56,7 @@ def cpp_prose(path: str, text: str) -> Iterator[Passage]:
     for token in CPP_TOKEN.finditer(text):
         line += text.count("\n", counted, token.start())
         counted = token.start()
-        if token["comment"] or token["test"] or (token["string"] and path == PLANTED_BUGS):
+        if token["comment"] or token["test"] or (token["string"] and path.startswith(PLANTED_BUGS)):
             yield line, token[0]
         elif token["string"]:
             yield from matches(IN_BRACKETS, token[0], line)

@@ -17,7 +17,7 @@ def complaints(files):
     ("a.h", "/* first\n   {}: second */\n"),
     ("a.cc", 'TEST_CASE_FIXTURE(Cell, "paxos: "\n  "{} holds") {\n}\n'),
     ("a.cc", '\nfail("it votes ({})");\n'),
-    ("tests/sim/mutants.cc", '\n{"no_probe", "{}", 50, "it never asks"},\n'),
+    ("tests/sim/planted/paxos.h", '\n{"no_probe", "{}", 50, "it never asks"},\n'),
     ("a.py", "\nx = 1  # {}\n"),
     ("a.py", '"""First.\nThen {}."""\n'),
     ("a.py", "\ndef test_{}_holds():\n    pass\n"),

@@ -3,17 +3,14 @@
 #include <errno.h>
 #include <signal.h>
 
-// glibc 2.36 forgot to say that these are C functions.
-extern "C" {
-#include <sys/pidfd.h>
-}
+#include "bindings/cli/process/pidfd.h"
 
 namespace holdfast::cli {
 
 ProcessGroup ProcessGroup::of(pid_t leader) {
   ProcessGroup group;
   group.id_ = leader;
-  group.leader_fd_ = pidfd_open(leader, 0);
+  group.leader_fd_ = open_pidfd(leader);
   return group;
 }
 
@@ -25,7 +22,7 @@ bool ProcessGroup::alive() {
 
 bool ProcessGroup::exists() const {
   // EPERM: it is there, but somebody else's (CMD is sudo, say).
-  if (leader_fd_ >= 0 && (pidfd_send_signal(leader_fd_, 0, nullptr, 0) == 0 || errno == EPERM)) {
+  if (leader_fd_ >= 0 && (signal_pidfd(leader_fd_, 0) == 0 || errno == EPERM)) {
     return true;
   }
   if (kill(-id_, 0) != 0 && errno == ESRCH) return false;

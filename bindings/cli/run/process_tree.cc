@@ -4,10 +4,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-// glibc 2.36 forgot to say that these are C functions.
-extern "C" {
-#include <sys/pidfd.h>
-}
+#include "bindings/cli/process/pidfd.h"
 
 #include <algorithm>
 #include <cerrno>
@@ -30,11 +27,11 @@ bool has_children() {
 
 // The pid may be another process's by now. A pidfd stays with the process that was checked.
 void send_signal(const ProcessInfo& process, int number) {
-  const UniqueFd handle(pidfd_open(process.pid, 0));
+  const UniqueFd handle(open_pidfd(process.pid));
   const auto now = read_process(process.pid);
   if (!now || !now->same_process(process)) return;
   if (handle.get() >= 0) {
-    pidfd_send_signal(handle.get(), number, nullptr, 0);
+    signal_pidfd(handle.get(), number);
   } else {
     kill(process.pid, number);  // an old kernel, or a container that forbids pidfds
   }

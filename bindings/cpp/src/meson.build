@@ -10,3 +10,10 @@ client_core_sources = files(
   'core/router.cc',
   'core/sessions.cc',
 )
+
+library_sources = []
+subdir('api')
+subdir('engine')
+subdir('process')
+subdir('fence')
+subdir('wire')

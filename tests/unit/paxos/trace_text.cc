@@ -1,6 +1,7 @@
 #include "tests/unit/paxos/trace_text.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <variant>
 #include <vector>

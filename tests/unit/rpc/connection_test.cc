@@ -13,6 +13,7 @@
 
 #include "lockcore/base/limits.h"
 #include "rpc/holdfast.capnp.h"
+#include "rpc/net/cancellable.h"
 #include "rpc/net/dial.h"
 #include "rpc/net/listener.h"
 #include "tests/unit/rpc/rpc_fixture.h"
@@ -32,7 +33,7 @@ struct Seen {
 
 // locks() answers with a text of `limit` bytes, leases() with as much, but only when the gate is
 // opened, describe() never.
-class TestCell final : public wire::Cell::Server {
+class TestCell final : public rpc::Cancellable<wire::Cell> {
  public:
   explicit TestCell(Seen& seen) : seen_(seen) {}
 
@@ -43,7 +44,6 @@ class TestCell final : public wire::Cell::Server {
     return kj::READY_NOW;
   }
   kj::Promise<void> leases(LeasesContext context) override {
-    context.allowCancellation();
     return seen_.gate.addBranch()
         .then([this, context]() mutable {
           ++seen_.answered;
@@ -53,7 +53,6 @@ class TestCell final : public wire::Cell::Server {
         .attach(kj::heap<Waiting>(seen_));
   }
   kj::Promise<void> describe(DescribeContext context) override {
-    context.allowCancellation();
     return kj::Promise<void>(kj::NEVER_DONE).attach(kj::heap<Waiting>(seen_));
   }
   kj::Promise<void> lease(LeaseContext) override { KJ_FAIL_REQUIRE("this one throws"); }

@@ -103,7 +103,9 @@ struct Deadline {
   HOLDFAST_API nanoseconds remaining() const;  // never negative
   // The same moment on the wall clock, for people and environment variables; unix ms.
   HOLDFAST_API int64_t unix_ms() const;
+#if __cplusplus >= 202002L
   auto operator<=>(const Deadline&) const = default;
+#endif
 };
 
 // The six modes of the VMS lock manager, weakest first. Which of them go together:
@@ -435,7 +437,9 @@ struct Agent {
   HOLDFAST_API static Agent create();  // one that is no thread, such as a task
   // A script or a job as a whole. It is the same agent in every process that uses one lease.
   HOLDFAST_API static Agent script();
+#if __cplusplus >= 202002L
   auto operator<=>(const Agent&) const = default;
+#endif
 };
 
 // How an _async function reports, on the cell's thread: exactly one of value and error is set. If

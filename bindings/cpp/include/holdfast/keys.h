@@ -23,7 +23,9 @@ struct KeyValue {
   uint64_t version = 0;          // changes since it came to be, that one included
   std::string lease;             // the key is deleted when it ends; empty: it stays
 
+#if __cplusplus >= 202002L
   bool operator==(const KeyValue&) const = default;
+#endif
 };
 
 enum class Relation { equal, not_equal, less, greater };
@@ -132,7 +134,9 @@ struct QuotaLimits {
   uint64_t bytes = 0;    // of keys and their values
   Spare<> spare = {};
 
+#if __cplusplus >= 202002L
   bool operator==(const QuotaLimits&) const = default;
+#endif
 };
 struct Quota {
   bool of_owner = false;  // of what a user's leases have; else of what is under a prefix

@@ -2,10 +2,10 @@
 #pragma once
 
 #include <chrono>
-#include <concepts>
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -18,7 +18,7 @@ namespace holdfast {
 class FileName {
  public:
   FileName() = default;
-  template <std::convertible_to<std::string> Text>
+  template <class Text, class = std::enable_if_t<std::is_convertible_v<Text, std::string>>>
   FileName(const Text& text) : text_(std::make_unique<std::string>(text)) {}
   FileName(const FileName& other) : FileName(other.string()) {}
   FileName(FileName&&) noexcept = default;

@@ -1,4 +1,4 @@
-#include "tests/sim/library_process.h"
+#include "tests/sim/library/library_process.h"
 
 #include <algorithm>
 

@@ -2,7 +2,7 @@
 // transactions. As simulated clients do it without the library (client_claims.cc).
 #include <algorithm>
 
-#include "tests/sim/library_locks.h"
+#include "tests/sim/library/library_locks.h"
 
 namespace holdfast::sim {
 

@@ -10,7 +10,7 @@
 #include "tests/sim/connections.h"
 #include "tests/sim/errand.h"
 #include "tests/sim/lease_pool.h"
-#include "tests/sim/library_locks.h"
+#include "tests/sim/library/library_locks.h"
 #include "tests/sim/survivor.h"
 
 namespace holdfast::sim {

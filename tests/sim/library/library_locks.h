@@ -11,7 +11,7 @@
 #include "tests/sim/checkers/fence_checker.h"
 #include "tests/sim/checkers/hold_checker.h"
 #include "tests/sim/checkers/read_checker.h"
-#include "tests/sim/library_process.h"
+#include "tests/sim/library/library_process.h"
 
 namespace holdfast::sim {
 

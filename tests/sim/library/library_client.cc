@@ -1,4 +1,4 @@
-#include "tests/sim/library_client.h"
+#include "tests/sim/library/library_client.h"
 
 #include <algorithm>
 

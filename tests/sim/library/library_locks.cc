@@ -1,4 +1,4 @@
-#include "tests/sim/library_locks.h"
+#include "tests/sim/library/library_locks.h"
 
 #include <algorithm>
 

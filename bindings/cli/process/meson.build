@@ -1,0 +1,5 @@
+lockctl_sources += files(
+  'caller.cc',
+  'proc_files.cc',
+  'signals.cc',
+)

@@ -1,0 +1,16 @@
+library_sources += files(
+  'admin.cc',
+  'agents.cc',
+  'cell.cc',
+  'errors.cc',
+  'history.cc',
+  'keys.cc',
+  'lock.cc',
+  'observe.cc',
+  'policies.cc',
+  'reads.cc',
+  'rules.cc',
+  'session.cc',
+  'wait.cc',
+  'watch.cc',
+)

@@ -1,0 +1,5 @@
+library_sources += files(
+  'at_exit.cc',
+  'boottime_timer.cc',
+  'engine.cc',
+)

@@ -1,0 +1,4 @@
+library_sources += files(
+  'fence.cc',
+  'file_fence.cc',
+)

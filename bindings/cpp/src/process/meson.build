@@ -1,0 +1,5 @@
+library_sources += files(
+  'descriptors.cc',
+  'fork.cc',
+  'process.cc',
+)

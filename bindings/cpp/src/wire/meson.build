@@ -1,0 +1,10 @@
+library_sources += files(
+  'history_infos.cc',
+  'identity.cc',
+  'infos.cc',
+  'location.cc',
+  'tls_files.cc',
+  'transport.cc',
+  'transport_links.cc',
+  'why_text.cc',
+)

@@ -1,0 +1,6 @@
+daemon_sources += files(
+  'config.cc',
+  'own_address.cc',
+  'settings.cc',
+  'settings_file.cc',
+)

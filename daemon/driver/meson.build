@@ -1,0 +1,9 @@
+daemon_sources += files(
+  'backup_readers.cc',
+  'cell_time.cc',
+  'damage_watch.cc',
+  'driver.cc',
+  'node_news.cc',
+  'peers.cc',
+  'record_questions.cc',
+)

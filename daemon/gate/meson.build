@@ -1,0 +1,5 @@
+daemon_sources += files(
+  'gate.cc',
+  'handshakes.cc',
+  'unix_names.cc',
+)

@@ -1,0 +1,12 @@
+daemon_sources += files(
+  'answer_queue.cc',
+  'client_admin.cc',
+  'client_commands.cc',
+  'client_reads.cc',
+  'client_service.cc',
+  'entry.cc',
+  'event_polls.cc',
+  'reader.cc',
+  'record_calls.cc',
+  'relay.cc',
+)

@@ -1,0 +1,11 @@
+daemon_sources += files(
+  'disk_health.cc',
+  'disk_watch.cc',
+  'health.cc',
+  'http_server.cc',
+  'metric_page.cc',
+  'metrics.cc',
+  'process_metrics.cc',
+  'readiness.cc',
+  'sd_notify.cc',
+)

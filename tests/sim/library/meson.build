@@ -1,0 +1,6 @@
+library_programs = files(
+  'library_claims.cc',
+  'library_client.cc',
+  'library_locks.cc',
+  'library_process.cc',
+)

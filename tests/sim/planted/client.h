@@ -1,0 +1,39 @@
+// The planted bugs in the core of the client library.
+#pragma once
+
+#include <array>
+
+#include "tests/sim/mutants.h"
+
+namespace holdfast::sim {
+
+constexpr std::array kOfTheLibrary = std::to_array<Mutant>({
+    // -- how long it counts on a lease
+    {"deadline_from_answer", "G4", 400, "a renewal counts from when its answer came"},
+    {"open_counts_from_retry", "G4", 1600, "a lease counts from the last copy of its open"},
+    {"deadline_without_drift", "G4", 400, "the client's deadline leaves no room for clock rates"},
+    {"clock_sleeps_along", "G4", 400, "the client's clock stands still while its process does"},
+    {"loss_told_late", "G4", 50, "a loss isn't told at the deadline"},
+    {"jeopardy_untold", "G4", 400, "a session runs out of time without a word before"},
+    {"answer_before_deadline", "G4", 1600, "an answer brings back a session past its deadline"},
+    // -- whom it believes
+    {"old_cells_ballots", "S5", 400, "a new cell's leader is held to the ballots of the old one"},
+    // -- what it tells, and sees through
+    {"wait_left_behind", "G7", 50, "a wait isn't cancelled before its caller is told no"},
+    {"unknown_told_as_no", "G7", 400, "a cancelling that isn't answered is told as no"},
+    {"refusal_of_a_copy", "G7", 400, "a copy's refusal is told as final"},
+    {"late_grant_kept", "G5", 50, "a grant that came after its caller gave up is kept"},
+    {"first_of_several_back", "G5", 400, "of several late grants one is given back"},
+    {"told_as_if_then", "G7", 400, "what a transaction did else is told as what it did then"},
+    {"unsent_release_dropped", "G5", 400, "a release that finds no leader in time is forgotten"},
+    {"asks_again_too_soon", "G7", 1600, "an acquire is sent while an earlier one is unsettled"},
+    {"retry_takes_new_number", "G7", 50, "a retry has a number of its own"},
+    {"tells_what_it_hasnt", "G7", 50, "the cell is told that all answers have come"},
+    {"left_with_the_former", "G5", 800, "what the former leader had isn't asked of the new one"},
+    {"new_members_unheard", "G5", 400, "the library isn't told of nodes that come"},
+    {"silence_of_queue_unnoticed", "G5", 2000, "who only waits doesn't notice a silent leader"},
+    {"idle_session_seeks_nobody", "G5", 800, "who merely holds a lock looks for no new leader"},
+    {"calls_end_with_connection", "G5", 50, "calls aren't repeated when their connection is lost"},
+});
+
+}  // namespace holdfast::sim
