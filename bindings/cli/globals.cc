@@ -18,7 +18,7 @@ std::vector<std::string> split_commas(const std::string& text) {
   return out;
 }
 
-bool wants_json(const std::string& typed) {
+bool means_json(const std::string& typed) {
   if (!typed.empty()) return typed == "json";
   const char* environment = getenv("HOLDFAST_OUTPUT");
   const std::string form = environment != nullptr ? environment : "";
@@ -63,7 +63,7 @@ Globals GlobalFlags::settle() const {
   if (out.local) out.endpoints = {local_endpoint()};
   if (timeout_) out.timeout = *timeout_;
   if (out.timeout.count() == 0) throw UsageError("--timeout must be above 0");
-  out.json = wants_json(output_);
+  out.json = means_json(output_);
   out.color = color_ == "always"  ? ColorWhen::always
               : color_ == "never" ? ColorWhen::never
                                   : ColorWhen::automatic;

@@ -13,7 +13,9 @@ output_lib = static_library('lockctl_output', output_capnp,
 # cell.
 lockctl_deps = [allocator_dep, rpc_plain_dep, rpc_certificate_dep, holdfast_dep, locks_dep, store_dep,
   capnp_json_dep, cli11_dep, threads_dep, utf8proc_dep, version_dep]
-lockctl_sources = files('exit_codes.cc', 'globals.cc', 'main.cc', 'usage.cc', 'verb.cc')
+# The files that include CLI11 come first, so that it is compiled once.
+lockctl_sources = files('globals.cc', 'main.cc', 'usage.cc', 'verb.cc', 'verbs/completion.cc',
+  'exit_codes.cc')
 subdir('load')
 subdir('process')
 subdir('run')

@@ -11,11 +11,12 @@
 #include "lockcore/base/nearest.h"
 
 namespace holdfast::cli {
-namespace {
 
 std::vector<const CLI::App*> children(const CLI::App& app) {
   return app.get_subcommands([](const CLI::App*) { return true; });
 }
+
+namespace {
 
 Words names_of(const std::vector<const CLI::App*>& verbs) {
   Words names;

@@ -13,6 +13,9 @@ namespace holdfast::cli {
 
 using Words = std::vector<std::string>;
 
+// The verbs below this one.
+std::vector<const CLI::App*> children(const CLI::App& app);
+
 // Index of the first word that isn't an option or an option's value: the verb, or "--". The number
 // of words if there is none.
 size_t find_verb(const CLI::App& app, const Words& typed);

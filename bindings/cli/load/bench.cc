@@ -18,7 +18,7 @@ namespace {
 
 using std::chrono::milliseconds;
 
-struct Options {
+struct BenchArgs {
   LoadOptions load;
   std::optional<milliseconds> duration;
   std::optional<milliseconds> warm_up;
@@ -71,7 +71,7 @@ class ProgressLine {
   milliseconds last_{0};
 };
 
-int bench(Context& context, const Options& options) {
+int bench(Context& context, const BenchArgs& options) {
   LoadOptions load = options.load;
   load.duration = options.duration.value_or(load.duration);
   load.warm_up = options.warm_up.value_or(load.warm_up);
@@ -110,7 +110,7 @@ int bench(Context& context, const Options& options) {
 }  // namespace
 
 void add_bench(Verbs& verbs) {
-  auto options = std::make_shared<Options>();
+  auto options = std::make_shared<BenchArgs>();
   options->load.workload = "pairs";
   CLI::App* app = verbs.add(
       "bench", "Put load on a cell and print throughput and latency percentiles",

@@ -24,13 +24,13 @@ using std::chrono::steady_clock;
 
 constexpr uint64_t kMaxClients = 200;
 constexpr uint64_t kClientsPerLock = 3;
-constexpr milliseconds kTtl{2000};
+constexpr milliseconds kTortureTtl{2000};
 constexpr milliseconds kMaxWait{500};
 constexpr milliseconds kMaxHold{10};
 constexpr milliseconds kReport{1000};
 constexpr size_t kMaxTold = 20;  // violations, word by word
 
-struct Options {
+struct TortureArgs {
   std::optional<milliseconds> duration;
   uint64_t clients = 10;
   std::string history;
@@ -98,7 +98,7 @@ class Contender {
     SeenOperation seen = begin("open");
     std::optional<Session> session;
     record(seen, [&] {
-      session = cell_.open_session({.ttl = kTtl, .reason = "lockctl torture"});
+      session = cell_.open_session({.ttl = kTortureTtl, .reason = "lockctl torture"});
       const int64_t deadline = true_ns() + session->remaining().count();
       const nanoseconds ttl = session->ttl();
       seen.details.emplace_back("lease", session->lease());
@@ -222,7 +222,7 @@ std::vector<std::string> lock_names(uint64_t clients, uint64_t seed) {
   return names;
 }
 
-TortureResult result_of(const Arena& arena, const Options& options, double seconds) {
+TortureResult result_of(const Arena& arena, const TortureArgs& options, double seconds) {
   return {options.clients,   seconds,    arena.grants, arena.not_acquired,
           arena.unavailable, arena.lost, arena.fenced, arena.violations};
 }
@@ -262,7 +262,7 @@ std::optional<int> watch_over(Context& context, Signals& signals, const Arena& a
   }
 }
 
-int torture(Context& context, const Options& options) {
+int torture(Context& context, const TortureArgs& options) {
   const milliseconds duration = options.duration.value_or(milliseconds(10'000));
   Signals signals(context.inherited);
   const uint64_t seed = std::random_device{}();
@@ -304,7 +304,7 @@ int torture(Context& context, const Options& options) {
 }  // namespace
 
 void add_torture(Verbs& verbs) {
-  auto options = std::make_shared<Options>();
+  auto options = std::make_shared<TortureArgs>();
   CLI::App* app = verbs.add(
       "torture", "Have clients fight for locks, and check that the cell keeps its promises",
       "Each of the clients acquires and releases locks of the run's own, exclusive and shared.\n"

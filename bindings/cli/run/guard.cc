@@ -17,9 +17,8 @@ namespace holdfast::cli {
 namespace {
 
 constexpr int64_t kNever = INT64_MAX;
-constexpr int64_t kSecondNs = 1'000'000'000;
-constexpr int kLookMs = 10;       // between looks whether the tree is gone
-constexpr int kSlowLookMs = 500;  // between looks for orphans, or at what survived a KILL
+constexpr int kGuardLookMs = 10;       // between looks whether the tree is gone
+constexpr int kGuardSlowLookMs = 500;  // between looks for orphans, or at what survived a KILL
 // For so long the guard tries to close the lease while the cell is away.
 constexpr std::chrono::milliseconds kClosePatience = std::chrono::minutes(5);
 
@@ -89,15 +88,15 @@ class GuardProcess {
     if (board_.ender == Ender::nobody) {
       rpc::arm_timerfd(timer_.get(), {term_at});
       tree_->note_adopted();
-      return kSlowLookMs;
+      return kGuardSlowLookMs;
     }
     const int64_t kill_at = std::min<int64_t>(board_.kill_at, board_.early_kill_at);
     if (now < kill_at) {
       rpc::arm_timerfd(timer_.get(), {kill_at});
-      return orphaned_ ? kLookMs : -1;
+      return orphaned_ ? kGuardLookMs : -1;
     }
     tree_->kill(reach);
-    return now - kill_at < kSecondNs ? kLookMs : kSlowLookMs;
+    return now - kill_at < kSecondNs ? kGuardLookMs : kGuardSlowLookMs;
   }
 
   bool end_tree() {

@@ -28,6 +28,8 @@
 
 namespace holdfast::cli {
 
+constexpr int64_t kSecondNs = 1'000'000'000;
+
 // When CMD's tree gets which signal, in ns of rpc::boottime_now().
 struct EndTimes {
   int64_t term_at = 0;

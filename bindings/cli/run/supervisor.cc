@@ -15,7 +15,6 @@
 namespace holdfast::cli {
 namespace {
 
-constexpr int64_t kSecondNs = 1'000'000'000;
 // A `tee` behind CMD's output needs a moment to finish, and `setsid daemon &` to leave the group.
 constexpr int64_t kSettleNs = 100'000'000;
 constexpr int kLookMs = 10;       // between looks whether the tree is gone

@@ -19,12 +19,12 @@ using Value = capnp::JsonValue;
 
 // -- writing --------------------------------------------------------------------------------------
 
-kj::StringPtr text(const std::string& value) {
+kj::StringPtr key_text(const std::string& value) {
   return {value.c_str(), value.size()};
 }
 
 template <class Fill>
-std::string encode(Fill fill) {
+std::string encode_keys(Fill fill) {
   capnp::MallocMessageBuilder message;
   fill(message.initRoot<Value>());
   const capnp::JsonCodec codec;
@@ -40,7 +40,7 @@ class Fields {
     fields_[index_].setName(name);
     return fields_[index_++].initValue();
   }
-  void string(const char* name, const std::string& value) { next(name).setString(text(value)); }
+  void string(const char* name, const std::string& value) { next(name).setString(key_text(value)); }
   // 64 bits wide: a JSON number would lose some.
   void large(const char* name, uint64_t value) { string(name, std::to_string(value)); }
   void count(const char* name, uint64_t value) { next(name).setNumber(static_cast<double>(value)); }
@@ -51,7 +51,7 @@ class Fields {
 };
 
 void fill_bytes(Value::Builder out, const std::string& bytes) {
-  if (locks::is_utf8(bytes)) return out.setString(text(bytes));
+  if (locks::is_utf8(bytes)) return out.setString(key_text(bytes));
   const auto* begin = reinterpret_cast<const kj::byte*>(bytes.data());
   Fields(out, 1).next("base64").setString(kj::encodeBase64(kj::arrayPtr(begin, bytes.size())));
 }
@@ -216,11 +216,11 @@ TxnText txn_from_json(const std::string& text) {
 }
 
 std::string to_json(const KeyValue& pair) {
-  return encode([&](Value::Builder out) { fill_pair(out, pair); });
+  return encode_keys([&](Value::Builder out) { fill_pair(out, pair); });
 }
 
 std::string to_json(const TxnResult& result) {
-  return encode([&](Value::Builder out) {
+  return encode_keys([&](Value::Builder out) {
     Fields fields(out, 3);
     fields.next("succeeded").setBoolean(result.succeeded);
     fields.large("revision", result.revision);
@@ -230,7 +230,7 @@ std::string to_json(const TxnResult& result) {
 }
 
 std::string to_json(const Drain& drain) {
-  return encode([&](Value::Builder out) {
+  return encode_keys([&](Value::Builder out) {
     Fields fields(out, 5);
     fields.string("prefix", drain.prefix);
     fields.string("reason", drain.reason);
@@ -241,7 +241,7 @@ std::string to_json(const Drain& drain) {
 }
 
 std::string to_json(const Quota& quota) {
-  return encode([&](Value::Builder out) {
+  return encode_keys([&](Value::Builder out) {
     Fields fields(out, 7);
     fields.string(quota.of_owner ? "owner" : "prefix", quota.name);
     fill_limits(fields.next("limits"), quota.limits);

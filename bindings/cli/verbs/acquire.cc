@@ -25,7 +25,7 @@ namespace {
 
 constexpr std::chrono::minutes kOrphanPatience{5};
 
-struct Options {
+struct AcquireArgs {
   AcquireOptions acquire;
   std::optional<std::string> lease;
 };
@@ -107,7 +107,7 @@ std::optional<Cell::RawGrant> acquire_as_script(Cell& cell, const std::string& l
 // A wait that a signal ends must not leave a waiter behind: under a lease that somebody renews, it
 // would be granted some day, and nobody would know.
 std::optional<Cell::RawGrant> acquire_raw(Context& context, Signals& signals, Cell& cell,
-                                          const Options& options, const StandIn& stand_in) {
+                                          const AcquireArgs& options, const StandIn& stand_in) {
   const AcquireOptions& wish = options.acquire;
   const std::string lease = options.lease.value_or("");
   Background<std::optional<Cell::RawGrant>> waiting(
@@ -136,7 +136,7 @@ Deadline deadline_of(Cell& cell, const std::string& id) {
   return {std::chrono::nanoseconds(rpc::slewed_boottime(asked + certain))};
 }
 
-bool under_lease(Context& context, const Options& options) {
+bool under_lease(Context& context, const AcquireArgs& options) {
   const StandIn stand_in(context.inherited);
   Signals signals(context.inherited);
   Cell cell = context.connect();
@@ -156,7 +156,7 @@ bool under_lease(Context& context, const Options& options) {
   return true;
 }
 
-int acquire(Context& context, const Options& options) {
+int acquire(Context& context, const AcquireArgs& options) {
   options.acquire.lease_ttl();  // out of range is an error even where it isn't used
   options.acquire.lock_options();
   if (options.lease ? under_lease(context, options) : under_new_lease(context, options.acquire)) {
@@ -169,7 +169,7 @@ int acquire(Context& context, const Options& options) {
 }  // namespace
 
 void add_acquire(Verbs& verbs) {
-  auto options = std::make_shared<Options>();
+  auto options = std::make_shared<AcquireArgs>();
   CLI::App* app = verbs.add(
       "acquire", "Take a lock and leave it to a script that keeps the lease itself",
       "Prints lease=... token=... deadline=... (unix ms). Without --lease a lease is opened.\n"

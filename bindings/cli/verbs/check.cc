@@ -18,9 +18,9 @@ namespace {
 using Clock = std::chrono::steady_clock;
 
 // How long to wait for a node that is busy reading its databases, and between two looks.
-constexpr auto kPatience = std::chrono::minutes(2);
+constexpr auto kCheckPatience = std::chrono::minutes(2);
 constexpr auto kPause = std::chrono::milliseconds(100);
-constexpr auto kSilence = std::chrono::seconds(2);  // then it says whom it waits for
+constexpr auto kCheckSilence = std::chrono::seconds(2);  // then it says whom it waits for
 
 bool is_there(const NodeStatus& node) {
   return node.role != "unreachable";
@@ -43,8 +43,8 @@ CellStatus wait_for_nodes(Context& context, Cell& cell, Ready is_ready) {
       if (has_state(node) && !is_ready(node)) missing += " " + std::to_string(node.id);
     }
     const auto waited = Clock::now() - start;
-    if (missing.empty() || waited >= kPatience) return status;
-    if (!has_spoken && waited >= kSilence) {
+    if (missing.empty() || waited >= kCheckPatience) return status;
+    if (!has_spoken && waited >= kCheckSilence) {
       note(context, "waiting for node" + missing);
       has_spoken = true;
     }

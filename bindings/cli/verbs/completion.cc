@@ -4,6 +4,7 @@
 #include <memory>
 
 #include "bindings/cli/exit_codes.h"
+#include "bindings/cli/usage.h"
 #include "bindings/cli/verb.h"
 
 namespace holdfast::cli {
@@ -27,10 +28,6 @@ struct Verb {
   std::vector<std::string> verbs;  // those below it
   Values values;                   // of its positional argument
 };
-
-std::vector<const CLI::App*> children(const CLI::App& app) {
-  return app.get_subcommands([](const CLI::App*) { return true; });
-}
 
 Values values_of(const CLI::Option& option) {
   Values values;

@@ -10,7 +10,7 @@
 namespace holdfast::cli {
 namespace {
 
-struct Options {
+struct DrainArgs {
   std::optional<std::string> prefix;
   std::string reason;
   bool end = false;
@@ -31,7 +31,7 @@ int list(Context& context) {
   return kExitDone;
 }
 
-int drain(Context& context, const Options& options) {
+int drain(Context& context, const DrainArgs& options) {
   if (options.list) {
     if (options.prefix || options.end) throw UsageError("--ls takes no PREFIX and no --end");
     return list(context);
@@ -53,7 +53,7 @@ int drain(Context& context, const Options& options) {
 }  // namespace
 
 void add_drain(Verbs& verbs) {
-  auto options = std::make_shared<Options>();
+  auto options = std::make_shared<DrainArgs>();
   CLI::App* app = verbs.add(
       "drain", "Let no lock under a prefix be granted any more",
       "What is held stays held. Nobody is granted anything else: tries fail, and waits go on,\n"

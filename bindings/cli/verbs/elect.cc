@@ -50,7 +50,7 @@ int lead(Context& context, const RunOptions& options) {
   }
 }
 
-constexpr char kDetails[] =
+constexpr char kElectDetails[] =
     "Waits to be the one leader of NAME. With a CMD, runs it while leading, with all that `run`\n"
     "promises, and resigns when it ends; HOLDFAST_TOKEN is the term. Without, says that it leads\n"
     "and does so until it is ended by a signal (it resigns then) or the lease is lost (76).\n"
@@ -65,7 +65,7 @@ void add_elect(Verbs& verbs) {
   auto options = std::make_shared<RunOptions>();
   options->verb = "elect";
   options->acquire.election = true;
-  CLI::App* app = verbs.add("elect", "Lead, as the only one, while a command runs", kDetails);
+  CLI::App* app = verbs.add("elect", "Lead, as the only one, while a command runs", kElectDetails);
   AcquireOptions& acquire = options->acquire;
   add_name(app, acquire.lock, "What is led, such as jobs/scheduler");
   add_text(app, "--value", acquire.value, "What the leader says of itself");

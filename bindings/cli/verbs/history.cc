@@ -16,7 +16,7 @@
 namespace holdfast::cli {
 namespace {
 
-struct Options {
+struct HistoryArgs {
   std::string lock;  // empty: all
   std::string since;
   bool follow = false;
@@ -44,7 +44,7 @@ void print(Context& context, const Event& event) {
   context.out.line(context.globals.json ? to_json(event) : event_line(context.out, event));
 }
 
-int history(Context& context, const Options& options) {
+int history(Context& context, const HistoryArgs& options) {
   EventsQuery query;
   query.name = options.lock;
   query.exact = !options.lock.empty();
@@ -68,7 +68,7 @@ int history(Context& context, const Options& options) {
 }  // namespace
 
 void add_history(Verbs& verbs) {
-  auto options = std::make_shared<Options>();
+  auto options = std::make_shared<HistoryArgs>();
   CLI::App* app = verbs.add(
       "history", "Show what happened: who, what, when, why, how long it took",
       "Columns: revision, time, what, lock or key (or lease), token, where and who, and what\n"

@@ -163,7 +163,7 @@ int ls(Context& context, const LsOptions& options) {
   return kExitDone;
 }
 
-void add_ls(Verbs& verbs, CLI::App* group) {
+void add_key_ls(Verbs& verbs, CLI::App* group) {
   auto options = std::make_shared<LsOptions>();
   CLI::App* app = verbs.add_under(group, "ls", "List keys and their values",
                                   "Example:\n  lockctl key ls billing/");
@@ -184,7 +184,7 @@ void add_key_verbs(Verbs& verbs) {
   add_get(verbs, group);
   add_put(verbs, group);
   add_del(verbs, group);
-  add_ls(verbs, group);
+  add_key_ls(verbs, group);
 }
 
 }  // namespace holdfast::cli

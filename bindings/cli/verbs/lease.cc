@@ -141,7 +141,7 @@ void add_close(Verbs& verbs, CLI::App* group) {
   });
 }
 
-void add_ls(Verbs& verbs, CLI::App* group) {
+void add_lease_ls(Verbs& verbs, CLI::App* group) {
   CLI::App* app =
       verbs.add_under(group, "ls", "List leases", "Example:\n  lockctl lease ls -o json");
   verbs.on(app, [](Context& context) {
@@ -200,7 +200,7 @@ void add_lease(Verbs& verbs) {
   add_open(verbs, group);
   add_renew(verbs, group);
   add_close(verbs, group);
-  add_ls(verbs, group);
+  add_lease_ls(verbs, group);
   add_show(verbs, group);
 }
 

@@ -8,7 +8,7 @@
 namespace holdfast::cli {
 namespace {
 
-void print_text(Output& out, const CellStatus& status, int64_t asked_ms) {
+void print_members(Output& out, const CellStatus& status, int64_t asked_ms) {
   const uint64_t leader = leader_of(status);
   out.line(out.bold("cell " + (status.cell.empty() ? "not founded yet" : status.cell)) +
            "  configuration " + std::to_string(status.config_version) + "  level " +
@@ -51,7 +51,7 @@ void add_members(Verbs& verbs) {
       context.out.line(members_to_json(status));
     } else {
       print_cells(context.out, status,
-                  [&](const CellStatus& cell) { print_text(context.out, cell, asked_ms); });
+                  [&](const CellStatus& cell) { print_members(context.out, cell, asked_ms); });
     }
     require_one_cell(context.out, status);
     return kExitDone;

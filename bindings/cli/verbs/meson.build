@@ -4,7 +4,6 @@ lockctl_sources += files(
   'acquire.cc',
   'cert.cc',
   'check.cc',
-  'completion.cc',
   'drain.cc',
   'elect.cc',
   'held.cc',

@@ -10,7 +10,7 @@ namespace holdfast::cli {
 namespace {
 
 // --prefix or --owner.
-struct Subject {
+struct QuotaSubject {
   std::optional<std::string> prefix;
   std::optional<std::string> owner;
 
@@ -23,18 +23,18 @@ struct Subject {
   const std::string& name() const { return owner ? *owner : *prefix; }
 };
 
-void add_subject(CLI::App* app, Subject& subject) {
+void add_subject(CLI::App* app, QuotaSubject& subject) {
   add_text(app, "--prefix", subject.prefix, "Of what is named so").type_name("PREFIX");
   add_text(app, "--owner", subject.owner, "Of what the leases of this user have").type_name("USER");
 }
 
 struct SetOptions {
-  Subject subject;
+  QuotaSubject subject;
   QuotaLimits limits;
   std::string reason;
 };
 
-void add_set(Verbs& verbs, CLI::App* group) {
+void add_quota_set(Verbs& verbs, CLI::App* group) {
   auto options = std::make_shared<SetOptions>();
   CLI::App* app = verbs.add_under(
       group, "set", "Set a quota, or replace it",
@@ -56,8 +56,8 @@ void add_set(Verbs& verbs, CLI::App* group) {
   });
 }
 
-void add_rm(Verbs& verbs, CLI::App* group) {
-  auto subject = std::make_shared<Subject>();
+void add_quota_rm(Verbs& verbs, CLI::App* group) {
+  auto subject = std::make_shared<QuotaSubject>();
   CLI::App* app = verbs.add_under(group, "rm", "End a quota",
                                   "Exit 1 if there is no such quota.\n"
                                   "\nExample:\n"
@@ -77,7 +77,7 @@ std::string of(uint64_t used, uint64_t limit) {
   return std::to_string(used) + (limit == 0 ? "" : " of " + std::to_string(limit));
 }
 
-void add_ls(Verbs& verbs, CLI::App* group) {
+void add_quota_ls(Verbs& verbs, CLI::App* group) {
   CLI::App* app = verbs.add_under(group, "ls", "List quotas and what is used of them",
                                   "Example:\n  lockctl quota ls");
   verbs.on(app, [](Context& context) {
@@ -104,9 +104,9 @@ void add_ls(Verbs& verbs, CLI::App* group) {
 void add_quota(Verbs& verbs) {
   CLI::App* group = verbs.add_group("quota", "Limit what is under a prefix, or what a user has",
                                     "Example:\n  lockctl quota ls");
-  add_set(verbs, group);
-  add_rm(verbs, group);
-  add_ls(verbs, group);
+  add_quota_set(verbs, group);
+  add_quota_rm(verbs, group);
+  add_quota_ls(verbs, group);
 }
 
 }  // namespace holdfast::cli

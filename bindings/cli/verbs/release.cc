@@ -8,14 +8,14 @@
 namespace holdfast::cli {
 namespace {
 
-struct Options {
+struct ReleaseArgs {
   std::string lock;
   std::string lease;
   uint64_t token = 0;
   bool close = false;
 };
 
-int release(Context& context, const Options& options) {
+int release(Context& context, const ReleaseArgs& options) {
   Cell cell = context.connect();
   cell.release(options.lease, options.lock, options.token);
   context.verbose("released " + options.lock);
@@ -26,7 +26,7 @@ int release(Context& context, const Options& options) {
 }  // namespace
 
 void add_release(Verbs& verbs) {
-  auto options = std::make_shared<Options>();
+  auto options = std::make_shared<ReleaseArgs>();
   CLI::App* app =
       verbs.add("release", "Give back a lock that `acquire` took",
                 "Exit 76 if that token does not hold the lock (any more).\n"

@@ -7,13 +7,13 @@
 namespace holdfast::cli {
 namespace {
 
-struct Options {
+struct ReleaseForceArgs {
   std::string lock;
   uint64_t token = 0;
   std::string reason;
 };
 
-int force(Context& context, const Options& options) {
+int force(Context& context, const ReleaseForceArgs& options) {
   try {
     context.connect().force_release(options.lock, options.token, options.reason);
   } catch (const Error& error) {
@@ -29,7 +29,7 @@ int force(Context& context, const Options& options) {
 }  // namespace
 
 void add_release_force(Verbs& verbs) {
-  auto options = std::make_shared<Options>();
+  auto options = std::make_shared<ReleaseForceArgs>();
   CLI::App* app = verbs.add(
       "release-force", "End somebody else's hold, for good reason",
       "Ends the hold that has this token, as `show` told it, and no other; exit 1 if it isn't\n"

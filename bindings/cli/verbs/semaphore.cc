@@ -11,7 +11,7 @@
 namespace holdfast::cli {
 namespace {
 
-void add_set(Verbs& verbs, CLI::App* group) {
+void add_capacity_set(Verbs& verbs, CLI::App* group) {
   struct Options {
     std::string name;
     uint64_t capacity = 0;
@@ -65,7 +65,7 @@ std::string capacity_to_json(const Capacity& set) {
   return json_line(out);
 }
 
-void add_list(Verbs& verbs, CLI::App* group) {
+void add_capacity_list(Verbs& verbs, CLI::App* group) {
   CLI::App* app = verbs.add_under(group, "ls", "List the capacities that are set",
                                   "Example:\n  lockctl semaphore ls");
   verbs.on(app, [](Context& context) {
@@ -84,9 +84,9 @@ void add_list(Verbs& verbs, CLI::App* group) {
 void add_semaphore(Verbs& verbs) {
   CLI::App* group = verbs.add_group("semaphore", "Change the capacity of a semaphore in use",
                                     "Example:\n  lockctl semaphore ls");
-  add_set(verbs, group);
+  add_capacity_set(verbs, group);
   add_reset(verbs, group);
-  add_list(verbs, group);
+  add_capacity_list(verbs, group);
 }
 
 }  // namespace holdfast::cli

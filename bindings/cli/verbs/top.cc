@@ -22,7 +22,7 @@ namespace {
 
 using std::chrono::milliseconds;
 
-struct Options {
+struct TopArgs {
   std::optional<milliseconds> every;
   uint64_t times = 0;  // 0: until ended
 };
@@ -70,7 +70,7 @@ class Screen {
 
 class Top {
  public:
-  Top(Context& context, const Options& options)
+  Top(Context& context, const TopArgs& options)
       : context_(context),
         options_(options),
         live_(!context.globals.json && isatty(STDOUT_FILENO) != 0 && options.times != 1),
@@ -134,7 +134,7 @@ class Top {
   }
 
   Context& context_;
-  const Options& options_;
+  const TopArgs& options_;
   const bool live_;
   Signals signals_;
   Cell cell_;
@@ -147,7 +147,7 @@ class Top {
 }  // namespace
 
 void add_top(Verbs& verbs) {
-  auto options = std::make_shared<Options>();
+  auto options = std::make_shared<TopArgs>();
   CLI::App* app = verbs.add(
       "top", "Show, live, what goes on: nodes, contended locks, longest waits, busiest owners",
       "On a terminal the view is renewed until Ctrl-C; elsewhere it is printed again each time.\n"

@@ -21,11 +21,11 @@ constexpr const char* kOwners =
     "SELECT l.host, l.pid, l.user, l.program, count(*) FROM hold h JOIN lease l USING (lease)"
     " GROUP BY l.host, l.pid, l.user, l.program ORDER BY 5 DESC LIMIT 10";
 
-std::string text(const SqlValue& value) {
+std::string text_in(const SqlValue& value) {
   const auto* text = std::get_if<std::string>(&value);
   return text == nullptr ? "" : *text;
 }
-int64_t number(const SqlValue& value) {
+int64_t number_in(const SqlValue& value) {
   const auto* number = std::get_if<int64_t>(&value);
   return number == nullptr ? 0 : *number;
 }
@@ -86,19 +86,21 @@ TopView look_at(Cell& cell) {
   view.status = cell.status();
   const SqlRows contended = cell.sql(kContended);
   for (const auto& row : contended.rows) {
-    view.contended.push_back({text(row[0]), static_cast<uint64_t>(number(row[1])), number(row[2]),
-                              age_of(contended, number(row[3]), number(row[2]))});
+    view.contended.push_back({text_in(row[0]), static_cast<uint64_t>(number_in(row[1])),
+                              number_in(row[2]),
+                              age_of(contended, number_in(row[3]), number_in(row[2]))});
   }
   const SqlRows waits = cell.sql(kWaits);
   for (const auto& row : waits.rows) {
     view.waits.push_back(
-        {text(row[0]), base::lease_text(base::LeaseId{static_cast<uint64_t>(number(row[1]))}),
-         text(row[2]) + ":" + std::to_string(number(row[3])), text(row[4]), text(row[5]),
-         number(row[6]), age_of(waits, number(row[7]), number(row[6]))});
+        {text_in(row[0]), base::lease_text(base::LeaseId{static_cast<uint64_t>(number_in(row[1]))}),
+         text_in(row[2]) + ":" + std::to_string(number_in(row[3])), text_in(row[4]),
+         text_in(row[5]), number_in(row[6]), age_of(waits, number_in(row[7]), number_in(row[6]))});
   }
   for (const auto& row : cell.sql(kOwners).rows) {
-    view.owners.push_back({text(row[0]) + ":" + std::to_string(number(row[1])), text(row[2]),
-                           text(row[3]), static_cast<uint64_t>(number(row[4]))});
+    view.owners.push_back({text_in(row[0]) + ":" + std::to_string(number_in(row[1])),
+                           text_in(row[2]), text_in(row[3]),
+                           static_cast<uint64_t>(number_in(row[4]))});
   }
   return view;
 }

@@ -9,7 +9,7 @@
 namespace holdfast::cli {
 namespace {
 
-struct Options {
+struct TryArgs {
   std::string lock;
   ModeOptions mode;
 };
@@ -33,7 +33,7 @@ bool is_free(const LockInfo& lock, Mode mode) {
 }  // namespace
 
 void add_try(Verbs& verbs) {
-  auto options = std::make_shared<Options>();
+  auto options = std::make_shared<TryArgs>();
   CLI::App* app = verbs.add("try", "Exit 0 if a lock could be acquired now, else 1",
                             "Takes nothing: a moment later it may be different. Of a semaphore it\n"
                             "asks for one permit.\n"

@@ -8,7 +8,7 @@
 namespace holdfast::cli {
 namespace {
 
-struct Options {
+struct VerifyArgs {
   std::string lock;
   uint64_t token = 0;
 };
@@ -16,7 +16,7 @@ struct Options {
 }  // namespace
 
 void add_verify(Verbs& verbs) {
-  auto options = std::make_shared<Options>();
+  auto options = std::make_shared<VerifyArgs>();
   CLI::App* app = verbs.add("verify", "Exit 0 if a token is a current hold of a lock, else 1",
                             "For a resource that can't remember the greatest token that it has\n"
                             "seen. Between this answer and the write some time passes: a resource\n"

@@ -20,7 +20,7 @@
 namespace holdfast::cli {
 namespace {
 
-struct Options {
+struct WatchArgs {
   std::string prefix;
   uint64_t from = 0;  // 0: from now on
 };
@@ -77,7 +77,7 @@ int run_for(Context& context, const std::string& input) {
   return WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
 }
 
-int watch(Context& context, const Options& options) {
+int watch(Context& context, const WatchArgs& options) {
   Cell cell = context.connect();
   Watch events =
       options.from == 0 ? cell.watch(options.prefix) : cell.watch(options.prefix, options.from);
@@ -101,7 +101,7 @@ int watch(Context& context, const Options& options) {
 }  // namespace
 
 void add_watch(Verbs& verbs) {
-  auto options = std::make_shared<Options>();
+  auto options = std::make_shared<WatchArgs>();
   CLI::App* app = verbs.add(
       "watch", "Show events as they happen, or run a command for each",
       "Each event of the locks and keys whose names begin with PREFIX, once and in order, over\n"

@@ -9,12 +9,12 @@
 namespace holdfast::cli {
 namespace {
 
-struct Options {
+struct WhyArgs {
   std::string lock;
   std::optional<std::string> lease;
 };
 
-int why(Context& context, const Options& options) {
+int why(Context& context, const WhyArgs& options) {
   if (options.lock.empty() == !options.lease) {
     throw UsageError("name either a lock or, with --lease, a lease");
   }
@@ -31,7 +31,7 @@ int why(Context& context, const Options& options) {
 }  // namespace
 
 void add_why(Verbs& verbs) {
-  auto options = std::make_shared<Options>();
+  auto options = std::make_shared<WhyArgs>();
   CLI::App* app = verbs.add(
       "why", "Tell why one would wait for a lock, or why a lease waits",
       "Who is in the way, with what, since when and what for; and if that one waits itself, who\n"
