@@ -43,7 +43,7 @@ void Events::serve_reader() {
   if (reader_ == nullptr || (events_.empty() && !closed_)) return;
   const PendingPtr reader = std::exchange(reader_, nullptr);
   if (events_.empty()) return reader->finish({});
-  reader->finish([event = std::move(events_.front())] {
+  reader->finish([event = std::move(events_.front())]() -> py::tuple {
     if (event.lost) return py::make_tuple(event.session, py::none(), to_python(*event.lost));
     return py::make_tuple(event.session, to_seconds(event.deadline.remaining()), py::none());
   });

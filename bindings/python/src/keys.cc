@@ -58,35 +58,35 @@ std::vector<TxnOp> operations_of(const std::vector<OperationRow>& rows) {
   return operations;
 }
 
-py::tuple to_python(const KeyValue& pair) {
+py::tuple to_row(const KeyValue& pair) {
   return py::make_tuple(pair.key, py::bytes(pair.value), pair.create_revision, pair.revision,
                         pair.version, pair.lease);
 }
 
-py::object to_python(const TxnOpResult& result) {
+py::object to_row(const TxnOpResult& result) {
   if (result.kind == TxnOp::Kind::remove) return py::bool_(result.removed);
   if (!result.pair) return py::none();
-  return to_python(*result.pair);
+  return to_row(*result.pair);
 }
 
-py::tuple to_python(const Drain& drain) {
+py::tuple to_row(const Drain& drain) {
   return py::make_tuple(drain.prefix, drain.reason, drain.by,
                         static_cast<double>(drain.since_ms) / 1e3);
 }
 
-py::tuple to_python(const QuotaLimits& limits) {
+py::tuple to_row(const QuotaLimits& limits) {
   return py::make_tuple(limits.leases, limits.locks, limits.waiters, limits.bytes);
 }
 
-py::tuple to_python(const Quota& quota) {
-  return py::make_tuple(quota.of_owner, quota.name, to_python(quota.limits), to_python(quota.used),
+py::tuple to_row(const Quota& quota) {
+  return py::make_tuple(quota.of_owner, quota.name, to_row(quota.limits), to_row(quota.used),
                         quota.reason, quota.by, static_cast<double>(quota.since_ms) / 1e3);
 }
 
 template <class Row>
 py::list list_of(const std::vector<Row>& rows) {
   py::list list;
-  for (const Row& row : rows) list.append(to_python(row));
+  for (const Row& row : rows) list.append(to_row(row));
   return list;
 }
 
@@ -97,7 +97,7 @@ PendingPtr get(Cell& cell, const Text& key, bool stale, bool anywhere) {
         cell.get_async(key, {stale, anywhere}, std::move(done));
       },
       [](const Found& found) {
-        return found.value ? py::object(to_python(*found.value)) : py::none();
+        return found.value ? py::object(to_row(*found.value)) : py::none();
       });
 }
 
@@ -117,7 +117,7 @@ PendingPtr put(Cell& cell, const std::vector<CompareRow>& guards, const Operatio
   const auto start = [&](auto done) {
     cell.put_async(operation.key, std::move(operation.value), std::move(options), std::move(done));
   };
-  return pending_value<KeyValue>(start, [](const KeyValue& pair) { return to_python(pair); });
+  return pending_value<KeyValue>(start, [](const KeyValue& pair) { return to_row(pair); });
 }
 
 PendingPtr txn(Cell& cell, const std::vector<CompareRow>& compare,
