@@ -32,7 +32,7 @@ void notify_service_manager(std::string_view state) {
   if (sent < 0) {
     log_warn("can't notify the service manager", {{"path", path}, {"error", std::strerror(errno)}});
   }
-  if (fd >= 0) close(fd);
+  if (fd >= 0) ::close(fd);
 }
 
 }  // namespace holdfast::daemon

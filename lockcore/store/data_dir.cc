@@ -35,10 +35,6 @@ void read_through(File& file) {
   }
 }
 
-uint32_t big_endian(const unsigned char* bytes) {
-  return uint32_t{bytes[0]} << 24 | uint32_t{bytes[1]} << 16 | uint32_t{bytes[2]} << 8 | bytes[3];
-}
-
 // Reads SQLite's header (sqlite.org/fileformat2.html, 1.3) without SQLite, which might start to
 // recover another program's database. Ours never changes after create_database().
 void check_header(File& file, const std::string& path, const FileFormat& format) {

@@ -80,8 +80,8 @@ constexpr auto kRest =
     std::chrono::microseconds(200);  // four times as long as that many steps take
 
 int let_others_go_first(void* easy_until) {
-  using Clock = std::chrono::steady_clock;
-  if (Clock::now() < *static_cast<const Clock::time_point*>(easy_until)) {
+  using Steady = std::chrono::steady_clock;
+  if (Steady::now() < *static_cast<const Steady::time_point*>(easy_until)) {
     std::this_thread::sleep_for(kRest);
   } else {
     std::this_thread::yield();

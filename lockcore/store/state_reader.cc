@@ -42,7 +42,7 @@ class ReadTransaction {
   Connection& db_;
 };
 
-size_t bytes_of(const base::EventRow& event) {
+size_t answer_bytes_of(const base::EventRow& event) {
   return 512 + event.name.size() + event.note.size() + event.value.size();
 }
 
@@ -61,7 +61,7 @@ SqlValue value_at(sqlite3_stmt* row, int column) {
   }
 }
 
-size_t bytes_of(const SqlValue& value) {
+size_t answer_bytes_of(const SqlValue& value) {
   if (const auto* text = std::get_if<std::string>(&value)) return 24 + text->size();
   if (const auto* blob = std::get_if<SqlBlob>(&value)) return 24 + blob->bytes.size();
   return 24;
@@ -148,7 +148,7 @@ struct StateReader::Impl {
         connection.fail(StoreError::Kind::kDamaged,
                         "table `event`: the row with key " + reader.key() + " fails its checksum");
       }
-      bytes += bytes_of(event.row);
+      bytes += answer_bytes_of(event.row);
       const bool full =
           page.events.size() >= query.limit || (bytes > query.max_bytes && !page.events.empty());
       if (full) {
@@ -206,7 +206,7 @@ struct StateReader::Impl {
       std::vector<SqlValue> row;
       for (int i = 0; i < columns; ++i) {
         row.push_back(value_at(statement, i));
-        bytes += bytes_of(row.back());
+        bytes += answer_bytes_of(row.back());
         if (out.rows.empty() && bytes > 4 * query.max_bytes) {
           return bad_query("one row is too large for an answer: ask for fewer columns");
         }

@@ -31,10 +31,6 @@ constexpr uint32_t kMagic = 0x377f0682;  // the lowest bit says in which byte or
 constexpr size_t kFramesPerRead = 64;
 constexpr uint64_t kSectorBytes = 512;  // the least that a disk writes whole
 
-uint32_t big_endian(const uint8_t* bytes) {
-  return uint32_t{bytes[0]} << 24 | uint32_t{bytes[1]} << 16 | uint32_t{bytes[2]} << 8 | bytes[3];
-}
-
 uint32_t little_endian(const uint8_t* bytes) {
   return uint32_t{bytes[3]} << 24 | uint32_t{bytes[2]} << 16 | uint32_t{bytes[1]} << 8 | bytes[0];
 }

@@ -17,6 +17,11 @@ namespace holdfast::store {
 constexpr size_t kWalHeaderBytes = 32;
 constexpr size_t kFrameHeaderBytes = 24;
 
+// A number as SQLite writes it into its headers.
+inline uint32_t big_endian(const uint8_t* bytes) {
+  return uint32_t{bytes[0]} << 24 | uint32_t{bytes[1]} << 16 | uint32_t{bytes[2]} << 8 | bytes[3];
+}
+
 struct WalDamage {
   uint64_t frame = 0;  // the first unreadable one, from 1; 0: the header
   std::string what;
