@@ -10,6 +10,7 @@
 
 #include "lockcore/store/sqlite.h"
 #include "lockcore/store/store_error.h"
+#include "lockcore/store/wal_scan.h"
 
 namespace holdfast::store {
 namespace {
