@@ -32,6 +32,13 @@ def test_programs_that_were_compiled_for_this_soname_still_run(present):
     assert cpp_interface.binary_breaks(recorded, present) == []
 
 
+def test_the_headers_compile_as_cpp17():
+    source = "".join(f"#include <holdfast/{path.name}>\n" for path in INCLUDE.glob("holdfast/*.h"))
+    assert "sqlite_fence.h" in source
+    cpp_interface.output_of("g++", "-std=c++17", "-pedantic-errors", "-Wall", "-Werror",
+                            "-fsyntax-only", f"-I{INCLUDE}", "-x", "c++", "-", input=source)
+
+
 def test_only_a_number_in_a_spare_word_is_growth_without_a_break(present, tmp_path):
     header = shutil.copytree(INCLUDE, tmp_path / "include") / "holdfast/holdfast.h"
     text = header.read_text(encoding="utf-8")

@@ -15,15 +15,20 @@
 #pragma once
 
 #include <array>
-#include <concepts>
 #include <cstdint>
 #include <memory>
 #include <string>
 #include <string_view>
+#include <type_traits>
 
 #include <holdfast/holdfast.h>
 
 namespace holdfast {
+
+namespace detail {
+template <class Number>
+using IfFloating = std::enable_if_t<std::is_floating_point_v<Number>>;
+}  // namespace detail
 
 // The greatest tokens that were admitted of one lock, by mode; 0: none.
 using FenceMarks = std::array<uint64_t, 6>;
@@ -32,8 +37,8 @@ using FenceMarks = std::array<uint64_t, 6>;
 // invalid_argument: `token` is 0 or above 2^63 - 1, which no grant has.
 HOLDFAST_API void admit_token(FenceMarks& marks, std::string_view lock, uint64_t token,
                               Mode mode = Mode::exclusive);
-void admit_token(FenceMarks&, std::string_view, std::floating_point auto,
-                 Mode = Mode::exclusive) = delete;
+template <class Number, class = detail::IfFloating<Number>>
+void admit_token(FenceMarks&, std::string_view, Number, Mode = Mode::exclusive) = delete;
 
 // In memory: it forgets when its process ends, and is usable from several threads. A forked child
 // has a copy of its own.
@@ -44,7 +49,8 @@ class HOLDFAST_API Fence {
   Fence(const Fence&) = delete;
   Fence& operator=(const Fence&) = delete;
   void admit(std::string_view lock, uint64_t token, Mode mode = Mode::exclusive);  // fenced
-  void admit(std::string_view, std::floating_point auto, Mode = Mode::exclusive) = delete;
+  template <class Number, class = detail::IfFloating<Number>>
+  void admit(std::string_view, Number, Mode = Mode::exclusive) = delete;
 
  private:
   struct State;
@@ -85,7 +91,8 @@ class HOLDFAST_API FileFence {
   // resource_exhausted (a full disk); internal (the file system's, or marks that can't be read).
   [[nodiscard]] Admitted admit(std::string_view lock, uint64_t token,
                                Mode mode = Mode::exclusive) const;
-  void admit(std::string_view, std::floating_point auto, Mode = Mode::exclusive) const = delete;
+  template <class Number, class = detail::IfFloating<Number>>
+  void admit(std::string_view, Number, Mode = Mode::exclusive) const = delete;
 
   // Puts a file with these bytes in the place of `file`, whole or not at all, durable when it
   // returns. It keeps the owner, group, mode, access list and user attributes of the old one. Only
@@ -93,8 +100,8 @@ class HOLDFAST_API FileFence {
   // while the two change places.
   void replace(std::string_view lock, uint64_t token, std::string_view bytes,
                Mode mode = Mode::exclusive) const;
-  void replace(std::string_view, std::floating_point auto, std::string_view,
-               Mode = Mode::exclusive) const = delete;
+  template <class Number, class = detail::IfFloating<Number>>
+  void replace(std::string_view, Number, std::string_view, Mode = Mode::exclusive) const = delete;
 
  private:
   std::string file_;

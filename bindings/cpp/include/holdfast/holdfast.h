@@ -157,8 +157,11 @@ struct Holder {
   milliseconds age{0};
   // Until its max_hold is over, or the hold_at_least of its closed session. At least 1; 0: neither.
   alignas(8) milliseconds ends_in{0};
-  Spare<7> spare = {};
+  alignas(8) bool kept = false;  // its session has ended; the cell keeps it for hold_at_least
+  Spare<6> spare = {};
 };
+// As Grant::permit_numbers().
+HOLDFAST_API std::vector<uint32_t> permit_numbers_of(const Holder& holder);
 struct Waiter {
   std::string lease;
   uint64_t holder = 0;
@@ -219,6 +222,8 @@ struct Event {
   std::string note;        // what for; why it was forced, and by whom
   Spare<> spare = {};
 };
+// The permit numbers of the hold that the event is about; empty if that is no semaphore's.
+HOLDFAST_API std::vector<uint32_t> permit_numbers_of(const Event& event);
 struct EventsQuery {
   std::string name = {};    // of the lock or key
   bool exact = false;       // false: all that begin with it; "" then means all, leases too
@@ -261,7 +266,8 @@ struct Blocker {
   Owner owner;
   bool seen = false;              // it appears earlier in the tree, with its blockers
   std::vector<Blocker> blockers;  // what keeps it waiting
-  Spare<> spare = {};
+  alignas(8) bool kept = false;   // as Holder::kept
+  Spare<7> spare = {};
 };
 struct Why {
   std::string name;  // of the lock, or the lease
@@ -307,6 +313,10 @@ struct NodeStatus {
   Spare<> spare = {};
 };
 HOLDFAST_API Protection protection_of(const NodeStatus& node);
+// Names the nodes whose timers don't fit this node's. Empty: none.
+HOLDFAST_API std::string timer_trouble_of(const NodeStatus& node);
+// "cert:" and the fingerprint of the node's certificate, as a ban takes it. Empty: it has none.
+HOLDFAST_API std::string certificate_of(const NodeStatus& node);
 struct CellStatus {
   std::string cell;  // 16 hex digits; empty before founding
   uint64_t revision = 0;
@@ -343,7 +353,8 @@ struct CellOptions {
   milliseconds request_timeout{5000};  // of every request but a waiting acquire
   std::string program = {};            // shown as the owner's program; empty: this process's name
   alignas(8) TlsOptions tls = {};      // what is left empty: see locate()
-  Spare<5> spare = {};
+  alignas(8) bool key_may_be_readable = false;  // use a key file that everybody may read
+  Spare<4> spare = {};
 };
 
 // Where Cell::connect() looks for the cell, and with which files.
@@ -351,7 +362,8 @@ struct Location {
   std::vector<std::string> endpoints = {};
   TlsOptions tls = {};
   std::string source = {};  // of the endpoints, for people: a variable, a file, "the caller"
-  Spare<> spare = {};
+  alignas(8) bool key_may_be_readable = false;
+  Spare<7> spare = {};
 };
 // The first place that names endpoints wins: the options, HOLDFAST_ENDPOINTS,
 // $XDG_CONFIG_HOME/holdfast/client.toml, /etc/holdfast/client.toml, this machine's socket,
@@ -582,6 +594,17 @@ class HOLDFAST_API Cell {
   std::optional<RawGrant> acquire(std::string_view lease, std::string_view lock,
                                   LockOptions options, std::optional<milliseconds> timeout,
                                   Agent agent);
+  // The same, and the result also has the numbers that Grant::permit_numbers() describes.
+  struct NumberedGrant {
+    uint64_t token = 0;
+    Deadline deadline;
+    std::vector<uint32_t> permit_numbers;
+    Spare<> spare = {};
+  };
+  std::optional<NumberedGrant> acquire_numbered(std::string_view lease, std::string_view lock,
+                                                LockOptions options,
+                                                std::optional<milliseconds> timeout,
+                                                Agent agent = Agent::this_thread());
   void release(std::string_view lease, std::string_view lock, uint64_t token);  // not_held
 
   // -- small keys ---------------------------------------------------------------------------------
@@ -816,6 +839,9 @@ class HOLDFAST_API Grant {
   uint64_t token() const;
   Mode mode() const;
   const std::string& lock() const;
+  // Which permits of a semaphore this hold has: one number for each, from 0, ascending. No other
+  // hold of the semaphore has one of them. Empty for a lock, and below feature level 5.
+  std::vector<uint32_t> permit_numbers() const;
   bool held() const;  // certainly held now, by the local deadline
   Deadline deadline() const;
   nanoseconds remaining() const;

@@ -6,7 +6,6 @@
 #include <sqlite3.h>
 
 #include <algorithm>
-#include <concepts>
 #include <memory>
 #include <optional>
 #include <string>
@@ -38,7 +37,8 @@ class SqliteFence {
     const auto index = static_cast<size_t>(mode);
     if (marks[index] != under_own_name[index]) store(lock, marks[index], mode);
   }
-  void admit(std::string_view, std::floating_point auto, Mode = Mode::exclusive) = delete;
+  template <class Number, class = detail::IfFloating<Number>>
+  void admit(std::string_view, Number, Mode = Mode::exclusive) = delete;
 
  private:
   // Older Python programs write the shared mode also as "protected-read", and older C++ programs

@@ -274,6 +274,16 @@ std::optional<Cell::RawGrant> Cell::acquire(std::string_view lease, std::string_
 std::optional<Cell::RawGrant> Cell::acquire(std::string_view lease, std::string_view lock,
                                             LockOptions options,
                                             std::optional<milliseconds> timeout, Agent agent) {
+  const auto grant = acquire_numbered(lease, lock, std::move(options), timeout, agent);
+  if (!grant) return std::nullopt;
+  return RawGrant{grant->token, grant->deadline};
+}
+
+std::optional<Cell::NumberedGrant> Cell::acquire_numbered(std::string_view lease,
+                                                          std::string_view lock,
+                                                          LockOptions options,
+                                                          std::optional<milliseconds> timeout,
+                                                          Agent agent) {
   if (timeout && timeout->count() < 0) {
     throw Error(Code::invalid_argument, "a timeout can't be negative");
   }
@@ -303,8 +313,9 @@ std::optional<Cell::RawGrant> Cell::acquire(std::string_view lease, std::string_
   if (auto* failure = std::get_if<client::Failure>(&outcome)) throw detail::to_error(*failure);
   if (std::holds_alternative<client::NotAcquired>(outcome)) return std::nullopt;
   auto known = state_->recall(under);
-  return RawGrant{std::get<client::Granted>(outcome).tokens.at(0).value,
-                  known ? known->deadline : Deadline{}};
+  const auto& granted = std::get<client::Granted>(outcome);
+  return NumberedGrant{granted.tokens.at(0).value, known ? known->deadline : Deadline{},
+                       granted.numbers_of(0)};
 }
 
 void Cell::force_release_async(std::string_view name, uint64_t token, std::string reason,

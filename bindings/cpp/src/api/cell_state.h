@@ -235,6 +235,7 @@ struct GrantState : std::enable_shared_from_this<GrantState> {
   const uint64_t id;  // unique in this process: a token changes
   std::atomic<uint64_t> token;
   std::atomic<Mode> mode;
+  std::vector<uint32_t> permit_numbers;  // set before a caller gets the grant
   std::atomic<bool> released{false};
   std::atomic<bool> taken{false};    // by force, while the session lives on
   const base::Instant since;         // the cell had granted it by then

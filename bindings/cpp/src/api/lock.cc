@@ -97,7 +97,9 @@ void LockState::on_outcome(const std::shared_ptr<Wait>& wait, const Lock::Done& 
   send_held_back();
   if (auto* granted = std::get_if<client::Granted>(&outcome)) {
     const uint64_t token = granted->tokens.at(0).value;
-    done(Grant(GrantState::make(shared_from_this(), token, wait->claimant)), nullptr);
+    auto grant = GrantState::make(shared_from_this(), token, wait->claimant);
+    grant->permit_numbers = granted->numbers_of(0);
+    done(Grant(std::move(grant)), nullptr);
   } else if (auto* failure = std::get_if<Failure>(&outcome)) {
     const Error error = to_error(*failure);
     done(std::nullopt, &error);
@@ -415,6 +417,9 @@ Mode Grant::mode() const {
 }
 const std::string& Grant::lock() const {
   return state_->lock->name;
+}
+std::vector<uint32_t> Grant::permit_numbers() const {
+  return state_->permit_numbers;
 }
 bool Grant::held() const {
   return state_->held();

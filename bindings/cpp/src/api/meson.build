@@ -5,6 +5,7 @@ library_sources += files(
   'errors.cc',
   'history.cc',
   'keys.cc',
+  'later_fields.cc',
   'lock.cc',
   'observe.cc',
   'policies.cc',

@@ -96,6 +96,7 @@ std::vector<std::shared_ptr<GrantState>> grants_of(const std::shared_ptr<Session
   for (size_t i = 0; i < wishes.size(); ++i) {
     auto lock = client::make_process_bound<LockState>(session, wishes[i].name, wishes[i].options);
     grants.push_back(GrantState::make(lock, granted.tokens.at(i).value, claimant));
+    grants.back()->permit_numbers = granted.numbers_of(i);
   }
   return grants;
 }

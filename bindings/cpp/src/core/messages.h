@@ -203,6 +203,11 @@ struct Opened {
 };
 struct Granted {
   std::vector<base::Token> tokens;  // one per lock, in the order of the request
+  std::vector<std::vector<uint32_t>> permit_numbers = {};  // likewise; empty: no lock has any
+
+  std::vector<uint32_t> numbers_of(size_t lock) const {
+    return lock < permit_numbers.size() ? permit_numbers[lock] : std::vector<uint32_t>{};
+  }
 };
 struct NotAcquired {};  // surely not, now or later
 struct Done {};
