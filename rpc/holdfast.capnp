@@ -72,6 +72,8 @@ struct Caller {
   certificate @3 :Text;         # "cert:" and its SHA-256; empty without one
   expiresAtMs @4 :UInt64;       # wall time at which the certificate or its CA ends; 0: never
   localAdmin @5 :Bool;          # root or the daemon's user, on a unix socket
+  otherForms @6 :List(Text);    # fingerprints of that certificate, its signature written otherwise
+  endsWithCa @7 :Bool;          # expiresAtMs is the end of its CA
 
   enum Channel {
     plain @0;
@@ -101,15 +103,17 @@ interface Cell {
   # unnamed[i]: the lease has no proven name, and the caller has one: send a ClaimLease.
   # refusal: why the first lease that the rules forbid was not renewed. Its `alive` is false.
 
-  describe @3 (name :Text) -> (lock :LockInfo, error :Cmd.Error, revision :UInt64);
-  # Holders and waiters of one lock, also of a free one. Linearizable.
+  describe @3 (name :Text, stale :Bool) -> (lock :LockInfo, error :Cmd.Error, revision :UInt64);
+  # Holders and waiters of one lock, also of a free one. Linearizable, unless `stale`: then any node
+  # answers from what it has applied. So it is with the other reads that have `stale`. An older node
+  # may ignore it. Only the leader knows what is left of a lease; the others say 0.
 
-  locks @4 (prefix :Text, after :Text, limit :UInt32)
+  locks @4 (prefix :Text, after :Text, limit :UInt32, stale :Bool)
       -> (locks :List(LockInfo), more :Bool, error :Cmd.Error);
   # Locks whose names begin with prefix, ascending, above `after`. Pages: go on from the last name.
 
-  lease @5 (id :UInt64) -> (lease :LeaseInfo, error :Cmd.Error);
-  leases @6 (after :UInt64, limit :UInt32)
+  lease @5 (id :UInt64, stale :Bool) -> (lease :LeaseInfo, error :Cmd.Error);
+  leases @6 (after :UInt64, limit :UInt32, stale :Bool)
       -> (leases :List(LeaseInfo), more :Bool, error :Cmd.Error);
 
   status @7 (verify :Bool) -> (status :NodeStatus);
@@ -141,7 +145,7 @@ interface Cell {
   # there is a leader. Secrets read as NULL. cellTimeMs: what the columns that end in cell_ms count
   # up to now; 0: an older version doesn't say.
 
-  why @11 (name :Text, lease :UInt64)
+  why @11 (name :Text, lease :UInt64, stale :Bool)
       -> (blockers :List(Blocker), truncated :Bool, revision :UInt64, error :Cmd.Error);
   # Who is in the way: of whoever asked for this lock now, exclusively; with a name of "", of all
   # that this lease waits for. And who is in their way, and so on. Linearizable.
@@ -166,7 +170,8 @@ interface Cell {
   # Keys that begin with prefix, ascending, above `after`. Pages: go on from the last key; each page
   # is of its own revision.
 
-  policies @16 () -> (policies :List(PolicyInfo), error :Cmd.Error, capacities :List(PolicyInfo));
+  policies @16 (stale :Bool)
+      -> (policies :List(PolicyInfo), error :Cmd.Error, capacities :List(PolicyInfo));
   # All drains and quotas, and the capacities that administrators set (in `limits.locks`).
 
   leader @17 (address :Text) -> (cell :Cell, node :Operator, error :Cmd.Error);
@@ -183,6 +188,11 @@ interface Cell {
       -> (enabled :Bool, rules :List(RuleInfo), more :Bool, error :Cmd.Error);
   # The rules of access that concern the caller, by prefix and who, from this one on. With `more`,
   # the last rule is the first of the next page.
+
+  waits @20 (prefix :Text, after :Text, limit :UInt32, stale :Bool)
+      -> (locks :List(LockInfo), more :Bool, error :Cmd.Error);
+  # As `locks`, but only those with waiters, the longest wait first. Pages: go on from the last
+  # name. If nobody waits for that lock any more, the list begins anew.
 }
 
 struct MemberChange {
@@ -285,6 +295,7 @@ struct Event {
   heldMs @11 :UInt64;           # a hold's end: how long it lasted
   note @12 :Text;               # what for; why it was forced, and by whom
   value @13 :Data;              # what the holder says of itself
+  permitNumbers @14 :List(UInt32);  # of a semaphore's hold, from feature level 5 on
 }
 
 struct SqlValue {
@@ -318,6 +329,7 @@ struct Blocker {
   reason @11 :Text;
   owner @12 :Cmd.Owner;
   seen @13 :Bool;               # it is in the tree elsewhere: what keeps it waiting is told there
+  kept @14 :Bool;               # as of a HolderInfo
 
   enum Kind {
     holder @0;
@@ -339,6 +351,8 @@ struct HolderInfo {
   value @8 :Data;               # what the holder says of itself
   ageMs @9 :UInt64;
   endsInMs @10 :Int64 = -1;     # by its maximum hold, or a minimum hold; -1: neither
+  permitNumbers @11 :List(UInt32);  # of a semaphore, from feature level 5 on
+  kept @12 :Bool;               # its lease has ended, and the minimum hold keeps the lock
 }
 
 struct WaiterInfo {
@@ -456,6 +470,7 @@ struct NodeStatus {
   certificateExpiresAtMs @46 :UInt64;  # wall time at which its own or its CA's ends; 0: it has none
   accessWarnings @47 :List(Text);      # it is open to strangers, a certificate ends soon, ...
   withoutTls @48 :List(PlainHost);     # where TLS is optional: who came without it in the last day
+  timerTrouble @49 :Text;       # names the nodes whose timers don't fit together; empty: they fit
 
   struct PlainHost {
     host @0 :Text;
@@ -468,5 +483,6 @@ struct NodeStatus {
     address @1 :Text;
     voter @2 :Bool;
     away @3 :Text;              # why this node has no link with it; empty: it has one
+    certificate @4 :Text;       # "cert:..." that the member last showed here; empty: not known
   }
 }

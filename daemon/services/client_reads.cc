@@ -75,6 +75,7 @@ void fill_row(const node::Node& node, const LockRow& row, wire::LockInfo::Builde
   for (unsigned i = 0; i < row.lock.holders.size(); ++i) {
     if (const uint64_t ends_ms = row.lock.holders[i].ends_cell_ms; ends_ms != 0) {
       to.getHolders()[i].setEndsInMs(static_cast<int64_t>(node.delay_remaining_ms(ends_ms, now)));
+      to.getHolders()[i].setKept(node.table().lease(row.lock.holders[i].lease) == nullptr);
     }
   }
   to.setDelayRemainingMs(row.delay_remaining_ms);
@@ -295,6 +296,7 @@ void fill_blocker(const node::Node& node, const locks::Blocker& blocker,
     to.setRemainingMs(blocker.until_cell_ms != 0
                           ? node.delay_remaining_ms(blocker.until_cell_ms, now)
                           : static_cast<uint64_t>(std::max<int64_t>(left, 0)));
+    to.setKept(blocker.until_cell_ms != 0 && node.table().lease(blocker.lease) == nullptr);
   }
   to.setReason(blocker.reason);
   if (blocker.owner) rpc::fill_owner(*blocker.owner, to.initOwner());

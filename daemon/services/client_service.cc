@@ -50,16 +50,32 @@ class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
   }
 
   kj::Promise<void> describe(DescribeContext context) override {
-    return read(context, fill_describe);
+    return read(context, fill_describe, by_leader(context));
   }
-  kj::Promise<void> locks(LocksContext context) override { return read(context, fill_locks); }
-  kj::Promise<void> lease(LeaseContext context) override { return read(context, fill_lease); }
-  kj::Promise<void> leases(LeasesContext context) override { return read(context, fill_leases); }
+  kj::Promise<void> locks(LocksContext context) override {
+    return read(context, fill_locks, by_leader(context));
+  }
+  kj::Promise<void> lease(LeaseContext context) override {
+    // Every change over HTTP ends with this read. A small answer doesn't wait behind large ones.
+    constexpr uint32_t kFewHolds = 16;
+    const auto asked = context.getParams();
+    if (!asked.getStale() || access_.node().table().holds_of({asked.getId()}) > kFewHolds) {
+      return read(context, fill_lease, by_leader(context));
+    }
+    context.initResults(capnp::MessageSize{128, 0});
+    fill_results(context, fill_lease);
+    return kj::READY_NOW;
+  }
+  kj::Promise<void> leases(LeasesContext context) override {
+    return read(context, fill_leases, by_leader(context));
+  }
   kj::Promise<void> verify(VerifyContext context) override { return read(context, fill_verify); }
   kj::Promise<void> policies(PoliciesContext context) override {
-    return read(context, fill_policies);
+    return read(context, fill_policies, by_leader(context));
   }
-  kj::Promise<void> why(WhyContext context) override { return read(context, fill_why); }
+  kj::Promise<void> why(WhyContext context) override {
+    return read(context, fill_why, by_leader(context));
+  }
   kj::Promise<void> rules(RulesContext context) override { return read(context, fill_rules); }
   kj::Promise<void> get(GetContext context) override {
     return read(context, fill_get, by_any_node(context.getParams().getStale()));
@@ -107,21 +123,27 @@ class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
 
  private:
   static ReadBy by_any_node(bool stale) { return stale ? ReadBy::kStaleState : ReadBy::kAnyNode; }
+  template <class Context>
+  static ReadBy by_leader(Context& context) {
+    return context.getParams().getStale() ? ReadBy::kStaleState : ReadBy::kLeader;
+  }
 
   // fill(node, reader, parameters, results) gives a refusal, or writes the results.
   template <class Context, class Fill>
+  void fill_results(Context& call, Fill* fill) {
+    const node::Node& node = access_.node();
+    const Reader reader(node.table(), *caller_);
+    // A11: by these two the library learns which of its holds was forced.
+    constexpr bool kServesExpired =
+        std::is_same_v<Context, LeaseContext> || std::is_same_v<Context, VerifyContext>;
+    locks::Refusal refusal =
+        kServesExpired ? reader.rights().refuse_banned() : reader.refuse_list();
+    if (!refusal) refusal = fill(node, reader, call.getParams(), call.getResults());
+    if (refusal) rpc::fill_error(*refusal, call.getResults().initError());
+  }
+  template <class Context, class Fill>
   kj::Promise<void> read(Context context, Fill* fill, ReadBy by = ReadBy::kLeader) {
-    const auto answer = [this, fill](Context& call) {
-      const node::Node& node = access_.node();
-      const Reader reader(node.table(), *caller_);
-      // A11: by these two the library learns which of its holds was forced.
-      constexpr bool kServesExpired =
-          std::is_same_v<Context, LeaseContext> || std::is_same_v<Context, VerifyContext>;
-      locks::Refusal refusal =
-          kServesExpired ? reader.rights().refuse_banned() : reader.refuse_list();
-      if (!refusal) refusal = fill(node, reader, call.getParams(), call.getResults());
-      if (refusal) rpc::fill_error(*refusal, call.getResults().initError());
-    };
+    const auto answer = [this, fill](Context& call) { fill_results(call, fill); };
     return kj::newAdaptedPromise<void, ReadCall<Context>>(access_, lane_, context, answer, by);
   }
 
