@@ -60,6 +60,7 @@ missing = []
 foreach package, is_missing : {
   'capnproto': not capnp_tool.found(),
   'doctest-dev': with_tests.enabled() and not has_doctest,
+  'libboost-dev': with_daemon and not cpp.has_header('boost/beast/version.hpp'),
   'libcapnp-dev': not (capnp_dep.found() and capnp_json_dep.found() and capnp_rpc_dep.found()
     and kj_async_dep.found()),
   'libcli11-dev': with_programs and not cli11_dep.found(),
@@ -70,9 +71,10 @@ foreach package, is_missing : {
   'libsqlite3-dev': not sqlite_dep.found(),
   'libssl-dev': not openssl_dep.found(),
   'libtomlplusplus-dev': not toml_dep.found(),
-  'libutf8proc-dev': with_clients and not utf8proc_dep.found(),
+  'libutf8proc-dev': with_programs and not utf8proc_dep.found(),
   'libuv1-dev': not uv_dep.found(),
   'libxxhash-dev': not cpp.has_header('xxhash.h'),
+  'nlohmann-json3-dev': with_programs and not cpp.has_header('nlohmann/json.hpp'),
   'pkg-config': not find_program('pkg-config', 'pkgconf', required: false).found(),
   'prometheus-cpp-dev': with_daemon and not prometheus_dep.found(),
   'pybind11-dev': with_python and not pybind11_dep.found(),
@@ -93,8 +95,12 @@ doc_dir = get_option('datadir') / 'doc/holdfast'
 root_inc = include_directories('.')
 
 subdir('lockcore')
+subdir('rpc/infos')
 subdir('bindings/cpp/src')
 subdir('rpc')
+if with_programs
+  subdir('rpc/json')
+endif
 if with_daemon
   subdir('daemon')
 endif

@@ -32,7 +32,7 @@ MAY_INCLUDE = {
     "daemon": CORE + ("lockcore/store", "rpc"),
     # bindings speak in the commands of locks, as rpc/wire/convert.h gives them.
     # Backups are looked at and restored without a cell. Of rpc lockctl needs the clock of leases.
-    "bindings/cli": ("lockcore/base", "lockcore/locks", "lockcore/store", "rpc", "bindings"),
+    "bindings/cli": CORE + ("lockcore/store", "rpc", "bindings"),
     "bindings": ("lockcore/base", "lockcore/locks", "rpc"),
     "tests": CORE + ("lockcore/store", "rpc", "daemon", "bindings"),
 }

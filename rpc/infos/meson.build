@@ -1,0 +1,1 @@
+# What nodes tell, as the plain structs of holdfast.h.

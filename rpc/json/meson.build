@@ -1,0 +1,1 @@
+# The JSON of lockctl and of the HTTP API.
