@@ -101,7 +101,6 @@ OpenedStore open_store(const Config& config) {
 }
 
 int exit_code(store::StoreError::Kind kind) {
-  using Kind = store::StoreError::Kind;
   return kind == Kind::kIo || kind == Kind::kFull || kind == Kind::kInUse ? kExitIo : kExitConfig;
 }
 

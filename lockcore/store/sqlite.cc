@@ -160,9 +160,9 @@ void Connection::give_way() {
 }
 
 void Connection::stop_at(const std::atomic<bool>& stop) {
-  constexpr int kStepsPerLook = 10'000;
+  constexpr int kStepsPerStopLook = 10'000;
   const auto stops = [](void* flag) -> int { return *static_cast<std::atomic<bool>*>(flag); };
-  sqlite3_progress_handler(db_, kStepsPerLook, stops, const_cast<std::atomic<bool>*>(&stop));
+  sqlite3_progress_handler(db_, kStepsPerStopLook, stops, const_cast<std::atomic<bool>*>(&stop));
 }
 
 void Connection::open_read_only() {
