@@ -9,7 +9,7 @@
 
 namespace holdfast::rpc {
 
-// The CN of every node's certificate.
+// The name of the nodes' certificates, unless the setting node-names gives others.
 inline constexpr std::string_view kNodeName = "holdfast-node";
 
 // The numbers are those of peer.capnp.
@@ -24,6 +24,12 @@ constexpr std::string_view tls_mode_name(TlsMode mode) {
   }
 }
 
+// A4: the fingerprints of a certificate's other forms travel among its groups, so that a ban of
+// any form holds. People are not shown these groups.
+constexpr bool is_other_form(std::string_view group) {
+  return group.starts_with("cert:");
+}
+
 struct Proof {
   // The numbers are those of holdfast.capnp.
   enum class Channel : uint8_t { kPlain, kTls, kUnix } channel = Channel::kPlain;
@@ -33,8 +39,10 @@ struct Proof {
   std::string refusal;
   // The user database didn't answer, so numbers stand for a unix user's name and groups.
   bool is_unnamed = false;
+  bool has_node_name = false;  // by the setting node-names of the node that judged it
+  bool ends_with_ca = false;   // `expires_ms` is the end of a CA, not of the certificate itself
 
-  bool is_node() const { return channel == Channel::kTls && principal.name == kNodeName; }
+  bool is_node() const { return channel == Channel::kTls && has_node_name; }
 };
 
 }  // namespace holdfast::rpc

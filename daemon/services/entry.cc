@@ -38,7 +38,9 @@ void fill_protection(const NodeAccess& access, wire::NodeStatus::Builder to) {
 }
 
 void fill_whoami(const Caller& caller, wire::Cell::WhoamiResults::Builder to) {
-  rpc::fill_caller(caller.proof(), to.initCaller());
+  rpc::Proof shown = caller.proof();
+  std::erase_if(shown.principal.groups, rpc::is_other_form);
+  rpc::fill_caller(shown, to.initCaller());
   to.setExpired(caller.principal().expired);
 }
 

@@ -19,13 +19,15 @@ constexpr auto kTlsAnswerWithin = 1000 * kj::MILLISECONDS;
 
 kj::Promise<void> try_tls(rpc::UvEventPort& port, const rpc::Address& address,
                           const rpc::TlsContext& context) {
-  return rpc::dial(port, address).then([context](kj::Own<rpc::BufferedStream> stream) {
-    auto session = std::make_shared<rpc::TlsSession>(context, rpc::TlsSession::Role::kPeer);
-    auto shaken = rpc::shake_hands(*stream, std::move(session), [](std::function<void()> step) {
-      return kj::evalLater(std::move(step));
-    });
-    return shaken.attach(kj::mv(stream));
-  });
+  return rpc::dial(port, address)
+      .then([context, host = address.host](kj::Own<rpc::BufferedStream> stream) {
+        auto session =
+            std::make_shared<rpc::TlsSession>(context, rpc::TlsSession::Role::kPeer, host);
+        auto shaken = rpc::shake_hands(*stream, std::move(session), [](std::function<void()> step) {
+          return kj::evalLater(std::move(step));
+        });
+        return shaken.attach(kj::mv(stream));
+      });
 }
 
 }  // namespace

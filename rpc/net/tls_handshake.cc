@@ -22,13 +22,28 @@ kj::Exception handshake_refused(const std::string& why) {
   return refused_entry(base::ErrorCode::kUnauthenticated, why);
 }
 
-kj::Promise<void> await_record(BufferedStream& stream) {
-  return stream.when_input(kRecordHeaderBytes).then([&stream]() -> kj::Promise<void> {
-    const auto header = stream.input();
-    if (header[0] < kFirstRecordType || header[0] > kLastRecordType || header[1] != 3) {
-      return handshake_refused(kSpeaksNoTls);
-    }
-    return stream.when_input(kRecordHeaderBytes + size_t{header[3]} * 256 + header[4]);
+// The size of the record that `bytes` begins with. 0: these bytes are no record's header.
+size_t record_bytes(kj::ArrayPtr<const kj::byte> bytes) {
+  if (bytes.size() < kRecordHeaderBytes) return 0;
+  if (bytes[0] < kFirstRecordType || bytes[0] > kLastRecordType || bytes[1] != 3) return 0;
+  return kRecordHeaderBytes + size_t{bytes[3]} * 256 + bytes[4];
+}
+
+// A session is given whole records only. So the stream's input always begins with a header, however
+// the network has cut it.
+kj::ArrayPtr<const kj::byte> whole_records(kj::ArrayPtr<const kj::byte> input) {
+  size_t end = 0;
+  for (;;) {
+    const size_t size = record_bytes(input.slice(end, input.size()));
+    if (size == 0 || size > input.size() - end) return input.slice(0, end);
+    end += size;
+  }
+}
+
+kj::Promise<void> await_record(BufferedStream& stream, bool is_first) {
+  return stream.when_input(kRecordHeaderBytes).then([&stream, is_first]() -> kj::Promise<void> {
+    if (const size_t size = record_bytes(stream.input())) return stream.when_input(size);
+    return handshake_refused(is_first ? kSpeaksNoTls : "it broke off TLS for other bytes");
   });
 }
 
@@ -43,7 +58,8 @@ struct Shaking {
 
 kj::Promise<void> shake_on(BufferedStream& stream, const std::shared_ptr<Shaking>& shaking,
                            const RunStep& run) {
-  shaking->input.assign(stream.input().begin(), stream.input().end());
+  const auto records = whole_records(stream.input());
+  shaking->input.assign(records.begin(), records.end());
   const auto step = [shaking] {
     shaking->taken = shaking->session->shake(shaking->input, shaking->output);
   };
@@ -62,8 +78,9 @@ kj::Promise<void> shake_on(BufferedStream& stream, const std::shared_ptr<Shaking
     if (shaking->taken_total > kMaxHandshakeBytes) {
       return handshake_refused("the TLS handshake is too long");
     }
-    return await_record(stream).then(
-        [&stream, shaking, run] { return shake_on(stream, shaking, run); });
+    return await_record(stream, shaking->taken_total == 0).then([&stream, shaking, run] {
+      return shake_on(stream, shaking, run);
+    });
   });
 }
 
@@ -73,10 +90,11 @@ kj::Promise<Opening> await_opening(BufferedStream& stream) {
   return stream.when_input(2).then([&stream]() -> kj::Promise<Opening> {
     // No Cap'n Proto frame begins with 16 03: it would claim more than 512 segments.
     if (stream.input()[0] != kHandshakeRecord || stream.input()[1] != 3) return Opening::kPlain;
-    return await_record(stream).then([&stream] {
+    return await_record(stream, true).then([&stream] {
       const auto hello = stream.input().asChars();
       const bool is_of_peer =
-          std::string_view(hello.begin(), hello.size()).find(kPeerProtocol) != std::string::npos;
+          std::string_view(hello.begin(), hello.size()).find(protocol_list(kPeerProtocol)) !=
+          std::string::npos;
       return is_of_peer ? Opening::kTlsOfPeer : Opening::kTls;
     });
   });

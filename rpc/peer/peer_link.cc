@@ -53,9 +53,16 @@ struct PeerLink::State {
         events(std::move(events_in)) {}
 
   kj::Promise<void> run();
-  kj::Promise<void> attempt();
-  kj::Promise<void> introduce(kj::Own<BufferedStream> stream);
-  void admitted(kj::Own<Client> its, wire::Holdfast::PeerResults::Reader answer);
+  struct Greeted {
+    kj::Own<Client> client;
+    capnp::Response<wire::Holdfast::PeerResults> answer;
+    Address address;
+  };
+  kj::Promise<Greeted> attempt(const Address& to);
+  kj::Promise<Greeted> introduce(kj::Own<BufferedStream> stream, const Address& to);
+  kj::Promise<void> keep(Greeted greeted);
+  kj::Promise<Greeted> renewed();
+  void admitted(Greeted greeted);
   void ended(const kj::Exception* error);
   kj::Promise<void> pause();
   const Address& dialled() const { return dials_other ? *other : address; }
@@ -72,7 +79,9 @@ struct PeerLink::State {
   PeerLinkEvents events;
   Counts counts;
 
-  kj::Own<Client> client;  // null: the link is down
+  kj::Own<Client> client;                     // null: the link is down
+  Address reached_at;                         // by `client`
+  kj::Own<kj::PromiseFulfiller<void>> renew;  // while it is up
   TlsMode peer_tls = TlsMode::kUnknown;
   std::vector<paxos::Message> pending;  // until the flush
   int64_t pause_ms = kMinRedialMs;
@@ -83,26 +92,53 @@ struct PeerLink::State {
 
 // Dials for ever. Each attempt ends with the link down again.
 kj::Promise<void> PeerLink::State::run() {
-  return attempt()
+  return attempt(dialled())
+      .then([this](Greeted&& greeted) { return keep(kj::mv(greeted)); })
       .then([this]() { ended(nullptr); }, [this](kj::Exception&& error) { ended(&error); })
       .then([this]() { return pause(); })
       .then([this]() { return run(); });
 }
 
-kj::Promise<void> PeerLink::State::attempt() {
+kj::Promise<PeerLink::State::Greeted> PeerLink::State::attempt(const Address& to) {
   ++counts.dials_total;
   auto silence = port.timer()
                      .afterDelay(kDialTimeoutMs * kj::MILLISECONDS)
                      .then([]() -> kj::Own<BufferedStream> {
                        fail("no answer from that address, or from the name servers");
                      });
-  return (events.dial ? events.dial(dialled()) : dial(port, dialled()))
+  return (events.dial ? events.dial(to) : dial(port, to))
       .exclusiveJoin(kj::mv(silence))
-      .then([this](kj::Own<BufferedStream> stream) { return introduce(kj::mv(stream)); })
-      .then([this]() { return client->on_disconnect(); });
+      .then([this, to](kj::Own<BufferedStream> stream) { return introduce(kj::mv(stream), to); });
 }
 
-kj::Promise<void> PeerLink::State::introduce(kj::Own<BufferedStream> stream) {
+// Lasts until the link is down.
+kj::Promise<void> PeerLink::State::keep(Greeted greeted) {
+  using Next = std::optional<Greeted>;
+  admitted(kj::mv(greeted));
+  return client->on_disconnect()
+      .then([] { return Next(); })
+      .exclusiveJoin(renewed().then([](Greeted&& next) { return Next(kj::mv(next)); }))
+      .then([this](Next&& next) -> kj::Promise<void> {
+        if (!next) return kj::READY_NOW;
+        return keep(kj::mv(*next));
+      });
+}
+
+// A second connection that the peer has taken. After a failure it waits for the next renew().
+kj::Promise<PeerLink::State::Greeted> PeerLink::State::renewed() {
+  auto asked = kj::newPromiseAndFulfiller<void>();
+  renew = kj::mv(asked.fulfiller);
+  return asked.promise.then([this] { return attempt(reached_at); })
+      .then(
+          [this](Greeted&& next) -> kj::Promise<Greeted> {
+            if (next.answer.hasRefusal()) return renewed();
+            return kj::mv(next);
+          },
+          [this](kj::Exception&&) { return renewed(); });
+}
+
+kj::Promise<PeerLink::State::Greeted> PeerLink::State::introduce(kj::Own<BufferedStream> stream,
+                                                                 const Address& to) {
   // A10: before our hello, with which the other side could pass as this node.
   if (const std::string why = events.refuse ? events.refuse(stream->proof()) : ""; !why.empty()) {
     fail("we refuse it: " + why);
@@ -116,11 +152,23 @@ kj::Promise<void> PeerLink::State::introduce(kj::Own<BufferedStream> stream) {
   auto answer = request.send();
   return port.timer()
       .timeoutAfter(kHelloTimeoutMs * kj::MILLISECONDS, kj::mv(answer))
-      .then([this, its = kj::mv(its)](auto response) mutable { admitted(kj::mv(its), response); });
+      .then(
+          [to, its = kj::mv(its)](capnp::Response<wire::Holdfast::PeerResults>&& response) mutable {
+            return Greeted{kj::mv(its), kj::mv(response), to};
+          });
 }
 
-void PeerLink::State::admitted(kj::Own<Client> its, wire::Holdfast::PeerResults::Reader answer) {
+void PeerLink::State::admitted(Greeted greeted) {
+  const wire::Holdfast::PeerResults::Reader answer = greeted.answer;
   const auto hello = read_hello(answer.getHello());
+  if (hello && hello->node && hello->node != peer) {
+    if (events.on_other) events.on_other(*hello, greeted.address);
+    // This node has moved to the peer's former address. Its own refusal says nothing of the peer.
+    const paxos::Hello own = events.hello();
+    if (hello->node == own.node && hello->process_nonce == own.process_nonce) {
+      fail("this node itself lives at this address");
+    }
+  }
   if (answer.hasRefusal()) {
     paxos::Refusal refusal = read_refusal(answer.getRefusal());
     if (hello) refusal.hello = std::make_shared<const paxos::Hello>(*hello);
@@ -137,15 +185,16 @@ void PeerLink::State::admitted(kj::Own<Client> its, wire::Holdfast::PeerResults:
     fail("we refuse it: " + refusal->reason);
   }
   // Only now is it certain that the other address is right, and that the advice cuts nobody off.
-  if (dials_other && events.notices) {
-    const std::string id = std::to_string(peer.value), found = other->text();
+  if (greeted.address != address && events.notices) {
+    const std::string id = std::to_string(peer.value), found = greeted.address.text();
     events.notices(Severity::kWarning, "node " + id + " answers at " + found + ", not at " +
                                            address.text() +
                                            ", where the cell knows it: if it has "
                                            "moved, say so with `lockctl member update " +
                                            id + "=" + found + "`");
   }
-  client = kj::mv(its);
+  client = kj::mv(greeted.client);
+  reached_at = greeted.address;
   peer_tls = read_tls_mode(answer.getHello().getTls());
   pause_ms = kMinRedialMs;
   for (std::string& told : last_trouble) told.clear();
@@ -267,6 +316,16 @@ void PeerLink::review() {
   if (!why.empty()) stream.fail(refused_entry(base::ErrorCode::kPermissionDenied, why));
 }
 
+void PeerLink::renew() {
+  if (up() && state_->renew->isWaiting()) state_->renew->fulfill();
+}
+
+const Proof& PeerLink::proof() const {
+  return state_->client->stream().proof();
+}
+const Address& PeerLink::reached_at() const {
+  return state_->reached_at;
+}
 bool PeerLink::is_proven() const {
   return up() && state_->client->stream().proof().is_node();
 }

@@ -40,6 +40,8 @@ struct PeerLinkEvents {
   std::function<kj::Promise<kj::Own<BufferedStream>>(const Address&)> dial;
   // Why the side that answered can't be the peer; empty: it can.
   std::function<std::string(const Proof&)> refuse;
+  // Another node than the peer answered at this address, perhaps this node itself.
+  std::function<void(const paxos::Hello& other, const Address& at)> on_other;
 };
 
 class PeerLink {
@@ -71,7 +73,13 @@ class PeerLink {
   // Ends the link if events.refuse has come to refuse it. It is redialled.
   void review();
 
+  // Dials again, and the new connection replaces the present one if the peer takes it. So the peer
+  // sees this node's new certificate, and a certificate that it refuses costs no link.
+  void renew();
+
   bool up() const;
+  const Proof& proof() const;          // of the peer; only while it is up()
+  const Address& reached_at() const;   // where the peer answered; only while it is up()
   bool is_proven() const;              // it is up, and the peer has shown a node's certificate
   TlsMode peer_tls() const;            // by its hello; unknown unless is_proven()
   const std::string& trouble() const;  // why the last attempt failed; empty: it is up

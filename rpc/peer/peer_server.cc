@@ -19,6 +19,7 @@ struct PeerServer::State {
   PeerServerEvents events;
   std::unordered_map<base::NodeId, std::unordered_set<Link*>> links;  // of admitted peers
   bool serving = true;
+  uint64_t links_total = 0;
 };
 
 // The connection of an admitted peer, for as long as it lasts.
@@ -40,6 +41,7 @@ class PeerServer::Link {
   KJ_DISALLOW_COPY(Link);
 
   ConnectionHandle& connection() { return *connection_; }
+  uint64_t number() const { return number_; }  // greater for a newer link
 
   void take(wire::peer::Delivery::Reader delivery) {
     report_at_ = base::kNever;
@@ -79,6 +81,7 @@ class PeerServer::Link {
   std::shared_ptr<State> state_;
   const base::NodeId peer_;
   const std::shared_ptr<ConnectionHandle> connection_;
+  const uint64_t number_ = ++state_->links_total;
   bool told_ = false;  // of a damaged message, once a link
   // Of the delivery that is coming in.
   base::Instant report_at_ = base::kNever;
@@ -157,6 +160,12 @@ void PeerServer::review() {
       if (!why.empty()) link->connection().close(why);
     }
   }
+}
+
+const Proof* PeerServer::proof_of(base::NodeId peer) const {
+  const auto found = state_->links.find(peer);
+  if (found == state_->links.end()) return nullptr;
+  return &(*std::ranges::max_element(found->second, {}, &Link::number))->connection().proof();
 }
 
 bool PeerServer::is_proven(base::NodeId peer) const {

@@ -56,6 +56,8 @@ class PeerServer {
   void review();
   // Whether a link from this peer has shown a node's certificate.
   bool is_proven(base::NodeId peer) const;
+  // Of the newest link from this peer; null: there is none.
+  const Proof* proof_of(base::NodeId peer) const;
 
  private:
   class Link;

@@ -14,6 +14,8 @@
 #include "rpc/loop/boottime.h"
 #include "rpc/proof.h"
 #include "rpc/tls/certificate.h"
+#include "rpc/tls/openssl_use.h"
+#include "rpc/tls/tls_session.h"
 
 namespace holdfast::rpc {
 namespace {
@@ -21,9 +23,9 @@ namespace {
 constexpr auto kLookAtFilesEvery = base::Duration::from_ms(1000);
 
 std::shared_ptr<SSL_CTX> new_openssl_context() {
-  // A client's thread may still renew its leases while the program exits.
-  OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT, nullptr);
-  std::shared_ptr<SSL_CTX> owner(SSL_CTX_new(TLS_method()), SSL_CTX_free);
+  std::shared_ptr<SSL_CTX> owner(SSL_CTX_new(TLS_method()), [](SSL_CTX* context) {
+    if (const OpensslUse use; use) SSL_CTX_free(context);
+  });
   SSL_CTX* context = owner.get();
   // Some distributions put P-384 first, which is several times slower.
   if (context == nullptr || SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) != 1 ||
@@ -43,7 +45,11 @@ std::shared_ptr<SSL_CTX> new_openssl_context() {
 
 void use_certificate(SSL_CTX* context, const TlsFiles& files) {
   const std::vector<OwnedX509> chain = read_certificates(files.cert);
-  const OwnedKey key = read_private_key(files.key);
+  const OwnedKey key = read_private_key(files.key, files.key_may_be_readable);
+  // OpenSSL would leave the certificate out without a word, and the client would be `*`.
+  if (const std::string fault = fault_of_key(*key); !fault.empty()) {
+    throw TlsFileError(fmt::format("{} {}", files.key, fault));
+  }
   if (X509_check_private_key(chain[0].get(), key.get()) != 1) {
     ERR_clear_error();
     throw TlsFileError(fmt::format("{} is not the key of {}", files.key, files.cert));
@@ -88,31 +94,55 @@ int64_t check_own_chain(SSL_CTX* context, const TlsFiles& files, int purpose) {
   return expires_ms;
 }
 
-int64_t check_as_node(SSL_CTX* context, const TlsFiles& files) {
+// Tells a client of ours that a node answers. Other clients, such as those of HTTP, get no
+// protocol.
+int select_client_protocol(SSL*, const unsigned char** chosen, unsigned char* chosen_size,
+                           const unsigned char* offered, unsigned offered_size, void*) {
+  const std::string_view list(reinterpret_cast<const char*>(offered), offered_size);
+  if (list != protocol_list(kClientProtocol)) return SSL_TLSEXT_ERR_NOACK;
+  *chosen = offered + 1;
+  *chosen_size = offered[0];
+  return SSL_TLSEXT_ERR_OK;
+}
+
+int64_t check_as_node(SSL_CTX* context, const TlsFiles& files,
+                      const std::vector<std::string>& node_names) {
   X509& own = *SSL_CTX_get0_certificate(context);
   const Certificate read = read_certificate(own);
-  if (read.principal.name != kNodeName) {
+  if (!read.fault.empty() || std::ranges::count(node_names, read.principal.name) == 0) {
     throw TlsFileError(fmt::format(
         "{} is not a node's certificate: {}. `lockctl cert node HOST` makes one", files.cert,
-        read.fault.empty() ? fmt::format("its CN is {}, not {}", read.principal.name, kNodeName)
+        read.fault.empty() ? fmt::format("its name is {}, and node-names has {}",
+                                         read.principal.name, fmt::join(node_names, ", "))
                            : read.fault));
   }
   if (!files.host.empty() && !covers_host(own, files.host)) {
-    throw TlsFileError(fmt::format("{} is for [{}], not for {}, where clients reach this node",
-                                   files.cert, fmt::join(hosts_of(own), ", "), files.host));
+    throw TlsFileError(fmt::format("{} {}, where clients reach this node", files.cert,
+                                   wrong_host_text(own, files.host)));
   }
   check_own_chain(context, files, X509_PURPOSE_SSL_SERVER);
   return check_own_chain(context, files, X509_PURPOSE_SSL_CLIENT);
 }
 
 TlsContext load_context(const TlsFiles& files) {
+  const OpensslUse use;
+  if (!use) throw TlsFileError(kOpensslIsGone);
   TlsContext loaded{new_openssl_context()};
   SSL_CTX* context = loaded.openssl.get();
   for (const OwnedX509& authority : read_certificates(files.cacert)) {
     X509_STORE_add_cert(SSL_CTX_get_cert_store(context), authority.get());
   }
-  if (files.is_of_node || !files.cert.empty()) use_certificate(context, files);
-  if (files.is_of_node) loaded.expires_ms = check_as_node(context, files);
+  if (!files.is_of_node && files.cert.empty()) return loaded;
+  use_certificate(context, files);
+  const Certificate own = read_certificate(*SSL_CTX_get0_certificate(context));
+  loaded.name = own.principal.name;
+  loaded.certificate = own.principal.certificate;
+  loaded.expires_ms = own.expires_ms;
+  if (!files.is_of_node) return loaded;
+  loaded.node_names = files.node_names;
+  if (loaded.node_names.empty()) loaded.node_names.emplace_back(kNodeName);
+  loaded.expires_ms = check_as_node(context, files, loaded.node_names);
+  SSL_CTX_set_alpn_select_cb(context, select_client_protocol, nullptr);
   return loaded;
 }
 
@@ -139,9 +169,11 @@ Credentials::Stamps Credentials::stamps() const {
 }
 
 const TlsContext& Credentials::current() {
-  const base::Instant now = boottime_now();
-  if (now - looked_at_ < kLookAtFilesEvery) return context_;
-  looked_at_ = now;
+  return boottime_now() - looked_at_ < kLookAtFilesEvery ? context_ : look();
+}
+
+const TlsContext& Credentials::look() {
+  looked_at_ = boottime_now();
   const Stamps found = stamps();
   // A fault may pass by itself: the process may have been out of descriptors.
   if (found == loaded_ && fault_.empty()) return context_;

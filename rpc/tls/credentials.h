@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "lockcore/base/time.h"
 
@@ -19,7 +20,9 @@ struct TlsFiles {
   std::string cacert;     // one certificate or several
   std::string cert, key;  // a client may have none
   bool is_of_node = false;
-  std::string host;  // that a node's certificate must cover; empty: none
+  std::string host;                          // that a node's certificate must cover; empty: none
+  std::vector<std::string> node_names = {};  // of a node's cell; empty: kNodeName
+  bool key_may_be_readable = false;
 
   auto operator<=>(const TlsFiles&) const = default;
 };
@@ -27,7 +30,9 @@ struct TlsFiles {
 // One good set of files, ready for handshakes.
 struct TlsContext {
   std::shared_ptr<ssl_ctx_st> openssl;
-  int64_t expires_ms = 0;  // of a node: when its certificate or that one's CA ends
+  int64_t expires_ms = 0;  // when the own certificate ends, or a node's CA if that is earlier
+  std::string name = {}, certificate = {};   // that the own certificate proves, and its fingerprint
+  std::vector<std::string> node_names = {};  // empty: this side is a client, which isn't told them
 };
 
 class Credentials {
@@ -37,6 +42,8 @@ class Credentials {
 
   // Looks at the files first, at most once a second.
   const TlsContext& current();
+  // The same, but it looks now.
+  const TlsContext& look();
   // The files are the ones in use, just now.
   bool is_as_loaded() const { return fault_.empty() && stamps() == loaded_; }
   // Why the files are not what is in use; empty: they are.

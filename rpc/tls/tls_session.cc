@@ -10,7 +10,9 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include "rpc/address.h"
 #include "rpc/tls/certificate.h"
+#include "rpc/tls/openssl_use.h"
 
 namespace holdfast::rpc {
 namespace {
@@ -33,7 +35,13 @@ int64_t system_time_ms() {
 }  // namespace
 
 TlsSession::TlsSession(const TlsContext& context, Role role, std::string host)
-    : ssl_(SSL_new(context.openssl.get())), role_(role), host_(std::move(host)) {
+    : role_(role), host_(std::move(host)), node_names_(context.node_names) {
+  const OpensslUse use;
+  if (!use) {
+    fail(kOpensslIsGone);
+    return;
+  }
+  ssl_ = SSL_new(context.openssl.get());
   static const BIO_METHOD* const kMethod = new_bio_method(read_input, write_output);
   BIO* bio = ssl_ != nullptr ? BIO_new(kMethod) : nullptr;
   if (bio == nullptr) {
@@ -46,15 +54,22 @@ TlsSession::TlsSession(const TlsContext& context, Role role, std::string host)
   SSL_set_app_data(ssl_, this);
   SSL_set_verify(ssl_, SSL_VERIFY_PEER, note_fault);
   is_server() ? SSL_set_accept_state(ssl_) : SSL_set_connect_state(ssl_);
-  if (role == Role::kPeer) {
-    const std::string list = static_cast<char>(kPeerProtocol.size()) + std::string(kPeerProtocol);
-    SSL_set_alpn_protos(ssl_, reinterpret_cast<const unsigned char*>(list.data()),
-                        static_cast<unsigned>(list.size()));
-  }
+  if (!is_server()) prepare_hello();
 }
 
 TlsSession::~TlsSession() {
-  SSL_free(ssl_);
+  if (const OpensslUse use; use) SSL_free(ssl_);
+}
+
+void TlsSession::prepare_hello() {
+  const std::string list = protocol_list(role_ == Role::kPeer ? kPeerProtocol : kClientProtocol);
+  SSL_set_alpn_protos(ssl_, reinterpret_cast<const unsigned char*>(list.data()),
+                      static_cast<unsigned>(list.size()));
+  // RFC 6066: SNI has neither an IP address nor a final dot.
+  if (host_.empty() || host_.find_first_of(":/") != host_.npos) return;
+  if (numeric({Address::Kind::kTcp, host_, 0})) return;
+  std::string name = host_.substr(0, host_.size() - (host_.ends_with('.') ? 1 : 0));
+  SSL_ctrl(ssl_, SSL_CTRL_SET_TLSEXT_HOSTNAME, TLSEXT_NAMETYPE_host_name, name.data());
 }
 
 int TlsSession::read_input(BIO* bio, char* to, int room) {
@@ -100,6 +115,8 @@ int TlsSession::note_fault(int is_good, X509_STORE_CTX* check) {
 }
 
 size_t TlsSession::shake(Bytes input, ByteQueue& output) {
+  const OpensslUse use;
+  if (!use) fail(kOpensslIsGone);
   if (state_ != State::kShaking) return 0;
   input_ = input;
   output_ = &output;
@@ -129,28 +146,53 @@ void TlsSession::judge_other_side() {
   if (shown == nullptr || chain == nullptr) return refuse("it was not verified");
   Certificate read = read_certificate(*shown);
   if (!read.fault.empty()) return refuse(read.fault);
+  const Certificate own = read;
   for (int i = 1; i < sk_X509_num(chain); ++i) {
     const Certificate signer = read_certificate(*sk_X509_value(chain, i));
     read.begins_ms = std::max(read.begins_ms, signer.begins_ms);
     read.expires_ms = std::min(read.expires_ms, signer.expires_ms);
   }
-  const bool is_node = read.principal.name == kNodeName;
-  if (!is_server() && !is_node) {
-    return refuse(fmt::format("its CN is {}, not {}", read.principal.name, kNodeName));
+  const std::string& name = read.principal.name;
+  if (const std::string why = is_server() ? "" : refuse_server(name); !why.empty()) {
+    return refuse(why);
   }
-  if (!host_.empty() && !covers_host(*shown, host_)) {
-    return refuse(
-        fmt::format("it is for [{}], not for {}", fmt::join(hosts_of(*shown), ", "), host_));
-  }
+  const bool is_node = !is_server() || std::ranges::count(node_names_, name) != 0;
   if (const int64_t now_ms = system_time_ms(); !is_node && now_ms < read.begins_ms) {
-    return refuse(fmt::format("it is valid from {} on, and the node's clock shows {}",
-                              utc_text(read.begins_ms), utc_text(now_ms)));
+    return refuse(fmt::format("{} is valid from {} on, and the node's clock shows {}",
+                              now_ms < own.begins_ms ? "it" : "its CA", utc_text(read.begins_ms),
+                              utc_text(now_ms)));
   }
   proof_.principal = std::move(read.principal);
   proof_.expires_ms = read.expires_ms;
+  proof_.has_node_name = is_node;
+  proof_.ends_with_ca = read.expires_ms < own.expires_ms;
+  // A certificate that cacert itself lists is trusted in that form only.
+  if (node_names_.empty() || sk_X509_num(chain) < 2) return;
+  for (std::string& form : other_fingerprints(*shown, *sk_X509_value(chain, 1))) {
+    proof_.principal.groups.push_back(std::move(form));
+  }
+}
+
+std::string TlsSession::refuse_server(const std::string& name) const {
+  if (!node_names_.empty()) {
+    if (std::ranges::count(node_names_, name) != 0) return {};
+    return fmt::format("its name is {}, and node-names has {}", name, fmt::join(node_names_, ", "));
+  }
+  const unsigned char* selected = nullptr;
+  unsigned selected_size = 0;
+  SSL_get0_alpn_selected(ssl_, &selected, &selected_size);
+  // Nodes of older releases select no protocol, and have only the one name.
+  if (name != kNodeName && (selected_size == 0 || host_.empty())) {
+    return fmt::format("its CN is {}, not {}, and the server doesn't answer as a node", name,
+                       kNodeName);
+  }
+  X509& shown = *SSL_get0_peer_certificate(ssl_);
+  return host_.empty() || covers_host(shown, host_) ? "" : "it " + wrong_host_text(shown, host_);
 }
 
 void TlsSession::decrypt(Bytes input, ByteQueue& plain, ByteQueue& output) {
+  const OpensslUse use;
+  if (!use) return fail(kOpensslIsGone);
   input_ = input;
   output_ = &output;
   unsigned char record[SSL3_RT_MAX_PLAIN_LENGTH];  // takes any record whole
@@ -170,6 +212,8 @@ void TlsSession::decrypt(Bytes input, ByteQueue& plain, ByteQueue& output) {
 
 void TlsSession::encrypt(Bytes plain, ByteQueue& output) {
   if (state_ == State::kFailed || plain.empty()) return;
+  const OpensslUse use;
+  if (!use) return fail(kOpensslIsGone);
   output_ = &output;
   size_t count = 0;
   if (SSL_write_ex(ssl_, plain.data(), plain.size(), &count) != 1) {
@@ -178,7 +222,8 @@ void TlsSession::encrypt(Bytes plain, ByteQueue& output) {
 }
 
 void TlsSession::close(ByteQueue& output) {
-  if (state_ == State::kFailed) return;
+  const OpensslUse use;
+  if (!use || state_ == State::kFailed) return;
   output_ = &output;
   if (SSL_shutdown(ssl_) < 0) ERR_clear_error();
 }

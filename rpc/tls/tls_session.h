@@ -8,6 +8,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "rpc/loop/byte_queue.h"
 #include "rpc/proof.h"
@@ -22,17 +23,27 @@ namespace holdfast::rpc {
 // A node offers this protocol (ALPN) when it dials for a link. That proves nothing, but lets its
 // handshake pass those of clients.
 inline constexpr std::string_view kPeerProtocol = "holdfast-peer";
+// A client offers this one, and a node selects it. A client isn't told the names of nodes, so this
+// keeps it from taking another server of the same host and CA for one.
+inline constexpr std::string_view kClientProtocol = "holdfast";
+
+// One protocol, as a hello lists it.
+inline std::string protocol_list(std::string_view protocol) {
+  return static_cast<char>(protocol.size()) + std::string(protocol);
+}
 
 class TlsSession {
  public:
   using Bytes = std::span<const unsigned char>;
   enum class Role : uint8_t {
     kServer,
-    kClient,  // the server must be a node, and of `host` unless that is empty
+    kClient,  // the server must be a node
     kPeer,    // a client that offers kPeerProtocol
   };
   enum class State : uint8_t { kShaking, kOpen, kClosed, kFailed };
 
+  // The hello names `host`, the one that was dialled (SNI). A client also checks that the server's
+  // certificate is for that host. A node checks the certificate's name instead.
   TlsSession(const TlsContext& context, Role role, std::string host = {});
   ~TlsSession();
   TlsSession(const TlsSession&) = delete;
@@ -56,7 +67,10 @@ class TlsSession {
   static int read_input(bio_st* bio, char* to, int room);
   static int write_output(bio_st* bio, const char* from, int size);
   static int note_fault(int is_good, x509_store_ctx_st* check);
+  void prepare_hello();
   void judge_other_side();
+  // Why the server with this name is not the node that was dialled; empty: it is.
+  std::string refuse_server(const std::string& name) const;
   void fail(std::string why);
 
   ssl_st* ssl_ = nullptr;
@@ -66,6 +80,7 @@ class TlsSession {
   Bytes input_;              // these two during a call
   ByteQueue* output_ = nullptr;
   const std::string host_;
+  const std::vector<std::string> node_names_;  // empty: this side is a client
   std::string chain_fault_;  // the first that OpenSSL found in the other side's certificates
   std::string failure_;
   Proof proof_{.channel = Proof::Channel::kTls};

@@ -13,6 +13,7 @@ void fill_caller(const Proof& proof, wire::Caller::Builder to) {
   to.setCertificate(who.certificate);
   to.setExpiresAtMs(static_cast<uint64_t>(proof.expires_ms));
   to.setLocalAdmin(who.local_admin);
+  to.setEndsWithCa(proof.ends_with_ca);
 }
 
 Proof read_caller(wire::Caller::Reader from) {
@@ -25,6 +26,7 @@ Proof read_caller(wire::Caller::Reader from) {
   proof.principal.certificate = from.getCertificate().cStr();
   proof.principal.local_admin = from.getLocalAdmin();
   proof.expires_ms = static_cast<int64_t>(from.getExpiresAtMs());
+  proof.ends_with_ca = from.getEndsWithCa();
   return proof;
 }
 

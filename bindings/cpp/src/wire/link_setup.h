@@ -3,6 +3,10 @@
 
 #include <memory>
 
+namespace holdfast {
+struct Location;
+}
+
 namespace holdfast::rpc {
 class Credentials;
 }
@@ -14,5 +18,8 @@ struct LinkSetup {
   bool only_sockets = false;                      // all endpoints are unix sockets
   bool never_plain = false;                       // the client was given a CA
 };
+
+// Loads the TLS files. Throws Error.
+LinkSetup link_setup(const Location& location);
 
 }  // namespace holdfast::client

@@ -2,9 +2,11 @@
 // environment, client.toml, or this machine's socket.
 #include <holdfast/holdfast.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/un.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstdlib>
 #include <cstring>
@@ -37,6 +39,13 @@ std::vector<std::string> endpoints_in(const std::string& list) {
   return endpoints;
 }
 
+bool variable_is_true(const char* name) {
+  const std::string value = variable(name);
+  if (value == "true" || value == "1") return true;
+  if (value.empty() || value == "false" || value == "0") return false;
+  throw client::bad_setup(fmt::format("{}: write true or false", name));
+}
+
 // -- client.toml ----------------------------------------------------------------------------------
 
 // `place` is "FILE:LINE".
@@ -60,30 +69,64 @@ void read_key(Location& to, const std::string& key, const toml::node& value,
     to.endpoints = read_endpoints(value, place);
     return;
   }
+  if (key == "key-may-be-readable") {
+    if (!value.is_boolean())
+      throw client::bad_setup(fmt::format("{}: write {} = true", place, key));
+    to.key_may_be_readable = value.value_or(false);
+    return;
+  }
   FileName* file = key == "cacert" ? &to.tls.cacert
                    : key == "cert" ? &to.tls.cert
                    : key == "key"  ? &to.tls.key
                                    : nullptr;
   if (file == nullptr) {
     // A mistyped `endpoints` must not send every machine to its own local cell.
-    const auto near = base::nearest(key, {"endpoints", "cacert", "cert", "key"});
-    throw client::bad_setup(fmt::format(
-        "{}: unknown key '{}': {}", place, key,
-        near ? "did you mean '" + *near + "'?" : "there are endpoints, cacert, cert and key"));
+    const auto near =
+        base::nearest(key, {"endpoints", "cacert", "cert", "key", "key-may-be-readable"});
+    throw client::bad_setup(
+        fmt::format("{}: unknown key '{}': {}", place, key,
+                    near ? "did you mean '" + *near + "'?"
+                         : "there are endpoints, cacert, cert, key and key-may-be-readable"));
   }
   std::string name = value.value_or(std::string());
   if (name.empty()) {
     throw client::bad_setup(fmt::format("{}: write {} = \"FILE\"", place, key));
   }
-  if (name.starts_with("~/")) name = variable("HOME") + name.substr(1);
+  if (name.starts_with("~/")) {
+    if (variable("HOME").empty()) {
+      throw client::bad_setup(
+          fmt::format("{}: {} begins with ~/, but HOME is not set", place, key));
+    }
+    name = variable("HOME") + name.substr(1);
+  }
   *file = (std::filesystem::path(to.source).parent_path() / name).string();
+}
+
+// Only "no such file" counts as missing. A file that can't be seen may name another cell than the
+// next place does, and that cell would grant a lock that is held.
+bool is_missing(const std::string& path) {
+  const auto refuse = [&path](const std::string& why) {
+    return client::bad_setup(fmt::format(
+        "{} may name the cell, but can't be seen: {}. Correct that, or name the cell with "
+        "HOLDFAST_ENDPOINTS",
+        path, why));
+  };
+  struct stat found {};
+  if (stat(path.c_str(), &found) == 0) return false;
+  if (errno != ENOENT && errno != ENOTDIR) throw refuse(std::strerror(errno));
+  for (std::filesystem::path part = path; part.has_relative_path(); part = part.parent_path()) {
+    if (lstat(part.c_str(), &found) != 0) continue;
+    if (stat(part.c_str(), &found) == 0) break;
+    throw refuse(part.string() + " is a link to nothing");
+  }
+  return true;
 }
 
 // A file that isn't there says nothing.
 Location read_client_file(const std::string& path) {
   Location read{.source = path};
+  if (is_missing(path)) return read;
   std::error_code ignored;
-  if (!std::filesystem::exists(path, ignored)) return read;
   if (!std::filesystem::is_regular_file(path, ignored)) {
     throw client::bad_setup(path + " is not a regular file");
   }
@@ -116,10 +159,15 @@ bool somebody_listens(const std::string& path) {
   if (path.size() >= sizeof address.sun_path) return false;
   std::memcpy(address.sun_path, path.c_str(), path.size() + 1);
   int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-  if (fd < 0) return false;
-  bool connected = connect(fd, reinterpret_cast<sockaddr*>(&address), sizeof address) == 0;
+  if (fd < 0) {
+    throw Error(Code::resource_exhausted,
+                fmt::format("can't try the socket {}: {}", path, std::strerror(errno)));
+  }
+  // EAGAIN: a daemon is there and busy. The next place may be another cell's.
+  const bool listens =
+      connect(fd, reinterpret_cast<sockaddr*>(&address), sizeof address) == 0 || errno == EAGAIN;
   close(fd);
-  return connected;
+  return listens;
 }
 
 // Where a daemon without arguments puts its socket. Empty: nobody listens there.
@@ -147,9 +195,18 @@ void complete(Location& found, const Location& place) {
   if (found.tls.cacert.empty()) found.tls.cacert = place.tls.cacert;
   if (found.tls.cert.empty()) found.tls.cert = place.tls.cert;
   if (found.tls.key.empty()) found.tls.key = place.tls.key;
+  found.key_may_be_readable |= place.key_may_be_readable;
   if (!found.endpoints.empty()) return;
   found.endpoints = place.endpoints;
   found.source = place.source;
+}
+
+// A3: a client is its unix user on a socket, and its certificate's name on TCP. Leases belong to
+// one name, so a change of leader must not change the way. With a certificate the client uses TCP.
+void keep_one_name(Location& found) {
+  const auto is_socket = [](const std::string& each) { return each.starts_with("unix:"); };
+  if (found.tls.cert.empty() || std::ranges::all_of(found.endpoints, is_socket)) return;
+  std::erase_if(found.endpoints, is_socket);
 }
 
 }  // namespace
@@ -161,14 +218,21 @@ std::string local_endpoint() {
 
 Location locate(const CellOptions& options) {
   Location found{options.endpoints, options.tls, "the caller"};
+  found.key_may_be_readable =
+      options.key_may_be_readable || variable_is_true("HOLDFAST_KEY_MAY_BE_READABLE");
+  const std::string listed = variable("HOLDFAST_ENDPOINTS");
+  if (found.endpoints.empty() && !listed.empty() && endpoints_in(listed).empty()) {
+    throw client::bad_setup("HOLDFAST_ENDPOINTS names no address: write HOST:PORT or unix:PATH");
+  }
   complete(found,
-           {endpoints_in(variable("HOLDFAST_ENDPOINTS")),
+           {endpoints_in(listed),
             {variable("HOLDFAST_CACERT"), variable("HOLDFAST_CERT"), variable("HOLDFAST_KEY")},
             "HOLDFAST_ENDPOINTS"});
   // A file's credentials are for the file's cell, never for endpoints that were named before it.
   for (const std::string& path : client_files()) {
     if (found.endpoints.empty()) complete(found, read_client_file(path));
   }
+  keep_one_name(found);
   if (!found.endpoints.empty()) return found;
   const std::string path = living_socket();
   found.endpoints = {path.empty() ? kDefaultEndpoint : "unix:" + path};

@@ -1,9 +1,11 @@
 #include "bindings/cpp/src/wire/tls_files.h"
 
+#include <algorithm>
 #include <filesystem>
 #include <map>
 
 #include "bindings/cpp/src/process/fork.h"
+#include "bindings/cpp/src/wire/link_setup.h"
 #include "rpc/tls/certificate.h"
 
 namespace holdfast::client {
@@ -11,8 +13,12 @@ namespace {
 
 // The files are read again later, when the program may be in another directory.
 std::string absolute_name(const FileName& name) {
-  std::error_code ignored;
-  return name.empty() ? "" : std::filesystem::absolute(name.string(), ignored).string();
+  if (name.empty()) return {};
+  std::error_code error;
+  const std::filesystem::path path = std::filesystem::absolute(name.string(), error);
+  // An empty name would mean "no certificate", and the client would be `*`.
+  if (error) throw bad_setup("the directory of the TLS files is not known: " + error.message());
+  return path.string();
 }
 
 }  // namespace
@@ -21,7 +27,8 @@ Error bad_setup(const std::string& why) {
   return {Code::invalid_argument, why, {{"configuration", "unusable"}}};
 }
 
-std::shared_ptr<rpc::Credentials> load_credentials(const TlsOptions& options) {
+std::shared_ptr<rpc::Credentials> load_credentials(const TlsOptions& options,
+                                                   bool key_may_be_readable) {
   if (options.cert.empty() != options.key.empty()) {
     throw bad_setup("a certificate and its key go together: give both cert and key");
   }
@@ -29,8 +36,10 @@ std::shared_ptr<rpc::Credentials> load_credentials(const TlsOptions& options) {
     if (options.cert.empty()) return nullptr;
     throw bad_setup("a certificate is of no use without the cell's CA: give cacert too");
   }
-  const rpc::TlsFiles files{absolute_name(options.cacert), absolute_name(options.cert),
-                            absolute_name(options.key)};
+  const rpc::TlsFiles files{.cacert = absolute_name(options.cacert),
+                            .cert = absolute_name(options.cert),
+                            .key = absolute_name(options.key),
+                            .key_may_be_readable = key_may_be_readable};
   using Loaded = std::map<rpc::TlsFiles, std::weak_ptr<rpc::Credentials>>;
   static PerProcess<Loaded> per_process;
   const auto guard = without_fork();
@@ -45,6 +54,18 @@ std::shared_ptr<rpc::Credentials> load_credentials(const TlsOptions& options) {
   } catch (const rpc::TlsFileError& error) {
     throw bad_setup(error.what());
   }
+}
+
+LinkSetup link_setup(const Location& location) {
+  LinkSetup setup;
+  setup.only_sockets = std::ranges::all_of(
+      location.endpoints, [](const std::string& each) { return each.starts_with("unix:"); });
+  setup.never_plain = !location.tls.cacert.empty();
+  // The socket is the way back in: a spoilt certificate must not bar it.
+  if (!setup.only_sockets) {
+    setup.credentials = load_credentials(location.tls, location.key_may_be_readable);
+  }
+  return setup;
 }
 
 }  // namespace holdfast::client

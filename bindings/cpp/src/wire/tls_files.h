@@ -14,6 +14,7 @@ namespace holdfast::client {
 Error bad_setup(const std::string& why);
 
 // Null without a CA. Throws Error. Use it only under without_fork() (fork.h).
-std::shared_ptr<rpc::Credentials> load_credentials(const TlsOptions& options);
+std::shared_ptr<rpc::Credentials> load_credentials(const TlsOptions& options,
+                                                   bool key_may_be_readable = false);
 
 }  // namespace holdfast::client

@@ -19,6 +19,7 @@
 #include "rpc/holdfast.capnp.h"
 #include "rpc/loop/uv_event_port.h"
 #include "rpc/net/connection.h"
+#include "rpc/tls/credentials.h"
 
 namespace holdfast::client {
 
@@ -40,7 +41,10 @@ class Transport {
 
   Transport(rpc::UvEventPort& port, LinkSetup setup) : port_(port), setup_(std::move(setup)) {}
 
-  void connect(ConnectionId connection, const std::string& address);
+  // `through_others`: a node of another cell answers at this address, so it isn't dialled.
+  void connect(ConnectionId connection, const std::string& address, bool through_others = false);
+  // The node of this link has shown the client's cell: it may pass calls on for other links.
+  void trust(ConnectionId connection);
   void close(ConnectionId connection);
   void send(ConnectionId connection, RequestId request, const Request& body);
   void drop(RequestId request);
@@ -58,7 +62,10 @@ class Transport {
     ConnectionId carrier = 0;                   // the link whose node passes this one's calls on
     bool is_local = false;                      // to a unix socket
     bool is_reached = false;                    // by dialling
+    bool is_trusted = true;                     // see trust()
     rpc::TlsMode tls = rpc::TlsMode::kUnknown;  // of its node
+    rpc::Address address;                       // that was dialled
+    rpc::TlsContext files;                      // with which it was dialled, if with TLS
     uint64_t heard = 0;  // greater if its node has answered later; 0: not yet, or it has ended
     kj::Own<kj::PromiseFulfiller<void>> broken;  // ends the task
     wire::Cell::Client cell = nullptr;
@@ -78,6 +85,10 @@ class Transport {
   bool stays_on_socket() const;
   kj::Promise<Way> find_way(Link& link, const std::string& address);
   kj::Promise<Way> dial(Link& link, const rpc::Address& address);
+  kj::Promise<kj::Own<rpc::BufferedStream>> secure(kj::Own<rpc::BufferedStream> stream,
+                                                   const rpc::TlsContext& files,
+                                                   const std::string& host);
+  kj::Promise<void> until_files_are_renewed(const Link& link, kj::Duration pause);
   kj::Promise<Way> pass_through(const std::string& address);
   kj::Promise<void> ride(ConnectionId id, Link& link, Way way);
   kj::Promise<void> serve(ConnectionId id, Link& link, kj::Own<rpc::BufferedStream> stream);

@@ -1,6 +1,7 @@
 // Transport: making connections. A node that can't be dialled is reached through one that is
 // connected already, which passes the calls on (Cell.leader). The core doesn't see the difference.
 #include <algorithm>
+#include <chrono>
 #include <memory>
 
 #include "bindings/cpp/src/process/fork.h"
@@ -15,6 +16,15 @@ namespace {
 
 // A firewall may drop packets without a word: another way is tried after this long.
 constexpr auto kTryOtherWayAfter = 250 * kj::MILLISECONDS;
+constexpr auto kLookAtTlsFilesEvery = 500 * kj::MILLISECONDS;
+// How long a node gets to take renewed files, and the pause after it has refused them.
+constexpr auto kTryRenewedFilesFor = 5 * kj::SECONDS;
+
+bool has_expired(const rpc::TlsContext& files) {
+  const std::chrono::system_clock::duration now =
+      std::chrono::system_clock::now().time_since_epoch();
+  return std::chrono::floor<std::chrono::milliseconds>(now).count() > files.expires_ms;
+}
 
 kj::Exception link_ended(const std::string& why) {
   return {kj::Exception::Type::DISCONNECTED, __FILE__, __LINE__, kj::str(why.c_str())};
@@ -36,11 +46,11 @@ struct Transport::Way {
   wire::Operator::Client operated = nullptr;
 };
 
-void Transport::connect(ConnectionId id, const std::string& address) {
+void Transport::connect(ConnectionId id, const std::string& address, bool through_others) {
   Link& link = links_[id];
   auto broken = kj::newPromiseAndFulfiller<void>();
   link.broken = kj::mv(broken.fulfiller);
-  link.task = find_way(link, address)
+  link.task = (through_others ? pass_through(address) : find_way(link, address))
                   .then([this, id, &link](Way&& way) {
                     return way.carrier != 0 ? ride(id, link, kj::mv(way))
                                             : serve(id, link, kj::mv(way.stream));
@@ -54,6 +64,10 @@ void Transport::connect(ConnectionId id, const std::string& address) {
                     }
                     events_.push_back(std::move(gone));
                   });
+}
+
+void Transport::trust(ConnectionId id) {
+  if (const auto link = links_.find(id); link != links_.end()) link->second.is_trusted = true;
 }
 
 void Transport::close(ConnectionId id) {
@@ -110,18 +124,60 @@ kj::Promise<Transport::Way> Transport::find_way(Link& link, const std::string& t
 }
 
 kj::Promise<Transport::Way> Transport::dial(Link& link, const rpc::Address& address) {
+  link.address = address;
   return rpc::dial(port_, address)
-      .then([this, &link,
-             host = address.host](kj::Own<rpc::BufferedStream> stream) -> kj::Promise<Way> {
+      .then([this, &link](kj::Own<rpc::BufferedStream> stream) -> kj::Promise<Way> {
         link.is_reached = true;
         if (link.is_local || !setup_.credentials) return Way{kj::mv(stream)};
         auto guard = without_fork();
-        auto session = std::make_shared<rpc::TlsSession>(setup_.credentials->current(),
-                                                         rpc::TlsSession::Role::kClient, host);
+        link.files = setup_.credentials->current();
         guard.unlock();
-        auto shaken = rpc::shake_hands(*stream, std::move(session), run_step_here);
-        return shaken.then([stream = kj::mv(stream)]() mutable { return Way{kj::mv(stream)}; });
+        return secure(kj::mv(stream), link.files, link.address.host)
+            .then([](kj::Own<rpc::BufferedStream> secured) { return Way{kj::mv(secured)}; });
       });
+}
+
+kj::Promise<kj::Own<rpc::BufferedStream>> Transport::secure(kj::Own<rpc::BufferedStream> stream,
+                                                            const rpc::TlsContext& files,
+                                                            const std::string& host) {
+  auto guard = without_fork();
+  auto session = std::make_shared<rpc::TlsSession>(files, rpc::TlsSession::Role::kClient, host);
+  guard.unlock();
+  auto shaken = rpc::shake_hands(*stream, std::move(session), run_step_here);
+  return shaken.then([stream = kj::mv(stream)]() mutable { return kj::mv(stream); });
+}
+
+// A connection keeps the certificate of its handshake, so the link ends when the files have
+// changed. The core then dials again and repeats its calls, which loses no lease and no wait. A
+// second connection tries the new files first: files that the node refuses must not end a link that
+// works.
+kj::Promise<void> Transport::until_files_are_renewed(const Link& link, kj::Duration pause) {
+  return port_.timer().afterDelay(pause).then([this, &link]() -> kj::Promise<void> {
+    auto guard = without_fork();
+    const rpc::TlsContext files = setup_.credentials->look();
+    guard.unlock();
+    // A7: leases belong to their name. So another name waits until the old one is of no more use.
+    const bool keeps_name = files.name != link.files.name && !has_expired(link.files);
+    if (files.openssl == link.files.openssl || keeps_name) {
+      return until_files_are_renewed(link, kLookAtTlsFilesEvery);
+    }
+    auto tried = rpc::dial(port_, link.address)
+                     .then([this, &link, files](kj::Own<rpc::BufferedStream> stream) {
+                       return secure(kj::mv(stream), files, link.address.host);
+                     })
+                     .then([](kj::Own<rpc::BufferedStream> stream) {
+                       auto client = kj::heap<rpc::Client>(kj::mv(stream));
+                       auto request = client->bootstrap().castAs<wire::Holdfast>().enterRequest();
+                       request.setProtocol(wire::PROTOCOL_VERSION);
+                       return request.send().ignoreResult().attach(kj::mv(client));
+                     });
+    return port_.timer()
+        .timeoutAfter(kTryRenewedFilesFor, kj::mv(tried))
+        .then([]() -> kj::Promise<void> { return link_ended("the TLS files were renewed"); },
+              [this, &link](kj::Exception&&) {
+                return until_files_are_renewed(link, kTryRenewedFilesFor);
+              });
+  });
 }
 
 kj::Promise<Transport::Way> Transport::pass_through(const std::string& address) {
@@ -129,10 +185,12 @@ kj::Promise<Transport::Way> Transport::pass_through(const std::string& address) 
   const bool only_local = stays_on_socket();
   const auto rank = [only_local](const auto& each) {
     const Link& link = each.second;
-    return link.carrier == 0 && (link.is_local || !only_local) ? link.heard : 0;
+    return link.is_trusted && link.carrier == 0 && (link.is_local || !only_local) ? link.heard : 0;
   };
   const auto best = std::ranges::max_element(links_, {}, rank);
-  if (rank(*best) == 0) return link_ended("the local node, which passes calls on, isn't reached");
+  if (rank(*best) == 0)
+    return link_ended(only_local ? "the local node, which passes calls on, isn't reached"
+                                 : "no node is reached that could pass calls on");
   auto request = best->second.cell.leaderRequest();
   request.setAddress(address);
   return request.send().then([this, carrier = best->first](auto&& results) -> kj::Promise<Way> {
@@ -172,6 +230,9 @@ kj::Promise<void> Transport::serve(ConnectionId id, Link& link,
     }
     return kj::NEVER_DONE;
   });
+  if (link.files.openssl) {
+    refused = refused.exclusiveJoin(until_files_are_renewed(link, kLookAtTlsFilesEvery));
+  }
   return link.client->on_disconnect()
       .exclusiveJoin(kj::mv(refused))
       .then([]() -> kj::Promise<void> { return link_ended("the connection was closed"); });

@@ -1,0 +1,43 @@
+#include "rpc/tls/openssl_use.h"
+
+#include <openssl/ssl.h>
+#include <pthread.h>
+
+#include <atomic>
+#include <thread>
+
+namespace holdfast::rpc {
+namespace {
+
+std::atomic<bool> openssl_is_watched{false}, openssl_is_gone{false};
+std::atomic<int> openssl_users{0};
+
+void wait_for_openssl_users() {
+  openssl_is_gone = true;
+  while (openssl_users > 0) std::this_thread::yield();
+}
+
+void watch_openssl() {
+  // If this is the first use in the process, there will be no cleanup at all.
+  if (OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT, nullptr) != 1) {
+    openssl_is_gone = true;
+    return;
+  }
+  OPENSSL_atexit(wait_for_openssl_users);
+  // A child has none of the threads that were counted.
+  pthread_atfork(nullptr, nullptr, [] { openssl_users = 0; });
+}
+
+}  // namespace
+
+OpensslUse::OpensslUse() {
+  if (!openssl_is_watched && !openssl_is_watched.exchange(true)) watch_openssl();
+  ++openssl_users;
+  is_allowed_ = !openssl_is_gone;
+}
+
+OpensslUse::~OpensslUse() {
+  --openssl_users;
+}
+
+}  // namespace holdfast::rpc
