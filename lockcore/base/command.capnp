@@ -339,4 +339,5 @@ struct Answer {
       results @11 :List(OpResult);
     }
   }
+  permitNumbers @13 :List(List(UInt32));  # of `granted`: a list for each token, or none at all
 }

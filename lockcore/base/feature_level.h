@@ -9,6 +9,9 @@
 //          through semaphores is found
 //   4      proven names in commands, and the rules: SetRule, EnableRules, ClaimLease; SetLeaseTtl,
 //          SetCapacity; OpenLease with a minimum hold; Acquire and Release with a maximum hold
+//   5      permit numbers; rules for @tls:any, uri: and dns: names; the proven name of a forced
+//          release, a close and a Reconfigure; an expired certificate acts for its own name only;
+//          a minimum hold ends with the right to its lock
 //
 // A release that adds a command, or a field that changes what one does, adds a line here and raises
 // kFeatureLevel. Each command names its level in its traits (locks/command.h). Fields that older
@@ -31,6 +34,7 @@ constexpr FeatureLevel kFirstLevel{1};
 constexpr FeatureLevel kAdoptionLevel{2};
 constexpr FeatureLevel kBoundedWorkLevel{3};
 constexpr FeatureLevel kRulesLevel{4};
-constexpr FeatureLevel kFeatureLevel{4};  // of this build
+constexpr FeatureLevel kPermitNumbersLevel{5};
+constexpr FeatureLevel kFeatureLevel{5};  // of this build
 
 }  // namespace holdfast::base

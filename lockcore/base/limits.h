@@ -15,6 +15,8 @@ constexpr size_t kMaxOwnerFieldBytes = 256;
 constexpr size_t kSecretBytes = 16;
 constexpr size_t kMaxLocksPerAcquire = 64;
 constexpr size_t kMaxWaitersPerLock = 100'000;
+// A hold of more permits gets no numbers: such permits count bytes or the like, and not things.
+constexpr uint32_t kMaxNumberedPermits = 1'024;
 constexpr size_t kMaxCycleSteps = 32;  // of a deadlock that are told
 // Claims looked at by the quick search for a deadlock, before the one with an index takes over.
 constexpr uint64_t kMaxQuickSearchSteps = 50'000;
@@ -145,6 +147,13 @@ constexpr uint64_t kMaxCheckpointStepMs = 60'000;
 constexpr uint64_t kCheckpointStepsPerTtl = 4;
 constexpr size_t kMaxCheckpointsPerCommand = 5'000;
 
+// While a lock-delay or a minimum hold runs, an idle leader writes the cell time into the log:
+// after this share of the time that is left, within these bounds. A next leader loses at most one
+// step.
+constexpr uint64_t kTimeStepsPerWait = 16;
+constexpr uint64_t kMinTimeStepMs = 1'000;
+constexpr uint64_t kMaxTimeStepMs = 10'000;
+
 // Elections.
 constexpr int64_t kDefaultHeartbeatMs = 50;
 constexpr int64_t kDefaultElectionMs = 500;
@@ -160,6 +169,7 @@ static_assert(kMaxTxnBytes <= kMaxMessageBytes / 2);  // with what a message tak
 static_assert(kMaxTxnAnswerBytes <= kMaxMessageBytes / 2);
 static_assert(kMaxTxnAnswerBytes <= kMaxAnswerBytesPerClient);
 static_assert(kMaxValueBytes < kMaxTxnBytes);
+static_assert(kMaxLocksPerAcquire * kMaxNumberedPermits * sizeof(uint32_t) <= kMaxMessageBytes / 2);
 static_assert(kMaxSlotsInFlight <= kMaxUnappliedSlots);
 static_assert(kSnapshotPartBytes * kSnapshotPartsInFlight < kMaxPeerMessageBytes);
 static_assert(kLogPieceBytes * 4 <= kMinLogBytes && kLogPieceSlots * 4 <= kMinLogSlots);

@@ -48,6 +48,9 @@ struct PeerMark {
   uint64_t process_nonce = 0;  // random per process start
   Ballot promised;             // as told at the last accepted hello
   Slot highest_accepted;
+  // The address at which the peer last answered this node's dial (paxos/members/succession.h).
+  // Empty: at none so far. nullopt: at the one that the configuration names.
+  std::optional<std::string> answered_at = {};
 
   bool operator==(const PeerMark&) const = default;
 };

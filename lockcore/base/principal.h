@@ -9,6 +9,20 @@ namespace holdfast::base {
 
 // The name of a caller that proved none. In a rule it stands for everybody.
 inline constexpr std::string_view kAnybody = "*";
+// In a rule, the group of all callers that proved their name by a certificate. Principal::groups
+// doesn't list it.
+inline constexpr std::string_view kAnyCertificate = "@tls:any";
+
+// A certificate without a CN gets its name from its first URI, or else its first DNS name.
+constexpr bool is_alternative_name(std::string_view name) {
+  return name.starts_with("uri:") || name.starts_with("dns:");
+}
+
+// Principal::groups has the fingerprints of a certificate's other forms, so that a ban holds for
+// all.
+constexpr bool is_certificate(std::string_view who) {
+  return who.starts_with("cert:");
+}
 
 struct Principal {
   std::string name{kAnybody};       // "alice" by certificate, "unix:alice" by the kernel

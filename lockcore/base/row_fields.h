@@ -96,6 +96,7 @@ struct Table<MetaRow> {
     visitor("sequence_floor", row.sequence_floor);
     visitor.added(kRulesLevel, "rules_enabled", row.rules_enabled);
     visitor.added(kRulesLevel, "refusals_noted_until_ms", row.refusals_noted_until_ms);
+    visitor.added(kPermitNumbersLevel, "has_level_5", row.has_level_5);
   }
 };
 
@@ -137,6 +138,7 @@ struct Table<LockRow> {
     visitor("delay_permits", row.delay_permits);
     visitor.added(kBoundedWorkLevel, "backlog", row.backlog);
     visitor.added(kRulesLevel, "capacity_set", row.capacity_set);
+    visitor.added(kPermitNumbersLevel, "delay_permit_numbers", row.delay_permit_numbers);
   }
 };
 
@@ -158,6 +160,7 @@ struct Table<HoldRow> {
     visitor("reason", row.reason);
     visitor("value", Blob{row.value});
     visitor.added(kRulesLevel, "max_hold_ms", row.max_hold_ms);
+    visitor.added(kPermitNumbersLevel, "permit_numbers", row.permit_numbers);
   }
 };
 
@@ -257,7 +260,6 @@ template <>
 struct Table<RuleRow> {
   static constexpr const char* kName = "rule";
   static constexpr size_t kKeyColumns = 2;
-  static constexpr FeatureLevel kSince = kRulesLevel;
   template <class V, class R>
   static void visit(V& visitor, R& row) {
     visitor("prefix", row.key.prefix);
@@ -274,7 +276,7 @@ class LevelOfRow {
   template <class Row>
   static FeatureLevel of(const Row& row) {
     LevelOfRow finder;
-    if constexpr (requires { Table<Row>::kSince; }) finder.level_ = Table<Row>::kSince;
+    if constexpr (std::is_same_v<Row, RuleRow>) finder.level_ = level_of(row.key);
     Table<Row>::visit(finder, row);
     return finder.level_;
   }

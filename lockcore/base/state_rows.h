@@ -68,6 +68,9 @@ struct MetaRow {
   bool rules_enabled = false;
   // Each refusal in the history moves this cell time on. While it is too far ahead, none is noted.
   uint64_t refusals_noted_until_ms = 0;
+  // The log has reached feature level 5. Batch::level can't say that: a NewLeader's batch has none,
+  // and may yet end a lock-delay and grant permits.
+  bool has_level_5 = false;
 
   bool operator==(const MetaRow&) const = default;
 };
@@ -125,6 +128,7 @@ struct LockRow {
   bool backlog = false;
   // An administrator has changed its capacity, so more permits may be held than it has now.
   bool capacity_set = false;
+  std::vector<uint32_t> delay_permit_numbers = {};  // of the lost holds, ascending
 };
 
 struct HoldRow {
@@ -141,6 +145,7 @@ struct HoldRow {
   std::string reason;
   std::string value;         // what its holder says of itself: an election's leader
   uint64_t max_hold_ms = 0;  // its client gives it back after so long; 0: no limit
+  std::vector<uint32_t> permit_numbers = {};  // of a semaphore, ascending (M4)
 };
 
 struct WaiterRow {
@@ -250,6 +255,12 @@ struct RuleKey {
   auto operator<=>(const RuleKey&) const = default;
 };
 
+// Releases below feature level 5 refuse a rule for these.
+inline FeatureLevel level_of(const RuleKey& key) {
+  const bool is_new = key.who == kAnyCertificate || is_alternative_name(key.who);
+  return is_new ? kPermitNumbersLevel : kRulesLevel;
+}
+
 // A rule of access.
 struct RuleRow {
   RuleKey key;
@@ -296,6 +307,7 @@ struct EventRow {
   uint64_t held_ms = 0;    // a hold's end: how long it lasted, by cell time
   std::string note;        // in people's words: what for, or why it was forced and by whom
   std::string value;       // of a put; what the holder says of itself
+  std::vector<uint32_t> permit_numbers = {};  // of a hold
 };
 using EventRows = std::deque<EventRow>;  // grows without moving what is there
 
@@ -321,6 +333,7 @@ struct StateWrite {
   Changes<PolicyRow, PolicyKey> policies;
   std::shared_ptr<const EventRows> events;  // ascending; null: none
   Changes<RuleRow, RuleKey> rules = {};
+  CellId cell = {};  // whose record this is, for its backups (kinship.h); 0: unchanged
 };
 
 // Everything in state.db but the events.

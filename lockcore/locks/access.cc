@@ -118,6 +118,12 @@ struct Gate {
   }
 };
 
+// A lease or a client without a name works by its id, as it does for everybody (A7).
+Refusal refuse_expired_for(const base::Principal& caller, const base::Principal& owner) {
+  if (!owner.is_named() || owner.name == caller.name) return std::nullopt;
+  return HF_MUTANT(expired_acts_for_others) ? std::nullopt : refuse_expired(caller);
+}
+
 }  // namespace
 
 Rights LockTable::State::rights_of(const base::Principal& who) const {
@@ -127,6 +133,8 @@ Rights LockTable::State::rights_of(const base::Principal& who) const {
 // A7: ids of clients can be guessed, and recorded answers hold the secrets of leases.
 Refusal LockTable::State::refuse_stranger(const Client& client, const base::Principal& by) const {
   const base::Principal& owner = client.row.proven;
+  const bool is_expired_stranger = meta.has_level_5 && refuse_expired_for(by, owner);
+  if (is_expired_stranger) return unknown_client(client.row.id);
   if (!meta.rules_enabled || HF_MUTANT(client_is_anybodys)) return std::nullopt;
   if (by.name == owner.name) {
     // A stolen and banned certificate must not settle the numbers of its successor.
@@ -142,17 +150,44 @@ Refusal LockTable::State::refuse_caller(const Command& command) const {
   if (traits.effect != Effect::kGivesBack) {
     if (auto refusal = refuse_expired(command.by)) return refusal;
   }
+  if (meta.has_level_5) {
+    if (auto refusal = refuse_expired_stranger(command)) return refusal;
+  }
   if (!meta.rules_enabled || traits.sender == Sender::kCell) return std::nullopt;
   const Gate gate{rights_of(command.by), rules, leases, claims};
   if (auto ban = gate.caller.refuse_banned()) return ban;
   return std::visit(gate, command.body);
 }
 
+// A11: with or without rules, and whatever rights the name has.
+Refusal LockTable::State::refuse_expired_stranger(const Command& command) const {
+  if (!command.by.expired) return std::nullopt;
+  const auto lease_in = [](const auto& body) -> base::LeaseId {
+    if constexpr (requires { body.lease; }) return body.lease;
+    return {};
+  };
+  const Lease* lease = leases.find(std::visit(lease_in, command.body));
+  if (lease == nullptr || lease->row.ended != 0) return std::nullopt;
+  return refuse_expired_for(command.by, lease->row.owner->proven);
+}
+
+Refusal LockTable::refuse_expired_stranger(const Command& command) const {
+  return state_->refuse_expired_stranger(command);
+}
+
+bool LockTable::would_close(const Command& command) const {
+  const auto* close = std::get_if<CloseLease>(&command.body);
+  return close != nullptr && state_->lease_for(command.op, close->lease) != nullptr &&
+         !state_->refuse_caller(command);
+}
+
 // A8.
 Refusal LockTable::refuse_renewal(base::LeaseId id, const base::Principal& by) const {
-  if (!state_->meta.rules_enabled) return std::nullopt;
+  if (!state_->meta.rules_enabled && !by.expired) return std::nullopt;
   const Lease* lease = state_->leases.find_living(id);
   if (lease == nullptr) return std::nullopt;
+  if (auto refusal = refuse_expired_for(by, lease->row.owner->proven)) return refusal;
+  if (!state_->meta.rules_enabled) return std::nullopt;
   const Rights caller = state_->rights_of(by);
   if (auto refusal = first_of(caller.refuse_banned(), caller.refuse_lease(lease->row))) {
     return refusal;

@@ -27,6 +27,15 @@ struct LeaseOpened {
 };
 struct Granted {
   std::vector<base::Token> tokens;  // one per requested lock, in that order
+  // One list for each token, or no list at all if no hold has numbers (M4).
+  std::vector<std::vector<uint32_t>> permit_numbers = {};
+
+  void add(base::Token token, const std::vector<uint32_t>& numbers) {
+    tokens.push_back(token);
+    if (numbers.empty() && permit_numbers.empty()) return;
+    permit_numbers.resize(tokens.size());
+    permit_numbers.back() = numbers;
+  }
   bool operator==(const Granted&) const = default;
 };
 struct Done {

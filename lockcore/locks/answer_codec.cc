@@ -1,4 +1,5 @@
 // Answers as Cap'n Proto messages, and the values that they share with commands.
+#include <capnp/any.h>
 #include <fmt/format.h>
 
 #include "lockcore/base/limits.h"
@@ -30,6 +31,13 @@ void put_answer(wire::Answer::Builder out, const LeaseOpened& answer) {
 void put_answer(wire::Answer::Builder out, const Granted& answer) {
   auto tokens = out.initGranted(static_cast<unsigned>(answer.tokens.size()));
   for (unsigned i = 0; i < tokens.size(); ++i) tokens.set(i, answer.tokens[i].value);
+  if (answer.permit_numbers.empty()) return;
+  auto lists = out.initPermitNumbers(static_cast<unsigned>(answer.permit_numbers.size()));
+  for (unsigned i = 0; i < lists.size(); ++i) {
+    const std::vector<uint32_t>& numbers = answer.permit_numbers[i];
+    auto list = lists.init(i, static_cast<unsigned>(numbers.size()));
+    for (unsigned n = 0; n < list.size(); ++n) list.set(n, numbers[n]);
+  }
 }
 void put_answer(wire::Answer::Builder out, const Done& answer) {
   out.setDone(answer.revision.value);
@@ -66,6 +74,17 @@ OpResult get_result(wire::OpResult::Reader in) {
     case wire::OpResult::DELETED: return {in.getDeleted() ? Kind::kDeleted : Kind::kNotDeleted, {}};
   }
   throw NotOfThisVersion{"a result of a transaction is of a kind that is not known"};
+}
+
+Granted get_granted(wire::Answer::Reader in) {
+  Granted granted;
+  const auto lists = in.getPermitNumbers();
+  take_at_most(base::kMaxLocksPerAcquire, in.getGranted(), [&](uint64_t token) {
+    const auto i = static_cast<unsigned>(granted.tokens.size());
+    granted.add({token},
+                i < lists.size() ? read_permit_numbers(lists[i]) : std::vector<uint32_t>());
+  });
+  return granted;
 }
 
 TxnDone get_txn_done(wire::Answer::TxnDone::Reader in) {
@@ -110,7 +129,10 @@ void fill_owner(const base::Owner& owner, wire::Owner::Builder out) {
   if (!owner.reason.empty()) out.setReason(text(owner.reason));
   if (!owner.version.empty()) out.setVersion(text(owner.version));
   out.setStartedAtMs(owner.started_at_ms);
-  if (owner.proven.is_named()) fill_principal(owner.proven, out.initProven());
+  if (!owner.proven.is_named()) return;
+  base::Principal shown = owner.proven;
+  std::erase_if(shown.groups, base::is_certificate);
+  fill_principal(shown, out.initProven());
 }
 
 void fill_principal(const base::Principal& principal, wire::Principal::Builder out) {
@@ -144,12 +166,7 @@ Answer read_answer(wire::Answer::Reader in) {
       return LeaseOpened{base::LeaseId{opened.getLease()}, opened.getTtlMs(),
                          get_data(opened.getSecret()), opened.getDropOnDisconnect()};
     }
-    case wire::Answer::GRANTED: {
-      Granted granted;
-      take_at_most(base::kMaxLocksPerAcquire, in.getGranted(),
-                   [&](uint64_t token) { granted.tokens.push_back({token}); });
-      return granted;
-    }
+    case wire::Answer::GRANTED: return get_granted(in);
     case wire::Answer::DONE: return Done{base::Revision{in.getDone()}};
     case wire::Answer::WAIT_CANCELLED: return WaitCancelled{};
     case wire::Answer::ERROR: return read_error(in.getError());
@@ -194,6 +211,12 @@ base::Principal read_principal(wire::Principal::Reader in) {
   return principal;
 }
 
+std::vector<uint32_t> read_permit_numbers(capnp::List<uint32_t>::Reader in) {
+  std::vector<uint32_t> numbers;
+  take_at_most(base::kMaxNumberedPermits, in, [&](uint32_t number) { numbers.push_back(number); });
+  return numbers;
+}
+
 base::QuotaLimits read_limits(wire::Limits::Reader in) {
   return {in.getLeases(), in.getLocks(), in.getWaiters(), in.getBytes()};
 }
@@ -201,8 +224,14 @@ base::QuotaLimits read_limits(wire::Limits::Reader in) {
 }  // namespace codec
 
 std::string encode_answer(const Answer& answer) {
+  // M1: the size of the struct is part of the bytes, and older releases digest them too. So only an
+  // answer with permit numbers has the second pointer, and no size follows the schema.
+  const auto* granted = std::get_if<Granted>(&answer);
+  const uint16_t pointers = granted != nullptr && !granted->permit_numbers.empty() ? 2 : 1;
+  static_assert(capnp::sizeInWords<wire::Answer>() == 3 + 2, "a new field needs room here");
   capnp::MallocMessageBuilder message(codec::scratch());
-  codec::fill_answer(answer, message.initRoot<wire::Answer>());
+  auto root = message.getRoot<capnp::AnyPointer>().initAsAnyStruct(3, pointers);
+  codec::fill_answer(answer, root.as<wire::Answer>());
   return codec::to_bytes(message);
 }
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "lockcore/base/limits.h"
 #include "lockcore/base/mutant.h"
 #include "lockcore/locks/dedup.h"
 #include "lockcore/locks/policy_table.h"
@@ -218,6 +219,7 @@ void ClaimTable::remove(Claim& claim) {
   } else if (!claim.held) {
     leave_ring(claim);
   }
+  free_numbers(claim.lock->second, permit_numbers_of(claim));
   erase_row(claim);
   unindex(claim);
   delete &claim;
@@ -237,7 +239,10 @@ void ClaimTable::link(Claim& claim) {
     ++hold_count_;
     if (lock.crowded) by_token_.emplace(claim.id, &claim);
   } else {
-    if (lock.queue == nullptr) lock.queue = std::make_unique<WaitQueue>();
+    if (lock.queue == nullptr) {
+      lock.queue = std::make_unique<WaitQueue>();
+      awaited_.emplace(claim.lock->first, &lock);
+    }
     lock.queue->add(claim);
     ++waits_since_[claim.since_cell_ms / kAgeStepMs];
     claim.lease->waits.push_back(&claim);
@@ -265,7 +270,10 @@ void ClaimTable::unlink(Claim& claim) {
     lock.queue->remove(claim);
     const auto since = waits_since_.find(claim.since_cell_ms / kAgeStepMs);
     if (--since->second == 0) waits_since_.erase(since);
-    if (lock.queue->empty()) lock.queue = nullptr;
+    if (lock.queue->empty()) {
+      lock.queue = nullptr;
+      awaited_.erase(claim.lock->first);
+    }
     claim.lease->waits.remove(&claim);
     --claim.lease->wait_count;
     --waiter_count_;
@@ -284,24 +292,73 @@ void ClaimTable::change(LockRef lock, base::Revision revision) {
   dirty_locks_.add(*lock);
 }
 
-void ClaimTable::delay(const Claim& lost, uint64_t until_ms) {
+void ClaimTable::number_permits(Claim& hold) {
+  const Lock& lock = hold.lock->second;
+  if (!lock.counts_permits() || hold.permits > base::kMaxNumberedPermits) return;
+  if (hold.words == nullptr) hold.words = std::make_unique<Words>();
+  hold.words->permit_numbers = pools_[&lock].take_lowest(hold.permits);
+  dirty_claims_.add(hold);
+}
+
+bool ClaimTable::restore_numbers(LockRef lock, const std::vector<uint32_t>& numbers) {
+  return std::ranges::all_of(numbers,
+                             [&](uint32_t number) { return pools_[&lock->second].take(number); });
+}
+
+void ClaimTable::free_numbers(const Lock& lock, const std::vector<uint32_t>& numbers) {
+  if (numbers.empty()) return;
+  PermitPool& pool = pools_.at(&lock);
+  for (const uint32_t number : numbers) pool.give_back(number);
+  if (pool.empty()) pools_.erase(&lock);
+}
+
+void ClaimTable::check_numbers() const {
+  size_t pools = 0;
+  for (const auto& [name, lock] : locks_) {
+    PermitPool counted;
+    const auto count = [&counted](const std::vector<uint32_t>& numbers) {
+      for (const uint32_t number : numbers) {
+        const bool was_free = counted.take(number);
+        HF_ASSERT(was_free);
+      }
+    };
+    if (lock.delay != nullptr) count(lock.delay->permit_numbers);
+    for (const Claim* hold = lock.holders.front(); hold != nullptr;
+         hold = ClaimsOfLock::next(hold)) {
+      count(permit_numbers_of(*hold));
+    }
+    if (counted.empty()) continue;
+    HF_ASSERT(pools_.contains(&lock));
+    HF_ASSERT(pools_.at(&lock) == counted);
+    ++pools;
+  }
+  HF_ASSERT(pools == pools_.size());
+}
+
+void ClaimTable::delay(Claim& lost, uint64_t until_ms) {
   const Lock& lock = lost.lock->second;
-  Delay delay = lock.delay == nullptr ? Delay() : *lock.delay;
+  Delay delay = lock.delay == nullptr ? Delay() : std::move(*lock.delay);
   delay.until_ms = std::max(delay.until_ms, until_ms);
   delay.blocks |= conflicts_of(lost.mode);
   delay.permits += lost.permits;
-  set_delay(lost.lock, delay);
+  // M4: the lost holder may still be using the things that its numbers stand for.
+  if (lost.words != nullptr && !HF_MUTANT(delay_frees_numbers)) {
+    const std::vector<uint32_t> numbers = std::exchange(lost.words->permit_numbers, {});
+    delay.permit_numbers.insert(delay.permit_numbers.end(), numbers.begin(), numbers.end());
+  }
+  set_delay(lost.lock, std::move(delay));
 }
 
 void ClaimTable::set_delay(LockRef lock, Delay delay) {
   if (lock->second.delay != nullptr) delays_.erase({lock->second.delay->until_ms, lock->first});
-  lock->second.delay = std::make_unique<Delay>(delay);
   delays_.emplace(delay.until_ms, lock->first);
+  lock->second.delay = std::make_unique<Delay>(std::move(delay));
   dirty_locks_.add(*lock);
 }
 
 void ClaimTable::end_delay(LockRef lock) {
   delays_.erase({lock->second.delay->until_ms, lock->first});
+  free_numbers(lock->second, lock->second.delay->permit_numbers);
   lock->second.delay = nullptr;
   dirty_locks_.add(*lock);
 }
@@ -375,7 +432,8 @@ base::HoldRow hold_row(const Claim& claim) {
           claim.number,
           words.reason,
           words.value,
-          words.max_hold_ms};
+          words.max_hold_ms,
+          words.permit_numbers};
 }
 
 base::WaiterRow waiter_row(const Claim& claim) {
@@ -398,12 +456,18 @@ base::WaiterRow waiter_row(const Claim& claim) {
 }
 
 base::LockRow lock_row(const LockMap::value_type& lock) {
-  const Delay delay = lock.second.delay == nullptr ? Delay() : *lock.second.delay;
-  return {std::string(lock.first), lock.second.revision,
-          lock.second.capacity,    lock.second.kind,
-          delay.until_ms,          delay.blocks,
-          delay.permits,           lock.second.backlog && !HF_MUTANT(backlog_unrecorded),
-          lock.second.capacity_set};
+  Delay delay = lock.second.delay == nullptr ? Delay() : *lock.second.delay;
+  std::ranges::sort(delay.permit_numbers);
+  return {std::string(lock.first),
+          lock.second.revision,
+          lock.second.capacity,
+          lock.second.kind,
+          delay.until_ms,
+          delay.blocks,
+          delay.permits,
+          lock.second.backlog && !HF_MUTANT(backlog_unrecorded),
+          lock.second.capacity_set,
+          std::move(delay.permit_numbers)};
 }
 
 }  // namespace holdfast::locks

@@ -13,6 +13,7 @@
 
 #include "lockcore/base/state_rows.h"
 #include "lockcore/locks/dirty_rows.h"
+#include "lockcore/locks/permit_pool.h"
 #include "lockcore/locks/wait_queue.h"
 
 namespace holdfast::locks {
@@ -62,13 +63,23 @@ class ClaimTable {
   // The lock's row changed, at this revision.
   void change(LockRef lock, base::Revision revision);
 
+  // The locks that have waiters, by name.
+  const std::map<std::string_view, const Lock*>& awaited() const { return awaited_; }
   // The locks whose waiters are served in slices, by name.
   const std::set<std::string_view>& backlogs() const { return backlogs_; }
   void set_backlog(LockRef lock, bool backlog);
 
+  // -- permit numbers (M4) -----------------------------------------------------------------------
+  // Gives a hold of a semaphore the lowest free numbers. They are free again when the hold is
+  // removed, or when the delay ends that took them over.
+  void number_permits(Claim& hold);
+  // Takes the numbers that a recorded hold or delay has. False: one of them is taken already.
+  bool restore_numbers(LockRef lock, const std::vector<uint32_t>& numbers);
+  void check_numbers() const;  // aborts unless exactly the numbers of holds and delays are taken
+
   // -- lock-delays -------------------------------------------------------------------------------
-  // Adds what this hold, which is being lost, may still be doing.
-  void delay(const Claim& lost, uint64_t until_ms);
+  // Adds what this hold, which is being lost, may still be doing. Its numbers go to the delay.
+  void delay(Claim& lost, uint64_t until_ms);
   void set_delay(LockRef lock, Delay delay);
   void end_delay(LockRef lock);
   // Ends first; end(): there is none.
@@ -122,6 +133,7 @@ class ClaimTable {
   static void visit_claims_of(const Lock& lock, Visit visit);
   void index(Claim& claim);
   void unindex(Claim& claim);
+  void free_numbers(const Lock& lock, const std::vector<uint32_t>& numbers);
 
   PolicyTable& policies_;
   LockMap locks_;  // each owns the claims in its lists
@@ -131,6 +143,7 @@ class ClaimTable {
   // Of crowded locks.
   std::unordered_set<Claim*, HashIdentity, SameIdentity> by_identity_;
   std::unordered_map<base::Token, Claim*> by_token_;
+  std::unordered_map<const Lock*, PermitPool> pools_;  // none is empty; never iterated
 
   DirtyRows<Claim> dirty_claims_;
   DirtyRows<LockMap::value_type> dirty_locks_;
@@ -139,6 +152,7 @@ class ClaimTable {
   std::vector<base::Revision> erased_waiters_;
   std::set<std::pair<uint64_t, std::string_view>> delays_;  // by their end
   std::set<std::string_view> backlogs_;
+  std::map<std::string_view, const Lock*> awaited_;
 };
 
 base::HoldRow hold_row(const Claim& claim);

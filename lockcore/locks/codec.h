@@ -75,6 +75,12 @@ inline std::string get_data(capnp::Data::Reader reader) {
   return {reinterpret_cast<const char*>(reader.begin()), reader.size()};
 }
 
+// It takes no more numbers than a hold can have, whatever length the list claims.
+std::vector<uint32_t> read_permit_numbers(capnp::List<uint32_t>::Reader in);
+inline kj::ArrayPtr<const uint32_t> numbers(const std::vector<uint32_t>& list) {
+  return {list.data(), list.size()};
+}
+
 // -- commands (command_codec.cc) ------------------------------------------------------------------
 
 // A client's lists are measured before they are read, so that it can't make a node allocate much.

@@ -76,6 +76,11 @@ constexpr size_t kCommandOverhead = 200;
 constexpr size_t kLockOverhead = 48;
 constexpr size_t kTxnOpOverhead = 48;
 
+// From this level on the log says who sent such a command.
+FeatureLevel level_of_names(const Body& body) {
+  return std::holds_alternative<Reconfigure>(body) ? base::kPermitNumbersLevel : kRulesLevel;
+}
+
 size_t owner_bytes(const base::Owner& o) {
   return text_bytes(o.host) + text_bytes(o.boot_id) + text_bytes(o.program) + text_bytes(o.user) +
          text_bytes(o.reason) + text_bytes(o.version);
@@ -332,11 +337,11 @@ FeatureLevel level_of(const Command& command) {
     return kFirstLevel;
   };
   return std::max({required_level(command.body), std::visit(level_of_extras, command.body),
-                   command.by.is_named() ? kRulesLevel : kFirstLevel});
+                   command.by.is_named() ? level_of_names(command.body) : kFirstLevel});
 }
 
 void leave_out_extras(Command& command, FeatureLevel level) {
-  if (level < kRulesLevel) command.by = {};
+  if (level < level_of_names(command.body)) command.by = {};
   const auto leave_out = [level](auto& each) {
     if constexpr (requires { each.extras_level(); }) {
       if (each.extras_level() > level) each.leave_out();

@@ -314,6 +314,7 @@ struct SetRule {
   static constexpr Traits kTraits{kRulesLevel, Sender::kClient, Effect::kChanges, Needs::kOwnCheck};
   Refusal check() const { return validate_rule(key); }
   size_t bytes() const { return text_bytes(key.prefix) + text_bytes(key.who); }
+  FeatureLevel level() const { return base::level_of(key); }
 };
 
 struct EnableRules {

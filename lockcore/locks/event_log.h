@@ -82,7 +82,8 @@ class EventLog {
   };
 
   static size_t bytes_of(const base::EventRow& event) {
-    return event.name.size() + event.note.size() + event.value.size();
+    return event.name.size() + event.note.size() + event.value.size() +
+           event.permit_numbers.size() * sizeof(uint32_t);
   }
 
   void shrink_to(size_t count, size_t bytes) {

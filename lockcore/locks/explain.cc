@@ -101,6 +101,7 @@ class Explainer {
     blocker->owner = claim.lease->row.owner;
     if (claim.held) blocker->token = claim.id;
     if (claim.lease->row.ended != 0) blocker->until_cell_ms = end_of_hold(claim);
+    blocker->kept = is_kept(claim);
     if (!claim.held) blocker->position = position;
     if (claim.words != nullptr) blocker->reason = claim.words->reason;
     blocker->seen = std::any_of(seen_.begin(), seen_.end(), [&](const Claim* other) {

@@ -30,6 +30,7 @@ struct Blocker {
   std::string reason;
   std::shared_ptr<const base::Owner> owner;
   bool seen = false;  // its agent is in the list before: what keeps it waiting is told there
+  bool kept = false;  // as of a HolderInfo
 };
 
 // A tree as a list: parents come before their children.

@@ -152,6 +152,7 @@ void LockTable::State::check_indexes() const {
   });
   HF_ASSERT(leased_holds == holds && leased_waits == waiters);
 
+  claims.check_numbers();
   check_key_indexes();
   check_quotas();
 

@@ -156,7 +156,8 @@ std::optional<Answer> LockTable::State::execute(const OpId& op, const CloseLease
   Lease* lease = lease_for(op, body.lease);
   if (lease == nullptr) return lease_not_found(body.lease);
   const base::Revision revision = meta.revision.next();  // of the lease-close event
-  end_leases({lease}, EventType::kLeaseClose, body.note, out);
+  const bool is_own = op.client == lease->row.client && body.note.empty();
+  end_leases({lease}, EventType::kLeaseClose, is_own ? "" : with_proven_name(body.note), out);
   return Done{revision};
 }
 
@@ -207,7 +208,8 @@ void LockTable::State::end_leases(const std::vector<Lease*>& ending, EventType t
   for (Lease* lease : ending) {
     out.ended.push_back(lease->row.id);
     ends_left = std::max(ends_left, limits.ends_per_batch / base::kEndsShareOfLease);
-    if (lease->holds.empty() || lease->row.kept_until_ms <= meta.cell_time_ms) {
+    if (lease->holds.empty() || lease->row.kept_until_ms <= meta.cell_time_ms ||
+        has_lost_min_hold(*lease)) {
       leases.set_kept_until(*lease, 0);
       if (clear_lease(*lease, expired, note)) continue;
     }

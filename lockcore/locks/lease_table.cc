@@ -39,6 +39,7 @@ Lease* LeaseTable::find_living(base::LeaseId id) {
 }
 
 void LeaseTable::mark_ended(Lease& lease, uint32_t how) {
+  to_keep_.erase({lease.row.kept_until_ms, lease.row.id});
   lease.row.ended = how;
   lease.ending = false;
   file_ended(lease.row);
@@ -55,15 +56,28 @@ void LeaseTable::file_ended(const base::LeaseRow& row) {
 }
 
 void LeaseTable::set_kept_until(Lease& lease, uint64_t cell_time_ms) {
-  if (std::exchange(lease.row.kept_until_ms, cell_time_ms) != cell_time_ms) dirty_.add(lease);
+  if (lease.row.kept_until_ms == cell_time_ms) return;
+  to_keep_.erase({lease.row.kept_until_ms, lease.row.id});
+  lease.row.kept_until_ms = cell_time_ms;
+  if (cell_time_ms != 0) to_keep_.emplace(cell_time_ms, lease.row.id);
+  dirty_.add(lease);
 }
 
 void LeaseTable::stop_keeping(uint64_t cell_time_ms) {
   while (!kept_.empty() && kept_.begin()->first <= cell_time_ms) {
-    Lease& lease = *find(kept_.extract(kept_.begin()).value().second);
-    set_kept_until(lease, 0);
-    ended_.insert(lease.row.id);
+    stop_keeping(*find(kept_.begin()->second));
   }
+}
+
+void LeaseTable::stop_keeping(Lease& lease) {
+  kept_.erase({lease.row.kept_until_ms, lease.row.id});
+  set_kept_until(lease, 0);
+  ended_.insert(lease.row.id);
+}
+
+std::optional<uint64_t> LeaseTable::next_min_hold_end(uint64_t after_ms) const {
+  const auto next = to_keep_.lower_bound({after_ms + 1, {}});
+  return next == to_keep_.end() ? std::nullopt : std::optional(next->first);
 }
 
 void LeaseTable::set_ttl(Lease& lease, uint64_t ttl_ms, uint64_t number) {
@@ -82,7 +96,11 @@ Lease& LeaseTable::add(base::LeaseRow row, const base::Owner& owner) {
   lease.row = std::move(row);
   lease.row.owner = owners_.share(owner);
   order_.push_back(lease.row.id);
-  if (lease.row.ended != 0) file_ended(lease.row);
+  if (lease.row.ended != 0) {
+    file_ended(lease.row);
+  } else if (lease.row.kept_until_ms != 0) {
+    to_keep_.emplace(lease.row.kept_until_ms, lease.row.id);
+  }
   link_to_caller(lease);
   bound_ += is_bound(lease.row);
   dirty_.add(lease);

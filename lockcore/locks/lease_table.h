@@ -3,6 +3,7 @@
 
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <unordered_map>
 #include <vector>
@@ -86,6 +87,9 @@ class LeaseTable {
   void mark_ended(Lease& lease, uint32_t how);
   void set_kept_until(Lease& lease, uint64_t cell_time_ms);  // of a living lease
   void stop_keeping(uint64_t cell_time_ms);  // moves the leases whose time is over to ended()
+  void stop_keeping(Lease& lease);           // moves this one of kept() there
+  // The first end of a minimum hold after this cell time, among the leases that live.
+  std::optional<uint64_t> next_min_hold_end(uint64_t after_ms) const;
 
   void reserve(size_t leases) { leases_.reserve(leases); }
   // `row.owner` is replaced by the shared copy. Ids come in ascending order.
@@ -124,6 +128,7 @@ class LeaseTable {
   std::vector<base::LeaseId> order_;
   std::set<base::LeaseId> ended_;
   std::set<std::pair<uint64_t, base::LeaseId>> kept_;
+  std::set<std::pair<uint64_t, base::LeaseId>> to_keep_;  // the living with a kept_until_ms
   size_t bound_ = 0;
   OwnerPool owners_;
   DirtyRows<Lease> dirty_;

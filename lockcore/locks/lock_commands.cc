@@ -43,6 +43,12 @@ base::Error of_another_kind(const LockRequest& request, const Lock& lock) {
                  " until nobody holds it or waits for it");
 }
 
+base::Error token_not_held(const std::string& lock, base::Token token) {
+  return {base::ErrorCode::kNotHeld,
+          "token " + std::to_string(token.value) + " doesn't hold lock \"" + lock + "\" now",
+          {{"lock", lock}}};
+}
+
 base::Error not_held(base::LeaseId lease_id, const std::string& name, base::Token token,
                      const Lock* lock) {
   base::Error error{base::ErrorCode::kNotHeld, "", {{"lock", name}}};
@@ -166,7 +172,9 @@ std::optional<Answer> LockTable::State::take_up(Lease& lease, const OpId& op, co
     if (HF_MUTANT(taken_up_with_old_token)) return Granted{{hold->id}};
     const base::Token token = upgrade(*hold, hold->mode, op.number, "adopted", 0);
     if (!body.value.empty()) proclaim(*hold, body.value);
-    return Granted{{token}};
+    Granted granted;
+    granted.add(token, permit_numbers_of(*hold));
+    return granted;
   }
   return std::nullopt;
 }
@@ -314,10 +322,11 @@ Granted LockTable::State::grant_at_once(Lease& lease, const OpId& op, const Acqu
     claim.id = token;
     claim.held = true;
     claim.number = op.number;
-    const Claim& hold = claims.add(std::move(claim));
+    Claim& hold = claims.add(std::move(claim));
+    if (meta.has_level_5) claims.number_permits(hold);
     claims.change(hold.lock, token);
     tell_intent(log_event(EventType::kGrant, token, hold, "free"), hold);
-    granted.tokens.push_back(token);
+    granted.add(token, permit_numbers_of(hold));
   }
   return granted;
 }
@@ -355,6 +364,16 @@ std::optional<Answer> LockTable::State::queue_up(Lease& lease, const OpId& op, c
   return std::nullopt;
 }
 
+// M4: the holds from before feature level 5 get their numbers in the order of their grants.
+void LockTable::State::number_all_permits() {
+  for (LockRef lock = claims.lower_bound(""); lock != claims.end(); ++lock) {
+    for (Claim* hold = lock->second.holders.front(); hold != nullptr;
+         hold = ClaimsOfLock::next(hold)) {
+      claims.number_permits(*hold);
+    }
+  }
+}
+
 // -- what is held ---------------------------------------------------------------------------------
 
 Claim* LockTable::State::find_hold(base::LeaseId lease, const std::string& lock,
@@ -365,6 +384,8 @@ Claim* LockTable::State::find_hold(base::LeaseId lease, const std::string& lock,
 
 base::Error LockTable::State::refuse_not_held(base::LeaseId lease, const std::string& lock,
                                               base::Token token) {
+  // A11: an expired certificate has no right to learn who holds the lock.
+  if (meta.has_level_5 && caller_->expired) return token_not_held(lock, token);
   const LockRef found = claims.find(lock);
   return not_held(lease, lock, token, found == claims.end() ? nullptr : &found->second);
 }
@@ -378,10 +399,12 @@ std::optional<Answer> LockTable::State::execute(const OpId& op, const Release& b
   if (hold == nullptr) return refuse_not_held(body.lease, body.lock, body.token);
   end_conversion_of(*hold, "released", "was released while it waited for another mode", out);
   if (op.client != hold->lease->row.client) count_loss(*hold);
+  const bool is_own_name = caller_->name == hold->lease->row.owner->proven.name;
+  const std::string note = is_own_name ? "" : with_proven_name("");
   if (body.overdue && !HF_MUTANT(overdue_is_no_loss)) {
-    end_hold(*hold, EventType::kExpire, "max-hold");
+    end_hold(*hold, EventType::kExpire, "max-hold", note);
   } else {
-    end_hold(*hold, EventType::kRelease, "released");
+    end_hold(*hold, EventType::kRelease, "released", note);
   }
   if (HF_MUTANT(release_wakes_nobody)) {
     for (LockRef lock : touched_) lock->second.touched = false;
@@ -397,16 +420,11 @@ std::optional<Answer> LockTable::State::execute(const OpId&, const ForceRelease&
     const LockRef lock = claims.find(body.lock);
     if (lock != claims.end()) hold = lock->second.holders.front();
   }
-  if (hold == nullptr) {
-    return base::Error{base::ErrorCode::kNotHeld,
-                       "token " + std::to_string(body.token.value) + " doesn't hold lock \"" +
-                           body.lock + "\" now",
-                       {{"lock", body.lock}}};
-  }
+  if (hold == nullptr) return token_not_held(body.lock, body.token);
   end_conversion_of(*hold, "forced", "was ended by an admin", out);
   const std::string note = body.by.empty() ? body.reason : body.reason + " (" + body.by + ")";
   count_loss(*hold);
-  end_hold(*hold, EventType::kForce, "forced", note);
+  end_hold(*hold, EventType::kForce, "forced", with_proven_name(note));
   return Done{meta.revision};
 }
 
@@ -541,13 +559,14 @@ void LockTable::State::grant_request(Claim& first, Granted& granted) {
     const base::Token token = advance();
     const uint64_t waited_ms = age_ms(*claim);
     claims.grant(*claim, token, meta);  // leaves the ring
+    if (meta.has_level_5) claims.number_permits(*claim);
     claims.change(claim->lock, token);
     // Who waited behind it may be in front now: at another lock than the one being served.
     if (!is_alone && !HF_MUTANT(several_wake_nobody_behind)) touch(claim->lock, token);
     base::EventRow& event = log_event(EventType::kGrant, token, *claim, "waited");
     event.waited_ms = waited_ms;
     tell_intent(event, *claim);
-    granted.tokens.push_back(token);
+    granted.add(token, permit_numbers_of(*claim));
     claim = next;
   }
 }
@@ -563,9 +582,9 @@ void LockTable::State::end_hold(Claim& hold, EventType type, const char* cause,
       type == EventType::kExpire || (type == EventType::kForce && !HF_MUTANT(no_delay_after_force));
   const uint64_t delay_ms = hold.lease->row.lock_delay_ms;
   if (is_lost && delay_ms != 0) {
-    claims.delay(hold, meta.cell_time_ms + delay_ms / (HF_MUTANT(delay_ends_early) ? 2 : 1));
     revision = advance();
     log_event(EventType::kDelay, revision, hold, cause);
+    claims.delay(hold, meta.cell_time_ms + delay_ms / (HF_MUTANT(delay_ends_early) ? 2 : 1));
   }
   touch(hold.lock, revision);
   claims.remove(hold);

@@ -43,12 +43,20 @@ void LockTable::apply(base::Slot slot, const Batch* batch, Applied& out) {
   if (HF_MUTANT(cell_time_turns_back)) state.meta.cell_time_ms = batch->cell_time_ms;
   state.meta.wall_ms = batch->wall_ms;
   state.level = batch->level;
+  state.reach_level(batch->level);
   state.ends_left = batch->level < base::kBoundedWorkLevel ? SIZE_MAX : state.limits.ends_per_batch;
   state.grants_left = state.ends_left;
   state.leases.stop_keeping(state.meta.cell_time_ms);
   state.end_delays(out);
   for (const Command& command : batch->commands) state.apply(command, out);
   state.meta.event_digest = state.events.complete(state.meta.event_digest);
+}
+
+void LockTable::State::reach_level(base::FeatureLevel reached) {
+  if (meta.has_level_5 || reached < base::kPermitNumbersLevel) return;
+  meta.has_level_5 = true;
+  number_all_permits();
+  end_forbidden_min_holds();
 }
 
 const base::Config& LockTable::config() const {
@@ -61,6 +69,14 @@ namespace {
 
 void reply(const OpId& op, Answer answer, Applied& out) {
   out.replies.push_back({op.client, op.number, std::move(answer)});
+}
+
+// The owner of an event that no lease stands behind.
+std::shared_ptr<const base::Owner> event_owner(const base::Principal& by) {
+  if (!by.is_named()) return nullptr;
+  base::Owner owner{.proven = by};
+  owner.proven.expired = false;
+  return std::make_shared<const base::Owner>(std::move(owner));
 }
 
 }  // namespace
@@ -133,7 +149,11 @@ std::optional<Answer> LockTable::State::check_and_execute(const Command& command
     note_refusal(command.by, *refusal);
     return std::move(*refusal);
   }
-  return std::visit([&](const auto& body) { return execute(command.op, body, out); }, command.body);
+  caller_ = &command.by;
+  std::optional<Answer> answer =
+      std::visit([&](const auto& body) { return execute(command.op, body, out); }, command.body);
+  caller_ = nullptr;
+  return answer;
 }
 
 void LockTable::State::apply_new(Client& client, const Command& command, Applied& out) {
@@ -231,6 +251,7 @@ std::optional<Answer> LockTable::State::execute(const OpId&, const Reconfigure& 
   config.cell = {};
   meta.config_version = config.version;
   config_changed = true;
+  reach_level(config.level);
   base::EventRow& event = events.add();
   event.revision = advance();
   event.type = EventType::kMember;
@@ -238,6 +259,7 @@ std::optional<Answer> LockTable::State::execute(const OpId&, const Reconfigure& 
   event.at_wall_ms = meta.wall_ms;
   event.at_cell_ms = meta.cell_time_ms;
   event.note = body.note;
+  event.owner = event_owner(*caller_);
   return std::nullopt;
 }
 
@@ -268,6 +290,7 @@ base::EventRow& LockTable::State::log_event(EventType type, base::Revision revis
   if (claim.held) event.token = claim.id;
   event.mode = claim.mode;
   event.permits = claim.permits;
+  event.permit_numbers = permit_numbers_of(claim);
   return event;
 }
 
@@ -281,10 +304,14 @@ void LockTable::State::log_policy(const base::Principal& by, const std::string& 
   event.at_wall_ms = meta.wall_ms;
   event.at_cell_ms = meta.cell_time_ms;
   event.note = std::move(note);
-  if (!by.is_named()) return;
-  base::Owner owner{.proven = by};
-  owner.proven.expired = false;
-  event.owner = std::make_shared<const base::Owner>(std::move(owner));
+  event.owner = event_owner(by);
+}
+
+// The cell writes the end of the note. So a caller without a name can't end it with another's.
+std::string LockTable::State::with_proven_name(const std::string& note) const {
+  const bool says_nothing = !caller_->is_named() && note.find("[proven") == std::string::npos;
+  if (!meta.has_level_5 || says_nothing) return note;
+  return note + (note.empty() ? "" : " ") + "[proven: " + caller_->name + "]";
 }
 
 }  // namespace holdfast::locks

@@ -69,6 +69,8 @@ struct HolderInfo {
   uint64_t since_cell_ms = 0;
   uint64_t ends_cell_ms =
       0;  // by its maximum hold, or the minimum hold of its ended lease; 0: none
+  std::vector<uint32_t> permit_numbers = {};
+  bool kept = false;  // its lease has ended, and the minimum hold keeps the lock
 };
 struct WaiterInfo {
   base::LeaseId lease;
@@ -147,6 +149,11 @@ class LockTable {
   const RuleTable& rules() const;  // they count while meta().rules_enabled
   Rights rights_of(const base::Principal& who) const;
   Refusal refuse_renewal(base::LeaseId id, const base::Principal& by) const;
+  // A11: the command names a lease of another name, and its caller's certificate has expired.
+  // apply() refuses that from feature level 5 on.
+  Refusal refuse_expired_stranger(const Command& command) const;
+  // Is this a CloseLease that its caller may carry out, as things are now?
+  bool would_close(const Command& command) const;
 
   // -- queries -----------------------------------------------------------------------------------
   const base::LeaseRow* lease(base::LeaseId id) const;  // null: not there
@@ -168,6 +175,8 @@ class LockTable {
   bool is_current(std::string_view name, base::Token token) const;
   // The cell time at which the next lock-delay or minimum hold ends.
   std::optional<uint64_t> next_delay_end() const;
+  // The same after `after_ms`, with the minimum holds of leases that still live.
+  std::optional<uint64_t> next_timed_end(uint64_t after_ms) const;
   // Leases that have ended with more holds and keys than one batch ends. They are gone for every
   // purpose but those, of which each AdvanceTime ends some more.
   const std::set<base::LeaseId>& ended_leases() const;
@@ -177,6 +186,10 @@ class LockTable {
   // Names with `prefix` that the reader may read, ascending, above `after`, at most `limit`.
   std::vector<std::string> lock_names(std::string_view prefix, std::string_view after, size_t limit,
                                       const Rights& reader = {}) const;
+  // The same for locks that have waiters, the longest wait first. They follow the lock `after`, or
+  // begin with the first if nobody waits for that one.
+  std::vector<std::string> waited_lock_names(std::string_view prefix, std::string_view after,
+                                             size_t limit, const Rights& reader = {}) const;
   std::vector<base::LeaseId> lease_ids(base::LeaseId after, size_t limit,
                                        const Rights& reader = {}) const;
   std::optional<base::KeyRow> key(std::string_view name) const;

@@ -26,7 +26,8 @@ std::optional<Answer> LockTable::recorded_answer(base::ClientId client, uint64_t
 }
 
 Refusal LockTable::refuse_stranger(base::ClientId client, const base::Principal& by) const {
-  const Client* found = state_->meta.rules_enabled ? state_->clients.find(client) : nullptr;
+  const Client* found =
+      state_->meta.rules_enabled || by.expired ? state_->clients.find(client) : nullptr;
   return found == nullptr ? std::nullopt : state_->refuse_stranger(*found, by);
 }
 
@@ -64,9 +65,10 @@ namespace {
 
 // Less than it takes in an answer.
 size_t least_bytes(const Claim& claim) {
-  return 192 + (claim.words == nullptr
-                    ? 0
-                    : claim.words->reason.size() + (claim.held ? claim.words->value.size() : 0));
+  return 192 + permit_numbers_of(claim).size() * sizeof(uint32_t) +
+         (claim.words == nullptr
+              ? 0
+              : claim.words->reason.size() + (claim.held ? claim.words->value.size() : 0));
 }
 
 }  // namespace
@@ -96,7 +98,8 @@ LockInfo LockTable::describe(std::string_view name, size_t max_bytes) const {
     base::HoldRow row = hold_row(*c);
     info.holders.push_back({row.lease, row.holder, row.mode, row.permits, row.token,
                             row.acquired_wall_ms, std::move(row.reason), std::move(row.value),
-                            c->lease->row.owner, row.acquired_cell_ms, end_of_hold(*c)});
+                            c->lease->row.owner, row.acquired_cell_ms, end_of_hold(*c),
+                            std::move(row.permit_numbers), is_kept(*c)});
   }
   if (lock.queue == nullptr) return info;
   bytes = 0;
@@ -154,6 +157,13 @@ std::optional<uint64_t> LockTable::next_delay_end() const {
   return std::min(delay.value_or(UINT64_MAX), kept.begin()->first);
 }
 
+std::optional<uint64_t> LockTable::next_timed_end(uint64_t after_ms) const {
+  const std::optional<uint64_t> of_living = state_->leases.next_min_hold_end(after_ms);
+  const std::optional<uint64_t> other = next_delay_end();
+  if (!other || *other <= after_ms) return of_living;
+  return std::min(*other, of_living.value_or(UINT64_MAX));
+}
+
 const std::set<base::LeaseId>& LockTable::ended_leases() const {
   return state_->leases.ended();
 }
@@ -176,6 +186,35 @@ std::vector<std::string> LockTable::lock_names(std::string_view prefix, std::str
     if (lock == locks.end() || !lock->first.starts_with(prefix)) break;
     names.emplace_back(lock->first);
   }
+  return names;
+}
+
+std::vector<std::string> LockTable::waited_lock_names(std::string_view prefix,
+                                                      std::string_view after, size_t limit,
+                                                      const Rights& reader) const {
+  using Place = std::pair<uint64_t, std::string_view>;
+  const auto place_of = [](const auto& entry) {
+    Place place{UINT64_MAX, entry.first};
+    const WaitQueue& queue = *entry.second->queue;
+    for (const Claim* oldest : {queue.conversions.front(), queue.waiters.front()}) {
+      if (oldest != nullptr) place.first = std::min(place.first, oldest->since_cell_ms);
+    }
+    return place;
+  };
+  const auto& awaited = state_->claims.awaited();
+  // A9: the place of a hidden lock would show that somebody waits for it.
+  const auto last = reader.may_read(after) ? awaited.find(after) : awaited.end();
+  const Place passed = last == awaited.end() ? Place() : place_of(*last);
+  std::vector<Place> places;
+  for (auto entry = awaited.lower_bound(prefix);; ++entry) {
+    entry = reader.first_readable(awaited, entry);
+    if (entry == awaited.end() || !entry->first.starts_with(prefix)) break;
+    if (const Place place = place_of(*entry); place > passed) places.push_back(place);
+  }
+  const auto end = places.begin() + static_cast<ptrdiff_t>(std::min(limit, places.size()));
+  std::partial_sort(places.begin(), end, places.end());
+  std::vector<std::string> names;
+  for (auto place = places.begin(); place != end; ++place) names.emplace_back(place->second);
   return names;
 }
 

@@ -243,8 +243,10 @@ class Loader {
     lock->second.capacity_set = row.capacity_set;
     require(row.delay_blocks <= kAllModes, what + " has a delay for modes that there aren't");
     if (row.delay_until_ms != 0) {
-      claims_.set_delay(
-          lock, {row.delay_until_ms, static_cast<ModeSet>(row.delay_blocks), row.delay_permits});
+      claims_.set_delay(lock, {row.delay_until_ms, static_cast<ModeSet>(row.delay_blocks),
+                               row.delay_permits, row.delay_permit_numbers});
+      require(claims_.restore_numbers(lock, row.delay_permit_numbers),
+              what + " has a delay with a permit number twice");
     }
     claims_.set_backlog(lock, row.backlog);
     claims_.change(lock, row.revision);
@@ -291,12 +293,25 @@ class Loader {
                           ? lock.capacity_set || lock.held_permits + row.permits <= lock.capacity
                           : (lock.held_modes.conflicts() & set_of(row.mode)) == 0;
     require(fits, what + " conflicts with another hold of lock \"" + row.lock + "\"");
+    load_numbers(*claim, row.permit_numbers, what);
     claim->id = row.token;
     claim->held = true;
     claim->number = row.number;
     claim->since_wall_ms = row.acquired_wall_ms;
     claim->since_cell_ms = row.acquired_cell_ms;
     claims_.add(std::move(*claim));
+  }
+
+  void load_numbers(Claim& hold, const std::vector<uint32_t>& numbers, const std::string& what) {
+    const bool is_numbered = meta_.has_level_5 && hold.lock->second.counts_permits() &&
+                             hold.permits <= base::kMaxNumberedPermits;
+    require(numbers.size() == (is_numbered ? hold.permits : 0),
+            what + " has permits and permit numbers that contradict each other");
+    if (numbers.empty()) return;
+    require(claims_.restore_numbers(hold.lock, numbers),
+            what + " has a permit number that is taken already");
+    if (hold.words == nullptr) hold.words = std::make_unique<Words>();
+    hold.words->permit_numbers = numbers;
   }
 
   void load_waiter(base::WaiterRow& row, const std::vector<base::HoldRow>& holds) {

@@ -38,11 +38,19 @@ struct LockTable::State {
   void apply(const Command& command, Applied& out);
   // Those whose time has come, as the batch at hand says what time it is.
   void end_delays(Applied& out);
+  // Migrates the state when the log first shows feature level 5.
+  void reach_level(base::FeatureLevel reached);
 
   // -- rights (access.cc) ------------------------------------------------------------------------
   Rights rights_of(const base::Principal& who) const;
   Refusal refuse_stranger(const Client& client, const base::Principal& by) const;
+  Refusal refuse_caller(const Command& command) const;
+  Refusal refuse_expired_stranger(const Command& command) const;
   Refusal refuse_more_time(const Lease& lease) const;  // it has what its name may not use
+
+  // The lease, for its client and, until it is adopted, for strangers who know its id; null for all
+  // others, to whom it has ended.
+  Lease* lease_for(const OpId& op, base::LeaseId id);
 
   // -- the record (lock_table_rows.cc) -----------------------------------------------------------
   // Fills an empty state. Returns what contradicts what.
@@ -102,9 +110,10 @@ struct LockTable::State {
   // An act of an administrator, or a refusal. It takes the next revision.
   void log_policy(const base::Principal& by, const std::string& name, const char* cause,
                   std::string note);
+  // For the history of a hold or lease that the caller ends: the event's owner is the holder.
+  std::string with_proven_name(const std::string& note) const;
 
   // -- access.cc ---------------------------------------------------------------------------------
-  Refusal refuse_caller(const Command& command) const;
   void note_refusal(const base::Principal& who, const base::Error& refusal);
 
   // -- rule_commands.cc --------------------------------------------------------------------------
@@ -114,11 +123,10 @@ struct LockTable::State {
   bool end_if_forbidden(Claim& wait, Applied& out);
   void mark_forbidden(Claim& hold);
   void mark_forbidden(Key& key);
+  bool has_lost_min_hold(const Lease& lease) const;
+  void end_forbidden_min_holds();
 
   // -- lease_commands.cc -------------------------------------------------------------------------
-  // The lease, for its client and, until it is adopted, for strangers who know its id; null for all
-  // others, to whom it has ended.
-  Lease* lease_for(const OpId& op, base::LeaseId id);
   void set_owner(Lease& lease, base::Owner owner, const base::Principal& proven, Applied& out);
   void note_grant(Lease& lease);
   void end_leases(const std::vector<Lease*>& ending, base::EventType type, const std::string& note,
@@ -166,6 +174,8 @@ struct LockTable::State {
   std::optional<Answer> queue_up(Lease& lease, const OpId& op, const Acquire& body,
                                  const LockRequest& busy);
 
+  void number_all_permits();
+
   Claim* find_hold(base::LeaseId lease, const std::string& lock, base::Token token);  // null: none
   base::Error refuse_not_held(base::LeaseId lease, const std::string& lock, base::Token token);
   base::Revision proclaim(Claim& hold, const std::string& value);
@@ -197,8 +207,9 @@ struct LockTable::State {
   void serve(LockRef lock, bool first_is_free, Applied& out);
   void serve_backlogs(Applied& out);
 
-  std::vector<LockRef> touched_;  // empty between commands
-  std::vector<Claim*> given_up_;  // empty between commands
+  const base::Principal* caller_ = nullptr;  // of the command at hand; null between commands
+  std::vector<LockRef> touched_;             // empty between commands
+  std::vector<Claim*> given_up_;             // empty between commands
 };
 
 }  // namespace holdfast::locks

@@ -18,6 +18,7 @@ locks_sources = files(
   'lock_table.cc',
   'lock_table_queries.cc',
   'lock_table_rows.cc',
+  'permit_pool.cc',
   'policy.cc',
   'policy_table.cc',
   'refusal.cc',

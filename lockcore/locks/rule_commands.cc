@@ -78,6 +78,21 @@ void LockTable::State::enforce_rules(const std::string& prefix, Applied& out) {
     // A request has one claim in each lock, so ending one leaves the others of this list alone.
     for (Claim* wait : waits) end_if_forbidden(*wait, out);
   }
+  end_forbidden_min_holds();
+}
+
+// A8: else a client that has lost its right could keep a lock for a week.
+bool LockTable::State::has_lost_min_hold(const Lease& lease) const {
+  return meta.has_level_5 && lease.forbidden_count != 0 && !HF_MUTANT(forbidden_hold_is_kept);
+}
+
+// The holds go with the next slice, as at the end of a minimum hold.
+void LockTable::State::end_forbidden_min_holds() {
+  std::vector<Lease*> forbidden;
+  for (const auto& [until_ms, id] : leases.kept()) {
+    if (Lease* lease = leases.find(id); has_lost_min_hold(*lease)) forbidden.push_back(lease);
+  }
+  for (Lease* lease : forbidden) leases.stop_keeping(*lease);
 }
 
 bool LockTable::State::end_if_forbidden(Claim& wait, Applied& out) {

@@ -17,6 +17,14 @@ using base::Principal;
 using base::Right;
 using base::RuleRow;
 
+namespace {
+
+bool has_certificate(const Principal& who) {
+  return who.is_named() && !who.certificate.empty();
+}
+
+}  // namespace
+
 std::string rule_text(const RuleRow& rule) {
   return fmt::format("{} {} {}", rule.key.who, rule.key.prefix.empty() ? "\"\"" : rule.key.prefix,
                      base::right_name(rule.right));
@@ -24,6 +32,7 @@ std::string rule_text(const RuleRow& rule) {
 
 bool applies_to(const RuleRow& rule, const Principal& who) {
   const std::string& named = rule.key.who;
+  if (named == base::kAnyCertificate && has_certificate(who)) return true;
   return named == base::kAnybody || named == who.name || named == who.certificate ||
          std::ranges::find(who.groups, named) != who.groups.end();
 }
@@ -65,7 +74,7 @@ void RuleTable::set(RuleRow row) {
   const bool exists = find(row.key) != nullptr;
   changed_.try_emplace(row.key, exists);
   if (!exists) {
-    ++size_;
+    named_.insert(row.key.who);
     for (std::string& boundary : boundaries_of(row.key.prefix)) {
       boundaries_.insert(std::move(boundary));
     }
@@ -77,7 +86,7 @@ void RuleTable::set(RuleRow row) {
 void RuleTable::remove(const base::RuleKey& key) {
   HF_ASSERT(find(key) != nullptr);
   changed_.try_emplace(key, true);
-  --size_;
+  named_.erase(named_.find(key.who));
   for (const std::string& boundary : boundaries_of(key.prefix)) {
     boundaries_.erase(boundaries_.find(boundary));
   }
@@ -123,28 +132,42 @@ const RuleRow* RuleTable::rule_at(std::string_view prefix, const Principal& who)
   if (const RuleRow* rule = rule_for(who.certificate)) return rule;
   const RuleRow* best = who.is_named() ? rule_for(who.name) : nullptr;
   if (best != nullptr && !HF_MUTANT(group_wins_over_name)) return best;
-  for (const std::string& group : who.groups) {
+  const auto consider = [&](std::string_view group) {
     const RuleRow* rule = rule_for(group);
     if (rule != nullptr && (best == nullptr || rule->right > best->right)) best = rule;
-  }
+  };
+  for (const std::string& group : who.groups) consider(group);
+  if (has_certificate(who)) consider(base::kAnyCertificate);
   return best != nullptr ? best : rule_for(base::kAnybody);
+}
+
+const RuleRow* RuleTable::ban_for(std::string_view who) const {
+  const auto rules = by_prefix_.find(std::string_view());
+  if (rules == by_prefix_.end()) return nullptr;
+  const auto rule = rules->second.find(who);
+  return rule != rules->second.end() && rule->second.right == Right::kNone ? &rule->second
+                                                                           : nullptr;
 }
 
 // A4: `none` at "" wins over everything, unless it is the rule for everybody.
 const RuleRow* RuleTable::ban_of(const Principal& who) const {
-  const auto rules = by_prefix_.find(std::string_view());
-  if (rules == by_prefix_.end() || !who.is_named() || who.local_admin) return nullptr;
+  if (!who.is_named() || who.local_admin) return nullptr;
   if (HF_MUTANT(ban_is_a_plain_rule)) return nullptr;
-  const auto ban_for = [&rules](const std::string& named) -> const RuleRow* {
-    const auto rule = rules->second.find(named);
-    return rule != rules->second.end() && rule->second.right == Right::kNone ? &rule->second
-                                                                             : nullptr;
-  };
   if (const RuleRow* ban = ban_for(who.certificate)) return ban;
   for (const std::string& group : who.groups) {
     if (const RuleRow* ban = ban_for(group)) return ban;
   }
-  return ban_for(who.name);
+  if (const RuleRow* ban = ban_for(who.name)) return ban;
+  return has_certificate(who) ? ban_for(base::kAnyCertificate) : nullptr;
+}
+
+const RuleRow* RuleTable::ban_of_node(const Principal& who) const {
+  if (const RuleRow* ban = ban_for(who.certificate)) return ban;
+  for (const std::string& group : who.groups) {
+    const RuleRow* ban = base::is_certificate(group) ? ban_for(group) : nullptr;
+    if (ban != nullptr) return ban;
+  }
+  return nullptr;
 }
 
 Verdict RuleTable::judge(const Principal& who, std::string_view name) const {

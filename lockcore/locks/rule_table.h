@@ -30,8 +30,9 @@ bool reaches(std::string_view prefix, std::string_view name);
 // Pointers to rules are good until the table changes.
 class RuleTable {
  public:
-  size_t size() const { return size_; }
+  size_t size() const { return named_.size(); }
   const base::RuleRow* find(const base::RuleKey& key) const;
+  bool names(std::string_view who) const { return named_.contains(who); }  // in any rule
   void set(base::RuleRow row);
   void remove(const base::RuleKey& key);  // it exists
   // Calls visit(rule) in the order of the keys, from `first` on, while it returns true.
@@ -43,6 +44,8 @@ class RuleTable {
   // The worst verdict of all the names that a sequential put under this key may get.
   Verdict judge_sequence(const base::Principal& who, const std::string& key) const;
   const base::RuleRow* ban_of(const base::Principal& who) const;
+  // Only the ban of its own certificate cuts a node off. All nodes may share a name or a group.
+  const base::RuleRow* ban_of_node(const base::Principal& who) const;
   // All names from this one up to the result have the same verdict. Null: all later names have.
   const std::string* next_boundary(std::string_view name) const;
 
@@ -51,10 +54,11 @@ class RuleTable {
 
  private:
   using RulesOfPrefix = std::map<std::string, base::RuleRow, std::less<>>;  // by who
+  const base::RuleRow* ban_for(std::string_view who) const;
   const base::RuleRow* rule_at(std::string_view prefix, const base::Principal& who) const;
 
   std::map<std::string, RulesOfPrefix, std::less<>> by_prefix_;
-  size_t size_ = 0;
+  std::multiset<std::string, std::less<>> named_;       // the who of each rule
   std::multiset<std::string, std::less<>> boundaries_;  // where each prefix begins and ends
   std::map<base::RuleKey, bool> changed_;               // and whether state.db has the rule
 };

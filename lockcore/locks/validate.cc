@@ -140,7 +140,9 @@ bool is_fingerprint(std::string_view text) {
 
 // A rule for somebody who can't exist would look like protection, and give none.
 bool can_be_proven(std::string_view who) {
-  if (who == base::kAnybody) return true;
+  if (who == base::kAnybody || who == base::kAnyCertificate) return true;
+  if (base::is_alternative_name(who))
+    return who.find(':') + 1 < who.size() && !has_control_character(who);
   if (who.starts_with("cert:")) return is_fingerprint(who.substr(who.find(':') + 1));
   if (who.starts_with('@')) who.remove_prefix(1);
   if (who.starts_with("unix:")) who.remove_prefix(who.find(':') + 1);
@@ -154,8 +156,9 @@ Refusal validate_rule(const base::RuleKey& key) {
   if (auto error = validate_text("name in a rule", key.who, base::kMaxWhoBytes)) return error;
   if (!can_be_proven(key.who)) {
     return invalid(
-        "a rule is for a name (alice, unix:alice), a group (@billing, @unix:ops), a certificate "
-        "(cert: and the 64 digits of its SHA-256), or * for everybody");
+        "a rule is for a name (alice, unix:alice, uri:spiffe://corp/alice, dns:host), a group "
+        "(@billing, @unix:ops, @tls:any), a certificate (cert: and the 64 digits of its SHA-256), "
+        "or * for everybody");
   }
   std::string_view name = key.prefix;
   if (name.empty()) return std::nullopt;

@@ -16,6 +16,7 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "lockcore/base/state_rows.h"
 #include "lockcore/locks/compact_name.h"
@@ -46,9 +47,10 @@ struct WaitQueue {
 
 // After the loss of a holder with a lock-delay: what it may still be doing.
 struct Delay {
-  uint64_t until_ms = 0;  // cell time
-  ModeSet blocks = 0;     // what conflicts with the modes that were lost
-  uint64_t permits = 0;   // that were lost
+  uint64_t until_ms = 0;                      // cell time
+  ModeSet blocks = 0;                         // what conflicts with the modes that were lost
+  uint64_t permits = 0;                       // that were lost
+  std::vector<uint32_t> permit_numbers = {};  // of those, in any order
 };
 
 struct Lock {
@@ -79,11 +81,12 @@ using LockRef = LockMap::iterator;
 
 struct OpEntry;
 
-// What its holder says. Most say nothing.
+// What its holder says, and its permit numbers. Most claims have neither.
 struct Words {
   std::string reason;  // what for
   std::string value;   // what it says of itself
   uint64_t max_hold_ms = 0;
+  std::vector<uint32_t> permit_numbers = {};
 };
 
 // One request of one lock under a lease: waiting, then held. Which one it is, is told by
@@ -117,6 +120,16 @@ struct Claim {
 // A hold whose lease was adopted, and that nobody has taken up since.
 inline bool is_orphan(const Claim& claim) {
   return claim.held && claim.agent == base::kNoAgent;
+}
+
+inline const std::vector<uint32_t>& permit_numbers_of(const Claim& claim) {
+  static const std::vector<uint32_t> kNone;
+  return claim.words == nullptr ? kNone : claim.words->permit_numbers;
+}
+
+// A hold that has outlived its lease, by the lease's minimum hold.
+inline bool is_kept(const Claim& claim) {
+  return claim.lease->row.ended != 0 && claim.lease->row.kept_until_ms != 0;
 }
 
 // The cell time at which a hold ends by its maximum, or by the minimum of its ended lease; 0:

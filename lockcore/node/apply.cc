@@ -53,8 +53,8 @@ bool Node::State::must_record_first(Instant now) const {
 void Node::State::apply_entry(const base::Entry& entry, Instant now, Effects& fx) {
   HF_ASSERT(entry.slot == table.meta().applied.next());
   std::optional<locks::Batch> batch;
-  const bool ours = active_ballot && entry.ballot == active_ballot;
-  if (auto proposed = ours ? batcher.take_proposed(entry.slot) : std::nullopt) {
+  const bool ours = leader && entry.ballot == leader->ballot;
+  if (auto proposed = ours ? leader->batcher.take_proposed(entry.slot) : std::nullopt) {
     counters.commit_us.add(static_cast<uint64_t>((now - proposed->at).ns) / 1000);
     batch = std::move(proposed->batch);
   }
@@ -90,7 +90,7 @@ void Node::State::apply_entry(const base::Entry& entry, Instant now, Effects& fx
   // At its own slot alone: a value that was proposed again may be a NewLeader of any ballot, as
   // some peer made it.
   if (entry.slot == led_slot && entry.ballot == led) become_active(now, fx);
-  if (active_ballot) tell_applied(ours && batch ? &*batch : nullptr, now, fx);
+  if (leader) tell_applied(ours && batch ? &*batch : nullptr, now, fx);
   if (reconfigures) on_reconfigured(entry.slot, now, fx);
   halted |= fx.paxos.fatal.has_value();  // what follows may be of a level that it doesn't know
 }
@@ -103,29 +103,30 @@ void Node::State::tell_applied(const locks::Batch* own, Instant now, Effects& fx
   };
   for (const base::LeaseId lease : applied_scratch.opened) {
     // Opened and ended in one batch: nothing to time.
-    if (table.lease(lease)) clock.add(lease, full_ttl(lease), full_ttl(lease), now);
+    if (table.lease(lease)) leader->clock.add(lease, full_ttl(lease), full_ttl(lease), now);
   }
   for (const base::LeaseId lease : applied_scratch.retimed) {
     if (table.lease(lease) && !HF_MUTANT(clock_keeps_old_ttl))
-      clock.set_ttl(lease, full_ttl(lease), now);
+      leader->clock.set_ttl(lease, full_ttl(lease), now);
   }
   for (const base::LeaseId lease : applied_scratch.ended) {
-    clock.remove(lease);
-    bound_leases.remove(lease);
+    leader->clock.remove(lease);
+    leader->bound_leases.remove(lease);
   }
   if (own != nullptr && !table.ended_leases().empty()) hold_back_closes(*own, now);
   for (const locks::Reply& reply : applied_scratch.replies) tell(reply, fx);
   if (own == nullptr) return;
-  slice_under_way = slice_under_way && std::ranges::none_of(own->commands, [](const auto& command) {
-                      return std::holds_alternative<locks::AdvanceTime>(command.body);
-                    });
+  leader->slice_under_way =
+      leader->slice_under_way && std::ranges::none_of(own->commands, [](const auto& command) {
+        return std::holds_alternative<locks::AdvanceTime>(command.body);
+      });
   finish_endings(*own);
   finish_checkpoints(*own);
   answer_held_renewals(fx);
 }
 
 void Node::State::tell(const locks::Reply& reply, Effects& fx) {
-  operations.take(base::AnswerKey{reply.client, reply.number}, [&](ClientRef ref) {
+  leader->operations.take(base::AnswerKey{reply.client, reply.number}, [&](ClientRef ref) {
     fx.replies.push_back(CommandReply{ref, reply.answer});
   });
 }
@@ -142,24 +143,25 @@ void Node::State::hold_back_closes(const locks::Batch& batch, Instant now) {
       return each.client == command.op.client && each.number == command.op.number;
     });
     if (reply == replies.end()) continue;
-    held_closes.push_back({close->lease, std::move(*reply), now + kLongest});
+    leader->held_closes.push_back({close->lease, std::move(*reply), now + kLongest});
     replies.erase(reply);
   }
 }
 
 // The fate of leases whose Close or Expire was in this batch is known now.
 void Node::State::finish_endings(const locks::Batch& batch) {
-  if (ending.empty()) return;
+  if (leader->ending.empty()) return;
   const auto finish = [this](base::LeaseId lease) {
-    const auto it = ending.find(lease);
-    HF_ASSERT(it != ending.end());
-    if (--it->second > 0) return;
-    ending.erase(it);
-    // A Close that was refused: the lease lives on, and may have been taken out of its bucket.
-    clock.refile(lease);
+    const auto it = leader->ending.find(lease);
+    HF_ASSERT(it != leader->ending.end());
+    if (--it->second == 0) leader->ending.erase(it);
   };
   for (const locks::Command& command : batch.commands) {
     if (const auto* close = std::get_if<locks::CloseLease>(&command.body)) {
+      auto [counted, last] = leader->closes.equal_range({command.op.client, command.op.number});
+      while (counted != last && counted->second != close->lease) ++counted;
+      if (counted == last) continue;
+      leader->closes.erase(counted);
       finish(close->lease);
     } else if (const auto* expire = std::get_if<locks::ExpireLeases>(&command.body)) {
       for (const base::LeaseId lease : expire->leases) finish(lease);
@@ -168,14 +170,14 @@ void Node::State::finish_endings(const locks::Batch& batch) {
 }
 
 void Node::State::finish_checkpoints(const locks::Batch& batch) {
-  if (checkpoints.empty()) return;
+  if (leader->checkpoints.empty()) return;
   for (const locks::Command& command : batch.commands) {
     const auto* checkpoint = std::get_if<locks::CheckpointLeases>(&command.body);
     if (checkpoint == nullptr) continue;
     for (const auto& each : checkpoint->leases) {
-      const auto under_way = checkpoints.find(each.lease);
-      HF_ASSERT(under_way != checkpoints.end());
-      if (--under_way->second.count == 0) checkpoints.erase(under_way);
+      const auto under_way = leader->checkpoints.find(each.lease);
+      HF_ASSERT(under_way != leader->checkpoints.end());
+      if (--under_way->second.count == 0) leader->checkpoints.erase(under_way);
     }
   }
 }
@@ -202,6 +204,7 @@ void Node::State::record(Instant now, Effects& fx) {
     fx.compare = std::exchange(barrier, {});
   }
   fx.record = table.take_changes();
+  fx.record->cell = replica.config().cell;
 }
 
 void Node::State::install_snapshot(Instant now, Effects& fx) {

@@ -95,10 +95,6 @@ std::optional<Batcher::Proposed> Batcher::take_proposed(base::Slot slot) {
   return taken;
 }
 
-void Batcher::clear() {
-  *this = {};
-}
-
 void Batcher::check_invariants() const {
   size_t bytes = 0, commands = 0;
   for (const Queued& each : queue_) bytes += each.bytes;

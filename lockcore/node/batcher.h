@@ -44,11 +44,6 @@ class Batcher {
   // What this leader proposed for `slot`, if it did, in the present ballot.
   std::optional<Proposed> take_proposed(base::Slot slot);
 
-  // Stepping down: what is queued is forgotten. A decision kept here until this node leads again
-  // would be carried out long after it was true (P13); a client's command is sent again by its
-  // client.
-  void clear();
-
   void check_invariants() const;  // aborts if the sums are wrong
 
  private:

@@ -30,9 +30,4 @@ BoundLeases::Leases BoundLeases::take(uint64_t connection) {
   return bound;
 }
 
-void BoundLeases::clear() {
-  connections_.clear();
-  leases_.clear();
-}
-
 }  // namespace holdfast::node

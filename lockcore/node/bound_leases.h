@@ -18,7 +18,6 @@ class BoundLeases {
   void remove(base::LeaseId lease);  // it has ended
   // The connection has ended: those that were bound to it.
   Leases take(uint64_t connection);
-  void clear();
   size_t size() const { return connections_.size(); }
 
  private:

@@ -47,11 +47,12 @@ void Node::on_renew(ClientRef ref, RenewRequest request, Instant now, Effects& f
 
 void Node::on_disconnected(uint64_t via, Instant now, Effects&) {
   State& state = *state_;
+  if (!state.leader) return;
   // The client never counts on more than this from a renewal on, so that it may be cut short. One
   // that has come back on another connection renews in time.
   const Duration grace = Duration::from_ms(base::kDisconnectGraceMs);
-  for (const base::LeaseId lease : state.bound_leases.take(via)) {
-    state.clock.shorten(lease, HF_MUTANT(dropped_without_grace) ? now : now + grace);
+  for (const base::LeaseId lease : state.leader->bound_leases.take(via)) {
+    state.leader->clock.shorten(lease, HF_MUTANT(dropped_without_grace) ? now : now + grace);
   }
 }
 
@@ -68,19 +69,20 @@ void Node::State::take_renewal(ClientRef ref, RenewRequest request, Instant now,
     // A8: before the deadline moves, or refused renewals would keep the lease alive.
     // It stays refused if the rules change again before the answer: the deadline has not moved.
     if (is_refused(call, i, lease, request.by) && !HF_MUTANT(refused_renewal_counts)) continue;
-    clock.renew(lease, now);
-    if (request.via != 0 && table.drops_on_disconnect(lease)) bound_leases.bind(lease, request.via);
+    leader->clock.renew(lease, now);
+    if (request.via != 0 && table.drops_on_disconnect(lease))
+      leader->bound_leases.bind(lease, request.via);
   }
   const size_t count = request.leases.size();
   call.request = std::move(request);
-  if (renewing_leases + count > base::kMaxLeases) {
+  if (leader->renewing_leases + count > base::kMaxLeases) {
     fx.renewals.push_back(
         RenewReply{ref, {}, {}, too_many("leases to renew", "pendingRenewals", base::kMaxLeases)});
   } else if (!wait_for_confirm(std::move(call))) {
     fx.renewals.push_back(RenewReply{
         ref, {}, {}, too_many("renewals and reads", "pendingReads", base::kMaxPendingReads)});
   } else {
-    renewing_leases += count;
+    leader->renewing_leases += count;
   }
 }
 
@@ -141,18 +143,19 @@ void Node::State::take_read(ClientRef ref, Effects& fx) {
 }
 
 void Node::on_dropped(ClientRef ref) {
-  state_->operations.drop(ref);
+  if (state_->leader) state_->leader->operations.drop(ref);
 }
 
 bool Node::State::wait_for_confirm(decltype(ConfirmWait::call) call) {
-  if (confirms.size() + confirmed_reads.size() + held_renewals.size() >= base::kMaxPendingReads)
+  if (leader->confirms.size() + leader->confirmed_reads.size() + leader->held_renewals.size() >=
+      base::kMaxPendingReads)
     return false;
   // P8: the counter is drawn now, after the request arrived. An echo of an older one proves only
   // that this node led before the request came.
   const base::Confirm none;
   const bool blind = (HF_MUTANT(renewed_unconfirmed) && std::holds_alternative<RenewCall>(call)) ||
                      (HF_MUTANT(read_unconfirmed) && std::holds_alternative<ReadCall>(call));
-  confirms.push_back(ConfirmWait{blind ? none : replica.want_confirm(), std::move(call)});
+  leader->confirms.push_back(ConfirmWait{blind ? none : replica.want_confirm(), std::move(call)});
   return true;
 }
 
@@ -177,12 +180,12 @@ void Node::State::take_command(ClientRef ref, locks::Command command, Effects& f
   if (table.refuse_stranger(key.client, command.by) && !HF_MUTANT(stranger_gets_the_answer)) {
     return look_up(ref, std::move(command), fx);
   }
-  if (operations.contains(key)) {
-    operations.add(key, ref);  // a retry: the same answer goes to both
+  if (leader->operations.contains(key)) {
+    leader->operations.add(key, ref);  // a retry: the same answer goes to both
     return;
   }
   switch (table.op_state(key.client, key.number)) {
-    case OpState::kWaiting: operations.add(key, ref); return;
+    case OpState::kWaiting: leader->operations.add(key, ref); return;
     case OpState::kNew: propose_command(ref, std::move(command), fx); return;
     case OpState::kUnknownClient:
     case OpState::kAnswered:
@@ -210,6 +213,13 @@ void Node::State::propose_command(ClientRef ref, locks::Command command, Effects
       return;
     }
   }
+  // A11: below this level apply() must go on as older releases do, and those don't refuse it.
+  if (replica.config().level < base::kPermitNumbersLevel) {
+    if (auto refused = table.refuse_expired_stranger(command)) {
+      fx.replies.push_back(CommandReply{ref, std::move(*refused)});
+      return;
+    }
+  }
   locks::leave_out_extras(command, replica.config().level);
   if (auto refused = refuse_level(locks::level_of(command))) {
     fx.replies.push_back(CommandReply{ref, std::move(*refused)});
@@ -219,32 +229,39 @@ void Node::State::propose_command(ClientRef ref, locks::Command command, Effects
     fx.replies.push_back(CommandReply{ref, std::move(*refused)});
     return;
   }
-  if (batcher.pending() >= base::kMaxPendingCommands) {
+  if (leader->batcher.pending() >= base::kMaxPendingCommands) {
     fx.replies.push_back(
         CommandReply{ref, too_many("commands", "pendingCommands", base::kMaxPendingCommands)});
     return;
   }
-  if (!batcher.has_room_for(command)) {
+  if (!leader->batcher.has_room_for(command)) {
     fx.replies.push_back(
         CommandReply{ref, too_many("bytes of commands", "pendingBytes", base::kMaxPendingBytes)});
     return;
   }
-  if (const auto* close = std::get_if<locks::CloseLease>(&command.body)) ++ending[close->lease];
-  operations.add(AnswerKey{command.op.client, command.op.number}, ref);
-  batcher.add(std::move(command));
+  const AnswerKey key{command.op.client, command.op.number};
+  // A6: a close that will be refused must not hold back the renewals of the lease's owner. If the
+  // rules change and allow it after all, it overtakes their answers, as a later close may.
+  const auto* close = std::get_if<locks::CloseLease>(&command.body);
+  if (close != nullptr && (table.would_close(command) || HF_MUTANT(refused_close_counts))) {
+    ++leader->ending[close->lease];
+    leader->closes.emplace(key, close->lease);
+  }
+  leader->operations.add(key, ref);
+  leader->batcher.add(std::move(command));
 }
 
 // Answers all that waited for a confirm round which is through by now.
 void Node::State::answer_confirmed(Instant now, Effects& fx) {
   if (!is_active()) return;
   const base::Confirm confirmed = replica.confirmed();
-  while (!confirms.empty() && confirms.front().needed <= confirmed) {
-    auto call = std::move(confirms.front().call);
-    confirms.pop_front();
+  while (!leader->confirms.empty() && leader->confirms.front().needed <= confirmed) {
+    auto call = std::move(leader->confirms.front().call);
+    leader->confirms.pop_front();
     if (auto* renewal = std::get_if<RenewCall>(&call)) {
       answer_renewal(std::move(*renewal), fx);
     } else if (const auto* read = std::get_if<ReadCall>(&call)) {
-      confirmed_reads.push_back(*read);
+      leader->confirmed_reads.push_back(*read);
     } else if (const auto* request = std::get_if<AdminCall>(&call)) {
       decide_change(*request, now, fx);
     } else {
@@ -256,9 +273,10 @@ void Node::State::answer_confirmed(Instant now, Effects& fx) {
 
 // Linearizable: all that anybody was told is applied on the leader, and it led after that.
 void Node::State::answer_reads(Effects& fx) {
-  while (!confirmed_reads.empty() && confirmed_reads.front().chosen <= table.meta().applied) {
-    fx.reads.push_back(ReadReply{confirmed_reads.front().ref, std::nullopt});
-    confirmed_reads.pop_front();
+  while (!leader->confirmed_reads.empty() &&
+         leader->confirmed_reads.front().chosen <= table.meta().applied) {
+    fx.reads.push_back(ReadReply{leader->confirmed_reads.front().ref, std::nullopt});
+    leader->confirmed_reads.pop_front();
   }
 }
 
@@ -270,9 +288,9 @@ void Node::State::answer_reads(Effects& fx) {
 void Node::State::answer_renewal(RenewCall call, Effects& fx) {
   const auto decide = [this, &call](uint32_t i) {
     const base::LeaseId lease = call.request.leases[i];
-    if (ending.contains(lease) && !HF_MUTANT(renewed_while_ending)) return false;
+    if (leader->ending.contains(lease) && !HF_MUTANT(renewed_while_ending)) return false;
     if (is_refused(call, i, lease, call.request.by)) return true;
-    const bool alive = clock.deadline(lease) && table.may_renew(lease, call.request.client);
+    const bool alive = leader->clock.deadline(lease) && table.may_renew(lease, call.request.client);
     if (alive && must_end_checkpoint(lease)) return false;
     call.answers[i] = alive ? Renewal::kAlive : Renewal::kNotFound;
     counters.renewals += alive;
@@ -280,10 +298,10 @@ void Node::State::answer_renewal(RenewCall call, Effects& fx) {
   };
   std::erase_if(call.undecided, decide);
   if (!call.undecided.empty()) {
-    held_renewals.push_back(std::move(call));
+    leader->held_renewals.push_back(std::move(call));
     return;
   }
-  renewing_leases -= call.request.leases.size();
+  leader->renewing_leases -= call.request.leases.size();
   const base::Principal& by = call.request.by;
   const bool may_claim =
       by.is_named() && !by.expired && replica.config().level >= base::kRulesLevel;
@@ -318,20 +336,21 @@ bool Node::State::is_refused(RenewCall& call, uint32_t i, base::LeaseId lease,
 bool Node::State::must_end_checkpoint(base::LeaseId lease) {
   const base::LeaseRow* row = table.lease(lease);
   if (row == nullptr || HF_MUTANT(checkpoint_outlives_renewal)) return false;
-  const auto under_way = checkpoints.find(lease);
-  const bool is_last_an_end = under_way != checkpoints.end() && under_way->second.ends;
-  const bool counts = row->left_ms != 0 || under_way != checkpoints.end();
+  const auto under_way = leader->checkpoints.find(lease);
+  const bool is_last_an_end = under_way != leader->checkpoints.end() && under_way->second.ends;
+  const bool counts = row->left_ms != 0 || under_way != leader->checkpoints.end();
   if (!counts) return false;
   if (is_last_an_end) return true;
-  CheckpointsUnderWay& mine = checkpoints[lease];
+  ActiveLeader::CheckpointsUnderWay& mine = leader->checkpoints[lease];
   ++mine.count;
   mine.ends = true;
-  batcher.add(locks::Command{{}, locks::CheckpointLeases{active_ballot, {{lease, 0}}}});
+  leader->batcher.add(locks::Command{{}, locks::CheckpointLeases{leader->ballot, {{lease, 0}}}});
   return true;
 }
 
 void Node::State::answer_held_renewals(Effects& fx) {
-  for (RenewCall& call : std::exchange(held_renewals, {})) answer_renewal(std::move(call), fx);
+  for (RenewCall& call : std::exchange(leader->held_renewals, {}))
+    answer_renewal(std::move(call), fx);
 }
 
 void Node::State::answer_lookup(LookupCall& call, Effects& fx) {

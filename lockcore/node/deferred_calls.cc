@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "lockcore/base/limits.h"
+#include "lockcore/base/mutant.h"
 #include "lockcore/node/node_state.h"
 
 namespace holdfast::node {
@@ -53,6 +54,25 @@ void Node::State::let_in(Instant now, Effects& fx) {
       to_redirect.reads.push_back(std::get<ReadCall>(arrival).ref);
     }
   }
+}
+
+void Node::State::redirect_calls_of(ActiveLeader& former) {
+  former.operations.take_all([&](ClientRef ref) { to_redirect.commands.push_back(ref); });
+  for (const ConfirmWait& wait : former.confirms) {
+    if (const auto* renewal = std::get_if<RenewCall>(&wait.call)) {
+      to_redirect.renewals.push_back(renewal->ref);
+    } else if (const auto* read = std::get_if<ReadCall>(&wait.call)) {
+      to_redirect.reads.push_back(read->ref);
+    } else if (const auto* request = std::get_if<AdminCall>(&wait.call)) {
+      to_redirect.admin.push_back(request->ref);
+    } else {
+      to_redirect.commands.push_back(std::get<LookupCall>(wait.call).ref);
+    }
+  }
+  for (const ReadCall& read : former.confirmed_reads) to_redirect.reads.push_back(read.ref);
+  if (HF_MUTANT(held_renewals_forgotten)) former.held_renewals.clear();
+  for (const RenewCall& call : former.held_renewals) to_redirect.renewals.push_back(call.ref);
+  if (former.change) to_redirect.admin.push_back(former.change->ref);
 }
 
 void Node::State::redirect_when_due(Instant now, Effects& fx) {

@@ -47,6 +47,19 @@ std::optional<base::Error> Node::State::refuse_growth(const locks::Body& body) c
                      {{"limit", "diskSpace"}, {"nodes", nodes}}};
 }
 
+// Much may have been admitted before the disks ran short: more than their reserve takes.
+void Node::State::drop_growth(locks::Batch& batch, Effects& fx) {
+  if (replica.room().without.empty()) return;
+  std::erase_if(batch.commands, [&](const locks::Command& command) {
+    const locks::OpId& op = command.op;
+    // G7: an earlier copy may have taken effect meanwhile. Then this one adds nothing.
+    if (table.op_state(op.client, op.number) != locks::OpState::kNew) return false;
+    const std::optional<base::Error> refusal = refuse_growth(command.body);
+    if (refusal) tell({op.client, op.number, *refusal}, fx);
+    return refusal.has_value();
+  });
+}
+
 void Node::on_space(bool is_short, base::Instant now) {
   state_->replica.on_space(is_short, now);
 }

@@ -20,8 +20,7 @@ constexpr unsigned kBulkPercent = 60;
 
 bool Node::State::is_active() const {
   // Both halves are needed: the replica may have stepped down in this very turn.
-  return active_ballot && replica.role() == paxos::Role::kLeader &&
-         replica.ballot() == active_ballot;
+  return leader && replica.role() == paxos::Role::kLeader && replica.ballot() == leader->ballot;
 }
 
 void Node::State::follow_role(Effects& fx) {
@@ -45,19 +44,18 @@ void Node::State::propose_new_leader(Instant now, WallClock wall, Effects& fx) {
 }
 
 void Node::State::become_active(Instant now, Effects& fx) {
-  HF_ASSERT(led && !active_ballot);
+  HF_ASSERT(led && !leader);
   HF_ASSERT(replica.role() == paxos::Role::kLeader && replica.ballot() == led);
-  active_ballot = led;
-  active_since = now;
-  active_cell_ms = table.meta().cell_time_ms;
+  leader.emplace(
+      led, now, table.meta().cell_time_ms,
+      LeaseClock::Checkpoints{options.checkpoint_min_ttl, options.checkpoint_longest_step});
   // L1: every lease has its full TTL from this moment, or what is left of it by a checkpoint.
   // Whatever renewal an older leader acknowledged had arrived before a quorum promised this ballot,
   // and so before now; and if it met a checkpoint, the end of that is applied.
-  clock.clear();
   struct Context {
     LeaseClock* clock;
     Instant now;
-  } context{&clock, now};
+  } context{&leader->clock, now};
   table.for_each_lease(
       [](void* raw, const base::LeaseRow& lease) {
         auto& to = *static_cast<Context*>(raw);
@@ -75,41 +73,13 @@ void Node::State::become_active(Instant now, Effects& fx) {
 // Forgets everything that only a leader may know. Every pending call is answered with notLeader, in
 // a moment if somebody else is about to lead.
 void Node::State::step_down(Effects& fx) {
-  const bool was_active = static_cast<bool>(active_ballot);
   led = {};
   led_slot = {};
-  active_ballot = {};
-  operations.take_all([&](ClientRef ref) { to_redirect.commands.push_back(ref); });
-  for (ConfirmWait& wait : confirms) {
-    if (const auto* renewal = std::get_if<RenewCall>(&wait.call)) {
-      to_redirect.renewals.push_back(renewal->ref);
-    } else if (const auto* read = std::get_if<ReadCall>(&wait.call)) {
-      to_redirect.reads.push_back(read->ref);
-    } else if (const auto* request = std::get_if<AdminCall>(&wait.call)) {
-      to_redirect.admin.push_back(request->ref);
-    } else {
-      to_redirect.commands.push_back(std::get<LookupCall>(wait.call).ref);
-    }
+  if (leader) {
+    redirect_calls_of(*leader);
+    leader.reset();
+    fx.stepped_down = true;
   }
-  for (const ReadCall& read : confirmed_reads) to_redirect.reads.push_back(read.ref);
-  if (HF_MUTANT(held_renewals_forgotten)) held_renewals.clear();
-  for (const RenewCall& call : held_renewals) to_redirect.renewals.push_back(call.ref);
-  if (change) to_redirect.admin.push_back(change->ref);
-  change.reset();
-  confirms.clear();
-  confirmed_reads.clear();
-  held_renewals.clear();
-  bound_leases.clear();
-  renewing_leases = 0;
-  if (!HF_MUTANT(queue_survives_leader)) batcher.clear();
-  clock.clear();
-  expiry_round.reset();
-  delay_end_proposed_ms = 0;
-  slice_under_way = false;
-  held_closes.clear();
-  ending.clear();
-  checkpoints.clear();
-  fx.stepped_down |= was_active;
   if (!replica.expects_leader()) redirect_now(fx);
 }
 
@@ -121,37 +91,36 @@ void Node::State::step_down(Effects& fx) {
 // take a turn of the loop, every renewal that lay in a socket when the leases fell due, because the
 // process was stopped or stalled, has been read by then and has moved its deadline.
 void Node::State::expire(Instant now) {
-  if (!expiry_round && clock.next_due() <= now) {
-    expiry_round = ExpiryRound{replica.want_confirm(), now};
+  if (!leader->expiry_round && leader->clock.next_due() <= now) {
+    leader->expiry_round = ActiveLeader::ExpiryRound{replica.want_confirm(), now};
   }
-  if (!expiry_round) return;
-  if (replica.confirmed() < expiry_round->needed && !HF_MUTANT(expired_unread)) return;
+  if (!leader->expiry_round) return;
+  if (replica.confirmed() < leader->expiry_round->needed && !HF_MUTANT(expired_unread)) return;
   std::vector<base::LeaseId> due;
-  clock.take_due(expiry_round->as_of, base::limits.expirations_at_once, due);
+  leader->clock.take_due(leader->expiry_round->as_of, base::limits.expirations_at_once, due);
   // The round counts for all that was due when it began: many don't need one for each command.
-  if (due.size() < base::limits.expirations_at_once) expiry_round.reset();
-  // A Close that is under way ends it anyway.
-  std::erase_if(due, [this](base::LeaseId lease) { return ending.contains(lease); });
+  if (due.size() < base::limits.expirations_at_once) leader->expiry_round.reset();
+  // A6: a Close that is under way spares no lease, because apply() may refuse it.
   if (due.empty()) return;
   // Buckets hand leases out in an order of their own; by id, the order of opening is kept.
   std::sort(due.begin(), due.end());
-  for (const base::LeaseId lease : due) ++ending[lease];
+  for (const base::LeaseId lease : due) ++leader->ending[lease];
   // P13: the ballot in which it is decided goes along; applied under another leader it does
   // nothing.
-  batcher.add(locks::Command{{}, locks::ExpireLeases{active_ballot, std::move(due)}});
+  leader->batcher.add(locks::Command{{}, locks::ExpireLeases{leader->ballot, std::move(due)}});
 }
 
 // L5: what is left of leases that go unrenewed for long is kept, so that leaders that come
 // and go don't keep the leases of dead clients for ever. P13 makes it harmless under another
 // leader.
 void Node::State::checkpoint(Instant now) {
-  if (clock.next_unrenewed() > now) return;
+  if (leader->clock.next_unrenewed() > now) return;
   std::vector<LeaseClock::Left> due;
-  clock.take_unrenewed(now, base::kMaxCheckpointsPerCommand, due);
-  locks::CheckpointLeases body{active_ballot, {}};
+  leader->clock.take_unrenewed(now, base::kMaxCheckpointsPerCommand, due);
+  locks::CheckpointLeases body{leader->ballot, {}};
   for (const LeaseClock::Left& lease : due) {
     // One that is under way, or the lease's end, says more than this would.
-    if (ending.contains(lease.lease) || checkpoints.contains(lease.lease)) continue;
+    if (leader->ending.contains(lease.lease) || leader->checkpoints.contains(lease.lease)) continue;
     if (HF_MUTANT(checkpointed_once) && table.lease(lease.lease)->left_ms != 0) continue;
     // Rounded up: a lease is never cut short. At least 1: 0 would end the checkpoint.
     body.leases.push_back({lease.lease, static_cast<uint64_t>(lease.left.ms_ceil())});
@@ -159,37 +128,49 @@ void Node::State::checkpoint(Instant now) {
   if (body.leases.empty()) return;
   std::sort(body.leases.begin(), body.leases.end(),
             [](const auto& a, const auto& b) { return a.lease < b.lease; });
-  for (const auto& each : body.leases) checkpoints[each.lease] = {1, false};
-  batcher.add(locks::Command{{}, std::move(body)});
+  for (const auto& each : body.leases) leader->checkpoints[each.lease] = {1, false};
+  leader->batcher.add(locks::Command{{}, std::move(body)});
 }
 
-// A lock-delay ends by time alone, and cell time moves with batches.
+// A lock-delay and a minimum hold end by time alone, and cell time moves with batches.
 void Node::State::advance_time(Instant now) {
-  const auto end_ms = table.next_delay_end();
-  if (!end_ms || *end_ms <= delay_end_proposed_ms || *end_ms > cell_time_ms(now)) return;
-  delay_end_proposed_ms = cell_time_ms(now);
-  batcher.add(locks::Command{{}, locks::AdvanceTime{active_ballot}});
+  if (now < next_time_to_propose()) return;
+  leader->time_proposed_ms = cell_time_ms(now);
+  leader->batcher.add(locks::Command{{}, locks::AdvanceTime{leader->ballot}});
+}
+
+// At such an end, and in steps before it. A node that was away counts on from the last batch that
+// it applied. Without the steps it would begin the whole wait anew if it came to lead an idle cell.
+std::optional<uint64_t> Node::State::next_time_to_propose_ms() const {
+  const uint64_t told_ms = std::max(table.meta().cell_time_ms, leader->time_proposed_ms);
+  std::optional<uint64_t> due_ms = table.next_delay_end();
+  if (due_ms && *due_ms <= leader->time_proposed_ms) due_ms.reset();
+  const std::optional<uint64_t> end_ms = table.next_timed_end(told_ms);
+  if (!end_ms || HF_MUTANT(idle_leader_hides_time)) return due_ms;
+  const uint64_t step_ms = std::clamp((*end_ms - told_ms) / base::kTimeStepsPerWait,
+                                      base::kMinTimeStepMs, base::kMaxTimeStepMs);
+  return std::min(due_ms.value_or(UINT64_MAX), told_ms + step_ms);
+}
+
+Instant Node::State::next_time_to_propose() const {
+  const std::optional<uint64_t> due_ms = next_time_to_propose_ms();
+  if (!due_ms) return base::kNever;
+  const uint64_t after_ms = *due_ms - std::min(*due_ms, leader->since_cell_ms);
+  return leader->since + base::Duration::from_ms(static_cast<int64_t>(after_ms));
 }
 
 // One slice after the other, with other clients' commands in between.
 void Node::State::propose_slice(Instant now, Effects& fx) {
-  std::erase_if(held_closes, [&](const HeldClose& close) {
+  std::erase_if(leader->held_closes, [&](const ActiveLeader::HeldClose& close) {
     if (table.ended_leases().contains(close.lease) && now < close.until) return false;
     tell(close.reply, fx);
     return true;
   });
-  if (!table.needs_slices() || slice_under_way || HF_MUTANT(ended_lease_stays)) return;
+  if (!table.needs_slices() || leader->slice_under_way || HF_MUTANT(ended_lease_stays)) return;
   record_soon = std::max(record_soon, table.meta().applied);
   if (table.unrecorded_percent() >= kBulkPercent) return;
-  slice_under_way = true;
-  batcher.add(locks::Command{{}, locks::AdvanceTime{active_ballot}});
-}
-
-Instant Node::State::next_delay_end() const {
-  const auto end_ms = table.next_delay_end();
-  if (!end_ms || *end_ms <= delay_end_proposed_ms) return base::kNever;
-  const uint64_t from_now_on = *end_ms > active_cell_ms ? *end_ms - active_cell_ms : 0;
-  return active_since + base::Duration::from_ms(static_cast<int64_t>(from_now_on));
+  leader->slice_under_way = true;
+  leader->batcher.add(locks::Command{{}, locks::AdvanceTime{leader->ballot}});
 }
 
 // P12: a batch is sealed when the writer becomes free, or is full; never by a timer. While a write
@@ -197,15 +178,17 @@ Instant Node::State::next_delay_end() const {
 // without this node's write, its disk is the slow one, and isn't waited for.
 void Node::State::seal_batches(Instant now, WallClock wall, Effects& fx) {
   bool may_seal = replica.writer_idle() || replica.next_slot() == replica.chosen_upto().next();
-  batcher.hold_back_large(table.unrecorded_percent() >= kBulkPercent);
-  while (batcher.ready() && replica.can_propose() && (may_seal || batcher.full())) {
-    locks::Batch batch = batcher.seal(cell_time_ms(now), wall.ms);
+  leader->batcher.hold_back_large(table.unrecorded_percent() >= kBulkPercent);
+  while (leader->batcher.ready() && replica.can_propose() && (may_seal || leader->batcher.full())) {
+    locks::Batch batch = leader->batcher.seal(cell_time_ms(now), wall.ms);
+    drop_growth(batch, fx);
+    if (batch.commands.empty()) continue;
     batch.level = replica.config().level;
     std::string value = locks::encode_batch(batch);
     const size_t bytes = value.size();
     const base::Slot slot = replica.propose(EntryKind::kCommands, std::move(value), now, fx.paxos);
     counters.batch_commands.add(batch.commands.size());
-    batcher.proposed({slot, std::move(batch), now, bytes});
+    leader->batcher.proposed({slot, std::move(batch), now, bytes});
     may_seal = false;
   }
 }
@@ -220,9 +203,9 @@ void Node::State::fill_slots(Instant now, WallClock wall, Effects& fx) {
 }
 
 uint64_t Node::State::cell_time_ms(Instant now) const {
-  HF_ASSERT(active_ballot);
+  HF_ASSERT(leader.has_value());
   if (HF_MUTANT(cell_time_from_own_clock)) return static_cast<uint64_t>(now.ns) / 1'000'000;
-  return active_cell_ms + static_cast<uint64_t>((now - active_since).ms_floor());
+  return leader->since_cell_ms + static_cast<uint64_t>((now - leader->since).ms_floor());
 }
 
 Error Node::State::not_leader() const {
@@ -230,16 +213,16 @@ Error Node::State::not_leader() const {
     return Error{
         ErrorCode::kUnavailable, "the cell is not founded yet: " + replica.waiting_for(), {}};
   }
-  const base::NodeId leader = replica.leader();
-  if (!leader || (leader == options.paxos.self && !is_active())) {
+  const base::NodeId leads = replica.leader();
+  if (!leads || (leads == options.paxos.self && !is_active())) {
     return Error{ErrorCode::kNotLeader, "this node does not lead, and knows of no leader now", {}};
   }
   for (const base::Member& member : replica.config().members) {
-    if (member.id != leader) continue;
+    if (member.id != leads) continue;
     return Error{ErrorCode::kNotLeader,
-                 "this node does not lead; node " + std::to_string(leader.value) + " at " +
+                 "this node does not lead; node " + std::to_string(leads.value) + " at " +
                      member.address + " does",
-                 {{"leader", member.address}, {"leaderId", std::to_string(leader.value)}}};
+                 {{"leader", member.address}, {"leaderId", std::to_string(leads.value)}}};
   }
   return Error{ErrorCode::kNotLeader, "this node does not lead", {}};
 }

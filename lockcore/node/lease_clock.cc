@@ -16,13 +16,6 @@ using base::LeaseId;
 
 static_assert(base::kMaxLeaseTtlMs <= UINT32_MAX);
 
-void LeaseClock::clear() {
-  leases_.clear();
-  buckets_.clear();
-  unrenewed_.clear();
-  filed_ = 0;
-}
-
 void LeaseClock::file(LeaseId lease, Entry& entry) {
   // Rounded up: a bucket falls due when everything in it may be.
   entry.bucket = (entry.deadline.ns + kBucketNs - 1) / kBucketNs;
@@ -158,11 +151,6 @@ void LeaseClock::take_due(Instant as_of, size_t limit, std::vector<LeaseId>& due
     }
     buckets_.erase(buckets_.begin());
   }
-}
-
-void LeaseClock::refile(LeaseId lease) {
-  const auto it = leases_.find(lease);
-  if (it != leases_.end() && it->second.bucket == kNoBucket) file(lease, it->second);
 }
 
 Instant LeaseClock::next_due() const {

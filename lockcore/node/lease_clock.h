@@ -34,7 +34,6 @@ class LeaseClock {
   };
   explicit LeaseClock(const Checkpoints& checkpoints) : checkpoints_(checkpoints) {}
 
-  void clear();
   // A lease that lives from now on, with `left` of its TTL.
   void add(base::LeaseId lease, base::Duration ttl, base::Duration left, base::Instant now);
   void remove(base::LeaseId lease);
@@ -49,9 +48,6 @@ class LeaseClock {
   // Removes from the buckets, and appends to `due`, every lease whose deadline is at or before
   // `as_of`, at most `limit`. A lease that is taken stays known (deadline()) until remove().
   void take_due(base::Instant as_of, size_t limit, std::vector<base::LeaseId>& due);
-  // Puts a lease that was taken, and yet lives, back into a bucket. Nothing happens if it is gone,
-  // or was not taken.
-  void refile(base::LeaseId lease);
   // Appends to `due`, with what is left of them, leases that went unrenewed and without a
   // checkpoint for a whole step, at most `limit`. It counts as if they were checkpointed now.
   struct Left {

@@ -274,6 +274,14 @@ Decision decide(const Config& now, const RaiseLevel&, const View& view) {
                 fmt::format("the cell stays at feature level {}: {}", now.level.value, lack));
 }
 
+AdminProof proof_in(const AdminRequest& request) {
+  const auto proof_of = [](const auto& each) {
+    if constexpr (requires { each.proof; }) return each.proof;
+    return AdminProof();
+  };
+  return std::visit(proof_of, request);
+}
+
 }  // namespace
 
 // A deposed leader may say so for a moment after the cell was raised: asking again helps.
@@ -310,7 +318,7 @@ void Node::on_admin(ClientRef ref, AdminRequest request, Instant now, Effects& f
 void Node::State::begin_transfer(ClientRef ref, NodeId to, bool leaves, Instant now, Effects& fx) {
   answer_transfer(now, fx);  // one that has come to nothing in this very turn
   std::optional<Error> error;
-  if (change) {
+  if (leader->change) {
     error = refuse(ErrorCode::kConflict, "a membership change is under way; try again in a moment");
   } else {
     error = replica.hand_over(to, now, fx.paxos);
@@ -367,15 +375,16 @@ void Node::State::decide_change(const AdminCall& call, Instant now, Effects& fx)
     fx.admin.push_back(AdminReply{call.ref, std::nullopt, replica.leader(), config});
     return;
   }
-  if (change || transfer) {
-    fx.admin.push_back(
-        AdminReply{call.ref,
-                   refuse(ErrorCode::kConflict,
-                          change ? "another membership change is under way: " + change->body.note +
-                                       "; they are made one at a time, try again in a moment"
-                                 : "the leader is handing over; try again in a moment"),
-                   {},
-                   {}});
+  if (leader->change || transfer) {
+    fx.admin.push_back(AdminReply{
+        call.ref,
+        refuse(ErrorCode::kConflict,
+               leader->change
+                   ? "another membership change is under way: " + leader->change->body.note +
+                         "; they are made one at a time, try again in a moment"
+                   : "the leader is handing over; try again in a moment"),
+        {},
+        {}});
     return;
   }
   const auto* removal = std::get_if<RemoveMember>(&call.request);
@@ -383,39 +392,46 @@ void Node::State::decide_change(const AdminCall& call, Instant now, Effects& fx)
     return begin_transfer(call.ref, {}, true, now, fx);  // P9: it hands over first
   }
   decided.next.version = config.version.next();
-  change = PendingChange{call.ref, {std::move(decided.next), std::move(decided.note)}, {}};
+  const AdminProof proof = proof_in(call.request);
+  if (!proof.certificate.empty()) decided.note += " (" + proof.certificate + ")";
+  leader->change = {call.ref, {std::move(decided.next), std::move(decided.note)}, {}, proof.by};
 }
 
 void Node::State::propose_change(Instant now, WallClock wall, Effects& fx) {
-  if (!change || change->slot || !is_active() || !replica.can_propose()) return;
-  const Config& next = change->body.config;
+  if (!is_active() || !leader->change || leader->change->slot || !replica.can_propose()) return;
+  const Config& next = leader->change->body.config;
   if (next.voters() != replica.config().voters()) {
     // It may have been decided a while ago: the log had no room, or the process stood still.
     const View view{replica, options.paxos.self, options.paxos.level, now};
     if (auto error = view.refuse_lost_majority(next)) {
-      fx.admin.push_back(AdminReply{change->ref, std::move(*error), {}, {}});
-      change.reset();
+      fx.admin.push_back(AdminReply{leader->change->ref, std::move(*error), {}, {}});
+      leader->change.reset();
       return;
     }
   }
   locks::Batch batch{cell_time_ms(now), wall.ms, {}};
-  batch.commands.push_back(locks::Command{{}, change->body});
+  batch.commands.push_back(locks::Command{{}, leader->change->body, leader->change->by});
+  // Counter-example: the certificate ran out a moment after the daemon let the call in. apply()
+  // would refuse the change, and the ballot would end for nothing.
+  batch.commands.back().by.expired = false;
+  locks::leave_out_extras(batch.commands.back(), replica.config().level);
   std::string bytes = locks::encode_batch(batch);
-  change->slot = replica.propose(base::EntryKind::kReconfigure, std::move(bytes), now, fx.paxos);
+  leader->change->slot =
+      replica.propose(base::EntryKind::kReconfigure, std::move(bytes), now, fx.paxos);
 }
 
 // A Reconfigure is applied: whatever it said, the ballot that it was proposed in is over.
 void Node::State::on_reconfigured(base::Slot slot, Instant now, Effects& fx) {
   const bool as_founded = !table.config().version;
   const Config config = as_founded ? replica.config() : table.config();
-  if (change && change->slot == slot) {
-    AdminReply reply{change->ref, std::nullopt, options.paxos.self, config};
+  if (leader && leader->change && leader->change->slot == slot) {
+    AdminReply reply{leader->change->ref, std::nullopt, options.paxos.self, config};
     reply.config.cell = replica.config().cell;
-    if (config.version != change->body.config.version) {
+    if (config.version != leader->change->body.config.version) {
       reply.error = refuse(ErrorCode::kConflict, "another membership change came first");
     }
     fx.admin.push_back(std::move(reply));
-    change.reset();
+    leader->change.reset();
   }
   replica.on_reconfigured(slot, table.config(), now, fx.paxos);
   record_soon = std::max(record_soon, slot);  // who was removed waits for that

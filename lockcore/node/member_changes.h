@@ -11,8 +11,15 @@
 #include "lockcore/base/config.h"
 #include "lockcore/base/error.h"
 #include "lockcore/base/ids.h"
+#include "lockcore/base/principal.h"
 
 namespace holdfast::node {
+
+// What the daemon knows about a request, for the history of the change.
+struct AdminProof {
+  base::Principal by = {};       // the caller; recorded from feature level 5 on
+  std::string certificate = {};  // of the node that the change is about; empty: not known
+};
 
 struct TransferLeader {
   base::NodeId to;  // 0: whoever is furthest
@@ -23,19 +30,25 @@ struct AddMember {
   std::string address;
   base::Incarnation incarnation;
   base::FeatureLevel level;  // what its build knows, if it is the node itself that asks
+  AdminProof proof = {};
 };
 struct PromoteMember {
   base::NodeId id;
+  AdminProof proof = {};
 };
 struct RemoveMember {
   base::NodeId id;
+  AdminProof proof = {};
 };
 struct UpdateMember {
   base::NodeId id;
   std::string address;
+  AdminProof proof = {};
 };
 // To the highest that all members know. From then on no older build can take part.
-struct RaiseLevel {};
+struct RaiseLevel {
+  AdminProof proof = {};
+};
 using AdminRequest =
     std::variant<TransferLeader, AddMember, PromoteMember, RemoveMember, UpdateMember, RaiseLevel>;
 

@@ -227,15 +227,14 @@ void Node::finish_turn(Instant now, WallClock wall, Effects& fx,
 
 Instant Node::next_tick() const {
   const State& state = *state_;
-  const bool is_active = state.is_active();
   Instant next = std::min(state.replica.next_tick(), state.apply_due);
-  // What only a message or the disk can bring on is not waited for by calling again and again: its
-  // event brings a turn.
-  const bool expiry_waits =
-      state.expiry_round && state.replica.confirmed() < state.expiry_round->needed;
-  if (is_active) {
-    if (!expiry_waits) next = std::min(next, state.clock.next_due());
-    next = std::min({next, state.next_delay_end(), state.clock.next_unrenewed()});
+  if (state.is_active()) {
+    // What only a message or the disk can bring on is not waited for by calling again and again:
+    // its event brings a turn.
+    const bool expiry_waits = state.leader->expiry_round &&
+                              state.replica.confirmed() < state.leader->expiry_round->needed;
+    if (!expiry_waits) next = std::min(next, state.leader->clock.next_due());
+    next = std::min({next, state.next_time_to_propose(), state.leader->clock.next_unrenewed()});
   }
   if (!state.arrivals.empty()) next = std::min(next, state.arrivals_until);
   if (!state.asked_reads.empty()) next = std::min(next, state.asked_reads.front().until);
@@ -284,14 +283,15 @@ uint64_t Node::state_age_ms(Instant now) const {
 }
 
 bool Node::renewal_under_way(base::LeaseId lease) const {
+  if (!state_->leader) return false;
   const auto names = [lease](const RenewCall& call) {
     return std::ranges::find(call.request.leases, lease) != call.request.leases.end();
   };
-  for (const auto& wait : state_->confirms) {
+  for (const auto& wait : state_->leader->confirms) {
     const auto* renewal = std::get_if<RenewCall>(&wait.call);
     if (renewal != nullptr && names(*renewal)) return true;
   }
-  return std::ranges::any_of(state_->held_renewals, names);
+  return std::ranges::any_of(state_->leader->held_renewals, names);
 }
 
 uint64_t Node::cell_time_ms(Instant now) const {
@@ -305,7 +305,7 @@ uint64_t Node::age_ms(uint64_t since_ms, Instant now) const {
 
 std::optional<int64_t> Node::remaining_ms(base::LeaseId lease, Instant now) const {
   if (!state_->is_active()) return std::nullopt;
-  const auto deadline = state_->clock.deadline(lease);
+  const auto deadline = state_->leader->clock.deadline(lease);
   if (!deadline) return std::nullopt;
   return std::max<int64_t>(0, (*deadline - now).ms_ceil());
 }
@@ -316,33 +316,24 @@ void Node::check_invariants() const {
   state.table.check_invariants();
   HF_ASSERT(state.recorded <= state.table.meta().applied);
   HF_ASSERT(!state.recording || state.recording <= state.replica.durable_upto());
-  HF_ASSERT(!state.active_ballot || state.active_ballot == state.led);
-  if (!state.active_ballot) {
-    // Whoever doesn't lead keeps nothing that could be carried out or answered later.
-    HF_ASSERT(state.batcher.pending() == 0);
-    HF_ASSERT(state.confirms.empty());
-    HF_ASSERT(state.confirmed_reads.empty());
-    HF_ASSERT(state.held_renewals.empty());
-    HF_ASSERT(state.renewing_leases == 0);
-    HF_ASSERT(state.ending.empty());
-    HF_ASSERT(!state.change);
-    HF_ASSERT(state.clock.size() == 0);
-  } else {
-    HF_ASSERT(state.arrivals.empty());
-    HF_ASSERT(state.clock.size() == state.table.counts().leases);
-  }
-  for (size_t i = 1; i < state.confirms.size(); ++i) {
-    HF_ASSERT(state.confirms[i - 1].needed <= state.confirms[i].needed);
+  if (!state.leader) return;
+  HF_ASSERT(state.leader->ballot == state.led);
+  HF_ASSERT(state.arrivals.empty());
+  HF_ASSERT(state.leader->clock.size() == state.table.counts().leases);
+  for (const auto& [key, lease] : state.leader->closes)
+    HF_ASSERT(state.leader->ending.contains(lease));
+  for (size_t i = 1; i < state.leader->confirms.size(); ++i) {
+    HF_ASSERT(state.leader->confirms[i - 1].needed <= state.leader->confirms[i].needed);
   }
   // What counts towards a limit: if it never came down again, all would be refused one day.
   size_t renewing = 0;
-  for (const ConfirmWait& wait : state.confirms) {
+  for (const ConfirmWait& wait : state.leader->confirms) {
     const auto* renewal = std::get_if<RenewCall>(&wait.call);
     if (renewal != nullptr) renewing += renewal->request.leases.size();
   }
-  for (const RenewCall& call : state.held_renewals) renewing += call.request.leases.size();
-  HF_ASSERT(renewing == state.renewing_leases);
-  state.batcher.check_invariants();
+  for (const RenewCall& call : state.leader->held_renewals) renewing += call.request.leases.size();
+  HF_ASSERT(renewing == state.leader->renewing_leases);
+  state.leader->batcher.check_invariants();
 }
 
 }  // namespace holdfast::node

@@ -11,16 +11,13 @@
 #include <deque>
 #include <optional>
 #include <string>
-#include <unordered_map>
 #include <variant>
 #include <vector>
 
 #include "lockcore/base/random.h"
 #include "lockcore/locks/lock_table.h"
-#include "lockcore/node/batcher.h"
-#include "lockcore/node/bound_leases.h"
+#include "lockcore/node/active_leader.h"
 #include "lockcore/node/cell_clock.h"
-#include "lockcore/node/lease_clock.h"
 #include "lockcore/node/node.h"
 #include "lockcore/node/waiting.h"
 
@@ -43,7 +40,8 @@ struct Node::State {
   void hold_back_closes(const locks::Batch& batch, base::Instant now);
   void tell(const locks::Reply& reply, Effects& fx);
   void checkpoint(base::Instant now);
-  base::Instant next_delay_end() const;  // for which nothing was proposed yet; kNever: none
+  std::optional<uint64_t> next_time_to_propose_ms() const;  // cell time
+  base::Instant next_time_to_propose() const;               // the same; kNever: none
   void seal_batches(base::Instant now, WallClock wall, Effects& fx);
   void fill_slots(base::Instant now, WallClock wall, Effects& fx);
   uint64_t cell_time_ms(base::Instant now) const;
@@ -83,6 +81,7 @@ struct Node::State {
   base::Duration patience() const;
   bool keep_arrival(Arrival arrival);
   void let_in(base::Instant now, Effects& fx);
+  void redirect_calls_of(ActiveLeader& former);
   void redirect_when_due(base::Instant now, Effects& fx);
   void redirect_now(Effects& fx);
 
@@ -95,6 +94,8 @@ struct Node::State {
   std::optional<base::Error> refuse_level(base::FeatureLevel needed) const;
   // The same while the disks are nearly full (growth.cc).
   std::optional<base::Error> refuse_growth(const locks::Body& body) const;
+  // Takes such commands out of a batch that is being sealed, and answers them.
+  void drop_growth(locks::Batch& batch, Effects& fx);
   void propose_change(base::Instant now, WallClock wall, Effects& fx);
   void on_reconfigured(base::Slot slot, base::Instant now, Effects& fx);
 
@@ -135,55 +136,10 @@ struct Node::State {
   std::optional<CheckedSnapshot> snapshot;
   bool installing = false;  // handed to log.db
 
-  // -- leading. Ballots are 0 when this node doesn't lead.
-  base::Ballot led;            // the ballot whose NewLeader was proposed here
-  base::Slot led_slot;         // where; one that stands elsewhere is somebody else's word
-  base::Ballot active_ballot;  // the ballot whose NewLeader was applied while leading; led or 0
-  base::Instant active_since;
-  uint64_t active_cell_ms = 0;  // cell time when it became active
-
-  // -- the active leader's. All of it is empty otherwise.
-  Batcher batcher;
-  OperationWaits operations;
-  std::deque<ConfirmWait> confirms;  // `needed` ascends
-  LeaseClock clock{{options.checkpoint_min_ttl, options.checkpoint_longest_step}};
-  struct ExpiryRound {
-    base::Confirm needed;
-    base::Instant as_of;
-  };
-  std::optional<ExpiryRound> expiry_round;
-  uint64_t delay_end_proposed_ms =
-      0;                         // an AdvanceTime to this cell time is queued, or was proposed
-  bool slice_under_way = false;  // an AdvanceTime for table.needs_slices()
-  // The answer to a close, while the holds of its lease go in slices.
-  struct HeldClose {
-    base::LeaseId lease;
-    locks::Reply reply;
-    base::Instant until;
-  };
-  std::vector<HeldClose> held_closes;
-  // Leases with a Close or an Expire queued or proposed, and how many: a renewal isn't answered
-  // until that is applied (L5).
-  std::unordered_map<base::LeaseId, uint32_t> ending;
-  // Leases with a CheckpointLeases queued or proposed, which may be one that ends a checkpoint.
-  // They count as checkpointed (L5).
-  struct CheckpointsUnderWay {
-    uint32_t count = 0;
-    bool ends = false;  // the last one of them ends the checkpoint
-  };
-  std::unordered_map<base::LeaseId, CheckpointsUnderWay> checkpoints;
-  BoundLeases bound_leases;
-  std::deque<ReadCall> confirmed_reads;  // `chosen` isn't applied yet; that ascends
-  std::vector<RenewCall> held_renewals;  // confirmed, but the fate of a lease in them is open
-  size_t renewing_leases = 0;            // named by all renewals that wait
-
-  // The membership change that is decided; proposed at `slot`, unless that is 0.
-  struct PendingChange {
-    ClientRef ref = 0;
-    locks::Reconfigure body;
-    base::Slot slot;
-  };
-  std::optional<PendingChange> change;
+  // -- leading
+  base::Ballot led;     // the ballot whose NewLeader was proposed here; 0: this node doesn't lead
+  base::Slot led_slot;  // where; one that stands elsewhere is somebody else's word
+  std::optional<ActiveLeader> leader;  // from when that NewLeader is applied
 
   // Not the active leader's: the transfer is over when another one leads.
   struct PendingTransfer {

@@ -67,8 +67,8 @@ void lower_table(Connection& db, base::FeatureLevel level) {
   });
 }
 
-// What goes here belongs to leases and clients, which end at a restore, or is a name in the
-// history.
+// What goes here belongs to leases and clients, which end at a restore, or is a name or a
+// permit number in the history.
 void lower(Connection& db, StateMeta meta, base::FeatureLevel level) {
   db.exec("BEGIN");
   lower_table<base::LeaseRow>(db, level);
@@ -77,6 +77,7 @@ void lower(Connection& db, StateMeta meta, base::FeatureLevel level) {
   lower_table<base::WaiterRow>(db, level);
   lower_table<base::ClientRow>(db, level);
   lower_table<EventOwnerRow>(db, level);
+  if (meta.row.has_level_5) lower_table<StoredEvent>(db, level);
   WithoutLaterFields without{level};
   Table<StateMeta>::visit(without, meta);
   meta.level = std::min(meta.level, level);
@@ -132,7 +133,8 @@ void OlderBackup::make_copy(const std::string& record, const OlderBackupQuery& q
     copy_pages(original, db, stop);
     original.exec("COMMIT");
     if (!needs_more_than<base::RuleRow>(db, level) &&
-        !needs_more_than<base::PolicyRow>(db, level) && !meta.row.rules_enabled) {
+        !needs_more_than<base::PolicyRow>(db, level) &&
+        (!meta.row.rules_enabled || level >= base::kRulesLevel)) {
       lower(db, meta, level);
     }
   } catch (const StoreError&) {

@@ -28,8 +28,8 @@ class OlderBackup {
   explicit OlderBackup(FileSystem& files = FileSystem::real()) : files_(files) {}
 
   // A part without an id: that copy is gone, or the record is behind. `record` is the path of the
-  // state database. One with rules or capacities keeps its format, since a restore would lose them.
-  // Copying ends with an error once `stop` is set.
+  // state database. One with rules or capacities that the client doesn't know keeps its format,
+  // since a restore would lose them. Copying ends with an error once `stop` is set.
   std::variant<base::SnapshotPart, base::Error> read(const std::string& record,
                                                      const OlderBackupQuery& query,
                                                      const std::atomic<bool>& stop);

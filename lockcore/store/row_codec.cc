@@ -5,6 +5,8 @@
 
 #include <algorithm>
 
+#include "lockcore/base/limits.h"
+
 namespace holdfast::store {
 namespace {
 
@@ -114,6 +116,42 @@ bool parse_ranges(std::string_view text, Ranges& ranges) {
     if (high.ec != std::errc{} || (high.ptr != end && *high.ptr != ' ')) return false;
     ranges.push_back(range);
     at = high.ptr == end ? end : high.ptr + 1;
+  }
+  return true;
+}
+
+// No run is longer than a hold's, so a damaged text can't stand for billions of numbers.
+std::string format_numbers(const std::vector<uint32_t>& numbers) {
+  constexpr size_t kShortestRun = 10;
+  std::string text;
+  for (size_t i = 0; i < numbers.size(); ++i) {
+    size_t run = 1;
+    while (run < base::kMaxNumberedPermits && i + run < numbers.size() &&
+           numbers[i + run] == numbers[i] + run) {
+      ++run;
+    }
+    text += (i == 0 ? "" : ",") + std::to_string(numbers[i]);
+    if (run < kShortestRun) continue;
+    i += run - 1;
+    text += '-' + std::to_string(numbers[i]);
+  }
+  return text;
+}
+
+bool parse_numbers(std::string_view text, std::vector<uint32_t>& numbers) {
+  numbers.clear();
+  const char* const end = text.data() + text.size();
+  for (const char* at = text.data(); at != end;) {
+    uint32_t first = 0;
+    auto read = std::from_chars(at, end, first);
+    uint32_t last = first;
+    if (read.ec == std::errc{} && read.ptr != end && *read.ptr == '-') {
+      read = std::from_chars(read.ptr + 1, end, last);
+    }
+    if (read.ec != std::errc{} || (read.ptr != end && *read.ptr != ',')) return false;
+    if (last < first || last - first >= base::kMaxNumberedPermits) return false;
+    for (uint32_t i = 0; i <= last - first; ++i) numbers.push_back(first + i);
+    at = read.ptr == end ? end : read.ptr + 1;
   }
   return true;
 }

@@ -32,6 +32,9 @@ std::vector<std::string> parse_lines(std::string_view text);
 std::string format_ranges(const Ranges& ranges);
 // False: not such a text.
 bool parse_ranges(std::string_view text, Ranges& ranges);
+// Ascending permit numbers: "1,3". A long run is written "10-99".
+std::string format_numbers(const std::vector<uint32_t>& numbers);
+bool parse_numbers(std::string_view text, std::vector<uint32_t>& numbers);
 
 // Equal owners become one object: 100 000 leases of one program shouldn't keep as many copies.
 class OwnerPool {
@@ -181,6 +184,10 @@ class RowWriter {
     ranges_ = format_ranges(ranges);
     text(ranges_);
   }
+  void operator()(const char*, const std::vector<uint32_t>& numbers) {
+    numbers_ = format_numbers(numbers);
+    text(numbers_);
+  }
   void owner(const std::shared_ptr<const base::Owner>& owner) {
     static const base::Owner kNobody;
     base::OwnerColumns::visit(*this, owner ? *owner : kNobody);
@@ -207,7 +214,7 @@ class RowWriter {
   std::optional<Statement> statement_;
   std::optional<Statement> eraser_;
   int index_ = 0;
-  std::string ranges_, list_;  // bound texts live until the statement has run
+  std::string ranges_, list_, numbers_;  // bound texts live until the statement has run
 };
 
 // SELECT of rows of one type: of all in the order of their key, if nothing else is said.
@@ -272,6 +279,9 @@ class RowReader {
   }
   void operator()(const char*, std::vector<std::string>& lines) { lines = parse_lines(text()); }
   void operator()(const char*, Ranges& ranges) { readable_ &= parse_ranges(text(), ranges); }
+  void operator()(const char*, std::vector<uint32_t>& numbers) {
+    readable_ &= parse_numbers(text(), numbers);
+  }
   void owner(std::shared_ptr<const base::Owner>& owner) {
     base::OwnerColumns::visit(*this, owner_);
     owner = owners_.intern(owner_);

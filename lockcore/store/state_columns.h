@@ -11,8 +11,10 @@
 
 namespace holdfast::store {
 
-inline constexpr FormatVersion kStateVersions[] = {
-    {9, base::kFirstLevel}, {10, base::kBoundedWorkLevel}, {11, base::kRulesLevel}};
+inline constexpr FormatVersion kStateVersions[] = {{9, base::kFirstLevel},
+                                                   {10, base::kBoundedWorkLevel},
+                                                   {11, base::kRulesLevel},
+                                                   {12, base::kPermitNumbersLevel}};
 static_assert(kStateVersions[std::size(kStateVersions) - 1].since == base::kFeatureLevel,
               "a new feature level needs a new version: else an older release drops its columns");
 inline constexpr FileFormat kStateFormat{"state database", 0x48465354 /* HFST */, kStateVersions};
@@ -27,6 +29,12 @@ struct StateMeta {
   base::Revision pruned;     // no event at or below it is there any more
   // Of the configuration.
   base::FeatureLevel level = base::kFirstLevel;
+};
+
+// The one row of `cell`: it lets a backup name its cell. An older release leaves the table alone.
+struct CellRow {
+  uint64_t id = 1;
+  base::CellId cell;
 };
 
 // Who made events. Kept beside them once: a million events have few owners.
@@ -72,6 +80,16 @@ struct Table<store::StateMeta> {
 };
 
 template <>
+struct Table<store::CellRow> {
+  static constexpr const char* kName = "cell";
+  template <class V, class R>
+  static void visit(V& visitor, R& row) {
+    visitor("id", row.id);
+    visitor("cell", row.cell);
+  }
+};
+
+template <>
 struct Table<store::EventOwnerRow> {
   static constexpr const char* kName = "event_owner";
   template <class V, class R>
@@ -102,6 +120,7 @@ struct Table<store::StoredEvent> {
     visitor("value", Blob{event.row.value});
     visitor("at_ms", event.row.at_wall_ms);
     visitor("cell_ms", event.row.at_cell_ms);
+    visitor.added(kPermitNumbersLevel, "permit_numbers", event.row.permit_numbers);
   }
 };
 

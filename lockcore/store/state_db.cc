@@ -25,7 +25,7 @@ constexpr auto kBurstPatience = std::chrono::milliseconds(1500);
 void complete_state_tables(Connection& db) {
   complete_tables<StateMeta, base::LeaseRow, base::LockRow, base::HoldRow, base::WaiterRow,
                   base::ClientRow, base::AnswerRow, MemberRow, base::KeyRow, base::SequenceRow,
-                  base::PolicyRow, StoredEvent, EventOwnerRow, base::RuleRow>(db);
+                  base::PolicyRow, StoredEvent, EventOwnerRow, base::RuleRow, CellRow>(db);
 }
 
 }  // namespace
@@ -147,6 +147,13 @@ struct StateDb::Impl {
     return policies;
   }
 
+  base::CellId load_cell() {
+    std::vector<CellRow> cells;
+    OwnerPool no_owners;
+    if (has_table(db_, "cell")) load_table(cells, no_owners);
+    return cells.empty() ? base::CellId{} : cells.front().cell;
+  }
+
   base::Config load_config() {
     base::Config config;
     config.version = meta_.row.config_version;
@@ -219,6 +226,7 @@ struct StateDb::Impl {
     if (auto damage = db_.find_damage()) return damage;
     try {
       read_pieces([](base::StatePiece) {});
+      load_cell();
       events_.check(meta_);
     } catch (const StoreError& error) {
       if (error.kind != Kind::kDamaged) throw;
@@ -253,6 +261,10 @@ struct StateDb::Impl {
     level_ = std::max(level_, base::LevelOfRow::of(changes.meta));
     if (changes.events != nullptr) events_.append(*changes.events, meta_);
     events_.prune(changes.events == nullptr ? 0 : changes.events->size(), meta_);
+    if (changes.cell && changes.cell != cell_) {
+      cell_ = changes.cell;
+      RowWriter<CellRow>(db_).put(CellRow{.cell = cell_});
+    }
     put_meta_.put(meta_);
     const bool is_raised = level_ > version_level_ && raise_version(db_, kStateFormat, level_);
     version_level_ = level_;
@@ -353,7 +365,8 @@ struct StateDb::Impl {
   bool is_reach_known_ = false;
   base::SnapshotPart snapshot_;        // without offset and bytes; no id: none is being read
   std::optional<WalPages> held_back_;  // what the last checkpoint could not copy
-  StateMeta meta_;  // as in the database, or as the transaction under way will leave it
+  StateMeta meta_;     // as in the database, or as the transaction under way will leave it
+  base::CellId cell_;  // as this connection wrote it
   Statement begin_{db_, "BEGIN IMMEDIATE"};
   Statement commit_{db_, "COMMIT"};
   RowWriter<StateMeta> put_meta_{db_};
@@ -436,6 +449,7 @@ StateDb::Contents StateDb::inspect(const std::string& path, FileSystem& files) {
   contents.rows = impl.load();
   contents.events = impl.meta_.events;
   contents.bytes = impl.db_.database_bytes();
+  contents.cell = impl.load_cell();
   return contents;
 }
 

@@ -75,6 +75,7 @@ class StateDb {
     base::StateRows rows;
     uint64_t events = 0;
     uint64_t bytes = 0;
+    base::CellId cell;  // 0: an older release wrote the file
   };
   static Contents inspect(const std::string& path, FileSystem& files = FileSystem::real());
 

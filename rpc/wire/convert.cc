@@ -117,6 +117,8 @@ void fill_lock(const locks::LockInfo& lock, wire::LockInfo::Builder to) {
     out.setAcquiredAtMs(it.acquired_wall_ms);
     out.setReason(text(it.reason));
     if (!it.value.empty()) out.setValue(bytes(it.value));
+    if (!it.permit_numbers.empty()) out.setPermitNumbers(locks::codec::numbers(it.permit_numbers));
+    out.setKept(it.kept);
     if (it.owner) fill_owner(*it.owner, out.initOwner());
   }
   auto waiters = to.initWaiters(static_cast<unsigned>(lock.waiters.size()));
@@ -152,6 +154,8 @@ locks::LockInfo read_lock(wire::LockInfo::Reader from) {
     out.acquired_wall_ms = it.getAcquiredAtMs();
     out.reason = text(it.getReason());
     out.value = bytes(it.getValue());
+    out.permit_numbers = locks::codec::read_permit_numbers(it.getPermitNumbers());
+    out.kept = it.getKept();
     out.owner = std::make_shared<const base::Owner>(read_owner(it.getOwner()));
   }
   for (auto it : from.getWaiters()) {
@@ -223,7 +227,7 @@ size_t wire_bytes(const locks::LockInfo& lock) {
   };
   for (const auto& holder : lock.holders) {
     add(holder);
-    bytes += text_bytes(holder.value);
+    bytes += text_bytes(holder.value) + 16 + holder.permit_numbers.size() * sizeof(uint32_t);
   }
   for (const auto& waiter : lock.waiters) add(waiter);
   return bytes;

@@ -29,12 +29,14 @@ void fill_event(const base::EventRow& event, wire::Event::Builder to) {
   to.setHeldMs(event.held_ms);
   if (!event.note.empty()) to.setNote(text(event.note));
   if (!event.value.empty()) to.setValue(bytes(event.value));
+  if (!event.permit_numbers.empty())
+    to.setPermitNumbers(locks::codec::numbers(event.permit_numbers));
 }
 
 size_t wire_bytes(const base::EventRow& event) {
-  constexpr size_t kStruct = 160;  // its cause and paddings included
+  constexpr size_t kStruct = 176;  // its cause and paddings included
   return kStruct + event.name.size() + event.note.size() + event.value.size() +
-         wire_bytes(event.owner);
+         event.permit_numbers.size() * sizeof(uint32_t) + wire_bytes(event.owner);
 }
 
 }  // namespace holdfast::rpc

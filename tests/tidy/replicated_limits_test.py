@@ -82,6 +82,7 @@ NUMBERS[4] = NUMBERS[3] | {
     "validate.cc kMost": "base::kMaxOwnerFieldBytes",
     "validate.cc kSha256Digits": "64",
 }
+NUMBERS[5] = NUMBERS[4] | {"kMaxNumberedPermits": "1'024"}
 
 NOT_REPLICATED = {
     "claim_table.cc kAgeStepMs": "how exact a metric is",

@@ -34,21 +34,25 @@ auto fields(OneOf<base::KeyRow, base::ClientRow> auto& row) {
   auto& [a, b, c, d, e, f] = row;
   return std::tie(a, b, c, d, e, f);
 }
-auto fields(OneOf<base::LockRow, base::Owner> auto& row) {
+auto fields(OneOf<base::Owner> auto& row) {
   auto& [a, b, c, d, e, f, g, h, i] = row;
   return std::tie(a, b, c, d, e, f, g, h, i);
 }
-auto fields(OneOf<base::MetaRow> auto& row) {
+auto fields(OneOf<base::LockRow> auto& row) {
   auto& [a, b, c, d, e, f, g, h, i, j] = row;
   return std::tie(a, b, c, d, e, f, g, h, i, j);
+}
+auto fields(OneOf<base::MetaRow> auto& row) {
+  auto& [a, b, c, d, e, f, g, h, i, j, k] = row;
+  return std::tie(a, b, c, d, e, f, g, h, i, j, k);
 }
 auto fields(OneOf<base::StateRows> auto& row) {
   auto& [a, b, c, d, e, f, g, h, i, j, k, l] = row;
   return std::tie(a, b, c, d, e, f, g, h, i, j, k, l);
 }
 auto fields(OneOf<base::HoldRow> auto& row) {
-  auto& [a, b, c, d, e, f, g, h, i, j, k, l, m] = row;
-  return std::tie(a, b, c, d, e, f, g, h, i, j, k, l, m);
+  auto& [a, b, c, d, e, f, g, h, i, j, k, l, m, n] = row;
+  return std::tie(a, b, c, d, e, f, g, h, i, j, k, l, m, n);
 }
 auto fields(OneOf<base::WaiterRow> auto& row) {
   auto& [a, b, c, d, e, f, g, h, i, j, k, l, m, n, o] = row;

@@ -19,6 +19,9 @@ uint64_t level_needed(const locks::Command& command) {
            std::is_same_v<Body, locks::SetCapacity> || std::is_same_v<Body, locks::SetRule> ||
            std::is_same_v<Body, locks::EnableRules>;
   };
+  const auto* rule = std::get_if<locks::SetRule>(&body);
+  if (rule != nullptr && rule->key.who == "@tls:any") return 5;
+  if (command.by.is_named() && std::holds_alternative<locks::Reconfigure>(body)) return 5;
   if (command.by.is_named() || std::visit(is_of_level_4, body)) return 4;
   const auto* close = std::get_if<locks::CloseLease>(&body);
   if (close != nullptr && !close->note.empty()) return 3;

@@ -16,10 +16,11 @@ constexpr size_t kSlotsKept = 5'000;  // nodes that lag further are compared by 
 // Sums of these stand for the claims on a lock, and on all of them.
 uint64_t fingerprint_of(uint64_t lock, base::LeaseId lease, base::HolderId holder,
                         base::Token token, base::Mode mode, uint64_t permits,
-                        std::string_view value = {}) {
+                        std::string_view value = {}, const std::vector<uint32_t>& numbers = {}) {
   Fingerprint print;
   print << lock << lease << holder << token << static_cast<uint64_t>(mode) << permits;
   if (!value.empty()) print << value;
+  for (const uint64_t number : numbers) print << number;
   return print.value();
 }
 
@@ -40,7 +41,7 @@ uint64_t fingerprint_of(const locks::LockInfo& lock) {
   uint64_t sum = 0;
   for (const locks::HolderInfo& hold : lock.holders) {
     sum += fingerprint_of(name, hold.lease, hold.holder, hold.token, hold.mode, hold.permits,
-                          hold.value);
+                          hold.value, hold.permit_numbers);
   }
   for (const locks::WaiterInfo& waiter : lock.waiters) {
     sum += fingerprint_of(name, waiter.lease, waiter.holder, {}, waiter.mode, waiter.permits);
@@ -57,9 +58,10 @@ uint64_t fingerprint_of(const base::LeaseRow& lease) {
   return print.value();
 }
 
-uint64_t fingerprint_of(const std::string& lock, uint64_t delay_until_ms, uint64_t permits) {
+uint64_t delay_fingerprint(const base::LockRow& lock) {
   Fingerprint print;
-  print << std::string_view(lock) << delay_until_ms << permits;
+  print << std::string_view(lock.name) << lock.delay_until_ms << lock.delay_permits;
+  for (const uint64_t number : lock.delay_permit_numbers) print << number;
   return print.value();
 }
 
@@ -68,7 +70,7 @@ uint64_t leases_fingerprint(const base::StateRows& rows) {
   for (const base::LeaseRow& lease : rows.leases) sum += fingerprint_of(lease);
   for (const base::LockRow& lock : rows.locks) {
     if (lock.delay_until_ms == 0) continue;
-    sum += fingerprint_of(lock.name, lock.delay_until_ms, lock.delay_permits);
+    sum += delay_fingerprint(lock);
   }
   return sum;
 }
@@ -77,7 +79,7 @@ uint64_t claims_fingerprint(const base::StateRows& rows) {
   uint64_t sum = 0;
   for (const base::HoldRow& hold : rows.holds) {
     sum += fingerprint_of(fingerprint_of(std::string_view(hold.lock)), hold.lease, hold.holder,
-                          hold.token, hold.mode, hold.permits, hold.value);
+                          hold.token, hold.mode, hold.permits, hold.value, hold.permit_numbers);
   }
   for (const base::WaiterRow& waiter : rows.waiters) {
     sum += fingerprint_of(fingerprint_of(std::string_view(waiter.lock)), waiter.lease,
@@ -93,6 +95,15 @@ std::pair<base::AnswerKey, std::string> parse(const std::string& reply) {
   const auto client = std::from_chars(reply.data(), end, key.client.value);
   const auto number = std::from_chars(client.ptr + 1, end, key.number);
   return {key, std::string(number.ptr + 1, end)};
+}
+
+// "token 12/0/2 13" is "token 12 13" without its permit numbers.
+std::string without_numbers(std::string outcome) {
+  if (!outcome.starts_with("token ")) return outcome;
+  for (size_t at = outcome.find('/'); at != std::string::npos; at = outcome.find('/', at)) {
+    outcome.erase(at, outcome.find(' ', at) - at);
+  }
+  return outcome;
 }
 
 // What a node answers for reasons of its own, without the log.
@@ -120,14 +131,15 @@ bool is_same(const Told& told, Told known) {
 }
 
 Told told_by(const base::EventRow& event) {
-  return {event.revision.value, event.type,        event.name,
-          event.lease.value,    event.token.value, event.value};
+  return {event.revision.value, event.type,  event.name,          event.lease.value,
+          event.token.value,    event.value, event.permit_numbers};
 }
 
 std::string text_of(const Told& event) {
   return "revision " + std::to_string(event.revision) + ": " + base::event_type_name(event.type) +
          " " + event.name + ", lease " + std::to_string(event.lease) + ", token " +
-         std::to_string(event.token) + (event.value.empty() ? "" : ", value " + event.value);
+         std::to_string(event.token) + locks::ModelText::numbers_text(event.permit_numbers) +
+         (event.value.empty() ? "" : ", value " + event.value);
 }
 
 // What only the first has, one line each.
@@ -189,8 +201,8 @@ bool ModelChecker::carry_out(base::Slot slot, const std::string& value) {
   for (const std::string& reply : model_.replies) {
     auto [key, outcome] = parse(reply);
     if (world_.tracing()) world_.trace("  " + reply);
-    note_grant(outcome);
-    if (listener_ != nullptr) listener_->on_outcome(key, outcome);
+    note_grant(without_numbers(outcome));
+    if (listener_ != nullptr) listener_->on_outcome(key, without_numbers(outcome));
     note_outcome(key, std::move(outcome));
   }
   std::ranges::move(model_.events, std::back_inserter(history_));
@@ -208,9 +220,7 @@ void ModelChecker::note() {
   now.revision = model_.revision();
   for (const auto& [name, key] : model_.keys()) now.keys += fingerprint_of(key);
   for (const auto& [id, lease] : model_.leases()) now.leases += fingerprint_of(lease);
-  model_.visit_delays([&now](const std::string& lock, uint64_t until_ms, uint64_t permits) {
-    now.leases += fingerprint_of(lock, until_ms, permits);
-  });
+  model_.visit_delays([&now](const base::LockRow& lock) { now.leases += delay_fingerprint(lock); });
   now.keys_changed = !slots_.empty() && slots_.back().keys != now.keys;
   note_claims(now);
   slots_.push_back(std::move(now));
@@ -222,8 +232,9 @@ void ModelChecker::note_claims(AtSlot& now) {
   next_claims_.clear();
   model_.visit_claims([&](const locks::SimpleModel::ClaimView& claim) {
     const uint64_t lock = fingerprint_of(std::string_view(claim.lock));
-    const uint64_t print = fingerprint_of(lock, {claim.lease}, {claim.holder}, {claim.token},
-                                          claim.mode, claim.permits, claim.value);
+    const uint64_t print =
+        fingerprint_of(lock, {claim.lease}, {claim.holder}, {claim.token}, claim.mode,
+                       claim.permits, claim.value, claim.permit_numbers);
     now.claims += print;
     const auto place = std::ranges::lower_bound(next_claims_, lock, {}, &LockClaims::lock);
     if (place != next_claims_.end() && place->lock == lock) {

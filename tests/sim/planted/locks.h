@@ -61,6 +61,7 @@ constexpr std::array kOfTheStateMachine = std::to_array<Mutant>({
     {"no_delay_after_force", "G1", 400, "a forced release leaves out the lock-delay"},
     {"delay_ends_early", "G1", 400, "a lock-delay ends when half of it is over"},
     {"force_with_stale_token", "G2", 400, "a forced release with an old token ends a newer hold"},
+    {"delay_frees_numbers", "M4", 400, "a lost hold's permit numbers are free during its delay"},
     // -- keys and drains
     {"first_guard_decides", "G8", 100, "of several guards only the first is looked at"},
     {"guard_holds_always", "G2", 400, "a guard doesn't see that a token holds a lock no more"},
@@ -129,6 +130,10 @@ constexpr std::array kOfTenants = std::to_array<Mutant>({
     {"refused_renewal_counts", "A8", 800, "a refused renewal moves the deadline"},
     {"orelse_unchecked", "A9", 800, "only the first branch of a transaction is checked"},
     {"expired_gets_more", "A11", 800, "an expired certificate gets new locks"},
+    {"expired_acts_for_others", "A11", 800, "an expired certificate acts for another name's lease"},
+    {"forbidden_hold_is_kept", "A8", 800, "a minimum hold outlives the right to its lock"},
+    {"refused_close_counts", "A6", 800, "a refused close holds back the owner's renewals"},
+    {"idle_leader_hides_time", "G5", 800, "an idle leader logs no time during a minimum hold"},
     {"older_ttl_wins", "G4", 800, "a late copy of an older call sets the TTL"},
     {"shorter_ttl_counts_later", "G4", 2000, "a session counts on its old TTL until the answer"},
     {"clock_keeps_old_ttl", "G5", 800, "the leader goes on with the old TTL"},

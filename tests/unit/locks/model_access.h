@@ -16,6 +16,7 @@ class ModelAccess : public ModelState {
 
   // The outcomes of these two are empty if nothing is refused.
   std::string refuse_stranger(const ClientState& client, const base::Principal& by) const {
+    if (has_level_5_ && is_expired_stranger(by, client.by)) return "error unavailable";
     if (!rules_.enabled) return "";
     if (client.by.name != by.name) return "error unavailable";
     return client.by.certificate != by.certificate && rules_.is_banned(by) ? kDenied : "";
@@ -24,6 +25,12 @@ class ModelAccess : public ModelState {
     const base::Principal& by = command.by;
     if (by.expired &&
         !is_one_of<RegisterClient, ForgetClient, CancelWait, CloseLease, Release>(command.body)) {
+      return note_refusal("error unauthenticated");
+    }
+    const auto* close = std::get_if<CloseLease>(&command.body);
+    const auto* release = std::get_if<Release>(&command.body);
+    const base::LeaseId lease = close ? close->lease : release ? release->lease : base::LeaseId{};
+    if (has_level_5_ && has_lease(lease) && is_expired_stranger(by, name_of(lease.value))) {
       return note_refusal("error unauthenticated");
     }
     if (!rules_.enabled) return "";

@@ -24,6 +24,7 @@ class ModelClaims : public ModelModes {
     uint64_t client, number;
     uint64_t converts;       // the token of the hold that it waits to change; 0: a claim of its own
     std::string value = {};  // what its holder says of itself
+    std::vector<uint32_t> permit_numbers = {};
   };
   struct Delay {
     uint64_t until = 0;
@@ -88,6 +89,21 @@ class ModelClaims : public ModelModes {
     return claim.kind == base::LockKind::kSemaphore && permits > claim.capacity;
   }
 
+  // The lowest numbers that no holder of the semaphore has, and no lost one.
+  void number_permits(Claim& hold) const {
+    if (!has_level_5_ || hold.kind != base::LockKind::kSemaphore || hold.permits > 1024) return;
+    const auto delay = delays_.find(hold.lock);
+    for (uint32_t number = 0; hold.permit_numbers.size() < hold.permits; ++number) {
+      const auto has_it = [&](const Claim& c) {
+        return c.lock == hold.lock && std::ranges::count(c.permit_numbers, number) != 0;
+      };
+      const bool is_lost =
+          delay != delays_.end() && std::ranges::any_of(delay->second.lost, has_it);
+      if (!is_lost && std::ranges::none_of(claims_, has_it)) hold.permit_numbers.push_back(number);
+    }
+  }
+
+  bool has_level_5_ = false;
   std::map<std::string, Delay> delays_;
   ModelPolicies policies_;
   std::vector<Claim> claims_;  // in the order in which they were made

@@ -54,11 +54,13 @@ struct ModelRules {
     if (const auto right = rule(prefix, who.name)) return right;
     std::optional<Right> best;
     for (const std::string& group : who.groups) best = std::max(best, rule(prefix, group));
+    if (!who.certificate.empty()) best = std::max(best, rule(prefix, "@tls:any"));
     return best ? best : rule(prefix, "*");
   }
   bool has_ban(const base::Principal& who) const {
     if (who.name == "*" || who.local_admin) return false;
     const auto bans = [this](const std::string& named) { return rule("", named) == Right::kNone; };
+    if (!who.certificate.empty() && bans("@tls:any")) return true;
     return bans(who.name) || bans(who.certificate) || std::ranges::any_of(who.groups, bans);
   }
 };

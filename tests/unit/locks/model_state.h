@@ -34,8 +34,11 @@ class ModelState : public ModelText, public ModelClaims {
   }
   bool forbids_renewal(base::LeaseId lease, const base::Principal& who) const {
     if (!has_lease(lease)) return false;
-    return rules_.is_banned(who) || !rules_.may_act_for(who, name_of(lease.value)) ||
-           has_forbidden(lease);
+    return is_expired_stranger(who, name_of(lease.value)) || rules_.is_banned(who) ||
+           !rules_.may_act_for(who, name_of(lease.value)) || has_forbidden(lease);
+  }
+  static bool is_expired_stranger(const base::Principal& who, const base::Principal& owner) {
+    return who.expired && owner.name != "*" && owner.name != who.name;
   }
   bool has_forbidden(base::LeaseId lease) const {
     const base::Principal& owner = name_of(lease.value);
@@ -92,6 +95,7 @@ class ModelState : public ModelText, public ModelClaims {
     base::Mode mode;
     uint64_t permits;
     std::string_view value;
+    const std::vector<uint32_t>& permit_numbers;
   };
   template <class Visit>
   void visit_claims(Visit visit) const {
@@ -99,7 +103,8 @@ class ModelState : public ModelText, public ModelClaims {
       // Permits have no modes, and say shared.
       const auto mode = c.kind == base::LockKind::kSemaphore ? base::Mode::kShared : c.mode;
       const std::string_view value = c.token == 0 ? std::string_view() : c.value;
-      visit(ClaimView{c.lock, c.lease, c.holder, c.token, mode, c.permits, value});
+      visit(
+          ClaimView{c.lock, c.lease, c.holder, c.token, mode, c.permits, value, c.permit_numbers});
     }
   }
   // Of a lock only what a delay makes of it.
@@ -107,8 +112,16 @@ class ModelState : public ModelText, public ModelClaims {
   void visit_delays(Visit visit) const {
     for (const auto& [name, delay] : delays_) {
       uint64_t permits = 0;
-      for (const Claim& lost : delay.lost) permits += lost.permits;
-      visit(name, delay.until, permits);
+      std::vector<uint32_t> numbers;
+      for (const Claim& lost : delay.lost) {
+        permits += lost.permits;
+        numbers.insert(numbers.end(), lost.permit_numbers.begin(), lost.permit_numbers.end());
+      }
+      std::ranges::sort(numbers);
+      visit(base::LockRow{.name = name,
+                          .delay_until_ms = delay.until,
+                          .delay_permits = permits,
+                          .delay_permit_numbers = std::move(numbers)});
     }
   }
   const std::map<uint64_t, base::LeaseRow>& leases() const { return leases_; }
@@ -130,12 +143,11 @@ class ModelState : public ModelText, public ModelClaims {
                               .holder = holder,
                               .mode = c.mode,
                               .permits = permits,
-                              .value = std::string(c.value)});
+                              .value = std::string(c.value),
+                              .permit_numbers = c.permit_numbers});
       }
     });
-    visit_delays([&rows](const std::string& name, uint64_t until_ms, uint64_t permits) {
-      rows.locks.push_back({.name = name, .delay_until_ms = until_ms, .delay_permits = permits});
-    });
+    visit_delays([&rows](const base::LockRow& lock) { rows.locks.push_back(lock); });
     for (const auto& [id, lease] : leases_) rows.leases.push_back(lease);
     for (const auto& [name, key] : keys_) rows.keys.push_back(key);
     return rows;
@@ -176,6 +188,7 @@ class ModelState : public ModelText, public ModelClaims {
   }
   void note(EventType type, const Claim& claim, const std::string& value = "") {
     note(type, claim.lock, claim.lease, claim.token, value);
+    events.back().permit_numbers = claim.permit_numbers;
   }
 
   static bool is_settled(const ClientState& client, uint64_t number) {

@@ -21,6 +21,7 @@ struct ModelText {
     std::string name;  // of the lock or key
     uint64_t lease, token;
     std::string value;
+    std::vector<uint32_t> permit_numbers = {};
     bool operator==(const Event&) const = default;
   };
 
@@ -33,6 +34,7 @@ struct ModelText {
     };
     for (const base::HoldRow& hold : rows.holds) {
       lines.push_back(hold.lock + " held by " + claim(hold) + number(" with", hold.token.value) +
+                      numbers_text(hold.permit_numbers) +
                       (hold.value.empty() ? "" : " saying " + hold.value));
     }
     for (const base::WaiterRow& waiter : rows.waiters) {
@@ -41,7 +43,8 @@ struct ModelText {
     for (const base::LockRow& lock : rows.locks) {
       if (lock.delay_until_ms == 0) continue;
       lines.push_back(lock.name + number(" delayed until", lock.delay_until_ms) +
-                      number(" for permits", lock.delay_permits));
+                      number(" for permits", lock.delay_permits) +
+                      numbers_text(lock.delay_permit_numbers));
     }
     for (const base::LeaseRow& lease : rows.leases) lines.push_back(lease_text(lease));
     for (const base::KeyRow& key : rows.keys) lines.push_back(key_text(key));
@@ -68,9 +71,12 @@ struct ModelText {
       std::string operator()(const ClientRegistered& a) { return number("client", a.client.value); }
       std::string operator()(const LeaseOpened& a) { return number("lease", a.lease.value); }
       std::string operator()(const Granted& a) {
-        std::vector<uint64_t> tokens;
-        for (base::Token token : a.tokens) tokens.push_back(token.value);
-        return token_text(tokens);
+        std::string text = "token";
+        for (size_t i = 0; i < a.tokens.size(); ++i) {
+          text += " " + std::to_string(a.tokens[i].value);
+          if (!a.permit_numbers.empty()) text += numbers_text(a.permit_numbers.at(i));
+        }
+        return text;
       }
       std::string operator()(const Done& a) { return number("done", a.revision.value); }
       std::string operator()(const WaitCancelled&) { return "waitCancelled"; }
@@ -100,10 +106,14 @@ struct ModelText {
   static std::string number(const char* what, uint64_t value) {
     return std::string(what) + " " + std::to_string(value);
   }
-  static std::string token_text(const std::vector<uint64_t>& tokens) {
-    std::string text = "token";
-    for (uint64_t token : tokens) text += " " + std::to_string(token);
+  // "/0/2", behind a token.
+  static std::string numbers_text(const std::vector<uint32_t>& numbers) {
+    std::string text;
+    for (const uint32_t each : numbers) text += "/" + std::to_string(each);
     return text;
+  }
+  static std::string token_text(uint64_t token, const std::vector<uint32_t>& numbers = {}) {
+    return " " + std::to_string(token) + numbers_text(numbers);
   }
 };
 

@@ -54,6 +54,7 @@ class SimpleModel : public ModelAccess {
     grants_left_ = ends_left_ = batch.level.value < 3 ? SIZE_MAX : ends;
     least_ends_ = ends / 128;
     counts_losses_ = batch.level.value >= 3;
+    reach(batch.level);
     pass(batch.cell_time_ms);
   }
 
@@ -80,6 +81,7 @@ class SimpleModel : public ModelAccess {
     SimpleModel heir;
     heir.revision_ = revision;
     heir.now_ = now_;
+    heir.has_level_5_ = has_level_5_;
     for (const auto& [name, key] : keys_) {
       if (!key.lease) heir.keys_.emplace(name, key);
     }
@@ -92,6 +94,21 @@ class SimpleModel : public ModelAccess {
   }
 
  private:
+  void reach(base::FeatureLevel level) {
+    if (level.value < 5 || std::exchange(has_level_5_, true)) return;
+    std::map<uint64_t, Claim*> holds;
+    for (Claim& c : claims_) {
+      if (c.token != 0) holds[c.token] = &c;
+    }
+    for (const auto& [token, hold] : holds) number_permits(*hold);
+    end_forbidden_min_holds();
+  }
+  void end_forbidden_min_holds() {
+    for (auto& [id, lease] : leases_) {
+      if (has_level_5_ && lease.ended != 0 && has_forbidden(lease.id)) lease.kept_until_ms = 0;
+    }
+  }
+
   void acknowledge(const OpId& op) {
     ClientState& client = clients_.at(op.client.value);
     client.lowest = std::max(client.lowest, op.lowest_unanswered);
@@ -147,6 +164,7 @@ class SimpleModel : public ModelAccess {
     } else if (const auto* change = std::get_if<Reconfigure>(&command.body)) {
       if (change->config.version.value != config_version_ + 1) return;
       config_version_ = change->config.version.value;
+      reach(change->config.level);
       note(EventType::kMember);
     } else if (const auto& expire = std::get<ExpireLeases>(command.body);
                expire.decided == leader_) {
@@ -300,14 +318,20 @@ class SimpleModel : public ModelAccess {
     if (!free && exceeds_claims(wanted, true)) return kExhausted;
     if (!free && would_deadlock(wanted, agent_of)) return refuse_deadlock(body.lease);
     if (free) keep_from_now(body.lease.value);
-    std::vector<uint64_t> tokens;
+    std::string outcome = "token";
     for (Claim& claim : wanted) {
-      if (free) tokens.push_back(claim.token = revision_ + 1);
+      if (free) outcome += make_hold(claim);
       claim.value = body.value;
       note(free ? EventType::kGrant : EventType::kQueue, claim, claim.value);
       claims_.push_back(claim);
     }
-    return free ? token_text(tokens) : "pending";
+    return free ? outcome : "pending";
+  }
+  // Returns the hold's part of the outcome.
+  std::string make_hold(Claim& claim) {
+    claim.token = revision_ + 1;
+    number_permits(claim);
+    return token_text(claim.token, claim.permit_numbers);
   }
   void keep_from_now(uint64_t id) {
     base::LeaseRow& lease = leases_.at(id);
@@ -345,7 +369,7 @@ class SimpleModel : public ModelAccess {
       note(EventType::kConvert, hold);
       going_on_.insert(token);
       if (!body.value.empty()) proclaim(hold, body.value);
-      return token_text({token});
+      return "token" + token_text(token, hold.permit_numbers);
     }
     return std::nullopt;
   }
@@ -357,12 +381,12 @@ class SimpleModel : public ModelAccess {
     for (const Claim& c : claims_) {
       if (c.converts == hold->token) return "error invalidArgument";
     }
-    if (hold->mode == body.mode) return token_text({hold->token});
+    if (hold->mode == body.mode) return number("token", hold->token);
     if (is_weaker(body.mode, hold->mode)) {
       hold->mode = body.mode;
       note(EventType::kConvert, *hold);
       free_up(hold->lock);
-      return token_text({hold->token});
+      return number("token", hold->token);
     }
     Claim wanted = *hold;
     wanted.converts = hold->token;
@@ -373,7 +397,7 @@ class SimpleModel : public ModelAccess {
     wanted.number = op.number;
     if (!is_blocked(wanted, claims_.size())) {
       convert(*hold, body.mode);
-      return token_text({hold->token});
+      return number("token", hold->token);
     }
     if (!body.wait) return "error wouldBlock";
     if (exceeds_claims({wanted}, true)) return kExhausted;
@@ -541,6 +565,7 @@ class SimpleModel : public ModelAccess {
             kDenied);
       }
     }
+    end_forbidden_min_holds();
     return number("done", rights_changed_at_);
   }
   bool is_forbidden(const Claim& wait) const {
@@ -655,7 +680,8 @@ class SimpleModel : public ModelAccess {
       row.ended = lost ? 2 : 1;
       ends_left_ = std::max(ends_left_, least_ends_);
       const bool holds = std::ranges::find(claims_, lease, &Claim::lease) != claims_.end();
-      if (holds && row.kept_until_ms > now_) continue;
+      const bool may_keep = !has_level_5_ || !has_forbidden(row.id);
+      if (holds && may_keep && row.kept_until_ms > now_) continue;
       row.kept_until_ms = 0;
       clear(lease);
     }
@@ -740,7 +766,7 @@ class SimpleModel : public ModelAccess {
   }
 
   void grant(uint64_t client, uint64_t number) {
-    std::vector<uint64_t> tokens;
+    std::string outcome = "token";
     std::vector<std::string> locks;
     const Claim any = *std::find_if(claims_.begin(), claims_.end(), [&](const Claim& c) {
       return c.token == 0 && c.client == client && c.number == number;
@@ -748,13 +774,13 @@ class SimpleModel : public ModelAccess {
     if (any.converts != 0) {
       Claim& hold = *find_hold(base::LeaseId{any.lease}, any.lock, base::Token{any.converts});
       convert(hold, any.mode);
-      tokens.push_back(hold.token);
+      outcome += token_text(hold.token);
       std::erase_if(claims_, [&](const Claim& c) { return c.converts == any.converts; });
     } else {
       keep_from_now(any.lease);
       for (Claim& c : claims_) {
         if (c.token != 0 || c.client != client || c.number != number) continue;
-        tokens.push_back(c.token = revision_ + 1);
+        outcome += make_hold(c);
         note(EventType::kGrant, c, c.value);
         locks.push_back(c.lock);
       }
@@ -762,7 +788,7 @@ class SimpleModel : public ModelAccess {
         for (const std::string& lock : locks) free_up(lock);
       }
     }
-    settle(any, token_text(tokens));
+    settle(any, outcome);
   }
   void settle(const Claim& waiter, const std::string& outcome) {
     clients_.at(waiter.client).ops[waiter.number] = outcome;

@@ -57,25 +57,6 @@ TEST_CASE("lease clock: a removed lease is not due, and renewing it says so") {
   CHECK(clock.next_due() == base::kNever);
 }
 
-TEST_CASE("lease clock: a lease taken as due and then spared comes back") {
-  // The Close that was to end it may be refused when it is applied.
-  LeaseClock clock{{}};
-  clock.add(LeaseId{1}, Duration::from_ms(1000), Duration::from_ms(1000), at_ms(0));
-  CHECK(due(clock, at_ms(1010)).size() == 1);
-  CHECK(due(clock, at_ms(9000)).empty());
-  clock.refile(LeaseId{1});
-  CHECK(due(clock, at_ms(9000)) == std::vector{LeaseId{1}});
-}
-
-TEST_CASE("lease clock: refused closes of a living lease don't pile up in the buckets") {
-  // Each of them spares a lease that was never taken. As copies in the buckets they would be handed
-  // out together, and every later removal would look for ghosts among them.
-  LeaseClock clock{{}};
-  clock.add(LeaseId{1}, Duration::from_ms(1000), Duration::from_ms(1000), at_ms(0));
-  for (int i = 0; i < 1000; ++i) clock.refile(LeaseId{1});
-  CHECK(due(clock, at_ms(1010)) == std::vector{LeaseId{1}});
-}
-
 TEST_CASE("lease clock: removed leases with long TTLs don't pile up in their buckets") {
   LeaseClock clock{{}};
   for (uint64_t i = 1; i <= 100'000; ++i) {

@@ -1,0 +1,79 @@
+// ActiveLeader: all that a node knows only while it is the active leader of one ballot.
+//
+// The node makes it when its NewLeader is applied, and drops it when it steps down. So no deadline,
+// queued command or decision is left for a later ballot (P13).
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <optional>
+#include <unordered_map>
+#include <vector>
+
+#include "lockcore/locks/lock_table.h"
+#include "lockcore/node/batcher.h"
+#include "lockcore/node/bound_leases.h"
+#include "lockcore/node/lease_clock.h"
+#include "lockcore/node/waiting.h"
+
+namespace holdfast::node {
+
+struct ActiveLeader {
+  ActiveLeader(base::Ballot led, base::Instant now, uint64_t cell_ms,
+               const LeaseClock::Checkpoints& steps)
+      : ballot(led), since(now), since_cell_ms(cell_ms), clock(steps) {}
+
+  const base::Ballot ballot;
+  const base::Instant since;
+  const uint64_t since_cell_ms;  // the same moment
+
+  // -- commands
+  Batcher batcher;
+  OperationWaits operations;
+  uint64_t time_proposed_ms = 0;  // an AdvanceTime to this cell time is queued, or was proposed
+  bool slice_under_way = false;   // an AdvanceTime for LockTable::needs_slices()
+  // The answer to a close, while the holds of its lease go in slices.
+  struct HeldClose {
+    base::LeaseId lease;
+    locks::Reply reply;
+    base::Instant until;
+  };
+  std::vector<HeldClose> held_closes;
+  // The membership change that is decided; proposed at `slot`, unless that is 0.
+  struct PendingChange {
+    ClientRef ref = 0;
+    locks::Reconfigure body;
+    base::Slot slot;
+    base::Principal by;
+  };
+  std::optional<PendingChange> change;
+
+  // -- renewals and reads
+  std::deque<ConfirmWait> confirms;      // `needed` ascends
+  std::deque<ReadCall> confirmed_reads;  // `chosen` isn't applied yet; that ascends
+  std::vector<RenewCall> held_renewals;  // confirmed, but the fate of a lease in them is open
+  size_t renewing_leases = 0;            // named by all renewals that wait
+
+  // -- leases
+  LeaseClock clock;
+  BoundLeases bound_leases;
+  struct ExpiryRound {
+    base::Confirm needed;
+    base::Instant as_of;
+  };
+  std::optional<ExpiryRound> expiry_round;
+  // Leases with a Close or an Expire queued or proposed, and how many: a renewal isn't answered
+  // until that is applied (L3).
+  std::unordered_map<base::LeaseId, uint32_t> ending;
+  // The closes that count there. A close that the rules will refuse doesn't (A6).
+  std::unordered_multimap<base::AnswerKey, base::LeaseId, AnswerKeyHash> closes;
+  // Leases with a CheckpointLeases queued or proposed, which may be one that ends a checkpoint.
+  // They count as checkpointed (L5).
+  struct CheckpointsUnderWay {
+    uint32_t count = 0;
+    bool ends = false;  // the last one of them ends the checkpoint
+  };
+  std::unordered_map<base::LeaseId, CheckpointsUnderWay> checkpoints;
+};
+
+}  // namespace holdfast::node
