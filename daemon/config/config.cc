@@ -43,6 +43,7 @@ using rpc::parse_reachable;
 
 constexpr std::array<std::string_view, 5> kLogLevels{"trace", "debug", "info", "warn", "error"};
 constexpr std::array<std::string_view, 2> kLogFormats{"text", "json"};
+constexpr std::array<std::string_view, 6> kBooleans{"false", "true", "0", "1", "no", "yes"};
 constexpr std::array<std::string_view, 3> kTlsWords{"off", "optional", "required"};
 constexpr std::array kTlsModes{rpc::TlsMode::kOff, rpc::TlsMode::kOptional,
                                rpc::TlsMode::kRequired};
@@ -69,6 +70,9 @@ class Builder {
   }
   uint64_t number(std::string_view key, uint64_t fallback, uint64_t least = 1);
   std::string text(std::string_view key, std::string fallback);
+  bool boolean(std::string_view key, bool fallback);
+  std::vector<std::string> names(std::string_view key, std::vector<std::string> fallback);
+  std::string path(std::string_view key);
   base::Duration duration(std::string_view key, base::Duration fallback, base::Duration shortest,
                           base::Duration longest);
   template <class Enum, size_t n>
@@ -84,6 +88,7 @@ class Builder {
   void build_advertise(Config& config);
   void check_joins_as(const rpc::Address& advertised, Config& config);
   void build_http(Config& config);
+  void build_http_api(Config& config);
   void build_tls(Config& config);
   std::optional<base::Member> member(const Given& given, std::string_view item);
   void check_cluster(const Given& given, const Config& config);
@@ -114,6 +119,13 @@ std::string with_home(const std::string& path) {
     home = user->pw_dir;
   }
   return home + path.substr(end);
+}
+
+// A relative path in a file begins at the file's directory, wherever the daemon is started.
+std::string path_as_meant(const Given& given, const std::string& written) {
+  const std::filesystem::path path = with_home(written);
+  if (given.file.empty() || path.empty() || path.is_absolute()) return path;
+  return std::filesystem::absolute(given.file).parent_path() / path;
 }
 
 // The directory that systemd has made for this service; of several the first. Empty: none.
@@ -192,6 +204,23 @@ Enum Builder::word(std::string_view key, const std::array<std::string_view, n>& 
   return static_cast<Enum>(found - words.begin());
 }
 
+bool Builder::boolean(std::string_view key, bool fallback) {
+  return word(key, kBooleans, size_t{fallback}) % 2 == 1;
+}
+
+std::vector<std::string> Builder::names(std::string_view key, std::vector<std::string> fallback) {
+  const Given* given = find(key);
+  if (given == nullptr) return fallback;
+  std::vector<std::string> all = elements(*given);
+  if (std::ranges::any_of(all, &std::string::empty)) refuse(*given, "a name must not be empty");
+  return all;
+}
+
+std::string Builder::path(std::string_view key) {
+  const Given* given = find(key);
+  return given == nullptr ? "" : path_as_meant(*given, text(key, ""));
+}
+
 bool is_packaged_service() {
   return directory_of_unit("STATE_DIRECTORY") == kSystemDataDir;
 }
@@ -219,7 +248,8 @@ void Builder::build_data_dir(Config& config) {
   if (written.empty() && find("data-dir") == nullptr) {
     problems_.push_back({"there is no home directory to keep data in: give --data-dir"});
   }
-  config.data_dir = with_home(written);
+  config.data_dir =
+      find("data-dir") == nullptr ? written : path_as_meant(*find("data-dir"), written);
   // Earlier releases took "~" for a folder's name, and their unit overruled the file. Their data
   // isn't left behind for an empty directory.
   const Given* given = find("data-dir");
@@ -317,7 +347,8 @@ void Builder::build_listen(Config& config) {
   if (const Given* given = find("listen")) {
     for (const std::string& item : elements(*given)) {
       const bool is_path = item.starts_with("unix:");
-      auto address = rpc::parse_address(is_path ? "unix:" + with_home(item.substr(5)) : item, why);
+      auto address =
+          rpc::parse_address(is_path ? "unix:" + path_as_meant(*given, item.substr(5)) : item, why);
       if (!address) {
         refuse(*given, why);
       } else if (address->kind == rpc::Address::Kind::kTcp && address->port == 0) {
@@ -397,16 +428,30 @@ void Builder::build_http(Config& config) {
          fmt::format("'{}' is not HOST:PORT, such as 127.0.0.1:7430", given->values.front()));
 }
 
+void Builder::build_http_api(Config& config) {
+  config.http_api = boolean("http-api", true);
+  config.http_hosts = names("http-hosts", {});
+  for (std::string& host : config.http_hosts) {
+    for (char& c : host) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+    if (host.find_first_of(":/* ") == host.npos) continue;
+    refuse(*find("http-hosts"),
+           fmt::format("'{}' is not a host's name: write it without a scheme, a port or a "
+                       "wildcard, such as locks.example.com",
+                       host));
+  }
+}
+
 void Builder::build_tls(Config& config) {
+  config.node_names = names("node-names", config.node_names);
+  config.key_may_be_readable = boolean("key-may-be-readable", false);
   config.tls = kTlsModes[word("tls", kTlsWords, size_t{0})];
   rpc::TlsFiles& files = config.tls_files;
-  files = {with_home(text("cacert", "")),
-           with_home(text("cert", "")),
-           with_home(text("key", "")),
-           true,
-           {}};
+  files.cacert = path("cacert");
+  files.cert = path("cert");
+  files.key = path("key");
+  files.is_of_node = true;
   if (config.tls == rpc::TlsMode::kOff) {
-    if (find("tls") == nullptr && files != rpc::TlsFiles{.is_of_node = true}) {
+    if (find("tls") == nullptr && !(files.cacert + files.cert + files.key).empty()) {
       warnings_.emplace_back("cacert, cert and key are not used: tls is off unless it is set");
     }
     return;
@@ -451,6 +496,8 @@ Config Builder::build() {
   build_listen(config);
   build_advertise(config);
   build_http(config);
+  build_http_api(config);
+  config.max_connections = number("max-connections", rpc::kMaxConnections);
   build_tls(config);
   config.founds_alone = config.cluster.size() == 1;
   if (config.cluster.empty() && config.join.empty())
@@ -475,6 +522,11 @@ std::string describe(const Config& config) {
   }
   for (const rpc::Address& address : config.join) set("join", address.text());
   if (config.http) set("http", config.http->text());
+  set("http-api", config.http_api ? "true" : "false");
+  for (const std::string& host : config.http_hosts) set("http-hosts", host);
+  set("max-connections", std::to_string(config.max_connections));
+  for (const std::string& name : config.node_names) set("node-names", name);
+  set("key-may-be-readable", config.key_may_be_readable ? "true" : "false");
   set("tls", std::string(rpc::tls_mode_name(config.tls)));
   if (!config.tls_files.cacert.empty()) set("cacert", config.tls_files.cacert);
   if (!config.tls_files.cert.empty()) set("cert", config.tls_files.cert);
@@ -523,7 +575,8 @@ Invocation read_configuration(int argc, const char* const* argv, const char* con
   Config config = Builder(merged, problems).build();
   if (!problems.empty()) return failed(problems);
   if (const auto other = overruled.find("data-dir");
-      other != overruled.end() && with_home(other->second.values.front()) != config.data_dir) {
+      other != overruled.end() &&
+      path_as_meant(other->second, other->second.values.front()) != config.data_dir) {
     config.warnings.push_back(fmt::format("{} is not used: {} overrules it", other->second.origin,
                                           merged["data-dir"].origin));
   }

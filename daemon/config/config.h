@@ -14,6 +14,7 @@
 #include "lockcore/base/log_row.h"
 #include "lockcore/base/time.h"
 #include "rpc/address.h"
+#include "rpc/limits.h"
 #include "rpc/proof.h"
 #include "rpc/tls/credentials.h"
 
@@ -26,12 +27,20 @@ struct Config {
   base::NodeId id{1};
   std::string name;
   std::string data_dir;
+  // The package's directory, if this is the machine's own node. It remembers where the data is.
+  std::string service_dir;
+  std::string earlier_data_dir;  // where earlier releases took `data-dir` to be, if elsewhere
   std::vector<rpc::Address> listen;
   std::string advertise;              // where peers and clients reach this node
   std::vector<base::Member> cluster;  // by id; a single node is a cell of itself
   std::vector<rpc::Address> join;     // nodes of a living cell; `cluster` is empty then
   std::string cannot_join;            // and why it can't join them, if it hasn't yet
   std::optional<rpc::Address> http;   // for whoever watches; nullopt: nowhere
+  bool http_api = true;
+  std::vector<std::string> http_hosts;  // in lower case
+  size_t max_connections = rpc::kMaxConnections;
+  std::vector<std::string> node_names{std::string(rpc::kNodeName)};
+  bool key_may_be_readable = false;
   rpc::TlsMode tls = rpc::TlsMode::kOff;
   rpc::TlsFiles tls_files;
   std::shared_ptr<rpc::Credentials> credentials;  // of those files; null while tls is off

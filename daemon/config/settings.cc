@@ -61,6 +61,12 @@ CommandLine read_flags(int argc, const char* const* argv, std::vector<Problem>& 
       ->type_name("FILE");
   std::map<std::string_view, std::vector<std::string>> values;
   for (const Setting& setting : kSettings) {
+    if (setting.placeholder.empty()) {
+      app.add_flag(fmt::format("--{}", setting.key))
+          ->description(std::string(setting.help))
+          ->each([&given = values[setting.key]](const std::string& value) { given = {value}; });
+      continue;
+    }
     // allow_extra_args(false): "--listen A B" must not swallow B.
     CLI::Option* option = app.add_option(fmt::format("--{}", setting.key), values[setting.key],
                                          std::string(setting.help));

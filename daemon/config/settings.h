@@ -11,16 +11,16 @@
 
 namespace holdfast::daemon {
 
-enum class SettingKind : uint8_t { kText, kNumber, kDuration, kList };
+enum class SettingKind : uint8_t { kText, kNumber, kDuration, kList, kBoolean };
 
 struct Setting {
   std::string_view key;
   SettingKind kind;
-  std::string_view placeholder;
+  std::string_view placeholder;  // empty: the flag takes no value
   std::string_view help;
 };
 
-constexpr std::array<Setting, 19> kSettings{{
+constexpr std::array<Setting, 24> kSettings{{
     {"id", SettingKind::kNumber, "N",
      "This node's id: permanent, never given to another (default 1)"},
     {"name", SettingKind::kText, "NAME", "This node's name, for people (default node-ID)"},
@@ -38,12 +38,22 @@ constexpr std::array<Setting, 19> kSettings{{
      "Nodes of a living cell, which takes this one in as a learner if its data directory is empty"},
     {"http", SettingKind::kText, "HOST:PORT",
      "Serve /metrics, /livez and /readyz there, to whoever may reach it (default: nowhere)"},
+    {"http-api", SettingKind::kBoolean, "true|false",
+     "Answer HTTP requests for locks, and serve the console, where it listens (default true)"},
+    {"http-hosts", SettingKind::kList, "NAME,...",
+     "More names that an HTTP request without TLS may have as its Host, such as a load balancer's"},
+    {"max-connections", SettingKind::kNumber, "N",
+     "Connections of clients that may be open at once (default 20000)"},
     {"tls", SettingKind::kText, "MODE",
      "off, optional (TLS and plain on one port) or required; a running cell takes each step on all "
      "nodes before the next (default off)"},
     {"cacert", SettingKind::kText, "FILE", "The cell's CA certificate, or several"},
     {"cert", SettingKind::kText, "FILE", "This node's certificate, from `lockctl cert node`"},
     {"key", SettingKind::kText, "FILE", "Its private key"},
+    {"key-may-be-readable", SettingKind::kBoolean, "",
+     "Use the key even if everybody may read its file, as in a mounted secret"},
+    {"node-names", SettingKind::kList, "NAME,...",
+     "Certificates with these names are nodes (default holdfast-node)"},
     {"heartbeat", SettingKind::kDuration, "DURATION",
      "Between a leader's heartbeats (default 50ms)"},
     {"election", SettingKind::kDuration, "DURATION",
@@ -63,6 +73,7 @@ struct Given {
   std::vector<std::string> values;
   std::string origin;
   bool by_flag = false;
+  std::string file = {};  // the file that has the value; empty: a flag or a variable
 };
 using GivenSettings = std::map<std::string, Given, std::less<>>;
 

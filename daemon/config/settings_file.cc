@@ -21,6 +21,9 @@ std::string take_value(const Setting& setting, const toml::node& node, Given& gi
     if (!node.is_integer())
       return fmt::format("must be a whole number, such as {} = 1", setting.key);
     given.values.push_back(std::to_string(node.as_integer()->get()));
+  } else if (setting.kind == SettingKind::kBoolean && !node.is_string()) {
+    if (!node.is_boolean()) return "must be true or false";
+    given.values.emplace_back(node.as_boolean()->get() ? "true" : "false");
   } else if (const auto* text = node.as_string()) {
     given.values.push_back(text->get());
   } else if (setting.kind == SettingKind::kList && node.is_array()) {
@@ -75,7 +78,7 @@ GivenSettings read_file(const std::string& path, std::vector<Problem>& problems)
                                       near ? fmt::format(": did you mean '{}'?", *near) : "")});
       continue;
     }
-    Given value{{}, fmt::format("{}: {}", place, key)};
+    Given value{{}, fmt::format("{}: {}", place, key), false, path};
     std::string wrong = take_value(*setting, node, value);
     if (!wrong.empty()) {
       problems.push_back({fmt::format("{} {}", value.origin, wrong)});
@@ -92,6 +95,8 @@ std::string write_as_file(const GivenSettings& settings) {
     auto setting = std::ranges::find(kSettings, key, &Setting::key);
     if (setting->kind == SettingKind::kNumber) {
       table.insert(key, std::stoll(given.values.front()));
+    } else if (setting->kind == SettingKind::kBoolean) {
+      table.insert(key, given.values.front() == "true");
     } else if (setting->kind == SettingKind::kList) {
       toml::array list;
       for (const std::string& value : given.values) list.push_back(value);

@@ -46,7 +46,8 @@ def test_a_flag_beats_the_environment_which_beats_the_file(config_file):
 DEFAULTS = {
     "id": 1, "name": "node-1", "heartbeat": "50ms", "election": "500ms", "log-slots": 100_000,
     "log-bytes": 64 * 1024 * 1024, "scrub-interval": "6h", "log-level": "info",
-    "log-format": "text",
+    "log-format": "text", "http-api": True, "max-connections": 20_000,
+    "node-names": ["holdfast-node"], "key-may-be-readable": False,
 }
 # As written, and as --check-config has it.
 SETTINGS = {
@@ -55,6 +56,8 @@ SETTINGS = {
     "http": ("h:5", "h:5"), "heartbeat": ("70ms", "70ms"), "election": ("2s", "2s"),
     "log-slots": ("5000", 5000), "log-bytes": ("9000000", 9_000_000),
     "scrub-interval": ("1h", "1h"), "log-level": ("debug", "debug"), "log-format": ("json", "json"),
+    "http-api": ("false", False), "http-hosts": ("A.b,c.d", ["a.b", "c.d"]),
+    "max-connections": ("9", 9), "node-names": ("n,uri:spiffe://a/b", ["n", "uri:spiffe://a/b"]),
 }
 
 
@@ -70,6 +73,21 @@ def test_each_setting_is_a_flag_a_variable_and_a_key(config_file, key):
     assert effective(f"--{key}", text)[key] == value
     assert effective(**{"HOLDFASTD_" + key.upper().replace("-", "_"): text})[key] == value
     assert effective("--config", config_file(f"{key} = {in_file}\n"))[key] == value
+
+
+def test_a_switch_is_a_flag_without_a_value(config_file):
+    key = "key-may-be-readable"
+    assert effective(f"--{key}", "--id", "2")[key] is True
+    assert effective(HOLDFASTD_KEY_MAY_BE_READABLE="1")[key] is True
+    assert effective("--config", config_file(f"{key} = true"))[key] is True
+    assert effective(f"--{key}=false", "--config", config_file(f"{key} = true"))[key] is False
+
+
+def test_relative_paths_in_the_file_begin_at_its_directory(config_file, tmp_path):
+    got = effective("--config", config_file('data-dir = "d"\nkey = "k"\nlisten = "unix:s"\n'),
+                    "--cert", "c")
+    assert (got["data-dir"], got["key"]) == (f"{tmp_path}/d", f"{tmp_path}/k")
+    assert (got["listen"], got["cert"]) == ([f"unix:{tmp_path}/s"], "c")
 
 
 def test_what_check_config_prints_is_a_file_with_the_same_effect(config_file):
@@ -208,6 +226,10 @@ def test_who_joins_is_known_where_others_reach_it(args, advertised):
     (["--log-level", "loud"], "trace, debug, info, warn, error"),
     (["--log-format", "xml"], "text, json"),
     (["--cluster", "1=a:1,b:2,3=c:3"], "'b:2' is not ID=HOST:PORT"),
+    (["--http-api", "maybe"], "'maybe' is not one of false, true"),
+    (["--http-hosts", "a.b:7420"], "without a scheme, a port"),
+    (["--node-names", ""], "--node-names: a name must not be empty"),
+    (["--max-connections", "0"], "is not a whole number from 1"),
     (["--name", ""], "--name: must not be empty"),
 ])
 def test_a_command_line_that_is_not_understood_is_a_usage_error(args, said):

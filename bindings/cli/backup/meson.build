@@ -1,0 +1,2 @@
+# A data directory is restored with its log applied, as lockcore/node does it.
+lockctl_deps += node_dep
