@@ -1,6 +1,7 @@
 #include "daemon/config/config.h"
 
 #include <pwd.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -20,6 +21,7 @@
 #include "lockcore/base/limits.h"
 #include "lockcore/base/version.h"
 #include "lockcore/locks/validate.h"
+#include "lockcore/store/file_system.h"
 #include "rpc/limits.h"
 #include "rpc/tls/certificate.h"
 #include "rpc/typed_text.h"
@@ -72,7 +74,7 @@ class Builder {
   std::string text(std::string_view key, std::string fallback);
   bool boolean(std::string_view key, bool fallback);
   std::vector<std::string> names(std::string_view key, std::vector<std::string> fallback);
-  std::string path(std::string_view key);
+  std::string tls_file(std::string_view key, rpc::TlsMode mode);
   base::Duration duration(std::string_view key, base::Duration fallback, base::Duration shortest,
                           base::Duration longest);
   template <class Enum, size_t n>
@@ -82,6 +84,7 @@ class Builder {
   void check_texts();
   void build_data_dir(Config& config);
   void build_timing(Config& config);
+  bool join_overrules_cluster() const;
   void build_cluster(Config& config);
   void build_join(Config& config);
   void build_listen(Config& config);
@@ -216,9 +219,19 @@ std::vector<std::string> Builder::names(std::string_view key, std::vector<std::s
   return all;
 }
 
-std::string Builder::path(std::string_view key) {
+std::string Builder::tls_file(std::string_view key, rpc::TlsMode mode) {
   const Given* given = find(key);
-  return given == nullptr ? "" : path_as_meant(*given, text(key, ""));
+  if (given == nullptr) return "";
+  if (!rpc::looks_like_key_text(given->values.front())) return path_as_meant(*given, text(key, ""));
+  const std::string why =
+      "looks like the text of a key or a certificate, so it isn't shown: write the text to a file, "
+      "and name that file";
+  if (mode == rpc::TlsMode::kOff) {
+    warnings_.push_back(fmt::format("{}: {}", given->origin, why));
+  } else {
+    refuse_relation(*given, why);
+  }
+  return "";
 }
 
 bool is_packaged_service() {
@@ -230,7 +243,12 @@ std::string default_data_dir() {
   const char* state = std::getenv("XDG_STATE_HOME");
   if (state != nullptr && state[0] == '/') return fmt::format("{}/holdfast", state);
   const char* home = std::getenv("HOME");
-  return home == nullptr || home[0] != '/' ? "" : fmt::format("{}/.local/state/holdfast", home);
+  std::string own =
+      home == nullptr || home[0] != '/' ? "" : fmt::format("{}/.local/state/holdfast", home);
+  // The service's user means the service's data, also when it runs the daemon by hand.
+  struct stat status {};
+  const bool is_service_user = stat(kSystemDataDir, &status) == 0 && status.st_uid == geteuid();
+  return is_service_user && store::is_missing(own + "/log.db") ? kSystemDataDir : own;
 }
 
 std::string default_socket(const std::string& data_dir) {
@@ -250,19 +268,14 @@ void Builder::build_data_dir(Config& config) {
   }
   config.data_dir =
       find("data-dir") == nullptr ? written : path_as_meant(*find("data-dir"), written);
-  // Earlier releases took "~" for a folder's name, and their unit overruled the file. Their data
-  // isn't left behind for an empty directory.
   const Given* given = find("data-dir");
   if (given == nullptr) return;
-  const std::string earlier = is_packaged_service() && !given->by_flag ? kSystemDataDir : written;
-  std::error_code ignored;
-  if (!std::filesystem::exists(earlier + "/log.db", ignored) ||
-      std::filesystem::exists(config.data_dir + "/log.db", ignored))
-    return;
-  warnings_.push_back(fmt::format(
-      "{}: {} has no data, so {} is used instead; stop the node and move the data", given->origin,
-      config.data_dir, std::filesystem::absolute(earlier, ignored).native()));
-  config.data_dir = earlier;
+  std::error_code unseen;
+  if (written != config.data_dir && std::filesystem::is_directory(written, unseen)) {
+    config.earlier_data_dir = written;
+  }
+  const bool is_of_machine = given->file == kDefaultFile && default_data_dir() == kSystemDataDir;
+  if (is_packaged_service() || is_of_machine) config.service_dir = kSystemDataDir;
 }
 
 void Builder::build_timing(Config& config) {
@@ -291,9 +304,17 @@ std::optional<base::Member> Builder::member(const Given& given, std::string_view
   return std::nullopt;
 }
 
+// Never the other way round: a node that was meant to join must not found a second cell.
+bool Builder::join_overrules_cluster() const {
+  const auto rank = [](const Given& given) {
+    return given.by_flag ? 2 : given.file.empty() ? 1 : 0;
+  };
+  return find("join") != nullptr && rank(*find("join")) > rank(*find("cluster"));
+}
+
 void Builder::build_cluster(Config& config) {
   const Given* given = find("cluster");
-  if (given == nullptr) return;
+  if (given == nullptr || join_overrules_cluster()) return;
   size_t problems_before = problems_.size();
   for (const std::string& item : elements(*given)) {
     if (auto parsed = member(*given, item)) config.cluster.push_back(*parsed);
@@ -313,9 +334,10 @@ void Builder::build_join(Config& config) {
       refuse(*given, why);
     }
   }
-  if (find("cluster") == nullptr) return;
-  refuse_relation(*given,
-                  "a node founds a cell (cluster) or joins one that lives (join), not both");
+  if (find("cluster") == nullptr || join_overrules_cluster()) return;
+  refuse_relation(*given, fmt::format("a node founds a cell (cluster) or joins one that lives "
+                                      "(join), not both: to join, remove {}",
+                                      find("cluster")->origin));
 }
 
 void Builder::check_cluster(const Given& given, const Config& config) {
@@ -338,7 +360,10 @@ void Builder::check_cluster(const Given& given, const Config& config) {
   }
   if (!ids.contains(config.id)) {
     refuse_relation(
-        given, fmt::format("node {}, which this is (--id), is not in the list", config.id.value));
+        given,
+        fmt::format(
+            "node {}, which this is (--id), is not in the list; if it is to join a cell that lives, remove cluster and set join",
+            config.id.value));
   }
 }
 
@@ -443,13 +468,19 @@ void Builder::build_http_api(Config& config) {
 
 void Builder::build_tls(Config& config) {
   config.node_names = names("node-names", config.node_names);
+  for (const std::string& name : config.node_names) {
+    const std::string fault = name.empty() ? "" : rpc::fault_of_node_name(name);
+    if (!fault.empty()) refuse(*find("node-names"), fmt::format("'{}' {}", name, fault));
+  }
   config.key_may_be_readable = boolean("key-may-be-readable", false);
   config.tls = kTlsModes[word("tls", kTlsWords, size_t{0})];
   rpc::TlsFiles& files = config.tls_files;
-  files.cacert = path("cacert");
-  files.cert = path("cert");
-  files.key = path("key");
+  files.cacert = tls_file("cacert", config.tls);
+  files.cert = tls_file("cert", config.tls);
+  files.key = tls_file("key", config.tls);
   files.is_of_node = true;
+  files.node_names = config.node_names;
+  files.key_may_be_readable = config.key_may_be_readable;
   if (config.tls == rpc::TlsMode::kOff) {
     if (find("tls") == nullptr && !(files.cacert + files.cert + files.key).empty()) {
       warnings_.emplace_back("cacert, cert and key are not used: tls is off unless it is set");
@@ -567,8 +598,8 @@ Invocation read_configuration(int argc, const char* const* argv, const char* con
   GivenSettings merged = std::move(line.settings);
   merged.merge(read_environment(environment, file_of_environment, problems));
   std::string file = line.config_file.empty() ? file_of_environment : line.config_file;
-  std::error_code ignored;
-  if (file.empty() && std::filesystem::exists(kDefaultFile, ignored)) file = kDefaultFile;
+  // A file that can't be seen may make this node one of three: reading it says what is wrong.
+  if (file.empty() && !store::is_missing(kDefaultFile)) file = kDefaultFile;
   GivenSettings overruled = file.empty() ? GivenSettings() : read_file(with_home(file), problems);
   merged.merge(overruled);
 

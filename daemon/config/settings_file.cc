@@ -11,6 +11,7 @@
 
 #include "daemon/config/settings.h"
 #include "lockcore/base/nearest.h"
+#include "lockcore/store/file_system.h"
 
 namespace holdfast::daemon {
 namespace {
@@ -51,8 +52,13 @@ GivenSettings read_file(const std::string& path, std::vector<Problem>& problems)
   bool directory = std::filesystem::is_directory(path, error);
   std::ifstream stream(path, std::ios::binary);
   if (!stream || directory) {
-    problems.push_back(
-        {fmt::format("{}: can't be read: {}", path, std::strerror(directory ? EISDIR : errno))});
+    const int why = directory ? EISDIR : errno;
+    const char* advice = why == EACCES ? "; let this user enter its folder and read it, or name "
+                                         "another file with --config (/dev/null: none)"
+                         : why == ENOENT && !store::is_missing(path)
+                             ? "; a link on the way to it leads nowhere"
+                             : "";
+    problems.push_back({fmt::format("{}: can't be read: {}{}", path, std::strerror(why), advice)});
     return given;
   }
   std::ostringstream contents;

@@ -28,32 +28,27 @@ std::string clock_id() {
   return boot + "/" + std::string(space.data(), static_cast<size_t>(std::max<ssize_t>(length, 0)));
 }
 
-struct Job {
-  uv_work_t request;
-  std::string path;
-  std::string line;
-
-  void write() const {
-    const int file = open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-    if (file < 0) return;
-    [[maybe_unused]] const ssize_t written = ::write(file, line.data(), line.size());
-    close(file);
+void write_cell_time(const std::string& path, const std::string& line) {
+  int file = open(path.c_str(), O_WRONLY | O_CLOEXEC);
+  if (file < 0) {
+    file = open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    store::give_to_directory_owner(path);
   }
-};
+  if (file < 0) return;
+  [[maybe_unused]] const ssize_t written = ::write(file, line.data(), line.size());
+  ::close(file);
+}
 
 }  // namespace
 
-void note_cell_time(uv_loop_t& loop, const std::string& data_dir, const CellTime& now) {
+void note_cell_time(store::WriterThreads& writer, const std::string& data_dir,
+                    const CellTime& now) {
   static const std::string clock = clock_id();
   // Always as long, so that nothing of the last one is left.
-  auto* job = new Job{{},
-                      path_of(data_dir),
-                      fmt::format("{} {:016x} {:020} {:020} {:020}\n", clock, now.cell.value,
-                                  now.recorded.value, now.ms, rpc::boottime_now().ns)};
-  job->request.data = job;
-  uv_queue_work(
-      &loop, &job->request, [](uv_work_t* work) { static_cast<Job*>(work->data)->write(); },
-      [](uv_work_t* work, int) { delete static_cast<Job*>(work->data); });
+  std::string line = fmt::format("{} {:016x} {:020} {:020} {:020}\n", clock, now.cell.value,
+                                 now.recorded.value, now.ms, rpc::boottime_now().ns);
+  writer.run_after_record(
+      [path = path_of(data_dir), line = std::move(line)] { write_cell_time(path, line); });
 }
 
 uint64_t noted_cell_time_ms(const std::string& data_dir, base::CellId cell, base::Slot recorded) {

@@ -7,13 +7,12 @@
 // less. The note needs no sync, as only a power failure could take it.
 #pragma once
 
-#include <uv.h>
-
 #include <cstdint>
 #include <string>
 
 #include "lockcore/base/ids.h"
 #include "lockcore/base/time.h"
+#include "lockcore/store/writer_thread.h"
 
 namespace holdfast::daemon {
 
@@ -23,8 +22,8 @@ struct CellTime {
   uint64_t ms = 0;
 };
 
-// Writes it on one of the loop's worker threads, since a disk may stall.
-void note_cell_time(uv_loop_t& loop, const std::string& data_dir, const CellTime& now);
+// Writes it on the record's thread, since a disk may stall.
+void note_cell_time(store::WriterThreads& writer, const std::string& data_dir, const CellTime& now);
 // What it is by now, at least; 0: that isn't known of this cell's state after this slot.
 uint64_t noted_cell_time_ms(const std::string& data_dir, base::CellId cell, base::Slot recorded);
 

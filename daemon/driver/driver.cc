@@ -219,7 +219,7 @@ void Driver::drain_writer() {
     const FreedAtOnce freed;
     finished.spent_state.clear();
     node_.on_recorded(finished.recorded, now, fx_);
-    note_cell_time(loop_.uv(), data_dir_,
+    note_cell_time(*writer_, data_dir_,
                    {node_.table().config().cell, finished.recorded, node_.cell_time_ms(now)});
   }
   backups_.ask(*writer_, node_.recorded());

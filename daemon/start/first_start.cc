@@ -1,6 +1,7 @@
 #include "daemon/start/first_start.h"
 
 #include <algorithm>
+#include <filesystem>
 #include <optional>
 #include <string>
 #include <utility>
@@ -8,6 +9,7 @@
 
 #include <fmt/format.h>
 
+#include "daemon/start/data_home.h"
 #include "daemon/system/log.h"
 #include "lockcore/node/last_state.h"
 #include "lockcore/store/new_cell.h"
@@ -128,11 +130,60 @@ void apply_all(const Config& config, Found& found) {
           found.other ? fmt::format("with --id {}, ", found.owner.value) : ""));
 }
 
+// The same node, as it was started before `data-dir` named another directory.
+Config as_started_in(Config config, const std::string& dir) {
+  config.data_dir = dir;
+  config.service_dir.clear();
+  config.given_out = store::finish_putting_aside(dir);
+  return config;
+}
+
+// Puts the cell of the former directory aside if nobody uses it. Else returns what it is.
+std::string put_aside_if_unused(const Config& former) {
+  try {
+    Found found = open_whosever(former);
+    apply_all(former, found);
+    const bool is_founded = found.opened.recovered.founding != base::FoundingState::kEmpty;
+    if (is_founded && !is_alone(found)) return "a node of a cell with other members";
+    const std::string contents = contents_of(found.opened.table);
+    if (!contents.empty()) return "a cell with " + contents;
+    if (store::was_founded_by_list(former.data_dir) ||
+        store::goes_on_from_another(found.opened.table.meta())) {
+      return "a cell that somebody founded or restored";
+    }
+    put_aside(former, std::move(found));
+    return "";
+  } catch (const store::StoreError& error) {
+    return fmt::format("data that can't be judged ({})", error.what());
+  }
+}
+
+// The data directory is empty, and the node may have used `dir` until now. It never serves from
+// there, and never leaves a used cell behind. Returns how far the revisions went there.
+base::Revision leave_former_directory(const Config& config, const std::string& dir) {
+  if (dir.empty() || !has_data(dir)) return {};
+  const bool is_in_question = !has_data(config.data_dir) && !is_data_home_noted(config) &&
+                              !store::is_missing(dir + "/log.db");
+  const std::string used = is_in_question ? put_aside_if_unused(as_started_in(config, dir)) : "";
+  if (used.empty()) return store::finish_putting_aside(dir);
+  throw store::StoreError(
+      Kind::kForeign,
+      fmt::format("{0}: has no data, but {1} holds {2}. If {0} is on a disk that isn't mounted, "
+                  "mount it. To go on with the data of {1}, run: mkdir -p {0} && chown "
+                  "--reference={1} {0} && mv {1}/log.* {1}/state* {0}/ . To begin without that "
+                  "data, run: mkdir {1}/unused && mv {1}/log.* {1}/state* {1}/unused/",
+                  config.data_dir, std::filesystem::absolute(dir).native(), used));
+}
+
 }  // namespace
 
 OpenedStore open_configured(Config& config) {
-  config.given_out = store::finish_putting_aside(config.data_dir);
+  check_data_home(config);
+  config.given_out = std::max({leave_former_directory(config, config.service_dir),
+                               leave_former_directory(config, config.earlier_data_dir),
+                               store::finish_putting_aside(config.data_dir)});
   Found found = open_whosever(config);
+  note_data_home(config);
   const bool is_empty = found.opened.recovered.founding == base::FoundingState::kEmpty;
   if (is_empty && !found.other) {
     if (config.founds_alone) store::note_founded_by_list(config.data_dir, list_text(config));
@@ -158,6 +209,7 @@ OpenedStore open_configured(Config& config) {
 }
 
 void give_up_cell(Config config) {
+  require_data(config, "give up");
   config.given_out = store::finish_putting_aside(config.data_dir);
   Found found = open_whosever(config);
   apply_all(config, found);

@@ -15,6 +15,7 @@
 #include "daemon/system/random.h"
 #include "daemon/system/wall_clock.h"
 #include "lockcore/node/last_state.h"
+#include "lockcore/store/data_dir.h"
 #include "lockcore/store/new_cell.h"
 #include "rpc/address.h"
 #include "rpc/loop/uv_event_port.h"
@@ -196,8 +197,9 @@ void force_new_cell(const Config& config, OpenedStore opened) {
        {"new_cell", fmt::format("{:016x}", cell.config.cell.value)},
        {"slot", std::to_string(last.meta.applied.value)},
        {"revision", std::to_string(cell.revision.value)}});
-  store::found_from(fmt::format("{}/{}", config.data_dir, opened.log->state_file()),
-                    config.data_dir, *opened.log, cell);
+  const std::string former = fmt::format("{}/{}", config.data_dir, opened.log->state_file());
+  store::found_from(former, config.data_dir, *opened.log, cell);
+  store::remove_database(store::FileSystem::real(), former);
 }
 
 }  // namespace holdfast::daemon

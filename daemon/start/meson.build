@@ -1,4 +1,5 @@
 daemon_sources += files(
+  'data_home.cc',
   'first_start.cc',
   'force_new_cell.cc',
   'joiner.cc',

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "daemon/exit_codes.h"
+#include "daemon/start/data_home.h"
 #include "daemon/system/freed_at_once.h"
 #include "daemon/system/log.h"
 #include "daemon/system/random.h"
@@ -83,6 +84,8 @@ bool others_vote(const base::Config& cell, base::NodeId self) {
 
 OpenedStore open_store(const Config& config) {
   const FreedAtOnce freed;  // all rows of the record, once they are in the table
+  if (config.force_new_cell) require_data(config, "force");
+  check_data_home(config);
   OpenedStore opened;
   opened.space = std::make_shared<store::SpaceReserve>(config.data_dir);
   opened.log = std::make_unique<store::LogDb>(config.data_dir, config.id,

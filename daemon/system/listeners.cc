@@ -54,6 +54,7 @@ kj::Promise<void> Listeners::find(const rpc::Address& name) {
           return pause().then([this, &name] { return find(name); });
         if (events_.others && all_are_loopback(sockets) &&
             rpc::reach_of(name) == rpc::Reach::kAnybody) {
+          warn_of_own_name(name, sockets);
           tasks_.add(watch_others(name, sockets));
         }
         return rest;
@@ -105,6 +106,18 @@ void Listeners::wait_for(const rpc::Address& address, const std::string& why) {
   const auto missing = missing_.find(address.text());
   if (missing == missing_.end() || std::exchange(missing->second, why) == why) return;
   log_warn("waits for an address to listen on", {{"address", address.text()}, {"reason", why}});
+}
+
+// The other nodes may all be on this machine, and then nothing else tells the operator.
+void Listeners::warn_of_own_name(const rpc::Address& name, const Sockets& loopback) const {
+  const auto is_own_name = [](const rpc::SocketAddress& socket) {
+    return socket.text().starts_with("127.0.1.1:");
+  };
+  if (events_.others().empty() || std::ranges::none_of(loopback, is_own_name)) return;
+  log_warn(
+      fmt::format("{} means 127.0.1.1 on this machine, which other machines don't reach. For "
+                  "them, give --listen the machine's number, or mend /etc/hosts",
+                  name.host));
 }
 
 // Debian writes "127.0.1.1 HOSTNAME" into /etc/hosts. A node on another machine means another

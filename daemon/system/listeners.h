@@ -40,6 +40,7 @@ class Listeners : private kj::TaskSet::ErrorHandler {
   // Why it has to be waited for; empty: it is bound.
   std::string bind(const rpc::Address& address, const rpc::SocketAddress& socket);
   void wait_for(const rpc::Address& address, const std::string& why);
+  void warn_of_own_name(const rpc::Address& name, const rpc::Resolver::Addresses& loopback) const;
   kj::Promise<void> watch_others(const rpc::Address& name,
                                  const rpc::Resolver::Addresses& loopback);
   void widen(const rpc::Address& name, const rpc::Resolver::Addresses& loopback);

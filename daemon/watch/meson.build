@@ -1,6 +1,4 @@
 daemon_sources += files(
-  'disk_health.cc',
-  'disk_watch.cc',
   'health.cc',
   'http_server.cc',
   'metric_page.cc',

@@ -9,6 +9,7 @@
 #include <fstream>
 #include <iterator>
 #include <limits>
+#include <sstream>
 #include <string>
 
 namespace holdfast::daemon {
@@ -21,8 +22,9 @@ double seconds(const timeval& time) {
 // When the process started, in ticks since the machine did: field 22 of proc(5)'s stat. The second
 // one is a name in parentheses, which may have anything in it.
 uint64_t start_ticks() {
-  std::ifstream file("/proc/self/stat");
-  file.ignore(std::numeric_limits<std::streamsize>::max(), ')');
+  std::string line;
+  std::getline(std::ifstream("/proc/self/stat"), line, '\0');
+  std::istringstream file(line.substr(line.rfind(')') + 1));
   std::string skipped;
   for (int field = 3; field < 22; ++field) file >> skipped;
   uint64_t ticks = 0;

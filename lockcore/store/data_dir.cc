@@ -1,6 +1,7 @@
 // S2: a start believes only what it has checked.
 #include "lockcore/store/data_dir.h"
 
+#include <algorithm>
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
@@ -19,6 +20,7 @@ using Kind = StoreError::Kind;
 
 constexpr const char* kStateFile = "state.db";
 constexpr const char* kOtherStateFile = "state-0.db";
+constexpr const char* kStateFileAbove = "state-1.db";  // of found_above()
 
 void sync_and_drop(File& file) {
   file.sync();
@@ -95,10 +97,15 @@ std::string other_state_file(const std::string& current) {
 }
 
 void remove_old_state_files(FileSystem& files, const std::string& dir, const std::string& current) {
+  // Only a node's own record has a mark: an operator's copy of this name stays.
+  const std::string above = dir + "/" + kStateFileAbove;
+  const std::vector<std::string> names = files.list(dir);
+  const bool is_marked = std::ranges::count(names, std::string(kStateFileAbove) + "-mark") != 0;
+  if (is_marked && current != kStateFileAbove) remove_database(files, above);
   // Older releases wrote snapshots under their slots' names, too.
   static const std::regex kUnfinished("state(-[0-9]+)?\\.db\\.new(-wal|-shm)?");
   static const std::regex kFinished("(state(-0)?\\.db)(-wal|-shm|-mark)?");
-  for (const std::string& name : files.list(dir)) {
+  for (const std::string& name : names) {
     std::smatch parts;
     const bool is_old = std::regex_match(name, parts, kFinished) && parts[1] != current;
     if (is_old || std::regex_match(name, kUnfinished)) files.remove(dir + "/" + name);

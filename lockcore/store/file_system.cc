@@ -98,6 +98,7 @@ void create_directory(const fs::path& dir, mode_t mode) {
   if (::mkdir(dir.c_str(), mode) != 0 && errno != EEXIST) {
     fail_io(dir, "can't create the directory", errno);
   }
+  if (fs::exists(parent / "lock", error)) give_to_directory_owner(dir);  // in a data directory
   sync_dir(parent);
 }
 
@@ -142,6 +143,7 @@ class RealHold final : public DirectoryHold {
     ensure_directory(dir);
     const int fd = ::open((dir + "/lock").c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     if (fd < 0) fail_io(dir, "can't write in the directory", errno);
+    give_to_directory_owner(dir + "/lock");
     return fd;
   }
 
@@ -166,6 +168,7 @@ class RealFileSystem final : public FileSystem {
   std::unique_ptr<File> create(const std::string& path) override {
     const int fd = ::open(path.c_str(), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0) fail_io(path, "can't create it", errno);
+    give_to_directory_owner(path);
     return std::make_unique<RealFile>(path, fd);
   }
   bool exists(const std::string& path) override {
@@ -231,12 +234,34 @@ FileSystem& FileSystem::real() {
   return files;
 }
 
+bool is_missing(const std::string& path) {
+  struct stat status {};
+  if (::lstat(path.c_str(), &status) == 0 || errno != ENOENT) return false;
+  const std::string parent = fs::path(path).parent_path();
+  return parent.empty() || ::stat(parent.c_str(), &status) == 0 || is_missing(parent);
+}
+
+void give_to_directory_owner(const std::string& path) {
+  if (::geteuid() != 0) return;
+  struct stat directory {};
+  if (::stat(fs::absolute(path).parent_path().c_str(), &directory) != 0) return;
+  if (directory.st_uid == 0) return;
+  // By descriptor: the owner may have put a link to a file of root's in its place.
+  const Descriptor file(::open(path.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
+  struct stat status {};
+  if (file.fd < 0 || ::fstat(file.fd, &status) != 0) return;
+  if (!S_ISDIR(status.st_mode) && status.st_nlink != 1) return;
+  // If this fails, the owner's next start says what to do.
+  [[maybe_unused]] const int failed = ::fchown(file.fd, directory.st_uid, directory.st_gid);
+}
+
 void fail_io(const std::string& path, const std::string& what, int error) {
   const Kind kind = error == ENOSPC || error == EDQUOT ? Kind::kFull : Kind::kIo;
   const bool is_permission = error == EACCES || error == EPERM || error == EROFS;
   const char* advice = kind == Kind::kFull ? "free some space and start the node again"
                        : is_permission     ? "give the node a directory that its user owns and "
-                                             "may write (--data-dir)"
+                                             "may write (--data-dir); if root has left files in it, "
+                                             "give them to that user with chown -R"
                                            : "check the disk and the kernel's log";
   throw StoreError(kind, path + ": " + what + ": " + std::strerror(error) + "; " + advice);
 }

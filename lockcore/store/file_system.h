@@ -37,6 +37,14 @@ struct Room {
   uint64_t free = 0;  // for this user
 };
 
+// How a database with a WAL uses its files.
+struct FileUse {
+  uint64_t bytes = 0;       // of the pages that hold something
+  uint64_t free_pages = 0;  // bytes of the pages that new rows take first
+  uint64_t uncopied = 0;    // by how much the next checkpoint makes the main file grow
+  uint64_t free_wal = 0;    // bytes of the WAL's file that new transactions overwrite
+};
+
 // Held, it keeps every other process out of a data directory.
 class DirectoryHold {
  public:
@@ -71,6 +79,14 @@ class FileSystem {
   // Makes durable which files are in it.
   virtual void sync_directory(const std::string& dir) = 0;
 };
+
+// True only if there certainly is nothing at this path. False also for a dangling link on the way,
+// and for a folder that may not be entered.
+bool is_missing(const std::string& path);
+
+// Root works in the data directory of a service, and the service must open what root leaves. So as
+// root, this gives the file to the owner of the directory that it is in.
+void give_to_directory_owner(const std::string& path);
 
 // Throws the StoreError that belongs to this errno: "PATH: WHAT: reason; advice".
 [[noreturn]] void fail_io(const std::string& path, const std::string& what, int error);

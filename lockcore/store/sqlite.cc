@@ -18,6 +18,8 @@ namespace {
 
 using Kind = StoreError::Kind;
 
+constexpr int kLockPatienceMs = 5'000;
+
 Kind kind_of(int code, int system_errno) {
   switch (code & 0xff) {
     case SQLITE_FULL: return Kind::kFull;
@@ -138,6 +140,8 @@ void Connection::open(Options options) {
   // Closing must not write either: after a failed fsync it would copy pages that may never have
   // reached the disk over the good ones, and sync again (P11).
   sqlite3_db_config(db_, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, nullptr);
+  // Somebody's sqlite3 holds locks for a moment, while it rebuilds the WAL's index or closes.
+  if (!options.exclusive) sqlite3_busy_timeout(db_, kLockPatienceMs);
   // Before the first access, so that the WAL's index lives on the heap and not in a -shm file.
   if (options.exclusive) exec("PRAGMA locking_mode=EXCLUSIVE");
   Statement mode(*this, "PRAGMA journal_mode=WAL");
@@ -204,6 +208,7 @@ void Connection::checkpoint() {
   int copied = 0;
   const int code =
       sqlite3_wal_checkpoint_v2(db_, nullptr, SQLITE_CHECKPOINT_PASSIVE, &frames, &copied);
+  if ((code & 0xff) == SQLITE_BUSY) return;  // a reader rebuilds the WAL's index: next time
   if (code != SQLITE_OK) fail(code);
   // A reader may hold some back (state.db has one): then the WAL goes on growing until next time.
   wal_frames_ = static_cast<uint64_t>(frames);
@@ -214,6 +219,16 @@ uint64_t Connection::database_bytes() {
   Statement count(*this, "PRAGMA page_count");
   count.step();
   return count.number(0) * kPageBytes;
+}
+
+FileUse Connection::use() {
+  const auto excess = [](uint64_t bytes, uint64_t over) { return bytes - std::min(bytes, over); };
+  Statement count(*this, "PRAGMA freelist_count");
+  count.step();
+  const uint64_t free_pages = count.number(0) * kPageBytes;
+  const uint64_t all = database_bytes();
+  return {excess(all, free_pages), free_pages, excess(all, files_.bytes(path_)),
+          excess(files_.bytes(path_ + "-wal"), wal_bytes_)};
 }
 
 std::optional<WalPages> Connection::wal_pages() {

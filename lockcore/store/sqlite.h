@@ -60,6 +60,7 @@ class Connection {
   uint64_t wal_bytes() const { return wal_bytes_; }
   // How many bytes the pages take, those in the WAL included.
   uint64_t database_bytes();
+  FileUse use();
   // What the WAL has; nullopt: nothing.
   std::optional<WalPages> wal_pages();
   // Some bytes of the main file, without what is in the WAL.

@@ -81,6 +81,24 @@ struct Query {
   const char* tail = nullptr;
 };
 
+// A view of the table that has lease ids in hex and values as text, as lockctl's other verbs do.
+std::string shown_view(sqlite3* db, const std::string& table) {
+  const Query all(db, "SELECT * FROM main." + table);
+  std::string columns;
+  for (int i = 0; i < sqlite3_column_count(all.statement); ++i) {
+    const std::string name = sqlite3_column_name(all.statement, i);
+    const std::string column = '"' + name + '"';
+    if (i != 0) columns += ", ";
+    if (name == "lease" || name == "caller") {
+      columns += "CAST(nullif(printf('%x', " + column + "), '0') AS TEXT) AS ";
+    } else if (name == "value") {
+      columns += "CAST(value AS TEXT) AS ";
+    }
+    columns += column;
+  }
+  return "CREATE TEMP VIEW shown_" + table + "s AS SELECT " + columns + " FROM main." + table;
+}
+
 }  // namespace
 
 struct StateReader::Impl {
@@ -91,10 +109,13 @@ struct StateReader::Impl {
     if (db == nullptr) {
       auto opened =
           std::make_unique<Connection>(files, path, Connection::Options{.read_only = true});
+      // Only the record's own tables: sqlite_dbpage, for one, shows whole pages with the secrets.
+      sqlite3_drop_modules(opened->handle(), nullptr);
       opened->exec("PRAGMA query_only=OFF");  // of what is temporary; the file can't be written
       for (const char* table : {"lease", "lock", "hold", "waiter", "key", "event"}) {
         const std::string name = table;
         opened->exec(("CREATE TEMP VIEW " + name + "s AS SELECT * FROM main." + name).c_str());
+        opened->exec(shown_view(opened->handle(), name).c_str());
       }
       opened->exec("PRAGMA query_only=ON");
       db = std::move(opened);

@@ -393,6 +393,10 @@ void WriterThreads::write_state(base::StateWrite write) {
   });
 }
 
+void WriterThreads::run_after_record(std::function<void()> task) {
+  impl_->queue_state(std::move(task));
+}
+
 void WriterThreads::read_snapshot(base::NodeId peer, base::SnapshotId asked, uint64_t offset,
                                   size_t max_bytes, base::Slot at_least) {
   impl_->queue_state([impl = impl_.get(), peer, asked, offset, max_bytes, at_least] {

@@ -87,6 +87,8 @@ class WriterThreads {
   void write_log(base::LogWrite write);
   void read_log(uint64_t id, base::Slot from, base::Slot to, size_t max_bytes);
   void write_state(base::StateWrite write);
+  // Runs a small task on the record's thread, after all that was handed to it.
+  void run_after_record(std::function<void()> task);
 
   // -- snapshots: see state_db.h and snapshot_draft.h. All that concerns state.db is done in the
   // order in which it was handed over.

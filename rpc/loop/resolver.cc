@@ -1,8 +1,11 @@
 #include "rpc/loop/resolver.h"
 
+#include <arpa/nameser.h>
 #include <netdb.h>
 #include <pthread.h>
+#include <resolv.h>
 
+#include <array>
 #include <csignal>
 #include <cstring>
 #include <mutex>
@@ -21,6 +24,14 @@ kj::Exception not_found(const Address& address, const std::string& why) {
           kj::str("the name ", address.host, " can't be looked up: ", why)};
 }
 
+// With "hosts: dns files", getaddrinfo() reports the last source's "not known", also if the name
+// servers before it are down. So they are asked once more, by themselves.
+bool name_servers_deny(const std::string& host) {
+  std::array<unsigned char, NS_PACKETSZ> answer;
+  const int size = res_search(host.c_str(), ns_c_in, ns_t_a, answer.data(), NS_PACKETSZ);
+  return size < 0 && (h_errno == HOST_NOT_FOUND || h_errno == NO_DATA);
+}
+
 }  // namespace
 
 struct Resolver::Found {
@@ -28,12 +39,15 @@ struct Resolver::Found {
   std::string why_none;
   bool is_certain = false;  // a name server has answered
 
-  static Found of(const Address& address) {
+  static Found of(const Address& address, bool was_known) {
     const addrinfo hints{.ai_flags = AI_NUMERICSERV, .ai_socktype = SOCK_STREAM};
     addrinfo* list = nullptr;
     const int error =
         getaddrinfo(address.host.c_str(), std::to_string(address.port).c_str(), &hints, &list);
-    if (error != 0) return {{}, gai_strerror(error), error == EAI_NONAME};
+    if (error != 0) {
+      const bool is_gone = was_known && error == EAI_NONAME && name_servers_deny(address.host);
+      return {{}, gai_strerror(error), is_gone};
+    }
     Found found{.is_certain = true};
     for (const addrinfo* one = list; one != nullptr; one = one->ai_next) {
       SocketAddress& to = found.addresses.emplace_back();
@@ -74,8 +88,9 @@ kj::Promise<Resolver::Addresses> Resolver::resolve(const Address& address) {
 }
 
 void Resolver::look_up(const Address& address) {
-  const auto work = [this, address, way_back = way_back_] {
-    const Found found = Found::of(address);
+  const bool was_known = !names_[address.text()].last_good.empty();
+  const auto work = [this, address, was_known, way_back = way_back_] {
+    const Found found = Found::of(address, was_known);
     const std::lock_guard lock(way_back->mutex);
     if (way_back->is_open) port_.post([this, address, found] { finish(address, found); });
   };

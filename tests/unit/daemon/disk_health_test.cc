@@ -1,5 +1,5 @@
 // What `lockctl status` says of a node's disk.
-#include "daemon/watch/disk_health.h"
+#include "daemon/driver/disk_health.h"
 
 #include <doctest/doctest.h>
 

@@ -1,4 +1,4 @@
-#include "daemon/watch/disk_health.h"
+#include "daemon/driver/disk_health.h"
 
 #include <fmt/format.h>
 

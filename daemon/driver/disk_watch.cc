@@ -1,4 +1,4 @@
-#include "daemon/watch/disk_watch.h"
+#include "daemon/driver/disk_watch.h"
 
 #include <fcntl.h>
 #include <sys/file.h>
