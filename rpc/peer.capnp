@@ -45,6 +45,8 @@ struct Hello {
   nextRevision @13 :UInt64;     # 0: an older build, which doesn't say
   compares @14 :Bool;           # knows Batch.compare
   tls @15 :TlsMode;
+  heartbeatMs @16 :UInt32;      # 0: an older build, which doesn't say
+  electionMs @17 :UInt32;       # the same
 }
 
 struct Entry {

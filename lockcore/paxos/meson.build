@@ -37,6 +37,7 @@ paxos_sources = files(
   'text.cc',
   'watch/clock_watch.cc',
   'watch/space_watch.cc',
+  'watch/timer_watch.cc',
   'watch/wall_clocks.cc',
 )
 paxos_lib = static_library('holdfast_paxos', paxos_sources,

@@ -33,6 +33,11 @@ struct Hello {
   // earlier cells that the new one replaces. 0: an older build doesn't report it.
   base::Revision next_revision;
   bool compares = false;  // locks::Batch::compare
+  // Its timers (watch/timer_watch.h). Zero: an older build doesn't report them.
+  base::Duration heartbeat = {}, election = {};
+  // Not on the wire: the address that the receiver dialled to get this hello. Empty: the sender
+  // dialled (members/succession.h).
+  std::string dialled = {};
 };
 
 // The answer to a Hello that isn't admitted. The refused node must not count on the refuser.

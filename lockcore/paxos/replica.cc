@@ -13,6 +13,7 @@
 #include "lockcore/paxos/handlers/links.h"
 #include "lockcore/paxos/handlers/reconfigure.h"
 #include "lockcore/paxos/handlers/replica_state.h"
+#include "lockcore/paxos/watch/timer_watch.h"
 
 namespace holdfast::paxos {
 
@@ -445,8 +446,11 @@ std::vector<Replica::PeerView> Replica::peers() const {
                      peer.applied, peer.recorded,
                      peer.connected ? peer.hello->level : base::FeatureLevel{},
                      state_->clocks.round_trip(peer.id)});
-    if (peer.connected) continue;
-    views.back().refusal = peer.our_refusal.empty() ? peer.its_refusal : peer.our_refusal;
+    if (peer.connected) {
+      views.back().address = peer.hello->address;
+    } else {
+      views.back().refusal = peer.our_refusal.empty() ? peer.its_refusal : peer.our_refusal;
+    }
   }
   return views;
 }
@@ -474,6 +478,10 @@ Replica::ClockView Replica::clock() const {
     view.against_leader = {1 / rate->high, 1 / rate->low};
   }
   return view;
+}
+
+std::string Replica::timer_trouble() const {
+  return paxos::timer_trouble(state_->options, state_->members);
 }
 
 void Replica::check_invariants() const {

@@ -120,7 +120,8 @@ class Replica {
   // configuration if the entry came too late, and has version 0 if it is still the founders'. A
   // leader wins a new ballot before it proposes again.
   void on_reconfigured(base::Slot slot, const base::Config& config, base::Instant now, Effects& fx);
-  // A running cell with this configuration has made this empty node a learner.
+  // A running cell with this configuration has made this empty node a learner. If it lists the node
+  // as removed instead, the process ends.
   void on_joined(const base::Config& config, base::Instant now, Effects& fx);
   const base::Config& config() const;
   // The nodes to keep links with: the members, and nodes of a newer configuration that have said
@@ -175,6 +176,7 @@ class Replica {
     base::FeatureLevel level;                        // of its build; 0: it isn't connected
     std::optional<base::Duration> round_trip;        // of the last question that it answered
     std::string refusal;  // why one of the two refused the other, if it isn't connected
+    std::string address;  // where it says that it lives, if it is connected
   };
   std::vector<PeerView> peers() const;
   // Of a peer as this leader sees it, or of this node itself.
@@ -192,6 +194,8 @@ class Replica {
     std::string wall_trouble;  // the wall clocks that differ by more than a second
   };
   ClockView clock() const;
+  // How the timers of a connected peer don't fit this node's, in words. Empty: all fit.
+  std::string timer_trouble() const;
 
   // Aborts if an invariant is broken. For tests and the simulator.
   void check_invariants() const;

@@ -378,6 +378,8 @@ void fill_hello(const paxos::Hello& hello, wire::peer::Hello::Builder to) {
   to.setLevel(hello.level.value);
   to.setNextRevision(hello.next_revision.value);
   to.setCompares(hello.compares);
+  to.setHeartbeatMs(static_cast<uint32_t>(hello.heartbeat.ms_ceil()));
+  to.setElectionMs(static_cast<uint32_t>(hello.election.ms_ceil()));
 }
 
 std::optional<paxos::Hello> read_hello(wire::peer::Hello::Reader from) {
@@ -403,6 +405,8 @@ std::optional<paxos::Hello> read_hello(wire::peer::Hello::Reader from) {
     hello.level = {from.getLevel()};
     hello.next_revision = {from.getNextRevision()};
     hello.compares = from.getCompares();
+    hello.heartbeat = base::Duration::from_ms(from.getHeartbeatMs());
+    hello.election = base::Duration::from_ms(from.getElectionMs());
     result = std::move(hello);
   });
   if (damaged != nullptr) return std::nullopt;

@@ -91,6 +91,10 @@ constexpr std::array kOfTheWorkload = std::to_array<Field>({
     {"leased_keys", &Options::leased_keys},
     {"retimed", &Options::retimed},
     {"by_hand", &Options::by_hand},
+    {"lookalikes", &Options::lookalikes},
+    {"max_hold", &Options::max_hold},
+    {"handed_over", &Options::handed_over},
+    {"crowd", &Options::crowd},
     {"tenants", &Options::tenants},
     {"last_crash", &Options::last_crash},
     {"last_wait", &Options::last_wait},
@@ -210,6 +214,14 @@ void draw_tenants(Options& o, base::Random& random) {
   o.by_hand = 100 * draw_between(random, 0, 3);
 }
 
+// Whom programs meet, and how they hold their locks.
+void draw_program_habits(Options& o, base::Random& random) {
+  if (random.chance(0.5)) o.lookalikes = 500;
+  if (random.chance(0.5)) o.max_hold = random.chance(0.5) ? 100 : 400;
+  if (random.chance(0.5)) o.handed_over = 300;
+  if (random.chance(0.5)) o.crowd = draw_between(random, 1, 2);
+}
+
 }  // namespace
 
 void set_limits(const Options& options) {
@@ -299,6 +311,7 @@ Options draw_options(uint64_t seed) {
   draw_slices(o, random);
   if (random.chance(0.2)) o.callers = 100 * between(3, 9);
   if (random.below(6) == 0) draw_tenants(o, random);
+  if (o.programs > 0) draw_program_habits(o, random);
   return o;
 }
 

@@ -112,6 +112,10 @@ struct Options {
   int64_t leased_keys = 0;  // of the transactions: put their key under the lease of a session
   int64_t retimed = 0;      // of the chores: give a session another TTL
   int64_t by_hand = 0;      // of the sessions: only their program's chores renew them
+  int64_t lookalikes = 0;   // of the programs: know one node, and find an unrelated cell elsewhere
+  int64_t max_hold = 0;     // of the acquires: have a maximum hold
+  int64_t handed_over = 0;  // of the grants: go to another agent
+  int64_t crowd = 0;        // a library keeps waits back beyond so many; 0: the real limit
   int64_t tenants = 0;      // clients with proven names, under rules that change (tenant.h)
   // 1: in the end, when all is calm, the leader dies, and sessions that do nothing outlive it.
   int64_t last_crash = 0;

@@ -2,7 +2,19 @@
 
 #include <algorithm>
 
+#include "lockcore/base/mutant.h"
+#include "lockcore/paxos/watch/timer_watch.h"
+
 namespace holdfast::paxos {
+
+namespace {
+
+// A candidate keeps the voters from asking themselves, so its patience has a limit: this time, or
+// this many election timeouts if that is longer.
+constexpr auto kLongestPatience = base::Duration::from_ms(8'000);
+constexpr int64_t kPatientElections = 4;
+
+}  // namespace
 
 base::Duration ElectionTimer::jitter() {
   return {static_cast<int64_t>(random_.below(static_cast<uint64_t>(election_.ns)))};
@@ -29,18 +41,19 @@ void ElectionTimer::restart_soon(base::Instant now) {
   deadline_ = now + short_wait();
 }
 
-void ElectionTimer::on_heard(base::NodeId from, base::Instant now) {
-  if (heard_from_ != from) {
+void ElectionTimer::on_heard(const Peer& from, base::Instant now) {
+  if (heard_from_ != from.id) {
     failed_probes_ = 0;
     slow_until_ = {};
   }
-  heard_from_ = from;
-  heard_at_ = now;
-  deadline_ = std::max(now + election_, slow_until_) + jitter();
+  heard_from_ = from.id;
+  heard_until_ = now + std::max(election_, longest_silence_of(from));
+  if (HF_MUTANT(slow_beat_unheeded)) heard_until_ = now + election_;
+  deadline_ = std::max(heard_until_, slow_until_) + jitter();
 }
 
 bool ElectionTimer::hears_leader(base::Instant now) const {
-  return heard_from_ && now < std::max(heard_at_ + election_, slow_until_);
+  return heard_from_ && now < std::max(heard_until_, slow_until_);
 }
 
 // P7: the leader's process is gone or unreachable. A full timeout would only make the cell wait.
@@ -57,6 +70,28 @@ void ElectionTimer::on_probe_sent(base::Instant now) {
   deadline_ = now + short_wait() * (int64_t{1} << doublings) + heartbeat_;
 }
 
+void ElectionTimer::on_ballot_started(base::Instant now) {
+  ballot_started_at_ = now;
+  deadline_ = now + patience_;
+}
+
+// Counter-example to a fixed patience: a round trip takes 0.8 s. A waits 0.5 s, and B and C wait
+// 3 s. A always asks first, and gives up before the promises arrive. B and C never get to ask.
+void ElectionTimer::on_ballot_timed_out() {
+  if (HF_MUTANT(patience_never_grows)) return;
+  patience_ = std::min(patience_ * 2, std::max(kLongestPatience, election_ * kPatientElections));
+}
+
+// The first confirm round takes about as long as the promises did. Later rounds overlap, so one of
+// them ends with every heartbeat, however slow the links are.
+void ElectionTimer::on_election_won(base::Instant now) {
+  failed_probes_ = 0;
+  const base::Duration took = now - ballot_started_at_;
+  if (!HF_MUTANT(first_round_hurried)) first_round_until_ = now + std::min(took, patience_) * 2;
+  // Otherwise this leader needs its patience again, after the next membership change.
+  if (took < election_) on_leader_found();
+}
+
 // Messages that arrived during the pause are still unread, so the silence proves nothing yet. Only
 // one pause in a row is forgiven: a machine that is always late would otherwise never elect anyone.
 bool ElectionTimer::forgive_pause(base::Instant now) {
@@ -67,7 +102,7 @@ bool ElectionTimer::forgive_pause(base::Instant now) {
 }
 
 base::Instant ElectionTimer::patient_until() const {
-  return std::max(paused_until_, slow_until_);
+  return std::max({paused_until_, slow_until_, first_round_until_});
 }
 
 }  // namespace holdfast::paxos

@@ -6,6 +6,7 @@
 
 #include "lockcore/base/random.h"
 #include "lockcore/base/time.h"
+#include "lockcore/paxos/members/peer.h"
 #include "lockcore/paxos/options.h"
 
 namespace holdfast::paxos {
@@ -13,7 +14,10 @@ namespace holdfast::paxos {
 class ElectionTimer {
  public:
   explicit ElectionTimer(const Options& options)
-      : heartbeat_(options.heartbeat), election_(options.election), random_(options.random_seed) {}
+      : heartbeat_(options.heartbeat),
+        election_(options.election),
+        patience_(options.election),
+        random_(options.random_seed) {}
 
   // A follower probes at the deadline. A probing node or a candidate starts over.
   base::Instant deadline() const { return deadline_; }
@@ -24,13 +28,20 @@ class ElectionTimer {
   void restart_soon(base::Instant now);  // a fraction of one timeout away
 
   // The leader spoke, or a candidate that has this node's promise.
-  void on_heard(base::NodeId from, base::Instant now);
+  void on_heard(const Peer& from, base::Instant now);
   base::NodeId heard_from() const { return heard_from_; }  // 0: none, or it was forgotten
   bool hears_leader(base::Instant now) const;
   void forget_leader() { heard_from_ = {}; }
   void on_leader_link_closed(base::Instant now);
   void on_probe_sent(base::Instant now);
-  void on_election_won() { failed_probes_ = 0; }
+
+  // How long a candidate waits for its next answer. It doubles with each ballot that runs out of
+  // time, and is an election timeout again once a leader is found.
+  base::Duration patience() const { return patience_; }
+  void on_ballot_started(base::Instant now);
+  void on_ballot_timed_out();
+  void on_election_won(base::Instant now);
+  void on_leader_found() { patience_ = election_; }
 
   // A long message is on its way, so silence proves nothing before `until` (members/slow_link.h).
   void on_slow_link(base::Instant until) { slow_until_ = until; }
@@ -44,11 +55,13 @@ class ElectionTimer {
   base::Duration jitter();
   base::Duration short_wait();
 
-  base::Duration heartbeat_, election_;
+  base::Duration heartbeat_, election_, patience_;
   base::Random random_;
   base::Instant deadline_;
   base::NodeId heard_from_;
-  base::Instant heard_at_;
+  base::Instant heard_until_;  // heard_from_ counts as alive until then
+  base::Instant ballot_started_at_;
+  base::Instant first_round_until_;
   base::Instant slow_until_;
   base::Instant paused_until_;
   uint32_t failed_probes_ = 0;  // since the last leader

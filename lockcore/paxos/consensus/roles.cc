@@ -43,7 +43,7 @@ void Roles::become_candidate(base::Instant now, Effects& fx) {
   leader_ballot_ = {};
   acceptor_.promise(own_ballot_);
   phase1_.emplace(options_, own_ballot_, log_.chosen_upto(), gate_.last());
-  timer_.set_deadline(now + options_.election);
+  timer_.on_ballot_started(now);
   fx.info(fmt::format("asks to lead in ballot {}", base::ballot_text(own_ballot_)));
 }
 
@@ -52,7 +52,7 @@ void Roles::become_leader(const EntriesBySlot& reported, base::Instant now, Effe
   role_ = Role::kLeader;
   leader_ballot_ = own_ballot_;
   phase1_.reset();
-  timer_.on_election_won();
+  timer_.on_election_won(now);
   for (Peer& peer : members_.peers()) peer.heard_at = base::kNever;
   leading_.emplace(options_, members_, acceptor_, gate_, log_, reported, now);
   fx.info(fmt::format("leads in ballot {}, proposes {} slots again", base::ballot_text(own_ballot_),
@@ -72,15 +72,17 @@ void Roles::step_down(std::string_view why, base::Instant now, Effects& fx) {
   leading_.reset();  // P1: the ballot is never resumed, and its queued proposals are never sent
 }
 
-void Roles::follow(const base::Ballot& ballot, base::Instant now, Effects& fx) {
+void Roles::follow(const Peer& leader, const base::Ballot& ballot, base::Instant now, Effects& fx) {
   HF_ASSERT(ballot >= acceptor_.promised());
   if (ballot < leader_ballot_) return;  // a late message of an older leader is only answered
   if (ballot != leader_ballot_) {
     step_down(fmt::format("heard ballot {}", base::ballot_text(ballot)), now, fx);
     leader_ballot_ = ballot;
+    last_followed_ = std::max(last_followed_, ballot);
+    timer_.on_leader_found();
   }
   followed_at_ = now;
-  timer_.on_heard(ballot.node, now);
+  timer_.on_heard(leader, now);
 }
 
 void Roles::forget_leader(base::Instant now) {
@@ -110,6 +112,13 @@ base::Instant Roles::followed_at(base::Instant now) const {
 bool Roles::take_change() {
   const std::tuple present{role_, leader(), shown_ballot()};
   return std::exchange(reported_, present) != present;
+}
+
+// A node that missed a few heartbeats probes, and names no leader. But its leader may be at work,
+// and would propose nothing for an election timeout if this node ignored its handover.
+bool Roles::may_take_over_from(const base::Ballot& ballot) const {
+  if (leader() || HF_MUTANT(prober_ignores_handover)) return leader_ballot_ == ballot;
+  return last_followed_ == ballot && acceptor_.promised() <= ballot;
 }
 
 void Roles::grant_permit(const base::Ballot& ballot, base::Instant now) {

@@ -1,7 +1,7 @@
 // Roles: every change of this node's role, and of the leader that it follows, happens here.
 //
 //   founding -> follower -> probing -> candidate -> leader
-//                  |                      ^
+//                  |          |           ^
 //                  +-- hand-over permit --+          step_down(): any later role -> follower
 //
 // Each role has its own state, which exists only while the node has that role: the answers to the
@@ -42,7 +42,7 @@ class Roles {
   // Becomes a follower without a leader. A leader logs `why`.
   void step_down(std::string_view why, base::Instant now, Effects& fx);
   // A leader's message arrived, and its ballot is not below the promise.
-  void follow(const base::Ballot& ballot, base::Instant now, Effects& fx);
+  void follow(const Peer& leader, const base::Ballot& ballot, base::Instant now, Effects& fx);
   // A follower stops naming a leader that it no longer hears.
   void forget_leader(base::Instant now);
   void on_peer_lost(base::NodeId peer, base::Instant now);
@@ -68,6 +68,9 @@ class Roles {
   // -- the probe (P7)
   void add_supporter(size_t voter) { supporters_.add(voter); }
   bool has_support() const { return members_.electorate().is_quorum(supporters_); }
+  // Only the last leader that this node followed may hand over. A deposed one would unseat a
+  // working one.
+  bool may_take_over_from(const base::Ballot& ballot) const;
   // The leader of `ballot` lets this node skip the probe. The permit ends when a higher ballot is
   // promised, or after an election timeout, when that leader resumes its work.
   void grant_permit(const base::Ballot& ballot, base::Instant now);
@@ -87,6 +90,7 @@ class Roles {
   Role role_ = Role::kFounding;
   base::Ballot own_ballot_;
   base::Ballot leader_ballot_;
+  base::Ballot last_followed_;     // the highest leader_ballot_ of another node so far
   VoterSet supporters_;            // kProbing: the voters that would promise
   std::optional<Phase1> phase1_;   // kCandidate
   std::optional<Leader> leading_;  // kLeader

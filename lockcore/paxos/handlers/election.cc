@@ -18,7 +18,7 @@ bool can_run(const ReplicaState& s) {
 }
 
 bool can_start_from_handover(const ReplicaState& s) {
-  return s.roles.has_permit(s.now) && s.roles.is(Role::kFollower) && s.members.self_votes() &&
+  return s.roles.has_permit(s.now) && !s.roles.has_own_ballot() && s.members.self_votes() &&
          can_run(s) && !s.clocks.stands_back(s.now);
 }
 
@@ -40,7 +40,10 @@ void probe(ReplicaState& s, Effects& fx) {
 
 void on_timeout(ReplicaState& s, Effects& fx) {
   if (!s.members.self_votes()) return s.roles.forget_leader(s.now);
-  if (s.roles.is(Role::kCandidate)) s.roles.step_down("", s.now, fx);
+  if (s.roles.is(Role::kCandidate)) {
+    s.timer.on_ballot_timed_out();
+    s.roles.step_down("", s.now, fx);
+  }
   if (!can_run(s)) return s.timer.set_deadline(s.now + s.options.heartbeat);
   // L6: leases might end early by this node's clock, so it lets the others lead.
   if (s.clocks.stands_back(s.now)) {
@@ -99,7 +102,7 @@ void on_promise(ReplicaState& s, Peer& from, const Promise& message, Effects& fx
   if (!Phase1::is_plausible(message) || !s.members.is_voter(from.id)) return;
   from.mark.promised = std::max(from.mark.promised, message.ballot);
   if (!phase1->on_promise(from.id, message)) return;
-  s.timer.postpone_to(s.now + s.options.election);
+  s.timer.postpone_to(s.now + s.timer.patience());
   for (const base::Entry& entry : message.entries) s.acceptor.note_ballot(entry.ballot);
   if (message.next) return phase1->ask(from.id, s.members, s.now, fx);
   try_to_lead(s, *phase1, fx);
@@ -124,7 +127,7 @@ void start_from_handover(ReplicaState& s, Effects& fx) {
 void on_caught_up(ReplicaState& s, Effects& fx) {
   Phase1* phase1 = s.roles.candidate();
   if (phase1 == nullptr) return;
-  s.timer.postpone_to(s.now + s.options.election);  // it makes progress
+  s.timer.postpone_to(s.now + s.timer.patience());  // it makes progress
   try_to_lead(s, *phase1, fx);
 }
 
@@ -132,7 +135,7 @@ void on_written(ReplicaState& s, Effects& fx) {
   Phase1* phase1 = s.roles.candidate();
   if (phase1 == nullptr || phase1->has_sent_prepares()) return;
   if (!phase1->is_ballot_durable(s.gate)) return;
-  s.timer.set_deadline(s.now + s.options.election);
+  s.timer.set_deadline(s.now + s.timer.patience());
   phase1->send_prepares(s.members, s.now, fx);
   try_to_lead(s, *phase1, fx);  // a single voter's own promise is a quorum
 }

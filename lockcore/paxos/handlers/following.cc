@@ -40,7 +40,7 @@ void on_prepare(ReplicaState& s, const Peer& from, const Prepare& message, Effec
     return;  // a late copy: the sender already leads in this ballot
   }
   // The candidate may need longer than an election timeout to receive all promises.
-  s.timer.on_heard(from.id, s.now);
+  s.timer.on_heard(from, s.now);
   if (message.from != kNoSlots) s.acceptor.answer_prepare(from.id, message, fx);
 }
 
@@ -56,7 +56,7 @@ void on_accept(ReplicaState& s, const Peer& from, Accept message, Effects& fx) {
     return on_heartbeat(s, from, {ballot, chosen_upto, message.confirm}, fx);
   }
   if (!s.acceptor.admit(from.id, ballot, fx)) return;
-  s.roles.follow(ballot, s.now, fx);
+  s.roles.follow(from, ballot, s.now, fx);
   if (const auto diverged = s.acceptor.accept(from.id, std::move(message), s.mends(), fx)) {
     return s.fail(fmt::format("slot {} holds another value here than ballot {} proposes: the logs "
                               "of the cell have diverged",
@@ -71,15 +71,13 @@ void on_heartbeat(ReplicaState& s, const Peer& from, const Heartbeat& message, E
     return fx.send(from.id, heartbeat_reply(s, message.ballot, message.confirm));
   }
   if (!s.acceptor.admit(from.id, message.ballot, fx)) return;
-  s.roles.follow(message.ballot, s.now, fx);
+  s.roles.follow(from, message.ballot, s.now, fx);
   learn_chosen(s, message.ballot, message.chosen_upto);
   fx.send(from.id, heartbeat_reply(s, message.ballot, message.confirm));
 }
 
 void on_take_over(ReplicaState& s, const Peer& from, const TakeOver& message, Effects& fx) {
-  if (!is_ballot_of(from.id, message.ballot)) return;
-  // Only the leader that this node follows may hand over. A deposed one would unseat a working one.
-  if (s.roles.leader_ballot() != message.ballot) return;
+  if (!is_ballot_of(from.id, message.ballot) || !s.roles.may_take_over_from(message.ballot)) return;
   learn_chosen(s, message.ballot, message.chosen_upto);
   s.roles.grant_permit(message.ballot, s.now);
   // P9: the new slots may have to be applied first. Then the next tick uses the permit.
@@ -95,7 +93,7 @@ void on_read_index_reply(ReplicaState& s, const Peer& from, const ReadIndexReply
 void on_receiving(ReplicaState& s, const Peer& from, base::Instant until, Effects& fx) {
   if (!s.roles.is(Role::kFollower) || s.timer.heard_from() != from.id) return;
   s.timer.on_slow_link(until);
-  s.timer.on_heard(from.id, s.now);
+  s.timer.on_heard(from, s.now);
   // The long message may be the first one from a candidate that has won. The shown ballot is then
   // the promised one.
   HeartbeatReply reply = heartbeat_reply(s, s.roles.shown_ballot(), {});

@@ -6,6 +6,7 @@
 
 #include "lockcore/paxos/handlers/following.h"
 #include "lockcore/paxos/members/succession.h"
+#include "lockcore/paxos/watch/timer_watch.h"
 
 namespace holdfast::paxos::links {
 
@@ -22,6 +23,12 @@ void on_peer_restarted(ReplicaState& s, Peer& peer) {
   s.space.forget(peer.id);
   if (Phase1* phase1 = s.roles.candidate()) phase1->on_peer_restarted(peer.id, s.log.chosen_upto());
   s.snapshot_receiver.on_peer_restarted(peer.id, s.now);
+}
+
+void warn_of_timers(const ReplicaState& s, const Hello& hello, Effects& fx) {
+  const std::string trouble = timer_trouble_with(s.options, hello);
+  if (trouble.empty()) return;
+  fx.warn("timers don't fit: " + trouble + ". Give all nodes the same --heartbeat and --election");
 }
 
 // Messages on the old link may be lost, so each role repeats its open request.
@@ -41,8 +48,8 @@ void on_peer_admitted(ReplicaState& s, const Peer& peer, Effects& fx) {
 
 std::optional<Refusal> on_hello(ReplicaState& s, const Hello& hello, Effects& fx) {
   const Peer* before = s.members.find(hello.node);
-  const bool has_restarted =
-      before != nullptr && before->hello && before->hello->process_nonce != hello.process_nonce;
+  const bool was_known = before != nullptr && before->hello;
+  const bool has_restarted = was_known && before->hello->process_nonce != hello.process_nonce;
   Admission::Verdict verdict =
       s.admission.on_hello(hello, s.log.recorded(), s.roles.is(Role::kLeader), fx);
   if (verdict.refusal) {
@@ -51,6 +58,7 @@ std::optional<Refusal> on_hello(ReplicaState& s, const Hello& hello, Effects& fx
   }
   Peer& peer = *s.members.find(hello.node);
   if (has_restarted) on_peer_restarted(s, peer);
+  if (has_restarted || !was_known) warn_of_timers(s, hello, fx);
   on_peer_admitted(s, peer, fx);
   return std::nullopt;
 }
@@ -79,7 +87,7 @@ void on_receiving(ReplicaState& s, Peer& from, Effects& fx) {
     if (leader->on_slow_link(from, s.now)) s.timer.on_slow_link(until);
   } else if (s.roles.is(Role::kCandidate) && s.members.is_voter(from.id)) {
     s.timer.on_slow_link(until);
-    s.timer.set_deadline(until);
+    s.timer.set_deadline(std::max(until, s.now + s.timer.patience()));
   } else {
     following::on_receiving(s, from, until, fx);
   }

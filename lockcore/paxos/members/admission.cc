@@ -72,6 +72,8 @@ Hello Admission::hello() const {
   hello.protocol = kProtocol;
   hello.level = options_.level;
   hello.compares = true;
+  hello.heartbeat = options_.heartbeat;
+  hello.election = options_.election;
   hello.address = options_.address;
   hello.cluster = founding_.list_for_hello();
   hello.next_revision = options_.given_out.next();
@@ -84,8 +86,11 @@ void Admission::ban_directory(const std::string& reason, base::Instant now, Effe
 }
 
 bool Admission::is_removal_confirmed(base::NodeId by, const Refusal& refusal) {
-  if (refusal.removal_votes == 0 || gate_.facts().founding != FoundingState::kFounded) return false;
-  removal_reports_[by] = refusal.removed_by;
+  if (refusal.removal_votes == 0) return false;
+  // No voter can need a node that has nothing on its disk.
+  if (founding_.state() == FoundingState::kEmpty) return !HF_MUTANT(removed_and_empty_waits);
+  // After a move, one node may answer at the addresses of two. It counts once.
+  removal_reports_[refusal.hello ? refusal.hello->node : by] = refusal.removed_by;
   // A node that reported another configuration may have been removed itself since.
   const auto reports = std::ranges::count_if(removal_reports_, [&refusal](const auto& report) {
     return report.second == refusal.removed_by;

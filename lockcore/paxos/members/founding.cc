@@ -214,6 +214,12 @@ void Founding::on_peer_admitted(const Peer& peer, base::Instant now, Effects& fx
 
 std::optional<std::string> Founding::on_joined(const base::Config& config, Effects& fx) {
   if (!options_.join || state_ != FoundingState::kEmpty) return std::nullopt;  // a second answer
+  if (config.has_removed(members_.self())) {
+    return fmt::format(
+        "node {} was removed from the cell that it is to join, and an id is never used again. "
+        "Start it with a new --id and an empty data directory",
+        members_.self().value);
+  }
   const base::Member* self = config.find(members_.self());
   if (self == nullptr || self->incarnation != incarnation_ || self->voter || !config.cell) {
     fx.error("the record of the cell that it was to join makes no sense");

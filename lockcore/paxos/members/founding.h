@@ -49,7 +49,8 @@ class Founding {
   void on_commit(const FoundCommit& message);
   // A peer sent a message that only a founded member sends.
   void on_founded_peer();
-  // A running cell has made this empty node a learner. Returns a reason if the process must end.
+  // A running cell has made this empty node a learner, or names it as removed. Returns a reason if
+  // the process must end.
   std::optional<std::string> on_joined(const base::Config& config, Effects& fx);
   // True: the node is a founded member now, durably.
   bool on_written(base::Instant now, Effects& fx);

@@ -357,3 +357,31 @@ TEST_CASE("paxos: what was chosen before a membership change is known though the
   go_on(cell);
   CHECK(cell[cell.leader()].config().voters() == 2);
 }
+
+TEST_CASE("paxos: a removed node that starts with an empty directory ends") {
+  Cell cell(3);
+  cell.elect(1);
+  cell.reconfigure(1, without(cell[1].config(), 3));
+  cell.settle();
+  go_on(cell);
+  cell.record(1);
+  cell.crash(3);
+  TestNode& emptied = cell.node(3);
+  emptied.disk = {};
+  emptied.disk.log.self = NodeId{3};
+  emptied.disk.log.incarnation = {4711};
+  Effects fx;
+  SUBCASE("as a founder") {
+    cell.start(3);
+    const std::optional<Refusal> refusal = cell.greet(1, cell[3].hello());
+    REQUIRE(refusal);
+    cell[3].on_refused(NodeId{1}, *refusal, cell.now(), fx);
+  }
+  SUBCASE("to join") {
+    emptied.options.join = true;
+    cell.start(3);
+    cell[3].on_joined(Config{.removed = {NodeId{3}}}, cell.now(), fx);
+  }
+  REQUIRE(fx.fatal);
+  CHECK(fx.fatal->find("was removed from") != std::string::npos);
+}
