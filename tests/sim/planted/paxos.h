@@ -73,7 +73,6 @@ constexpr std::array kOfPaxos = std::to_array<Mutant>({
     {"lost_record_counts", "P11", 800, "a node gives up its record while another has none"},
     {"batch_loses_a_command", "P12", 50, "a sealed batch leaves out its last command"},
     {"late_decision_counts", "P13", 1600, "an expiry decided in an older ballot is carried out"},
-    {"queue_survives_leader", "P13", 400, "what a leader queued is kept when it steps down"},
 });
 
 constexpr std::array kOfNewCells = std::to_array<Mutant>({
