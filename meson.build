@@ -4,6 +4,10 @@ project('holdfast', 'cpp',
   meson_version: '>=1.0.0',
   default_options: ['cpp_std=c++20', 'warning_level=2', 'buildtype=debugoptimized', 'b_ndebug=false'])
 
+if host_machine.system() != 'linux'
+  error('Holdfast needs Linux.')
+endif
+
 cpp = meson.get_compiler('cpp')
 # A type that only one source file knows may use that file's anonymous namespace, also where several
 # are compiled as one. And nobody replaces our functions at run time.
@@ -29,52 +33,67 @@ with_tests = get_option('tests').require(with_daemon and with_clients and with_p
 sanitized = get_option('b_sanitize') != 'none'
 
 threads_dep = dependency('threads')
-capnp_dep = dependency('capnp', required: false)
-capnp_json_dep = dependency('capnp-json', required: false)
-capnp_rpc_dep = dependency('capnp-rpc', required: false)
-kj_async_dep = dependency('kj-async', required: false)
-cli11_dep = dependency('CLI11', required: false)
+# Each least version is that of Debian 12, the oldest system that is tested.
+capnp_dep = dependency('capnp', version: '>=0.9.2', required: false)
+capnp_json_dep = dependency('capnp-json', version: '>=0.9.2', required: false)
+capnp_rpc_dep = dependency('capnp-rpc', version: '>=0.9.2', required: false)
+kj_async_dep = dependency('kj-async', version: '>=0.9.2', required: false)
+cli11_dep = dependency('CLI11', version: '>=2.1', required: false)
 microhttpd_dep = dependency('libmicrohttpd', required: false)
-openssl_dep = dependency('openssl', required: false)
-prometheus_dep = dependency('prometheus-cpp-core', required: false)
-pybind11_dep = dependency('pybind11', required: false)
-spdlog_dep = dependency('spdlog', required: false)
-sqlite_dep = dependency('sqlite3', required: false)
-toml_dep = dependency('tomlplusplus', required: false)
-uv_dep = dependency('libuv', required: false)
-fmt_dep = cpp.find_library('fmt', has_headers: 'fmt/format.h', required: false)
-utf8proc_dep = cpp.find_library('utf8proc', has_headers: 'utf8proc.h', required: false)
-# Debian's doctest and mimalloc have no pkg-config file, only CMake's.
+openssl_dep = dependency('openssl', version: '>=3.0', required: false)
+prometheus_dep = dependency('prometheus-cpp-core', version: '>=1.0', required: false)
+pybind11_dep = dependency('pybind11', version: '>=2.10', required: false)
+spdlog_dep = dependency('spdlog', version: '>=1.10', required: false)
+sqlite_dep = dependency('sqlite3', version: '>=3.40', required: false)
+toml_dep = dependency('tomlplusplus', version: '>=3.3', required: false)
+uv_dep = dependency('libuv', version: '>=1.44', required: false)
+# These have no pkg-config file on some system, so their headers are asked.
+has = {}
+foreach name, check : {
+  'boost': ['boost/version.hpp', 'BOOST_VERSION >= 107400'],
+  'doctest': ['doctest/doctest.h', 'DOCTEST_VERSION >= 20409'],
+  'fmt': ['fmt/core.h', 'FMT_VERSION >= 90100'],
+  'json': ['nlohmann/json_fwd.hpp',
+    'NLOHMANN_JSON_VERSION_MAJOR * 100 + NLOHMANN_JSON_VERSION_MINOR >= 311'],
+  'mimalloc': ['mimalloc.h', 'MI_MALLOC_VERSION >= 209'],
+  'utf8proc': ['utf8proc.h', 'UTF8PROC_VERSION_MAJOR * 100 + UTF8PROC_VERSION_MINOR >= 208'],
+  'xxhash': ['xxhash.h', 'XXH_VERSION_NUMBER >= 801'],
+}
+  has += {name: cpp.compiles('#include <@0@>
+static_assert(@1@);'.format(check[0], check[1]),
+    name: name)}
+endforeach
+fmt_dep = cpp.find_library('fmt', required: false)
+utf8proc_dep = cpp.find_library('utf8proc', required: false)
 mimalloc_dep = cpp.find_library('mimalloc', required: false)
 allocator_dep = sanitized ? [] : mimalloc_dep
-has_doctest = cpp.has_header('doctest/doctest.h')
 doctest_dep = declare_dependency()
 capnp_tool = find_program('capnp', required: false)
 if with_python
   python = import('python').find_installation(get_option('python_interpreter'))
-  python_dep = python.dependency(required: false)
+  python_dep = python.dependency(version: '>=3.11', required: false)
 endif
 
 # One error names all that is missing, so that one command installs it.
 missing = []
 foreach package, is_missing : {
   'capnproto': not capnp_tool.found(),
-  'doctest-dev': with_tests.enabled() and not has_doctest,
-  'libboost-dev': with_daemon and not cpp.has_header('boost/beast/version.hpp'),
+  'doctest-dev': with_tests.enabled() and not has['doctest'],
+  'libboost-dev': with_daemon and not has['boost'],
   'libcapnp-dev': not (capnp_dep.found() and capnp_json_dep.found() and capnp_rpc_dep.found()
     and kj_async_dep.found()),
   'libcli11-dev': with_programs and not cli11_dep.found(),
-  'libfmt-dev': not fmt_dep.found(),
+  'libfmt-dev': not (fmt_dep.found() and has['fmt']),
   'libmicrohttpd-dev': with_daemon and not microhttpd_dep.found(),
-  'libmimalloc-dev': with_programs and not sanitized and not mimalloc_dep.found(),
+  'libmimalloc-dev': with_programs and not sanitized and not (mimalloc_dep.found() and has['mimalloc']),
   'libspdlog-dev': with_daemon and not spdlog_dep.found(),
   'libsqlite3-dev': not sqlite_dep.found(),
   'libssl-dev': not openssl_dep.found(),
   'libtomlplusplus-dev': not toml_dep.found(),
-  'libutf8proc-dev': with_programs and not utf8proc_dep.found(),
+  'libutf8proc-dev': with_programs and not (utf8proc_dep.found() and has['utf8proc']),
   'libuv1-dev': not uv_dep.found(),
-  'libxxhash-dev': not cpp.has_header('xxhash.h'),
-  'nlohmann-json3-dev': with_programs and not cpp.has_header('nlohmann/json.hpp'),
+  'libxxhash-dev': not has['xxhash'],
+  'nlohmann-json3-dev': with_programs and not has['json'],
   'pkg-config': not find_program('pkg-config', 'pkgconf', required: false).found(),
   'prometheus-cpp-dev': with_daemon and not prometheus_dep.found(),
   'pybind11-dev': with_python and not pybind11_dep.found(),
@@ -85,7 +104,8 @@ foreach package, is_missing : {
   endif
 endforeach
 if missing.length() > 0
-  error('The build needs more libraries or tools. On Debian: apt install ' + ' '.join(missing))
+  error('Libraries or tools are missing, or older than meson.build says. On Debian: apt install '
+    + ' '.join(missing))
 endif
 
 # Where installed programs look for libholdfast, besides the system's places. Distributions want
@@ -107,6 +127,6 @@ endif
 subdir('bindings')
 subdir('man')
 subdir('packaging')
-if with_tests.allowed() and has_doctest
+if with_tests.allowed() and has['doctest']
   subdir('tests')
 endif

@@ -1,7 +1,10 @@
 """Adds up what `meson test` ran, and names what failed or was skipped. The last line of ./dev test
 is its last line: `N passed, N failed[, N skipped]`.
 
-Usage: tally.py TESTLOG.json...   (Meson's logs, one JSON object a line)
+Usage: tally.py [--phases FILE] TESTLOG.json...   (Meson's logs, one JSON object a line)
+
+With --phases it begins with the minutes of each line `SECONDS<tab>NAME` of that file, and with the
+ten slowest tests.
 
 doctest and pytest say how many cases they ran; any other program counts as one. A program that
 fails without naming a failed case (a crash, a timeout, a sanitizer's report) adds one failure.
@@ -64,15 +67,34 @@ def read(path):
     return entries or [{"name": f"{path}: nothing ran", "result": "ERROR"}]
 
 
+def print_times(phases: str, paths: list[str]) -> None:
+    for line in pathlib.Path(phases).read_text(encoding="utf-8").splitlines():
+        seconds, name = line.split("\t")
+        print(f"{int(seconds) / 60:5.1f} min  {name}")
+    timed = [(entry.get("duration", 0), f"{entry['name']} ({tree_of(path)})")
+             for path in paths for entry in read(path)]
+    print("the slowest tests:")
+    for duration, name in sorted(timed, reverse=True)[:10]:
+        print(f"{duration:5.0f} s    {name}")
+
+
+def tree_of(path: str) -> str:
+    """./dev names a log TREE-SUITE.json; Meson keeps its own in TREE/meson-logs."""
+    log = pathlib.Path(path)
+    return log.parent.parent.name if log.name == "testlog.json" else log.name.partition("-")[0]
+
+
 def main(paths):
+    if paths[:1] == ["--phases"]:
+        _, phases, *paths = paths
+        print_times(phases, paths)
     passed, failed, failures, skipped = 0, 0, [], []
     for path in paths:
         for entry in read(path):
             p, f, skips, why = count(entry)
             passed, failed, skipped = passed + p, failed + f, skipped + skips
             if why:
-                build = pathlib.Path(path).parent.parent.name  # BUILD/meson-logs/testlog.json
-                failures.append(f"{entry['name']} ({build}): {why}")
+                failures.append(f"{entry['name']} ({tree_of(path)}): {why}")
     for line in skipped:
         print("skipped:", line)
     for line in failures:

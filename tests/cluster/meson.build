@@ -33,6 +33,7 @@ cluster_tests = [
   ['holding at least and at most, capacities', 'hold_limits_test.py', 180],
   ['finding the cell, and reaching it through one node', 'one_node_test.py', 300],
   ['rolling upgrade', 'upgrade_test.py', 300],
+  ['released commits', 'releases_test.py', 900],
   ['many leases', 'capacity_test.py', 300],
   ['metrics and health', 'metrics_test.py', 180],
   ['reads on followers and learners', 'reads_test.py', 120],

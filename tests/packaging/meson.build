@@ -1,4 +1,4 @@
-# What is shipped: Debian packages, the wheel, the image. The fresh root needs HOLDFAST_LONG.
+# What is shipped: Debian packages, the wheel, the image. The fresh roots need HOLDFAST_LONG.
 pytest = ['-B', '-m', 'pytest', '-q', '-p', 'no:cacheprovider']
 foreach t : [
   # name, seconds, whether others may run beside it
@@ -7,6 +7,7 @@ foreach t : [
   ['wheel', 1200, true],
   ['image', 300, true],
   ['fresh_root', 5400, false],
+  ['debian13', 7200, false],
 ]
   test('packaging_' + t[0], python, args: pytest + files(t[0] + '_test.py'),
     env: ['HOLDFAST_BUILD=' + meson.project_build_root()],

@@ -2,6 +2,7 @@
 
 import os
 import re
+import sys
 
 import pytest
 
@@ -15,7 +16,7 @@ def configure(build, *options, **env):
 
 PARTS = {"daemon": {"bin/holdfastd", "lib/systemd/system/holdfastd.service"},
          "clients": {"bin/lockctl", "share/man/man1/lockctl.1"},
-         "python": {"lib/python3.11/site-packages/holdfast/__init__.py"}}
+         "python": {f"lib/python3.{sys.version_info.minor}/site-packages/holdfast/__init__.py"}}
 
 
 @pytest.mark.parametrize("part", PARTS)
@@ -36,4 +37,4 @@ def test_missing_libraries_are_named_by_their_debian_packages(tmp_path):
     done = configure(tmp_path / "build", "-Ddaemon=false", "-Dpython=false",
                      PKG_CONFIG_LIBDIR=str(tmp_path), CMAKE="false")
     (packages,) = re.findall(r"ERROR: .* apt install (.*)", done.stdout)
-    assert "libuv1-dev" in packages.split() and "libmicrohttpd-dev" not in packages.split()
+    assert "libuv1-dev" in packages.split() and "libspdlog-dev" not in packages.split()

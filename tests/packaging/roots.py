@@ -10,7 +10,7 @@ import guardian
 from cell import ROOT, wait_for
 from tools import attempt, run
 
-BASE = ROOT / "build/fresh-root/base.tar"  # kept: it has nothing of Holdfast
+BASES = ROOT / "build/fresh-root"  # kept: they have nothing of Holdfast
 ENVIRONMENT = ["PATH=/usr/sbin:/usr/bin", "HOME=/root", "DEBIAN_FRONTEND=noninteractive"]
 APT = "apt-get -q -y --no-install-recommends"
 # $1 the root; then the command.
@@ -22,29 +22,34 @@ exec chroot "$@"
 """
 
 
-def make_base():
+def make_base(base, wanted):
+    """Of the suite `wanted`, or else of this machine's."""
     sources = run("apt-get", "indextargets", "--format", "deb $(REPO_URI) $(CODENAME) main",
                   "Origin: Debian", "Identifier: Packages", "Component: main").splitlines()
     assert sources, "apt knows no Debian mirror: run apt-get update"
     suite = min((source.split()[2] for source in sources), key=len)
+    if wanted:
+        mirror = next(source.split()[1] for source in sources if source.split()[2] == suite)
+        suite, sources = wanted, [f"deb {mirror} {wanted} main"]
     # How this machine reaches the mirror.
     settings = [f"--aptopt={line}" for line in run("apt-config", "dump").splitlines()
                 if line.lower().startswith(("acquire::check-", "acquire::http"))]
-    BASE.parent.mkdir(parents=True, exist_ok=True)
-    unfinished = BASE.with_name("unfinished.tar")
+    base.parent.mkdir(parents=True, exist_ok=True)
+    unfinished = base.with_name("unfinished.tar")
     run("mmdebstrap", "--variant=apt", "--skip=cleanup/apt/lists", *settings,
         "--dpkgopt=force-unsafe-io", suite, unfinished, *sorted(set(sources)))
-    unfinished.rename(BASE)
+    unfinished.rename(base)
 
 
 class Root:
     """A minimal Debian. Only download() has a network; daemons have a loopback of their own."""
 
-    def __init__(self, directory):
-        if not BASE.exists():
-            make_base()
+    def __init__(self, directory, suite=None):
+        base = BASES / f"{suite or 'base'}.tar"
+        if not base.exists():
+            make_base(base, suite)
         self.path = directory
-        run("tar", "-C", directory, "-xf", BASE)
+        run("tar", "-C", directory, "-xf", base)
         self.enter = None
 
     def put(self, files, folder):

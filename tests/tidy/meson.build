@@ -4,19 +4,21 @@ test('checkers', python,
   args: ['-B', '-m', 'pytest', '-q', '-p', 'no:cacheprovider', files(
     'citations_test.py',
     'cpp_functions_test.py',
-    'lint_test.py',
     'named_test.py',
     'replicated_limits_test.py',
     'tally_test.py',
     'untested_test.py',
   )],
   env: ['HOLDFAST_BUILD=' + meson.project_build_root()], suite: 'tidy')
-test('linters', python, args: ['-B', files('lint.py')], suite: 'tidy', timeout: 300)
+test('linters', python, args: ['-B', files('lint.py')], suite: 'lint', timeout: 300)
+test('the checker of linters', python,
+  args: ['-B', '-m', 'pytest', '-q', '-p', 'no:cacheprovider', files('lint_test.py')],
+  env: ['HOLDFAST_BUILD=' + meson.project_build_root()], suite: 'lint')
 # It needs the generated headers. Many changed files take it minutes, and it lets other tests go
 # ahead: so it begins first.
 test('clang-tidy', python,
   args: ['-B', files('lint.py'), '--clang-tidy', meson.project_build_root()],
-  depends: [holdfastd, lockctl], suite: 'tidy', timeout: 3600, priority: 1)
+  depends: [holdfastd, lockctl], suite: 'lint', timeout: 3600, priority: 1)
 test('manual pages', find_program('manual_pages.sh'),
   args: files('../../man/lockctl.1', '../../man/holdfastd.8', '../../man/holdfastd.toml.5'),
   suite: 'tidy')

@@ -85,3 +85,15 @@ def test_pytest_names_what_it_skips_in_the_words_that_the_tally_looks_for(tmp_pa
         "skipped: x_test.py::test_a[follower]: needs root",
         "skipped: x_test.py::test_b: no loop device",
         "1 passed, 0 failed, 3 skipped"], 0)
+
+
+def test_the_minutes_of_each_phase_and_the_ten_slowest_tests_come_first(tmp_path):
+    (tmp_path / "seconds").write_text("90\tbuild release\n30\ttest asan\n", encoding="utf-8")
+    log = tmp_path / "asan-unit.json"
+    log.write_text("".join(json.dumps({"name": f"t{n}", "result": "OK", "duration": n}) + "\n"
+                           for n in range(12)), encoding="utf-8")
+    said = subprocess.run([sys.executable, TESTS / "tally.py", "--phases", tmp_path / "seconds",
+                           log], capture_output=True, text=True, check=True).stdout
+    assert [" ".join(line.split()) for line in said.splitlines()] == [
+        "1.5 min build release", "0.5 min test asan", "the slowest tests:",
+        *(f"{n} s t{n} (asan)" for n in range(11, 1, -1)), "12 passed, 0 failed"]

@@ -37,9 +37,20 @@ MAY_INCLUDE = {
     "tests": CORE + ("lockcore/store", "rpc", "daemon", "bindings"),
 }
 
+# Folder -> its floors, the lowest first. A file includes only its own floor and lower ones. A floor
+# lists the beginnings of its paths; "" takes all that no other floor has.
+FLOORS = {
+    "rpc/": [("",), ("loop/",), ("tls/",), ("wire/",), ("net/",), ("peer/", "infos/"), ("json/",)],
+    "daemon/": [("exit_codes.",), ("config/",), ("system/",), ("gate/",), ("start/",),
+                ("services/",), ("http/",), ("driver/",), ("watch/",), ("",)],
+    "bindings/cli/": [("exit_codes.",), ("process/",), ("text/",), ("",), ("guard/",), ("wait/",),
+                      ("run/",), ("load/", "backup/"), ("verbs/",), ("main.",)],
+    "bindings/cpp/src/": [("core/",), ("process/",), ("fence/", "wire/"), ("engine/",), ("api/",)],
+}
+
 # The deterministic core takes time and random numbers as arguments and never waits: that is what
 # lets the simulator drive it.
-PURE_ROOMS = ("lockcore/paxos", "lockcore/locks", "lockcore/node")
+PURE_ROOMS = ("lockcore/paxos", "lockcore/locks", "lockcore/node", "bindings/cpp/src/core")
 IMPURE_HEADER = re.compile(
     r"^(uv\.h|kj/async.*|capnp/rpc.*|sqlite3\.h|thread|mutex|shared_mutex|condition_variable|"
     r"future|atomic|random|chrono|ctime|time\.h|unistd\.h|fcntl\.h|"
@@ -77,6 +88,12 @@ def list_files(root):
 
 def room_of(path):
     return next((room for room in MAY_INCLUDE if path.startswith(room + "/")), None)
+
+
+def floor_of(path: str, folder: str) -> int:
+    below = path.removeprefix(folder)
+    return max((len(beginning), number) for number, floor in enumerate(FLOORS[folder])
+               for beginning in floor if below.startswith(beginning))[1]
 
 
 class Tidy:
@@ -128,6 +145,9 @@ class Tidy:
         for path in self.text:
             if path.endswith(".cc") and not self.named_in_build(path):
                 self.complain(path, 1, "dead: no meson.build names it")
+            if path.startswith("tests/cluster/") and path.endswith("_test.py") and (
+                    not self.named_in_build(path)):
+                self.complain(path, 1, "never run: no meson.build names it")
             if path.endswith(".h") and not any(path == i or path.endswith("/" + i)
                                                for i in included):
                 self.complain(path, 1, "dead: nothing includes it")
@@ -173,11 +193,15 @@ class Tidy:
             if not match:
                 continue
             header = match[2]
-            if room in PURE_ROOMS and IMPURE_HEADER.match(header):
+            if path.startswith(PURE_ROOMS) and IMPURE_HEADER.match(header):
                 self.complain(path, number, f"<{header}>: the core has no clock, thread or I/O")
             target = room_of(header)
             if target and room and target != room and target not in MAY_INCLUDE[room]:
                 self.complain(path, number, f"{room} may not include {target}")
+            for folder in FLOORS:
+                if (path.startswith(folder) and header.startswith(folder)
+                        and floor_of(header, folder) > floor_of(path, folder)):
+                    self.complain(path, number, f"{header} is on a higher floor of {folder}")
             if match[1] == '"' and header.startswith(".."):
                 self.complain(path, number, "includes are written from the root")
 
