@@ -65,6 +65,15 @@ foreach t : cluster_tests
     depends: cluster_programs + python_package, timeout: t[2])
 endforeach
 
+# These need large packages, which ./dev test --all installs.
+foreach t : [
+  ['alerts and dashboard', 'prometheus_test.py', 300],
+]
+  test(t[0], python, args: ['-B', '-m', 'pytest', '-q', '-p', 'no:cacheprovider', files(t[1])],
+    env: ['HOLDFAST_BUILD=' + meson.project_build_root()], suite: 'large',
+    depends: cluster_programs + python_package, timeout: t[2])
+endforeach
+
 # The other tests here are for a build without sanitizers, which ./dev test has in any case.
 if sanitized
   test('daemons and a client program', python,
