@@ -1,4 +1,4 @@
-// Results as JSON, one object on one line each. The fields are those of output.capnp.
+// Results as JSON, one object on one line each. rpc/json writes those that the HTTP API shows too.
 #pragma once
 
 #include <optional>
@@ -8,6 +8,7 @@
 
 #include "bindings/cli/wait/wait_estimate.h"
 #include "holdfast/holdfast.h"
+#include "rpc/json/results.h"
 
 namespace holdfast::store {
 struct BackupInfo;
@@ -19,6 +20,9 @@ namespace holdfast::cli {
 struct BenchResult;    // bench_result.h
 struct TopView;        // top_view.h
 struct TortureResult;  // torture_result.h
+
+using rpc::hex_digits;
+using rpc::leader_of;
 
 enum class LockQuestion { free, held, valid };
 
@@ -39,7 +43,6 @@ struct CheckResult {
   std::vector<Node> nodes;
 };
 std::string to_json(const CheckResult& result);
-std::string hex_digits(uint64_t number);  // 16 of them
 
 // What `acquire` prints.
 struct Acquired {
@@ -47,13 +50,20 @@ struct Acquired {
   std::string lease;
   uint64_t token = 0;
   int64_t deadline_ms = 0;  // unix time
+  std::vector<uint32_t> permit_numbers = {};
 };
+
+// Of a result that rpc/json/results.h knows.
+template <class Result>
+std::string to_json(const Result& result) {
+  rpc::JsonWriter out;
+  rpc::write_object(out, {}, result);
+  return out.take();
+}
 
 std::string to_json(const Acquired& acquired);
 std::string to_json(const OpenedLease& lease);
 std::string to_json(const LockInfo& lock, const Estimates& estimates = {});
-std::string to_json(const LeaseInfo& lease);
-std::string to_json(const CellStatus& status);
 std::string to_json(const BenchResult& result);
 std::string backup_to_json(const std::string& file, const store::BackupInfo& info);
 // A directory that was made for a node of the new cell.
@@ -64,8 +74,6 @@ std::string members_to_json(const CellStatus& status);
 std::string leader_to_json(uint64_t leader, const std::string& address);
 std::string to_json(const TortureResult& result);
 std::string to_json(const TopView& view);
-std::string to_json(const Event& event);
-std::string to_json(const Why& why);
 std::string to_json(const std::string& election, const std::optional<Leader>& leader);
 // A row of `sql`.
 std::string to_json(const std::vector<std::string>& columns, const std::vector<SqlValue>& row);
@@ -74,8 +82,5 @@ std::string renewed_to_json(const std::string& lease, int64_t deadline_ms);
 std::string answer_to_json(const std::string& lock, LockQuestion question, bool answer);
 std::string error_to_json(const std::string& code, const std::string& message,
                           const std::vector<std::pair<std::string, std::string>>& detail);
-
-// The active leader's id, 0 if there is none.
-uint64_t leader_of(const CellStatus& status);
 
 }  // namespace holdfast::cli

@@ -7,14 +7,12 @@
 #include <string>
 #include <vector>
 
-#include "bindings/cli/text/json_text.h"
-
 namespace holdfast::cli {
 
 template <class Builder>
 std::string json_line(Builder root) {
   const kj::String out = capnp::JsonCodec().encode(root.asReader());
-  return safe_json({out.begin(), out.size()});
+  return out.cStr();
 }
 
 // The list has as many places as there are texts.

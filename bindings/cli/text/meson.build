@@ -1,8 +1,7 @@
+lockctl_deps += json_dep
 lockctl_sources += files(
   'events.cc',
   'json.cc',
-  'json_text.cc',
-  'key_json.cc',
   'names.cc',
   'node_text.cc',
   'notes.cc',

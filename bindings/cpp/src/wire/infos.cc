@@ -1,108 +1,19 @@
 // Conversions of results. Texts and lists were bounded by the connection's limit on messages.
 #include "bindings/cpp/src/wire/infos.h"
 
-#include <algorithm>
-#include <chrono>
-
-#include "bindings/cpp/src/wire/identity.h"
-#include "lockcore/base/ballot_text.h"
-#include "lockcore/base/lease_text.h"
+#include "rpc/infos/infos.h"
 #include "rpc/peer/peer_convert.h"
 #include "rpc/wire/convert.h"
 #include "rpc/wire/wire_text.h"
 
 namespace holdfast::client {
 
-namespace {
-
 using rpc::detail::text;
-
-Owner owner_of(const std::shared_ptr<const base::Owner>& from, const std::string& own_reason) {
-  Owner to;
-  if (from != nullptr) to = public_owner(*from);
-  if (!own_reason.empty()) to.reason = own_reason;
-  return to;
-}
-
-// For how long, by the cell's word. An older node doesn't say: then by two wall clocks, that of
-// whoever led at `since_ms` and this machine's.
-milliseconds age_of(uint64_t age_ms, uint64_t since_ms) {
-  if (age_ms != 0) return milliseconds(age_ms);
-  const auto now = std::chrono::system_clock::now().time_since_epoch();
-  const auto since = milliseconds(since_ms);
-  return std::max(std::chrono::duration_cast<milliseconds>(now) - since, milliseconds(0));
-}
-
-LockInfo lock_of(wire::LockInfo::Reader reader) {
-  const locks::LockInfo from = rpc::read_lock(reader);
-  LockInfo to;
-  to.delay_remaining = milliseconds(reader.getDelayRemainingMs());
-  to.name = from.name;
-  to.kind = base::kind_name(from.kind);
-  if (!from.holders.empty()) to.mode = base::mode_name(from.mode);
-  to.capacity = from.capacity;
-  to.holder_count = reader.getHolderCount();
-  to.waiter_count = reader.getWaiterCount();
-  to.revision = from.revision.value;
-  to.drain = text(reader.getDrain());
-  if (!from.holders.empty()) to.value = from.holders.front().value;
-  // Asked for once: each time counts the whole list towards the message's traversal limit.
-  const auto holders = reader.getHolders();
-  const auto waiters = reader.getWaiters();
-  for (const locks::HolderInfo& holder : from.holders) {
-    const auto i = static_cast<unsigned>(to.holders.size());
-    to.holders.push_back({base::lease_text(holder.lease), holder.holder.value,
-                          base::mode_name(holder.mode), holder.permits, holder.token.value,
-                          static_cast<int64_t>(holder.acquired_wall_ms),
-                          owner_of(holder.owner, holder.reason),
-                          age_of(holders[i].getAgeMs(), holder.acquired_wall_ms)});
-    if (const int64_t ends_in_ms = holders[i].getEndsInMs(); ends_in_ms >= 0) {
-      to.holders.back().ends_in = milliseconds(std::max<int64_t>(ends_in_ms, 1));
-    }
-  }
-  for (const locks::WaiterInfo& waiter : from.waiters) {
-    const auto i = static_cast<unsigned>(to.waiters.size());
-    to.waiters.push_back({base::lease_text(waiter.lease), waiter.holder.value,
-                          base::mode_name(waiter.mode), waiter.permits, waiter.position,
-                          static_cast<int64_t>(waiter.since_wall_ms),
-                          owner_of(waiter.owner, waiter.reason), waiter.converts.value,
-                          age_of(waiters[i].getAgeMs(), waiter.since_wall_ms)});
-  }
-  return to;
-}
-
-LeaseInfo lease_of(wire::LeaseInfo::Reader reader) {
-  locks::LeaseInfo from = rpc::read_lease(reader);
-  LeaseInfo to;
-  to.lease = base::lease_text(from.lease);
-  to.ttl = milliseconds(from.ttl_ms);
-  to.remaining = milliseconds(reader.getRemainingMs());
-  to.opened_at_ms = static_cast<int64_t>(from.opened_wall_ms);
-  to.owner = owner_of(from.owner, {});
-  for (const auto& [lock, token] : from.holds) to.holds.emplace_back(lock, token.value);
-  to.waits = from.waits;
-  to.hold_count = reader.getHoldCount();
-  to.age = age_of(reader.getAgeMs(), from.opened_wall_ms);
-  return to;
-}
-
-KeyValue pair_of(wire::KeyValue::Reader reader) {
-  base::KeyRow row = rpc::read_key(reader);
-  return {std::move(row.key), std::move(row.value),
-          row.create.value,   row.revision.value,
-          row.version,        row.lease ? base::lease_text(row.lease) : std::string()};
-}
-
-QuotaLimits limits_of(const base::QuotaLimits& from) {
-  return {from.leases, from.locks, from.waiters, from.bytes};
-}
-
-}  // namespace
 
 Response key_found(wire::Cell::GetResults::Reader from) {
   if (from.hasError()) return rpc::read_error(from.getError());
   KeyFound to;
-  if (from.getFound()) to.pair = pair_of(from.getPair());
+  if (from.getFound()) to.pair = rpc::key_info(rpc::read_key(from.getPair()));
   to.as_of = {from.getRevision(), from.getAgeMs()};
   return to;
 }
@@ -112,31 +23,21 @@ Response keys_page(wire::Cell::KeysResults::Reader from) {
   KeysPage page;
   page.more = from.getMore();
   page.as_of = {from.getRevision(), from.getAgeMs()};
-  for (auto key : from.getKeys()) page.keys.push_back(pair_of(key));
+  for (auto key : from.getKeys()) page.keys.push_back(rpc::key_info(rpc::read_key(key)));
   return page;
 }
 
 Response policy_list(wire::Cell::PoliciesResults::Reader from) {
   if (from.hasError()) return rpc::read_error(from.getError());
   PolicyList to;
-  for (auto reader : from.getPolicies()) {
-    locks::PolicyInfo policy = rpc::read_policy(reader);
-    base::PolicyRow& row = policy.row;
-    const auto since = static_cast<int64_t>(row.since_wall_ms);
-    const milliseconds age = age_of(reader.getAgeMs(), row.since_wall_ms);
-    if (row.key.kind == base::PolicyKind::kDrain) {
-      to.drains.push_back({row.key.name, row.reason, row.by, since, age});
+  for (auto policy : from.getPolicies()) {
+    if (policy.getKind() == wire::PolicyKind::DRAIN) {
+      to.drains.push_back(rpc::drain_info(policy));
     } else {
-      to.quotas.push_back({row.key.kind == base::PolicyKind::kOwnerQuota, row.key.name,
-                           limits_of(row.limits), limits_of(policy.used), row.reason, row.by, since,
-                           age});
+      to.quotas.push_back(rpc::quota_info(policy));
     }
   }
-  for (auto reader : from.getCapacities()) {
-    const base::PolicyRow row = rpc::read_policy(reader).row;
-    to.capacities.push_back({row.key.name, static_cast<uint32_t>(row.limits.locks), row.reason,
-                             row.by, static_cast<int64_t>(row.since_wall_ms)});
-  }
+  for (auto capacity : from.getCapacities()) to.capacities.push_back(rpc::capacity_info(capacity));
   return to;
 }
 
@@ -155,16 +56,6 @@ Response rules_page(wire::Cell::RulesResults::Reader from) {
   return page;
 }
 
-Owner public_owner(const base::Owner& from) {
-  Owner to{from.host, from.pid,    from.boot_id, from.program,
-           from.user, from.reason, from.version, static_cast<int64_t>(from.started_at_ms)};
-  if (const base::Principal& who = from.proven; who.is_named()) {
-    to.spare.more =
-        std::make_shared<Proven>(Proven{who.name, who.groups, who.certificate, who.local_admin});
-  }
-  return to;
-}
-
 Response renewed(wire::Cell::RenewResults::Reader from) {
   if (from.hasError()) return rpc::read_error(from.getError());
   RenewResponse to;
@@ -181,7 +72,7 @@ Response renewed(wire::Cell::RenewResults::Reader from) {
 
 Response described(wire::Cell::DescribeResults::Reader from) {
   if (from.hasError()) return rpc::read_error(from.getError());
-  LockInfo lock = lock_of(from.getLock());
+  LockInfo lock = rpc::lock_info(from.getLock());
   lock.as_of = from.getRevision();
   return lock;
 }
@@ -195,7 +86,7 @@ Response locks_page(wire::Cell::LocksResults::Reader from) {
   if (from.hasError()) return rpc::read_error(from.getError());
   LocksPage page;
   page.more = from.getMore();
-  for (auto lock : from.getLocks()) page.locks.push_back(lock_of(lock));
+  for (auto lock : from.getLocks()) page.locks.push_back(rpc::lock_info(lock));
   return page;
 }
 
@@ -215,61 +106,21 @@ Response barrier_of(wire::Operator::BarrierResults::Reader from) {
 
 Response lease_described(wire::Cell::LeaseResults::Reader from) {
   if (from.hasError()) return rpc::read_error(from.getError());
-  return lease_of(from.getLease());
+  return rpc::lease_info(from.getLease());
 }
 
 Response leases_page(wire::Cell::LeasesResults::Reader from) {
   if (from.hasError()) return rpc::read_error(from.getError());
   LeasesPage page;
   page.more = from.getMore();
-  for (auto lease : from.getLeases()) page.leases.push_back(lease_of(lease));
+  for (auto lease : from.getLeases()) page.leases.push_back(rpc::lease_info(lease));
   return page;
 }
 
 Response status_of(wire::NodeStatus::Reader from) {
   StatusResponse to;
-  to.node.id = from.getId();
-  to.node.name = text(from.getName());
-  to.node.address = text(from.getAddress());
-  to.node.role = text(from.getRole());
-  to.node.pid = from.getPid();
-  to.node.version = text(from.getVersion());
-  to.node.level = from.getLevel();
+  to.node = rpc::node_info(from);
   to.ballot = {from.getBallot().getRound(), {from.getBallot().getNode()}};
-  to.node.ballot = base::ballot_text(to.ballot);
-  to.node.chosen = from.getChosen();
-  to.node.applied = from.getApplied();
-  to.node.recorded = from.getRecorded();
-  to.node.waiting_for = text(from.getWaitingFor());
-  to.node.leases = from.getLeases();
-  to.node.locks = from.getLocks();
-  to.node.holds = from.getHolds();
-  to.node.waiters = from.getWaiters();
-  to.node.log_bytes = from.getLogBytes();
-  to.node.state_bytes = from.getStateBytes();
-  to.node.digest_slot = from.getDigestSlot();
-  to.node.digest = from.getDigest();
-  to.node.verifications = from.getVerifications();
-  to.node.damage = text(from.getDamage());
-  to.node.damaged = from.getDamaged();
-  to.node.mends_through = from.getMendsThrough();
-  to.node.snapshot_from = from.getSnapshotFrom();
-  to.node.snapshot_bytes = from.getSnapshotBytes();
-  to.node.snapshot_total = from.getSnapshotTotal();
-  to.node.clock_error_ppm = from.getClockErrorPpm();
-  if (from.getClockErrorPpm() != 0) {
-    to.node.clock_ppm = from.getClockPpm();
-  } else if (to.node.role == "leader") {
-    to.node.clock_ppm = 0;
-  }
-  to.node.clock_trouble = text(from.getClockTrouble());
-  to.node.clock_stands_back = from.getClockStandsBack();
-  to.node.wall_clock_ms = static_cast<int64_t>(from.getWallClockMs());
-  to.node.wall_clock_trouble = text(from.getWallClockTrouble());
-  to.node.disk_free = from.getDiskFreeBytes();
-  to.node.disk_size = from.getDiskSizeBytes();
-  to.node.disk_trouble = text(from.getDiskTrouble());
-  read_protection(from, to.node);
   to.cell = from.getCell();
   to.revision = from.getRevision();
   to.active = from.getActive();

@@ -28,6 +28,4 @@ Response status_of(wire::NodeStatus::Reader from);
 Response transferred(wire::Cell::TransferLeaderResults::Reader from);
 Response member_changed(wire::Cell::ChangeMemberResults::Reader from);
 
-Owner public_owner(const base::Owner& from);
-
 }  // namespace holdfast::client

@@ -1,4 +1,4 @@
-library_sources += files(
+library_sources += infos_sources + files(
   'history_infos.cc',
   'identity.cc',
   'infos.cc',
@@ -6,5 +6,4 @@ library_sources += files(
   'tls_files.cc',
   'transport.cc',
   'transport_links.cc',
-  'why_text.cc',
 )

@@ -1,8 +1,8 @@
-#include "bindings/cpp/src/wire/why_text.h"
+#include "rpc/infos/why_text.h"
 
 #include <string_view>
 
-namespace holdfast::client {
+namespace holdfast::rpc {
 
 namespace {
 
@@ -89,4 +89,4 @@ std::string why_text(const Why& why) {
   return text;
 }
 
-}  // namespace holdfast::client
+}  // namespace holdfast::rpc

@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-namespace holdfast::client {
+namespace holdfast::rpc {
 
 // Behind a Holder or an Event.
 struct HoldLists {
@@ -40,4 +40,4 @@ inline NodeTexts& edit_texts(NodeStatus& node) {
   return *texts;
 }
 
-}  // namespace holdfast::client
+}  // namespace holdfast::rpc

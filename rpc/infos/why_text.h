@@ -5,10 +5,10 @@
 
 #include <string>
 
-namespace holdfast::client {
+namespace holdfast::rpc {
 
 // Of everything in `why` but its text: one line for each who is in the way, what keeps that one
 // waiting indented below it.
 std::string why_text(const Why& why);
 
-}  // namespace holdfast::client
+}  // namespace holdfast::rpc

@@ -1,0 +1,289 @@
+#include "rpc/infos/infos.h"
+
+#include <algorithm>
+#include <chrono>
+
+#include "lockcore/base/ballot_text.h"
+#include "lockcore/base/lease_text.h"
+#include "rpc/infos/later_fields.h"
+#include "rpc/infos/why_text.h"
+#include "rpc/wire/convert.h"
+#include "rpc/wire/proof_convert.h"
+#include "rpc/wire/wire_text.h"
+
+// Texts and lists were bounded by the connection's limit on messages.
+namespace holdfast::rpc {
+namespace {
+
+using detail::text;
+
+Owner owner_of(const std::shared_ptr<const base::Owner>& from, const std::string& own_reason) {
+  Owner to;
+  if (from != nullptr) to = public_owner(*from);
+  if (!own_reason.empty()) to.reason = own_reason;
+  return to;
+}
+
+// For how long, by the cell's word. An older node doesn't say: then by two wall clocks, that of
+// whoever led at `since_ms` and this machine's.
+milliseconds age_of(uint64_t age_ms, uint64_t since_ms) {
+  if (age_ms != 0) return milliseconds(age_ms);
+  const auto now = std::chrono::system_clock::now().time_since_epoch();
+  const auto since = milliseconds(since_ms);
+  return std::max(std::chrono::duration_cast<milliseconds>(now) - since, milliseconds(0));
+}
+
+QuotaLimits limits_of(const base::QuotaLimits& from) {
+  return {from.leases, from.locks, from.waiters, from.bytes};
+}
+
+std::vector<uint32_t> numbers_in(capnp::List<uint32_t>::Reader list) {
+  std::vector<uint32_t> numbers;
+  for (const uint32_t number : list) numbers.push_back(number);
+  return numbers;
+}
+
+Protection protection_in(wire::NodeStatus::Reader from) {
+  Protection to;
+  const TlsMode mode = read_tls_mode(from.getTls());
+  // An older node has no TLS.
+  to.tls = tls_mode_name(mode == TlsMode::kUnknown ? TlsMode::kOff : mode);
+  to.certificate_expires_at_ms = static_cast<int64_t>(from.getCertificateExpiresAtMs());
+  for (const auto warning : from.getAccessWarnings()) to.warnings.emplace_back(warning.cStr());
+  for (const auto host : from.getWithoutTls()) {
+    to.without_tls.push_back(
+        {host.getHost().cStr(), host.getConnections(), milliseconds(host.getAgeMs())});
+  }
+  return to;
+}
+
+const char* blocker_kind(wire::Blocker::Kind kind) {
+  switch (kind) {
+    case wire::Blocker::Kind::HOLDER: return "holder";
+    case wire::Blocker::Kind::WAITER: return "waiter";
+    case wire::Blocker::Kind::DELAY: return "delay";
+    case wire::Blocker::Kind::DRAIN: return "drain";
+  }
+  return "unknown";
+}
+
+Blocker blocker_of(wire::Blocker::Reader from) {
+  Blocker to;
+  to.lock = text(from.getLock());
+  to.kind = blocker_kind(from.getKind());
+  to.remaining = milliseconds(from.getRemainingMs());
+  to.seen = from.getSeen();
+  to.kept = from.getKept();
+  to.age = milliseconds(from.getAgeMs());
+  if (from.hasOwner()) to.owner = public_owner(read_owner(from.getOwner()));
+  if (from.getReason().size() != 0) to.owner.reason = text(from.getReason());
+  if (from.getLease() == 0) return to;
+  to.lease = base::lease_text(base::LeaseId{from.getLease()});
+  to.holder = from.getHolder();
+  to.mode = base::mode_name(read_mode(from.getMode()));
+  to.permits = from.getPermits();
+  to.token = from.getToken();
+  to.position = from.getPosition();
+  return to;
+}
+
+}  // namespace
+
+Owner public_owner(const base::Owner& from) {
+  Owner to{from.host, from.pid,    from.boot_id, from.program,
+           from.user, from.reason, from.version, static_cast<int64_t>(from.started_at_ms)};
+  if (const base::Principal& who = from.proven; who.is_named()) {
+    to.spare.more =
+        std::make_shared<Proven>(Proven{who.name, who.groups, who.certificate, who.local_admin});
+  }
+  return to;
+}
+
+KeyValue key_info(base::KeyRow row) {
+  return {std::move(row.key), std::move(row.value),
+          row.create.value,   row.revision.value,
+          row.version,        row.lease ? base::lease_text(row.lease) : std::string()};
+}
+
+LockInfo lock_info(wire::LockInfo::Reader reader) {
+  const locks::LockInfo from = read_lock(reader);
+  LockInfo to;
+  to.delay_remaining = milliseconds(reader.getDelayRemainingMs());
+  to.name = from.name;
+  to.kind = base::kind_name(from.kind);
+  if (!from.holders.empty()) to.mode = base::mode_name(from.mode);
+  to.capacity = from.capacity;
+  to.holder_count = reader.getHolderCount();
+  to.waiter_count = reader.getWaiterCount();
+  to.revision = from.revision.value;
+  to.drain = text(reader.getDrain());
+  if (!from.holders.empty()) to.value = from.holders.front().value;
+  // Asked for once: each time counts the whole list towards the message's traversal limit.
+  const auto holders = reader.getHolders();
+  const auto waiters = reader.getWaiters();
+  for (const locks::HolderInfo& holder : from.holders) {
+    const auto i = static_cast<unsigned>(to.holders.size());
+    to.holders.push_back({base::lease_text(holder.lease), holder.holder.value,
+                          base::mode_name(holder.mode), holder.permits, holder.token.value,
+                          static_cast<int64_t>(holder.acquired_wall_ms),
+                          owner_of(holder.owner, holder.reason),
+                          age_of(holders[i].getAgeMs(), holder.acquired_wall_ms)});
+    to.holders.back().kept = holders[i].getKept();
+    set_permit_numbers(to.holders.back(), numbers_in(holders[i].getPermitNumbers()));
+    if (const int64_t ends_in_ms = holders[i].getEndsInMs(); ends_in_ms >= 0) {
+      to.holders.back().ends_in = milliseconds(std::max<int64_t>(ends_in_ms, 1));
+    }
+  }
+  for (const locks::WaiterInfo& waiter : from.waiters) {
+    const auto i = static_cast<unsigned>(to.waiters.size());
+    to.waiters.push_back({base::lease_text(waiter.lease), waiter.holder.value,
+                          base::mode_name(waiter.mode), waiter.permits, waiter.position,
+                          static_cast<int64_t>(waiter.since_wall_ms),
+                          owner_of(waiter.owner, waiter.reason), waiter.converts.value,
+                          age_of(waiters[i].getAgeMs(), waiter.since_wall_ms)});
+  }
+  return to;
+}
+
+LeaseInfo lease_info(wire::LeaseInfo::Reader reader) {
+  locks::LeaseInfo from = read_lease(reader);
+  LeaseInfo to;
+  to.lease = base::lease_text(from.lease);
+  to.ttl = milliseconds(from.ttl_ms);
+  to.remaining = milliseconds(reader.getRemainingMs());
+  to.opened_at_ms = static_cast<int64_t>(from.opened_wall_ms);
+  to.owner = owner_of(from.owner, {});
+  for (const auto& [lock, token] : from.holds) to.holds.emplace_back(lock, token.value);
+  to.waits = from.waits;
+  to.hold_count = reader.getHoldCount();
+  to.age = age_of(reader.getAgeMs(), from.opened_wall_ms);
+  return to;
+}
+
+Event event_info(wire::Event::Reader from) {
+  Event to;
+  to.revision = from.getRevision();
+  // An unknown type is of a later version.
+  to.type = base::event_type_name(static_cast<base::EventType>(from.getType()));
+  to.name = text(from.getName());
+  to.value.assign(reinterpret_cast<const char*>(from.getValue().begin()), from.getValue().size());
+  to.token = from.getToken();
+  if (from.getLease() != 0) to.lease = base::lease_text(base::LeaseId{from.getLease()});
+  if (from.hasOwner()) to.owner = public_owner(read_owner(from.getOwner()));
+  to.cause = text(from.getCause());
+  to.at_ms = static_cast<int64_t>(from.getAtMs());
+  to.permits = from.getPermits();
+  if (to.permits != 0) to.mode = base::mode_name(read_mode(from.getMode()));
+  to.waited = milliseconds(from.getWaitedMs());
+  to.held = milliseconds(from.getHeldMs());
+  to.note = text(from.getNote());
+  set_permit_numbers(to, numbers_in(from.getPermitNumbers()));
+  return to;
+}
+
+// The list names parents before their children, each by its place in it.
+Why why_info(wire::Cell::WhyResults::Reader from, std::string name) {
+  const auto list = from.getBlockers();
+  std::vector<Blocker> all;
+  for (auto blocker : list) all.push_back(blocker_of(blocker));
+  Why why;
+  why.name = std::move(name);
+  why.truncated = from.getTruncated();
+  // From the last to the first: each is complete before it moves to its parent.
+  for (size_t i = all.size(); i > 0; --i) {
+    const int32_t parent = list[static_cast<unsigned>(i - 1)].getParent();
+    const bool is_root = parent < 0 || static_cast<size_t>(parent) >= i - 1;
+    std::vector<Blocker>& siblings =
+        is_root ? why.blockers : all[static_cast<size_t>(parent)].blockers;
+    siblings.insert(siblings.begin(), std::move(all[i - 1]));
+  }
+  why.text = why_text(why);
+  return why;
+}
+
+Drain drain_info(wire::PolicyInfo::Reader reader) {
+  const base::PolicyRow row = read_policy(reader).row;
+  return {row.key.name, row.reason, row.by, static_cast<int64_t>(row.since_wall_ms),
+          age_of(reader.getAgeMs(), row.since_wall_ms)};
+}
+
+Quota quota_info(wire::PolicyInfo::Reader reader) {
+  const auto [row, used] = read_policy(reader);
+  return {row.key.kind == base::PolicyKind::kOwnerQuota,
+          row.key.name,
+          limits_of(row.limits),
+          limits_of(used),
+          row.reason,
+          row.by,
+          static_cast<int64_t>(row.since_wall_ms),
+          age_of(reader.getAgeMs(), row.since_wall_ms)};
+}
+
+Capacity capacity_info(wire::PolicyInfo::Reader reader) {
+  const base::PolicyRow row = read_policy(reader).row;
+  return {row.key.name, static_cast<uint32_t>(row.limits.locks), row.reason, row.by,
+          static_cast<int64_t>(row.since_wall_ms)};
+}
+
+NodeStatus node_info(wire::NodeStatus::Reader from) {
+  NodeStatus to;
+  to.id = from.getId();
+  to.name = text(from.getName());
+  to.address = text(from.getAddress());
+  to.role = text(from.getRole());
+  to.pid = from.getPid();
+  to.version = text(from.getVersion());
+  to.level = from.getLevel();
+  to.ballot = base::ballot_text({from.getBallot().getRound(), {from.getBallot().getNode()}});
+  to.chosen = from.getChosen();
+  to.applied = from.getApplied();
+  to.recorded = from.getRecorded();
+  to.waiting_for = text(from.getWaitingFor());
+  to.leases = from.getLeases();
+  to.locks = from.getLocks();
+  to.holds = from.getHolds();
+  to.waiters = from.getWaiters();
+  to.log_bytes = from.getLogBytes();
+  to.state_bytes = from.getStateBytes();
+  to.digest_slot = from.getDigestSlot();
+  to.digest = from.getDigest();
+  to.verifications = from.getVerifications();
+  to.damage = text(from.getDamage());
+  to.damaged = from.getDamaged();
+  to.mends_through = from.getMendsThrough();
+  to.snapshot_from = from.getSnapshotFrom();
+  to.snapshot_bytes = from.getSnapshotBytes();
+  to.snapshot_total = from.getSnapshotTotal();
+  to.clock_error_ppm = from.getClockErrorPpm();
+  if (from.getClockErrorPpm() != 0) {
+    to.clock_ppm = from.getClockPpm();
+  } else if (to.role == "leader") {
+    to.clock_ppm = 0;
+  }
+  to.clock_trouble = text(from.getClockTrouble());
+  to.clock_stands_back = from.getClockStandsBack();
+  to.wall_clock_ms = static_cast<int64_t>(from.getWallClockMs());
+  to.wall_clock_trouble = text(from.getWallClockTrouble());
+  to.disk_free = from.getDiskFreeBytes();
+  to.disk_size = from.getDiskSizeBytes();
+  to.disk_trouble = text(from.getDiskTrouble());
+  NodeTexts& texts = edit_texts(to);
+  texts.protection = protection_in(from);
+  texts.timer_trouble = text(from.getTimerTrouble());
+  for (const auto member : from.getMembers()) {
+    if (member.getId() == to.id) texts.certificate = text(member.getCertificate());
+  }
+  return to;
+}
+
+Identity identity_info(wire::Cell::WhoamiResults::Reader from) {
+  const Proof proof = read_caller(from.getCaller());
+  const base::Principal& who = proof.principal;
+  const char* via = who.name == base::kAnybody               ? "none"
+                    : proof.channel == Proof::Channel::kUnix ? "unix"
+                                                             : "tls";
+  return {who.name,          who.groups,     via, who.certificate, proof.expires_ms,
+          from.getExpired(), who.local_admin};
+}
+
+}  // namespace holdfast::rpc

@@ -1,0 +1,55 @@
+// The JSON of the results that both `lockctl -o json` and the HTTP API show. lockctl(1) and
+// daemon/http/openapi.json describe the fields.
+#pragma once
+
+#include <holdfast/holdfast.h>
+
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "rpc/json/writer.h"
+
+namespace holdfast::rpc {
+
+// Each writes fields into an object that the caller has begun, and may add to.
+// `estimates`: for each waiter, how much longer it will wait.
+void write_fields(JsonWriter& out, const LockInfo& lock,
+                  const std::vector<std::optional<milliseconds>>& estimates = {});
+void write_fields(JsonWriter& out, const LeaseInfo& lease);
+void write_fields(JsonWriter& out, const Owner& owner);
+void write_fields(JsonWriter& out, const Event& event);
+void write_fields(JsonWriter& out, const Why& why);
+void write_fields(JsonWriter& out, const KeyValue& pair);
+void write_fields(JsonWriter& out, const TxnResult& result);
+void write_fields(JsonWriter& out, const Drain& drain);
+void write_fields(JsonWriter& out, const Quota& quota);
+void write_fields(JsonWriter& out, const Capacity& capacity);
+void write_fields(JsonWriter& out, const Identity& identity);
+void write_fields(JsonWriter& out, const CellStatus& status);
+// The same status, as `lockctl members` shows it.
+void write_members(JsonWriter& out, const CellStatus& status);
+
+template <class Result>
+void write_object(JsonWriter& out, JsonName name, const Result& result) {
+  write_fields(out.begin_object(name), result);
+  out.end_object();
+}
+
+// The field "value" if the bytes are text, else "valueBase64".
+void write_value(JsonWriter& out, const std::string& value);
+// Nothing for the hold of a lock, which has no numbers.
+void write_permit_numbers(JsonWriter& out, const std::vector<uint32_t>& numbers);
+// The field "holds": [{"lock":...,"token":...}].
+void write_holds(JsonWriter& out, const std::vector<std::pair<std::string, uint64_t>>& holds);
+// The field "error": {"code":...,"message":...}, and a field in it for each detail.
+void write_error(JsonWriter& out, std::string_view code, std::string_view message,
+                 const std::vector<std::pair<std::string, std::string>>& detail);
+
+std::string hex_digits(uint64_t number);  // 16 of them
+// The active leader's id, 0 if there is none.
+uint64_t leader_of(const CellStatus& status);
+
+}  // namespace holdfast::rpc
