@@ -1,0 +1,61 @@
+// Chooses the page by its address, and reads it anew every two seconds, one request at a time.
+
+import { Refusal, get } from "./api.js";
+import { element, quiet, update } from "./dom.js";
+import { health, nodes } from "./health.js";
+import { lockPage } from "./lock.js";
+import { overviewPage, searchPage } from "./overview.js";
+
+const POLL_MS = 2000;
+
+function choosePage(query) {
+  if (query.has("lock")) {
+    document.title = `${query.get("lock")} · Holdfast`;
+    return lockPage(query.get("lock"));
+  }
+  if (!query.has("prefix")) return overviewPage();
+  document.querySelector("input").value = query.get("prefix");
+  return searchPage(query.get("prefix"));
+}
+
+const page = choosePage(new URLSearchParams(location.search));
+// staleMs is the age of what a node said alone; null: a leader stands behind it.
+let view = { status: null, staleMs: null, sections: [] };
+
+async function look() {
+  const status = await get("status");
+  const next = { status, identity: await get("whoami"), staleMs: null };
+  const read = async (route, query = {}) => {
+    if (status.leader) return get(route, query);
+    const answer = await get(route, { ...query, stale: true });
+    next.staleMs = Math.max(next.staleMs, answer.ageMs || 0);
+    return answer;
+  };
+  try {
+    next.sections = await page(read, status);
+  } catch (error) {
+    if (!(error instanceof Refusal)) throw error;
+    next.sections = [nodes(status), element("section", {}, quiet(error.message))];
+  }
+  return { ...next, seenAt: Date.now() };
+}
+
+async function refresh() {
+  try {
+    view = await look();
+  } catch (error) {
+    const isSilent = error instanceof TypeError || error instanceof DOMException;
+    view.failure = isSilent ? "This node does not answer. Try another one." : error.message;
+  }
+  const isOld = view.failure || view.staleMs !== null;
+  // update() takes nodes from its argument, and the sections may be shown again.
+  const wanted = element("main", { class: isOld ? "old" : "" }, health(view), view.sections);
+  update(document.querySelector("main"), wanted.cloneNode(true));
+}
+
+async function poll() {
+  if (!document.hidden) await refresh();
+  setTimeout(poll, POLL_MS);
+}
+
+poll();

@@ -1,0 +1,16 @@
+daemon_sources += custom_target('console_files', output: 'console_files.cc',
+  input: [
+    'api.js',
+    'console.css',
+    'dom.js',
+    'health.js',
+    'icon.svg',
+    'index.html',
+    'lock.js',
+    'main.js',
+    'overview.js',
+    'picture.js',
+    'timeline.js',
+    'words.js',
+  ],
+  command: [find_program('embed.py'), '@OUTPUT@', '@INPUT@'])

@@ -1,0 +1,41 @@
+// A lock's last holds and waits, each as a bar between the oldest one's beginning and now.
+
+import { element, quiet, table, text } from "./dom.js";
+import { duration, who } from "./words.js";
+
+const ROWS = 12;
+const ENDS = { release: "released", expire: "expired", force: "forced", cancel: "gave up" };
+
+/** Each turn has its end, how long it held before that, and how long it waited before that. */
+function turnsOf(lock, events, now) {
+  const grants = events.filter((event) => event.type === "grant");
+  const waited = new Map(grants.map((grant) => [grant.token, grant.waitedMs]));
+  const turn = (claim, state, end, heldMs, waitedMs) => (
+    { name: who(claim), state, end, heldMs, waitedMs: waitedMs || waited.get(claim.token) || 0 });
+  const ended = events.filter((event) => event.type in ENDS).map(
+    (event) => turn(event, ENDS[event.type], Number(event.at), event.heldMs, event.waitedMs));
+  const open = [...lock.holders.map((holder) => turn(holder, "holds", now, holder.ageMs)),
+    ...lock.waiters.map((waiter) => turn(waiter, "waits", now, 0, waiter.ageMs))];
+  return [...ended, ...open.slice(0, ROWS / 2)].slice(-ROWS);
+}
+
+export function timeline(lock, events, now) {
+  const turns = turnsOf(lock, events, now);
+  const begin = Math.min(now - 1000, ...turns.map((one) => one.end - one.heldMs - one.waitedMs));
+  const percent = (ms) => (100 * ms) / (now - begin);
+  const bar = (kind, end, ms) => {
+    const width = Math.max(percent(ms), 0.4); // a short hold stays visible
+    const x = Math.min(percent(end - ms - begin), 100 - width);
+    return element("rect", { class: kind, x: `${x}%`, width: `${width}%`, y: 5, height: 12, rx: 2 });
+  };
+  const rows = turns.map(({ name, state, end, heldMs, waitedMs }) => {
+    const hasHeld = state !== "waits" && state !== ENDS.cancel;
+    return [text(name), element("svg", { class: "bars", "aria-hidden": true },
+      waitedMs > 0 && bar("waited", end - heldMs, waitedMs), hasHeld && bar("held", end, heldMs)),
+    waitedMs > 0 ? duration(waitedMs) : "-", hasHeld ? duration(heldMs) : "-", state];
+  });
+  const key = (kind) => [element("svg", { class: "key" },
+    element("rect", { class: kind, width: "100%", height: "100%", rx: 2 })), kind];
+  return [table(["Who", `The last ${duration(now - begin)}`, "Waited", "Held", "End"], rows),
+    rows.length > 0 && quiet(key("waited"), key("held"))];
+}

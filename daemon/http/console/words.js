@@ -1,0 +1,38 @@
+// Numbers, owners and commands as people read them.
+
+const TIME_UNITS = [["d", 86400e3], ["h", 3600e3], ["m", 60e3], ["s", 1e3]];
+
+/** At most two units: 350ms, 12s, 1h30m. */
+export function duration(ms) {
+  const first = TIME_UNITS.findIndex(([, size]) => ms >= size);
+  if (first < 0) return `${Math.max(0, Math.round(ms))}ms`;
+  const [[unit, size], [smaller, smallerSize] = []] = TIME_UNITS.slice(first);
+  const rest = smaller ? Math.floor((ms % size) / smallerSize) : 0;
+  return `${Math.floor(ms / size)}${unit}${rest > 0 ? rest + smaller : ""}`;
+}
+
+export function bytes(count) {
+  const power = Math.min(4, Math.floor(Math.log2(Math.max(count, 1)) / 10));
+  const value = count / 1024 ** power;
+  const unit = ["B", "KiB", "MiB", "GiB", "TiB"][power];
+  return `${value.toFixed(power > 0 && value < 10 ? 1 : 0)} ${unit}`;
+}
+
+export const time = (unixMs) => new Date(Number(unixMs)).toLocaleTimeString([], { hour12: false });
+
+export function who({ owner, lease }) {
+  const place = owner.host && owner.pid ? `${owner.host}:${owner.pid}` : owner.host;
+  const user = owner.name || owner.user;
+  return (user && place ? `${user}@${place}` : user || place) || (lease ? `lease ${lease}` : "");
+}
+
+function quoted(word) {
+  return /^[\w@%+:,./-]+$/.test(word) ? word : `'${word.replace(/'/g, "'\\''")}'`;
+}
+
+/** A line for a POSIX shell. A name that begins like an option stands behind "--". */
+export function lockctl(verb, name = "", ...options) {
+  const named = name === "" ? [] : [name];
+  const words = name.startsWith("-") ? [...options, "--", name] : [...named, ...options];
+  return ["lockctl", verb, ...words.map(quoted)].join(" ");
+}
