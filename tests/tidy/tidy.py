@@ -44,7 +44,7 @@ FLOORS = {
     "daemon/": [("exit_codes.",), ("config/",), ("system/",), ("gate/",), ("start/",),
                 ("services/",), ("http/",), ("driver/",), ("watch/",), ("",)],
     "bindings/cli/": [("exit_codes.",), ("process/",), ("text/",), ("",), ("guard/",), ("wait/",),
-                      ("run/",), ("load/", "backup/"), ("verbs/",), ("main.",)],
+                      ("run/",), ("load/", "backup/", "console/"), ("verbs/",), ("main.",)],
     "bindings/cpp/src/": [("core/",), ("process/",), ("fence/", "wire/"), ("engine/",), ("api/",)],
 }
 
@@ -63,7 +63,7 @@ TOP_LEVEL = {
     "tests",
 }
 NOT_OURS = ("tests/bench/peers/",)  # drivers of other lock services, kept as they came
-SOURCE_SUFFIXES = (".cc", ".h", ".capnp", ".py", ".pyi", ".sh")
+SOURCE_SUFFIXES = (".cc", ".h", ".capnp", ".py", ".pyi", ".sh", ".js")
 # Spelled in halves so that this file passes its own test.
 UNFINISHED = re.compile(r"\b(TO" r"DO|FIX" r"ME|XX" r"X|HA" r"CK)\b")
 MACHINE_PATH = re.compile(r"(?<![\w.])/wor" r"k/")
@@ -182,7 +182,7 @@ class Tidy:
             return
         head = [line for line in lines if not line.startswith(("#!", "@0x"))][:1]
         opener = {".cc": "//", ".h": "//", ".py": '"""', ".pyi": ("#", '"""'), ".sh": "#",
-                  ".capnp": "#"}[PurePosixPath(path).suffix]
+                  ".capnp": "#", ".js": "//"}[PurePosixPath(path).suffix]
         if lines and not (head and head[0].startswith(opener)):
             self.complain(path, 1, "begins without saying what it is for")
 

@@ -36,7 +36,8 @@ export const text = (words) => element("bdi", {}, words);
 export const quiet = (...words) => element("p", { class: "quiet" }, words);
 export const command = (line) => element("code", { class: "command" }, line);
 export const lockAddress = (name) => `?lock=${encodeURIComponent(name)}`;
-export const lockLink = (name) => element("a", { href: lockAddress(name), class: "name" }, text(name));
+export const lockLink = (name) =>
+  element("a", { href: lockAddress(name), class: "name" }, text(name));
 
 /** A part of the page, with the command that says the same. */
 export function section(title, line, ...content) {
@@ -46,7 +47,8 @@ export function section(title, line, ...content) {
 
 /** Scrolls sideways on a narrow screen, also by keyboard. */
 export function wide(label, content) {
-  return element("div", { class: "wide", tabindex: 0, role: "group", "aria-label": label }, content);
+  return element("div", { class: "wide", tabindex: 0, role: "group", "aria-label": label },
+    content);
 }
 
 // The page can't tell an empty cell from one whose rules hide everything.

@@ -31,7 +31,8 @@ function policyTables({ items }) {
   return [
     drains.length > 0 && section("Drains", "lockctl drain --list", table(
       ["Prefix", "For", "By", "Reason"],
-      drains.map((one) => [text(one.prefix), duration(one.ageMs), text(one.by), text(one.reason)]))),
+      drains.map((one) => [text(one.prefix), duration(one.ageMs), text(one.by),
+        text(one.reason)]))),
     quotas.length > 0 && section("Quotas", "lockctl quota ls", table(
       ["Of", "Used", "Reason"],
       quotas.map((one) => [text("owner" in one ? `owner ${one.owner}` : one.prefix), used(one),
@@ -58,7 +59,8 @@ export function overviewPage() {
     const policies = await read("policies");
     await events.look(read, status.revision);
     return [nodes(status), section("Locks with waiters", "lockctl waits", lockTable(waits)),
-      policyTables(policies), section("Recent events", "lockctl history", eventTable(events.items))];
+      policyTables(policies),
+      section("Recent events", "lockctl history", eventTable(events.items))];
   };
 }
 

@@ -26,7 +26,8 @@ export function timeline(lock, events, now) {
   const bar = (kind, end, ms) => {
     const width = Math.max(percent(ms), 0.4); // a short hold stays visible
     const x = Math.min(percent(end - ms - begin), 100 - width);
-    return element("rect", { class: kind, x: `${x}%`, width: `${width}%`, y: 5, height: 12, rx: 2 });
+    return element("rect",
+      { class: kind, x: `${x}%`, width: `${width}%`, y: 5, height: 12, rx: 2 });
   };
   const rows = turns.map(({ name, state, end, heldMs, waitedMs }) => {
     const hasHeld = state !== "waits" && state !== ENDS.cancel;

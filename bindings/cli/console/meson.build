@@ -1,0 +1,1 @@
+lockctl_sources += files('console_relay.cc')
