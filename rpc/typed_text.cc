@@ -1,5 +1,6 @@
 #include "rpc/typed_text.h"
 
+#include <algorithm>
 #include <charconv>
 #include <cmath>
 #include <limits>
@@ -17,15 +18,28 @@ std::optional<uint64_t> parse_positive(std::string_view text) {
 
 std::optional<double> parse_duration_ms(std::string_view text) {
   constexpr std::pair<std::string_view, double> kUnits[] = {
-      {"", 1e3}, {"ms", 1}, {"s", 1e3}, {"m", 60e3}, {"h", 3600e3}};
-  double number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  // "-0", "inf" and "nan" are numbers to from_chars.
-  if (error != std::errc() || !std::isfinite(number) || std::signbit(number)) return std::nullopt;
-  for (const auto& [unit, ms] : kUnits) {
-    if (unit == text.substr(static_cast<size_t>(end - text.data()))) return number * ms;
+      {"d", 86400e3}, {"h", 3600e3}, {"m", 60e3}, {"min", 60e3}, {"s", 1e3}, {"ms", 1}};
+  const auto skip_space = [&text] { text.remove_prefix(text.starts_with(' ') ? 1 : 0); };
+  double total = 0;
+  double last_unit = std::numeric_limits<double>::infinity();
+  for (bool is_first = true;; is_first = false) {
+    double number = 0;
+    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+    // "-0", "inf" and "nan" are numbers to from_chars.
+    if (error != std::errc() || !std::isfinite(number) || std::signbit(number)) return std::nullopt;
+    text.remove_prefix(static_cast<size_t>(end - text.data()));
+    if (is_first && text.empty()) return number * 1e3;
+    skip_space();
+    const std::string_view name = text.substr(0, text.find_first_of("0123456789 "));
+    const auto* unit = std::ranges::find_if(kUnits, [&](auto each) { return each.first == name; });
+    // The units must get smaller: "1m1h" and "1h30" are more likely slips than sums.
+    if (unit == std::end(kUnits) || unit->second >= last_unit) return std::nullopt;
+    last_unit = unit->second;
+    total += number * last_unit;
+    text.remove_prefix(name.size());
+    if (text.empty()) return total;
+    skip_space();
   }
-  return std::nullopt;
 }
 
 std::optional<TypedMember> parse_member(std::string_view text, std::string& why) {

@@ -13,7 +13,8 @@ namespace holdfast::rpc {
 // A whole number from 1 to what TOML and SQLite, too, can hold.
 std::optional<uint64_t> parse_positive(std::string_view text);
 
-// "500ms", "10s", "2m", "1.5h"; a bare number is seconds. Never negative.
+// "500ms", "10s", "2m", "1.5h", "1d", "1h30m", "2 min 5 s"; a bare number is seconds. Never
+// negative.
 std::optional<double> parse_duration_ms(std::string_view text);
 
 struct TypedMember {

@@ -43,4 +43,9 @@ int exit_code_of(const Error& error) {
   return kExitBug;
 }
 
+bool is_outage(const Error& error) {
+  const int exit = exit_code_of(error);
+  return exit == kExitUnreachable || exit == kExitTimeout;
+}
+
 }  // namespace holdfast::cli

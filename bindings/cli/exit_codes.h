@@ -27,6 +27,8 @@ enum Exit : int {
 };
 
 int exit_code_of(const Error& error);
+// No leader answered. A later call may succeed.
+bool is_outage(const Error& error);
 
 // Something that a verb found out by itself, with the exit code that says so.
 class Failure : public std::runtime_error {

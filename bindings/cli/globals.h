@@ -18,6 +18,7 @@ struct Globals {
   std::vector<std::string> endpoints;  // empty: the library's default
   bool local = false;                  // --local: `endpoints` is this machine's socket
   std::string cacert, cert, key;       // empty: the library's default
+  bool key_may_be_readable = false;
   std::chrono::milliseconds timeout{5000};
   bool json = false;
   bool quiet = false;

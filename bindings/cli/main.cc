@@ -14,11 +14,11 @@
 #include <system_error>
 
 #include "bindings/cli/exit_codes.h"
+#include "bindings/cli/guard/helper_process.h"
+#include "bindings/cli/help.h"
 #include "bindings/cli/process/process_limit.h"
 #include "bindings/cli/process/signals.h"
-#include "bindings/cli/run/helper_process.h"
 #include "bindings/cli/text/json.h"
-#include "bindings/cli/text/names.h"
 #include "bindings/cli/text/output.h"
 #include "bindings/cli/text/text.h"
 #include "bindings/cli/usage.h"
@@ -26,29 +26,6 @@
 
 namespace holdfast::cli {
 namespace {
-
-// Help with "-- CMD ARG..." where it belongs and the way to the global flags at the end.
-class HelpFormatter : public CLI::Formatter {
- public:
-  std::string make_usage(const CLI::App* app, std::string name) const override {
-    std::string usage = CLI::Formatter::make_usage(app, name);
-    if (takes_command(app->get_name())) {
-      const char* command = app->get_name() == "run" ? " -- CMD [ARG...]" : " [-- CMD [ARG...]]";
-      usage.insert(usage.find_last_not_of('\n') + 1, command);
-    }
-    return usage;
-  }
-  std::string make_option_opts(const CLI::Option* option) const override {
-    if (!option->get_option_text().empty()) return " " + option->get_option_text();
-    if (option->get_positional() || option->get_type_size() == 0) return "";
-    return " " + option->get_type_name() + (option->get_required() ? " REQUIRED" : "");
-  }
-  std::string make_footer(const CLI::App* app) const override {
-    std::string footer = CLI::Formatter::make_footer(app);
-    if (app->get_parent() != nullptr) footer += "\nGlobal flags: lockctl --help\n";
-    return footer;
-  }
-};
 
 int report(bool json, int exit, const std::string& code, const std::string& message,
            const std::vector<std::pair<std::string, std::string>>& detail = {}) {
@@ -61,18 +38,18 @@ class Program {
   Program(int argc, char** argv, const Inherited& inherited)
       : inherited_(inherited), typed_(argv + 1, argv + argc), verbs_(app_) {
     app_.name("lockctl");
-    app_.formatter(std::make_shared<HelpFormatter>());
     app_.require_subcommand(1);
     flags_.add_to(app_);
-    for (auto add :
-         {add_run,       add_acquire, add_release,   add_try,           add_held,      add_verify,
-          add_ls,        add_show,    add_why,       add_waits,         add_elect,     add_observe,
-          add_watch,     add_history, add_sql,       add_release_force, add_drain,     add_quota,
-          add_semaphore, add_lease,   add_key_verbs, add_txn,           add_status,    add_check,
-          add_snapshot,  add_top,     add_members,   add_member,        add_leader,    add_bench,
-          add_torture,   add_whoami,  add_acl,       add_cert,          add_completion}) {
-      add(verbs_);
-    }
+    add_verbs("Hold a lock, or lead", {add_run, add_acquire, add_release, add_elect, add_lease});
+    add_verbs("Ask about locks",
+              {add_try, add_held, add_verify, add_ls, add_show, add_why, add_waits, add_top});
+    add_verbs("Follow what happens", {add_observe, add_watch, add_history, add_sql});
+    add_verbs("Keys", {add_key_verbs, add_txn});
+    add_verbs("Administer locks", {add_release_force, add_drain, add_quota, add_semaphore});
+    add_verbs("Operate the cell", {add_status, add_console, add_check, add_snapshot, add_members,
+                                   add_member, add_leader});
+    add_verbs("Names and rights", {add_whoami, add_acl, add_cert});
+    add_verbs("Tools", {add_bench, add_torture, add_completion});
   }
 
   int run() {
@@ -106,6 +83,11 @@ class Program {
   }
 
  private:
+  void add_verbs(const char* heading, std::initializer_list<void (*)(Verbs&)> adders) {
+    verbs_.begin_heading(heading);
+    for (const auto add : adders) add(verbs_);
+  }
+
   int parse_and_act() {
     check_verbs(app_, typed_);
     const size_t verb = find_verb(app_, typed_);
@@ -120,10 +102,11 @@ class Program {
     try {
       parse(std::move(head));
     } catch (const CLI::CallForHelp&) {
-      return print(app_.help());
+      return print(help_text(app_));
     } catch (const CLI::CallForVersion& version) {
       return print(version.what());
     }
+    check_values(app_);
     const Globals globals = flags_.settle();
     Output out(globals.json, globals.color, !globals.no_pager);
     Context context{globals, inherited_, app_, std::move(command), out};
@@ -134,7 +117,7 @@ class Program {
   }
 
   void parse(std::vector<std::string> arguments) {
-    shield_brackets(arguments);
+    shield_values(arguments);
     std::reverse(arguments.begin(), arguments.end());  // CLI11 takes them from the back
     app_.parse(std::move(arguments));
   }

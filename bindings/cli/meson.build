@@ -11,11 +11,14 @@ output_lib = static_library('lockctl_output', output_capnp,
 
 # bench puts load on a cell from one thread: the faster the allocator, the less it takes from the
 # cell.
-lockctl_deps = [allocator_dep, rpc_plain_dep, rpc_certificate_dep, holdfast_dep, locks_dep, store_dep,
+lockctl_deps = [allocator_dep, rpc_dep, holdfast_dep, locks_dep, store_dep,
   capnp_json_dep, cli11_dep, threads_dep, utf8proc_dep, version_dep]
 # The files that include CLI11 come first, so that it is compiled once.
-lockctl_sources = files('globals.cc', 'main.cc', 'usage.cc', 'verb.cc', 'verbs/completion.cc',
+lockctl_sources = files('completion.cc', 'globals.cc', 'help.cc', 'main.cc', 'usage.cc', 'verb.cc',
   'exit_codes.cc')
+subdir('backup')
+subdir('console')
+subdir('guard')
 subdir('load')
 subdir('process')
 subdir('run')

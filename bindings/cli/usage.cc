@@ -61,6 +61,19 @@ std::string name_of(const std::string& word) {
   return word.starts_with("--") ? word.substr(0, word.find('=')) : word.substr(0, 2);
 }
 
+// "--ttl", "--ttl=5s", "-n", "-qn" and "-w5s" do; "-no way" doesn't.
+bool names_options(const CLI::App& app, const std::string& word) {
+  if (!is_option(word)) return false;
+  if (word.starts_with("--")) return find_option(app, name_of(word)) != nullptr;
+  if (word.find_first_of(" \n") != std::string::npos) return false;
+  for (const char letter : word.substr(1)) {
+    const CLI::Option* option = find_option(app, std::string("-") + letter);
+    if (option == nullptr) return false;
+    if (takes_value(option)) break;
+  }
+  return true;
+}
+
 std::string did_you_mean(const std::string& word, const Words& candidates) {
   if (word == "help") return "; did you mean '--help'?";
   const auto near = base::nearest(word, candidates);
@@ -77,19 +90,6 @@ std::string unknown_option(const CLI::App& app, const std::string& word) {
   const std::string name = name_of(word);
   return "unknown option '" + printable(name) + "'" +
          (name.starts_with("--") ? did_you_mean(name, known) : "");
-}
-
-const CLI::App& deepest(const CLI::App& app) {
-  const CLI::App* at = &app;
-  for (auto parsed = at->get_subcommands(); !parsed.empty(); parsed = at->get_subcommands()) {
-    at = parsed.front();
-  }
-  return *at;
-}
-
-std::string path_of(const CLI::App& app) {
-  const CLI::App* parent = app.get_parent();
-  return (parent == nullptr ? "" : path_of(*parent) + " ") + app.get_name();
 }
 
 std::string where_to_look(const CLI::App& app) {
@@ -117,6 +117,19 @@ std::string explain_extra(const CLI::App& verb, const std::string& word) {
 }
 
 }  // namespace
+
+const CLI::App& deepest(const CLI::App& app) {
+  const CLI::App* at = &app;
+  for (auto parsed = at->get_subcommands(); !parsed.empty(); parsed = at->get_subcommands()) {
+    at = parsed.front();
+  }
+  return *at;
+}
+
+std::string path_of(const CLI::App& app) {
+  const CLI::App* parent = app.get_parent();
+  return (parent == nullptr ? "" : path_of(*parent) + " ") + app.get_name();
+}
 
 bool takes_command(const std::string& verb) {
   return verb == "run" || verb == "elect" || verb == "watch";
@@ -149,6 +162,21 @@ void check_verbs(const CLI::App& app, const Words& typed) {
                      did_you_mean(word, names_of(verbs)) + where_to_look(app));
   }
   check_verbs(**verb, Words(typed.begin() + static_cast<ptrdiff_t>(at) + 1, typed.end()));
+}
+
+void check_values(const CLI::App& app) {
+  const CLI::App& verb = deepest(app);
+  for (const CLI::App* at = &verb; at != nullptr; at = at->get_parent()) {
+    for (const CLI::Option* option : at->get_options()) {
+      if (option->get_positional() || !takes_value(option)) continue;
+      for (const std::string& value : option->results()) {
+        if (!names_options(verb, value)) continue;
+        const std::string name = "--" + option->get_lnames().front();
+        throw UsageError(name + ": its value is missing before '" + name_of(value) +
+                         "'; if that is the value, join the two with a =" + where_to_look(verb));
+      }
+    }
+  }
 }
 
 bool wants_json(const Words& typed) {

@@ -3,16 +3,17 @@
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <charconv>
+#include <filesystem>
 #include <limits>
 
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/text/json.h"
 #include "bindings/cli/text/names.h"
-#include "bindings/cli/text/notes.h"
 #include "bindings/cli/text/text.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/locks/command.h"
 #include "lockcore/locks/validate.h"
+#include "rpc/json/writer.h"
 
 namespace holdfast::cli {
 namespace {
@@ -37,6 +38,17 @@ std::string long_name(const std::string& name) {
   throw CLI::ValidationError(long_name(name), "'" + printable(value) + "' is not " + why);
 }
 
+// Behind the "=" of "--name=value"; 0 for any other word.
+size_t start_of_value(const std::string& word) {
+  const size_t equals = word.find('=');
+  return word.starts_with("--") && equals != std::string::npos ? equals + 1 : 0;
+}
+
+void refuse_empty_option(const char* name, const std::string& value) {
+  if (name[0] != '-' || !value.empty()) return;
+  throw CLI::ValidationError(long_name(name), "its value is empty; give one, or leave it out");
+}
+
 void check(const char* name, const std::optional<base::Error>& error) {
   if (error) throw CLI::ValidationError(name, error->message);
 }
@@ -47,9 +59,36 @@ CellOptions Context::cell_options() const {
   CellOptions options;
   options.endpoints = globals.endpoints;
   options.tls = {globals.cacert, globals.cert, globals.key};
+  options.key_may_be_readable = globals.key_may_be_readable;
   options.request_timeout = globals.timeout;
   options.program = "lockctl";
   return options;
+}
+
+Variables Context::cell_variables() const {
+  // The program may change its directory.
+  const auto whole = [](const std::string& path) {
+    std::error_code error;
+    const std::string absolute = std::filesystem::absolute(path, error).string();
+    return error ? path : absolute;
+  };
+  constexpr std::string_view kUnix = "unix:";
+  const Location location = locate(cell_options());
+  std::string endpoints;
+  for (const std::string& endpoint : location.endpoints) {
+    if (!endpoints.empty()) endpoints += ',';
+    const bool is_socket = endpoint.starts_with(kUnix);
+    endpoints += is_socket ? std::string(kUnix) + whole(endpoint.substr(kUnix.size())) : endpoint;
+  }
+  Variables all = {{"HOLDFAST_ENDPOINTS", endpoints}};
+  const auto add_file = [&](const char* name, const FileName& file) {
+    if (!file.empty()) all.emplace_back(name, whole(file.string()));
+  };
+  add_file("HOLDFAST_CACERT", location.tls.cacert);
+  add_file("HOLDFAST_CERT", location.tls.cert);
+  add_file("HOLDFAST_KEY", location.tls.key);
+  if (location.key_may_be_readable) all.emplace_back("HOLDFAST_KEY_MAY_BE_READABLE", "true");
+  return all;
 }
 
 void Context::verbose(const std::string& message) const {
@@ -72,9 +111,23 @@ void Context::say_not_acquired(const AcquireOptions& options) const {
   complain(waited ? "timeout" : "wouldBlock", "not acquired: " + shown_name(options.lock));
 }
 
+void note(const Context& context, const std::string& message) {
+  if (!context.globals.json) return say(printable(message));
+  write_line(R"({"note":{"message":)" + rpc::json_string(message) + "}}");
+}
+
+void note_unless_quiet(const Context& context, const std::string& message) {
+  if (!context.globals.quiet) note(context, message);
+}
+
+void warn_about_name(const Context& context, std::string_view name) {
+  for (const std::string& warning : warnings_about(name)) note(context, warning);
+}
+
 CLI::App* Verbs::add_under(CLI::App* parent, const char* name, const char* description,
                            const char* details_and_example) {
   CLI::App* verb = parent->add_subcommand(name, description);
+  verb->group(heading_);
   verb->footer(details_and_example);
   verb->fallthrough();  // global flags may stand behind the verb
   return verb;
@@ -119,6 +172,13 @@ Argument add_flag(CLI::App* app, const char* name, bool& target, const char* hel
 }
 
 Argument add_text(CLI::App* app, const char* name, std::string& target, const char* help) {
+  return add_value(app, name, "TEXT", help, [&target, name](const std::string& text) {
+    refuse_empty_option(name, text);
+    target = text;
+  });
+}
+
+Argument add_text_or_empty(CLI::App* app, const char* name, std::string& target, const char* help) {
   return add_value(app, name, "TEXT", help, [&target](const std::string& text) { target = text; });
 }
 
@@ -129,8 +189,11 @@ Argument add_text(CLI::App* app, const char* name, std::optional<std::string>& t
 
 Argument add_texts(CLI::App* app, const char* name, std::vector<std::string>& target,
                    const char* help) {
-  const auto take = [&target](const std::vector<std::string>& values) {
-    for (const std::string& value : values) target.push_back(unshielded(value));
+  const auto take = [&target, name](const std::vector<std::string>& values) {
+    for (const std::string& value : values) {
+      target.push_back(unshielded(value));
+      refuse_empty_option(name, target.back());
+    }
   };
   auto* option = app->add_option_function<std::vector<std::string>>(name, take, help);
   return option->allow_extra_args(option->get_positional())
@@ -141,7 +204,7 @@ Argument add_duration(CLI::App* app, const char* name,
                       std::optional<std::chrono::milliseconds>& target, const char* help) {
   return add_value(app, name, "DUR", help, [&target, name](const std::string& text) {
     target = parse_duration(text);
-    if (!target) reject(name, text, "a duration; write 500ms, 10s, 2m or 1h");
+    if (!target) reject(name, text, "a duration; write 500ms, 10s, 2m, 1h30m or 1d");
   });
 }
 
@@ -239,7 +302,8 @@ namespace {
 template <class Target>
 CLI::Option* add_beginning(CLI::App* app, const char* name, Target& target, const char* help) {
   return add_value(app, name, "", help, [&target, name](const std::string& prefix) {
-    check(name, locks::validate_text("prefix", prefix, base::kMaxNameBytes));
+    const char* what = std::string_view(name) == "KEY" ? "name" : "prefix";
+    check(name, locks::validate_text(what, prefix, base::kMaxNameBytes));
     target = prefix;
   });
 }
@@ -266,18 +330,21 @@ Argument add_reason(CLI::App* app, std::string& target, const char* help) {
 }
 
 std::string unshielded(const std::string& argument) {
-  return !argument.empty() && argument[0] == kShield ? argument.substr(1) : argument;
+  std::string plain = argument;
+  // Also behind a "=": a word like "--a=" may turn out to be a value as a whole.
+  const size_t value = start_of_value(plain);
+  if (value < plain.size() && plain[value] == kShield) plain.erase(value, 1);
+  return plain;
 }
 
-void shield_brackets(std::vector<std::string>& arguments) {
+void shield_values(std::vector<std::string>& arguments) {
   for (std::string& argument : arguments) {
-    size_t value = 0;
-    if (argument.starts_with("--")) {
-      value = argument.find('=');
-      if (value == std::string::npos) continue;
-      ++value;
-    }
-    if (value < argument.size() && argument[value] == '[') argument.insert(value, 1, kShield);
+    const size_t start = start_of_value(argument);
+    const std::string value = argument.substr(start);
+    const bool is_special = value.empty() || value == "{}" || value == "%%" || value == "++" ||
+                            value[0] == '[' || value[0] == kShield;
+    // Behind a "=" even the name of an option is surely meant as a value; see check_values().
+    if (is_special || (start != 0 && value[0] == '-')) argument.insert(start, 1, kShield);
   }
 }
 

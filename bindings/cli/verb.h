@@ -1,8 +1,6 @@
 // What every verb is made of: its arguments, declared to CLI11, and the action behind them.
 #pragma once
 
-#include <signal.h>
-
 #include <chrono>
 #include <functional>
 #include <optional>
@@ -11,6 +9,7 @@
 #include <vector>
 
 #include "bindings/cli/globals.h"
+#include "bindings/cli/process/inherited.h"
 #include "bindings/cli/text/output.h"
 #include "holdfast/holdfast.h"
 
@@ -21,16 +20,9 @@ class Option;
 
 namespace holdfast::cli {
 
-// How this process was started; `run` gives CMD the same.
-struct Inherited {
-  sigset_t mask;
-  bool pipe_ignored = false;
-  bool child_ignored = false;
-  char* arguments = nullptr;  // the memory that `ps` shows
-  size_t arguments_size = 0;
-};
-
 struct AcquireOptions;
+
+using Variables = std::vector<std::pair<std::string, std::string>>;  // of an environment
 
 struct Context {
   const Globals& globals;
@@ -41,6 +33,9 @@ struct Context {
 
   CellOptions cell_options() const;
   Cell connect() const { return Cell::connect(cell_options()); }
+  // The endpoints and TLS files that connect() uses, as variables for another program. Without
+  // them that program would look for a cell by itself, and might find another one.
+  Variables cell_variables() const;
   // On stderr: only with -v.
   void verbose(const std::string& message) const;
   // On stderr, as text or JSON.
@@ -50,12 +45,21 @@ struct Context {
   void say_not_acquired(const AcquireOptions& options) const;
 };
 
+// A line on stderr that is no error: "lockctl: ...", or with -o json {"note":{"message":"..."}}.
+// The message may hold anything.
+void note(const Context& context, const std::string& message);
+// The same, unless -q.
+void note_unless_quiet(const Context& context, const std::string& message);
+void warn_about_name(const Context& context, std::string_view name);  // notes of warnings_about()
+
 // Returns the exit code; throws Failure or holdfast::Error.
 using Action = std::function<int(Context&)>;
 
 class Verbs {
  public:
   explicit Verbs(CLI::App& root) : root_(root) {}
+  // --help lists the verbs that are added from now on below this heading.
+  void begin_heading(const char* heading) { heading_ = heading; }
   CLI::App* add(const char* name, const char* description, const char* details_and_example) {
     return add_under(&root_, name, description, details_and_example);
   }
@@ -69,6 +73,7 @@ class Verbs {
 
  private:
   CLI::App& root_;
+  const char* heading_ = "";
   std::vector<std::pair<const CLI::App*, Action>> actions_;
 };
 
@@ -87,10 +92,14 @@ class Argument {
 };
 
 Argument add_flag(CLI::App* app, const char* name, bool& target, const char* help);
-// Options of the types that lockctl has. CLI11 splits values like "[a,b]"; these don't
-// (see shield_brackets). What doesn't fit the type is a usage error, whether or not a cell is
-// there.
+// Options of the types that lockctl has. Each takes its value as it was typed (see shield_values).
+// What doesn't fit the type is a usage error, whether or not a cell is there.
+//
+// A verb can't tell an empty `target` from an option that was left out, so this refuses an empty
+// value of an option: `--lease "$UNSET"` must not mean "no lease".
 Argument add_text(CLI::App* app, const char* name, std::string& target, const char* help);
+// For an option whose empty value does mean the same as none.
+Argument add_text_or_empty(CLI::App* app, const char* name, std::string& target, const char* help);
 Argument add_text(CLI::App* app, const char* name, std::optional<std::string>& target,
                   const char* help);
 // One value each time that it is given; as a positional, all that are left.
@@ -119,9 +128,9 @@ Argument add_prefix(CLI::App* app, std::string& target, const char* help);
 Argument add_prefix(CLI::App* app, std::optional<std::string>& target, const char* help);
 Argument add_reason(CLI::App* app, std::string& target, const char* help);
 
-// CLI11 takes a value that begins with '[' for a list and pulls it apart. A mark in front, which
-// the functions above take off again, keeps it whole.
-void shield_brackets(std::vector<std::string>& arguments);
+// CLI11 interprets some values: it pulls "[a,b]" apart, and for "--reason=" it takes the next word.
+// A mark in front, which the functions above take off again, keeps each value as it is.
+void shield_values(std::vector<std::string>& arguments);
 std::string unshielded(const std::string& argument);
 
 // -s and --mode.
@@ -192,6 +201,7 @@ void add_semaphore(Verbs& verbs);
 void add_acl(Verbs& verbs);
 void add_torture(Verbs& verbs);
 void add_top(Verbs& verbs);
+void add_console(Verbs& verbs);
 void add_whoami(Verbs& verbs);
 void add_cert(Verbs& verbs);
 void add_completion(Verbs& verbs);

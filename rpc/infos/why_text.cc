@@ -1,5 +1,6 @@
 #include "rpc/infos/why_text.h"
 
+#include <algorithm>
 #include <string_view>
 
 namespace holdfast::rpc {
@@ -62,13 +63,25 @@ std::string line(const Blocker& blocker) {
     return who(blocker) + " waits for " + lock + in_mode(blocker) + " ahead, at position " +
            std::to_string(blocker.position) + ", for " + span(blocker.age) + what_for(blocker);
   }
+  if (blocker.kept) {
+    return lock + " is kept on purpose for another " + span(blocker.remaining) +
+           " (--at-least): its job has ended, token " + std::to_string(blocker.token) +
+           what_for(blocker);
+  }
   return who(blocker) + " holds " + lock + in_mode(blocker) + " for " + span(blocker.age) +
          ", token " + std::to_string(blocker.token) + what_for(blocker);
 }
 
+// A line end in a reason or in an owner's name would look like one more blocker.
+std::string on_one_line(std::string text) {
+  std::ranges::replace_if(
+      text, [](char c) { return c >= '\n' && c <= '\r'; }, '?');
+  return text;
+}
+
 void tell(const Blocker& blocker, size_t depth, std::string& text) {
-  text += std::string(2 * depth, ' ') + line(blocker);
-  if (blocker.kind == "holder" && blocker.remaining.count() > 0) {
+  text += std::string(2 * depth, ' ') + on_one_line(line(blocker));
+  if (blocker.kind == "holder" && !blocker.kept && blocker.remaining.count() > 0) {
     text += "; if its process is gone, that ends within " + span(blocker.remaining);
   }
   if (blocker.seen) text += " (see above)";

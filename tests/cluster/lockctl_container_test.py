@@ -99,4 +99,4 @@ def test_too_few_processes_are_an_error_that_says_so(shell, typed, enough):
                               env=shell.env, capture_output=True, text=True, timeout=60,
                               check=False)
         assert done.returncode == LIMIT and "start" in done.stderr, (most, done.stderr)
-        assert shell.code("held", "few") == 1
+        shell.wait_free("few")

@@ -63,7 +63,8 @@ def test_a_lease_of_the_same_id_in_another_cell_is_no_caller(shell):
     holder = shell.object("acquire", "--ttl", "5m", "a")
     with Cell(nodes=1) as other:
         other.wait_leader()
-        inner = shlex.join([LOCKCTL, "run", "-w", "200ms", "a", "--", "true"])
+        inner = shlex.join([LOCKCTL, "--endpoints", shell.env["HOLDFAST_ENDPOINTS"],
+                            "run", "-w", "200ms", "a", "--", "true"])
         done = shell.run("--endpoints", other.endpoints, "run", "a", "--", "sh", "-c",
                          f"echo $HOLDFAST_LEASE; {inner}")
     assert (done.stdout.strip(), done.returncode) == (holder["lease"], 1), done.stderr

@@ -28,6 +28,13 @@ def shell(cell):
         yield one
 
 
+def wait_no_lease(shell, **owner):
+    """lockctl waits only a second for the close of its lease. Give the lease a long TTL, or its
+    expiry would pass for a close."""
+    wait_for(lambda: not any(owner.items() <= lease["owner"].items()
+                             for lease in shell.objects("lease", "ls")), f"no lease of {owner}")
+
+
 # -- what goes in and what comes out ---------------------------------------------------------------
 
 
@@ -158,10 +165,10 @@ def test_what_cant_be_run(shell, tmp_path):
 
 
 def test_neither_lock_nor_lease_is_left_behind(shell):
-    started = shell.start("run", "left", "--", "true")
+    started = shell.start("run", "left", "--ttl", "5m", "--", "true")
     assert started.wait(30) == 0
     assert shell.code("held", "left") == NO
-    assert started.pid not in [one["owner"]["pid"] for one in shell.objects("lease", "ls")]
+    wait_no_lease(shell, pid=started.pid)
 
 
 def test_the_command_starts_as_lockctl_was_started(shell, tmp_path):
@@ -310,9 +317,9 @@ def test_not_acquired(shell, taken):
             done = shell.run(run[0], "-q", *options, "-E", status, *run[1:])
             assert (done.returncode, done.stdout, done.stderr) == (status, "", "")
         done = shell.run(run[0], "-ojson", *options, "--not-acquired", "9", "--reason", "in vain",
-                         *run[1:])
+                         "--ttl", "5m", *run[1:])
         assert done.returncode == 9 and error_of(done)["code"] == code
-    assert "in vain" not in [one["owner"]["reason"] for one in shell.objects("lease", "ls")]
+    wait_no_lease(shell, reason="in vain")
 
 
 def test_wait_means_at_most(shell, taken):
@@ -346,12 +353,12 @@ def test_shared_runs_side_by_side(shell):
 
 @pytest.mark.parametrize("name", ["TERM", "INT", "HUP"])
 def test_a_signal_ends_the_wait_and_leaves_nothing_behind(shell, taken, name):
-    waiting = shell.start("run", taken, "--", "true")
+    waiting = shell.start("run", taken, "--ttl", "5m", "--", "true")
     shell.wait_waiters(taken)
     waiting.send_signal(getattr(signal, "SIG" + name))
     assert waiting.wait(30) == -getattr(signal, "SIG" + name)
-    assert shell.object("show", taken)["waiters"] == []
-    assert waiting.pid not in [one["owner"]["pid"] for one in shell.objects("lease", "ls")]
+    shell.wait_waiters(taken, 0)
+    wait_no_lease(shell, pid=waiting.pid)
 
 
 def test_a_signal_to_a_wait_under_ones_own_lease_leaves_no_waiter(shell, taken):
@@ -360,7 +367,7 @@ def test_a_signal_to_a_wait_under_ones_own_lease_leaves_no_waiter(shell, taken):
     shell.wait_waiters(taken)
     waiting.terminate()
     assert waiting.wait(30) == -signal.SIGTERM
-    assert shell.object("show", taken)["waiters"] == []
+    shell.wait_waiters(taken, 0)
 
 
 def test_a_wait_survives_outages_once_it_is_queued():
@@ -387,18 +394,32 @@ def test_a_wait_survives_outages_once_it_is_queued():
         assert (holder.wait(30), waiting.returncode, late.wait(30)) == (0, 0, 0)
 
 
-def test_a_wait_ends_with_its_lease_or_its_time():
+def test_a_wait_outlasts_its_lease_but_not_its_time():
     with Cell(nodes=1) as cell, Shell(cell.endpoints) as shell:
         cell.wait_leader()
-        shell.object("acquire", "gone", "--ttl", "1m")
-        losing = shell.start("-o", "json", "run", "gone", "--ttl", "1s", "--", "true",
-                             stderr=subprocess.PIPE)
-        timing_out = shell.start("-o", "json", "run", "gone", "-w", "1s", "-E", "5", "--", "true",
-                                 stderr=subprocess.PIPE)
+        held = shell.object("acquire", "gone", "--ttl", "10m")
+        patient = shell.start("--timeout", "2s", "run", "gone", "--ttl", "3s", "--", "echo", "ran",
+                              stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+        timing_out = shell.start("-o", "json", "run", "gone", "-w", "5s", "--ttl", "1m", "-E", "5",
+                                 "--", "true", stderr=subprocess.PIPE)
         shell.wait_waiters("gone", 2)
         cell.kill(1)
-        assert losing.wait(30) == LOST
-        assert json.loads(losing.stderr.read())["error"]["code"] == "leaseNotFound"
+        assert "queueing again" in patient.stderr.readline()
         # Whether it is in the queue can't be known now, so this is no "no".
-        assert timing_out.wait(30) == UNREACHABLE
+        assert timing_out.wait(60) == UNREACHABLE
         assert json.loads(timing_out.stderr.read())["error"]["code"] == "unavailable"
+        cell.start()
+        cell.wait_leader()
+        for waiter in shell.object("show", "gone")["waiters"]:
+            if waiter["owner"]["pid"] == timing_out.pid:
+                assert shell.code("lease", "close", waiter["lease"]) == 0
+        assert shell.code("lease", "close", held["lease"]) == 0
+        assert (patient.communicate(timeout=60)[0], patient.returncode) == ("ran\n", 0)
+
+
+def test_a_wait_ends_if_somebody_closes_its_lease(shell, taken):
+    waiting = shell.start("run", taken, "--ttl", "30s", "--", "true")
+    shell.wait_waiters(taken)
+    (waiter,) = shell.object("show", taken)["waiters"]
+    assert shell.code("lease", "close", waiter["lease"]) == 0
+    assert waiting.wait(60) == LOST

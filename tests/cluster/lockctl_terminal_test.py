@@ -288,3 +288,40 @@ def test_long_lists_go_through_the_pager(bash, shell):
     bash.expect("\x1b\\[1mLOCK ")
     bash.expect("\nLOCK ")
     assert shell.code("lease", "close", held["lease"]) == 0
+
+
+@pytest.mark.parametrize("setting", ["PATH=/nowhere", "PAGER=no-such-pager", "PAGER=false"])
+def test_a_list_is_printed_if_there_is_no_pager(shell, setting):
+    shell.run("acquire", "-n", "unpaged", "--ttl", "1m")
+    with Terminal(shell.env, "env", "-u", "PAGER", setting, *shell.command("ls")) as terminal:
+        before = terminal.expect(r"(?s)(.*)\nunpaged ")[1]
+        assert "less" not in before and terminal.wait() == 0
+
+
+@pytest.mark.parametrize("typed, column", [("status", "LAG"), ("-q status -v", "RECORDED"),
+                                           ("members", "VERSION")])
+def test_the_nodes_fit_into_80_columns(shell, typed, column):
+    script = f"stty cols 80; {shell.command()[0]} --color never {typed}; echo the end"
+    with Terminal(shell.env, "sh", "-c", script) as terminal:
+        shown = terminal.expect(r"(?s)(.*)the end")[1]
+    assert column in shown and max(map(len, shown.splitlines())) <= 80
+
+
+def test_a_pipe_gets_one_line_for_each_node(shell):
+    assert max(map(len, shell.run("status").stdout.splitlines())) <= 80
+    _, header, row = shell.run("status", "-v").stdout.splitlines()
+    assert "RECORDED" in header and row.split()[3] == "leader"
+
+
+def test_top_stays_through_an_outage_and_q_ends_it():
+    with Cell(nodes=1) as alone, Shell(alone.endpoints) as shell:
+        alone.wait_leader()
+        top = " ".join(shell.command("--timeout", "3s", "top", "--every", "200ms"))
+        with Terminal(shell.env, "sh", "-c", f"{top}; echo status $?; stty -a") as terminal:
+            terminal.expect("busiest owners")
+            alone.kill(1)
+            terminal.expect("the cell is gone")
+            alone.start()
+            terminal.expect(r"\x1b\[Hcell ")
+            terminal.type("q")
+            terminal.expect(r"(?s)status 0.* icanon .* echo ")

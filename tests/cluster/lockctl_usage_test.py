@@ -24,7 +24,7 @@ VERBS = [["run"], ["acquire"], ["release"], ["try"], ["held"], ["ls"], ["show"],
          ["member", "upgrade"], ["leader"], ["leader", "transfer"], ["check"], ["snapshot", "save"],
          ["snapshot", "inspect"], ["snapshot", "restore"], ["semaphore", "set"],
          ["semaphore", "reset"], ["semaphore", "ls"], ["acl", "set"], ["acl", "rm"], ["acl", "ls"],
-         ["acl", "test"], ["acl", "enable"], ["acl", "disable"]]
+         ["acl", "test"], ["acl", "enable"], ["acl", "disable"], ["console"]]
 NOT_YET = ["--join", "--http", "--token"]
 KNOWN = [(["release"], "--token"), (["release-force"], "--token"), (["key", "put"], "--token")]
 
@@ -91,7 +91,17 @@ NONSENSE = [
     (["acquire", "x", "--lease", "0"], "'0' is not the id of a lease"),
     (["acquire", "x", "--lease", ""], "'' is not the id of a lease"),
     (["acquire", "x", "--lease", "1", "--ttl", "5s"], "--ttl excludes --lease"),
-    (["acquire", "x", "--ttl", "1d"], "--ttl: '1d' is not a duration"),
+    (["acquire", "x", "--ttl", "1d1s"], "--ttl must be from 500ms to 24h"),
+    (["acquire", "x", "--ttl", "1w"], "--ttl: '1w' is not a duration"),
+    (["acquire", "x", "--ttl", "1h30"], "--ttl: '1h30' is not a duration"),
+    (["acquire", "x", "--ttl", "1m1h"], "--ttl: '1m1h' is not a duration"),
+    (["run", "--reason", "--with=y", "x", "--", "true"], "--reason: its value is missing"),
+    (["run", "--reason", "-n", "x", "--", "true"], "--reason: its value is missing"),
+    (["key", "put", "k" * 513, "v"], "the name has 513 bytes"),
+    (["history", ""], "LOCK is empty"),
+    (["history", "--since", "2026-02-30"], "is neither a revision"),
+    (["history", "--since", "2026-02-03T10"], "is neither a revision"),
+    (["history", "--since", "2200-01-01"], "is in the future"),
     (["acquire", "x", "-E", "3"], "unknown option '-E'"),
     (["release", "x"], "--lease is required"),
     (["release", "x", "--lease", "1"], "--token is required"),
@@ -213,7 +223,15 @@ def test_help_is_there_without_a_cell(nobody, verb):
         done = nobody.run(*verb, flag)
         assert (done.returncode, done.stderr) == (0, "")
         assert ("Usage: lockctl " + " ".join(verb)).strip() in done.stdout
-        assert all(len(line) <= 160 for line in done.stdout.splitlines())
+        assert all(len(line) <= 80 for line in done.stdout.splitlines())
+
+
+def test_help_lists_the_verbs_in_groups(nobody):
+    groups = nobody.run("--help").stdout.partition("Subcommands:\n\n")[2].split("\n\n")
+    verbs = [re.findall(r"^  ([a-z-]+) ", group, re.MULTILINE) for group in groups]
+    assert all(group.splitlines()[0].endswith(":") for group in groups)
+    assert all(0 < len(group) < 10 for group in verbs)
+    assert {verb[0] for verb in VERBS} <= {name for group in verbs for name in group}
 
 
 def test_version(nobody):

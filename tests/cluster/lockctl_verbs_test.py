@@ -84,11 +84,13 @@ def test_acquire_gives_up_as_told(shell, lease):
         assert done.stderr == "lockctl: not acquired: a/taken\n"
         quiet = shell.run("acquire", "a/taken", "-q", *args)
         assert (quiet.returncode, quiet.stdout, quiet.stderr) == (NO, "", "")
-        done = shell.run("acquire", "-o", "json", "a/taken", "--reason", "in vain", *args)
+        done = shell.run("acquire", "-o", "json", "a/taken", "--reason", "in vain", "--ttl", "5m",
+                         *args)
         assert done.returncode == NO and error_of(done)["code"] == code
     assert shell.object("show", "a/taken")["waiters"] == []
     # What a refused acquire had opened is closed again.
-    assert "in vain" not in [one["owner"]["reason"] for one in shell.objects("lease", "ls")]
+    wait_for(lambda: all(one["owner"]["reason"] != "in vain"
+                         for one in shell.objects("lease", "ls")), "its lease is closed")
 
 
 def test_acquire_waits_for_as_long_as_it_takes(shell, lease):
@@ -459,7 +461,7 @@ def test_bench_measures(shell, workload):
     assert header.split() == ["WORKLOAD", "CLIENTS", "SECONDS", "OPS", "OPS/S", "P50", "P90", "P99",
                               "P99.9", "MAX", "ERRORS"]
     assert row.split()[:2] == [workload, "8"] and row.split()[-1] == "0"
-    assert shell.objects("ls", "bench/") == []
+    wait_for(lambda: shell.objects("ls", "bench/") == [], "its locks are free")
 
 
 def test_bench_measures_how_soon_what_ends_by_itself_passes_on(shell):

@@ -106,7 +106,7 @@ def lockctl(build, tests, verb=()):
         if names[-1] != "--help":
             used = tests.say(typed, *names) if verb else tests.words & set(names)
             yield f"lockctl {typed} {names[-1]}".replace("  ", " "), used
-    below_it = text.partition("Subcommands:\n")[2].partition("\n\n")[0]
+    below_it = text.partition("Subcommands:\n")[2].partition("xample")[0]
     for below in re.findall(r"^  ([a-z-]+) ", below_it, re.MULTILINE):
         yield from lockctl(build, tests, (*verb, below))
 

@@ -7,7 +7,7 @@
 #include <optional>
 #include <string>
 
-#include "bindings/cli/load/bench_result.h"
+#include "bindings/cli/text/results.h"
 #include "holdfast/holdfast.h"
 
 namespace holdfast::cli {

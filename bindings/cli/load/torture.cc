@@ -10,9 +10,9 @@
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/load/torture_history.h"
 #include "bindings/cli/load/torture_referee.h"
-#include "bindings/cli/load/torture_result.h"
 #include "bindings/cli/process/signals.h"
 #include "bindings/cli/text/json.h"
+#include "bindings/cli/text/results.h"
 #include "bindings/cli/text/text.h"
 #include "bindings/cli/verb.h"
 

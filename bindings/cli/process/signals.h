@@ -5,8 +5,8 @@
 
 #include <optional>
 
+#include "bindings/cli/process/inherited.h"
 #include "bindings/cli/process/unique_fd.h"
-#include "bindings/cli/verb.h"
 
 namespace holdfast::cli {
 

@@ -46,7 +46,8 @@ struct ExecArguments {
     const std::string_view name = entry.substr(0, entry.find('='));
     const std::string_view stem = name.substr(0, name.find_last_not_of("0123456789") + 1);
     const bool is_numbered = stem == "HOLDFAST_LOCK_" || stem == "HOLDFAST_TOKEN_";
-    return is_numbered || name == "HOLDFAST_EVENT" || name == "HOLDFAST_LEFT_MS";
+    return is_numbered || name == "HOLDFAST_EVENT" || name == "HOLDFAST_LEFT_MS" ||
+           name == "HOLDFAST_PERMIT_NUMBERS";
   }
 
   // What a surrounding `lockctl run` set doesn't reach CMD twice.

@@ -5,8 +5,8 @@
 #include <utility>
 #include <vector>
 
+#include "bindings/cli/guard/process_group.h"
 #include "bindings/cli/process/unique_fd.h"
-#include "bindings/cli/run/process_group.h"
 #include "bindings/cli/verb.h"
 
 namespace holdfast::cli {

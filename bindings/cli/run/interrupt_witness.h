@@ -7,7 +7,7 @@
 
 #include <sys/types.h>
 
-#include "bindings/cli/run/helper_process.h"
+#include "bindings/cli/guard/helper_process.h"
 #include "bindings/cli/verb.h"
 
 namespace holdfast::cli {

@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <string>
 
-#include "bindings/cli/text/notes.h"
-
 namespace holdfast::cli {
 namespace {
 

@@ -6,7 +6,7 @@
 #include <optional>
 #include <vector>
 
-#include "bindings/cli/run/process_tree.h"
+#include "bindings/cli/guard/process_tree.h"
 #include "bindings/cli/verb.h"
 
 namespace holdfast::cli {

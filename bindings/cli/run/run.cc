@@ -1,11 +1,12 @@
 #include "bindings/cli/run/run.h"
 
 #include <algorithm>
+#include <iterator>
 #include <memory>
 
 #include "bindings/cli/exit_codes.h"
+#include "bindings/cli/guard/guard.h"
 #include "bindings/cli/process/signals.h"
-#include "bindings/cli/run/guard.h"
 #include "bindings/cli/run/supervisor.h"
 #include "bindings/cli/text/names.h"
 #include "bindings/cli/text/text.h"
@@ -22,6 +23,7 @@ using std::chrono::nanoseconds;
 
 constexpr milliseconds kDefaultGrace{2000};
 constexpr milliseconds kMaxMargin{250};
+constexpr char kPermitNumbers[] = "HOLDFAST_PERMIT_NUMBERS";
 
 // The library renews at a third of the TTL. TERM must come after that, with time for a second
 // attempt while the cell changes its leader; so the grace is at most half of the TTL.
@@ -53,13 +55,14 @@ AcquireOptions what_to_acquire(const RunOptions& options, const Graces& times) {
   return acquire;
 }
 
-std::vector<std::pair<std::string, std::string>> environment(const RunOptions& options,
-                                                             const Acquisition& acquisition) {
-  std::vector<std::pair<std::string, std::string>> all = {
-      {"HOLDFAST_LOCK", options.acquire.lock},
-      {"HOLDFAST_TOKEN", std::to_string(acquisition.token())},
-      {"HOLDFAST_LEASE", acquisition.lease()},
-      {"HOLDFAST_DEADLINE", std::to_string(acquisition.deadline().unix_ms())}};
+Variables lock_variables(const RunOptions& options, const Acquisition& acquisition) {
+  Variables all = {{"HOLDFAST_LOCK", options.acquire.lock},
+                   {"HOLDFAST_TOKEN", std::to_string(acquisition.token())},
+                   {"HOLDFAST_LEASE", acquisition.lease()},
+                   {"HOLDFAST_DEADLINE", std::to_string(acquisition.deadline().unix_ms())}};
+  if (const std::vector<uint32_t> numbers = acquisition.permit_numbers(); !numbers.empty()) {
+    all.emplace_back(kPermitNumbers, format_numbers(numbers));
+  }
   const std::vector<uint64_t> tokens = acquisition.tokens();
   for (size_t i = 0; i < options.acquire.more_locks.size(); ++i) {
     const std::string number = std::to_string(i + 2);
@@ -67,6 +70,21 @@ std::vector<std::pair<std::string, std::string>> environment(const RunOptions& o
     all.emplace_back("HOLDFAST_TOKEN_" + number, std::to_string(tokens[i + 1]));
   }
   return all;
+}
+
+// A cell below feature level 5 gives no numbers, and none does to a very large grant. Jobs that
+// took the missing variable for their number would all use the same device.
+void require_numbers_if_named(const Context& context, const Acquisition& acquisition) {
+  const auto names_them = [](const std::string& word) {
+    return word.find(kPermitNumbers) != std::string::npos;
+  };
+  if (!acquisition.permit_numbers().empty()) return;
+  if (std::ranges::none_of(context.command, names_them)) return;
+  throw Failure(
+      kExitConfig, "unsupported",
+      "the command uses HOLDFAST_PERMIT_NUMBERS, but the grant has no numbers: that needs "
+      "feature level 5 (lockctl member upgrade), and at most " +
+          std::to_string(base::kMaxNumberedPermits) + " permits");
 }
 
 // CMD is done, and its group was gone before the local deadline, or the supervisor would have said
@@ -115,6 +133,7 @@ Outcome hold_and_run(Context& context, const RunOptions& options) {
 
   CellOptions cell_options = context.cell_options();
   cell_options.program = program_name(context, options);
+  Variables variables = context.cell_variables();  // now: the wait may be long
   Cell cell = Cell::connect(cell_options);
   Acquisition acquisition(cell, wanted, &guard);
   wait_for_lock(context, signals, cell, options.acquire, acquisition);
@@ -126,10 +145,12 @@ Outcome hold_and_run(Context& context, const RunOptions& options) {
                   std::to_string(acquisition.token()) + ", lease " + acquisition.lease());
 
   acquisition.rethrow();
-  const auto variables = environment(options, acquisition);
+  if (wanted.capacity != 0) require_numbers_if_named(context, acquisition);
+  std::ranges::copy(lock_variables(options, acquisition), std::back_inserter(variables));
   Supervisor supervisor(context, signals, acquisition, times, tree, guard,
                         JeopardyHook(context, options.on_jeopardy, variables),
-                        end_leftovers(options));
+                        end_leftovers(options),
+                        options.signal_to == "group" ? SignalTo::group : SignalTo::command);
   Outcome outcome = supervisor.run(context.command, variables);
   if (!outcome.ended_early) outcome.status = release(context, acquisition, outcome.status);
   return outcome;
@@ -148,11 +169,13 @@ int run_under_lock(Context& context, const RunOptions& options) {
 void add_run_options(CLI::App* app, RunOptions& options) {
   add_duration(app, "--kill-grace", options.kill_grace,
                "From SIGTERM to SIGKILL (a quarter of the TTL, at most 2s)");
-  add_text(app, "--on-jeopardy", options.on_jeopardy,
-           "Run by /bin/sh when the renewal is overdue, safe again, or the lease lost")
+  add_text_or_empty(app, "--on-jeopardy", options.on_jeopardy,
+                    "Run by /bin/sh when the renewal is overdue, safe again, or the lease lost")
       .type_name("CMD");
   add_choice(app, "--end-leftovers", options.end_leftovers, {"group", "all", "none"},
              "Which processes are ended when CMD has ended by itself (group)");
+  add_choice(app, "--signal-to", options.signal_to, {"group", "command"},
+             "Who gets a SIGTERM, SIGINT or SIGQUIT that lockctl gets (group)");
 }
 
 namespace {
@@ -161,9 +184,12 @@ constexpr char kDetails[] =
     "Waits for the lock, runs CMD with it, gives it back, and exits with CMD's status (128+N:\n"
     "ended by signal N). CMD finds HOLDFAST_LOCK, HOLDFAST_TOKEN (the fencing token: give it to\n"
     "what CMD writes to), HOLDFAST_LEASE and HOLDFAST_DEADLINE (unix ms) in its environment. All\n"
-    "behind the first -- reaches CMD untouched; signals to lockctl do, too. With -L it gets\n"
-    "several locks at once, all or none: the second is HOLDFAST_LOCK_2 with HOLDFAST_TOKEN_2, and\n"
-    "so on.\n"
+    "behind the first -- reaches CMD untouched. With -L it gets several locks at once, all or\n"
+    "none: the second is HOLDFAST_LOCK_2 with HOLDFAST_TOKEN_2, and so on. A lockctl or library\n"
+    "within CMD uses the same cell and certificate. SIGHUP, SIGUSR1 and SIGUSR2 go to CMD alone.\n"
+    "\n"
+    "With --capacity, each permit has a number from 0 that no other holder has. CMD finds its\n"
+    "own in HOLDFAST_PERMIT_NUMBERS: 0, or 1,3 for two permits.\n"
     "\n"
     "CMD has a process group of its own. If the lease is lost or can't be renewed in time, CMD\n"
     "and all that it started get SIGTERM and, after --kill-grace, SIGKILL, before the lock can\n"
@@ -178,7 +204,9 @@ constexpr char kDetails[] =
     "  lockctl run billing/ledger -- ./close-the-month 2024\n"
     "  lockctl run -n -E 0 --at-least 5m --max-hold 2h cron/backup -- ./backup.sh\n"
     "  lockctl run -s -w 30s config -- cat /srv/config\n"
-    "  lockctl run --capacity 3 builders -- make";
+    "  lockctl run --capacity 3 builders -- make\n"
+    "  lockctl run --capacity 4 gpus -- sh -c \\\n"
+    "    'CUDA_VISIBLE_DEVICES=$HOLDFAST_PERMIT_NUMBERS ./train'";
 
 }  // namespace
 

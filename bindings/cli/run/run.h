@@ -17,6 +17,7 @@ struct RunOptions {
   std::optional<std::chrono::milliseconds> at_least, max_hold;
   std::string on_jeopardy;          // for /bin/sh; empty: nothing
   std::string end_leftovers;        // group, all or none; empty: the user has not chosen
+  std::string signal_to = "group";  // or command
   uint64_t not_acquired = kExitNo;  // exit code
 };
 void add_run_options(CLI::App* app, RunOptions& options);

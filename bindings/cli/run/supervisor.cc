@@ -50,7 +50,7 @@ EndTimes Graces::times(base::Instant certain_until) const {
 
 Supervisor::Supervisor(Context& context, Signals& signals, Acquisition& acquisition, Graces graces,
                        ProcessTree& tree, Guard& guard, JeopardyHook hook,
-                       std::optional<Reach> end_leftovers)
+                       std::optional<Reach> end_leftovers, SignalTo stops_to)
     : context_(context),
       signals_(signals),
       acquisition_(acquisition),
@@ -58,6 +58,7 @@ Supervisor::Supervisor(Context& context, Signals& signals, Acquisition& acquisit
       tree_(tree),
       guard_(guard),
       hook_(std::move(hook)),
+      relay_(tree.group(), guard, stops_to),
       timer_(timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK)) {
   if (timer_.get() < 0) throw_system_error("timerfd_create");
   leftovers_.wish = end_leftovers;
@@ -110,7 +111,8 @@ void Supervisor::start(const Child& child) {
 }
 
 void Supervisor::wait() {
-  rpc::arm_timerfd(timer_.get(), {terminated_ ? kill_at_ : times_.term_at});
+  const int64_t next_signal = terminated_ ? kill_at_ : times_.term_at;
+  rpc::arm_timerfd(timer_.get(), {std::min(next_signal, relay_.next_step().value_or(INT64_MAX))});
   pollfd events[] = {{signals_.fd(), POLLIN, 0},
                      {acquisition_.fd(), POLLIN, 0},
                      {guard_.fd(), POLLIN, 0},
@@ -126,6 +128,7 @@ void Supervisor::step() {
   acquisition_.clear_fd();
   take_signals();  // in which we may be stopped for a while
   const int64_t now = rpc::boottime_now().ns;
+  relay_.step(now);
   watch_guard(now);  // it says so before it ends anybody: after a death, its word is there
   if (terminated_ && now >= kill_at_) tree_.kill(reach_);
   if (leader_ended_) clear_up(now);
@@ -148,12 +151,17 @@ void Supervisor::take_signals() {
 
 void Supervisor::forward(int number) {
   told_to_end_ = told_to_end_ || asks_to_end(number);
-  if (number == SIGINT && (signals_.came_from_kernel() || is_lockctl(signals_.sender()))) {
+  const bool is_ctrl_c =
+      number == SIGINT && (signals_.came_from_kernel() || is_lockctl(signals_.sender()));
+  if (is_ctrl_c) {
     got_ctrl_c_ = true;
     // CMD is gone and can't decide any more, so Ctrl-C has its usual effect.
     if (leader_ended_) outcome_.interrupted = true;
   }
-  tree_.group().signal(number);
+  // At a hangup the shell signals its jobs. An alarm comes from the kernel, but not by a key.
+  const bool is_from_terminal = is_ctrl_c || (signals_.came_from_kernel() && number != SIGALRM) ||
+                                (number == SIGHUP && terminal_.has_hung_up());
+  relay_.pass_on(number, is_from_terminal, rpc::boottime_now().ns);
 }
 
 void Supervisor::reap() {
@@ -166,6 +174,7 @@ void Supervisor::reap() {
 
 void Supervisor::on_ended(int wait_status) {
   leader_ended_ = true;
+  relay_.forget_command();
   terminal_.take_back(leader_);
   const int status =
       WIFEXITED(wait_status) ? WEXITSTATUS(wait_status) : kExitSignalBase + WTERMSIG(wait_status);
@@ -239,18 +248,18 @@ void Supervisor::clear_up(int64_t now) {
     finished_ = census.running == 0 && (census.untouchable == 0 || now > kill_at_ + kSecondNs);
     return;
   }
-  if (now < settled_at_) return;
+  if (now < settled_at_ || relay_.next_step()) return;
   leftovers_.processes = tree_.running();
   set_reach(leftovers_.reach());
   const ProcessTree::Census census = tree_.count(reach_);
   finished_ = census.running + census.untouchable == 0;
-  if (!finished_) begin_ending(now);
+  if (!finished_) begin_ending(now, !relay_.all_had_term());
 }
 
-void Supervisor::begin_ending(int64_t now) {
+void Supervisor::begin_ending(int64_t now, bool with_term) {
   terminated_ = true;
   kill_at_ = std::min(now + graces_.grace_ns, times_.kill_at);
-  if (guard_.begin_ending(kill_at_)) tree_.terminate(reach_);
+  if (guard_.begin_ending(kill_at_) && with_term) tree_.terminate(reach_);
 }
 
 // -- the guard ------------------------------------------------------------------------------------

@@ -12,14 +12,15 @@
 #include <string>
 #include <vector>
 
+#include "bindings/cli/guard/guard.h"
+#include "bindings/cli/guard/process_tree.h"
 #include "bindings/cli/process/signals.h"
+#include "bindings/cli/process/terminal.h"
 #include "bindings/cli/run/child.h"
-#include "bindings/cli/run/guard.h"
 #include "bindings/cli/run/interrupt_witness.h"
 #include "bindings/cli/run/jeopardy_hook.h"
 #include "bindings/cli/run/leftovers.h"
-#include "bindings/cli/run/process_tree.h"
-#include "bindings/cli/run/terminal.h"
+#include "bindings/cli/run/signal_relay.h"
 #include "bindings/cli/verb.h"
 #include "bindings/cli/wait/acquisition.h"
 
@@ -45,8 +46,8 @@ class Supervisor {
  public:
   // `guard` was made with `tree`. `end_leftovers`: what the user chose, if anything.
   Supervisor(Context& context, Signals& signals, Acquisition& acquisition, Graces graces,
-             ProcessTree& tree, Guard& guard, JeopardyHook hook,
-             std::optional<Reach> end_leftovers);
+             ProcessTree& tree, Guard& guard, JeopardyHook hook, std::optional<Reach> end_leftovers,
+             SignalTo stops_to);
   // After an exception it kills the tree: the lock is about to be given back.
   ~Supervisor();
   Supervisor(const Supervisor&) = delete;
@@ -72,7 +73,7 @@ class Supervisor {
   void set_reach(Reach reach);
   bool has_only_the_guard() const;
   void clear_up(int64_t now);
-  void begin_ending(int64_t now);
+  void begin_ending(int64_t now, bool with_term = true);
 
   void watch_guard(int64_t now);
   void replace_guard(int64_t now);
@@ -87,6 +88,7 @@ class Supervisor {
   ProcessTree& tree_;
   Guard& guard_;
   JeopardyHook hook_;
+  SignalRelay relay_;
   int guards_lost_ = 0;
   Terminal terminal_;
   std::optional<InterruptWitness> witness_;  // from when CMD gets the terminal until it ends

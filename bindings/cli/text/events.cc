@@ -1,9 +1,5 @@
 #include "bindings/cli/text/events.h"
 
-#include <time.h>
-
-#include <array>
-
 #include "bindings/cli/text/names.h"
 #include "bindings/cli/text/people.h"
 #include "bindings/cli/text/text.h"
@@ -12,15 +8,6 @@ namespace holdfast::cli {
 namespace {
 
 constexpr size_t kMaxShownValue = 60;
-
-std::string local_time(int64_t unix_ms) {
-  const time_t seconds = static_cast<time_t>(unix_ms / 1000);
-  tm parts{};
-  localtime_r(&seconds, &parts);
-  std::array<char, 32> text{};
-  strftime(text.data(), text.size(), "%Y-%m-%d %H:%M:%S", &parts);
-  return text.data();
-}
 
 std::string padded(std::string text, size_t width) {
   const size_t shown = display_width(text);
@@ -33,8 +20,13 @@ std::string details(const Event& event) {
   std::string text;
   const auto add = [&text](const std::string& more) { text += (text.empty() ? "" : ", ") + more; };
   if (event.permits > 1) add(std::to_string(event.permits) + " permits");
+  if (const std::vector<uint32_t> numbers = permit_numbers_of(event); !numbers.empty()) {
+    add((numbers.size() == 1 ? "number " : "numbers ") + format_numbers(numbers));
+  }
   if (!event.mode.empty() && event.mode != "exclusive") add(event.mode);
-  if (event.cause != event.type && event.cause != event.type + "d") add(event.cause);
+  const bool is_told = event.cause == event.type || event.cause == event.type + "d" ||
+                       (event.cause == "waited" && event.waited.count() > 0);
+  if (!is_told) add(event.cause);
   if (event.waited.count() > 0) add("waited " + format_duration(event.waited));
   if (event.held.count() > 0) add("held " + format_duration(event.held));
   if (!event.value.empty()) add("value " + printable(event.value.substr(0, kMaxShownValue)));
@@ -45,7 +37,7 @@ std::string details(const Event& event) {
 }  // namespace
 
 std::string event_line(const Output& out, const Event& event) {
-  std::string text = padded(std::to_string(event.revision), 8) + "  " + local_time(event.at_ms) +
+  std::string text = padded(std::to_string(event.revision), 8) + "  " + format_time(event.at_ms) +
                      "  " + padded(event.type, 12) + "  ";
   text += out.bold(padded(shown_name(event.name.empty() ? event.lease : event.name), 24)) + "  ";
   text += padded(event.token == 0 ? "-" : std::to_string(event.token), 8) + "  ";

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 
-#include "bindings/cli/text/notes.h"
 #include "bindings/cli/text/text.h"
 #include "bindings/cli/text/unicode.h"
 
@@ -54,20 +53,22 @@ std::string shown_name(std::string_view name) {
   return printable(out);
 }
 
-void warn_about_name(const Context& context, std::string_view name) {
+std::vector<std::string> warnings_about(std::string_view name) {
   const std::vector<Character> all = characters_of(name);
-  if (all.empty()) return;
+  if (all.empty()) return {};
+  std::vector<std::string> warnings;
   const std::string start = "warning: the name '" + shown_name(name) + "' ";
   if (is_blank(all.front()) || is_blank(all.back())) {
     const bool is_space = all.front().is_space() || all.back().is_space();
-    note(context, start + "begins or ends with " +
-                      (is_space ? "white space" : "an invisible character") +
-                      "; without that it is another name");
+    warnings.push_back(start + "begins or ends with " +
+                       (is_space ? "white space" : "an invisible character") +
+                       "; without that it is another name");
   }
   if (const std::string nfc = to_nfc(name); nfc != name) {
-    note(context, start + "is not in Unicode's form NFC; '" + shown_name(nfc) +
-                      "' looks the same and is another name");
+    warnings.push_back(start + "is not in Unicode's form NFC; '" + shown_name(nfc) +
+                       "' looks the same and is another name");
   }
+  return warnings;
 }
 
 std::vector<std::string> lines_of(const Why& why) {

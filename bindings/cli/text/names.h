@@ -6,15 +6,15 @@
 #include <string_view>
 #include <vector>
 
-#include "bindings/cli/verb.h"
+#include "holdfast/holdfast.h"
 
 namespace holdfast::cli {
 
 // The name with escapes where the eye would miss something: `deploy\x20`, `cafe\u0301`.
 std::string shown_name(std::string_view name);
 
-// Warns on stderr if the name begins or ends with something invisible, or is not in NFC.
-void warn_about_name(const Context& context, std::string_view name);
+// A warning if the name begins or ends with something invisible, and one if it is not in NFC.
+std::vector<std::string> warnings_about(std::string_view name);
 
 // The text of `why`, line by line, with its locks as shown_name() has them.
 std::vector<std::string> lines_of(const Why& why);

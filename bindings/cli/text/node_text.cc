@@ -19,6 +19,11 @@ std::string clock_text(const NodeStatus& node) {
   return out;
 }
 
+std::string size_text(const NodeStatus& node, uint64_t bytes) {
+  // No database is empty, so a node that says so has kept its sizes to itself.
+  return node.state_bytes == 0 && bytes == 0 ? "-" : format_bytes(bytes);
+}
+
 namespace {
 
 // An upgrade that isn't finished: the operator is to know what comes next.
@@ -29,11 +34,11 @@ void print_level(Output& out, const CellStatus& status) {
     oldest = std::min(oldest, node.level);  // 0 of one that doesn't answer
   }
   if (status.cell.empty() || newest <= status.level) return;
-  out.line(oldest > status.level
-               ? "all nodes know feature level " + std::to_string(oldest) +
-                     ": `lockctl member upgrade` lets the cell use it, and ends the way back"
-               : "the cell is being upgraded: not all nodes know feature level " +
-                     std::to_string(status.level + 1) + " yet");
+  out.sentence(oldest > status.level
+                   ? "all nodes know feature level " + std::to_string(oldest) +
+                         ": `lockctl member upgrade` lets the cell use it, and ends the way back"
+                   : "the cell is being upgraded: not all nodes know feature level " +
+                         std::to_string(status.level + 1) + " yet");
 }
 
 // The leader's clock is what people read in the history; without a leader any will do.
@@ -53,15 +58,17 @@ void print_wall_clocks(Output& out, const CellStatus& status, int64_t asked_ms) 
   if (node == nullptr) return;
   const std::string name = "node " + std::to_string(node->id);
   if (!node->wall_clock_trouble.empty()) {
-    out.line("wall clocks differ: by that of " + name + ", " + printable(node->wall_clock_trouble));
+    out.sentence("wall clocks differ: by that of " + name + ", " +
+                 printable(node->wall_clock_trouble));
   }
   const int64_t now_ms = wall_now_ms();
   const bool is_behind = node->wall_clock_ms > now_ms + kDifferMs;
   if (!is_behind && node->wall_clock_ms >= asked_ms - kDifferMs) return;
   const std::chrono::milliseconds difference((asked_ms + now_ms) / 2 - node->wall_clock_ms);
-  out.line("this machine's wall clock is " +
-           format_duration(std::chrono::round<std::chrono::seconds>(std::chrono::abs(difference))) +
-           (is_behind ? " behind that of " : " ahead of that of ") + name);
+  out.sentence(
+      "this machine's wall clock is " +
+      format_duration(std::chrono::round<std::chrono::seconds>(std::chrono::abs(difference))) +
+      (is_behind ? " behind that of " : " ahead of that of ") + name);
 }
 
 // Nodes that say the same share a line.
@@ -79,11 +86,21 @@ void print_protection(Output& out, const CellStatus& status) {
                                        : fmt::format("{} ({} ago)", host, format_duration(age)));
     }
     if (hosts.empty()) continue;
-    out.line(printable(
+    out.sentence(printable(
         fmt::format("node {} is reached without TLS from {}", node.id, fmt::join(hosts, ", "))));
   }
   for (const auto& [warning, nodes] : nodes_by_warning) {
-    out.line(printable(fmt::format("node {}: {}", fmt::join(nodes, ", "), warning)));
+    out.sentence(printable(fmt::format("node {}: {}", fmt::join(nodes, ", "), warning)));
+  }
+}
+
+// The nodes say the same of each other, so one of them speaks for all.
+void print_timers(Output& out, const CellStatus& status) {
+  for (const NodeStatus& node : status.nodes) {
+    const std::string trouble = timer_trouble_of(node);
+    if (trouble.empty()) continue;
+    return out.sentence("warning: timers don't fit: " + printable(trouble) +
+                        ". Give all nodes the same --heartbeat and --election");
   }
 }
 
@@ -92,26 +109,28 @@ void print_protection(Output& out, const CellStatus& status) {
 void print_troubles(Output& out, const CellStatus& status, int64_t asked_ms) {
   print_level(out, status);
   print_wall_clocks(out, status, asked_ms);
+  print_timers(out, status);
   print_protection(out, status);
   for (const NodeStatus& node : status.nodes) {
     const std::string name = "node " + std::to_string(node.id);
-    if (!node.away.empty()) out.line(name + " is away: " + printable(node.away));
-    if (!node.waiting_for.empty()) out.line(name + " waits for " + printable(node.waiting_for));
+    if (!node.away.empty()) out.sentence(name + " is away: " + printable(node.away));
+    if (!node.waiting_for.empty()) out.sentence(name + " waits for " + printable(node.waiting_for));
     if (node.mends_through != 0) {
-      out.line(name + " has a damaged disk, and doesn't vote before the others have mended it, " +
-               "through slot " + std::to_string(node.mends_through));
+      out.sentence(name +
+                   " has a damaged disk, and doesn't vote before the others have mended it, " +
+                   "through slot " + std::to_string(node.mends_through));
     }
     if (node.snapshot_from != 0) {
-      out.line(name + " is sent a snapshot by node " + std::to_string(node.snapshot_from) +
-               (node.snapshot_total == 0 ? ""
-                                         : ": " + format_bytes(node.snapshot_bytes) + " of " +
-                                               format_bytes(node.snapshot_total)));
+      out.sentence(name + " is sent a snapshot by node " + std::to_string(node.snapshot_from) +
+                   (node.snapshot_total == 0 ? ""
+                                             : ": " + format_bytes(node.snapshot_bytes) + " of " +
+                                                   format_bytes(node.snapshot_total)));
     }
-    if (!node.disk_trouble.empty()) out.line(name + ": " + printable(node.disk_trouble));
+    if (!node.disk_trouble.empty()) out.sentence(name + ": " + printable(node.disk_trouble));
     if (node.clock_trouble.empty()) continue;
     const std::string trouble = printable(node.clock_trouble);
-    out.line(node.clock_stands_back ? name + " doesn't lead, its clock is wrong: " + trouble
-                                    : "by the clock of " + name + ", " + trouble);
+    out.sentence(node.clock_stands_back ? name + " doesn't lead, its clock is wrong: " + trouble
+                                        : "by the clock of " + name + ", " + trouble);
   }
 }
 

@@ -12,6 +12,9 @@ namespace holdfast::cli {
 // By how much its clock runs faster than the leader's: "+0.02%"; "-" as long as that isn't known.
 std::string clock_text(const NodeStatus& node);
 
+// One of the node's sizes: "12.3M"; "-" if the caller may not see them.
+std::string size_text(const NodeStatus& node, uint64_t bytes);
+
 // What needs somebody's attention, below the table: a line for each. `asked_ms`: what the wall
 // clock of this machine showed before the cell was asked.
 void print_troubles(Output& out, const CellStatus& status, int64_t asked_ms);

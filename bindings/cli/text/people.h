@@ -12,6 +12,11 @@ inline std::string where(const Owner& owner) {
   return owner.host + ":" + std::to_string(owner.pid);
 }
 
+// The process of a kept hold is gone on purpose: its pid would look like that of a crashed holder.
+inline std::string where(const Holder& holder) {
+  return holder.kept ? "(kept by --at-least)" : where(holder.owner);
+}
+
 // The user that a client says it is, and its proven name if that tells more: "svc [alice]".
 inline std::string user_of(const Owner& owner) {
   const std::string name = proven_of(owner).name;

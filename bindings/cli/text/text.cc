@@ -3,8 +3,10 @@
 #include <wchar.h>
 
 #include <algorithm>
+#include <array>
 #include <cmath>
 #include <cstdio>
+#include <cstring>
 #include <ctime>
 
 #include "bindings/cli/text/unicode.h"
@@ -14,6 +16,15 @@ namespace holdfast::cli {
 namespace {
 
 constexpr double kMaxDurationMs = 366.0 * 24 * 3600 * 1000;
+
+// Reads the date and the time of day. Returns what stands behind them, or null.
+const char* read_calendar(const char* text, tm& parts) {
+  for (const char* form : {"%FT%T", "%F %T", "%FT%R", "%F %R", "%F"}) {
+    parts = {};
+    if (const char* rest = strptime(text, form, &parts)) return rest;
+  }
+  return nullptr;
+}
 
 }  // namespace
 
@@ -56,6 +67,45 @@ std::string format_bytes(uint64_t bytes) {
   return out;
 }
 
+std::string format_time(int64_t unix_ms) {
+  const auto seconds = static_cast<time_t>(unix_ms / 1000);
+  tm parts{};
+  localtime_r(&seconds, &parts);
+  std::array<char, 48> buffer{};
+  std::string text(buffer.data(), strftime(buffer.data(), buffer.size(), "%F %T%z", &parts));
+  return text.insert(text.size() - 2, ":");
+}
+
+std::optional<int64_t> parse_time(const std::string& text) {
+  tm parts{};
+  // strptime() would take "26-12-01" for a day of the year 26.
+  const char* rest = text.find('-') == 4 ? read_calendar(text.c_str(), parts) : nullptr;
+  if (rest == nullptr) return std::nullopt;
+  tm as_utc = parts;
+  const int64_t utc_seconds = timegm(&as_utc);
+  if (as_utc.tm_mday != parts.tm_mday) return std::nullopt;
+  int64_t ms = 0;
+  if (*rest == '.' || *rest == ',') {
+    for (int64_t worth = 100; *++rest >= '0' && *rest <= '9'; worth /= 10) {
+      ms += (*rest - '0') * worth;
+    }
+  }
+  if (*rest == '\0') {
+    parts.tm_isdst = -1;
+    return int64_t{mktime(&parts)} * 1000 + ms;
+  }
+  tm zone{};
+  const char* end = strcmp(rest, " UTC") == 0 ? "" : strptime(rest, "%z", &zone);
+  if (end == nullptr || *end != '\0') return std::nullopt;
+  return (utc_seconds - zone.tm_gmtoff) * 1000 + ms;
+}
+
+std::string format_numbers(const std::vector<uint32_t>& numbers) {
+  std::string text;
+  for (const uint32_t number : numbers) text += (text.empty() ? "" : ",") + std::to_string(number);
+  return text;
+}
+
 int64_t wall_now_ms() {
   timespec now{};
   clock_gettime(CLOCK_REALTIME, &now);
@@ -88,6 +138,21 @@ size_t display_width(std::string_view text) {
     width += columns < 0 ? 1 : static_cast<size_t>(columns);
   }
   return width;
+}
+
+std::vector<std::string> wrapped(std::string_view text, size_t columns) {
+  std::vector<std::string> lines;
+  for (size_t at = text.find_first_not_of(' '); at != std::string_view::npos;) {
+    const size_t end = text.find(' ', at);
+    const std::string_view word = text.substr(at, end - at);
+    if (lines.empty() || display_width(lines.back()) + 1 + display_width(word) > columns) {
+      lines.emplace_back(word);
+    } else {
+      lines.back().append(" ").append(word);
+    }
+    at = text.find_first_not_of(' ', end);
+  }
+  return lines;
 }
 
 }  // namespace holdfast::cli

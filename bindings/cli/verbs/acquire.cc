@@ -7,10 +7,9 @@
 #include <memory>
 
 #include "bindings/cli/exit_codes.h"
+#include "bindings/cli/guard/guard.h"
 #include "bindings/cli/process/signals.h"
-#include "bindings/cli/run/guard.h"
 #include "bindings/cli/text/json.h"
-#include "bindings/cli/text/notes.h"
 #include "bindings/cli/text/text.h"
 #include "bindings/cli/verb.h"
 #include "bindings/cli/wait/acquisition.h"
@@ -32,10 +31,12 @@ struct AcquireArgs {
 
 void print(Context& context, const Acquired& acquired) {
   // Fit for eval. The name may hold anything and is known to the caller, so it isn't there.
-  context.out.line(context.globals.json
-                       ? to_json(acquired)
-                       : "lease=" + acquired.lease + " token=" + std::to_string(acquired.token) +
-                             " deadline=" + std::to_string(acquired.deadline_ms));
+  std::string words = "lease=" + acquired.lease + " token=" + std::to_string(acquired.token) +
+                      " deadline=" + std::to_string(acquired.deadline_ms);
+  if (!acquired.permit_numbers.empty()) {
+    words += " permit_numbers=" + format_numbers(acquired.permit_numbers);
+  }
+  context.out.line(context.globals.json ? to_json(acquired) : words);
   context.out.flush();
 }
 
@@ -61,10 +62,11 @@ bool under_new_lease(Context& context, const AcquireOptions& options) {
   wait_for_lock(context, signals, cell, options, acquisition);
   if (!acquisition.acquired()) return false;
   const uint64_t token = acquisition.token();
+  const std::vector<uint32_t> numbers = acquisition.permit_numbers();
   const OpenedLease lease = acquisition.detach();
   if (guard) guard->stop();
   try {
-    print(context, {options.lock, lease.id, token, lease.deadline.unix_ms()});
+    print(context, {options.lock, lease.id, token, lease.deadline.unix_ms(), numbers});
   } catch (...) {
     give_back(context, [&](Cell& other) { other.close_lease(lease.id); });
     throw;
@@ -84,33 +86,35 @@ void wait_for_cell(Cell& cell, const std::string& lease) {
       cell.lease(lease);
       return;
     } catch (const Error& error) {
-      if (exit_code_of(error) != kExitUnreachable && exit_code_of(error) != kExitTimeout) return;
+      if (!is_outage(error)) return;
     }
   }
 }
 
 // All commands under one lease count as one script, so two scripts that ask crosswise are refused.
 // But processes that share a lease may take turns at one lock: that is no deadlock.
-std::optional<Cell::RawGrant> acquire_as_script(Cell& cell, const std::string& lease,
-                                                const AcquireOptions& wish) {
+std::optional<Cell::NumberedGrant> acquire_as_script(Cell& cell, const std::string& lease,
+                                                     const AcquireOptions& wish) {
   try {
-    return cell.acquire(lease, wish.lock, wish.lock_options(), wish.timeout(), Agent::script());
+    return cell.acquire_numbered(lease, wish.lock, wish.lock_options(), wish.timeout(),
+                                 Agent::script());
   } catch (const Error& error) {
     const auto is_other_lock = [&](const auto& fact) {
       return fact.first == "lock" && fact.second != wish.lock;
     };
     if (error.code() != Code::deadlock || std::ranges::any_of(error.detail(), is_other_lock)) throw;
   }
-  return cell.acquire(lease, wish.lock, wish.lock_options(), wish.timeout(), Agent{});
+  return cell.acquire_numbered(lease, wish.lock, wish.lock_options(), wish.timeout(), Agent{});
 }
 
 // A wait that a signal ends must not leave a waiter behind: under a lease that somebody renews, it
 // would be granted some day, and nobody would know.
-std::optional<Cell::RawGrant> acquire_raw(Context& context, Signals& signals, Cell& cell,
-                                          const AcquireArgs& options, const StandIn& stand_in) {
+std::optional<Cell::NumberedGrant> acquire_raw(Context& context, Signals& signals, Cell& cell,
+                                               const AcquireArgs& options,
+                                               const StandIn& stand_in) {
   const AcquireOptions& wish = options.acquire;
   const std::string lease = options.lease.value_or("");
-  Background<std::optional<Cell::RawGrant>> waiting(
+  Background<std::optional<Cell::NumberedGrant>> waiting(
       [&] { return acquire_as_script(cell, lease, wish); });
   const WaitNotice notice(context, cell, wish, [&] { return lease; });
   const std::optional<int> interrupted = wait_or_signal(signals, waiting.fd());
@@ -148,7 +152,7 @@ bool under_lease(Context& context, const AcquireArgs& options) {
     while (const auto number = signals.next()) {
       if (Signals::ends(*number)) throw Interrupted{*number};
     }
-    print(context, {lock, *options.lease, grant->token, deadline.unix_ms()});
+    print(context, {lock, *options.lease, grant->token, deadline.unix_ms(), grant->permit_numbers});
   } catch (...) {
     give_back(context, [&](Cell& other) { other.release(*options.lease, lock, grant->token); });
     throw;
@@ -172,12 +176,14 @@ void add_acquire(Verbs& verbs) {
   auto options = std::make_shared<AcquireArgs>();
   CLI::App* app = verbs.add(
       "acquire", "Take a lock and leave it to a script that keeps the lease itself",
-      "Prints lease=... token=... deadline=... (unix ms). Without --lease a lease is opened.\n"
+      "Prints lease=... token=... deadline=... (unix ms), and for a semaphore\n"
+      "permit_numbers=... too. Without --lease a lease is opened.\n"
       "Nobody renews it: do so before the deadline, or the lock passes on. `run` does all of that\n"
       "for you.\n"
       "\nExample:\n"
-      "  eval \"$(lockctl acquire --ttl 1m billing/ledger)\"\n"
-      "  lockctl release billing/ledger --lease $lease --token $token --close");
+      "  grant=$(lockctl acquire --ttl 1m billing/ledger) || exit\n"
+      "  eval \"$grant\"\n"
+      "  lockctl release billing/ledger --lease \"$lease\" --token \"$token\" --close");
   add_acquire_options(app, options->acquire);
   add_text(app, "--lease", options->lease, "Hold it under this lease")
       .type_name("ID")

@@ -2,8 +2,8 @@
 #include <memory>
 
 #include "bindings/cli/exit_codes.h"
+#include "bindings/cli/guard/guard.h"
 #include "bindings/cli/process/signals.h"
-#include "bindings/cli/run/guard.h"
 #include "bindings/cli/run/run.h"
 #include "bindings/cli/text/json.h"
 #include "bindings/cli/verb.h"
@@ -54,7 +54,8 @@ constexpr char kElectDetails[] =
     "Waits to be the one leader of NAME. With a CMD, runs it while leading, with all that `run`\n"
     "promises, and resigns when it ends; HOLDFAST_TOKEN is the term. Without, says that it leads\n"
     "and does so until it is ended by a signal (it resigns then) or the lease is lost (76).\n"
-    "--value is what `lockctl observe` and `show` tell of the leader.\n"
+    "--value is what `lockctl observe` and `show` tell of the leader. While it stands by, it\n"
+    "ignores SIGHUP, SIGUSR1 and SIGUSR2, and waits through outages of any length.\n"
     "\nExamples:\n"
     "  lockctl elect jobs/scheduler --value host-1:8080 -- ./scheduler\n"
     "  lockctl elect -n jobs/scheduler -- ./scheduler";
@@ -68,7 +69,7 @@ void add_elect(Verbs& verbs) {
   CLI::App* app = verbs.add("elect", "Lead, as the only one, while a command runs", kElectDetails);
   AcquireOptions& acquire = options->acquire;
   add_name(app, acquire.lock, "What is led, such as jobs/scheduler");
-  add_text(app, "--value", acquire.value, "What the leader says of itself");
+  add_text_or_empty(app, "--value", acquire.value, "What the leader says of itself");
   add_flag(app, "-n,--no-wait", acquire.no_wait, "Fail at once if another leads");
   add_duration(app, "-w,--wait", acquire.wait, "Wait at most that long").excludes("--no-wait");
   add_ttl_option(app, acquire.ttl);

@@ -10,7 +10,8 @@ namespace holdfast::cli {
 void add_held(Verbs& verbs) {
   auto name = std::make_shared<std::string>();
   CLI::App* app = verbs.add("held", "Exit 0 if a lock is held by anyone now, else 1",
-                            "Example:\n  lockctl held billing/ledger || echo nobody");
+                            "Any other status means that the cell could not say.\n"
+                            "\nExample:\n  lockctl held billing/ledger && echo taken");
   add_lock(app, *name, "Its name");
   verbs.on(app, [name](Context& context) {
     const bool held = !context.connect().describe(*name).holders.empty();

@@ -6,10 +6,10 @@
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/text/events.h"
 #include "bindings/cli/text/json.h"
-#include "bindings/cli/text/notes.h"
 #include "bindings/cli/text/text.h"
 #include "bindings/cli/verb.h"
 #include "bindings/cli/wait/outage_notice.h"
+#include "bindings/cli/wait/past_revision.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/locks/validate.h"
 
@@ -17,27 +17,40 @@ namespace holdfast::cli {
 namespace {
 
 struct HistoryArgs {
-  std::string lock;  // empty: all
+  std::optional<std::string> lock;
   std::string since;
   bool follow = false;
 };
 
-// A number alone is a revision, as the help says; a span of time has a unit.
-void set_since(EventsQuery& query, const std::string& since) {
-  if (since.empty()) return;
+// The cell selects events by their age. Its wall clock may be ahead of ours, so we ask for so much
+// more, and select by their times here.
+constexpr std::chrono::hours kClockAllowance{1};
+
+// A number alone is a revision, as the help says; a span of time has a unit. Returns the unix ms
+// before which events are left out.
+int64_t set_since(EventsQuery& query, const std::string& since) {
+  if (since.empty()) return INT64_MIN;
   uint64_t revision = 0;
   const char* end = since.data() + since.size();
   const auto [stop, error] = std::from_chars(since.data(), end, revision);
   if (error == std::errc() && stop == end) {
     query.after = revision == 0 ? 0 : revision - 1;
-    return;
+    return INT64_MIN;
+  }
+  if (const auto moment = parse_time(since)) {
+    const milliseconds age(wall_now_ms() - *moment);
+    if (age.count() < 0) throw UsageError("--since " + format_time(*moment) + " is in the future");
+    query.max_age = age + kClockAllowance;
+    return *moment;
   }
   const auto age = parse_duration(since);
   if (!age || age->count() == 0) {
     throw UsageError("--since '" + printable(since) +
-                     "' is neither a revision, such as 1234, nor a span of time, such as 2h");
+                     "' is neither a revision, such as 1234, nor a span of time, such as 2h, nor "
+                     "a time, such as 2026-12-26 or 2026-12-26T14:00:00+01:00");
   }
   query.max_age = *age;
+  return INT64_MIN;
 }
 
 void print(Context& context, const Event& event) {
@@ -46,13 +59,18 @@ void print(Context& context, const Event& event) {
 
 int history(Context& context, const HistoryArgs& options) {
   EventsQuery query;
-  query.name = options.lock;
-  query.exact = !options.lock.empty();
-  set_since(query, options.since);
+  if (options.lock == "") throw UsageError("LOCK is empty; leave it out for the events of all");
+  query.name = options.lock.value_or("");
+  query.exact = options.lock.has_value();
+  const int64_t since_ms = set_since(query, options.since);
   Cell cell = context.connect();
+  if (query.after != 0) require_reached(cell, query, "--since", query.after + 1);
   if (!context.globals.json && !options.follow) context.out.page();
   const uint64_t end = cell.read_history(
-      query, [&](const Event& event) { print(context, event); },
+      query,
+      [&](const Event& event) {
+        if (event.at_ms >= since_ms) print(context, event);
+      },
       [&] { note(context, "some events here are no longer kept"); });
   if (!options.follow) return kExitDone;
   context.out.flush();
@@ -77,10 +95,13 @@ void add_history(Verbs& verbs) {
       "\nExamples:\n"
       "  lockctl history billing/ledger\n"
       "  lockctl history --since 2h\n"
+      "  lockctl history --since 2025-12-26T14:00:00+01:00\n"
       "  lockctl history billing/ledger --since 1234 -f");
   add_text(app, "LOCK", options->lock, "Of this lock or key alone");
-  add_text(app, "--since", options->since, "From this revision on, or so long ago (2h)")
-      .type_name("REV|DUR");
+  add_text(app, "--since", options->since,
+           "From this revision on, so long ago (2h), or from this date and time (local, if "
+           "it has no zone)")
+      .type_name("REV|DUR|TIME");
   add_flag(app, "-f,--follow", options->follow, "Go on with what happens from now on");
   verbs.on(app, [options](Context& context) { return history(context, *options); });
 }

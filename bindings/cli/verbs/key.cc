@@ -2,7 +2,7 @@
 #include <memory>
 
 #include "bindings/cli/exit_codes.h"
-#include "bindings/cli/text/key_json.h"
+#include "bindings/cli/text/json.h"
 #include "bindings/cli/text/names.h"
 #include "bindings/cli/text/stdin_text.h"
 #include "bindings/cli/text/text.h"
@@ -20,6 +20,7 @@ struct GetOptions {
   std::string key;
   bool stale = false;
   bool anywhere = false;
+  bool raw = false;
 };
 
 int get(Context& context, const GetOptions& options) {
@@ -34,17 +35,24 @@ int get(Context& context, const GetOptions& options) {
       context.complain("notHeld", "there is no key " + shown_name(options.key));
     return kExitNo;
   }
-  context.out.line(context.globals.json ? to_json(*pair) : for_stdout(pair->value));
+  if (options.raw) {
+    context.out.write(for_stdout(pair->value));
+  } else {
+    context.out.line(context.globals.json ? to_json(*pair) : for_stdout(pair->value));
+  }
   return kExitDone;
 }
 
 void add_get(Verbs& verbs, CLI::App* group) {
   auto options = std::make_shared<GetOptions>();
-  CLI::App* app = verbs.add_under(group, "get", "Print the value of a key",
-                                  "Exit 1 if there is no such key.\n"
-                                  "\nExample:\n"
-                                  "  lockctl key get billing/leader");
+  CLI::App* app =
+      verbs.add_under(group, "get", "Print the value of a key",
+                      "Prints the value and a line end. Exit 1 if there is no such key.\n"
+                      "\nExamples:\n"
+                      "  lockctl key get billing/leader\n"
+                      "  lockctl key get --raw billing/logo >logo.png");
   add_key(app, options->key, "Its name");
+  add_flag(app, "--raw", options->raw, "The bytes of the value alone, without a line end");
   add_flag(app, "--stale", options->stale,
            "From whichever node answers, also without a majority; -v says how old");
   add_flag(app, "--anywhere", options->anywhere,

@@ -8,7 +8,6 @@
 #include "bindings/cli/process/caller.h"
 #include "bindings/cli/text/json.h"
 #include "bindings/cli/text/names.h"
-#include "bindings/cli/text/notes.h"
 #include "bindings/cli/text/people.h"
 #include "bindings/cli/text/text.h"
 #include "bindings/cli/verb.h"
@@ -38,7 +37,8 @@ void add_open(Verbs& verbs, CLI::App* group) {
   CLI::App* app = verbs.add_under(group, "open", "Open a lease; nobody renews it for you",
                                   "Prints lease=... secret=... ttl_ms=...\n"
                                   "\nExample:\n"
-                                  "  eval \"$(lockctl lease open --ttl 1m)\"");
+                                  "  opened=$(lockctl lease open --ttl 1m) || exit\n"
+                                  "  eval \"$opened\"");
   add_ttl_option(app, options->ttl);
   add_reason(app, options->reason, "Shown to whoever asks whose lease it is");
   verbs.on(app, [options](Context& context) { return open_lease(context, *options); });
@@ -64,12 +64,6 @@ void renew_once(Context& context, Cell& cell, const RenewOptions& options) {
   context.out.flush();
 }
 
-// An outage isn't the end: the lease may outlive it. A lease that is gone is.
-bool worth_another_try(const Error& error) {
-  const int exit = exit_code_of(error);
-  return exit == kExitUnreachable || exit == kExitTimeout;
-}
-
 // Looks at the caller now and then: its own caller may wait for the end of our output.
 void pause_until(Deadline next, const Caller& caller) {
   constexpr milliseconds kLookEvery{250};
@@ -93,7 +87,7 @@ int renew(Context& context, const RenewOptions& options) {
     try {
       renew_once(context, cell, options);
     } catch (const Error& error) {
-      if (!worth_another_try(error)) throw;
+      if (!is_outage(error)) throw;  // the lease may outlive an outage
       context.complain(error);
     }
     // At that pace, however long the renewal took.
@@ -114,7 +108,7 @@ void add_renew(Verbs& verbs, CLI::App* group) {
                       "signal ends it; it exits 76 when the lease is gone. A third of the TTL is\n"
                       "a good pace. Started by setsid, it outlives the script.\n"
                       "\nExample:\n"
-                      "  lockctl lease renew $lease --every 3s &");
+                      "  lockctl lease renew \"$lease\" --every 3s &");
   add_text(app, "ID", options->lease, "The lease").type_name("").required();
   add_duration(app, "--every", options->every, "Keep renewing, at this interval");
   add_count(app, "--while", options->while_pid, 1, INT_MAX,
@@ -131,7 +125,7 @@ void add_close(Verbs& verbs, CLI::App* group) {
       group, "close", "End a lease and all that is held under it",
       "The history says who closed it. Give a --reason for another's lease: its owner may go on\n"
       "writing until its next renewal.\n"
-      "\nExample:\n  lockctl lease close $lease");
+      "\nExample:\n  lockctl lease close \"$lease\"");
   auto reason = std::make_shared<std::string>();
   add_reason(app, *reason, "Why; it is recorded in the history");
   add_text(app, "ID", *id, "The lease").type_name("").required();
@@ -179,7 +173,7 @@ void print_text(Output& out, const LeaseInfo& lease) {
 void add_show(Verbs& verbs, CLI::App* group) {
   auto id = std::make_shared<std::string>();
   CLI::App* app = verbs.add_under(group, "show", "Show a lease and what is held under it",
-                                  "Example:\n  lockctl lease show $lease");
+                                  "Example:\n  lockctl lease show \"$lease\"");
   add_text(app, "ID", *id, "The lease").type_name("").required();
   verbs.on(app, [id](Context& context) {
     const LeaseInfo lease = context.connect().lease(*id);

@@ -21,8 +21,8 @@ void print_table(Output& out, const std::vector<LockInfo>& locks) {
       row.resize(8);
     } else {
       const Holder& first = lock.holders.front();
-      row.insert(row.end(), {std::to_string(first.token), format_duration(first.age),
-                             where(first.owner), who(first.owner)});
+      row.insert(row.end(), {std::to_string(first.token), format_duration(first.age), where(first),
+                             who(first.owner)});
     }
     table.row(std::move(row));
   }

@@ -1,12 +1,13 @@
 // lockctl member: changing who belongs to the cell.
 #include <poll.h>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <memory>
 
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/text/json.h"
-#include "bindings/cli/text/notes.h"
 #include "bindings/cli/text/output.h"
 #include "bindings/cli/text/text.h"
 #include "bindings/cli/verb.h"
@@ -55,6 +56,25 @@ const NodeStatus* find(const CellStatus& status, uint64_t id) {
   return at == status.nodes.end() ? nullptr : &*at;
 }
 
+// Whoever has the key of a removed node can still pass for a node. `before`: the status from before
+// the removal.
+void remind_of_ban(const Context& context, const CellStatus& before, uint64_t id) {
+  const NodeStatus* removed = find(before, id);
+  const std::string certificate = removed != nullptr ? certificate_of(*removed) : "";
+  if (certificate.empty()) return;
+  const bool is_shared = std::ranges::any_of(before.nodes, [&](const NodeStatus& node) {
+    return node.id != id && certificate_of(node) == certificate;
+  });
+  note_unless_quiet(
+      context,
+      fmt::format("the certificate of node {} is still valid; {} ban it: "
+                  "lockctl acl set {} '' none",
+                  id,
+                  is_shared ? "other nodes use it too, so give them new ones first, and then"
+                            : "unless a new node is to use it,",
+                  certificate));
+}
+
 // -- replace --------------------------------------------------------------------------------------
 
 struct ReplaceOptions {
@@ -99,6 +119,23 @@ bool is_address_of(uint64_t node, const Error& error) {
          std::string_view(error.what()).find(words) != std::string_view::npos;
 }
 
+// Both ways to start the new node: a service reads the file, and a flag would be gone at its
+// restart.
+std::vector<std::string> start_advice(const Named& next, const Membership& membership) {
+  std::string others;
+  for (const Member& member : membership.members) {
+    if (member.id != next.id) others += (others.empty() ? "" : ",") + member.address;
+  }
+  return {
+      fmt::format("node {0} is a learner; start it with an empty data directory, if it doesn't "
+                  "run: holdfastd --id {0} --listen {1} --join {2}",
+                  next.id, next.address, others),
+      fmt::format("on a packaged machine, remove `cluster` from /etc/holdfast/holdfastd.toml, set "
+                  "id = {}, advertise = \"{}\" and join = \"{}\" there, and run: systemctl restart "
+                  "holdfastd",
+                  next.id, next.address, others)};
+}
+
 // An add, a promotion and a removal, never a swap (P9). Each is harmless if it is so already, so a
 // replacement that was interrupted is continued by the same command.
 int replace(Context& context, const ReplaceOptions& options) {
@@ -138,13 +175,13 @@ int replace(Context& context, const ReplaceOptions& options) {
     membership = add_next();
   }
   if (takes_a_vote(old, membership, next.id)) {
-    tell("node " + id + " is a learner; start it, if it doesn't run: holdfastd --id " + id +
-         " --listen " + next.address + " --join HOST:PORT of another node");
+    std::ranges::for_each(start_advice(next, membership), tell);
     membership = change_when_ready(context, until, [&] { return cell.promote_member(next.id); });
     tell("node " + id + " is a voter");
   }
   if (!is_gone) membership = remove_old();
   print(context, membership);
+  remind_of_ban(context, status, options.old);
   return kExitDone;
 }
 
@@ -180,14 +217,24 @@ void add_named(Verbs& verbs, CLI::App* group, const char* name, const char* desc
   });
 }
 
+void promote_node(Context& context, uint64_t id) {
+  print(context, context.connect().promote_member(id));
+}
+
+void remove_node(Context& context, uint64_t id) {
+  Cell cell = context.connect();
+  const CellStatus before = cell.status();
+  print(context, cell.remove_member(id));
+  remind_of_ban(context, before, id);
+}
+
 void add_by_id(Verbs& verbs, CLI::App* group, const char* name, const char* description,
-               const char* details, Membership (Cell::*change)(uint64_t)) {
+               const char* details, void (*change)(Context&, uint64_t)) {
   auto id = std::make_shared<uint64_t>(0);
   CLI::App* app = verbs.add_under(group, name, description, details);
   add_count(app, "ID", *id, 1, UINT32_MAX, "The node's id").type_name("").required();
   verbs.on(app, [id, change](Context& context) {
-    Cell cell = context.connect();
-    print(context, (cell.*change)(*id));
+    change(context, *id);
     return kExitDone;
   });
 }
@@ -208,11 +255,11 @@ void add_member(Verbs& verbs) {
   add_by_id(verbs, group, "promote", "Make a learner a voter, once it has caught up",
             "Refused as long as it hasn't joined or is too far behind, and says how far.\n"
             "\nExample:\n  lockctl member promote 4",
-            &Cell::promote_member);
+            promote_node);
   add_by_id(verbs, group, "remove", "Remove a node; a leader hands over first",
             "Its id is never used again. Refused if too few of the voters that are left answer.\n"
             "\nExample:\n  lockctl member remove 4",
-            &Cell::remove_member);
+            remove_node);
   add_replace(verbs, group);
   add_named(verbs, group, "update", "Tell the cell a node's new address",
             "The node itself is started with it. One after the other, all nodes may move.\n"

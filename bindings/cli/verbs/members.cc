@@ -26,10 +26,14 @@ void print_members(Output& out, const CellStatus& status, int64_t asked_ms) {
     table.row({std::to_string(node.id), node.name, node.address, votes, node.role, node.ballot,
                std::to_string(node.chosen), std::to_string(node.applied),
                std::to_string(node.recorded), std::to_string(node.lag),
-               format_bytes(node.log_bytes), format_bytes(node.state_bytes), clock_text(node),
+               size_text(node, node.log_bytes), size_text(node, node.state_bytes), clock_text(node),
                node.version, std::to_string(node.level)});
   }
-  table.print(out);
+  table.print_folded(out);
+  for (const NodeStatus& node : status.nodes) {
+    const std::string certificate = printable(certificate_of(node));
+    if (!certificate.empty()) out.line("node " + std::to_string(node.id) + ": " + certificate);
+  }
   print_troubles(out, status, asked_ms);
 }
 
@@ -42,6 +46,7 @@ void add_members(Verbs& verbs) {
       "that doesn't answer is `unreachable`. LOG and STATE are the sizes of its databases.\n"
       "CLOCK is by how much its clock runs faster than the leader's. LEVEL is the feature\n"
       "level that its version knows; the cell's own is in the first line.\n"
+      "With TLS, the fingerprint of each node's certificate follows the table.\n"
       "Exit 1 if the endpoints belong to more than one cell: each is shown by itself.\n"
       "\nExample:\n  lockctl members -o json");
   verbs.on(app, [](Context& context) {

@@ -4,6 +4,7 @@ lockctl_sources += files(
   'acquire.cc',
   'cert.cc',
   'check.cc',
+  'console.cc',
   'drain.cc',
   'elect.cc',
   'held.cc',

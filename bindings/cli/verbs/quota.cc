@@ -2,7 +2,7 @@
 #include <memory>
 
 #include "bindings/cli/exit_codes.h"
-#include "bindings/cli/text/key_json.h"
+#include "bindings/cli/text/json.h"
 #include "bindings/cli/text/names.h"
 #include "bindings/cli/verb.h"
 

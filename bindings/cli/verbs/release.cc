@@ -31,7 +31,7 @@ void add_release(Verbs& verbs) {
       verbs.add("release", "Give back a lock that `acquire` took",
                 "Exit 76 if that token does not hold the lock (any more).\n"
                 "\nExample:\n"
-                "  lockctl release billing/ledger --lease $lease --token $token --close");
+                "  lockctl release billing/ledger --lease \"$lease\" --token \"$token\" --close");
   add_lock(app, options->lock, "Its name");
   add_text(app, "--lease", options->lease, "As `acquire` printed it").type_name("ID").required();
   add_count(app, "--token", options->token, 1, UINT64_MAX, "As `acquire` printed it").required();

@@ -3,8 +3,7 @@
 #include <memory>
 
 #include "bindings/cli/exit_codes.h"
-#include "bindings/cli/output.capnp.h"
-#include "bindings/cli/text/json_line.h"
+#include "bindings/cli/text/json.h"
 #include "bindings/cli/text/names.h"
 #include "bindings/cli/verb.h"
 
@@ -54,24 +53,13 @@ void add_reset(Verbs& verbs, CLI::App* group) {
   });
 }
 
-std::string capacity_to_json(const Capacity& set) {
-  capnp::MallocMessageBuilder message;
-  auto out = message.initRoot<json::Capacity>();
-  out.setName(set.name);
-  out.setCapacity(set.capacity);
-  out.setReason(set.reason);
-  out.setBy(set.by);
-  out.setSince(static_cast<uint64_t>(set.since_ms));
-  return json_line(out);
-}
-
 void add_capacity_list(Verbs& verbs, CLI::App* group) {
   CLI::App* app = verbs.add_under(group, "ls", "List the capacities that are set",
                                   "Example:\n  lockctl semaphore ls");
   verbs.on(app, [](Context& context) {
     Table table({"NAME", "CAPACITY", "REASON", "BY"});
     for (const Capacity& set : context.connect().capacities()) {
-      if (context.globals.json) context.out.line(capacity_to_json(set));
+      if (context.globals.json) context.out.line(to_json(set));
       table.row({shown_name(set.name), std::to_string(set.capacity), set.reason, set.by});
     }
     if (!context.globals.json) table.print(context.out);

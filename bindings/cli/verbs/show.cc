@@ -1,4 +1,5 @@
 // lockctl show: one lock, who holds it and who waits.
+#include <algorithm>
 #include <memory>
 
 #include "bindings/cli/exit_codes.h"
@@ -19,7 +20,10 @@ std::string state_of(const LockInfo& lock) {
     return "a semaphore, " + std::to_string(taken) + " of " + std::to_string(lock.capacity) +
            " permits held";
   }
-  if (!lock.holders.empty()) return "held, " + lock.mode;
+  if (!lock.holders.empty()) {
+    const bool is_kept = std::ranges::all_of(lock.holders, &Holder::kept);
+    return (is_kept ? "kept by --at-least, " : "held, ") + lock.mode;
+  }
   if (lock.delay_remaining.count() == 0) return "free";
   return "closed for " + format_duration(lock.delay_remaining) + " more: its last holder was lost";
 }
@@ -30,24 +34,35 @@ std::string share_of(const LockInfo& lock, const Claim& claim) {
   return lock.kind == "semaphore" ? std::to_string(claim.permits) : claim.mode;
 }
 
+void print_holders(Output& out, const LockInfo& lock, const char* share) {
+  const bool is_semaphore = lock.kind == "semaphore";
+  std::vector<std::string> header = {"TOKEN", share, "LEASE", "HELD", "WHERE", "WHO"};
+  if (is_semaphore) header.insert(header.end() - 2, "NUMBERS");
+  Table holders(std::move(header));
+  for (const Holder& holder : lock.holders) {
+    std::vector<std::string> row = {
+        std::to_string(holder.token), share_of(lock, holder), holder.lease,
+        format_duration(holder.age),  where(holder),          who(holder.owner)};
+    if (is_semaphore) row.insert(row.end() - 2, format_numbers(permit_numbers_of(holder)));
+    holders.row(std::move(row));
+  }
+  holders.print(out);
+  print_left_out(out, lock.holders.size(), lock.holder_count);
+  for (const Holder& holder : lock.holders) {
+    if (holder.ends_in.count() == 0) continue;
+    const std::string token = "token " + std::to_string(holder.token);
+    const std::string left = format_duration(holder.ends_in);
+    out.sentence(holder.kept ? token + " is kept on purpose for another " + left +
+                                   ": its job has ended, and is not to run again before then"
+                             : token + " ends in " + left + " at the latest");
+  }
+}
+
 void print_text(Output& out, const LockInfo& lock, const Estimates& estimates) {
   const char* share = lock.kind == "semaphore" ? "PERMITS" : "MODE";
   out.line(out.bold(shown_name(lock.name)) + ": " + state_of(lock));
   if (!lock.drain.empty()) out.line("drained, nothing is granted: " + printable(lock.drain));
-  if (!lock.holders.empty()) {
-    Table holders({"TOKEN", share, "LEASE", "HELD", "WHERE", "WHO"});
-    for (const Holder& holder : lock.holders) {
-      holders.row({std::to_string(holder.token), share_of(lock, holder), holder.lease,
-                   format_duration(holder.age), where(holder.owner), who(holder.owner)});
-    }
-    holders.print(out);
-    print_left_out(out, lock.holders.size(), lock.holder_count);
-    for (const Holder& holder : lock.holders) {
-      if (holder.ends_in.count() == 0) continue;
-      out.line("token " + std::to_string(holder.token) + " ends in " +
-               format_duration(holder.ends_in) + " at the latest");
-    }
-  }
+  if (!lock.holders.empty()) print_holders(out, lock, share);
   if (!lock.waiters.empty()) {
     out.line("");
     Table waiters({"WAITER", share, "LEASE", "WAITING", "ESTIMATE", "WHERE", "WHO"});

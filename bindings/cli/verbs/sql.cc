@@ -1,10 +1,10 @@
 // lockctl sql: a question to the record, in SQL.
+#include <algorithm>
 #include <cmath>
 #include <memory>
 
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/text/json.h"
-#include "bindings/cli/text/notes.h"
 #include "bindings/cli/text/text.h"
 #include "bindings/cli/verb.h"
 
@@ -30,6 +30,17 @@ std::string cell_text(const SqlValue& value) {
   return "";
 }
 
+// The other verbs read a lease's id as hex, so they would take this number for another lease.
+bool has_decimal_lease(const SqlRows& found) {
+  const auto column = std::ranges::find(found.columns, "lease");
+  if (column == found.columns.end()) return false;
+  const auto index = static_cast<size_t>(column - found.columns.begin());
+  return std::ranges::any_of(found.rows, [index](const std::vector<SqlValue>& row) {
+    const auto* number = std::get_if<int64_t>(&row[index]);
+    return number != nullptr && *number > 9;
+  });
+}
+
 int sql(Context& context, const std::string& query) {
   const SqlRows found = context.connect().sql(query);
   if (context.globals.json) {
@@ -43,6 +54,12 @@ int sql(Context& context, const std::string& query) {
       table.row(std::move(cells));
     }
     table.print(context.out);
+  }
+  if (has_decimal_lease(found)) {
+    context.out.flush();
+    note_unless_quiet(context,
+                      "these lease ids are decimal, and the other verbs take hex: select "
+                      "from shown_leases, shown_holds and so on, or printf('%x', lease)");
   }
   if (found.more) {
     context.out.flush();
@@ -62,8 +79,13 @@ void add_sql(Verbs& verbs) {
       "event_owner and meta of the node that is reached first: of another with --endpoints. It\n"
       "answers without a majority, too. Nothing can be changed, and secrets read as NULL. With\n"
       "-o json, one object a row, integers as strings.\n"
+      "\nThe tables have lease ids as decimal numbers, and values as blobs. The views\n"
+      "shown_leases, shown_locks, shown_holds, shown_waiters, shown_keys and shown_events have\n"
+      "ids in hex and values as text, as all other verbs do. By hand, that is printf('%x', lease)\n"
+      "and CAST(value AS TEXT).\n"
       "\nExamples:\n"
-      "  lockctl sql \"SELECT lock, count(*) FROM waiters GROUP BY lock ORDER BY 2 DESC\"\n"
+      "  lockctl sql \"SELECT lease, reason FROM shown_leases WHERE user = 'ci'\"\n"
+      "  lockctl sql \"SELECT lock, count(*) FROM waiters GROUP BY lock\"\n"
       "  lockctl sql \"SELECT name, sql FROM sqlite_schema\"");
   add_text(app, "QUERY", *query, "The SELECT").required();
   verbs.on(app, [query](Context& context) { return sql(context, *query); });

@@ -11,28 +11,46 @@
 namespace holdfast::cli {
 namespace {
 
-void print_text(Output& out, const CellStatus& status, int64_t asked_ms) {
+// These columns fit into 80, unless the addresses are long.
+Table short_table(const CellStatus& status) {
+  Table table({"ID", "NAME", "ADDRESS", "ROLE", "PID", "LAG", "CLOCK", "TLS"});
+  for (const NodeStatus& node : status.nodes) {
+    std::vector<std::string> row = {std::to_string(node.id), node.name, node.address, node.role};
+    if (node.role != "unreachable") {
+      row.insert(row.end(), {std::to_string(node.pid), std::to_string(node.lag), clock_text(node),
+                             protection_of(node).tls});
+    }
+    table.row(std::move(row));
+  }
+  return table;
+}
+
+Table full_table(const CellStatus& status) {
+  Table table({"ID", "NAME", "ADDRESS", "ROLE", "PID", "VERSION", "LEVEL", "BALLOT", "CHOSEN",
+               "APPLIED", "RECORDED", "LAG", "LOG", "STATE", "CLOCK", "TLS", "FREE"});
+  for (const NodeStatus& node : status.nodes) {
+    std::vector<std::string> row = {std::to_string(node.id), node.name, node.address, node.role};
+    if (node.role != "unreachable") {
+      row.insert(row.end(),
+                 {std::to_string(node.pid), node.version, std::to_string(node.level), node.ballot,
+                  std::to_string(node.chosen), std::to_string(node.applied),
+                  std::to_string(node.recorded), std::to_string(node.lag),
+                  size_text(node, node.log_bytes), size_text(node, node.state_bytes),
+                  clock_text(node), protection_of(node).tls, size_text(node, node.disk_free)});
+    }
+    table.row(std::move(row));
+  }
+  return table;
+}
+
+void print_status(const Context& context, const CellStatus& status, int64_t asked_ms) {
+  Output& out = context.out;
   const uint64_t leader = leader_of(status);
   out.line(out.bold("cell " + (status.cell.empty() ? "not founded yet" : status.cell)) +
            "  revision " + std::to_string(status.revision) + "  level " +
            std::to_string(status.level) + "  leader " +
            (leader == 0 ? "none" : std::to_string(leader)));
-  Table table({"ID", "NAME", "ADDRESS", "ROLE", "PID", "VERSION", "LEVEL", "BALLOT", "CHOSEN",
-               "APPLIED", "RECORDED", "LAG", "LOG", "STATE", "CLOCK", "TLS"});
-  for (const NodeStatus& node : status.nodes) {
-    if (node.role == "unreachable") {
-      table.row({std::to_string(node.id), node.name, node.address, node.role, "", "", "", "", "",
-                 "", "", "", "", "", "", ""});
-      continue;
-    }
-    table.row({std::to_string(node.id), node.name, node.address, node.role,
-               std::to_string(node.pid), node.version, std::to_string(node.level), node.ballot,
-               std::to_string(node.chosen), std::to_string(node.applied),
-               std::to_string(node.recorded), std::to_string(node.lag),
-               format_bytes(node.log_bytes), format_bytes(node.state_bytes), clock_text(node),
-               protection_of(node).tls});
-  }
-  table.print(out);
+  (context.globals.verbose ? full_table(status) : short_table(status)).print_folded(out);
   print_troubles(out, status, asked_ms);
 }
 
@@ -53,12 +71,14 @@ void tell_location(const Context& context) {
 
 void add_status(Verbs& verbs) {
   CLI::App* app = verbs.add(
-      "status", "Show the cell's nodes: roles, ballots, progress, lag",
-      "LEVEL is the feature level that its version knows; the cell's own, in the first line, is\n"
-      "raised by `member upgrade`. LOG and STATE are the sizes of its databases. CLOCK is by how\n"
-      "much its clock runs faster than the leader's. Exit 69 if none of them leads, and 1 if\n"
-      "the endpoints belong to more than one cell: each is shown by itself. With -v it says\n"
-      "where its endpoints come from.\n"
+      "status", "Show the cell's nodes: who leads, who lags, what is wrong",
+      "LAG is how many slots a node hasn't applied yet. CLOCK is by how much its clock runs\n"
+      "faster than the leader's. Exit 69 if none of them leads, and 1 if the endpoints belong to\n"
+      "more than one cell: each is shown by itself.\n"
+      "\nWith -v it says where its endpoints come from, and shows more columns. LEVEL is the\n"
+      "feature level that a node's version knows; the cell's own, in the first line, is raised by\n"
+      "`member upgrade`. LOG and STATE are the sizes of its databases, FREE the space on its\n"
+      "disk; only an administrator sees them.\n"
       "\nExample:\n  lockctl status -o json");
   verbs.on(app, [](Context& context) {
     if (context.globals.verbose) tell_location(context);
@@ -69,7 +89,7 @@ void add_status(Verbs& verbs) {
       context.out.line(to_json(status));
     } else {
       print_cells(context.out, status,
-                  [&](const CellStatus& cell) { print_text(context.out, cell, asked_ms); });
+                  [&](const CellStatus& cell) { print_status(context, cell, asked_ms); });
     }
     require_one_cell(context.out, status);
     if (leader == 0) {

@@ -1,15 +1,19 @@
 // lockctl top: a live view of the cell: nodes, contended locks, longest waits, busiest owners.
 #include <poll.h>
 #include <sys/ioctl.h>
+#include <termios.h>
 #include <unistd.h>
 
+#include <array>
 #include <chrono>
 #include <climits>
 #include <memory>
+#include <string_view>
+#include <utility>
 
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/process/signals.h"
-#include "bindings/cli/run/terminal.h"
+#include "bindings/cli/process/terminal.h"
 #include "bindings/cli/text/json.h"
 #include "bindings/cli/text/text.h"
 #include "bindings/cli/text/unicode.h"
@@ -68,6 +72,35 @@ class Screen {
   }
 };
 
+// While this lives, the terminal on stdin gives each key at once, and doesn't echo it.
+class Keyboard {
+ public:
+  Keyboard() : is_set_(tcgetattr(STDIN_FILENO, &before_) == 0) {
+    termios single = before_;
+    single.c_lflag &= ~tcflag_t{ICANON | ECHO};
+    single.c_cc[VMIN] = 0;
+    single.c_cc[VTIME] = 0;
+    if (is_set_) tcsetattr(STDIN_FILENO, TCSANOW, &single);
+  }
+  ~Keyboard() {
+    if (is_set_) tcsetattr(STDIN_FILENO, TCSANOW, &before_);
+  }
+  Keyboard(const Keyboard&) = delete;
+  Keyboard& operator=(const Keyboard&) = delete;
+
+  // Reads the keys that were pressed.
+  static bool has_quit() {
+    std::array<char, 64> keys{};
+    const ssize_t count = read(STDIN_FILENO, keys.data(), keys.size());
+    const std::string_view pressed(keys.data(), static_cast<size_t>(std::max<ssize_t>(count, 0)));
+    return pressed.find_first_of("qQ") != std::string_view::npos;
+  }
+
+ private:
+  termios before_{};
+  const bool is_set_;
+};
+
 class Top {
  public:
   Top(Context& context, const TopArgs& options)
@@ -79,12 +112,19 @@ class Top {
 
   void run() {
     const milliseconds every = std::max(options_.every.value_or(kEvery), kLeast);
+    take_keyboard();
     for (uint64_t shown = 0; options_.times == 0 || shown < options_.times; ++shown) {
       if (shown > 0 && !wait(-1, Clock::now() + every)) return;
       // A node that hangs makes a look last for seconds, and the keys must work meanwhile.
       Background<TopView> looking([this] { return look_at(cell_); });
       if (!wait(looking.fd(), Clock::time_point::max())) return cell_.close();
-      show(looking.get());
+      try {
+        show(looking.get());
+      } catch (const Error& error) {
+        // At the first look the endpoints may be wrong. The last one gives the exit status.
+        if (!is_outage(error) || shown == 0 || shown + 1 == options_.times) throw;
+        show_outage(error);
+      }
     }
   }
 
@@ -96,8 +136,11 @@ class Top {
     for (;;) {
       const int64_t left = std::chrono::ceil<milliseconds>(end - Clock::now()).count();
       if (left <= 0) return true;
-      pollfd events[] = {{fd, POLLIN, 0}, {signals_.fd(), POLLIN, 0}};
-      poll(events, 2, static_cast<int>(std::min<int64_t>(left, INT_MAX)));
+      pollfd events[] = {
+          {fd, POLLIN, 0}, {signals_.fd(), POLLIN, 0}, {keyboard_ ? STDIN_FILENO : -1, POLLIN, 0}};
+      poll(events, 3, static_cast<int>(std::min<int64_t>(left, INT_MAX)));
+      if ((events[2].revents & (POLLHUP | POLLERR)) != 0) return false;
+      if (events[2].revents != 0 && Keyboard::has_quit()) return false;
       while (const auto number = signals_.next()) {
         if (Signals::ends(*number)) return false;
         if (*number == SIGTSTP) suspend();
@@ -109,11 +152,27 @@ class Top {
 
   void suspend() {
     screen_.reset();  // the shell gets its screen and its cursor back
+    keyboard_.reset();
     was_suspended_ = true;
     if (!signals_.stop_self(false)) draw();
   }
 
+  // In the background the keys are the shell's.
+  void take_keyboard() {
+    if (live_ && !keyboard_ && terminal_.interactive() && terminal_.ours()) keyboard_.emplace();
+  }
+
+  // The last view stays below the news.
+  void show_outage(const Error& error) {
+    if (std::exchange(is_cell_gone_, true)) return;
+    const std::string news = "the cell is gone since " + format_time(wall_now_ms());
+    if (!live_) return note_unless_quiet(context_, news + " (" + error.what() + ")");
+    lines_.insert(lines_.begin(), {news + "; this view is older", printable(error.what()), ""});
+    draw();
+  }
+
   void show(const TopView& view) {
+    is_cell_gone_ = false;
     if (live_) {
       lines_ = lines_of(view);
       return draw();
@@ -127,6 +186,7 @@ class Top {
   }
 
   void draw() {
+    take_keyboard();
     // After `bg` the screen is the shell's.
     if (lines_.empty() || (was_suspended_ && terminal_ && !terminal_.ours())) return;
     if (!screen_) screen_.emplace();
@@ -140,6 +200,8 @@ class Top {
   Cell cell_;
   Terminal terminal_;
   std::optional<Screen> screen_;
+  std::optional<Keyboard> keyboard_;
+  bool is_cell_gone_ = false;
   std::vector<std::string> lines_;  // of the live view
   bool was_suspended_ = false;
 };
@@ -150,7 +212,8 @@ void add_top(Verbs& verbs) {
   auto options = std::make_shared<TopArgs>();
   CLI::App* app = verbs.add(
       "top", "Show, live, what goes on: nodes, contended locks, longest waits, busiest owners",
-      "On a terminal the view is renewed until Ctrl-C; elsewhere it is printed again each time.\n"
+      "On a terminal the view is renewed until q or Ctrl-C; elsewhere it is printed again each\n"
+      "time. It waits through an outage.\n"
       "What is shown is the leader's record, a moment old. With -o json, one object each time.\n"
       "\nExamples:\n"
       "  lockctl top\n"

@@ -22,7 +22,7 @@ void add_verify(Verbs& verbs) {
                             "seen. Between this answer and the write some time passes: a resource\n"
                             "that compares tokens itself is the better guard.\n"
                             "\nExample:\n"
-                            "  lockctl verify billing/ledger $HOLDFAST_TOKEN || exit 1");
+                            "  lockctl verify billing/ledger \"$HOLDFAST_TOKEN\" || exit");
   add_lock(app, options->lock, "Its name");
   add_count(app, "TOKEN", options->token, 1, UINT64_MAX, "As the grant had it")
       .required()

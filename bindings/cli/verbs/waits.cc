@@ -27,7 +27,8 @@ std::string blocked_by(const LockInfo& lock, size_t waiter) {
     return lock.delay_remaining.count() > 0 ? "the lock-delay after a loss" : "";
   }
   const Holder& first = lock.holders.front();
-  std::string text = name_of(first.owner, first.lease);
+  std::string text =
+      first.kept ? "a hold that --at-least keeps" : name_of(first.owner, first.lease);
   if (lock.holder_count > 1) text += " and " + std::to_string(lock.holder_count - 1) + " more";
   return text;
 }

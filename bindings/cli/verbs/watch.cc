@@ -6,6 +6,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <cstdlib>
 #include <memory>
 
 #include "bindings/cli/exit_codes.h"
@@ -16,6 +17,7 @@
 #include "bindings/cli/text/text.h"
 #include "bindings/cli/verb.h"
 #include "bindings/cli/wait/outage_notice.h"
+#include "bindings/cli/wait/past_revision.h"
 
 namespace holdfast::cli {
 namespace {
@@ -78,7 +80,13 @@ int run_for(Context& context, const std::string& input) {
 }
 
 int watch(Context& context, const WatchArgs& options) {
+  if (!context.command.empty()) {
+    // The library has no thread yet that could read the environment meanwhile.
+    for (const auto& [name, value] : context.cell_variables())
+      setenv(name.c_str(), value.c_str(), 1);
+  }
   Cell cell = context.connect();
+  if (options.from > 1) require_reached(cell, {.name = options.prefix}, "--from", options.from);
   Watch events =
       options.from == 0 ? cell.watch(options.prefix) : cell.watch(options.prefix, options.from);
   context.verbose("watching from revision " + std::to_string(events.revision() + 1));
@@ -91,8 +99,8 @@ int watch(Context& context, const WatchArgs& options) {
     }
     const int status = run_for(context, to_json(*event) + "\n");
     if (status != 0) {
-      context.verbose(context.command[0] + " ended with " + std::to_string(status) +
-                      " at revision " + std::to_string(event->revision));
+      note(context, context.command[0] + " ended with " + std::to_string(status) + " at revision " +
+                        std::to_string(event->revision));
     }
   }
   return kExitDone;
@@ -107,7 +115,8 @@ void add_watch(Verbs& verbs) {
       "Each event of the locks and keys whose names begin with PREFIX, once and in order, over\n"
       "reconnections and changes of leaders, until ended. CMD runs once for each, one after the\n"
       "other, and finds it as one line of JSON in its input. With -o json, one object a line.\n"
-      "Exit 76 if --from lies before the history's beginning.\n"
+      "If CMD fails, that is reported, and the watch goes on. Exit 76 if --from lies before the\n"
+      "history's beginning.\n"
       "\nExamples:\n"
       "  lockctl watch billing/\n"
       "  lockctl watch billing/ --from 1234 -o json\n"

@@ -2,8 +2,8 @@
 
 #include <mutex>
 
-#include "bindings/cli/run/guard.h"
-#include "bindings/cli/run/outer_run.h"
+#include "bindings/cli/guard/guard.h"
+#include "bindings/cli/wait/outer_run.h"
 #include "rpc/loop/boottime.h"
 
 namespace holdfast::cli {
@@ -53,7 +53,7 @@ struct Acquisition::State {
     bell.ring();
   }
 
- private:
+  // Call it with the mutex held.
   void move_end(Deadline renewed) {
     deadline = std::max(deadline, renewed);
     if (!session) return;
@@ -64,8 +64,32 @@ struct Acquisition::State {
 };
 
 Acquisition::Acquisition(const Cell& cell, const AcquireOptions& options, Guard* guard_process)
-    : cell_(cell), state_(std::make_shared<State>()) {
-  const auto state = state_;
+    : cell_(cell) {
+  if (const auto timeout = options.timeout()) {
+    wait_ends_ = rpc::boottime_now() + base::Duration::from_ms(timeout->count());
+  }
+  begin(options, guard_process);
+}
+
+bool Acquisition::can_begin_again() const {
+  const std::scoped_lock guard(state_->mutex);
+  const std::optional<Error>& why = state_->error ? state_->error : state_->lost;
+  const base::Instant now = rpc::boottime_now();
+  if (!why || !state_->grants.empty() || now >= wait_ends_) return false;
+  if (!state_->session) return is_repeated_ && is_outage(*why);
+  // A lease that is lost before its deadline was closed by somebody, to end this wait.
+  return exit_code_of(*why) == kExitLost && now >= state_->certain_until;
+}
+
+void Acquisition::begin_again() {
+  abandon(false);
+  is_repeated_ = true;
+  const std::shared_ptr<const State> earlier = state_;
+  begin(earlier->options, earlier->guard_process);
+}
+
+void Acquisition::begin(const AcquireOptions& options, Guard* guard_process) {
+  const auto state = state_ = std::make_shared<State>();
   state->options = options;
   state->guard_process = guard_process;
   SessionOptions session_options;
@@ -75,13 +99,15 @@ Acquisition::Acquisition(const Cell& cell, const AcquireOptions& options, Guard*
   session_options.on_renewed = [state](Deadline renewed) { state->note_renewal(renewed); };
   session_options.on_jeopardy = [state](std::chrono::nanoseconds) { state->note_jeopardy(); };
   session_options.on_lost = [state](const Error& why) { state->note_loss(why); };
-  const Callback<Session> acquire = [state, wishes = options.wishes(), timeout = options.timeout()](
+  const Callback<Session> acquire = [state, wishes = options.wishes(), timeout = options.timeout(),
+                                     ends = is_repeated_ ? wait_ends_ : base::kNever](
                                         std::optional<Session> session, const Error* error) {
     if (!session) return state->settle({}, error);
     {
       const std::scoped_lock guard(state->mutex);
       if (state->abandoned) return;
       state->session = session;
+      state->move_end(session->deadline());
       if (state->guard_process != nullptr) state->guard_process->set_lease(session->lease());
     }
     const auto keep = [state](std::optional<std::vector<Grant>> grants, const Error* failure) {
@@ -91,7 +117,10 @@ Acquisition::Acquisition(const Cell& cell, const AcquireOptions& options, Guard*
       }
       state->settle(std::move(*grants), failure);
     };
-    session->acquire_all_async(wishes, timeout, keep, Agent::script());
+    std::optional<nanoseconds> left = timeout;
+    if (ends != base::kNever)
+      left = nanoseconds(std::max<int64_t>((ends - rpc::boottime_now()).ns, 0));
+    session->acquire_all_async(wishes, left, keep, Agent::script());
   };
   // The destructor closes the cell, which waits for this callback.
   find_outer_run(cell_, [this, state, session_options, acquire](std::optional<std::string> outer,
@@ -102,10 +131,15 @@ Acquisition::Acquisition(const Cell& cell, const AcquireOptions& options, Guard*
   });
 }
 
-// The session's callbacks hold the state, and the state holds the session: one of them has to let
-// go. And a callback that hasn't quite returned may be the last to hold it: this waits for the end
-// of the cell's thread, or the process could be gone before the lease is closed.
+// A callback that hasn't quite returned may be the last to hold the state. So this waits for the
+// end of the cell's thread, or the process could be gone before the lease is closed.
 Acquisition::~Acquisition() {
+  abandon(true);
+}
+
+// The session's callbacks hold the state, and the state holds the session: one of them has to let
+// go.
+void Acquisition::abandon(bool close_cell) {
   std::optional<Session> session;
   std::vector<Grant> grants;
   {
@@ -116,7 +150,7 @@ Acquisition::~Acquisition() {
   }
   // A release would cut a minimum hold short. Closing the lease doesn't.
   if (state_->options.at_least.count() == 0) grants.clear();
-  cell_.close();
+  if (close_cell) cell_.close();
 }
 
 int Acquisition::fd() const {
@@ -173,6 +207,11 @@ std::vector<uint64_t> Acquisition::tokens() const {
   std::vector<uint64_t> tokens;
   for (const Grant& grant : state_->grants) tokens.push_back(grant.token());
   return tokens;
+}
+
+std::vector<uint32_t> Acquisition::permit_numbers() const {
+  const std::scoped_lock guard(state_->mutex);
+  return state_->grants.front().permit_numbers();
 }
 
 std::string Acquisition::lease() const {

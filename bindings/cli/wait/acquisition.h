@@ -26,6 +26,11 @@ class Acquisition {
   Acquisition(const Acquisition&) = delete;
   Acquisition& operator=(const Acquisition&) = delete;
 
+  // The wait has failed only because the cell was away, nothing is held, and time is left.
+  bool can_begin_again() const;
+  // Asks again under a new lease, for the time that is left. fd() changes.
+  void begin_again();
+
   // Readable when something below has changed.
   int fd() const;
   void clear_fd();
@@ -41,7 +46,8 @@ class Acquisition {
   bool ends_by_max_hold() const;        // and not by the lease
   uint64_t token() const { return tokens().front(); }
   std::vector<uint64_t> tokens() const;  // of all locks, as AcquireOptions::wishes() has them
-  std::string lease() const;             // empty until it is open
+  std::vector<uint32_t> permit_numbers() const;  // of a semaphore
+  std::string lease() const;                     // empty until it is open
 
   // Gives the locks back, or with `at_least` leaves them to the cell. Throws what Grant::release()
   // throws.
@@ -51,11 +57,15 @@ class Acquisition {
 
  private:
   struct State;
+  void begin(const AcquireOptions& options, Guard* guard_process);
+  void abandon(bool close_cell);
   void close_and_keep();
   Session session() const;
 
   Cell cell_;
   std::shared_ptr<State> state_;  // also held by callbacks that may still come
+  base::Instant wait_ends_ = base::kNever;
+  bool is_repeated_ = false;
 };
 
 }  // namespace holdfast::cli

@@ -3,18 +3,12 @@
 #include <memory>
 
 #include "bindings/cli/exit_codes.h"
-#include "bindings/cli/text/notes.h"
 #include "bindings/cli/text/text.h"
 
 namespace holdfast::cli {
 namespace {
 
 constexpr std::chrono::seconds kAskEvery{1};
-
-bool is_outage(const Error& error) {
-  const int exit = exit_code_of(error);
-  return exit == kExitUnreachable || exit == kExitTimeout;
-}
 
 }  // namespace
 

@@ -5,8 +5,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "bindings/cli/guard/helper_process.h"
 #include "bindings/cli/process/signals.h"
-#include "bindings/cli/run/helper_process.h"
 
 namespace holdfast::cli {
 namespace {

@@ -14,6 +14,7 @@ std::optional<int> wait_or_signal(Signals& signals, int fd);
 
 // Returns when it is acquired, or surely not. Throws what went wrong. A signal that ends programs
 // closes the cell, so that nothing stays locked or queued, and is thrown as Interrupted.
+// The wait goes on under a new lease if an outage has cost it its own.
 void wait_for_lock(Context& context, Signals& signals, Cell& cell, const AcquireOptions& options,
                    Acquisition& acquisition);
 

@@ -6,7 +6,6 @@
 #include <system_error>
 
 #include "bindings/cli/text/names.h"
-#include "bindings/cli/text/notes.h"
 #include "bindings/cli/text/text.h"
 #include "bindings/cli/wait/wait_estimate.h"
 

@@ -1,4 +1,4 @@
-#include "bindings/cli/run/helper_process.h"
+#include "bindings/cli/guard/helper_process.h"
 
 #include <poll.h>
 #include <signal.h>

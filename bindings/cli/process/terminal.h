@@ -14,6 +14,7 @@ class Terminal {
   // Whether there is one at all.
   explicit operator bool() const { return fd_.get() >= 0; }
   bool ours() const;  // our process group is the one in the foreground
+  bool has_hung_up() const;
   // CMD would use it as we would: it is our input and our output. Otherwise we may be part of a
   // pipeline, whose other parts need the terminal in our group (`lockctl run … | less`).
   bool interactive() const;

@@ -22,8 +22,8 @@
 #include <string>
 #include <vector>
 
-#include "bindings/cli/run/helper_process.h"
-#include "bindings/cli/run/process_tree.h"
+#include "bindings/cli/guard/helper_process.h"
+#include "bindings/cli/guard/process_tree.h"
 #include "bindings/cli/verb.h"
 
 namespace holdfast::cli {
@@ -51,7 +51,7 @@ class Guard {
   // process to be had: the verb works without a guard too.
   static std::unique_ptr<Guard> for_wait(const Context& context, const AcquireOptions& options);
 
-  // Call it once, from any thread.
+  // Call it from one thread at a time.
   void set_lease(const std::string& lease);
   // The arguments are those of ProcessTree::begin().
   void watch(pid_t leader, uint64_t started);
@@ -62,6 +62,10 @@ class Guard {
   // lockctl begins to end the tree. False: the guard has begun already, and has sent the TERM.
   bool begin_ending(int64_t kill_at);
   bool has_begun_ending() const;
+
+  // Whether the guard process got this SIGINT, SIGQUIT or SIGTERM after that time. It has its own
+  // name and session, so that means that the signal went to every process of the service.
+  bool got_signal(int number, int64_t since) const;
 
   // Readable when the process was killed; -1 after a restart() that failed.
   int fd() const { return process_ ? process_->fd() : -1; }

@@ -1,4 +1,4 @@
-#include "bindings/cli/run/process_group.h"
+#include "bindings/cli/guard/process_group.h"
 
 #include <errno.h>
 #include <signal.h>

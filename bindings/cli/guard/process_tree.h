@@ -19,8 +19,8 @@
 #include <utility>
 #include <vector>
 
+#include "bindings/cli/guard/process_group.h"
 #include "bindings/cli/process/proc_files.h"
-#include "bindings/cli/run/process_group.h"
 
 namespace holdfast::cli {
 

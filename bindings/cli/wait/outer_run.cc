@@ -1,4 +1,4 @@
-#include "bindings/cli/run/outer_run.h"
+#include "bindings/cli/wait/outer_run.h"
 
 #include <unistd.h>
 

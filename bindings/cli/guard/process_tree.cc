@@ -1,4 +1,4 @@
-#include "bindings/cli/run/process_tree.h"
+#include "bindings/cli/guard/process_tree.h"
 
 #include <signal.h>
 #include <sys/wait.h>
@@ -11,7 +11,7 @@
 #include <functional>
 #include <random>
 
-#include "bindings/cli/run/helper_process.h"
+#include "bindings/cli/guard/helper_process.h"
 
 namespace holdfast::cli {
 namespace {

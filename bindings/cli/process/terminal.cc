@@ -1,4 +1,4 @@
-#include "bindings/cli/run/terminal.h"
+#include "bindings/cli/process/terminal.h"
 
 #include <fcntl.h>
 #include <signal.h>
@@ -10,6 +10,10 @@ Terminal::Terminal() : fd_(open("/dev/tty", O_RDWR | O_CLOEXEC | O_NOCTTY)) {}
 
 bool Terminal::ours() const {
   return fd_.get() >= 0 && tcgetpgrp(fd_.get()) == getpgrp();
+}
+
+bool Terminal::has_hung_up() const {
+  return fd_.get() >= 0 && tcgetpgrp(fd_.get()) < 0;
 }
 
 bool Terminal::interactive() const {

@@ -1,7 +1,9 @@
-#include "bindings/cli/run/guard.h"
+#include "bindings/cli/guard/guard.h"
 
 #include <poll.h>
+#include <signal.h>
 #include <sys/mman.h>
+#include <sys/signalfd.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
 
@@ -38,6 +40,7 @@ struct GuardBoard {
   std::atomic<int64_t> kill_at{kNever};        // by the lease
   std::atomic<int64_t> early_kill_at{kNever};  // by the grace, once the tree is being ended
   std::atomic<Ender> ender{Ender::nobody};     // the one that sends the TERM: never both
+  std::array<std::atomic<int64_t>, NSIG> signalled_at{};  // by number; 0: never
 
   bool begin_ending(Ender who, int64_t kill_by) {
     Ender before = Ender::nobody;
@@ -57,6 +60,7 @@ class GuardProcess {
   GuardProcess(int socket, GuardBoard& board, ProcessTree* tree, int64_t grace_ns)
       : socket_(socket),
         timer_(timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK)),
+        stops_(open_stops()),
         board_(board),
         tree_(tree),
         grace_ns_(grace_ns) {}
@@ -71,6 +75,14 @@ class GuardProcess {
   }
 
  private:
+  // All signals are blocked here, so these only wait to be read.
+  static int open_stops() {
+    sigset_t stops;
+    sigemptyset(&stops);
+    for (const int number : {SIGINT, SIGQUIT, SIGTERM}) sigaddset(&stops, number);
+    return signalfd(-1, &stops, SFD_CLOEXEC | SFD_NONBLOCK);
+  }
+
   // Sends the signals that are due. Returns the ms until the next look; -1: when woken.
   int act() {
     // The clock first: after a stall between these readings, the times are the newer ones.
@@ -119,14 +131,18 @@ class GuardProcess {
   }
 
   void wait(int socket, int timeout_ms) {
-    pollfd events[] = {{socket, POLLIN, 0}, {timer_.get(), POLLIN, 0}};
-    poll(events, 2, timeout_ms);
+    pollfd events[] = {{socket, POLLIN, 0}, {timer_.get(), POLLIN, 0}, {stops_.get(), POLLIN, 0}};
+    poll(events, 3, timeout_ms);
+    for (signalfd_siginfo stop{}; read(stops_.get(), &stop, sizeof stop) > 0;) {
+      board_.signalled_at[stop.ssi_signo] = rpc::boottime_now().ns;
+    }
     uint64_t expirations = 0;
     [[maybe_unused]] const ssize_t got = read(timer_.get(), &expirations, sizeof expirations);
   }
 
   const int socket_;
   const UniqueFd timer_;
+  const UniqueFd stops_;
   GuardBoard& board_;
   ProcessTree* const tree_;  // null only if the reach stays none
   const int64_t grace_ns_;
@@ -135,17 +151,22 @@ class GuardProcess {
 };
 
 // A fork of a process with threads can't safely talk to the cell, so the guard becomes this.
-std::vector<std::string> close_command(const Globals& globals, std::chrono::milliseconds ttl) {
+std::vector<std::string> close_command(const Context& context, std::chrono::milliseconds ttl) {
   const auto patience = std::min(ttl, kClosePatience);
   std::vector<std::string> command = {std::string(kGuardName), "lease", "close",
                                       "--reason=lockctl was killed",
                                       "--timeout=" + std::to_string(patience.count()) + "ms"};
+  // The cell as it is found now. Later a file or a socket may lead to another cell, in which this
+  // id is somebody else's lease.
+  const Location location = locate(context.cell_options());
   std::string endpoints;
-  for (const std::string& endpoint : globals.endpoints) endpoints += endpoint + ",";
-  if (!endpoints.empty()) command.push_back("--endpoints=" + endpoints);
-  if (!globals.cacert.empty()) command.push_back("--cacert=" + globals.cacert);
-  if (!globals.cert.empty()) command.push_back("--cert=" + globals.cert);
-  if (!globals.key.empty()) command.push_back("--key=" + globals.key);
+  for (const std::string& endpoint : location.endpoints) endpoints += endpoint + ",";
+  command.push_back("--endpoints=" + endpoints);
+  const TlsOptions& tls = location.tls;
+  if (!tls.cacert.empty()) command.push_back("--cacert=" + tls.cacert.string());
+  if (!tls.cert.empty()) command.push_back("--cert=" + tls.cert.string());
+  if (!tls.key.empty()) command.push_back("--key=" + tls.key.string());
+  if (location.key_may_be_readable) command.emplace_back("--key-may-be-readable");
   return command;
 }
 
@@ -158,7 +179,7 @@ Guard::Guard(const Context& context, std::chrono::milliseconds ttl, ProcessTree*
     : inherited_(context.inherited),
       tree_(tree),
       grace_ns_(grace_ns),
-      close_command_(close_command(context.globals, ttl)) {
+      close_command_(close_command(context, ttl)) {
   void* page =
       mmap(nullptr, sizeof(GuardBoard), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
   if (page == MAP_FAILED) throw_system_error("mmap");
@@ -197,6 +218,8 @@ void Guard::wake() const {
 }
 
 void Guard::set_lease(const std::string& lease) {
+  board_->has_lease = false;
+  board_->lease = {};
   lease.copy(board_->lease.data(), board_->lease.size() - 1);
   board_->has_lease = true;
 }
@@ -226,6 +249,10 @@ bool Guard::begin_ending(int64_t kill_at) {
   const bool is_first = board_->begin_ending(Ender::lockctl, kill_at);
   wake();
   return is_first;
+}
+
+bool Guard::got_signal(int number, int64_t since) const {
+  return board_->signalled_at[static_cast<size_t>(number)] > std::max<int64_t>(since, 0);
 }
 
 bool Guard::has_begun_ending() const {

@@ -1,0 +1,47 @@
+#include "bindings/cli/run/signal_relay.h"
+
+#include <signal.h>
+
+namespace holdfast::cli {
+namespace {
+
+// A sender that goes through all processes reaches the guard within this time of lockctl.
+constexpr int64_t kStopSpreadNs = 200'000'000;
+
+}  // namespace
+
+void SignalRelay::pass_on(int number, bool is_from_terminal, int64_t now) {
+  if (is_from_terminal || number == SIGTSTP) return send(number, SignalTo::group);
+  const bool is_stop = number == SIGTERM || number == SIGINT || number == SIGQUIT;
+  if (!is_stop) return send(number, SignalTo::command);
+  waiting_.push_back({number, now});
+}
+
+void SignalRelay::step(int64_t now) {
+  while (!waiting_.empty()) {
+    const Stop stop = waiting_.front();
+    if (guard_.got_signal(stop.number, stop.arrived - kStopSpreadNs)) {
+      all_had_term_ = all_had_term_ || stop.number == SIGTERM;
+    } else if (now >= stop.arrived + kStopSpreadNs) {
+      send(stop.number, stops_to_);
+    } else {
+      return;
+    }
+    waiting_.erase(waiting_.begin());
+  }
+}
+
+std::optional<int64_t> SignalRelay::next_step() const {
+  if (waiting_.empty()) return std::nullopt;
+  return waiting_.front().arrived + kStopSpreadNs;
+}
+
+void SignalRelay::send(int number, SignalTo to) {
+  if (to == SignalTo::group) {
+    group_.signal(number);
+  } else if (has_command_) {
+    kill(group_.id(), number);
+  }
+}
+
+}  // namespace holdfast::cli
