@@ -52,7 +52,8 @@ rpc_lib = static_library('holdfast_rpc',
   'net/tls_handshake.cc',
   'tls/tls_session.cc',
   'loop/uv_event_port.cc',
-  dependencies: [locks_dep, rpc_plain_dep, rpc_certificate_dep, rpc_wire_dep, kj_async_dep, uv_dep],
+  dependencies: [locks_dep, rpc_plain_dep, rpc_certificate_dep, rpc_wire_dep, kj_async_dep, uv_dep,
+    cpp.find_library('resolv', required: false)],  # before glibc 2.34, res_search() is there
   include_directories: root_inc, implicit_include_directories: false, pic: true,
   override_options: together)
 rpc_dep = declare_dependency(link_with: rpc_lib,

@@ -24,12 +24,6 @@ constexpr std::string_view tls_mode_name(TlsMode mode) {
   }
 }
 
-// A4: the fingerprints of a certificate's other forms travel among its groups, so that a ban of
-// any form holds. People are not shown these groups.
-constexpr bool is_other_form(std::string_view group) {
-  return group.starts_with("cert:");
-}
-
 struct Proof {
   // The numbers are those of holdfast.capnp.
   enum class Channel : uint8_t { kPlain, kTls, kUnix } channel = Channel::kPlain;

@@ -1,6 +1,7 @@
 #include "daemon/driver/peers.h"
 
 #include <algorithm>
+#include <utility>
 
 #include <fmt/format.h>
 
@@ -35,21 +36,31 @@ Peers::Peers(rpc::UvEventPort& port, base::NodeId self, Gate& gate, PeerHandler&
   events.refuse = [this](const rpc::Proof& proof, base::NodeId id) {
     std::string why = refuse(proof, id);
     if (!why.empty() && throttle_.admit(why, rpc::boottime_now())) {
-      log_warn("refused a node", {{"node", std::to_string(id.value)}, {"reason", why}});
+      log_warn("refused a node",
+               {{"event", "node_refused"}, {"node", std::to_string(id.value)}, {"reason", why}});
     }
     return why;
   };
+  events.on_linked = [this](const rpc::Proof& proof, base::NodeId id) {
+    gate_.note_proof(id, proof);
+  };
   server_ = std::make_unique<rpc::PeerServer>(std::move(events));
-  gate_.set_on_review([this] {
-    server_->review();
-    for (auto& [id, peer] : peers_) {
-      if (peer.link) peer.link->review();
-    }
-  });
+  gate_.set_on_review([this] { review(); });
 }
 
 Peers::~Peers() {
   gate_.set_on_review(nullptr);
+}
+
+void Peers::review() {
+  server_->review();
+  const std::string own = gate_.principal_of(self_).certificate;
+  for (auto& [id, peer] : peers_) {
+    if (!peer.link) continue;
+    peer.link->review();
+    // A4: the leader judges a ban by the certificates that it has seen, so it must see a new one.
+    if (peer.link->is_proven() && peer.linked_with != own) peer.link->renew();
+  }
 }
 
 std::string Peers::refuse(const rpc::Proof& proof, base::NodeId id) const {
@@ -76,7 +87,10 @@ void Peers::set_members(const std::vector<base::Member>& members) {
     return std::ranges::find(members, peer.first, &base::Member::id) == members.end();
   });
   for (const base::Member& member : members) {
-    if (member.id == self_) continue;
+    if (member.id == self_) {
+      own_address_ = member.address;
+      continue;
+    }
     Peer& peer = peers_[member.id];
     if (peer.link == nullptr || peer.address != member.address) dial(member);
   }
@@ -124,10 +138,20 @@ void Peers::dial(const base::Member& member) {
   };
   events.notices = log_notices(throttle_);
   events.tls = gate_.mode();
-  events.dial = [this](const rpc::Address& to) {
+  events.dial = [this, id](const rpc::Address& to) {
+    peers_.at(id).dialled_with = gate_.principal_of(self_).certificate;
     return gate_.dial(to, rpc::TlsSession::Role::kPeer);
   };
   events.refuse = [this, id](const rpc::Proof& proof) { return refuse(proof, id); };
+  events.on_linked = [this, id](const rpc::Proof& proof, const rpc::Address& at) {
+    Peer& peer = peers_.at(id);
+    peer.linked_with = peer.dialled_with;
+    gate_.note_proof(id, proof);
+    gate_.note_address(id, at);
+  };
+  events.on_other = [this, id](const paxos::Hello& other, const rpc::Address& at) {
+    follow_swap(id, other, at);
+  };
   known.link =
       std::make_unique<rpc::PeerLink>(port_, id, *address, random_number(), std::move(events));
 }
@@ -167,7 +191,8 @@ std::optional<paxos::Refusal> Peers::admit(const paxos::Hello& peer) {
   }
   std::string node = std::to_string(peer.node.value);
   if (auto held_back = throttle_.admit(node + refusal->reason, rpc::boottime_now())) {
-    log_warn("refused a node", {{"node", node},
+    log_warn("refused a node", {{"event", "node_refused"},
+                                {"node", node},
                                 {"address", peer.address},
                                 {"reason", refusal->reason},
                                 {"again", std::to_string(*held_back)}});
@@ -182,6 +207,23 @@ void Peers::follow_address(const paxos::Hello& peer) {
   std::string why;
   auto address = rpc::parse_address(peer.address, why);
   if (address && address->kind == rpc::Address::Kind::kTcp) found->second.link->also_try(*address);
+}
+
+// Two nodes that have swapped addresses each dial themselves, so neither hears the other's hello.
+void Peers::follow_swap(base::NodeId expected, const paxos::Hello& other, const rpc::Address& at) {
+  if (other.cell != handler_.hello().cell) return;
+  if (other.node == self_) {
+    // Only once: this guess must not push out an address that the peer itself has told.
+    Peer& peer = peers_.at(expected);
+    if (std::exchange(peer.tried_own_address, true)) return;
+    std::string why;
+    if (const auto former = rpc::parse_address(own_address_, why)) peer.link->also_try(*former);
+    return;
+  }
+  const auto found = peers_.find(other.node);
+  if (found != peers_.end() && found->second.link && !found->second.outbound) {
+    found->second.link->also_try(at);
+  }
 }
 
 void Peers::set_inbound(base::NodeId id, bool up) {

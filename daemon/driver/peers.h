@@ -11,6 +11,7 @@
 #include "lockcore/base/log_row.h"
 #include "lockcore/paxos/message.h"
 #include "lockcore/paxos/replica.h"
+#include "rpc/address.h"
 #include "rpc/notice.h"
 #include "rpc/proof.h"
 
@@ -62,6 +63,9 @@ class Peers {
     std::string address;
     bool inbound = false;   // it has a link to us
     bool outbound = false;  // we have a link to it
+    // The fingerprint of this node's certificate: at the last dial, and on the link that is up.
+    std::string dialled_with, linked_with;
+    bool tried_own_address = false;
   };
   void dial(const base::Member& member);
   // Why a connection with this proof can't be a link with that node; empty: it can.
@@ -69,6 +73,9 @@ class Peers {
   void set_inbound(base::NodeId id, bool up);
   void set_outbound(base::NodeId id, bool up);
   void follow_address(const paxos::Hello& peer);
+  // The link to `expected` found `other` at that address.
+  void follow_swap(base::NodeId expected, const paxos::Hello& other, const rpc::Address& at);
+  void review();
   // Admitted or refused, by the node; a refusal is logged, but not each time that the peer knocks.
   std::optional<paxos::Refusal> admit(const paxos::Hello& peer);
 
@@ -76,6 +83,7 @@ class Peers {
   const base::NodeId self_;
   Gate& gate_;
   PeerHandler& handler_;
+  std::string own_address_;  // where the cell knows this node
   std::map<base::NodeId, Peer> peers_;
   std::unique_ptr<rpc::PeerServer> server_;
   Throttle throttle_;

@@ -6,8 +6,9 @@
 #include <utility>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
-#include "daemon/services/node_access.h"
+#include "daemon/gate/audit.h"
 #include "daemon/system/wall_clock.h"
 #include "rpc/net/dial.h"
 #include "rpc/tls/certificate.h"
@@ -28,15 +29,17 @@ bool is_beyond_loopback(const rpc::Address& address) {
 
 }  // namespace
 
-Gate::Gate(rpc::UvEventPort& port, const Config& config, const NodeAccess& access)
+Gate::Gate(rpc::UvEventPort& port, const Config& config, const NodeView& access)
     : port_(port),
       access_(access),
+      self_(config.id),
       mode_(config.tls),
       listens_beyond_loopback_(std::ranges::any_of(config.listen, is_beyond_loopback)),
       credentials_(config.credentials),
       handshakes_(credentials_ ? std::make_unique<Handshakes>(port) : nullptr),
       unix_names_(port),
       refusals_(kRepeatGateRefusals),
+      fall_backs_(kRepeatGateRefusals),
       expiries_(kRepeatExpiryWarning) {
   if (!credentials_) return;
   reviewing_ = kj::evalLater([this] {
@@ -77,9 +80,7 @@ kj::Promise<rpc::Proof> Gate::greet_by_tls(
   const auto failed = [this, connection](kj::Exception&& error) -> kj::Promise<rpc::Proof> {
     ++counts_.failed_total;
     if (const auto refused = rpc::read_refused_entry(error)) {
-      tell_refusal(connection->peer(), rpc::speaks_no_tls(error)
-                                           ? "it broke off TLS for other bytes"
-                                           : refused->message);
+      tell_refusal(connection->peer(), refused->message);
     }
     return kj::mv(error);
   };
@@ -93,6 +94,7 @@ std::string Gate::refuse_channel(rpc::Proof::Channel channel) const {
 }
 
 void Gate::tell_refusal(const std::string& peer, const std::string& why) {
+  audit(AuditEvent::kRefused, {.detail = fmt::format("a connection from {}: {}", peer, why)});
   if (const auto held_back = refusals_.admit(why, rpc::boottime_now())) {
     log_warn("refused a connection",
              {{"from", peer}, {"reason", why}, {"again", std::to_string(*held_back)}});
@@ -113,11 +115,37 @@ std::string Gate::refuse_as_node(const rpc::Proof& proof) const {
   }
   if (!proof.refusal.empty()) return proof.refusal;
   if (!proof.is_node()) {
-    return fmt::format("{} is no node: a node's certificate has the CN {}", proof.principal.name,
-                       rpc::kNodeName);
+    return fmt::format("{} is no node: node-names has {}", proof.principal.name,
+                       fmt::join(credentials_->current().node_names, ", "));
   }
-  if (access_.is_banned(proof.principal)) return proof.principal.certificate + " is banned";
-  return {};
+  if (!access_.is_banned_node(proof.principal)) return {};
+  audit(AuditEvent::kBanned, {.who = proof.principal.name,
+                              .certificate = proof.principal.certificate,
+                              .detail = "a link between nodes"});
+  return proof.principal.certificate + " is banned";
+}
+
+bool Gate::is_node_name(const std::string& name) {
+  return credentials_ && std::ranges::count(context().node_names, name) != 0;
+}
+
+void Gate::note_proof(base::NodeId member, const rpc::Proof& proof) {
+  if (!proof.is_node() || std::exchange(shown_[member], proof.principal) == proof.principal) return;
+  log_info("a node shows its certificate",
+           {{"node", std::to_string(member.value)}, {"certificate", proof.principal.certificate}});
+}
+
+base::Principal Gate::principal_of(base::NodeId member) {
+  if (member == self_ && credentials_) {
+    return {.name = context().name, .certificate = context().certificate};
+  }
+  const auto found = shown_.find(member);
+  return found != shown_.end() ? found->second : base::Principal{};
+}
+
+std::optional<rpc::Address> Gate::address_of(base::NodeId member) const {
+  const auto found = reached_.find(member);
+  return found != reached_.end() ? std::optional(found->second) : std::nullopt;
 }
 
 kj::Promise<kj::Own<rpc::BufferedStream>> Gate::dial(const rpc::Address& address,
@@ -125,7 +153,7 @@ kj::Promise<kj::Own<rpc::BufferedStream>> Gate::dial(const rpc::Address& address
   using Stream = kj::Own<rpc::BufferedStream>;
   if (mode_ == rpc::TlsMode::kOff) return rpc::dial(port_, address);
   const auto secure = [this, role, host = address.host](Stream stream) {
-    auto session = std::make_shared<rpc::TlsSession>(context(), role);
+    auto session = std::make_shared<rpc::TlsSession>(context(), role, host);
     auto shaken =
         rpc::shake_hands(*stream, std::move(session),
                          handshakes_->runner({role == rpc::TlsSession::Role::kPeer, "to " + host}));
@@ -135,9 +163,11 @@ kj::Promise<kj::Own<rpc::BufferedStream>> Gate::dial(const rpc::Address& address
   const auto fall_back = [this, address](kj::Exception&& error) -> kj::Promise<Stream> {
     const auto refused = rpc::read_refused_entry(error);
     if (!refused || !takes_plain_nodes()) return kj::mv(error);
-    if (!rpc::speaks_no_tls(error) && refusals_.admit(refused->message, rpc::boottime_now())) {
-      log_warn("dials a node without TLS",
-               {{"address", address.text()}, {"reason", refused->message}});
+    const std::string why = rpc::speaks_no_tls(error) ? "it runs with tls = off" : refused->message;
+    if (const auto held_back = fall_backs_.admit(address.text() + why, rpc::boottime_now())) {
+      log_warn(
+          "dials a node without TLS",
+          {{"address", address.text()}, {"reason", why}, {"again", std::to_string(*held_back)}});
     }
     return rpc::dial(port_, address);
   };
@@ -151,11 +181,13 @@ const rpc::TlsContext& Gate::context() {
   if (current.openssl != told_context_.openssl) {
     told_context_ = current;
     log_info("uses its certificate", {{"tls", std::string(rpc::tls_mode_name(mode_))},
+                                      {"certificate", current.certificate},
                                       {"until", rpc::utc_text(current.expires_ms)}});
   }
   if (std::exchange(told_fault_, credentials_->fault()) != credentials_->fault() &&
       !told_fault_.empty()) {
-    log_error("the new TLS files can't be used: the old ones stay", {{"reason", told_fault_}});
+    log_error("the new TLS files can't be used: the old ones stay",
+              {{"event", "tls_files_faulty"}, {"reason", told_fault_}});
   }
   return current;
 }
@@ -166,7 +198,7 @@ kj::Promise<void> Gate::review_for_ever() {
   std::erase_if(of_nodes_, [this](const auto& weak) {
     const auto connection = weak.lock();
     if (connection == nullptr || !connection->open()) return true;
-    if (access_.is_banned(connection->proof().principal)) connection->close("it is banned");
+    if (access_.is_banned_node(connection->proof().principal)) connection->close("it is banned");
     return false;
   });
   if (on_review_) on_review_();
@@ -190,7 +222,7 @@ std::string Gate::open_warning() const {
   if (has_rules) return "listens beyond loopback and doesn't require TLS: set tls = \"required\"";
   return fmt::format(
       "listens beyond loopback without {}: anybody who reaches its port may take and end any "
-      "lock. holdfastd(8) tells how to close a cell",
+      "lock. docs/close.md tells how to close a cell",
       mode_ == rpc::TlsMode::kRequired   ? "rules"
       : mode_ == rpc::TlsMode::kOptional ? "rules, and doesn't require TLS"
                                          : "TLS and rules");
@@ -202,6 +234,8 @@ void Gate::log_if_open() const {
 
 void Gate::fill_status(wire::NodeStatus::Builder to) {
   to.setTls(rpc::wire_tls_mode(mode_));
+  for (auto member : to.getMembers())
+    member.setCertificate(principal_of({member.getId()}).certificate);
   std::vector<std::string> warnings{open_warning()};
   if (credentials_) {
     to.setCertificateExpiresAtMs(static_cast<uint64_t>(context().expires_ms));

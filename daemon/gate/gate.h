@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -13,6 +14,7 @@
 
 #include "daemon/config/config.h"
 #include "daemon/gate/handshakes.h"
+#include "daemon/gate/node_view.h"
 #include "daemon/gate/plain_hosts.h"
 #include "daemon/gate/unix_names.h"
 #include "daemon/system/log.h"
@@ -21,11 +23,9 @@
 
 namespace holdfast::daemon {
 
-class NodeAccess;
-
 class Gate {
  public:
-  Gate(rpc::UvEventPort& port, const Config& config, const NodeAccess& access);
+  Gate(rpc::UvEventPort& port, const Config& config, const NodeView& access);
   KJ_DISALLOW_COPY(Gate);
 
   rpc::TlsMode mode() const { return mode_; }
@@ -41,6 +41,16 @@ class Gate {
   std::string refuse_channel(rpc::Proof::Channel channel) const;
   // Called once a second while TLS is on: a ban also ends connections that are open.
   void set_on_review(std::function<void()> call) { on_review_ = std::move(call); }
+  bool is_node_name(const std::string& name);
+
+  // -- what the links with the members have shown ------------------------------------------------
+  void note_proof(base::NodeId member, const rpc::Proof& proof);
+  void note_address(base::NodeId member, const rpc::Address& at) { reached_[member] = at; }
+  // Of the certificate that the member showed last, also if it is gone; of this node, its own. The
+  // fingerprint is empty if there was none since this process started.
+  base::Principal principal_of(base::NodeId member);
+  // Where the member answered last. A member that has moved is not where the cell knows it.
+  std::optional<rpc::Address> address_of(base::NodeId member) const;
 
   void log_if_open() const;
   void fill_status(wire::NodeStatus::Builder to);
@@ -67,7 +77,8 @@ class Gate {
   std::string expiry_warning();
 
   rpc::UvEventPort& port_;
-  const NodeAccess& access_;
+  const NodeView& access_;
+  const base::NodeId self_;
   const rpc::TlsMode mode_;
   const bool listens_beyond_loopback_;
   const std::shared_ptr<rpc::Credentials> credentials_;  // null while TLS is off
@@ -75,11 +86,13 @@ class Gate {
   UnixNames unix_names_;
   PlainHosts plain_hosts_;
   std::vector<std::weak_ptr<rpc::ConnectionHandle>> of_nodes_;  // connections that came in
+  std::map<base::NodeId, base::Principal> shown_;
+  std::map<base::NodeId, rpc::Address> reached_;
   std::function<void()> on_review_;
   Counts counts_;
   rpc::TlsContext told_context_;
   std::string told_fault_;
-  Throttle refusals_, expiries_;
+  Throttle refusals_, fall_backs_, expiries_;
   kj::Promise<void> reviewing_ = nullptr;  // last: uses all of the above
 };
 

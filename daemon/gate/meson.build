@@ -1,4 +1,5 @@
 daemon_sources += files(
+  'audit.cc',
   'gate.cc',
   'handshakes.cc',
   'unix_names.cc',

@@ -8,6 +8,7 @@
 #include <map>
 #include <string>
 
+#include "daemon/gate/audit.h"
 #include "lockcore/base/error.h"
 #include "lockcore/base/histogram.h"
 #include "lockcore/base/time.h"
@@ -51,6 +52,10 @@ class CallStats {
 
   void refused(const base::Error& error) {
     ++errors_[static_cast<size_t>(error.code)];
+    if (error.code == base::ErrorCode::kPermissionDenied ||
+        error.code == base::ErrorCode::kUnauthenticated) {
+      audit_refusal(error);
+    }
     if (error.code != base::ErrorCode::kResourceExhausted) return;
     for (const auto& [name, value] : error.detail) {
       if (name == "limit") ++limits_[value];

@@ -2,10 +2,12 @@
 // another node passes calls on (A3).
 #pragma once
 
+#include <string>
 #include <utility>
 
 #include "daemon/system/wall_clock.h"
 #include "lockcore/base/principal.h"
+#include "lockcore/locks/rule_table.h"
 #include "rpc/proof.h"
 
 namespace holdfast::daemon {
@@ -15,13 +17,21 @@ class Caller {
   explicit Caller(rpc::Proof proof = {}, bool is_passed_on = false)
       : proof_(std::move(proof)), is_passed_on_(is_passed_on) {}
 
-  // As of now: a certificate may run out while its connection lasts.
-  base::Principal principal() const {
+  // As of now: a certificate may run out while its connection lasts, and the rules may change.
+  base::Principal principal(const locks::RuleTable& rules) const {
     base::Principal principal = proof_.principal;
-    // A11: a node's certificate works beyond its end.
-    principal.expired = proof_.expires_ms != 0 && !is_node() &&
-                        static_cast<int64_t>(wall_clock_ms()) > proof_.expires_ms;
+    principal.expired = is_expired();
+    // A4: a rule for one form of a certificate is a rule for all its forms.
+    for (std::string& form : principal.groups) {
+      if (!base::is_certificate(form) || rules.names(principal.certificate)) continue;
+      if (rules.names(form)) std::swap(form, principal.certificate);
+    }
     return principal;
+  }
+  // A11: a node's certificate works beyond its end.
+  bool is_expired() const {
+    return proof_.expires_ms != 0 && !is_node() &&
+           static_cast<int64_t>(wall_clock_ms()) > proof_.expires_ms;
   }
   bool is_node() const { return proof_.is_node(); }
   bool is_passed_on() const { return is_passed_on_; }
@@ -31,5 +41,14 @@ class Caller {
   const rpc::Proof proof_;
   const bool is_passed_on_;
 };
+
+// The state machine knows only that a caller has expired. If its CA has, a new certificate from
+// that CA would not help.
+inline void blame_expired_ca(base::Error& error) {
+  if (error.code != base::ErrorCode::kUnauthenticated) return;
+  error.message =
+      "the CA that signed this client's certificate has expired: the client can still renew and "
+      "release. Exchange the CA, as docs/close.md tells; `lockctl cert ca --out DIR` makes a new one";
+}
 
 }  // namespace holdfast::daemon

@@ -5,6 +5,7 @@
 #include <utility>
 #include <variant>
 
+#include "daemon/gate/gate.h"
 #include "daemon/services/entry.h"
 #include "daemon/services/reader.h"
 #include "daemon/services/waiting_call.h"
@@ -80,7 +81,7 @@ const node::AddMember* addition_in(const Contents& change) {
 bool is_expected_joiner(const NodeAccess& access, const Caller& caller, const Contents& change) {
   const node::AddMember* add = addition_in(change);
   if (add == nullptr || !caller.is_node() || caller.is_passed_on()) return false;
-  if (access.is_banned(caller.principal())) return false;
+  if (access.is_banned_node(caller.proof().principal)) return false;
   const base::Member* member = access.node().replica().config().find(add->id);
   return member != nullptr && member->address == add->address;
 }
@@ -92,6 +93,20 @@ locks::Refusal refuse_member_without_tls(const NodeAccess& access, const Content
   return base::Error{base::ErrorCode::kConflict,
                      "a cell with rules gets more members only with tls = \"required\"",
                      {}};
+}
+
+// For the history: who asks for the change, and the certificate of the node that it concerns.
+void add_proof(const NodeAccess& access, const Caller& caller, node::AdminRequest& request) {
+  const auto add = [&](auto& change) {
+    if constexpr (requires { change.proof; }) {
+      change.proof.by = caller.principal(access.node().table().rules());
+      if constexpr (requires { change.id; }) {
+        if (Gate* gate = access.gate())
+          change.proof.certificate = gate->principal_of(change.id).certificate;
+      }
+    }
+  };
+  std::visit(add, request);
 }
 
 }  // namespace
@@ -123,6 +138,7 @@ kj::Promise<void> change_member(NodeAccess& access, const Caller& caller,
     refuse_call(access, *error, context.getResults());
     return kj::READY_NOW;
   }
+  add_proof(access, caller, std::get<node::AdminRequest>(change));
   return wait_for_node<node::AdminReply>(
       access, [&](node::ClientRef ref) { access.admin(ref, std::get<node::AdminRequest>(change)); },
       [context](const node::AdminReply& reply) mutable {

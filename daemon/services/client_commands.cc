@@ -42,6 +42,10 @@ struct Scope {
   locks::Refusal refusal;
 };
 
+base::Principal principal_of(const ClientConnection& connection) {
+  return connection.caller->principal(connection.access.node().table().rules());
+}
+
 locks::Refusal refusal_in(const locks::Answer& answer) {
   const auto* error = std::get_if<base::Error>(&answer);
   return error == nullptr ? std::nullopt : std::optional(*error);
@@ -88,7 +92,7 @@ locks::Refusal refuse_rules_without_tls(const NodeAccess& access) {
 // Adds to a command what only the daemon knows.
 locks::Refusal complete(const Scope& scope, locks::Command& command) {
   if (scope.refusal) return scope.refusal;
-  command.by = scope.connection->caller->principal();
+  command.by = principal_of(*scope.connection);
   // Drawn here and not in the core: it travels in the command, so that every node knows the same.
   auto* open = std::get_if<locks::OpenLease>(&command.body);
   if (open != nullptr && open->secret.empty()) open->secret = random_bytes(base::kSecretBytes);
@@ -96,7 +100,10 @@ locks::Refusal complete(const Scope& scope, locks::Command& command) {
   if (rules != nullptr && rules->enable) {
     if (auto refusal = refuse_rules_without_tls(scope.connection->access)) return refusal;
   }
-  return fill_in_ids(scope, command);
+  if (auto refusal = fill_in_ids(scope, command)) return refusal;
+  NodeAccess& access = scope.connection->access;
+  const std::optional<std::string> banned = NodeBans::banned_by(command.body);
+  return banned ? access.node_bans().admit(access, *banned, command.by) : std::nullopt;
 }
 
 // read() gives the command. Then filled(answer, results) may add a capability to the results.
@@ -118,9 +125,18 @@ kj::Promise<void> propose(const Scope& scope, Context context, ReadIt read, capn
     return kj::READY_NOW;
   }
   context.releaseParams();
+  auto done = [&access, tell = std::move(tell), banned = NodeBans::banned_by(command->body),
+               ends_with_ca = scope.connection->caller->proof().ends_with_ca](
+                  const node::CommandReply& reply) mutable {
+    if (banned) access.node_bans().settle(*banned);
+    locks::Refusal refusal = ends_with_ca ? refusal_in(reply.answer) : std::nullopt;
+    if (!refusal) return tell(reply.answer);
+    blame_expired_ca(*refusal);
+    tell(*refusal);
+  };
   return wait_for_node<node::CommandReply>(
       access, [&](node::ClientRef ref) { access.command(ref, std::move(*command)); },
-      [tell = std::move(tell)](const node::CommandReply& reply) mutable { tell(reply.answer); });
+      std::move(done));
 }
 
 // For a method that has the parameter `op`. read_body(parameters) gives the rest.
@@ -161,7 +177,7 @@ class LeaseServer final : public Timed<wire::Lease, &CallStats::lease> {
     }
     const ClientConnection& connection = *scope_.connection;
     node::RenewRequest request{
-        {scope_.lease}, scope_.client, connection.via, connection.caller->principal()};
+        {scope_.lease}, scope_.client, connection.via, principal_of(connection)};
     return wait_for_node<node::RenewReply>(
         access_, [&](node::ClientRef ref) { access_.renew(ref, std::move(request)); },
         [context](const node::RenewReply& reply) mutable {
@@ -303,7 +319,7 @@ kj::Promise<void> answer_renew(ClientConnection& connection, RenewContext contex
   node::RenewRequest request{std::get<std::vector<base::LeaseId>>(std::move(leases)),
                              {context.getParams().getClient()},
                              connection.via,
-                             connection.caller->principal()};
+                             principal_of(connection)};
   context.releaseParams();
   return wait_for_node<node::RenewReply>(
       access, [&](node::ClientRef ref) { access.renew(ref, std::move(request)); },

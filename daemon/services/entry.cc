@@ -4,6 +4,7 @@
 
 #include <fmt/format.h>
 
+#include "daemon/gate/audit.h"
 #include "daemon/gate/gate.h"
 #include "rpc/wire/proof_convert.h"
 
@@ -20,7 +21,15 @@ void check_entry(const NodeAccess& access, const Caller& caller) {
     kj::throwFatalException(KJ_EXCEPTION(
         OVERLOADED, "the user database of this machine doesn't answer: try again later"));
   }
-  if (access.is_banned(caller.principal())) {
+  // A node enters to pass calls on, and to join. A ban of its name meets each call of its own.
+  const bool is_banned =
+      caller.is_node() && !caller.is_passed_on()
+          ? access.is_banned_node(proof.principal)
+          : access.node().table().rights_of(proof.principal).refuse_banned().has_value();
+  if (is_banned) {
+    audit(AuditEvent::kBanned, {.who = proof.principal.name,
+                                .certificate = proof.principal.certificate,
+                                .detail = "a connection"});
     kj::throwFatalException(rpc::refused_entry(
         base::ErrorCode::kPermissionDenied,
         fmt::format("{} is banned from this cell: an administrator finds the rule with `lockctl "
@@ -39,9 +48,9 @@ void fill_protection(const NodeAccess& access, wire::NodeStatus::Builder to) {
 
 void fill_whoami(const Caller& caller, wire::Cell::WhoamiResults::Builder to) {
   rpc::Proof shown = caller.proof();
-  std::erase_if(shown.principal.groups, rpc::is_other_form);
+  std::erase_if(shown.principal.groups, base::is_certificate);
   rpc::fill_caller(shown, to.initCaller());
-  to.setExpired(caller.principal().expired);
+  to.setExpired(caller.is_expired());
 }
 
 }  // namespace holdfast::daemon

@@ -71,7 +71,7 @@ bool EventPolls::look(const locks::LockTable& table, base::Instant now) {
       });
     }
   }
-  seen_ = revision;
+  quiet_through_ = std::exchange(seen_, revision);
   while (!deadlines_.empty() && deadlines_.begin()->first <= now) {
     EventPoll* poll = deadlines_.begin()->second;
     forget(*poll);

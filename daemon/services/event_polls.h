@@ -34,6 +34,8 @@ class EventPolls {
   // Everything through the revision of the last look() has been looked at.
   void wait(EventPoll& poll, std::string name, bool exact, base::Instant until);
   void forget(EventPoll& poll);  // does nothing if it doesn't wait
+  // For on_due(): no event through this revision was one that the poll waited for.
+  base::Revision quiet_through() const { return quiet_through_; }
   size_t size() const { return polls_.size(); }
 
   // A watch has come back, and so many events are newer than the last one that it knows.
@@ -64,7 +66,7 @@ class EventPolls {
   ByName prefixes_;
   std::map<size_t, int> prefix_lengths_;  // how many there are of each
   std::set<std::pair<base::Instant, EventPoll*>> deadlines_;
-  base::Revision seen_;
+  base::Revision seen_, quiet_through_;
   std::vector<EventPoll*> due_;  // scratch
   // Of the minute before lag_until_, and of the one before that.
   uint64_t lag_ = 0, lag_before_ = 0;

@@ -11,9 +11,12 @@
 #include <variant>
 #include <vector>
 
+#include "daemon/gate/node_view.h"
 #include "daemon/services/answer_queue.h"
+#include "daemon/services/audit_trail.h"
 #include "daemon/services/call_stats.h"
 #include "daemon/services/calls.h"
+#include "daemon/services/node_bans.h"
 #include "lockcore/base/principal.h"
 #include "lockcore/node/node.h"
 #include "lockcore/store/reader_thread.h"
@@ -40,7 +43,7 @@ struct Verification {
   uint64_t damaged = 0;    // rows of the log, and records, found damaged in this process
 };
 
-class NodeAccess {
+class NodeAccess : public NodeView {
  public:
   // Names a call; exactly one of command(), renew(), read(), read_here() and
   // admin() follows.
@@ -73,8 +76,9 @@ class NodeAccess {
   AnswerQueue& answers() { return answers_; }
   CallStats& call_stats() { return call_stats_; }
   const CallStats& call_stats() const { return call_stats_; }
+  AuditTrail& audit_trail() { return audit_trail_; }
+  NodeBans& node_bans() { return node_bans_; }
 
-  virtual const node::Node& node() const = 0;
   // The receiving end of the peers' links.
   virtual rpc::PeerServer& peer_server() = 0;
   // Puts a question to the record on disk, off the loop. A SQL query finds there all that this node
@@ -96,11 +100,6 @@ class NodeAccess {
   }
   // Null: this node has no TLS, and passes no calls on.
   virtual Gate* gate() const { return nullptr; }
-  // By the rules as this node has applied them.
-  bool rules_enabled() const { return node().table().meta().rules_enabled; }
-  bool is_banned(const base::Principal& who) const {
-    return node().table().rights_of(who).refuse_banned().has_value();
-  }
   // What is wrong with this node's disk, in words, and how much room it has.
   virtual std::string disk_trouble() const { return {}; }
   virtual store::SpaceReserve::Space disk_space() const { return {}; }
@@ -115,6 +114,8 @@ class NodeAccess {
   uint64_t last_connection_ = 0;
   CallStats call_stats_;
   AnswerQueue answers_;
+  AuditTrail audit_trail_;
+  NodeBans node_bans_;
   const std::shared_ptr<bool> is_alive_ = std::make_shared<bool>(true);
   const std::shared_ptr<const bool> alive_ = is_alive_;
 };

@@ -15,7 +15,9 @@ namespace holdfast::daemon {
 class Reader {
  public:
   Reader(const locks::LockTable& table, const Caller& caller)
-      : who_(caller.principal()), rights_(table.rights_of(who_)) {}
+      : who_(caller.principal(table.rules())),
+        rights_(table.rights_of(who_)),
+        ends_with_ca_(caller.proof().ends_with_ca) {}
   Reader(const Reader&) = delete;
   Reader& operator=(const Reader&) = delete;
 
@@ -24,7 +26,9 @@ class Reader {
 
   // A list leaves out what the caller may not read. Only these callers get none at all.
   locks::Refusal refuse_list() const {
-    return locks::first_of(locks::refuse_expired(who_), rights_.refuse_banned());
+    locks::Refusal refusal = locks::first_of(locks::refuse_expired(who_), rights_.refuse_banned());
+    if (refusal && ends_with_ca_) blame_expired_ca(*refusal);
+    return refusal;
   }
   locks::Refusal refuse_name(std::string_view name) const {
     return locks::first_of(locks::validate_name(name), rights_.refuse(base::Right::kRead, name));
@@ -43,6 +47,7 @@ class Reader {
  private:
   const base::Principal who_;
   const locks::Rights rights_;
+  const bool ends_with_ca_;
 };
 
 // Answers the call with a refusal, unless the caller administers the whole cell. True: it did.

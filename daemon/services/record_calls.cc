@@ -6,6 +6,7 @@
 #include <utility>
 #include <variant>
 
+#include "daemon/gate/audit.h"
 #include "daemon/services/event_polls.h"
 #include "daemon/services/reader.h"
 #include "daemon/services/timed.h"
@@ -97,7 +98,11 @@ class EventsCall final : public Call, private EventPoll {
   }
 
  private:
-  void on_due() override { guarded_look(); }
+  void on_due() override {
+    // Else the events of others could be pruned meanwhile, and an idle watch would be `compacted`.
+    query_.after = std::max(query_.after, access_.event_polls().quiet_through());
+    guarded_look();
+  }
 
   // An exception is the caller's to hear, as it would be from a method of the server.
   void in_turn(std::function<void()> work) {
@@ -245,6 +250,9 @@ class SqlCall final : public Call {
  private:
   void read_record() {
     if (refuse_unless_admin(access_, *caller_, context_)) return fulfiller_.fulfill();
+    const base::Principal& who = caller_->proof().principal;
+    audit(AuditEvent::kSql,
+          {.who = who.name, .certificate = who.certificate, .detail = query_.text});
     reading_ = access_.ask_record(std::move(query_), [this](store::StateAnswer&& answered) {
       reading_ = 0;
       fulfiller_.rejectIfThrows([&] { take(std::move(answered)); });
@@ -325,6 +333,14 @@ kj::Promise<void> answer_backup(NodeAccess& access, std::shared_ptr<const Caller
         if (refuse_unless_admin(access, *caller, context)) return;
         const auto* part = std::get_if<base::SnapshotPart>(&answer);
         if (part != nullptr && part->id != 0) {
+          // Not only for a new snapshot: a caller may read one that another has begun.
+          if (part->offset == 0) {
+            const base::Principal& who = caller->proof().principal;
+            audit(AuditEvent::kBackup,
+                  {.who = who.name,
+                   .certificate = who.certificate,
+                   .detail = "as of slot " + std::to_string(part->slot.value)});
+          }
           return rpc::fill_snapshot_part(*part, context.getResults().initPart());
         }
         refuse_call(access, part == nullptr ? std::get<base::Error>(answer) : backup_is_gone(),

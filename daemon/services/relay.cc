@@ -52,7 +52,10 @@ kj::Promise<void> Relay::answer(Context context, const std::function<void(Result
   }
   // After a failover every client asks for the dead leader, again and again.
   std::string why = access_.why_away(member.id);
-  const auto address = why.empty() ? rpc::parse_address(member.address, why) : std::nullopt;
+  if (!why.empty()) return refuse({base::ErrorCode::kUnavailable, why, {}});
+  // A member that has moved stays reachable, and whoever took its address is not dialled.
+  std::optional<rpc::Address> address = access_.gate()->address_of(member.id);
+  if (!address) why = fmt::format("node {} has not answered yet", member.id.value);
   if (!address) return refuse({base::ErrorCode::kUnavailable, why, {}});
   if (!ways_.contains(member.id) && !connection_->take_another_place()) {
     return refuse(
@@ -116,7 +119,10 @@ std::shared_ptr<const Caller> passed_on_caller(const NodeAccess& access, const C
   }
   rpc::Proof proof = rpc::read_caller(claimed);
   // A node that takes plain clients is no way around one that doesn't.
-  if (const Gate* gate = access.gate()) proof.refusal = gate->refuse_channel(proof.channel);
+  if (Gate* gate = access.gate()) {
+    proof.refusal = gate->refuse_channel(proof.channel);
+    proof.has_node_name = gate->is_node_name(proof.principal.name);
+  }
   return std::make_shared<Caller>(std::move(proof), true);
 }
 

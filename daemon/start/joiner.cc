@@ -30,7 +30,8 @@ struct Joiner::State {
         joined(std::move(joined_in)) {}
 
   kj::Promise<void> run();
-  kj::Promise<void> ask(rpc::Address address);
+  // `named_by`: the cell whose node named this address as its leader's; 0: the address was given.
+  kj::Promise<void> ask(rpc::Address address, uint64_t named_by);
   std::string find_obstacle(wire::NodeStatus::Reader status, const rpc::Address& address) const;
   kj::Promise<void> ask_to_be_added(wire::Cell::Client asked);
   void on_answer(wire::Cell::ChangeMemberResults::Reader results);
@@ -43,6 +44,7 @@ struct Joiner::State {
   const std::function<void(const base::Config&)> joined;
   size_t next = 0;                     // of `cell`
   std::optional<rpc::Address> leader;  // as somebody named it
+  uint64_t asked_cell = 0;             // of the node that answered last
   bool done = false;
   std::string last_trouble;
   kj::Promise<void> running = nullptr;  // last: uses all of the above
@@ -53,7 +55,7 @@ kj::Promise<void> Joiner::State::run() {
   const bool named = leader.has_value();
   rpc::Address address = named ? *std::exchange(leader, std::nullopt) : cell[next++ % cell.size()];
   return port.timer()
-      .timeoutAfter(kAttempt, ask(address))
+      .timeoutAfter(kAttempt, ask(address, named ? asked_cell : 0))
       .catch_([this, address](kj::Exception&& error) {
         trouble(address.text() + ": " + std::string(error.getDescription().cStr()));
       })
@@ -64,9 +66,9 @@ kj::Promise<void> Joiner::State::run() {
       });
 }
 
-kj::Promise<void> Joiner::State::ask(rpc::Address address) {
+kj::Promise<void> Joiner::State::ask(rpc::Address address, uint64_t named_by) {
   auto dialled = gate.dial(address, rpc::TlsSession::Role::kPeer);
-  return dialled.then([this, address](kj::Own<rpc::BufferedStream> stream) {
+  return dialled.then([this, address, named_by](kj::Own<rpc::BufferedStream> stream) {
     auto client = kj::heap<rpc::Client>(kj::mv(stream));
     auto enter = client->bootstrap().castAs<wire::Holdfast>().enterRequest();
     enter.setProtocol(wire::PROTOCOL_VERSION);
@@ -74,8 +76,14 @@ kj::Promise<void> Joiner::State::ask(rpc::Address address) {
     wire::Cell::Client asked = enter.send().getCell();
     return asked.statusRequest()
         .send()
-        .then([this, asked, address](capnp::Response<wire::Cell::StatusResults>&& results) mutable {
-          const std::string obstacle = find_obstacle(results.getStatus(), address);
+        .then([this, asked, address,
+               named_by](capnp::Response<wire::Cell::StatusResults>&& results) mutable {
+          asked_cell = results.getStatus().getCell();
+          const std::string obstacle =
+              named_by != 0 && asked_cell != named_by
+                  ? "the cell's leader is at " + address.text() +
+                        ", but from here a node of another cell answers there"
+                  : find_obstacle(results.getStatus(), address);
           if (obstacle.empty()) return ask_to_be_added(asked);
           trouble(obstacle);
           return kj::Promise<void>(kj::READY_NOW);
@@ -133,6 +141,14 @@ void Joiner::State::on_answer(wire::Cell::ChangeMemberResults::Reader results) {
   for (const auto& [key, value] : error.detail) {
     std::string ignored;
     if (key == "leader") leader = rpc::parse_address(value, ignored);
+    if (key != "removed") continue;
+    done = true;
+    return joined(base::Config{.removed = {self.id}});  // the core says why it can't go on
+  }
+  // A5. The refusal's own words would invite a rule that makes every node an administrator.
+  if (error.code == base::ErrorCode::kPermissionDenied) {
+    return trouble("the cell has rules, so an administrator must first run `lockctl member add " +
+                   std::to_string(self.id.value) + "=" + self.address + "`");
   }
   if (!leader) trouble(error.message);
 }

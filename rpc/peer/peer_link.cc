@@ -160,7 +160,8 @@ kj::Promise<PeerLink::State::Greeted> PeerLink::State::introduce(kj::Own<Buffere
 
 void PeerLink::State::admitted(Greeted greeted) {
   const wire::Holdfast::PeerResults::Reader answer = greeted.answer;
-  const auto hello = read_hello(answer.getHello());
+  auto hello = read_hello(answer.getHello());
+  if (hello) hello->dialled = greeted.address.text();
   if (hello && hello->node && hello->node != peer) {
     if (events.on_other) events.on_other(*hello, greeted.address);
     // This node has moved to the peer's former address. Its own refusal says nothing of the peer.
@@ -195,6 +196,7 @@ void PeerLink::State::admitted(Greeted greeted) {
   }
   client = kj::mv(greeted.client);
   reached_at = greeted.address;
+  if (events.on_linked) events.on_linked(client->stream().proof(), reached_at);
   peer_tls = read_tls_mode(answer.getHello().getTls());
   pause_ms = kMinRedialMs;
   for (std::string& told : last_trouble) told.clear();
@@ -320,12 +322,6 @@ void PeerLink::renew() {
   if (up() && state_->renew->isWaiting()) state_->renew->fulfill();
 }
 
-const Proof& PeerLink::proof() const {
-  return state_->client->stream().proof();
-}
-const Address& PeerLink::reached_at() const {
-  return state_->reached_at;
-}
 bool PeerLink::is_proven() const {
   return up() && state_->client->stream().proof().is_node();
 }

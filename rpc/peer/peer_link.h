@@ -40,6 +40,8 @@ struct PeerLinkEvents {
   std::function<kj::Promise<kj::Own<BufferedStream>>(const Address&)> dial;
   // Why the side that answered can't be the peer; empty: it can.
   std::function<std::string(const Proof&)> refuse;
+  // Both sides have admitted each other on a new connection, which was dialled at this address.
+  std::function<void(const Proof&, const Address&)> on_linked;
   // Another node than the peer answered at this address, perhaps this node itself.
   std::function<void(const paxos::Hello& other, const Address& at)> on_other;
 };
@@ -78,8 +80,6 @@ class PeerLink {
   void renew();
 
   bool up() const;
-  const Proof& proof() const;          // of the peer; only while it is up()
-  const Address& reached_at() const;   // where the peer answered; only while it is up()
   bool is_proven() const;              // it is up, and the peer has shown a node's certificate
   TlsMode peer_tls() const;            // by its hello; unknown unless is_proven()
   const std::string& trouble() const;  // why the last attempt failed; empty: it is up

@@ -19,7 +19,6 @@ struct PeerServer::State {
   PeerServerEvents events;
   std::unordered_map<base::NodeId, std::unordered_set<Link*>> links;  // of admitted peers
   bool serving = true;
-  uint64_t links_total = 0;
 };
 
 // The connection of an admitted peer, for as long as it lasts.
@@ -41,7 +40,6 @@ class PeerServer::Link {
   KJ_DISALLOW_COPY(Link);
 
   ConnectionHandle& connection() { return *connection_; }
-  uint64_t number() const { return number_; }  // greater for a newer link
 
   void take(wire::peer::Delivery::Reader delivery) {
     report_at_ = base::kNever;
@@ -81,7 +79,6 @@ class PeerServer::Link {
   std::shared_ptr<State> state_;
   const base::NodeId peer_;
   const std::shared_ptr<ConnectionHandle> connection_;
-  const uint64_t number_ = ++state_->links_total;
   bool told_ = false;  // of a damaged message, once a link
   // Of the delivery that is coming in.
   base::Instant report_at_ = base::kNever;
@@ -116,6 +113,7 @@ kj::Promise<void> PeerServer::peer(Context context, std::shared_ptr<ConnectionHa
     fill_refusal(*refusal, results.initRefusal());
     return kj::READY_NOW;
   }
+  if (events.on_linked) events.on_linked(proof, hello->node);
   connection->admit_peer(
       [link = std::make_shared<Link>(state_, hello->node, connection)](capnp::MessageReader& told) {
         link->take(told.getRoot<wire::peer::Delivery>());
@@ -160,12 +158,6 @@ void PeerServer::review() {
       if (!why.empty()) link->connection().close(why);
     }
   }
-}
-
-const Proof* PeerServer::proof_of(base::NodeId peer) const {
-  const auto found = state_->links.find(peer);
-  if (found == state_->links.end()) return nullptr;
-  return &(*std::ranges::max_element(found->second, {}, &Link::number))->connection().proof();
 }
 
 bool PeerServer::is_proven(base::NodeId peer) const {

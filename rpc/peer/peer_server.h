@@ -33,6 +33,8 @@ struct PeerServerEvents {
   TlsMode tls = TlsMode::kOff;  // this node's, which its hello tells
   // Why a connection with this proof can't be that node's; empty: it can.
   std::function<std::string(const Proof&, base::NodeId)> refuse;
+  // That node was admitted on a new connection.
+  std::function<void(const Proof&, base::NodeId)> on_linked;
 };
 
 class PeerServer {
@@ -56,8 +58,6 @@ class PeerServer {
   void review();
   // Whether a link from this peer has shown a node's certificate.
   bool is_proven(base::NodeId peer) const;
-  // Of the newest link from this peer; null: there is none.
-  const Proof* proof_of(base::NodeId peer) const;
 
  private:
   class Link;

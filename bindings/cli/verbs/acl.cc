@@ -6,13 +6,12 @@
 #include <memory>
 
 #include "bindings/cli/exit_codes.h"
-#include "bindings/cli/output.capnp.h"
-#include "bindings/cli/text/json_line.h"
 #include "bindings/cli/text/names.h"
 #include "bindings/cli/text/notes.h"
 #include "bindings/cli/text/text.h"
 #include "bindings/cli/verb.h"
 #include "bindings/cli/verbs/acl_users.h"
+#include "rpc/json/writer.h"
 
 namespace holdfast::cli {
 namespace {
@@ -37,7 +36,9 @@ base::RuleKey checked_key(const std::string& who, const std::string& prefix) {
 }
 
 void add_who(CLI::App* app, std::string& who) {
-  add_text(app, "WHO", who, "alice, @billing, unix:alice, @unix:ops, cert:FINGERPRINT, or *")
+  add_text(
+      app, "WHO", who,
+      "alice, uri:URI, dns:HOST, unix:alice, @billing, @unix:ops, cert:FINGERPRINT, @tls:any (all with a certificate), or * (strangers too)")
       .required();
 }
 
@@ -76,7 +77,8 @@ void add_set(Verbs& verbs, CLI::App* group) {
       group, "set", "Give somebody a right below a prefix",
       "read: show, why, history, watch, get. use: also acquire, elect, put, txn. admin: also\n"
       "release-force, drain, quota, semaphore, and the rules below the prefix. The longest prefix\n"
-      "decides; '' is the whole cell. `none` at '' bans a name, a group or a certificate.\n"
+      "decides; '' is the whole cell. `none` at '' bans a name, a group or a certificate. Only\n"
+      "a certificate's ban applies to nodes, and is refused if it would cost the majority.\n"
       "\nExamples:\n"
       "  lockctl acl set alice '' admin\n"
       "  lockctl acl set @billing billing/ use");
@@ -114,14 +116,15 @@ void add_rm(Verbs& verbs, CLI::App* group) {
 }
 
 std::string rule_to_json(const Rule& rule) {
-  capnp::MallocMessageBuilder message;
-  auto out = message.initRoot<json::Rule>();
-  out.setWho(rule.who);
-  out.setPrefix(rule.prefix);
-  out.setRight(std::string(right_name(rule.right)));
-  out.setBy(rule.by);
-  out.setSince(static_cast<uint64_t>(rule.since_ms));
-  return json_line(out);
+  return rpc::JsonWriter()
+      .begin_object()
+      .text("who", rule.who)
+      .text("prefix", rule.prefix)
+      .text("right", right_name(rule.right))
+      .text("by", rule.by)
+      .large("since", rule.since_ms)
+      .end_object()
+      .take();
 }
 
 void add_list(Verbs& verbs, CLI::App* group) {
@@ -157,7 +160,10 @@ base::Principal principal_to_test(const TestOptions& options) {
   principal.name = is_name ? who : ":";
   principal.local_admin = who == "unix:root";
   if (who.starts_with('@')) principal.groups.push_back(who);
-  if (who.starts_with("cert:")) principal.certificate = who;
+  // Such names and groups come only with a certificate, so @tls:any applies to them.
+  if (who != base::kAnybody && !who.starts_with("unix:") && !who.starts_with("@unix:")) {
+    principal.certificate = who.starts_with("cert:") ? who : "cert:";
+  }
   for (const std::string& group : options.groups) {
     principal.groups.push_back(group.starts_with('@') ? group : "@" + group);
   }
@@ -185,14 +191,15 @@ int test_right(Context& context, const TestOptions& options) {
   const locks::Verdict verdict = table.judge(tested, options.name);
   const std::string rule = verdict.rule == nullptr ? "" : locks::rule_text(*verdict.rule);
   if (context.globals.json) {
-    capnp::MallocMessageBuilder message;
-    auto out = message.initRoot<json::Verdict>();
-    out.setWho(options.who);
-    out.setName(options.name);
-    out.setRight(base::right_name(verdict.right));
-    out.setRule(rule);
-    out.setEnabled(rules.enabled);
-    context.out.line(json_line(out));
+    context.out.line(rpc::JsonWriter()
+                         .begin_object()
+                         .text("who", options.who)
+                         .text("name", options.name)
+                         .text("right", base::right_name(verdict.right))
+                         .text("rule", rule)
+                         .flag("enabled", rules.enabled)
+                         .end_object()
+                         .take());
   } else {
     const std::string why = tested.local_admin ? "root on a node's socket"
                             : rule.empty()     ? "no rule applies"
@@ -220,6 +227,7 @@ bool would_lock_out(const Context& context, Cell& cell, const Rules& rules) {
   const locks::RuleTable table = table_of(rules);
   std::vector<std::string> lines = leases_without_use(cell, table, "");
   std::ranges::move(recent_users_without_use(cell, table), std::back_inserter(lines));
+  note_unless_quiet(context, reach_of_history(cell));
   if (lines.empty()) return false;
   note(context, "these users of the cell would not have the right `use`:");
   tell_lines(context, lines);
@@ -232,7 +240,8 @@ void add_enable(Verbs& verbs, CLI::App* group) {
       group, "enable", "Let the rules count",
       "All nodes must require TLS, unless the cell has one node. You must be an administrator by\n"
       "the rules. Everybody who holds or waits for a lock, or did in the last 7 days, must keep\n"
-      "the right to use it. Else it says what is missing, and exits 1.\n"
+      "the right to use it. Else it says what is missing, and exits 1. A busy cell's history is\n"
+      "shorter than 7 days: it says how far back it could see.\n"
       "\nExample:\n  lockctl acl enable");
   add_flag(app, "--force", *force, "Also if present or recent users lose their right");
   verbs.on(app, [force](Context& context) {

@@ -7,9 +7,13 @@
 
 #include "bindings/cli/text/names.h"
 #include "bindings/cli/text/people.h"
+#include "bindings/cli/text/text.h"
+#include "rpc/tls/certificate.h"
 
 namespace holdfast::cli {
 namespace {
+
+constexpr std::chrono::days kRecentUse{7};
 
 bool may_use(const locks::RuleTable& rules, const Owner& owner, const std::string& lock) {
   return rules.judge(principal_of(proven_of(owner)), lock).right >= base::Right::kUse;
@@ -22,6 +26,16 @@ std::optional<Owner> owner_of(Cell& cell, const std::string& lease) {
   } catch (const Error& error) {
     if (error.code() != Code::lease_not_found && error.code() != Code::permission_denied) throw;
     return std::nullopt;
+  }
+}
+
+bool is_pruned(Cell& cell) {
+  try {
+    cell.events({.after = 1, .limit = 1});
+    return false;
+  } catch (const Error& error) {
+    if (error.code() != Code::compacted) throw;
+    return true;
   }
 }
 
@@ -77,11 +91,22 @@ std::vector<std::string> recent_users_without_use(Cell& cell, const locks::RuleT
         fmt::format("{} used {} lately ({} {})", name, shown_name(event.name), where(event.owner),
                     who(event.owner));
   };
-  cell.read_history({.max_age = std::chrono::days(7)}, look_at, [] {});
+  cell.read_history({.max_age = kRecentUse}, look_at, [] {});
   std::vector<std::string> lines;
   lines.reserve(newest.size());
   for (auto& [name, line] : newest) lines.push_back(std::move(line));
   return lines;
+}
+
+std::string reach_of_history(Cell& cell) {
+  if (!is_pruned(cell)) return "checked the users of the last 7 days: the history is complete";
+  const std::vector<Event> oldest = cell.events({.limit = 1}).events;
+  if (oldest.empty()) return "the history is empty, so only present users were checked";
+  const std::chrono::milliseconds age{wall_now_ms() - oldest[0].at_ms};
+  if (age >= kRecentUse) return "checked the users of the last 7 days";
+  return fmt::format(
+      "the history reaches back only to {}, not 7 days: users before that were not checked",
+      rpc::utc_text(oldest[0].at_ms));
 }
 
 }  // namespace holdfast::cli

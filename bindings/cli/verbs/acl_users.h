@@ -18,5 +18,7 @@ std::vector<std::string> leases_without_use(Cell& cell, const locks::RuleTable& 
                                             const std::string& prefix);
 // A line for each name that took or waited for a lock in the last seven days, and may not use it.
 std::vector<std::string> recent_users_without_use(Cell& cell, const locks::RuleTable& rules);
+// A sentence that says how much of those days the history still has.
+std::string reach_of_history(Cell& cell);
 
 }  // namespace holdfast::cli

@@ -11,12 +11,12 @@
 #include <fmt/ranges.h>
 
 #include "bindings/cli/exit_codes.h"
-#include "bindings/cli/output.capnp.h"
-#include "bindings/cli/text/json_line.h"
+#include "bindings/cli/text/notes.h"
 #include "bindings/cli/text/text.h"
 #include "bindings/cli/verb.h"
 #include "lockcore/locks/validate.h"
 #include "rpc/address.h"
+#include "rpc/json/writer.h"
 #include "rpc/limits.h"
 #include "rpc/proof.h"
 #include "rpc/tls/certificate.h"
@@ -48,22 +48,20 @@ const char* kind_of(X509& certificate, const rpc::Certificate& read) {
 std::string certificate_to_json(X509& certificate, const std::string& file,
                                 const std::string& key_file) {
   const rpc::Certificate read = rpc::read_certificate(certificate);
-  const std::vector<std::string> hosts = rpc::hosts_of(certificate);
-  const std::vector<std::string>& groups = read.principal.groups;
-  capnp::MallocMessageBuilder message;
-  auto out = message.initRoot<json::Certificate>();
-  out.setFile(file.c_str());
-  if (!key_file.empty()) out.setKeyFile(key_file.c_str());
-  out.setKind(kind_of(certificate, read));
-  out.setName(read.principal.name.c_str());
-  fill_texts(out.initGroups(static_cast<unsigned>(groups.size())), groups);
-  fill_texts(out.initHosts(static_cast<unsigned>(hosts.size())), hosts);
-  out.setIssuer(rpc::issuer_of(certificate).c_str());
-  out.setFingerprint(read.principal.certificate.c_str());
-  out.setValidFrom(static_cast<uint64_t>(read.begins_ms));
-  out.setExpiresAt(static_cast<uint64_t>(read.expires_ms));
-  out.setFault(read.fault.c_str());
-  return json_line(out);
+  rpc::JsonWriter out;
+  out.begin_object().text("file", file);
+  if (!key_file.empty()) out.text("keyFile", key_file);
+  return out.text("kind", kind_of(certificate, read))
+      .text("name", read.principal.name)
+      .texts("groups", read.principal.groups)
+      .texts("hosts", rpc::hosts_of(certificate))
+      .text("issuer", rpc::issuer_of(certificate))
+      .text("fingerprint", read.principal.certificate)
+      .large("validFrom", read.begins_ms)
+      .large("expiresAt", read.expires_ms)
+      .text("fault", read.fault)
+      .end_object()
+      .take();
 }
 
 void print_certificate(Output& out, X509& certificate) {
@@ -101,6 +99,10 @@ bool has_ca(const fs::path& directory) {
   return fs::exists(directory / "ca.crt", ignored) || fs::exists(directory / "ca.key", ignored);
 }
 
+int64_t end_of(X509& certificate) {
+  return rpc::read_certificate(certificate).expires_ms;
+}
+
 Issued read_ca(const CertOptions& options) {
   const fs::path directory = !options.ca.empty()   ? options.ca
                              : has_ca(options.out) ? options.out
@@ -112,12 +114,23 @@ Issued read_ca(const CertOptions& options) {
         options.ca.empty() ? options.out : options.ca));
   }
   Issued ca{nullptr, rpc::read_private_key(directory / "ca.key")};
-  // While a CA is exchanged the file has two.
+  // While a CA is exchanged the file has two. A renewed CA may have kept its key.
   for (rpc::OwnedX509& each : rpc::read_certificates(directory / "ca.crt")) {
-    if (X509_check_private_key(each.get(), ca.key.get()) == 1) ca.certificate = std::move(each);
+    if (X509_check_private_key(each.get(), ca.key.get()) != 1) continue;
+    if (!ca.certificate || end_of(*each) > end_of(*ca.certificate))
+      ca.certificate = std::move(each);
   }
-  if (ca.certificate) return ca;
-  throw rpc::TlsFileError(fmt::format("ca.key is not the key of ca.crt in {}", directory.string()));
+  if (!ca.certificate) {
+    throw rpc::TlsFileError(
+        fmt::format("ca.key is not the key of ca.crt in {}", directory.string()));
+  }
+  if (const int64_t end_ms = end_of(*ca.certificate); end_ms < wall_now_ms()) {
+    throw rpc::TlsFileError(fmt::format(
+        "the CA in '{}' expired on {}, and so would all that it signs: make a new one with `lockctl "
+        "cert ca --out DIR`, and exchange it as docs/close.md tells",
+        directory.string(), rpc::utc_text(end_ms)));
+  }
+  return ca;
 }
 
 int make(Context& context, const CertOptions& options, std::string stem, const Issued* ca) {
@@ -127,6 +140,10 @@ int make(Context& context, const CertOptions& options, std::string stem, const I
   std::ranges::replace(stem, '/', '_');
   stem = (fs::path(options.out) / stem).lexically_normal();
   rpc::save(made, stem);
+  if (ca != nullptr && end_of(*ca->certificate) < end_of(*made.certificate)) {
+    note_unless_quiet(context, "the CA expires before this certificate, and ends it too: on " +
+                                   rpc::utc_text(end_of(*ca->certificate)));
+  }
   if (context.globals.json) {
     context.out.line(certificate_to_json(*made.certificate, stem + ".crt", stem + ".key"));
   } else {
@@ -163,7 +180,11 @@ std::string checked_host(const std::string& typed) {
       !std::ranges::all_of(address->host, fits)) {
     throw UsageError(fmt::format("HOST: '{}' is neither a DNS name nor an IP address", typed));
   }
-  return (is_wildcard ? "*." : "") + address->host;
+  const std::string host = (is_wildcard ? "*." : "") + address->host;
+  if (const std::string fault = rpc::fault_of_wildcard(host); !fault.empty()) {
+    throw UsageError("HOST: " + fault);
+  }
+  return host;
 }
 
 int make_node(Context& context, CertOptions& options) {
@@ -231,7 +252,7 @@ std::shared_ptr<CertOptions> add_maker(Verbs& verbs, CLI::App* app, Subject::Kin
 void add_cert(Verbs& verbs) {
   CLI::App* group =
       verbs.add_group("cert", "Make and show the certificates of a cell",
-                      "These need no cell. Any other CA works as well: see holdfastd(8).\n"
+                      "These need no cell. Any other CA works as well: see docs/tls.md.\n"
                       "\nExample:\n  lockctl cert ca\n  lockctl cert node node1.example.org\n"
                       "  lockctl cert client alice --group billing");
   CLI::App* app = verbs.add_under(

@@ -1,0 +1,23 @@
+// What the gate reads of its node: the rules, as the node has applied them.
+#pragma once
+
+#include "lockcore/base/principal.h"
+#include "lockcore/node/node.h"
+
+namespace holdfast::daemon {
+
+class NodeView {
+ public:
+  virtual const node::Node& node() const = 0;
+
+  bool rules_enabled() const { return node().table().meta().rules_enabled; }
+  // A4: only the ban of a certificate applies to a node. All nodes may share a name or a group.
+  bool is_banned_node(const base::Principal& who) const {
+    return rules_enabled() && node().table().rules().ban_of_node(who) != nullptr;
+  }
+
+ protected:
+  ~NodeView() = default;
+};
+
+}  // namespace holdfast::daemon
