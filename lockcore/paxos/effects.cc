@@ -12,8 +12,8 @@ void Effects::info(std::string text) {
   notices.push_back({Notice::Level::kInfo, std::move(text)});
 }
 
-void Effects::warn(std::string text) {
-  notices.push_back({Notice::Level::kWarning, std::move(text)});
+void Effects::warn(std::string text, const char* event) {
+  notices.push_back({Notice::Level::kWarning, std::move(text), event});
 }
 
 void Effects::error(std::string text) {
@@ -31,6 +31,7 @@ void Effects::clear() {
   found_above.reset();
   role_changed = false;
   fatal.reset();
+  fatal_event = nullptr;
 }
 
 }  // namespace holdfast::paxos

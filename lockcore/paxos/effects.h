@@ -43,6 +43,7 @@ struct SnapshotCheck {
 struct Notice {
   enum class Level : uint8_t { kInfo, kWarning, kError } level = Level::kInfo;
   std::string text;
+  const char* event = nullptr;  // a fixed name, for alerts; most lines have none
 };
 
 struct Effects {
@@ -57,12 +58,13 @@ struct Effects {
   // The driver stores that state and this proposal in one write (store/new_cell.h), and builds a
   // new node from the disk. This replica does nothing more.
   std::optional<FoundPropose> found_above;
-  bool role_changed = false;         // role(), leader() or ballot() changed
-  std::optional<std::string> fatal;  // the process must end with this reason (P10, exit 78)
+  bool role_changed = false;          // role(), leader() or ballot() changed
+  std::optional<std::string> fatal;   // the process must end with this reason (P10, exit 78)
+  const char* fatal_event = nullptr;  // as Notice::event
 
   void send(base::NodeId to, Message message);
   void info(std::string text);
-  void warn(std::string text);
+  void warn(std::string text, const char* event = nullptr);
   void error(std::string text);
   void clear();
 };

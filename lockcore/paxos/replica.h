@@ -51,7 +51,7 @@ class Replica {
   std::optional<Refusal> on_hello(const Hello& peer, base::Instant now, Effects& fx);
   // A peer refused this node. A lost disk is fatal. Most other reasons are logged once.
   void on_refused(base::NodeId by, const Refusal& refusal, base::Instant now, Effects& fx);
-  // A node of a cell with higher revisions answers at this member's address (members/succession.h).
+  // A node of a cell with higher revisions answers a dial to this member (members/succession.h).
   void on_cell_ahead(base::NodeId member, const Hello& peer, base::Instant now, Effects& fx);
   // The last link with this peer closed. If the peer led, this node no longer hears a leader (P7).
   void on_peer_lost(base::NodeId peer, base::Instant now, Effects& fx);

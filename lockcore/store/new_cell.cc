@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "lockcore/base/assert.h"
+#include "lockcore/base/kinship.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/base/mutant.h"
 #include "lockcore/store/data_dir.h"
@@ -45,6 +46,7 @@ base::Incarnation incarnation_in(const base::Config& config, base::Incarnation s
 // Whatever hangs on a lease ends, and clients are unknown: what they were told counts no more.
 base::StateWrite endings_of(const base::StateRows& rows, const NewCell& cell) {
   base::StateWrite write;
+  write.cell = cell.config.cell;
   write.meta = rows.meta;
   write.meta.applied = cell.applied;
   write.meta.revision = cell.revision;
@@ -118,7 +120,12 @@ BackupInfo inspect_backup(const std::string& path, FileSystem& files) {
   const base::StateRows& rows = contents.rows;
   return {contents.incarnation, rows.meta,         contents.bytes,      rows.leases.size(),
           rows.locks.size(),    rows.holds.size(), rows.waiters.size(), rows.clients.size(),
-          contents.events,      rows.rules};
+          contents.events,      rows.rules,        contents.cell};
+}
+
+base::CellId heir_id(const BackupInfo& backup, uint64_t random) {
+  const base::CellId origin = backup.cell ? backup.cell : base::CellId{backup.incarnation.value};
+  return base::descendant_of(origin, random);
 }
 
 // All founders write the same: nothing here may be the node's own.

@@ -19,9 +19,13 @@ struct BackupInfo {
   uint64_t bytes = 0;
   uint64_t leases = 0, locks = 0, holds = 0, waiters = 0, clients = 0, events = 0;
   std::vector<base::RuleRow> rules = {};
+  base::CellId cell = {};  // 0: an older release wrote the file
 };
 // Throws StoreError: damaged, or not a backup. Writes nothing.
 BackupInfo inspect_backup(const std::string& path, FileSystem& files = FileSystem::real());
+
+// The id of a cell that is restored from this backup. The old cell recognizes it (base/kinship.h).
+base::CellId heir_id(const BackupInfo& backup, uint64_t random);
 
 // With which revision a new cell begins. If the clocks by which cells are made never go back from
 // one to the next, it is above all that any cell gave out before; if they do, or aren't set, above

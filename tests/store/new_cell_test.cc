@@ -2,6 +2,7 @@
 // damaged is no backup.
 #include <doctest/doctest.h>
 
+#include "lockcore/base/kinship.h"
 #include "lockcore/store/new_cell.h"
 #include "tests/store/samples.h"
 #include "tests/store/temp_dir.h"
@@ -214,4 +215,23 @@ TEST_CASE("new cell: a clock that isn't set says nothing") {
   // It began at 1970 an hour ago, and the cell has gone on for a year since its backup.
   const base::MetaRow old{{1}, {5}, 0, 1'800'000'000'000};
   CHECK(store::revision_of_new_cell(old, 3'600'000, {}).value == (uint64_t{1} << 40) + 5);
+}
+
+TEST_CASE("restore: a backup names its cell, and the new cell is of that family") {
+  TempDir dir;
+  const std::string path = make_backup(dir);
+  store::BackupInfo info = store::inspect_backup(path);
+  REQUIRE_FALSE(info.cell);  // as an older release writes it
+  info.incarnation = {uint64_t{7} << 32};
+  CHECK(base::are_kin(store::heir_id(info, UINT64_MAX), info.incarnation));
+
+  store::NewCell cell = cell_of_two({71});
+  cell.config.cell = {uint64_t{5} << 32 | 1};
+  const std::string to = dir.data() + "/restored";
+  store::restore_backup(path, to, {1}, cell);
+  const std::string record = to + "/" + store::LogDb(to, {1}, {}, "boot").state_file();
+  info = store::inspect_backup(record);
+  CHECK(info.cell == cell.config.cell);
+  CHECK(base::are_kin(store::heir_id(info, 0), cell.config.cell));
+  CHECK(store::heir_id(info, 0) != cell.config.cell);
 }

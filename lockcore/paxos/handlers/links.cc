@@ -65,9 +65,10 @@ std::optional<Refusal> on_hello(ReplicaState& s, const Hello& hello, Effects& fx
 
 void on_cell_ahead(ReplicaState& s, base::NodeId member, const Hello& hello, Effects& fx) {
   if (!s.is_founded()) return;
-  if (const auto reason = check_succession(s.members.config(), member, hello)) {
+  if (const auto reason = check_succession(s.members, member, hello)) {
     s.admission.ban_directory(*reason, s.now, fx);
     s.fail(*reason, fx);
+    fx.fatal_event = "cell_superseded";
   }
 }
 

@@ -150,6 +150,9 @@ void Admission::admit(const Hello& peer) {
   known->hello = peer;
   if (founding_.state() != FoundingState::kFounded) return;
   known->raise_mark();
+  if (!peer.dialled.empty() && peer.dialled != members_.answered_at(peer.node)) {
+    known->mark.answered_at = peer.dialled;
+  }
   if (known->mark != known->stored_mark) {
     gate_.open().peers.push_back(known->stored_mark = known->mark);
   }

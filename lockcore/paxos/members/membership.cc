@@ -42,10 +42,14 @@ Membership::Membership(const Options& options, const base::RecoveredLog& recover
       changed_at_(recorded),
       applied_version_(std::max(base::ConfigVersion{1}, recorded_config.version)),
       stored_version_(recovered.config.version) {
-  set_config(base::config_in_force(recovered.config, recorded_config));
+  config_ = base::config_in_force(recovered.config, recorded_config);
+  set_config(config_);
   for (const base::PeerMark& mark : recovered.peers) {
     if (Peer* peer = find(mark.node)) peer->mark = peer->stored_mark = mark;
   }
+  doubt_new_addresses(recovered.config);
+  // An older release may have stored it in a way that loses them.
+  if (base::may_lose_removed_ids(config_)) stored_version_ = {};
 }
 
 size_t Membership::own_index() const {
@@ -55,7 +59,7 @@ size_t Membership::own_index() const {
 }
 
 void Membership::set_config(base::Config config) {
-  config_ = std::move(config);
+  const base::Config before = std::exchange(config_, std::move(config));
   electorate_ = Electorate(config_);
   std::vector<Peer> next;
   for (const base::Member& member : config_.version ? config_.members : listed_) {
@@ -71,6 +75,29 @@ void Membership::set_config(base::Config config) {
   }
   peers_ = std::move(next);
   ++peers_version_;
+  doubt_new_addresses(before);
+}
+
+// A change of the configuration only claims that a member lives at an address. These doubts go to
+// log.db with the configuration. Until then a restart finds them again, from the copy before.
+void Membership::doubt_new_addresses(const base::Config& before) {
+  if (config_.version <= base::ConfigVersion{1}) return;
+  for (Peer& peer : peers_) {
+    if (peer.stranger || peer.mark.answered_at) continue;
+    const base::Member* former = before.find(peer.id);
+    if (former == nullptr || !former->incarnation) {
+      peer.mark.answered_at = "";
+    } else if (former->address != peer.address && !HF_MUTANT(updated_address_trusted)) {
+      peer.mark.answered_at = former->address;
+    }
+  }
+}
+
+std::string Membership::answered_at(base::NodeId peer) const {
+  const Peer* known = find(peer);
+  if (known != nullptr && known->mark.answered_at) return *known->mark.answered_at;
+  const base::Member* member = config_.find(peer);
+  return member != nullptr && member->incarnation ? member->address : std::string();
 }
 
 void Membership::on_applied(base::Slot slot, base::ConfigVersion version) {
@@ -93,6 +120,11 @@ bool Membership::is_current(const Log& log) const {
 void Membership::store_config(WriteGate& gate) {
   gate.open().config = config_;
   stored_version_ = config_.version;
+  if (HF_MUTANT(doubts_end_with_process)) return;
+  for (Peer& peer : peers_) {
+    if (peer.mark.answered_at == peer.stored_mark.answered_at) continue;
+    gate.open().peers.push_back(peer.stored_mark = peer.mark);
+  }
 }
 
 void Membership::store_recorded_config(base::Slot recorded, WriteGate& gate) {

@@ -59,12 +59,17 @@ class Membership {
   Peer* find(base::NodeId id);
   const Peer* find(base::NodeId id) const;
   Peer& add_stranger(const Hello& hello);
+  // The address at which this peer last answered a dial of this node. For a founder that is its
+  // first address, until it answers at another one. Empty: it has answered nowhere (succession.h).
+  std::string answered_at(base::NodeId peer) const;
   uint64_t peers_version() const { return peers_version_; }  // changes with the set of peers
   // Whether the leader can count on this peer's vote. An answer alone isn't enough.
   // Counter-example: a new node that mends becomes the second voter, and no election succeeds.
   Presence presence(base::NodeId peer, base::Instant now) const;
 
  private:
+  void doubt_new_addresses(const base::Config& before);
+
   base::NodeId self_;
   base::FeatureLevel level_;  // of this build
   base::Duration election_;

@@ -6,23 +6,48 @@
 #include <algorithm>
 
 #include "lockcore/base/kinship.h"
+#include "lockcore/base/mutant.h"
 #include "lockcore/paxos/text.h"
 
 namespace holdfast::paxos {
 
-std::optional<std::string> check_succession(const base::Config& ours, base::NodeId member,
+namespace {
+
+bool is_related(const base::Config& ours, const Hello& peer) {
+  if (base::are_kin(ours.cell, peer.cell) && !HF_MUTANT(kin_by_members_alone)) return true;
+  // One of the two cells was made by an older release, or from the backup of one.
+  return base::are_kin(ours.cell, peer.incarnation) ||
+         std::ranges::any_of(ours.members, [&peer](const base::Member& known) {
+           return base::are_kin(known.incarnation, peer.incarnation) ||
+                  base::are_kin(known.incarnation, peer.cell);
+         });
+}
+
+// Counter-example to trusting the configuration: a test restore runs on a spare machine, and the
+// operator names that machine in `member add` or `member update`. Every node dials it, and ends.
+bool has_taken_place(const Membership& members, const base::Member& member, const Hello& peer) {
+  if (HF_MUTANT(any_address_ends_a_cell)) return true;
+  if (member.incarnation && member.incarnation == peer.incarnation) return true;  // it was forced
+  return !peer.dialled.empty() && peer.dialled == members.answered_at(member.id);
+}
+
+}  // namespace
+
+std::optional<std::string> check_succession(const Membership& members, base::NodeId member,
                                             const Hello& peer) {
+  const base::Config& ours = members.config();
   if (peer.founding != base::FoundingState::kFounded || peer.cell == ours.cell) return std::nullopt;
-  const bool is_kin = std::ranges::any_of(ours.members, [&peer](const base::Member& known) {
-    return base::are_kin(known.incarnation, peer.incarnation);
-  });
-  if (!is_kin || ours.find(member) == nullptr) return std::nullopt;
+  const base::Member* dialled = ours.find(member);
+  if (dialled == nullptr || !is_related(ours, peer) || !has_taken_place(members, *dialled, peer)) {
+    return std::nullopt;
+  }
   return fmt::format(
       "{0} belongs to {1}, which was made of {2}, or of the same one, by --force-new-cell or "
       "`lockctl snapshot restore`. So {2} has ended, and this directory must never serve again: "
       "two cells would grant the same locks. If a backup was restored on each machine, restore it "
-      "once, and give each node its directory of that one restore. A node that is to belong to the "
-      "new cell joins it (--join) with a new id and an empty data directory",
+      "once, and give each node its directory of that one restore. If the new cell is a mistake, "
+      "stop it, and give this directory to `lockctl snapshot restore`. A node that is to belong to "
+      "the new cell joins it (--join) with a new id and an empty data directory",
       node_text(peer.node, peer.address), cell_text(peer.cell), cell_text(ours.cell));
 }
 

@@ -10,21 +10,21 @@
 // the two must end, and only the new one can continue. Its tokens are greater, so a resource that
 // has seen one of them refuses every later token of the old cell.
 //
-// Only a node that answers at a member's address counts, not a node that dials this one. A backup
-// that is restored elsewhere, as a test, must not end the cell.
+// A backup that is restored elsewhere, as a test, must not end the cell. So a node that dials this
+// one doesn't count, and neither does an address at which the member has never answered.
 #pragma once
 
 #include <optional>
 #include <string>
 
-#include "lockcore/base/config.h"
+#include "lockcore/paxos/members/membership.h"
 #include "lockcore/paxos/message.h"
 
 namespace holdfast::paxos {
 
-// `peer` answered at the address of `member`, and its cell has higher revisions than `ours`.
+// `peer` answered when this node dialled `member`, and its cell has higher revisions than ours.
 // Returns the reason why our cell has ended, or nullopt if it hasn't.
-std::optional<std::string> check_succession(const base::Config& ours, base::NodeId member,
+std::optional<std::string> check_succession(const Membership& members, base::NodeId member,
                                             const Hello& peer);
 
 }  // namespace holdfast::paxos

@@ -88,7 +88,7 @@ TEST_CASE("paxos: followers wait for a leader that beats more slowly than their 
 
 TEST_CASE("paxos: a node that probes takes over at once when its leader hands over") {
   Cell cell(3);
-  restart_with_timers(cell, 1, 50, 5'000);
+  restart_with_timers(cell, 1, 50, 2'000);
   cell.elect(1);
   cell.ask_to_lead(2);
   REQUIRE(cell[2].role() == Role::kProbing);
