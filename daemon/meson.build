@@ -1,5 +1,5 @@
 # daemon -> rpc, node, store. Nobody includes it.
-daemon_deps = [node_dep, store_dep, rpc_dep, capnp_json_dep, cli11_dep, microhttpd_dep, prometheus_dep,
+daemon_deps = [node_dep, store_dep, rpc_dep, capnp_json_dep, cli11_dep, prometheus_dep,
   spdlog_dep, toml_dep, uv_dep, version_dep]
 # A fast allocator is worth a third of a small call.
 daemon_deps += allocator_dep
@@ -8,6 +8,7 @@ daemon_sources = files('serve.cc')
 subdir('config')
 subdir('driver')
 subdir('gate')
+subdir('http')
 subdir('services')
 subdir('start')
 subdir('system')

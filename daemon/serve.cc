@@ -17,6 +17,7 @@
 #include "daemon/driver/driver.h"
 #include "daemon/exit_codes.h"
 #include "daemon/gate/gate.h"
+#include "daemon/http/api.h"
 #include "daemon/services/client_admin.h"
 #include "daemon/services/client_service.h"
 #include "daemon/start/first_start.h"
@@ -56,8 +57,8 @@ void raise_descriptor_limit() {
 }
 
 // Clients must not use up the descriptors: without one this node can't dial its peers.
-rpc::ServerLimits server_limits() {
-  rpc::ServerLimits limits;
+rpc::ServerLimits server_limits(const Config& config) {
+  rpc::ServerLimits limits{.max_connections = config.max_connections};
   rlimit descriptors{};
   if (getrlimit(RLIMIT_NOFILE, &descriptors) != 0) return limits;
   const size_t others = kOwnDescriptors + limits.places_for_peers;
@@ -147,14 +148,19 @@ Outcome serve_until_ended(rpc::EventLoop& loop, const Config& config, OpenedStor
     ended.fulfiller->fulfill(Ended::kToFound);
   });
   ClientService service(driver, Identity{config.id, config.name, config.advertise, config.cluster});
+  http::Api api(loop.timer(), service, config.http_hosts);
   rpc::Server server(
       loop.port(),
       [&](std::shared_ptr<rpc::ConnectionHandle> connection) {
         return service.bootstrap(std::move(connection));
       },
-      log_notices(throttle), server_limits());
+      log_notices(throttle), server_limits(config));
   server.set_greeter([&](rpc::BufferedStream& stream, const auto& connection) {
     return driver.gate()->greet(stream, connection);
+  });
+  server.set_http([&](rpc::BufferedStream& stream, const auto& connection) -> kj::Promise<void> {
+    if (!config.http_api) return kj::READY_NOW;  // hangs up
+    return api.serve(stream, connection);
   });
   driver.gate()->log_if_open();
   std::optional<ListenError> failed;
@@ -169,10 +175,10 @@ Outcome serve_until_ended(rpc::EventLoop& loop, const Config& config, OpenedStor
   Listeners listeners(loop.port(), "listening", config.listen,
                       {serve_rpc, log_notices(throttle), fail, others});
   const Metrics metrics(driver, server, config.data_dir);
-  HttpServer http(loop.port(),
-                  [&](const HttpRequest& request) { return answer(request, driver, metrics); });
+  HttpServer pages(loop.port(),
+                   [&](const HttpRequest& request) { return answer(request, driver, metrics); });
   const auto serve_http = [&](kj::AutoCloseFd socket, const std::string&) {
-    http.serve(kj::mv(socket));
+    pages.serve(kj::mv(socket));
   };
   Listeners of_http(loop.port(), "serving HTTP",
                     config.http ? std::vector{*config.http} : std::vector<rpc::Address>(),
@@ -253,8 +259,9 @@ int serve(const Config& config, const std::function<Invocation()>& reread) {
     log_info("stopped");
     return kExitDone;
   } catch (const store::StoreError& error) {
-    log_error("the data directory can't be used",
-              {{"data_dir", config.data_dir}, {"reason", error.what()}});
+    log_error(
+        "the data directory can't be used",
+        {{"event", "data_dir_unusable"}, {"data_dir", config.data_dir}, {"reason", error.what()}});
     return exit_code(error.kind);
   } catch (const TlsStepSkipped& error) {
     log_error("tls can't be \"required\" yet", {{"reason", error.what()}});
@@ -263,7 +270,7 @@ int serve(const Config& config, const std::function<Invocation()>& reread) {
     log_error("can't listen", {{"reason", error.what()}});
     return kExitIo;
   } catch (const kj::Exception& exception) {
-    log_error("ended by a bug", {{"reason", kj::str(exception).cStr()}});
+    log_error("ended by a bug", {{"event", "ended_by_bug"}, {"reason", kj::str(exception).cStr()}});
     return kExitBug;
   }
 }

@@ -75,7 +75,6 @@ void fill_row(const node::Node& node, const LockRow& row, wire::LockInfo::Builde
   for (unsigned i = 0; i < row.lock.holders.size(); ++i) {
     if (const uint64_t ends_ms = row.lock.holders[i].ends_cell_ms; ends_ms != 0) {
       to.getHolders()[i].setEndsInMs(static_cast<int64_t>(node.delay_remaining_ms(ends_ms, now)));
-      to.getHolders()[i].setKept(node.table().lease(row.lock.holders[i].lease) == nullptr);
     }
   }
   to.setDelayRemainingMs(row.delay_remaining_ms);
@@ -137,6 +136,18 @@ bool take_page(const Keys& keys, size_t limit, std::vector<Row>& page, Read read
   return false;
 }
 
+template <class Results>
+void fill_lock_page(const node::Node& node, const std::vector<std::string>& names, size_t limit,
+                    Results to) {
+  std::vector<LockRow> page;
+  to.setMore(take_page(
+      names, limit, page,
+      [&](const std::string& name) { return std::optional(lock_row(node, name)); },
+      [](const LockRow& row) { return rpc::wire_bytes(row.lock); }));
+  auto list = to.initLocks(static_cast<unsigned>(page.size()));
+  for (unsigned i = 0; i < page.size(); ++i) fill_row(node, page[i], list[i]);
+}
+
 }  // namespace
 
 Refusal fill_describe(const node::Node& node, const Reader& reader,
@@ -154,13 +165,16 @@ Refusal fill_locks(const node::Node& node, const Reader& reader,
   const size_t limit = page_limit(asked.getLimit());
   const auto names = node.table().lock_names(view(asked.getPrefix()), view(asked.getAfter()),
                                              limit + 1, reader.rights());
-  std::vector<LockRow> page;
-  to.setMore(take_page(
-      names, limit, page,
-      [&](const std::string& name) { return std::optional(lock_row(node, name)); },
-      [](const LockRow& row) { return rpc::wire_bytes(row.lock); }));
-  auto list = to.initLocks(static_cast<unsigned>(page.size()));
-  for (unsigned i = 0; i < page.size(); ++i) fill_row(node, page[i], list[i]);
+  fill_lock_page(node, names, limit, to);
+  return std::nullopt;
+}
+
+Refusal fill_waits(const node::Node& node, const Reader& reader,
+                   wire::Cell::WaitsParams::Reader asked, wire::Cell::WaitsResults::Builder to) {
+  const size_t limit = page_limit(asked.getLimit());
+  const auto names = node.table().waited_lock_names(view(asked.getPrefix()), view(asked.getAfter()),
+                                                    limit + 1, reader.rights());
+  fill_lock_page(node, names, limit, to);
   return std::nullopt;
 }
 
@@ -296,11 +310,11 @@ void fill_blocker(const node::Node& node, const locks::Blocker& blocker,
     to.setRemainingMs(blocker.until_cell_ms != 0
                           ? node.delay_remaining_ms(blocker.until_cell_ms, now)
                           : static_cast<uint64_t>(std::max<int64_t>(left, 0)));
-    to.setKept(blocker.until_cell_ms != 0 && node.table().lease(blocker.lease) == nullptr);
   }
   to.setReason(blocker.reason);
   if (blocker.owner) rpc::fill_owner(*blocker.owner, to.initOwner());
   to.setSeen(blocker.seen);
+  to.setKept(blocker.kept);
 }
 
 // Leaves out the blockers at locks that the caller may not read, with all that is behind them.
@@ -383,6 +397,7 @@ void fill_status(const NodeAccess& access, const Identity& identity, wire::NodeS
   to.setLeader(replica.leader().value);
   to.setWaitingFor(replica.waiting_for());
   fill_clock(replica, to);
+  to.setTimerTrouble(replica.timer_trouble());
   const auto& members = config.members.empty() ? identity.cluster : config.members;
   auto listed = to.initMembers(static_cast<unsigned>(members.size()));
   for (unsigned i = 0; i < members.size(); ++i) {

@@ -15,6 +15,7 @@ using FillRead = locks::Refusal(const node::Node& node, const Reader& reader,
 
 FillRead<wire::Cell::DescribeParams, wire::Cell::DescribeResults> fill_describe;
 FillRead<wire::Cell::LocksParams, wire::Cell::LocksResults> fill_locks;
+FillRead<wire::Cell::WaitsParams, wire::Cell::WaitsResults> fill_waits;
 FillRead<wire::Cell::LeaseParams, wire::Cell::LeaseResults> fill_lease;
 FillRead<wire::Cell::LeasesParams, wire::Cell::LeasesResults> fill_leases;
 FillRead<wire::Cell::VerifyParams, wire::Cell::VerifyResults> fill_verify;

@@ -55,6 +55,9 @@ class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
   kj::Promise<void> locks(LocksContext context) override {
     return read(context, fill_locks, by_leader(context));
   }
+  kj::Promise<void> waits(WaitsContext context) override {
+    return read(context, fill_waits, by_leader(context));
+  }
   kj::Promise<void> lease(LeaseContext context) override {
     // Every change over HTTP ends with this read. A small answer doesn't wait behind large ones.
     constexpr uint32_t kFewHolds = 16;
@@ -184,6 +187,12 @@ wire::Operator::Client new_operator(NodeAccess& access, std::shared_ptr<const Ca
   return kj::heap<OperatorServer>(access, std::move(caller));
 }
 
+void check_room(const rpc::ConnectionHandle& connection) {
+  if (!connection.for_peers_only()) return;
+  kj::throwFatalException(KJ_EXCEPTION(
+      OVERLOADED, "this node has as many connections as it may have: ask another one, or later"));
+}
+
 class HoldfastServer final : public wire::Holdfast::Server {
  public:
   HoldfastServer(NodeAccess& access, const Identity& identity,
@@ -195,7 +204,7 @@ class HoldfastServer final : public wire::Holdfast::Server {
         connection_(std::move(connection)) {}
 
   kj::Promise<void> enter(EnterContext context) override {
-    check_room();
+    check_room(*connection_);
     check_entry(access_, *caller_);
     auto results = context.getResults();
     results.setCell(cell_);
@@ -205,7 +214,7 @@ class HoldfastServer final : public wire::Holdfast::Server {
     return kj::READY_NOW;
   }
   kj::Promise<void> enterFor(EnterForContext context) override {
-    check_room();
+    check_room(*connection_);
     check_entry(access_, *caller_);
     // The limits of a connection are counted by its CellServer.
     KJ_REQUIRE(!std::exchange(passes_on_, true), "a connection passes on one client's calls");
@@ -225,12 +234,6 @@ class HoldfastServer final : public wire::Holdfast::Server {
   }
 
  private:
-  void check_room() const {
-    if (!connection_->for_peers_only()) return;
-    kj::throwFatalException(KJ_EXCEPTION(
-        OVERLOADED, "this node has as many connections as it may have: ask another one, or later"));
-  }
-
   NodeAccess& access_;
   const Identity& identity_;
   const std::shared_ptr<const Caller> caller_;
@@ -254,6 +257,26 @@ ClientService::~ClientService() = default;
 capnp::Capability::Client ClientService::bootstrap(
     std::shared_ptr<rpc::ConnectionHandle> connection) {
   return kj::heap<HoldfastServer>(state_->access, state_->identity, std::move(connection));
+}
+
+void ClientService::check_entry(const rpc::ConnectionHandle& connection) const {
+  check_room(connection);
+  daemon::check_entry(state_->access, Caller(connection.proof()));
+}
+
+CellView ClientService::view() const {
+  const paxos::Replica& replica = state_->access.node().replica();
+  const base::Config& config = replica.config();
+  return {config.cell.value, state_->identity.id, replica.leader(), state_->access.rules_enabled(),
+          config.members.empty() ? state_->identity.cluster : config.members};
+}
+
+uint64_t ClientService::state_age_ms() const {
+  return state_->access.node().state_age_ms(rpc::boottime_now());
+}
+
+AnswerQueue& ClientService::answers() {
+  return state_->access.answers();
 }
 
 }  // namespace holdfast::daemon

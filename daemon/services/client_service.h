@@ -13,10 +13,6 @@
 #include "daemon/config/config.h"
 #include "daemon/services/node_access.h"
 
-namespace holdfast::rpc {
-class ConnectionHandle;
-}
-
 namespace holdfast::daemon {
 
 // Who this node says that it is, in `status`.
@@ -25,6 +21,15 @@ struct Identity {
   std::string name;
   std::string address;
   std::vector<base::Member> cluster;  // --cluster: the members as long as none are stored
+};
+
+// As this node knows it. Good until the node's next event.
+struct CellView {
+  uint64_t cell = 0;  // 0: the node belongs to none yet
+  base::NodeId self;
+  base::NodeId leader;  // none: unknown
+  bool has_rules = false;
+  const std::vector<base::Member>& members;
 };
 
 // One for all connections: what a call needs to know comes with the call, or with the capability
@@ -37,6 +42,14 @@ class ClientService {
 
   // The first capability of a new connection.
   capnp::Capability::Client bootstrap(std::shared_ptr<rpc::ConnectionHandle> connection);
+
+  // -- for HTTP, whose connections share capabilities and must find the leader --------------------
+  // Throws as Holdfast.enter does.
+  void check_entry(const rpc::ConnectionHandle& connection) const;
+  CellView view() const;
+  // By so much this node's state may lag behind the cell's.
+  uint64_t state_age_ms() const;
+  AnswerQueue& answers();
 
  private:
   struct State;

@@ -1,36 +1,30 @@
-// HTTP for whoever watches this node: libmicrohttpd on the daemon's own loop.
+// HTTP for whoever watches this node, on the port of --http.
 //
-// The library has no thread here. The loop watches its epoll descriptor and keeps its timeouts, and
-// the handler is called between two events of the node, so it may read whatever the loop's thread
+// The handler is called between two events of the node, so it may read whatever the loop's thread
 // may. What strangers can use up is bounded by the limits below.
 #pragma once
 
-#include <cstddef>
+#include <kj/async.h>
+
 #include <functional>
-#include <memory>
-#include <string>
+#include <list>
 #include <string_view>
 
-#include "rpc/address.h"
+#include "daemon/http/message.h"
 #include "rpc/loop/uv_event_port.h"
 
 namespace holdfast::daemon {
 
 // One more ends the connection that has gone longest without a request: a probe always gets in.
 constexpr unsigned kMaxHttpConnections = 64;
-constexpr unsigned kHttpTimeoutS = 5;                      // without a byte in either direction
-constexpr size_t kHttpConnectionBytes = size_t{8} * 1024;  // for a request's line and headers
+constexpr int64_t kHttpTimeoutMs = 5'000;  // for a request to begin, and to arrive
 
 struct HttpRequest {
   std::string_view path;
   bool verbose = false;  // ?verbose
 };
 
-struct HttpAnswer {
-  unsigned status = 200;
-  std::string body;
-  const char* type = "text/plain; charset=utf-8";
-};
+using HttpAnswer = http::Answer;
 
 class HttpServer {
  public:
@@ -43,8 +37,11 @@ class HttpServer {
   void serve(kj::AutoCloseFd socket);  // one that was accepted
 
  private:
-  struct Impl;
-  std::unique_ptr<Impl> impl_;
+  struct Watcher;
+
+  rpc::UvEventPort& port_;
+  const Handler handler_;
+  std::list<Watcher> watchers_;  // by their last request
 };
 
 }  // namespace holdfast::daemon

@@ -3,6 +3,8 @@
 #include <capnp/message.h>
 #include <kj/debug.h>
 
+#include <algorithm>
+#include <cctype>
 #include <optional>
 #include <utility>
 
@@ -19,6 +21,13 @@ void set_client_patience(BufferedStream& stream) {
                kClientUserTimeoutMs);
 }
 
+// A frame begins with a small number in four bytes, so its third byte is zero. A request of HTTP
+// begins with a method, which has at least three letters.
+constexpr size_t kTellingBytes = 4;
+bool begins_like_http(kj::ArrayPtr<const kj::byte> input) {
+  return std::all_of(input.begin(), input.begin() + 3, [](kj::byte c) { return std::isalpha(c); });
+}
+
 }  // namespace
 
 // One accepted connection, owned by its task.
@@ -32,16 +41,19 @@ class Server::Accepted {
   void admit_peer(MessageNetwork::OnTold on_told);
   void close(const std::string& reason);
   bool take_another_place();
+  std::shared_ptr<void> take_lasting_place() const;
   size_t queued_bytes() const { return stream_->queued_bytes(); }
   size_t partial_bytes() const { return stream_->input().size(); }
 
  private:
   kj::Promise<void> greet();
+  kj::Promise<void> serve_its_protocol();
   kj::Promise<void> serve_calls();
   kj::Promise<void> silence();
 
   Server& server_;
   size_t other_places_ = 0;
+  bool speaks_http_ = false;
   std::shared_ptr<Handle> handle_;
   kj::Own<BufferedStream> stream_;
   std::optional<MessageNetwork> network_;  // once it is greeted
@@ -70,6 +82,9 @@ class Server::Handle final : public ConnectionHandle {
   }
   bool take_another_place() override {
     return accepted_ != nullptr && accepted_->take_another_place();
+  }
+  std::shared_ptr<void> take_lasting_place() override {
+    return accepted_ == nullptr ? nullptr : accepted_->take_lasting_place();
   }
   void close(const std::string& reason) override {
     if (accepted_ != nullptr) accepted_->close(reason);
@@ -103,7 +118,7 @@ Server::Accepted::~Accepted() noexcept(false) {
 }
 
 kj::Promise<void> Server::Accepted::run() {
-  return (server_.greeter_ ? greet() : serve_calls())
+  return (server_.greeter_ ? greet() : serve_its_protocol())
       .exclusiveJoin(kj::mv(close_wanted_))
       .exclusiveJoin(silence());
 }
@@ -113,7 +128,18 @@ kj::Promise<void> Server::Accepted::greet() {
       .then(
           [this](Proof&& proof) {
             handle_->proof_ = std::move(proof);
-            return serve_calls();
+            return serve_its_protocol();
+          },
+          [](kj::Exception&&) -> kj::Promise<void> { return kj::READY_NOW; });
+}
+
+kj::Promise<void> Server::Accepted::serve_its_protocol() {
+  if (!server_.http_) return serve_calls();
+  return stream_->when_input(kTellingBytes)
+      .then(
+          [this] {
+            speaks_http_ = begins_like_http(stream_->input());
+            return speaks_http_ ? server_.http_(*stream_, handle_) : serve_calls();
           },
           [](kj::Exception&&) -> kj::Promise<void> { return kj::READY_NOW; });
 }
@@ -150,7 +176,7 @@ kj::Promise<void> Server::Accepted::silence() {
   return timer.afterDelay(patience * kj::MILLISECONDS).then([this]() -> kj::Promise<void> {
     if (handle_->for_peers_only()) return kj::READY_NOW;  // people know that there is no room
     if (!handle_->proof().refusal.empty()) return kj::READY_NOW;  // it had time to hear why
-    if (network_ && network_->messages_received() > 0) return kj::NEVER_DONE;
+    if (speaks_http_ || (network_ && network_->messages_received() > 0)) return kj::NEVER_DONE;
     ++server_.counts_.silent_total;
     server_.tell(Severity::kInfo, handle_->peer() + " never said anything: connection closed");
     return kj::READY_NOW;
@@ -170,6 +196,11 @@ bool Server::Accepted::take_another_place() {
   ++other_places_;
   ++server_.other_places_;
   return true;
+}
+
+std::shared_ptr<void> Server::Accepted::take_lasting_place() const {
+  if (server_.places() >= server_.limits_.max_connections) return nullptr;
+  return server_.lasting_places_;
 }
 
 void Server::Accepted::close(const std::string& reason) {

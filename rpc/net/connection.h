@@ -44,6 +44,9 @@ class ConnectionHandle {
   // For a connection that a service makes on this one's behalf: it counts against max_connections
   // until this one ends. False: there is no room.
   virtual bool take_another_place() { return false; }
+  // The same for one that may outlive this connection: it counts as long as the result lives. Null:
+  // there is no room.
+  virtual std::shared_ptr<void> take_lasting_place() { return nullptr; }
   // Ends it at the end of this turn, and tells people why.
   virtual void close(const std::string& reason) = 0;
 
@@ -72,12 +75,18 @@ class Server : private kj::TaskSet::ErrorHandler {
   using Greeter =
       std::function<kj::Promise<Proof>(BufferedStream&, const std::shared_ptr<ConnectionHandle>&)>;
 
+  // Serves a connection that speaks HTTP, with its own limits of time, until it may be closed.
+  using Http =
+      std::function<kj::Promise<void>(BufferedStream&, const std::shared_ptr<ConnectionHandle>&)>;
+
   Server(UvEventPort& port, Bootstrap bootstrap, NoticeSink notices, ServerLimits limits = {});
   ~Server() noexcept(false);  // closes all connections
   KJ_DISALLOW_COPY(Server);
 
   // Without one, nobody proves anything.
   void set_greeter(Greeter greeter) { greeter_ = std::move(greeter); }
+  // Without it, every connection speaks the RPC.
+  void set_http(Http http) { http_ = std::move(http); }
   // Takes a connection over; the Listener's OnAccept calls this.
   void serve(kj::Own<BufferedStream> stream, std::string peer);
 
@@ -97,15 +106,18 @@ class Server : private kj::TaskSet::ErrorHandler {
 
   void taskFailed(kj::Exception&& exception) override;
   void tell(Severity severity, std::string text);
-  size_t places() const { return counts_.open + other_places_; }
+  size_t places() const { return counts_.open + other_places_ + lasting_places_.use_count() - 1; }
 
   UvEventPort& port_;
   Bootstrap bootstrap_;
   Greeter greeter_;
+  Http http_;
   NoticeSink notices_;
   const ServerLimits limits_;
   Counts counts_;
   size_t other_places_ = 0;  // see take_another_place()
+  // Each copy of this pointer is a place, see take_lasting_place().
+  const std::shared_ptr<bool> lasting_places_ = std::make_shared<bool>();
   bool told_full_ = false;   // people know that max_connections was reached
   kj::TaskSet connections_;  // last: each one, while it ends, counts itself out
 };

@@ -1,8 +1,5 @@
 #include "bindings/cli/text/json.h"
 
-#include "bindings/cli/load/bench_result.h"
-#include "bindings/cli/load/torture_result.h"
-#include "bindings/cli/verbs/top_view.h"
 #include "lockcore/locks/validate.h"
 #include "lockcore/store/new_cell.h"
 

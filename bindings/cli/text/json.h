@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "bindings/cli/wait/wait_estimate.h"
+#include "bindings/cli/text/results.h"
 #include "holdfast/holdfast.h"
 #include "rpc/json/results.h"
 
@@ -16,10 +16,6 @@ struct NewCell;
 }  // namespace holdfast::store
 
 namespace holdfast::cli {
-
-struct BenchResult;    // bench_result.h
-struct TopView;        // top_view.h
-struct TortureResult;  // torture_result.h
 
 using rpc::hex_digits;
 using rpc::leader_of;

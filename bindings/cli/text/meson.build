@@ -4,7 +4,6 @@ lockctl_sources += files(
   'json.cc',
   'names.cc',
   'node_text.cc',
-  'notes.cc',
   'output.cc',
   'stdin_text.cc',
   'text.cc',

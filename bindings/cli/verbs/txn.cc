@@ -5,7 +5,6 @@
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/text/json.h"
 #include "bindings/cli/text/names.h"
-#include "bindings/cli/text/notes.h"
 #include "bindings/cli/text/stdin_text.h"
 #include "bindings/cli/text/text.h"
 #include "bindings/cli/verb.h"

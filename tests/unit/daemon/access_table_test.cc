@@ -50,6 +50,7 @@ const std::map<std::string, Entry> kTable = {
     {"Cell.why",                   {"nyyyn", R"("name": "a/x")"}},
     {"Cell.get",                   {"nyyyn", R"("key": "a/key")"}},
     {"Cell.locks",                 {"hyyyh", "", "a/x"}},
+    {"Cell.waits",                 {"yyyyy"}},  // http_access_test.py has waiters to hide
     {"Cell.keys",                  {"hyyyh", "", "a/key"}},
     {"Cell.events",                {"hyyyh", "", "a/x"}},
     {"Cell.policies",              {"hyyyh", "", "a/closed/"}},
@@ -104,7 +105,9 @@ const std::map<std::string, Entry> kTable = {
 // clang-format on
 
 rpc::Proof proof_of(const std::string& name) {
-  return {.channel = rpc::Proof::Channel::kTls, .principal = {.name = name}};
+  return {.channel = rpc::Proof::Channel::kTls,
+          .principal = {.name = name},
+          .has_node_name = name == rpc::kNodeName};
 }
 const std::array<std::string, 5> kCallers = {"*", "reader", "user", "admin", "holdfast-node"};
 

@@ -1,4 +1,0 @@
-// What `lockctl torture` found out.
-#pragma once
-
-#include "bindings/cli/text/results.h"

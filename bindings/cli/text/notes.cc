@@ -1,1 +1,0 @@
-// The notes are defined in verb.cc.

@@ -1,0 +1,152 @@
+#include "daemon/http/api.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "daemon/http/connection.h"
+#include "daemon/http/console/console_files.h"
+#include "daemon/http/guard.h"
+#include "daemon/http/openapi_text.h"
+#include "daemon/http/query.h"
+#include "daemon/http/reads.h"
+#include "daemon/http/sessions.h"
+#include "daemon/http/status.h"
+#include "rpc/json/reader.h"
+#include "rpc/wire/proof_convert.h"
+
+namespace holdfast::daemon::http {
+namespace {
+
+kj::Promise<Outcome> get_openapi(Exchange& exchange) {
+  const Query none(exchange.request().query, {});
+  return Outcome(Answer{200, std::string(kOpenApiText), "application/json"});
+}
+
+kj::Promise<Outcome> get_console_file(Exchange& exchange) {
+  const ConsoleFile& file = *find_console_file(exchange.request().path);
+  return Outcome(Answer{200, std::string(file.bytes), file.type,
+                        "Content-Security-Policy: " + std::string(kConsolePolicy)});
+}
+
+struct Route {
+  std::string_view method;
+  std::string_view path;
+  Handler* handler;
+};
+
+// A test finds each of these in openapi.json, and in the table of who may call it.
+constexpr Route kRoutes[] = {
+    {"POST", "/v1/sessions/{session}/acquire", post_acquire},
+    {"POST", "/v1/sessions/{session}/release", post_release},
+    {"POST", "/v1/sessions/{session}/renew", post_renew},
+    {"POST", "/v1/sessions/{session}/cancel", post_cancel},
+    {"POST", "/v1/sessions/{session}/txn", post_txn},
+    {"POST", "/v1/sessions", post_session},
+    {"DELETE", "/v1/sessions/{session}", delete_session},
+    {"GET", "/v1/events", get_events},
+    {"GET", "/v1/key", get_key},
+    {"GET", "/v1/keys", get_keys},
+    {"GET", "/v1/leases", get_leases},
+    {"GET", "/v1/lock", get_lock},
+    {"GET", "/v1/locks", get_locks},
+    {"GET", "/v1/openapi.json", get_openapi},
+    {"GET", "/v1/policies", get_policies},
+    {"GET", "/v1/status", get_status},
+    {"GET", "/v1/verify", get_verify},
+    {"GET", "/v1/waits", get_waits},
+    {"GET", "/v1/whoami", get_whoami},
+    {"GET", "/v1/why", get_why},
+};
+
+constexpr Route kConsoleRoute{"GET", "/", get_console_file};
+
+// Null: there is none. No path has two methods.
+const Route* route_of(std::string path) {
+  if (path.starts_with(kSessionsPath)) {
+    const size_t begin = kSessionsPath.size();
+    path.replace(begin, path.find('/', begin) - begin, "{session}");
+  }
+  const Route* route = std::ranges::find(kRoutes, path, &Route::path);
+  if (route != std::end(kRoutes)) return route;
+  return find_console_file(path) == nullptr ? nullptr : &kConsoleRoute;
+}
+
+std::optional<Answer> refuse_route(const Route* route, const Request& request) {
+  if (route == nullptr) {
+    return error_answer(404, "notFound", "there is no such route: /v1/openapi.json lists them");
+  }
+  if (route->method == (request.method == "HEAD" ? "GET" : request.method)) {
+    return refuse_type(request);
+  }
+  const std::string allowed(route->method == "GET" ? "GET, HEAD" : route->method);
+  Answer refusal = error_answer(405, "methodNotAllowed", "this route takes " + allowed);
+  refusal.header = "Allow: " + allowed;
+  return refusal;
+}
+
+Answer refuse_bytes(const Fault& fault, const Request&) {
+  const bool is_too_large = fault.kind == Fault::Kind::kLineTooLong ||
+                            fault.kind == Fault::Kind::kHeadTooLarge ||
+                            fault.kind == Fault::Kind::kBodyTooLarge;
+  return is_too_large ? error_answer(413, "tooLarge", fault.why)
+                      : error_answer(400, "invalidArgument", fault.why);
+}
+
+kj::Promise<Outcome> run_route(const Route& route, Exchange& exchange) {
+  try {
+    return route.handler(exchange);
+  } catch (const rpc::JsonError& wrong) {
+    return Outcome(base::Error{base::ErrorCode::kInvalidArgument, wrong.what(), {}});
+  } catch (const BadQuery& wrong) {
+    return Outcome(base::Error{base::ErrorCode::kInvalidArgument, wrong.what(), {}});
+  }
+}
+
+}  // namespace
+
+kj::Promise<void> Api::serve(rpc::BufferedStream& stream,
+                             const std::shared_ptr<rpc::ConnectionHandle>& connection) {
+  const auto lane = std::make_shared<AnswerQueue::Lane>(AnswerQueue::Lane{connection});
+  return serve_connection(
+      timer_, stream,
+      {[this, lane](Request request) { return answer(lane, std::move(request)); }, refuse_bytes});
+}
+
+// For each request, because a ban also reaches connections that are open.
+std::optional<Answer> Api::refuse_caller(const rpc::ConnectionHandle& connection,
+                                         const Request& request) const {
+  try {
+    service_.check_entry(connection);
+  } catch (const kj::Exception& refused) {
+    Answer refusal = error_answer(
+        rpc::read_refused_entry(refused).value_or(unavailable(refused.getDescription().cStr())));
+    refusal.ends_connection = true;
+    return refusal;
+  }
+  if (connection.proof().channel == rpc::Proof::Channel::kPlain) {
+    if (auto refusal = refuse_host(request, service_.view().members, hosts_)) return refusal;
+  }
+  return refuse_origin(request);
+}
+
+kj::Promise<Answer> Api::answer(const std::shared_ptr<AnswerQueue::Lane>& lane, Request request) {
+  if (auto refusal = refuse_caller(*lane->connection, request)) return std::move(*refusal);
+  const Route* route = route_of(request.path);
+  if (auto refusal = refuse_route(route, request)) return std::move(*refusal);
+  const size_t bytes = request.body.size();
+  auto exchange = kj::heap<Exchange>(timer_, service_, ways_, lane, std::move(request));
+  auto outcome =
+      exchange->in_turn(bytes, [route, &called = *exchange] { return run_route(*route, called); });
+  return outcome
+      .then(
+          [](Outcome&& done) {
+            auto* error = std::get_if<base::Error>(&done);
+            return error == nullptr ? std::get<Answer>(std::move(done)) : error_answer(*error);
+          },
+          [](kj::Exception&& bug) {
+            return error_answer(500, "internal", bug.getDescription().cStr());
+          })
+      .attach(kj::mv(exchange));
+}
+
+}  // namespace holdfast::daemon::http

@@ -1,0 +1,40 @@
+// The HTTP API (docs/http.md): its routes, and the checks before them.
+//
+// It translates requests into calls on the capabilities that RPC clients get. So it never touches
+// Node, and has no check of rights but ClientService::check_entry().
+#pragma once
+
+#include <kj/async.h>
+#include <kj/timer.h>
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "daemon/http/cell_ways.h"
+#include "daemon/services/client_service.h"
+
+namespace holdfast::daemon::http {
+
+class Api {
+ public:
+  // `hosts` is the setting http-hosts.
+  Api(kj::Timer& timer, ClientService& service, std::vector<std::string> hosts)
+      : timer_(timer), service_(service), hosts_(std::move(hosts)), ways_(timer, service) {}
+
+  // For rpc::Server::set_http(). The Api must outlive the promise.
+  kj::Promise<void> serve(rpc::BufferedStream& stream,
+                          const std::shared_ptr<rpc::ConnectionHandle>& connection);
+
+ private:
+  std::optional<Answer> refuse_caller(const rpc::ConnectionHandle& connection,
+                                      const Request& request) const;
+  kj::Promise<Answer> answer(const std::shared_ptr<AnswerQueue::Lane>& lane, Request request);
+
+  kj::Timer& timer_;
+  ClientService& service_;
+  const std::vector<std::string> hosts_;
+  CellWays ways_;
+};
+
+}  // namespace holdfast::daemon::http

@@ -1,0 +1,172 @@
+#include "daemon/http/cell_ways.h"
+
+#include <fmt/format.h>
+#include <kj/debug.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "rpc/wire/convert.h"
+#include "rpc/wire/proof_convert.h"
+
+namespace holdfast::daemon::http {
+namespace {
+
+constexpr auto kReviewWaysEvery = 50 * kj::MILLISECONDS;
+
+// Stands for all connections of one caller, before the services.
+class SharedConnection final : public rpc::ConnectionHandle {
+ public:
+  explicit SharedConnection(const rpc::Proof& proof) { proof_ = proof; }
+
+  const std::string& peer() const override { return peer_; }
+  bool open() const override { return true; }
+  size_t queued_bytes() const override { return 0; }
+  size_t partial_bytes() const override { return 0; }
+  bool for_peers_only() const override { return false; }
+  void admit_peer(rpc::MessageNetwork::OnTold) override {}
+  bool take_another_place() override { return true; }  // the way has taken it
+  void close(const std::string&) override {}
+
+ private:
+  const std::string peer_ = "HTTP";
+};
+
+// Equal for two proofs only if the rules can't tell them apart. No name holds a zero byte.
+std::string caller_key(const rpc::Proof& proof) {
+  const base::Principal& who = proof.principal;
+  std::string key =
+      fmt::format("{} {} {} {} {} {} {}", static_cast<int>(proof.channel), proof.expires_ms,
+                  proof.ends_with_ca, proof.is_unnamed, who.local_admin, who.certificate, who.name);
+  for (const std::string& group : who.groups) key.append(1, '\0').append(group);
+  return key;
+}
+
+base::Error error_of_call(const kj::Exception& exception, bool is_relayed) {
+  if (auto refused = rpc::read_refused_entry(exception)) return std::move(*refused);
+  const std::string why = exception.getDescription().cStr();
+  if (exception.getType() == kj::Exception::Type::UNIMPLEMENTED) {
+    return {base::ErrorCode::kUnsupported, "the leader's release is too old for this request", {}};
+  }
+  if (!is_relayed && exception.getType() == kj::Exception::Type::FAILED) {
+    return {base::ErrorCode::kInternal, why, {}};
+  }
+  return unavailable(why);
+}
+
+}  // namespace
+
+struct CellWays::Way {
+  base::NodeId member;
+  std::shared_ptr<void> place;       // among the node's connections; null: the member is this node
+  wire::Cell::Client own = nullptr;  // this node's; its Relay owns the connection to the member
+  wire::Cell::Client cell = nullptr;
+  std::optional<base::Error> refusal;  // instead of `cell`
+  bool is_open = false;
+  bool is_over = false;  // it takes no further calls
+  bool is_to_leader = false;
+  size_t load = 0;
+  kj::TimePoint last_use = kj::origin<kj::TimePoint>();
+  kj::ForkedPromise<void> opened = nullptr;
+  kj::Canceler calls;
+};
+
+kj::Promise<Outcome> CellWays::call(rpc::ConnectionHandle& connection, base::NodeId member,
+                                    size_t bytes, const Attempt& attempt) {
+  const std::shared_ptr<Way> shared = find_or_open(connection, member);
+  if (shared == nullptr) {
+    return Outcome(unavailable("this node has as many connections as it may have"));
+  }
+  Way& way = *shared;
+  const size_t weight = 1 + bytes / kBytesPerCall;
+  way.load += weight;
+  way.is_to_leader |= way.place != nullptr && member == service_.view().leader;
+  const auto run = [&way, &attempt]() -> kj::Promise<Outcome> {
+    if (way.refusal) return Outcome(*way.refusal);
+    return attempt(way.cell);
+  };
+  return way.calls.wrap(way.is_open ? kj::evalNow(run) : way.opened.addBranch().then(kj::cp(run)))
+      .catch_([&way](kj::Exception&& exception) -> Outcome {
+        way.is_over |= exception.getType() != kj::Exception::Type::UNIMPLEMENTED;
+        return error_of_call(exception, way.place != nullptr);
+      })
+      .attach(kj::defer([this, shared, weight] {
+        shared->load -= weight;
+        shared->last_use = timer_.now();
+      }));
+}
+
+std::shared_ptr<CellWays::Way> CellWays::find_or_open(rpc::ConnectionHandle& connection,
+                                                      base::NodeId member) {
+  std::string key = caller_key(connection.proof());
+  for (auto [each, end] = ways_.equal_range(key); each != end; ++each) {
+    const Way& way = *each->second;
+    if (way.member == member && !way.is_over && way.load < kMaxCallsPerWay) return each->second;
+  }
+  auto way = std::make_shared<Way>();
+  way->member = member;
+  if (member != service_.view().self) {
+    way->place = connection.take_lasting_place();
+    if (way->place == nullptr) return nullptr;
+  }
+  way->opened = open(*way, connection.proof())
+                    .catch_([&way = *way](kj::Exception&& exception) {
+                      way.refusal = error_of_call(exception, true);
+                    })
+                    .then([&way = *way] {
+                      way.is_open = true;
+                      way.is_over |= way.refusal.has_value();
+                    })
+                    .fork();
+  ways_.emplace(std::move(key), way);
+  if (!std::exchange(is_reviewing_, true)) reviewing_ = review().eagerlyEvaluate(nullptr);
+  return way;
+}
+
+kj::Promise<void> CellWays::open(Way& way, const rpc::Proof& proof) {
+  auto entering = service_.bootstrap(std::make_shared<SharedConnection>(proof))
+                      .castAs<wire::Holdfast>()
+                      .enterRequest();
+  entering.setProtocol(wire::PROTOCOL_VERSION);
+  return entering.send().then([this, &way](auto&& entered) -> kj::Promise<void> {
+    way.cell = way.own = entered.getCell();
+    if (way.place == nullptr) return kj::READY_NOW;
+    const auto& members = service_.view().members;
+    const auto member = std::ranges::find(members, way.member, &base::Member::id);
+    if (member == members.end()) return KJ_EXCEPTION(DISCONNECTED, "the node is no member");
+    auto request = way.own.leaderRequest();
+    request.setAddress(member->address);
+    return request.send().then([&way](auto&& relayed) {
+      if (!relayed.hasError()) {
+        way.cell = relayed.getCell();
+        return;
+      }
+      way.refusal = rpc::read_error(relayed.getError());
+      // The member has moved meanwhile. That is no fault of the request.
+      if (way.refusal->code == base::ErrorCode::kInvalidArgument) {
+        way.refusal->code = base::ErrorCode::kUnavailable;
+      }
+    });
+  });
+}
+
+// A frozen leader closes nothing. Its calls would wait for ever if nobody ended them.
+kj::Promise<void> CellWays::review() {
+  return timer_.afterDelay(kReviewWaysEvery).then([this]() -> kj::Promise<void> {
+    const base::NodeId leader = service_.view().leader;
+    std::erase_if(ways_, [this, leader](const auto& entry) {
+      Way& way = *entry.second;
+      if (way.is_to_leader && way.member != leader) {
+        way.calls.cancel(KJ_EXCEPTION(DISCONNECTED, "the leader was lost"));
+        return true;
+      }
+      const bool is_idle = timer_.now() - way.last_use >= kIdleWayMs * kj::MILLISECONDS;
+      return way.load == 0 && (way.is_over || is_idle);
+    });
+    is_reviewing_ = !ways_.empty();
+    if (!is_reviewing_) return kj::READY_NOW;
+    return review();
+  });
+}
+
+}  // namespace holdfast::daemon::http

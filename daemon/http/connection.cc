@@ -1,0 +1,174 @@
+#include "daemon/http/connection.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "daemon/http/parser.h"
+
+namespace holdfast::daemon::http {
+namespace {
+
+// A client that closes its half may still read, as netcat does, or may be gone. The node can't
+// tell which, so the call goes on for this long.
+constexpr int64_t kHalfClosedMs = 1'000;
+constexpr auto kLookAtQueueEvery = 20 * kj::MILLISECONDS;
+
+std::string_view reason_phrase(unsigned status) {
+  switch (status) {
+    case 200: return "OK";
+    case 201: return "Created";
+    case 204: return "No Content";
+    case 400: return "Bad Request";
+    case 403: return "Forbidden";
+    case 404: return "Not Found";
+    case 405: return "Method Not Allowed";
+    case 409: return "Conflict";
+    case 410: return "Gone";
+    case 413: return "Content Too Large";
+    case 414: return "URI Too Long";
+    case 415: return "Unsupported Media Type";
+    case 421: return "Misdirected Request";
+    case 423: return "Locked";
+    case 429: return "Too Many Requests";
+    case 431: return "Request Header Fields Too Large";
+    case 501: return "Not Implemented";
+    case 503: return "Service Unavailable";
+    case 505: return "HTTP Version Not Supported";
+    default: return "Internal Server Error";
+  }
+}
+
+std::string head_of(const Answer& answer) {
+  std::string head = fmt::format("HTTP/1.1 {} {}\r\n", answer.status, reason_phrase(answer.status));
+  if (answer.status != 204) {
+    head +=
+        fmt::format("Content-Type: {}\r\nContent-Length: {}\r\n", answer.type, answer.body.size());
+  }
+  if (!answer.header.empty()) head += answer.header + "\r\n";
+  if (answer.ends_connection) head += "Connection: close\r\n";
+  return head += "Cache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\n\r\n";
+}
+
+class Connection final : private rpc::BufferedStream::Sink {
+ public:
+  Connection(kj::Timer& timer, rpc::BufferedStream& stream, Site site)
+      : timer_(timer), stream_(stream), site_(std::move(site)), parser_(site_.max_body_bytes) {
+    stream_.set_sink(this);
+  }
+  ~Connection() { stream_.set_sink(nullptr); }
+  Connection(const Connection&) = delete;
+  Connection& operator=(const Connection&) = delete;
+
+  kj::Promise<void> run() { return next_request().exclusiveJoin(kj::mv(ended_.promise)); }
+
+ private:
+  void on_stream_changed() override {
+    if (stream_.failed()) ended_.fulfiller->fulfill();
+    if (changed_.get() != nullptr) changed_->fulfill();
+  }
+  kj::Promise<void> when_changed() {
+    auto pair = kj::newPromiseAndFulfiller<void>();
+    changed_ = kj::mv(pair.fulfiller);
+    return kj::mv(pair.promise);
+  }
+  void end_after(int64_t ms) {
+    timeout_ = timer_.afterDelay(ms * kj::MILLISECONDS)
+                   .then([this] { ended_.fulfiller->fulfill(); })
+                   .eagerlyEvaluate(nullptr);
+  }
+
+  kj::Promise<void> next_request() {
+    is_arriving_ = sent_continue_ = false;
+    end_after(site_.idle_ms);
+    return read();
+  }
+
+  kj::Promise<void> read() {
+    if (stream_.failed()) return kj::READY_NOW;
+    // A client that doesn't read its answers gets no further ones.
+    if (stream_.congested()) return when_changed().then([this] { return read(); });
+    const auto bytes = stream_.input().asChars();
+    std::string_view input(bytes.begin(), bytes.size());
+    const Parser::Step step = parser_.feed(input);
+    stream_.consume(bytes.size() - input.size());
+    if (step == Parser::Step::kComplete) return respond(parser_.take());
+    if (step == Parser::Step::kFault) {
+      Answer refusal = site_.refuse(parser_.fault(), parser_.request());
+      refusal.ends_connection = true;
+      return send(refusal, parser_.request().method != "HEAD");
+    }
+    if (stream_.input_ended()) return close();
+    if (bytes.size() != 0 && !std::exchange(is_arriving_, true)) end_after(site_.arrival_ms);
+    const bool waits_for_us = parser_.has_head() && parser_.request().expects_continue;
+    if (waits_for_us && !std::exchange(sent_continue_, true))
+      queue("HTTP/1.1 100 Continue\r\n\r\n");
+    return when_changed().then([this] { return read(); });
+  }
+
+  kj::Promise<void> respond(Request request) {
+    timeout_ = nullptr;  // the site bounds its own time
+    const bool keeps_alive = request.keeps_alive, wants_body = request.method != "HEAD";
+    return site_.answer(std::move(request))
+        .exclusiveJoin(watch_for_hang_up())
+        .then([this, keeps_alive, wants_body](Answer&& answer) {
+          answer.ends_connection |= !keeps_alive;
+          return send(answer, wants_body);
+        });
+  }
+
+  // It never gives an answer.
+  kj::Promise<Answer> watch_for_hang_up() {
+    if (!stream_.input_ended()) return when_changed().then([this] { return watch_for_hang_up(); });
+    end_after(kHalfClosedMs);
+    return kj::NEVER_DONE;
+  }
+
+  kj::Promise<void> send(const Answer& answer, bool with_body) {
+    if (answer.status == 0) return close();
+    queue(head_of(answer));
+    if (with_body) queue(answer.body);
+    if (answer.ends_connection) return close();
+    if (stream_.input().size() == 0) return next_request();
+    // The client sent requests ahead. Other connections get their turn before the next one.
+    timeout_ = nullptr;
+    return timer_.afterDelay(0 * kj::MILLISECONDS).then([this] { return next_request(); });
+  }
+  void queue(std::string_view bytes) {
+    if (!bytes.empty()) stream_.queue(bytes.data(), bytes.size());
+  }
+
+  // Closing with unread input would reset the connection, and the client might lose the answer.
+  kj::Promise<void> close() {
+    stream_.shutdownWrite();
+    end_after(site_.arrival_ms);
+    return drain();
+  }
+  kj::Promise<void> drain() {
+    stream_.consume(stream_.input().size());
+    if (!stream_.input_ended()) return when_changed().then([this] { return drain(); });
+    stream_.flush();
+    if (stream_.queued_bytes() == 0) return kj::READY_NOW;
+    return timer_.afterDelay(kLookAtQueueEvery).then([this] { return drain(); });
+  }
+
+  kj::Timer& timer_;
+  rpc::BufferedStream& stream_;
+  const Site site_;
+  Parser parser_;
+  bool is_arriving_ = false;  // a part of the request has come
+  bool sent_continue_ = false;
+  kj::Own<kj::PromiseFulfiller<void>> changed_;
+  kj::PromiseFulfillerPair<void> ended_ = kj::newPromiseAndFulfiller<void>();
+  kj::Promise<void> timeout_ = nullptr;
+};
+
+}  // namespace
+
+kj::Promise<void> serve_connection(kj::Timer& timer, rpc::BufferedStream& stream, Site site) {
+  auto connection = kj::heap<Connection>(timer, stream, std::move(site));
+  auto served = connection->run();
+  return served.attach(kj::mv(connection));
+}
+
+}  // namespace holdfast::daemon::http

@@ -1,0 +1,69 @@
+#include "daemon/http/exchange.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace holdfast::daemon::http {
+namespace {
+
+constexpr auto kRepeatFor = kRepeatForMs * kj::MILLISECONDS;
+constexpr auto kFirstPause = 10 * kj::MILLISECONDS;
+constexpr auto kLongestPause = 160 * kj::MILLISECONDS;
+// Work on so few bytes takes microseconds. Renewals must not queue behind large lists for that.
+constexpr size_t kFewBytes = 4096;
+
+}  // namespace
+
+kj::Promise<Outcome> Exchange::ask(Whom whom, int64_t wait_ms, CellWays::Attempt attempt) {
+  attempt_ = std::move(attempt);
+  auto too_late = timer_.afterDelay(wait_ms * kj::MILLISECONDS + kRepeatFor);
+  return repeat(whom, kFirstPause).exclusiveJoin(too_late.then([this] {
+    return Outcome(give_up());
+  }));
+}
+
+kj::Promise<Outcome> Exchange::repeat(Whom whom, kj::Duration pause) {
+  const CellView view = service_.view();
+  const base::NodeId member = whom == Whom::kLeader ? view.leader : view.self;
+  kj::Promise<Outcome> tried =
+      member ? ask_once(member, attempt_) : kj::Promise<Outcome>(unavailable("no leader is known"));
+  return tried.then(
+      [this, whom, pause, began = timer_.now()](Outcome&& outcome) -> kj::Promise<Outcome> {
+        const auto* error = std::get_if<base::Error>(&outcome);
+        if (error == nullptr || (error->code != base::ErrorCode::kNotLeader &&
+                                 error->code != base::ErrorCode::kUnavailable)) {
+          return kj::mv(outcome);
+        }
+        last_failure_ = error->message;
+        // An attempt that lasted so long had reached a leader, so this is another outage.
+        const kj::TimePoint now = timer_.now();
+        if (!failing_since_ || now - began > kRepeatFor) failing_since_ = now;
+        if (now - *failing_since_ >= kRepeatFor) return Outcome(give_up());
+        return timer_.afterDelay(pause).then(
+            [this, whom, pause] { return repeat(whom, std::min(pause * 2, kLongestPause)); });
+      });
+}
+
+base::Error Exchange::give_up() const {
+  return unavailable(last_failure_ +
+                     "; the outcome is unknown: send the same request again, to any node");
+}
+
+kj::Promise<Outcome> Exchange::in_turn(size_t bytes, kj::Function<kj::Promise<Outcome>()> work) {
+  if (bytes <= kFewBytes) return work();
+  struct Turn {
+    kj::Function<kj::Promise<Outcome>()> work;
+    kj::PromiseFulfillerPair<kj::Promise<Outcome>> done;
+    AnswerQueue::Ticket ticket;
+  };
+  auto turn =
+      kj::heap<Turn>(Turn{kj::mv(work), kj::newPromiseAndFulfiller<kj::Promise<Outcome>>()});
+  turn->ticket = service_.answers().add(lane_, [&turn = *turn] {
+    turn.done.fulfiller->fulfill(kj::evalNow([&turn] { return turn.work(); }));
+    return size_t{0};  // a connection has one answer at a time, so its lane needs no count
+  });
+  auto done = kj::mv(turn->done.promise);
+  return done.attach(kj::mv(turn));
+}
+
+}  // namespace holdfast::daemon::http

@@ -1,0 +1,67 @@
+// One request to the API while it is answered, with all that a route may use.
+#pragma once
+
+#include <kj/async.h>
+#include <kj/function.h>
+#include <kj/timer.h>
+
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "daemon/http/cell_ways.h"
+#include "daemon/http/outcome.h"
+#include "daemon/services/client_service.h"
+
+namespace holdfast::daemon::http {
+
+// For so long a node repeats a call that finds no leader. Then the client should try another node.
+constexpr int64_t kRepeatForMs = 3'000;
+
+// It outlives the promise of its route.
+class Exchange {
+ public:
+  enum class Whom : uint8_t { kLeader, kThisNode };
+
+  Exchange(kj::Timer& timer, ClientService& service, CellWays& ways,
+           std::shared_ptr<AnswerQueue::Lane> lane, Request request)
+      : timer_(timer),
+        service_(service),
+        ways_(ways),
+        lane_(std::move(lane)),
+        request_(std::move(request)) {}
+
+  const Request& request() const { return request_; }
+  const std::string& peer() const { return lane_->connection->peer(); }
+  const ClientService& service() const { return service_; }
+  kj::Timer& timer() { return timer_; }
+
+  // Makes the attempt, and again while no leader takes it, so it must be safe to repeat. It may
+  // wait for `wait_ms` on purpose. Once for each exchange.
+  kj::Promise<Outcome> ask(Whom whom, int64_t wait_ms, CellWays::Attempt attempt);
+  // As CellWays::call().
+  kj::Promise<Outcome> ask_once(base::NodeId member, const CellWays::Attempt& attempt) {
+    return ways_.call(*lane_->connection, member, request_.body.size(), attempt);
+  }
+
+  // Runs work on so many bytes in AnswerQueue's turns, unless they are few.
+  kj::Promise<Outcome> in_turn(size_t bytes, kj::Function<kj::Promise<Outcome>()> work);
+
+ private:
+  kj::Promise<Outcome> repeat(Whom whom, kj::Duration pause);
+  base::Error give_up() const;
+
+  kj::Timer& timer_;
+  ClientService& service_;
+  CellWays& ways_;
+  const std::shared_ptr<AnswerQueue::Lane> lane_;
+  const Request request_;
+  CellWays::Attempt attempt_;
+  std::optional<kj::TimePoint> failing_since_;
+  std::string last_failure_ = "the cell didn't answer in time";
+};
+
+// Throws rpc::JsonError, or BadQuery, for a request that is wrong.
+using Handler = kj::Promise<Outcome>(Exchange& exchange);
+
+}  // namespace holdfast::daemon::http

@@ -1,0 +1,23 @@
+# HTTP, and the API on it. Beast is compiled apart, since nothing that it needs ever changes.
+configure_file(input: 'openapi_text.h.in', output: 'openapi_text.h',
+  configuration: {'OPENAPI': import('fs').read('openapi.json')})
+subdir('console')
+http_parser_lib = static_library('holdfast_http_parser', 'parser.cc',
+  include_directories: root_inc, implicit_include_directories: false)
+http_deps = [rpc_dep, json_dep]
+http_lib = static_library('holdfast_http', infos_sources,
+  'api.cc',
+  'cell_ways.cc',
+  'changes.cc',
+  'connection.cc',
+  'exchange.cc',
+  'guard.cc',
+  'outcome.cc',
+  'query.cc',
+  'reads.cc',
+  'sessions.cc',
+  'status.cc',
+  dependencies: http_deps, link_with: http_parser_lib,
+  include_directories: root_inc, implicit_include_directories: false, override_options: together)
+http_dep = declare_dependency(link_with: http_lib, dependencies: http_deps)
+daemon_deps += http_dep

@@ -1,0 +1,54 @@
+// Requests and answers of HTTP as plain data, and their limits (G10).
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+namespace holdfast::daemon::http {
+
+constexpr size_t kMaxHeadBytes = size_t{8} * 1024;  // the request line and all fields
+constexpr size_t kMaxBodyBytes = size_t{1024} * 1024;
+constexpr int64_t kRequestArrivalMs = 10'000;  // from a request's first byte to its last
+constexpr int64_t kIdleConnectionMs = 120'000;
+
+struct Request {
+  std::string method;
+  std::string path;                 // as it was sent
+  std::string query;                // the same, without the question mark
+  std::optional<std::string> host;  // HTTP/1.0 may leave it out
+  std::string content_type;
+  std::string user_agent;
+  bool has_origin = false;
+  bool expects_continue = false;
+  bool keeps_alive = false;
+  std::string body;
+
+  bool operator==(const Request&) const = default;
+};
+
+// Why some bytes are no request.
+struct Fault {
+  enum class Kind : uint8_t {
+    kNotHttp,
+    kMalformed,
+    kVersion,
+    kLineTooLong,
+    kHeadTooLarge,
+    kBodyTooLarge,
+  };
+  Kind kind = Kind::kMalformed;
+  std::string why;
+};
+
+struct Answer {
+  unsigned status = 200;  // 0: hang up without a word
+  std::string body = {};
+  std::string_view type = "text/plain; charset=utf-8";
+  std::string header = {};  // one more, such as "Allow: GET"
+  bool ends_connection = false;
+};
+
+}  // namespace holdfast::daemon::http

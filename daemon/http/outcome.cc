@@ -1,0 +1,66 @@
+#include "daemon/http/outcome.h"
+
+#include <algorithm>
+
+#include "rpc/json/results.h"
+
+namespace holdfast::daemon::http {
+namespace {
+
+// True if no copy of the request can take effect: the log has recorded the refusal, or the request
+// alone is above the limit. Any other limit may refuse one copy while another goes through.
+bool is_final_limit(const base::Error& error) {
+  constexpr std::string_view kFinal[] = {
+      "clients",       "holds",           "holdsPerLease",   "keyBytes",       "keys",
+      "leases",        "locksPerAcquire", "sequenceNumbers", "txnAnswerBytes", "txnBytes",
+      "txnOperations", "valueBytes",      "waitersPerLock"};
+  if (error.detail.empty()) return false;
+  const std::string_view limit = error.detail.front().second;
+  return limit.starts_with("quota") || std::ranges::find(kFinal, limit) != std::end(kFinal);
+}
+
+unsigned status_for(const base::Error& error) {
+  using Code = base::ErrorCode;
+  switch (error.code) {
+    case Code::kInvalidArgument: return 400;
+    case Code::kPermissionDenied:
+    case Code::kUnauthenticated: return 403;
+    case Code::kWouldBlock:
+    case Code::kLockDelay:
+    case Code::kDeadlock:
+    case Code::kNotHeld:
+    case Code::kCancelled:
+    case Code::kConflict: return 409;
+    case Code::kLeaseNotFound:
+    case Code::kCompacted: return 410;
+    case Code::kResourceExhausted: return is_final_limit(error) ? 429 : 503;
+    case Code::kUnsupported: return 501;
+    case Code::kTimeout:
+    case Code::kNotLeader:
+    case Code::kUnknownClient:
+    case Code::kUnavailable: return 503;
+    case Code::kInternal: break;
+  }
+  return 500;
+}
+
+}  // namespace
+
+Answer json_answer(rpc::JsonWriter& object, unsigned status) {
+  return {status, object.end_object().take() + "\n", "application/json"};
+}
+
+Answer error_answer(unsigned status, std::string_view code, std::string_view message) {
+  rpc::JsonWriter out;
+  rpc::write_error(out.begin_object(), code, message, {});
+  return json_answer(out, status);
+}
+
+Answer error_answer(const base::Error& error) {
+  rpc::JsonWriter out;
+  rpc::write_error(out.begin_object(), base::error_code_name(error.code), error.message,
+                   error.detail);
+  return json_answer(out, status_for(error));
+}
+
+}  // namespace holdfast::daemon::http

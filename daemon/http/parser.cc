@@ -1,0 +1,195 @@
+#include "daemon/http/parser.h"
+
+// Beast 1.74 asserts that a last chunk has five bytes, and so aborts if an empty body is cut there.
+#define BOOST_DISABLE_ASSERTS
+#include <boost/beast/http/basic_parser.hpp>
+#include <utility>
+
+namespace holdfast::daemon::http {
+
+namespace beast = boost::beast;
+
+// Beast checks the syntax and the framing, and calls back with the parts.
+class Parser::Beast final : public beast::http::basic_parser<true> {
+ public:
+  explicit Beast(size_t max_body_bytes) : max_body_bytes_(max_body_bytes) {
+    header_limit(kMaxHeadBytes);
+    body_limit(UINT64_MAX);  // checked below, for both kinds of framing alike
+  }
+
+  Step feed(std::string_view& input) {
+    if (!has_head && !feed_head(input)) return fault ? Step::kFault : Step::kNeedsMore;
+    while (!fault && !is_done() && feed_body(input)) {
+    }
+    return fault ? Step::kFault : is_done() ? Step::kComplete : Step::kNeedsMore;
+  }
+
+  Request request;
+  std::optional<Fault> fault;
+  bool has_head = false;
+
+ private:
+  using Text = beast::string_view;
+  using Field = beast::http::field;
+  using Kind = Fault::Kind;
+
+  // Beast gets the head in one piece, because its limit would count each piece by itself.
+  bool feed_head(std::string_view& input) {
+    while (input.starts_with("\r\n")) {
+      input.remove_prefix(2);
+      searched_ = 0;
+    }
+    const std::string_view window = input.substr(0, kMaxHeadBytes);
+    const size_t size = head_size(window);
+    if (size == 0) {
+      if (window.size() < kMaxHeadBytes) return false;
+      return fail(window.find('\n') == window.npos ? Kind::kLineTooLong : Kind::kHeadTooLarge,
+                  "the request's line and headers have more than " + std::to_string(kMaxHeadBytes) +
+                      " bytes");
+    }
+    beast::error_code error;
+    input.remove_prefix(put(boost::asio::const_buffer(input.data(), size), error));
+    if (error) return fail(error);
+    has_head = true;
+    check_head();
+    return !fault;
+  }
+
+  // 0: the empty line hasn't come yet. A line that lacks its CR ends the head too, and is refused.
+  size_t head_size(std::string_view window) {
+    for (size_t end = window.find('\n', searched_); end != window.npos;
+         end = window.find('\n', end + 1)) {
+      if (end == 0 || window[end - 1] != '\r' || window.substr(0, end).ends_with("\n\r")) {
+        return end + 1;
+      }
+    }
+    searched_ = window.size();
+    return 0;
+  }
+
+  void check_head() {
+    request.keeps_alive = keep_alive() && is_http11_;
+    if (is_http11_ && !request.host) fail(Kind::kMalformed, "the header Host is missing");
+    if (content_length().value_or(0) > max_body_bytes_) fail_body_size();
+  }
+
+  // True: it took something.
+  bool feed_body(std::string_view& input) {
+    if (input.empty()) return false;
+    // The window bounds a chunk's size line, and the fields behind the last chunk.
+    const size_t size = chunked() ? std::min(input.size(), kMaxHeadBytes) : input.size();
+    beast::error_code error;
+    const size_t taken = put(boost::asio::const_buffer(input.data(), size), error);
+    input.remove_prefix(taken);
+    if (error && error != beast::http::error::need_more) return fail(error);
+    if (taken == 0 && size == kMaxHeadBytes) {
+      return fail(Kind::kHeadTooLarge, "a chunk's size line, or the trailer, is too long");
+    }
+    return taken != 0;
+  }
+
+  bool fail(Kind kind, std::string why) {
+    if (!fault) fault = Fault{kind, std::move(why)};
+    return false;
+  }
+  bool fail(const beast::error_code& error) {
+    using Code = beast::http::error;
+    const Kind kind = error == Code::bad_method    ? Kind::kNotHttp
+                      : error == Code::bad_version ? Kind::kVersion
+                                                   : Kind::kMalformed;
+    return fail(kind, "this is no request of HTTP/1.1: " +
+                          (error == Code::need_more ? "bad line ending" : error.message()));
+  }
+  void fail_body_size() {
+    fail(Kind::kBodyTooLarge,
+         "the body has more than " + std::to_string(max_body_bytes_) + " bytes");
+  }
+
+  // -- Beast's callbacks --------------------------------------------------------------------------
+
+  void on_request_impl(beast::http::verb, Text method, Text whole_target, int version,
+                       beast::error_code&) override {
+    is_http11_ = version == 11;
+    request.method = std::string(method);
+    std::string_view target(whole_target.data(), whole_target.size());
+    // A client may send a whole URL, as it does to a proxy. Its host counts then.
+    if (target.starts_with("http://") || target.starts_with("https://")) {
+      target.remove_prefix(target.find("//") + 2);
+      request.host = target.substr(0, target.find_first_of("/?"));
+      target.remove_prefix(request.host->size());
+    }
+    const size_t mark = target.find('?');
+    request.path = target.substr(0, mark);
+    if (mark != target.npos) request.query = target.substr(mark + 1);
+  }
+
+  void on_field_impl(Field field, Text, Text value, beast::error_code&) override {
+    if (has_head) return;  // of the trailer
+    switch (field) {
+      case Field::host:
+        if (std::exchange(has_host_field_, true)) fail(Kind::kMalformed, "Host is given twice");
+        if (!request.host) request.host = std::string(value);
+        break;
+      case Field::content_type: request.content_type = std::string(value); break;
+      case Field::user_agent: request.user_agent = std::string(value); break;
+      case Field::origin: request.has_origin = true; break;
+      case Field::expect:
+        request.expects_continue = is_http11_ && beast::iequals(value, "100-continue");
+        break;
+      case Field::transfer_encoding:
+        // Beast would take the body of an unknown coding for the next request.
+        if (is_http11_ && beast::iequals(value, "chunked")) break;
+        fail(Kind::kMalformed, "the only Transfer-Encoding is chunked, with HTTP/1.1");
+        break;
+      default: break;
+    }
+  }
+
+  void on_chunk_header_impl(uint64_t size, Text, beast::error_code&) override {
+    if (size > max_body_bytes_ - request.body.size()) fail_body_size();
+  }
+  size_t on_body_impl(Text part, beast::error_code&) override {
+    request.body.append(part.data(), part.size());
+    return part.size();
+  }
+  size_t on_chunk_body_impl(uint64_t, Text part, beast::error_code& error) override {
+    return on_body_impl(part, error);
+  }
+
+  void on_response_impl(int, Text, int, beast::error_code&) override {}
+  void on_header_impl(beast::error_code&) override {}
+  void on_body_init_impl(const boost::optional<uint64_t>&, beast::error_code&) override {}
+  void on_finish_impl(beast::error_code&) override {}
+
+  const size_t max_body_bytes_;
+  size_t searched_ = 0;  // so many bytes have no end of the head
+  bool is_http11_ = false;
+  bool has_host_field_ = false;
+};
+
+Parser::Parser(size_t max_body_bytes)
+    : max_body_bytes_(max_body_bytes), beast_(std::make_unique<Beast>(max_body_bytes)) {}
+
+Parser::~Parser() = default;
+
+Parser::Step Parser::feed(std::string_view& input) {
+  return beast_->feed(input);
+}
+
+Request Parser::take() {
+  return std::move(std::exchange(beast_, std::make_unique<Beast>(max_body_bytes_))->request);
+}
+
+bool Parser::has_head() const {
+  return beast_->has_head;
+}
+
+const Request& Parser::request() const {
+  return beast_->request;
+}
+
+const Fault& Parser::fault() const {
+  return beast_->fault.value();
+}
+
+}  // namespace holdfast::daemon::http

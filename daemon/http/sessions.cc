@@ -1,0 +1,428 @@
+#include "daemon/http/sessions.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "daemon/http/changes.h"
+#include "daemon/http/query.h"
+#include "lockcore/base/lease_text.h"
+#include "lockcore/base/limits.h"
+#include "lockcore/locks/refusal.h"
+#include "rpc/infos/infos.h"
+#include "rpc/json/results.h"
+#include "rpc/loop/boottime.h"
+#include "rpc/wire/convert.h"
+
+namespace holdfast::daemon::http {
+namespace {
+
+using base::ErrorCode;
+using locks::Refusal;
+using LeaseResponse = capnp::Response<wire::Cell::LeaseResults>;
+
+// Cap'n Proto would clear 8 KiB for every request.
+constexpr capnp::MessageSize kSmallRequest{16, 0};
+// A client record stays while it has a lease, and for so long after.
+constexpr uint64_t kRecordTtlMs = 60'000;
+constexpr auto kLookForWaitEvery = 50 * kj::MILLISECONDS;
+
+// G4: the client's monotonic clock may drift, and NTP may slew it.
+constexpr uint64_t valid_for_ms(uint64_t ttl_ms) {
+  return ttl_ms * (1000 - 2 * base::kDriftPerMille - rpc::kMaxSlewPerMille) / 1000;
+}
+
+rpc::JsonValue body_of(const Exchange& exchange) {
+  const Query none(exchange.request().query, {});
+  const std::string& body = exchange.request().body;
+  return rpc::parse_json(body.empty() ? std::string_view("{}") : body, "the body");
+}
+
+SessionId session_of(const Exchange& exchange) {
+  const std::string_view rest =
+      std::string_view(exchange.request().path).substr(kSessionsPath.size());
+  const std::optional<SessionId> id = SessionId::parse(rest.substr(0, rest.find('/')));
+  if (!id) throw BadQuery("the path has no valid session id: POST /v1/sessions gives one");
+  return *id;
+}
+
+// Ids of clients and leases begin anew in each cell, so they may be another program's here.
+Refusal refuse_other_cell(const Exchange& exchange, const SessionId& session) {
+  const uint64_t cell = exchange.service().view().cell;
+  if (cell == session.cell) return std::nullopt;
+  if (cell == 0) return unavailable("this node belongs to no cell yet");
+  return base::Error{ErrorCode::kLeaseNotFound,
+                     fmt::format("the session belongs to cell {:016x}, and this is cell {:016x}",
+                                 session.cell, cell),
+                     {}};
+}
+
+// A7: the cell doesn't know a client record for any other name than its own.
+base::Error of_another_name() {
+  return {ErrorCode::kPermissionDenied, "the session belongs to another name", {}};
+}
+
+base::Error unfitting_answer() {
+  return {ErrorCode::kInternal, "the cell's answer doesn't fit the request", {}};
+}
+
+// -- single calls ---------------------------------------------------------------------------------
+
+kj::Promise<locks::Answer> send_command(wire::Cell::Client& cell, const locks::Command& command) {
+  auto attach = cell.attachRequest(kSmallRequest);
+  attach.setClient(command.op.client.value);
+  const capnp::MessageSize size{locks::command_bytes(command) / sizeof(capnp::word), 0};
+  auto request = attach.send().getClient().commandRequest(size);
+  locks::codec::fill_command(command, request.initCommand());
+  return request.send().then([](auto&& results) { return rpc::read_answer(results.getAnswer()); });
+}
+
+kj::Promise<Refusal> send_renewal(wire::Cell::Client& cell, const SessionId& session) {
+  auto request = cell.renewRequest(kSmallRequest);
+  request.initLeases(1).set(0, session.lease.value);
+  request.setClient(session.client.value);
+  return request.send().then([lease = session.lease](auto&& results) -> Refusal {
+    if (results.hasError()) return rpc::read_error(results.getError());
+    if (results.hasRefusal()) return rpc::read_error(results.getRefusal());
+    if (results.getAlive().size() == 1 && results.getAlive()[0]) return std::nullopt;
+    return locks::lease_not_found(lease);
+  });
+}
+
+// Only after this node has answered the same request as the leader. It has applied the change by
+// then, so a stale read is new enough, and saves a confirm round.
+kj::Promise<LeaseResponse> read_own_lease(wire::Cell::Client& cell, const SessionId& session) {
+  auto request = cell.leaseRequest(kSmallRequest);
+  request.setId(session.lease.value);
+  request.setStale(true);
+  return request.send();
+}
+
+// -- opening --------------------------------------------------------------------------------------
+
+base::Owner default_owner(const Exchange& exchange) {
+  const std::string& peer = exchange.peer();
+  base::Owner owner{.host = peer.substr(0, peer.starts_with("unix:") ? 4 : peer.rfind(':')),
+                    .program = exchange.request().user_agent.substr(0, base::kMaxOwnerFieldBytes)};
+  if (!locks::is_utf8(owner.program)) {
+    std::ranges::replace_if(
+        owner.program, [](char byte) { return static_cast<uint8_t>(byte) >= 0x80; }, '?');
+  }
+  return owner;
+}
+
+struct Opening {
+  Exchange& exchange;
+  const locks::OpenLease open;
+  base::ClientId client = {};  // a repeat keeps it, and so opens no second lease
+
+  kj::Promise<Outcome> attempt(wire::Cell::Client& cell) {
+    if (client) {
+      return send_command(cell, opening_command(client, open)).then([this](locks::Answer&& answer) {
+        return conclude(answer);
+      });
+    }
+    auto request = cell.registerRequest(kSmallRequest);
+    request.setTtlMs(kRecordTtlMs);
+    return request.send().then([this, &cell](auto&& results) -> kj::Promise<Outcome> {
+      const locks::Answer answer = rpc::read_answer(results.getAnswer());
+      const auto* registered = std::get_if<locks::ClientRegistered>(&answer);
+      if (registered == nullptr) return conclude(answer);
+      client = registered->client;
+      return attempt(cell);
+    });
+  }
+
+  Outcome conclude(const locks::Answer& answer) const {
+    if (const auto* error = std::get_if<base::Error>(&answer)) return *error;
+    const auto* opened = std::get_if<locks::LeaseOpened>(&answer);
+    if (opened == nullptr) return unfitting_answer();
+    const SessionId id{exchange.service().view().cell, client, opened->lease, opened->ttl_ms};
+    if (id.cell == 0) return unavailable("this node belongs to no cell yet");
+    rpc::JsonWriter out;
+    out.begin_object().text("session", id.text()).text("lease", base::lease_text(id.lease));
+    out.count("ttlMs", id.ttl_ms).count("validForMs", valid_for_ms(id.ttl_ms));
+    return json_answer(out, 201);
+  }
+};
+
+// -- the fields of each answer --------------------------------------------------------------------
+
+void write_grants(rpc::JsonWriter& out, const locks::Acquire& asked,
+                  const locks::Granted& granted) {
+  out.begin_array("granted");
+  for (size_t i = 0; i < asked.locks.size(); ++i) {
+    out.begin_object().text("lock", asked.locks[i].name).large("token", granted.tokens[i].value);
+    if (i < granted.permit_numbers.size())
+      rpc::write_permit_numbers(out, granted.permit_numbers[i]);
+    out.end_object();
+  }
+  out.end_array();
+}
+
+// The recorded answer leaves out the keys and values that the client sent.
+TxnResult txn_result(const locks::Txn& asked, const locks::TxnDone& done) {
+  using Kind = locks::OpResult::Kind;
+  const std::vector<locks::TxnOp>& operations = done.succeeded ? asked.then : asked.orelse;
+  TxnResult result{done.succeeded, done.revision.value, {}};
+  for (size_t i = 0; i < operations.size(); ++i) {
+    auto [kind, row] = done.results[i];
+    if (kind == Kind::kStored && row.key.empty()) row.key = operations[i].key;
+    if (kind == Kind::kStored) row.value = operations[i].value;
+    TxnOpResult& each = result.results.emplace_back();
+    each.kind = static_cast<TxnOp::Kind>(operations[i].kind);
+    each.removed = kind == Kind::kDeleted;
+    if (kind == Kind::kStored || kind == Kind::kFound) each.pair = rpc::key_info(std::move(row));
+  }
+  return result;
+}
+
+// Two requests of one seq may have the same hash, and then share a recorded answer.
+bool answer_fits(const locks::Body& body, const locks::Answer& answer) {
+  if (const auto* acquire = std::get_if<locks::Acquire>(&body)) {
+    const auto* granted = std::get_if<locks::Granted>(&answer);
+    return granted != nullptr && granted->tokens.size() == acquire->locks.size();
+  }
+  if (const auto* txn = std::get_if<locks::Txn>(&body)) {
+    const auto* done = std::get_if<locks::TxnDone>(&answer);
+    return done != nullptr &&
+           done->results.size() == (done->succeeded ? txn->then : txn->orelse).size();
+  }
+  return std::holds_alternative<locks::Release>(body)
+             ? std::holds_alternative<locks::Done>(answer)
+             : std::holds_alternative<locks::WaitCancelled>(answer);
+}
+
+// -- a POST to a session --------------------------------------------------------------------------
+
+// Renews, makes the change if there is one, and reads what the session holds then.
+class SessionCall {
+ public:
+  SessionCall(Exchange& exchange, const SessionId& session, std::optional<Change> change)
+      : exchange_(exchange),
+        session_(session),
+        change_(std::move(change)),
+        wait_until_(exchange.timer().now() + wait_ms() * kj::MILLISECONDS) {}
+
+  int64_t wait_ms() const { return change_ ? change_->wait_ms : 0; }
+
+  kj::Promise<Outcome> attempt(wire::Cell::Client& cell) {
+    if (auto refusal = refuse_other_cell(exchange_, session_)) return Outcome(*refusal);
+    answer_.reset();
+    auto renewal = send_renewal(cell, session_);
+    // Without rules a renewal fails only with its lease. A command that names the lease fails then
+    // too, so it needn't wait for the renewal's answer.
+    std::optional<kj::Promise<locks::Answer>> sent;
+    if (change_ && !body_as<locks::Txn>() && !exchange_.service().view().has_rules) {
+      sent = send_command(cell, change_->command);
+    }
+    return renewal.then(
+        [this, &cell, sent = kj::mv(sent)](Refusal&& refusal) mutable -> kj::Promise<Outcome> {
+          if (refusal) return after_refused_renewal(cell, *refusal);
+          if (!change_) return read_holds(cell);
+          return await(cell, sent ? kj::mv(*sent) : send_command(cell, change_->command));
+        });
+  }
+
+ private:
+  template <class Body>
+  const Body* body_as() const {
+    return change_ ? std::get_if<Body>(&change_->command.body) : nullptr;
+  }
+
+  // A8: a hold that the rules have come to forbid stops renewals. Its holder may give it back.
+  kj::Promise<Outcome> after_refused_renewal(wire::Cell::Client& cell, const base::Error& refusal) {
+    if (refusal.code != ErrorCode::kPermissionDenied || !body_as<locks::Release>()) {
+      return Outcome(refusal);
+    }
+    return send_command(cell, change_->command)
+        .then([this, &cell](locks::Answer&& answer) {
+          answer_ = std::move(answer);
+          return send_renewal(cell, session_);
+        })
+        .then([this, &cell](Refusal&& again) -> kj::Promise<Outcome> {
+          if (again) return Outcome(*again);
+          return read_holds(cell);
+        });
+  }
+
+  kj::Promise<Outcome> await(wire::Cell::Client& cell, kj::Promise<locks::Answer> sent) {
+    auto settled = sent.then([this](locks::Answer&& answer) { answer_ = std::move(answer); });
+    if (wait_ms() != 0) settled = settled.exclusiveJoin(when_queued(cell, wait_until_));
+    return settled.then([this, &cell] { return read_holds(cell); });
+  }
+
+  // `queued` promises a place. On a slow disk the command may not have one yet at that time.
+  kj::Promise<void> when_queued(wire::Cell::Client& cell, kj::TimePoint at) {
+    return exchange_.timer()
+        .atTime(at)
+        .then([this, &cell] { return read_own_lease(cell, session_); })
+        .then([this, &cell](LeaseResponse&& read) -> kj::Promise<void> {
+          if (read.hasError() || read.getLease().getWaits() != 0) return kj::READY_NOW;
+          return when_queued(cell, exchange_.timer().now() + kLookForWaitEvery);
+        });
+  }
+
+  Refusal refusal_of_change() const {
+    if (!answer_) return std::nullopt;
+    const auto* error = std::get_if<base::Error>(&*answer_);
+    if (error == nullptr) {
+      return answer_fits(change_->command.body, *answer_) ? Refusal() : unfitting_answer();
+    }
+    if (error->code == ErrorCode::kUnknownClient) return of_another_name();  // its lease lives
+    if (error->code != ErrorCode::kCancelled) return *error;
+    return base::Error{ErrorCode::kCancelled,
+                       fmt::format("seq {} is settled by a cancel or a higher seq, so this request "
+                                   "does nothing more",
+                                   change_->seq),
+                       {}};
+  }
+
+  kj::Promise<Outcome> read_holds(wire::Cell::Client& cell) {
+    if (auto refusal = refusal_of_change()) return Outcome(*refusal);
+    return read_own_lease(cell, session_).then([this, &cell](LeaseResponse&& read) {
+      const size_t bytes = read.totalSize().wordCount * sizeof(capnp::word) +
+                           exchange_.request().body.size() +
+                           (answer_ ? locks::answer_bytes(*answer_) : 0);
+      return exchange_.in_turn(bytes, [this, &cell, read = kj::mv(read)]() -> kj::Promise<Outcome> {
+        if (read.hasError()) return Outcome(rpc::read_error(read.getError()));
+        lease_ = rpc::lease_info(read.getLease());
+        return check_grants(cell, 0);
+      });
+    });
+  }
+
+  // A recorded grant may have been released or forced since. Checks those from `first` on.
+  kj::Promise<Outcome> check_grants(wire::Cell::Client& cell, size_t first) {
+    const auto* granted = answer_ ? std::get_if<locks::Granted>(&*answer_) : nullptr;
+    for (size_t i = first; granted != nullptr && i < granted->tokens.size(); ++i) {
+      const std::pair hold{body_as<locks::Acquire>()->locks[i].name, granted->tokens[i].value};
+      if (std::ranges::find(lease_.holds, hold) != lease_.holds.end()) continue;
+      if (lease_.holds.size() == lease_.hold_count) return Outcome(hold_is_gone(hold));
+      auto request = cell.verifyRequest();  // the list is cut
+      request.setName(hold.first);
+      request.setToken(hold.second);
+      return request.send().then([this, &cell, hold, i](auto&& results) -> kj::Promise<Outcome> {
+        if (results.hasError()) return Outcome(rpc::read_error(results.getError()));
+        if (!results.getValid()) return Outcome(hold_is_gone(hold));
+        lease_.holds.push_back(hold);
+        return check_grants(cell, i + 1);
+      });
+    }
+    return Outcome(written());
+  }
+
+  static base::Error hold_is_gone(const std::pair<std::string, uint64_t>& hold) {
+    return {ErrorCode::kNotHeld,
+            fmt::format("lock \"{}\" was granted with token {}, and that hold has ended since",
+                        hold.first, hold.second),
+            {{"lock", hold.first}}};
+  }
+
+  Answer written() const {
+    rpc::JsonWriter out;
+    out.begin_object();
+    const bool is_queued = change_ && !answer_;
+    if (is_queued) {
+      rpc::write_error(out, "queued",
+                       "the request keeps its place in the queue: send it again, or cancel it", {});
+    } else if (const auto* acquire = body_as<locks::Acquire>()) {
+      write_grants(out, *acquire, std::get<locks::Granted>(*answer_));
+    } else if (const auto* txn = body_as<locks::Txn>()) {
+      rpc::write_fields(out, txn_result(*txn, std::get<locks::TxnDone>(*answer_)));
+    }
+    // The id is the client's word, so the lease's own TTL counts if it is shorter.
+    const auto ttl_ms = std::min(session_.ttl_ms, static_cast<uint64_t>(lease_.ttl.count()));
+    rpc::write_holds(out.count("validForMs", valid_for_ms(ttl_ms)), lease_.holds);
+    if (lease_.holds.size() < lease_.hold_count) out.count("holdCount", lease_.hold_count);
+    return json_answer(out, is_queued ? 423 : 200);
+  }
+
+  Exchange& exchange_;
+  const SessionId session_;
+  const std::optional<Change> change_;
+  const kj::TimePoint wait_until_;
+  std::optional<locks::Answer> answer_;  // to the change, in this attempt
+  LeaseInfo lease_;
+};
+
+kj::Promise<Outcome> call_session(Exchange& exchange, const SessionId& session,
+                                  std::optional<Change> change) {
+  if (auto refusal = change ? locks::validate(change->command) : Refusal())
+    return Outcome(*refusal);
+  const auto call = std::make_shared<SessionCall>(exchange, session, std::move(change));
+  return exchange.ask(Exchange::Whom::kLeader, call->wait_ms(),
+                      [call](wire::Cell::Client& cell) { return call->attempt(cell); });
+}
+
+kj::Promise<Outcome> post_change(Exchange& exchange,
+                                 Change (*read)(const rpc::JsonPlace&, const SessionId&)) {
+  const SessionId session = session_of(exchange);
+  return call_session(exchange, session, read({body_of(exchange), "the body"}, session));
+}
+
+// -- closing --------------------------------------------------------------------------------------
+
+Outcome gone_unless(const base::Error* error) {
+  if (error != nullptr && error->code != ErrorCode::kLeaseNotFound) return *error;
+  return Answer{204};
+}
+
+kj::Promise<Outcome> attempt_close(wire::Cell::Client& cell, const SessionId& session) {
+  return send_command(cell, closing_command(session))
+      .then([&cell, session](locks::Answer&& answer) -> kj::Promise<Outcome> {
+        const auto* error = std::get_if<base::Error>(&answer);
+        if (error == nullptr || error->code != ErrorCode::kUnknownClient) return gone_unless(error);
+        // The record went after its lease, or the caller is a stranger. The lease tells which.
+        return read_own_lease(cell, session).then([](LeaseResponse&& read) {
+          const base::Error why =
+              read.hasError() ? rpc::read_error(read.getError()) : of_another_name();
+          return gone_unless(&why);
+        });
+      });
+}
+
+}  // namespace
+
+kj::Promise<Outcome> post_session(Exchange& exchange) {
+  const auto opening = std::make_shared<Opening>(
+      Opening{exchange, read_open({body_of(exchange), "the body"}, default_owner(exchange))});
+  return exchange.ask(Exchange::Whom::kLeader, 0,
+                      [opening](wire::Cell::Client& cell) { return opening->attempt(cell); });
+}
+
+kj::Promise<Outcome> post_renew(Exchange& exchange) {
+  const SessionId session = session_of(exchange);
+  rpc::JsonPlace(body_of(exchange), "the body").allow_fields({});
+  return call_session(exchange, session, std::nullopt);
+}
+
+kj::Promise<Outcome> post_acquire(Exchange& exchange) {
+  return post_change(exchange, read_acquire);
+}
+
+kj::Promise<Outcome> post_release(Exchange& exchange) {
+  return post_change(exchange, read_release);
+}
+
+kj::Promise<Outcome> post_cancel(Exchange& exchange) {
+  return post_change(exchange, read_cancel);
+}
+
+kj::Promise<Outcome> post_txn(Exchange& exchange) {
+  return post_change(exchange, read_txn);
+}
+
+kj::Promise<Outcome> delete_session(Exchange& exchange) {
+  const Query none(exchange.request().query, {});
+  const SessionId session = session_of(exchange);
+  return exchange.ask(Exchange::Whom::kLeader, 0,
+                      [&exchange, session](wire::Cell::Client& cell) -> kj::Promise<Outcome> {
+                        if (auto other = refuse_other_cell(exchange, session))
+                          return Outcome(*other);
+                        return attempt_close(cell, session);
+                      });
+}
+
+}  // namespace holdfast::daemon::http

@@ -1,0 +1,10 @@
+// GET /v1/status: this node asks every member, as `lockctl status` does.
+#pragma once
+
+#include "daemon/http/exchange.h"
+
+namespace holdfast::daemon::http {
+
+Handler get_status;
+
+}  // namespace holdfast::daemon::http
