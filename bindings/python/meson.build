@@ -21,6 +21,7 @@ if get_option('python.platlibdir') == '' and get_option('python.install_env') ==
 endif
 
 extension_sources = files(
+  'src/cleanup.cc',
   'src/errors.cc',
   'src/events.cc',
   'src/fence.cc',

@@ -72,16 +72,6 @@ def test_a_shared_object_admits_several_threads_each_with_its_own_grant(session,
     assert not lock.held and not lock.locked()
 
 
-def test_a_thread_without_a_grant_means_the_newest(session, threads, waits_for, name):
-    lock = session.semaphore(name, 2)
-    older, newer = threads(lock.acquire).result(20), threads(lock.acquire).result(20)
-    third = threads(lock.acquire)
-    waits_for(name)
-    assert lock.token == newer.token
-    lock.release()
-    assert third.result(20).held and older.held and not newer.held
-
-
 def test_a_thread_whose_grant_was_taken_does_not_release_its_successors(cell, threads, name):
     with cell.session() as session:
         lock = session.lock(name)

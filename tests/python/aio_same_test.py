@@ -12,8 +12,9 @@ import keys_test
 import modes_test
 import release_test
 import watch_test
-from holdfast import _agent, _holdfast, aio
-from holdfast._aio_steps import Facade
+from holdfast import _holdfast, aio
+from holdfast._aio.steps import Facade
+from holdfast._runtime import agent
 
 ONLY_BLOCKING = {
     # About threads.
@@ -29,7 +30,7 @@ SPECIAL = {"__enter__": "__aenter__", "__exit__": "__aexit__", "__next__": "__an
 def in_task(call):
     """What call() gives, awaited if need be. All tasks of one thread are one agent here."""
     async def task():
-        setattr(asyncio.current_task(), _agent._AGENT, _holdfast.this_thread())
+        setattr(asyncio.current_task(), agent._AGENT, _holdfast.this_thread())
         result = call()
         results.append(await result if inspect.isawaitable(result) and not hasattr(result, "done")
                        else result)

@@ -6,6 +6,7 @@ import inspect
 import itertools
 import os
 import pickle
+import threading
 import types
 
 import pytest
@@ -13,6 +14,7 @@ import pytest
 import holdfast
 from cell import wait_for
 from holdfast import aio
+from holdfast._aio import callbacks
 
 
 def in_loop(test):
@@ -134,6 +136,73 @@ async def test_a_loss_is_awaited_and_told_in_the_loop(daemons, name):
         assert isinstance(await told, holdfast.LeaseLost)
 
 
+@in_loop
+async def test_asyncio_wait_takes_a_loss_and_leaves_no_callback(daemons, name):
+    async with aio.connect(daemons.endpoints) as cell, cell.session(ttl=600) as session:
+        grant = await session.lock(name).acquire()
+        before = len(grant.lost._done_callbacks)
+        for _ in range(3):
+            assert await asyncio.wait([grant.lost], timeout=0.001) == (set(), {grant.lost})
+            with pytest.raises(asyncio.TimeoutError):
+                await asyncio.wait_for(grant.lost, 0.001)
+        assert (len(grant.lost._done_callbacks), grant.lost._in_loops) == (before, {})
+        # Nothing but the loss may wake the loop.
+        threading.Thread(target=lambda: (cell._inner.force_release(name, grant.token, "test"),
+                                         session._inner.renew())).start()
+        assert await asyncio.wait([grant.lost]) == ({grant.lost}, set())
+        assert isinstance(grant.lost.result(), holdfast.LockLost)
+
+
+@pytest.mark.parametrize("moment", ["between the loops", "in the later loop"])
+def test_a_loss_is_told_in_a_later_loop(daemons, cell, moment):
+    told = []
+
+    async def first():
+        return await aio.Cell(cell).session(
+            ttl=600, on_lost=lambda _: told.append(asyncio.get_running_loop()))
+
+    def lose():
+        daemons.lockctl("lease", "close", session.lease)
+        with pytest.raises(holdfast.LeaseLost):
+            session._inner.renew()
+
+    async def later():
+        if moment == "in the later loop":
+            lose()
+        else:
+            await aio.Cell(cell).locks()
+        while not told:
+            await asyncio.sleep(0.01)
+        assert told == [asyncio.get_running_loop()]
+
+    session = asyncio.run(first())
+    if moment == "between the loops":
+        lose()
+        wait_for(lambda: callbacks._untold, "the loss waits for a loop")
+    in_loop(later)()
+
+
+@in_loop
+async def test_a_session_gets_all_its_arguments(monkeypatch, cell):
+    def session(cell, *args):
+        yield from ()
+        return [arg for arg in args if not callable(arg)]
+
+    monkeypatch.setattr(holdfast.Cell.session, "__wrapped__", session)
+    arguments = dict(ttl=1, lock_delay=2, reason=3, drop_on_disconnect=4, secret=5, lease=6,
+                     renew=7)
+    opened = await aio.Cell(cell).session(on_jeopardy=print, on_lost=print, **arguments)
+    assert opened._inner == list(arguments.values())
+
+
+@pytest.mark.parametrize("method", ["lock", "shared_lock", "semaphore", "election", "barrier",
+                                    "double_barrier", "latch", "party", "counter", "queue"])
+def test_a_lock_or_recipe_gets_all_its_arguments(method):
+    names = list(inspect.signature(getattr(holdfast.Session, method)).parameters)[1:]
+    blocking = types.SimpleNamespace(**{method: lambda *args: list(args)})
+    assert getattr(aio.Session(blocking), method)(**dict(zip(names, names)))._inner == names
+
+
 # -- cancellation ----------------------------------------------------------------------------------
 
 
@@ -196,7 +265,7 @@ async def use_recipes(session, name):
     assert not await session.double_barrier(name, 2).enter(0.02)
 
 
-@pytest.mark.parametrize("how", ["waiting", "answered"])
+@pytest.mark.parametrize("how", ["waiting", "answered", "again"])
 @in_loop
 async def test_a_recipe_that_is_cancelled_at_any_await_leaves_nothing(daemons, cell, name, how):
     def left():

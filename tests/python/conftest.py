@@ -17,6 +17,10 @@ from cell import Cell, binary, wait_for  # noqa: E402
 
 guardian.start_tests()
 
+# Since 3.12, Python warns of a fork beside any thread, the library's included. The programs that
+# the tests start fork on purpose.
+os.environ["PYTHONWARNINGS"] = "ignore:This process (pid=:DeprecationWarning"
+
 PACKAGE = binary("bindings/python/holdfast/__init__.py").parents[1]
 sys.path.insert(0, str(PACKAGE))
 

@@ -5,7 +5,7 @@ import pickle
 import pytest
 
 import holdfast
-from holdfast import _errors
+from holdfast._runtime import errors as _errors
 
 BASES = {
     "LockError": (holdfast.Error,),

@@ -132,11 +132,11 @@ thread.join()
 # -- workers ---------------------------------------------------------------------------------------
 
 WORKERS = """
-import concurrent.futures, multiprocessing, sys, threading, time
+import concurrent.futures, multiprocessing, os, sys, threading, time
 import holdfast
 
-name, kind, method = sys.argv[1:]
-early = holdfast.connect()  # a fork server's worker makes this one before it starts
+name, kind, method = os.environ.setdefault("ARGUMENTS", " ".join(sys.argv[1:])).split()
+early = holdfast.connect()  # a fork server, or its worker, makes this one before the work
 
 def work():
     global session
@@ -154,6 +154,10 @@ def work():
 
 if __name__ == "__main__":
     context = multiprocessing.get_context(method)
+    if kind == "preloaded":  # as the newest Pythons do with __main__
+        os.chdir(os.path.dirname(__file__))
+        context.set_forkserver_preload(["workers"])
+        from workers import work
     with early.session().lock(name + "/parent") as own:
         if kind == "pool":
             with concurrent.futures.ProcessPoolExecutor(1, context) as pool:
@@ -170,7 +174,7 @@ if __name__ == "__main__":
 
 @pytest.mark.parametrize("kind, method", [
     ("returns", "fork"), ("returns", "forkserver"), ("returns", "spawn"), ("raises", "fork"),
-    ("pool", "fork"), ("thread", "fork"),
+    ("pool", "fork"), ("thread", "fork"), ("preloaded", "forkserver"),
 ])
 def test_a_worker_of_multiprocessing_gives_its_locks_back_at_its_end(python, tmp_path, name, kind,
                                                                      method):

@@ -142,4 +142,4 @@ def test_gunicorns_workers_count_together_and_leave_with_it(start, cell, threads
         (200, f"visit {number}, 3 workers\n") for number in range(1, 13)}
     server.terminate()
     assert server.wait(LONG) == 0
-    assert party.members() == []
+    wait_for(lambda: party.members() == [], "the workers have left", LONG)

@@ -1,6 +1,7 @@
 """What `meson install` puts where, and that it works from there."""
 
 import os
+import pathlib
 import re
 import shutil
 import subprocess
@@ -34,9 +35,13 @@ def test_the_package_lies_where_python_looks(root):
     package = installed(root, "holdfast/__init__.py").parent
     where = "/" + str(package.parent.relative_to(root))
     assert where in run(PYTHON, "-I", "-c", "import sys; print(*sys.path, sep='\\n')").split()
-    in_the_tree = {path.name for path in (BUILD / "bindings/python/holdfast").iterdir()
-                   if path.is_file()}
-    assert {path.name for path in package.iterdir()} == in_the_tree >= {"py.typed", "_holdfast.pyi"}
+    source = pathlib.Path(__file__).resolve().parents[2] / "bindings/python/holdfast"
+
+    def files(folder):
+        return {str(path.relative_to(folder)) for path in folder.rglob("*.py*")
+                if path.suffix != ".pyc"}
+
+    assert files(package) == files(source) > {"_holdfast.pyi"} and (package / "py.typed").exists()
 
 
 def test_the_installed_package_works(root):

@@ -16,6 +16,7 @@ python_tests = [
   ['errors', 60],
   ['examples', 120],
   ['fence', 120],
+  ['fields', 60],
   ['file_fence', 120],
   ['fork', 300],
   ['frameworks', 600],
@@ -30,6 +31,8 @@ python_tests = [
   ['only_one', 300],
   ['patroni', 900],
   ['process', 120],
+  ['recipe_cleanup', 600],
+  ['recipe_guards', 300],
   ['recipes', 600],
   ['release', 60],
   ['session', 120],
@@ -40,6 +43,7 @@ python_tests = [
   ['typing', 180],
   ['values', 60],
   ['watch', 120],
+  ['whose', 600],
 ]
 foreach t : python_tests
   test('python_' + t[0], python,

@@ -1,11 +1,16 @@
 """@holdfast.only_one: a function that runs in one place at a time."""
 
+import asyncio
+import contextlib
+import functools
 import inspect
 import threading
 
 import pytest
 
 import holdfast
+from cell import wait_for
+from holdfast import aio
 from holdfast.testing import LocalCell
 
 
@@ -142,19 +147,74 @@ with multiprocessing.get_context("fork").Pool(3) as pool:
     assert process.communicate(timeout=100) == ("66\n", "")
 
 
+def wrapped(function, finish=lambda result: result):
+    return functools.wraps(function)(lambda: finish(function()))
+
+
+def test_an_async_def_holds_the_lock_while_it_is_awaited(cell, name):
+    @holdfast.only_one(name, cell=aio.Cell(cell))
+    async def job(then):
+        await asyncio.sleep(0)
+        return len(cell.describe(name).holders), await then()
+
+    async def main():
+        assert await job(lambda: asyncio.create_task(job(pytest.fail))) == (1, None)
+        with pytest.raises(asyncio.CancelledError):
+            await job(lambda: asyncio.current_task().cancel() and asyncio.sleep(60))
+
+    assert inspect.iscoroutinefunction(job)
+    asyncio.run(main())
+    wait_for(lambda: not cell.describe(name).holders, "the lock is free")
+
+
+def test_an_async_def_inside_another_one_does_not_wait_for_ever(daemons, monkeypatch, name):
+    monkeypatch.setenv("HOLDFAST_ENDPOINTS", daemons.endpoints)
+
+    @holdfast.only_one(name, wait=None)
+    async def job():
+        await job()
+
+    with pytest.raises(holdfast.Deadlock):
+        asyncio.run(job())
+
+
 async def coroutine():
-    pass
+    return "ran"
+
+
+async def async_generator():
+    yield
 
 
 def generator():
     yield
 
 
+@pytest.mark.parametrize("function", [
+    wrapped(coroutine), wrapped(coroutine, asyncio.ensure_future), lambda: coroutine(),
+    wrapped(generator), wrapped(generator, enumerate), wrapped(async_generator),
+    contextlib.contextmanager(generator), contextlib.asynccontextmanager(async_generator),
+])
+def test_a_call_whose_body_would_run_later_is_refused(cell, name, function):
+    async def main():
+        with pytest.raises(holdfast.InvalidArgument, match="take the lock inside"):
+            holdfast.only_one(name, cell=cell)(function)()
+
+    asyncio.run(main())
+
+
+def test_a_wrapper_that_runs_the_body_to_its_end_is_fine(cell, name):
+    guard = holdfast.only_one(name, cell=cell)
+    assert guard(wrapped(coroutine, asyncio.run))() == "ran"
+    assert guard(wrapped(generator, list))() == [None]
+    assert list(guard(lambda: (each for each in "ab"))()) == ["a", "b"]
+
+
 @pytest.mark.parametrize("arguments, function, said", [
     ((print,), print, r'only_one\("name"\)'),
     (("job", -1), print, "timeout"),
     (("job", 0, "host:7421"), print, "holdfast.connect"),
-    (("job",), coroutine, "take the lock inside"),
+    (("job",), async_generator, "take the lock inside"),
     (("job",), generator, "take the lock inside"),
 ])
 def test_wrong_uses_are_refused_where_the_function_is_defined(arguments, function, said):

@@ -10,12 +10,14 @@ import pwd
 import shutil
 import signal
 import subprocess
+import sys
 import tempfile
 import threading
 import time
 
 import pytest
 
+import holdfast
 import network
 from cell import Cell, binary, wait_for
 from holdfast.testing import LocalCell
@@ -75,6 +77,65 @@ def test_one_member_leads_and_keeps_its_key_through_new_settings_and_a_restart(l
     assert two._delete_leader() and two.get_cluster().leader is None
 
 
+@pytest.mark.parametrize("before", [None, "one"], ids=["free", "its own of before"])
+def test_a_member_does_not_overwrite_a_leader_that_came_after_its_look(local, name, before):
+    one, two = store(local, name, "one"), store(local, name, "two")
+    put = one._put
+    if before:
+        assert put(one.leader_path, before)
+
+    def too_late(*args):
+        assert two._delete(two.leader_path) and two.attempt_to_acquire_leader()
+        return put(*args)
+
+    one._put = too_late
+    assert not one.attempt_to_acquire_leader()
+    assert two.get_cluster().leader.name == "two"
+
+
+@pytest.mark.parametrize("drops", [False, True], ids=["plain", "drop_on_disconnect"])
+def test_the_leaders_key_ends_when_patronis_loop_hangs(local, tmp_path, name, drops):
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE, cwd=tmp_path) as postgres:
+        (tmp_path / "postmaster.pid").write_text(f"{postgres.pid}\n")
+        one = store(local, name, "one", ttl=3, patronictl=not drops, drop_on_disconnect=drops,
+                    data_dir=str(tmp_path))
+        two = store(local, name, "two")
+        wait_for(one.attempt_to_acquire_leader, "it leads", LONG)
+        wait_for(two.attempt_to_acquire_leader, "the other one takes over", LONG, 0.1)
+        if drops:
+            assert postgres.wait(LONG) == -signal.SIGQUIT
+        assert not one._update_leader()
+
+
+def test_each_update_of_a_member_renews_its_lease(local, name):
+    one = store(local, name, "one")
+    assert one.touch_member({}) and one.attempt_to_acquire_leader()
+    for update in (lambda: one.touch_member({}), one._update_leader):
+        before = one._session.deadline
+        assert update() and one._session.deadline > before
+
+
+def test_a_data_dir_that_is_not_postgresqls_is_refused(local, tmp_path, monkeypatch, name):
+    section = {"drop_on_disconnect": True, "data_dir": str(tmp_path)}
+    with pytest.raises(dcs.PatroniFatalException, match="has no PostgreSQL"):
+        store(local, name, "one", patronictl=False, **section).attempt_to_acquire_leader()
+    # In place of the link in Patroni's folder: for 3.0.2, and for 4.
+    monkeypatch.setitem(sys.modules, "patroni.dcs.holdfast", holdfast.patroni)
+    monkeypatch.setattr(dcs, "dcs_modules", lambda: ["patroni.dcs.holdfast"], raising=False)
+    monkeypatch.setattr(dcs, "iter_dcs_classes", lambda config: [("holdfast", Holdfast)],
+                        raising=False)
+    with pytest.raises(dcs.PatroniFatalException, match="postgresql.data_dir is /elsewhere"):
+        dcs.get_dcs({"scope": name, "name": "one", "postgresql": {"data_dir": "/elsewhere"},
+                     "holdfast": {"hosts": local.endpoints, **section}})
+
+
+def test_the_section_names_the_files_for_tls(local, monkeypatch, name):
+    given = []
+    monkeypatch.setattr(holdfast, "connect", lambda hosts, timeout, tls: given.append(tls))
+    store(local, name, "one", cacert="ca.crt", cert="a.crt", key="a.key").set_retry_timeout(7)
+    assert given == [holdfast.TLS("ca.crt", "a.crt", "a.key")] * 2
+
+
 def test_writes_with_a_version_fail_after_anothers_write(local, name):
     one = store(local, name, "one")
     assert one.set_config_value('{"ttl": 30}') and one.set_sync_state_value('{"leader": "one"}')
@@ -121,6 +182,7 @@ def test_without_the_cell_a_leader_gets_the_error_that_demotes_it(name):
     ({"drop_on_disconnect": True}, "needs holdfast.data_dir"),
     ({"drop_on_disconnect": "perhaps"}, "true or false"),
     ({"hosts": ""}, "holdfast.hosts"),
+    ({"cacert": "/no/such/ca.crt"}, "/no/such/ca.crt"),
 ])
 def test_wrong_settings_stop_patroni_with_what_is_right(local, setting, said):
     with pytest.raises(dcs.PatroniFatalException, match=said):

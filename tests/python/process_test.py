@@ -186,11 +186,17 @@ def ends_well(process, timeout=20):
     return out
 
 
+def check_given_back(cell, name):
+    """A program's end waits only a second for the cell."""
+    wait_for(lambda: not cell.describe(name).holders, "the lock is free")
+    assert "expire" not in [event.type for event in cell.history(name)]
+
+
 def test_an_expression_that_keeps_nothing_leaves_nothing(python, cell, name):
     """The line that `./dev up` shows: session and cell go as soon as the grant does."""
     program = f"import holdfast; print(holdfast.connect().session().lock({name!r}).acquire())"
     assert "held" in ends_well(python(program))
-    assert not cell.describe(name).holders
+    check_given_back(cell, name)
 
 
 def test_an_interpreter_that_ends_with_live_sessions_gives_all_back(python, cell, name):
@@ -205,7 +211,7 @@ futures = [g.lost for g in grants]
 print(all(g.held for g in grants))
 """
     assert ends_well(python(program)) == "True\n"
-    assert not cell.describe(name).holders
+    check_given_back(cell, name)
 
 
 def test_an_interpreter_that_ends_while_the_cell_is_away_does_not_hang(daemons, python):

@@ -1,5 +1,6 @@
 """The recipes: what they promise, also when members give up, are interrupted or die."""
 
+import contextlib
 import itertools
 import threading
 import time
@@ -8,7 +9,7 @@ import pytest
 
 import holdfast
 from cell import wait_for
-from holdfast._recipe_calls import BlockingCalls
+from holdfast._recipes.base import Recipe
 from holdfast.testing import LocalCell
 
 LONG = 60  # seconds that no test waits out
@@ -52,6 +53,11 @@ def fixture_waiting(cell, name):
     return lambda n: wait_for(lambda: count() == n, lambda: f"{n} wait, not {count()}", LONG)
 
 
+def nothing_locked(cell, name):
+    """A call waits only a few seconds for its cleanup."""
+    wait_for(lambda: not cell.locks(name + "/"), "the turn is given back", LONG)
+
+
 def results(futures):
     return [future.result(LONG) for future in futures]
 
@@ -73,7 +79,7 @@ def test_a_wait_that_times_out_leaves_nothing_behind(session, cell, name, wait, 
     began = time.monotonic()
     assert not wait(session, name, timeout)
     assert time.monotonic() - began >= timeout
-    assert cell.locks(name + "/") == []
+    nothing_locked(cell, name)
     assert [key.key for key in cell.keys(name + "/") if not key.key.endswith("/up")] == []
 
 
@@ -150,17 +156,17 @@ def interrupt_at(monkeypatch, step):
     steps = itertools.count()
 
     def interrupted(call):
-        async def wrapped(*args):
+        def wrapped(*args):
             if next(steps) == step:
                 raise KeyboardInterrupt
-            result = await call(*args)
+            result = yield from call(*args)
             if next(steps) == step:
                 raise KeyboardInterrupt
             return result
         return wrapped
 
-    for method in ("get", "keys", "txn"):
-        monkeypatch.setattr(BlockingCalls, method, interrupted(getattr(BlockingCalls, method)))
+    for method in ("_get", "_keys", "_txn"):
+        monkeypatch.setattr(Recipe, method, interrupted(getattr(Recipe, method)))
 
 
 def test_a_take_that_is_interrupted_at_any_step_keeps_the_entry(session, cell, name):
@@ -177,7 +183,8 @@ def test_a_take_that_is_interrupted_at_any_step_keeps_the_entry(session, cell, n
                 pass
         if taken:
             break
-        assert cell.locks(name + "/") == [] and queue.get(0) == b"entry"
+        nothing_locked(cell, name)
+        assert queue.get(LONG) == b"entry"
     assert step > 4
 
 
@@ -186,7 +193,7 @@ def test_an_enter_that_is_interrupted_at_any_step_does_not_count(session, cell, 
         with pytest.MonkeyPatch.context() as patch, pytest.raises(KeyboardInterrupt):
             interrupt_at(patch, step)
             session.double_barrier(name, 2).enter(LONG)
-        assert cell.locks(name + "/") == []
+        nothing_locked(cell, name)
         assert not session.double_barrier(name, 2).enter(0)
 
 
@@ -321,14 +328,15 @@ def test_a_party_has_its_living_members_in_the_order_of_joining(session, new, lo
 
 
 def test_64_clients_count_without_a_retry(new, threads, name, monkeypatch):
-    failed, txn = [], BlockingCalls.txn
+    failed, txn = [], Recipe._txn
 
-    async def counted(*args):
-        result = await txn(*args)
-        failed.append(not result.succeeded)
-        return result
+    def counted(*args):
+        succeeded = yield from txn(*args)
+        failed.append(not succeeded)
+        return succeeded
 
-    monkeypatch.setattr(BlockingCalls, "txn", counted)
+    monkeypatch.setattr(Recipe, "_txn", counted)
+    monkeypatch.setattr("holdfast._recipes.turn._PATIENCE", LONG)  # a busy machine is no stall
     sums = results([threads(lambda counter: [counter.add() for _ in range(3)], new().counter(name))
                     for _ in range(64)])
     assert sorted(itertools.chain(*sums)) == list(range(1, 193))
@@ -343,7 +351,7 @@ def test_a_counter_takes_any_whole_number(session, cell, name):
     cell.put(name + "/.counter/value", "many")
     with pytest.raises(holdfast.InvalidArgument, match="no number"):
         counter.add()
-    assert cell.locks(name + "/") == []
+    nothing_locked(cell, name)
 
 
 # -- queue -----------------------------------------------------------------------------------------
@@ -354,8 +362,8 @@ def test_entries_come_in_order_and_a_long_queue_is_listed_once(new, name, monkey
     with new() as producer:
         for entry in entries:
             producer.queue(name).put(entry)
-    listed, keys = [], BlockingCalls.keys
-    monkeypatch.setattr(BlockingCalls, "keys",
+    listed, keys = [], Recipe._keys
+    monkeypatch.setattr(Recipe, "_keys",
                         lambda self, prefix: listed.append(prefix) or keys(self, prefix))
     consumer = new()
     assert [consumer.queue(name).get(0) for _ in entries] == entries
@@ -409,6 +417,32 @@ def test_a_taken_entry_is_hidden_and_comes_back_first_if_the_body_raises(session
         with queue.take(0) as entry:
             assert entry == expected
     assert [key.key for key in cell.keys(name + "/")] == [name + "/.queue/head"]
+
+
+def test_an_entry_that_always_fails_is_known_by_its_attempts(session, name):
+    queue, seen = session.queue(name), []
+    queue.put(b"poison")
+    queue.put(b"good")
+    for _ in range(5):
+        taking = queue.take(0)
+        with contextlib.suppress(KeyError), taking as entry:
+            seen.append((entry, taking.attempts))
+            if entry == b"poison" and taking.attempts < 3:
+                raise KeyError
+    assert seen == [(b"poison", 1), (b"poison", 2), (b"poison", 3), (b"good", 1), (None, 0)]
+
+
+def test_the_size_counts_members_and_waiting_entries(session, name):
+    queue, party = session.queue(name), session.party(name)
+    assert queue and party and (queue.size(), party.size()) == (0, 0)
+    for entry in (b"one", b"two", b"three"):
+        queue.put(entry)
+    with pytest.raises(KeyError), party, queue.take():
+        assert (queue.size(), party.size()) == (2, 1)
+        raise KeyError
+    assert (queue.size(), party.size()) == (3, 0)
+    if isinstance(queue, holdfast.Queue):
+        assert (len(queue), len(party)) == (3, 0)
 
 
 def test_a_taker_that_lost_its_session_does_not_remove_anothers_entry(new, local, threads, waiting,

@@ -168,7 +168,7 @@ def test_the_future_of_a_loss_is_cancelled_by_a_release(session, cell, name):
 def test_leaving_a_cells_body_gives_all_back_however_it_ends(daemons, other, name):
     with pytest.raises(KeyError):
         with holdfast.connect(daemons.endpoints) as cell:
-            session = cell.session()
+            session = cell.session(ttl=600)
             lost = session.lock(name).acquire().lost
             raise KeyError(name)
-    assert lost.cancelled() and other.lock(name).try_acquire()
+    assert lost.cancelled() and other.lock(name).acquire(timeout=60)

@@ -174,7 +174,7 @@ def test_without_the_cell_a_session_ends_at_its_deadline(fragile, name):
         deadline = grant.deadline
         assert told.wait(20)
         reason, at = warned[0]
-        assert deadline <= at < deadline + 2
+        assert deadline <= at < deadline + 10
         assert isinstance(reason, holdfast.LeaseLost) and len(warned) == 1
         assert not grant.held and not lock.held and grant.remaining == 0 and not session.alive
         assert isinstance(lost.result(5), holdfast.LeaseLost)

@@ -2,6 +2,7 @@
 
 import gc
 import itertools
+import os
 import sys
 
 import pytest
@@ -16,11 +17,11 @@ class Alarm(Exception):
     pass
 
 
-def every_moment(call):
+def every_moment(call, stride=1):
     """Runs call() again and again, and yields after each time. An Alarm comes at the first moment,
     then at the second, and so on. Python runs handlers when a function begins or goes on after a
     `yield`, and when a function of C returns."""
-    for moment in itertools.count(1):
+    for moment in itertools.count(1, stride):
         left = moment
 
         def on_event(frame, event, _):
@@ -118,6 +119,21 @@ def test_the_end_of_a_sessions_body_closes_it(cell, name, nothing_left):
         assert not grant.held
         nothing_left()
         session, grant = holding()
+
+
+def test_a_recipes_body_leaves_no_claim_and_no_member(session, cell, name, nothing_left):
+    queue, party = session.queue(name), session.party(name)
+
+    def body():
+        with party, queue.take(0):
+            pass
+
+    queue.put(b"entry")
+    for _ in every_moment(body, 1 if os.environ.get("HOLDFAST_LONG") else 13):
+        nothing_left()
+        wait_for(lambda: not any(key.lease for key in cell.keys(name)), "no leased key is left")
+        if not len(queue):
+            queue.put(b"entry")
 
 
 def test_real_signals_leave_nothing_locked(python, name):

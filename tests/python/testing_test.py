@@ -11,7 +11,7 @@ import pytest
 
 import holdfast
 from cell import binary, wait_for
-from holdfast import _sockets
+from holdfast._runtime import sockets as _sockets
 from holdfast.testing import LocalCell
 
 PACKAGE = binary("bindings/python/holdfast/__init__.py").parents[1]

@@ -2,6 +2,7 @@
 
 import os
 import re
+import select
 import subprocess
 import time
 
@@ -81,11 +82,16 @@ def test_a_coordinator_that_lost_its_lease_joins_again_and_does_not_keep_its_loc
 
 @pytest.mark.parametrize("odd", ["text", "é/\n", b"\xff//", b"long" * 500],
                          ids=["str", "control", "no UTF-8", "long"])
-def test_any_id_comes_back_as_it_was_given(start, odd):
-    coordinator = start(odd)
-    coordinator.join_group_create(odd)
-    assert coordinator.get_groups().get() == [odd]
-    assert coordinator.get_members(odd).get() == {odd}
+@pytest.mark.parametrize("as_bytes", [False, True], ids=["as given", "as bytes"])
+def test_any_id_comes_back_as_that_version_of_tooz_wants_it(start, monkeypatch, odd, as_bytes):
+    monkeypatch.setattr("holdfast.tooz._IDS_ARE_BYTES", as_bytes)
+    back = odd.encode() if as_bytes and isinstance(odd, str) else odd
+    coordinator, other = start(odd), start(b"other")
+    coordinator.join_group_create(odd, {"weight": 2})
+    other.join_group(odd).get()
+    assert coordinator.get_groups().get() == [back]
+    assert coordinator.get_members(odd).get() == {back, b"other"}
+    assert other.get_members_with_capabilities(odd).get() == {back: {"weight": 2}, b"other": None}
     with coordinator.get_lock(odd):
         assert not coordinator.get_lock(odd).acquire(blocking=False)
         assert coordinator.get_lock(odd + odd).acquire(blocking=False)
@@ -96,6 +102,14 @@ def test_waiters_are_in_the_cells_queue(start, local, threads, name):
         waiter = threads(start(b"two").get_lock(b"lock").acquire)
         wait_for(lambda: cell.describe(f"{name}/locks/lock").waiters, "it waits", timeout=60)
     assert waiter.result(60) is True
+
+
+def test_a_thread_without_a_grant_does_not_release_one_of_several(start, threads):
+    lock = start(b"one").get_lock(b"lock")
+    for _ in range(2):
+        assert threads(lock.acquire, shared=True).result(60)
+    with pytest.raises(coordination.ToozError, match="several threads"):
+        lock.release()
 
 
 def test_a_thread_that_waits_for_its_own_lock_times_out_as_with_other_drivers(start):
@@ -131,6 +145,38 @@ for coordinator in coordinators:
 """)
     out, err = process.communicate(timeout=100)
     assert (out, process.returncode) == ("in out " * 4, 0), err
+
+
+def test_green_threads_of_eventlet_go_on_while_the_cell_is_silent(python, local, tmp_path,
+                                                                  monkeypatch):
+    pytest.importorskip("eventlet", reason="needs Debian's python3-eventlet")
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
+    process = python(f"""
+import eventlet
+eventlet.monkey_patch()
+from tooz import coordination
+
+coordinator = coordination.get_coordinator(
+    "holdfast://{local.endpoints}?timeout=600&request_timeout=600", b"one")
+coordinator.start(start_heart=True)
+print("started", flush=True)
+input()
+calls = [eventlet.spawn(lambda: coordinator.get_groups().get()),
+         eventlet.spawn(coordinator.get_lock(b"silent").acquire)]
+for _ in range(10):
+    eventlet.sleep(0.01)
+print("went on", flush=True)
+print(calls[1].wait())
+""", stdin=subprocess.PIPE)
+    assert process.stdout.readline() == "started\n"
+    local.pause(1)
+    try:
+        print(file=process.stdin, flush=True)
+        assert select.select([process.stdout], [], [], 60)[0]
+        assert process.stdout.readline() == "went on\n"
+    finally:
+        local.resume(1)
+    assert process.stdout.readline() == "True\n"
 
 
 def test_mistakes_are_toozs_errors(local):

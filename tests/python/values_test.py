@@ -5,6 +5,7 @@ import time
 import pytest
 
 import holdfast
+from holdfast import aio
 
 
 def is_now(moment):
@@ -17,6 +18,7 @@ def test_the_status_of_a_quiet_cell(cell):
     assert status.level >= 2
     for node in status.nodes:
         assert node.level >= status.level
+        assert (node.voter, node.damage, node.away, node.timer_trouble) == (True, "", "", "")
         assert node.ballot == status.nodes[0].ballot and node.ballot.count(".") == 1
         assert node.recorded <= node.applied <= node.chosen
         assert node.lag < 100 and node.waiting_for == ""
@@ -43,6 +45,33 @@ def test_a_holder_a_waiter_and_a_blocker_name_the_same_hold(session, other, cell
     waiting.result(10).release()
     granted = [event for event in cell.history(name) if event.type == "grant"]
     assert granted[0].waited <= granted[1].waited < 60
+
+
+def test_a_lock_tells_its_true_counts_and_its_drain(session, cell, name):
+    with session.lock(name):
+        cell.drain(name, "repairs")
+        info = cell.describe(name)
+        cell.undrain(name)
+    assert (info.holder_count, info.waiter_count) == (1, 0) and "repairs" in info.drain
+
+
+def test_each_grant_of_a_semaphore_has_the_lowest_free_numbers(session, other, cell, name):
+    first = session.semaphore(name, 4).acquire()
+    second = other.semaphore(name, 4, permits=2).acquire()
+    first.release()
+    third = aio.Grant(session.semaphore(name, 4, permits=2).acquire())
+    numbers = [(0,), (1, 2), (0, 3)]
+    assert [grant.permit_numbers for grant in (first, second, third)] == numbers
+    assert [holder.permit_numbers for holder in cell.describe(name).holders] == numbers[1:]
+    assert [event.permit_numbers for event in cell.history(name)
+            if event.type == "grant"] == numbers
+    with session.lock(name + "/lock") as grant:
+        assert grant.permit_numbers == ()
+
+
+def test_the_text_of_a_key_is_not_shown():
+    tls = holdfast.TLS("ca.crt", "a.crt", "-----BEGIN PRIVATE KEY-----\nsecret")
+    assert "secret" not in repr(tls) and "cert='a.crt'" in repr(tls)
 
 
 def test_a_grant_changes_its_mode_in_place(session, other, name):

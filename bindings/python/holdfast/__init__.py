@@ -27,9 +27,19 @@ except ImportError as error:
     raise ImportError(f"{sys.executable} can't load holdfast's extension module, which is built "
                       f"for Debian's /usr/bin/python3: {error}") from error
 
-from holdfast._cell import Cell, connect
-from holdfast._election import Election
-from holdfast._errors import (
+from holdfast._locks.cell import Cell, connect
+from holdfast._locks.election import Election
+from holdfast._locks.fence import Admission, Fence, FileFence, SqliteFence
+from holdfast._locks.grant import Grant
+from holdfast._locks.lock import Lock
+from holdfast._locks.only_one import only_one
+from holdfast._locks.session import Session
+from holdfast._recipes.counter import Counter
+from holdfast._recipes.double_barrier import DoubleBarrier
+from holdfast._recipes.gates import Barrier, Latch
+from holdfast._recipes.party import Party
+from holdfast._recipes.queue import Queue
+from holdfast._runtime.errors import (
     AlreadyHeld,
     Cancelled,
     Compacted,
@@ -51,15 +61,9 @@ from holdfast._errors import (
     Timeout,
     Unavailable,
 )
-from holdfast._fence import Admission, Fence, FileFence, SqliteFence
-from holdfast._grant import Grant
-from holdfast._keys import Drain, KeyValue, Limits, Quota, TxnResult
-from holdfast._lock import Lock
-from holdfast._only_one import only_one
-from holdfast._recipes import Barrier, Counter, DoubleBarrier, Latch, Party, Queue
-from holdfast._session import Session
-from holdfast._tls import TLS, Identity
-from holdfast._values import (
+from holdfast._runtime.keys import Drain, KeyValue, Limits, Quota, TxnResult
+from holdfast._runtime.tls import TLS, Identity
+from holdfast._runtime.values import (
     Blocker,
     CellStatus,
     Event,
@@ -73,7 +77,7 @@ from holdfast._values import (
     Waiter,
     Why,
 )
-from holdfast._watch import Observer, Watch
+from holdfast._runtime.watch import Observer, Watch
 
 __version__ = _holdfast.version
 

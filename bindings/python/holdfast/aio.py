@@ -15,30 +15,19 @@ of every method.
 
 from __future__ import annotations
 
-import asyncio
-import contextlib
-import inspect
 from collections.abc import Callable, Coroutine, Generator, Iterable
 from typing import TYPE_CHECKING, Any
 
 import holdfast
-from holdfast import _recipe_logic as logic
-from holdfast._agent import awaiting_agent
-from holdfast._aio_lock import Election, Grant, Lock, facade_of
-from holdfast._aio_recipes import (
-    AwaitedCalls,
-    Barrier,
-    Counter,
-    DoubleBarrier,
-    Latch,
-    Party,
-    Queue,
-)
-from holdfast._aio_steps import Done, Facade, awaited, drive, steps_of
-from holdfast._aio_watch import Observer, Watch
-from holdfast._keys import Bytes, Compare
-from holdfast._modes import Mode
-from holdfast._steps import T
+from holdfast._aio.callbacks import in_loop
+from holdfast._aio.lock import Election, Grant, Lock, facade_of
+from holdfast._aio.recipes import Barrier, Counter, DoubleBarrier, Latch, Party, Queue
+from holdfast._aio.steps import Done, Facade, awaited, drive
+from holdfast._aio.watch import Observer, Watch
+from holdfast._locks.modes import Mode
+from holdfast._runtime.agent import awaiting_agent
+from holdfast._runtime.keys import Bytes, Compare
+from holdfast._runtime.steps import steps_of
 
 if TYPE_CHECKING:
     from types import TracebackType
@@ -63,12 +52,13 @@ class Cell(Facade[holdfast.Cell]):
                 lease: str | None = None, renew: bool = True) -> _Opening:
         """Opens a session, in `async with` or by `await`.
 
-        The callbacks run in the event loop, and may be coroutine functions.
+        The callbacks run in the event loop, and may be coroutine functions. If this loop has ended,
+        a later one makes the call.
         """
         async def opening() -> Session:
             return Session(await drive(steps_of(holdfast.Cell.session)(
-                self._inner, ttl, lock_delay, reason, _in_loop(on_jeopardy), _in_loop(on_lost),
-                drop_on_disconnect, secret, lease, renew)))
+                self._inner, ttl, lock_delay, reason, in_loop(on_jeopardy, keep=False),
+                in_loop(on_lost, keep=True), drop_on_disconnect, secret, lease, renew)))
 
         return _Opening(opening())
 
@@ -167,25 +157,22 @@ class Session(Facade[holdfast.Session]):
         return Election(self._inner.election(name))
 
     def barrier(self, name: str) -> Barrier:
-        return Barrier(logic.BarrierLogic(self._recipe_calls(), name))
+        return Barrier(self._inner.barrier(name))
 
     def double_barrier(self, name: str, n: int) -> DoubleBarrier:
-        return DoubleBarrier(logic.DoubleBarrierLogic(self._recipe_calls(), name, n))
+        return DoubleBarrier(self._inner.double_barrier(name, n))
 
     def latch(self, name: str, n: int) -> Latch:
-        return Latch(logic.LatchLogic(self._recipe_calls(), name, n))
+        return Latch(self._inner.latch(name, n))
 
     def party(self, name: str, value: Bytes = b"") -> Party:
-        return Party(logic.PartyLogic(self._recipe_calls(), name, value))
+        return Party(self._inner.party(name, value))
 
     def counter(self, name: str) -> Counter:
-        return Counter(logic.CounterLogic(self._recipe_calls(), name))
+        return Counter(self._inner.counter(name))
 
     def queue(self, name: str) -> Queue:
-        return Queue(logic.QueueLogic(self._recipe_calls(), name))
-
-    def _recipe_calls(self) -> AwaitedCalls:
-        return AwaitedCalls(Cell(self._inner._cell), self)
+        return Queue(self._inner.queue(name))
 
     async def acquire_all(self, locks: Iterable[tuple[str, Mode] | str],
                           timeout: float | None = None) -> tuple[Grant, ...] | None:
@@ -238,29 +225,6 @@ class _Opening(Coroutine[Any, Any, Session]):
 
     def __exit__(self, *raised: object) -> None:
         """Python asks for it before it calls __enter__."""
-
-
-# The loop doesn't keep its tasks alive.
-_callback_tasks: set[asyncio.Future[Any]] = set()
-
-
-def _in_loop(callback: Callable[[T], object] | None) -> Callable[[T], None] | None:
-    """For the cell's thread of events: has the running loop make the call."""
-    if callback is None:
-        return None
-    loop, function = asyncio.get_running_loop(), callback
-
-    def call(argument: T) -> None:
-        if inspect.isawaitable(result := function(argument)):
-            task = asyncio.ensure_future(result)
-            _callback_tasks.add(task)
-            task.add_done_callback(_callback_tasks.discard)
-
-    def post(argument: T) -> None:
-        with contextlib.suppress(RuntimeError):  # the loop is closed, and nobody listens
-            loop.call_soon_threadsafe(call, argument)
-
-    return post
 
 
 for _name in __all__:

@@ -7,7 +7,8 @@ give Patroni's configuration this section:
       hosts: lock1:7420,lock2:7420,lock3:7420
 
 Patroni's keys are keys of the cell, without the first "/". The leader's key and the members' keys
-end with the lease of their Patroni.
+end with the lease of their Patroni. Patroni's loop renews it, so it ends `ttl` seconds after that
+loop has begun to hang. The keys `cacert`, `cert` and `key` name the files for TLS.
 
 With `drop_on_disconnect: true` that lease ends 1.5 s after Patroni has died, and not after `ttl`.
 That is safe only if PostgreSQL stops first. So the option needs `data_dir`, PostgreSQL's data
@@ -22,9 +23,11 @@ import json
 import logging
 import os
 import subprocess
+import sys
 import threading
 import time
 from collections.abc import Callable
+from types import FrameType
 from typing import Any
 
 from patroni import dcs  # type: ignore[import]
@@ -36,6 +39,9 @@ import holdfast
 __all__ = ["Holdfast", "HoldfastError"]
 
 _log = logging.getLogger(__name__)
+
+# Seconds that the guard has to stop PostgreSQL before the lease ends, as after a closed connection.
+_TIME_TO_STOP = 1.5
 
 # $0 is the data directory. The input ends with Patroni. Only builtins: stopping must be quick.
 # SIGQUIT is PostgreSQL's immediate shutdown. A pid file may be stale, so the directory is checked.
@@ -61,9 +67,23 @@ class _Guard:
 
     def __init__(self, data_dir: str) -> None:
         self._data_dir = os.path.abspath(data_dir)
+        real = _postgresql_data_dir()
+        if real is not None and os.path.realpath(real) != os.path.realpath(data_dir):
+            raise PatroniFatalException(
+                f"holdfast.data_dir is {data_dir}, but postgresql.data_dir is {real}. They must be "
+                "the same: with drop_on_disconnect, PostgreSQL is stopped there")
+        self._is_confirmed = real is not None
         self._mutex = threading.Lock()
         self._role = "other"
         self._process = self._start()
+
+    def check_may_lead(self) -> None:
+        """Where Patroni's own setting is unknown, the directory must at least be PostgreSQL's."""
+        if not self._is_confirmed and not any(os.path.exists(os.path.join(self._data_dir, name))
+                                              for name in ("PG_VERSION", "postmaster.pid")):
+            raise PatroniFatalException(
+                f"holdfast.data_dir is {self._data_dir}, which has no PostgreSQL. It must be the "
+                "same as postgresql.data_dir: with drop_on_disconnect, PostgreSQL is stopped there")
 
     def set_primary(self, primary: bool) -> None:
         self._role = "primary" if primary else "other"
@@ -85,6 +105,26 @@ class _Guard:
             self._process.stdin.write(f"{self._role}\n{more}".encode())
 
 
+def _postgresql_data_dir() -> str | None:
+    """Patroni gives a store only the store's own section. Its get_dcs() has the others."""
+    frame: FrameType | None = sys._getframe()
+    while frame is not None:
+        if frame.f_code is dcs.get_dcs.__code__:
+            found = (frame.f_locals.get("config", {}).get("postgresql") or {}).get("data_dir")
+            return str(found) if found else None
+        frame = frame.f_back
+    return None
+
+
+def _tls(config: dict[str, Any]) -> holdfast.TLS:
+    """A file that the section doesn't name comes from the environment, as for every client."""
+    readable = parse_bool(config.get("key_may_be_readable", False))
+    if readable is None:
+        raise PatroniFatalException("holdfast.key_may_be_readable is true or false, not "
+                                    f"{config['key_may_be_readable']!r}")
+    return holdfast.TLS(config.get("cacert") or "", config.get("cert"), config.get("key"), readable)
+
+
 def _key(path: str) -> str:
     return path.lstrip("/")
 
@@ -103,17 +143,24 @@ class Holdfast(dcs.AbstractDCS):  # type: ignore[misc]
     def __init__(self, config: dict[str, Any], *mpp: object) -> None:
         super().__init__(config, *mpp)
         self._hosts = config.get("hosts")
+        self._tls = _tls(config)
         self._ttl = int(config.get("ttl") or 30)
         self._mutex = threading.Lock()
         self._session: holdfast.Session | None = None
         self._session_is_outdated = False
         self._retired: list[holdfast.Session] = []
+        # With a guard: the loop's last renewal, and the session that ends because the loop hangs.
+        self._updated_at = time.monotonic()
+        self._given_up: holdfast.Session | None = None
         self._guard = None if self._ctl else self._guard_for(config)
         self._retry_timeout = config.get("retry_timeout") or 10
         try:
-            self._cell = holdfast.connect(self._hosts, timeout=self._retry_timeout)
+            self._cell = holdfast.connect(self._hosts, timeout=self._retry_timeout, tls=self._tls)
         except holdfast.InvalidArgument as error:
-            raise PatroniFatalException(f"holdfast.hosts: {error}") from error
+            raise PatroniFatalException(f"holdfast.hosts, cacert, cert or key: {error}") from error
+        if self._guard is not None:
+            threading.Thread(target=self._give_up_when_loop_hangs, args=(self._guard,),
+                             name="holdfast-loop", daemon=True).start()
         if not self._ctl:
             threading.Thread(target=self._wake_on_changes, name="holdfast-watch",
                              daemon=True).start()
@@ -144,15 +191,22 @@ class Holdfast(dcs.AbstractDCS):  # type: ignore[misc]
     def set_retry_timeout(self, retry_timeout: int) -> None:
         if retry_timeout != self._retry_timeout:
             # The old connection closes itself when its last user is gone.
-            self._cell = holdfast.connect(self._hosts, timeout=retry_timeout)
+            self._cell = holdfast.connect(self._hosts, timeout=retry_timeout, tls=self._tls)
             self._retry_timeout = retry_timeout
             self._session_is_outdated = True
 
-    def _live_session(self) -> holdfast.Session:
+    def _renewed_session(self) -> holdfast.Session:
+        """Only Patroni's loop keeps the lease alive: if PostgreSQL hangs, so does that loop."""
+        self._updated_at = time.monotonic()
         with self._mutex:
+            if self._session is not None and self._session.alive:
+                if self._session is self._given_up:
+                    raise holdfast.LeaseLost("the lease ends, because Patroni's loop hung")
+                with contextlib.suppress(holdfast.LeaseLost):
+                    self._session.renew()
             if self._session is None or not self._session.alive or self._session_is_outdated:
                 new = self._cell.session(self._ttl, reason=f"Patroni member {self._name}",
-                                         on_lost=self._on_lost,
+                                         on_lost=self._on_lost, renew=self._guard is not None,
                                          drop_on_disconnect=self._guard is not None)
                 if self._session is not None:
                     self._retired.append(self._session)
@@ -166,6 +220,21 @@ class Holdfast(dcs.AbstractDCS):  # type: ignore[misc]
                         self._put(path, seen.value, seen.revision, self._session)
                 self._retired.pop().close()
             return self._session
+
+    def _give_up_when_loop_hangs(self, guard: _Guard) -> None:
+        """With drop_on_disconnect the library must renew, twice a second. This thread ends that."""
+        while True:
+            time.sleep(0.5)
+            session = self._session
+            if session is None or not session.alive:
+                continue
+            if time.monotonic() - self._updated_at >= self._ttl:
+                self._given_up = session
+                guard.lease_lost()
+                _log.error("Patroni's loop has hung for %s s, so its lease ends", self._ttl)
+                time.sleep(_TIME_TO_STOP)
+                with contextlib.suppress(holdfast.Error):
+                    session.close()
 
     def _on_lost(self, reason: holdfast.Error) -> None:
         if self._guard is not None:
@@ -286,7 +355,7 @@ class Holdfast(dcs.AbstractDCS):  # type: ignore[misc]
     def touch_member(self, data: dict[str, Any]) -> bool:
         value = json.dumps(data, separators=(",", ":"), sort_keys=True).encode()
         try:
-            session, seen = self._live_session(), self._cell.get(_key(self.member_path))
+            session, seen = self._renewed_session(), self._cell.get(_key(self.member_path))
             if seen is None or (seen.value, seen.lease) != (value, session.lease):
                 self._put(self.member_path, value, None, session)
             return True
@@ -309,9 +378,10 @@ class Holdfast(dcs.AbstractDCS):  # type: ignore[misc]
 
     def _lead(self, create: bool) -> bool:
         """True: the leader's key names this member, under a lease that was renewed just now."""
+        if self._guard is not None:
+            self._guard.check_may_lead()
         try:
-            session = self._live_session()
-            session.renew()
+            session = self._renewed_session()
             seen = self._cell.get(_key(self.leader_path))
             if not (create if seen is None else seen.value == self._name.encode()):
                 return False
@@ -322,7 +392,7 @@ class Holdfast(dcs.AbstractDCS):  # type: ignore[misc]
                     return False
             self._set_primary(True)
             # The guard has ignored a loss that came before it was told.
-            return session.alive
+            return session.alive and session is not self._given_up
         except holdfast.LeaseLost:
             return False
         except holdfast.Error as error:

@@ -30,7 +30,7 @@ import warnings
 from collections.abc import Callable
 
 import holdfast
-from holdfast._sockets import connections_of, hang_up
+from holdfast._runtime.sockets import connections_of, hang_up
 
 __all__ = ["LocalCell"]
 

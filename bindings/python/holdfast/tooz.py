@@ -25,7 +25,6 @@ from __future__ import annotations
 import contextlib
 import datetime
 import hashlib
-import sys
 import threading
 import time
 import urllib.parse
@@ -43,6 +42,8 @@ Id = Union[bytes, str]
 
 _MOST_PART_CHARACTERS = 200  # a member's key has two parts, and a name at most 512 bytes
 _POLL_EVERY = 0.05  # seconds
+# Since tooz has type hints, it wants ids back as bytes. An older one gets them as they were given.
+_IDS_ARE_BYTES = bool(coordination.CoordinationDriver.get_members.__annotations__)
 
 
 def _part(name: Id) -> str:
@@ -75,10 +76,9 @@ def _seconds(options: dict[str, Any], name: str, default: float) -> float:
         raise tooz.ToozError(f"{name} is a number of seconds, not {options[name]!r}") from None
 
 
-def _threads_are_green() -> bool:
-    """Under eventlet, a wait inside the library would stop all green threads, also the holder."""
-    patcher = sys.modules.get("eventlet.patcher")
-    return patcher is not None and bool(patcher.is_monkey_patched("thread"))
+def _returned(stored: Id) -> Id:
+    """An id as tooz wants it back."""
+    return stored.encode() if _IDS_ARE_BYTES and isinstance(stored, str) else stored
 
 
 class HoldfastLock(locking.Lock):  # type: ignore[misc]
@@ -89,7 +89,7 @@ class HoldfastLock(locking.Lock):  # type: ignore[misc]
         self._driver = driver
         self._key = driver._name("locks", name)
         self._mutex = threading.Lock()
-        self._grants: list[tuple[int, holdfast.Grant]] = []  # with the threads that got them
+        self._grants: list[tuple[threading.Thread, holdfast.Grant]] = []  # and who got them
 
     def acquire(self, blocking: bool | float = True, shared: bool = False,
                 timeout: float | None = None) -> bool:
@@ -101,11 +101,14 @@ class HoldfastLock(locking.Lock):  # type: ignore[misc]
         if grant is None:
             return False
         with self._mutex:
-            self._grants.append((threading.get_ident(), grant))
+            thread = threading.current_thread()
+            # The new grant takes the place of one that this thread has lost.
+            self._grants = [(each, old) for each, old in self._grants
+                            if each is not thread or old.held] + [(thread, grant)]
         return True
 
     def _acquire(self, shared: bool, until: float | None) -> holdfast.Grant | None:
-        polls = _threads_are_green()
+        polls = False
         while True:
             left = None if until is None else max(until - time.monotonic(), 0)
             lock = self._driver._live_session().lock(self._key, "shared" if shared else "exclusive")
@@ -161,10 +164,13 @@ class HoldfastLock(locking.Lock):  # type: ignore[misc]
         return grant.token if grant and grant.held else None
 
     def _own(self) -> int:
-        """The index of the calling thread's newest grant, else of the newest."""
-        threads = [thread for thread, _ in self._grants]
-        return max((at for at, each in enumerate(threads) if each == threading.get_ident()),
-                   default=-1)
+        """The index of the calling thread's newest grant, else of the only one."""
+        thread = threading.current_thread()
+        own = [at for at, (each, _) in enumerate(self._grants) if each is thread]
+        if not own and len(self._grants) > 1:
+            raise tooz.ToozError(f"several threads have acquired {self.name!r} through this "
+                                 "object, and this one has not: give each its own get_lock()")
+        return own[-1] if own else 0
 
 
 class HoldfastDriver(coordination.CoordinationDriverCachedRunWatchers,  # type: ignore[misc]
@@ -183,7 +189,7 @@ class HoldfastDriver(coordination.CoordinationDriverCachedRunWatchers,  # type: 
 
     def __init__(self, member_id: Id, parsed_url: urllib.parse.SplitResult,
                  options: dict[str, Any]) -> None:
-        super().__init__(member_id, parsed_url, options)
+        super().__init__(_returned(member_id), parsed_url, options)
         self._endpoints = parsed_url.netloc or None
         self._prefix = parsed_url.path.strip("/") or "tooz"
         self._ttl = _seconds(self._options, "timeout", 10.0)
@@ -285,7 +291,7 @@ class HoldfastDriver(coordination.CoordinationDriverCachedRunWatchers,  # type: 
         return self._submit(delete)
 
     def get_groups(self) -> Any:
-        return self._submit(lambda cell: [utils.loads(group.value)
+        return self._submit(lambda cell: [_returned(utils.loads(group.value))
                                           for group in cell.keys(self._name("groups") + "/")])
 
     def _put_member(self, session: holdfast.Session, group_id: Id, value: bytes,
@@ -343,7 +349,18 @@ class HoldfastDriver(coordination.CoordinationDriverCachedRunWatchers,  # type: 
     def get_members(self, group_id: Id) -> Any:
         def members(cell: holdfast.Cell) -> set[Id]:
             self._group(group_id)
-            return {utils.loads(member.value)["id"] for member in self._members(group_id)}
+            return {_returned(utils.loads(member.value)["id"])
+                    for member in self._members(group_id)}
+
+        return self._submit(members)
+
+    def get_members_with_capabilities(self, group_id: Id) -> Any:
+        def members(cell: holdfast.Cell) -> dict[Id, object]:
+            self._group(group_id)
+            found = [utils.loads(member.value) for member in self._members(group_id)]
+            # b"" is what join_group() stores for a member without capabilities.
+            return {_returned(each["id"]): None if each["capabilities"] == b""
+                    else each["capabilities"] for each in found}
 
         return self._submit(members)
 
@@ -392,7 +409,7 @@ class HoldfastDriver(coordination.CoordinationDriverCachedRunWatchers,  # type: 
     def get_leader(self, group_id: Id) -> Any:
         def leader(cell: holdfast.Cell) -> object:
             found = self._live_session().election(self._name("leaders", group_id)).leader()
-            return found and utils.loads(found.value)
+            return found and _returned(utils.loads(found.value))
 
         return self._submit(leader)
 

@@ -8,7 +8,8 @@ namespace holdfast::python {
 
 namespace {
 
-// The class in holdfast._errors. A code that has none of its own is an Error with that code.
+// The class in holdfast._runtime.errors. A code that has none of its own is an Error with that
+// code.
 const char* class_of(Code code) {
   switch (code) {
     case Code::invalid_argument: return "InvalidArgument";

@@ -1,5 +1,5 @@
 // Errors of the library as the module's one exception, Failure, with all that is known in its args:
-// holdfast._errors makes of it what users see.
+// holdfast._runtime.errors makes of it what users see.
 #pragma once
 
 #include <holdfast/holdfast.h>
@@ -7,7 +7,7 @@
 
 namespace holdfast::python {
 
-// (class in holdfast._errors, code, message, [(name, value), ...])
+// (class in holdfast._runtime.errors, code, message, [(name, value), ...])
 pybind11::tuple to_python(const Error& error);
 
 // From here on, an Error that leaves a function of the module becomes a Failure.

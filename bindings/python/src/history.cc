@@ -15,27 +15,6 @@ namespace holdfast::python {
 
 namespace {
 
-py::tuple to_row(const ::holdfast::Event& event) {
-  return py::make_tuple(event.revision, event.type, event.name, py::bytes(event.value), event.token,
-                        event.lease, to_python(event.owner), event.cause,
-                        static_cast<double>(event.at_ms) / 1e3, event.mode, event.permits,
-                        to_seconds(event.waited), to_seconds(event.held), event.note);
-}
-
-py::tuple to_row(const Blocker& blocker) {
-  py::list blockers;
-  for (const Blocker& next : blocker.blockers) blockers.append(to_row(next));
-  return py::make_tuple(blocker.lock, blocker.kind, blocker.lease, blocker.holder, blocker.mode,
-                        blocker.permits, blocker.token, blocker.position, to_seconds(blocker.age),
-                        to_seconds(blocker.remaining), to_python(blocker.owner), blocker.seen,
-                        blockers);
-}
-
-py::object to_row(const std::optional<Leader>& leader) {
-  if (!leader) return py::none();
-  return py::make_tuple(py::bytes(leader->value), leader->token, to_python(leader->owner));
-}
-
 // A Watch or an Observer, read without waiting.
 template <class Source>
 struct Stream {
@@ -71,19 +50,17 @@ PendingPtr observe(Cell& cell, const Text& name) {
 
 PendingPtr leader(Cell& cell, const Text& name) {
   return pending_value<std::optional<Leader>>(
-      [&](auto done) { cell.leader_async(name, std::move(done)); },
-      [](const std::optional<Leader>& found) { return to_row(found); });
+      [&](auto done) { cell.leader_async(name, std::move(done)); }, kToPython);
 }
 
 py::object take_event(Stream<Watch>& watch) {
-  const auto event = watch.source.next(nanoseconds(0));
-  return event ? py::object(to_row(*event)) : py::none();
+  return to_python(watch.source.next(nanoseconds(0)));
 }
 
 // A term as a tuple of one: nothing at all is None, a vacancy (None,).
 py::object take_term(Stream<Observer>& observer) {
   const auto term = observer.source.next(nanoseconds(0));
-  return term ? py::object(py::make_tuple(to_row(term->leader))) : py::none();
+  return term ? py::object(py::make_tuple(to_python(term->leader))) : py::none();
 }
 
 PendingPtr history(Cell& cell, const Text& name, uint64_t after, int64_t max_age_ms) {
@@ -92,22 +69,12 @@ PendingPtr history(Cell& cell, const Text& name, uint64_t after, int64_t max_age
   query.exact = !name.empty();
   query.after = after;
   query.max_age = milliseconds(max_age_ms);
-  const auto convert = [](const std::vector<::holdfast::Event>& events) {
-    py::list all;
-    for (const ::holdfast::Event& event : events) all.append(to_row(event));
-    return all;
-  };
   return pending_value<std::vector<::holdfast::Event>>(
-      [&](auto done) { cell.history_async(query, std::move(done)); }, convert);
+      [&](auto done) { cell.history_async(query, std::move(done)); }, kToPython);
 }
 
 PendingPtr why(Cell& cell, const Text& name) {
-  const auto convert = [](const Why& told) {
-    py::list blockers;
-    for (const Blocker& blocker : told.blockers) blockers.append(to_row(blocker));
-    return py::make_tuple(told.name, told.text, blockers);
-  };
-  return pending_value<Why>([&](auto done) { cell.why_async(name, std::move(done)); }, convert);
+  return pending_value<Why>([&](auto done) { cell.why_async(name, std::move(done)); }, kToPython);
 }
 
 template <class Source>

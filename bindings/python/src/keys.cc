@@ -7,6 +7,7 @@
 #include <tuple>
 #include <vector>
 
+#include "bindings/python/src/cleanup.h"
 #include "bindings/python/src/pending.h"
 #include "bindings/python/src/text.h"
 #include "bindings/python/src/values.h"
@@ -58,38 +59,6 @@ std::vector<TxnOp> operations_of(const std::vector<OperationRow>& rows) {
   return operations;
 }
 
-py::tuple to_row(const KeyValue& pair) {
-  return py::make_tuple(pair.key, py::bytes(pair.value), pair.create_revision, pair.revision,
-                        pair.version, pair.lease);
-}
-
-py::object to_row(const TxnOpResult& result) {
-  if (result.kind == TxnOp::Kind::remove) return py::bool_(result.removed);
-  if (!result.pair) return py::none();
-  return to_row(*result.pair);
-}
-
-py::tuple to_row(const Drain& drain) {
-  return py::make_tuple(drain.prefix, drain.reason, drain.by,
-                        static_cast<double>(drain.since_ms) / 1e3);
-}
-
-py::tuple to_row(const QuotaLimits& limits) {
-  return py::make_tuple(limits.leases, limits.locks, limits.waiters, limits.bytes);
-}
-
-py::tuple to_row(const Quota& quota) {
-  return py::make_tuple(quota.of_owner, quota.name, to_row(quota.limits), to_row(quota.used),
-                        quota.reason, quota.by, static_cast<double>(quota.since_ms) / 1e3);
-}
-
-template <class Row>
-py::list list_of(const std::vector<Row>& rows) {
-  py::list list;
-  for (const Row& row : rows) list.append(to_row(row));
-  return list;
-}
-
 PendingPtr get(Cell& cell, const Text& key, bool stale, bool anywhere) {
   using Found = Cell::Dated<std::optional<KeyValue>>;
   return pending_value<Found>(
@@ -97,7 +66,7 @@ PendingPtr get(Cell& cell, const Text& key, bool stale, bool anywhere) {
         cell.get_async(key, {stale, anywhere}, std::move(done));
       },
       [](const Found& found) {
-        return found.value ? py::object(to_row(*found.value)) : py::none();
+        return py::make_tuple(to_python(found.value), found.as_of.revision);
       });
 }
 
@@ -107,7 +76,7 @@ PendingPtr keys(Cell& cell, const Text& prefix, bool stale, bool anywhere) {
       [&](auto done) {
         cell.keys_async(prefix, {stale, anywhere}, std::move(done));
       },
-      [](const Rows& rows) { return list_of(rows.value); });
+      [](const Rows& rows) { return to_python(rows.value); });
 }
 
 PendingPtr put(Cell& cell, const std::vector<CompareRow>& guards, const OperationRow& row) {
@@ -117,7 +86,7 @@ PendingPtr put(Cell& cell, const std::vector<CompareRow>& guards, const Operatio
   const auto start = [&](auto done) {
     cell.put_async(operation.key, std::move(operation.value), std::move(options), std::move(done));
   };
-  return pending_value<KeyValue>(start, [](const KeyValue& pair) { return to_row(pair); });
+  return pending_value<KeyValue>(start, kToPython);
 }
 
 PendingPtr txn(Cell& cell, const std::vector<CompareRow>& compare,
@@ -126,9 +95,23 @@ PendingPtr txn(Cell& cell, const std::vector<CompareRow>& compare,
     cell.txn_async(compares_of(compare), operations_of(then), operations_of(orelse),
                    std::move(done));
   };
-  return pending_value<TxnResult>(start, [](const TxnResult& result) {
-    return py::make_tuple(result.succeeded, result.revision, list_of(result.results));
-  });
+  return pending_value<TxnResult>(start, kToPython);
+}
+
+std::shared_ptr<Cleanup> make_cleanup(Cell& cell, Session& session,
+                                      const std::vector<CompareRow>& compare,
+                                      const std::vector<OperationRow>& then,
+                                      const std::vector<OperationRow>& orelse) {
+  return make_bound<Cleanup>(cell, session,
+                             Txn{compares_of(compare), operations_of(then), operations_of(orelse)});
+}
+
+PendingPtr send_change(Cleanup& cleanup, const std::vector<CompareRow>& compare,
+                       const std::vector<OperationRow>& then) {
+  const auto start = [&](auto done) {
+    cleanup.send_change({compares_of(compare), operations_of(then), {}}, std::move(done));
+  };
+  return pending_value<TxnResult>(start, kToPython);
 }
 
 PendingPtr drain(Cell& cell, const Text& prefix, Text reason) {
@@ -142,12 +125,12 @@ PendingPtr undrain(Cell& cell, const Text& prefix) {
 
 PendingPtr drains(Cell& cell) {
   return pending_value<std::vector<Drain>>([&](auto done) { cell.drains_async(std::move(done)); },
-                                           &list_of<Drain>);
+                                           kToPython);
 }
 
 PendingPtr quotas(Cell& cell) {
   return pending_value<std::vector<Quota>>([&](auto done) { cell.quotas_async(std::move(done)); },
-                                           &list_of<Quota>);
+                                           kToPython);
 }
 
 PendingPtr set_quota(Cell& cell, bool of_owner, const Text& name,
@@ -163,6 +146,14 @@ PendingPtr end_quota(Cell& cell, bool of_owner, const Text& name) {
 }
 
 }  // namespace
+
+void define_cleanup(py::module_& module) {
+  py::class_<Cleanup, std::shared_ptr<Cleanup>>(module, "Cleanup")
+      .def(py::init(&make_cleanup))
+      .def_readonly("outcome", &Cleanup::outcome)
+      .def("send_change", &send_change)
+      .def("start", &Cleanup::start);
+}
 
 void define_keys(py::class_<Cell>& cell) {
   cell.def("get", &get)

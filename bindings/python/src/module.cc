@@ -38,9 +38,10 @@ using std::chrono::nanoseconds;
 // -- cells ----------------------------------------------------------------------------------------
 
 Cell connect(std::vector<std::string> endpoints, int64_t timeout_ms, std::string program,
-             const std::array<std::string, 3>& tls) {
+             const std::array<std::string, 3>& tls, bool key_may_be_readable) {
   CellOptions options;
   options.tls = {tls[0], tls[1], tls[2]};
+  options.key_may_be_readable = key_may_be_readable;
   options.endpoints = std::move(endpoints);
   options.request_timeout = milliseconds(timeout_ms);
   options.program = std::move(program);
@@ -67,34 +68,28 @@ PendingPtr open_session(Cell& cell, int64_t ttl_ms, int64_t lock_delay_ms, Text 
       [](const Session& session) { return py::cast(Session(session)); });
 }
 
-const auto kToRows = [](const auto& value) { return to_python(value); };
-
 PendingPtr locks(Cell& cell, const Text& prefix) {
   return pending_value<std::vector<LockInfo>>(
-      [&](auto done) { cell.locks_async(prefix, std::move(done)); }, kToRows);
+      [&](auto done) { cell.locks_async(prefix, std::move(done)); }, kToPython);
 }
 
 PendingPtr leases(Cell& cell) {
   return pending_value<std::vector<LeaseInfo>>(
-      [&](auto done) { cell.leases_async(std::move(done)); }, kToRows);
+      [&](auto done) { cell.leases_async(std::move(done)); }, kToPython);
 }
 
 PendingPtr describe(Cell& cell, const Text& name) {
   return pending_value<LockInfo>([&](auto done) { cell.describe_async(name, std::move(done)); },
-                                 kToRows);
+                                 kToPython);
 }
 
 PendingPtr status(Cell& cell) {
-  return pending_value<CellStatus>([&](auto done) { cell.status_async(std::move(done)); }, kToRows);
+  return pending_value<CellStatus>([&](auto done) { cell.status_async(std::move(done)); },
+                                   kToPython);
 }
 
 PendingPtr whoami(Cell& cell) {
-  return pending_value<Identity>([&](auto done) { cell.whoami_async(std::move(done)); },
-                                 [](const Identity& me) {
-                                   return py::make_tuple(me.name, me.groups, me.via, me.certificate,
-                                                         me.expires_at_ms, me.expired,
-                                                         me.local_admin);
-                                 });
+  return pending_value<Identity>([&](auto done) { cell.whoami_async(std::move(done)); }, kToPython);
 }
 
 PendingPtr verify(Cell& cell, const Text& name, uint64_t token) {
@@ -149,7 +144,9 @@ void define_cell(py::module_& module) {
   py::class_<Cell> cells(module, "Cell");
   define_history(cells);
   define_keys(cells);
-  cells.def(py::init(&connect), "endpoints"_a, "timeout_ms"_a, "program"_a, "tls"_a)
+  cells
+      .def(py::init(&connect), "endpoints"_a, "timeout_ms"_a, "program"_a, "tls"_a,
+           "key_may_be_readable"_a)
       .def("open_session", &open_session, "ttl_ms"_a, "lock_delay_ms"_a, "reason"_a,
            "drop_on_disconnect"_a, "lease"_a, "secret"_a, "renew"_a, "events"_a, "key"_a)
       .def("describe", &describe, "name"_a)
@@ -280,6 +277,7 @@ void define_grant(py::module_& module) {
                  [&](auto done) { grant.set_value_async(std::move(value), std::move(done)); });
            })
       .def_property_readonly("token", &Grant::token)
+      .def_property_readonly("permit_numbers", &Grant::permit_numbers)
       .def_property_readonly("mode", [](Grant& grant) { return mode_name(grant.mode()); })
       .def_property_readonly("held", &Grant::held)
       .def_property_readonly("deadline", [](Grant& grant) { return to_seconds(grant.deadline()); })
@@ -291,7 +289,7 @@ void define_grant(py::module_& module) {
 
 void define_events(py::module_& module) {
   py::class_<Events, std::shared_ptr<Events>>(module, "Events")
-      .def(py::init(&make_bound<Events>))
+      .def(py::init([] { return make_bound<Events>(); }))
       .def("next", &Events::next)
       .def("close", &Events::close);
 }
@@ -312,6 +310,7 @@ PYBIND11_MODULE(_holdfast, module) {
   define_cell(module);
   define_session(module);
   define_grant(module);
+  define_cleanup(module);
   define_file_fence(module);
   module.def("go_together", &modes_go_together);
   module.def("this_thread", [] { return holdfast::Agent::this_thread().id; });

@@ -94,11 +94,11 @@ Finished finishing(PendingPtr pending) {
 
 void define_pending(py::module_& module) {
   py::class_<Bell, std::shared_ptr<Bell>>(module, "Bell")
-      .def(py::init(&make_bound<Bell>))
+      .def(py::init([] { return make_bound<Bell>(); }))
       .def_property_readonly("fd", &Bell::fd)
       .def("take", &Bell::take);
   py::class_<Pending, PendingPtr>(module, "Pending")
-      .def(py::init(&make_bound<Pending>))
+      .def(py::init([] { return make_bound<Pending>(); }))
       .def_property_readonly("done", &Pending::done)
       .def("wait", &Pending::wait, "timeout_ns"_a)
       .def("result", &Pending::result)

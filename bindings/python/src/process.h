@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <utility>
 
 namespace holdfast::python {
 
@@ -17,9 +18,9 @@ class ProcessBound {
   uint64_t forks_;
 };
 
-template <class T>
-std::shared_ptr<T> make_bound() {
-  return {new T, [](T* object) {
+template <class T, class... Args>
+std::shared_ptr<T> make_bound(Args&&... args) {
+  return {new T(std::forward<Args>(args)...), [](T* object) {
             if (!object->is_foreign()) delete object;
           }};
 }

@@ -55,7 +55,7 @@ void Request::give_back() {
 
 void define_request(py::module_& module) {
   py::class_<Request, RequestPtr>(module, "Request")
-      .def(py::init(&make_bound<Request>))
+      .def(py::init([] { return make_bound<Request>(); }))
       .def_readonly("answer", &Request::answer)
       .def_readonly("settled", &Request::settled)
       .def("cancel", &Request::cancel)

@@ -6,7 +6,7 @@
 // for a Python thread to fetch it. And the extension runs no Python code, but in guarded.cc:
 // wherever a daemon thread takes the GIL back it may be ended, by unwinding its stack, because the
 // interpreter finishes, and then no Python object may be on that stack. So the extension hands over
-// plain tuples, and the package makes values and exceptions of them.
+// plain dicts and tuples, and the package makes values and exceptions of them.
 #pragma once
 
 #include <holdfast/holdfast.h>

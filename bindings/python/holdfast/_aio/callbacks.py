@@ -1,0 +1,68 @@
+"""A session's callbacks run in an event loop, also after the loop that opened it has ended."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import inspect
+import os
+import sys
+import threading
+from collections.abc import Callable
+from types import FrameType
+from typing import Any
+
+from holdfast._runtime.steps import T
+
+# The loop doesn't keep its tasks alive.
+_tasks: set[asyncio.Future[Any]] = set()
+# Calls that no loop has made yet, each with the loop that was asked to make it.
+_untold: dict[Callable[[], None], asyncio.AbstractEventLoop] = {}
+os.register_at_fork(after_in_child=_untold.clear)
+
+
+def in_loop(callback: Callable[[T], object] | None, *, keep: bool) -> Callable[[T], None] | None:
+    """For the cell's thread of events: has the running loop, or a later one, make the call.
+
+    `keep`: if no loop runs then, the call waits for the next loop that uses the library.
+    """
+    if callback is None:
+        return None
+    loop, thread, function = asyncio.get_running_loop(), threading.get_ident(), callback
+
+    def call(argument: T) -> None:
+        if inspect.isawaitable(result := function(argument)):
+            task = asyncio.ensure_future(result)
+            _tasks.add(task)
+            task.add_done_callback(_tasks.discard)
+
+    def post(argument: T) -> None:
+        chosen = loop if loop.is_running() else _loop_of(thread) or loop
+        with contextlib.suppress(RuntimeError):  # the loop is closed
+            if keep:
+                _untold[functools.partial(call, argument)] = chosen
+                chosen.call_soon_threadsafe(tell_untold)
+            else:
+                chosen.call_soon_threadsafe(call, argument)
+
+    return post
+
+
+def tell_untold() -> None:
+    """The running loop makes its own calls, and those of loops that don't run any more."""
+    for call, chosen in _untold.copy().items():
+        loop = asyncio.get_running_loop()
+        if (chosen is loop or not chosen.is_running()) and _untold.pop(call, None) is not None:
+            loop.call_soon(call)
+
+
+def _loop_of(thread: int) -> asyncio.AbstractEventLoop | None:
+    """The loop that runs in that thread. asyncio tells that only to the thread itself."""
+    frame: FrameType | None = sys._current_frames().get(thread)
+    while frame is not None:
+        if frame.f_code is asyncio.BaseEventLoop.run_forever.__code__:
+            loop: asyncio.AbstractEventLoop = frame.f_locals["self"]
+            return loop
+        frame = frame.f_back
+    return None

@@ -1,0 +1,192 @@
+"""Locks, grants and elections of holdfast.aio."""
+
+from __future__ import annotations
+
+import weakref
+from typing import TYPE_CHECKING, Literal
+
+import holdfast
+from holdfast._aio.steps import Done, Facade, awaited, drive
+from holdfast._aio.watch import Observer
+from holdfast._locks.attempt import Attempt
+from holdfast._locks.grant import Leaving
+from holdfast._locks.modes import Mode
+from holdfast._locks.sites import this_site
+from holdfast._runtime.agent import awaiting_agent
+from holdfast._runtime.errors import Unavailable
+from holdfast._runtime.events import Loss
+
+if TYPE_CHECKING:
+    from types import TracebackType
+
+# A reentrant lock gives the same grant again.
+_facades: weakref.WeakValueDictionary[int, Grant] = weakref.WeakValueDictionary()
+
+
+def facade_of(grant: holdfast.Grant) -> Grant:
+    return _facades.setdefault(id(grant), Grant(grant))
+
+
+class Grant(Facade[holdfast.Grant]):
+    """One hold, as holdfast.Grant."""
+
+    @property
+    def lock(self) -> str:
+        return self._inner.lock
+
+    @property
+    def token(self) -> int:
+        """Unavailable: an upgrade was cancelled, and the cell hasn't said yet if it was made."""
+        return self._known().token
+
+    @property
+    def mode(self) -> str:
+        return self._known().mode
+
+    @property
+    def permit_numbers(self) -> tuple[int, ...]:
+        return self._inner.permit_numbers
+
+    @property
+    def held(self) -> bool:
+        return self._inner.held
+
+    @property
+    def deadline(self) -> float:
+        return self._inner.deadline
+
+    @property
+    def remaining(self) -> float:
+        return self._inner.remaining
+
+    @property
+    def lost(self) -> Loss:
+        """As holdfast.Grant.lost. `await` gives the reason, and asyncio.wait() takes it."""
+        return self._inner._loss()
+
+    def guard(self) -> tuple[Literal["holds"], str, Literal["=="], int]:
+        return self._known().guard()
+
+    release = awaited(holdfast.Grant.release)
+
+    def hand_over(self) -> Grant:
+        """Says that another task will release this grant, and returns it."""
+        self._inner.hand_over()
+        return self
+
+    async def convert(self, mode: Mode, timeout: float | None = None) -> bool:
+        return await drive(self._inner._convert(mode, timeout, awaiting_agent()))
+
+    async def upgrade(self, timeout: float | None = None) -> bool:
+        return await self.convert("exclusive", timeout)
+
+    async def downgrade(self) -> None:
+        await self.convert("shared")
+
+    async def __aenter__(self) -> Grant:
+        self._inner._enter_body(awaiting_agent())
+        return self
+
+    async def __aexit__(self, exc_type: type[BaseException] | None, exc: BaseException | None,
+                        traceback: TracebackType | None) -> None:
+        await drive(Leaving(self._inner).steps(exc))
+
+    def _known(self) -> holdfast.Grant:
+        """A property must not stop the loop to wait for the cell."""
+        if self._inner._unknown_outcome() is not None:
+            raise Unavailable(f"a conversion of {self.lock!r} was cancelled, and the cell hasn't "
+                              "said yet whether it was made", lock=self.lock)
+        return self._inner
+
+
+class Lock(Facade[holdfast.Lock]):
+    """Made by Session.lock(), as holdfast.Lock. Tasks may share it."""
+
+    @property
+    def name(self) -> str:
+        return self._inner.name
+
+    @property
+    def mode(self) -> Mode:
+        return self._inner.mode
+
+    async def acquire(self, blocking: bool = True,
+                      timeout: float | None = None) -> Grant | Literal[False]:
+        """False: surely not acquired, now or later. The same holds after a cancellation."""
+        grant = await drive(self._inner._acquire(blocking, timeout, awaiting_agent()))
+        return False if grant is None else facade_of(grant)
+
+    async def try_acquire(self) -> Grant | Literal[False]:
+        return await self.acquire(blocking=False)
+
+    def cancel(self) -> Done:
+        """Ends the waits of other tasks: they raise holdfast.Cancelled."""
+        self._inner.cancel()
+        return Done()
+
+    async def __aenter__(self) -> Grant:
+        attempt = Attempt(self._inner._session, awaiting_agent())
+        entering = self._inner._enter_body(attempt, this_site())
+        return facade_of(await drive(attempt.or_nothing(entering)))
+
+    async def __aexit__(self, exc_type: type[BaseException] | None, exc: BaseException | None,
+                        traceback: TracebackType | None) -> None:
+        await drive(self._inner._leaving([]).steps(exc))
+
+    release = awaited(holdfast.Lock.release)
+    locked = awaited(holdfast.Lock.locked)
+    info = awaited(holdfast.Lock.info)
+
+    async def upgrade(self, timeout: float | None = None) -> bool:
+        return await self._current(to_change=True).upgrade(timeout)
+
+    async def downgrade(self) -> None:
+        await self._current(to_change=True).downgrade()
+
+    @property
+    def held(self) -> bool:
+        return self._inner.held
+
+    @property
+    def token(self) -> int:
+        return self._current().token
+
+    @property
+    def deadline(self) -> float:
+        return self._inner.deadline
+
+    def _current(self, to_change: bool = False) -> Grant:
+        return facade_of(self._inner._current(to_change))
+
+
+class Election(Facade[holdfast.Election]):
+    """Made by Session.election(), as holdfast.Election."""
+
+    @property
+    def name(self) -> str:
+        return self._inner.name
+
+    @property
+    def leading(self) -> bool:
+        return self._inner.leading
+
+    async def campaign(self, value: bytes = b"",
+                       timeout: float | None = None) -> Grant | Literal[False]:
+        """Waits to be the leader. False: surely not elected, now or later."""
+        grant = await drive(self._inner._campaign(value, timeout, awaiting_agent()))
+        return False if grant is None else facade_of(grant)
+
+    def cancel(self) -> Done:
+        """Ends the campaigns of other tasks: they raise holdfast.Cancelled."""
+        self._inner.cancel()
+        return Done()
+
+    proclaim = awaited(holdfast.Election.proclaim)
+    resign = awaited(holdfast.Election.resign)
+    leader = awaited(holdfast.Election.leader)
+
+    def observe(self) -> Observer:
+        """The leaders from now on, the present one first."""
+        cell = self._inner._session._cell
+        return Observer(self._inner._begin_observing(),
+                        lambda native: holdfast.Observer(cell, native))

@@ -1,0 +1,96 @@
+"""Taking the steps of a call in an asyncio task. holdfast._runtime.steps says what steps are."""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import inspect
+from collections.abc import Callable, Coroutine, Generator
+from typing import Any, Concatenate, Generic, NoReturn, TypeVar
+
+from holdfast._aio.callbacks import tell_untold
+from holdfast._runtime.bell import waking
+from holdfast._runtime.steps import P, Steps, T, Wait
+
+Inner = TypeVar("Inner")
+
+
+async def drive(steps: Steps[T]) -> T:
+    """A cancellation is thrown into the steps. They may wait for their cleanup first."""
+    tell_untold()
+    raised: BaseException | None = None
+    while True:
+        try:
+            wait = next(steps) if raised is None else steps.throw(raised)
+        except StopIteration as end:
+            result: T = end.value
+            return result
+        finally:
+            raised = None
+        try:
+            await _until(wait)
+        except BaseException as error:
+            raised = error
+
+
+async def _until(wait: Wait) -> None:
+    if wait.pending.done:
+        return
+    loop = asyncio.get_running_loop()
+    woken: asyncio.Future[None] = loop.create_future()
+
+    def wake() -> None:
+        if not woken.done():
+            woken.set_result(None)
+
+    def listen(fd: int, callback: Callable[[], None]) -> Callable[[], object]:
+        loop.add_reader(fd, callback)
+        return functools.partial(loop.remove_reader, fd)
+
+    timer = None if wait.timeout_ns is None else loop.call_later(wait.timeout_ns / 1e9, wake)
+    try:
+        with waking(loop, listen, wait.pending, wake, wake_in_child=False):
+            await woken
+    finally:
+        if timer is not None:
+            timer.cancel()
+
+
+def awaited(method: Callable[Concatenate[Any, P], T]
+            ) -> Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]:
+    """For a Facade: the coroutine that does what this @blocking method of the inner object does."""
+    steps: Callable[..., Steps[T]] = inspect.unwrap(method)
+
+    @functools.wraps(method)
+    async def coroutine(facade: Any, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return await drive(steps(facade._inner, *args, **kwargs))
+
+    return coroutine
+
+
+class Facade(Generic[Inner]):
+    """An object of holdfast.aio. Its state is in an object of the blocking package."""
+
+    def __init__(self, inner: Inner) -> None:
+        self._inner = inner
+
+    def __enter__(self) -> NoReturn:
+        raise TypeError(f"`with` can't wait for a holdfast.aio.{type(self).__name__}: "
+                        "use async with")
+
+    def __exit__(self, *raised: object) -> None:
+        """Python asks for it before it calls __enter__."""
+
+    def __reduce__(self) -> NoReturn:
+        raise TypeError(f"a holdfast.aio.{type(self).__name__} can't be pickled or copied: it is "
+                        "bound to the process that made it; hand over a token, or connect there")
+
+    def __repr__(self) -> str:
+        return repr(self._inner).replace("<holdfast.", "<holdfast.aio.", 1)
+
+
+class Done:
+    """The result of a call that needs no waiting. It may be awaited like all other calls."""
+
+    def __await__(self) -> Generator[Any, None, None]:
+        yield from ()

@@ -1,0 +1,98 @@
+"""Watches and observers of holdfast.aio."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator
+from typing import TYPE_CHECKING, Any, TypeVar
+
+import holdfast
+from holdfast._aio.steps import Done, Facade, drive
+from holdfast._runtime.errors import InvalidArgument, failures_about
+from holdfast._runtime.steps import Steps, Wait, steps_of
+from holdfast._runtime.values import Event, Leader, leader
+
+if TYPE_CHECKING:
+    from types import TracebackType
+
+    from holdfast._holdfast import Pending
+
+Source = TypeVar("Source", holdfast.Watch, holdfast.Observer)
+Self = TypeVar("Self", bound="_Stream[Any]")
+
+
+class _Stream(Facade[Source | None]):
+    """It has no inner object until the cell has answered the first question."""
+
+    def __init__(self, beginning: Pending[Any], make: Callable[[Any], Source]) -> None:
+        super().__init__(None)
+        self._beginning = beginning
+        self._make: Callable[[Any], Source] = make
+
+    def close(self) -> Done:
+        """Ends it; a task that waits gets nothing more. Twice is fine."""
+        self._beginning.drop()
+        if self._inner is not None:
+            self._inner.close()
+        return Done()
+
+    def __await__(self: Self) -> Generator[Any, None, Self]:
+        return self.__aenter__().__await__()
+
+    async def __aenter__(self: Self) -> Self:
+        await drive(self._begun())
+        return self
+
+    async def __aexit__(self, exc_type: type[BaseException] | None, exc: BaseException | None,
+                        traceback: TracebackType | None) -> None:
+        self.close()
+
+    def __aiter__(self: Self) -> Self:
+        return self
+
+    def __repr__(self) -> str:
+        return object.__repr__(self)
+
+    def _begun(self) -> Steps[Source | None]:
+        """None: it was closed before it began."""
+        with failures_about():
+            yield Wait(self._beginning)
+            if self._inner is None and (native := self._beginning.result()) is not None:
+                self._inner = self._make(native)
+        return self._inner
+
+
+class Watch(_Stream[holdfast.Watch]):
+    """Made by Cell.watch(). An async iterator over events, each once and in order.
+
+    `await` it, or enter it with `async with`, before you cause the events that it shall tell: only
+    then has it surely begun.
+    """
+
+    @property
+    def revision(self) -> int:
+        """Everything through this revision has been told: go on after it with another watch."""
+        if self._inner is None:
+            raise InvalidArgument("this watch has not begun yet: await it first")
+        return self._inner.revision
+
+    async def next(self, timeout: float | None = None) -> Event | None:
+        """The next event; None: none came in time, or the watch is closed."""
+        inner = await drive(self._begun())
+        return None if inner is None else await drive(steps_of(holdfast.Watch.next)(inner, timeout))
+
+    async def __anext__(self) -> Event:
+        found = await self.next()
+        if found is None:
+            raise StopAsyncIteration
+        return found
+
+
+class Observer(_Stream[holdfast.Observer]):
+    """Made by Election.observe(). An async iterator over leaders; None is a vacancy."""
+
+    async def __anext__(self) -> Leader | None:
+        inner = await drive(self._begun())
+        term = None if inner is None else await drive(inner._next_term())
+        if term is None:
+            raise StopAsyncIteration
+        return leader(term[0])

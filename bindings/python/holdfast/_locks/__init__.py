@@ -1,0 +1,1 @@
+"""Cells, sessions, locks, grants, elections and fences. It uses _runtime and _recipes."""

@@ -1,0 +1,68 @@
+"""Attempt: one acquire or conversion. An exception at any moment of it leaves nothing behind."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
+
+from holdfast import _holdfast
+from holdfast._runtime.agent import Agent
+from holdfast._runtime.errors import Deadlock, failures_about
+from holdfast._runtime.steps import Steps, T, Wait, cleanup
+
+if TYPE_CHECKING:
+    from holdfast._locks.grant import Grant
+    from holdfast._locks.session import Session
+
+# After a refusal that named a grant which the caller has passed on.
+_MAX_RETRIES = 2
+
+
+class Attempt:
+    def __init__(self, session: Session, agent: Agent) -> None:
+        self.session = session
+        self.agent = agent
+        self.turn = object()  # names this acquire in its grants; a reentrant one has several
+        self.request = _holdfast.Request()
+        self.grants: list[Grant] = []  # each is here before it has the turn
+        self.is_undone = False
+
+    def or_nothing(self, steps: Steps[T]) -> Steps[T]:
+        """The steps, undone if they raise. These must be the outermost steps of the call."""
+        try:
+            return (yield from steps)
+        except BaseException as raised:
+            self.undo()
+            with failures_about():
+                yield from cleanup(self.request.settled, raised)
+            raise
+
+    def ask(self, start: Callable[[_holdfast.Request], None],
+            waits: set[_holdfast.Request] | None = None, lock: str | None = None,
+            token: int | None = None) -> Steps[Any]:
+        """The cell's answer to what `start` begins. The request is in `waits` meanwhile."""
+        waits = set() if waits is None else waits
+        retries = _MAX_RETRIES
+        while True:
+            request = self.request
+            try:
+                waits.add(request)
+                with failures_about(lock, token):
+                    start(request)
+                    yield Wait(request.answer)
+                    return request.answer.result()
+            except Deadlock as deadlock:
+                if retries == 0 or not self.session._has_passed_on(deadlock.cycle, self.agent):
+                    raise
+                retries -= 1
+            finally:
+                waits.discard(request)
+            self.request = _holdfast.Request()
+
+    def _undo(self, note: list[object]) -> None:
+        self.is_undone = True
+        self.request.abandon()
+        for grant in self.grants:
+            grant._leave(self.turn)
+
+    undo = _holdfast.guarded(_undo, _undo)

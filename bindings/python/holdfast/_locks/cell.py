@@ -1,0 +1,295 @@
+"""Cell: the connection to a cell, and what can be seen through it."""
+
+from __future__ import annotations
+
+import os
+import sys
+import threading
+import weakref
+from collections.abc import Callable, Iterable
+from datetime import timedelta
+from typing import TYPE_CHECKING
+
+from holdfast import _holdfast
+from holdfast._locks.fence import check_revision, checked_token
+from holdfast._locks.session import Session, check_count
+from holdfast._runtime import green
+from holdfast._runtime.durations import milliseconds
+from holdfast._runtime.errors import Error, InvalidArgument, failures_about
+from holdfast._runtime.events import Events
+from holdfast._runtime.exit import close_at_exit
+from holdfast._runtime.keys import KeyCalls
+from holdfast._runtime.process import is_fork_server
+from holdfast._runtime.steps import Steps, answer, blocking, confirmed, run
+from holdfast._runtime.tls import TLS, Identity, file_names, identity
+from holdfast._runtime.values import (
+    CellStatus,
+    Event,
+    LeaseInfo,
+    LockInfo,
+    Why,
+    cell_status,
+    event,
+    lease_info,
+    lock_info,
+    why,
+)
+from holdfast._runtime.watch import Watch
+
+if TYPE_CHECKING:
+    from types import TracebackType
+
+_connecting = threading.RLock()  # for the threads of a fork server's worker
+
+
+def connect(endpoints: str | Iterable[str] | None = None, *, timeout: float = 5.0,
+            tls: TLS | None = None) -> Cell:
+    """A connection to the cell at these endpoints: "host:7421,host:7422" or a list of such.
+
+    None: $HOLDFAST_ENDPOINTS, ~/.config/holdfast/client.toml, /etc/holdfast/client.toml, this
+    machine's socket, 127.0.0.1:7420. Without `tls`: $HOLDFAST_CACERT, $HOLDFAST_CERT and
+    $HOLDFAST_KEY, else those of the client.toml that names the endpoints.
+
+    Doesn't wait for the cell: the first request does, for `timeout` seconds at most, like every
+    request but a waiting acquire. It raises PermissionDenied if a certificate is refused.
+    """
+    if endpoints is None:
+        return Cell([], timeout, tls)
+    if not isinstance(endpoints, str):
+        endpoints = ",".join(endpoints)
+    addresses = [address for each in endpoints.split(",") if (address := each.strip())]
+    if not addresses:
+        raise InvalidArgument("no endpoint was given; for the defaults, give None")
+    return Cell(addresses, timeout, tls)
+
+
+class Cell(KeyCalls):
+    """Finds and follows the leader, reconnects, retries. Make one and share it among threads."""
+
+    def __init__(self, endpoints: list[str], timeout: float, tls: TLS | None = None) -> None:
+        self._closed = True  # nothing to close yet
+        self._settings = (endpoints, milliseconds("a timeout", timeout), file_names(tls),
+                          tls is not None and tls.key_may_be_readable)
+        self._connect()
+
+    def _connect(self) -> None:
+        endpoints, timeout_ms, files, key_may_be_readable = self._settings
+        with failures_about():
+            self._native = _holdfast.Cell(endpoints, timeout_ms, _program(), files,
+                                          key_may_be_readable)
+        self._events = Events()
+        self._sessions: weakref.WeakSet[Session] = weakref.WeakSet()
+        self._is_for_workers = is_fork_server()
+        super().__init__()
+        self._closed = False
+        close_at_exit(self)
+
+    def _check_process(self) -> None:
+        """A fork server imports modules for its workers. Each worker connects such a Cell anew."""
+        if self._is_for_workers and self._foreign and not self._closed:
+            with _connecting:
+                if self._foreign:
+                    self._connect()
+        super()._check_process()
+
+    @blocking
+    def session(self, ttl: float = 10.0, lock_delay: float = 0.0, reason: str | None = None,
+                on_jeopardy: Callable[[float], object] | None = None,
+                on_lost: Callable[[Error], object] | None = None,
+                drop_on_disconnect: bool = False, secret: str | None = None,
+                lease: str | None = None, renew: bool = True) -> Steps[Session]:
+        """Opens a lease that is renewed in the background until the session is closed or lost.
+
+        `on_jeopardy(seconds_left)`: the renewal is overdue. `on_lost(reason)`: the lease is lost,
+        and every lock under it; called once. Both are called on a thread of the cell's.
+
+        `drop_on_disconnect`: the lease ends 1.5 s after the connection, if the session hasn't come
+        back by then; it is renewed twice a second for that.
+
+        `renew=False`: the program calls session.renew() itself, within each ttl. So it loses its
+        lease if its loop hangs.
+
+        `lease` and `secret`, of a session of before: adopts that lease instead of opening one. It
+        keeps its ttl, lock-delay and drop_on_disconnect, and what is held under it: to acquire such
+        a lock, alone and in the mode held, takes up the hold, with a new token. Whoever had the
+        lease loses it; this returns when that one can't believe in it any more, after what was left
+        of the lease, at most its ttl. PermissionDenied: it has another secret.
+        """
+        self._check_process()
+        session = Session(self, on_jeopardy, on_lost)
+        yield from session._open(milliseconds("a ttl", ttl),
+                                 milliseconds("a lock-delay", lock_delay), reason or "",
+                                 drop_on_disconnect, lease or "", secret or "", renew)
+        self._sessions.add(session)
+        return session
+
+    @blocking
+    def whoami(self) -> Steps[Identity]:
+        """As whom the cell takes this client's calls."""
+        self._check_process()
+        with failures_about():
+            return identity((yield from answer(self._native.whoami())))
+
+    @blocking
+    def locks(self, prefix: str = "") -> Steps[list[LockInfo]]:
+        """The locks whose names begin with `prefix` that are held or waited for."""
+        self._check_process()
+        with failures_about():
+            return [lock_info(row) for row in (yield from answer(self._native.locks(prefix)))]
+
+    @blocking
+    def leases(self) -> Steps[list[LeaseInfo]]:
+        self._check_process()
+        with failures_about():
+            return [lease_info(row) for row in (yield from answer(self._native.leases()))]
+
+    @blocking
+    def describe(self, name: str) -> Steps[LockInfo]:
+        """One lock, also a free one."""
+        self._check_process()
+        with failures_about(name):
+            return lock_info((yield from answer(self._native.describe(name))))
+
+    @blocking
+    def verify(self, name: str, token: int) -> Steps[bool]:
+        """That token holds that lock now, by the cell's word."""
+        self._check_process()
+        with failures_about(name, token):
+            return (yield from answer(self._native.verify(name, checked_token(token))))
+
+    @blocking
+    def force_release(self, name: str, token: int, reason: str) -> Steps[None]:
+        """An admin's act: ends the hold with that token, whosever it is; recorded with the reason.
+
+        NotHeld: the token doesn't hold the lock (any more). Its holder doesn't hear of it, and may
+        go on writing: what it writes to must refuse old tokens.
+        """
+        self._check_process()
+        with failures_about(name, token):
+            yield from answer(self._native.force_release(name, checked_token(token), reason))
+
+    @blocking
+    def watch(self, prefix: str = "", from_revision: int | None = None) -> Steps[Watch]:
+        """The events of locks and keys whose names begin with `prefix`, as they happen.
+
+        From `from_revision` on, inclusive; None: from now on. "": of all, and of leases as well.
+        """
+        with failures_about():
+            return Watch(self, (yield from answer(self._begin_watch(prefix, from_revision))))
+
+    def _begin_watch(self, prefix: str,
+                     from_revision: int | None) -> _holdfast.Pending[_holdfast.Watch]:
+        self._check_process()
+        if from_revision is not None:
+            check_revision(from_revision)
+        with failures_about():
+            return self._native.watch(prefix, from_revision)
+
+    @blocking
+    def set_capacity(self, name: str, capacity: int, reason: str) -> Steps[None]:
+        """Sets a semaphore's capacity, also in use. Until it is reset, clients' are ignored."""
+        self._check_process()
+        check_count("capacity", capacity)
+        with failures_about(name):
+            yield from answer(self._native.set_capacity(name, capacity, reason))
+
+    @blocking
+    def reset_capacity(self, name: str) -> Steps[bool]:
+        """Lets the clients' own number count again. False: no capacity was set."""
+        self._check_process()
+        with failures_about(name):
+            return (yield from answer(self._native.reset_capacity(name)))
+
+    @blocking
+    def history(self, name: str | None = None,
+                since: int | timedelta | None = None) -> Steps[list[Event]]:
+        """What happened, oldest first: to one lock or key, or to all.
+
+        `since`: a revision, inclusive, or how long ago. Compacted: it lies before the beginning of
+        what is kept.
+        """
+        self._check_process()
+        after, max_age_ms = 0, 0
+        if isinstance(since, timedelta):
+            # 0 would be all there is.
+            max_age_ms = max(milliseconds("an age", since.total_seconds()), 1)
+        elif since is not None:
+            check_revision(since)
+            after = max(since - 1, 0)
+        with failures_about(name):
+            rows = yield from answer(self._native.history(name or "", after, max_age_ms))
+        return [event(row) for row in rows]
+
+    @blocking
+    def why(self, name: str) -> Steps[Why]:
+        """Who is in the way of who would want this lock now, and who is in their way."""
+        self._check_process()
+        with failures_about(name):
+            return why((yield from answer(self._native.why(name))))
+
+    @blocking
+    def status(self) -> Steps[CellStatus]:
+        """Asks every node; the role of one that doesn't answer is "unreachable"."""
+        self._check_process()
+        with failures_about():
+            return cell_status((yield from answer(self._native.status())))
+
+    def close(self) -> None:
+        """Closes all sessions and the connection. Twice is fine."""
+        if not green.has_hub():
+            self._close_now()
+        else:
+            run(self._close_aside())
+
+    def _close_now(self) -> None:
+        """Stops the calling thread, for a second or so if the cell doesn't answer."""
+        alive = self._begin_closing()
+        try:
+            with failures_about():
+                self._native.close()
+        finally:
+            self._end_closing(alive)
+
+    def _close_aside(self) -> Steps[None]:
+        alive = self._begin_closing()
+        try:
+            with failures_about():
+                yield from confirmed(self._native.close_aside())
+        finally:
+            self._end_closing(alive)
+
+    def _begin_closing(self) -> list[Session]:
+        self._check_process()
+        return [session for session in self._sessions if session.alive]
+
+    def _end_closing(self, alive: list[Session]) -> None:
+        for session in alive:
+            session._settle_all(None)
+        self._events.close()
+        self._closed = True
+
+    def __enter__(self) -> Cell:
+        return self
+
+    def _exit(self, note: list[object], exc_type: type[BaseException] | None,
+              exc: BaseException | None, traceback: TracebackType | None) -> None:
+        if not self._foreign:
+            self.close()
+
+    def _exit_anyway(self, note: list[object]) -> None:
+        if not self._closed and not self._foreign:
+            self._close_now()
+
+    __exit__ = _holdfast.guarded(_exit, _exit_anyway)
+
+    def __del__(self) -> None:
+        if not self._closed and not self._foreign:
+            self._close_now()
+
+
+def _program() -> str:
+    """What listings shall show: the script's name; empty: the process's."""
+    name = os.path.basename(sys.argv[0]) if getattr(sys, "argv", None) else ""
+    if name.startswith("-") or not name.isprintable():  # python3 -c, or a name that is no UTF-8
+        return ""
+    return name

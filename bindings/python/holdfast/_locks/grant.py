@@ -1,0 +1,327 @@
+"""Grant: one hold. Leaving: the end of a `with` body that has one.
+
+No mutex guards the state of a grant, because a signal's handler may release it. Each change is one
+operation on a dict, and may be repeated after an interruption.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import warnings
+import weakref
+from typing import TYPE_CHECKING, Any, Literal
+
+from holdfast import _holdfast
+from holdfast._locks.attempt import Attempt
+from holdfast._locks.handed import is_with_another
+from holdfast._locks.modes import Mode, check_mode
+from holdfast._runtime.agent import Agent, this_agent
+from holdfast._runtime.durations import wait_ns
+from holdfast._runtime.errors import Error, LockLost, NotHeld, failures_about
+from holdfast._runtime.events import Loss
+from holdfast._runtime.process import ProcessBound
+from holdfast._runtime.steps import Steps, answer, blocking, confirmed, run
+
+if TYPE_CHECKING:
+    from concurrent.futures import Future
+    from types import TracebackType
+
+    from holdfast._locks.lock import Lock
+
+
+class Grant(ProcessBound):
+    """One hold. Always true. Lasts until it is released or lost, or its session ends."""
+
+    def __init__(self, attempt: Attempt, native: _holdfast.Grant, lock: str,
+                 through: Lock | None = None) -> None:
+        super().__init__()
+        self._session = attempt.session
+        self._native = native
+        self._lock = lock
+        self._through = None if through is None else weakref.ref(through)
+        self._owner = attempt.agent.owner
+        self._in_body = False  # a `with` statement of its owner will release it
+        self._turns: dict[object, bool] = {}  # the acquires that it counts; none: released
+        self._released: _holdfast.Pending[None] = _holdfast.Pending()
+        self._conversion: Attempt | None = None  # the newest
+        self._lost_reason: Error | None = None  # as the release told it
+        self._losses: dict[None, Loss] = {}  # at most one
+        attempt.grants.append(self)
+        self._turns[attempt.turn] = True
+        self._session._holds[native] = weakref.ref(self, _Reminder(native, lock))
+        if through is not None:
+            through._grants[self] = None
+
+    @property
+    def lock(self) -> str:
+        """The lock's name."""
+        self._check_process()
+        return self._lock
+
+    @property
+    def token(self) -> int:
+        """The fencing token: greater than that of any conflicting grant before.
+
+        After an interrupted upgrade it waits until the cell has said whether the upgrade was made.
+        """
+        self._know_outcome()
+        return self._native.token
+
+    @property
+    def mode(self) -> str:
+        self._know_outcome()
+        return self._native.mode
+
+    @property
+    def permit_numbers(self) -> tuple[int, ...]:
+        """Which permits of a semaphore this hold has, from 0. No other hold has one of them.
+
+        Empty for a lock, and in a cell below feature level 5.
+        """
+        self._check_process()
+        return tuple(self._native.permit_numbers)
+
+    @property
+    def held(self) -> bool:
+        """Certainly held now, by the local deadline."""
+        return self._native.held
+
+    @property
+    def deadline(self) -> float:
+        """Until when it is certainly held, unless renewed: a reading of CLOCK_BOOTTIME."""
+        self._check_process()
+        return self._native.deadline
+
+    @property
+    def remaining(self) -> float:
+        """How many seconds longer it is certainly held, unless renewed; 0: it isn't."""
+        self._check_process()
+        return self._native.remaining
+
+    @property
+    def lost(self) -> Future[Error]:
+        """Completes with the reason, an exception object, on loss; is cancelled by a release.
+
+        And by nothing else: Future.cancel() has no effect here.
+        """
+        return self._loss()
+
+    def guard(self) -> tuple[Literal["holds"], str, Literal["=="], int]:
+        """A compare for Cell.txn() and Cell.put(): this hold is still the cell's word."""
+        return "holds", self._lock, "==", self.token
+
+    @blocking
+    def release(self) -> Steps[None]:
+        """Gives the hold back. NotHeld: it was before. LockLost: it was lost meanwhile."""
+        yield from self._release()
+
+    def hand_over(self) -> Grant:
+        """Says that another thread or task will release this grant, and returns it.
+
+        The caller may then wait for the lock again. The receiver owns the grant once it enters
+        `with grant:`.
+        """
+        self._check_process()
+        nobody = _holdfast.new_agent()
+        self._give_to(nobody, nobody)
+        return self
+
+    def convert(self, mode: Mode, timeout: float | None = None) -> bool:
+        """Gives the hold another mode in place.
+
+        To a weaker one at once, and the token stays. To any other as soon as nobody else's hold is
+        in the way, ahead of all who wait, and with a new token. False: the time is up, and the hold
+        is as it was. Deadlock, at once: another holder waits for an upgrade as well.
+        """
+        return run(self._convert(mode, timeout, this_agent()))
+
+    def upgrade(self, timeout: float | None = None) -> bool:
+        """To exclusive; see convert()."""
+        return self.convert("exclusive", timeout)
+
+    def downgrade(self) -> None:
+        """To shared; see convert()."""
+        self.convert("shared")
+
+    def _enter(self, note: list[Leaving]) -> Grant:
+        self._enter_body(this_agent())
+        return self
+
+    def _exit(self, note: list[Leaving], exc_type: type[BaseException] | None,
+              exc: BaseException | None, traceback: TracebackType | None) -> None:
+        run(self._leaving(note).steps(exc))
+
+    def _exit_anyway(self, note: list[Leaving]) -> None:
+        self._leaving(note).finish_quietly()
+
+    def _leaving(self, note: list[Leaving]) -> Leaving:
+        if not note:
+            note.append(Leaving(self))
+        return note[0]
+
+    __enter__ = _holdfast.guarded(_enter, _exit_anyway)
+    __exit__ = _holdfast.guarded(_exit, _exit_anyway)
+
+    def __repr__(self) -> str:
+        state = "held" if self.held else "over"
+        return f"<holdfast.Grant of {self._lock!r} with token {self._native.token}, {state}>"
+
+    # -- whose it is -------------------------------------------------------------------------------
+
+    def _is_of(self, agent: Agent) -> bool:
+        return self._owner in (agent.owner, agent.waiter)
+
+    def _give_to(self, owner: int, waiter: int) -> None:
+        with failures_about(self._lock):
+            self._native.hand_over(waiter)
+        self._owner, self._in_body = owner, False
+
+    def _enter_body(self, agent: Agent) -> None:
+        if not self._foreign and not self._is_of(agent):
+            self._give_to(agent.owner, agent.waiter)
+        self._in_body = True
+
+    def _notice_handed(self, agent: Agent) -> bool:
+        """True: the agent has passed it on. It is another's now, or released."""
+        through = self._through and self._through()
+        if not self._in_body and is_with_another(self, through) and self._is_of(agent):
+            self.hand_over()
+        return not self._is_of(agent) or not self._turns
+
+    # -- converting --------------------------------------------------------------------------------
+
+    def _convert(self, mode: Mode, timeout: float | None, agent: Agent) -> Steps[bool]:
+        self._check_process()
+        check_mode(mode)
+        limit = wait_ns(timeout)
+        attempt = Attempt(self._session, agent)
+
+        def steps() -> Steps[bool]:
+            if (outcome := self._unknown_outcome()) is not None:
+                yield from answer(outcome)
+            self._conversion = attempt
+            return bool((yield from attempt.ask(
+                lambda request: self._native.convert(request, mode, limit, agent.waiter),
+                lock=self._lock, token=self._native.token)))
+
+        return attempt.or_nothing(steps())
+
+    def _unknown_outcome(self) -> _holdfast.Pending[None] | None:
+        """Of a conversion that was interrupted, and may still come through."""
+        self._check_process()
+        last = self._conversion
+        if last is None or not last.is_undone or last.request.settled.done:
+            return None
+        return last.request.settled
+
+    def _know_outcome(self) -> None:
+        if (outcome := self._unknown_outcome()) is not None:
+            run(answer(outcome))
+
+    # -- releasing ---------------------------------------------------------------------------------
+
+    def _newest_turn(self) -> object | None:
+        turns = list(self._turns)
+        return turns[-1] if turns else None
+
+    def _leave(self, turn: object) -> bool:
+        """Counts that acquire off, and begins the release after the last. False: it was before."""
+        if self._foreign:
+            return False
+        try:
+            return self._turns.pop(turn, False)
+        finally:
+            if not self._turns:
+                self._native.release(self._released)
+                self._session._holds.pop(self._native, None)
+                if self._through is not None and (lock := self._through()) is not None:
+                    lock._grants.pop(self, None)
+
+    def _release(self) -> Steps[None]:
+        self._check_process()
+        if not self._leave(self._newest_turn()):
+            raise self._why_over()
+        yield from self._confirm()
+
+    def _why_over(self) -> NotHeld:
+        """The error for a grant that was given back before."""
+        if self._lost_reason is not None:
+            return LockLost(f"{self._lock!r} was lost", lock=self._lock, token=self._native.token)
+        return NotHeld(f"{self._lock!r} was released already", lock=self._lock,
+                       token=self._native.token)
+
+    def _confirm(self) -> Steps[None]:
+        """After _leave(): raises what the release has come to."""
+        if self._turns:
+            if not self._native.held:
+                raise LockLost(f"{self._lock!r} was lost", lock=self._lock,
+                               token=self._native.token)
+            return
+        try:
+            with failures_about(self._lock, self._native.token):
+                yield from confirmed(self._released)
+        except LockLost as lost:
+            # Perhaps the hold alone was, of which nobody has told us; the session may live.
+            self._lost_reason = lost
+            raise
+        finally:
+            for loss in list(self._losses.values()):
+                self._session._settle(loss, self._lost_reason)
+
+    def _loss(self) -> Loss:
+        self._check_process()
+        if self._turns:
+            self._session._cell._events.start()
+        fresh = Loss()
+        loss = self._losses.setdefault(None, fresh)
+        if loss is fresh and self._turns:
+            self._session._tell_loss(self._native, loss)
+        if not self._turns and loss is fresh:
+            self._session._settle(loss, self._lost_reason)
+        return loss
+
+
+class _Reminder:
+    """Warns when the last reference to a grant goes while it is held: nobody can release it."""
+
+    def __init__(self, native: _holdfast.Grant, lock: str) -> None:
+        self._native = native
+        self._lock = lock
+
+    def __call__(self, gone: object) -> None:
+        if self._native.held:
+            warnings.warn(f"the grant of {self._lock!r} was dropped without a release; the lock "
+                          "stays held until its session ends", ResourceWarning)
+
+
+class Leaving:
+    """The end of a `with` body. It counts one acquire off, however often it is begun."""
+
+    def __init__(self, grant: Grant | None, bodies: dict[Attempt, object] | None = None,
+                 body: Attempt | None = None) -> None:
+        self._grant = grant
+        # None: the body has released the grant itself.
+        self._turn = None if grant is None or grant._foreign else grant._newest_turn()
+        self._bodies: dict[Any, object] = {} if bodies is None else bodies
+        self._body = body
+        self._is_awaited = False
+
+    def steps(self, raised: BaseException | None) -> Steps[None]:
+        """`raised`: what the body ended with. It matters more than a failed release."""
+        self._bodies.pop(self._body, None)
+        if self._grant is None or self._turn is None:
+            return
+        self._grant._leave(self._turn)
+        if self._is_awaited:
+            return
+        self._is_awaited = True
+        try:
+            yield from self._grant._confirm()
+        except Error as error:
+            # NotHeld: the body closed the session.
+            if raised is None and type(error) is not NotHeld:
+                raise
+
+    def finish_quietly(self) -> None:
+        with contextlib.suppress(Error):
+            run(self.steps(None))

@@ -1,0 +1,123 @@
+"""Finding out whether a grant was passed to another thread, task or greenlet.
+
+Python tells nobody when an object is put into a queue or given to a thread. So the library looks,
+but only when it is about to refuse a wait because of the caller's own grant: it follows the
+variables of the others. It doesn't look into objects that the caller has too, such as `self`,
+except for those that exist to pass things on. Without proof, the grant stays the caller's.
+"""
+
+from __future__ import annotations
+
+import functools
+import gc
+import queue
+import sys
+import threading
+import time
+from collections.abc import Iterable, Iterator
+from types import CodeType, FrameType, FunctionType, MethodType, ModuleType
+from typing import Any
+
+from holdfast._runtime import green
+from holdfast._runtime.agent import this_task
+from holdfast._runtime.process import ProcessBound
+
+# Enough for a grant in an object in a queue. The search must stay short in a large program.
+_MAX_DEPTH = 8
+_MAX_OBJECTS = 50_000
+# Another thread may take the grant out of a queue behind the search's back, so it looks again.
+_SEARCHES = 3
+_PAUSE_S = 0.005
+_CARRIERS = (FunctionType, MethodType, functools.partial, queue.Queue, queue.SimpleQueue,
+             threading.Thread)
+_CARRIER_PACKAGES = ("asyncio", "_asyncio", "gevent", "holdfast")
+# Of our own functions only these show that their caller has a grant: a @blocking one such as
+# release(), and the start of `with`. Each with the variable that has it.
+_TAKING = {"method": "args", "_enter": "self"}
+_DEAD_ENDS = (str, bytes, int, float, type, ModuleType, CodeType, FrameType, ProcessBound)
+
+
+def is_with_another(grant: object, lock: object) -> bool:
+    """Another agent has the grant, or the method release() of its lock object."""
+    for _ in range(_SEARCHES - 1 if len(sys._current_frames()) > 1 else 0):
+        if _search(grant, lock):
+            return True
+        time.sleep(_PAUSE_S)
+    return _search(grant, lock)
+
+
+def _search(grant: object, lock: object) -> bool:
+    own = _own_runners()
+    shared = (value for value in _variables(sys._getframe()) if not _is_carrier(value))
+    seen = {id(value): value for value in (*own, *shared) if value is not grant}
+    layer = list(_others(own))
+    for _ in range(_MAX_DEPTH):
+        deeper: list[object] = []
+        for value in layer:
+            if value is grant or _is_release_of(value, lock):
+                return True
+            if id(value) in seen or issubclass(type(value), _DEAD_ENDS):
+                continue
+            seen[id(value)] = value
+            if len(deeper) < _MAX_OBJECTS:
+                deeper += _parts(value)
+        layer = deeper[:_MAX_OBJECTS]
+    return False
+
+
+def _own_runners() -> list[object]:
+    """The caller itself, and its loop, which refers to everything."""
+    task, hub = this_task(), green.hub()
+    own: list[object] = [threading.current_thread()]
+    if task is not None:
+        own += [task, task.get_coro(), task.get_loop()]
+    if hub is not None:
+        own += [green.this_greenlet(), hub]
+    return own
+
+
+def _others(own: list[object]) -> Iterator[object]:
+    """What the other threads, tasks and greenlets have at hand."""
+    this_frame = sys._getframe()
+    for frame in sys._current_frames().values():
+        if frame is not this_frame:
+            yield from _variables(frame)
+    if this_task() is not None:
+        yield from (task.get_coro() for task in sys.modules["asyncio"].all_tasks())
+    if green.hub() is not None:
+        kind = sys.modules["gevent"].Greenlet
+        for each in gc.get_objects():
+            if issubclass(type(each), kind) and each not in own and not each.dead:
+                yield each
+                yield from _variables(each.gr_frame)
+
+
+def _variables(frame: FrameType | None) -> Iterator[object]:
+    """Of this frame and its callers: local variables, and the global ones that their code names."""
+    while frame is not None:
+        if not frame.f_globals.get("__name__", "").startswith("holdfast."):
+            if frame.f_locals is not frame.f_globals:
+                yield from list(frame.f_locals.values())
+            yield from _named(frame.f_code, frame.f_globals)
+        elif frame.f_code.co_name in _TAKING:
+            yield frame.f_locals.get(_TAKING[frame.f_code.co_name])
+        frame = frame.f_back
+
+
+def _named(code: CodeType, names: dict[str, Any]) -> list[object]:
+    return [names.get(name) for name in code.co_names]
+
+
+def _parts(value: object) -> Iterable[object]:
+    if type(value) is FunctionType:
+        return [value.__closure__, value.__defaults__, *_named(value.__code__, value.__globals__)]
+    return gc.get_referents(value)
+
+
+def _is_carrier(value: object) -> bool:
+    kind = type(value)
+    return issubclass(kind, _CARRIERS) or kind.__module__.partition(".")[0] in _CARRIER_PACKAGES
+
+
+def _is_release_of(value: object, lock: object) -> bool:
+    return type(value) is MethodType and value.__self__ is lock and value.__name__ == "release"

@@ -1,0 +1,18 @@
+folder_files = files(
+  '__init__.py',
+  'attempt.py',
+  'cell.py',
+  'election.py',
+  'fence.py',
+  'grant.py',
+  'handed.py',
+  'lock.py',
+  'modes.py',
+  'only_one.py',
+  'session.py',
+  'sites.py',
+)
+foreach file : folder_files
+  python_package += fs.copyfile(file)
+endforeach
+install_data(folder_files, install_dir: package_dir / '_locks')

@@ -1,0 +1,309 @@
+"""Session: a lease that is renewed in the background, and the locks held under it."""
+
+from __future__ import annotations
+
+import contextlib
+import weakref
+from collections.abc import Callable, Iterable, Sequence
+from typing import TYPE_CHECKING
+
+from holdfast import _holdfast
+from holdfast._locks.attempt import Attempt
+from holdfast._locks.election import Election
+from holdfast._locks.grant import Grant
+from holdfast._locks.lock import Lock
+from holdfast._locks.modes import Mode, check_mode
+from holdfast._recipes.counter import Counter
+from holdfast._recipes.double_barrier import DoubleBarrier
+from holdfast._recipes.gates import Barrier, Latch
+from holdfast._recipes.party import Party
+from holdfast._recipes.queue import Queue
+from holdfast._recipes.turn import Lookout
+from holdfast._runtime.agent import Agent, this_agent
+from holdfast._runtime.durations import milliseconds, wait_ns
+from holdfast._runtime.errors import CycleStep, Error, InvalidArgument, LeaseLost, failures_about
+from holdfast._runtime.events import Loss
+from holdfast._runtime.keys import Bytes
+from holdfast._runtime.process import ProcessBound
+from holdfast._runtime.steps import Steps, answer, blocking, confirmed, run
+
+if TYPE_CHECKING:
+    from types import TracebackType
+
+    from holdfast._locks.cell import Cell
+
+
+class Session(ProcessBound):
+    """Made by Cell.session(). Ends its lease when it is closed, or when nobody refers any more to
+    it or to a lock or grant of it.
+    """
+
+    _native: _holdfast.Session  # once it is open
+
+    def __init__(self, cell: Cell, on_jeopardy: Callable[[float], object] | None,
+                 on_lost: Callable[[Error], object] | None) -> None:
+        super().__init__()
+        self._cell = cell  # kept open as long as the session is there
+        self._jeopardy_callback = on_jeopardy
+        self._lost_callback = on_lost
+        # Empty while it lives. The first entry says why it was lost, or None: it was closed.
+        self._ends: list[Error | None] = []
+        self._losses: set[Loss] = set()  # what grants' owners wait on, until it is settled
+        # The holds last until they are released or the session ends, also when nobody refers to
+        # their grants any more: to lose a lock without a word is no one's wish.
+        self._holds: dict[_holdfast.Grant, weakref.ref[Grant]] = {}
+        self._lookouts: dict[str, Lookout] = {}  # for the recipes' turns, by lock
+
+    def _open(self, ttl_ms: int, lock_delay_ms: int, reason: str, drop_on_disconnect: bool,
+              lease: str, secret: str, renew: bool) -> Steps[None]:
+        events = self._cell._events
+        if self._jeopardy_callback is not None or self._lost_callback is not None:
+            events.start()
+        with failures_about():
+            self._native = yield from answer(self._cell._native.open_session(
+                ttl_ms, lock_delay_ms, reason, drop_on_disconnect, lease, secret, renew,
+                events.queue, events.register(self)))
+
+    @property
+    def lease(self) -> str:
+        """The id of the lease, as lockctl takes it."""
+        self._check_process()
+        return self._native.lease
+
+    @property
+    def secret(self) -> str:
+        """What proves, beside the id, that the lease is one's own."""
+        self._check_process()
+        return self._native.secret
+
+    @property
+    def ttl(self) -> float:
+        self._check_process()
+        return self._native.ttl_ms / 1e3
+
+    @property
+    def alive(self) -> bool:
+        """Certainly alive now, by the local deadline."""
+        return self._native.alive
+
+    @property
+    def deadline(self) -> float:
+        """Until when the lease is certainly alive: a reading of CLOCK_BOOTTIME."""
+        self._check_process()
+        return self._native.deadline
+
+    def lock(self, name: str, mode: Mode = "exclusive", timeout: float | None = None,
+             reentrant: bool = False, reason: str | None = None,
+             max_hold: float | None = None) -> Lock:
+        """A lock object. Two of one name contend, also in one session.
+
+        `timeout`: how long `with` and acquire() wait unless told otherwise. `reentrant`: the thread
+        that holds it may acquire it again, and then releases it as often. `reason`: shown to others
+        instead of the session's. `max_hold`: so many seconds after its grant the lock is lost and
+        given back, in case its thread has died or hangs.
+        """
+        check_mode(mode)
+        return self._make_lock(name, mode, timeout, reentrant, reason, 0, 1, max_hold)
+
+    def _make_lock(self, name: str, mode: Mode, timeout: float | None, reentrant: bool,
+                   reason: str | None, capacity: int, permits: int, max_hold: float | None) -> Lock:
+        max_hold_ms = 0 if max_hold is None else milliseconds("max_hold", max_hold)
+        if max_hold is not None and max_hold_ms == 0:
+            raise InvalidArgument("max_hold is at least 0.001 seconds, or None for no limit")
+        wish = (name, mode, reason or "", capacity, permits, None, max_hold_ms)
+        self._check(wish)
+        return Lock(self, wish, mode, timeout, reentrant)
+
+    def _check(self, wish: _holdfast.Wish) -> None:
+        self._check_process()
+        self._must_live()
+        with failures_about(wish[0]):
+            self._native.check(wish)
+
+    def shared_lock(self, name: str, timeout: float | None = None, reentrant: bool = False,
+                    reason: str | None = None, max_hold: float | None = None) -> Lock:
+        """Held by any number at once, but not together with an exclusive holder."""
+        return self.lock(name, "shared", timeout, reentrant, reason, max_hold)
+
+    def semaphore(self, name: str, capacity: int, permits: int = 1, timeout: float | None = None,
+                  reentrant: bool = False, reason: str | None = None,
+                  max_hold: float | None = None) -> Lock:
+        """`permits` of `capacity`, on which all who use the name at one time must agree.
+
+        Served in order: a small request waits behind a large one.
+        """
+        check_count("capacity", capacity)
+        check_count("permits", permits)
+        return self._make_lock(name, "shared", timeout, reentrant, reason, capacity, permits,
+                               max_hold)
+
+    def election(self, name: str) -> Election:
+        """A candidate in the election of that name; see Election."""
+        return Election(self, name)
+
+    def acquire_all(self, locks: Iterable[tuple[str, Mode] | str],
+                    timeout: float | None = None) -> tuple[Grant, ...] | None:
+        """All of these locks or none: names, or pairs of name and mode; up to 64.
+
+        While it waits none is held. The grants come in the order of the locks. None: surely not
+        acquired, now or later.
+        """
+        return run(self._acquire_all(locks, timeout, this_agent()))
+
+    def _acquire_all(self, locks: Iterable[tuple[str, Mode] | str], timeout: float | None,
+                     agent: Agent) -> Steps[tuple[Grant, ...] | None]:
+        self._check_process()
+        limit = wait_ns(timeout)
+        if isinstance(locks, str):
+            raise InvalidArgument(f"{locks!r} is one lock, not several: give a list")
+        wishes: list[_holdfast.Wish] = [(*_wish(each), "", 0, 1, None, 0) for each in locks]
+        attempt = Attempt(self, agent)
+
+        def steps() -> Steps[tuple[Grant, ...] | None]:
+            natives = yield from attempt.ask(
+                lambda request: self._native.acquire_all(request, wishes, limit, agent.waiter))
+            grants = [Grant(attempt, native, wish[0]) for native, wish in zip(natives, wishes)]
+            return tuple(grants) or None
+
+        return attempt.or_nothing(steps())
+
+    def _has_passed_on(self, cycle: Sequence[CycleStep], agent: Agent) -> bool:
+        """True: the cycle may be no deadlock. It ends at a grant that isn't the agent's now."""
+        if not cycle or cycle[-1].lease != self._native.lease or cycle[-1].token == 0:
+            return False
+        for native, find in list(self._holds.items()):
+            if native.token == cycle[-1].token:
+                grant = find()
+                return grant is not None and grant._notice_handed(agent)
+        return True  # the receiver has released it meanwhile
+
+    @blocking
+    def renew(self) -> Steps[None]:
+        """Renews the lease now. Unless `renew=False`, that happens at each third of its ttl."""
+        self._check_process()
+        self._must_live()
+        with failures_about():
+            yield from answer(self._native.renew())
+
+    @blocking
+    def set_ttl(self, seconds: float) -> Steps[None]:
+        """Changes the ttl and renews. A shorter one counts at once, also if the call fails."""
+        self._check_process()
+        self._must_live()
+        with failures_about():
+            yield from answer(self._native.set_ttl(milliseconds("a ttl", seconds)))
+
+    @blocking
+    def close(self) -> Steps[None]:
+        """Ends the lease and with it every hold and wait. Twice is fine."""
+        yield from self._close()
+
+    def _close(self) -> Steps[None]:
+        self._check_process()
+        lost = not self._native.alive  # then the loss is told, if it isn't yet
+        try:
+            with failures_about():
+                yield from confirmed(self._native.close())
+        finally:
+            if not lost:
+                self._settle_all(None)
+
+    def __enter__(self) -> Session:
+        self._check_process()
+        self._must_live()
+        return self
+
+    def _leave_body(self, raised: BaseException | None) -> Steps[None]:
+        if self._foreign:
+            return
+        try:
+            yield from self._close()
+        except Error:
+            if raised is None:  # else what the body raised matters more
+                raise
+
+    def _exit(self, note: list[object], exc_type: type[BaseException] | None,
+              exc: BaseException | None, traceback: TracebackType | None) -> None:
+        run(self._leave_body(exc))
+
+    def _exit_anyway(self, note: list[object]) -> None:
+        with contextlib.suppress(Error):
+            self.close()
+
+    __exit__ = _holdfast.guarded(_exit, _exit_anyway)
+
+    def _must_live(self) -> None:
+        if not self._native.alive:
+            raise LeaseLost("the session is over")
+
+    # -- recipes: each kind has names of its own, apart from locks and keys ------------------------
+
+    def barrier(self, name: str) -> Barrier:
+        """A gate that holds waiters until it is removed; see Barrier."""
+        return Barrier(self, name)
+
+    def double_barrier(self, name: str, n: int) -> DoubleBarrier:
+        """One of `n` members that begin and end together; see DoubleBarrier."""
+        return DoubleBarrier(self, name, n)
+
+    def latch(self, name: str, n: int) -> Latch:
+        """A gate that opens after `n` count-downs; see Latch."""
+        return Latch(self, name, n)
+
+    def party(self, name: str, value: Bytes = b"") -> Party:
+        """A member of a group, which others see as `value` once it has joined; see Party."""
+        return Party(self, name, value)
+
+    def counter(self, name: str) -> Counter:
+        """A shared whole number; see Counter."""
+        return Counter(self, name)
+
+    def queue(self, name: str) -> Queue:
+        """A shared queue of small values; see Queue."""
+        return Queue(self, name)
+
+    # -- losses ------------------------------------------------------------------------------------
+
+    def _on_jeopardy(self, seconds_left: float) -> None:
+        if self._jeopardy_callback is not None:
+            self._jeopardy_callback(seconds_left)
+
+    def _on_lost(self, reason: Error) -> None:
+        self._settle_all(reason)
+        if self._lost_callback is not None:
+            self._lost_callback(reason)
+
+    def _tell_loss(self, native: _holdfast.Grant, loss: Loss) -> None:
+        """Has `loss` settled when that hold is lost, or when the session ends."""
+        self._losses.add(loss)
+        if self._ends:
+            self._settle(loss, self._ends[0])
+            return
+        events = self._cell._events
+        native.tell_loss(events.queue, events.register(loss))
+
+    def _settle(self, loss: Loss, lost_reason: Error | None) -> None:
+        loss.settle(lost_reason)
+        self._losses.discard(loss)
+
+    def _settle_all(self, lost_reason: Error | None) -> None:
+        """The session is over: its grants were lost for this reason, or ended with it."""
+        self._ends.append(lost_reason)
+        for loss in list(self._losses):
+            self._settle(loss, lost_reason)
+
+
+def check_count(what: str, count: int) -> None:
+    if not 0 < count < 2 ** 32:
+        raise InvalidArgument(f"{what} must be from 1 to {2 ** 32 - 1}, not {count}")
+
+
+def _wish(wish: tuple[str, Mode] | str) -> tuple[str, Mode]:
+    """The name and the mode of one of several locks."""
+    match wish:
+        case str(name):
+            return name, "exclusive"
+        case (str(name), mode):
+            check_mode(mode)
+            return name, mode
+    raise InvalidArgument(f"{wish!r} is neither a lock's name nor a pair of name and mode")

@@ -1,0 +1,1 @@
+"""Barriers, latches, parties, counters and queues, built on keys. It uses only _runtime."""

@@ -1,0 +1,185 @@
+"""What all recipes share: their names in the cell, their calls, how they wait and clean up.
+
+The recipe KIND with the name NAME has its keys and locks under "NAME/.KIND/". So two kinds never
+meet, and a rule or quota for a prefix of NAME covers the recipe too.
+
+Waiters queue on a lock, the turn, and only its holder watches the keys. A change that must be
+undone has a Cleanup, which the library carries out in the background.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import secrets
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, ClassVar
+
+from holdfast import _holdfast
+from holdfast._recipes.turn import Turn
+from holdfast._runtime.durations import Deadline
+from holdfast._runtime.errors import Compacted, InvalidArgument, LeaseLost, failures_about
+from holdfast._runtime.keys import (
+    Compare,
+    KeyCalls,
+    KeyValue,
+    Operation,
+    compare_rows,
+    operation_rows,
+)
+from holdfast._runtime.steps import Steps, T, answer, cleanup, confirmed, steps_of
+from holdfast._runtime.watch import Watch
+
+if TYPE_CHECKING:
+    from holdfast._locks.session import Session
+
+_KINDS = (".barrier", ".counter", ".double-barrier", ".latch", ".party", ".queue")
+_MOST_NAME_BYTES = 400  # leaves room for the longest key of a recipe
+_CHECK_EVERY = 0.25  # seconds between two local checks that the session of a watcher lives
+
+
+def unique() -> str:
+    return secrets.token_hex(7)
+
+
+def unchanged(key: str, seen: KeyValue | None) -> Compare:
+    return "revision", key, "==", seen.revision if seen else 0
+
+
+def exists(key: str) -> Compare:
+    return "create", key, ">", 0
+
+
+def whole_number(what: str, number: int, least: int | None = None) -> int:
+    if isinstance(number, bool) or not isinstance(number, int):
+        raise InvalidArgument(f"{what} is a whole number, not {number!r}")
+    if least is not None and not least <= number < 2 ** 63:
+        raise InvalidArgument(f"{what} is from {least} to 2^63 - 1, not {number}")
+    return number
+
+
+def insist(task: _holdfast.Cleanup) -> Steps[bool]:
+    """Carries the cleanup out. False: its compares didn't hold. LeaseLost: the session is over."""
+    with failures_about():
+        task.start()
+        return (yield from confirmed(task.outcome))
+
+
+def undo(task: _holdfast.Cleanup | None, raised: BaseException) -> Steps[None]:
+    """Starts the cleanup after `raised`, which matters more, and waits for it for a while."""
+    if task is not None:
+        task.start()
+        with contextlib.suppress(_holdfast.Failure):  # in a forked child
+            yield from cleanup(task.outcome, raised)
+
+
+class Recipe:
+    """The base of each recipe."""
+
+    _kind: ClassVar[str]
+
+    def __init__(self, session: Session, name: str) -> None:
+        kind = self._kind
+        if not isinstance(name, str):
+            raise InvalidArgument(f"the name of a {kind} is a str, not {name!r}")
+        session.lock(name)  # checks the name
+        if len(name.encode()) > _MOST_NAME_BYTES:
+            raise InvalidArgument(f"the name of a {kind} has at most {_MOST_NAME_BYTES} bytes")
+        if reserved := [part for part in name.split("/") if part in _KINDS]:
+            raise InvalidArgument(f"{name!r} can't name a {kind}: recipes use the part "
+                                  f"{reserved[0]!r} for their own keys")
+        self._name = name
+        self._session = session
+        self._cell = session._cell
+        self._prefix = f"{name}/.{kind}/"
+
+    @property
+    def name(self) -> str:
+        """As it was given to the session."""
+        return self._name
+
+    def __bool__(self) -> bool:
+        """Always true, also where len() is 0."""
+        return True
+
+    def __repr__(self) -> str:
+        return f"<holdfast.{type(self).__name__} {self._name!r}>"
+
+    # -- calls -------------------------------------------------------------------------------------
+
+    def _check(self) -> None:
+        """LeaseLost: the session is over. It asks no node."""
+        lease = self._session.lease  # raises Forked in a child
+        if not self._session.alive:
+            raise LeaseLost(f"the session with the lease {lease} is over")
+
+    def _renew(self) -> Steps[None]:
+        """LeaseLost: the cell has ended the lease."""
+        return steps_of(type(self._session).renew)(self._session)
+
+    def _get(self, key: str) -> Steps[KeyValue | None]:
+        self._check()
+        return (yield from self._cell._get(key))[0]
+
+    def _keys(self, prefix: str) -> Steps[list[KeyValue]]:
+        self._check()
+        return (yield from steps_of(KeyCalls.keys)(self._cell, prefix))
+
+    def _txn(self, compare: Sequence[Compare], then: Sequence[Operation],
+             undone_by: _holdfast.Cleanup | None = None) -> Steps[bool]:
+        """True: the compares held. `undone_by` won't reach the cell before this transaction."""
+        self._check()
+        rows = compare_rows(compare), operation_rows(then)
+        with failures_about():
+            row = yield from answer(self._cell._native.txn(*rows, []) if undone_by is None
+                                    else undone_by.send_change(*rows))
+        return bool(row["succeeded"])
+
+    def _cleanup(self, compare: Sequence[Compare], then: Sequence[Operation],
+                 orelse: Sequence[Operation] = ()) -> _holdfast.Cleanup:
+        """A transaction that does nothing until it is started."""
+        return _holdfast.Cleanup(self._cell._native, self._session._native, compare_rows(compare),
+                                 operation_rows(then), operation_rows(orelse))
+
+    # -- waiting -----------------------------------------------------------------------------------
+
+    def _wait(self, lock: str, look: Callable[[], Steps[bool]], watched: str,
+              deadline: Deadline) -> Steps[bool]:
+        """Waits for something that lets all waiters go. `look` says whether it has happened."""
+        if (yield from look()):
+            return True
+        if deadline.left == 0:
+            return False
+        turn = Turn(self._session, self._prefix + lock, look)
+
+        def steps() -> Steps[bool]:
+            # Without the turn the time is up, and one more look follows: its holder may be slow.
+            yield from turn.take(deadline)
+            return (yield from self._watch_until(look, watched, deadline))
+
+        return (yield from turn.around(steps()))
+
+    def _watch_until(self, look: Callable[[], Steps[T]], watched: str,
+                     deadline: Deadline) -> Steps[T]:
+        """Looks again after each change of a key under `watched`, until the result is true."""
+        found = yield from look()
+        while not found and deadline.left != 0:
+            watch = yield from steps_of(type(self._cell).watch)(self._cell, watched)
+            # The keys say all that a recipe needs, so a gap in the events only calls for a look.
+            with watch, contextlib.suppress(Compacted):
+                # The first of these looks finds what happened before the watch began.
+                while not (found := (yield from look())):
+                    if not (yield from self._changed(watch, deadline)):
+                        break
+        return found
+
+    def _changed(self, watch: Watch, deadline: Deadline) -> Steps[bool]:
+        """False: no key changed in time."""
+        next_event = steps_of(Watch.next)
+        while (left := deadline.left) != 0:
+            self._check()
+            event = yield from next_event(watch, min(left or _CHECK_EVERY, _CHECK_EVERY))
+            if event is not None and event.type in ("put", "delete"):
+                while (yield from next_event(watch, 0)):
+                    pass  # one look covers them all
+                return True
+        return False

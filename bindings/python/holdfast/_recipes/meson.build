@@ -1,0 +1,14 @@
+folder_files = files(
+  '__init__.py',
+  'base.py',
+  'counter.py',
+  'double_barrier.py',
+  'gates.py',
+  'party.py',
+  'queue.py',
+  'turn.py',
+)
+foreach file : folder_files
+  python_package += fs.copyfile(file)
+endforeach
+install_data(folder_files, install_dir: package_dir / '_recipes')

@@ -1,0 +1,231 @@
+"""Queue: small values, first in, first out.
+
+Entries wait as "entries/NUMBER". take() moves one to "taken/NUMBER" and puts a leased claim beside
+it. A taken entry without a claim has come back, and goes first. The key "head" has the next number,
+so that a consumer need not list a long queue.
+
+get() deletes the entry, and keeps a leased receipt under "got/" until it returns. The receipt lets
+an interrupted get() put the entry back exactly once, whether or not it heard the cell's answer.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from holdfast import _holdfast
+from holdfast._recipes.base import Recipe, exists, insist, unchanged, undo, unique
+from holdfast._recipes.turn import Turn
+from holdfast._runtime.durations import Deadline
+from holdfast._runtime.errors import ResourceExhausted
+from holdfast._runtime.keys import Bytes, Compare, KeyValue, Operation, as_bytes
+from holdfast._runtime.steps import Steps, blocking, run
+
+# Seconds that a consumer whose time is up still waits for the turn, while there are entries.
+_GRACE = 0.5
+
+
+class Queue(Recipe):
+    """Made by Session.queue(): small values, first in, first out. Entries outlive all sessions.
+
+    Waiting consumers are served in the order in which they came.
+
+    >>> queue = session.queue("jobs")
+    >>> queue.put(b"first")
+    >>> queue.put(b"second")
+    >>> queue.get()
+    b'first'
+    >>> with queue.take(timeout=5) as job:
+    ...     print(job)
+    b'second'
+    >>> print(queue.get(timeout=0))
+    None
+    """
+
+    _kind = "queue"
+
+    @blocking
+    def put(self, value: Bytes) -> Steps[None]:
+        """Appends an entry: bytes, or a str as UTF-8."""
+        yield from self._txn([], [("put-sequential", self._prefix + "entries/", as_bytes(value))])
+
+    @blocking
+    def get(self, timeout: float | None = None) -> Steps[bytes | None]:
+        """Removes the first entry and returns it; waits for one. None: the time is up.
+
+        A call that is cancelled or interrupted leaves the entry in the queue. The entry is lost if
+        the caller dies with it. take() prevents that.
+        """
+        put_back: _holdfast.Cleanup | None = None
+        receipt = self._prefix + "got/" + unique()
+
+        def remove(entry: KeyValue) -> Steps[bool]:
+            nonlocal put_back
+            put_back = self._cleanup([exists(receipt)], [
+                ("delete", receipt), ("put", self._taken(entry), entry.value)])
+            removal: list[Operation] = [*self._advance(entry), ("delete", entry.key)]
+            try:
+                if (yield from self._txn(self._free(entry), [
+                        *removal, ("put", receipt, b"", self._session)], put_back)):
+                    return True
+            except ResourceExhausted as full:
+                if full.limit != "quotaBytes":
+                    raise
+                # get() must be able to empty a queue whose quota has no room for the receipt.
+                return (yield from self._txn(self._free(entry), removal))
+            put_back = None
+            return False
+
+        try:
+            entry = yield from self._consume(remove, Deadline(timeout))
+        except BaseException as raised:
+            yield from undo(put_back, raised)
+            raise
+        if entry is None:
+            return None
+        # No wait may follow: a cancellation in it would lose the entry.
+        self._cleanup([], [("delete", receipt)]).start()
+        return entry.value
+
+    def take(self, timeout: float | None = None) -> Take:
+        """Lends the first entry to the body of `with`; waits for one. None: the time is up.
+
+        The entry is removed when the body ends. It returns to the front of the queue if the body
+        raises or the session ends, so its work may be done twice. LeaseLost, after the body: the
+        session ended first. In the body, `attempts` of this call's result counts the entry's takes.
+        """
+        return Take(self, timeout)
+
+    @blocking
+    def size(self) -> Steps[int]:
+        """How many entries wait; those that a take() has now don't. len() says the same."""
+        keys = yield from self._keys(self._prefix)
+        return (sum(each.key.startswith(self._prefix + "entries/") for each in keys)
+                + len(self._come_back(keys)))
+
+    def __len__(self) -> int:
+        return self.size()
+
+    def _consume(self, remove: Callable[[KeyValue], Steps[bool]],
+                 deadline: Deadline) -> Steps[KeyValue | None]:
+        """The first entry for which `remove` is true. None: the time is up."""
+        self._check()
+        turn = Turn(self._session, self._prefix + "turn", self._first)
+
+        def look() -> Steps[KeyValue | None]:
+            while (entry := (yield from self._first())) and not (yield from remove(entry)):
+                pass
+            return entry
+
+        def steps() -> Steps[KeyValue | None]:
+            if not (yield from turn.take(deadline)):
+                if (yield from self._first()) is None:
+                    return None
+                # The consumers ahead are being served, and may leave an entry. If the turn doesn't
+                # come even now, its holder is stopped or dead.
+                yield from turn.take(Deadline(_GRACE))
+            return (yield from self._watch_until(look, self._prefix, deadline))
+
+        return (yield from turn.around(steps()))
+
+    def _first(self) -> Steps[KeyValue | None]:
+        if come_back := self._come_back((yield from self._keys(self._prefix + "taken/"))):
+            return come_back[0]
+        head = yield from self._get(self._prefix + "head")
+        if head and (first := (yield from self._get(
+                f"{self._prefix}entries/{head.value.decode()}"))):
+            return first
+        # The queue is new or empty, or the cell's numbers have jumped.
+        return next(iter((yield from self._keys(self._prefix + "entries/"))), None)
+
+    def _come_back(self, keys: list[KeyValue]) -> list[KeyValue]:
+        """The taken entries without a claim."""
+        names = {each.key for each in keys}
+        return [each for each in keys if each.key.startswith(self._prefix + "taken/")
+                and not each.key.endswith(".by") and each.key + ".by" not in names]
+
+    def _taken(self, entry: KeyValue) -> str:
+        return f"{self._prefix}taken/{entry.key.rpartition('/')[2]}"
+
+    def _claim(self, entry: KeyValue) -> str:
+        return self._taken(entry) + ".by"
+
+    def _free(self, entry: KeyValue) -> list[Compare]:
+        """No other consumer has removed or claimed the entry since it was read."""
+        return [unchanged(entry.key, entry), unchanged(self._claim(entry), None)]
+
+    def _advance(self, entry: KeyValue) -> list[Operation]:
+        """Moves the head past the entry, unless the entry has come back."""
+        if entry.key == self._taken(entry):
+            return []
+        return [("put", self._prefix + "head", f"{int(entry.key.rpartition('/')[2]) + 1:010}")]
+
+
+class Take:
+    """Made by Queue.take(). Lends the first entry of a queue to the body of `with`."""
+
+    def __init__(self, queue: Queue, timeout: float | None) -> None:
+        self._queue = queue
+        self._timeout = timeout
+        self._attempts = 0
+        self._finish: _holdfast.Cleanup | None = None  # removes the entry
+        self._end: _holdfast.Cleanup | None = None  # gives it back, until the body has succeeded
+
+    @property
+    def attempts(self) -> int:
+        """How often the entry has been taken, this time included. 0: there is no entry.
+
+        A call that was interrupted just as it got the entry counts too.
+        """
+        return self._attempts
+
+    def __repr__(self) -> str:
+        return repr(self._queue)
+
+    def _enter_body(self) -> Steps[bytes | None]:
+        self._attempts, self._finish, self._end = 0, None, None
+        try:
+            entry = yield from self._queue._consume(self._claim, Deadline(self._timeout))
+        except BaseException as raised:
+            yield from undo(self._end, raised)
+            raise
+        return None if entry is None else entry.value
+
+    def _claim(self, entry: KeyValue) -> Steps[bool]:
+        queue, own = self._queue, unique()
+        taken, claim = queue._taken(entry), queue._claim(entry)
+        mine: list[Compare] = [("value", claim, "==", own)]
+        self._end = queue._cleanup(mine, [("delete", claim)])
+        # Each take writes the taken entry, so the entry's version counts the attempts.
+        then: list[Operation] = [*queue._advance(entry), ("put", taken, entry.value),
+                                 ("put", claim, own, queue._session)]
+        if entry.key != taken:
+            then.append(("delete", entry.key))
+        if not (yield from queue._txn(queue._free(entry), then, self._end)):
+            self._end = None
+            return False
+        self._finish = queue._cleanup(mine, [("delete", taken), ("delete", claim)])
+        self._attempts = entry.version + 1 if entry.key == taken else 1
+        return True
+
+    def _leave_body(self, raised: BaseException | None) -> Steps[None]:
+        if raised is not None:
+            yield from undo(self._end, raised)
+        elif self._finish is not None and not self._queue._session._foreign:
+            self._end = self._finish
+            if not (yield from insist(self._finish)):
+                # Either an attempt whose answer was lost did it, or the claim ended with the lease.
+                yield from self._queue._renew()
+
+    def _enter(self, note: list[object]) -> bytes | None:
+        return run(self._enter_body())
+
+    def _exit(self, note: list[object], kind: object, raised: BaseException | None,
+              traceback: object) -> None:
+        run(self._leave_body(raised))
+
+    def _end_anyway(self, note: list[object]) -> None:
+        if self._end is not None:
+            self._end.start()
+
+    __enter__ = _holdfast.guarded(_enter, _end_anyway)
+    __exit__ = _holdfast.guarded(_exit, _end_anyway)

@@ -1,0 +1,1 @@
+"""Waiting for the cell in threads, greenlets and tasks; errors, values, keys and watches."""

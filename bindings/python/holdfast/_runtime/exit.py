@@ -1,0 +1,80 @@
+"""Closing the cells of a process that ends, so that others can have its locks at once."""
+
+from __future__ import annotations
+
+import atexit
+import os
+import sys
+import threading
+import weakref
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from holdfast._locks.cell import Cell
+
+# multiprocessing runs the finalizers of a higher priority first, and they may still use a cell.
+_LAST_PRIORITY = -1_000_000
+
+_open_cells: weakref.WeakSet[Cell] = weakref.WeakSet()
+_follows_workers = False
+_finalizer: Any = None
+
+
+def close_at_exit(cell: Cell) -> None:
+    global _follows_workers
+    _open_cells.add(cell)
+    util = sys.modules.get("multiprocessing.util")
+    if util is None:
+        return
+    _add_finalizer()
+    if not _follows_workers:
+        # A worker drops its finalizers when it starts, and may have connected before that.
+        _follows_workers = True
+        util.register_after_fork(_add_finalizer, lambda add: add())
+
+
+@atexit.register
+def _close_all() -> None:
+    """Also, no thread of ours outlives the interpreter."""
+    for cell in list(_open_cells):
+        if not cell._foreign:
+            cell._close_now()
+
+
+def _add_finalizer() -> None:
+    """A worker that multiprocessing has forked ends by os._exit(), without atexit."""
+    global _finalizer
+    multiprocessing = sys.modules["multiprocessing"]
+    method = multiprocessing.get_start_method(allow_none=True)
+    if multiprocessing.parent_process() is None or method == "spawn":
+        return
+    if _finalizer is None or not _finalizer.still_active():
+        _finalizer = multiprocessing.util.Finalize(None, _close_after_threads,
+                                                   exitpriority=_LAST_PRIORITY)
+
+
+def _close_after_threads() -> None:
+    """A worker waits for its threads only after its finalizers, and they may work under a lock."""
+    def join_and_close() -> None:
+        while others := _other_threads():
+            others[0].join()
+        _close_all()
+
+    if not _other_threads():
+        _close_all()
+    elif _open_cells:
+        threading.Thread(target=join_and_close, name="holdfast-exit", daemon=False).start()
+
+
+def _other_threads() -> list[threading.Thread]:
+    """Those that keep the process alive."""
+    return [thread for thread in threading.enumerate()
+            if not thread.daemon and thread is not threading.current_thread() and thread.is_alive()]
+
+
+def _drop_inherited() -> None:
+    global _open_cells, _finalizer
+    _open_cells, _finalizer = weakref.WeakSet(), None
+
+
+os.register_at_fork(after_in_child=_drop_inherited)

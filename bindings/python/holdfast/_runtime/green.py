@@ -1,0 +1,113 @@
+"""gevent and eventlet: a greenlet waits in the hub, and the others of its thread go on.
+
+The package depends on neither. A program that hasn't imported them has no hub.
+"""
+
+from __future__ import annotations
+
+import functools
+import importlib
+import sys
+import threading
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+from holdfast import _holdfast
+from holdfast._runtime.bell import waking
+
+T = TypeVar("T")
+
+_READABLE = 1
+
+
+def hub() -> Any:
+    """gevent's hub that the caller may switch to, or None."""
+    find = getattr(sys.modules.get("gevent._hub_local"), "get_hub_if_exists", None)
+    found = None if find is None else find()
+    return None if found is None or found is this_greenlet() else found
+
+
+def _eventlet_hub() -> Any:
+    """eventlet's hub that the caller may switch to, or None. It counts only with green threads."""
+    hubs = sys.modules.get("eventlet.hubs")
+    found = getattr(getattr(hubs, "_threadlocal", None), "hub", None)
+    if found is None or not sys.modules["eventlet.patcher"].is_monkey_patched("thread"):
+        return None
+    return None if found.greenlet is this_greenlet() else found
+
+
+def has_hub() -> bool:
+    return hub() is not None or _eventlet_hub() is not None
+
+
+def this_greenlet() -> Any:
+    return sys.modules["greenlet"].getcurrent()
+
+
+def thread_or_greenlet(work: Callable[[], None], name: str) -> Any:
+    """A daemon that is not started yet. Where gevent has patched threading, a thread is a greenlet
+    and lives on in a forked child, but can't end there without an error."""
+    monkey = sys.modules.get("gevent.monkey")
+    if monkey is not None and monkey.is_module_patched("threading"):
+        return sys.modules["gevent"].Greenlet(work)
+    return threading.Thread(target=work, name=name, daemon=True)
+
+
+def wait(pending: _holdfast.Pending[Any], timeout_ns: int | None) -> bool:
+    """False: there is no hub to wait in."""
+    own = hub()
+    if own is None:
+        return _wait_under_eventlet(pending, timeout_ns)
+    if not pending.done:
+        woken = importlib.import_module("gevent.event").Event()
+        with waking(own, functools.partial(_listen, own), pending, woken.set, wake_in_child=True):
+            woken.wait(None if timeout_ns is None else timeout_ns / 1e9)
+    return True
+
+
+def _wait_under_eventlet(pending: _holdfast.Pending[Any], timeout_ns: int | None) -> bool:
+    own = _eventlet_hub()
+    if own is None:
+        return False
+
+    def listen(fd: int, callback: Callable[[], None]) -> Callable[[], object]:
+        own.mark_as_reopened(fd)  # a socket that had this number may have left a listener
+        listener = own.add(own.READ, fd, lambda _: callback(), lambda *_: None, lambda: None)
+        return functools.partial(own.remove, listener)
+
+    if not pending.done:
+        woken = importlib.import_module("eventlet.event").Event()
+        # A forked child shares the hub's epoll with its parent, so it must remove no listener.
+        with waking(own, listen, pending, woken.send, wake_in_child=False):
+            woken.wait(None if timeout_ns is None else timeout_ns / 1e9)
+    return True
+
+
+def aside(call: Callable[[], T]) -> T:
+    """Makes a call that blocks. Under gevent a thread makes it, and the other greenlets go on."""
+    own = hub()
+    if own is None:
+        return call()
+
+    def work() -> tuple[Any, Exception | None]:
+        try:
+            return call(), None
+        except Exception as error:  # the pool would print it
+            return None, error
+
+    result: T
+    result, raised = own.threadpool.apply(work)
+    if raised is not None:
+        raise raised
+    return result
+
+
+def _listen(own: Any, fd: int, callback: Callable[[], None]) -> Callable[[], None]:
+    watcher = own.loop.io(fd, _READABLE)
+    watcher.start(callback)
+
+    def stop() -> None:
+        watcher.stop()
+        watcher.close()
+
+    return stop

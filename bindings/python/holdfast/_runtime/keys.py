@@ -1,0 +1,288 @@
+"""Small keys, transactions over them, and what admins allow: Cell's calls for these."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Literal, Union
+
+from holdfast._runtime.errors import InvalidArgument, failures_about
+from holdfast._runtime.process import ProcessBound
+from holdfast._runtime.steps import Steps, answer, blocking
+from holdfast._runtime.values import make
+
+if TYPE_CHECKING:
+    from holdfast import _holdfast
+    from holdfast._locks.grant import Grant
+    from holdfast._locks.session import Session
+
+Bytes = Union[bytes, bytearray, memoryview, str]  # str: as UTF-8
+Relation = Literal["==", "!=", "<", ">"]
+# Of a key: its value, version, revision or create revision. ("holds", lock, "==", token) is what
+# Grant.guard() gives.
+Compare = Union[
+    tuple[Literal["value"], str, Relation, Bytes],
+    tuple[Literal["version", "revision", "create", "holds"], str, Relation, int],
+]
+Operation = Union[
+    tuple[Literal["get", "delete"], str],
+    tuple[Literal["put", "put-sequential"], str, Bytes],
+    tuple[Literal["put", "put-sequential"], str, Bytes, "Session | str | None"],
+]
+
+
+@dataclass(frozen=True)
+class KeyValue:
+    key: str
+    value: bytes
+    create_revision: int  # when it came to be
+    revision: int  # of its last change
+    version: int  # changes since it came to be, that one included
+    lease: str | None  # the key is deleted when it ends
+
+
+@dataclass(frozen=True)
+class TxnResult:
+    """Of each operation: a put's KeyValue, a get's KeyValue or None, whether a delete deleted."""
+
+    succeeded: bool  # the compares held: `then` was done, else `orelse`
+    revision: int
+    results: tuple[KeyValue | bool | None, ...]
+
+
+@dataclass(frozen=True)
+class Drain:
+    prefix: str
+    reason: str
+    by: str
+    since: float
+    age: float = field(default=0.0, compare=False)
+
+
+@dataclass(frozen=True)
+class Limits:
+    """Of a quota; 0 in a limit: none."""
+
+    leases: int = 0
+    locks: int = 0  # held or waited for
+    waiters: int = 0  # waited for
+    bytes: int = 0  # of keys and their values
+
+
+@dataclass(frozen=True)
+class Quota:
+    """Limits what is under `prefix`, or what the leases of the user `owner` have."""
+
+    prefix: str | None
+    owner: str | None
+    limits: Limits
+    used: Limits
+    reason: str
+    by: str
+    since: float
+    age: float = field(default=0.0, compare=False)
+
+
+class KeyCalls(ProcessBound):
+    """What a Cell can do with keys."""
+
+    _native: _holdfast.Cell
+
+    @blocking
+    def get(self, key: str, *, stale: bool = False,
+            anywhere: bool = False) -> Steps[KeyValue | None]:
+        """The key, by the cell's word. `stale`: by whichever node's, also without a majority.
+        `anywhere`: whichever node answers, but by the cell's word.
+        """
+        return (yield from self._get(key, stale, anywhere))[0]
+
+    def _get(self, key: str, stale: bool = False,
+             anywhere: bool = False) -> Steps[tuple[KeyValue | None, int]]:
+        """The key, and the cell's revision when it was read."""
+        self._check_process()
+        with failures_about():
+            row, revision = yield from answer(self._native.get(key, stale, anywhere))
+        return None if row is None else _pair(row), revision
+
+    @blocking
+    def keys(self, prefix: str = "", *, stale: bool = False,
+             anywhere: bool = False) -> Steps[list[KeyValue]]:
+        """The keys whose names begin with `prefix`, ascending."""
+        self._check_process()
+        with failures_about():
+            rows = yield from answer(self._native.keys(prefix, stale, anywhere))
+        return [_pair(row) for row in rows]
+
+    @blocking
+    def put(self, key: str, value: Bytes, *, lease: Session | str | None = None,
+            guard: Compare | Grant | None = None, sequential: bool = False) -> Steps[KeyValue]:
+        """Sets the key, and returns it as it is now.
+
+        `lease`: a session, or a lease's id; the key is deleted when it ends. `guard`: it is put
+        only if this compare holds, else Conflict; a grant, or its guard(), means "as long as I hold
+        that lock". `sequential`: a ten-digit number is appended to the key, unique and growing
+        under it.
+        """
+        self._check_process()
+        guards = [] if guard is None else [_compare(guard)]
+        operation = ("put", key, as_bytes(value), _lease(lease), sequential)
+        with failures_about():
+            return _pair((yield from answer(self._native.put(guards, operation))))
+
+    @blocking
+    def delete(self, key: str) -> Steps[bool]:
+        """False: there was no such key."""
+        self._check_process()
+        with failures_about():
+            row = yield from answer(self._native.txn([], [("delete", key, b"", "", False)], []))
+        return row["results"][0] is True
+
+    @blocking
+    def txn(self, compare: Sequence[Compare | Grant] = (), then: Sequence[Operation] = (),
+            orelse: Sequence[Operation] = ()) -> Steps[TxnResult]:
+        """If all compares hold, does `then`, else `orelse`, all at once.
+
+        Compares: ("value"|"version"|"revision"|"create", key, "=="|"!="|"<"|">", operand), or a
+        grant's guard(). A key that isn't there has version, revision and create 0, and no value:
+        compares of its value don't hold. Operations: ("get", key), ("delete", key), ("put", key,
+        value) and ("put", key, value, session), whose key goes with the session;
+        ("put-sequential", ...) appends a number to the key, as put() does.
+        """
+        self._check_process()
+        rows = compare_rows(compare), operation_rows(then), operation_rows(orelse)
+        with failures_about():
+            row = yield from answer(self._native.txn(*rows))
+        return make(TxnResult, row, results=tuple(
+            _pair(each) if isinstance(each, dict) else each for each in row["results"]))
+
+    @blocking
+    def drain(self, prefix: str, reason: str) -> Steps[None]:
+        """An admin's act: no lock under the prefix is granted any more, until undrain().
+
+        What is held stays held. Tries fail, waits and upgrades wait, those from before too. The
+        reason is told to whoever asks.
+        """
+        self._check_process()
+        with failures_about():
+            yield from answer(self._native.drain(prefix, reason))
+
+    @blocking
+    def undrain(self, prefix: str) -> Steps[bool]:
+        """Ends a drain: those who wait are served, in their order. False: there was none."""
+        self._check_process()
+        with failures_about():
+            return (yield from answer(self._native.undrain(prefix)))
+
+    @blocking
+    def drains(self) -> Steps[list[Drain]]:
+        self._check_process()
+        with failures_about():
+            return [Drain(**row) for row in (yield from answer(self._native.drains()))]
+
+    @blocking
+    def set_quota(self, *, prefix: str | None = None, owner: str | None = None, leases: int = 0,
+                  locks: int = 0, waiters: int = 0, bytes: int = 0, reason: str) -> Steps[None]:
+        """An admin's act: limits what is under a prefix, or what a user has; 0: no limit.
+
+        Whoever would go beyond it gets ResourceExhausted. What is there already stays. A quota of
+        the same prefix or owner is replaced. `leases` can be limited for an owner only.
+        """
+        self._check_process()
+        limits = (leases, locks, waiters, bytes)
+        for limit in limits:
+            if not isinstance(limit, int) or not 0 <= limit < 1 << 63:
+                raise InvalidArgument(f"a limit is a whole number, 0 for none, not {limit!r}")
+        with failures_about():
+            yield from answer(self._native.set_quota(*_subject(prefix, owner), limits, reason))
+
+    @blocking
+    def end_quota(self, *, prefix: str | None = None, owner: str | None = None) -> Steps[bool]:
+        """False: there was no such quota."""
+        self._check_process()
+        with failures_about():
+            return (yield from answer(self._native.end_quota(*_subject(prefix, owner))))
+
+    @blocking
+    def quotas(self) -> Steps[list[Quota]]:
+        """All quotas, and what is used of them."""
+        self._check_process()
+        with failures_about():
+            rows = yield from answer(self._native.quotas())
+        return [_quota(**row) for row in rows]
+
+
+def _pair(row: _holdfast.ResultRow) -> KeyValue:
+    return make(KeyValue, row, lease=row["lease"] or None)
+
+
+def _quota(of_owner: bool, name: str, **row: Any) -> Quota:
+    return make(Quota, row, prefix=None if of_owner else name, owner=name if of_owner else None,
+                limits=Limits(**row["limits"]), used=Limits(**row["used"]))
+
+
+def compare_rows(compares: Sequence[Compare | Grant]) -> list[_holdfast.CompareRow]:
+    return [_compare(each) for each in compares]
+
+
+def operation_rows(operations: Sequence[Operation]) -> list[_holdfast.OperationRow]:
+    return [_operation(each) for each in operations]
+
+
+def _subject(prefix: str | None, owner: str | None) -> tuple[bool, str]:
+    """Whether it is an owner, and the name."""
+    if prefix is not None and owner is None:
+        return False, prefix
+    if owner is not None and prefix is None:
+        return True, owner
+    raise InvalidArgument("a quota is of a prefix or of an owner: give one of them")
+
+
+def as_bytes(value: object) -> bytes:
+    if isinstance(value, str):
+        return value.encode()
+    if isinstance(value, (bytes, bytearray, memoryview)):
+        return bytes(value)
+    raise InvalidArgument(f"a value is bytes or str, not {type(value).__name__}")
+
+
+def _lease(lease: object) -> str:
+    if lease is None:
+        return ""
+    known = lease if isinstance(lease, str) else getattr(lease, "lease", None)
+    if isinstance(known, str):
+        return known
+    raise InvalidArgument(f"a lease is a session or an id, not {type(lease).__name__}")
+
+
+def _compare(compare: Compare | Grant) -> _holdfast.CompareRow:
+    guard = getattr(compare, "guard", None)  # of a grant
+    parts = compare if guard is None else guard()
+    match parts:
+        case (target, str(key), relation, operand):
+            pass
+        case _:
+            raise InvalidArgument(f"{compare!r} is no compare: those are a target, a key, a "
+                                  "relation and an operand, or a grant's guard()")
+    if target not in ("value", "version", "revision", "create", "holds"):
+        raise InvalidArgument(f"nothing can be compared with {target!r}: that are value, version, "
+                              "revision, create, and a grant's guard()")
+    if relation not in ("==", "!=", "<", ">"):
+        raise InvalidArgument(f"there is no relation {relation!r}: that are ==, !=, < and >")
+    if target == "value":
+        return target, key, relation, 0, as_bytes(operand)
+    if not isinstance(operand, int) or not 0 <= operand < 1 << 64:
+        raise InvalidArgument(f"a {target} is compared with a whole number, not {operand!r}")
+    return target, key, relation, operand, b""
+
+
+def _operation(operation: Operation) -> _holdfast.OperationRow:
+    parts: tuple[object, ...] = operation
+    match parts:
+        case ("get" | "delete" as kind, str(key)):
+            return kind, key, b"", "", False
+        case ("put" | "put-sequential" as kind, str(key), value):
+            return "put", key, as_bytes(value), "", kind == "put-sequential"
+        case ("put" | "put-sequential" as kind, str(key), value, lease):
+            return "put", key, as_bytes(value), _lease(lease), kind == "put-sequential"
+    raise InvalidArgument(f"{operation!r} is no operation: those are ('get', key), ('delete', key) "
+                          "and ('put' or 'put-sequential', key, value[, session])")

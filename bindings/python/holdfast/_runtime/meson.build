@@ -1,0 +1,21 @@
+folder_files = files(
+  '__init__.py',
+  'agent.py',
+  'bell.py',
+  'durations.py',
+  'errors.py',
+  'events.py',
+  'exit.py',
+  'green.py',
+  'keys.py',
+  'process.py',
+  'sockets.py',
+  'steps.py',
+  'tls.py',
+  'values.py',
+  'watch.py',
+)
+foreach file : folder_files
+  python_package += fs.copyfile(file)
+endforeach
+install_data(folder_files, install_dir: package_dir / '_runtime')

@@ -1,0 +1,328 @@
+"""Whose grant it is: a shared lock object never shows, nor ends, another's hold."""
+
+import asyncio
+import contextlib
+import inspect
+import os
+import queue
+import random
+import threading
+
+import pytest
+
+import holdfast
+from cell import wait_for
+from holdfast import aio
+from holdfast.testing import LocalCell
+
+LONG = 60  # seconds that no test waits out
+SEEDS = 200 if os.environ.get("HOLDFAST_LONG") else 8
+UNCLEAR = "more than one grant"
+
+
+@pytest.fixture(name="daemons", scope="module")
+def fixture_daemons():
+    with LocalCell(nodes=1) as local:
+        yield local
+
+
+@pytest.fixture(name="cell")
+def fixture_cell(daemons):
+    with holdfast.connect(daemons.endpoints, timeout=LONG) as cell:
+        yield cell
+
+
+@pytest.fixture(name="session")
+def fixture_session(cell):
+    with cell.session(ttl=600) as session:
+        yield session
+
+
+@pytest.fixture(name="take_away")
+def fixture_take_away(cell, session):
+    def take_away(grant):
+        cell.force_release(grant.lock, grant.token, "it hangs")
+        session.renew()
+        grant.lost.result(LONG)
+
+    return take_away
+
+
+# -- examples --------------------------------------------------------------------------------------
+
+
+def test_the_only_grant_is_meant_by_every_thread(session, threads, name):
+    lock = session.lock(name)
+    with lock as grant:
+        assert threads(lambda: (lock.held, lock.token)).result(LONG) == (True, grant.token)
+    grant = threads(lock.acquire).result(LONG)
+    assert lock.token == grant.token
+    lock.release()
+    assert not grant.held
+
+
+def test_a_thread_without_a_grant_is_told_that_several_can_be_meant(session, threads, name):
+    lock = session.semaphore(name, 2)
+    grants = [threads(lock.acquire).result(LONG) for _ in range(2)]
+    for use in (lambda: lock.held, lambda: lock.token, lambda: lock.deadline, lock.upgrade,
+                lock.release, lambda: lock.release(missing_ok=True),
+                lambda: lock.__exit__(None, None, None)):
+        with pytest.raises(holdfast.LockError, match=UNCLEAR):
+            use()
+    assert all(grant.held for grant in grants) and repr(lock).endswith(" held>")
+
+
+@pytest.mark.parametrize("ending", ["released", "lost"])
+def test_a_second_release_leaves_the_next_body_alone(session, threads, take_away, name, ending):
+    lock, stack = session.lock(name), contextlib.ExitStack()
+    first = lock.acquire()
+    if ending == "lost":
+        take_away(first)
+    lock.release(missing_ok=True)
+    successor = threads(stack.enter_context, lock).result(LONG)
+    for release in lock.release, first.release:
+        with pytest.raises(holdfast.NotHeld, match=f"was {ending}"):
+            release()
+    assert successor.held
+    stack.close()
+    assert not successor.held
+
+
+def test_a_former_holder_that_was_told_of_its_loss_reads_no_other_token(session, threads,
+                                                                        take_away, name):
+    lock = session.lock(name)
+    with pytest.raises(holdfast.LockLost), lock as grant:
+        take_away(grant)
+    successor = threads(lock.acquire).result(LONG)
+    with pytest.raises(holdfast.LockError, match=UNCLEAR):
+        lock.token
+    threads(successor.__enter__).result(LONG)
+    assert not lock.held
+    with pytest.raises(holdfast.LockLost):
+        lock.token
+
+
+def test_a_generator_that_another_holder_closes_ends_its_own_hold(session, threads, name):
+    lock = session.semaphore(name, 2)
+
+    class Wrapper:
+        def __enter__(self):
+            return lock.__enter__()
+
+        def __exit__(self, *raised):
+            return lock.__exit__(*raised)
+
+    def rows():
+        with Wrapper() as grant:
+            yield grant
+            yield lock.token
+
+    cursor = rows()
+    theirs = threads(next, cursor).result(LONG)
+    with Wrapper() as own:
+        assert (next(cursor), lock.token) == (theirs.token, own.token)
+        cursor.close()
+        assert own.held and not theirs.held
+
+
+def test_a_stack_that_another_holder_closes_ends_its_own_hold(session, threads, name):
+    lock, first = session.semaphore(name, 2), contextlib.ExitStack()
+    theirs = threads(first.enter_context, lock).result(LONG)
+    with contextlib.ExitStack() as second:
+        own = second.enter_context(lock)
+        first.pop_all().close()
+        assert own.held and not theirs.held
+
+
+# -- any mix, by seed ------------------------------------------------------------------------------
+
+
+class Abort(Exception):
+    pass
+
+
+def look(lock):
+    try:
+        return lock.held, lock.token
+    except holdfast.LockError as error:
+        return str(error)
+
+
+class Holder:
+    """Acquires in one way, and then obeys "look", "end" and "abort". It answers each in `told`."""
+
+    def __init__(self, lock, loop, way):
+        self.lock, self.loop, self.way = lock, loop, way
+        self.told, self.orders, self.aio_orders = queue.Queue(), queue.Queue(), asyncio.Queue()
+        self.is_lost = False
+        if inspect.iscoroutinefunction(way):
+            self.ended = asyncio.run_coroutine_threadsafe(way(self, aio.Lock(lock)), loop)
+        else:
+            self.ended = None
+            threading.Thread(target=self.run_in_thread, daemon=True).start()
+        self.grant = self.told.get(timeout=LONG)
+
+    def run_in_thread(self):
+        with self.ending():
+            self.way(self, self.lock)
+
+    @contextlib.contextmanager
+    def ending(self):
+        try:
+            yield
+        except (Abort, asyncio.CancelledError, holdfast.LockLost):
+            pass
+        finally:
+            self.told.put("ended")
+
+    def tell(self, order):
+        if self.ended is None:
+            self.orders.put(order)
+        elif order == "abort":
+            self.ended.cancel()
+        else:
+            self.loop.call_soon_threadsafe(self.aio_orders.put_nowait, order)
+        return self.told.get(timeout=LONG)
+
+    def obey(self, grant, read):
+        self.told.put(grant)
+        while (order := self.orders.get()) == "look":
+            self.told.put(read())
+        if order == "abort":
+            raise Abort
+
+    async def obey_in_task(self, grant, read):
+        self.told.put(grant)
+        while await self.aio_orders.get() == "look":
+            self.told.put(await read())
+
+    def thread_with(self, lock):
+        with lock as grant:
+            self.obey(grant, lambda: look(lock))
+
+    def thread_bare(self, lock):
+        try:
+            self.obey(lock.acquire(), lambda: look(lock))
+        finally:
+            lock.release()
+
+    def generator(self, lock):
+        """Each of its steps runs in a new thread."""
+        def rows():
+            with lock as grant:
+                yield grant
+                while True:
+                    yield look(lock)
+
+        def elsewhere(call):
+            results = []
+            thread = threading.Thread(target=lambda: results.append(call()))
+            thread.start()
+            thread.join()
+            return results[0]
+
+        cursor = rows()
+        try:
+            self.obey(elsewhere(cursor.__next__), lambda: elsewhere(cursor.__next__))
+        finally:
+            elsewhere(cursor.close)
+
+    async def task_with(self, lock):
+        with self.ending():
+            async with lock as grant:
+                await self.obey_in_task(grant, lambda: asyncio.sleep(0, look(lock)))
+
+    async def task_through_another(self, lock):
+        """As asyncio.wait_for() does in Python 3.11."""
+        with self.ending():
+            grant = await asyncio.create_task(lock.acquire())
+            try:
+                await self.obey_in_task(grant, lambda: asyncio.sleep(0, look(lock)))
+            finally:
+                try:
+                    await lock.release()
+                except holdfast.LockError as error:
+                    if UNCLEAR not in str(error):
+                        raise
+                    await grant.release()
+
+    async def async_generator(self, lock):
+        """Each of its steps runs in a new task."""
+        async def rows():
+            async with lock as grant:
+                yield grant
+                while True:
+                    yield look(lock)
+
+        def step():
+            return asyncio.ensure_future(anext(cursor))
+
+        cursor = rows()
+        with self.ending():
+            try:
+                await self.obey_in_task(await step(), step)
+            finally:
+                await asyncio.ensure_future(cursor.aclose())
+
+
+WAYS = [Holder.thread_with, Holder.thread_bare, Holder.generator, Holder.task_with,
+        Holder.task_through_another, Holder.async_generator]
+
+
+async def cancel_an_entry(lock, seconds):
+    async def enter():
+        async with lock:
+            await asyncio.sleep(LONG)
+
+    task = asyncio.create_task(enter())
+    await asyncio.sleep(seconds)
+    task.cancel()
+    await asyncio.wait([task])
+
+
+@pytest.fixture(name="loop", scope="module")
+def fixture_loop():
+    loop = asyncio.new_event_loop()
+    thread = threading.Thread(target=loop.run_forever, daemon=True)
+    thread.start()
+    yield loop
+    loop.call_soon_threadsafe(loop.stop)
+    thread.join()
+    loop.close()
+
+
+@pytest.mark.parametrize("seed", range(SEEDS))
+def test_each_holder_sees_and_ends_only_its_own_hold(cell, session, loop, take_away, name, seed):
+    dice = random.Random(seed)
+    room = dice.choice([1, 3])
+    lock = session.lock(name) if room == 1 else session.semaphore(name, room)
+    holders = []
+
+    def agrees():
+        return ({each.token for each in cell.describe(name).holders}
+                == {each.grant.token for each in holders if not each.is_lost})
+
+    for _ in range(50):
+        holding = [each for each in holders if not each.is_lost]
+        step = dice.choice(["begin", "begin", "lose", "end", "cancel"])
+        if step == "begin" and len(holding) < room:
+            holders.append(Holder(lock, loop, dice.choice(WAYS)))
+        elif step == "lose" and holding:
+            loser = dice.choice(holding)
+            take_away(loser.grant)
+            loser.is_lost = True
+        elif step == "end" and holders:
+            leaver = holders.pop(dice.randrange(len(holders)))
+            assert leaver.tell(dice.choice(["end", "abort"])) == "ended"
+        elif step == "cancel":
+            entry = cancel_an_entry(aio.Lock(lock), dice.uniform(0, 0.005))
+            asyncio.run_coroutine_threadsafe(entry, loop).result(LONG)
+        wait_for(agrees, lambda: f"after {step}, the cell has {cell.describe(name).holders}", LONG)
+        for each in holders:
+            seen = each.tell("look")
+            if each.way is Holder.task_through_another and len(holders) > 1:
+                assert UNCLEAR in seen
+            else:
+                assert seen == (not each.is_lost, each.grant.token), each.way
+    for each in holders:
+        each.tell("end")
