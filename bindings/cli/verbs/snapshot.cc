@@ -1,20 +1,20 @@
 // lockctl snapshot: the backup of a cell: saving it online, looking at it, founding a new cell of
 // it.
-#include <fcntl.h>
 #include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <chrono>
 #include <cstdio>
-#include <cstring>
 #include <memory>
 
+#include "bindings/cli/backup/backup_file.h"
+#include "bindings/cli/backup/backup_source.h"
+#include "bindings/cli/backup/restore_target.h"
 #include "bindings/cli/exit_codes.h"
-#include "bindings/cli/process/unique_fd.h"
 #include "bindings/cli/text/json.h"
-#include "bindings/cli/text/notes.h"
 #include "bindings/cli/text/people.h"
 #include "bindings/cli/text/text.h"
 #include "bindings/cli/verb.h"
@@ -26,10 +26,6 @@
 
 namespace holdfast::cli {
 namespace {
-
-[[noreturn]] void fail_on_file(const std::string& path, const char* what) {
-  throw Failure(kExitIo, "internal", path + ": " + what + ": " + strerror(errno));
-}
 
 // What the store says of a file or a directory.
 template <class Action>
@@ -47,8 +43,7 @@ auto with_store(Action action) {
     if (for_a_node) message.resize(message.find("; "));
     if (for_a_node && !is_io) {
       message +=
-          "; this backup can't be used: take another one, or the record of a node that is left, "
-          "state.db in its data directory";
+          "; this backup can't be used: take another one, or the data directory of a node that is left";
     }
     throw Failure(is_io ? kExitIo : kExitConfig, is_io ? "internal" : "invalidArgument", message);
   }
@@ -80,50 +75,6 @@ class Progress {
   Clock::time_point told_at_;
 };
 
-// Written under another name: a file of the name that was asked for is always whole.
-class BackupFile {
- public:
-  explicit BackupFile(const std::string& path)
-      : path_(path),
-        draft_(path + ".part"),
-        fd_(open(draft_.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600)) {
-    if (fd_.get() < 0) fail_on_file(draft_, "can't create it");
-  }
-  ~BackupFile() {
-    if (!finished_) unlink(draft_.c_str());
-  }
-  void write(uint64_t offset, std::string bytes) {
-    // Bytes 18 and 19 of an SQLite database say whether it is read with a WAL beside it. As a
-    // node's own file it is; of a backup that would ask for a directory that can be written into.
-    if (offset == 0 && bytes.size() > 19) bytes[18] = bytes[19] = 1;
-    for (size_t done = 0; done < bytes.size();) {
-      const ssize_t n = pwrite(fd_.get(), bytes.data() + done, bytes.size() - done,
-                               static_cast<off_t>(offset + done));
-      if (n < 0) fail_on_file(draft_, "can't write it");
-      done += static_cast<size_t>(n);
-    }
-  }
-  // All of it is there: looks at every page and row, and gives it its name.
-  store::BackupInfo finish(uint64_t size) {
-    if (ftruncate(fd_.get(), static_cast<off_t>(size)) != 0 || fsync(fd_.get()) != 0) {
-      fail_on_file(draft_, "can't sync it");
-    }
-    store::BackupInfo info = with_store([&] { return store::inspect_backup(draft_); });
-    if (rename(draft_.c_str(), path_.c_str()) != 0) fail_on_file(path_, "can't create it");
-    finished_ = true;
-    const std::string dir = path_.substr(0, path_.find_last_of('/') + 1) + ".";
-    const UniqueFd directory(open(dir.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-    if (directory.get() < 0 || fsync(directory.get()) != 0) fail_on_file(dir, "can't sync it");
-    return info;
-  }
-
- private:
-  const std::string path_;
-  const std::string draft_;
-  const UniqueFd fd_;
-  bool finished_ = false;
-};
-
 void print_backup(Context& context, const std::string& path, const store::BackupInfo& info) {
   if (context.globals.json) return context.out.line(backup_to_json(path, info));
   Table table({"FILE", "SLOT", "REVISION", "AGE", "LEASES", "LOCKS", "HOLDS", "WAITERS", "CLIENTS",
@@ -136,7 +87,12 @@ void print_backup(Context& context, const std::string& path, const store::Backup
   table.print(context.out);
 }
 
+void require_path(const std::string& path) {
+  if (path.empty()) throw UsageError("FILE is empty: name a file, or - for a stream");
+}
+
 int save(Context& context, const std::string& path) {
+  require_path(path);
   BackupFile file(path);
   uint64_t total = 0;
   {
@@ -147,7 +103,8 @@ int save(Context& context, const std::string& path) {
       progress.tell(piece.offset + piece.bytes.size(), total);
     });
   }
-  print_backup(context, path, file.finish(total));
+  const store::BackupInfo info = with_store([&] { return file.finish(total); });
+  if (!file.is_standard_output()) print_backup(context, path, info);
   return kExitDone;
 }
 
@@ -157,26 +114,39 @@ void add_save(Verbs& verbs, CLI::App* group) {
       group, "save", "Save the whole state of the running cell into a file",
       "The cell serves on. The file is checked, and has its name only when it is whole.\n"
       "It holds the secrets of leases: keep it as you keep the data directories.\n"
+      "Links are followed. A pipe or a device gets the backup after it was checked.\n"
       "\nExample:\n"
       "  lockctl snapshot save /backup/cell-$(date +%F).hf");
-  add_text(app, "FILE", *path, "Where to; replaced if it is there").required();
+  add_text(app, "FILE", *path, "Where to; replaced if it is there. -: the standard output")
+      .required();
   verbs.on(app, [path](Context& context) { return save(context, *path); });
 }
 
 // -- inspect --------------------------------------------------------------------------------------
+
+constexpr const char* kSourceHelp =
+    "What `snapshot save` wrote, or a stopped node's data directory. -: the standard input";
+
+BackupSource open_source(const Context& context, const std::string& path, Scratch& scratch) {
+  require_path(path);
+  BackupSource source = with_store([&] { return open_backup(path, scratch); });
+  for (const std::string& text : source.notes) note(context, text);
+  return source;
+}
 
 void add_inspect(Verbs& verbs, CLI::App* group) {
   auto path = std::make_shared<std::string>();
   CLI::App* app = verbs.add_under(
       group, "inspect", "Check every page and row of a saved file, and tell of it",
       "Needs no cell. Exit 78 if the file is damaged: the message says where.\n"
-      "The record of a node that is gone, state.db with state.db-wal beside it, can\n"
-      "be looked at and restored in the same way.\n"
+      "The data directory of a stopped node can be looked at and restored in the same\n"
+      "way, with its log applied. It is not changed.\n"
       "\nExample:\n"
       "  lockctl snapshot inspect /backup/cell-2026-11-28.hf");
-  add_text(app, "FILE", *path, "What `snapshot save` wrote, or a state.db").required();
+  add_text(app, "FILE", *path, kSourceHelp).required();
   verbs.on(app, [path](Context& context) {
-    print_backup(context, *path, with_store([&] { return store::inspect_backup(*path); }));
+    Scratch scratch;
+    print_backup(context, *path, open_source(context, *path, scratch).info);
     return kExitDone;
   });
 }
@@ -235,7 +205,9 @@ void tell_rules(const Context& context, const store::BackupInfo& info) {
 }
 
 int restore(Context& context, const RestoreOptions& options) {
-  const store::BackupInfo info = with_store([&] { return store::inspect_backup(options.path); });
+  Scratch scratch(with_store([&] { return check_restore_target(options.data_dir); }));
+  const BackupSource source = open_source(context, options.path, scratch);
+  const store::BackupInfo& info = source.info;
   const auto since_epoch = std::chrono::system_clock::now().time_since_epoch();
   const auto wall_ms = static_cast<uint64_t>(
       std::chrono::duration_cast<std::chrono::milliseconds>(since_epoch).count());
@@ -245,13 +217,13 @@ int restore(Context& context, const RestoreOptions& options) {
   cell.note = "restored from a backup of revision " + std::to_string(info.meta.revision.value) +
               ": a new cell, all leases ended";
   const bool is_one = cell.config.members.size() == 1;
-  if (!is_one && mkdir(options.data_dir.c_str(), 0700) != 0) {
+  if (!is_one && mkdir(options.data_dir.c_str(), 0700) != 0 && errno != EEXIST) {
     fail_on_file(options.data_dir, "can't create the directory");
   }
   for (const base::Member& member : cell.config.members) {
     const std::string dir =
         is_one ? options.data_dir : options.data_dir + "/" + std::to_string(member.id.value);
-    with_store([&] { store::restore_backup(options.path, dir, member.id, cell); });
+    with_store([&] { restore_into(source.file, dir, member.id, cell); });
     if (context.globals.json) {
       context.out.line(restored_to_json(member.id.value, dir, cell));
     } else {
@@ -283,8 +255,8 @@ void add_restore(Verbs& verbs, CLI::App* group) {
       "\nExample:\n"
       "  lockctl snapshot restore cell.hf --data-dir new \\\n"
       "    --cluster 1=lock1:7420,2=lock2:7420,3=lock3:7420");
-  add_text(app, "FILE", options->path, "What `snapshot save` wrote, or a state.db").required();
-  add_text(app, "--data-dir", options->data_dir, "Where to; must not exist yet")
+  add_text(app, "FILE", options->path, kSourceHelp).required();
+  add_text(app, "--data-dir", options->data_dir, "Where to: a new directory, or an empty one")
       .type_name("DIR")
       .required();
   add_text(app, "--cluster", options->cluster,

@@ -1,0 +1,178 @@
+#include "bindings/cli/backup/backup_source.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <filesystem>
+#include <memory>
+#include <variant>
+
+#include "bindings/cli/process/unique_fd.h"
+#include "lockcore/node/last_state.h"
+#include "lockcore/store/log_db.h"
+#include "lockcore/store/state_db.h"
+
+namespace holdfast::cli {
+namespace {
+
+using StoreKind = store::StoreError::Kind;
+
+[[noreturn]] void refuse_source(const std::string& why) {
+  throw Failure(kExitConfig, "invalidArgument", why);
+}
+
+bool is_named_like_record(const std::string& name) {
+  return name.starts_with("state") && name.ends_with(".db");
+}
+
+std::vector<std::string> records_in(const std::string& dir) {
+  std::vector<std::string> names = store::FileSystem::real().list(dir);
+  std::erase_if(names, [](const std::string& name) { return !is_named_like_record(name); });
+  return names;
+}
+
+void copy_database(const std::string& dir, const std::string& name, Scratch& scratch) {
+  for (const char* suffix : {"", "-wal", "-mark"}) {
+    const std::string path = dir + "/" + name + suffix;
+    const UniqueFd from(open(path.c_str(), O_RDONLY | O_CLOEXEC));
+    if (from.get() < 0 && errno != ENOENT) fail_on_file(path, "can't open it");
+    if (from.get() >= 0) scratch.add(name + suffix, from.get(), path);
+  }
+}
+
+std::unique_ptr<store::LogDb> open_log_copy(const std::string& dir, Scratch& scratch) {
+  copy_database(dir, "log.db", scratch);
+  // The log insists on its record, and only the log knows which file that is.
+  for (const std::string& name : records_in(dir)) {
+    store::FileSystem::real().create(scratch.dir() + "/" + name);
+  }
+  const auto open_as = [&](base::NodeId id) {
+    return std::make_unique<store::LogDb>(scratch.dir(), id, base::Incarnation{}, "");
+  };
+  try {
+    return open_as(base::NodeId{1});
+  } catch (const store::OtherOwner& other) {
+    return open_as(other.owner);
+  }
+}
+
+// Brings the copy of the record up to the log's end.
+void apply_log(const std::string& dir, store::LogDb& log, Scratch& scratch, BackupSource& source) {
+  copy_database(dir, log.state_file(), scratch);
+  store::StateDb state(scratch.dir(), log.state_file(), log.incarnation());
+  base::StateRows rows = state.load();
+  const base::RecoveredLog recovered = log.recover(rows.meta.applied);
+  if (!recovered.damage.empty()) throw store::StoreError(StoreKind::kDamaged, recovered.damage);
+  locks::LockTable table;
+  if (const auto contradiction = table.restore(std::move(rows))) {
+    throw store::StoreError(StoreKind::kDamaged,
+                            "the record contradicts itself: " + *contradiction);
+  }
+  const auto result = node::last_state_of(recovered, base::kFeatureLevel, table);
+  if (const auto* refused = std::get_if<std::string>(&result)) refuse_source(dir + ": " + *refused);
+  const auto& last = std::get<node::LastState>(result);
+  if (last.unrecorded.meta.applied) state.write(last.unrecorded);
+  state.checkpoint();
+  source.file = scratch.dir() + "/" + log.state_file();
+  if (!recovered.entries.empty() && recovered.entries.back().slot > last.meta.applied) {
+    source.notes.push_back(dir + ": its log has a gap behind slot " +
+                           std::to_string(last.meta.applied.value) +
+                           ", and later slots are left out: another node may have more");
+  }
+}
+
+// The store's words without its advice for a daemon, and with the original's name for the copy's.
+std::string said_of(std::string text, const std::string& copy, const std::string& original) {
+  text = text.substr(0, text.find("; "));
+  for (size_t at = 0; (at = text.find(copy, at)) != text.npos; at += original.size()) {
+    text.replace(at, copy.size(), original);
+  }
+  return text;
+}
+
+// Returns why the log can't be used; empty: `source` has the result. If `record` is given, the log
+// is used only if it belongs to that file.
+std::string read_directory(const std::string& dir, const std::string& record, Scratch& scratch,
+                           BackupSource& source) {
+  store::FileSystem& files = store::FileSystem::real();
+  const std::string running = "a running node writes into " + dir;
+  if (files.is_held(dir)) return running;
+  if (!files.exists(dir + "/log.db")) return dir + " has no log.db";
+  try {
+    const std::unique_ptr<store::LogDb> log = open_log_copy(dir, scratch);
+    if (!record.empty() && record != log->state_file()) {
+      return "the node's record is " + log->state_file() + ", not this file";
+    }
+    apply_log(dir, *log, scratch, source);
+  } catch (const store::StoreError& error) {
+    if (error.kind == StoreKind::kIo || error.kind == StoreKind::kFull) throw;
+    const std::string why = said_of(error.what(), scratch.dir(), dir);
+    return why.substr(0, why.find(". Put it back"));
+  }
+  return files.is_held(dir) ? running : "";
+}
+
+void open_directory(const std::string& dir, Scratch& scratch, BackupSource& source) {
+  const std::string why = read_directory(dir, "", scratch, source);
+  if (why.empty()) return;
+  if (store::FileSystem::real().is_held(dir)) {
+    refuse_source(why + ": stop it, or back the cell up with `lockctl snapshot save`");
+  }
+  std::string records;
+  for (const std::string& name : records_in(dir)) records += " " + dir + "/" + name;
+  if (records.empty()) refuse_source(why + ": it is no node's data directory");
+  refuse_source(why + ". Take another node's directory. Or, to go on without the changes that " +
+                "only this log has, name the record itself:" + records);
+}
+
+void open_record(const std::filesystem::path& path, Scratch& scratch, BackupSource& source) {
+  const std::string dir = path.has_parent_path() ? path.parent_path().native() : ".";
+  store::FileSystem& files = store::FileSystem::real();
+  if (!files.exists(dir + "/log.db")) return;
+  if (!files.exists(path)) {
+    source.notes.push_back("there is no " + path.native() + ": takes the record that log.db names");
+    return open_directory(dir, scratch, source);
+  }
+  const std::string why = read_directory(dir, path.filename(), scratch, source);
+  if (why.empty()) return;
+  source.file = path;
+  source.notes = {"the log beside it is not used, so the last changes may be missing: " + why};
+}
+
+std::string copy_of_stream(const std::string& given, Scratch& scratch) {
+  const UniqueFd from(given == "-" ? fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0)
+                                   : open(given.c_str(), O_RDONLY | O_NOCTTY | O_CLOEXEC));
+  if (from.get() < 0) fail_on_file(given, "can't open it");
+  if (isatty(from.get())) {
+    throw UsageError("a backup is not read from a terminal: redirect it, or name a file");
+  }
+  return scratch.add("input", from.get(), given);
+}
+
+}  // namespace
+
+BackupSource open_backup(const std::string& given, Scratch& scratch) {
+  namespace fs = std::filesystem;
+  BackupSource source{given, {}, {}};
+  std::error_code error;
+  const fs::file_status status = fs::status(given, error);
+  if (given == "-" || fs::is_other(status)) {
+    source.file = copy_of_stream(given, scratch);
+  } else if (fs::is_directory(status)) {
+    open_directory(given, scratch, source);
+  } else if (is_named_like_record(fs::path(given).filename())) {
+    open_record(given, scratch, source);
+  }
+  if (access(source.file.c_str(), R_OK) != 0) fail_on_file(given, "can't open it");
+  try {
+    source.info = store::inspect_backup(source.file);
+  } catch (const store::StoreError& failure) {
+    std::string text = failure.what();
+    if (text.starts_with(source.file)) text.replace(0, source.file.size(), given);
+    throw store::StoreError(failure.kind, text);
+  }
+  return source;
+}
+
+}  // namespace holdfast::cli
