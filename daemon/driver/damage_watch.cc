@@ -51,7 +51,8 @@ bool DamageWatch::take_due_mending(base::Instant now, bool may_discard_state) {
 bool DamageWatch::on_finished(store::Finished& finished, bool others_vote, base::Instant now) {
   for (const base::Slot slot : finished.damaged) {
     ++found_.damaged;
-    log_error("a row of the log is damaged, and not used", {{"slot", std::to_string(slot.value)}});
+    log_error("a row of the log is damaged, and not used",
+              {{"event", "damage_found"}, {"slot", std::to_string(slot.value)}});
   }
   if (finished.compared) {
     found_.digest_slot = finished.compared->slot;
@@ -61,7 +62,8 @@ bool DamageWatch::on_finished(store::Finished& finished, bool others_vote, base:
   for (store::Verified& verified : finished.verified) {
     if (--checking_ == 0) ++found_.finished;
     if (!verified.damage) continue;
-    log_error("a database is damaged", {{"database", verified.of_state ? "state.db" : "log.db"},
+    log_error("a database is damaged", {{"event", "damage_found"},
+                                        {"database", verified.of_state ? "state.db" : "log.db"},
                                         {"reason", *verified.damage}});
     found_.damage = std::move(*verified.damage);
     record_is_damaged |= verified.of_state;

@@ -31,9 +31,10 @@ bool DiskHealth::tell_space() {
     log_error(
         "the disk is nearly full: until there is room again locks can be released and leases "
         "renewed, and nothing can be added",
-        {{"free", free}, {"size", size}});
+        {{"event", "disk_nearly_full"}, {"free", free}, {"size", size}});
   } else if (now.is_low && !told_.is_low) {
-    log_warn("little room is left on the disk", {{"free", free}, {"size", size}});
+    log_warn("little room is left on the disk: a snapshot might not fit",
+             {{"event", "disk_low"}, {"free", free}, {"size", size}});
   } else if ((told_.is_short && !now.is_short) || (told_.is_low && !now.is_low)) {
     log_info("there is room on the disk again", {{"free", free}, {"size", size}});
   }

@@ -42,6 +42,10 @@ node::Options node_options(const Config& config) {
 
 node::Node make_node(const Config& config, OpenedStore& store) {
   node::Options options = node_options(config);
+  if (const uint64_t disk_bytes = store.space->space().size) {
+    const uint64_t share = std::max(store::share_of_disk(disk_bytes), base::kMinLogBytes);
+    options.paxos.log_bytes = std::min(options.paxos.log_bytes, share);
+  }
   options.cell_time_ms =
       noted_cell_time_ms(config.data_dir, store.table.config().cell, store.table.meta().applied);
   return {std::move(options), std::move(store.recovered), std::move(store.table),
@@ -210,7 +214,8 @@ void Driver::drain_writer() {
   store::Finished finished = writer_->drain();
   if (finished.failed) {
     // P11: nothing may be answered any more, and nothing retried.
-    log_error("the disk failed: ending at once", {{"reason", *finished.failed}});
+    log_error("the disk failed: ending at once",
+              {{"event", "disk_failed"}, {"reason", *finished.failed}});
     end_process(kExitIo);
   }
   base::Instant now = event();
@@ -420,7 +425,8 @@ void Driver::end_refused(const std::string& reason) {
 
 void Driver::end_replaced(const std::string& what) {
   log_error("the data directory isn't the one that this node opened: ending at once",
-            {{"reason", what +
+            {{"event", "data_dir_replaced"},
+             {"reason", what +
                             "; put back the files that were there, with all that belongs to "
                             "them, else " +
                             store::kReplaceAdvice}});
@@ -452,7 +458,8 @@ void Driver::tell_slow_disk(uint64_t fsync_us) {
   disk_.wrote(fsync_us, rpc::boottime_now());
   if (fsync_us < kSlowFsyncUs) return;
   if (auto held_back = slow_disk_.admit("fsync", rpc::boottime_now())) {
-    log_warn("the disk is slow", {{"transaction_ms", std::to_string(fsync_us / 1000)},
+    log_warn("the disk is slow", {{"event", "disk_slow"},
+                                  {"transaction_ms", std::to_string(fsync_us / 1000)},
                                   {"again", std::to_string(*held_back)}});
   }
 }

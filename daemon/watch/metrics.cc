@@ -256,6 +256,8 @@ void Metrics::add_storage(MetricPage& page) const {
   page.gauge("record_backlog_ratio",
              "What is applied and not in state.db yet; at 1 this node waits for its disk.",
              driver_.node().table().unrecorded_percent() / 100.0);
+  page.gauge("disk_space_low", "1: a snapshot might not find room any more.",
+             driver_.disk_space().is_low || driver_.disk_space().is_short);
   page.gauge("disk_space_short",
              "1: the disk is nearly full, and nothing can be added until there is room again.",
              driver_.disk_space().is_short);
@@ -267,9 +269,6 @@ void Metrics::add_storage(MetricPage& page) const {
   page.gauge("disk_free_bytes", "Free where the data directory is.", number(free));
   page.gauge("disk_size_bytes", "Size of the file system where the data directory is.",
              number(uint64_t{disk.f_blocks} * disk.f_frsize));
-  // What a snapshot may take: sent from here, it lets the WAL grow; received, it is a second copy.
-  page.gauge("disk_space_low", "1: a snapshot might not find room any more.",
-             free < driver_.state_bytes() + base::kMaxSnapshotWalBytes);
 }
 
 void Metrics::add_tls(MetricPage& page) const {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string_view>
 #include <unordered_set>
+#include <utility>
 #include <vector>
 
 #include "lockcore/store/data_dir.h"
@@ -13,6 +14,7 @@ namespace {
 // Old events deleted in one write beyond as many as it adds: history shrinks back to its limit,
 // but never in one long transaction.
 constexpr uint64_t kPrunedPerWrite = 2000;
+constexpr uint64_t kEventRowBytes = 100;  // without its texts
 
 // A StoredEvent to be written: nothing is copied on the way to the statement.
 struct EventToStore {
@@ -110,8 +112,9 @@ uint64_t EventTable::id_of(const base::EventRow& event) {
 
 // Revisions and cell time grow together, so what goes is always the lowest revisions.
 void EventTable::prune(uint64_t added, StateMeta& meta) {
-  const uint64_t too_many = excess(meta.events, limits_.events);
-  const uint64_t too_long = excess(meta.event_bytes, limits_.bytes);
+  const uint64_t room = std::exchange(shrink_to_, std::nullopt).value_or(UINT64_MAX);
+  const uint64_t too_many = excess(meta.events, std::min(limits_.events, room / kEventRowBytes));
+  const uint64_t too_long = excess(meta.event_bytes, std::min(limits_.bytes, room));
   const uint64_t oldest_kept = excess(meta.row.cell_time_ms, limits_.age_ms);
   uint64_t budget = kPrunedPerWrite + added;
   uint64_t pruned = 0;

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <unordered_map>
 
@@ -23,6 +24,8 @@ class EventTable {
   // Adds the events and takes away what is too much or too old, at the moment that meta.row tells.
   void append(const base::EventRows& events, StateMeta& meta);
   void prune(uint64_t added, StateMeta& meta);
+  // The next prune() aims at so many bytes of the file, if that is less than the limits allow.
+  void shrink_to(uint64_t bytes) { shrink_to_ = bytes; }
 
  private:
   void put_owners();
@@ -31,6 +34,7 @@ class EventTable {
 
   Connection& db_;
   const HistoryLimits limits_;
+  std::optional<uint64_t> shrink_to_;
   RowWriter<StoredEvent> put_event_;
   RowWriter<EventOwnerRow> put_owner_;
   Statement oldest_;

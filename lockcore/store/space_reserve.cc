@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "lockcore/base/limits.h"
+#include "lockcore/store/log_db.h"
 #include "lockcore/store/store_error.h"
 
 namespace holdfast::store {
@@ -11,15 +13,23 @@ namespace {
 constexpr uint64_t kMostBytes = 16 * 1024 * 1024;
 constexpr uint64_t kPartOfDisk = 8;
 // In reserves, the one that is kept included: with less than the first it is given up, with more
-// than the second made again. That leaves room for what both WALs have, which isn't counted.
+// than the second made again.
 constexpr uint64_t kShort = 2;
 constexpr uint64_t kEnough = 3;
-// And when it is time to say so: less than that, or than a tenth of the disk, or than a gigabyte.
+// And when it is time to say so: less than that, or than a tenth of the disk, or than a gigabyte,
+// or than a snapshot may take.
 constexpr uint64_t kLow = 4;
 constexpr uint64_t kLowPart = 10;
 constexpr uint64_t kLowBytes = 1024 * 1024 * 1024;
-// What is accepted is written into state.db's WAL, and from there into its main file.
-constexpr uint64_t kCopies = 2;
+// Bytes of rows for one byte of commands. A value is in its key's row and in its event, and half a
+// copy more covers the other columns. A value of little more than 1 kB takes a page of 4 kB, which
+// is the worst case, and is assumed until a write was measured.
+constexpr double kLeastCopies = 2.5;
+constexpr double kFirstCopies = 6;
+constexpr double kMostCopies = 16;
+constexpr uint64_t kMeasuredBytes = 256 * 1024;  // a smaller write is mostly pages that it touches
+// A busy cell proposes so much more until the leader has heard that disks are short.
+constexpr uint64_t kBytesUnderWay = 2 * base::kMaxBytesInFlight;
 // Nobody fills so much of a disk between two looks.
 constexpr auto kBetweenLooks = std::chrono::milliseconds(5);
 constexpr uint64_t kFarFromFull = 256 * 1024 * 1024;
@@ -35,20 +45,43 @@ SpaceReserve::SpaceReserve(std::string dir, FileSystem& files, Clock clock)
       path_(dir_ + "/" + kReserveFile),
       files_(files),
       clock_(std::move(clock)),
+      pending_{.copies = kFirstCopies},
       kept_(files.bytes(path_)) {
-  judge(files_.room(dir_), 0);
-  if (space_.is_short) give_up();
+  if (!judge(files_.room(dir_))) give_up();
 }
 
-void SpaceReserve::judge(const Room& room, uint64_t to_come) {
-  if (room.size == 0) return;
+// Each row is written twice: into the WAL, and from there into the main file.
+uint64_t SpaceReserve::Pending::bytes_to_come(bool takes_free_pages) const {
+  const uint64_t under_way = std::min(accepted, kBytesUnderWay);
+  const uint64_t of_log = std::min(accepted, LogDb::kWalBytes) + under_way;
+  const auto rows = static_cast<uint64_t>(copies * static_cast<double>(accepted + under_way));
+  const uint64_t of_wal = rows - std::min(rows, record.free_wal);
+  const uint64_t of_main = rows - std::min(rows, takes_free_pages ? record.free_pages : 0);
+  return of_log + of_wal + of_main + record.uncopied;
+}
+
+SpaceReserve::Pending SpaceReserve::pending() const {
+  const std::lock_guard lock(pending_mutex_);
+  return pending_;
+}
+
+bool SpaceReserve::judge(const Room& room) {
+  if (room.size == 0) return true;
   const uint64_t reserve = reserve_bytes(room.size);
+  const Pending now = pending();
   space_.size = room.size;
   space_.free = room.free + kept_;
   // What is little for a start isn't enough to end it: else it would come and go.
-  const uint64_t little = std::max(kLow * reserve, std::min(room.size / kLowPart, kLowBytes));
+  const uint64_t little = std::max({kLow * reserve, std::min(room.size / kLowPart, kLowBytes),
+                                    now.record.bytes + base::kMaxSnapshotWalBytes});
   space_.is_low = space_.free < (space_.is_low ? little + little / 4 : little);
-  space_.is_short = space_.free < (space_.is_short ? kEnough : kShort) * reserve + to_come;
+  // Free pages take new rows, but not the WALs or the log: these need a reserve of the disk itself.
+  const uint64_t with_pages = (space_.is_short ? kEnough : kShort) * reserve;
+  const uint64_t without_pages = reserve + (space_.is_short ? reserve / 4 : 0);
+  space_.is_short = space_.free + now.record.free_pages < with_pages + now.bytes_to_come(false) ||
+                    space_.free < without_pages + now.bytes_to_come(true);
+  const uint64_t for_file = (kept_ == 0 ? kEnough : kShort) * reserve;
+  return !space_.is_short && space_.free >= for_file + now.bytes_to_come(true);
 }
 
 SpaceReserve::Space SpaceReserve::space() const {
@@ -61,21 +94,36 @@ void SpaceReserve::on_change(std::function<void()> call) {
   on_change_ = std::move(call);
 }
 
-void SpaceReserve::accept(uint64_t bytes) {
-  accepted_ += bytes;
+void SpaceReserve::accept(base::Slot through, uint64_t bytes) {
+  if (bytes == 0) return;
+  uint64_t to_come = 0;
+  {
+    const std::lock_guard lock(pending_mutex_);
+    accepted_.emplace_back(through, bytes);
+    pending_.accepted += bytes;
+    to_come = pending_.bytes_to_come(false);
+  }
   const std::lock_guard lock(mutex_);
-  const bool is_near = space_.free < kFarFromFull + kCopies * (accepted_ + recording_);
+  const bool is_near = space_.free < kFarFromFull + to_come;
   if (is_near && clock_() - looked_at_ >= kBetweenLooks) look_locked();
 }
 
-uint64_t SpaceReserve::recording() {
-  const uint64_t bytes = accepted_.exchange(0);
-  recording_ += bytes;
-  return bytes;
+void SpaceReserve::recorded(base::Slot through, uint64_t wal_bytes, const FileUse& record) {
+  const std::lock_guard lock(pending_mutex_);
+  uint64_t bytes = 0;
+  for (; !accepted_.empty() && accepted_.front().first <= through; accepted_.pop_front()) {
+    bytes += accepted_.front().second;
+  }
+  pending_.accepted -= bytes;
+  pending_.record = record;
+  if (bytes < kMeasuredBytes) return;
+  const double measured = static_cast<double>(wal_bytes) / static_cast<double>(bytes);
+  pending_.copies = std::clamp(measured, kLeastCopies, kMostCopies);
 }
 
-void SpaceReserve::recorded(uint64_t bytes) {
-  recording_ -= bytes;
+void SpaceReserve::set_record(const FileUse& record) {
+  const std::lock_guard lock(pending_mutex_);
+  pending_.record = record;
 }
 
 SpaceReserve::Space SpaceReserve::look() {
@@ -91,8 +139,7 @@ bool SpaceReserve::has_room_for(uint64_t bytes) {
 SpaceReserve::Space SpaceReserve::look_locked() {
   looked_at_ = clock_();
   const Space before = space_;
-  judge(files_.room(dir_), kCopies * (accepted_ + recording_));
-  if (space_.is_short) {
+  if (!judge(files_.room(dir_))) {
     give_up();
   } else if (kept_ == 0) {
     keep_back(reserve_bytes(space_.size));

@@ -2,19 +2,25 @@
 // before a write fails.
 //
 // From then on nothing may be added that stays (is_short), while what ends and what only goes on
-// finds room for a long time. Once there is room again the file is made anew. What is accepted is
-// counted as well: state.db takes it a second later, and its main file later still.
+// finds room for a long time. Once there is room again the file is made anew.
+//
+// A command takes most of its room long after it was accepted: state.db's WAL gets its rows a
+// second later, and the main file later still. That room is counted in advance, by how much the
+// last large write really took. Free pages of state.db count as room, so deleting keys ends a
+// shortage.
 //
 // Any thread may call it. It costs a call to the system a few hundred times a second at most.
 #pragma once
 
-#include <atomic>
 #include <chrono>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <mutex>
 #include <string>
+#include <utility>
 
+#include "lockcore/base/ids.h"
 #include "lockcore/store/file_system.h"
 
 namespace holdfast::store {
@@ -23,6 +29,12 @@ inline constexpr const char* kReserveFile = "reserve";
 
 // How much is kept back on a disk of this size: 16 MiB, or an eighth of a small one.
 uint64_t reserve_bytes(uint64_t disk_bytes);
+
+// The log's old rows and the history may each take so much of a disk. Nobody can delete either, so
+// they must never be what fills it.
+constexpr uint64_t share_of_disk(uint64_t disk_bytes) {
+  return disk_bytes / 8;
+}
 
 class SpaceReserve {
  public:
@@ -36,7 +48,7 @@ class SpaceReserve {
   struct Space {
     uint64_t size = 0;      // of the disk; 0: not known
     uint64_t free = 0;      // with what is kept back
-    bool is_low = false;    // it is time to make room
+    bool is_low = false;    // it is time to make room: a snapshot might not fit
     bool is_short = false;  // the reserve is given up
     bool operator==(const Space&) const = default;
   };
@@ -47,16 +59,27 @@ class SpaceReserve {
   Space look();
   // For a file of this size, as far as is known.
   bool has_room_for(uint64_t bytes);
-  // So many bytes are about to be written into log.db, and into state.db after it.
-  void accept(uint64_t bytes);
-  // All that was accepted until now is about to be written into state.db: so many bytes. And is
-  // there.
-  uint64_t recording();
-  void recorded(uint64_t bytes);
+  // So many bytes of commands, through this slot, are about to be written into log.db.
+  void accept(base::Slot through, uint64_t bytes);
+  // state.db has everything through this slot. The write added `wal_bytes` to its WAL.
+  void recorded(base::Slot through, uint64_t wal_bytes, const FileUse& record);
+  // After anything else that changes state.db's files, such as a checkpoint.
+  void set_record(const FileUse& record);
 
  private:
+  // What is not on the disk yet, and the room that state.db's files have for it.
+  struct Pending {
+    uint64_t accepted = 0;  // bytes of commands that state.db doesn't have yet
+    double copies = 0;      // bytes of rows for each of these bytes
+    FileUse record;
+
+    uint64_t bytes_to_come(bool takes_free_pages) const;
+  };
+
+  Pending pending() const;
   Space look_locked();
-  void judge(const Room& room, uint64_t to_come);
+  // Returns whether the disk has room for the reserve's file.
+  bool judge(const Room& room);
   void give_up();
   void keep_back(uint64_t reserve);
 
@@ -64,8 +87,9 @@ class SpaceReserve {
   const std::string path_;
   FileSystem& files_;
   const Clock clock_;
-  std::atomic<uint64_t> accepted_{0};   // since the last recording()
-  std::atomic<uint64_t> recording_{0};  // before it, and not recorded
+  mutable std::mutex pending_mutex_;  // for the next two; never held while the disk is asked
+  Pending pending_;
+  std::deque<std::pair<base::Slot, uint64_t>> accepted_;
   mutable std::mutex mutex_;
   // All under the mutex.
   Space space_;

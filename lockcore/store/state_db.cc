@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <list>
 #include <utility>
 
 #include "lockcore/base/assert.h"
@@ -21,6 +22,16 @@ constexpr int kStateCacheKib = 4096;
 // So many events at once are those of a burst, whose answers are still on their way.
 constexpr size_t kBurstEvents = 100'000;
 constexpr auto kBurstPatience = std::chrono::milliseconds(1500);
+
+constexpr size_t kMaxSnapshots = 16;  // read at once
+// SQLite keeps its locks on this page, and never writes it.
+constexpr uint64_t kLockPage = (uint64_t{1} << 30) / kPageBytes;
+
+struct Snapshot {
+  base::SnapshotPart head;         // without offset and bytes
+  std::optional<WalPages> in_wal;  // its pages that the main file doesn't have
+  uint64_t last_read = 0;          // by the count of all parts
+};
 
 void complete_state_tables(Connection& db) {
   complete_tables<StateMeta, base::LeaseRow, base::LockRow, base::HoldRow, base::WaiterRow,
@@ -308,8 +319,7 @@ struct StateDb::Impl {
 
   // -- giving a snapshot away ---------------------------------------------------------------------
   void checkpoint() {
-    snapshot_ = {};
-    held_back_.reset();
+    snapshots_.clear();
     try {
       if (std::optional<WalPages> pages = db_.wal_pages()) {
         mark_->put(MainMark{0, meta_.row.applied.value, pages->last()});
@@ -321,38 +331,49 @@ struct StateDb::Impl {
     db_.checkpoint();
   }
 
-  void begin_snapshot() {
-    checkpoint();
+  void add_snapshot() {
+    db_.require_usable();
     base::SnapshotPart head;
     head.slot = meta_.row.applied;
     if (!head.slot) return;  // nothing was recorded yet: the log has it all
-    if (db_.wal_bytes() != 0) held_back_ = db_.wal_pages();
+    if (!snapshots_.empty() && snapshots_.back().head.slot == head.slot) return;
     head.total_bytes = db_.database_bytes();
     const uint64_t fields[] = {meta_.incarnation.value, head.slot.value, head.total_bytes};
     head.id = base::checksum(fields, sizeof fields, base::checksum(path_)) | 1;
-    snapshot_ = head;
+    if (snapshots_.size() == kMaxSnapshots) {
+      snapshots_.erase(std::ranges::min_element(snapshots_, {}, &Snapshot::last_read));
+    }
+    snapshots_.push_back({head, db_.wal_bytes() != 0 ? db_.wal_pages() : std::nullopt});
   }
 
   base::SnapshotPart read_snapshot(base::SnapshotId asked, uint64_t offset, size_t max_bytes,
                                    bool anew) {
     db_.require_usable();
-    if (asked == 0 && (anew || snapshot_.id == 0)) begin_snapshot();
-    base::SnapshotPart part = snapshot_;
-    if (part.id == 0 || (asked != 0 && asked != part.id) || offset >= part.total_bytes) return {};
+    if (asked == 0 && (anew || snapshots_.empty())) {
+      checkpoint();
+      add_snapshot();
+    }
+    if (asked == 0 && !snapshots_.empty()) asked = snapshots_.back().head.id;
+    const auto snapshot =
+        std::ranges::find(snapshots_, asked, [](const Snapshot& each) { return each.head.id; });
+    if (snapshot == snapshots_.end() || offset >= snapshot->head.total_bytes) return {};
+    snapshot->last_read = ++parts_read_;
+    base::SnapshotPart part = snapshot->head;
     std::string bytes(std::min<uint64_t>(max_bytes, part.total_bytes - offset), '\0');
-    read_pages(offset, bytes);
+    read_pages(snapshot->in_wal, offset, bytes);
     part.offset = offset;
     part.bytes = std::make_shared<const std::string>(std::move(bytes));
     part.checksum = base::checksum_of(part);
     return part;
   }
 
-  void read_pages(uint64_t offset, std::span<char> into) {
-    if (!held_back_) return db_.read_main_file(offset, into);
+  void read_pages(std::optional<WalPages>& in_wal, uint64_t offset, std::span<char> into) {
+    if (!in_wal) return db_.read_main_file(offset, into);
     while (!into.empty()) {
       const size_t left = kPageBytes - offset % kPageBytes;
       const std::span<char> piece = into.first(std::min(left, into.size()));
-      if (!held_back_->read(offset, piece)) db_.read_main_file(offset, piece);
+      const bool is_done = offset / kPageBytes == kLockPage || in_wal->read(offset, piece);
+      if (!is_done) db_.read_main_file(offset, piece);
       offset += piece.size();
       into = into.subspan(piece.size());
     }
@@ -363,8 +384,8 @@ struct StateDb::Impl {
   Connection db_;
   std::optional<WalMarkFile> mark_;  // not of a backup
   bool is_reach_known_ = false;
-  base::SnapshotPart snapshot_;        // without offset and bytes; no id: none is being read
-  std::optional<WalPages> held_back_;  // what the last checkpoint could not copy
+  std::list<Snapshot> snapshots_;  // that are being read, the newest last
+  uint64_t parts_read_ = 0;
   StateMeta meta_;     // as in the database, or as the transaction under way will leave it
   base::CellId cell_;  // as this connection wrote it
   Statement begin_{db_, "BEGIN IMMEDIATE"};
@@ -417,6 +438,18 @@ uint64_t StateDb::bytes() const {
   return impl_->db_.file_bytes();
 }
 
+FileUse StateDb::use() const {
+  return impl_->db_.use();
+}
+
+void StateDb::shrink_history(uint64_t bytes) {
+  impl_->events_.shrink_to(bytes);
+}
+
+void StateDb::add_snapshot() {
+  impl_->add_snapshot();
+}
+
 uint64_t StateDb::events() const {
   return impl_->meta_.events;
 }
@@ -435,11 +468,11 @@ base::SnapshotPart StateDb::read_snapshot(base::SnapshotId asked, uint64_t offse
 }
 
 bool StateDb::gives_snapshot() const {
-  return impl_->snapshot_.id != 0;
+  return !impl_->snapshots_.empty();
 }
 
 base::Slot StateDb::snapshot_slot() const {
-  return impl_->snapshot_.slot;
+  return gives_snapshot() ? impl_->snapshots_.back().head.slot : base::Slot{};
 }
 
 StateDb::Contents StateDb::inspect(const std::string& path, FileSystem& files) {

@@ -36,6 +36,10 @@ class StateDb {
   uint64_t bytes() const;                       // of the file and its WAL
   uint64_t events() const;                      // in the history
 
+  FileUse use() const;
+  // The next write() deletes old events as if the history could take only so many bytes.
+  void shrink_history(uint64_t bytes);
+
   // -- checking it while it is written, on another thread and with little memory.
   // What is recorded now, through a connection that only reads. It holds back checkpoints while it
   // lives. Its work ends with an error once `stop` is set.
@@ -45,7 +49,7 @@ class StateDb {
   // What load() returns, piece by piece.
   void read_pieces(const std::function<void(base::StatePiece)>& take);
 
-  // write() never checkpoints; see log_db.h. Ends the snapshot that is read.
+  // write() never checkpoints; see log_db.h. Ends the snapshots that are read.
   uint64_t wal_bytes() const;
   void checkpoint();
 
@@ -59,8 +63,11 @@ class StateDb {
   // one, for which it checkpoints. A part without an id: that isn't to be had any more, or not now.
   base::SnapshotPart read_snapshot(base::SnapshotId asked, uint64_t offset, size_t max_bytes,
                                    bool anew);
+  // Begins a newer snapshot without a checkpoint, so that the earlier ones can still be read. The
+  // pages that were written since are read from the WAL.
+  void add_snapshot();
   bool gives_snapshot() const;
-  base::Slot snapshot_slot() const;  // of the one being read; 0: none
+  base::Slot snapshot_slot() const;  // of the newest one being read; 0: none
 
   // -- taking one in. Makes a file that came from another node this directory's own: `path` must be
   // of this slot, if one is given, and gets this incarnation. Throws StoreError; all but the meta

@@ -24,9 +24,21 @@ void StateKeeper::begin_draft() {
 base::SnapshotPart StateKeeper::read(base::SnapshotId asked, uint64_t offset, size_t max_bytes,
                                      base::Slot at_least) {
   const auto now = clock_();
-  const bool anew = now - read_at_ >= kSnapshotIdle || state_->snapshot_slot() < at_least;
+  std::erase_if(readers_, [now](const auto& each) {
+    return each.second.count == 0 || now - each.second.read_at >= kSnapshotIdle;
+  });
+  bool anew = asked == 0 && (now - read_at_ >= kSnapshotIdle || state_->snapshot_slot() < at_least);
+  if (anew && !readers_.empty() && state_->gives_snapshot()) {
+    // A checkpoint would make the other readers begin again: a lagging node, with every backup.
+    state_->add_snapshot();
+    anew = false;
+  }
   base::SnapshotPart part = state_->read_snapshot(asked, offset, max_bytes, anew);
-  if (part.id != 0) read_at_ = now;
+  if (part.id == 0) return part;
+  Readers& readers = readers_[part.id];
+  readers.read_at = read_at_ = now;
+  if (offset == 0 || readers.count == 0) ++readers.count;
+  if (part.is_last()) --readers.count;
   return part;
 }
 

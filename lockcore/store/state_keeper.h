@@ -4,6 +4,7 @@
 
 #include <chrono>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -34,7 +35,7 @@ class StateKeeper {
   StateDb& state() { return *state_; }
 
   // As StateDb::read_snapshot(). Whoever begins shares the snapshot that others are being sent,
-  // unless it is of a slot below `at_least`.
+  // unless it is of a slot below `at_least`. Then it gets a newer one, and the others read on.
   base::SnapshotPart read(base::SnapshotId asked, uint64_t offset, size_t max_bytes,
                           base::Slot at_least = {});
   // Copies a long WAL back, unless a snapshot is being read and the WAL isn't too long; where room
@@ -55,6 +56,11 @@ class StateKeeper {
   std::unique_ptr<StateDb> state_;
   const Clock clock_;
   std::chrono::steady_clock::time_point read_at_;  // a part of a snapshot, last
+  struct Readers {
+    uint64_t count = 0;  // that have begun the snapshot, and not reached its end
+    std::chrono::steady_clock::time_point read_at;
+  };
+  std::map<base::SnapshotId, Readers> readers_;
   std::optional<SnapshotDraft> draft_;
   std::unique_ptr<StateDb> next_;  // checked, not yet named by log.db
 };

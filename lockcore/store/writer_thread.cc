@@ -164,6 +164,7 @@ struct WriterThreads::Impl {
     log_bytes = log->bytes();
     state_bytes = state->bytes();
     history_events = state->events();
+    if (space) space->set_record(state->use());
     log_thread = std::thread([this] { guarded([this] { serve_log(); }); });
     state_thread = std::thread([this] { guarded([this] { serve_state(); }); });
     check_thread = std::thread([this] { guarded([this] { serve_checks(); }); });
@@ -214,7 +215,7 @@ struct WriterThreads::Impl {
 
   void do_log_work(LogWork& work) {
     if (!work.writes.empty()) {
-      if (space) space->accept(bytes_of(work.writes));
+      if (space) tell_accepted(work.writes);
       const auto start = Clock::now();
       log->write(work.writes);
       const auto took =
@@ -264,6 +265,7 @@ struct WriterThreads::Impl {
       keeper->checkpoint_if_due(space && space->space().is_short);
       state_bytes = keeper->state().bytes();
       history_events = keeper->state().events();
+      if (space) space->set_record(keeper->state().use());
     }
     check_queue.push([](CheckWork& unbegun) { unbegun = {}; });  // their views hold pages back
     // So that the file alone has it all, for people too. What is longer would hold up a stop.
@@ -271,9 +273,15 @@ struct WriterThreads::Impl {
   }
 
   // -- what the state thread does ----------------------------------------------------------------
-  void write_state(base::StateWrite& write, uint64_t bytes) {
-    keeper->state().write(write);
-    if (space) space->recorded(bytes);
+  void write_state(base::StateWrite& write) {
+    StateDb& state = keeper->state();
+    const SpaceReserve::Space room = space ? space->space() : SpaceReserve::Space{};
+    keeper->checkpoint_if_due(room.is_short);  // writes that queued up must not add up in the WAL
+    if (room.is_short) state.shrink_history(share_of_disk(room.size));
+    const uint64_t before = state.wal_bytes();
+    state.write(write);
+    const uint64_t added = state.wal_bytes() - std::min(before, state.wal_bytes());
+    if (space) space->recorded(write.meta.applied, added, state.use());
     outbox.report([&](Finished& finished) {
       finished.recorded = write.meta.applied;
       finished.spent_state.push_back(std::move(write));
@@ -341,12 +349,16 @@ struct WriterThreads::Impl {
     state_queue.push([&](StateWork& work) { work.tasks.emplace_back(std::move(task)); });
   }
 
-  static uint64_t bytes_of(const std::vector<base::LogWrite>& writes) {
+  void tell_accepted(const std::vector<base::LogWrite>& writes) {
+    base::Slot through;
     uint64_t bytes = 0;
     for (const base::LogWrite& write : writes) {
-      for (const base::Entry& entry : write.entries) bytes += entry.bytes();
+      for (const base::Entry& entry : write.entries) {
+        through = std::max(through, entry.slot);
+        bytes += entry.bytes();
+      }
     }
-    return bytes;
+    space->accept(through, bytes);
   }
 
   // Used by log_thread only.
@@ -387,10 +399,8 @@ void WriterThreads::read_log(uint64_t id, base::Slot from, base::Slot to, size_t
 }
 
 void WriterThreads::write_state(base::StateWrite write) {
-  const uint64_t bytes = impl_->space ? impl_->space->recording() : 0;
-  impl_->queue_state([impl = impl_.get(), write = std::move(write), bytes]() mutable {
-    impl->write_state(write, bytes);
-  });
+  impl_->queue_state(
+      [impl = impl_.get(), write = std::move(write)]() mutable { impl->write_state(write); });
 }
 
 void WriterThreads::run_after_record(std::function<void()> task) {

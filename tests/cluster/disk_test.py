@@ -2,9 +2,12 @@
 part, media that can't be written, and no room left.
 """
 
+import concurrent.futures
 import contextlib
+import itertools
 import json
 import os
+import re
 import shutil
 import sqlite3
 import subprocess
@@ -171,6 +174,19 @@ def test_backups_and_left_records_are_read_where_nothing_can_be_written_as_root(
             assert made.returncode == 0, made.stderr
 
 
+def test_a_start_waits_for_a_reader_that_has_the_record_locked(tmp_path):
+    with Cell(nodes=1, directory=tmp_path) as cell:
+        cell.wait_leader()
+        cell.kill(1)
+        with contextlib.closing(sqlite3.connect(cell.nodes[1].data_dir / "state.db")) as reader:
+            reader.execute("PRAGMA locking_mode=EXCLUSIVE")
+            reader.execute("SELECT count(*) FROM key").fetchone()
+            cell.start(1)
+            cell.wait_logged(1, "starting")
+            time.sleep(1)  # for how long the reader keeps it
+        cell.wait_leader()
+
+
 def test_an_open_reader_doesnt_stop_a_backup(tmp_path):
     with Cell(nodes=1, directory=tmp_path) as cell:
         cell.wait_leader()
@@ -185,15 +201,6 @@ def test_an_open_reader_doesnt_stop_a_backup(tmp_path):
             assert done.returncode == 0, done.stderr
         with contextlib.closing(sqlite3.connect(tmp_path / "backup")) as backup:
             assert backup.execute("SELECT count(*) FROM key").fetchone() == (2,)
-
-
-def fill_with_keys(cell):
-    """Until nothing may be added; returns what the last attempt said."""
-    for i in range(5000):
-        done = cell.lockctl("key", "put", f"filler/{i}", input="x" * 60_000)
-        if done.returncode != 0:
-            return done
-    raise AssertionError("the disk never fills up")
 
 
 @AS_ROOT
@@ -243,6 +250,47 @@ def test_three_equal_disks_that_fill_up_don_t_end_a_cell_as_root(tmp_path):
             assert cell.lockctl("lease", "renew", held["lease"]).returncode == 0
             assert cell.lockctl("release", "held", "--lease", held["lease"], "--token",
                                 held["token"]).returncode == 0
+
+
+def put_large_values(cell, prefix):
+    """Transactions of the largest values, four at a time, until they are refused."""
+    def write(writer):
+        for i in range(500):
+            puts = [["put", f"{prefix}/{writer}/{i}/{k}", "x" * 65_536] for k in range(7)]
+            done = cell.lockctl("txn", input=json.dumps({"then": puts}))
+            if done.returncode != 0:
+                return done.returncode
+        raise AssertionError("the disk never fills up")
+    with concurrent.futures.ThreadPoolExecutor(4) as writers:
+        assert list(writers.map(write, range(4))) == [LIMIT] * 4
+
+
+def is_full_at_rest(cell):
+    """And not only by what is still to be written, which a restart forgets."""
+    wait_recorded(cell)
+    assert cell.stop(1) == 0
+    cell.start(1)
+    cell.wait_leader()
+    return put(cell, "k").returncode == LIMIT
+
+
+@AS_ROOT
+def test_the_largest_values_end_no_node_and_deleting_them_makes_room_as_root(tmp_path):
+    with small_disk(tmp_path / "1", "64m"), Cell(nodes=1, directory=tmp_path) as cell:
+        cell.wait_leader()
+        cell.wait_logged(1, "little room is left")
+        assert "fills up" in cell.lockctl("status").stdout
+        for burst in itertools.count():
+            put_large_values(cell, f"big/{burst}")
+            if is_full_at_rest(cell):
+                break
+        keys = cell.lockctl("sql", "-o", "json", "SELECT key FROM key WHERE key LIKE 'big/%'")
+        names = re.findall(r"big/[\d/]+", keys.stdout)
+        assert len(names) > 100
+        for i in range(0, len(names), 128):
+            deletes = json.dumps({"then": [["delete", name] for name in names[i:i + 128]]})
+            assert cell.lockctl("txn", input=deletes).returncode == 0
+        wait_for(lambda: put(cell, "k").returncode == 0, "it stays nearly full", interval=0.2)
 
 
 @AS_ROOT

@@ -76,6 +76,34 @@ TEST_CASE("snapshot: what is recorded while it is read isn't in it") {
   CHECK(receiver.rows.leases.size() == 20);
 }
 
+TEST_CASE("snapshot: backups of newer slots don't make a lagging node begin again") {
+  TempDir dir;
+  store::StateKeeper sender(store::FileSystem::real(), dir.data(), base::Incarnation{99},
+                            "state.db", state_through(dir.data(), 20));
+  const auto read_on = [&](std::vector<base::SnapshotPart>& parts) {
+    parts.push_back(sender.read(parts[0].id, parts.back().end(), kPartBytes));
+    REQUIRE(parts.back().id == parts[0].id);
+  };
+  uint64_t slot = 20;
+  std::vector<base::SnapshotPart> of_node{sender.read(0, 0, kPartBytes)}, backup;
+  while (!of_node.back().is_last()) {
+    sender.state().write(record_of(++slot));
+    backup = {sender.read(0, 0, kPartBytes, {slot})};
+    CHECK(backup[0].slot == base::Slot{slot});
+    sender.state().write(record_of(++slot));
+    while (!backup.back().is_last()) read_on(backup);
+    read_on(of_node);
+  }
+  Receiver node, restored;
+  CHECK_FALSE(node.take(of_node).refused);
+  CHECK(node.rows.leases.size() == 20);
+  CHECK_FALSE(restored.take(backup).refused);
+  CHECK(restored.rows.leases.size() == slot - 1);
+  // With no other reader, a backup copies the WAL back first.
+  sender.read(0, 0, kPartBytes, {slot});
+  CHECK(sender.state().wal_bytes() == 0);
+}
+
 TEST_CASE("snapshot: a checkpoint ends it, and whoever reads on is told so") {
   TempDir dir;
   const auto state = state_through(dir.data(), 20);

@@ -2,6 +2,7 @@
 #include <doctest/doctest.h>
 
 #include <algorithm>
+#include <memory>
 
 #include "lockcore/store/space_reserve.h"
 #include "tests/store/fault_disk.h"
@@ -46,15 +47,14 @@ TEST_CASE("space: a reserve is kept back, and given up when little is left") {
   CHECK_FALSE(reserve->look().is_short);
   CHECK(d.disk.bytes(kKept) == store::reserve_bytes(kDisk));
   d.fill(kDisk - 25 * kMb);
-  CHECK(reserve->look().is_low);
-  CHECK_FALSE(reserve->space().is_short);
+  CHECK_FALSE(reserve->look().is_short);
   CHECK(reserve->space().free == 25 * kMb);
-  CHECK(d.changes == 1);
+  CHECK(d.changes == 0);
   d.fill(kDisk - 15 * kMb);
   CHECK(reserve->look().is_short);
   CHECK_FALSE(d.disk.exists(kKept));
   CHECK(reserve->space().free == 15 * kMb);
-  CHECK(d.changes == 2);
+  CHECK(d.changes == 1);
 }
 
 TEST_CASE("space: room that comes back is noticed, and not for a moment's sake") {
@@ -68,28 +68,45 @@ TEST_CASE("space: room that comes back is noticed, and not for a moment's sake")
   d.fill(kDisk - 35 * kMb);
   CHECK_FALSE(reserve->look().is_short);
   CHECK(d.disk.bytes(kKept) == store::reserve_bytes(kDisk));
-  d.fill(0);
-  CHECK_FALSE(reserve->look().is_low);
 }
 
-TEST_CASE("space: what is accepted counts before it is in state.db") {
-  // A second's worth of keys comes to state.db at once, and there are two copies of it.
+TEST_CASE("space: it is low when a snapshot might not fit") {
+  Disk d;
+  d.disk.set_capacity(base::kMaxSnapshotWalBytes + 100 * kMb);
+  const auto reserve = d.open();
+  CHECK_FALSE(reserve->look().is_low);
+  reserve->set_record({.bytes = 101 * kMb});
+  CHECK(reserve->look().is_low);
+  CHECK_FALSE(reserve->space().is_short);
+  d.disk.set_capacity(2000 * kMb);
+  CHECK_FALSE(reserve->look().is_low);
+  CHECK(d.changes == 2);
+}
+
+TEST_CASE("space: free pages of the record are room, but not for the log") {
   Disk d;
   const auto reserve = d.open();
-  reserve->look();
-  const auto accept = [&](uint64_t bytes) {
-    d.now += std::chrono::milliseconds(10);
-    reserve->accept(bytes);
-  };
-  accept(25 * kMb);
-  CHECK_FALSE(reserve->space().is_short);
-  accept(10 * kMb);
-  CHECK(reserve->space().is_short);
-  const uint64_t bytes = reserve->recording();
-  CHECK(bytes == 35 * kMb);
-  accept(1 * kMb);
+  d.fill(kDisk - 15 * kMb);
   CHECK(reserve->look().is_short);
-  reserve->recorded(bytes);
+  reserve->set_record({.free_pages = 20 * kMb});
+  CHECK_FALSE(reserve->look().is_short);
+  CHECK_FALSE(d.disk.exists(kKept));
+  d.fill(kDisk - 9 * kMb);
+  CHECK(reserve->look().is_short);
+}
+
+TEST_CASE("space: what is accepted counts until it is in the main file of state.db") {
+  Disk d;
+  const auto reserve = d.open();
+  reserve->accept({1}, 1 * kMb);
+  CHECK_FALSE(reserve->look().is_short);
+  reserve->accept({2}, 9 * kMb);
+  CHECK(reserve->look().is_short);
+  reserve->recorded({1}, 2 * kMb, {});
+  CHECK(reserve->look().is_short);
+  reserve->recorded({2}, 18 * kMb, {.uncopied = 60 * kMb});
+  CHECK(reserve->look().is_short);
+  reserve->set_record({});
   CHECK_FALSE(reserve->look().is_short);
 }
 
@@ -106,33 +123,59 @@ TEST_CASE("space: a start on a full disk finds what was kept back, and uses it")
 }
 
 TEST_CASE("space: a node that stops to take in what grows lives on as the disk fills up") {
-  // Without the reserve the same ends in a failed write.
-  for (const bool is_kept : {true, false}) {
-    Disk d;
-    const auto reserve = d.open();
-    if (is_kept) reserve->look();
-    const auto live = [&] {
+  // The record is written when so many bytes of commands have gathered. A value of 1100 bytes takes
+  // a whole page.
+  for (const uint64_t burst_bytes : {1 * kMb, 100 * kMb}) {
+    for (const size_t value_bytes : {base::kMaxValueBytes, size_t{1100}}) {
+      CAPTURE(burst_bytes);
+      CAPTURE(value_bytes);
+      Disk d;
+      const auto reserve = d.open();
+      reserve->look();
       store::LogDb log("/node", base::NodeId{1}, kIncarnation, "boot", d.disk);
       store::StateDb state("/node", log.state_file(), kIncarnation, d.disk);
-      uint64_t slot = 0;
-      const auto write = [&](size_t bytes) {
-        d.now += std::chrono::milliseconds(10);
-        if (is_kept) reserve->accept(bytes);
-        write_one(log, entry_write(++slot, std::string(bytes, 'v')));
-        base::StateWrite record;
-        record.meta.applied = {slot};
-        record.keys.put = {
-            {"key " + std::to_string(slot), std::string(bytes, 'v'), {1}, {1}, 1, {}}};
-        const uint64_t recorded = reserve->recording();
-        state.write(record);
-        reserve->recorded(recorded);
-        if (log.wal_bytes() >= store::LogDb::kWalBytes) log.checkpoint();
-        if (state.wal_bytes() >= store::LogDb::kWalBytes) state.checkpoint();
+      const std::string value(value_bytes, 'v');
+      const size_t keys_per_slot = base::kMaxTxnBytes / value_bytes;
+      uint64_t slot = 0, keys = 0, recorded_keys = 0;
+      const auto record = [&] {
+        base::StateWrite write;
+        write.meta.applied = {slot};
+        base::EventRows events;
+        while (recorded_keys < keys) {
+          const std::string key = "key " + std::to_string(++recorded_keys);
+          write.keys.put.push_back({key, value, {1}, {1}, 1, {}});
+          base::EventRow& event = events.emplace_back();
+          event.revision = {recorded_keys};
+          event.type = base::EventType::kPut;
+          event.name = key;
+          event.value = value;
+        }
+        write.events = std::make_shared<const base::EventRows>(std::move(events));
+        state.write(write);
+        reserve->recorded({slot}, state.wal_bytes(), state.use());
+        state.checkpoint();
+        reserve->set_record(state.use());
       };
-      while (!reserve->space().is_short && slot < 10'000) write(60'000);
-      for (int i = 0; i < 5'000; ++i) write(100);  // what ends, and goes on
-    };
-    CHECK(refusal_of(live).thrown == !is_kept);
+      const auto accept = [&] {
+        d.now += std::chrono::milliseconds(10);
+        reserve->accept({++slot}, keys_per_slot * value_bytes);
+        write_one(log, entry_write(slot, std::string(keys_per_slot * value_bytes, 'v')));
+        keys += keys_per_slot;
+        if (log.wal_bytes() >= store::LogDb::kWalBytes) log.checkpoint();
+        if ((keys - recorded_keys) * value_bytes >= burst_bytes) record();
+      };
+      const auto live = [&] {
+        while (!reserve->look().is_short) {
+          while (!reserve->space().is_short) accept();
+          for (int i = 0; i < 4; ++i) accept();  // until the leader has heard of it
+          record();
+        }
+      };
+      CHECK_FALSE(refusal_of(live).thrown);
+      const uint64_t left = reserve->look().free;
+      CHECK(left >= store::reserve_bytes(kDisk) / 2);  // for what ends, and goes on
+      CHECK(left < kDisk / 2);
+    }
   }
 }
 

@@ -200,6 +200,10 @@ TEST_CASE("sql: nothing but reading, no secrets, no end of it") {
   for (const char* text : {"SELECT secret FROM lease", "SELECT answer FROM answer"}) {
     CHECK(std::holds_alternative<std::monostate>(t.rows(text).rows.at(0).at(0)));
   }
+  // Whichever of these this build of SQLite has: they show pages, and so the secrets.
+  for (const std::string table : {"sqlite_dbpage", "dbstat", "sqlite_stmt"}) {
+    CHECK(t.refused("SELECT * FROM " + table) == base::ErrorCode::kInvalidArgument);
+  }
   CHECK(t.rows("SELECT count(*) FROM lease WHERE secret = 'secret'").rows.at(0).at(0) ==
         store::SqlValue(int64_t{0}));
   CHECK(t.rows("SELECT lease FROM lease;").rows.size() == 1);  // and it goes on after all that
