@@ -37,8 +37,9 @@ TEXT_FILES = {
     "/etc/nsswitch.conf": "passwd: files\ngroup: files\nhosts: files dns\n",
     "/etc/hosts": "127.0.0.1 localhost\n::1 localhost\n",
     # In a file, so that flags, variables and a mounted file can all replace them.
-    "/etc/holdfast/holdfastd.toml": f'listen = ["0.0.0.0:7420", "unix:{DATA_DIR}/holdfast.sock"]\n'
-                                    'http = "0.0.0.0:7430"\n',
+    "/etc/holdfast/holdfastd.toml": (
+        f'listen = ["0.0.0.0:7420", "[::]:7420", "unix:{DATA_DIR}/holdfast.sock"]\n'
+        'http = "[::]:7430"\n'),
 }
 RUNTIME = {
     "User": f"{USER_ID}:{USER_ID}",

@@ -3,6 +3,9 @@
 # Programs in the same namespace reach it with
 #   HOLDFAST_ENDPOINTS=holdfast-0.holdfast:7420,holdfast-1.holdfast:7420,holdfast-2.holdfast:7420
 # Changing `replicas` doesn't change the cell: see "Changing the cell" in lockctl(1).
+#
+# docs/install.md says how to update the pods, and how to bring back a pod that lost its volume.
+# For TLS, make the secret as it says, and take "#tls " off the lines below.
 apiVersion: v1
 kind: Service
 metadata:
@@ -32,8 +35,10 @@ metadata:
 spec:
   serviceName: holdfast
   replicas: 3
-  # No node is ready alone, so all start together. An update still takes one after the other.
+  # No node is ready alone, so all start together.
   podManagementPolicy: Parallel
+  # With Parallel, a rolling update would delete a pod while another is down: no majority.
+  updateStrategy: {type: OnDelete}
   selector:
     matchLabels: {app.kubernetes.io/name: holdfast}
   template:
@@ -64,7 +69,18 @@ spec:
         - name: holdfastd
           image: localhost/holdfast:0.2.0
           # Pods count from 0, nodes from 1. Kubernetes turns $$ into $.
-          args: [sh, -c, 'exec holdfastd --id $$((${POD_NAME##*-} + 1)) --name "$POD_NAME"']
+          args:
+            - sh
+            - -c
+            - |
+              pod=${POD_NAME##*-}
+              eval "id=\${ID_OF_POD_$pod:-}"
+              [ -n "$id" ] || exec holdfastd --id $$((pod + 1)) --name "$POD_NAME"
+              exec holdfastd --id "$id" --name "$POD_NAME" --advertise "$POD_NAME.holdfast:7420" \
+                --join holdfast-0.holdfast:7420,holdfast-1.holdfast:7420,holdfast-2.holdfast:7420
+          # A pod that lost its volume joins under a new id, such as ID_OF_POD_1=4.
+          envFrom:
+            - configMapRef: {name: holdfast-ids, optional: true}
           env:
             - name: POD_NAME
               valueFrom:
@@ -74,6 +90,11 @@ spec:
                 1=holdfast-0.holdfast:7420,
                 2=holdfast-1.holdfast:7420,
                 3=holdfast-2.holdfast:7420
+            #tls - {name: HOLDFASTD_TLS, value: required}
+            #tls - {name: HOLDFASTD_CACERT, value: /tls/ca.crt}
+            #tls - {name: HOLDFASTD_CERT, value: /tls/tls.crt}
+            #tls - {name: HOLDFASTD_KEY, value: /tls/tls.key}
+            #tls - {name: HOLDFASTD_KEY_MAY_BE_READABLE, value: "true"}
           ports:
             - {name: rpc, containerPort: 7420}
             - {name: http, containerPort: 7430}
@@ -97,6 +118,9 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /var/lib/holdfast}
+            #tls - {name: tls, mountPath: /tls, readOnly: true}
+      #tls volumes:
+      #tls   - {name: tls, secret: {secretName: holdfast-tls}}
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -248,7 +248,7 @@ std::string default_data_dir() {
   // The service's user means the service's data, also when it runs the daemon by hand.
   struct stat status {};
   const bool is_service_user = stat(kSystemDataDir, &status) == 0 && status.st_uid == geteuid();
-  return is_service_user && store::is_missing(own + "/log.db") ? kSystemDataDir : own;
+  return is_service_user && stat((own + "/log.db").c_str(), &status) != 0 ? kSystemDataDir : own;
 }
 
 std::string default_socket(const std::string& data_dir) {

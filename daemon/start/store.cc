@@ -53,7 +53,8 @@ base::StateRows load_state(const Config& config, OpenedStore& opened) {
     refuse_lost_disk(log);
     if (!others_vote(log.config, config.id) || config.force_new_cell) throw;
     log_error("the record is damaged, and not used: begins with an empty one",
-              {{"reason", damage.what()},
+              {{"event", "damage_found"},
+               {"reason", damage.what()},
                {"kept_as", fmt::format("{}/{}", config.data_dir, store::kDamagedStateFile)}});
   }
   opened.state.reset();
@@ -66,7 +67,7 @@ void refuse_unless_mendable(const Config& config, const base::StateRows& recorde
   if (log.damage.empty()) return;
   if (config.force_new_cell && recorded.meta.applied.next() >= log.first_retained) {
     log_error("the log is damaged, and nobody is left to mend it: what was accepted there is lost",
-              {{"reason", log.damage}});
+              {{"event", "damage_found"}, {"reason", log.damage}});
     return;
   }
   const base::Config cell = base::config_in_force(log.config, recorded.config);

@@ -1,6 +1,9 @@
 #include "daemon/system/listeners.h"
 
+#include <sys/socket.h>
+
 #include <algorithm>
+#include <cerrno>
 
 #include <fmt/format.h>
 
@@ -18,6 +21,11 @@ bool all_are_loopback(const Sockets& sockets) {
   return std::ranges::all_of(sockets, [](const rpc::SocketAddress& socket) {
     return rpc::reach_of(socket) == rpc::Reach::kOwnMachine;
   });
+}
+
+bool kernel_has_ipv6() {
+  const kj::AutoCloseFd probe(::socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  return probe.get() >= 0 || errno != EAFNOSUPPORT;
 }
 
 }  // namespace
@@ -79,6 +87,10 @@ kj::Promise<void> Listeners::bind_all(const rpc::Address& address, Sockets socke
 
 std::string Listeners::bind(const rpc::Address& address, const rpc::SocketAddress& socket) {
   const bool is_wildcard = rpc::reach_of(socket) == rpc::Reach::kNobody;
+  // [::] means all interfaces, also where the kernel was started without IPv6.
+  if (is_wildcard && socket.family() == AF_INET6 && !kernel_has_ipv6()) {
+    return bind(address, *rpc::numeric({rpc::Address::Kind::kTcp, "0.0.0.0", address.port}));
+  }
   if (sockets_.contains(socket.text()) || (widened_.contains(address.port) && !is_wildcard))
     return {};
   const bool is_unix = address.kind == rpc::Address::Kind::kUnix;

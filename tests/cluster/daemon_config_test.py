@@ -102,6 +102,21 @@ def test_what_check_config_prints_is_a_file_with_the_same_effect(config_file):
     assert got["election"] == "1500ms"
 
 
+def test_join_overrules_the_cluster_of_the_file_and_never_the_other_way(config_file):
+    path = config_file('id = 2\ncluster = "1=a:1,2=b:1,3=c:1"\n')
+    got = effective("--config", path, "--id", "4", "--listen", "b:1", "--join", "a:1")
+    assert got["join"] == ["a:1"] and "cluster" not in got
+    path = config_file('join = "a:1"\n')
+    done = holdfastd("--check-config", "--config", path, "--cluster", "1=b:1")
+    assert done.returncode == CONFIGURATION and "to join, remove --cluster" in done.stderr
+
+
+@pytest.mark.parametrize("tls", ["off", "required"])
+def test_the_text_of_a_key_is_never_printed(tls):
+    done = holdfastd("--check-config", "--tls", tls, HOLDFASTD_KEY="-----BEGIN\nsecret")
+    assert "secret" not in done.stdout + done.stderr and "isn't shown" in done.stderr
+
+
 def test_the_environment_can_name_the_file(config_file):
     assert effective(HOLDFASTD_CONFIG=config_file("id = 7\n"))["id"] == 7
 

@@ -4,10 +4,12 @@ import contextlib
 import json
 import os
 import random
+import re
 import signal
 import socket
 import subprocess
 import time
+import urllib.request
 
 import pytest
 
@@ -136,6 +138,34 @@ def test_too_few_threads_are_an_error_that_names_the_limit(threads):
         cell.start()
         assert cell.wait_exit(1) == IO_ERROR
         assert cell.nodes[1].logged("raise ulimit -u")
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to be a user without other processes")
+def test_a_daemon_that_passed_its_check_of_threads_needs_no_more():
+    user = 1_000_000 + os.getpid()
+    with Cell(nodes=1, start=False) as cell:
+        cell.nodes[1].enter = ["prlimit", "--nproc=10", "setpriv", f"--reuid={user}",
+                               "--inh-caps=+dac_override", "--ambient-caps=+dac_override"]
+        cell.start()
+        cell.wait_leader()
+        assert cell.lockctl("key", "put", "k", "v").returncode == 0
+        cell.wait_recorded()
+        assert cell.lockctl("sql", "SELECT 1").returncode == 0
+        assert cell.stop(1) == 0
+
+
+def test_the_start_time_is_right_whatever_the_program_is_called(tmp_path):
+    with Cell(nodes=1, start=False) as cell:
+        address = f"{cell.network.address(1)}:{cell.first_port}"
+        (tmp_path / "hf) x").symlink_to(binary("daemon/holdfastd"))
+        cell.nodes[1].program = tmp_path / "hf) x"
+        before = time.time()
+        cell.start(args=["--http", address])
+        cell.wait_leader()
+        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with direct.open(f"http://{address}/metrics", timeout=30) as page:
+            started = re.search(rb"^process_start_time_seconds (\S+)", page.read(), re.MULTILINE)
+        assert before - 5 < float(started[1]) < time.time() + 5
 
 
 # -- the service manager ---------------------------------------------------------------------------

@@ -10,7 +10,7 @@ import time
 import pytest
 
 import network
-from cell import Cell, binary
+from cell import Cell, binary, wait_for
 
 pytestmark = pytest.mark.skipif(not network.possible, reason="needs root and nft")
 
@@ -90,6 +90,35 @@ def test_machines_whose_own_names_mean_loopback_meet(machines):
         cell.wait_leader()
         assert grants(cell)
         assert cell.nodes[1].logged("listens on all interfaces")
+
+
+def test_a_joiner_whose_own_name_means_loopback_says_so(machines):
+    machines.name(1, "lock1", "127.0.1.1")
+    with named_cell(machines, nodes=1) as cell:
+        cell.nodes[1].joins = "127.0.0.1:7400"
+        cell.start()
+        cell.wait_logged(1, "lock1 means 127.0.1.1")
+
+
+def test_an_address_is_kept_while_no_name_server_says_that_it_is_gone(machines):
+    """With "dns files" a dead name server looks as if it didn't know the name."""
+    files = machines.directory / "client"
+    (files / "nsswitch.conf").write_text("hosts: dns files\n")
+    (files / "resolv.conf").write_text("nameserver 127.0.0.53\n")  # nobody listens there
+    machines.name("client", "lock1", machines.address(1))
+    with Cell(nodes=1, network=machines) as cell:
+        cell.wait_leader()
+        endpoint = "lock1:" + cell.nodes[1].address.split(":")[1]
+        command = [*machines.enter("client"), binary("bindings/cli/lockctl"), "--endpoints",
+                   endpoint, "--timeout", "30s", "run", "x", "--ttl", "60s", "--", "cat"]
+        with subprocess.Popen(command, stdin=subprocess.PIPE) as holder:
+            wait_for(lambda: cell.lockctl("held", "x").returncode == 0, "the lock isn't taken")
+            (files / "hosts").write_text("127.0.0.1 localhost\n")
+            assert cell.stop(1) == 0
+            cell.start(1)
+            cell.wait_leader()
+        assert holder.returncode == 0
+        assert cell.lockctl("held", "x").returncode == 1, "its release never arrived"
 
 
 def test_a_silent_first_address_cuts_nobody_off(machines):

@@ -1,5 +1,6 @@
 """The manual's procedures, typed as they stand there, on machines with the names that it has."""
 
+import json
 import os
 import pathlib
 import re
@@ -172,6 +173,30 @@ def put_in_place(machines, restoring):
         shutil.rmtree(machines.data_dir(name))
         (machines.directory / "new" / str(i)).rename(machines.data_dir(name))
     machines.found(*MACHINES[:3])
+
+
+def test_a_cell_that_lost_its_majority_becomes_three_again(machines):
+    machines.found(*MACHINES[:3])
+    machines.type("lockctl key put kept value")
+    wait_for(lambda: len(set(applied_slots(machines))) == 1, "a node lags")
+    for name in MACHINES[:3]:
+        machines.kill(name)
+    for name in ("lock2", "lock3"):
+        shutil.rmtree(machines.data_dir(name))
+    machines.start("lock1", f"holdfastd --id 1 --cluster {FOUNDERS} --force-new-cell")
+    machines.type("lockctl leader")
+    machines.stop("lock1")
+    machines.found("lock1")
+    (steps,) = blocks("holdfastd.8", ".Ss Losing the majority")
+    for line in steps:
+        machines.type(line)
+    machines.kill("lock1")
+    assert machines.type("lockctl key get kept") == "value\n"
+
+
+def applied_slots(machines):
+    status = json.loads(machines.type("lockctl -o json status"))
+    return [node.get("applied") for node in status["nodes"]]
 
 
 def test_what_an_old_cell_knew_is_brought_back(machines):

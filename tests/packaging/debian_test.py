@@ -91,3 +91,6 @@ def test_only_a_purge_deletes_data_and_it_says_so(tmp_path):
     assert (data / "log.db").exists()
     assert f"deleting the node's data in {data}" in postrm("purge")
     assert not data.exists()
+    data.mkdir()
+    (data / "data-elsewhere").write_text("/srv/holdfast\n", encoding="utf-8")
+    assert "data stays in /srv/holdfast" in postrm("purge")

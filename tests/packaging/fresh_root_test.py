@@ -135,6 +135,99 @@ def test_under_systemd(root, debs):
         check_removal(root)
 
 
+def configure(root, *lines):
+    text = shlex.quote("\n".join(lines))
+    root.run(f"echo {text} >/etc/holdfast/holdfastd.toml")
+
+
+def start_node(root, node_id, port, *more):
+    """A node beside the packaged one, which doesn't read that one's file."""
+    root.run(f"systemd-run --unit node{node_id} holdfastd --config /dev/null --id {node_id} "
+             f"--data-dir /srv/{node_id} --listen 127.0.0.1:{port} {' '.join(more)}")
+
+
+def check_serves(root):
+    root.run("systemctl --no-block restart holdfastd")
+    root.wait_until("systemctl is-active holdfastd")
+    assert root.run(f"{LOCKCTL} key get kept") == "value\n"
+
+
+def check_refused(root, words):
+    root.run("systemctl --no-block restart holdfastd")
+    root.wait_until("systemctl show --property ExecMainStatus holdfastd | grep =78")
+    root.wait_until(f"journalctl -u holdfastd | grep '{words}'")
+
+
+def check_giving_up(root):
+    root.run("lockctl key put used yes")
+    configure(root, f'cluster = "{CLUSTER}"')
+    check_refused(root, "give-up-cell")
+    root.run("holdfastd --give-up-cell; systemctl --no-block restart holdfastd")
+    for node_id in (2, 3):
+        start_node(root, node_id, 7440 + node_id, "--cluster", CLUSTER)
+    root.wait_until(f"{LOCKCTL} key put kept value")
+
+
+def check_replacing(root):
+    root.run("systemctl stop holdfastd; find /var/lib/holdfast -mindepth 1 -delete")
+    configure(root, "id = 4", 'listen = "127.0.0.1:7441"', 'join = "127.0.0.1:7442,127.0.0.1:7443"')
+    root.wait_until(f"{LOCKCTL} member remove 1")
+    check_serves(root)
+    root.wait_until(f"{LOCKCTL} member promote 4")
+
+
+def check_losing_the_majority(root):
+    root.run("systemctl stop node2 node3 holdfastd")
+    root.run("systemd-run --unit forced holdfastd --force-new-cell")  # as root
+    root.wait_until(f"{LOCKCTL} leader")
+    root.run("systemctl stop forced")
+    check_serves(root)
+    for node_id, port in ((5, 7442), (6, 7443)):
+        start_node(root, node_id, port, "--join 127.0.0.1:7441")
+        root.wait_until(f"{LOCKCTL} member promote {node_id}")
+
+
+def check_booting_without_a_leader(root):
+    root.run("systemctl stop node5 node6 holdfastd")
+    root.run("systemctl stop multi-user.target; systemctl start multi-user.target", timeout=60)
+    root.wait_until("systemctl status holdfastd | grep 'no leader: waiting for'")
+
+
+def check_restoring_onto_another_disk(root):
+    root.run("""systemctl stop holdfastd
+                install -d -o holdfast -g holdfast -m 700 /srv/disk
+                lockctl snapshot restore /var/lib/holdfast --data-dir /srv/disk \\
+                  --cluster 1=127.0.0.1:7441
+                mkdir /etc/systemd/system/holdfastd.service.d
+                printf '[Service]\\nReadWritePaths=/srv\\n' \\
+                  >/etc/systemd/system/holdfastd.service.d/disk.conf
+                systemctl daemon-reload""")
+    configure(root, 'listen = "127.0.0.1:7441"', 'data-dir = "/srv/disk"')
+    check_serves(root)
+    root.run("systemctl stop holdfastd; mv /srv/disk /srv/unmounted")
+    check_refused(root, "Mount the disk")
+    root.run("mv /srv/unmounted /srv/disk")
+    check_serves(root)
+    assert "data stays in /srv/disk" in root.run(f"{APT} purge holdfastd")
+    root.run("test -s /srv/disk/log.db")
+
+
+def test_the_procedures_on_a_packaged_machine(root, debs):
+    """Root types them, and the service is another user. Each goes on where the last one ended."""
+    root.put(debs, "new")
+    root.download(f"systemd-sysv {SERVICE}")
+    with root.without_init():
+        root.run(f"{APT} install systemd-sysv")
+    with root.booted():
+        root.wait_until("systemctl is-active multi-user.target")
+        root.run(f"{APT} install {SERVICE}")
+        check_giving_up(root)
+        check_replacing(root)
+        check_losing_the_majority(root)
+        check_booting_without_a_leader(root)
+        check_restoring_onto_another_disk(root)
+
+
 def test_the_wheel(root):
     root.put(dev("wheel"), "wheel")
     root.download("python3-venv")
@@ -181,6 +274,7 @@ def check_fields(value, kind, models):
 def test_kubernetes_knows_every_field_of_the_stateful_set():
     from kubernetes.client import models  # installed only for --long
 
-    with (ROOT / "packaging/statefulset.yaml").open(encoding="utf-8") as file:
-        for document in yaml.safe_load_all(file):
+    text = (ROOT / "packaging/statefulset.yaml").read_text(encoding="utf-8")
+    for variant in (text, text.replace(" #tls ", " ")):
+        for document in yaml.safe_load_all(variant):
             check_fields(document, "V1" + document["kind"], models)

@@ -1,6 +1,7 @@
 """The image, made of the tested build: alone, and as compose.yaml and statefulset.yaml start it."""
 
 import contextlib
+import pathlib
 
 import pytest
 import yaml  # type: ignore[import]
@@ -31,6 +32,12 @@ def test_alone_it_serves_without_root_reaps_orphans_and_ends_by_its_signal(image
     with Container(image, tmp_path, ALONE) as container:
         container.check_main_job()
         assert container.exec("id", "-un").stdout == "holdfast\n"
+        if pathlib.Path("/proc/net/if_inet6").exists():
+            assert container.exec("lockctl", "--endpoints", "[::1]:7420", "ls").returncode == 0
+            assert container.exec("wget", "-qYoff", "-O-", "http://[::1]:7430/livez").returncode == 0
+        backup = container.exec("sh", "-c", "export TMPDIR=$PWD; lockctl snapshot save - | "
+                                            "lockctl snapshot inspect -")
+        assert backup.returncode == 0, backup.stdout
         assert "Read-only" in container.exec("mkdir", "/tmp/folder").stdout
         orphan = container.exec("sh", "-c", "sleep 600 >/dev/null 2>&1 & echo $!").stdout.strip()
         assert container.exec("kill", orphan).returncode == 0
@@ -38,8 +45,9 @@ def test_alone_it_serves_without_root_reaps_orphans_and_ends_by_its_signal(image
         assert container.stop() == 0
 
 
-def check_cell_of_three(image, directory, nodes):
-    """`nodes`: host name -> (command, environment)."""
+def check_cell_of_three(image, directory, nodes, as_node_4=None):
+    """`nodes`: host name -> (command, environment). With the environment `as_node_4`, the second
+    one then comes back without its volume."""
     with Network("a", "b", "c") as network, contextlib.ExitStack() as stack:
         places = dict(zip(nodes, "abc", strict=True))
         hosts = "".join(f"{network.address(place)} {name}\n" for name, place in places.items())
@@ -49,6 +57,18 @@ def check_cell_of_three(image, directory, nodes):
             for name, place in places.items()]
         for container in (first, *others):
             container.check_main_job()
+        if as_node_4:
+            name = list(nodes)[1]
+            assert others[0].stop() == 0
+            wait_for(lambda: first.exec("lockctl", "member", "remove", "2").returncode == 0,
+                     "node 2 isn't removed", 60, 0.2)
+            command, environment = nodes[name]
+            others[0] = stack.enter_context(Container(
+                image, directory / "new", network.enter("b"), hosts, command,
+                environment | as_node_4))
+            others[0].wait_healthy()
+            wait_for(lambda: first.exec("lockctl", "member", "promote", "4").returncode == 0,
+                     others[0].log.read_text, 60, 0.2)
         assert [container.stop() for container in others] == [0, 0]
         wait_for(lambda: not first.is_healthy(), "healthy without a majority", interval=0.1)
 
@@ -69,6 +89,7 @@ def test_the_pods_of_the_stateful_set_are_a_cell(image, tmp_path):
     (container,) = pod["containers"]
     # Without these two, each pod would wait for another one to be ready.
     assert service["spec"]["publishNotReadyAddresses"] and spec["podManagementPolicy"] == "Parallel"
+    assert spec["updateStrategy"] == {"type": "OnDelete"}  # it would ignore a pod that is down
     assert spec["serviceName"] == service["metadata"]["name"]
     assert "{runAsUser}:{runAsGroup}".format(**pod["securityContext"]) == image.config["User"]
     assert {f"{port['containerPort']}/tcp" for port in container["ports"]} == set(
@@ -79,4 +100,4 @@ def test_the_pods_of_the_stateful_set_are_a_cell(image, tmp_path):
     check_cell_of_three(image, tmp_path, {
         f"{name}.{spec['serviceName']}":
             (command, {each["name"]: each.get("value", name) for each in container["env"]})
-        for name in names})
+        for name in names}, as_node_4={"ID_OF_POD_1": "4"})
