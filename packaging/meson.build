@@ -5,6 +5,8 @@ if with_daemon
     install_dir: get_option('systemd_unit_dir'))
   install_data('holdfast.sysusers', rename: 'holdfast.conf', install_dir: 'lib/sysusers.d')
   install_data('holdfastd.toml', install_dir: doc_dir / 'examples')
+  install_data('prometheus/holdfast.dashboard.json', 'prometheus/holdfast.rules.yml',
+    install_dir: get_option('datadir') / 'holdfast/prometheus')
 endif
 
 if with_clients

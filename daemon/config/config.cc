@@ -360,10 +360,9 @@ void Builder::check_cluster(const Given& given, const Config& config) {
   }
   if (!ids.contains(config.id)) {
     refuse_relation(
-        given,
-        fmt::format(
-            "node {}, which this is (--id), is not in the list; if it is to join a cell that lives, remove cluster and set join",
-            config.id.value));
+        given, fmt::format("node {}, which this is (--id), is not in the list; if it is to join "
+                           "a cell that lives, remove cluster and set join",
+                           config.id.value));
   }
 }
 

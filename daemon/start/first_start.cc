@@ -124,7 +124,7 @@ void apply_all(const Config& config, Found& found) {
           "the same locks. To give it up, run holdfastd once with the same options and "
           "--give-up-cell, and then start it as now. To keep it, start it {}without --cluster and "
           "--join, and let the other nodes join it: see \"Started before it was configured\" in "
-          "holdfastd(8)",
+          "the manual's install.md",
           config.data_dir, cell_text(found.opened.recovered.config.cell), found.owner.value,
           contents.empty() ? "which was founded by a list" : "with " + contents, wanted,
           found.other ? fmt::format("with --id {}, ", found.owner.value) : ""));

@@ -14,6 +14,7 @@
 #include "daemon/system/log.h"
 #include "daemon/system/random.h"
 #include "daemon/system/wall_clock.h"
+#include "lockcore/base/kinship.h"
 #include "lockcore/node/last_state.h"
 #include "lockcore/store/data_dir.h"
 #include "lockcore/store/new_cell.h"
@@ -181,7 +182,7 @@ void force_new_cell(const Config& config, OpenedStore opened) {
   store::NewCell cell =
       store::cell_after(last.meta, last.last_slot, wall_clock_ms(), base::Revision{});
   cell.unrecorded = std::move(last.unrecorded);
-  cell.config = {base::CellId{random_number()},
+  cell.config = {base::descendant_of(log.config.cell, random_number()),
                  base::ConfigVersion{1},
                  {{config.id, log.incarnation, config.advertise, true}},
                  {},

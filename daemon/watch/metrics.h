@@ -1,5 +1,5 @@
-// /metrics: what this node knows and has counted, for Prometheus (holdfastd(8)). All of it is read
-// from plain counters when somebody asks.
+// /metrics: what this node knows and has counted, for Prometheus (docs/monitor.md). All of it is
+// read from plain counters when somebody asks.
 #pragma once
 
 #include <string>

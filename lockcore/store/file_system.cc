@@ -260,8 +260,8 @@ void fail_io(const std::string& path, const std::string& what, int error) {
   const bool is_permission = error == EACCES || error == EPERM || error == EROFS;
   const char* advice = kind == Kind::kFull ? "free some space and start the node again"
                        : is_permission     ? "give the node a directory that its user owns and "
-                                             "may write (--data-dir); if root has left files in it, "
-                                             "give them to that user with chown -R"
+                                             "may write (--data-dir); if root has left files in "
+                                             "it, give them to that user with chown -R"
                                            : "check the disk and the kernel's log";
   throw StoreError(kind, path + ": " + what + ": " + std::strerror(error) + "; " + advice);
 }

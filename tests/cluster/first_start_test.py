@@ -126,7 +126,7 @@ def test_a_cell_that_is_in_use_can_be_kept_and_grow(cell):
     stop_all(cell)
     cell.start()
     assert cell.wait_exit(1) == REFUSED
-    # As holdfastd(8) says, "Started before it was configured":
+    # As docs/install.md says, "Started before it was configured":
     first = cell.nodes[1]
     start_unconfigured(cell, 1, "--advertise", first.address)
     cell.wait_logged(1, "leading")

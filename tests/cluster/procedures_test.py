@@ -21,6 +21,11 @@ FOUNDERS = "1=lock1:7420,2=lock2:7420,3=lock3:7420"
 
 def blocks(page, heading):
     """The commands shown in a section, or behind words that begin a procedure."""
+    if page.endswith(".md"):
+        section = (ROOT / "docs" / page).read_text(encoding="utf-8").split(heading, 1)[1]
+        found = re.findall(r"```(?:console|sh)\n(.*?) *```", section.split("\n##")[0], re.DOTALL)
+        return [[line.strip().removeprefix("$ ") for line in block.replace("\\\n", "").splitlines()]
+                for block in found]
     text = (ROOT / "man" / page).read_text(encoding="utf-8")
     text = text[text.index(heading):]
     end = re.search(r"^\.S[sh] ", text[len(heading):], re.MULTILINE)
@@ -123,7 +128,7 @@ def test_a_cell_that_was_started_before_it_was_configured_is_kept_and_grows(mach
     machines.start("lock1", f"holdfastd --id 1 --cluster {FOUNDERS}")
     assert machines.daemons.pop("lock1").wait(20) == 78
     assert "Started before it was configured" in machines.log("lock1")
-    (steps,) = blocks("holdfastd.8", ".Ss Started before it was configured")
+    (steps,) = blocks("install.md", "### Started before it was configured")
     for line in steps:
         machines.type(line)
     assert machines.type("lockctl key get kept")
@@ -160,7 +165,7 @@ def test_a_backup_is_restored(machines):
     for name in MACHINES[:3]:
         machines.stop(name)
     machines.type("lockctl snapshot inspect cell.hf")
-    put_in_place(machines, blocks("lockctl.1", ".Ss Backups")[0])
+    put_in_place(machines, blocks("backup.md", "## Restoring")[0])
     assert machines.type("lockctl key get kept")
     assert machines.run("lock1", "lockctl key get lost").returncode == 1
 
@@ -187,7 +192,7 @@ def test_a_cell_that_lost_its_majority_becomes_three_again(machines):
     machines.type("lockctl leader")
     machines.stop("lock1")
     machines.found("lock1")
-    (steps,) = blocks("holdfastd.8", ".Ss Losing the majority")
+    (steps,) = blocks("backup.md", "## Losing the majority")
     for line in steps:
         machines.type(line)
     machines.kill("lock1")
@@ -212,6 +217,6 @@ def test_what_an_old_cell_knew_is_brought_back(machines):
         assert machines.daemons.pop(name).wait(20) == 78
         assert "has ended" in machines.log(name)
     machines.stop("lock1")
-    (restoring,) = blocks("holdfastd.8", ".Ss When an old cell comes back")
+    (restoring,) = blocks("backup.md", "## When an old cell comes back")
     record = str(machines.data_dir("lock2"))
     put_in_place(machines, [line.replace("/var/lib/holdfast", record) for line in restoring])

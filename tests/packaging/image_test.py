@@ -34,7 +34,8 @@ def test_alone_it_serves_without_root_reaps_orphans_and_ends_by_its_signal(image
         assert container.exec("id", "-un").stdout == "holdfast\n"
         if pathlib.Path("/proc/net/if_inet6").exists():
             assert container.exec("lockctl", "--endpoints", "[::1]:7420", "ls").returncode == 0
-            assert container.exec("wget", "-qYoff", "-O-", "http://[::1]:7430/livez").returncode == 0
+            page = container.exec("wget", "-qYoff", "-O-", "http://[::1]:7430/livez")
+            assert page.returncode == 0
         backup = container.exec("sh", "-c", "export TMPDIR=$PWD; lockctl snapshot save - | "
                                             "lockctl snapshot inspect -")
         assert backup.returncode == 0, backup.stdout
