@@ -9,6 +9,7 @@
 #include "lockcore/base/assert.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/store/data_dir.h"
+#include "lockcore/store/member_notes.h"
 #include "lockcore/store/row_sum.h"
 #include "lockcore/store/sqlite.h"
 #include "lockcore/store/wal_mark.h"
@@ -280,6 +281,7 @@ struct LogDb::Impl {
       MetaWriter(db).put(meta);
       copy_rows(old->db_, db, "member", 5);
       copy_rows(old->db_, db, "peer", 7);
+      copy_member_notes(old->db_, db);
     });
     // Without its WAL the old one must say the same: the promise is in there, if we die in between.
     old->db_.checkpoint();
@@ -424,7 +426,9 @@ struct LogDb::Impl {
     log.first_retained = meta_.first_retained;
     log.disk_lost = meta_.disk_lost;
     log.config = read_config();
+    log.config.version = read_config_version(db_, log.config);
     log.peers = read_peers();
+    read_answered_at(db_, log.peers);
     log.last_slot = last_slot();
     check_applied(applied, log.last_slot);
     read_rows(applied, log);
@@ -677,7 +681,10 @@ struct LogDb::Impl {
         meta_.accepted_limit = {entry.slot.value + kAcceptedStep - 1};
         meta_changed = true;
       }
-      if (write.forget_peers) db_.exec("DELETE FROM peer");
+      if (write.forget_peers) {
+        db_.exec("DELETE FROM peer");
+        forget_answered_at(db_);
+      }
       for (const base::PeerMark& peer : write.peers) put_peer(peer);
       if (write.config) put_config(*write.config);
       if (write.promised) {
@@ -779,6 +786,7 @@ struct LogDb::Impl {
     put.bind(6, peer.highest_accepted.value);
     put.bind(7, sum_of(peer));
     put.run();
+    put_answered_at(db_, peer);
   }
 
   void put_config(const base::Config& config) {
@@ -793,7 +801,7 @@ struct LogDb::Impl {
       put.run();
     }
     meta_.cell = config.cell;
-    meta_.config_version = config.version;
+    meta_.config_version = put_config_version(db_, config);
     meta_.level = config.level;
     meta_.members = config.members.size();
   }
