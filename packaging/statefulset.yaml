@@ -2,7 +2,7 @@
 #
 # Programs in the same namespace reach it with
 #   HOLDFAST_ENDPOINTS=holdfast-0.holdfast:7420,holdfast-1.holdfast:7420,holdfast-2.holdfast:7420
-# Changing `replicas` doesn't change the cell: see "Changing the cell" in lockctl(1).
+# Changing `replicas` doesn't change the cell: see docs/grow.md.
 #
 # docs/install.md says how to update the pods, and how to bring back a pod that lost its volume.
 # For TLS, make the secret as it says, and take "#tls " off the lines below.

@@ -339,6 +339,7 @@ bool Driver::end_turn() {
     finish_node(now);
     answered = carry_out();
   }
+  audit_trail().look(node_.table());
   answered |= event_polls_.look(node_.table(), now);
   answered |= answers().run(loop_.port().polls());
   timer_->arm(answers().is_behind() ? now : std::min(node_.next_tick(), damage_.next_due()), now);
@@ -368,7 +369,7 @@ bool Driver::carry_out() {
   for (const paxos::LogRead& read : fx_.paxos.reads) {
     writer_->read_log(read.id, read.from, read.to, read.max_bytes);
   }
-  if (fx_.paxos.fatal) end_refused(*fx_.paxos.fatal);
+  if (fx_.paxos.fatal) end_refused(*fx_.paxos.fatal, fx_.paxos.fatal_event);
   if (fx_.paxos.found_above) on_found_above_(std::move(*fx_.paxos.found_above));
   news_.tell_role(node_, fx_);
   news_.tell_founding(node_.replica(), joiner_ != nullptr);
@@ -416,8 +417,13 @@ bool Driver::answer_calls() {
   return !fx_.replies.empty() || !fx_.renewals.empty() || !fx_.reads.empty();
 }
 
-void Driver::end_refused(const std::string& reason) {
-  log_error("this node can't go on", {{"reason", reason}});
+void Driver::end_refused(const std::string& reason, const char* event) {
+  const char* const message = "this node can't go on";
+  if (event == nullptr) {
+    log_error(message, {{"reason", reason}});
+  } else {
+    log_error(message, {{"event", event}, {"reason", reason}});
+  }
   questions_.reset();  // its SQL thread waits for the writer
   writer_.reset();     // finishes what is queued: that the disk is lost must be on it
   end_process(kExitConfig);

@@ -121,7 +121,7 @@ class Driver final : public NodeAccess, private PeerHandler {
   void follow_space();
 
   // Ends the process once everything handed to the writer is on the disk.
-  [[noreturn]] void end_refused(const std::string& reason);
+  [[noreturn]] void end_refused(const std::string& reason, const char* event = nullptr);
   // The files that this process writes into are no longer those of the data directory.
   [[noreturn]] void end_replaced(const std::string& what);
 

@@ -13,10 +13,14 @@ namespace holdfast::daemon {
 void tell_notices(const node::Effects& fx) {
   for (const paxos::Notice& notice : fx.paxos.notices) {
     using Level = paxos::Notice::Level;
-    log(notice.level == Level::kInfo      ? LogLevel::kInfo
-        : notice.level == Level::kWarning ? LogLevel::kWarn
-                                          : LogLevel::kError,
-        notice.text);
+    const LogLevel level = notice.level == Level::kInfo      ? LogLevel::kInfo
+                           : notice.level == Level::kWarning ? LogLevel::kWarn
+                                                             : LogLevel::kError;
+    if (notice.event == nullptr) {
+      log(level, notice.text);
+    } else {
+      log(level, notice.text, {{"event", notice.event}});
+    }
   }
 }
 

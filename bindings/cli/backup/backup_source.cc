@@ -75,6 +75,7 @@ void apply_log(const std::string& dir, store::LogDb& log, Scratch& scratch, Back
   if (last.unrecorded.meta.applied) state.write(last.unrecorded);
   state.checkpoint();
   source.file = scratch.dir() + "/" + log.state_file();
+  source.info.cell = recovered.config.cell;
   if (!recovered.entries.empty() && recovered.entries.back().slot > last.meta.applied) {
     source.notes.push_back(dir + ": its log has a gap behind slot " +
                            std::to_string(last.meta.applied.value) +
@@ -166,7 +167,9 @@ BackupSource open_backup(const std::string& given, Scratch& scratch) {
   }
   if (access(source.file.c_str(), R_OK) != 0) fail_on_file(given, "can't open it");
   try {
+    const base::CellId cell_of_log = source.info.cell;
     source.info = store::inspect_backup(source.file);
+    if (cell_of_log) source.info.cell = cell_of_log;
   } catch (const store::StoreError& failure) {
     std::string text = failure.what();
     if (text.starts_with(source.file)) text.replace(0, source.file.size(), given);

@@ -175,14 +175,14 @@ base::Member parse_member(const std::string& text, base::Incarnation origin) {
           typed->address.text(), true};
 }
 
-// The founding record of the new cell. `origin`: of the directory from which the backup came.
-base::Config new_config(const std::string& cluster, base::Incarnation origin) {
+// The founding record of the new cell.
+base::Config new_config(const std::string& cluster, const store::BackupInfo& backup) {
   // A backup doesn't say which level its cell was founded with. This program can read it: so it is
   // no higher than that.
   base::Config config{
-      base::CellId{random_number()}, base::ConfigVersion{1}, {}, {}, base::kFeatureLevel};
+      store::heir_id(backup, random_number()), base::ConfigVersion{1}, {}, {}, base::kFeatureLevel};
   for (const std::string& item : rpc::split_list(cluster)) {
-    config.members.push_back(parse_member(item, origin));
+    config.members.push_back(parse_member(item, backup.incarnation));
   }
   std::ranges::sort(config.members, {}, &base::Member::id);
   const size_t size = config.members.size();
@@ -214,7 +214,7 @@ int restore(Context& context, const RestoreOptions& options) {
       std::chrono::duration_cast<std::chrono::milliseconds>(since_epoch).count());
   store::NewCell cell =
       store::cell_after(info.meta, info.meta.applied, wall_ms, base::Revision{options.revision});
-  cell.config = new_config(options.cluster, info.incarnation);
+  cell.config = new_config(options.cluster, info);
   cell.note = "restored from a backup of revision " + std::to_string(info.meta.revision.value) +
               ": a new cell, all leases ended";
   const bool is_one = cell.config.members.size() == 1;
