@@ -26,6 +26,7 @@ cluster_tests = [
   ['faults, the checker of histories', 'history_test.py', 60],
   ['faults, the search for an order', 'linearizable_test.py', 60],
   ['the manual, its procedures', 'procedures_test.py', 300],
+  ['the tutorial', 'tutorial_test.py', 120],
   ['messages, their advice', 'advice_test.py', 300],
   ['membership and leader transfer', 'membership_test.py', 600],
   ['TLS and names', 'tls_test.py', 600],
@@ -68,6 +69,7 @@ endforeach
 # These need large packages, which ./dev test --all installs.
 foreach t : [
   ['alerts and dashboard', 'prometheus_test.py', 300],
+  ['the console', 'console_test.py', 600],
 ]
   test(t[0], python, args: ['-B', '-m', 'pytest', '-q', '-p', 'no:cacheprovider', files(t[1])],
     env: ['HOLDFAST_BUILD=' + meson.project_build_root()], suite: 'large',

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Linters over all sources: clang-format, shellcheck, flake8, mypy; and clang-tidy, which is slow.
+"""Linters over all sources: clang-format, shellcheck, eslint, flake8, mypy; and clang-tidy.
 
 Usage: lint.py [--clang-tidy BUILD-DIRECTORY] [--write | --note-passed] [FILE...]
 
@@ -33,6 +33,7 @@ CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME", pathlib.Path.home() / ".ca
 PASSED = pathlib.Path(__file__).with_name("clang_tidy.passed")
 COMPLAINT = re.compile(r"^([^\s:][^:\n]*):(\d+):(?:\d+:)? (?!note)(.*)$", re.MULTILINE)
 SCRIPT = re.compile(r"#!.*\b(python3|bash|sh)\b")
+KINDS = {".cc": "cpp", ".h": "cpp", ".py": "python3", ".js": "js", ".mjs": "js"}
 PYTHON_PATH = ("tests", "tests/cluster", "tests/python", "tests/tidy", "bindings/python")
 
 Complaint = collections.namedtuple("Complaint", "path line code text")
@@ -59,12 +60,12 @@ def run(*command, **options):
 
 
 def sources():
-    """Our files by language: "cpp", "python", "bash" and "sh"."""
+    """Our files by language: "cpp", "python3", "js", "bash" and "sh"."""
     found = collections.defaultdict(list)
     for path in tidy.list_files(ROOT):
         if path.startswith(tidy.NOT_OURS) or "/corpus/" in path:
             continue
-        kind = {".cc": "cpp", ".h": "cpp", ".py": "python3"}.get(pathlib.PurePath(path).suffix)
+        kind = KINDS.get(pathlib.PurePath(path).suffix)
         if not kind and (ROOT / path).stat().st_mode & 0o100:
             with open(ROOT / path, encoding="utf-8", errors="replace") as file:
                 kind = (SCRIPT.match(file.readline()) or [None, None])[1]
@@ -79,6 +80,9 @@ def quick(files):
     """Complaints of all linters but clang-tidy."""
     yield from complaints_in(run("clang-format", "--dry-run", *files["cpp"]))
     yield from complaints_in(run("shellcheck", "-f", "gcc", *files["bash"], *files["sh"]))
+    if files["js"]:
+        yield from complaints_in(run("eslint", "--no-eslintrc", "--format", "unix", "--config",
+                                     pathlib.Path(__file__).with_name("eslint.json"), *files["js"]))
     yield from complaints_in(run("/usr/bin/python3", "-m", "flake8", "--isolated",
                                  f"--max-line-length={tidy.MAX_COLUMNS}", *files["python3"]))
     # Of modules with one name, as conftest is, it takes one at a time.

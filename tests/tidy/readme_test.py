@@ -1,6 +1,5 @@
 """README's examples work: its sh, python and cpp blocks run against a cell of this test's own."""
 
-import os
 import pathlib
 import re
 import shutil
@@ -12,7 +11,8 @@ import pytest
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests" / "cluster"))
 
-from cell import Cell, binary  # noqa: E402
+import pages  # noqa: E402
+from cell import Cell  # noqa: E402
 
 BLOCK = re.compile(r"^```(sh|python|cpp)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
@@ -26,18 +26,9 @@ def blocks(language):
 
 @pytest.fixture(name="environment", scope="module")
 def fixture_environment():
-    """What `eval "$(./dev env)"` gives, but for this test's build and cell."""
-    build = binary("daemon/holdfastd").parents[1]
     with Cell(nodes=3) as cell:
         cell.wait_leader()
-        yield {
-            **os.environ,
-            "PATH": f"{build}/bindings/cli:{build}/daemon:{os.environ['PATH']}",
-            "PYTHONPATH": f"{build}/bindings/python",
-            "PKG_CONFIG_PATH": f"{build}/meson-uninstalled",
-            "LD_LIBRARY_PATH": f"{build}/bindings/cpp",
-            "HOLDFAST_ENDPOINTS": cell.endpoints,
-        }
+        yield pages.environment(HOLDFAST_ENDPOINTS=cell.endpoints)
 
 
 def run(command, environment, directory):
@@ -47,19 +38,22 @@ def run(command, environment, directory):
     return done.stdout
 
 
-def test_the_shell_example_runs(environment, tmp_path):
-    output = run(["bash", "-e", "-c", "\n".join(blocks("sh"))], environment, tmp_path)
-    assert re.search(r"I hold billing/ledger, my token is \d+", output)
-    assert "month's end" in output, "show tells the reason"
-    assert "taken: exit status 1" in output
+def test_the_session_prints_what_it_shows(environment, tmp_path):
+    pages.check_steps(pages.steps_of("README.md"), tmp_path, environment)
 
 
-def test_the_python_examples_run(environment, tmp_path):
-    first, fenced = blocks("python")
+def test_the_curl_example_runs(environment, tmp_path):
+    (script,) = blocks("sh")
+    node = environment["HOLDFAST_ENDPOINTS"].partition(",")[0]
+    script = script.replace("127.0.0.1:7421", node)
+    output = run(["bash", "-e", "-c", script], environment, tmp_path)
+    assert re.search(r'"lock":"ledger","token":"\d+"', output)
+
+
+def test_the_python_example_runs(environment, tmp_path):
+    (first,) = blocks("python")
     output = run(["/usr/bin/python3", "-c", first], environment, tmp_path)
     assert re.search(r"^token \d+$", output, re.MULTILINE)
-    run(["/usr/bin/python3", "-c", fenced], environment, tmp_path)
-    assert (tmp_path / "ledger.txt").read_text(encoding="utf-8") == "closed\n"
 
 
 def test_the_cpp_example_compiles_with_pkg_config_alone_and_runs(environment, tmp_path):
@@ -72,7 +66,7 @@ def test_the_cpp_example_compiles_with_pkg_config_alone_and_runs(environment, tm
         for _ in range(20):
             output = run(["./a.out"], environment, tmp_path)
             assert re.search(r"^token \d+$", output, re.MULTILINE)
-            held = subprocess.run(["lockctl", "held", "billing/ledger"], env=environment,
+            held = subprocess.run(["lockctl", "held", "ledger"], env=environment,
                                   check=False)
             assert held.returncode == 1
 
@@ -84,3 +78,7 @@ def test_the_commands_of_the_first_screen_exist():
                            check=True).stdout
     for verb in re.findall(r"\./dev (\w+)", readme):
         assert verb == "help" or re.search(rf"^  {verb}\b", usage, re.MULTILINE), verb
+
+
+def test_it_is_short():
+    assert len((ROOT / "README.md").read_text(encoding="utf-8").split()) <= 1200

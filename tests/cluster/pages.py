@@ -1,0 +1,53 @@
+"""Runs the sessions that a page shows, and compares what they print with what the page says."""
+
+import os
+import re
+import signal
+import subprocess
+
+from cell import ROOT, binary
+
+MARK = "-- the next command --"
+SESSION = re.compile(r"^```console\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+STEP = re.compile(r"^\$ (.*\n(?:>.*\n)*)((?:(?!\$ ).*\n)*)", re.MULTILINE)
+# What differs from run to run: users and their processes, times, tokens, ids.
+VARYING = re.compile(r"\S+@\S+|\S+:\d+ [a-z_][\w-]*(?=\s\s|$)|\S*\d\S*( m?s\b[,:;]?)?")
+
+
+def environment(**more):
+    """What `eval "$(./dev env)"` gives, but for the build under test."""
+    build = binary("daemon/holdfastd").parents[1]
+    return {**os.environ, "TZ": "UTC",
+            "PATH": f"{build}/bindings/cli:{build}/daemon:{os.environ['PATH']}",
+            "PYTHONPATH": f"{build}/bindings/python",
+            "PKG_CONFIG_PATH": f"{build}/meson-uninstalled",
+            "LD_LIBRARY_PATH": f"{build}/bindings/cpp", **more}
+
+
+def steps_of(page):
+    """(command, output) for each line with a prompt."""
+    sessions = SESSION.findall((ROOT / page).read_text(encoding="utf-8"))
+    return [(re.sub(r"\n> ?", "\n", command), output)
+            for session in sessions for command, output in STEP.findall(session)]
+
+
+def shape(output):
+    return [VARYING.sub("#", line).split() for line in output.strip().splitlines()]
+
+
+def check_steps(steps, folder, env):
+    """Runs them in one shell, and ends what they leave behind."""
+    script = "".join(f"{command}echo '{MARK}'\n" for command, _ in steps)
+    with open(folder / "printed", "w+", encoding="utf-8") as printed:
+        shell = subprocess.Popen(["bash", "-c", script], cwd=folder, env=env, stdout=printed,
+                                 stdin=subprocess.DEVNULL, start_new_session=True)
+        try:
+            os.waitid(os.P_PID, shell.pid, os.WEXITED | os.WNOWAIT)
+        finally:
+            os.killpg(shell.pid, signal.SIGKILL)
+            shell.wait()
+        printed.seek(0)
+        *outputs, _ = printed.read().split(MARK + "\n")
+    print(*outputs, sep="")
+    for (command, shown), output in zip(steps, outputs, strict=True):
+        assert shape(output) == shape(shown), command
