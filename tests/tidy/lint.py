@@ -76,13 +76,19 @@ def sources():
 # -- the quick ones --------------------------------------------------------------------------------
 
 
+def eslint(paths):
+    """Only Debian's own Node finds Debian's modules by itself."""
+    return complaints_in(run("eslint", "--no-eslintrc", "--format", "unix", "--config",
+                             pathlib.Path(__file__).with_name("eslint.json"), *paths,
+                             env={**os.environ, "NODE_PATH": "/usr/share/nodejs"}))
+
+
 def quick(files):
     """Complaints of all linters but clang-tidy."""
     yield from complaints_in(run("clang-format", "--dry-run", *files["cpp"]))
     yield from complaints_in(run("shellcheck", "-f", "gcc", *files["bash"], *files["sh"]))
     if files["js"]:
-        yield from complaints_in(run("eslint", "--no-eslintrc", "--format", "unix", "--config",
-                                     pathlib.Path(__file__).with_name("eslint.json"), *files["js"]))
+        yield from eslint(files["js"])
     yield from complaints_in(run("/usr/bin/python3", "-m", "flake8", "--isolated",
                                  f"--max-line-length={tidy.MAX_COLUMNS}", *files["python3"]))
     # Of modules with one name, as conftest is, it takes one at a time.

@@ -39,3 +39,9 @@ def test_scripts_without_a_suffix_are_found_by_their_first_line():
     found = lint.sources()
     assert "dev" in found["bash"] and "tests/cluster/torture" in found["python3"]
     assert "tests/tidy/unit_file.sh" in found["sh"] and "tests/skip.h" in found["cpp"]
+
+
+def test_eslint_runs_and_complains(tmp_path):
+    (tmp_path / "a.js").write_text("missing();\n", encoding="utf-8")
+    (found,) = lint.eslint([tmp_path / "a.js"])
+    assert "'missing' is not defined" in found.text
