@@ -59,8 +59,7 @@ foreach name, check : {
   'utf8proc': ['utf8proc.h', 'UTF8PROC_VERSION_MAJOR * 100 + UTF8PROC_VERSION_MINOR >= 208'],
   'xxhash': ['xxhash.h', 'XXH_VERSION_NUMBER >= 801'],
 }
-  has += {name: cpp.compiles('#include <@0@>
-static_assert(@1@);'.format(check[0], check[1]),
+  has += {name: cpp.compiles('static_assert(@0@);'.format(check[1]), args: ['-include', check[0]],
     name: name)}
 endforeach
 fmt_dep = cpp.find_library('fmt', required: false)
