@@ -19,9 +19,10 @@ add_project_arguments(cpp.get_supported_arguments(
 add_project_arguments(
   cpp.get_supported_arguments('-ffile-prefix-map=' + meson.project_build_root() + '=.'),
   language: 'cpp')
-# Several files compiled as one: what they include takes longer than what they say.
-# A build without optimization is for quick turns, and compiles only the file that changed.
-together = get_option('optimization') == '0' ? [] : ['unity=on', 'unity_size=8']
+# The files of a library are compiled as one: their headers, and the templates in those, take longer
+# than what they say. A build without optimization is for quick turns, and compiles only the file
+# that changed.
+together = get_option('optimization') == '0' ? [] : ['unity=on', 'unity_size=200']
 
 with_daemon = get_option('daemon')
 with_clients = get_option('clients')
@@ -39,7 +40,6 @@ capnp_json_dep = dependency('capnp-json', version: '>=0.9.2', required: false)
 capnp_rpc_dep = dependency('capnp-rpc', version: '>=0.9.2', required: false)
 kj_async_dep = dependency('kj-async', version: '>=0.9.2', required: false)
 cli11_dep = dependency('CLI11', version: '>=2.1', required: false)
-microhttpd_dep = dependency('libmicrohttpd', required: false)
 openssl_dep = dependency('openssl', version: '>=3.0', required: false)
 prometheus_dep = dependency('prometheus-cpp-core', version: '>=1.0', required: false)
 pybind11_dep = dependency('pybind11', version: '>=2.10', required: false)
@@ -83,7 +83,6 @@ foreach package, is_missing : {
     and kj_async_dep.found()),
   'libcli11-dev': with_programs and not cli11_dep.found(),
   'libfmt-dev': not (fmt_dep.found() and has['fmt']),
-  'libmicrohttpd-dev': with_daemon and not microhttpd_dep.found(),
   'libmimalloc-dev': with_programs and not sanitized and not (mimalloc_dep.found() and has['mimalloc']),
   'libspdlog-dev': with_daemon and not spdlog_dep.found(),
   'libsqlite3-dev': not sqlite_dep.found(),

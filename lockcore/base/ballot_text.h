@@ -1,7 +1,7 @@
 // The text form of a ballot, for logs, status and messages: "7.2" is round 7 of node 2.
 #pragma once
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <string>
 

@@ -1,6 +1,6 @@
 #include "lockcore/paxos/text.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 namespace holdfast::paxos {
 

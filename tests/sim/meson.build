@@ -1,6 +1,6 @@
 # Seeds are run by the thousand, so the linker optimizes across files here, and every event is a few
 # small allocations.
-seeds_fast = together
+seeds_fast = in_eights
 sim_deps = [allocator_dep, base_dep, store_dep, cli11_dep]
 if not sanitized
   seeds_fast += 'b_lto=true'

@@ -1,6 +1,6 @@
 #include "lockcore/paxos/catch_up/mending.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>

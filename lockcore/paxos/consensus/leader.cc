@@ -1,6 +1,6 @@
 #include "lockcore/paxos/consensus/leader.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>

@@ -1,6 +1,6 @@
 #include "lockcore/paxos/consensus/roles.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <utility>
 

@@ -1,6 +1,6 @@
 #include "lockcore/paxos/consensus/transfer.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <string>

@@ -1,6 +1,6 @@
 #include "lockcore/paxos/handlers/following.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <optional>
 #include <utility>

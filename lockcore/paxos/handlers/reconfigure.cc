@@ -1,6 +1,6 @@
 #include "lockcore/paxos/handlers/reconfigure.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <utility>
 #include <vector>

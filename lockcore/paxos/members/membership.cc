@@ -1,6 +1,6 @@
 #include "lockcore/paxos/members/membership.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <optional>

@@ -1,7 +1,7 @@
 // S5: an old cell must not go on beside the one that was made from it.
 #include "lockcore/paxos/members/succession.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 

@@ -1,6 +1,6 @@
 #include "lockcore/paxos/watch/timer_watch.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 

@@ -1,6 +1,6 @@
 #include "lockcore/paxos/watch/wall_clocks.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <cstdlib>
 #include <utility>

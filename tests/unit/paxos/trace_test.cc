@@ -1,7 +1,7 @@
 // Runs the protocol traces in traces/, and compares what the nodes do with what the files show.
 // traces/README.md explains the format. With HOLDFAST_REWRITE_TRACES=1 it rewrites the files.
 #include <doctest/doctest.h>
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <cstdlib>
