@@ -65,6 +65,9 @@ std::optional<Error> refuse_address(const Config& config, NodeId id, const std::
           "; if {} takes its place there, as after the loss of its disk, "
           "use `lockctl member replace {} {}={}`",
           name(id), member.id.value, id.value, address);
+    } else {
+      why += fmt::format("; if {} has moved there, start it with --advertise {} first", name(id),
+                         address);
     }
     return refuse(ErrorCode::kInvalidArgument, std::move(why));
   }
@@ -83,6 +86,12 @@ struct View {
       if (view.node == id) return view;
     }
     return std::nullopt;
+  }
+  // Where this node says that it lives. Empty: it isn't connected.
+  std::string address_of(NodeId id) const {
+    if (id == self) return replica.hello().address;
+    const auto view = peer(id);
+    return view ? view->address : std::string();
   }
   // Why this node's vote can't be counted on; empty: it can.
   std::string why_no_vote(NodeId id) const {
@@ -132,10 +141,11 @@ struct View {
 Decision decide(const Config& now, const AddMember& request) {
   if (!request.id) return refuse(ErrorCode::kInvalidArgument, "a node's id is a number from 1 on");
   if (now.has_removed(request.id)) {
-    return refuse(ErrorCode::kInvalidArgument,
-                  name(request.id) +
-                      " was a member before: an id is never used again. Take another one, with an "
-                      "empty data directory");
+    return Error{ErrorCode::kInvalidArgument,
+                 name(request.id) +
+                     " was a member before: an id is never used again. Take another one, with an "
+                     "empty data directory",
+                 {{"removed", std::to_string(request.id.value)}}};
   }
   if (auto error = refuse_address(now, request.id, request.address)) return *error;
   if (request.incarnation && request.level < now.level) {
@@ -244,14 +254,26 @@ Decision decide(const Config& now, const RemoveMember& request, const View& view
   return change;
 }
 
-Decision decide(const Config& now, const UpdateMember& request) {
+// A node gets another member's address only if it lives there, and that member doesn't. So a typing
+// error is refused, and nodes can swap addresses.
+Decision decide(const Config& now, const UpdateMember& request, const View& view) {
   if (auto error = refuse_stranger(now, request.id)) return *error;
-  if (auto error = refuse_address(now, request.id, request.address)) return *error;
   Change change{now, {}};
   Member& member = *find(change.next, request.id);
   if (member.address == request.address) return change;
-  member.address = request.address;
+  const auto former = std::ranges::find(change.next.members, request.address, &Member::address);
+  const bool displaces = former != change.next.members.end() &&
+                         view.address_of(request.id) == request.address &&
+                         view.address_of(former->id) != request.address;
+  if (!displaces) {
+    if (auto error = refuse_address(now, request.id, request.address)) return *error;
+  }
   change.note = name(request.id) + " is at " + request.address;
+  if (displaces && view.address_of(former->id) == member.address) {
+    former->address = member.address;
+    change.note += ", and " + name(former->id) + " is at " + former->address;
+  }
+  member.address = request.address;
   return change;
 }
 

@@ -2,6 +2,7 @@
 node of three, and a backup.
 """
 
+import json
 import pathlib
 import tarfile
 
@@ -46,6 +47,22 @@ def test_a_cell_of_one_goes_on(cell, release, how):
     assert cell.lockctl("held", "billing/ledger").returncode == 0
     if how == "killed":
         assert key(cell, "last") == "not recorded"
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_an_upgrade_numbers_the_permits_that_are_held(cell, release):
+    cell.nodes[1].address = "127.3.2.1:7442"
+    unpack(f"{release}-stopped", cell.nodes[1].data_dir)
+    cell.start()
+    cell.wait_leader()
+    assert cell.lockctl("member", "upgrade").returncode == 0
+    capacity = json.loads(cell.lockctl("-o", "json", "show", "pool").stdout)["capacity"]
+    assert cell.lockctl("acquire", "pool", "--capacity", str(capacity)).returncode == 0
+    assert cell.stop(1) == 0
+    cell.start(1)
+    cell.wait_leader()
+    holders = json.loads(cell.lockctl("-o", "json", "show", "pool").stdout)["holders"]
+    assert [holder["permitNumbers"] for holder in holders] == [[0, 1], [2]]
 
 
 @pytest.mark.parametrize("release", RELEASES)

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "tests/sim/checkers/ending_checker.h"
 #include "tests/sim/command_text.h"
 
 namespace holdfast::sim {
@@ -63,10 +64,16 @@ Tenant::Tenant(World& world, Cluster& cluster, ReadChecker& reads, Tenancy& tena
       options_(options),
       index_(index),
       host_(index % std::max(options.client_count(), 1u)),
-      random_(world.stream("tenant", index)) {}
+      random_(world.stream("tenant", index)),
+      has_intruder_(world.stream("has intruder").chance(0.25)),
+      intrusions_(world.stream("intrusions")),
+      bystander_{kPrincipals[0]},
+      intruder_{
+          {.name = "mallory", .certificate = "cert:" + std::string(64, 'c'), .expired = true}} {}
 
 void Tenant::start() {
   act();
+  if (has_intruder_ && index_ == 0) intrude();
 }
 
 // What it holds under a minimum hold stays, and time alone must end it.
@@ -144,6 +151,7 @@ void Tenant::administer() {
 locks::SetRule Tenant::draw_rule() {
   locks::SetRule rule{{draw(random_, kPrefixes), draw(random_, kWho)}};
   if (rule.key == base::RuleKey{"", "*"}) rule.key.who = "carol";
+  if (has_intruder_ && random_.chance(0.1)) rule.key.who = base::kAnyCertificate;
   constexpr std::array kRights = {Right::kNone, Right::kRead, Right::kRead, Right::kUse,
                                   Right::kUse,  Right::kUse,  Right::kAdmin};
   rule.right = draw(random_, kRights);
@@ -192,6 +200,55 @@ base::Principal Tenant::principal() {
   base::Principal who = kPrincipals[index_];
   who.expired = !who.certificate.empty() && random_.chance(0.05);
   return who;
+}
+
+// -- the bystander and the intruder ---------------------------------------------------------------
+
+void Tenant::intrude() {
+  if (draining_ || world_.failed()) return;
+  world_.after(draw_between(intrusions_, 20, 200) * kMs, [this] { intrude(); });
+  const base::LeaseId lease = bystanders_lease_;
+  if (!lease) {
+    return send_once(
+        bystander_,
+        locks::OpenLease{base::kMinLeaseTtlMs, 0, kSecret, {.user = std::string(kBystander)}});
+  }
+  switch (intrusions_.below(6)) {
+    case 0: send_once(intruder_, locks::Release{lease, "t/a", {1}}); break;
+    case 1: send_once(intruder_, locks::AdoptLease{lease, kSecret, {}}); break;
+    case 2: send_once(intruder_, locks::SetLeaseTtl{lease, 60'000}); break;
+    default: send_once(intruder_, locks::CloseLease{lease, {}});
+  }
+  const std::optional<uint32_t> leader = cluster_.active_node();
+  if (!leader || intrusions_.chance(0.3)) return;  // so the lease expires now and then
+  // No lease has the second id. That renewal shows when the first one's answer is due.
+  for (const base::LeaseId id : {lease, base::LeaseId{UINT32_MAX}}) {
+    cluster_.renew(host_, *leader, {{id}, {}, 0, bystander_.by},
+                   [=, this](const CallResult& result) {
+                     if (!result.renewal || result.renewal->error || id != bystanders_lease_)
+                       return;
+                     if (result.renewal->leases[0] == node::Renewal::kNotFound)
+                       bystanders_lease_ = {};
+                   });
+  }
+}
+
+void Tenant::send_once(Role& role, locks::Body body) {
+  const std::optional<uint32_t> leader = cluster_.active_node();
+  if (!leader) return;
+  ++role.number;
+  locks::Command command{{role.client, role.number, role.number, {}}, std::move(body), role.by};
+  if (!role.client) command = {{}, locks::RegisterClient{}, role.by};
+  cluster_.command(host_, *leader, command, [this, &role](const CallResult& result) {
+    if (!result.answer) return;
+    if (const auto* registered = std::get_if<locks::ClientRegistered>(&*result.answer)) {
+      role.client = registered->client;
+    } else if (const auto* opened = std::get_if<locks::LeaseOpened>(&*result.answer)) {
+      bystanders_lease_ = opened->lease;
+    } else if (const auto* error = std::get_if<base::Error>(&*result.answer)) {
+      if (error->code == ErrorCode::kUnknownClient) role.client = {};
+    }
+  });
 }
 
 // -- operations -----------------------------------------------------------------------------------

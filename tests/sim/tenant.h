@@ -4,6 +4,9 @@
 // The model oracle judges every command. A tenant itself checks the two answers that don't go
 // through the log: a renewal, and a stranger's copy of an operation. Once a change of the rules was
 // answered, neither may succeed against it.
+//
+// In some runs the first tenant also plays a bystander, which only renews a lease, and an intruder
+// whose commands on that lease are all refused. The ending oracle checks that they have no effect.
 #pragma once
 
 #include <functional>
@@ -61,6 +64,15 @@ class Tenant {
   void on_answer(const locks::Command& command, const locks::Answer& answer);
   uint32_t some_node();
 
+  void intrude();
+  // Sends a command of that role once, or registers its client first.
+  struct Role {
+    base::Principal by;
+    base::ClientId client = {};
+    uint64_t number = 0;
+  };
+  void send_once(Role& role, locks::Body body);
+
   void renew();
   void replay_another();
   // Gives a function that says whether `holds` is still true, and was so ever since a change of
@@ -76,6 +88,11 @@ class Tenant {
   const uint32_t host_;  // whose network it shares
   base::Random random_;
   bool draining_ = false;
+
+  const bool has_intruder_;  // the same for all tenants of a run
+  base::Random intrusions_;
+  Role bystander_, intruder_;
+  base::LeaseId bystanders_lease_;
 
   base::ClientId client_;
   base::LeaseId lease_;

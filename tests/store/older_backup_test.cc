@@ -3,7 +3,10 @@
 
 #include <doctest/doctest.h>
 
+#include <numeric>
+
 #include "lockcore/base/row_fields.h"
+#include "lockcore/store/sqlite.h"
 #include "tests/store/samples.h"
 #include "tests/store/temp_dir.h"
 
@@ -45,7 +48,7 @@ struct Record {
     return write;
   }
   base::SnapshotPart read(base::SnapshotId id, uint64_t offset) {
-    const store::OlderBackupQuery query{base::kAdoptionLevel, id, offset, 10'000, {slot}};
+    const store::OlderBackupQuery query{known, id, offset, 10'000, {slot}};
     return std::get<base::SnapshotPart>(backup.read(dir.data() + "/state.db", query, stop));
   }
   // Returns its format.
@@ -62,6 +65,7 @@ struct Record {
   std::string saved = dir.data() + "/cell.hf";
   std::unique_ptr<store::StateDb> state;
   store::OlderBackup backup;
+  base::FeatureLevel known = base::kAdoptionLevel;  // by the client
   uint64_t slot = 0;
   std::atomic<bool> stop = false;
 };
@@ -102,6 +106,40 @@ TEST_CASE("older backup: what a restore would lose keeps the format from the old
   record.state->write(write);
   CHECK(record.save() == 11);
   CHECK(store::StateDb::inspect(record.saved).rows.leases.at(0).owner->proven.name == "alice");
+}
+
+TEST_CASE("older backup: a client of level 4 gets the rules that it knows, and no permit numbers") {
+  Record record;
+  record.known = base::kRulesLevel;
+  base::StateWrite write = record.next_write();
+  write.meta.has_level_5 = write.meta.rules_enabled = true;
+  write.rules.put.push_back({{"", "alice"}, base::Right::kAdmin});
+  std::vector<uint32_t> numbers(3'000);
+  std::iota(numbers.begin() + 1, numbers.end(), 5);
+  write.locks.put.push_back({.name = "pool", .delay_permit_numbers = numbers});
+  write.holds.put.push_back({.token = {2}, .lock = "pool", .permit_numbers = {1, 3}});
+  const base::EventRow grant{.revision = {2}, .permit_numbers = {1, 3}};
+  write.events = std::make_shared<const base::EventRows>(base::EventRows{grant});
+  record.state->write(write);
+  CHECK(record.state->load().locks.at(0).delay_permit_numbers == numbers);
+  CHECK(record.state->load().holds.at(0).permit_numbers == std::vector<uint32_t>{1, 3});
+
+  CHECK(record.save() == 11);
+  const base::StateRows rows = store::StateDb::inspect(record.saved).rows;
+  CHECK(rows.meta.rules_enabled);
+  CHECK(rows.rules.size() == 1);
+  CHECK_FALSE(rows.meta.has_level_5);
+  CHECK(rows.holds.at(0).permit_numbers.empty());
+  CHECK(rows.locks.at(0).delay_permit_numbers.empty());
+  {
+    store::Connection saved(store::FileSystem::real(), record.saved, {.frozen = true});
+    CHECK_FALSE(store::Statement(saved, "SELECT 1 FROM event WHERE permit_numbers != ''").step());
+  }
+
+  write = record.next_write();
+  write.rules.put.push_back({{"", "@tls:any"}, base::Right::kNone});
+  record.state->write(write);
+  CHECK(record.save() == 12);
 }
 
 TEST_CASE("older backup: a copy is read on while the record changes, until a newer one is made") {

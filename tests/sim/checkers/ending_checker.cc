@@ -8,7 +8,7 @@ namespace holdfast::sim {
 namespace {
 
 constexpr uint64_t kLookEveryMs = 100;
-constexpr uint64_t kRounding = 2;  // ms
+constexpr uint64_t kRoundingMs = 2;
 
 uint64_t cell_ms(const node::Node& node, base::Instant now) {
   return node.age_ms(0, now);
@@ -28,6 +28,8 @@ void EndingChecker::begin_reign(const node::Node& node, base::Instant now) {
   if (node.replica().ballot() == ballot_) return;
   ballot_ = node.replica().ballot();
   leases_.clear();
+  unanswered_.clear();
+  overtaken_.clear();
   looked_at_ = node.table().meta().revision;
   looked_ms_ = cell_ms(node, now);
   look_at_ms_ = resumed_ms_ = 0;
@@ -42,6 +44,8 @@ void EndingChecker::on_renewal(const node::Node& node, const node::RenewRequest&
     return;
   }
   begin_reign(node, now);
+  if (request.by.is_named() && request.leases.size() == 1)
+    unanswered_[request.leases[0]] = ++arrivals_;
   for (const base::LeaseId id : request.leases) {
     const base::LeaseRow* row = node.table().lease(id);
     if (row == nullptr) continue;
@@ -87,6 +91,8 @@ void EndingChecker::on_turn(const node::Node& node, base::Instant now) {
   begin_reign(node, now);
   check_not_early(node.table());
   const uint64_t now_ms = cell_ms(node, now);
+  check_renewals_go_on(node);
+  check_time_is_logged(node, now_ms);
   for (const base::LeaseId id : std::exchange(held_, {})) {
     const base::LeaseRow* row = node.table().lease(id);
     if (row != nullptr) leases_[id] = {now_ms + row->ttl_ms, 0, now_ms, 0};
@@ -109,12 +115,13 @@ void EndingChecker::on_turn(const node::Node& node, base::Instant now) {
   for (const base::LeaseId id : node.table().lease_ids({}, SIZE_MAX)) {
     const base::LeaseRow& row = *node.table().lease(id);
     const uint64_t left_ms = row.left_ms != 0 ? row.left_ms : row.ttl_ms;
-    Lease& lease = leases_.try_emplace(id, Lease{now_ms + left_ms, before_ms + left_ms, now_ms, 0})
-                       .first->second;
-    // Since the last look it may have had any TTL, and a shorter one counts at once. An adoption
-    // resets the number that tells of it.
+    const auto [place, is_new] =
+        leases_.try_emplace(id, Lease{now_ms + left_ms, before_ms + left_ms, now_ms, 0});
+    Lease& lease = place->second;
+    // Since the last look it may have had any TTL. A shorter one counts at once, a longer one only
+    // from a renewal. An adoption resets the number that tells of it.
     if (std::exchange(lease.ttl_number, row.ttl_number) != row.ttl_number ||
-        (row.adopted != 0 && lease.until_ms > now_ms + row.ttl_ms)) {
+        (row.adopted != 0 && (is_new || lease.until_ms > now_ms + row.ttl_ms))) {
       lease.until_ms = std::min(lease.until_ms, before_ms + base::kMinLeaseTtlMs);
       lease.due_ms = std::min(lease.due_ms, now_ms + row.ttl_ms);
       lease.was_retimed = true;
@@ -144,7 +151,7 @@ void EndingChecker::check_not_early(const locks::LockTable& table) {
   table.visit_events(looked_at_, [this](const base::EventRow& event) {
     if (event.type != base::EventType::kLeaseExpire) return true;
     const auto lease = leases_.find(event.lease);
-    if (lease == leases_.end() || event.at_cell_ms + kRounding >= lease->second.until_ms) {
+    if (lease == leases_.end() || event.at_cell_ms + kRoundingMs >= lease->second.until_ms) {
       return true;
     }
     world_.fail("lease " + std::to_string(event.lease.value) + " ended at " +
@@ -153,6 +160,40 @@ void EndingChecker::check_not_early(const locks::LockTable& table) {
     return false;
   });
   looked_at_ = table.meta().revision;
+}
+
+// Confirm rounds answer renewals in the order of their arrivals. So a renewal that was overtaken
+// waits for the log. A bystander's may wait there only for an expiry, or for a checkpoint's end.
+void EndingChecker::check_renewals_go_on(const node::Node& node) {
+  uint64_t last_answered = 0;
+  std::erase_if(unanswered_, [&](const auto& renewal) {
+    const auto& [id, arrival] = renewal;
+    if (node.renewal_under_way(id)) return false;
+    last_answered = std::max(last_answered, arrival);
+    if (overtaken_.erase(id) != 0 && node.table().lease(id) != nullptr) {
+      world_.fail("a refused command held back a renewal of lease " + std::to_string(id.value));
+    }
+    return true;
+  });
+  for (const auto& [id, arrival] : unanswered_) {
+    const base::LeaseRow* row = node.table().lease(id);
+    if (arrival > last_answered || row == nullptr || options_.checkpoints != 0) continue;
+    if (row->owner->user == kBystander && row->owner->proven.is_named()) overtaken_.insert(id);
+  }
+}
+
+// A node that was away counts on from the last batch. So it must not be old while a wait runs.
+void EndingChecker::check_time_is_logged(const node::Node& node, uint64_t now_ms) {
+  const base::MetaRow& meta = node.table().meta();
+  const bool is_idle =
+      node.replica().can_propose() && node.replica().next_slot() == meta.applied.next();
+  const uint64_t end_ms = node.table().next_delay_end().value_or(0);
+  if (!is_idle || end_ms <= now_ms) return;
+  const uint64_t step_ms = std::max<uint64_t>(1'000, (end_ms - meta.cell_time_ms) / 16);
+  if (now_ms <= meta.cell_time_ms + step_ms + kRoundingMs) return;
+  world_.fail("a wait runs until " + std::to_string(end_ms) + " ms of cell time, and at " +
+              std::to_string(now_ms) + " ms the log's last time is " +
+              std::to_string(meta.cell_time_ms));
 }
 
 void EndingChecker::fail(base::LeaseId id, uint64_t due_ms, uint64_t applied_ms) {

@@ -5,17 +5,23 @@
 //
 // A batch says when its leader sealed it. What had to be over long before is over once that batch
 // is applied, however slow disks and networks are.
+//
+// Refused commands change nothing of this, and hold back no renewal (A6).
 #pragma once
 
 #include <cstdint>
 #include <map>
 #include <set>
+#include <string_view>
 
 #include "lockcore/node/node.h"
 #include "tests/sim/options.h"
 #include "tests/sim/world.h"
 
 namespace holdfast::sim {
+
+// The user of a lease that only refused commands name (tenant.h).
+inline constexpr std::string_view kBystander = "bystander";
 
 // Of one node.
 class EndingChecker {
@@ -43,6 +49,8 @@ class EndingChecker {
   };
   void begin_reign(const node::Node& node, base::Instant now);
   void check_not_early(const locks::LockTable& table);
+  void check_renewals_go_on(const node::Node& node);
+  void check_time_is_logged(const node::Node& node, uint64_t now_ms);
   void fail(base::LeaseId id, uint64_t due_ms, uint64_t applied_ms);
 
   World& world_;
@@ -52,7 +60,11 @@ class EndingChecker {
   std::map<base::LeaseId, Lease> leases_;
   // Renewed before it was active: it may have kept that, or sent it away.
   std::set<base::LeaseId> held_;
-  base::Revision looked_at_;  // events through here
+  // The last renewal of each lease, while one is unanswered, by the order of their arrivals.
+  std::map<base::LeaseId, uint64_t> unanswered_;
+  uint64_t arrivals_ = 0;
+  std::set<base::LeaseId> overtaken_;  // bystanders' leases whose renewal waited for the log
+  base::Revision looked_at_;           // events through here
   uint64_t looked_ms_ = 0;
   uint64_t look_at_ms_ = 0;
   uint64_t resumed_ms_ = 0;

@@ -74,6 +74,7 @@ void StateChecker::check_cell_time(const base::MetaRow& meta) {
 void StateChecker::check_holds(base::NodeId node, const locks::LockTable& table,
                                const locks::LockInfo& lock) {
   check_conflicts(node, table, lock);
+  check_permit_numbers(lock);
   Seen& seen = seen_[lock.name];
   for (const locks::HolderInfo& hold : lock.holders) {
     const bool has_ended = table.ended_leases().contains(hold.lease) || hold.ends_cell_ms != 0;
@@ -91,6 +92,16 @@ void StateChecker::check_holds(base::NodeId node, const locks::LockTable& table,
   for (const locks::WaiterInfo& waiter : lock.waiters) {
     seen.queue.emplace_back(waiter.lease, waiter.holder);
   }
+}
+
+void StateChecker::check_permit_numbers(const locks::LockInfo& lock) {
+  std::vector<uint32_t> all;
+  for (const locks::HolderInfo& hold : lock.holders) {
+    all.insert(all.end(), hold.permit_numbers.begin(), hold.permit_numbers.end());
+  }
+  std::ranges::sort(all);
+  if (std::ranges::adjacent_find(all) == all.end()) return;
+  world_.fail("two holds of " + lock.name + " have the same permit number (M4)");
 }
 
 void StateChecker::check_conflicts(base::NodeId node, const locks::LockTable& table,

@@ -59,6 +59,7 @@ class StateChecker {
   // 2.1: holds of a lock go together by their modes; of a semaphore, by its capacity.
   void check_conflicts(base::NodeId node, const locks::LockTable& table,
                        const locks::LockInfo& lock);
+  void check_permit_numbers(const locks::LockInfo& lock);
   // 2.2: a later grant has the greater token.
   void check_token(const locks::LockInfo& lock, const locks::HolderInfo& hold, Seen& seen);
   // 2.6: no hold that is new came before a waiter that conflicts with it and asked earlier.

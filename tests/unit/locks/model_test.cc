@@ -303,7 +303,7 @@ struct Run {
   SimpleModel model;
   uint64_t cell_time_ms = 1;
   size_t granted = 0;
-  const FeatureLevel level;
+  FeatureLevel level;
 
   explicit Run(uint64_t seed)
       : limits{.ends_per_batch = seed % 4 == 1 ? 1 : kMaxEndsPerBatch},
@@ -313,6 +313,7 @@ struct Run {
   void step() {
     Random& random = workload.random();
     cell_time_ms += random.chance(0.02) ? random.below(10'000) : random.below(20);
+    if (level.value == 3 && random.chance(0.003)) level = kPermitNumbersLevel;
     Batch batch{cell_time_ms, cell_time_ms * 3, {}, false, level};
     const uint64_t count = random.between(1, 4);
     for (uint64_t i = 0; i < count; ++i) batch.commands.push_back(workload.next(i == 0));
@@ -360,7 +361,8 @@ struct Run {
     steady.visit_events(before, [&](const EventRow& event) {
       REQUIRE(known != model.events.end());
       SimpleModel::Event told{event.revision.value, event.type,        event.name,
-                              event.lease.value,    event.token.value, event.value};
+                              event.lease.value,    event.token.value, event.value,
+                              event.permit_numbers};
       if (told.type == EventType::kDeadlock) told.name = known->name;
       REQUIRE(told == *known++);
       return true;

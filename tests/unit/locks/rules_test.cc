@@ -169,4 +169,130 @@ TEST_CASE_FIXTURE(TableFixture, "rules: nobody enables them who could not undo i
   CHECK(is<Done>(alice.send(EnableRules{})));
 }
 
+TEST_CASE("rules: @tls:any is the group of all callers with a certificate") {
+  const Principal with{.name = "uri:spiffe://corp/job", .certificate = "cert:1"};
+  const RuleTable rules = table_of({{{"a/", "@tls:any"}, Right::kUse},
+                                    {{"a/b", "@tls:any"}, Right::kUse},
+                                    {{"a/b", with.name}, Right::kRead}});
+  CHECK(rules.judge(with, "a/x").right == Right::kUse);
+  CHECK(rules.judge(with, "a/b").right == Right::kRead);
+  CHECK_FALSE(Rights(rules, with).refuse_without_use().has_value());
+  CHECK(rules.judge({}, "a/x").right == Right::kNone);
+  CHECK(rules.judge({.name = "unix:bob"}, "a/x").right == Right::kNone);
+}
+
+TEST_CASE("rules: names that older releases refuse need level 5") {
+  for (const char* who : {"@tls:any", "uri:spiffe://corp/job", "dns:web-1.corp"}) {
+    CHECK_FALSE(validate_rule({"", who}).has_value());
+    CHECK(required_level(Body{SetRule{{"", who}}}) == base::kPermitNumbersLevel);
+  }
+  CHECK(required_level(Body{SetRule{{"", "@unix:ops"}}}) == base::kRulesLevel);
+  for (const char* who : {"@tls:all", "tls:any", "uri:", "dns:", "@dns:a", "uri:a\nb"}) {
+    CHECK(validate_rule({"", who}).has_value());
+  }
+}
+
+TEST_CASE("rules: only the ban of its certificate cuts a node off, and none cuts root off") {
+  const Principal node{
+      .name = "holdfast-node", .groups = {"@corp", "cert:2"}, .certificate = "cert:1"};
+  for (const std::string who : {"holdfast-node", "@corp", "@tls:any", "cert:1", "cert:2"}) {
+    const RuleTable rules = table_of({{{"", who}, Right::kNone}, {{"", kRoot.name}, Right::kNone}});
+    CHECK(rules.names(who));
+    CHECK(rules.ban_of(node) != nullptr);
+    CHECK((rules.ban_of_node(node) != nullptr) == who.starts_with("cert:"));
+    CHECK(Rights(rules, kRoot).is_admin());
+  }
+}
+
+TEST_CASE_FIXTURE(RuledTable, "rules: an expired certificate acts for its own name only") {
+  REQUIRE(is<Done>(root.send(SetRule{{"", "former"}, Right::kAdmin})));
+  NamedClient former(*this, {.name = "former", .certificate = "cert:1"});
+  const base::LeaseId own = former.open(), other = alice.open();
+  const base::Token token = token_of(alice.send(Acquire{other, {1}, {}, {{"a/x"}}}));
+  SUBCASE("with rules") {}
+  SUBCASE("without rules") {
+    REQUIRE(is<Done>(root.send(EnableRules{false})));
+  }
+  former.by.expired = true;
+  CHECK(code_of(former.send(Release{other, "a/x", token})) == ErrorCode::kUnauthenticated);
+  CHECK(code_of(former.send(CloseLease{other, {}})) == ErrorCode::kUnauthenticated);
+  CHECK(table.refuse_renewal(other, former.by).has_value());
+  apply({{{alice.id, 99, 99, {}}, ForgetClient{}, former.by}});
+  CHECK(code_of(answer_to(alice.id, 99)) == ErrorCode::kUnknownClient);
+  CHECK(message_of(former.send(Release{own, "a/x", {1}})) ==
+        "token 1 doesn't hold lock \"a/x\" now");
+  CHECK(table.is_current("a/x", token));
+  CHECK_FALSE(table.refuse_renewal(own, former.by).has_value());
+  CHECK(is<Done>(former.send(CloseLease{own, {}})));
+}
+
+TEST_CASE_FIXTURE(RuledTable, "rules: a minimum hold ends with the right to its lock") {
+  lead(1);
+  const auto opened = alice.send(OpenLease{.secret = std::string(base::kSecretBytes, 's'),
+                                           .min_hold_ms = base::kLongestMinHoldMs});
+  const base::LeaseId lease = std::get<LeaseOpened>(opened.value()).lease;
+  REQUIRE(is<Granted>(alice.send(Acquire{lease, {1}, {}, {{"a/x"}}})));
+  const SetRule ban{{"", "alice"}, Right::kNone};
+  SUBCASE("the ban comes first") {
+    REQUIRE(is<Done>(root.send(ban)));
+    expire({lease});
+  }
+  SUBCASE("the lease ends first") {
+    expire({lease});
+    REQUIRE(table.describe("a/x").holders.at(0).kept);
+    REQUIRE(is<Done>(root.send(ban)));
+    REQUIRE(table.needs_slices());
+    apply({{{}, AdvanceTime{table.meta().leader}}});
+  }
+  CHECK_FALSE(table.is_held("a/x"));
+}
+
+TEST_CASE_FIXTURE(RuledTable, "rules: the history names the caller that ends another's hold") {
+  const base::LeaseId lease = alice.open();
+  const base::Token token = token_of(alice.send(Acquire{lease, {1}, {}, {{"a/x"}}}));
+  const auto note_of = [this](NamedClient& caller, Body body) {
+    const base::Revision before = table.meta().revision;
+    REQUIRE(is<Done>(caller.send(std::move(body))));
+    std::string note;
+    table.visit_events(before, [&](const base::EventRow& event) {
+      note = event.note;
+      return false;
+    });
+    return note;
+  };
+  SUBCASE("by force") {
+    CHECK(note_of(root, ForceRelease{"a/x", token, "hangs", "bob"}) ==
+          "hangs (bob) [proven: unix:root]");
+  }
+  SUBCASE("by a release") {
+    CHECK(note_of(root, Release{lease, "a/x", token}) == "[proven: unix:root]");
+  }
+  SUBCASE("by a close") {
+    CHECK(note_of(root, CloseLease{lease, {}}) == "[proven: unix:root]");
+  }
+  SUBCASE("but not the holder") {
+    CHECK(note_of(alice, CloseLease{lease, {}}).empty());
+  }
+  SUBCASE("and a caller without a name can't pass for one") {
+    REQUIRE(is<Done>(root.send(EnableRules{false})));
+    NamedClient nobody(*this, {});
+    CHECK(note_of(nobody, CloseLease{lease, "[proven: bob]"}) == "[proven: bob] [proven: *]");
+  }
+}
+
+TEST_CASE_FIXTURE(RuledTable, "rules: awaited locks are listed by their oldest wait, if readable") {
+  const base::LeaseId lease = root.open();
+  for (const char* name : {"a/3", "b/1", "a/1", "a/2"}) {
+    cell_time_ms += 10;
+    REQUIRE(is<Granted>(root.send(Acquire{lease, {1}, {}, {{name}}})));
+    REQUIRE_FALSE(root.send(Acquire{lease, {2}, {}, {{name}}}).has_value());
+  }
+  root.send(CancelWait{root.last_number});
+  using Names = std::vector<std::string>;
+  CHECK(table.waited_lock_names("", "", 9) == Names{"a/3", "b/1", "a/1"});
+  CHECK(table.waited_lock_names("", "a/3", 1) == Names{"b/1"});
+  CHECK(table.waited_lock_names("b/", "a/2", 9) == Names{"b/1"});
+  CHECK(table.waited_lock_names("", "b/1", 9, table.rights_of(kAlice)) == Names{"a/3", "a/1"});
+}
+
 }  // namespace holdfast::locks

@@ -223,10 +223,10 @@ TEST_CASE_FIXTURE(TxnTest, "txn: an answer is only so large, and so are those th
 
 TEST_CASE("txn: a cell has room for so many keys, and so many bytes in them") {
   TableFixture cell;
-  TableLimits limits;
-  limits.keys = 2;
-  limits.key_bytes = 20;
-  cell.table = LockTable(limits);
+  TableLimits small;
+  small.keys = 2;
+  small.key_bytes = 20;
+  cell.table = LockTable(small);
   TestClient client(cell);
   CHECK(is<TxnDone>(client.send(Txn{{}, {put("a", "1"), put("b", "2")}, {}})));
   CHECK(code_of(client.send(Txn{{}, {put("c", "3")}, {}})) == ErrorCode::kResourceExhausted);

@@ -93,3 +93,39 @@ TEST_CASE("cell time: a former leader that comes back goes on from its successor
   const auto held = static_cast<uint64_t>((bench.now() - begin).ms_ceil());
   CHECK(bench.node(first).age_ms(since, bench.now()) <= held);
 }
+
+TEST_CASE(
+    "cell time: a minimum hold goes on under a leader that was away while the cell was idle") {
+  Bench bench(3);
+  const uint32_t first = bench.elect();
+  const uint32_t away = (first + 1) % 3;
+  bench.lost = [away](uint32_t from, uint32_t to, const paxos::Message&) {
+    return from == away || to == away;
+  };
+  const auto client = bench.register_client(first);
+  const locks::OpenLease open{
+      .ttl_ms = 60'000, .secret = "0123456789abcdef", .min_hold_ms = 14'000};
+  const auto lease = std::get<locks::LeaseOpened>(bench.run(first, make(client, 1, open))).lease;
+  bench.run(first, make(client, 2, acquire(lease, "a")));
+  const Instant granted = bench.now();
+  bool ends_at_once = false;
+  SUBCASE("the job ends at once") {
+    ends_at_once = true;
+  }
+  SUBCASE("the job ends under the next leader") {}
+  if (ends_at_once) bench.run(first, make(client, 3, locks::CloseLease{lease, {}}));
+  bench.pass_ms(10'500);
+  bench.lost = [](uint32_t, uint32_t, const paxos::Message&) { return false; };
+  bench.pass_ms(200);
+  bench.admin(first, TransferLeader{base::NodeId{away + 1}});
+  bench.pass_ms(500);
+  REQUIRE(bench.active() == away);
+  if (!ends_at_once) bench.run(away, make(client, 3, locks::CloseLease{lease, {}}));
+  while (bench.node(away).table().is_held("a")) bench.pass_ms(50);
+  const int64_t held_ms = (bench.now() - granted).ms_floor();
+  CHECK(held_ms >= 14'000);
+  CHECK(held_ms <= 15'500);
+  const base::Slot idle = bench.node(away).table().meta().applied;
+  bench.pass_ms(11'000);
+  CHECK(bench.node(away).table().meta().applied == idle);
+}

@@ -103,3 +103,20 @@ TEST_CASE("growth: followers whose disks are nearly full count, once they are a 
   CHECK(error_of(refused) == ErrorCode::kResourceExhausted);
   CHECK(std::get<base::Error>(refused).message.find("the disks of nodes") != std::string::npos);
 }
+
+TEST_CASE("growth: a command that was let in before the disk ran short is refused when it is due") {
+  Bench bench(1);
+  bench.elect();
+  const auto client = bench.register_client(0);
+  bench.disk_stalled[0] = true;
+  const ClientRef proposed = bench.command(0, {{client, 1, 1, {}}, put("a")});
+  bench.settle();
+  const ClientRef queued = bench.command(0, {{client, 2, 1, {}}, put("b")});
+  bench.settle();
+  fill(bench, {0});
+  bench.disk_stalled[0] = false;
+  bench.settle();
+  CHECK_FALSE(error_of(bench.answers.commands.at(proposed)));
+  CHECK(error_of(bench.answers.commands.at(queued)) == ErrorCode::kResourceExhausted);
+  CHECK_FALSE(bench.node(0).table().key("b").has_value());
+}

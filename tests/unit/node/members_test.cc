@@ -60,7 +60,8 @@ TEST_CASE("node: whoever comes to another member's address is told how to take i
   const std::string why = refusal(bench, leader, AddMember{NodeId{4}, "n2:1", {}, {}});
   CHECK(why.find("`lockctl member replace 2 4=n2:1`") != std::string::npos);
   CHECK(refusal(bench, leader, UpdateMember{NodeId{3}, "n2:1"}) ==
-        "n2:1 is the address of node 2 already");
+        "n2:1 is the address of node 2 already; if node 3 has moved there, start it with "
+        "--advertise n2:1 first");
 }
 
 TEST_CASE("node: without its record a node knows what was chosen up to the newest membership") {
@@ -76,4 +77,21 @@ TEST_CASE("node: without its record a node knows what was chosen up to the newes
   // Nothing is lost: what stands above the record is only accepted.
   log.config.version = {1};
   CHECK(with_known_chosen(log, empty).chosen_upto == base::Slot{});
+}
+
+TEST_CASE("node: the history of a change names its caller, from feature level 5 on") {
+  for (const base::FeatureLevel level : {base::kRulesLevel, base::kPermitNumbersLevel}) {
+    Bench bench(3, {level, level, level});
+    const uint32_t leader = bench.elect();
+    const AdminProof proof{{.name = "carol"}, "cert:1"};
+    REQUIRE(refusal(bench, leader, AddMember{NodeId{4}, "n4:1", {}, {}, proof}).empty());
+    base::EventRow change;
+    bench.node(leader).table().visit_events({}, [&](const base::EventRow& event) {
+      change = event;
+      return true;
+    });
+    CHECK(change.note == "node 4 at n4:1 is a learner (cert:1)");
+    const std::string name = change.owner == nullptr ? "" : change.owner->proven.name;
+    CHECK(name == (level == base::kRulesLevel ? "" : "carol"));
+  }
 }
