@@ -145,6 +145,15 @@ Refusal LockTable::State::refuse_stranger(const Client& client, const base::Prin
   return unknown_client(client.row.id);
 }
 
+// The leader asks this, so it can turn an expired certificate away below feature level 5 too.
+Refusal LockTable::refuse_stranger(base::ClientId id, const base::Principal& by) const {
+  const bool may_refuse = state_->meta.rules_enabled || by.expired;
+  const Client* client = may_refuse ? state_->clients.find(id) : nullptr;
+  if (client == nullptr) return std::nullopt;
+  if (refuse_expired_for(by, client->row.proven)) return unknown_client(id);
+  return state_->refuse_stranger(*client, by);
+}
+
 Refusal LockTable::State::refuse_caller(const Command& command) const {
   const Traits& traits = traits_of(command.body);
   if (traits.effect != Effect::kGivesBack) {

@@ -25,12 +25,6 @@ std::optional<Answer> LockTable::recorded_answer(base::ClientId client, uint64_t
   return *answer;
 }
 
-Refusal LockTable::refuse_stranger(base::ClientId client, const base::Principal& by) const {
-  const Client* found =
-      state_->meta.rules_enabled || by.expired ? state_->clients.find(client) : nullptr;
-  return found == nullptr ? std::nullopt : state_->refuse_stranger(*found, by);
-}
-
 const RuleTable& LockTable::rules() const {
   return state_->rules;
 }
