@@ -1,5 +1,6 @@
 // A program that uses the library where things go wrong: `host SCENE [ARGUMENT]`, for fork_test.py
 // and host_test.py. It prints what it has seen.
+#include <dlfcn.h>
 #include <fcntl.h>
 #include <holdfast/holdfast.h>
 #include <sys/resource.h>
@@ -10,6 +11,7 @@
 #include <cstdlib>
 #include <filesystem>
 #include <functional>
+#include <optional>
 #include <string>
 #include <thread>
 
@@ -102,6 +104,20 @@ int own_name() {
   return 0;
 }
 
+std::optional<Cell> global_cell;
+std::optional<holdfast::Session> global_session;
+std::optional<holdfast::Grant> global_grant;
+
+// The program uses OpenSSL itself, and leaves the rest to the destructors of its global objects.
+int end_with_globals(const std::string& name) {
+  using Init = int(uint64_t, const void*);
+  reinterpret_cast<Init*>(dlsym(RTLD_DEFAULT, "OPENSSL_init_ssl"))(0, nullptr);
+  global_cell = Cell::connect({.request_timeout = 20s});
+  global_session = global_cell->open_session({.ttl = 1h});
+  global_grant = global_session->lock(name).acquire();
+  return 0;
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
@@ -109,6 +125,7 @@ int main(int argc, char** argv) {
   if (scene == "fork" && argc == 4) return fork_and_end(argv[2], argv[3]);
   if (scene == "few-descriptors" && argc == 3) return few_descriptors(std::stoi(argv[2]));
   if (scene == "closed-streams") return closed_streams();
+  if (scene == "globals" && argc == 3) return end_with_globals(argv[2]);
   if (scene == "name") return own_name();
   return 2;
 }

@@ -5,14 +5,15 @@ import subprocess
 
 import pytest
 
-from cell import binary
+from cell import binary, wait_for
+from secured import Ca, SecuredCell, variables
 
 HOST = binary("tests/python/host")
 
 
-def run(daemons, *args, program=HOST):
+def run(daemons, *args, program=HOST, **env):
     done = subprocess.run([program, *args], capture_output=True, timeout=60, check=False,
-                          env={**os.environ, "HOLDFAST_ENDPOINTS": daemons.endpoints})
+                          env={**os.environ, "HOLDFAST_ENDPOINTS": daemons.endpoints, **env})
     assert done.returncode == 0, done
     return done.stdout.decode().splitlines()
 
@@ -22,6 +23,14 @@ def test_with_too_few_descriptors_a_call_names_the_limit_and_a_later_one_works(d
     first, later = run(daemons, "few-descriptors", str(free))
     assert first.startswith("resourceExhausted") and "ulimit -n" in first
     assert later == "ok"
+
+
+def test_global_objects_give_their_locks_back_at_exit_also_over_tls(tmp_path):
+    with SecuredCell(Ca(tmp_path), nodes=1) as secured:
+        for i in range(5):
+            run(secured, "globals", f"job/{i}", **variables(secured.admin))
+        wait_for(lambda: "job/" not in secured.lockctl("ls").stdout, "all locks are free")
+        assert secured.lockctl("history").stdout.count("job/") >= 5
 
 
 def test_a_program_may_have_closed_its_standard_streams(daemons):

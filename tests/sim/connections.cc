@@ -31,7 +31,7 @@ void Connection::dial() {
       network_.world_.after(network_.draw_ns(200 * kMs, 1'000 * kMs), [self] { self->dial(); });
       return;
     }
-    if (!machine_.up() || !network_.is_there(address_, node())) {
+    if (way_ == Way::kNone || !machine_.up() || !network_.is_there(address_, node())) {
       broken_ = true;
       return tell_disconnected("refused", network_.delay());
     }
@@ -64,7 +64,17 @@ void Connection::arrive(Pipe& pipe) {
   what();
 }
 
+void Connection::trust() {
+  is_trusted_ = true;
+  if (way_ != Way::kOtherCell) return;
+  network_.world_.fail("client " + std::to_string(host_) + " trusts a node of an unrelated cell");
+}
+
 void Connection::send(client::RequestId request, const client::Request& body) {
+  if (way_ == Way::kOtherCell && !std::holds_alternative<client::StatusRequest>(body)) {
+    return network_.world_.fail("client " + std::to_string(host_) +
+                                " is served by a cell that it was not given");
+  }
   // A machine that is there again knows nothing of connections from before.
   const bool is_another = broken_ && machine_.up() && machine_.process() != process_;
   if (is_another && !is_blocked(to_node_)) {
@@ -82,6 +92,10 @@ void Connection::send(client::RequestId request, const client::Request& body) {
 void Connection::take(client::RequestId request, const client::Request& body) {
   const auto answer = [this, request, self = shared_from_this()](client::Response response) {
     calls_.erase(request);
+    auto* status = std::get_if<client::StatusResponse>(&response);
+    if (way_ == Way::kOtherCell && status != nullptr && status->cell != 0) {
+      status->cell = ~status->cell;
+    }
     transfer(to_client_, [this, request, response = std::move(response)] {
       if (const auto client = client_.lock()) client->on_response(request, response);
     });
@@ -157,11 +171,13 @@ Connections::Connections(World& world, Cluster& cluster)
 }
 
 std::shared_ptr<Connection> Connections::open(std::weak_ptr<ConnectionEvents> client, uint32_t host,
-                                              client::ConnectionId id, const std::string& address) {
+                                              client::ConnectionId id, const std::string& dialled,
+                                              Way way) {
+  const std::string address = dialled.substr(dialled.find("node"));
   constexpr size_t kPrefix = 4;  // "node3:1"
   Machine& machine = *cluster_.machines()[std::stoul(address.substr(kPrefix)) - 1];
   auto connection =
-      std::make_shared<Connection>(*this, std::move(client), host, id, machine, address);
+      std::make_shared<Connection>(*this, std::move(client), host, id, machine, address, way);
   std::erase_if(connections_, [](const auto& other) { return other.expired(); });
   connections_.push_back(connection);
   connection->dial();

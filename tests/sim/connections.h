@@ -21,6 +21,19 @@ namespace holdfast::sim {
 
 class Connections;
 
+// Before a node's address: a tunnel to that node, whatever is at the address itself.
+constexpr const char* kTunnel = "tunnel-";
+
+// Where a connection leads.
+enum class Way : uint8_t {
+  kDirect,
+  // To a node of an unrelated cell. It has the id of the member, and leads when the member does.
+  // Oracle: a client sends it nothing but status questions, and has it pass no calls on.
+  kOtherCell,
+  kDetour,  // to the member, through another node
+  kNone,    // there is no node to go through
+};
+
 // The end at the client. Nothing comes any more after on_disconnected(), or after its close().
 class ConnectionEvents {
  public:
@@ -35,16 +48,19 @@ class ConnectionEvents {
 class Connection : public std::enable_shared_from_this<Connection> {
  public:
   Connection(Connections& network, std::weak_ptr<ConnectionEvents> client, uint32_t host,
-             client::ConnectionId id, Machine& machine, std::string address)
+             client::ConnectionId id, Machine& machine, std::string address, Way way)
       : network_(network),
         client_(std::move(client)),
         host_(host),
         id_(id),
         machine_(machine),
-        address_(std::move(address)) {}
+        address_(std::move(address)),
+        way_(way) {}
   void dial();
   void send(client::RequestId request, const client::Request& body);
   void drop(client::RequestId request);
+  void trust();
+  bool may_carry() const { return is_trusted_ && way_ == Way::kDirect && !broken_; }
   // The node hears of it after all that was sent before.
   void close();
   // The client's machine is gone, and says nothing about it.
@@ -74,6 +90,8 @@ class Connection : public std::enable_shared_from_this<Connection> {
   const client::ConnectionId id_;
   Machine& machine_;
   const std::string address_;
+  const Way way_;
+  bool is_trusted_ = false;
   uint64_t process_ = 0;  // of the machine; 0: not connected yet
   uint64_t name_ = 0;     // as the node knows it
   bool broken_ = false;   // nothing arrives any more at either end
@@ -86,7 +104,7 @@ class Connections {
  public:
   Connections(World& world, Cluster& cluster);
   std::shared_ptr<Connection> open(std::weak_ptr<ConnectionEvents> client, uint32_t host,
-                                   client::ConnectionId id, const std::string& address);
+                                   client::ConnectionId id, const std::string& dialled, Way way);
   // Those of this client with this node.
   void cut(uint32_t host, base::NodeId node, bool silently);
 

@@ -1,5 +1,6 @@
 #include "tests/sim/service.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "lockcore/base/lease_text.h"
@@ -51,7 +52,7 @@ client::Response describe(const locks::LockTable& table, const std::string& name
   return to;
 }
 
-client::Response time_left(Machine& machine, base::LeaseId lease) {
+client::Response describe_lease(Machine& machine, base::LeaseId lease) {
   const node::Node& node = *machine.node();
   if (node.table().lease(lease) == nullptr) {
     return base::Error{base::ErrorCode::kLeaseNotFound, "no such lease", {}};
@@ -59,6 +60,10 @@ client::Response time_left(Machine& machine, base::LeaseId lease) {
   LeaseInfo to;
   to.lease = base::lease_text(lease);
   to.remaining = std::chrono::milliseconds(node.remaining_ms(lease, machine.now()).value_or(0));
+  const locks::LeaseInfo from = *node.table().describe_lease(lease);
+  to.hold_count = from.hold_count;
+  for (const auto& [lock, token] : from.holds) to.holds.emplace_back(lock, token.value);
+  if (lease.value % 2 != 0 && !to.holds.empty()) to.holds.pop_back();  // as if it were too long
   return to;
 }
 
@@ -115,7 +120,14 @@ struct Server {
     return read([name = request.name](Machine& at) { return describe(at.node()->table(), name); });
   }
   Ref operator()(const client::LeaseRequest& request) const {
-    return read([lease = request.lease](Machine& at) { return time_left(at, lease); });
+    return read([lease = request.lease](Machine& at) { return describe_lease(at, lease); });
+  }
+  Ref operator()(const client::VerifyRequest& request) const {
+    return read([request](Machine& at) -> client::Response {
+      const auto holders = at.node()->table().describe(request.name).holders;
+      return client::Verified{
+          std::ranges::count(holders, request.token, &locks::HolderInfo::token) > 0};
+    });
   }
   Ref operator()(const client::StatusRequest&) const {
     answer(status_of(machine.id(), *machine.node()));

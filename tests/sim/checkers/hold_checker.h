@@ -49,6 +49,10 @@ class HoldChecker final : public ModelChecker::Listener {
   // most, also if its client is forgotten meanwhile and comes back with another id.
   std::string begin_transaction() { return "once/" + std::to_string(++last_) + " "; }
 
+  // As of the last chosen slot.
+  bool is_held(const std::string& lock, base::Token token) const {
+    return model_.model().is_held(lock, token);
+  }
   // As of the last chosen slot; 0: nobody holds it.
   base::Token newest_token(const std::string& lock) const {
     return model_.model().newest_token(lock);

@@ -29,7 +29,9 @@ void LibraryThread::acquire_several() {
     hold->session = session;
     hold->lock = "lock/" + std::to_string((first + i) % static_cast<uint64_t>(user.options.locks));
     hold->mode = chance_of(random, user.options.shared) ? Mode::kShared : Mode::kExclusive;
+    hold->terms = draw_terms();
     call.locks.push_back({hold->lock, hold->mode});
+    call.terms.push_back(hold->terms);
     holds.push_back(std::move(hold));
   }
   const HoldChecker::Acquire acquire = user.holds.begin(holds[0]->lock + " and others");
@@ -75,7 +77,7 @@ void LibraryThread::on_several(const Holds& holds, client::Outcome&& outcome) {
     holds[i]->over = true;
     holds[i]->token = granted->tokens[i];
     user.reads.on_told(holds[i]->token);
-    begin_belief(*holds[i]);
+    take_grant(*holds[i], granted->holds.at(i));
     write(*holds[i]);
   }
   sleep(user.think(), [this, holds] { release_all(holds); });
@@ -127,9 +129,7 @@ void LibraryThread::convert(std::shared_ptr<Hold> hold, Then then) {
         if (!user_->world.failed()) sleep({}, then);
       });
   user.process->with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
-    core.convert(ref,
-                 {hold->session->id, agent_, hold->lock, hold->token, mode, draw_timeout(true)},
-                 now, fx);
+    core.convert(ref, {hold->grant, agent_, mode, draw_timeout(true)}, now, fx);
   });
 }
 
@@ -138,7 +138,10 @@ void LibraryThread::on_converted(Hold& hold, Mode mode, const client::Outcome& o
   if (const auto* granted = std::get_if<client::Granted>(&outcome)) {
     user.beliefs.end_belief(user.client, hold.lock, hold.token);
     hold.mode = mode;
-    hold.token = granted->tokens[0];
+    hold.token = hold.grant->token();
+    if (hold.token != granted->tokens[0] || hold.grant->mode() != mode) {
+      user.world.fail("a grant of " + user.process->name() + " doesn't show its conversion");
+    }
     user.reads.on_told(hold.token);
     user.holds.on_converted(hold.token);
     begin_belief(hold);
@@ -149,7 +152,8 @@ void LibraryThread::on_converted(Hold& hold, Mode mode, const client::Outcome& o
   if (failure == nullptr || failure->code == Code::deadlock) return;
   if (failure->code == Code::unavailable || failure->code == Code::resource_exhausted) return;
   const bool may_be_lost = may_be_forced(hold.lock) || !hold.session->alive(user.process->now()) ||
-                           user.shutting_down || !user.beliefs.trusts(user.client);
+                           user.shutting_down || is_overdue(hold) ||
+                           !user.beliefs.trusts(user.client);
   if (may_be_lost) return;
   user.world.fail("the hold of acquire " + std::to_string(hold.acquire) + " of " +
                   user.process->name() + " can't be converted: " + failure->message);

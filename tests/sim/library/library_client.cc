@@ -68,7 +68,8 @@ void LibraryClient::become_somebody() {
                                                     host_,
                                                     std::move(process),
                                                     base::Random(random_.next()),
-                                                    {}});
+                                                    {},
+                                                    leases_});
   opening_ = 0;
   for (int64_t i = 0; i < options_.sessions; ++i) open_session();
   for (uint64_t i = 1; i <= static_cast<uint64_t>(options_.threads); ++i) {
@@ -214,10 +215,11 @@ void LibraryClient::on_opened(client::Outcome&& outcome, bool adopted, bool by_h
   session->may_be_renewed = !by_hand;
   session->ttl = Duration::from_ms(static_cast<int64_t>(opened.ttl_ms));
   session->deadline = opened.deadline;
+  session->certainty = opened.certainty;
   session->moved_at = user_->process->now();
   user_->sessions.push_back(session);
   beliefs_.begin_session(user_->client, session->lease, [session, process = user_->process] {
-    return session->alive(process->now());
+    return !session->over && session->certainty->left(process->now()).ns > 0;
   });
   user_->process->watch(session->id, [this, session](const client::SessionEvent& event) {
     on_session(session, event);
@@ -241,6 +243,10 @@ void LibraryClient::on_session(const std::shared_ptr<UserSession>& session,
     beliefs_.check(user_->client);
   } else if (std::holds_alternative<client::Jeopardy>(event.what)) {
     session->in_jeopardy = true;
+  } else if (const auto* taken = std::get_if<client::HoldLost>(&event.what)) {
+    if (!session->lost_holds.insert(taken->hold).second) {
+      world_.fail(user_->process->name() + " is told twice that it lost a hold");
+    }
   } else if (const auto* lost = std::get_if<client::Lost>(&event.what)) {
     check_warned(*session);
     if (keeps_sessions_) {

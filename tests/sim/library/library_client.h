@@ -36,7 +36,8 @@ class LibraryClient {
   bool idle() const;
   std::string describe() const;
   bool wants(base::LeaseId lease) const;
-  void keep_sessions() { keeps_sessions_ = true; }
+  // Behind tunnels, a program may reach the cell through the leader alone.
+  void keep_sessions() { keeps_sessions_ = user_ == nullptr || !user_->process->has_lookalike(); }
   // If it has a session: renewals tell of changes.
   bool knows_members(base::ConfigVersion version) const;
 

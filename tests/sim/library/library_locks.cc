@@ -82,7 +82,8 @@ std::optional<Duration> LibraryThread::draw_timeout(bool bounded) {
       static_cast<int64_t>(random.between(1, static_cast<uint64_t>(most_us[random.below(3)]))));
 }
 
-std::shared_ptr<LibraryThread::Hold> LibraryThread::acquire(bool bounded, Then then) {
+std::shared_ptr<LibraryThread::Hold> LibraryThread::acquire(bool bounded, Then then,
+                                                            std::shared_ptr<Hold> behind) {
   LibraryUser& user = *user_;
   base::Random& random = user.random;
   auto hold = std::make_shared<Hold>();
@@ -94,6 +95,12 @@ std::shared_ptr<LibraryThread::Hold> LibraryThread::acquire(bool bounded, Then t
   }
   hold->mode =
       chance_of(random, user.options.shared) ? base::Mode::kShared : base::Mode::kExclusive;
+  if (behind != nullptr) {
+    hold->session = behind->session;
+    hold->lock = behind->lock;
+    hold->behind = std::move(behind);
+  }
+  hold->terms = draw_terms();
   hold->acquire = user.holds.begin(hold->lock);
   doing_ = "acquires " + hold->lock + " (" + std::to_string(hold->acquire) + ")";
   client::AcquireCall call;
@@ -101,6 +108,7 @@ std::shared_ptr<LibraryThread::Hold> LibraryThread::acquire(bool bounded, Then t
   call.agent = agent_;
   call.locks = {locks::LockRequest{hold->lock, hold->mode}};
   call.reason = std::to_string(hold->acquire);
+  call.terms = {hold->terms};
   call.timeout = draw_timeout(bounded);
   Duration within{base::kNever.ns};
   if (call.timeout) {
@@ -151,7 +159,7 @@ void LibraryThread::on_acquired(Hold& hold, client::Outcome&& outcome) {
     ++user.grants;
     user.reads.on_told(hold.token);
     user.holds.on_granted(hold.acquire, granted->tokens);
-    begin_belief(hold);
+    take_grant(hold, granted->holds.at(0));
   } else {
     user.world.fail("acquire " + std::to_string(hold.acquire) + " was told nonsense");
   }
@@ -159,10 +167,11 @@ void LibraryThread::on_acquired(Hold& hold, client::Outcome&& outcome) {
 
 void LibraryThread::begin_belief(const Hold& hold) {
   if (may_be_forced(hold.lock)) return;
-  user_->beliefs.begin_belief(user_->client, hold.lock, hold.mode, hold.token,
-                              [session = hold.session, process = user_->process] {
-                                return session->alive(process->now());
-                              });
+  user_->beliefs.begin_belief(
+      user_->client, hold.lock, hold.mode, hold.token,
+      [session = hold.session, grant = hold.grant, process = user_->process] {
+        return !session->over && grant->left(process->now()).ns > 0;
+      });
 }
 
 void LibraryThread::on_failed(Hold& hold, const client::Failure& failure) {
@@ -177,6 +186,7 @@ void LibraryThread::on_failed(Hold& hold, const client::Failure& failure) {
       if (!hold.cancelled) break;
       return user.holds.on_refused(hold.acquire);
     case Code::deadlock:
+      if (hold.behind != nullptr && is_held(*hold.behind)) break;
       user.holds.on_deadlock(hold.acquire);
       return user.holds.on_refused(hold.acquire);
     case Code::resource_exhausted: return user.holds.on_refused(hold.acquire);
@@ -203,7 +213,7 @@ void LibraryThread::hold_on(std::shared_ptr<Hold> hold) {
       long_time && user.options.adopt > 0 ? 1 + static_cast<int64_t>(random.below(2)) : 1;
   const Duration time = long_time ? Duration::from_ms(ttls * user.options.ttl_ms) : user.think();
   const auto rest = [this] { sleep(user_->think(), [this] { work(); }); };
-  const auto give_back = [this, hold, rest] {
+  const auto release_now = [this, hold, rest] {
     release(hold, [this, hold, rest] {
       if (user_->draining || !chance_of(user_->random, user_->options.read)) {
         return rest();
@@ -211,6 +221,11 @@ void LibraryThread::hold_on(std::shared_ptr<Hold> hold) {
       describe_lock(hold->lock, rest);
     });
   };
+  const auto give_back = [this, hold, release_now] { wait_for_loss(hold, release_now); };
+  if (user.options.handed_over != 0 && !user.draining && !user.sessions.empty() &&
+      chance_of(random, user.options.handed_over)) {
+    return hand_over(hold, give_back);
+  }
   const int64_t claims = user.options.claims / 2;
   if (claims != 0 && !user.draining && chance_of(random, claims)) {
     return sleep(user.think(), [this, hold, give_back] { convert(hold, give_back); });
@@ -240,11 +255,12 @@ void LibraryThread::write(const Hold& hold) {
 void LibraryThread::release(std::shared_ptr<Hold> hold, Then then) {
   LibraryUser& user = *user_;
   doing_ = "releases " + hold->lock;
+  check_hold(*hold);
+  hold->was_overdue = is_overdue(*hold);
+  hold->grant->give_up();
   user.beliefs.end_belief(user.client, hold->lock, hold->token);
   ++user.operations;
   trace(*hold, "releases");
-  // With its session closed it is released; the handle doesn't ask the cell any more.
-  if (hold->session->closed) return sleep({}, then);
   // Nobody waits for it when a Grant goes out of scope.
   const bool waits = !chance_of(user.random, user.options.let_go);
   client::Ref ref = 0;
@@ -257,7 +273,7 @@ void LibraryThread::release(std::shared_ptr<Hold> hold, Then then) {
         Duration::from_ms(user.options.request_timeout_ms));
   }
   user.process->with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
-    core.release(ref, {hold->session->id, {}}, hold->lock, hold->token, now, fx);
+    core.release(ref, *hold->grant, now, now, fx);
   });
   if (!waits) sleep({}, then);
 }
@@ -265,14 +281,17 @@ void LibraryThread::release(std::shared_ptr<Hold> hold, Then then) {
 void LibraryThread::on_released(const Hold& hold, const client::Outcome& outcome) {
   LibraryUser& user = *user_;
   trace(hold, text_of(outcome));
+  const bool must_fail = hold.was_overdue && !hold.terms.release_by_hand;
   if (std::holds_alternative<client::Done>(outcome)) {
+    if (must_fail) user.world.fail(user.process->name() + " isn't told that its max_hold was over");
     return user.holds.on_released(hold.acquire, hold.lock, hold.token);
   }
   const auto& failure = std::get<client::Failure>(outcome);
   if (failure.code == Code::unavailable) return;  // the library goes on
   const bool may_be_lost = may_be_forced(hold.lock) || !hold.session->alive(user.process->now()) ||
                            !user.beliefs.trusts(user.client);
-  if (failure.code == Code::lock_lost && may_be_lost) return;
+  if (failure.code == Code::lock_lost && (may_be_lost || must_fail)) return;
+  if (failure.code == Code::not_held && hold.session->closed) return;
   if (failure.code == Code::cancelled && user.shutting_down) return;
   user.world.fail("the release of acquire " + std::to_string(hold.acquire) + " of " +
                   user.process->name() + " failed: " + failure.message);

@@ -4,6 +4,7 @@
 
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -11,6 +12,7 @@
 #include "tests/sim/checkers/fence_checker.h"
 #include "tests/sim/checkers/hold_checker.h"
 #include "tests/sim/checkers/read_checker.h"
+#include "tests/sim/lease_pool.h"
 #include "tests/sim/library/library_process.h"
 
 namespace holdfast::sim {
@@ -21,8 +23,10 @@ struct UserSession {
   base::LeaseId lease;
   base::Duration ttl;
   base::Instant deadline;
-  base::Instant moved_at;    // when the deadline was last heard of
-  bool in_jeopardy = false;  // told so since
+  std::shared_ptr<const client::Certainty> certainty;
+  std::set<client::HoldId> lost_holds;  // as it was told
+  base::Instant moved_at;               // when the deadline was last heard of
+  bool in_jeopardy = false;             // told so since
   bool adopted = false;
   bool may_be_renewed = true;  // it renews itself, or its program has asked for that
   bool over = false;           // lost, closed or detached
@@ -44,6 +48,7 @@ struct LibraryUser {
   std::shared_ptr<LibraryProcess> process;
   base::Random random;
   std::vector<std::shared_ptr<UserSession>> sessions;  // open
+  const LeasePool& leases;
   bool draining = false;
   bool shutting_down = false;
   uint64_t operations = 0;
@@ -69,17 +74,22 @@ class LibraryThread : public std::enable_shared_from_this<LibraryThread> {
     std::string lock;
     base::Mode mode = base::Mode::kExclusive;
     HoldChecker::Acquire acquire = 0;
-    client::Core::AcquireId at_core = 0;
+    client::CallId at_core = 0;
     bool over = false;       // granted or not
     bool cancelled = false;  // by its caller
     base::Token token;       // 0: not granted
+    client::HoldTerms terms;
+    std::shared_ptr<client::Hold> grant;
+    base::Instant granted_at;
+    bool was_overdue = false;      // when it was released
+    std::shared_ptr<Hold> behind;  // this thread has handed that one over, and waits for its lock
   };
   using Then = std::function<void()>;
 
   void trace(const Hold& hold, const std::string& what) const;
   void sleep(base::Duration time, Then then);
   std::optional<base::Duration> draw_timeout(bool bounded);
-  std::shared_ptr<Hold> acquire(bool bounded, Then then);
+  std::shared_ptr<Hold> acquire(bool bounded, Then then, std::shared_ptr<Hold> behind = nullptr);
   void on_acquired(Hold& hold, client::Outcome&& outcome);
   void on_failed(Hold& hold, const client::Failure& failure);
   void cancel_later(std::shared_ptr<Hold> hold);
@@ -89,6 +99,15 @@ class LibraryThread : public std::enable_shared_from_this<LibraryThread> {
   void on_released(const Hold& hold, const client::Outcome& outcome);
   void describe_lock(const std::string& lock, Then then);
   void begin_belief(const Hold& hold);
+
+  // library_holds.cc: max_hold, losses by force, handovers.
+  client::HoldTerms draw_terms();
+  void take_grant(Hold& hold, std::shared_ptr<client::Hold> grant);
+  bool is_held(const Hold& hold) const;
+  bool is_overdue(const Hold& hold) const;
+  void check_hold(const Hold& hold) const;
+  void wait_for_loss(std::shared_ptr<Hold> hold, Then then);
+  void hand_over(std::shared_ptr<Hold> hold, Then then);
 
   // library_claims.cc: several locks at once, other modes, transactions.
   using Holds = std::vector<std::shared_ptr<Hold>>;  // of one acquire

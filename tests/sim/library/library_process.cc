@@ -10,12 +10,20 @@ namespace {
 // A call may be told of a little after its time: timers are looked at late, and what was given back
 // first takes its turn.
 constexpr base::Duration kLate = base::Duration::from_ms(100);
+constexpr uint64_t kInvariantsEvery = 8;  // events of the core
 
-client::Options core_options(const Options& options) {
+bool draws_lookalike(const Options& options, uint64_t seed) {
+  base::Random random(seed + 1);
+  return chance_of(random, options.lookalikes);
+}
+
+client::Options core_options(const Options& options, bool has_lookalike) {
   client::Options core;
   for (uint32_t node = 1; node <= options.machines(); ++node) {
-    if (options.founds({node})) core.endpoints.push_back(first_address({node}));
+    if (!options.founds({node})) continue;
+    core.endpoints.push_back((has_lookalike ? kTunnel : "") + first_address({node}));
   }
+  if (options.crowd != 0) core.crowd = static_cast<size_t>(options.crowd);
   core.request_timeout = base::Duration::from_ms(options.request_timeout_ms);
   return core;
 }
@@ -30,7 +38,8 @@ LibraryProcess::LibraryProcess(World& world, Connections& connections, const Opt
       host_(host),
       clock_(&clock),
       random_(base::Random(~seed).next()),
-      core_(core_options(options), seed) {}
+      has_lookalike_(draws_lookalike(options, seed)),
+      core_(core_options(options, has_lookalike_), seed) {}
 
 base::Instant LibraryProcess::now() const {
   const int64_t still = stopped_ ? world_.now() - stopped_at_ : 0;
@@ -117,11 +126,23 @@ void LibraryProcess::on_timer() {
 
 // -- what it does ---------------------------------------------------------------------------------
 
+Way LibraryProcess::way_to(const client::Effects::Connect& connect) const {
+  if (!connect.through_others) {
+    return has_lookalike_ && !connect.address.starts_with(kTunnel) ? Way::kOtherCell : Way::kDirect;
+  }
+  const auto carries = [](const auto& each) { return each.second->may_carry(); };
+  return std::ranges::any_of(open_, carries) ? Way::kDetour : Way::kNone;
+}
+
 void LibraryProcess::carry_out() {
   client::Effects& fx = effects_;
+  if (++events_ % kInvariantsEvery == 0) core_.check_invariants();
+  for (const client::ConnectionId trusted : fx.trusted) {
+    if (open_.contains(trusted)) open_.at(trusted)->trust();
+  }
   for (const auto& connect : fx.connects) {
-    open_[connect.connection] =
-        connections_->open(weak_from_this(), host_, connect.connection, connect.address);
+    open_[connect.connection] = connections_->open(weak_from_this(), host_, connect.connection,
+                                                   connect.address, way_to(connect));
   }
   for (const auto& send : fx.sends) {
     const bool is_question = std::holds_alternative<client::StatusRequest>(*send.body);

@@ -51,6 +51,8 @@ class LibraryProcess final : public ConnectionEvents,
   }
   std::string describe_work() const;
   uint64_t config_version() const { return core_.router().config_version(); }
+  // It is given tunnels to the founders, and an unrelated cell has the members' addresses.
+  bool has_lookalike() const { return has_lookalike_; }
   bool shut_down() const { return shut_down_; }
   // Whether it knows the addresses at which that cell begins.
   bool knows_founders(const Options& options) const;
@@ -83,6 +85,7 @@ class LibraryProcess final : public ConnectionEvents,
   using Delivery = std::variant<client::Completion, client::SessionEvent>;
   // As an event of this process, once it gets to it.
   void handle(std::function<void()> what);
+  Way way_to(const client::Effects::Connect& connect) const;
   void carry_out();
   void forget_questions(client::ConnectionId connection);
   void deliver();
@@ -96,7 +99,9 @@ class LibraryProcess final : public ConnectionEvents,
   const uint32_t host_;
   const SkewedClock* clock_;
   base::Random random_;
+  const bool has_lookalike_;
   client::Core core_;
+  uint64_t events_ = 0;
   client::Effects effects_;
   std::map<client::ConnectionId, std::shared_ptr<Connection>> open_;
   // Of who leads, and how a node is: not answered yet, and by which connection.

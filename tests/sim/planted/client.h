@@ -16,7 +16,21 @@ constexpr std::array kOfTheLibrary = std::to_array<Mutant>({
     {"loss_told_late", "G4", 50, "a loss isn't told at the deadline"},
     {"jeopardy_untold", "G4", 400, "a session runs out of time without a word before"},
     {"answer_before_deadline", "G4", 1600, "an answer brings back a session past its deadline"},
+    // -- how long it counts on a hold
+    {"hold_outlives_session", "G4", 400, "a hold is believed in past its session's deadline"},
+    {"shorter_ttl_unseen", "G4", 1600, "handles count on the old TTL after a shorter one is asked"},
+    {"max_hold_ends_by_timer", "G4", 400, "a hold is believed in until its max_hold's timer fires"},
+    {"overdue_hold_kept", "G5", 400, "a hold isn't given back at its max_hold"},
+    {"by_hand_given_back", "G4", 400, "a hold that is to be released by hand is given back"},
+    {"late_release_succeeds", "G4", 800, "a release after the max_hold says that all went well"},
+    {"force_unnoticed", "G4", 400, "a renewal's count of losses is not looked at"},
+    {"cut_list_taken_whole", "G4", 800, "a hold that a cut list leaves out is called lost"},
+    {"released_while_converting", "G5", 1600, "a release doesn't wait for an upgrade's token"},
+    {"handover_unheard", "G5", 400, "a grant that was handed over still counts as the giver's"},
+    {"line_stands_still", "G5", 400, "waits that a crowd keeps in the library are never sent"},
     // -- whom it believes
+    {"learnt_address_believed", "S5", 400, "any cell's node at a member's address is believed"},
+    {"hint_followed_unasked", "S5", 1600, "commands follow a hint before the node shows its cell"},
     {"old_cells_ballots", "S5", 400, "a new cell's leader is held to the ballots of the old one"},
     // -- what it tells, and sees through
     {"wait_left_behind", "G7", 50, "a wait isn't cancelled before its caller is told no"},

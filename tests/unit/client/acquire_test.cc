@@ -147,7 +147,7 @@ TEST_CASE("client: cancel ends a wait, and a grant that was faster is given back
   // Why: the caller of cancel() wants nobody to hold it afterwards.
   Script s;
   SessionId session = s.open_session();
-  Core::AcquireId id = s.acquire(2, session, std::nullopt);
+  CallId id = s.acquire(2, session, std::nullopt);
   s.with([&](Effects& fx) { s.core.cancel(id, s.now, fx); });
   auto cancel = s.find<locks::CancelWait>();
   SUBCASE("in time") {

@@ -7,8 +7,8 @@ using namespace holdfast::client;
 
 namespace {
 
-Core::AcquireId convert(Script& s, Ref ref, SessionId session, std::optional<int64_t> timeout_ms) {
-  ConvertCall call{session, {}, "l", {900}, base::Mode::kExclusive, {}};
+CallId convert(Script& s, Ref ref, SessionId session, std::optional<int64_t> timeout_ms) {
+  ConvertCall call{s.hold(session, 900), {}, base::Mode::kExclusive, {}};
   if (timeout_ms) call.timeout = base::Duration::from_ms(*timeout_ms);
   return s.with([&](Effects& fx) { return s.core.convert(ref, call, s.now, fx); });
 }

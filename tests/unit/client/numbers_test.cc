@@ -95,10 +95,11 @@ TEST_CASE("client: waits in the queue leave less room for what else is under way
   // above that as if the caller had asked for too much.
   Script s({"a:1"}, 60'000);
   SessionId session = s.open_session();
+  s.hold(session, 900);
   constexpr size_t kWaits = 900;
   for (Ref ref = 2; ref < 2 + kWaits; ++ref) s.acquire(ref, session, std::nullopt);
   for (Ref ref = 2000; ref < 2600; ++ref) s.acquire(ref, session, 0);
-  CHECK(s.count<locks::Acquire>() < base::kMaxAnswersPerClient);
+  CHECK(s.count<locks::Acquire>() == base::kMaxAnswersPerClient);
   // Giving back must always go on; the cell has room of its own for that.
   s.release(5000, session, 900);
   CHECK(s.count<locks::Release>() == 1);
@@ -189,6 +190,7 @@ TEST_CASE("client: no more operations are under way than the cell keeps answers 
   // Why: the cell refuses a client with 1024 answers that it hasn't heard to have arrived.
   Script s({"a:1"}, 60'000);
   SessionId session = s.open_session();
+  for (Ref ref = 2; ref < 1202; ++ref) s.hold(session, ref);
   for (Ref ref = 2; ref < 1202; ++ref) s.release(ref, session, ref);
   CHECK(s.count<locks::Release>() == kMaxUnderWay);
   while (s.count<locks::Release>() > 0) {

@@ -6,6 +6,8 @@
 
 #include <algorithm>
 #include <map>
+#include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -22,8 +24,8 @@ class Script {
   };
 
   explicit Script(std::vector<std::string> nodes = {"a:1", "b:1", "c:1"},
-                  int64_t request_timeout_ms = 5000, uint64_t seed = 7)
-      : core({std::move(nodes), base::Duration::from_ms(request_timeout_ms)}, seed) {}
+                  int64_t request_timeout_ms = 5000, uint64_t seed = 7, size_t crowd = kCrowd)
+      : core({std::move(nodes), base::Duration::from_ms(request_timeout_ms), crowd}, seed) {}
 
   // -- the clock and the effects ------------------------------------------------------------------
   template <class Event>
@@ -153,16 +155,28 @@ class Script {
             locks::Answer(locks::LeaseOpened{{lease}, ttl_ms, "secret"}));
     return std::get<Opened>(outcome(ref)).session;
   }
-  Core::AcquireId acquire(Ref ref, SessionId session, std::optional<int64_t> timeout_ms,
-                          const std::string& lock = "l") {
+  CallId acquire(Ref ref, SessionId session, std::optional<int64_t> timeout_ms,
+                 const std::string& lock = "l") {
     AcquireCall call;
     call.under.session = session;
     call.locks = {locks::LockRequest{lock}};
     if (timeout_ms) call.timeout = base::Duration::from_ms(*timeout_ms);
     return with([&](Effects& fx) { return core.acquire(ref, call, now, fx); });
   }
+  // The hold that was granted with this token; if there is none, "l" is acquired for it.
+  std::shared_ptr<Hold> hold(SessionId session, uint64_t token, HoldTerms terms = {},
+                             uint64_t agent = 0) {
+    if (!holds.contains(token)) {
+      AcquireCall call{
+          .under = {session, {}}, .agent = {agent}, .locks = {{"l"}}, .terms = {terms}};
+      with([&](Effects& fx) { core.acquire(1'000'000 + token, call, now, fx); });
+      grant(token);
+    }
+    return holds.at(token);
+  }
   void release(Ref ref, SessionId session, uint64_t token) {
-    with([&](Effects& fx) { core.release(ref, {session, {}}, "l", {token}, now, fx); });
+    const auto released = hold(session, token);
+    with([&](Effects& fx) { core.release(ref, *released, now, now, fx); });
   }
   void grant(uint64_t token) {
     respond(find<locks::Acquire>().request, locks::Answer(locks::Granted{{{token}}}));
@@ -191,6 +205,8 @@ class Script {
   std::vector<Sent> sent;  // and neither answered nor dropped
   std::map<Ref, Outcome> outcomes;
   std::vector<SessionEvent> events;
+  std::map<uint64_t, std::shared_ptr<Hold>> holds;  // by their first tokens
+  std::set<ConnectionId> trusted, detours;
   bool shut_down = false;
   uint64_t cell = 1;            // whose nodes answer
   std::vector<Member> members;  // what they say of the cell; empty: nothing
@@ -207,18 +223,27 @@ class Script {
     }
   }
   void take(Effects& fx) {
-    for (auto& effect : fx.connects) connecting.emplace_back(effect.connection, effect.address);
+    core.check_invariants();
+    trusted.insert(fx.trusted.begin(), fx.trusted.end());
+    for (auto& effect : fx.connects) {
+      connecting.emplace_back(effect.connection, effect.address);
+      if (effect.through_others) detours.insert(effect.connection);
+    }
     for (auto& effect : fx.sends) sent.push_back({effect.connection, effect.request, *effect.body});
     for (auto& effect : fx.drops) {
       std::erase_if(sent, [&](const Sent& one) { return one.request == effect.request; });
     }
     for (ConnectionId connection : fx.closes) {
+      std::erase_if(sent, [&](const Sent& one) { return one.connection == connection; });
       std::erase_if(open, [&](const auto& entry) { return entry.second == connection; });
       std::erase_if(connecting, [&](const auto& entry) { return entry.first == connection; });
     }
     for (auto& event : fx.session_events) events.push_back(std::move(event));
     for (auto& completion : fx.completions) {
       CHECK_MESSAGE(!completed(completion.ref), "a call was completed twice");
+      if (const auto* granted = std::get_if<Granted>(&completion.outcome)) {
+        for (const auto& made : granted->holds) holds[made->token().value] = made;
+      }
       outcomes[completion.ref] = std::move(completion.outcome);
     }
     shut_down |= fx.shut_down;

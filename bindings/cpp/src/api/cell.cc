@@ -6,7 +6,7 @@
 #include "bindings/cpp/src/api/cell_state.h"
 #include "bindings/cpp/src/api/commanding.h"
 #include "bindings/cpp/src/core/lease_time.h"
-#include "bindings/cpp/src/wire/tls_files.h"
+#include "bindings/cpp/src/wire/link_setup.h"
 #include "lockcore/base/lease_text.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/locks/validate.h"
@@ -109,16 +109,6 @@ client::Options core_options(const CellOptions& options, const Location& locatio
   return to;
 }
 
-client::LinkSetup link_setup(const Location& location) {
-  client::LinkSetup setup;
-  setup.only_sockets = std::ranges::all_of(
-      location.endpoints, [](const std::string& each) { return each.starts_with("unix:"); });
-  setup.never_plain = !location.tls.cacert.empty();
-  // The socket is the way back in: a spoilt certificate must not bar it.
-  if (!setup.only_sockets) setup.credentials = client::load_credentials(location.tls);
-  return setup;
-}
-
 }  // namespace
 
 Cell::Cell(std::shared_ptr<detail::CellState> state) : state_(std::move(state)) {}
@@ -127,7 +117,7 @@ Cell Cell::connect(CellOptions options) {
   const Location location = locate(options);
   client::Options of_core = core_options(options, location);
   return Cell(client::make_process_bound<detail::CellState>(
-      std::move(of_core), link_setup(location), options.program, options.request_timeout));
+      std::move(of_core), client::link_setup(location), options.program, options.request_timeout));
 }
 
 void Cell::close() {

@@ -1,5 +1,6 @@
 // What the handles of the public header share: a cell, its sessions, locks and grants.
 //
+// The core decides what is held (core/holds.h); handles only read that, and pass calls on.
 // Fields marked "engine" belong to the engine's thread; the others are atomic or never change.
 // States are made by make_process_bound(), so their destructors never run in a forked child.
 #pragma once
@@ -7,9 +8,7 @@
 #include <holdfast/holdfast.h>
 
 #include <atomic>
-#include <condition_variable>
 #include <future>
-#include <list>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -18,7 +17,6 @@
 #include <utility>
 #include <vector>
 
-#include "bindings/cpp/src/api/agents.h"
 #include "bindings/cpp/src/engine/engine.h"
 #include "bindings/cpp/src/process/fork.h"
 #include "bindings/cpp/src/process/process.h"
@@ -63,6 +61,7 @@ struct CellState : std::enable_shared_from_this<CellState> {
   static void begin_here(Engine& engine, Begin& begin, Engine::Done done);
   static Failure closed_failure();
   void check_fork() const;  // throws `forked`
+  bool is_open() const { return !closed && !forked(); }
   bool forked() const { return client::fork_count() != forks; }
   void check_may_wait() const;  // the same; also throws if this is the engine's thread
   base::Owner owner(const std::string& reason) const;
@@ -78,7 +77,6 @@ struct CellState : std::enable_shared_from_this<CellState> {
   std::map<std::pair<std::string, bool>, std::weak_ptr<Feed>> feeds;
   size_t prune_feeds_at = 64;  // engine: when to drop those that are gone
   void prune_feeds();
-  size_t waits_at_cell = 0;  // engine: of lock objects
 
   // Leases that their owners keep alive, as far as they were opened or renewed here.
   struct BareLease {
@@ -92,30 +90,14 @@ struct CellState : std::enable_shared_from_this<CellState> {
   std::optional<BareLease> recall(base::LeaseId lease);
 };
 
-// The waits of one session for one name.
-//
-// The cell keeps only so many waits of one client, and refuses more. So a crowd's last waits stay
-// here, in order, behind those at the cell. Only waits of agents that hold nothing do: they can't
-// be part of a deadlock.
-struct Line {
-  size_t at_cell = 0;  // above 0 while any is held back
-  std::list<std::shared_ptr<Wait>> held_back;
-};
-// The rest of the client's room at the cell is for its other calls.
-constexpr size_t kCrowd = 1'000;
-static_assert(kCrowd + client::kMinUnderWay < base::kMaxAnswersPerClient);
-
-struct SessionState : std::enable_shared_from_this<SessionState> {
+struct SessionState {
   SessionState(std::shared_ptr<CellState> cell, SessionOptions options,
                const client::Opened& opened);
   ~SessionState();
 
-  bool alive() const { return left().ns > 0; }
   base::Duration left() const;                       // while it is certainly alive; else 0
   void on_event(const client::SessionEvent& event);  // engine
-  void end_on_purpose();                             // engine
-  void lose(const Failure& why);                     // engine
-  void count_on_at_most(base::Duration ttl);         // engine: from now on, until the next renewal
+  void update_deadline();                            // engine
   client::LeaseName name() const { return {id, lease}; }
 
   const std::shared_ptr<CellState> cell;
@@ -123,57 +105,25 @@ struct SessionState : std::enable_shared_from_this<SessionState> {
   const client::SessionId id;
   const base::LeaseId lease;
   const std::string secret;
+  const std::shared_ptr<client::Certainty> certainty;  // ended: closed, detached or lost
   std::atomic<uint64_t> ttl_ms;
-  std::atomic<int64_t> certain_until_ns;  // by rpc::boottime_now()
-  std::atomic<Deadline> deadline;         // the same for programs
-  std::atomic<bool> over{false};          // closed, detached or lost
-  std::atomic<bool> closed{false};        // on purpose; over as well
-
-  // engine: those not given back, by GrantState::id
-  std::map<uint64_t, std::weak_ptr<GrantState>> grants;
-  // engine: whoever wants to know of the loss, by GrantState::id
-  std::map<uint64_t, std::function<void(const Error&)>> watchers;
-  std::map<std::string, Line> lines;  // engine: by name
-  Agents agents;                      // engine: of the grants and the waits
-
- private:
-  void look_for_losses(const client::DeadlineMoved& moved);
-  using Held = std::pair<std::shared_ptr<GrantState>, uint64_t>;  // and its token then
-  void compare(const LeaseInfo& lease, const std::vector<Held>& sure, uint32_t losses);
-
-  // engine: renewals that were sent until `shortened_at_` promise nothing beyond `shortened_to_`
-  base::Instant shortened_at_;
-  base::Instant shortened_to_ = base::kNever;
+  std::atomic<Deadline> deadline;   // the certainty for programs
+  base::Instant deadline_from;      // engine: the certainty that `deadline` was computed from
+  std::atomic<bool> closed{false};  // on purpose
+  std::map<client::HoldId, std::function<void(const Error&)>> watchers;  // engine: of losses
 };
 
-// Something that waits at the cell.
-struct Wait : std::enable_shared_from_this<Wait> {
-  std::shared_ptr<SessionState> session;
-  Claimant claimant;  // engine, once it has begun
+// An acquire or a conversion. Its time counts from the program's call.
+struct Wait {
+  Wait(std::shared_ptr<SessionState> session, std::optional<nanoseconds> timeout);  // may throw
+  std::optional<base::Duration> left(base::Instant now) const;  // as the core takes it
+  void cancel() const;                                          // engine
+
+  const std::shared_ptr<SessionState> session;
   base::Instant until = base::kNever;
   bool tries = false;
-  Core::AcquireId acquire = 0;  // engine; 0: it isn't at the cell
-
-  // engine: while it is in a Line's held_back
-  struct HeldBack {
-    std::shared_ptr<LockState> lock;
-    Lock::Done done;
-    std::list<std::shared_ptr<Wait>>::iterator place;
-    Engine::TimerId timer;
-  };
-  std::optional<HeldBack> held_back;
-
-  std::optional<base::Duration> left() const;  // as the core takes it
-  // engine: a number for the cell, which is this wait's until end()
-  base::AgentId begin();
-  void end();             // engine
-  void cancel();          // engine
-  HeldBack leave_line();  // engine
+  client::CallId call = 0;  // engine
 };
-// Counts the time from now on.
-std::shared_ptr<Wait> make_wait(std::shared_ptr<SessionState> session,
-                                std::optional<nanoseconds> timeout, Agent agent);
-void check_timeout(const std::optional<nanoseconds>& timeout);  // throws invalid_argument
 
 constexpr base::Mode to_core(Mode mode) {
   return static_cast<base::Mode>(mode);
@@ -181,79 +131,34 @@ constexpr base::Mode to_core(Mode mode) {
 static_assert(to_core(Mode::null) == base::Mode::kNull);
 static_assert(to_core(Mode::shared) == base::Mode::kShared);
 static_assert(to_core(Mode::exclusive) == base::Mode::kExclusive);
-uint64_t max_hold_ms(const LockOptions& options);  // throws invalid_argument
+client::HoldTerms to_terms(const LockOptions& options);  // throws invalid_argument
 locks::LockRequest to_request(std::string_view name, const LockOptions& options);
 
-struct LockState : std::enable_shared_from_this<LockState> {
+struct LockState {
   LockState(std::shared_ptr<SessionState> session, std::string name, LockOptions options);
-
-  void acquire(const std::shared_ptr<Wait>& wait, Lock::Done done);  // engine
-  void cancel_all();                                                 // engine
-  bool held();
+  // engine
+  static Grant make_grant(std::shared_ptr<LockState> lock, std::shared_ptr<client::Hold> hold,
+                          Agent owner);
 
   const std::shared_ptr<SessionState> session;
   const std::string name;
   const LockOptions options;
   std::set<std::shared_ptr<Wait>> waits;  // engine
 
-  struct Hold {
-    uint64_t owner = 0;
-    bool taken = false;
-    base::Instant ends = base::kNever;  // by its max_hold
-  };
   std::mutex mutex;
-  // Under the mutex: by GrantState::id, so the newest is last; until somebody begins to release it.
-  std::map<uint64_t, Hold> holds;
-
- private:
-  bool is_held_by(uint64_t owner);
-  void hold_back(const std::shared_ptr<Wait>& wait, Lock::Done done);
-  void send(const std::shared_ptr<Wait>& wait, Lock::Done done);
-  void send_held_back();
-  void on_outcome(const std::shared_ptr<Wait>& wait, const Lock::Done& done, Outcome&& outcome);
+  // Under the mutex: the grants that nobody has begun to release, the newest last.
+  std::map<client::HoldId, std::pair<Agent, std::shared_ptr<const client::Hold>>> holds;
 };
 
-struct GrantState : std::enable_shared_from_this<GrantState> {
-  // engine: one that has just come
-  static std::shared_ptr<GrantState> make(std::shared_ptr<LockState> lock, uint64_t token,
-                                          Claimant claimant);
-  GrantState(std::shared_ptr<LockState> lock, uint64_t token);
-
-  bool held() const { return left().ns > 0; }
-  base::Duration left() const;  // while it is certainly held; else 0
-  bool is_sure() const { return !released && !taken && converting == nullptr; }  // engine
-  // engine: the cell said whether this token held, after the lease had counted so many losses
-  void on_checked(uint64_t checked_token, bool holds, uint32_t losses);
-  uint32_t losses_checked = 0;       // engine
-  void take_away(const Error& why);  // engine
-  // Gives the hold back, once; `done` may be empty.
-  void release(Finished done);
-  void convert(const std::shared_ptr<Wait>& wait, Mode mode, Callback<bool> done);  // engine
-  void hand_over(uint64_t owner);
+struct GrantState {
+  GrantState(std::shared_ptr<LockState> own_lock, std::shared_ptr<client::Hold> own_hold)
+      : lock(std::move(own_lock)), hold(std::move(own_hold)) {}
+  CellState& cell() const { return *lock->session->cell; }
 
   const std::shared_ptr<LockState> lock;
-  const uint64_t id;  // unique in this process: a token changes
-  std::atomic<uint64_t> token;
-  std::atomic<Mode> mode;
-  std::vector<uint32_t> permit_numbers;  // set before a caller gets the grant
+  const std::shared_ptr<client::Hold> hold;
   std::atomic<bool> released{false};
-  std::atomic<bool> taken{false};    // by force, while the session lives on
-  const base::Instant since;         // the cell had granted it by then
-  const base::Instant ends;          // by its max_hold
-  std::shared_ptr<Wait> converting;  // engine: the conversion under way
-  Error why_taken() const;           // engine
-
- private:
-  void on_converted(Mode to, const Callback<bool>& done, Outcome&& outcome);
-  void give_back_soon(Finished done);  // engine: after its conversion, if one is under way
-  void give_back(Finished done);       // engine
-  void on_max_hold();                  // engine
-
-  Claimant claimant_;           // engine
-  Finished after_converting_;   // engine: how to go on with a release that waits for it
-  bool release_waits_ = false;  // engine
-  bool is_overdue_ = false;     // engine: its max_hold is over
-  Engine::TimerId max_hold_timer_;
+  std::atomic<bool> was_lost{false};  // as its release has said
 };
 
 template <class Begin>
@@ -306,8 +211,6 @@ T wait_for_value(const CellState& cell, Start start) {
   });
   return future.get();
 }
-
-KeyValue to_pair(base::KeyRow row);
 
 template <class T, class Begin>
 T CellState::wait_for(Begin begin) {

@@ -7,6 +7,7 @@
 #include "bindings/cpp/src/api/reading.h"
 #include "lockcore/base/lease_text.h"
 #include "lockcore/base/limits.h"
+#include "rpc/infos/infos.h"
 
 namespace holdfast {
 
@@ -61,10 +62,10 @@ TxnResult to_result(locks::TxnDone done) {
     TxnOpResult& out = result.results.emplace_back();
     switch (each.kind) {
       case Kind::kNone: break;
-      case Kind::kFound: out.pair = detail::to_pair(std::move(each.row)); break;
+      case Kind::kFound: out.pair = rpc::key_info(std::move(each.row)); break;
       case Kind::kStored:
         out.kind = TxnOp::Kind::put;
-        out.pair = detail::to_pair(std::move(each.row));
+        out.pair = rpc::key_info(std::move(each.row));
         break;
       case Kind::kDeleted:
       case Kind::kNotDeleted:
@@ -105,16 +106,6 @@ void read_keys(const std::shared_ptr<CellState>& cell, client::KeysRequest reque
 }
 
 }  // namespace
-
-namespace detail {
-
-KeyValue to_pair(base::KeyRow row) {
-  return {std::move(row.key), std::move(row.value),
-          row.create.value,   row.revision.value,
-          row.version,        row.lease ? base::lease_text(row.lease) : std::string()};
-}
-
-}  // namespace detail
 
 // NOLINTNEXTLINE(performance-unnecessary-value-param): the public signature stays
 void Cell::get_async(std::string_view key, ReadOptions options,

@@ -11,6 +11,10 @@ std::vector<uint32_t> permit_numbers_of(const Event& event) {
   return rpc::later_fields<rpc::HoldLists>(event).permit_numbers;
 }
 
+Protection protection_of(const NodeStatus& node) {
+  return rpc::later_fields<rpc::NodeTexts>(node).protection;
+}
+
 std::string timer_trouble_of(const NodeStatus& node) {
   return rpc::later_fields<rpc::NodeTexts>(node).timer_trouble;
 }

@@ -1,6 +1,5 @@
 library_sources += files(
   'admin.cc',
-  'agents.cc',
   'cell.cc',
   'errors.cc',
   'history.cc',

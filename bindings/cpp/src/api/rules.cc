@@ -1,4 +1,4 @@
-// Cell: the rules of access.
+// Cell: the rules of access, and the caller's name.
 #include <holdfast/holdfast.h>
 
 #include "bindings/cpp/src/api/cell_state.h"
@@ -46,6 +46,15 @@ Rules Cell::rules() {
     if (!page.next) return all;
     request.first = std::move(*page.next);
   }
+}
+
+void Cell::whoami_async(Callback<Identity> done) {
+  state_->start(detail::reading(client::WhoamiRequest{}), detail::report_value(std::move(done)));
+}
+
+Identity Cell::whoami() {
+  return detail::wait_for_value<Identity>(
+      *state_, [&](Callback<Identity> done) { whoami_async(std::move(done)); });
 }
 
 }  // namespace holdfast

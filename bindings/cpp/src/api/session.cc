@@ -5,8 +5,6 @@
 #include <utility>
 
 #include "bindings/cpp/src/api/cell_state.h"
-#include "bindings/cpp/src/api/reading.h"
-#include "bindings/cpp/src/core/lease_time.h"
 #include "lockcore/base/lease_text.h"
 #include "lockcore/locks/validate.h"
 
@@ -22,118 +20,48 @@ SessionState::SessionState(std::shared_ptr<CellState> own_cell, SessionOptions o
       id(opened.session),
       lease(opened.lease),
       secret(opened.secret),
+      certainty(opened.certainty),
       ttl_ms(opened.ttl_ms),
-      certain_until_ns(opened.deadline.ns),
-      deadline(to_deadline(opened.deadline)) {}
+      deadline(to_deadline(opened.deadline)),
+      deadline_from(opened.deadline) {}
 
 SessionState::~SessionState() {
-  if (over) return;
+  if (certainty->has_ended()) return;
   cell->engine->run([engine = cell->engine.get(), name = name()] {
-    engine->unwatch_session(name.session);
     engine->with_core([&](Core& core, Instant now, Effects& fx) { core.close(0, name, now, fx); });
   });
 }
 
 base::Duration SessionState::left() const {
-  if (over || cell->closed || cell->forked()) return {};
-  return {std::max<int64_t>(certain_until_ns - rpc::boottime_now().ns, 0)};
+  return cell->is_open() ? certainty->left(rpc::boottime_now()) : base::Duration{};
+}
+
+// to_deadline() is not monotonic, so the direction of the move decides.
+void SessionState::update_deadline() {
+  const Instant until = certainty->until();
+  if (certainty->has_ended() || until == deadline_from) return;
+  const auto [sooner, later] = std::minmax({deadline.load(), to_deadline(until)});
+  deadline = until < deadline_from ? sooner : later;
+  deadline_from = until;
 }
 
 void SessionState::on_event(const client::SessionEvent& event) {
   if (std::holds_alternative<client::Closed>(event.what)) {
-    end_on_purpose();
-  } else if (const auto* moved = std::get_if<client::DeadlineMoved>(&event.what)) {
-    const bool is_from_before = moved->sent <= shortened_at_;
-    const Instant until =
-        is_from_before ? std::min(moved->deadline, shortened_to_) : moved->deadline;
-    certain_until_ns = until.ns;
-    deadline = std::max(deadline.load(), to_deadline(until));
+    closed = true;
+    watchers.clear();
+  } else if (std::holds_alternative<client::DeadlineMoved>(event.what)) {
+    update_deadline();
     if (options.on_renewed) options.on_renewed(deadline);
-    look_for_losses(*moved);
   } else if (const auto* jeopardy = std::get_if<client::Jeopardy>(&event.what)) {
     if (options.on_jeopardy) options.on_jeopardy(nanoseconds(jeopardy->left.ns));
+  } else if (const auto* lost = std::get_if<client::HoldLost>(&event.what)) {
+    if (auto watcher = watchers.extract(lost->hold)) watcher.mapped()(to_error(lost->why));
   } else {
-    lose(std::get<client::Lost>(event.what).why);
+    const Error error = to_error(std::get<client::Lost>(event.what).why);
+    const auto told = std::exchange(watchers, {});
+    if (options.on_lost) options.on_lost(error);
+    for (const auto& [hold, callback] : told) callback(error);
   }
-}
-
-// The core does the same, but its event might come after the cell has heard of the new TTL.
-void SessionState::count_on_at_most(base::Duration ttl) {
-  shortened_at_ = rpc::boottime_now();
-  shortened_to_ = std::min(client::local_deadline(shortened_at_, ttl), Instant{certain_until_ns});
-  certain_until_ns = shortened_to_.ns;
-  deadline = std::min(deadline.load(), to_deadline(shortened_to_));
-}
-
-void SessionState::end_on_purpose() {
-  over = true;
-  closed = true;
-  cell->engine->unwatch_session(id);
-  watchers.clear();
-}
-
-void SessionState::lose(const Failure& why) {
-  over = true;
-  cell->engine->unwatch_session(id);
-  auto told = std::exchange(watchers, {});
-  Error error = to_error(why);
-  if (options.on_lost) options.on_lost(error);
-  for (auto& [token, callback] : told) callback(error);
-}
-
-// A grant is in doubt if others have ended holds of the lease since it was last checked. Older
-// cells count no losses. There the grants are in doubt if the cell counts fewer holds than were
-// sure when the renewal was sent.
-void SessionState::look_for_losses(const client::DeadlineMoved& moved) {
-  const bool counts_fewer = moved.holds && *moved.holds < grants.size();
-  if (moved.losses == 0 && !counts_fewer) return;
-  std::vector<Held> sure;
-  for (const auto& [grant_id, weak] : grants) {
-    auto grant = weak.lock();
-    if (grant != nullptr && grant->since < moved.sent && grant->is_sure()) {
-      const uint64_t token = grant->token;
-      sure.emplace_back(std::move(grant), token);
-    }
-  }
-  if (moved.losses != 0 || sure.size() <= *moved.holds) {
-    std::erase_if(sure,
-                  [&](const Held& held) { return held.first->losses_checked == moved.losses; });
-  }
-  if (sure.empty()) return;
-  cell->start(reading(client::LeaseRequest{lease}),
-              [self = shared_from_this(), sure = std::move(sure),
-               losses = moved.losses](Outcome&& outcome) {
-                if (auto* found = std::get_if<LeaseInfo>(&outcome))
-                  self->compare(*found, sure, losses);
-              });
-}
-
-// A list that is cut says nothing of what is missing in it. Those grants are asked for one by one,
-// and only so many after each renewal.
-void SessionState::compare(const LeaseInfo& found, const std::vector<Held>& sure, uint32_t losses) {
-  std::set<uint64_t> tokens;
-  for (const auto& [lock, token] : found.holds) tokens.insert(token);
-  size_t questions_left = base::kMaxListedRows;
-  for (const Held& held : sure) {
-    const bool is_listed = tokens.contains(held.second);
-    if (is_listed || found.holds.size() >= found.hold_count) {
-      held.first->on_checked(held.second, is_listed, losses);
-    } else if (questions_left > 0) {
-      --questions_left;
-      cell->start(reading(client::VerifyRequest{held.first->lock->name, {held.second}}),
-                  [held, losses](Outcome&& outcome) {
-                    const auto* verified = std::get_if<client::Verified>(&outcome);
-                    if (verified != nullptr)
-                      held.first->on_checked(held.second, verified->valid, losses);
-                  });
-    }
-  }
-}
-
-void GrantState::on_checked(uint64_t checked_token, bool holds, uint32_t losses) {
-  if (!is_sure() || token != checked_token) return;
-  losses_checked = losses;
-  if (!holds) take_away(why_taken());
 }
 
 }  // namespace detail
@@ -150,7 +78,7 @@ Lock Session::lock(std::string_view name, LockOptions options) {
   if (const auto error = detail::to_request(name, options).check()) {
     throw detail::to_error(client::to_failure(*error));
   }
-  detail::max_hold_ms(options);
+  detail::to_terms(options);
   return Lock(
       client::make_process_bound<detail::LockState>(state_, std::string(name), std::move(options)));
 }
@@ -179,7 +107,7 @@ milliseconds Session::ttl() const {
   return milliseconds(state_->ttl_ms.load());
 }
 bool Session::alive() const {
-  return state_->alive();
+  return state_->left().ns > 0;
 }
 Deadline Session::deadline() const {
   return state_->deadline;
@@ -205,8 +133,8 @@ void Session::set_ttl_async(milliseconds ttl, Finished done) {
   }
   state_->cell->start(
       [session = state_, ttl_ms](Core& core, Ref ref, Instant now, Effects& fx) {
-        session->count_on_at_most(base::Duration::from_ms(static_cast<int64_t>(ttl_ms)));
         core.set_ttl(ref, session->id, ttl_ms, now, fx);
+        session->update_deadline();  // before the cell can hear of a shorter TTL
       },
       detail::report([session = state_, ttl_ms, done = std::move(done)](const Error* error) {
         const bool may_be_shorter = error != nullptr && error->code() != Code::unsupported;
@@ -223,7 +151,7 @@ void Session::set_ttl(milliseconds ttl) {
 
 void Session::close_async(Finished done) {
   state_->cell->check_fork();
-  if (state_->over.exchange(true)) {
+  if (!state_->certainty->end()) {
     if (done) done(nullptr);
     return;
   }
@@ -243,7 +171,7 @@ void Session::close() {
 
 OpenedLease Session::detach() {
   state_->cell->check_fork();
-  if (state_->over.exchange(true)) throw Error(Code::lease_lost, "the session is over");
+  if (!state_->certainty->end()) throw Error(Code::lease_lost, "the session is over");
   state_->closed = true;
   std::promise<void> done;
   auto detaching = [&] {

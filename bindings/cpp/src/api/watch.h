@@ -32,8 +32,8 @@ struct Feed : std::enable_shared_from_this<Feed> {
   Engine& engine;
   const std::string name;
   const bool exact;
-  uint64_t cursor;           // everything through it was handed to the readers
-  Core::AcquireId call = 0;  // the question under way
+  uint64_t cursor;          // everything through it was handed to the readers
+  client::CallId call = 0;  // the question under way
   std::vector<std::weak_ptr<WatchState>> readers;
 };
 

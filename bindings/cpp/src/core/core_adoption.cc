@@ -28,50 +28,39 @@ void Core::adopt(Ref ref, AdoptCall call, Instant now, Effects& fx) {
     fx.completions.push_back(
         {ref, Failure{Code::permission_denied, "this is not the secret of the lease", {}}});
   } else {
-    end_sessions_of(call.lease, now, fx);
-    Op& op = make(OpKind::kAdopt, ref, now + options_.request_timeout);
+    sessions_.for_each_alive([&](Session& session) {
+      if (session.lease != call.lease) return;
+      lose(session, {Code::lease_lost, "the lease is adopted by another session", {}}, now, fx);
+    });
+    Op& op = calls_.make(OpKind::kAdopt, ref, now + options_.request_timeout);
     op.renew_by_hand = call.renew_by_hand;
-    make_command(op).body =
+    op.make_command().body =
         locks::AdoptLease{call.lease, std::move(call.secret), std::move(call.owner)};
-    submit(op);
+    outbox_.submit(op);
   }
   settle(now, fx);
 }
 
 bool Core::is_adopting(base::LeaseId lease) {
-  for (uint32_t slot = 0; slot < ops_.slots(); ++slot) {
-    Op* op = ops_.find(slot);
-    if (op == nullptr || op->ref == 0) continue;  // one that was given up comes too late
-    if (op->adoption && op->adoption->lease.lease == lease) return true;
-    if (op->kind != OpKind::kAdopt) continue;
-    if (std::get<locks::AdoptLease>(op->command().body).lease == lease) return true;
-  }
-  return false;
+  return calls_.any_of([lease](const Op& op) {
+    if (op.ref == 0) return false;  // one that was given up comes too late
+    if (op.adoption) return op.adoption->lease.lease == lease;
+    return op.kind == OpKind::kAdopt && op.body<locks::AdoptLease>().lease == lease;
+  });
 }
 
 // A living session of this process knows better: it needn't end for what the cell would refuse.
 bool Core::has_other_secret(const AdoptCall& call) {
   bool other = false;
-  sessions_.for_each([&](Session& session) {
-    other |= session.alive && session.lease == call.lease && session.secret != call.secret;
+  sessions_.for_each_alive([&](Session& session) {
+    other |= session.lease == call.lease && session.secret != call.secret;
   });
   return other;
 }
 
-void Core::end_sessions_of(base::LeaseId lease, Instant now, Effects& fx) {
-  std::vector<SessionId> before;
-  sessions_.for_each([&](Session& session) {
-    if (session.alive && session.lease == lease) before.push_back(session.id);
-  });
-  for (SessionId id : before) {
-    lose(*sessions_.find(id), {Code::lease_lost, "the lease is adopted by another session", {}},
-         now, fx);
-  }
-}
-
 // The next step on the way of an adoption, for the same caller.
 Op& Core::go_on_with(Op& op, OpKind kind, Effects& fx) {
-  Op& next = make(kind, std::exchange(op.ref, 0), op.deadline);
+  Op& next = calls_.make(kind, std::exchange(op.ref, 0), op.deadline);
   next.adoption = std::move(op.adoption);
   next.renew_by_hand = op.renew_by_hand;
   finish(op, fx);
@@ -85,7 +74,7 @@ void Core::on_adopted(Op& op, const locks::LeaseOpened& opened, Effects& fx) {
   op.adoption = std::make_unique<Adoption>(Adoption{opened, {}});
   Op& question = go_on_with(op, OpKind::kRead, fx);
   question.request = LeaseRequest{opened.lease};
-  submit(question);
+  outbox_.submit(question);
 }
 
 void Core::on_time_left(Op& op, Duration left, Instant now, Effects& fx) {
@@ -93,8 +82,8 @@ void Core::on_time_left(Op& op, Duration left, Instant now, Effects& fx) {
   const Duration others = left + left * 2 * base::kDriftPerMille / 1000 + Duration::from_ms(1);
   op.adoption->usable_from = HF_MUTANT(adopted_at_once) ? now : now + others;
   Op& renewal = go_on_with(op, OpKind::kRenew, fx);
-  renewal_of(renewal, client_).leases.push_back(renewal.adoption->lease.lease);
-  submit(renewal);
+  renewal_of(renewal, numbers_.client()).leases.push_back(renewal.adoption->lease.lease);
+  outbox_.submit(renewal);
 }
 
 void Core::on_adoption_renewed(Op& op, Instant sent, Instant now, Effects& fx) {
@@ -105,7 +94,7 @@ void Core::on_adoption_renewed(Op& op, Instant sent, Instant now, Effects& fx) {
   wait.session = session.id;
   ++session.ops;
   wait.deadline = wait.adoption->usable_from;
-  arm(wait);
+  calls_.arm(wait);
 }
 
 void Core::on_usable(Op& op, Instant now, Effects& fx) {
@@ -117,7 +106,10 @@ void Core::on_usable(Op& op, Instant now, Effects& fx) {
   sessions_.hand_out(*session, now);
   sessions_.renew_by_hand(*session, op.renew_by_hand, now);
   const locks::LeaseOpened& lease = op.adoption->lease;
-  conclude(op, Opened{session->id, lease.lease, lease.secret, lease.ttl_ms, session->deadline}, fx);
+  conclude(op,
+           Opened{session->id, lease.lease, lease.secret, lease.ttl_ms, session->deadline,
+                  session->certainty},
+           fx);
 }
 
 }  // namespace holdfast::client

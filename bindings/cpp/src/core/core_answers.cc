@@ -54,16 +54,15 @@ void Core::on_answer(Op& op, const locks::Answer& answer, Instant now, Effects& 
   if (op.kind == OpKind::kCancelWait) return on_cancel_answer(op, answer, now, fx);
   if (const auto* registered = std::get_if<locks::ClientRegistered>(&answer)) {
     if (op.kind == OpKind::kRegister) {
-      client_ = registered->client;
+      numbers_.set_client(registered->client);
       registering_ = false;
-      to_tell_.clear();
       return finish(op, fx);
     }
   } else if (const auto* opened = std::get_if<locks::LeaseOpened>(&answer)) {
     if (op.kind == OpKind::kOpen) return on_opened(op, *opened, now, fx);
     if (op.kind == OpKind::kAdopt) return on_adopted(op, *opened, fx);
   } else if (const auto* granted = std::get_if<locks::Granted>(&answer)) {
-    if (op.may_queue() && fits(op, *granted)) return on_granted(op, granted->tokens, fx);
+    if (op.may_queue() && fits(op, *granted)) return on_granted(op, *granted, now, fx);
   } else if (const auto* done = std::get_if<locks::TxnDone>(&answer)) {
     if (op.kind == OpKind::kTxn) return on_txn_done(op, *done, fx);
   } else if (std::holds_alternative<locks::Done>(answer)) {
@@ -89,24 +88,27 @@ void Core::on_opened(Op& op, const locks::LeaseOpened& opened, Instant now, Effe
     const Session& session = add_session(op, opened, since, now);
     outcome.session = session.id;
     outcome.deadline = session.deadline;
+    outcome.certainty = session.certainty;
   }
   conclude(op, std::move(outcome), fx);
 }
 
-void Core::on_granted(Op& op, const std::vector<base::Token>& tokens, Effects& fx) {
-  const bool wanted = op.giving_up == GivingUp::kNo || op.giving_up == GivingUp::kRefused;
+void Core::on_granted(Op& op, const locks::Granted& granted, Instant now, Effects& fx) {
   // A conversion that came through is told even if its time was up: the hold has another token now.
-  if (op.kind == OpKind::kConvert || (wanted && op.ref != 0)) {
-    return conclude(op, Granted{tokens}, fx);
+  if (op.kind == OpKind::kConvert) {
+    holds_.on_converted(*op.hold, granted.tokens[0], op.body<locks::Convert>().mode);
+    return conclude(op, Granted{granted.tokens}, fx);
   }
+  const bool wanted = op.giving_up == GivingUp::kNo || op.giving_up == GivingUp::kRefused;
+  if (wanted && op.ref != 0) return conclude(op, make_holds(op, granted, now), fx);
   if (HF_MUTANT(late_grant_kept)) return conclude(op, given_up_outcome(op), fx);
-  give_back(op, tokens);
+  return_late_grant(op, granted.tokens);
   conclude(op, Done{}, fx);
 }
 
 // What was asked for isn't sent back: keys and values of puts are completed from the request.
 void Core::on_txn_done(Op& op, locks::TxnDone done, Effects& fx) {
-  const auto& txn = std::get<locks::Txn>(op.command().body);
+  const auto& txn = op.body<locks::Txn>();
   const std::vector<locks::TxnOp>& ops =
       done.succeeded || HF_MUTANT(told_as_if_then) ? txn.then : txn.orelse;
   if (done.results.size() != ops.size()) {
@@ -125,34 +127,34 @@ void Core::on_txn_done(Op& op, locks::TxnDone done, Effects& fx) {
 // Of several the caller hears when all are back, in whichever order that happens: one may have been
 // refused at a limit, and be sent again later.
 void Core::on_given_back(Op& op, Effects& fx) {
-  for (uint32_t slot = 0; op.ref != 0 && slot < ops_.slots(); ++slot) {
-    Op* other = ops_.find(slot);
-    if (other == nullptr || other == &op || other->kind != OpKind::kRelease) continue;
-    if (other->gives_back_from != op.gives_back_from) continue;
-    other->ref = std::exchange(op.ref, 0);
-    other->deadline = op.deadline;
-    arm(*other);
-  }
+  calls_.for_each([&](Op& other) {
+    if (op.ref == 0 || &other == &op || other.kind != OpKind::kRelease) return;
+    if (other.gives_back_from != op.gives_back_from) return;
+    other.ref = std::exchange(op.ref, 0);
+    other.deadline = op.deadline;
+    calls_.arm(other);
+  });
   conclude(op, given_up_outcome(op), fx);
 }
 
 // The acquire came through although its caller was told, or is about to be told, that it didn't.
-void Core::give_back(Op& acquire, const std::vector<base::Token>& tokens) {
+void Core::return_late_grant(Op& acquire, const std::vector<base::Token>& tokens) {
   Session* session = sessions_.find(acquire.session);
   if (acquire.session != 0 && (session == nullptr || !session->alive)) return;  // ends anyway
   const size_t count = HF_MUTANT(first_of_several_back) ? 1 : tokens.size();
   for (size_t i = 0; i < count; ++i) {
     const Ref ref = std::exchange(acquire.ref, 0);
-    Op& op = make(OpKind::kRelease, ref, ref != 0 ? acquire.deadline : kNever);
-    op.gives_back_from = acquire.order;
+    Op& op =
+        make_under(acquire.session, OpKind::kRelease, ref, ref != 0 ? acquire.deadline : kNever);
+    op.gives_back_from = acquire.id();
     op.giving_up = acquire.giving_up;
-    if (op.giving_up != GivingUp::kNo) ++unsettled_;
-    op.session = acquire.session;
-    if (session != nullptr) ++session->ops;
-    const auto& body = std::get<locks::Acquire>(acquire.command().body);
-    op.gives_back_of = body.agent;
-    make_command(op).body = locks::Release{body.lease, body.locks[i].name, tokens[i]};
-    submit(op);
+    const auto& body = acquire.body<locks::Acquire>();
+    if (op.giving_up != GivingUp::kNo) {
+      waits_.begin_giving_up(op,
+                             {.lease = body.lease, .agent = body.agent, .locks = {body.locks[i]}});
+    }
+    op.make_command().body = locks::Release{body.lease, body.locks[i].name, tokens[i]};
+    outbox_.submit(op);
   }
 }
 
@@ -178,10 +180,11 @@ void Core::on_renew_response(Op& op, const RenewResponse& response, Instant now,
       lose(*session, {Code::lease_lost, why, {}}, now, fx);
     } else if (sessions_.on_renewed(*session, sent)) {
       if (i < response.unnamed.size() && response.unnamed[i]) claim(*session, now);
-      DeadlineMoved moved{session->deadline, sent, {}};
-      if (i < response.holds.size()) moved.holds = response.holds[i];
-      if (i < response.losses.size()) moved.losses = response.losses[i];
-      fx.session_events.push_back({session->id, moved});
+      fx.session_events.push_back({session->id, DeadlineMoved{session->deadline}});
+      HoldCounts counts;
+      if (i < response.holds.size()) counts.holds = response.holds[i];
+      if (i < response.losses.size()) counts.losses = response.losses[i];
+      check_holds(LeaseRequest{session->lease}, holds_.doubts(session->id, counts, sent), now);
     }
   }
   const Session* session = sessions_.find(op.sessions[0]);
@@ -190,9 +193,9 @@ void Core::on_renew_response(Op& op, const RenewResponse& response, Instant now,
 
 void Core::conclude(Op& op, Outcome outcome, Effects& fx) {
   complete(op, std::move(outcome), fx);
-  if (op.partner != kNoSlot && op.may_queue()) {
+  if (op.partner != 0 && op.may_queue()) {
     // Its cancelling needn't begin any more; if it has, the number is answered in its time.
-    Op& cancel = ops_.at(op.partner);
+    Op& cancel = *calls_.find(op.partner);
     if (cancel.attempts == 0) finish(cancel, fx);
   }
   finish(op, fx);
@@ -200,14 +203,11 @@ void Core::conclude(Op& op, Outcome outcome, Effects& fx) {
 
 // -- cancelling -----------------------------------------------------------------------------------
 
-void Core::give_up(Op& op, GivingUp why, Instant now, Effects& fx) {
-  HF_ASSERT(op.may_queue() && op.attempts > 0 && op.partner == kNoSlot);
+void Core::give_up(Op& op, GivingUp why, Instant now) {
+  HF_ASSERT(op.may_queue() && op.attempts > 0 && op.partner == 0);
   op.giving_up = why;
-  if (op.kind == OpKind::kAcquire) ++unsettled_;
-  if (op.queued) {
-    op.queued = false;  // the cancelling settles it; it isn't sent again
-    --queued_ops_;
-  }
+  if (op.kind == OpKind::kAcquire) waits_.begin_giving_up(op, op.body<locks::Acquire>());
+  outbox_.withdraw(op);  // the cancelling settles it; it isn't sent again
   op.resend_at = kNever;
   // Without a caller it keeps the one that it has, if any.
   if (op.kind == OpKind::kConvert) {
@@ -215,15 +215,12 @@ void Core::give_up(Op& op, GivingUp why, Instant now, Effects& fx) {
   } else if (op.ref != 0) {
     op.deadline = now + kCancelGrace;
   }
-  arm(op);
-  Op& cancel = make(OpKind::kCancelWait, 0, kNever);
-  cancel.session = op.session;
-  if (Session* session = sessions_.find(op.session)) ++session->ops;
-  cancel.partner = op.slot;
-  op.partner = cancel.slot;
-  make_command(cancel).body = locks::CancelWait{op.number};
-  submit(cancel);
-  (void)fx;
+  calls_.arm(op);
+  Op& cancel = make_under(op.session, OpKind::kCancelWait, 0, kNever);
+  cancel.partner = op.id();
+  op.partner = cancel.id();
+  cancel.make_command().body = locks::CancelWait{op.number()};
+  outbox_.submit(cancel);
 }
 
 Outcome Core::given_up_outcome(const Op& op) const {
@@ -237,12 +234,12 @@ Outcome Core::given_up_outcome(const Op& op) const {
 }
 
 void Core::on_cancel_answer(Op& cancel, const locks::Answer& answer, Instant now, Effects& fx) {
-  Op* acquire = cancel.partner != kNoSlot ? &ops_.at(cancel.partner) : nullptr;
+  Op* acquire = calls_.find(cancel.partner);
   finish(cancel, fx);  // unlinks the two
   if (acquire == nullptr) return;
   const auto* granted = std::get_if<locks::Granted>(&answer);
   if (granted != nullptr && fits(*acquire, *granted)) {
-    on_granted(*acquire, granted->tokens, fx);
+    on_granted(*acquire, *granted, now, fx);
   } else if (const auto* error = std::get_if<base::Error>(&answer)) {
     on_acquire_error(*acquire, *error, now, fx);  // what the acquire itself was answered
   } else {
@@ -255,13 +252,13 @@ void Core::on_cancel_answer(Op& cancel, const locks::Answer& answer, Instant now
 void Core::on_error(Op& op, const base::Error& error, ConnectionId from, Instant now, Effects& fx) {
   switch (error.code) {
     case ErrorCode::kNotLeader:
-      router_.on_not_leader(from, error, now, fx);
+      router_.on_not_leader(from, error, now, fx, questions_);
       // That node has no leader to ask: whoever leads will do.
       if (op.kind == OpKind::kReadAnywhere) op.kind = OpKind::kRead;
       return requeue(op, now, fx);
     case ErrorCode::kUnavailable: router_.on_unavailable(from); return requeue(op, now, fx);
     case ErrorCode::kUnknownClient:
-      if (op.is_mutation()) return on_unknown_client(op, now, fx);
+      if (op.is_mutation()) return on_unknown_client(op, fx);
       break;
     case ErrorCode::kResourceExhausted: return on_refused(op, error, now, fx);
     default: break;
@@ -279,7 +276,7 @@ void Core::on_refused(Op& op, const base::Error& error, Instant now, Effects& fx
       // It is being given up already: what its first copy did comes out with the cancelling.
       if (op.giving_up != GivingUp::kNo) return;
       op.refusal = to_failure(error);
-      return give_up(op, GivingUp::kRefused, now, fx);
+      return give_up(op, GivingUp::kRefused, now);
     case OpKind::kOpen:
     case OpKind::kAdopt:
     case OpKind::kTxn:
@@ -298,81 +295,60 @@ void Core::on_refused(Op& op, const base::Error& error, Instant now, Effects& fx
 
 void Core::pause(Op& op, Instant now) {
   op.resend_at = now + kRefusedPause;
-  arm(op);
-}
-
-void Core::drop_number(Op& op) {
-  (op.older == kNoSlot ? oldest_ : ops_.at(op.older).younger) = op.younger;
-  (op.younger == kNoSlot ? youngest_ : ops_.at(op.younger).older) = op.older;
-  op.older = op.younger = kNoSlot;
-  op.number = 0;
-  --numbered_;
+  calls_.arm(op);
 }
 
 // The cell has no record of this client (it expired, or the cell was restored): numbers given under
 // that id mean nothing any more, and late copies are refused.
-void Core::on_unknown_client(Op& op, Instant now, Effects& fx) {
-  if (op.command().op.client == client_) {
-    client_ = {};
-    to_tell_.clear();
-  }
+void Core::on_unknown_client(Op& op, Effects& fx) {
+  if (op.command().op.client == numbers_.client()) numbers_.set_client({});
   // A first and only attempt surely had no effect. To release a token or close a lease twice is the
   // same as once.
   bool repeatable = op.attempts == 1 || op.kind == OpKind::kRelease || op.kind == OpKind::kClose;
   if (repeatable && op.kind != OpKind::kCancelWait && op.kind != OpKind::kForget &&
       op.giving_up != GivingUp::kTimeout && op.giving_up != GivingUp::kCancelled) {
-    drop_number(op);
+    numbers_.drop(op.command().op);
     op.attempts = 0;
-    return enqueue(op, true);
+    return outbox_.resubmit(op);
   }
   Failure unknown{
       Code::unavailable, "the cell has forgotten this client; the outcome is unknown", {}};
-  if (op.kind == OpKind::kCancelWait && op.partner != kNoSlot) {
-    Op& acquire = ops_.at(op.partner);
+  if (op.kind == OpKind::kCancelWait && op.partner != 0) {
+    Op& acquire = *calls_.find(op.partner);
     finish(op, fx);
     return conclude(acquire, std::move(unknown), fx);
   }
   conclude(op, std::move(unknown), fx);
-  (void)now;
 }
 
 // Another cell leads at these addresses: a restored one, or one that was founded anew. Numbers,
 // clients and leases of the old one mean nothing there, or somebody else's.
 void Core::leave_cell(Instant now, Effects& fx) {
-  std::vector<SessionId> open;
-  sessions_.for_each([&](Session& session) {
-    if (session.alive) open.push_back(session.id);
+  sessions_.for_each_alive([&](Session& session) {
+    lose(session, {Code::lease_lost, "another cell answers at its addresses", {}}, now, fx);
   });
-  for (SessionId id : open) {
-    lose(*sessions_.find(id), {Code::lease_lost, "another cell answers at its addresses", {}}, now,
-         fx);
-  }
-  client_ = {};
-  to_tell_.clear();
-  Failure gone{Code::unavailable, "another cell answers now; the outcome is unknown", {}};
-  for (uint32_t slot = 0; slot < ops_.slots(); ++slot) {
-    Op* op = ops_.find(slot);
-    if (op == nullptr) continue;
-    if (op->kind == OpKind::kRegister) registering_ = false;
-    bool fresh_open = op->kind == OpKind::kOpen && op->number == 0;
-    bool elsewhere = op->kind == OpKind::kRead || op->is_for_anybody();
-    if (!fresh_open && !elsewhere) conclude(*op, gone, fx);
-  }
+  numbers_.set_client({});
+  registering_ = false;
+  const Failure gone{Code::unavailable, "another cell answers now; the outcome is unknown", {}};
+  calls_.for_each([&](Op& op) {
+    bool fresh_open = op.kind == OpKind::kOpen && op.number() == 0;
+    bool elsewhere = op.kind == OpKind::kRead || op.is_for_anybody();
+    if (!fresh_open && !elsewhere) conclude(op, gone, fx);
+  });
 }
 
 // The rules allow this client nothing. That is the answer to the calls that wait for an id.
 void Core::on_register_refused(Op& op, const base::Error& error, Instant now, Effects& fx) {
   if (error.code != ErrorCode::kPermissionDenied) return pause(op, now);
   bool is_needed = false;
-  for (uint32_t slot = 0; slot < ops_.slots(); ++slot) {
-    Op* waiting = ops_.find(slot);
-    if (waiting == nullptr || !waiting->is_mutation() || !waiting->queued) continue;
-    if (waiting->attempts == 0 && !is_owed(*waiting)) {
-      conclude(*waiting, to_failure(error), fx);
+  calls_.for_each([&](Op& waiting) {
+    if (!waiting.is_mutation() || !waiting.queued) return;
+    if (waiting.attempts == 0 && !is_owed(waiting)) {
+      conclude(waiting, to_failure(error), fx);
     } else {
       is_needed = true;
     }
-  }
+  });
   if (is_needed) return pause(op, now);
   registering_ = false;
   finish(op, fx);
@@ -412,6 +388,7 @@ void Core::on_acquire_error(Op& op, const base::Error& error, Instant now, Effec
   }
   if (busy && !op.wait) return conclude(op, NotAcquired{}, fx);
   if (op.kind == OpKind::kConvert && error.code == ErrorCode::kNotHeld) {
+    holds_.take_away(*op.hold, fx);
     return conclude(op, Failure{Code::lock_lost, "the lock was lost: " + error.message, {}}, fx);
   }
   conclude(op, to_failure(error), fx);
@@ -448,10 +425,10 @@ void Core::on_call_failed(Op& op, const CallFailed& failed, Instant now, Effects
     case OpKind::kConvert:
       if (op.ref == 0 || op.giving_up != GivingUp::kNo) return;  // its cancelling settles it
       op.refusal = std::move(why);
-      return give_up(op, GivingUp::kRefused, now, fx);
+      return give_up(op, GivingUp::kRefused, now);
     case OpKind::kCancelWait:
-      if (op.partner != kNoSlot) {
-        Op& acquire = ops_.at(op.partner);
+      if (op.partner != 0) {
+        Op& acquire = *calls_.find(op.partner);
         finish(op, fx);
         return conclude(acquire, std::move(why), fx);
       }

@@ -44,9 +44,9 @@ Session& Core::add_session(const Op& op, const locks::LeaseOpened& lease, Instan
 void Core::claim(Session& session, Instant now) {
   if (now < session.claim_again_at) return;
   session.claim_again_at = now + options_.request_timeout;
-  Op& op = make_under(session, OpKind::kCommand, 0, session.claim_again_at);
-  make_command(op).body = locks::ClaimLease{session.lease, session.secret};
-  submit(op);
+  Op& op = make_under(session.id, OpKind::kCommand, 0, session.claim_again_at);
+  op.make_command().body = locks::ClaimLease{session.lease, session.secret};
+  outbox_.submit(op);
 }
 
 // The request of a kRenew, still without leases; a reused one with its memory.
@@ -58,12 +58,20 @@ RenewRequest& Core::renewal_of(Op& op, base::ClientId client) {
   return *request;
 }
 
+void Core::send_renewal(const Session& session, Ref ref, Instant deadline) {
+  Op& op = make_under(session.id, OpKind::kRenew, ref, deadline);
+  renewal_of(op, numbers_.client()).leases.push_back(session.lease);
+  op.sessions.push_back(session.id);
+  outbox_.submit(op);
+}
+
 void Core::renew_due(Instant now, Effects& fx) {
   ConnectionId leader = router_.leader();
   while (leader != 0 && sessions_.next_due() <= now) {
-    Op& op = make(OpKind::kRenew, 0, kNever);
-    Duration ttl = sessions_.take_due(now, op.sessions, renewal_of(op, client_).leases);
-    transmit(op, leader, std::clamp(ttl / kPatienceParts, kMinPatience, kPatience), now, fx);
+    Op& op = calls_.make(OpKind::kRenew, 0, kNever);
+    Duration ttl = sessions_.take_due(now, op.sessions, renewal_of(op, numbers_.client()).leases);
+    outbox_.transmit(op, leader, std::clamp(ttl / kPatienceParts, kMinPatience, kPatience), now,
+                     fx);
   }
 }
 
@@ -80,15 +88,15 @@ void Core::unanswered(Op& renewal, Instant again) {
 void Core::set_ttl(Ref ref, SessionId id, uint64_t ttl_ms, Instant now, Effects& fx) {
   begin_event();
   if (Session* session = living(id, ref, fx)) {
-    Op& op = make_under(*session, OpKind::kSetTtl, ref, now + options_.request_timeout);
+    Op& op = make_under(session->id, OpKind::kSetTtl, ref, now + options_.request_timeout);
     op.ttl = session->ttl;
     session->ttl_call = op.order;
     const Duration ttl = counted_ttl(ttl_ms, session->drop_on_disconnect);
     if (!HF_MUTANT(shorter_ttl_counts_later) && sessions_.shorten(*session, ttl, now)) {
-      fx.session_events.push_back({id, DeadlineMoved{session->deadline, {}, {}}});
+      fx.session_events.push_back({id, DeadlineMoved{session->deadline}});
     }
-    make_command(op).body = locks::SetLeaseTtl{session->lease, ttl_ms};
-    submit(op);
+    op.make_command().body = locks::SetLeaseTtl{session->lease, ttl_ms};
+    outbox_.submit(op);
   }
   settle(now, fx);
 }
@@ -97,13 +105,10 @@ void Core::on_ttl_set(Op& op, Instant now, Effects& fx) {
   Session& session = *sessions_.find(op.session);
   if (!session.alive) return conclude(op, Done{}, fx);  // its caller has heard of that
   if (session.ttl_call == op.order) {
-    const uint64_t ttl_ms = std::get<locks::SetLeaseTtl>(op.command().body).ttl_ms;
+    const uint64_t ttl_ms = op.body<locks::SetLeaseTtl>().ttl_ms;
     session.next_ttl = {counted_ttl(ttl_ms, session.drop_on_disconnect), now};
   }
-  Op& renewal = make_under(session, OpKind::kRenew, std::exchange(op.ref, 0), op.deadline);
-  renewal_of(renewal, client_).leases.push_back(session.lease);
-  renewal.sessions.push_back(session.id);
-  submit(renewal);
+  send_renewal(session, std::exchange(op.ref, 0), op.deadline);
   finish(op, fx);
 }
 
@@ -129,11 +134,18 @@ void Core::watch_sessions(Instant now, Effects& fx) {
 // back, and its locks pass on at once. One that is lost has to expire, so that the lock-delay
 // shields what its holder wrote last, and whoever else counts on the lease loses nothing.
 void Core::lose(Session& session, Failure why, Instant now, Effects& fx) {
-  if (!sessions_.end(session)) return;
-  fx.session_events.push_back({session.id, Lost{why}});
-  ++session.ops;  // keeps it here until all is done
+  if (!end_session(session, {session.id, Lost{why}}, fx)) return;
   end_ops(session, why, now, fx);
   drop_session(session.id);
+}
+
+// False: it had ended before. Else the session stays until the caller's drop_session().
+bool Core::end_session(Session& session, SessionEvent event, Effects& fx) {
+  if (!sessions_.end(session)) return false;
+  ++session.ops;
+  holds_.end_session(session.id, std::holds_alternative<Closed>(event.what), fx);
+  fx.session_events.push_back(std::move(event));
+  return true;
 }
 
 // What was under way in a session that has ended can't come to anything. What was sent is followed
@@ -141,22 +153,18 @@ void Core::lose(Session& session, Failure why, Instant now, Effects& fx) {
 void Core::end_ops(Session& session, const Failure& why, Instant now, Effects& fx) {
   Instant abandon = now + session.ttl + kCancelGrace;
   if (session.ops <= 1) return;  // the caller's own
-  for (uint32_t slot = 0; slot < ops_.slots(); ++slot) {
-    Op* op = ops_.find(slot);
-    if (op == nullptr || op->session != session.id) continue;
-    if (op->kind == OpKind::kRelease && op->giving_up == GivingUp::kNo) {
-      complete(*op, Failure{Code::lock_lost, "the lock was lost: " + why.message, {}}, fx);
-    } else if (op->kind != OpKind::kClose) {
-      complete(*op, why, fx);
+  calls_.for_each([&](Op& op) {
+    if (op.session != session.id) return;
+    if (op.kind == OpKind::kRelease && op.giving_up == GivingUp::kNo) {
+      complete(op, Failure{Code::lock_lost, "the lock was lost: " + why.message, {}}, fx);
+    } else if (op.kind != OpKind::kClose) {
+      complete(op, why, fx);
     }
-    if (op->ref != 0) continue;
-    if (op->attempts == 0 && op->kind != OpKind::kClose) {
-      conclude(*op, Done{}, fx);
-    } else {
-      op->deadline = std::min(op->deadline, abandon);
-      arm(*op);
-    }
-  }
+    if (op.ref != 0) return;
+    if (op.attempts == 0 && op.kind != OpKind::kClose) return conclude(op, Done{}, fx);
+    op.deadline = std::min(op.deadline, abandon);
+    calls_.arm(op);
+  });
 }
 
 void Core::drop_session(SessionId id) {
@@ -169,13 +177,11 @@ void Core::drop_session(SessionId id) {
 
 void Core::close_lease(Ref ref, SessionId session, base::LeaseId lease, Duration ttl,
                        Instant deadline, std::string note) {
-  Op& op = make(OpKind::kClose, ref, deadline);
-  op.session = session;
+  Op& op = make_under(session, OpKind::kClose, ref, deadline);
   op.keep = session != 0;
   op.ttl = ttl;
-  if (Session* row = sessions_.find(session)) ++row->ops;
-  make_command(op).body = locks::CloseLease{lease, std::move(note)};
-  submit(op);
+  op.make_command().body = locks::CloseLease{lease, std::move(note)};
+  outbox_.submit(op);
 }
 
 void Core::close(Ref ref, const LeaseName& lease, Instant now, Effects& fx, std::string note) {
@@ -184,22 +190,16 @@ void Core::close(Ref ref, const LeaseName& lease, Instant now, Effects& fx, std:
   if (lease.session == 0) {
     close_lease(ref, 0, lease.lease, {}, deadline, std::move(note));
   } else if (Session* session = sessions_.find(lease.session);
-             session != nullptr && sessions_.end(*session)) {
-    ++session->ops;
-    Failure closed{Code::lease_lost, "the session was closed", {}};
-    fx.session_events.push_back({session->id, Closed{}});
+             session != nullptr && end_session(*session, {session->id, Closed{}}, fx)) {
     // Releases under way are left alone: they end well.
-    for (uint32_t slot = 0; slot < ops_.slots() && session->ops > 1; ++slot) {
-      Op* op = ops_.find(slot);
-      if (op == nullptr || op->session != session->id || op->kind == OpKind::kRelease) continue;
-      complete(*op, closed, fx);
-      if (op->attempts == 0) {
-        conclude(*op, Done{}, fx);
-      } else {
-        op->deadline = now + session->ttl + kCancelGrace;
-        arm(*op);
-      }
-    }
+    const auto end_op = [&](Op& op) {
+      if (op.session != session->id || op.kind == OpKind::kRelease) return;
+      complete(op, Failure{Code::lease_lost, "the session was closed", {}}, fx);
+      if (op.attempts == 0) return conclude(op, Done{}, fx);
+      op.deadline = now + session->ttl + kCancelGrace;
+      calls_.arm(op);
+    };
+    if (session->ops > 1) calls_.for_each(end_op);
     if (ref == 0) deadline = now + session->ttl + kCancelGrace;
     close_lease(ref, session->id, session->lease, session->ttl, deadline);
     drop_session(session->id);
@@ -211,9 +211,8 @@ void Core::close(Ref ref, const LeaseName& lease, Instant now, Effects& fx, std:
 
 void Core::detach(SessionId id, Instant now, Effects& fx) {
   begin_event();
-  if (Session* session = sessions_.find(id); session != nullptr && sessions_.end(*session)) {
-    ++session->ops;
-    fx.session_events.push_back({id, Closed{}});
+  Session* session = sessions_.find(id);
+  if (session != nullptr && end_session(*session, {id, Closed{}}, fx)) {
     end_ops(*session, {Code::lease_lost, "the session was detached from its lease", {}}, now, fx);
     drop_session(id);
   }
@@ -221,12 +220,6 @@ void Core::detach(SessionId id, Instant now, Effects& fx) {
 }
 
 // -- time running out -----------------------------------------------------------------------------
-
-void Core::on_op_timer(Op& op, Instant now, Effects& fx) {
-  if (op.deadline <= now) return on_out_of_time(op, now, fx);
-  enqueue(op, true);
-  arm(op);
-}
 
 // To be seen through whether anybody waits for it or not, and even if it couldn't be sent yet:
 // whoever gave the lock back doesn't do so again. What is under a bare lease is its caller's to
@@ -238,24 +231,24 @@ bool Core::is_owed(const Op& op) const {
 }
 
 bool Core::owes() {
-  for (uint32_t slot = 0; slot < ops_.slots(); ++slot) {
-    const Op* op = ops_.find(slot);
-    if (op != nullptr && is_owed(*op)) return true;
-  }
-  return false;
+  return calls_.any_of([this](const Op& op) { return is_owed(op); });
 }
 
 void Core::on_out_of_time(Op& op, Instant now, Effects& fx) {
   if (op.kind == OpKind::kAdopted) return on_usable(op, now, fx);
+  // Other waits of this client were in its way, not the cell's silence.
+  const bool lacks_room = op.queued && op.attempts == 0 && op.may_queue() && op.wait &&
+                          !op.deadline_until_sent && outbox_.holds_back_waits();
+  if (lacks_room || waits_.is_in_line(op)) return conclude(op, NotAcquired{}, fx);
   if (op.ref == 0 || (op.attempts == 0 && !is_owed(op))) {
-    if (op.may_queue() && op.partner != kNoSlot) finish(ops_.at(op.partner), fx);
+    if (op.may_queue() && op.partner != 0) finish(*calls_.find(op.partner), fx);
     return conclude(op, out_of_time(op, now), fx);
   }
   switch (op.kind) {
     case OpKind::kAcquire:
     case OpKind::kConvert:
       if (HF_MUTANT(wait_left_behind)) return conclude(op, NotAcquired{}, fx);
-      if (op.giving_up == GivingUp::kNo) return give_up(op, GivingUp::kTimeout, now, fx);
+      if (op.giving_up == GivingUp::kNo) return give_up(op, GivingUp::kTimeout, now);
       if (HF_MUTANT(unknown_told_as_no)) complete(op, NotAcquired{}, fx);
       // Not settled in time. Its cancelling goes on until it is, or until its lease is over.
       op.deadline = kNever;
@@ -274,7 +267,7 @@ void Core::on_out_of_time(Op& op, Instant now, Effects& fx) {
     default: return conclude(op, out_of_time(op, now), fx);
   }
   complete(op, out_of_time(op, now), fx);
-  arm(op);
+  calls_.arm(op);
 }
 
 // -- the end --------------------------------------------------------------------------------------
@@ -286,25 +279,21 @@ void Core::shut_down(Instant now, Effects& fx) {
   Failure session_closed{Code::lease_lost, closed.message, {}};
   begin_event();
   std::vector<SessionId> adopting;
-  for (uint32_t slot = 0; slot < ops_.slots(); ++slot) {
-    Op* op = ops_.find(slot);
-    if (op == nullptr || op->ref == 0) continue;
-    if (op->kind == OpKind::kAdopted) adopting.push_back(op->session);
-    bool waits = op->session != 0 && op->may_queue();
-    complete(*op, waits ? session_closed : closed, fx);
-    if (op->attempts == 0 || !op->is_mutation()) {
-      conclude(*op, Done{}, fx);
-    } else if (op->kind == OpKind::kAcquire && op->giving_up == GivingUp::kNo && op->session == 0) {
-      op->deadline = kNever;
-      give_up(*op, GivingUp::kCancelled, now, fx);
+  calls_.for_each([&](Op& op) {
+    if (op.ref == 0) return;
+    if (op.kind == OpKind::kAdopted) adopting.push_back(op.session);
+    bool waits = op.session != 0 && op.may_queue();
+    complete(op, waits ? session_closed : closed, fx);
+    if (op.attempts == 0 || !op.is_mutation()) {
+      conclude(op, Done{}, fx);
+    } else if (op.kind == OpKind::kAcquire && op.giving_up == GivingUp::kNo && op.session == 0) {
+      op.deadline = kNever;
+      give_up(op, GivingUp::kCancelled, now);
     }
-  }
-  for (Survey& survey : surveys_) fx.completions.push_back({survey.ref, closed});
-  surveys_.clear();
-  std::vector<SessionId> open;
-  sessions_.for_each([&](Session& session) {
-    if (session.alive) open.push_back(session.id);
   });
+  surveys_.fail_all(closed, fx);
+  std::vector<SessionId> open;
+  sessions_.for_each_alive([&](const Session& session) { open.push_back(session.id); });
   for (SessionId id : open) {
     // Whoever had a lease that is being adopted may still believe in it: it ends by itself.
     const bool is_early = std::ranges::find(adopting, id) != adopting.end();
@@ -316,13 +305,13 @@ void Core::shut_down(Instant now, Effects& fx) {
 }
 
 void Core::continue_shutdown(Instant now, Effects& fx) {
-  bool idle = ops_.used() == asking_ + renewing_;
-  if (idle && !forgotten_ && client_ && router_.leader() != 0 && now < shutdown_until_) {
+  bool idle = calls_.is_idle();
+  if (idle && !forgotten_ && numbers_.client() && router_.leader() != 0 && now < shutdown_until_) {
     forgotten_ = true;
     shutdown_until_ = std::min(shutdown_until_, now + kForgetWait);
-    Op& op = make(OpKind::kForget, 0, kNever);
-    make_command(op).body = locks::ForgetClient{};
-    submit(op);
+    Op& op = calls_.make(OpKind::kForget, 0, kNever);
+    op.make_command().body = locks::ForgetClient{};
+    outbox_.submit(op);
     pump(now, fx);
     return;
   }

@@ -5,6 +5,7 @@
 #include <holdfast/holdfast.h>
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -25,6 +26,11 @@ using Ref = uint64_t;           // a caller's call, as the caller names it; 0: n
 using ConnectionId = uint64_t;  // never reused; 0: none
 using RequestId = uint64_t;     // never reused; 0: none
 using SessionId = uint64_t;     // never reused; 0: none
+using HoldId = uint64_t;        // never reused; 0: none
+using CallId = uint64_t;        // an op, as the core names it; never reused; 0: none
+
+class Certainty;
+class Hold;
 
 // A failed call. Becomes a holdfast::Error where callers see it.
 struct Failure {
@@ -181,6 +187,8 @@ struct StatusResponse {
   uint64_t config_version = 0;
   uint64_t cell_level = 0;
   std::vector<std::pair<uint64_t, std::string>> away;  // members that it has no link with, and why
+  std::vector<std::pair<uint64_t, std::string>> certificates =
+      {};  // of members, as it has seen them
 };
 struct Transferred {
   uint64_t leader = 0;
@@ -200,10 +208,12 @@ struct Opened {
   std::string secret;
   uint64_t ttl_ms = 0;
   base::Instant deadline;
+  std::shared_ptr<Certainty> certainty = {};  // of a session
 };
 struct Granted {
   std::vector<base::Token> tokens;  // one per lock, in the order of the request
   std::vector<std::vector<uint32_t>> permit_numbers = {};  // likewise; empty: no lock has any
+  std::vector<std::shared_ptr<Hold>> holds = {};  // likewise, if a session has acquired them
 
   std::vector<uint32_t> numbers_of(size_t lock) const {
     return lock < permit_numbers.size() ? permit_numbers[lock] : std::vector<uint32_t>{};
@@ -231,9 +241,6 @@ struct Completion {
 // What became of a session, apart from its calls.
 struct DeadlineMoved {
   base::Instant deadline;
-  base::Instant sent;             // what was held when the renewal was sent ...
-  std::optional<uint32_t> holds;  // ... is among these, by the cell's word, or was taken away
-  uint32_t losses = 0;            // holds that others have ended so far; 0 below feature level 3
 };
 struct Jeopardy {
   base::Duration left;
@@ -242,9 +249,13 @@ struct Lost {
   Failure why;
 };
 struct Closed {};  // on purpose, or detached from its lease
+struct HoldLost {  // while the session lives on
+  HoldId hold = 0;
+  Failure why;
+};
 struct SessionEvent {
   SessionId session = 0;
-  std::variant<DeadlineMoved, Jeopardy, Lost, Closed> what;
+  std::variant<DeadlineMoved, Jeopardy, Lost, Closed, HoldLost> what;
 };
 
 // -- effects -------------------------------------------------------------------------------------
@@ -254,6 +265,8 @@ struct Effects {
   struct Connect {
     ConnectionId connection = 0;
     std::string address;
+    // Another cell answers at this address here: a trusted connection's node passes the calls on.
+    bool through_others = false;
   };
   struct Send {
     ConnectionId connection = 0;
@@ -264,6 +277,7 @@ struct Effects {
     ConnectionId connection = 0;
     RequestId request = 0;
   };
+  std::vector<ConnectionId> trusted;  // their nodes are of the client's cell, and may pass calls on
   std::vector<Connect> connects;
   std::vector<Send> sends;
   std::vector<Drop> drops;
@@ -273,6 +287,7 @@ struct Effects {
   bool shut_down = false;  // all is said: the driver may end
 
   void clear() {
+    trusted.clear();
     connects.clear();
     sends.clear();
     drops.clear();

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "bindings/cpp/src/core/holds.h"
 #include "bindings/cpp/src/core/messages.h"
 #include "lockcore/base/time.h"
 
@@ -30,6 +31,7 @@ enum class OpKind : uint8_t {
   kRenew,
   kRead,
   kReadAnywhere,  // for whichever node
+  kCheck,         // asks whether holds were taken by force
   kQuestion,      // a status question of the router or a survey, for one certain node
   kAdopted,       // nothing is sent: until whoever had the lease can't believe in it any more
 };
@@ -42,7 +44,9 @@ enum class GivingUp : uint8_t {
   kRefused,  // a later copy was refused outside the log: what became of the first is to be settled
 };
 
-constexpr uint32_t kNoSlot = ~uint32_t{0};
+// A CallId and a RequestId are a growing number with the op's slot below it.
+constexpr int kSlotBits = 24;
+constexpr uint64_t kSlotMask = (1u << kSlotBits) - 1;
 
 // A lease that is being taken over, from its answer on.
 struct Adoption {
@@ -51,7 +55,7 @@ struct Adoption {
 };
 
 struct Op {
-  uint32_t slot = kNoSlot;
+  uint32_t slot = 0;
   bool used = false;
 
   OpKind kind = OpKind::kRead;
@@ -72,18 +76,13 @@ struct Op {
   base::Instant first_sent;
   base::Instant last_sent;
 
-  // Mutations. Unanswered ones are linked in the order of their numbers; 0: none given yet.
-  uint64_t number = 0;
-  bool heard = false;  // the cell has applied it, and so taken note of what it told
-  uint32_t older = kNoSlot;
-  uint32_t younger = kNoSlot;
+  bool heard = false;  // the cell has applied the mutation, and so taken note of what it told
 
   // kAcquire, kConvert, kRead, kCancelWait, and a kRelease of a grant that came too late.
   bool wait = false;
   GivingUp giving_up = GivingUp::kNo;  // kRelease: of the acquire whose grant it gives back
-  base::AgentId gives_back_of;         // kRelease: whose that was
-  uint64_t gives_back_from = 0;        // kRelease: the order of that acquire
-  uint32_t partner = kNoSlot;          // the waiting op's kCancelWait and the other way round
+  CallId gives_back_from = 0;          // kRelease: that acquire
+  CallId partner = 0;                  // the waiting op's kCancelWait and the other way round
   Failure refusal;                     // of kRefused
 
   // kOpen: becomes a session. kClose: the time after which the lease is surely over.
@@ -98,20 +97,43 @@ struct Op {
   // kRead, kRenew and kAdopted: a step of an adoption.
   std::unique_ptr<Adoption> adoption;
 
+  std::shared_ptr<Hold> hold;  // kConvert
+  std::vector<Doubt> doubts;   // kCheck
+
   // kQuestion.
   uint32_t node = 0;
   uint64_t survey = 0;  // 0: the router's
 
+  CallId id() const { return (order << kSlotBits) | slot; }
   bool is_mutation() const { return kind <= OpKind::kForget; }
-  // Of mutations: the cell lets these go beyond a client's limits, so that it gets out of them.
+  bool takes() const { return kind == OpKind::kOpen || kind == OpKind::kAdopt || may_queue(); }
+  // The cell lets these go beyond a client's limits, so that it gets out of them.
   bool gives_back() const {
-    return kind != OpKind::kOpen && kind != OpKind::kAdopt && !may_queue();
+    return kind == OpKind::kClose || kind == OpKind::kCancelWait || kind == OpKind::kRelease ||
+           kind == OpKind::kForget;
+  }
+  // A shutdown doesn't wait for these.
+  bool is_background() const {
+    return kind == OpKind::kQuestion || kind == OpKind::kRenew || kind == OpKind::kCheck;
   }
   // Nobody counts on the leader's answer.
   bool is_for_anybody() const { return kind == OpKind::kReadAnywhere || kind == OpKind::kQuestion; }
   // May have to wait in a queue of the cell, and be cancelled there.
   bool may_queue() const { return kind == OpKind::kAcquire || kind == OpKind::kConvert; }
+
+  // Of mutations.
   locks::Command& command() { return std::get<locks::Command>(request); }
+  const locks::Command& command() const { return std::get<locks::Command>(request); }
+  template <class Body>
+  Body& body() {
+    return std::get<Body>(command().body);
+  }
+  template <class Body>
+  const Body& body() const {
+    return std::get<Body>(command().body);
+  }
+  uint64_t number() const { return is_mutation() ? command().op.number : 0; }  // 0: none yet
+  locks::Command& make_command() { return request.emplace<locks::Command>(); }
 
   // As new, but the vectors inside `request` and `sessions` may keep their memory.
   void reset() {

@@ -45,8 +45,14 @@ class Pool {
   }
 
   T& at(uint32_t slot) { return items_[slot]; }
-  T* find(uint32_t slot) {
+  T* find(size_t slot) {
     return slot < items_.size() && items_[slot].used ? &items_[slot] : nullptr;
+  }
+  template <class Visit>
+  void for_each(Visit visit) {
+    for (uint32_t slot = 0; slot < slots(); ++slot) {
+      if (items_[slot].used) visit(items_[slot]);
+    }
   }
   uint32_t slots() const { return static_cast<uint32_t>(items_.size()); }
   size_t used() const { return used_; }

@@ -2,6 +2,7 @@
 #include "bindings/cpp/src/core/router.h"
 
 #include <algorithm>
+#include <span>
 #include <utility>
 
 #include "lockcore/base/mutant.h"
@@ -32,6 +33,12 @@ uint64_t number_of(std::string_view text) {
 
 }  // namespace
 
+std::string cell_text(uint64_t cell) {
+  std::string text(16, '0');
+  for (size_t i = 16; i-- > 0; cell >>= 4) text[i] = "0123456789abcdef"[cell & 15];
+  return text;
+}
+
 Router::Router(const std::vector<std::string>& endpoints, base::Random& random) : random_(random) {
   for (const std::string& address : endpoints) add_node(address);
   configured_ = nodes_.size();
@@ -41,7 +48,21 @@ Router::Router(const std::vector<std::string>& endpoints, base::Random& random) 
 
 ConnectionId Router::leader() const {
   if (leader_ == kNone || nodes_[leader_].state != Node::State::kUp) return 0;
-  return nodes_[leader_].connection;
+  const Node& node = nodes_[leader_];
+  const bool is_shown = node.answered && node.cell == cell_;
+  return is_shown || HF_MUTANT(hint_followed_unasked) ? node.connection : 0;
+}
+
+bool Router::is_own_cell(uint64_t cell) const {
+  if (cell == 0) return false;
+  const auto given = std::span(nodes_).first(configured_);
+  return cell == cell_ || std::ranges::find(given, cell, &Node::cell) != given.end();
+}
+
+bool Router::counts(uint32_t index) const {
+  const Node& node = nodes_[index];
+  if (node.state != Node::State::kUp || !node.answered) return false;
+  return was_given(index) || is_own_cell(node.cell) || HF_MUTANT(learnt_address_believed);
 }
 
 const std::string& Router::leader_address() const {
@@ -60,6 +81,10 @@ std::string Router::complaint(Instant now) const {
   std::string text;
   for (const Node& node : nodes_) {
     if (!text.empty()) text += "; ";
+    if (!node.stranger.empty() && node.state != Node::State::kUp) {
+      text += node.stranger;
+      continue;
+    }
     // What the system said may begin with the address.
     if (!node.last_error.starts_with(node.address)) text += node.address + ": ";
     if (node.state == Node::State::kUp) {
@@ -90,9 +115,9 @@ std::optional<Failure> Router::refusal() const {
 }
 
 ConnectionId Router::anybody() const {
-  for (const Node& node : nodes_) {
-    // A stopped process is connected to as well: it must have answered something.
-    if (node.state == Node::State::kUp && node.id != 0 && !node.asked) return node.connection;
+  for (uint32_t i = 0; i < nodes_.size(); ++i) {
+    // A node that owes an answer may stand still.
+    if (counts(i) && !nodes_[i].asked) return nodes_[i].connection;
   }
   return 0;
 }
@@ -160,7 +185,9 @@ void Router::connect(uint32_t index, Instant now, Effects& fx) {
   node.connection = ++last_connection_;
   node.since = now;
   node.asked = node.answered = false;
-  fx.connects.push_back({node.connection, node.address});
+  // After a detour that failed, the address is tried again: it may be the member's by now.
+  node.is_detour = !node.stranger.empty() && !node.is_detour;
+  fx.connects.push_back({node.connection, node.address, node.is_detour});
 }
 
 void Router::fail(Node& node, const std::string& why, Instant now) {
@@ -257,11 +284,8 @@ void Router::on_connected(ConnectionId connection, Instant now, Questions& ask) 
   node.state = Node::State::kUp;
   node.backoff = {};
   node.last_error.clear();
-  if (*index == leader_) {
-    last_heard_ = now;
-  } else if (seeking_) {
-    ask.push_back(*index);
-  }
+  if (*index == leader_) last_heard_ = now;
+  if (*index == leader_ || seeking_) ask.push_back(*index);
 }
 
 void Router::on_disconnected(ConnectionId connection, const std::string& why, Instant now) {
@@ -282,22 +306,49 @@ void Router::on_asked(uint32_t node, Instant now) {
   nodes_[node].asked = true;
 }
 
-bool Router::on_status(uint32_t index, const StatusResponse& status, const Load& load, Instant now,
-                       Effects& fx) {
+// Notes who answered. False: nothing that this node says is believed.
+bool Router::admit(uint32_t index, const StatusResponse& status, Instant now, Effects& fx) {
   Node& node = nodes_[index];
-  if (node.asked && seeking_) note_delay(node, now);
+  const bool counted = counts(index);
+  if (was_given(index) && status.cell != node.cell) {
+    for (Node& each : nodes_) each.stranger.clear();  // they may be of this cell
+  }
   node.asked = false;
   node.answered = true;
   node.refusal.reset();
-  named_ = kNone;
   node.id = status.node.id;
   node.cell = status.cell;
+  if (counts(index)) {
+    if (!counted) fx.trusted.push_back(node.connection);
+    if (!node.is_detour) node.stranger.clear();
+    return true;
+  }
+  if (index == leader_) lose_leader();
+  if (status.cell == 0) return false;  // it is founded or joins, and shows its cell later
+  node.id = node.cell = 0;
+  if (!node.stranger.empty()) node.backoff = kMaxBackoff;  // spare the other cell
+  const std::string there = " (" + cell_text(status.cell) + ") answers at " + node.address;
+  node.stranger = given_cell_ != 0
+                      ? "another cell" + there + " from here"
+                      : "a cell" + there + ", and no given node knows its own cell yet";
+  drop_silent(node, node.stranger, now, fx);
+  return false;
+}
+
+bool Router::on_status(uint32_t index, const StatusResponse& status, const Load& load, Instant now,
+                       Effects& fx) {
+  if (nodes_[index].asked && seeking_) note_delay(nodes_[index], now);
+  if (!admit(index, status, now, fx)) return true;
+  named_ = kNone;
   bool other_cell = status.active && cell_ != 0 && status.cell != cell_;
   // One that belongs elsewhere is no reason to leave a leader; nor the cell, if it merely has the
   // address of a former member, and nobody whom we were given belongs there too.
   if (index < configured_ && status.cell != 0) given_cell_ = status.cell;
   bool believed = status.cell == given_cell_ && (leader_ == kNone || index == leader_);
-  if (other_cell && !believed) return true;
+  if (other_cell && !believed) {
+    if (index == leader_) lose_leader();
+    return true;
+  }
   // Another cell's ballots have nothing to do with the old one's.
   bool newest = status.ballot >= best_ballot_ || (other_cell && !HF_MUTANT(old_cells_ballots));
   if (status.active && newest) {
@@ -332,20 +383,19 @@ bool Router::on_status(uint32_t index, const StatusResponse& status, const Load&
 }
 
 void Router::on_not_leader(ConnectionId connection, const base::Error& error, Instant now,
-                           Effects& fx) {
+                           Effects& fx, Questions& ask) {
   if (connection != leader()) return;  // a late word of one that isn't believed any more
   uint32_t before = leader_;
   lose_leader();
-  const Node& named_by = nodes_[before];
-  take_hint(number_of(detail_of(error, "leaderId")), std::string(detail_of(error, "leader")),
-            named_by.cell, now, fx);
+  take_hint(number_of(detail_of(error, "leaderId")), std::string(detail_of(error, "leader")), now,
+            fx);
   if (leader_ == before) lose_leader();
+  if (leader_ != kNone && leader() == 0) ask_leader(ask);  // for its cell
 }
 
-void Router::take_hint(uint64_t id, const std::string& address, uint64_t cell, Instant now,
-                       Effects& fx) {
+void Router::take_hint(uint64_t id, const std::string& address, Instant now, Effects& fx) {
   if (hops_ >= kMaxHops || (id == 0 && address.empty())) return;
-  uint32_t hinted = find_and_keep(id, address, cell);
+  uint32_t hinted = find_and_keep(id, address, cell_);
   if (hinted == kNone) return;
   ++hops_;
   if (nodes_[hinted].state != Node::State::kUp) connect(hinted, now, fx);
@@ -412,10 +462,12 @@ void Router::check_leader(const Load& load, Instant now, Questions& ask) {
   check_at_ = kNever;
 }
 
-// How long a hint is believed whose node isn't reached yet.
+// How long a hint is believed whose node hasn't shown its cell yet.
 Instant Router::hint_until() const {
-  if (leader_ == kNone || nodes_[leader_].state != Node::State::kConnecting) return kNever;
-  return nodes_[leader_].since + kConnectTimeout;
+  if (leader_ == kNone || leader() != 0) return kNever;
+  const Node& node = nodes_[leader_];
+  if (node.state == Node::State::kConnecting) return node.since + kConnectTimeout;
+  return last_heard_ + kPatience;
 }
 
 void Router::on_timer(const Load& load, Instant now, Effects& fx, Questions& ask) {

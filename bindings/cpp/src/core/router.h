@@ -2,7 +2,12 @@
 //
 // With no leader known and somebody in need of one, it seeks: every 20 to 50 ms it connects to the
 // nodes that it isn't connected to and asks all others for their status, all at once, until one
-// says that it is the active leader. A follower's hint is followed at once, without asking first.
+// says that it is the active leader. A follower's hint is followed at once, without a round.
+//
+// A member's address is the one that the nodes dial. On the client's side it may belong to another
+// cell, with the same node ids. So the first thing on every connection is a status question. A node
+// at a learnt address counts only if it shows the cell of a given node, or the cell that has served
+// this client so far. Otherwise the router hangs up, and asks a node that counts to pass calls on.
 //
 // Thousands of clients seek at once after a failover, and could keep the nodes from electing. So a
 // client whose questions wait in a queue asks less often. And it gives a silent connection more
@@ -59,6 +64,9 @@ constexpr size_t kMaxNodes = 32;
 // Hints followed in a row without an answer from a leader: two confused nodes can't play ping-pong.
 constexpr int kMaxHops = 2;
 
+// A cell's id as people see it: 16 hex digits.
+std::string cell_text(uint64_t cell);
+
 class Router {
  public:
   struct Node {
@@ -78,7 +86,9 @@ class Router {
     std::optional<base::Duration> quickest;  // of its answers
     base::Duration delay;                    // of the last one, beyond that
     std::string last_error;                  // why it couldn't be reached; empty: it could
-    std::optional<Failure> refusal;          // how the last attempt ended, if TLS or a ban ended it
+    std::string stranger;    // says which other cell answered at this address; empty: none did
+    bool is_detour = false;  // the last connection was to go through another node
+    std::optional<Failure> refusal;  // how the last attempt ended, if TLS or a ban ended it
   };
   // What waits for the leader's answers.
   struct Load {
@@ -91,11 +101,14 @@ class Router {
   Router(const std::vector<std::string>& endpoints, base::Random& random);
 
   // -- what is known ------------------------------------------------------------------------------
-  ConnectionId leader() const;                // 0: none, or not connected yet
+  ConnectionId leader() const;                // 0: none, or it hasn't shown its cell yet
   const std::string& leader_address() const;  // empty: none
   ConnectionId anybody() const;               // to a node that is reached; 0: none is
   uint64_t config_version() const { return config_version_; }  // of the members that it knows
   const std::vector<Node>& nodes() const { return nodes_; }
+  // The node has answered on its present connection, and is of a cell that the client was given.
+  bool counts(uint32_t node) const;
+  bool was_given(uint32_t node) const { return node < configured_; }
   std::optional<uint32_t> node_of(ConnectionId connection) const;
   // "127.0.0.1:7421: connection refused; ...": what stands in the way of finding a leader.
   std::string complaint(base::Instant now) const;
@@ -119,7 +132,7 @@ class Router {
   bool on_status(uint32_t node, const StatusResponse& status, const Load& load, base::Instant now,
                  Effects& fx);
   void on_not_leader(ConnectionId connection, const base::Error& error, base::Instant now,
-                     Effects& fx);
+                     Effects& fx, Questions& ask);
   // The leader has no majority, or refuses for another reason of its own: look around.
   void on_unavailable(ConnectionId connection);
   // Something was sent to the leader that should be answered, or its silence noticed, within
@@ -147,8 +160,9 @@ class Router {
   void round(base::Instant now, Effects& fx, Questions& ask);
   void fail(Node& node, const std::string& why, base::Instant now);
   void drop_silent(Node& node, const std::string& why, base::Instant now, Effects& fx);
-  void take_hint(uint64_t id, const std::string& address, uint64_t cell, base::Instant now,
-                 Effects& fx);
+  bool is_own_cell(uint64_t cell) const;
+  bool admit(uint32_t node, const StatusResponse& status, base::Instant now, Effects& fx);
+  void take_hint(uint64_t id, const std::string& address, base::Instant now, Effects& fx);
   void follow(uint32_t node, base::Instant now);
   void lose_leader();
   void ask_leader(Questions& ask);

@@ -48,6 +48,7 @@ Session& Sessions::add(base::LeaseId lease, std::string secret, Duration ttl, In
   ++alive_;
   session.good_sent = sent;
   session.deadline = deadline_of(sent, ttl);
+  session.certainty = std::make_shared<Certainty>(session.deadline);
   set_due(session, sent + ttl / kRenewParts);
   watch(session);
   return session;
@@ -61,6 +62,7 @@ Session* Sessions::find(SessionId id) {
 bool Sessions::end(Session& session) {
   if (!session.alive) return false;
   session.alive = false;
+  session.certainty->end();
   --alive_;
   due_.drop(session.slot);
   watch_.drop(session.slot);
@@ -109,6 +111,7 @@ bool Sessions::on_renewed(Session& session, Instant sent) {
   session.good_sent = sent;
   session.jeopardy_told = false;
   session.deadline = std::max(session.deadline, deadline_of(sent, session.ttl));
+  session.certainty->set(session.deadline);
   set_due(session, sent + session.ttl / kRenewParts);
   watch(session);
   return true;
@@ -129,6 +132,7 @@ bool Sessions::shorten(Session& session, Duration ttl, Instant now) {
   const Instant before = session.deadline;
   session.ttl = ttl;
   session.deadline = std::min(before, deadline_of(now, ttl));
+  if (!HF_MUTANT(shorter_ttl_unseen)) session.certainty->set(session.deadline);
   // As if a renewal with this TTL had given that deadline.
   session.good_sent = now - (deadline_of(now, ttl) - session.deadline);
   if (session.deadline != before) session.jeopardy_told = false;  // of the new deadline
@@ -162,6 +166,16 @@ void Sessions::hand_out(Session& session, Instant now) {
   // In an event of its own: what is told in this one comes before the session does.
   const Instant soon = std::max(jeopardy_of(session), now + Duration::from_ms(1));
   watch_.set(session.slot, std::min(soon, session.deadline));
+}
+
+void Sessions::check_invariants() {
+  size_t alive = 0;
+  pool_.for_each([&](const Session& session) {
+    alive += session.alive;
+    HF_ASSERT(session.alive || session.ops > 0);
+    HF_ASSERT(session.alive || session.certainty->has_ended());
+  });
+  HF_ASSERT(alive == alive_);
 }
 
 }  // namespace holdfast::client

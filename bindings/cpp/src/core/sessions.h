@@ -3,10 +3,11 @@
 // Knows instants only; the Core sends the renewals and says how they went.
 #pragma once
 
+#include <memory>
 #include <optional>
-#include <unordered_map>
 #include <vector>
 
+#include "bindings/cpp/src/core/certainty.h"
 #include "bindings/cpp/src/core/messages.h"
 #include "bindings/cpp/src/core/pool.h"
 #include "bindings/cpp/src/core/timer_heap.h"
@@ -21,11 +22,12 @@ struct Session {
   base::LeaseId lease;
   base::Duration ttl;
   std::string secret;
-  bool alive = false;          // neither closed nor lost
-  base::Instant good_sent;     // of the newest attempt that was answered yes
-  base::Instant deadline;      // local_deadline(good_sent, ttl); only shorten() moves it back
-  bool jeopardy_told = false;  // since good_sent
-  uint32_t ops = 0;            // operations under it that aren't over
+  bool alive = false;       // neither closed nor lost
+  base::Instant good_sent;  // of the newest attempt that was answered yes
+  base::Instant deadline;   // local_deadline(good_sent, ttl); only shorten() moves it back
+  std::shared_ptr<Certainty> certainty;  // the deadline, for other threads
+  bool jeopardy_told = false;            // since good_sent
+  uint32_t ops = 0;                      // operations under it that aren't over
   bool drop_on_disconnect = false;
   bool by_hand = false;  // its program renews it: it is never due
   base::Instant claim_again_at;
@@ -47,11 +49,12 @@ class Sessions {
                bool by_hand = false);
   Session* find(SessionId id);
   size_t alive() const { return alive_; }
+  // `visit` may end sessions.
   template <class Visit>
-  void for_each(Visit visit) {
-    for (uint32_t slot = 0; slot < pool_.slots(); ++slot) {
-      if (Session* session = pool_.find(slot)) visit(*session);
-    }
+  void for_each_alive(Visit visit) {
+    pool_.for_each([&](Session& session) {
+      if (session.alive) visit(session);
+    });
   }
 
   // No more renewals and no more watching; true if it was alive.
@@ -85,6 +88,8 @@ class Sessions {
   Session* take_watched(base::Instant now);
   // Its caller gets it in this event: of jeopardy it is to hear after that.
   void hand_out(Session& session, base::Instant now);
+
+  void check_invariants();
 
  private:
   void set_due(const Session& session, base::Instant at);

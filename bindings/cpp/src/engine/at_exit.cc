@@ -1,8 +1,8 @@
 #include "bindings/cpp/src/engine/at_exit.h"
 
-#include <atomic>
+#include <openssl/crypto.h>
+
 #include <condition_variable>
-#include <cstdlib>
 #include <mutex>
 #include <set>
 
@@ -40,11 +40,17 @@ void settle_all() {
   all.changed.wait_for(lock, kExitPatience, [&all] { return all.owing.empty(); });
 }
 
+// A library is set up before the program's global objects, so this is destroyed after them.
+struct AtExit {
+  // OpenSSL's own exit handler would run before those objects release their locks over TLS.
+  AtExit() { OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr); }
+  ~AtExit() { settle_all(); }
+};
+const AtExit at_exit;
+
 }  // namespace
 
 RunningEngine::RunningEngine(Engine& engine) : engine_(engine) {
-  static std::atomic<bool> is_registered{false};  // a child inherits the handler
-  if (!is_registered.exchange(true)) std::atexit(settle_all);
   Engines& all = engines();
   const std::lock_guard lock(all.mutex);
   all.running.insert(&engine);

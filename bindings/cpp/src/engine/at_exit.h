@@ -4,6 +4,7 @@
 // held the last one itself, for a release that main() had asked for a moment before. Then nobody
 // waits, and exit() would end the thread in the middle: the lock stayed held until its lease ended.
 // So exit() waits, but no longer than kExitPatience, until every engine that runs owes nothing.
+// It does so after the destructors of the program's global objects, which may give locks back too.
 #pragma once
 
 #include <chrono>

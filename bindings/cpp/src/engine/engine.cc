@@ -6,6 +6,7 @@
 
 #include <optional>
 #include <system_error>
+#include <utility>
 
 #include "bindings/cpp/src/engine/at_exit.h"
 #include "bindings/cpp/src/engine/boottime_timer.h"
@@ -124,14 +125,10 @@ bool Engine::run(std::function<void()> work) {
 }
 
 void Engine::post_when_settled(std::function<void()> settled) {
-  loop_->post([this, settled = std::move(settled)]() noexcept { when_settled(settled); });
-}
-
-void Engine::when_settled(std::function<void()> settled) {
-  if (stopping_) return;
-  if (!core_.owes()) return settled();
-  at(rpc::boottime_now() + base::Duration::from_ms(1),
-     [this, settled = std::move(settled)] { when_settled(settled); });
+  loop_->post([this, settled = std::move(settled)]() noexcept {
+    settled_ = settled;
+    on_time();
+  });
 }
 
 void Engine::shut_down() {
@@ -199,30 +196,13 @@ void Engine::take_events() {
 }
 
 void Engine::on_time() noexcept {
-  while (!timers_.empty() && timers_.begin()->first.first <= rpc::boottime_now()) {
-    auto work = std::move(timers_.begin()->second);
-    timers_.erase(timers_.begin());
-    work();
-  }
   with_core([](Core& core, Instant now, Effects& fx) { core.on_timer(now, fx); });
 }
 
-Engine::TimerId Engine::at(Instant at, std::function<void()> work) {
-  TimerId id{at, ++last_timer_};
-  timers_.emplace(id, std::move(work));
-  arm();
-  return id;
-}
-
-void Engine::arm() {
-  Instant next = core_.next_timer();
-  if (!timers_.empty()) next = std::min(next, timers_.begin()->first.first);
-  if (outside_ != nullptr) outside_->timer.arm(next);
-}
-
 void Engine::carry_out() {
+  for (ConnectionId connection : effects_.trusted) outside_->transport.trust(connection);
   for (const Effects::Connect& effect : effects_.connects) {
-    outside_->transport.connect(effect.connection, effect.address);
+    outside_->transport.connect(effect.connection, effect.address, effect.through_others);
   }
   for (const Effects::Send& effect : effects_.sends) {
     outside_->transport.send(effect.connection, effect.request, *effect.body);
@@ -234,8 +214,9 @@ void Engine::carry_out() {
     deliveries_.emplace_back(std::move(completion));
   }
   if (effects_.shut_down) outside_->finished.fulfiller->fulfill();
-  arm();
+  if (outside_ != nullptr) outside_->timer.arm(core_.next_timer());
   deliver();
+  if (settled_ && !stopping_ && !core_.owes()) std::exchange(settled_, nullptr)();
 }
 
 // -- deliveries -----------------------------------------------------------------------------------
@@ -252,7 +233,10 @@ void Engine::deliver() noexcept {
       auto& event = std::get<SessionEvent>(delivery);
       auto found = sessions_.find(event.session);
       if (found == sessions_.end()) continue;
-      OnSession on_event = found->second;  // a copy: it may unwatch itself
+      OnSession on_event = found->second;  // a copy: callbacks may open sessions
+      if (std::holds_alternative<Lost>(event.what) || std::holds_alternative<Closed>(event.what)) {
+        sessions_.erase(found);
+      }
       on_event(event);
     }
   }

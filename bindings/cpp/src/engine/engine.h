@@ -7,7 +7,6 @@
 #include <atomic>
 #include <condition_variable>
 #include <functional>
-#include <map>
 #include <memory>
 #include <mutex>
 #include <thread>
@@ -68,14 +67,8 @@ class Engine {
     }
   }
   Core& core() { return core_; }
-  bool stopping() const { return stopping_; }  // no further calls
-  void watch_session(SessionId session, OnSession on_event);
-  void unwatch_session(SessionId session) { sessions_.erase(session); }
-
-  // Calls `work` at `at` or soon after, unless dropped before.
-  using TimerId = std::pair<base::Instant, uint64_t>;
-  TimerId at(base::Instant at, std::function<void()> work);
-  void drop_timer(const TimerId& id) { timers_.erase(id); }
+  bool stopping() const { return stopping_; }                 // no further calls
+  void watch_session(SessionId session, OnSession on_event);  // until it is lost or closed
 
  private:
   struct Call {
@@ -85,7 +78,6 @@ class Engine {
 
   void start();  // under mutex_
   void shut_down();
-  void when_settled(std::function<void()> settled);
   void thread_main();
   void serve();
   bool end_turn();
@@ -94,7 +86,6 @@ class Engine {
   void carry_out();
   void deliver() noexcept;  // what a callback throws has nowhere to go
   void deliver_outcome(Completion& completion);
-  void arm();
 
   // What the core's effects become on the loop. Only engine.cc needs to know KJ for it.
   struct Outside;
@@ -106,8 +97,7 @@ class Engine {
   std::vector<Call> calls_;     // by ref - 1
   std::vector<Ref> free_refs_;
   std::unordered_map<SessionId, OnSession> sessions_;
-  std::map<TimerId, std::function<void()>> timers_;
-  uint64_t last_timer_ = 0;
+  std::function<void()> settled_;  // see post_when_settled()
   std::vector<std::variant<SessionEvent, Completion>> deliveries_;
   size_t delivered_ = 0;
   bool delivering_ = false;

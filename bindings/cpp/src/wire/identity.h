@@ -1,4 +1,4 @@
-// What nodes tell about names and TLS, from the wire into what callers see.
+// The caller's name as a node tells it, from the wire into what callers see.
 #pragma once
 
 #include "bindings/cpp/src/core/messages.h"
@@ -7,7 +7,5 @@
 namespace holdfast::client {
 
 Response identity_of(wire::Cell::WhoamiResults::Reader from);
-// Into `to.spare.more`, where protection_of() finds it.
-void read_protection(wire::NodeStatus::Reader from, NodeStatus& to);
 
 }  // namespace holdfast::client

@@ -1,11 +1,12 @@
-// Core: surveys: asking every member of the cell how it is (Cell::status).
+#include "bindings/cpp/src/core/surveys.h"
+
 #include <algorithm>
 #include <functional>
 #include <iterator>
 #include <map>
 #include <tuple>
 
-#include "bindings/cpp/src/core/core.h"
+#include "rpc/infos/later_fields.h"
 
 namespace holdfast::client {
 
@@ -13,12 +14,6 @@ using base::Instant;
 using base::kNever;
 
 namespace {
-
-std::string hex(uint64_t value) {
-  std::string text(16, '0');
-  for (size_t i = 16; i-- > 0; value >>= 4) text[i] = "0123456789abcdef"[value & 15];
-  return text;
-}
 
 // Of nodes that say that they belong to one cell.
 using Answers = std::vector<const StatusResponse*>;
@@ -56,11 +51,20 @@ void add_why_away(NodeStatus& node, const StatusResponse& answer) {
   }
 }
 
+// A silent member's certificate is what an administrator needs to ban it.
+void add_certificate(NodeStatus& node, const StatusResponse& answer) {
+  for (const auto& [member, certificate] : answer.certificates) {
+    if (member == node.id && node.role == "unreachable") {
+      rpc::edit_texts(node).certificate = certificate;
+    }
+  }
+}
+
 CellStatus status_of(const Answers& answers) {
   CellStatus cell;
   uint64_t chosen = 0;
   for (const StatusResponse* answer : answers) {
-    if (answer->cell != 0) cell.cell = hex(answer->cell);
+    if (answer->cell != 0) cell.cell = cell_text(answer->cell);
     cell.revision = std::max(cell.revision, answer->revision);
     chosen = std::max(chosen, answer->node.chosen);
     // One node may have been asked under two names.
@@ -81,83 +85,104 @@ CellStatus status_of(const Answers& answers) {
   }
   for (NodeStatus& node : cell.nodes) {
     if (node.role != "unreachable") node.lag = chosen - std::min(chosen, node.applied);
-    for (const StatusResponse* answer : answers) add_why_away(node, *answer);
+    for (const StatusResponse* answer : answers) {
+      add_why_away(node, *answer);
+      add_certificate(node, *answer);
+    }
   }
   std::ranges::sort(cell.nodes, {}, &NodeStatus::id);
   return cell;
 }
 
-}  // namespace
-
-void Core::status(Ref ref, Instant now, Effects& fx, StatusRequest asked) {
-  begin_event();
-  Survey survey;
-  survey.id = ++last_survey_;
-  survey.ref = ref;
-  survey.question = asked;
-  survey.deadline = survey.until = now + options_.request_timeout;
-  survey.next_step = now;
-  surveys_.push_back(std::move(survey));
-  settle(now, fx);
-}
-
-void Core::continue_surveys(Instant now, Effects& fx) {
-  for (size_t i = 0; i < surveys_.size();) {
-    step_survey(surveys_[i], now, fx);
-    if (survey_over(surveys_[i], now)) {
-      end_survey(surveys_[i], now, fx);
-      surveys_.erase(surveys_.begin() + static_cast<std::ptrdiff_t>(i));
-    } else {
-      ++i;
-    }
+// The nodes may reach the member well, so their reason would mislead.
+void name_strangers(CellStatus& cell, const Router& router) {
+  for (NodeStatus& member : cell.nodes) {
+    const auto node = std::ranges::find(router.nodes(), member.address, &Router::Node::address);
+    if (member.role != "unreachable" || node == router.nodes().end()) continue;
+    if (!node->stranger.empty()) member.away = node->stranger;
   }
 }
 
-void Core::step_survey(Survey& survey, Instant now, Effects& fx) {
+}  // namespace
+
+void Surveys::begin(Ref ref, StatusRequest request, Instant now, Instant deadline) {
+  surveys_.push_back({++last_id_, ref, request, deadline, now, {}});
+}
+
+void Surveys::fail_all(const Failure& why, Effects& fx) {
+  for (const Survey& survey : surveys_) fx.completions.push_back({survey.ref, why});
+  surveys_.clear();
+}
+
+Instant Surveys::next_timer() const {
+  Instant next = kNever;
+  for (const Survey& survey : surveys_) next = std::min({next, survey.until, survey.next_step});
+  return next;
+}
+
+std::vector<Surveys::Question> Surveys::step(Instant now, Effects& fx) {
+  std::vector<Question> questions;
+  for (auto survey = surveys_.begin(); survey != surveys_.end();) {
+    step(*survey, now, fx, questions);
+    if (is_over(*survey, now)) {
+      fx.completions.push_back({survey->ref, outcome_of(*survey, now)});
+      survey = surveys_.erase(survey);
+    } else {
+      ++survey;
+    }
+  }
+  return questions;
+}
+
+void Surveys::step(Survey& survey, Instant now, Effects& fx, std::vector<Question>& questions) {
   using State = Router::Node::State;
   bool retry = survey.next_step <= now;
   if (retry) survey.next_step = now + kSurveyStep;
   survey.nodes.resize(router_.nodes().size());
-  bool anybody = std::any_of(survey.nodes.begin(), survey.nodes.end(),
-                             [](const Survey::Asked& node) { return node.status.has_value(); });
-  Router::Questions questions;
+  bool anybody = std::ranges::any_of(survey.nodes, [](const Asked& it) { return !!it.status; });
   for (uint32_t i = 0; i < survey.nodes.size(); ++i) {
-    Survey::Asked& asked = survey.nodes[i];
+    Asked& asked = survey.nodes[i];
     const Router::Node& node = router_.nodes()[i];
     if (node.state == State::kUp) {
       // One that stands still owes its answer to an earlier question: another one would lie there,
       // too.
-      if (node.asked && now - node.asked_at >= kSurveyWait) continue;
-      if (!asked.asked) questions.push_back(i);
-      asked.asked = true;
+      if (asked.request || (node.asked && now - node.asked_at >= kSurveyWait)) continue;
+      const bool is_ours = router_.was_given(i) || router_.counts(i);
+      asked.request = is_ours ? survey.request : StatusRequest{};
+      questions.push_back({survey.id, i, *asked.request});
     } else if (node.state == State::kIdle || node.state == State::kBackingOff) {
       // Once each; again and again only while nobody at all has answered.
-      bool again = !anybody && retry && node.retry_at <= now;
-      if (!asked.tried || again) router_.connect(i, now, fx);
+      const bool again = !anybody && retry && node.retry_at <= now;
+      const bool detours = !node.stranger.empty() && !node.is_detour && !asked.detoured;
+      if (!asked.tried || again || detours) router_.connect(i, now, fx);
       asked.tried = true;
-      asked.asked = false;
-    }
-  }
-  ask(questions, survey.id, survey.question, now, fx);
-}
-
-void Core::on_survey_status(uint64_t id, uint32_t node, const StatusResponse& status, Instant now) {
-  for (Survey& survey : surveys_) {
-    if (survey.id != id) continue;
-    survey.nodes[node].status = status;
-    survey.until = std::min(survey.until, now + kSurveyWait);
-    for (const auto& member : status.members) {
-      router_.find(member.id, member.address, status.cell);
+      asked.detoured |= detours;
+      asked.request.reset();
     }
   }
 }
 
-bool Core::survey_over(const Survey& survey, Instant now) const {
+void Surveys::on_status(uint64_t id, uint32_t node, const StatusResponse& status, Instant now) {
+  const auto survey = std::ranges::find(surveys_, id, &Survey::id);
+  const bool counts = router_.counts(node);
+  // A node without a cell is shown, but names nobody.
+  if (survey == surveys_.end() || (!counts && status.cell != 0)) return;
+  Asked& asked = survey->nodes[node];
+  if (counts && asked.request && asked.request->verify != survey->request.verify) {
+    return asked.request.reset();  // it has shown its cell, and gets the real question now
+  }
+  asked.status = status;
+  survey->until = std::min(survey->until, now + kSurveyWait);
+  if (!counts) return;
+  for (const auto& member : status.members) router_.find(member.id, member.address, status.cell);
+}
+
+bool Surveys::is_over(const Survey& survey, Instant now) const {
   if (survey.until <= now) return true;
   bool answered = false;
   for (uint32_t i = 0; i < router_.nodes().size(); ++i) {
     if (i >= survey.nodes.size()) return false;  // just heard of
-    const Survey::Asked& asked = survey.nodes[i];
+    const Asked& asked = survey.nodes[i];
     answered |= asked.status.has_value();
     bool failed = asked.tried && router_.nodes()[i].state == Router::Node::State::kBackingOff;
     if (!asked.status && !failed) return false;
@@ -165,17 +190,15 @@ bool Core::survey_over(const Survey& survey, Instant now) const {
   return answered || router_.refusal().has_value();
 }
 
-void Core::end_survey(Survey& survey, Instant now, Effects& fx) {
+Outcome Surveys::outcome_of(const Survey& survey, Instant now) const {
   std::map<uint64_t, Answers> cells;
-  for (const Survey::Asked& asked : survey.nodes) {
+  for (const Asked& asked : survey.nodes) {
     if (asked.status) cells[asked.status->cell].push_back(&*asked.status);
   }
   if (cells.empty()) {
-    Failure silence{Code::unavailable,
-                    "no node of the cell was reached in time (" + router_.complaint(now) + ")",
-                    {}};
-    fx.completions.push_back({survey.ref, router_.refusal().value_or(std::move(silence))});
-    return;
+    const std::string why = router_.complaint(now);
+    return router_.refusal().value_or(
+        Failure{Code::unavailable, "no node of the cell was reached in time (" + why + ")", {}});
   }
   // Nodes without a cell, which are being founded or join one, are shown with the first.
   Answers homeless;
@@ -187,7 +210,8 @@ void Core::end_survey(Survey& survey, Instant now, Effects& fx) {
   std::ranges::copy(homeless, std::back_inserter(by_rank.front()));
   CellStatus status = status_of(by_rank.front());
   for (size_t i = 1; i < by_rank.size(); ++i) status.others.push_back(status_of(by_rank[i]));
-  fx.completions.push_back({survey.ref, std::move(status)});
+  name_strangers(status, router_);
+  return status;
 }
 
 }  // namespace holdfast::client

@@ -1,0 +1,128 @@
+#include "bindings/cpp/src/core/outbox.h"
+
+#include <algorithm>
+
+namespace holdfast::client {
+
+using base::Instant;
+using base::kNever;
+
+Outbox::Queue& Outbox::enqueue(Op& op) {
+  HF_ASSERT(op.in_flight == 0 && !op.queued);
+  op.queued = true;
+  op.resend_at = kNever;
+  calls_.arm(op);
+  ++queued_;
+  queued_mutations_ += op.is_mutation();
+  if (op.kind == OpKind::kReadAnywhere) return for_anybody_;
+  if (!op.is_mutation()) return reading_;
+  return op.takes() ? taking_ : changing_;
+}
+
+void Outbox::submit(Op& op) {
+  enqueue(op).push_back(op.id());
+}
+
+void Outbox::resubmit(Op& op) {
+  enqueue(op).push_front(op.id());
+}
+
+void Outbox::withdraw(Op& op) {
+  if (!op.queued) return;
+  op.queued = false;
+  --queued_;
+  queued_mutations_ -= op.is_mutation();
+}
+
+void Outbox::send_to_anybody(Instant now, Effects& fx) {
+  if (for_anybody_.empty()) return;
+  const ConnectionId anybody = router_.leader() != 0 ? router_.leader() : router_.anybody();
+  if (anybody != 0) send(for_anybody_, anybody, now, fx);
+}
+
+void Outbox::send_to_leader(Instant now, Effects& fx) {
+  send_anyway_at_ = kNever;
+  if (numbers_.has_room()) full_since_ = kNever;
+  for (Queue* queue : {&reading_, &changing_, &taking_}) send(*queue, router_.leader(), now, fx);
+}
+
+void Outbox::send(Queue& queue, ConnectionId connection, Instant now, Effects& fx) {
+  for (; !queue.empty(); queue.pop_front()) {
+    Op* op = calls_.find(queue.front());
+    if (op == nullptr || !op->queued) continue;
+    if (!may_send(*op, now)) return;
+    withdraw(*op);
+    transmit(*op, connection, kPatience, now, fx);
+  }
+}
+
+bool Outbox::may_send(const Op& op, Instant now) {
+  if (!op.is_mutation()) return true;
+  if (!numbers_.client()) return false;
+  if (op.gives_back()) return giving_ < kMaxUnderWay;
+  // An op that has its number has its place at the cell.
+  const bool has_room = op.number() != 0 || numbers_.has_room();
+  // Without room and without an answer to wait for, the cell's refusal is the right answer.
+  if (!op.wait) return has_room ? using_ < kMaxUnderWay : using_ + giving_ == 0;
+  if (has_room) return true;
+  full_since_ = std::min(full_since_, now);
+  if (full_since_ + kRoomPatience <= now) return true;
+  send_anyway_at_ = full_since_ + kRoomPatience;
+  return false;
+}
+
+void Outbox::transmit(Op& op, ConnectionId connection, base::Duration patience, Instant now,
+                      Effects& fx) {
+  HF_ASSERT(op.in_flight == 0);
+  if (op.is_mutation() && op.number() == 0) {
+    numbers_.give(op.command().op);
+    op.heard = false;
+  }
+  if (op.attempts++ == 0) op.first_sent = now;
+  op.last_sent = now;
+  if (op.deadline_until_sent) {
+    op.deadline_until_sent = false;
+    op.deadline = kNever;
+    calls_.arm(op);
+  }
+  op.connection = connection;
+  op.in_flight = (++last_request_ << kSlotBits) | op.slot;
+  fx.sends.push_back({connection, op.in_flight, &op.request});
+  if (op.is_for_anybody()) return;
+  ++(op.wait ? waiting_ : ordinary_);
+  if (op.is_mutation() && !op.wait) ++(op.gives_back() ? giving_ : using_);
+  router_.on_sent(patience, now);
+}
+
+void Outbox::land(Op& op) {
+  HF_ASSERT(op.in_flight != 0);
+  op.in_flight = 0;
+  op.connection = 0;
+  if (op.is_for_anybody()) return;
+  --(op.wait ? waiting_ : ordinary_);
+  if (op.is_mutation() && !op.wait) --(op.gives_back() ? giving_ : using_);
+}
+
+void Outbox::recall(Op& op, Effects& fx) {
+  if (op.in_flight == 0) return;
+  fx.drops.push_back({op.connection, op.in_flight});
+  land(op);
+}
+
+void Outbox::check_invariants() const {
+  size_t queued = 0;
+  size_t in_flight = 0;
+  size_t numbered = 0;
+  calls_.for_each([&](const Op& op) {
+    HF_ASSERT(!op.queued || op.in_flight == 0);
+    queued += op.queued;
+    in_flight += op.in_flight != 0 && !op.is_for_anybody();
+    numbered += op.number() != 0;
+  });
+  HF_ASSERT(queued == queued_);
+  HF_ASSERT(in_flight == waiting_ + ordinary_);
+  HF_ASSERT(giving_ + using_ <= ordinary_);
+  HF_ASSERT(numbered == numbers_.unanswered());
+}
+
+}  // namespace holdfast::client

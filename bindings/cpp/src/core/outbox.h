@@ -1,0 +1,76 @@
+// Outbox: the ops that wait to be sent, in order, and how many are in flight.
+//
+// A mutation needs the client's id, and room for its answer at the cell. While room is short it
+// waits here, so that the cell doesn't refuse a program for having many calls under way.
+#pragma once
+
+#include <deque>
+
+#include "bindings/cpp/src/core/calls.h"
+#include "bindings/cpp/src/core/numbers.h"
+#include "bindings/cpp/src/core/router.h"
+
+namespace holdfast::client {
+
+// Mutations in flight at once, queued acquires not counted; those that give something back are
+// counted apart.
+constexpr size_t kMaxUnderWay = 512;
+// The client can't tell a wait that is queued at the cell from one that is about to be granted.
+// If no answer makes room for this long, further waits are sent, and the cell refuses them.
+constexpr base::Duration kRoomPatience = base::Duration::from_ms(1000);
+
+class Outbox {
+ public:
+  Outbox(Calls& calls, Numbers& numbers, Router& router)
+      : calls_(calls), numbers_(numbers), router_(router) {}
+
+  void submit(Op& op);
+  void resubmit(Op& op);  // ahead of the others
+  void withdraw(Op& op);  // if it is queued
+
+  void send_to_anybody(base::Instant now, Effects& fx);
+  void send_to_leader(base::Instant now, Effects& fx);
+  // Sends at once. The leader's silence is noticed within `patience`.
+  void transmit(Op& op, ConnectionId connection, base::Duration patience, base::Instant now,
+                Effects& fx);
+  void land(Op& op);                 // its response has come
+  void recall(Op& op, Effects& fx);  // nobody waits for its response, if it is in flight
+
+  bool has_mutations() const { return queued_mutations_ > 0; }
+  bool needs_leader() const { return queued_ > 0 || ordinary_ > 0 || waiting_ > 0; }
+  Router::Load load() const { return {ordinary_ > 0, waiting_ > 0}; }
+  bool holds_back_waits() const { return send_anyway_at_ != base::kNever; }
+  base::Instant next_timer() const { return send_anyway_at_; }  // while there is a leader
+
+  void check_invariants() const;
+
+ private:
+  using Queue = std::deque<CallId>;  // oldest first; entries of ops that have left it are skipped
+
+  Queue& enqueue(Op& op);
+  void send(Queue& queue, ConnectionId connection, base::Instant now, Effects& fx);
+  bool may_send(const Op& op, base::Instant now);
+
+  Calls& calls_;
+  Numbers& numbers_;
+  Router& router_;
+
+  // Ops that may free a lock don't wait behind those that take one, nor reads behind either.
+  Queue taking_;
+  Queue changing_;  // all other mutations
+  Queue reading_;
+  Queue for_anybody_;  // they need no leader
+  size_t queued_ = 0;
+  size_t queued_mutations_ = 0;
+  base::Instant full_since_ = base::kNever;  // a wait has found no room, and there was none since
+  base::Instant send_anyway_at_ = base::kNever;
+
+  // In flight to a leader.
+  size_t waiting_ = 0;   // their answers may take for ever
+  size_t ordinary_ = 0;  // all others; of these:
+  size_t giving_ = 0;    // mutations that give something back
+  size_t using_ = 0;     // the other mutations
+  uint64_t last_request_ = 0;
+};
+
+}  // namespace holdfast::client

@@ -1,0 +1,57 @@
+"""A client stays in the cell that it was given, whoever answers at the members' addresses."""
+
+import json
+
+from cell import Cell, wait_for
+
+
+def move(cell, addresses):
+    """Starts nodes at other addresses, and doesn't tell the cell."""
+    for i in addresses:
+        cell.stop(i)
+    for i, address in addresses.items():
+        cell.nodes[i].listed, cell.nodes[i].address = cell.nodes[i].address, address
+    cell.start(*addresses)
+
+
+def let_lead(cell, i):
+    def leads():
+        cell.lockctl("leader", "transfer", i)
+        return cell.leader() == i
+    wait_for(leads, f"node {i} leads", 60, interval=0.2)
+
+
+def roles(cell, endpoint):
+    done = cell.lockctl("-o", "json", "status", endpoints=endpoint)
+    assert "cells" not in done.stderr
+    nodes = json.loads(done.stdout)["nodes"] if done.stdout else []
+    return {int(node["id"]): node["role"] for node in nodes}
+
+
+def test_a_moved_leader_is_reached_through_a_follower_and_a_stranger_gets_no_command(cell):
+    cell.wait_leader()
+    given, former = cell.nodes[1].address, cell.nodes[2].address
+    move(cell, {2: f"{cell.network.address(2)}:{cell.first_port + 9}"})
+    let_lead(cell, 2)
+    assert cell.lockctl("acquire", "ledger", "--ttl", "1h", endpoints=given).returncode == 0
+
+    with Cell(nodes=1, start=False) as other:
+        other.nodes[1].address = former
+        other.start()
+        other.wait_leader()
+        done = cell.lockctl("run", "-n", "ledger", "--", "echo", "ran", endpoints=given)
+        assert (done.stdout, done.returncode) == ("", 1), done.stderr
+        assert cell.lockctl("run", "free", "--", "true", endpoints=given).returncode == 0
+        wait_for(lambda: roles(cell, given) == {1: "follower", 2: "leader", 3: "follower"},
+                 lambda: f"status shows {roles(cell, given)}")
+        assert other.lockctl("-o", "json", "history").stdout.count("lease") == 0
+
+
+def test_two_nodes_may_swap_their_addresses(cell):
+    cell.wait_leader()
+    move(cell, {1: cell.nodes[2].address, 2: cell.nodes[1].address})
+    let_lead(cell, 2)
+    given = cell.nodes[3].address
+    assert cell.lockctl("run", "ledger", "--", "true", endpoints=given).returncode == 0
+    wait_for(lambda: roles(cell, given) == {1: "follower", 2: "leader", 3: "follower"},
+             lambda: f"status shows {roles(cell, given)}")
