@@ -13,8 +13,8 @@ using Kind = store::StoreError::Kind;
 
 namespace {
 
-constexpr size_t kWalHeader = 32;
-constexpr size_t kFrame = 24 + 4096;
+constexpr size_t kWalHeaderSize = 32;
+constexpr size_t kFrameBytes = 24 + 4096;
 
 void flip_text(const std::string& path, const std::string& text) {
   const size_t at = read_file(path).find(text);
@@ -58,8 +58,8 @@ struct BytesFile final : store::File {
 size_t live_frames(const std::string& wal) {
   const std::string bytes = read_file(wal);
   size_t frames = 0;
-  while (kWalHeader + (frames + 1) * kFrame <= bytes.size() &&
-         bytes.compare(kWalHeader + frames * kFrame + 8, 8, bytes, 16, 8) == 0) {
+  while (kWalHeaderSize + (frames + 1) * kFrameBytes <= bytes.size() &&
+         bytes.compare(kWalHeaderSize + frames * kFrameBytes + 8, 8, bytes, 16, 8) == 0) {
     ++frames;
   }
   return frames;
@@ -353,7 +353,7 @@ TEST_CASE("WAL: any flipped bit with two transactions behind it is refused as da
   const std::string wal = copy + "/log.db-wal";
   for (size_t frame = 0; frame + 4 < frames; ++frame) {
     for (const size_t offset : {1, 5, 9, 17, 22, 24, 1000, 4100}) {  // each field of its header
-      const size_t at = kWalHeader + frame * kFrame + offset;
+      const size_t at = kWalHeaderSize + frame * kFrameBytes + offset;
       flip(wal, at);
       const auto damage = scan(wal);
       REQUIRE_MESSAGE(damage, "frame " << frame + 1 << ", byte " << offset);
@@ -362,7 +362,7 @@ TEST_CASE("WAL: any flipped bit with two transactions behind it is refused as da
     }
   }
   CHECK_FALSE(scan(wal));
-  flip(wal, kWalHeader + 5 * kFrame + 100);
+  flip(wal, kWalHeaderSize + 5 * kFrameBytes + 100);
   const Refused refused = recovering(copy);
   CHECK(refused.kind == Kind::kDamaged);
   CHECK(refused.says("/log.db-wal: frame 6 is unreadable"));
@@ -377,9 +377,9 @@ TEST_CASE("WAL: a flipped bit anywhere in the last transaction but one is refuse
   const std::string wal = dir.data() + "/log.db-wal";
   const size_t frames = live_frames(wal);
   const size_t before_last = frames - 2;  // each slot was a transaction of one frame
-  for (size_t offset = 0; offset < kFrame; ++offset) {
+  for (size_t offset = 0; offset < kFrameBytes; ++offset) {
     if (offset >= 4 && offset < 8) continue;  // that it is the end of a transaction
-    const size_t at = kWalHeader + before_last * kFrame + offset;
+    const size_t at = kWalHeaderSize + before_last * kFrameBytes + offset;
     flip(wal, at);
     const auto damage = scan(wal);
     REQUIRE_MESSAGE(damage, "byte " << offset);
@@ -411,11 +411,11 @@ TEST_CASE("WAL: whichever sectors of the last transaction a crash leaves out, it
   constexpr int kRounds = 2000;
 #endif
   for (int round = 0; round < kRounds; ++round) {
-    BytesFile torn(after.substr(0, kWalHeader + 120 * kFrame));
+    BytesFile torn(after.substr(0, kWalHeaderSize + 120 * kFrameBytes));
     for (size_t at = 0; at < torn.bytes.size(); at += 512) {
       if (random.chance(0.5)) torn.bytes.replace(at, 512, before, at, 512);
     }
-    torn.bytes.resize(kWalHeader + 120 * kFrame);
+    torn.bytes.resize(kWalHeaderSize + 120 * kFrameBytes);
     REQUIRE_FALSE(store::scan_wal(torn).damage);
   }
 }
@@ -423,7 +423,7 @@ TEST_CASE("WAL: whichever sectors of the last transaction a crash leaves out, it
 TEST_CASE("WAL: a flipped bit in its header is refused as damage") {
   TempDir dir;
   make_used_directory(dir.data(), 3);
-  for (size_t offset = 0; offset < kWalHeader; ++offset) {
+  for (size_t offset = 0; offset < kWalHeaderSize; ++offset) {
     flip(dir.data() + "/log.db-wal", offset);
     const auto damage = scan(dir.data() + "/log.db-wal");
     REQUIRE_MESSAGE(damage, "byte " << offset);
@@ -439,8 +439,8 @@ TEST_CASE("WAL: a flipped bit in the last transaction is damage, told by the mar
   make_used_directory(dir.data(), 6);
   const size_t last = live_frames(dir.data() + "/log.db-wal") - 1;
   for (const size_t offset :
-       {size_t{0}, size_t{5}, size_t{9}, size_t{17}, size_t{24}, kFrame - 1}) {
-    const size_t at = kWalHeader + last * kFrame + offset;
+       {size_t{0}, size_t{5}, size_t{9}, size_t{17}, size_t{24}, kFrameBytes - 1}) {
+    const size_t at = kWalHeaderSize + last * kFrameBytes + offset;
     flip(dir.data() + "/log.db-wal", at);
     for (const char* boot_id : {"boot", "next boot", ""}) {
       const Refused refused = refusal_of([&] { open_log(dir.data(), boot_id); });
@@ -460,7 +460,7 @@ TEST_CASE("WAL: without the mark, a bad last transaction is damage within one bo
     TempDir dir;
     make_used_directory(dir.data(), 6);
     const size_t last = live_frames(dir.data() + "/log.db-wal") - 1;
-    flip(dir.data() + "/log.db-wal", kWalHeader + last * kFrame + 100);
+    flip(dir.data() + "/log.db-wal", kWalHeaderSize + last * kFrameBytes + 100);
     if (is_missing) {
       std::filesystem::remove(dir.data() + "/log.db-mark");
     } else {
@@ -494,7 +494,7 @@ TEST_CASE("WAL: an end that a crash tore is no damage: only what wasn't acknowle
     const std::string copy = dir.path() + "/copy-" + std::to_string(torn);
     copy_directory(dir.data(), copy);
     std::string wal = read_file(copy + "/log.db-wal");
-    wal.replace(kWalHeader + torn * kFrame, kFrame, kFrame, '\0');
+    wal.replace(kWalHeaderSize + torn * kFrameBytes, kFrameBytes, kFrameBytes, '\0');
     write_file(copy + "/log.db-wal", wal);
     // It isn't synced, so a power failure takes it along or leaves an older one.
     std::filesystem::remove(copy + "/log.db-mark");

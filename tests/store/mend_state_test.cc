@@ -49,7 +49,7 @@ void damage_state(FaultDisk& disk, const std::string& file) {
 }
 
 // What a start does. The slot through which the record goes.
-base::Slot start(FaultDisk& disk) {
+base::Slot start_mending(FaultDisk& disk) {
   const auto log = open_log_on(disk);
   std::unique_ptr<store::StateDb> state;
   try {
@@ -74,9 +74,9 @@ base::Slot start(FaultDisk& disk) {
 TEST_CASE("state.db: a damaged one is put aside, and what is missing then is told") {
   FaultDisk disk;
   live_a_while(disk);
-  CHECK(start(disk) == base::Slot{6});
+  CHECK(start_mending(disk) == base::Slot{6});
   damage_state(disk, "state.db");
-  CHECK(start(disk) == base::Slot{0});
+  CHECK(start_mending(disk) == base::Slot{0});
   const auto log = open_log_on(disk);
   CHECK(log->state_file() == "state-0.db");
   CHECK(disk.exists(std::string(kDir) + "/" + store::kDamagedStateFile));
@@ -100,10 +100,10 @@ TEST_CASE("state.db: with a damaged one its WAL is put aside, which alone has th
   static_cast<store::FileSystem&>(disk).open(file)->sync();
   const uint64_t bytes = disk.bytes(file + "-wal");
   REQUIRE(bytes > 0);
-  CHECK(start(disk) == base::Slot{0});
+  CHECK(start_mending(disk) == base::Slot{0});
   CHECK(disk.bytes(aside + "-wal") == bytes);
   damage_state(disk, "state-0.db");  // the next one must not be read with the old one's WAL
-  CHECK(start(disk) == base::Slot{0});
+  CHECK(start_mending(disk) == base::Slot{0});
   CHECK(disk.bytes(aside + "-wal") != bytes);
 }
 
@@ -111,9 +111,9 @@ TEST_CASE("state.db: the one that took a damaged one's place may be damaged as w
   FaultDisk disk;
   live_a_while(disk);
   damage_state(disk, "state.db");
-  CHECK(start(disk) == base::Slot{0});
+  CHECK(start_mending(disk) == base::Slot{0});
   damage_state(disk, "state-0.db");
-  CHECK(start(disk) == base::Slot{0});
+  CHECK(start_mending(disk) == base::Slot{0});
   CHECK(open_log_on(disk)->state_file() == "state.db");
 }
 
@@ -123,16 +123,16 @@ TEST_CASE("state.db: killed at any moment of putting it aside, the next start do
   damage_state(first, "state.db");
   std::vector<DiskImage> moments;
   first.before_change([&] { moments.push_back(first.image()); });
-  start(first);
+  start_mending(first);
   CHECK(moments.size() > 20);
   base::Random random(3);
   for (DiskImage& moment : moments) {
     {
       FaultDisk disk(moment);
-      CHECK(start(disk) == base::Slot{0});
+      CHECK(start_mending(disk) == base::Slot{0});
     }
     moment.lose_power(Keep::kNothing, random);
     FaultDisk disk(moment);
-    CHECK(start(disk) == base::Slot{0});
+    CHECK(start_mending(disk) == base::Slot{0});
   }
 }

@@ -19,6 +19,7 @@ store_tests = executable('store_tests',
   'flip_test.cc',
   'forced_cell_test.cc',
   'log_db_test.cc',
+  'member_notes_test.cc',
   'mend_state_test.cc',
   'missing_wal_test.cc',
   'new_cell_test.cc',
@@ -35,7 +36,7 @@ store_tests = executable('store_tests',
   'writer_thread_test.cc',
   dependencies: [scripted_disk, doctest_main_dep], include_directories: root_inc,
   cpp_args: '-DHOLDFAST_TEST_DATA="@0@"'.format(meson.project_source_root() / 'tests' / 'data'),
-  implicit_include_directories: false, override_options: unoptimized)
+  implicit_include_directories: false, override_options: quickly)
 # Two halves, for two cores.
 test('store under fire', store_tests, args: '--test-case=under fire:*', suite: 'store',
   timeout: 1800)

@@ -12,21 +12,21 @@ using namespace holdfast::store_test;
 
 namespace {
 
-const std::string kDir = "/node";
+const std::string kAsideDir = "/node";
 constexpr base::CellId kOldCell{0xabc};
 constexpr base::Revision kGivenOut{57};
 constexpr uint64_t kNewIncarnation = 4711;
 
-std::unique_ptr<store::LogDb> open_log_on(FaultDisk& disk, const std::string& dir, uint64_t node,
+std::unique_ptr<store::LogDb> open_log_in(FaultDisk& disk, const std::string& dir, uint64_t node,
                                           uint64_t new_incarnation = kNewIncarnation) {
   return std::make_unique<store::LogDb>(dir, base::NodeId{node}, base::Incarnation{new_incarnation},
                                         "", disk);
 }
 
 // Node 1 is a cell of its own.
-void live_a_while(FaultDisk& disk) {
-  const auto log = open_log_on(disk, kDir, 1, 1);
-  store::StateDb state(kDir, log->state_file(), log->incarnation(), disk);
+void live_before_giving_way(FaultDisk& disk) {
+  const auto log = open_log_in(disk, kAsideDir, 1, 1);
+  store::StateDb state(kAsideDir, log->state_file(), log->incarnation(), disk);
   base::LogWrite found;
   found.config = base::Config{kOldCell, {1}, {{{1}, log->incarnation(), "a:1", true}}};
   found.founding = base::FoundingState::kFounded;
@@ -41,21 +41,21 @@ void live_a_while(FaultDisk& disk) {
 }
 
 bool is_founded(FaultDisk& disk, const std::string& dir, uint64_t node) {
-  return open_log_on(disk, dir, node)->recover({1}).founding == base::FoundingState::kFounded;
+  return open_log_in(disk, dir, node)->recover({1}).founding == base::FoundingState::kFounded;
 }
 
 // What the next start does: node 2 has this directory now.
 void start(FaultDisk& disk) {
-  CHECK(store::finish_putting_aside(kDir, disk) <= kGivenOut);
-  if (disk.exists(kDir + "/log.db")) {
-    REQUIRE(is_founded(disk, kDir, 1));  // nothing had happened yet
-    store::put_aside(kDir, kOldCell, kGivenOut, disk);
+  CHECK(store::finish_putting_aside(kAsideDir, disk) <= kGivenOut);
+  if (disk.exists(kAsideDir + "/log.db")) {
+    REQUIRE(is_founded(disk, kAsideDir, 1));  // nothing had happened yet
+    store::put_aside(kAsideDir, kOldCell, kGivenOut, disk);
   }
-  CHECK(store::finish_putting_aside(kDir, disk) == kGivenOut);
-  const auto log = open_log_on(disk, kDir, 2);
+  CHECK(store::finish_putting_aside(kAsideDir, disk) == kGivenOut);
+  const auto log = open_log_in(disk, kAsideDir, 2);
   CHECK(log->incarnation().value == kNewIncarnation);
   CHECK(log->recover({}).founding == base::FoundingState::kEmpty);
-  const std::string aside = kDir + "/gave-way-0000000000000abc";
+  const std::string aside = kAsideDir + "/gave-way-0000000000000abc";
   CHECK(is_founded(disk, aside, 1));
   store::StateDb state(aside, "state.db", base::Incarnation{1}, disk);
   CHECK(state.load().meta.revision == kGivenOut);
@@ -92,41 +92,44 @@ void check_moments(const std::vector<DiskImage>& moments,
 TEST_CASE(
     "put aside: a crash at any moment leaves the old cell whole, and the next start goes on") {
   FaultDisk disk;
-  live_a_while(disk);
-  const auto moments = moments_of(disk, [&] { store::put_aside(kDir, kOldCell, kGivenOut, disk); });
+  live_before_giving_way(disk);
+  const auto moments =
+      moments_of(disk, [&] { store::put_aside(kAsideDir, kOldCell, kGivenOut, disk); });
   CHECK(moments.size() > 10);
   check_moments(moments, start);
 }
 
 TEST_CASE("put aside: what is put back may give way again") {
   FaultDisk disk;
-  live_a_while(disk);
-  const std::string first = store::put_aside(kDir, kOldCell, kGivenOut, disk);
-  live_a_while(disk);
-  CHECK(store::put_aside(kDir, kOldCell, {58}, disk) == first + "-2");
-  CHECK(store::finish_putting_aside(kDir, disk).value == 58);
+  live_before_giving_way(disk);
+  const std::string first = store::put_aside(kAsideDir, kOldCell, kGivenOut, disk);
+  live_before_giving_way(disk);
+  CHECK(store::put_aside(kAsideDir, kOldCell, {58}, disk) == first + "-2");
+  CHECK(store::finish_putting_aside(kAsideDir, disk).value == 58);
 }
 
 TEST_CASE("put aside: a note that can't be read is no small revision") {
   FaultDisk disk;
-  live_a_while(disk);
-  store::put_aside(kDir, kOldCell, kGivenOut, disk);
-  disk.overwrite(kDir + "/gave-way", 9, "x");
-  CHECK(refusal_of([&] { store::finish_putting_aside(kDir, disk); }).says("remove it and start"));
+  live_before_giving_way(disk);
+  store::put_aside(kAsideDir, kOldCell, kGivenOut, disk);
+  disk.overwrite(kAsideDir + "/gave-way", 9, "x");
+  CHECK(refusal_of([&] {
+          store::finish_putting_aside(kAsideDir, disk);
+        }).says("remove it and start"));
 }
 
 TEST_CASE("founding above: a crash leaves a node without a cell, or one with the whole record") {
   const base::Config config{{7}, {1}, {{{2}, {kNewIncarnation}, "a:1", true}}};
   FaultDisk disk;
-  { const auto log = open_log_on(disk, kDir, 2); }
+  { const auto log = open_log_in(disk, kAsideDir, 2); }
   const auto moments = moments_of(disk, [&] {
-    const auto log = open_log_on(disk, kDir, 2);
-    store::found_above(kDir, *log, config, kGivenOut, disk);
+    const auto log = open_log_in(disk, kAsideDir, 2);
+    store::found_above(kAsideDir, *log, config, kGivenOut, disk);
   });
   bool founded = false;
   check_moments(moments, [&](FaultDisk& left) {
-    const auto log = open_log_on(left, kDir, 2);
-    store::StateDb state(kDir, log->state_file(), log->incarnation(), left);
+    const auto log = open_log_in(left, kAsideDir, 2);
+    store::StateDb state(kAsideDir, log->state_file(), log->incarnation(), left);
     const base::StateRows rows = state.load();
     const base::RecoveredLog recovered = log->recover(rows.meta.applied);
     founded = recovered.founding != base::FoundingState::kEmpty;

@@ -7,5 +7,6 @@ daemon_tests = executable('daemon_tests',
   'gate_test.cc',
   'log_test.cc',
   dependencies: [daemon_dep, doctest_main_dep],
-  include_directories: root_inc, implicit_include_directories: false)
+  include_directories: root_inc, implicit_include_directories: false,
+  override_options: quickly)
 test('daemon', daemon_tests, suite: ['unit', 'threads'], timeout: 300)

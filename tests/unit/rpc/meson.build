@@ -6,4 +6,5 @@ test('rpc', executable('rpc_tests',
   'event_port_test.cc',
   'peer_link_test.cc',
   dependencies: [rpc_dep, locks_dep, doctest_main_dep, threads_dep, allocator_dep],
-  include_directories: root_inc, implicit_include_directories: false), suite: ['unit', 'threads'], timeout: 300)
+  include_directories: root_inc, implicit_include_directories: false,
+  override_options: quickly), suite: ['unit', 'threads'], timeout: 300)

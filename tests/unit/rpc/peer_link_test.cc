@@ -124,7 +124,7 @@ struct Near {
   std::optional<PeerLink> link;
 };
 
-struct World {
+struct LinkWorld {
   bool until(const std::function<bool()>& condition) { return run_until(loop, condition); }
   void pass(int64_t ms) { loop.timer().afterDelay(ms * kj::MILLISECONDS).wait(loop.wait_scope()); }
 
@@ -150,7 +150,7 @@ uint64_t from_of(const paxos::Message& message) {
 
 TEST_CASE("peer link: both say hello, then messages come in order, a turn's in one delivery") {
   // Why: P2 counts on order; and a call for each message would cost more than what is in it.
-  World world;
+  LinkWorld world;
   REQUIRE(world.until([&] { return world.near.link->up(); }));
   REQUIRE(world.far.hellos.size() == 1);
   CHECK(world.far.hellos[0].node == kNear);
@@ -179,7 +179,7 @@ TEST_CASE("peer link: both say hello, then messages come in order, a turn's in o
 
 TEST_CASE("peer link: large messages are parted into deliveries that the other side takes") {
   // Why: a delivery above the frame limit would end the link, again and again.
-  World world;
+  LinkWorld world;
   REQUIRE(world.until([&] { return world.near.link->up(); }));
   for (uint64_t i = 0; i < 12; ++i) {
     paxos::Accept accept;
@@ -198,7 +198,7 @@ TEST_CASE("peer link: large messages are parted into deliveries that the other s
 TEST_CASE("peer link: whoever is refused hears why, is not let in, and knocks slowly") {
   // Why: P10. A wiped node must learn that it is one; and it must not do so a hundred times a
   // second.
-  World world;
+  LinkWorld world;
   const auto begun = boottime_now();
   world.far.refusal = paxos::Refusal{"go away", true};
   REQUIRE(world.until([&] { return !world.near.refused.empty(); }));
@@ -219,7 +219,7 @@ TEST_CASE("peer link: whoever is refused hears why, is not let in, and knocks sl
 
 TEST_CASE("peer link: a peer that we refuse, or that is another node, gets no messages") {
   // Why: what a node says is for the member that it says it to.
-  World world;
+  LinkWorld world;
   SUBCASE("refused") {
     world.near.refusal = paxos::Refusal{"an old copy", false};
   }
@@ -236,7 +236,7 @@ TEST_CASE("peer link: a peer that we refuse, or that is another node, gets no me
 
 TEST_CASE("peer link: what a stranger delivers without having been admitted doesn't count") {
   // Why: an Accepted from nobody must not make a quorum.
-  World world;
+  LinkWorld world;
   world.far.refusal = paxos::Refusal{"who are you?", false};
   auto client =
       kj::heap<Client>(dial(world.loop.port(), world.far.address).wait(world.loop.wait_scope()));
@@ -257,7 +257,7 @@ TEST_CASE("peer link: what a stranger delivers without having been admitted does
 
 TEST_CASE("peer link: redials with growing pauses, or at once when told that the peer lives") {
   // Why: a peer that is down for a night must not cost a CPU, nor a second when it is back.
-  World world;
+  LinkWorld world;
   REQUIRE(world.until([&] { return world.near.link->up(); }));
   world.far.shut();
   REQUIRE(world.until([&] { return world.near.downs == 1; }));
@@ -279,7 +279,7 @@ TEST_CASE("peer link: redials with growing pauses, or at once when told that the
 
 TEST_CASE("peer link: a peer that is said to have moved keeps its link, and the old way to it") {
   // Why: the address that somebody gave may be wrong, and without that peer nobody can correct it.
-  World world;
+  LinkWorld world;
   REQUIRE(world.until([&] { return world.near.link->up(); }));
   world.near.link->move_to(test_address("nobody"));
   world.pass(300);
@@ -293,7 +293,7 @@ TEST_CASE("peer link: a peer that is said to have moved keeps its link, and the 
 
 TEST_CASE("peer link: a peer that takes nothing costs bounded memory, and messages are dropped") {
   // Why: a stopped peer's link stays open; what it would be told grows without end otherwise.
-  World world;
+  LinkWorld world;
   REQUIRE(world.until([&] { return world.near.link->up(); }));
   constexpr size_t kEach = 1024 * 1024;
   constexpr uint64_t kMessages = 60;
@@ -321,7 +321,7 @@ TEST_CASE("peer link: a peer that takes nothing costs bounded memory, and messag
 TEST_CASE("peer link: a peer is lost when the last of its links is") {
   // Why: a link that was cut and the one that replaced it overlap; only the last one's end says
   // that a leader is gone (P7).
-  World world;
+  LinkWorld world;
   REQUIRE(world.until([&] { return world.near.link->up(); }));
   std::optional<Near> second(std::in_place, world.loop, world.far.address);
   REQUIRE(world.until([&] { return world.far.peers->links(kNear) == 2; }));
@@ -334,7 +334,7 @@ TEST_CASE("peer link: a peer is lost when the last of its links is") {
 }
 
 TEST_CASE("peer link: a removed peer loses its links, and is told why when it knocks") {
-  World world;
+  LinkWorld world;
   REQUIRE(world.until([&] { return world.far.peers->links(kNear) == 1; }));
   world.far.peers->keep_only({kNear});
   world.pass(20);
@@ -349,7 +349,7 @@ TEST_CASE("peer link: a removed peer loses its links, and is told why when it kn
 
 TEST_CASE("peer link: a message that makes no sense is dropped and told, its neighbours count") {
   // Why: P11; and one damaged entry is no reason to lose the heartbeat beside it.
-  World world;
+  LinkWorld world;
   auto client =
       kj::heap<Client>(dial(world.loop.port(), world.far.address).wait(world.loop.wait_scope()));
   auto request = client->bootstrap().castAs<wire::Holdfast>().peerRequest();
