@@ -62,7 +62,7 @@ class Transport {
     ConnectionId carrier = 0;                   // the link whose node passes this one's calls on
     bool is_local = false;                      // to a unix socket
     bool is_reached = false;                    // by dialling
-    bool is_trusted = true;                     // see trust()
+    bool is_trusted = false;                    // see trust()
     rpc::TlsMode tls = rpc::TlsMode::kUnknown;  // of its node
     rpc::Address address;                       // that was dialled
     rpc::TlsContext files;                      // with which it was dialled, if with TLS
