@@ -54,6 +54,7 @@ cluster_tests = [
   ['backups through links, pipes and directories', 'backup_paths_test.py', 300],
   ['daemon, where its data is', 'data_home_test.py', 300],
   ['daemon, named events in its log', 'log_events_test.py', 120],
+  ['a client stays in its cell', 'own_cell_test.py', 180],
   ['lockctl, keys', 'lockctl_keys_test.py', 120],
   ['lockctl, verbs', 'lockctl_verbs_test.py', 120],
   ['lockctl, usage, help, no cell', 'lockctl_usage_test.py', 120],

@@ -51,6 +51,8 @@ FLOORS = {
 # The deterministic core takes time and random numbers as arguments and never waits: that is what
 # lets the simulator drive it.
 PURE_ROOMS = ("lockcore/paxos", "lockcore/locks", "lockcore/node", "bindings/cpp/src/core")
+# The client's core writes what handles read from other threads: until when a hold is certain.
+READ_BY_HANDLES = ("bindings/cpp/src/core/certainty.h", "bindings/cpp/src/core/holds.h")
 IMPURE_HEADER = re.compile(
     r"^(uv\.h|kj/async.*|capnp/rpc.*|sqlite3\.h|thread|mutex|shared_mutex|condition_variable|"
     r"future|atomic|random|chrono|ctime|time\.h|unistd\.h|fcntl\.h|"
@@ -193,7 +195,8 @@ class Tidy:
             if not match:
                 continue
             header = match[2]
-            if path.startswith(PURE_ROOMS) and IMPURE_HEADER.match(header):
+            if (path.startswith(PURE_ROOMS) and IMPURE_HEADER.match(header)
+                    and not (header == "atomic" and path in READ_BY_HANDLES)):
                 self.complain(path, number, f"<{header}>: the core has no clock, thread or I/O")
             target = room_of(header)
             if target and room and target != room and target not in MAY_INCLUDE[room]:
