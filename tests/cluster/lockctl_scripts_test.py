@@ -119,7 +119,8 @@ def examples(helps):
     page = re.sub(r"ExecStart=/usr/bin/(.*\n.*\n)", r"\n.Ed\n.Bd\n\1.Ed\n", page)
     blocks += re.findall(r"^\.Dl .*?(lockctl .*)", page, re.MULTILINE)
     blocks += re.findall(r"^\.Bd.*\n((?:(?!\.Ed).*\n)+)", page, re.MULTILINE)
-    return sorted({script.replace("/usr/local/bin/", "./").rstrip("&\n ") for block in blocks
+    # An example's files are to lie in the test's own directory.
+    return sorted({re.sub(r" /(\S+/)+", " ./", script).rstrip("&\n ") for block in blocks
                    for script in scripts_in(block)
                    if "lockctl" in script and not NEED_NO_CELL.search(script)})
 
@@ -215,7 +216,7 @@ def test_history_begins_at_a_time_in_any_zone(shell):
         assert done.returncode == 0, done.stderr
         return [json.loads(line) for line in done.stdout.splitlines()]
     assert since(printed) == since(printed[:10], **india) == [early, late]
-    seconds, ms = divmod(int(late["atMs"]), 1000)
+    seconds, ms = divmod(int(late["at"]), 1000)
     for form, env in (("%FT%T.{}%:z", {}), ("%F %T.{}", india)):
         moment = subprocess.run(["date", "-d", f"@{seconds}", "+" + form.format(f"{ms:03}")],
                                 env={**os.environ, **india}, capture_output=True, text=True,
