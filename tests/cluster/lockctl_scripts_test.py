@@ -278,6 +278,20 @@ def test_the_command_gets_the_files_of_client_toml_by_their_whole_names(tmp_path
             assert done.returncode == 0 and json.loads(done.stdout)["name"] == "alice", done.stderr
 
 
+def test_the_guard_closes_the_lease_in_the_cell_of_its_run(cell, shell, tmp_path):
+    """In the cell that the file names by then, the same id may be somebody else's lease."""
+    file = tmp_path / "holdfast" / "client.toml"
+    file.parent.mkdir()
+    file.write_text(f'endpoints = ["{cell.endpoints}"]\n')
+    with Shell("", XDG_CONFIG_HOME=str(tmp_path)) as by_file:
+        job = by_file.start("run", "guarded", "--ttl", "5m", "--", "sh", "-c", "echo; read line",
+                            stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        job.stdout.readline()
+        file.write_text(f'endpoints = ["{NOBODY}"]\n')
+        job.kill()
+        shell.wait_free("guarded")
+
+
 def test_a_handler_of_watch_reaches_its_cell_and_its_failure_is_reported(cell, shell):
     revision = shell.object("key", "put", "handled", "7")["revision"]
     with Shell(NOBODY) as elsewhere:

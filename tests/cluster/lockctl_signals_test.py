@@ -1,6 +1,8 @@
 """lockctl run and elect under a service manager: who gets a reload or a stop, and how often."""
 
 import os
+import pathlib
+import re
 import signal
 import subprocess
 import sys
@@ -58,10 +60,12 @@ class Service:
         senders."""
         guard = guard_of(self.lockctl)
         self.lockctl.send_signal(signal.SIGSTOP)
-        for pid in (self.lockctl.pid, *self.pids.values()):
+        for pid in (self.lockctl.pid, guard, *self.pids.values()):
             os.kill(pid, signal.SIGTERM)
-        subprocess.run(["sh", "-c", f"kill -TERM {guard}; kill -CONT {self.lockctl.pid}"],
-                       check=True)
+        status = pathlib.Path(f"/proc/{guard}/status")
+        wait_for(lambda: re.search(r"(?s)State:\tS.*ShdPnd:\t0+\n", status.read_text()),
+                 "the guard has read its signal")
+        self.lockctl.send_signal(signal.SIGCONT)
 
 
 @pytest.mark.parametrize("name", ["HUP", "USR1", "USR2", "ALRM"])

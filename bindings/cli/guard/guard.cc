@@ -251,8 +251,9 @@ bool Guard::begin_ending(int64_t kill_at) {
   return is_first;
 }
 
-bool Guard::got_signal(int number, int64_t since) const {
-  return board_->signalled_at[static_cast<size_t>(number)] > std::max<int64_t>(since, 0);
+bool Guard::take_signal(int number, int64_t since) {
+  return board_->signalled_at[static_cast<size_t>(number)].exchange(0) >
+         std::max<int64_t>(since, 0);
 }
 
 bool Guard::has_begun_ending() const {

@@ -64,8 +64,9 @@ class Guard {
   bool has_begun_ending() const;
 
   // Whether the guard process got this SIGINT, SIGQUIT or SIGTERM after that time. It has its own
-  // name and session, so that means that the signal went to every process of the service.
-  bool got_signal(int number, int64_t since) const;
+  // name and session, so that means that the signal went to every process of the service. Each
+  // signal is reported once.
+  bool take_signal(int number, int64_t since);
 
   // Readable when the process was killed; -1 after a restart() that failed.
   int fd() const { return process_ ? process_->fd() : -1; }

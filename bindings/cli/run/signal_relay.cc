@@ -7,6 +7,8 @@ namespace {
 
 // A sender that goes through all processes reaches the guard within this time of lockctl.
 constexpr int64_t kStopSpreadNs = 200'000'000;
+// On a busy machine lockctl may read its signal so much later than the guard.
+constexpr int64_t kLookBackNs = 2'000'000'000;
 
 }  // namespace
 
@@ -20,7 +22,7 @@ void SignalRelay::pass_on(int number, bool is_from_terminal, int64_t now) {
 void SignalRelay::step(int64_t now) {
   while (!waiting_.empty()) {
     const Stop stop = waiting_.front();
-    if (guard_.got_signal(stop.number, stop.arrived - kStopSpreadNs)) {
+    if (guard_.take_signal(stop.number, stop.arrived - kLookBackNs)) {
       all_had_term_ = all_had_term_ || stop.number == SIGTERM;
     } else if (now >= stop.arrived + kStopSpreadNs) {
       send(stop.number, stops_to_);

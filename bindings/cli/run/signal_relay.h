@@ -21,7 +21,7 @@ enum class SignalTo { group, command };
 
 class SignalRelay {
  public:
-  SignalRelay(ProcessGroup& group, const Guard& guard, SignalTo stops_to)
+  SignalRelay(ProcessGroup& group, Guard& guard, SignalTo stops_to)
       : group_(group), guard_(guard), stops_to_(stops_to) {}
 
   void pass_on(int number, bool is_from_terminal, int64_t now);
@@ -42,7 +42,7 @@ class SignalRelay {
   void send(int number, SignalTo to);
 
   ProcessGroup& group_;
-  const Guard& guard_;
+  Guard& guard_;
   const SignalTo stops_to_;
   bool has_command_ = true;
   bool all_had_term_ = false;
