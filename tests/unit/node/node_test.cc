@@ -638,3 +638,18 @@ TEST_CASE("node: a NewLeader of somebody else's making makes nobody active") {
   CHECK(bench.node(next).replica().ballot() > ballot);
   CHECK(bench.node(next).table().meta().applied > slot);  // its own NewLeader, behind them all
 }
+
+TEST_CASE("node: a longer TTL and an adoption move no deadline, and the next renewal does") {
+  Bench bench(1);
+  bench.elect();
+  const auto owner = bench.register_client(0), heir = bench.register_client(0);
+  const auto lease = bench.open_lease(0, owner, 1, 700);
+  bench.run(0, make(owner, 2, locks::SetLeaseTtl{lease, 2'000}));
+  const auto adopted =
+      bench.run(0, make(heir, 1, locks::AdoptLease{lease, "0123456789abcdef", {}}));
+  CHECK(std::get<locks::LeaseOpened>(adopted).ttl_ms == 2'000);
+  CHECK(bench.node(0).remaining_ms(lease, bench.now()) == 700);
+  Effects ignored;
+  bench.node(0).on_renew(UINT32_MAX, {{lease}, heir}, bench.now(), ignored);
+  CHECK(bench.node(0).remaining_ms(lease, bench.now()) == 2'000);
+}
