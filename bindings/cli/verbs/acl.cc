@@ -7,7 +7,6 @@
 
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/text/names.h"
-#include "bindings/cli/text/notes.h"
 #include "bindings/cli/text/text.h"
 #include "bindings/cli/verb.h"
 #include "bindings/cli/verbs/acl_users.h"
@@ -36,9 +35,9 @@ base::RuleKey checked_key(const std::string& who, const std::string& prefix) {
 }
 
 void add_who(CLI::App* app, std::string& who) {
-  add_text(
-      app, "WHO", who,
-      "alice, uri:URI, dns:HOST, unix:alice, @billing, @unix:ops, cert:FINGERPRINT, @tls:any (all with a certificate), or * (strangers too)")
+  add_text(app, "WHO", who,
+           "alice, uri:URI, dns:HOST, unix:alice, @billing, @unix:ops, cert:FINGERPRINT, "
+           "@tls:any (all with a certificate), or * (strangers too)")
       .required();
 }
 

@@ -11,7 +11,6 @@
 #include <fmt/ranges.h>
 
 #include "bindings/cli/exit_codes.h"
-#include "bindings/cli/text/notes.h"
 #include "bindings/cli/text/text.h"
 #include "bindings/cli/verb.h"
 #include "lockcore/locks/validate.h"
@@ -126,8 +125,8 @@ Issued read_ca(const CertOptions& options) {
   }
   if (const int64_t end_ms = end_of(*ca.certificate); end_ms < wall_now_ms()) {
     throw rpc::TlsFileError(fmt::format(
-        "the CA in '{}' expired on {}, and so would all that it signs: make a new one with `lockctl "
-        "cert ca --out DIR`, and exchange it as docs/close.md tells",
+        "the CA in '{}' expired on {}, and so would all that it signs: make a new one with "
+        "`lockctl cert ca --out DIR`, and exchange it as docs/close.md tells",
         directory.string(), rpc::utc_text(end_ms)));
   }
   return ca;

@@ -30,6 +30,16 @@ kj::Exception link_ended(const std::string& why) {
   return {kj::Exception::Type::DISCONNECTED, __FILE__, __LINE__, kj::str(why.c_str())};
 }
 
+// Asks first in a later event, when the core's other connections have been begun too.
+kj::Promise<void> while_true(kj::Timer& timer, std::function<bool()> holds, kj::Duration at_most) {
+  constexpr auto kStep = 2 * kj::MILLISECONDS;
+  return kj::evalLater([&timer, holds = std::move(holds), at_most, kStep]() -> kj::Promise<void> {
+    if (at_most < kStep || !holds()) return kj::READY_NOW;
+    return timer.afterDelay(kStep).then(
+        [&timer, holds, left = at_most - kStep] { return while_true(timer, holds, left); });
+  });
+}
+
 kj::Promise<void> run_step_here(const std::function<void()>& step) {
   const auto guard = without_fork();
   step();
@@ -50,7 +60,17 @@ void Transport::connect(ConnectionId id, const std::string& address, bool throug
   Link& link = links_[id];
   auto broken = kj::newPromiseAndFulfiller<void>();
   link.broken = kj::mv(broken.fulfiller);
-  link.task = (through_others ? pass_through(address) : find_way(link, address))
+  link.is_local = address.starts_with("unix:");
+  // The node of a socket tells whether this client may dial others itself, so it is heard first.
+  const auto awaits_socket = [this, &link] {
+    return !link.is_local && std::ranges::any_of(links_, [](const auto& each) {
+      return each.second.is_local && each.second.heard == 0;
+    });
+  };
+  link.task = while_true(port_.timer(), awaits_socket, kTryOtherWayAfter)
+                  .then([this, &link, address, through_others] {
+                    return through_others ? pass_through(address) : find_way(link, address);
+                  })
                   .then([this, id, &link](Way&& way) {
                     return way.carrier != 0 ? ride(id, link, kj::mv(way))
                                             : serve(id, link, kj::mv(way.stream));
@@ -80,7 +100,12 @@ void Transport::close(ConnectionId id) {
 // A3: only the local node can vouch for the name of a unix socket's user. Without certificates it
 // can't, and the client may as well go to the leader itself.
 bool Transport::stays_on_socket() const {
-  if (!setup_.only_sockets) return false;
+  if (!setup_.only_sockets) {
+    // The client has no certificate (locate()), so on TCP it would be `*`. Rules need `required`.
+    return std::ranges::any_of(links_, [](const auto& each) {
+      return each.second.is_local && each.second.tls == rpc::TlsMode::kRequired;
+    });
+  }
   return must_stay_on_socket_ || std::ranges::any_of(links_, [](const auto& each) {
            return each.second.is_local && each.second.tls == rpc::TlsMode::kOptional;
          });
@@ -90,11 +115,11 @@ kj::Promise<Transport::Way> Transport::find_way(Link& link, const std::string& t
   std::string why;
   const std::optional<rpc::Address> address = rpc::parse_address(text, why);
   if (!address) return KJ_EXCEPTION(FAILED, "not an address", why.c_str());
-  link.is_local = address->kind == rpc::Address::Kind::kUnix;
   if (link.is_local) return dial(link, *address);
   if (stays_on_socket()) return pass_through(text);
 
-  // The first way that comes about wins. If none does, the reason is that of the direct one.
+  // The first way that comes about wins. If none does, the reason is that of the direct one, unless
+  // only the other way has reached the node and was refused.
   auto failed = kj::newPromiseAndFulfiller<kj::Exception>();
   auto failure = failed.promise.fork();
   auto direct = dial(link, *address)
@@ -116,9 +141,12 @@ kj::Promise<Transport::Way> Transport::find_way(Link& link, const std::string& t
                    .then(kj::cp(unless_busy))
                    .exclusiveJoin(kj::mv(silent))
                    .then([this, text] { return pass_through(text); })
-                   .catch_([of_direct = failure.addBranch()](kj::Exception&&) mutable {
-                     return of_direct.then(
-                         [](kj::Exception&& error) -> kj::Promise<Way> { return kj::mv(error); });
+                   .catch_([of_direct = failure.addBranch()](kj::Exception&& passed) mutable {
+                     return of_direct.then([passed](kj::Exception&& error) -> kj::Promise<Way> {
+                       const bool says_more =
+                           rpc::read_refused_entry(passed) && !rpc::read_refused_entry(error);
+                       return says_more ? kj::cp(passed) : kj::mv(error);
+                     });
                    });
   return direct.exclusiveJoin(kj::mv(other));
 }
