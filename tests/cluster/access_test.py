@@ -204,7 +204,7 @@ def test_enabling_checks_tls_the_administrator_and_the_users(ca):
         assert office.by(office.bob, "run", "legacy/job", "--", "true").returncode == DENIED
 
         cell.join(4)
-        cell.wait_logged(4, "may not administer the whole cell")
+        cell.wait_logged(4, f"lockctl member add 4={cell.nodes[4].address}")
         office.admin("member", "add", f"4={cell.nodes[4].address}")
         cell.wait_logged(4, "member of a founded cell")
         assert office.admin("check")

@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 import json
 import os
-import pathlib
 import shutil
 import signal
 import socket
@@ -15,7 +14,8 @@ import pytest
 
 from cell import Cell, own_address, wait_for
 from load import Load
-from secured import DAY, Ca, SecuredCell, clock_ahead, flags, holdfast, lockctl, variables
+from secured import (DAY, Ca, SecuredCell, clock_ahead, flags, holdfast, lockctl, put_in_place,
+                     variables)
 
 DENIED, CONFIG = 77, 78
 PATIENT = ("--timeout", "50s")  # a refusal doesn't wait for it
@@ -238,13 +238,6 @@ def test_a_running_cell_is_closed_step_by_step_and_no_lock_is_lost(ca, monkeypat
                  "all say that they require it")
         session.renew()
         assert local.verify("kept", kept.token)
-
-
-def put_in_place(place, *sources):
-    draft = place.with_suffix(".new")
-    draft.write_text("".join(pathlib.Path(source).read_text() for source in sources))
-    draft.chmod(0o600)
-    draft.replace(place)
 
 
 def test_the_ca_and_all_certificates_are_exchanged_under_load(ca, tmp_path, monkeypatch):

@@ -145,3 +145,16 @@ TEST_CASE("polls: the worst lag is told for a minute at least, and for two at mo
   CHECK(polls.most_lag(at(1122)) == 2);
   CHECK(polls.most_lag(at(2000)) == 0);
 }
+
+TEST_CASE_FIXTURE(PollsTest, "polls: a woken poll may skip the events of others, and not its own") {
+  Poll idle;
+  base::Revision quiet;
+  idle.then = [&] { quiet = polls.quiet_through(); };
+  polls.wait(idle, "mine", true, later());
+  acquire("another");
+  CHECK_FALSE(look());
+  const base::Revision of_others = table.meta().revision;
+  acquire("mine");
+  CHECK(look());
+  CHECK(quiet == of_others);
+}
