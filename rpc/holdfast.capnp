@@ -72,8 +72,7 @@ struct Caller {
   certificate @3 :Text;         # "cert:" and its SHA-256; empty without one
   expiresAtMs @4 :UInt64;       # wall time at which the certificate or its CA ends; 0: never
   localAdmin @5 :Bool;          # root or the daemon's user, on a unix socket
-  otherForms @6 :List(Text);    # fingerprints of that certificate, its signature written otherwise
-  endsWithCa @7 :Bool;          # expiresAtMs is the end of its CA
+  endsWithCa @6 :Bool;          # expiresAtMs is the end of its CA
 
   enum Channel {
     plain @0;

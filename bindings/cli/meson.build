@@ -1,13 +1,4 @@
 # lockctl: a file per verb over libholdfast.
-output_capnp = custom_target('output_capnp',
-  input: 'output.capnp',
-  output: ['output.capnp.c++', 'output.capnp.h'],
-  command: [capnp_tool, 'compile', '-I/usr/include', '--src-prefix=@CURRENT_SOURCE_DIR@',
-    '-oc++:@OUTDIR@', '@INPUT@'])
-# Generated code is not ours to warn about.
-output_lib = static_library('lockctl_output', output_capnp,
-  dependencies: capnp_dep, include_directories: root_inc, implicit_include_directories: false,
-  override_options: ['warning_level=0', 'werror=false'], cpp_args: ['-w'])
 
 # bench puts load on a cell from one thread: the faster the allocator, the less it takes from the
 # cell.
@@ -25,8 +16,7 @@ subdir('run')
 subdir('text')
 subdir('verbs')
 subdir('wait')
-lockctl = executable('lockctl', lockctl_sources, output_capnp[1],
-  link_with: output_lib,
+lockctl = executable('lockctl', lockctl_sources,
   dependencies: lockctl_deps,
   include_directories: root_inc, implicit_include_directories: false,
   override_options: together, install: true, install_rpath: install_rpath)

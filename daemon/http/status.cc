@@ -5,6 +5,7 @@
 
 #include "daemon/http/query.h"
 #include "rpc/infos/infos.h"
+#include "rpc/infos/later_fields.h"
 #include "rpc/json/results.h"
 
 namespace holdfast::daemon::http {
@@ -63,6 +64,7 @@ class Survey {
       node.role = node.id == own.getLeader() ? "leader" : "unknown";
     }
     node.away = why_away(own, node.id, false);
+    rpc::edit_texts(node).certificate = member.getCertificate();
     return node;
   }
 

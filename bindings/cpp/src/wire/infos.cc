@@ -128,6 +128,9 @@ Response status_of(wire::NodeStatus::Reader from) {
   to.leader_address = text(from.getLeaderAddress());
   for (auto member : from.getMembers()) {
     if (member.getAway().size() != 0) to.away.emplace_back(member.getId(), text(member.getAway()));
+    if (member.getCertificate().size() != 0) {
+      to.certificates.emplace_back(member.getId(), text(member.getCertificate()));
+    }
     to.members.push_back({member.getId(), text(member.getAddress()), member.getVoter()});
   }
   to.config_version = from.getConfigVersion();
