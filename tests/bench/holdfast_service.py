@@ -18,6 +18,7 @@ A_MILLION = 1_000_000
 LEASES_OF_A_MILLION, LOCKS_OF_EACH = 10_000, 100
 MANY_LOCKS, ALL_AT_ONCE = 10_048, 64
 CALLS = 300
+HTTP_CLIENTS = 64
 BACKGROUND_CLIENTS = 16  # who load the cell while its leader goes
 CAUGHT_UP_SLOTS = 100
 
@@ -50,12 +51,15 @@ class HoldfastService:
         """The samples of a row that one round takes."""
         if row.method:
             return getattr(self, row.method)(row.samples)
+        self.rest()
+        self.last_bench = self.bench(row.load)
+        return [self.last_bench[row.figure] / (1 if row.is_rate else 1000)]
+
+    def rest(self):
         if self.filled:  # by a row before
             self.stop()
             self.start()
         self.wait_recorded()  # or this row would pay for the one before
-        self.last_bench = self.bench(row.load)
-        return [self.last_bench[row.figure] / (1 if row.is_rate else 1000)]
 
     def bench(self, load, seconds=None):
         seconds = seconds or self.seconds
@@ -67,6 +71,19 @@ class HoldfastService:
         if result["errors"]:
             raise RuntimeError(f"{result['errors']} errors: {done.stderr.strip()}")
         return result
+
+    # -- over HTTP ---------------------------------------------------------------------------------
+
+    def http_pairs(self, _):
+        self.rest()
+        leader = self.cell.nodes[self.cell.wait_leader()].address
+        return [float(self.run("tests/bench/http_pairs", "holdfast", leader, HTTP_CLIENTS,
+                               self.seconds))]
+
+    def http_cost(self, samples):
+        self.rest()
+        by_rpc = self.bench(("--clients", HTTP_CLIENTS, "--connections", HTTP_CLIENTS))
+        return [by_rpc["opsPerSecond"] / self.http_pairs(samples)[0]]
 
     # -- when the leader goes ----------------------------------------------------------------------
 

@@ -6,6 +6,9 @@ import pathlib
 import shutil
 import signal
 import subprocess
+import urllib.request
+
+from holdfast_service import HTTP_CLIENTS, binary
 
 PEERS = pathlib.Path(__file__).resolve().parent / "peers" / "peers"
 
@@ -37,7 +40,20 @@ class PeerService:
         if not self.fresh:
             self.start()
         self.fresh = not work.startswith("failover")
+        if work == "gateway":
+            return [self.gateway_pairs()]
         return [float(json.loads(self.peers("bench", self.name, work))[row.metric])]
+
+    def gateway_pairs(self):
+        """Of etcd's JSON gateway, on its leader."""
+        for address in (self.directory / "data/etcd/eps").read_text().strip().split(","):
+            with urllib.request.urlopen(f"http://{address}/v3/maintenance/status", b"{}") as answer:
+                status = json.load(answer)
+            if status["leader"] == status["header"]["member_id"]:
+                return float(subprocess.run(
+                    [binary("tests/bench/http_pairs"), "etcd", address, str(HTTP_CLIENTS),
+                     str(self.seconds)], stdout=subprocess.PIPE, check=True).stdout)
+        raise RuntimeError("no node of etcd leads")
 
     def peers(self, *args):
         """Runs the script in a group of its own, so that all of it can be ended."""

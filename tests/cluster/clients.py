@@ -1,4 +1,4 @@
-"""The clients of a torture run: processes of four kinds, each with its history file. Keepers hold
+"""The clients of a torture run: processes of five kinds, each with its history file. Keepers hold
 locks of their own for long, through faults, and so might count on them for too long.
 
 Each can be killed and is then replaced by another one. What is killed of a client that uses
@@ -13,7 +13,7 @@ import subprocess
 
 import history
 from cell import ROOT, binary
-from recorder import Recorder, true_ns
+from recorder import true_ns
 
 HERE = ROOT / "tests" / "cluster"
 
@@ -91,7 +91,7 @@ class Clients:
         self._locks, self._ttl_s = locks, ttl_s
         self.all = []
         makers = {"cpp": self._cpp, "keeper": self._keeper, "python": self._python,
-                  "run": self._run}
+                  "run": self._run, "http": self._http}
         try:
             for kind, count in counts.items():
                 for number in range(count):
@@ -124,6 +124,12 @@ class Clients:
             str(HERE / "python_client.py"), self._cell.endpoints, self._guarded.path,
             "--locks", str(self._locks), "--ttl", str(self._ttl_s)], self._directory,
             {**os.environ, "PYTHONPATH": str(package)})
+
+    def _http(self, name, host):
+        return Client(name, [
+            *self._cell.network.enter(host), "/usr/bin/python3", "-B",
+            str(HERE / "http_contender.py"), self._cell.endpoints, self._guarded.path,
+            "--locks", str(self._locks), "--ttl", str(self._ttl_s)], self._directory, None)
 
     def _run(self, name, host):
         return RunClient(name, [

@@ -43,8 +43,8 @@ def fixture_slow(api):
     """Connections that have begun a request. They wait while the other tests run."""
     with contextlib.ExitStack() as stack:
         begun = [stack.enter_context(open_socket(api.address)) for _ in range(4)]
-        for connection, part in zip(begun, (b"GE", WHOAMI[:-1], OPEN + b"Content-Length: 9\r\n\r\n{",
-                                            WHOAMI)):
+        parts = b"GE", WHOAMI[:-1], OPEN + b"Content-Length: 9\r\n\r\n{", WHOAMI
+        for connection, part in zip(begun, parts):
             connection.sendall(part)
         yield begun
 

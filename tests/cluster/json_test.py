@@ -11,7 +11,8 @@ from shell import Shell
 
 USAGE = 2
 # Escapes, controls, invisible characters, the edges of UTF-8's lengths, and surrogate pairs.
-LETTERS = 'aZ0 "\\<>&\x7f\x80\x9f\xa0é\u07ff\u0800\u200b\u2028\u202e日\ufeff\uffff😀\U000e0041\U0010ffff'
+LETTERS = ('aZ0 "\\<>&\x7f\x80\x9f\xa0é\u07ff\u0800\u200b\u2028\u202e'
+           '日\ufeff\uffff😀\U000e0041\U0010ffff')
 
 
 @pytest.fixture(scope="module", name="shell")

@@ -1,0 +1,119 @@
+"""Who may call each route of the HTTP API, with certificates and rules, through a follower."""
+
+import json
+
+import pytest
+
+from cell import wait_for
+from http_api import ROUTES, Api
+from secured import Ca, SecuredCell, holdfast
+
+CALLERS = ("nobody", "reader", "user", "other")
+SESSION = "/v1/sessions/{session}"
+# One letter for each of CALLERS. y: it is done, or shown. n: 403. h: there is an answer, but the
+# last column is hidden in it. The session is user's, and holds a/x. `other` has user's rights.
+TABLE = {
+    ("POST", "/v1/sessions"): ("nnyy", {}, ""),
+    ("POST", SESSION + "/renew"): ("nnyn", {}, ""),
+    ("POST", SESSION + "/acquire"): ("nnyn", {"seq": 2, "locks": [{"name": "a/y"}]}, ""),
+    ("POST", SESSION + "/release"): ("nnyn", {"seq": 2, "lock": "a/x", "token": "TOKEN"}, ""),
+    ("POST", SESSION + "/cancel"): ("nnyn", {"seq": 2}, ""),
+    ("POST", SESSION + "/txn"): ("nnyn", {"seq": 2, "then": [["put", "a/k", ""]]}, ""),
+    ("DELETE", SESSION): ("nnyn", "", ""),
+    ("GET", "/v1/status"): ("yyyy", "", ""),
+    ("GET", "/v1/whoami"): ("yyyy", "", ""),
+    ("GET", "/v1/openapi.json"): ("yyyy", "", ""),
+    ("GET", "/v1/lock"): ("nyyy", "name=a/x", ""),
+    ("GET", "/v1/why"): ("nyyy", "name=a/x", ""),
+    ("GET", "/v1/verify"): ("nyyy", "name=a/x&token=TOKEN", ""),
+    ("GET", "/v1/key"): ("nyyy", "name=a/key", ""),
+    ("GET", "/v1/locks"): ("hyyy", "", "a/waited"),
+    ("GET", "/v1/waits"): ("hyyy", "", "a/waited"),
+    ("GET", "/v1/keys"): ("hyyy", "", "a/key"),
+    ("GET", "/v1/events"): ("hyyy", "", "a/waited"),
+    ("GET", "/v1/policies"): ("hyyy", "", "a/closed/"),
+    ("GET", "/v1/leases"): ("hhyh", "", "a/waited"),
+}
+
+
+class Office:
+    def __init__(self, cell, ca):
+        self.cell = cell
+        self.address = cell.nodes[cell.follower()].address
+        self.by = {name: Api(self.address, ca.client(name)) for name in (*CALLERS[1:], "leaver")}
+        self.by["nobody"] = Api(self.address, holdfast.TLS(ca.file))
+
+    def admin(self, *args):
+        done = self.cell.lockctl(*args)
+        assert done.returncode == 0, done.stderr
+
+
+@pytest.fixture(scope="module", name="office")
+def fixture_office(tmp_path_factory):
+    ca = Ca(tmp_path_factory.mktemp("ca"))
+    with SecuredCell(ca, args=["--election", "3s"]) as cell:
+        office = Office(cell, ca)
+        office.admin("acl", "set", "admin", "", "admin")
+        for name, right in ("reader", "read"), ("user", "use"), ("other", "use"):
+            office.admin("acl", "set", name, "a/", right)
+        office.admin("drain", "a/closed/", "--reason", "a test")
+        wait_for(lambda: cell.lockctl("acl", "enable").returncode == 0, "the rules are enabled")
+        holder = office.by["user"].open()
+        holder.hold("a/waited")
+        holder.post("txn", then=[["put", "a/key", ""]]).ok()
+        office.by["user"].open().queue("a/waited")
+        office.by["user"].get("key", name="a/key").ok()  # the follower has applied all of it
+        yield office
+
+
+def test_the_table_has_every_route():
+    assert TABLE.keys() == ROUTES
+
+
+@pytest.mark.parametrize("method, path", TABLE)
+def test_each_route_does_for_each_caller_what_the_table_says(office, method, path):
+    expected, given, shows = TABLE[method, path]
+    session = office.by["user"].open()
+    token = session.hold("a/x")
+    path = path.replace(SESSION, session.path)
+    given = json.loads(json.dumps(given).replace("TOKEN", token))
+    requests = [(method, path, given) if method == "POST" else (method, f"{path}?{given}")]
+    if method == "GET" and path not in ("/v1/verify", "/v1/openapi.json"):
+        requests.append((method, f"{path}?{given}&stale=true"))
+    for request in requests:
+        outcomes = {}
+        for name in sorted(CALLERS, key="user".__eq__):
+            assert name != "user" or session.holds() == {"a/x": token}, "a stranger had an effect"
+            answer = office.by[name].send(*request)
+            assert answer.status in (200, 201, 204, 403), answer
+            outcomes[name] = "n" if answer.status == 403 else "hy"[shows in str(answer.body)]
+        assert "".join(outcomes[name] for name in CALLERS) == expected, request
+    session.close()
+
+
+def test_the_leader_sees_the_callers_name_and_no_header_gives_one(office):
+    forged = {"X-Forwarded-User": "admin", "Authorization": "Basic YWRtaW46", "Host": "any.test"}
+    assert office.by["other"].send("GET", "/v1/whoami", None, forged).ok()["name"] == "other"
+    for name in "user", "other":
+        office.by[name].open().hold(f"a/{name}")
+        (holder,) = office.by["reader"].get("lock", name=f"a/{name}").ok()["holders"]
+        assert holder["owner"]["name"] == name
+
+
+def test_plain_http_is_told_that_tls_is_required(office):
+    answer = Api(office.address).get("status")
+    assert answer.code == (403, "unauthenticated") and "TLS" in answer.message
+
+
+def test_a_holder_that_lost_its_right_may_release_and_a_banned_one_nothing(office):
+    for prefix in "b/", "c/":
+        office.admin("acl", "set", "leaver", prefix, "use")
+    session = office.by["leaver"].open()
+    token = session.hold("b/x")
+    office.admin("acl", "set", "leaver", "b/", "read")
+    assert session.post("renew").code == (403, "permissionDenied")
+    assert session.acquire("c/x").code == (403, "permissionDenied")
+    assert session.post("release", lock="b/x", token=token).ok()["holds"] == []
+    office.admin("acl", "set", "leaver", "", "none")
+    assert session.post("renew").status == 403
+    wait_for(lambda: office.by["leaver"].get("whoami").status == 403, "the follower knows the ban")
