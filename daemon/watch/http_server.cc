@@ -19,15 +19,15 @@ HttpAnswer refuse_method() {
 }
 
 HttpAnswer refuse_watcher(const http::Fault& fault, const http::Request& request) {
-  using Kind = http::Fault::Kind;
+  using FaultKind = http::Fault::Kind;
   const std::string why = fault.why + "\n";
   switch (fault.kind) {
-    case Kind::kNotHttp: return {0};
-    case Kind::kBodyTooLarge: return only_reads(request) ? HttpAnswer{0} : refuse_method();
-    case Kind::kVersion: return {505, why};
-    case Kind::kLineTooLong: return {414, why};
-    case Kind::kHeadTooLarge: return {431, why};
-    case Kind::kMalformed: break;
+    case FaultKind::kNotHttp: return {0};
+    case FaultKind::kBodyTooLarge: return only_reads(request) ? HttpAnswer{0} : refuse_method();
+    case FaultKind::kVersion: return {505, why};
+    case FaultKind::kLineTooLong: return {414, why};
+    case FaultKind::kHeadTooLarge: return {431, why};
+    case FaultKind::kMalformed: break;
   }
   return {400, why};
 }

@@ -12,8 +12,8 @@ constexpr SessionId kSession{0xab, {7}, {8}, 30'000};
 
 uint64_t number_of(Change (*read)(const rpc::JsonPlace&, const SessionId&), const char* body) {
   const Change change = read({rpc::parse_json(body, "the body"), "the body"}, kSession);
-  CHECK(change.command.op.number >> 24U == change.seq);
-  CHECK(change.command.op.lowest_unanswered >> 24U == change.seq);
+  CHECK((change.command.op.number >> 24U) == change.seq);
+  CHECK((change.command.op.lowest_unanswered >> 24U) == change.seq);
   return change.command.op.number;
 }
 
