@@ -237,6 +237,9 @@ void LibraryClient::on_session(const std::shared_ptr<UserSession>& session,
       world_.fail("a session of " + user_->process->name() +
                   " is renewed, and nobody asked for it");
     }
+    if (session->certainty->until() > moved->deadline) {
+      world_.fail("the handles of " + user_->process->name() + " count on more than its session");
+    }
     session->deadline = moved->deadline;
     session->moved_at = now;
     session->in_jeopardy = false;

@@ -43,8 +43,11 @@ void LibraryThread::check_hold(const Hold& hold) const {
                     user.process->name() + " " + what);
   };
   if (is_overdue(hold) && is_held(hold)) return fail("is believed in after its max_hold");
-  const bool may_be_gone = !hold.session->alive(user.process->now()) ||
-                           !user.beliefs.trusts(user.client) ||
+  const base::Instant now = user.process->now();
+  if (is_held(hold) && hold.grant->left(now) > hold.session->deadline - now) {
+    return fail("is counted on beyond its session's deadline");
+  }
+  const bool may_be_gone = !hold.session->alive(now) || !user.beliefs.trusts(user.client) ||
                            user.leases.may_be_adopted(hold.session->lease);
   if (may_be_gone) return;
   const bool is_at_cell = user.holds.is_held(hold.lock, hold.token);
