@@ -47,6 +47,8 @@ cluster_tests = [
   ['backups and lost majorities', 'backup_test.py', 300],
   ['HTTP, sessions', 'http_sessions_test.py', 300],
   ['HTTP, bad input', 'http_input_test.py', 300],
+  ['HTTP, failover', 'http_failover_test.py', 300],
+  ['HTTP, names and rules', 'http_access_test.py', 300],
   ['lockctl, JSON', 'json_test.py', 120],
   ['lockctl, in scripts', 'lockctl_scripts_test.py', 300],
   ['lockctl, signals', 'lockctl_signals_test.py', 300],
@@ -83,6 +85,8 @@ endforeach
 # These need large packages, which ./dev test --all installs.
 foreach t : [
   ['alerts and dashboard', 'prometheus_test.py', 300],
+  ['HTTP, from a web page', 'http_browser_test.py', 300],
+  ['HTTP, clients in Go, Node and Java', 'http_clients_test.py', 600],
   ['the console', 'console_test.py', 600],
 ]
   test(t[0], python, args: ['-B', '-m', 'pytest', '-q', '-p', 'no:cacheprovider', files(t[1])],

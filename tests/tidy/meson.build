@@ -20,7 +20,8 @@ test('clang-tidy', python,
   args: ['-B', files('lint.py'), '--clang-tidy', meson.project_build_root()],
   depends: [holdfastd, lockctl], suite: 'lint', timeout: 3600, priority: 1)
 test('manual pages', find_program('manual_pages.sh'),
-  args: files('../../man/lockctl.1', '../../man/holdfastd.8', '../../man/holdfastd.toml.5'),
+  args: files('../../man/lockctl.1', '../../man/lockctl-run.1', '../../man/holdfastd.8',
+    '../../man/holdfastd.toml.5'),
   suite: 'tidy')
 test('unit file', find_program('unit_file.sh'), args: [systemd_unit, holdfastd], suite: 'tidy')
 test('nothing new is untested', python, args: ['-B', files('untested.py'), meson.project_build_root()],
