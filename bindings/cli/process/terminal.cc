@@ -12,8 +12,9 @@ bool Terminal::ours() const {
   return fd_.get() >= 0 && tcgetpgrp(fd_.get()) == getpgrp();
 }
 
-bool Terminal::has_hung_up() const {
-  return fd_.get() >= 0 && tcgetpgrp(fd_.get()) < 0;
+bool Terminal::is_hangup(pid_t sender) const {
+  const bool is_gone = fd_.get() >= 0 && tcgetpgrp(fd_.get()) < 0;
+  return is_gone && (sender == parent_ || sender == getsid(0));
 }
 
 bool Terminal::interactive() const {

@@ -14,7 +14,9 @@ class Terminal {
   // Whether there is one at all.
   explicit operator bool() const { return fd_.get() >= 0; }
   bool ours() const;  // our process group is the one in the foreground
-  bool has_hung_up() const;
+  // Whether a SIGHUP from this process is the shell's word that the terminal is gone. From any
+  // other process it asks for a reload, also of a job that has outlived its terminal.
+  bool is_hangup(pid_t sender) const;
   // CMD would use it as we would: it is our input and our output. Otherwise we may be part of a
   // pipeline, whose other parts need the terminal in our group (`lockctl run … | less`).
   bool interactive() const;
@@ -29,6 +31,7 @@ class Terminal {
 
  private:
   UniqueFd fd_;
+  const pid_t parent_ = getppid();  // now: at a hangup it may end before we look
   bool given_ = false;  // and not taken back
 };
 

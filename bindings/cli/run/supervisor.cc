@@ -160,7 +160,7 @@ void Supervisor::forward(int number) {
   }
   // At a hangup the shell signals its jobs. An alarm comes from the kernel, but not by a key.
   const bool is_from_terminal = is_ctrl_c || (signals_.came_from_kernel() && number != SIGALRM) ||
-                                (number == SIGHUP && terminal_.has_hung_up());
+                                (number == SIGHUP && terminal_.is_hangup(signals_.sender()));
   relay_.pass_on(number, is_from_terminal, rpc::boottime_now().ns);
 }
 

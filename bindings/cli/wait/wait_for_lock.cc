@@ -25,7 +25,7 @@ void wait_for_lock(Context& context, Signals& signals, Cell& cell, const Acquire
   // A service is reloaded on all its machines, also where it stands by. Its command will read the
   // new settings when it starts.
   const auto is_reload = [&](int number) {
-    const bool is_hangup = signals.came_from_kernel() || terminal.has_hung_up();
+    const bool is_hangup = signals.came_from_kernel() || terminal.is_hangup(signals.sender());
     return number == SIGUSR1 || number == SIGUSR2 || (number == SIGHUP && !is_hangup);
   };
   std::optional<WaitNotice> notice;
