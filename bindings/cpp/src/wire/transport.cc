@@ -11,7 +11,7 @@ namespace holdfast::client {
 namespace {
 
 constexpr uint64_t kSnapshotReadBytes = 512 * 1024;
-constexpr uint64_t kSlotMask = (1u << 24) - 1;  // of a RequestId: the core's op slot
+constexpr uint64_t kFlightMask = (1u << 24) - 1;  // of a RequestId: the core's op slot
 
 std::string text_of(const kj::Exception& error) {
   return std::string(error.getDescription().begin(), error.getDescription().end());
@@ -72,7 +72,7 @@ wire::Operator::Client& Transport::operated(Link& link) {
 // -- requests -------------------------------------------------------------------------------------
 
 void Transport::send(ConnectionId connection, RequestId id, const Request& body) {
-  size_t slot = id & kSlotMask;
+  size_t slot = id & kFlightMask;
   if (slot >= flights_.size()) flights_.resize(slot + 1);
   auto link = links_.find(connection);
   if (link == links_.end() || !link->second.is_up()) return;  // its end is reported
@@ -86,7 +86,7 @@ void Transport::send(ConnectionId connection, RequestId id, const Request& body)
 }
 
 void Transport::drop(RequestId id) {
-  Flight& flight = flights_[id & kSlotMask];
+  Flight& flight = flights_[id & kFlightMask];
   if (flight.request != id) return;
   flight.promise = nullptr;
   flight.request = 0;
