@@ -1,2 +1,0 @@
-// The notes are declared in verb.h.
-#pragma once
