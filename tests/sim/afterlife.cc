@@ -116,7 +116,7 @@ Afterlife::Made Afterlife::go_on_alone(const Disk& disk) {
   auto& left = std::get<node::LastState>(last);
   store::NewCell cell = store::cell_after(left.meta, left.last_slot, draw_wall_clock(), least_);
   cell.unrecorded = std::move(left.unrecorded);
-  cell.config = {base::CellId{random_.next() | 1},
+  cell.config = {base::descendant_of(log.config.cell, random_.next()),
                  base::ConfigVersion{1},
                  {member_of(log.self.value, log.incarnation)},
                  {},
@@ -129,15 +129,16 @@ Afterlife::Made Afterlife::go_on_alone(const Disk& disk) {
 Afterlife::Made Afterlife::restore(const Disk& disk, uint32_t nodes) {
   const std::shared_ptr<RealStore> store = disk.real_copy(clock_of(world_));
   store->open();
-  const base::MetaRow last = store->load().meta;
-  const base::Incarnation origin = store->recover(last.applied).incarnation;
+  const std::string backup = store->backup();
+  const store::BackupInfo info = RealStore::inspect(backup);
+  const base::MetaRow& last = info.meta;
   store::NewCell cell = store::cell_after(last, last.applied, draw_wall_clock(), least_);
-  cell.config = {base::CellId{random_.next() | 1}, {1}, {}, {}, base::kFeatureLevel};
+  cell.config = {store::heir_id(info, random_.next()), {1}, {}, {}, base::kFeatureLevel};
   for (uint32_t id = 1; id <= nodes; ++id) {
-    cell.config.members.push_back(member_of(id, base::descendant_of(origin, random_.next())));
+    cell.config.members.push_back(
+        member_of(id, base::descendant_of(info.incarnation, random_.next())));
   }
   Made made{{}, {}, last.applied};
-  const std::string backup = store->backup();
   for (const base::Member& member : cell.config.members) {
     const auto restored = RealStore::restored(backup, member.id, cell, clock_of(world_));
     made.directories.emplace(member.id, look_into(*restored));

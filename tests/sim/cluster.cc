@@ -240,8 +240,9 @@ bool Cluster::can_hear_of_removal(const Machine& machine) const {
 std::optional<std::string> Cluster::unsettled_stranger(const Machine& machine) const {
   const bool is_removed = config().has_removed(machine.id());
   if (!is_removed || !machine.up() || oracles_.lives.is_stranger(machine.id())) return {};
-  if (!can_hear_of_removal(machine)) return {};
-  if (machine.node()->replica().founding() == base::FoundingState::kEmpty) return {};
+  // With an empty disk a founder dials the others, and a spare waits for the operator.
+  const bool is_empty = machine.node()->replica().founding() == base::FoundingState::kEmpty;
+  if (is_empty ? !options_.founds(machine.id()) : !can_hear_of_removal(machine)) return {};
   return machine.name() + " still runs although it was removed";
 }
 

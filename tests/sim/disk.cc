@@ -419,7 +419,9 @@ std::shared_ptr<RealStore> Disk::real_copy(RealStore::Clock clock) const {
   write.first_retained = log_.first_retained;
   for (const auto& [slot, entry] : entries_) write.entries.push_back(entry);
   copy.write(write);
-  copy.write(as_write(state().rows()));
+  base::StateWrite record = as_write(state().rows());
+  record.cell = log_.config.cell;
+  copy.write(record);
   return copy.durable_copy();
 }
 

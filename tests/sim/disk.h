@@ -142,6 +142,7 @@ class Disk {
   uint64_t start_count() const { return log_.start_count; }
   bool is_lost() const { return !log_.disk_lost.empty(); }  // it knows so itself (P10)
   // What this directory knows of the life of `node`'s.
+  base::ConfigVersion config_version() const { return log_.config.version; }  // in its log
   base::PeerMark known_mark(base::NodeId node) const;
   // Why the store would not open it; nothing: it would.
   std::optional<std::string> contradiction() const;

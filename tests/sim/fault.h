@@ -37,6 +37,7 @@ enum class FaultKind : uint8_t {
   kTwice,            // HOW of a thousand come twice
   kLate,             // HOW of a thousand take up to options.late_ms
   kNarrow,           // each link between nodes carries HOW bytes a millisecond, in order
+  kFar,              // each message between nodes takes HOW ms longer
   kStall,            // the disk does nothing
   kSlow,             // each operation of the disk takes HOW ms longer
   kFull,             // each write fails, and so ends the process; no start before that is over
@@ -56,6 +57,7 @@ enum class FaultKind : uint8_t {
   kAdd,       // WHO joins as a learner and is promoted
   kRemove,    // WHO is removed
   kMove,      // WHO gets another address
+  kDrill,     // WHO is added at, or moved to, an address where a test restore runs (drill.h)
   kBuild,     // WHO dies, and starts after FOR with a build that knows feature level HOW
   kRaise,     // the cell is to use the highest level that all know
   kRefuse,    // HOW of a thousand requests of programs are refused: a limit is reached

@@ -155,6 +155,7 @@ void Injector::on_network(const Fault& fault, bool on) {
     case FaultKind::kLate: return network.be_late(share, on);
     case FaultKind::kRefuse: return network.refuse(share, on);
     case FaultKind::kNarrow: return network.set_width(on ? fault.how : 0);
+    case FaultKind::kFar: return network.set_distance(on ? fault.how : 0);
     case FaultKind::kCut:
       return for_each_pair(fault, [&](Machine& from, Machine& to) {
         if (from.up()) cluster_.links().cut(from, to, fault.how == 1);
@@ -197,6 +198,10 @@ void Injector::on_members(const Fault& fault) {
       case FaultKind::kAdd: operator_.add(machine->id(), until_ms); break;
       case FaultKind::kRemove: operator_.remove(machine->id(), until_ms); break;
       case FaultKind::kMove: operator_.move(machine->id(), until_ms); break;
+      case FaultKind::kDrill:
+        drills_.emplace_back(world_, cluster_, machine->id(), until_ms * kMs);
+        operator_.misplace(machine->id(), until_ms);
+        break;
       default: return;
     }
   }

@@ -1,11 +1,13 @@
 // Injector: carries out the faults of a schedule, and ends them.
 #pragma once
 
+#include <list>
 #include <map>
 #include <optional>
 #include <string>
 
 #include "tests/sim/cluster.h"
+#include "tests/sim/drill.h"
 #include "tests/sim/fault.h"
 #include "tests/sim/operator.h"
 #include "tests/sim/workload.h"
@@ -55,6 +57,7 @@ class Injector {
   bool stopped_ = false;
   std::map<base::NodeId, bool> gone_;  // and whether they are down
   base::NodeId last_leader_{1};
+  std::list<Drill> drills_;
 };
 
 }  // namespace holdfast::sim

@@ -25,6 +25,7 @@ void Life::run() {
   world_.run_until(begins_at_ + kCalmStartMs * kMs);
   workload_.start();
   world_.run_until(begins_at_ + (kCalmStartMs + options_.run_ms) * kMs);
+  if (options_.steady_ms != 0 && !world_.failed()) check_steady();
   injector_.stop();
   workload_.drain();
   // In the end everything pending is answered, every dead lease is gone, and all states are equal.
@@ -58,6 +59,14 @@ void Life::run() {
   }
   if (!world_.failed() && options_.last_crash != 0) outlive_leader();
   if (!world_.failed()) cluster_.look_at_all();
+}
+
+// P7: a majority that is up and connected keeps a leader, whatever timers its nodes have.
+void Life::check_steady() {
+  const std::optional<uint32_t> active = cluster_.active_node();
+  const int64_t since = active ? cluster_.machines()[*active]->leads_since() : world_.now();
+  if (world_.now() - since >= options_.steady_ms * kMs) return;
+  world_.fail("the cell keeps no leader, although all nodes are up and hear each other (P7)");
 }
 
 void Life::outlive_leader() {

@@ -26,6 +26,7 @@ class Life {
   Workload& workload() { return workload_; }
 
  private:
+  void check_steady();
   void outlive_leader();
 
   World& world_;

@@ -28,6 +28,13 @@ bool Links::wants(const Machine& machine, const Machine& other) {
   return std::ranges::find(contacts, other.id(), &base::Member::id) != contacts.end();
 }
 
+// Where `from` finds `to`. A member that isn't at its new address is tried at its old one.
+std::string Links::address_of(const Machine& to, const Machine& from) {
+  const base::Member* member = from.node()->replica().config().find(to.id());
+  const bool is_there = member != nullptr && member->address != drill_address(to.id());
+  return is_there ? member->address : first_address(to.id());
+}
+
 bool Links::can_dial(const Machine& from, const Machine& to) const {
   return to.up() && wants(from, to) && !from.stands_still() && !to.deaf() &&
          network_.reaches(from.id(), to.id());
@@ -52,6 +59,7 @@ struct Links::Dialling {
   uint64_t epoch;
   uint64_t from_process, to_process;
   paxos::Hello hello;
+  std::string address;
 
   bool same_process() const { return from.up() && from.process() == from_process; }
   bool same_process_there() const { return to.up() && to.process() == to_process; }
@@ -64,7 +72,7 @@ void Links::connect(Machine& from, Machine& to) {
   mine.under_way = 0;
   mine.busy_until = mine.last_arrival = mine.promise_until = 0;
   auto dialling = std::make_shared<Dialling>(
-      Dialling{from, to, ++mine.epoch, from.process(), to.process(), {}});
+      Dialling{from, to, ++mine.epoch, from.process(), to.process(), {}, {}});
   const auto still_wanted = [this, dialling] {
     return dialling->same_process() && link(dialling->from, dialling->to).epoch == dialling->epoch;
   };
@@ -75,6 +83,7 @@ void Links::connect(Machine& from, Machine& to) {
                  dialling->to_process = to_here.process();
                  if (can_dial(dialling->from, to_here)) {
                    dialling->hello = dialling->from.node()->hello();
+                   dialling->address = address_of(to_here, dialling->from);
                    greet(dialling);
                  }
                  world_.after(static_cast<int64_t>(random_.between(5, 150)) * kMs,
@@ -102,7 +111,9 @@ void Links::greet(const std::shared_ptr<Dialling>& dialling) {
                            } else {
                              check_refusal(node, dialling->hello, *refusal, fx);
                            }
-                           answer(dialling, refusal, node.hello());
+                           paxos::Hello hello = node.hello();
+                           hello.dialled = dialling->address;
+                           answer(dialling, refusal, hello);
                          });
   });
 }
@@ -133,7 +144,8 @@ void Links::answer(const std::shared_ptr<Dialling>& dialling,
                    if (refusal) {
                      paxos::Refusal said = *refusal;
                      said.hello = std::make_shared<const paxos::Hello>(hello);
-                     return node.on_refused(to.id(), said, now, fx);
+                     node.on_refused(to.id(), said, now, fx);
+                     return check_heir(dialling->from, to, hello, fx.paxos.fatal.has_value());
                    }
                    if (const auto ours = node.on_hello(hello, now, fx)) {
                      check_refusal(node, hello, *ours, fx);
@@ -146,6 +158,21 @@ void Links::answer(const std::shared_ptr<Dialling>& dialling,
                    link(dialling->from, to).up = true;
                  });
   });
+}
+
+// All cells of a run descend from the first one.
+void Links::check_heir(const Machine& from, const Machine& to, const paxos::Hello& hello,
+                       bool ends) {
+  if (!oracles_.lives.is_stranger(from.id())) return;
+  const node::Node& node = *from.node();
+  const base::Member* member = node.replica().config().find(to.id());
+  if (member == nullptr || !member->voter || hello.founding != base::FoundingState::kFounded)
+    return;
+  const bool is_ahead = hello.next_revision > node.hello().next_revision;
+  const bool was_there =
+      from.disk().config_version() == node.replica().config().version &&
+      from.disk().known_mark(to.id()).answered_at.value_or(member->address) == hello.dialled;
+  if (is_ahead && was_there) oracles_.lives.on_met_heir(from.id(), ends);
 }
 
 // -- messages -------------------------------------------------------------------------------------
@@ -218,7 +245,21 @@ void Links::arrive(Machine& from, Machine& to, uint64_t epoch, uint64_t process,
         const paxos::Replica& replica = node.replica();
         oracles_.leaders.on_taken(to.id(), from.id(), *message,
                                   {replica.promised(), replica.leader(), replica.ballot(), now});
+        if (!fx.paxos.fatal) check_handover(from, to, *message, now);
       });
+}
+
+void Links::check_handover(const Machine& from, const Machine& to, const paxos::Message& message,
+                           base::Instant now) {
+  const auto* handover = std::get_if<paxos::TakeOver>(&message);
+  const paxos::Replica& replica = to.node()->replica();
+  if (handover == nullptr || replica.role() != paxos::Role::kProbing) return;
+  const bool could_lead = !replica.mending() && !replica.disk_stalled(now) &&
+                          replica.clock().trouble.empty() &&
+                          to.node()->table().meta().applied == replica.chosen_upto();
+  const bool is_valid =
+      replica.config().find(from.id()) != nullptr && replica.promised() <= handover->ballot;
+  if (could_lead && is_valid) oracles_.leaders.on_handover_ignored(to.id(), handover->ballot);
 }
 
 // -- the end of a connection ----------------------------------------------------------------------

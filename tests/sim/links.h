@@ -47,6 +47,7 @@ class Links {
     return links_[from.id().value][to.id().value];
   }
   static bool wants(const Machine& machine, const Machine& other);
+  static std::string address_of(const Machine& to, const Machine& from);
   bool can_dial(const Machine& from, const Machine& to) const;
   void connect(Machine& from, Machine& to);
   void greet(const std::shared_ptr<Dialling>& dialling);
@@ -54,6 +55,9 @@ class Links {
               const std::optional<paxos::Refusal>& refusal, const paxos::Hello& hello);
   void check_refusal(const node::Node& by, const paxos::Hello& peer, const paxos::Refusal& refusal,
                      const node::Effects& fx);
+  void check_heir(const Machine& from, const Machine& to, const paxos::Hello& hello, bool ends);
+  void check_handover(const Machine& from, const Machine& to, const paxos::Message& message,
+                      base::Instant now);
   void tell_lost(Machine& machine, Machine& peer);
   void lose_peer(Machine& machine, const Machine& peer, base::Instant now, node::Effects& fx);
   int64_t squeeze(Machine& from, Machine& to, const paxos::Message& message, int64_t delay);

@@ -157,7 +157,8 @@ void Machine::end_refused(const std::string& reason) {
     return;
   }
   world_.trace(name() + " gives up: " + reason);
-  if (reason.find("was removed from") != std::string::npos) oracles_.log.on_left(id_);
+  const bool has_left = reason.find("was removed from") != std::string::npos;
+  if (has_left && !disk_->is_empty()) oracles_.log.on_left(id_);
   while (disk_->log_busy() && !random_.chance(0.1)) disk_->complete_log();
   crash();
   constexpr int kRestarts = 3;
@@ -484,6 +485,7 @@ void Machine::check_disk_of_leader(int64_t patience) {
 void Machine::check_leader() {
   const paxos::Replica& replica = node_->replica();
   if (replica.role() != paxos::Role::kLeader) {
+    if (replica.role() != paxos::Role::kCandidate) asks_since_ = world_.now();
     if (options_.outlasts_stalls != 0 && leads_in_ != base::Ballot{} &&
         disk_stalled_until_ > world_.now()) {
       world_.fail(name() + " steps down although no disk does better than its own (L4)");
@@ -510,6 +512,8 @@ void Machine::check_leader() {
   if (replica.config().voters() == 1) return;
   const int64_t slow_patience = patience + base::kSlowLinkElections * options_.election_ms * kMs;
   if (slow_link_at_ && world_.now() - *slow_link_at_ < slow_patience) return;
+  // Its first round may take twice as long as its election did.
+  if (world_.now() - leads_since_ < 2 * (leads_since_ - asks_since_) + patience) return;
   const int64_t heard_at = oracles_.leaders.quorum_word_at(id_);
   const int64_t silent = world_.now() - std::max({heard_at, leads_since_, resumed_at_});
   if (silent > patience && !wild_clock_) {

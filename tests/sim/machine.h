@@ -119,6 +119,7 @@ class Machine {
   void end_disk_faults();
   // True time: of its start, or the end of its last standstill; and of its process's last end.
   int64_t resumed_at() const { return resumed_at_; }
+  int64_t leads_since() const { return leads_since_; }  // in its last ballot as the leader
   int64_t ended_at() const { return ended_at_; }
   // Something has happened to it: all that it holds is looked at after its next turn.
   void look_soon() { look_due_ = true; }
@@ -230,6 +231,7 @@ class Machine {
   int64_t resumed_at_ = 0;
   int64_t ended_at_ = 0;
   int64_t leads_since_ = 0;
+  int64_t asks_since_ = 0;       // the last turn in which it had no ballot of its own
   int64_t keeps_office_at_ = 0;  // it handed over to nobody then
   base::Ballot leads_in_;
   int long_log_writes_ = 0;  // in a row that left the log longer than it may be

@@ -44,7 +44,8 @@ std::optional<int64_t> Network::delay() {
 std::optional<int64_t> Network::delay(base::NodeId from, base::NodeId to,
                                       const paxos::Message& message) {
   const bool is_late = late_kinds_[message.index()][from.value][to.value] > 0;
-  return is_late ? draw_lateness() : delay();
+  const std::optional<int64_t> near = is_late ? draw_lateness() : delay();
+  return near ? std::optional(*near + distance_ms_ * kMs) : std::nullopt;
 }
 
 int64_t Network::draw_lateness() {
@@ -81,7 +82,7 @@ void Network::limit(base::NodeId from, base::NodeId to, size_t bytes, bool on) {
 
 void Network::heal() {
   loss_ = duplication_ = late_ = refusal_ = 0;
-  width_ = 0;
+  width_ = distance_ms_ = 0;
   links_ = {};
   lost_kinds_ = late_kinds_ = {};
   clients_ = deaf_clients_ = {};

@@ -70,6 +70,7 @@ class Network {
   // Bytes a millisecond on each link between nodes; 0: any number.
   void set_width(int64_t bytes) { width_ = bytes; }
   int64_t width() const { return width_; }
+  void set_distance(int64_t ms) { distance_ms_ = ms; }  // of all nodes from each other, one way
   void heal();
 
  private:
@@ -80,7 +81,7 @@ class Network {
   const Options& options_;
   base::Random random_;
   double loss_ = 0, duplication_ = 0, late_ = 0, refusal_ = 0;
-  int64_t width_ = 0;
+  int64_t width_ = 0, distance_ms_ = 0;
   Pairs links_{};  // > 0: blocked
   std::array<Pairs, std::variant_size_v<paxos::Message>> lost_kinds_{}, late_kinds_{};
   std::array<std::array<int, kMaxNodes + 1>, kMaxClients> clients_{}, deaf_clients_{};

@@ -55,6 +55,9 @@ void Operator::remove(base::NodeId node, int64_t until_ms) {
 void Operator::move(base::NodeId node, int64_t until_ms) {
   step(std::make_shared<Act>(Act{Act::Kind::kMove, node, until_ms}));
 }
+void Operator::misplace(base::NodeId node, int64_t until_ms) {
+  step(std::make_shared<Act>(Act{Act::Kind::kMisplace, node, until_ms}));
+}
 
 void Operator::raise(int64_t until_ms) {
   step(std::make_shared<Act>(Act{Act::Kind::kRaise, {}, until_ms}));
@@ -89,6 +92,9 @@ std::optional<node::AdminRequest> Operator::next_request(const Act& act) {
                                   config.members[random_.below(config.members.size())].address};
       }
       return node::UpdateMember{act.node, address + std::to_string(++moves_)};
+    case Act::Kind::kMisplace:
+      if (member != nullptr) return node::UpdateMember{act.node, drill_address(act.node)};
+      return node::AddMember{act.node, drill_address(act.node), {}, {}};
     case Act::Kind::kAdd:
     case Act::Kind::kRaise: break;
   }

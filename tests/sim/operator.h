@@ -21,8 +21,10 @@ class Operator {
   void add(base::NodeId node, int64_t until_ms);  // as a learner, and then as a voter
   void remove(base::NodeId node, int64_t until_ms);
   void move(base::NodeId node, int64_t until_ms);  // another address
-  void raise(int64_t until_ms);                    // the feature level
-  void transfer(base::NodeId to);                  // 0: to anybody; once
+  // Adds the node at its drill_address(), or moves it there.
+  void misplace(base::NodeId node, int64_t until_ms);
+  void raise(int64_t until_ms);    // the feature level
+  void transfer(base::NodeId to);  // 0: to anybody; once
   void stop() { stopped_ = true; }
   // Once nothing is wrong any more, the last things that it wants: that all vote who have come,
   // that the leader hands over, and that whoever leads then leaves. Says what isn't done yet.
@@ -30,7 +32,7 @@ class Operator {
 
  private:
   struct Act {
-    enum class Kind : uint8_t { kAdd, kRemove, kMove, kRaise } kind;
+    enum class Kind : uint8_t { kAdd, kRemove, kMove, kMisplace, kRaise } kind;
     base::NodeId node;
     int64_t until_ms;
     bool done = false;

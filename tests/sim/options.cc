@@ -108,6 +108,7 @@ constexpr std::array kOfTheWorkload = std::to_array<Field>({
     {"outlasts_stalls", &Options::outlasts_stalls},
     {"most_snapshots", &Options::most_snapshots},
     {"most_leaders", &Options::most_leaders},
+    {"steady_ms", &Options::steady_ms},
     {"many_records", &Options::many_records},
 });
 

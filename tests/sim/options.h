@@ -138,6 +138,7 @@ struct Options {
   int64_t snapshot_ms = 0;      // so long a node checks a snapshot that it has got
   int64_t most_snapshots = 0;   // that one process may need; 0: any number
   int64_t most_leaders = 0;     // ballots in which somebody leads over narrow links; 0: any number
+  int64_t steady_ms = 0;        // for so long one ballot has led when the faults end
   int64_t outlasts_stalls = 0;  // 1: no leader steps down while its disk stalls
   int64_t many_records = 0;     // 1: the records of a majority may be damaged while they run
 
@@ -189,6 +190,11 @@ bool set_options(Options& options, std::string_view text, std::string& why);
 // Where a node is reached until it moves.
 inline std::string first_address(base::NodeId node) {
   return "node" + std::to_string(node.value) + ":1";
+}
+
+// A test restore may listen there (drill.h). The node itself never answers at this address.
+inline std::string drill_address(base::NodeId node) {
+  return first_address(node) + "0";
 }
 
 inline int64_t draw_between(base::Random& random, int64_t low, int64_t high) {

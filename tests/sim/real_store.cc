@@ -15,6 +15,7 @@ namespace {
 using store_test::FaultDisk;
 using store_test::Keep;
 
+constexpr const char* kBackup = "/backup";
 constexpr const char* kDir = "/node";
 // Sooner than the daemon does it: so that short runs see checkpoints.
 constexpr uint64_t kCheckpointBytes = 256 * 1024;
@@ -155,9 +156,14 @@ std::string RealStore::backup() {
   return disk_->file(std::string(kDir) + "/" + state_file()).cache.all();
 }
 
+store::BackupInfo RealStore::inspect(const std::string& backup) {
+  RealStore reader({}, {}, nullptr);
+  reader.disk_->create(kBackup)->write(0, backup);
+  return store::inspect_backup(kBackup, *reader.disk_);
+}
+
 std::shared_ptr<RealStore> RealStore::restored(const std::string& backup, base::NodeId self,
                                                const store::NewCell& cell, Clock clock) {
-  constexpr const char* kBackup = "/backup";
   auto made =
       std::make_shared<RealStore>(self, cell.config.find(self)->incarnation, std::move(clock));
   made->disk_->create(kBackup)->write(0, backup);

@@ -66,6 +66,7 @@ class RealStore {
   // -- making a new cell, by the code that does it for an operator (store/new_cell.h)
   // What `lockctl snapshot save` writes.
   std::string backup();
+  static store::BackupInfo inspect(const std::string& backup);
   // `lockctl snapshot restore`, for one of the cell's nodes.
   static std::shared_ptr<RealStore> restored(const std::string& backup, base::NodeId self,
                                              const store::NewCell& cell, Clock clock);

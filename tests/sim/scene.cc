@@ -25,6 +25,9 @@ class Stage {
       case 6: return narrow_links();
       case 7: return two_timings();
       case 8: return shared_disk();
+      case 9: return drills();
+      case 10: return random_.chance(0.7) ? distant_nodes() : slow_beat();
+      case 11: return random_.chance(0.5) ? handover_to_a_prober() : removed_and_wiped();
       default: return;
     }
   }
@@ -158,6 +161,77 @@ class Stage {
     o_.election_ms = 500;
     o_.hasty_election_ms = between(60, 200);
     o_.hasty = between(1, (int64_t{1} << o_.machines()) - 1);
+  }
+
+  // A round trip takes longer than the election timeout of a minority.
+  void distant_nodes() {
+    clear(random_.chance(0.7) ? 3 : 5, 18'000);
+    o_.clients = 3;
+    o_.ttl_ms = 8'000;
+    o_.election_ms = between(1'500, 2'500);
+    o_.hasty_election_ms = between(60, 200);
+    for (int64_t left = o_.nodes / 2; left > 0; --left) {
+      o_.hasty |= int64_t{1} << between(0, o_.nodes - 1);
+    }
+    o_.steady_ms = 3'000;
+    const int64_t at = kCalmStartMs + between(500, 1'500);
+    add({FaultKind::kFar, at, end() - at, 0, 0, between(100, 300)});
+    add({FaultKind::kCrash, at, between(1, 100), kEverybody});
+  }
+
+  // The leader's heartbeats are further apart than the election timeout of the others.
+  void slow_beat() {
+    clear(3, 5'000);
+    o_.clients = 1;
+    o_.think_ms = 1'000;
+    o_.heartbeat_ms = between(200, 400);
+    o_.election_ms = 2'000;
+    const int64_t slow = between(1, 3);
+    o_.hasty = 7 & ~(int64_t{1} << (slow - 1));
+    o_.steady_ms = 2'400;
+    add({FaultKind::kTransfer, end() - 2'500, 0, node(slow)});
+  }
+
+  // A node misses its leader's messages for longer than its own timeout, but not the leader's.
+  void handover_to_a_prober() {
+    clear(3, 4'000);
+    const int64_t first = between(1, 3), next = first % 3 + 1;
+    o_.hasty = int64_t{1} << (next - 1);
+    const int64_t at = kCalmStartMs + between(1'000, 2'000);
+    add({FaultKind::kTransfer, kCalmStartMs, 0, node(first)});
+    for (const int64_t kind : {kind_of(paxos::Heartbeat{}), kind_of(paxos::Accept{})}) {
+      add({FaultKind::kNoneOf, at, 1'000, node(first), node(next), kind});
+    }
+    add({FaultKind::kTransfer, at + between(300, 420), 0, node(next)});
+  }
+
+  // A removed node loses its directory, and its service starts it again.
+  void removed_and_wiped() {
+    clear(3, 4'000);
+    const Targets gone = any_node();
+    add({FaultKind::kRemove, kCalmStartMs, o_.run_ms, gone});
+    add({FaultKind::kWipe, kCalmStartMs + between(2'500, 3'500), 0, gone});
+  }
+
+  // Test restores run beside the cell, while members come, go and restart.
+  void drills() {
+    clear(3, 8'000);
+    o_.spares = 2;
+    o_.log_slots = between(40, 400);
+    const auto anybody = [this] { return node(between(1, o_.machines())); };
+    const auto sometime = [this] { return kCalmStartMs + between(0, o_.run_ms - 2'000); };
+    for (int64_t left = between(1, 2); left > 0; --left) {
+      const int64_t at = sometime();
+      add({FaultKind::kDrill, at, end() - at, anybody()});
+    }
+    for (const int64_t spare : {4, 5}) {
+      if (random_.chance(0.6)) add({FaultKind::kAdd, sometime(), o_.run_ms, node(spare)});
+    }
+    if (random_.chance(0.6)) add({FaultKind::kRemove, sometime(), o_.run_ms, anybody()});
+    for (int64_t left = between(1, 4); left > 0; --left) {
+      const Targets who = random_.chance(0.3) ? kEverybody : anybody();
+      add({FaultKind::kCrash, sometime() + 1'000, between(1, 1'000), who});
+    }
   }
 
   Options& o_;

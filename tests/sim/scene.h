@@ -1,5 +1,5 @@
 // Scenes: combinations of options and faults that independent draws would almost never bring
-// together. One seed in five plays one, with its numbers drawn.
+// together. Three seeds in ten play one, with its numbers drawn.
 #pragma once
 
 #include <optional>

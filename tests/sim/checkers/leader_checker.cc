@@ -8,7 +8,7 @@
 namespace holdfast::sim {
 namespace {
 
-constexpr base::Duration kRounding = base::Duration::from_ms(1);  // ages are told in whole ms
+constexpr base::Duration kAgeRounding = base::Duration::from_ms(1);  // ages are told in whole ms
 
 }  // namespace
 
@@ -17,6 +17,7 @@ void LeaderChecker::on_started(base::NodeId node) {
   heard_.erase(node);
   leads_.erase(node);
   followed_.erase(node);
+  obeyed_.erase(node);
   leave_.erase(node);
   words_.erase(node);
   quorum_words_.erase(node);
@@ -31,12 +32,12 @@ void LeaderChecker::on_age(base::NodeId node, uint64_t age_ms, base::Instant own
   const auto has = [&](Leads how) { return leads == how || led == how; };
   if (has(Leads::kWithOthers)) word.at = std::max(word.at, quorum_words_[node].own_clock);
   // A single voter follows itself, without a word to anybody.
-  if (has(Leads::kAlone)) word.at = std::max(word.at, own_clock - age + kRounding);
+  if (has(Leads::kAlone)) word.at = std::max(word.at, own_clock - age + kAgeRounding);
   base::Duration least = own_clock - word.at;
   // Some of what it heard told it nothing new, which it knows best.
   if (has(Leads::kWithOthers) && age > std::max(least, base::Duration{})) {
-    word.at = own_clock - age + kRounding;
-    least = age - kRounding;
+    word.at = own_clock - age + kAgeRounding;
+    least = age - kAgeRounding;
   }
   // A leader notices late that nobody follows it any more.
   if (leads == Leads::kWithOthers && age == base::Duration{} && least <= election_of(node)) return;
@@ -49,6 +50,11 @@ void LeaderChecker::on_age(base::NodeId node, uint64_t age_ms, base::Instant own
 void LeaderChecker::on_leads_over_narrow_links() {
   if (++narrow_leaders_ <= options_.most_leaders || options_.most_leaders == 0) return;
   world_.fail("one leader follows the other, although the links are only slow");
+}
+
+void LeaderChecker::on_handover_ignored(base::NodeId node, const base::Ballot& ballot) {
+  if (obeyed_[node] != ballot) return;
+  world_.fail(name(node) + " ignores its leader's handover, and so nothing is written (P7)");
 }
 
 void LeaderChecker::on_link_lost(base::NodeId node, base::NodeId peer) {
@@ -194,6 +200,7 @@ void LeaderChecker::on_taken(base::NodeId to, base::NodeId from, const paxos::Me
     if (after.follows == from && after.ballot == ballot) {
       heard_[to] = {from, after.own_clock};
       words_[to] = {after.own_clock};
+      obeyed_[to] = std::max(obeyed_[to], ballot);
     }
     followed_[to] = std::max(followed_[to], ballot);
   };

@@ -37,6 +37,8 @@ class LeaderChecker {
   void on_taken(base::NodeId to, base::NodeId from, const paxos::Message& message,
                 const Taken& after);
   void on_leads_over_narrow_links();  // somebody begins to
+  // The node could lead, and probes on after the leader of `ballot` has handed over to it.
+  void on_handover_ignored(base::NodeId node, const base::Ballot& ballot);
   void on_link_lost(base::NodeId node, base::NodeId peer);
   // The node hands a membership change to its disk. Whoever leads must not decide on one whose
   // voters wouldn't be a majority that answers: it would be the cell's last (P9).
@@ -94,6 +96,7 @@ class LeaderChecker {
   std::map<base::NodeId, QuorumWord> quorum_words_;
   // The ballot in which a node last spoke as leader, and the highest of a leader that it has heard.
   std::map<base::NodeId, base::Ballot> leads_, followed_;
+  std::map<base::NodeId, base::Ballot> obeyed_;  // the highest in which it has named a leader
   // Who may ask for promises without a probe (P7), by leave given in this ballot.
   std::map<base::NodeId, base::Ballot> leave_;
   std::map<base::Ballot, base::Slot> from_;   // phase 1 asked from there: whose quorum counts (P9)

@@ -1,6 +1,7 @@
 // Oracle over hellos: a directory that was wiped, or put back as an older copy, is never let in
 // again (P10): its owner has forgotten promises. Nor is a node of another cell. And nobody is kept
-// out by a membership older than his own.
+// out by a membership older than his own. A cell ends for an heir in a member's place, and for
+// nothing else (S5).
 #pragma once
 
 #include <set>
@@ -44,6 +45,14 @@ class LifeChecker {
                 ", which knows a newer membership; the two may be all that is left of a quorum "
                 "(P9): " +
                 why);
+  }
+  // The node has dialled a member, and found a test restore where that member never was.
+  void on_met_drill(base::NodeId node, bool ends) {
+    if (ends) world_.fail(name(node) + " ends for a test restore, which is no heir (S5)");
+  }
+  // A node of an older cell has dialled a member's old place, and found a newer cell there.
+  void on_met_heir(base::NodeId node, bool ends) {
+    if (!ends) world_.fail(name(node) + " meets its cell's heir, and goes on beside it (S5)");
   }
 
  private:
