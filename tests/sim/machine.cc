@@ -486,7 +486,9 @@ void Machine::check_leader() {
   const paxos::Replica& replica = node_->replica();
   if (replica.role() != paxos::Role::kLeader) {
     if (replica.role() != paxos::Role::kCandidate) asks_since_ = world_.now();
-    if (options_.outlasts_stalls != 0 && leads_in_ != base::Ballot{} &&
+    // L4: it waits for stalled disks for eight of its own election timeouts.
+    const bool is_early = world_.now() - disk_moved_at_ < 7 * options_.election_ms_of(id_) * kMs;
+    if (options_.outlasts_stalls != 0 && leads_in_ != base::Ballot{} && is_early &&
         disk_stalled_until_ > world_.now()) {
       world_.fail(name() + " steps down although no disk does better than its own (L4)");
     }

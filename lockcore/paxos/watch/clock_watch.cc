@@ -204,12 +204,11 @@ std::string ClockWatch::describe_trouble(const Membership& members) const {
 
 void ClockWatch::report(ClockVerdict before, bool any_differed, Effects& fx) const {
   if (verdict_ == ClockVerdict::kOdd && before != ClockVerdict::kOdd) {
-    fx.warn(
-        fmt::format(
-            "this node's clock doesn't run as a majority's do: {}; it doesn't lead as long as that is "
-            "so",
-            trouble_),
-        "clock_wrong");
+    std::string text = fmt::format(
+        "this node's clock doesn't run as a majority's do: {}; it doesn't lead as long as that is "
+        "so",
+        trouble_);
+    fx.warn(std::move(text), "clock_wrong");
   } else if (before == ClockVerdict::kOdd && verdict_ != ClockVerdict::kOdd) {
     fx.info("this node's clock is no longer known to run wrong");
   } else if (!trouble_.empty() && !any_differed) {
