@@ -115,11 +115,11 @@ void add_bench(Verbs& verbs) {
   CLI::App* app = verbs.add(
       "bench", "Put load on a cell and print throughput and latency percentiles",
       "Workloads:\n"
-      "  pairs    one acquire plus one release of a free lock (contended, if --locks is few)\n"
-      "  handoff  all clients queue for one lock; from one's release to the next one's grant\n"
+      "  pairs    one acquire and one release; contended if --locks is small\n"
+      "  handoff  all clients queue for one lock; from a release to the next grant\n"
       "  renew    one lease renewed, with a call for each or --batch\n"
-      "  expiry   leases that end together; how late those who wait for their locks get them\n"
-      "  watch    a change of a lock; until all clients, who watch it, have heard of it\n"
+      "  expiry   leases end together; how late the waiters get their locks\n"
+      "  watch    all clients watch a lock; from its change until all have heard\n"
       "  mixed    of ten seven pairs, two in mode shared, one renewal\n"
       "Each client has a lease of its own and one operation under way at a time.\n"
       "\nExample:\n"
