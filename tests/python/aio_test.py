@@ -16,6 +16,8 @@ from cell import wait_for
 from holdfast import aio
 from holdfast._aio import callbacks
 
+STRIDE = 1 if os.environ.get("HOLDFAST_LONG") else 3  # a quick run samples the recipes' awaits
+
 
 def in_loop(test):
     @functools.wraps(test)
@@ -277,7 +279,7 @@ async def test_a_recipe_that_is_cancelled_at_any_await_leaves_nothing(daemons, c
         while cancelled:
             await session.queue(name).put(b"entry")
             cancelled = await asyncio.create_task(as_coroutine(
-                cancelled_at(use_recipes(session, name), moments := moments + 1, how)))
+                cancelled_at(use_recipes(session, name), moments := moments + STRIDE, how)))
             wait_for(lambda: not left(), lambda: f"await {moments} has left {left()}")
     assert moments > 10
 

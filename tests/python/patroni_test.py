@@ -23,6 +23,7 @@ from cell import Cell, binary, wait_for
 from holdfast.testing import LocalCell
 
 dcs = pytest.importorskip("patroni.dcs", reason="needs Debian's patroni")
+psutil = pytest.importorskip("psutil", reason="needs Debian's patroni")
 psycopg2 = pytest.importorskip("psycopg2", reason="needs Debian's patroni")
 
 from holdfast.patroni import Holdfast, HoldfastError  # noqa: E402
@@ -284,6 +285,22 @@ class Pair:
 
         wait_for(gone, "PostgreSQL ends", LONG, 0.1)
 
+    @contextlib.contextmanager
+    def hanging_postgres(self, name):
+        """All its processes stand still, as on a dead disk."""
+        def signal_all(number):
+            for process in (postmaster, *postmaster.children()):
+                with contextlib.suppress(psutil.NoSuchProcess):
+                    process.send_signal(number)
+
+        postmaster = psutil.Process(self.postmaster(name))
+        try:
+            postmaster.suspend()  # first, so that it starts no more children
+            signal_all(signal.SIGSTOP)
+            yield
+        finally:
+            signal_all(signal.SIGCONT)
+
     def sql(self, name, query):
         """Its rows; None: the server is down, or refuses."""
         with contextlib.suppress(psycopg2.Error), contextlib.closing(psycopg2.connect(
@@ -345,7 +362,7 @@ def running_pair(drops):
 
 
 @with_servers
-def test_bootstrap_switchover_and_the_death_of_a_machine():
+def test_bootstrap_switchover_and_a_postgresql_that_hangs():
     with running_pair(drops=False) as pair:
         old, new = pair.settle()
         since = time.monotonic_ns()
@@ -363,9 +380,8 @@ def test_bootstrap_switchover_and_the_death_of_a_machine():
 
         old, new = pair.settle()
         since = time.monotonic_ns()
-        pair.kill_patroni(old)
-        pair.kill_postgres(old)
-        pair.check_takes_over(new, old, since)
+        with pair.hanging_postgres(old):
+            pair.check_takes_over(new, old, since)
 
 
 @with_servers
@@ -375,6 +391,8 @@ def test_with_drop_on_disconnect_postgresql_stops_before_the_other_takes_writes(
         since = time.monotonic_ns()
         pair.kill_patroni(old)
         pair.check_takes_over(new, old, since)
+        if not os.environ.get("HOLDFAST_LONG"):
+            return
 
         pair.kill_postgres(old)
         shutil.rmtree(pair.directory / old)

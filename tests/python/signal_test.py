@@ -17,11 +17,11 @@ class Alarm(Exception):
     pass
 
 
-def every_moment(call, stride=1):
+def every_moment(call, stride=3):
     """Runs call() again and again, and yields after each time. An Alarm comes at the first moment,
     then at the second, and so on. Python runs handlers when a function begins or goes on after a
-    `yield`, and when a function of C returns."""
-    for moment in itertools.count(1, stride):
+    `yield`, and when a function of C returns. A quick run tries only every stride-th moment."""
+    for moment in itertools.count(1, 1 if os.environ.get("HOLDFAST_LONG") else stride):
         left = moment
 
         def on_event(frame, event, _):
@@ -129,7 +129,7 @@ def test_a_recipes_body_leaves_no_claim_and_no_member(session, cell, name, nothi
             pass
 
     queue.put(b"entry")
-    for _ in every_moment(body, 1 if os.environ.get("HOLDFAST_LONG") else 13):
+    for _ in every_moment(body, stride=13):
         nothing_left()
         wait_for(lambda: not any(key.lease for key in cell.keys(name)), "no leased key is left")
         if not len(queue):
