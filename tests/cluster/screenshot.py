@@ -24,7 +24,7 @@ def main(file: str, view: str = "lock") -> None:
                                      ("app-2", "invoices", LEDGER), ("app-3", "refunds", LEDGER)):
             programs.enter_context(worker(cell, reason, *locks, host=host))
             time.sleep(2)  # so that the bars differ
-        browser.show_as(390 if view == "phone" else 1000, 1500 if view == "phone" else 1060,
+        browser.show_as(390 if view == "phone" else 1000, 1500 if view == "phone" else 1035,
                         "dark" if view == "dark" else "light")
         browser.open(cell.nodes[1].address, **({} if view == "overview" else {"lock": LEDGER}))
         browser.wait_text("Recent events")

@@ -53,8 +53,8 @@ export function lockPage(name) {
     return [holders(lock),
       why.blockers.length > 0 && section("Who waits for whom", lockctl("why", name),
         picture(lock, why)),
-      lock.waiterCount > 0 && queue(lock),
       section("Timeline", lockctl("history", name), timeline(lock, events.items, now)),
+      lock.waiterCount > 0 && queue(lock),
       lock.holders.length > 0 && remedy(lock),
       section("Recent events", lockctl("history", name), eventTable(events.items.slice(-12)))];
   };
