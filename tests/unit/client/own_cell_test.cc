@@ -95,6 +95,20 @@ TEST_CASE_FIXTURE(Lookalike, "own cell: a survey shows and verifies the given ce
   CHECK(verified == (has_detours ? 2 : 1));
 }
 
+TEST_CASE("own cell: a leader at whose address another member answers is sought both ways") {
+  // Why: the two have swapped their addresses, or the tunnel has the leader's address on this side.
+  Script s({"b:1"});
+  s.with([&](Effects& fx) { s.core.read(1, DescribeRequest{"l"}, s.now, fx); });
+  s.accept_all();
+  StatusResponse follower{.node = {.id = 1}, .cell = 1, .leader = 2, .leader_address = "b:1"};
+  follower.members = {{1, "a:1"}, {2, "b:1"}, {3, "c:1"}};
+  s.respond(s.find<StatusRequest>().request, follower);
+  s.advance(60);
+  std::map<std::string, bool> is_detour;
+  for (const auto& [id, address] : s.connecting) is_detour[address] = s.detours.contains(id);
+  CHECK(is_detour == std::map<std::string, bool>{{"a:1", false}, {"b:1", true}, {"c:1", false}});
+}
+
 TEST_CASE("own cell: a new connection to a given node shows its cell before it gets a command") {
   // Why: after a restore, the old cell's ids of clients and leases are somebody else's there.
   Script s;

@@ -129,21 +129,19 @@ bool Router::any_up() const {
 
 // -- nodes ----------------------------------------------------------------------------------------
 
-uint32_t Router::add_node(const std::string& address) {
+uint32_t Router::add_node(const std::string& address, bool is_displaced) {
   for (uint32_t i = 0; i < nodes_.size(); ++i) {
-    if (nodes_[i].address == address) return i;
+    if (nodes_[i].address == address && nodes_[i].is_displaced == is_displaced) return i;
   }
   if (address.empty()) return kNone;
   if (nodes_.size() < kMaxNodes) {
-    nodes_.push_back({});
-    nodes_.back().address = address;
+    nodes_.push_back({address, is_displaced});
     return static_cast<uint32_t>(nodes_.size() - 1);
   }
   // In the course of years more nodes come and go than there is room for.
   for (uint32_t i = 0; i < nodes_.size(); ++i) {
     if (nodes_[i].keep || nodes_[i].connection != 0) continue;
-    nodes_[i] = {};
-    nodes_[i].address = address;
+    nodes_[i] = {address, is_displaced};
     return i;
   }
   return kNone;
@@ -158,7 +156,9 @@ uint32_t Router::find(uint64_t id, const std::string& address, uint64_t cell) {
     if (cell != 0 && node.cell != 0 && node.cell != cell) continue;
     if (node.state == Node::State::kUp || address.empty()) return i;
   }
-  return add_node(address);
+  const uint32_t there = add_node(address);
+  const bool is_another = there != kNone && id != 0 && counts(there) && nodes_[there].id != id;
+  return is_another ? add_node(address, /*is_displaced=*/true) : there;
 }
 
 // A member, or named as the leader: it is tried again and again until the members are told anew.
@@ -186,7 +186,7 @@ void Router::connect(uint32_t index, Instant now, Effects& fx) {
   node.since = now;
   node.asked = node.answered = false;
   // After a detour that failed, the address is tried again: it may be the member's by now.
-  node.is_detour = !node.stranger.empty() && !node.is_detour;
+  node.is_detour = node.is_displaced || (!node.stranger.empty() && !node.is_detour);
   fx.connects.push_back({node.connection, node.address, node.is_detour});
 }
 
@@ -370,6 +370,10 @@ bool Router::on_status(uint32_t index, const StatusResponse& status, const Load&
     uint32_t hinted = find_and_keep(status.leader, status.leader_address, status.cell);
     if (hinted == kNone) return true;
     named_ = hinted;
+    // Older nodes can't pass calls on to a moved member, but it may have another's address.
+    for (size_t i = 0; nodes_[hinted].is_displaced && i < status.members.size(); ++i) {
+      find_and_keep(/*id=*/0, status.members[i].address, status.cell);
+    }
     // The named one says for itself whether it leads. Its address may be new, or have been
     // refused a moment ago.
     Node& named = nodes_[hinted];

@@ -72,6 +72,9 @@ class Router {
   struct Node {
     enum class State : uint8_t { kIdle, kConnecting, kUp, kBackingOff };
     std::string address;
+    // Stands for the member that the cell lists at this address, while another member answers
+    // there: the two have moved, or the client's tunnel has that address. Never dialled directly.
+    bool is_displaced = false;
     uint64_t id = 0;    // as it said itself; 0: not yet known
     uint64_t cell = 0;  // the same
     bool keep = true;   // it was configured, or is a member as far as is known
@@ -145,7 +148,7 @@ class Router {
   base::Instant next_timer() const;
 
   // Everybody, for a survey of the cell: connects to whom it isn't connected to.
-  uint32_t add_node(const std::string& address);
+  uint32_t add_node(const std::string& address, bool is_displaced = false);
   // The node of this id in this cell (0: in whichever) if it is reached, else that of this address,
   // which is added.
   uint32_t find(uint64_t id, const std::string& address, uint64_t cell = 0);
