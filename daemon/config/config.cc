@@ -571,6 +571,18 @@ std::string describe(const Config& config) {
   return write_as_file(settings);
 }
 
+// An empty variable counts as not set. A template that left one of these empty by mistake would
+// choose another cell or directory.
+void warn_of_empty_variables(const char* const* environment, Config& config) {
+  for (; *environment != nullptr; ++environment) {
+    for (const std::string name : {"HOLDFASTD_CLUSTER", "HOLDFASTD_CONFIG", "HOLDFASTD_DATA_DIR"}) {
+      if (*environment != name + "=") continue;
+      config.warnings.push_back(
+          fmt::format("environment: {} is empty, and counts as not set", name));
+    }
+  }
+}
+
 Invocation failed(const std::vector<Problem>& problems) {
   std::string text;
   for (const Problem& problem : problems) text += fmt::format("holdfastd: {}\n", problem.text);
@@ -610,6 +622,7 @@ Invocation read_configuration(int argc, const char* const* argv, const char* con
     config.warnings.push_back(fmt::format("{} is not used: {} overrules it", other->second.origin,
                                           merged["data-dir"].origin));
   }
+  warn_of_empty_variables(environment, config);
   if (line.check_config) {
     return {Invocation::Action::kPrint, config, describe(config), kExitDone};
   }

@@ -105,6 +105,9 @@ CommandLine read_flags(int argc, const char* const* argv, std::vector<Problem>& 
     problems.push_back({error.what(), true});
   }
   report_unknown_flags(app.remaining(), problems);
+  if (app.count("--config") != 0 && line.config_file.empty() && problems.empty()) {
+    problems.push_back({"--config: must not be empty; /dev/null means no file", true});
+  }
   for (auto& [key, given] : values) {
     if (given.empty()) continue;
     line.settings[std::string(key)] = {std::move(given), fmt::format("--{}", key), true};

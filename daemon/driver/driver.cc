@@ -42,6 +42,10 @@ node::Options node_options(const Config& config) {
 
 node::Node make_node(const Config& config, OpenedStore& store) {
   node::Options options = node_options(config);
+  // The record has yet to take what the last process accepted.
+  for (const base::Entry& entry : store.recovered.entries) {
+    store.space->accept(entry.slot, entry.bytes());
+  }
   if (const uint64_t disk_bytes = store.space->space().size) {
     const uint64_t share = std::max(store::share_of_disk(disk_bytes), base::kMinLogBytes);
     options.paxos.log_bytes = std::min(options.paxos.log_bytes, share);

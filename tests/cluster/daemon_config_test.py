@@ -123,6 +123,7 @@ def test_the_environment_can_name_the_file(config_file):
 
 def test_an_empty_variable_counts_as_not_set():
     assert effective(HOLDFASTD_NAME="")["name"] == "node-1"
+    assert "HOLDFASTD_CLUSTER is empty" in holdfastd("--check-config", HOLDFASTD_CLUSTER="").stderr
 
 
 def test_http_is_served_only_where_it_is_said(config_file):
@@ -245,6 +246,7 @@ def test_who_joins_is_known_where_others_reach_it(args, advertised):
     (["--http-hosts", "a.b:7420"], "without a scheme, a port"),
     (["--node-names", ""], "--node-names: a name must not be empty"),
     (["--max-connections", "0"], "is not a whole number from 1"),
+    (["--config", ""], "--config: must not be empty"),
     (["--name", ""], "--name: must not be empty"),
 ])
 def test_a_command_line_that_is_not_understood_is_a_usage_error(args, said):
