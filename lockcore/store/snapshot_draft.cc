@@ -8,8 +8,6 @@
 
 namespace holdfast::store {
 
-using Kind = StoreError::Kind;
-
 std::optional<uint64_t> SnapshotDraft::write(const base::SnapshotPart& part) {
   if (part.offset == 0) begin(part);
   if (!file_ || part.id != head_.id || part.offset != stored_) return std::nullopt;
@@ -38,13 +36,14 @@ void SnapshotDraft::take_over(base::Incarnation incarnation) {
   // All of it was copied back: an old WAL beside it would be taken for its own.
   files_.remove(draft_path() + "-wal");
   const std::unique_ptr<File> whole = files_.open(draft_path());
-  if (!whole) throw StoreError(Kind::kIo, draft_path() + ": was removed while it was written");
+  if (!whole)
+    throw StoreError(StoreError::Kind::kIo, draft_path() + ": was removed while it was written");
   whole->sync();
 }
 
 SnapshotDraft::Finished SnapshotDraft::finish(base::SnapshotId id, base::Incarnation incarnation) {
   if (!file_ || id != head_.id || stored_ != head_.total_bytes) {
-    throw StoreError(Kind::kDamaged, dir_ + ": not all of the snapshot was stored");
+    throw StoreError(StoreError::Kind::kDamaged, dir_ + ": not all of the snapshot was stored");
   }
   try {
     take_over(incarnation);
@@ -57,7 +56,8 @@ SnapshotDraft::Finished SnapshotDraft::finish(base::SnapshotId id, base::Incarna
     head_ = {};
     return {std::move(state), std::move(rows)};
   } catch (const StoreError& error) {
-    if (error.kind == Kind::kDamaged || error.kind == Kind::kForeign) remove_all();
+    if (error.kind == StoreError::Kind::kDamaged || error.kind == StoreError::Kind::kForeign)
+      remove_all();
     throw;
   }
 }

@@ -43,7 +43,8 @@ class ReadTransaction {
 };
 
 size_t answer_bytes_of(const base::EventRow& event) {
-  return 512 + event.name.size() + event.note.size() + event.value.size();
+  return 512 + event.name.size() + event.note.size() + event.value.size() +
+         event.permit_numbers.size() * sizeof(uint32_t);
 }
 
 SqlValue value_at(sqlite3_stmt* row, int column) {

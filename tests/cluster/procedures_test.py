@@ -20,18 +20,11 @@ FOUNDERS = "1=lock1:7420,2=lock2:7420,3=lock3:7420"
 
 
 def blocks(page, heading):
-    """The commands shown in a section, or behind words that begin a procedure."""
-    if page.endswith(".md"):
-        section = (ROOT / "docs" / page).read_text(encoding="utf-8").split(heading, 1)[1]
-        found = re.findall(r"```(?:console|sh)\n(.*?) *```", section.split("\n##")[0], re.DOTALL)
-        return [[line.strip().removeprefix("$ ") for line in block.replace("\\\n", "").splitlines()]
-                for block in found]
-    text = (ROOT / "man" / page).read_text(encoding="utf-8")
-    text = text[text.index(heading):]
-    end = re.search(r"^\.S[sh] ", text[len(heading):], re.MULTILINE)
-    text = text[:end.start() + len(heading)] if end else text
-    found = re.findall(r"^\.Bd -literal[^\n]*\n(.*?)^\.Ed", text, re.MULTILINE | re.DOTALL)
-    return [block.replace("\\e\n", "").replace("\\-", "-").splitlines() for block in found]
+    """The commands shown in a section."""
+    section = (ROOT / "docs" / page).read_text(encoding="utf-8").split(heading, 1)[1]
+    found = re.findall(r"```(?:console|sh)\n(.*?) *```", section.split("\n##")[0], re.DOTALL)
+    return [[line.strip().removeprefix("$ ") for line in block.replace("\\\n", "").splitlines()]
+            for block in found]
 
 
 class Machines:
@@ -142,7 +135,7 @@ def test_a_cell_that_was_started_before_it_was_configured_is_kept_and_grows(mach
 def test_a_dead_node_is_replaced(machines):
     machines.found(*MACHINES[:3])
     machines.kill("lock2")
-    (steps,) = blocks("lockctl.1", ".Em A node is dead")[:1]
+    (steps,) = blocks("grow.md", "## Replace a dead node")[:1]
     for line in steps:
         machines.type(line)
     assert "lock4:7420" in machines.members() and "lock2:7420" not in machines.members()
@@ -150,9 +143,7 @@ def test_a_dead_node_is_replaced(machines):
 
 def test_three_nodes_become_five(machines):
     machines.found(*MACHINES[:3])
-    for i in (4, 5):
-        machines.start(f"lock{i}", f"holdfastd --id {i} --listen lock{i}:7420 --join lock1:7420")
-    for line in blocks("lockctl.1", ".Em The cell is to grow")[0]:
+    for line in blocks("grow.md", "## Grow from three nodes to five")[0]:
         machines.type(line)
     assert machines.members().count(" yes ") == 5
 
