@@ -21,7 +21,10 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.regex.Pattern;
 
-/** A lease that renews itself. It makes one change at a time, so each thread opens its own. */
+/**
+ * A lease that renews itself. It makes one change at a time, so each thread opens its own. After an
+ * interrupt the outcome of a change is unknown, so close the session then.
+ */
 public final class Holdfast implements AutoCloseable {
   private static final long OPEN_WITHIN_MS = 30_000;
   private static final long PAUSE_MS = 50;
@@ -81,7 +84,7 @@ public final class Holdfast implements AutoCloseable {
     renewer.start();
   }
 
-  /** The token, or nothing after the timeout. After an interrupt, close the session. */
+  /** The token, or nothing after the timeout. */
   public Optional<String> acquire(String name, Duration timeout)
       throws Refused, InterruptedException {
     long untilMs = nowMs() + timeout.toMillis();

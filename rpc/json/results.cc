@@ -20,7 +20,8 @@ void write_holder(JsonWriter& out, const Holder& holder) {
   write_object(out, "owner", holder.owner);
   out.count("ageMs", holder.age.count()).count("endsInMs", holder.ends_in.count());
   write_permit_numbers(out, later_fields<HoldLists>(holder).permit_numbers);
-  out.flag("kept", holder.kept).end_object();
+  if (holder.kept) out.flag("kept", true);
+  out.end_object();
 }
 
 void write_waiter(JsonWriter& out, const Waiter& waiter, std::optional<milliseconds> estimate) {
@@ -42,7 +43,8 @@ void write_blockers(JsonWriter& out, const std::vector<Blocker>& blockers) {
     write_object(out, "owner", blocker.owner);
     out.flag("seen", blocker.seen);
     write_blockers(out, blocker.blockers);
-    out.flag("kept", blocker.kept).end_object();
+    if (blocker.kept) out.flag("kept", true);
+    out.end_object();
   }
   out.end_array();
 }

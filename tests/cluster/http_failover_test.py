@@ -27,6 +27,17 @@ def test_a_waiting_call_follows_the_leader(cell, fault):
     assert roles[lost] == "unreachable"
 
 
+def test_nodes_stop_cleanly_while_calls_wait(cell):
+    nodes = apis(cell)
+    nodes[0].open().hold("a")
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        waiting = [pool.submit(api.open().acquire, "a") for api in nodes]
+        nodes[0].wait_waiters("a", 3)
+        assert [cell.stop(i) for i in cell.nodes] == [0, 0, 0]
+        assert all(isinstance(each.exception(), ConnectionError) for each in waiting)
+    assert not any(node.errors() for node in cell.nodes.values())
+
+
 def test_without_a_leader_only_stale_reads_are_answered(cell):
     _, api, _ = apis(cell)
     session = api.open()

@@ -181,6 +181,14 @@ def test_modes_semaphores_and_deadlocks(api):
     assert other.acquire("cycle/a").code == (409, "deadlock")
 
 
+def test_a_minimum_hold_outlasts_its_session(api):
+    session = api.open(minHoldMs=600_000)
+    session.hold("minimum")
+    assert session.close().status == 204
+    assert api.get("lock", name="minimum").ok()["holders"][0]["kept"]
+    assert api.get("why", name="minimum").ok()["blockers"][0]["kept"]
+
+
 def test_a_transaction_happens_once_and_keeps_its_bytes(shared, api):
     session = api.open()
     token = session.hold("txn")
@@ -199,7 +207,7 @@ def test_a_transaction_happens_once_and_keeps_its_bytes(shared, api):
 
 
 def test_a_final_limit_is_429(shared, api):
-    printed(shared, "quota", "set", "limited/", "--locks", "1", "--reason", "a test")
+    printed(shared, "quota", "set", "--prefix", "limited/", "--locks", "1", "--reason", "a test")
     session = api.open()
     session.hold("limited/a")
     assert session.acquire("limited/b").code == (429, "resourceExhausted")
