@@ -157,9 +157,13 @@ kj::Own<capnp::OutgoingRpcMessage> MessageNetwork::newOutgoingMessage(uint first
 }
 
 kj::Promise<MessageNetwork::MaybeMessage> MessageNetwork::receiveIncomingMessage() {
-  MaybeMessage message;
-  if (take_message(message)) return kj::mv(message);
-  return kj::newAdaptedPromise<MaybeMessage, Receive>(*this);
+  // The first call comes from a constructor of the RPC system. If bad bytes are here already, an
+  // exception there would end the connection without the word of why.
+  return kj::evalNow([this]() -> kj::Promise<MaybeMessage> {
+    MaybeMessage message;
+    if (take_message(message)) return kj::mv(message);
+    return kj::newAdaptedPromise<MaybeMessage, Receive>(*this);
+  });
 }
 
 void MessageNetwork::on_stream_changed() {
