@@ -62,6 +62,8 @@ cluster_tests = [
   ['rules of access, bans', 'access_bans_test.py', 300],
   ['rules of access, hidden names', 'access_hidden_test.py', 300],
   ['lockctl, what it says of nodes', 'lockctl_nodes_test.py', 300],
+  ['only an heir ends a cell', 'heirs_test.py', 300],
+  ['nodes with different timers', 'timers_test.py', 300],
   ['lockctl, keys', 'lockctl_keys_test.py', 120],
   ['lockctl, verbs', 'lockctl_verbs_test.py', 120],
   ['lockctl, usage, help, no cell', 'lockctl_usage_test.py', 120],
