@@ -23,8 +23,10 @@ struct Release {
   int log_format;
   int state_format;
 };
-constexpr Release kReleases[] = {
-    {"log4-state9", 4, 9}, {"log4-state10", 4, 10}, {"log4-state11", 4, 11}};
+constexpr Release kReleases[] = {{"log4-state9", 4, 9},
+                                 {"log4-state10", 4, 10},
+                                 {"log4-state11", 4, 11},
+                                 {"log4-state12", 4, 12}};
 
 void unpack(const std::string& archive, const std::string& dir) {
   std::filesystem::create_directories(dir);
