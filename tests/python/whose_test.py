@@ -102,6 +102,34 @@ def test_a_former_holder_that_was_told_of_its_loss_reads_no_other_token(session,
         lock.token
 
 
+def test_a_former_holder_that_had_a_helper_acquire_reads_no_other_token(session, take_away, name):
+    lock = aio.Lock(session.lock(name))
+
+    async def former():
+        grant = await asyncio.create_task(lock.acquire())
+        take_away(grant._inner)
+        with pytest.raises(holdfast.LockLost):
+            await grant.release()
+        granted, over = asyncio.Event(), asyncio.Event()
+
+        async def successor():
+            await lock.acquire()
+            granted.set()
+            await over.wait()
+            await lock.release()
+
+        other = asyncio.create_task(successor())
+        await granted.wait()
+        with pytest.raises(holdfast.LockError, match=UNCLEAR):
+            await lock.release()
+        over.set()
+        await other
+        again = await asyncio.create_task(lock.acquire())
+        assert lock.token == again.token
+
+    asyncio.run(former())
+
+
 def test_a_generator_that_another_holder_closes_ends_its_own_hold(session, threads, name):
     lock = session.semaphore(name, 2)
 

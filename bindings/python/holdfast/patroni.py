@@ -15,6 +15,9 @@ That is safe only if PostgreSQL stops first. So the option needs `data_dir`, Pos
 directory: a guard process stops a primary there when Patroni dies or loses its lease.
 """
 
+# Versions of mypy differ in the ignores that they need.
+# mypy: warn-unused-ignores=False
+
 from __future__ import annotations
 
 import collections

@@ -20,6 +20,9 @@ seconds. The names in the cell are below PREFIX, which is "tooz" by default:
     locks/NAME              a lock
 """
 
+# Versions of mypy differ in the ignores that they need.
+# mypy: warn-unused-ignores=False
+
 from __future__ import annotations
 
 import contextlib
@@ -101,10 +104,7 @@ class HoldfastLock(locking.Lock):  # type: ignore[misc]
         if grant is None:
             return False
         with self._mutex:
-            thread = threading.current_thread()
-            # The new grant takes the place of one that this thread has lost.
-            self._grants = [(each, old) for each, old in self._grants
-                            if each is not thread or old.held] + [(thread, grant)]
+            self._grants.append((threading.current_thread(), grant))
         return True
 
     def _acquire(self, shared: bool, until: float | None) -> holdfast.Grant | None:

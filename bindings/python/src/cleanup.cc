@@ -94,7 +94,7 @@ void Cleanup::on_error(const Error& error) {
 }
 
 void Cleanup::finish(Pending::Make make, const Error* error) {
-  if (!std::exchange(has_outcome_, true)) outcome->finish(std::move(make), error);
+  if (!has_outcome_.exchange(true)) outcome->finish(std::move(make), error);
 }
 
 }  // namespace holdfast::python

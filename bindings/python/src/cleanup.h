@@ -7,6 +7,7 @@
 
 #include <holdfast/holdfast.h>
 
+#include <atomic>
 #include <memory>
 #include <mutex>
 #include <vector>
@@ -41,9 +42,8 @@ class Cleanup : public ProcessBound, public std::enable_shared_from_this<Cleanup
   Cell cell_;
   Session session_;
   const Txn txn_;
-  // One attempt is under way at a time, and only that attempt uses these two.
-  milliseconds pause_;
-  bool has_outcome_ = false;
+  milliseconds pause_;  // only the cell's thread uses it
+  std::atomic<bool> has_outcome_{false};
   std::mutex mutex_;
   // Under the mutex.
   bool is_started_ = false;

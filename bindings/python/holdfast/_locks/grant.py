@@ -39,6 +39,7 @@ class Grant(ProcessBound):
         self._native = native
         self._lock = lock
         self._through = None if through is None else weakref.ref(through)
+        self._acquirer = attempt.agent
         self._owner = attempt.agent.owner
         self._in_body = False  # a `with` statement of its owner will release it
         self._turns: dict[object, bool] = {}  # the acquires that it counts; none: released
@@ -239,9 +240,14 @@ class Grant(ProcessBound):
 
     def _release(self) -> Steps[None]:
         self._check_process()
+        self._note_releaser()
         if not self._leave(self._newest_turn()):
             raise self._why_over()
         yield from self._confirm()
+
+    def _note_releaser(self) -> None:
+        if self._turns and self._through is not None and (lock := self._through()) is not None:
+            lock._remember(this_agent(), self)
 
     def _why_over(self) -> NotHeld:
         """The error for a grant that was given back before."""
@@ -311,6 +317,7 @@ class Leaving:
         self._bodies.pop(self._body, None)
         if self._grant is None or self._turn is None:
             return
+        self._grant._note_releaser()
         self._grant._leave(self._turn)
         if self._is_awaited:
             return

@@ -193,9 +193,7 @@ class Lock(ProcessBound):
     def release(self, missing_ok: bool = False) -> Steps[None]:
         """Gives back this object's hold. NotHeld: there is none. LockLost: it was lost."""
         try:
-            grant = self._current(to_change=True)
-            self._remember(this_agent(), grant)
-            yield from grant._release()
+            yield from self._current(to_change=True)._release()
         except NotHeld:
             if not missing_ok:
                 raise
@@ -283,7 +281,9 @@ class Lock(ProcessBound):
         was_lost = last._lost_reason is not None
         if not grants or (grants[0]._in_body and (was_lost or to_change)):
             return last
-        if was_lost and last._is_of(agent):
+        # A helper that acquires for the caller, as in asyncio.wait_for(), has ended by now.
+        had_helper = last._acquirer.has_ended() and not grants[0]._acquirer.has_ended()
+        if was_lost and (last._is_of(agent) or had_helper):
             raise self._unclear()
         return grants[0]
 

@@ -1,5 +1,8 @@
 """only_one: a function that runs in one place at a time."""
 
+# Versions of mypy differ in the ignores that they need.
+# mypy: warn-unused-ignores=False
+
 from __future__ import annotations
 
 import contextlib
@@ -27,7 +30,7 @@ _running: dict[tuple[int, int, Cell | str | None], Session] = {}
 
 class _Decorator(Protocol):
     @overload
-    def __call__(self, function: Callable[P, Coroutine[Any, Any, R]]  # type: ignore[misc]
+    def __call__(self, function: Callable[P, Coroutine[Any, Any, R]]  # type: ignore
                  ) -> Callable[P, Coroutine[Any, Any, R | None]]: ...
 
     @overload

@@ -52,8 +52,8 @@ class Queue(Recipe):
     def get(self, timeout: float | None = None) -> Steps[bytes | None]:
         """Removes the first entry and returns it; waits for one. None: the time is up.
 
-        A call that is cancelled or interrupted leaves the entry in the queue. The entry is lost if
-        the caller dies with it. take() prevents that.
+        A call that is cancelled or interrupted leaves the entry in the queue, unless a quota is
+        full. The entry is lost if the caller dies with it. take() prevents that.
         """
         put_back: _holdfast.Cleanup | None = None
         receipt = self._prefix + "got/" + unique()

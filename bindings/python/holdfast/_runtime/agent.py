@@ -26,6 +26,13 @@ class Agent(NamedTuple):
     waiter: int  # for the cell's search for deadlocks
     runner: weakref.ref[Any]  # the owner's thread, job, greenlet or task
 
+    def has_ended(self) -> bool:
+        runner: Any = self.runner()
+        if isinstance(runner, threading.Thread):
+            return not runner.is_alive()
+        work = getattr(runner, "future", runner)  # a job has one
+        return runner is None or bool(work.done() if hasattr(work, "done") else work.dead)
+
 
 def this_agent() -> Agent:
     """The caller of a blocking method."""
