@@ -98,6 +98,7 @@ NONSENSE = [
     (["run", "--reason", "--with=y", "x", "--", "true"], "--reason: its value is missing"),
     (["run", "--reason", "-n", "x", "--", "true"], "--reason: its value is missing"),
     (["key", "put", "k" * 513, "v"], "the name has 513 bytes"),
+    (["quota", "set", "--owner=", "--locks", "1", "--reason", "x"], "--owner: its value is empty"),
     (["history", ""], "LOCK is empty"),
     (["history", "--since", "2026-02-30"], "is neither a revision"),
     (["history", "--since", "2026-02-03T10"], "is neither a revision"),

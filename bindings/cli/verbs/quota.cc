@@ -50,6 +50,7 @@ void add_quota_set(Verbs& verbs, CLI::App* group) {
   add_reason(app, options->reason, "Told to whoever is refused, and recorded").required();
   verbs.on(app, [options](Context& context) {
     const bool of_owner = options->subject.of_owner();
+    if (options->subject.owner == "") throw UsageError("--owner: its value is empty; name a user");
     context.connect().set_quota(of_owner, options->subject.name(), options->limits,
                                 options->reason);
     return kExitDone;
