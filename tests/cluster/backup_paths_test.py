@@ -118,6 +118,10 @@ def test_a_directory_is_restored_with_all_that_its_log_has(shell, tmp_path):
         assert keys_in(tmp_path / f"new{n}") == 3
     assert {path: path.read_bytes() for path in left.iterdir()} == before
 
+    shutil.copy(tmp_path / "early.db", left / "state-1.db")  # as earlier releases left it
+    assert "record is state.db" in shell("lockctl snapshot inspect 1/state-1.db", REFUSED).stderr
+    (left / "state-1.db").unlink()
+
     (left / "log.db-wal").unlink()
     said = shell("lockctl snapshot restore 1 --data-dir lossy", REFUSED).stderr
     assert "1/log.db-wal: is missing" in said and "name the record itself: 1/state.db" in said

@@ -103,7 +103,13 @@ std::string read_directory(const std::string& dir, const std::string& record, Sc
   try {
     const std::unique_ptr<store::LogDb> log = open_log_copy(dir, scratch);
     if (!record.empty() && record != log->state_file()) {
-      return "the node's record is " + log->state_file() + ", not this file";
+      const std::string other = "the node's record is " + log->state_file() + ", not this file";
+      // Only a node's own files have these names, or a mark. An operator's copy is meant as it is.
+      const bool is_superseded = record == "state.db" || record == "state-0.db" ||
+                                 record == "state-1.db" ||
+                                 files.exists(dir + "/" + record + "-mark");
+      if (is_superseded) refuse_source(dir + "/" + record + ": " + other + ". Name the directory");
+      return other;
     }
     apply_log(dir, *log, scratch, source);
   } catch (const store::StoreError& error) {
