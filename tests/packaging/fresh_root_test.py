@@ -146,14 +146,19 @@ def start_node(root, node_id, port, *more):
              f"--data-dir /srv/{node_id} --listen 127.0.0.1:{port} {' '.join(more)}")
 
 
+def restart(root):
+    """The unit allows five starts in a minute."""
+    root.run("systemctl reset-failed holdfastd; systemctl --no-block restart holdfastd")
+
+
 def check_serves(root):
-    root.run("systemctl --no-block restart holdfastd")
+    restart(root)
     root.wait_until("systemctl is-active holdfastd")
     assert root.run(f"{LOCKCTL} key get kept") == "value\n"
 
 
 def check_refused(root, words):
-    root.run("systemctl --no-block restart holdfastd")
+    restart(root)
     root.wait_until("systemctl show --property ExecMainStatus holdfastd | grep =78")
     root.wait_until(f"journalctl -u holdfastd | grep '{words}'")
 
