@@ -115,13 +115,13 @@ void EndingChecker::on_turn(const node::Node& node, base::Instant now) {
   for (const base::LeaseId id : node.table().lease_ids({}, SIZE_MAX)) {
     const base::LeaseRow& row = *node.table().lease(id);
     const uint64_t left_ms = row.left_ms != 0 ? row.left_ms : row.ttl_ms;
-    const auto [place, is_new] =
-        leases_.try_emplace(id, Lease{now_ms + left_ms, before_ms + left_ms, now_ms, 0});
-    Lease& lease = place->second;
+    Lease& lease = leases_.try_emplace(id, Lease{now_ms + left_ms, before_ms + left_ms, now_ms, 0})
+                       .first->second;
     // Since the last look it may have had any TTL. A shorter one counts at once, a longer one only
-    // from a renewal. An adoption resets the number that tells of it.
-    if (std::exchange(lease.ttl_number, row.ttl_number) != row.ttl_number ||
-        (row.adopted != 0 && (is_new || lease.until_ms > now_ms + row.ttl_ms))) {
+    // from a renewal. An adoption resets the number that tells of it, so it counts as a change too.
+    const std::tuple changed_by{row.ttl_number, row.adopted,
+                                row.adopted != 0 ? row.client : base::ClientId{}};
+    if (std::exchange(lease.changed_by, changed_by) != changed_by) {
       lease.until_ms = std::min(lease.until_ms, before_ms + base::kMinLeaseTtlMs);
       lease.due_ms = std::min(lease.due_ms, now_ms + row.ttl_ms);
       lease.was_retimed = true;

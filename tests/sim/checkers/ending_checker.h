@@ -13,6 +13,7 @@
 #include <map>
 #include <set>
 #include <string_view>
+#include <tuple>
 
 #include "lockcore/node/node.h"
 #include "tests/sim/options.h"
@@ -44,7 +45,8 @@ class EndingChecker {
     uint64_t until_ms = 0;
     uint64_t renewed_ms = 0;
     uint64_t via = 0;  // the connection of its last renewal
-    uint64_t ttl_number = 0;
+    // The operations that last set its TTL and adopted it, and the adopter.
+    std::tuple<uint64_t, uint64_t, base::ClientId> changed_by = {};
     bool was_retimed = false;
   };
   void begin_reign(const node::Node& node, base::Instant now);
