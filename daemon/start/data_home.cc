@@ -69,12 +69,12 @@ void check_data_home(const Config& config) {
   }
 }
 
-void require_data(const Config& config, const char* act) {
+void require_data(const Config& config, const char* flag) {
   if (has_data(config.data_dir)) return;
   refuse_home(
-      fmt::format("{}: has no data: there is nothing to {}. Name the node's directory with "
-                  "--data-dir",
-                  config.data_dir, act));
+      fmt::format("{}: has no data, and so no cell. Start the node without {}, or name its "
+                  "directory with --data-dir",
+                  config.data_dir, flag));
 }
 
 bool is_data_home_noted(const Config& config) {

@@ -18,9 +18,9 @@ bool has_data(const std::string& dir);
 // Before the data directory is opened. Throws StoreError if the node's data is somewhere else.
 void check_data_home(const Config& config);
 
-// For an act that needs a cell, such as "give up". Throws StoreError if the directory has none:
+// For a flag that acts on the node's cell. Throws StoreError if the directory has none:
 // opening it would leave an empty node there, which looks like the node's data from then on.
-void require_data(const Config& config, const char* act);
+void require_data(const Config& config, const char* flag);
 
 // After it was opened: remembers it for the next start.
 void note_data_home(const Config& config);

@@ -209,7 +209,7 @@ OpenedStore open_configured(Config& config) {
 }
 
 void give_up_cell(Config config) {
-  require_data(config, "give up");
+  require_data(config, "--give-up-cell");
   config.given_out = store::finish_putting_aside(config.data_dir);
   Found found = open_whosever(config);
   apply_all(config, found);

@@ -85,7 +85,7 @@ bool others_vote(const base::Config& cell, base::NodeId self) {
 
 OpenedStore open_store(const Config& config) {
   const FreedAtOnce freed;  // all rows of the record, once they are in the table
-  if (config.force_new_cell) require_data(config, "force");
+  if (config.force_new_cell) require_data(config, "--force-new-cell");
   check_data_home(config);
   OpenedStore opened;
   opened.space = std::make_shared<store::SpaceReserve>(config.data_dir);

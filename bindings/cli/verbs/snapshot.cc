@@ -43,8 +43,8 @@ auto with_store(Action action) {
     if (for_a_node) message.resize(message.find("; "));
     if (for_a_node && !is_io) {
       message +=
-          "; this backup can't be used: take another one, or "
-          "the data directory of a node that is left";
+          "; this backup can't be used: take another one, or what a stopped node has left: "
+          "state.db in its data directory, or that whole directory";
     }
     throw Failure(is_io ? kExitIo : kExitConfig, is_io ? "internal" : "invalidArgument", message);
   }
