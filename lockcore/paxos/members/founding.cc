@@ -217,7 +217,7 @@ std::optional<std::string> Founding::on_joined(const base::Config& config, Effec
   if (config.has_removed(members_.self())) {
     return fmt::format(
         "node {} was removed from the cell that it is to join, and an id is never used again. "
-        "Start it with a new --id and an empty data directory",
+        "Take another one, with an empty data directory",
         members_.self().value);
   }
   const base::Member* self = config.find(members_.self());
