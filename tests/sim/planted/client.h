@@ -19,10 +19,10 @@ constexpr std::array kOfTheLibrary = std::to_array<Mutant>({
     // -- how long it counts on a hold
     {"hold_outlives_session", "G4", 400, "a hold is believed in past its session's deadline"},
     {"shorter_ttl_unseen", "G4", 1600, "handles count on the old TTL after a shorter one is asked"},
-    {"max_hold_ends_by_timer", "G4", 400, "a hold is believed in until its max_hold's timer fires"},
+    {"max_hold_ends_by_timer", "G4", 1600, "a hold is believed in until a late timer ends it"},
     {"overdue_hold_kept", "G5", 400, "a hold isn't given back at its max_hold"},
     {"by_hand_given_back", "G4", 400, "a hold that is to be released by hand is given back"},
-    {"late_release_succeeds", "G4", 800, "a release after the max_hold says that all went well"},
+    {"late_release_succeeds", "G4", 3200, "a release after the max_hold says that all went well"},
     {"force_unnoticed", "G4", 400, "a renewal's count of losses is not looked at"},
     {"cut_list_taken_whole", "G4", 800, "a hold that a cut list leaves out is called lost"},
     {"released_while_converting", "G5", 1600, "a release doesn't wait for an upgrade's token"},
