@@ -32,7 +32,7 @@ def test_a_quick_job_runs_once_though_three_machines_start_it(cell):
     assert [(run.returncode, run.stdout) for run in runs] == [(0, "ran\n"), (1, ""), (1, "")]
     holder, = show(cell, "cron/job")["holders"]
     assert 500_000 < holder["endsInMs"] <= 600_000
-    assert "ends in 9m" in cell.lockctl("show", "cron/job").stdout
+    assert "for another 9m" in cell.lockctl("show", "cron/job").stdout
     forced = cell.lockctl("release-force", "cron/job", "--token", holder["token"],
                           "--reason", "test")
     assert forced.returncode == 0, forced.stderr

@@ -8,7 +8,7 @@ import urllib.parse
 import urllib.request
 
 import pytest
-import yaml
+import yaml  # type: ignore[import]
 
 import guardian
 from cell import ROOT, own_address, wait_for

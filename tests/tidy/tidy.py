@@ -92,7 +92,7 @@ def room_of(path):
     return next((room for room in MAY_INCLUDE if path.startswith(room + "/")), None)
 
 
-def floor_of(path: str, folder: str) -> int:
+def floor_of(path, folder):
     below = path.removeprefix(folder)
     return max((len(beginning), number) for number, floor in enumerate(FLOORS[folder])
                for beginning in floor if below.startswith(beginning))[1]

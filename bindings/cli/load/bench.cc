@@ -112,18 +112,18 @@ int bench(Context& context, const BenchArgs& options) {
 void add_bench(Verbs& verbs) {
   auto options = std::make_shared<BenchArgs>();
   options->load.workload = "pairs";
-  CLI::App* app = verbs.add(
-      "bench", "Put load on a cell and print throughput and latency percentiles",
-      "Workloads:\n"
-      "  pairs    one acquire and one release; contended if --locks is small\n"
-      "  handoff  all clients queue for one lock; from a release to the next grant\n"
-      "  renew    one lease renewed, with a call for each or --batch\n"
-      "  expiry   leases end together; how late the waiters get their locks\n"
-      "  watch    all clients watch a lock; from its change until all have heard\n"
-      "  mixed    of ten seven pairs, two in mode shared, one renewal\n"
-      "Each client has a lease of its own and one operation under way at a time.\n"
-      "\nExample:\n"
-      "  lockctl bench --workload pairs --clients 64 --duration 5s");
+  CLI::App* app =
+      verbs.add("bench", "Put load on a cell and print throughput and latency percentiles",
+                "Workloads:\n"
+                "  pairs    one acquire and one release; contended if --locks is small\n"
+                "  handoff  all clients queue for one lock; from a release to the next grant\n"
+                "  renew    one lease renewed, with a call for each or --batch\n"
+                "  expiry   leases end together; how late the waiters get their locks\n"
+                "  watch    all clients watch a lock; from its change until all have heard\n"
+                "  mixed    of ten seven pairs, two in mode shared, one renewal\n"
+                "Each client has a lease of its own and one operation under way at a time.\n"
+                "\nExample:\n"
+                "  lockctl bench --workload pairs --clients 64 --duration 5s");
   add_choice(app, "--workload", options->load.workload,
              {"pairs", "handoff", "renew", "expiry", "watch", "mixed"},
              "What an operation is (pairs)");

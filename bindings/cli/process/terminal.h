@@ -32,7 +32,7 @@ class Terminal {
  private:
   UniqueFd fd_;
   const pid_t parent_ = getppid();  // now: at a hangup it may end before we look
-  bool given_ = false;  // and not taken back
+  bool given_ = false;              // and not taken back
 };
 
 }  // namespace holdfast::cli
