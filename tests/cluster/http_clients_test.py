@@ -19,7 +19,8 @@ TTL_S = 10  # of their examples
 @pytest.fixture(scope="module", name="commands")
 def fixture_commands(tmp_path_factory):
     built = tmp_path_factory.mktemp("clients")
-    for command in (["go", "build", "-o", built / "holdfast", SOURCES / "holdfast.go"],
+    for command in (["go", "vet", SOURCES / "holdfast.go"],
+                    ["go", "build", "-o", built / "holdfast", SOURCES / "holdfast.go"],
                     ["javac", "-Xlint:all", "-Werror", "-d", built, SOURCES / "Holdfast.java"]):
         subprocess.run(command, check=True, timeout=600,
                        env={**os.environ, "GOCACHE": str(built / "cache"), "GOPROXY": "off"})

@@ -162,7 +162,11 @@ def main():
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: _stopping.set())
     failures = []
-    threading.excepthook = lambda args: (failures.append(args), sys.__excepthook__(*args[:3]))
+
+    def note_failure(args):
+        failures.append(args)
+        sys.__excepthook__(*args[:3])
+    threading.excepthook = note_failure
     threads = [threading.Thread(target=Client(options, i).run) for i in range(options.clients)]
     for thread in threads:
         thread.start()
