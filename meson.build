@@ -123,8 +123,10 @@ if with_daemon
   subdir('daemon')
 endif
 subdir('bindings')
-subdir('man')
-subdir('packaging')
+if not get_option('wheel')
+  subdir('man')
+  subdir('packaging')
+endif
 if with_tests.allowed() and has['doctest']
   subdir('tests')
 endif

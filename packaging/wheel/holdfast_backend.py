@@ -65,7 +65,7 @@ def _meson_python(**more_tools: str) -> Iterator[Any]:
         missing.append("python3-mesonpy")
     if missing:
         sys.exit(f"The build needs more tools. On Debian: apt install {' '.join(sorted(missing))}")
-    # It can't place the manual pages and the unit. A wheel has no use for them.
+    # meson-python 0.12 doubts where the headers and examples go. The repair removes them.
     warnings.filterwarnings("ignore", "Using heuristics|File could not be mapped")
     try:
         yield importlib.import_module("mesonpy")
@@ -93,7 +93,7 @@ def _repair(root: Path) -> None:
     library = library.rename(package / "lib" / soname)
     (package / "bin").mkdir()
     programs = [file.rename(package / "bin" / file.name) for file in data.glob("scripts/*")]
-    # Headers, completions, and metadata for installations without pip.
+    # Headers, examples, and metadata for installations without pip.
     for unwanted in (data, bundled, root / "holdfast.dist-info"):
         shutil.rmtree(unwanted)
 
