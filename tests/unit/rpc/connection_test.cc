@@ -52,7 +52,7 @@ class TestCell final : public rpc::Cancellable<wire::Cell> {
         })
         .attach(kj::heap<Waiting>(seen_));
   }
-  kj::Promise<void> describe(DescribeContext context) override {
+  kj::Promise<void> describe(DescribeContext) override {
     return kj::Promise<void>(kj::NEVER_DONE).attach(kj::heap<Waiting>(seen_));
   }
   kj::Promise<void> lease(LeaseContext) override { KJ_FAIL_REQUIRE("this one throws"); }
