@@ -1,5 +1,6 @@
 #include "bindings/cpp/src/engine/at_exit.h"
 
+#include <kj/async.h>
 #include <openssl/crypto.h>
 
 #include <condition_variable>
@@ -42,8 +43,14 @@ void settle_all() {
 
 // A library is set up before the program's global objects, so this is destroyed after them.
 struct AtExit {
-  // OpenSSL's own exit handler would run before those objects release their locks over TLS.
-  AtExit() { OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr); }
+  AtExit() {
+    // OpenSSL's own exit handler would run before those objects release their locks over TLS.
+    OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
+    // From 1.0 on, KJ makes these two at their first use and destroys them at exit. Made here,
+    // they outlive the engines that use them.
+    const kj::Promise<void> ready = kj::READY_NOW;
+    const kj::Promise<void> never = kj::NEVER_DONE;
+  }
   ~AtExit() { settle_all(); }
 };
 const AtExit at_exit;
