@@ -16,6 +16,9 @@ from holdfast.testing import LocalCell
 coordination = pytest.importorskip("tooz.coordination", reason="needs Debian's python3-tooz")
 
 PACKAGE = binary("bindings/python/holdfast/__init__.py").parents[1]
+# Leaves out test_lock_context_manager_acquire_argument. It replaces the driver's acquire() by a
+# mock with wraps=True, and newer Pythons try to call that True.
+NOT_BROKEN = "not acquire_argument or acquire_argument_"
 
 
 @pytest.fixture(name="local", scope="module")
@@ -49,7 +52,7 @@ def test_toozs_own_suite_passes(tmp_path):
         done = subprocess.run(
             [*own.enter("client"), "/usr/bin/python3", "-B", "-m", "pytest", "-q", "-rs", "-p",
              "no:cacheprovider", "--pyargs", "tooz.tests.test_coordination",
-             "tooz.tests.test_partitioner::TestPartitioner"],
+             "tooz.tests.test_partitioner::TestPartitioner", "-k", NOT_BROKEN],
             env={**os.environ, "PYTHONPATH": str(PACKAGE), "TOOZ_TEST_URL": url,
                  "XDG_CACHE_HOME": str(tmp_path)},
             cwd=tmp_path, capture_output=True, text=True, timeout=400, check=False)
