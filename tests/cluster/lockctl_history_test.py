@@ -330,6 +330,8 @@ def test_torture_says_that_a_sound_cell_keeps_its_promises(shell, tmp_path):
 FOUL_PLAY = """
 import contextlib, holdfast
 with holdfast.connect() as cell:
+    cell.locks("holdfast-torture/")
+    print("ready", flush=True)
     while True:
         for lock in cell.locks("holdfast-torture/"):
             for holder in lock.holders if lock.waiters else ():
@@ -340,9 +342,10 @@ with holdfast.connect() as cell:
 
 def test_torture_notices_that_a_promise_is_broken(shell):
     package = binary("bindings/python/holdfast/__init__.py").parents[1]
-    with subprocess.Popen(["/usr/bin/python3", "-B", "-c", FOUL_PLAY],
+    with subprocess.Popen(["/usr/bin/python3", "-B", "-c", FOUL_PLAY], stdout=subprocess.PIPE,
                           env={**shell.env, "PYTHONPATH": str(package)}) as spoiler:
         try:
+            assert spoiler.stdout.readline() == b"ready\n"
             done = shell.run("-o", "json", "torture", "--duration", "2s", "--clients", "6")
             assert spoiler.poll() is None
         finally:

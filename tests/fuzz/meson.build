@@ -5,7 +5,7 @@ fuzz_targets = {
   'command_bytes.cc': locks_dep,
   'config.cc': daemon_dep,
   'data_dir.cc': scripted_disk,
-  'http_request.cc': http_dep,
+  'http_request.cc': daemon_dep,
   'lock_table.cc': locks_dep,
   'names.cc': locks_dep,
   'peer_messages.cc': node_dep,

@@ -46,10 +46,12 @@ struct AtExit {
   AtExit() {
     // OpenSSL's own exit handler would run before those objects release their locks over TLS.
     OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
-    // From 1.0 on, KJ makes these two at their first use and destroys them at exit. Made here,
-    // they outlive the engines that use them.
+    // From 1.0 on, KJ makes the constant nodes of these promises at their first use, and destroys
+    // them at exit. Made here, they outlive the engines that use them.
     const kj::Promise<void> ready = kj::READY_NOW;
     const kj::Promise<void> never = kj::NEVER_DONE;
+    const kj::Promise<void> later = kj::evalLater([] {});
+    const kj::Promise<void> last = kj::evalLast([] {});
   }
   ~AtExit() { settle_all(); }
 };
