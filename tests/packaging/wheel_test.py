@@ -63,7 +63,8 @@ def test_a_missing_library_is_named_by_its_debian_package(venv, tmp_path):
         *site.glob("holdfast/lib/*.so.*"))
     for command in ([venv / "bin/python", "-c", "import holdfast"], [venv / "bin/lockctl"]):
         done = attempt(*command, env=environment, cwd=tmp_path)
-        assert done.returncode != 0 and done.stdout.endswith("apt install libuv1\n"), done.stdout
+        assert done.returncode != 0
+        assert done.stdout.endswith(("apt install libuv1\n", "apt install libuv1t64\n"))
 
 
 def test_missing_tools_are_named_by_their_debian_packages(tmp_path):

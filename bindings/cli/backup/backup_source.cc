@@ -97,13 +97,13 @@ std::string said_of(std::string text, const std::string& copy, const std::string
 std::string read_directory(const std::string& dir, const std::string& record, Scratch& scratch,
                            BackupSource& source) {
   store::FileSystem& files = store::FileSystem::real();
-  const std::string running = "a running node writes into " + dir;
+  std::string running = "a running node writes into " + dir;
   if (files.is_held(dir)) return running;
   if (!files.exists(dir + "/log.db")) return dir + " has no log.db";
   try {
     const std::unique_ptr<store::LogDb> log = open_log_copy(dir, scratch);
     if (!record.empty() && record != log->state_file()) {
-      const std::string other = "the node's record is " + log->state_file() + ", not this file";
+      std::string other = "the node's record is " + log->state_file() + ", not this file";
       // Only a node's own files have these names, or a mark. An operator's copy is meant as it is.
       const bool is_superseded = record == "state.db" || record == "state-0.db" ||
                                  record == "state-1.db" ||

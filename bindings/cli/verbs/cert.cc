@@ -179,7 +179,7 @@ std::string checked_host(const std::string& typed) {
       !std::ranges::all_of(address->host, fits)) {
     throw UsageError(fmt::format("HOST: '{}' is neither a DNS name nor an IP address", typed));
   }
-  const std::string host = (is_wildcard ? "*." : "") + address->host;
+  std::string host = (is_wildcard ? "*." : "") + address->host;
   if (const std::string fault = rpc::fault_of_wildcard(host); !fault.empty()) {
     throw UsageError("HOST: " + fault);
   }

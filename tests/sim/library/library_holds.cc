@@ -69,7 +69,8 @@ void LibraryThread::wait_for_loss(std::shared_ptr<Hold> hold, Then then) {
   const bool is_kept = is_overdue(*hold) && !hold->terms.release_by_hand && is_at_cell;
   if (hold->acquire % 2 == 0 || hold->session->over || !(is_unnoticed || is_kept)) return then();
   doing_ = "waits for the loss of " + hold->lock;
-  sleep(Duration::from_ms(50), [this, hold, then] { wait_for_loss(hold, then); });
+  sleep(Duration::from_ms(50),
+        [this, hold = std::move(hold), then = std::move(then)] { wait_for_loss(hold, then); });
 }
 
 // The giver holds nothing afterwards, so its wait for the same lock is no deadlock.
@@ -78,7 +79,7 @@ void LibraryThread::hand_over(std::shared_ptr<Hold> hold, Then then) {
     core.hand_over(*hold->grant, {agent_.value + kReceiver});
   });
   auto again = std::make_shared<std::shared_ptr<Hold>>();
-  const auto go_on = [this, again, then] {
+  const auto go_on = [this, again, then = std::move(then)] {
     const auto second = std::exchange(*again, nullptr);
     second->token ? release(second, then) : then();
   };

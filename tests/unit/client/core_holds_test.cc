@@ -11,7 +11,8 @@ bool is_held(const Script& s, const std::shared_ptr<Hold>& hold) {
 
 void answer_renewal(Script& s, std::vector<uint32_t> holds, std::vector<uint32_t> losses) {
   while (s.count<RenewRequest>() == 0) s.advance_with("a:1", 100);
-  s.respond(s.find<RenewRequest>().request, RenewResponse{{true}, 0, holds, losses});
+  s.respond(s.find<RenewRequest>().request,
+            RenewResponse{{true}, 0, std::move(holds), std::move(losses)});
 }
 
 void list_holds(Script& s, const std::vector<uint64_t>& tokens, uint64_t count) {

@@ -11,7 +11,7 @@ const std::string kChunkedHead = kPostHead + "Transfer-Encoding: chunked\r\n\r\n
 
 // The result, which must be the same for every cut, and byte by byte.
 Parsed parse_at_every_cut(const std::string& bytes) {
-  const Parsed whole = parse_in_pieces(bytes, bytes.size(), 1);
+  Parsed whole = parse_in_pieces(bytes, bytes.size(), 1);
   for (size_t cut = 1; cut < bytes.size(); ++cut) {
     // A long input has nothing new in its middle.
     if (cut > 400 && cut + 400 < bytes.size()) continue;
