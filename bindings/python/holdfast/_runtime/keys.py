@@ -256,7 +256,7 @@ def _lease(lease: object) -> str:
 
 def _compare(compare: Compare | Grant) -> _holdfast.CompareRow:
     guard = getattr(compare, "guard", None)  # of a grant
-    parts = compare if guard is None else guard()
+    parts: Any = compare if guard is None else guard()
     match parts:
         case (target, str(key), relation, operand):
             pass

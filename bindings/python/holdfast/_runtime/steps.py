@@ -10,7 +10,7 @@ from __future__ import annotations
 import functools
 import inspect
 from collections.abc import Callable, Generator
-from typing import TYPE_CHECKING, Any, NamedTuple, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple, ParamSpec, TypeVar, cast
 
 from holdfast._runtime import green
 
@@ -75,7 +75,7 @@ def run(steps: Steps[T]) -> T:
             result: T = end.value
             return result
         except BaseException as error:
-            if steps.gi_frame is None:  # the steps are over
+            if cast(Any, steps).gi_frame is None:  # the steps are over
                 raised = None  # or the exception and this frame would keep each other alive
                 raise
             raised = error
