@@ -114,6 +114,7 @@ std::string Gate::refuse_as_node(const rpc::Proof& proof) const {
     return "nodes must show a certificate here: set tls = \"optional\" or \"required\" on each";
   }
   if (!proof.refusal.empty()) return proof.refusal;
+  if (!proof.is_node() && !credentials_) return proof.principal.name + " is no node";
   if (!proof.is_node()) {
     return fmt::format("{} is no node: node-names has {}", proof.principal.name,
                        fmt::join(credentials_->current().node_names, ", "));
