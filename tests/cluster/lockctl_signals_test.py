@@ -122,3 +122,8 @@ def test_a_standby_ends_with_its_terminal(shell):
     with Terminal(shell.env, "sh", "-c", f"{standby}; true"):
         shell.wait_waiters("hangup")
     shell.wait_waiters("hangup", 0)
+
+
+def test_a_stop_has_no_third_way_to_go(shell):
+    done = shell.run("run", "--signal-to", "parent", "a", "--", "true")
+    assert done.returncode == 2 and "group" in done.stderr and "command" in done.stderr

@@ -100,7 +100,7 @@ def test_up_and_down_and_up_again_under_load(cell):
         load.wait_grants(20)
         load.finish(broken=[2])
     cell.wait_caught_up()
-    assert cell.lockctl("check").returncode == 0
+    assert cell.lockctl("check", "--deep").returncode == 0
 
 
 def test_an_older_node_that_comes_late_is_refused_and_let_in_when_it_is_upgraded(cell):

@@ -3,10 +3,12 @@
 import dataclasses
 import pathlib
 import re
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 import holdfast
+from cell import wait_for
 
 INCLUDE = pathlib.Path(__file__).resolve().parents[2] / "bindings/cpp/include/holdfast"
 # Each with its struct, where that has another name.
@@ -49,3 +51,33 @@ def test_the_extension_fills_each_field_from_the_member_of_its_name(name):
     assert fields_in_cpp(struct) - only_cpp <= set(filled)
     for field in filled.keys() - only_python:
         assert re.search(rf"\.{field}(_ms)?\b|^{field}_of\(", filled[field]), field
+
+
+def test_the_fields_of_a_quiet_cell_have_their_values(cell, session):
+    with session.lock("fields/held") as grant:
+        lock, why = cell.describe("fields/held"), cell.why("fields/held")
+        assert lock.as_of >= grant.token and lock.holders[0].kept is False
+        assert why.truncated is False and why.blockers[0].kept is False
+        assert [lease.hold_count for lease in cell.leases() if lease.lease == session.lease] == [1]
+    status = cell.status()
+    assert isinstance(status.config_version, int)
+    for node in status.nodes:
+        assert (node.damaged, node.mends_through) == (0, 0)
+        assert all(isinstance(number, int)
+                   for number in (node.digest, node.digest_slot, node.verifications))
+    assert holdfast.TLS("ca.crt").key_may_be_readable is False
+
+
+def test_a_waiter_that_holds_nothing_converts_nothing(cell, session):
+    with cell.session() as other, ThreadPoolExecutor() as pool:
+        with session.lock("fields/wanted"):
+            waiting = pool.submit(other.lock("fields/wanted").acquire)
+            (waiter,) = wait_for(lambda: cell.describe("fields/wanted").waiters, "it waits")
+            assert not waiter.converts
+        assert waiting.result()
+
+
+def test_recipes_have_their_public_types(session):
+    assert isinstance(session.latch("fields/latch", 1), holdfast.Latch)
+    assert isinstance(session.party("fields/party"), holdfast.Party)
+    assert isinstance(session.double_barrier("fields/barrier", 2), holdfast.DoubleBarrier)

@@ -78,7 +78,7 @@ def sources():
 
 def eslint(paths):
     """Only Debian's own Node finds Debian's modules by itself."""
-    return complaints_in(run("eslint", "--no-eslintrc", "--format", "unix", "--config",
+    return complaints_in(run("eslint", "--no-eslintrc", "--no-ignore", "-f", "unix", "--config",
                              pathlib.Path(__file__).with_name("eslint.json"), *paths,
                              env={**os.environ, "NODE_PATH": "/usr/share/nodejs"}))
 

@@ -170,7 +170,7 @@ def python_names(_build, tests):
     package = ROOT / "bindings/python/holdfast"
     public = ast.literal_eval(source(package / "__init__.py").partition("__all__ = ")[2]
                               .partition("]")[0] + "]")
-    for path in sorted(package.glob("_*.py")):
+    for path in sorted(package.glob("_*/*.py")):
         for node in ast.parse(path.read_text(encoding="utf-8")).body:
             if getattr(node, "name", "") not in public:
                 continue

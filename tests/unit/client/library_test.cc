@@ -361,6 +361,7 @@ TEST_CASE("library: arguments that make no sense are told as such") {
   CHECK(raw->deadline == lease.deadline);
   CHECK(cell.renew_lease(lease.id) > lease.deadline);
   cell.release(lease.id, "b", raw->token);
+  CHECK(cell.acquire(lease.id, "b", {}, 5s, Agent::script()).has_value());
   cell.close_lease(lease.id);
   CHECK(failure([&] { cell.renew_lease(lease.id); }) == Code::lease_not_found);
 }
