@@ -29,6 +29,7 @@ def test_all_lists_of_build_dependencies_agree():
     build = packages_of("build") - {"ccache", "g++"}
     assert {name for name in depends if not name.startswith("dh-")} == build - {"doctest-dev"}
     meson = (ROOT / "meson.build").read_text(encoding="utf-8")
+    meson = meson.partition("foreach package, is_missing")[2]
     assert set(re.findall(r"^  '([\w+.-]+)': ", meson, re.MULTILINE)) == build - {
         "meson", "ninja-build"}
 
