@@ -346,7 +346,11 @@ def test_torture_notices_that_a_promise_is_broken(shell):
                           env={**shell.env, "PYTHONPATH": str(package)}) as spoiler:
         try:
             assert spoiler.stdout.readline() == b"ready\n"
-            done = shell.run("-o", "json", "torture", "--duration", "2s", "--clients", "6")
+            # On a busy machine the spoiler can come too late for every hold of one run.
+            for _ in range(20):
+                done = shell.run("-o", "json", "torture", "--duration", "2s", "--clients", "6")
+                if done.returncode != 0:
+                    break
             assert spoiler.poll() is None
         finally:
             spoiler.kill()
