@@ -132,6 +132,8 @@ def fields_by_type(facts):
 
 
 def missing(old, new, kinds):
+    # Spare<N> is all inline, and its N shrinks when a struct grows.
+    old = [fact for fact in old if not fact[1].startswith("holdfast::Spare<")]
     present = set(new)
     return [f"gone or changed: {' '.join(fact)}" for fact in old
             if fact[0] in kinds and fact not in present]
@@ -142,8 +144,10 @@ def source_breaks(old, new):
     breaks = missing(old, new, ("value", "returns", "function"))
     now = fields_by_type(new)
     for owner, fields in fields_by_type(old).items():
-        # Initializers rely on the order. Private fields are no business of programs.
-        before, after = ([(name, kind) for name, _, _, kind in each if not name.endswith("_")]
+        # Initializers rely on the order. Private fields and the spare room are no business of
+        # programs.
+        before, after = ([(name, kind) for name, _, _, kind in each
+                          if not name.endswith("_") and name != "spare"]
                          for each in (fields, now.get(owner, [])))
         if after[:len(before)] != before:
             breaks.append(f"{owner} no longer begins with the fields that it had")
