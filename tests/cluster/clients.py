@@ -159,7 +159,9 @@ class Clients:
     def finish(self, timeout=30):
         """Ends all but cleanly. Returns the complaints of those that met what no fault explains."""
         ended = [(client.name, *client.end(timeout)) for client in self.all]
-        return [f"{name} ended with {status}: {said}" for name, status, said in ended if status]
+        # SIGTERM kills only a client that was just restarted: it sets its handler before any work.
+        return [f"{name} ended with {status}: {said}" for name, status, said in ended
+                if status not in (0, -signal.SIGTERM)]
 
     def close(self):
         for client in self.all:
