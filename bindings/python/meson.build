@@ -21,6 +21,7 @@ if get_option('python.platlibdir') == '' and get_option('python.install_env') ==
 endif
 
 extension_sources = files(
+  'src/arguments.cc',
   'src/cleanup.cc',
   'src/errors.cc',
   'src/events.cc',
@@ -28,6 +29,7 @@ extension_sources = files(
   'src/guarded.cc',
   'src/history.cc',
   'src/keys.cc',
+  'src/methods.cc',
   'src/module.cc',
   'src/pending.cc',
   'src/process.cc',

@@ -8,6 +8,7 @@ import os
 import pickle
 import threading
 import types
+import weakref
 
 import pytest
 
@@ -15,6 +16,7 @@ import holdfast
 from cell import wait_for
 from holdfast import aio
 from holdfast._aio import callbacks
+from holdfast._aio.steps import _waiters
 
 STRIDE = 1 if os.environ.get("HOLDFAST_LONG") else 3  # a quick run samples the recipes' awaits
 
@@ -80,6 +82,20 @@ async def test_many_tasks_wait_without_a_thread_and_are_served_in_order(daemons,
         await lock.release()
         await tasks
     assert order == list(range(100))
+
+
+def test_a_loop_keeps_one_bell_until_it_is_closed(daemons, name):
+    bells = set()
+
+    async def work():
+        async with aio.connect(daemons.endpoints) as cell, cell.session() as session:
+            for _ in range(3):
+                async with session.lock(name):
+                    waiters = _waiters.get(id(asyncio.get_running_loop()))
+                    bells.update([weakref.ref(waiters)] if waiters else [])
+
+    asyncio.run(work())
+    assert [bell() for bell in bells] == [None]
 
 
 @in_loop

@@ -5,8 +5,6 @@
 #include <thread>
 #include <utility>
 
-namespace py = pybind11;
-
 namespace holdfast::python {
 
 namespace {
@@ -61,7 +59,7 @@ void Cleanup::send() {
   auto on_answer = [self = shared_from_this()](std::optional<TxnResult> result,
                                                const Error* error) {
     if (!result) return self->on_error(*error);
-    self->finish([succeeded = result->succeeded] { return py::bool_(succeeded); }, nullptr);
+    self->finish(result_of(result->succeeded), nullptr);
   };
   try {
     cell_.txn_async(txn_.compare, txn_.then, txn_.orelse, std::move(on_answer));
@@ -93,8 +91,8 @@ void Cleanup::on_error(const Error& error) {
   }
 }
 
-void Cleanup::finish(Pending::Make make, const Error* error) {
-  if (!has_outcome_.exchange(true)) outcome->finish(std::move(make), error);
+void Cleanup::finish(ResultPtr result, const Error* error) {
+  if (!has_outcome_.exchange(true)) outcome->finish(std::move(result), error);
 }
 
 }  // namespace holdfast::python

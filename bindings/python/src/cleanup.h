@@ -27,7 +27,7 @@ class Cleanup : public ProcessBound, public std::enable_shared_from_this<Cleanup
   Cleanup(Cell cell, Session session, Txn txn);
 
   // True if the compares held. A refusal for want of rights ends it, though the attempts go on.
-  const PendingPtr outcome = make_bound<Pending>();
+  const PendingPtr outcome = new_pending();
 
   // Sends the change that this cleanup undoes, once. The cleanup never overtakes the change.
   void send_change(Txn change, Callback<TxnResult> done);
@@ -37,7 +37,7 @@ class Cleanup : public ProcessBound, public std::enable_shared_from_this<Cleanup
  private:
   void send();
   void on_error(const Error& error);
-  void finish(Pending::Make make, const Error* error);
+  void finish(ResultPtr result, const Error* error);
 
   Cell cell_;
   Session session_;

@@ -1,12 +1,14 @@
 #include "bindings/python/src/errors.h"
 
-#include <pybind11/stl.h>
+#include "bindings/python/src/values.h"
 
 namespace py = pybind11;
 
 namespace holdfast::python {
 
 namespace {
+
+PyObject* failure_class = nullptr;
 
 // The class in holdfast._runtime.errors. A code that has none of its own is an Error with that
 // code.
@@ -42,20 +44,16 @@ const char* class_of(Code code) {
 
 py::tuple to_python(const Error& error) {
   return py::make_tuple(class_of(error.code()), std::string(code_name(error.code())),
-                        std::string(error.what()), error.detail());
+                        std::string(error.what()), to_python(error.detail()));
 }
 
 void define_failure(py::module_& module) {
-  static PyObject* failure = nullptr;
-  failure = PyErr_NewException("holdfast._holdfast.Failure", PyExc_Exception, nullptr);
-  module.attr("Failure") = py::handle(failure);
-  py::register_local_exception_translator([](std::exception_ptr thrown) {
-    try {
-      std::rethrow_exception(thrown);
-    } catch (const Error& error) {
-      PyErr_SetObject(failure, to_python(error).ptr());
-    }
-  });
+  failure_class = PyErr_NewException("holdfast._holdfast.Failure", PyExc_Exception, nullptr);
+  module.attr("Failure") = py::handle(failure_class);
+}
+
+void set_failure(const Error& error) {
+  PyErr_SetObject(failure_class, to_python(error).ptr());
 }
 
 }  // namespace holdfast::python

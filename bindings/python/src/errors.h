@@ -10,7 +10,8 @@ namespace holdfast::python {
 // (class in holdfast._runtime.errors, code, message, [(name, value), ...])
 pybind11::tuple to_python(const Error& error);
 
-// From here on, an Error that leaves a function of the module becomes a Failure.
 void define_failure(pybind11::module_& module);
+// Sets a Failure as this thread's Python exception.
+void set_failure(const Error& error);
 
 }  // namespace holdfast::python

@@ -7,6 +7,11 @@ namespace py = pybind11;
 
 namespace holdfast::python {
 
+py::object to_python(const Event& event) {
+  if (event.lost) return py::make_tuple(event.session, py::none(), to_python(*event.lost));
+  return py::make_tuple(event.session, to_python(event.deadline.remaining()), py::none());
+}
+
 void Events::jeopardy(uint64_t session, Deadline deadline) {
   const std::lock_guard lock(mutex_);
   for (Event& event : events_) {
@@ -32,7 +37,7 @@ void Events::close() {
 
 PendingPtr Events::next() {
   check_process();
-  auto pending = make_bound<Pending>();
+  auto pending = new_pending();
   const std::lock_guard lock(mutex_);
   reader_ = pending;
   serve_reader();
@@ -43,10 +48,7 @@ void Events::serve_reader() {
   if (reader_ == nullptr || (events_.empty() && !closed_)) return;
   const PendingPtr reader = std::exchange(reader_, nullptr);
   if (events_.empty()) return reader->finish({});
-  reader->finish([event = std::move(events_.front())]() -> py::tuple {
-    if (event.lost) return py::make_tuple(event.session, py::none(), to_python(*event.lost));
-    return py::make_tuple(event.session, to_seconds(event.deadline.remaining()), py::none());
-  });
+  reader->finish(result_of(std::move(events_.front())));
   events_.pop_front();
 }
 

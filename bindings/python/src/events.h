@@ -20,6 +20,9 @@ struct Event {
   std::optional<Error> lost;
 };
 
+// (session, seconds left, None) of a jeopardy, (session, None, reason) of a loss.
+pybind11::object to_python(const Event& event);
+
 class Events : public ProcessBound {
  public:
   // On any thread.
@@ -28,8 +31,7 @@ class Events : public ProcessBound {
   // No more events; those that are there can still be fetched.
   void close();
 
-  // For one reader. (session, seconds left, None) of a jeopardy, (session, None, reason) of a loss;
-  // None: closed.
+  // The next event, for one reader. None: closed.
   PendingPtr next();
 
  private:

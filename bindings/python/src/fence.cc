@@ -7,10 +7,10 @@
 #include <string>
 #include <utility>
 
+#include "bindings/python/src/methods.h"
 #include "bindings/python/src/wait.h"
 
 namespace py = pybind11;
-using namespace pybind11::literals;
 
 namespace holdfast::python {
 namespace {
@@ -26,18 +26,23 @@ FileFence::Marks marks_named(const std::string& name) {
   return FileFence::Marks::automatic;
 }
 
-std::unique_ptr<Admission> admit(const FileFence& fence, std::string lock, uint64_t token,
-                                 const std::string& mode) {
-  auto work = [fence, lock = std::move(lock), token, mode = mode_named(mode).value()] {
-    return fence.admit(lock, token, mode);
-  };
-  return std::make_unique<Admission>(Admission{await_work<FileFence::Admitted>(std::move(work))});
+FileFence new_file_fence(const std::string& file, const std::string& marks) {
+  return FileFence(file, marks_named(marks));
 }
 
-void replace(const FileFence& fence, std::string lock, uint64_t token, const py::bytes& bytes,
-             const std::string& mode) {
-  auto work = [fence, lock = std::move(lock), token, contents = std::string(bytes),
-               mode = mode_named(mode).value()] {
+std::shared_ptr<Admission> admit(FileFence& fence, std::string lock, uint64_t token, Mode mode) {
+  auto work = [fence, lock = std::move(lock), token, mode] {
+    return fence.admit(lock, token, mode);
+  };
+  return std::make_shared<Admission>(Admission{await_work<FileFence::Admitted>(std::move(work))});
+}
+
+void end_admission(Admission& admission) {
+  admission.admitted.reset();
+}
+
+void replace(FileFence& fence, std::string lock, uint64_t token, std::string contents, Mode mode) {
+  auto work = [fence, lock = std::move(lock), token, contents = std::move(contents), mode] {
     fence.replace(lock, token, contents, mode);
     return true;
   };
@@ -47,16 +52,9 @@ void replace(const FileFence& fence, std::string lock, uint64_t token, const py:
 }  // namespace
 
 void define_file_fence(py::module_& module) {
-  py::class_<Admission>(module, "Admission").def("end", [](Admission& admission) {
-    admission.admitted.reset();
-  });
-  py::class_<FileFence>(module, "FileFence")
-      .def(py::init([](const std::string& file, const std::string& marks) {
-             return FileFence(file, marks_named(marks));
-           }),
-           "file"_a, "marks"_a)
-      .def("admit", &admit, "lock"_a, "token"_a, "mode"_a)
-      .def("replace", &replace, "lock"_a, "token"_a, "bytes"_a, "mode"_a);
+  add_class<Admission>(module, "Admission", {{"end", entry<end_admission>}});
+  add_class<FileFence>(module, "FileFence", {{"admit", entry<admit>}, {"replace", entry<replace>}});
+  add_functions(module, {{"new_file_fence", entry<new_file_fence>}});
 }
 
 }  // namespace holdfast::python

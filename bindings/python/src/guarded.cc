@@ -3,8 +3,9 @@
 // interpreter may end the thread in it.
 #include "bindings/python/src/guarded.h"
 
+#include "bindings/python/src/methods.h"
+
 namespace py = pybind11;
-using namespace pybind11::literals;
 
 namespace holdfast::python {
 
@@ -64,7 +65,7 @@ PyObject* call_guarded(PyObject* parts, PyObject* args) {
   return result;
 }
 
-py::object guarded(const py::function& method, const py::function& cleanup) {
+py::object guarded(py::handle method, py::handle cleanup) {
   static PyMethodDef definition{"guarded", call_guarded, METH_VARARGS, nullptr};
   const auto function = py::reinterpret_steal<py::object>(
       PyCFunction_New(&definition, py::make_tuple(method, cleanup).ptr()));
@@ -75,7 +76,7 @@ py::object guarded(const py::function& method, const py::function& cleanup) {
 }  // namespace
 
 void define_guarded(py::module_& module) {
-  module.def("guarded", &guarded, "method"_a, "cleanup"_a);
+  add_functions(module, {{"guarded", entry<guarded>}});
 }
 
 }  // namespace holdfast::python

@@ -1,15 +1,13 @@
 #include "bindings/python/src/history.h"
 
-#include <pybind11/stl.h>
-
 #include <optional>
 
+#include "bindings/python/src/methods.h"
 #include "bindings/python/src/pending.h"
 #include "bindings/python/src/text.h"
 #include "bindings/python/src/values.h"
 
 namespace py = pybind11;
-using namespace pybind11::literals;
 
 namespace holdfast::python {
 
@@ -21,40 +19,43 @@ struct Stream {
   // Done when there may be more to take. Readers share it, so those that give up leave nothing.
   PendingPtr ready() {
     if (next_news == nullptr || next_news->done()) {
-      auto pending = make_bound<Pending>();
+      auto pending = new_pending();
       source.when_ready([pending] { pending->finish({}); });
       next_news = std::move(pending);
     }
     return next_news;
   }
+  void close() { source.close(); }
+  bool closed() { return source.closed(); }
 
   Source source;
   PendingPtr next_news = nullptr;
 };
 
-template <class Source>
-py::object to_stream(const Source& source) {
-  return py::cast(Stream<Source>{source});
-}
-
 PendingPtr watch(Cell& cell, const Text& prefix, std::optional<uint64_t> from_revision) {
-  return pending_value<Watch>(
-      [&](auto done) { cell.watch_async(prefix, from_revision, false, std::move(done)); },
-      &to_stream<Watch>);
+  const Finisher done;
+  cell.watch_async(prefix, from_revision, false, done);
+  return done.pending;
 }
 
 PendingPtr observe(Cell& cell, const Text& name) {
-  return pending_value<Observer>([&](auto done) { cell.observe_async(name, std::move(done)); },
-                                 &to_stream<Observer>);
+  const Finisher done;
+  cell.observe_async(name, done);
+  return done.pending;
 }
 
 PendingPtr leader(Cell& cell, const Text& name) {
-  return pending_value<std::optional<Leader>>(
-      [&](auto done) { cell.leader_async(name, std::move(done)); }, kToPython);
+  const Finisher done;
+  cell.leader_async(name, done);
+  return done.pending;
 }
 
 py::object take_event(Stream<Watch>& watch) {
   return to_python(watch.source.next(nanoseconds(0)));
+}
+
+uint64_t revision_of(Stream<Watch>& watch) {
+  return watch.source.revision();
 }
 
 // A term as a tuple of one: nothing at all is None, a vacancy (None,).
@@ -63,45 +64,54 @@ py::object take_term(Stream<Observer>& observer) {
   return term ? py::object(py::make_tuple(to_python(term->leader))) : py::none();
 }
 
-PendingPtr history(Cell& cell, const Text& name, uint64_t after, int64_t max_age_ms) {
+PendingPtr history(Cell& cell, const Text& name, uint64_t after, milliseconds max_age) {
   EventsQuery query;
   query.name = name;
   query.exact = !name.empty();
   query.after = after;
-  query.max_age = milliseconds(max_age_ms);
-  return pending_value<std::vector<::holdfast::Event>>(
-      [&](auto done) { cell.history_async(query, std::move(done)); }, kToPython);
+  query.max_age = max_age;
+  const Finisher done;
+  cell.history_async(query, done);
+  return done.pending;
 }
 
 PendingPtr why(Cell& cell, const Text& name) {
-  return pending_value<Why>([&](auto done) { cell.why_async(name, std::move(done)); }, kToPython);
+  const Finisher done;
+  cell.why_async(name, done);
+  return done.pending;
 }
 
-template <class Source>
-py::class_<Stream<Source>> define_stream(py::module_& module, const char* name) {
-  py::class_<Stream<Source>> streams(module, name);
-  streams.def("ready", &Stream<Source>::ready)
-      .def("close", [](Stream<Source>& stream) { stream.source.close(); })
-      .def_property_readonly("closed",
-                             [](Stream<Source>& stream) { return stream.source.closed(); });
-  return streams;
+template <class Source, auto kTake>
+py::object define_stream(py::module_& module, const char* name) {
+  using Own = Stream<Source>;
+  return add_class<Own>(
+      module, name,
+      {{"take", entry<kTake>}, {"ready", entry<&Own::ready>}, {"close", entry<&Own::close>}},
+      {{"closed", entry<&Own::closed>}});
 }
 
 }  // namespace
 
-void define_watches(py::module_& module) {
-  define_stream<Watch>(module, "Watch")
-      .def("take", &take_event)
-      .def_property_readonly("revision", [](Stream<Watch>& own) { return own.source.revision(); });
-  define_stream<Observer>(module, "Observer").def("take", &take_term);
+py::object to_python(const Observer& observer) {
+  return py::cast(Stream<Observer>{observer});
 }
 
-void define_history(py::class_<Cell>& cell) {
-  cell.def("watch", &watch, "prefix"_a, "from_revision"_a)
-      .def("observe", &observe, "name"_a)
-      .def("leader", &leader, "name"_a)
-      .def("history", &history, "name"_a, "after"_a, "max_age_ms"_a)
-      .def("why", &why, "name"_a);
+py::object to_python(const Watch& watch) {
+  return py::cast(Stream<Watch>{watch});
+}
+
+void define_watches(py::module_& module) {
+  add_properties(define_stream<Watch, take_event>(module, "Watch"),
+                 {{"revision", entry<revision_of>}});
+  define_stream<Observer, take_term>(module, "Observer");
+}
+
+void define_history(py::handle cell) {
+  const Methods methods{
+      {"watch", entry<watch>},     {"observe", entry<observe>}, {"leader", entry<leader>},
+      {"history", entry<history>}, {"why", entry<why>},
+  };
+  add_methods(cell, methods);
 }
 
 }  // namespace holdfast::python

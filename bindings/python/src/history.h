@@ -7,6 +7,6 @@
 namespace holdfast::python {
 
 void define_watches(pybind11::module_& module);
-void define_history(pybind11::class_<Cell>& cell);
+void define_history(pybind11::handle cell);
 
 }  // namespace holdfast::python

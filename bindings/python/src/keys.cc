@@ -1,16 +1,12 @@
 #include "bindings/python/src/keys.h"
 
-#include <pybind11/stl.h>
-
-#include <array>
-#include <string>
-#include <tuple>
+#include <utility>
 #include <vector>
 
 #include "bindings/python/src/cleanup.h"
+#include "bindings/python/src/methods.h"
 #include "bindings/python/src/pending.h"
 #include "bindings/python/src/text.h"
-#include "bindings/python/src/values.h"
 
 namespace py = pybind11;
 
@@ -18,154 +14,103 @@ namespace holdfast::python {
 
 namespace {
 
-// Rows of the package, which has looked at their words.
-using CompareRow = std::tuple<std::string, Text, std::string, uint64_t, py::bytes>;
-using OperationRow = std::tuple<std::string, Text, py::bytes, Text, bool>;
-
-Relation relation_of(const std::string& name) {
-  if (name == "==") return Relation::equal;
-  if (name == "!=") return Relation::not_equal;
-  return name == "<" ? Relation::less : Relation::greater;
-}
-
-Compare compare_of(const CompareRow& row) {
-  const auto& [target, key, relation_name, number, bytes] = row;
-  const Relation relation = relation_of(relation_name);
-  if (target == "value") return Compare::value(key, relation, bytes);
-  if (target == "version") return Compare::version(key, relation, number);
-  if (target == "revision") return Compare::revision(key, relation, number);
-  if (target == "create") return Compare::create_revision(key, relation, number);
-  Compare holds = Compare::holds(key, number);
-  holds.relation = relation;
-  return holds;
-}
-
-TxnOp operation_of(const OperationRow& row) {
-  const auto& [kind, key, value, lease, sequential] = row;
-  if (kind == "get") return TxnOp::get(key);
-  if (kind == "delete") return TxnOp::remove(key);
-  return TxnOp::put(key, value, lease, sequential);
-}
-
-std::vector<Compare> compares_of(const std::vector<CompareRow>& rows) {
-  std::vector<Compare> compares;
-  for (const CompareRow& row : rows) compares.push_back(compare_of(row));
-  return compares;
-}
-
-std::vector<TxnOp> operations_of(const std::vector<OperationRow>& rows) {
-  std::vector<TxnOp> operations;
-  for (const OperationRow& row : rows) operations.push_back(operation_of(row));
-  return operations;
-}
-
 PendingPtr get(Cell& cell, const Text& key, bool stale, bool anywhere) {
-  using Found = Cell::Dated<std::optional<KeyValue>>;
-  return pending_value<Found>(
-      [&](auto done) {
-        cell.get_async(key, {stale, anywhere}, std::move(done));
-      },
-      [](const Found& found) {
-        return py::make_tuple(to_python(found.value), found.as_of.revision);
-      });
+  const Finisher done;
+  cell.get_async(key, {stale, anywhere}, done);
+  return done.pending;
 }
 
 PendingPtr keys(Cell& cell, const Text& prefix, bool stale, bool anywhere) {
-  using Rows = Cell::Dated<std::vector<KeyValue>>;
-  return pending_value<Rows>(
-      [&](auto done) {
-        cell.keys_async(prefix, {stale, anywhere}, std::move(done));
-      },
-      [](const Rows& rows) { return to_python(rows.value); });
+  const Finisher done;
+  cell.keys_async(prefix, {stale, anywhere}, done);
+  return done.pending;
 }
 
-PendingPtr put(Cell& cell, const std::vector<CompareRow>& guards, const OperationRow& row) {
-  TxnOp operation = operation_of(row);
+PendingPtr put(Cell& cell, const std::vector<Compare>& guards, TxnOp operation) {
   PutOptions options{operation.lease, operation.sequential, std::nullopt};
-  if (!guards.empty()) options.guard = compare_of(guards.front());
-  const auto start = [&](auto done) {
-    cell.put_async(operation.key, std::move(operation.value), std::move(options), std::move(done));
-  };
-  return pending_value<KeyValue>(start, kToPython);
+  if (!guards.empty()) options.guard = guards.front();
+  const Finisher done;
+  cell.put_async(operation.key, std::move(operation.value), std::move(options), done);
+  return done.pending;
 }
 
-PendingPtr txn(Cell& cell, const std::vector<CompareRow>& compare,
-               const std::vector<OperationRow>& then, const std::vector<OperationRow>& orelse) {
-  const auto start = [&](auto done) {
-    cell.txn_async(compares_of(compare), operations_of(then), operations_of(orelse),
-                   std::move(done));
-  };
-  return pending_value<TxnResult>(start, kToPython);
+PendingPtr txn(Cell& cell, std::vector<Compare> compare, std::vector<TxnOp> then,
+               std::vector<TxnOp> orelse) {
+  const Finisher done;
+  cell.txn_async(std::move(compare), std::move(then), std::move(orelse), done);
+  return done.pending;
 }
 
-std::shared_ptr<Cleanup> make_cleanup(Cell& cell, Session& session,
-                                      const std::vector<CompareRow>& compare,
-                                      const std::vector<OperationRow>& then,
-                                      const std::vector<OperationRow>& orelse) {
+std::shared_ptr<Cleanup> new_cleanup(Cell& cell, Session& session, std::vector<Compare> compare,
+                                     std::vector<TxnOp> then, std::vector<TxnOp> orelse) {
   return make_bound<Cleanup>(cell, session,
-                             Txn{compares_of(compare), operations_of(then), operations_of(orelse)});
+                             Txn{std::move(compare), std::move(then), std::move(orelse)});
 }
 
-PendingPtr send_change(Cleanup& cleanup, const std::vector<CompareRow>& compare,
-                       const std::vector<OperationRow>& then) {
-  const auto start = [&](auto done) {
-    cleanup.send_change({compares_of(compare), operations_of(then), {}}, std::move(done));
-  };
-  return pending_value<TxnResult>(start, kToPython);
+const PendingPtr& outcome_of(Cleanup& cleanup) {
+  return cleanup.outcome;
 }
 
-PendingPtr drain(Cell& cell, const Text& prefix, Text reason) {
-  return pending_end(
-      [&](auto done) { cell.drain_async(prefix, std::move(reason), std::move(done)); });
+PendingPtr send_change(Cleanup& cleanup, std::vector<Compare> compare, std::vector<TxnOp> then) {
+  const Finisher done;
+  cleanup.send_change({std::move(compare), std::move(then), {}}, done);
+  return done.pending;
+}
+
+PendingPtr drain(Cell& cell, const Text& prefix, const Text& reason) {
+  const Finisher done;
+  cell.drain_async(prefix, reason, done);
+  return done.pending;
 }
 
 PendingPtr undrain(Cell& cell, const Text& prefix) {
-  return pending_bool([&](auto done) { cell.undrain_async(prefix, std::move(done)); });
+  const Finisher done;
+  cell.undrain_async(prefix, done);
+  return done.pending;
 }
 
 PendingPtr drains(Cell& cell) {
-  return pending_value<std::vector<Drain>>([&](auto done) { cell.drains_async(std::move(done)); },
-                                           kToPython);
+  const Finisher done;
+  cell.drains_async(done);
+  return done.pending;
 }
 
 PendingPtr quotas(Cell& cell) {
-  return pending_value<std::vector<Quota>>([&](auto done) { cell.quotas_async(std::move(done)); },
-                                           kToPython);
+  const Finisher done;
+  cell.quotas_async(done);
+  return done.pending;
 }
 
-PendingPtr set_quota(Cell& cell, bool of_owner, const Text& name,
-                     const std::array<uint64_t, 4>& numbers, Text reason) {
-  const QuotaLimits limits{numbers[0], numbers[1], numbers[2], numbers[3]};
-  return pending_end([&](auto done) {
-    cell.set_quota_async(of_owner, name, limits, std::move(reason), std::move(done));
-  });
+PendingPtr set_quota(Cell& cell, bool of_owner, const Text& name, const QuotaLimits& limits,
+                     const Text& reason) {
+  const Finisher done;
+  cell.set_quota_async(of_owner, name, limits, reason, done);
+  return done.pending;
 }
 
 PendingPtr end_quota(Cell& cell, bool of_owner, const Text& name) {
-  return pending_bool([&](auto done) { cell.end_quota_async(of_owner, name, std::move(done)); });
+  const Finisher done;
+  cell.end_quota_async(of_owner, name, done);
+  return done.pending;
 }
 
 }  // namespace
 
 void define_cleanup(py::module_& module) {
-  py::class_<Cleanup, std::shared_ptr<Cleanup>>(module, "Cleanup")
-      .def(py::init(&make_cleanup))
-      .def_readonly("outcome", &Cleanup::outcome)
-      .def("send_change", &send_change)
-      .def("start", &Cleanup::start);
+  add_class<Cleanup>(module, "Cleanup",
+                     {{"send_change", entry<send_change>}, {"start", entry<&Cleanup::start>}},
+                     {{"outcome", entry<outcome_of>}});
+  add_functions(module, {{"new_cleanup", entry<new_cleanup>}});
 }
 
-void define_keys(py::class_<Cell>& cell) {
-  cell.def("get", &get)
-      .def("keys", &keys)
-      .def("put", &put)
-      .def("txn", &txn)
-      .def("drain", &drain)
-      .def("undrain", &undrain)
-      .def("drains", &drains)
-      .def("set_quota", &set_quota)
-      .def("end_quota", &end_quota)
-      .def("quotas", &quotas);
+void define_keys(py::handle cell) {
+  const Methods methods{
+      {"get", entry<get>},       {"keys", entry<keys>},           {"put", entry<put>},
+      {"txn", entry<txn>},       {"drain", entry<drain>},         {"undrain", entry<undrain>},
+      {"drains", entry<drains>}, {"set_quota", entry<set_quota>}, {"end_quota", entry<end_quota>},
+      {"quotas", entry<quotas>},
+  };
+  add_methods(cell, methods);
 }
 
 }  // namespace holdfast::python

@@ -6,7 +6,7 @@
 
 namespace holdfast::python {
 
-void define_keys(pybind11::class_<Cell>& cell);
+void define_keys(pybind11::handle cell);
 void define_cleanup(pybind11::module_& module);
 
 }  // namespace holdfast::python

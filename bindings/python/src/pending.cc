@@ -1,11 +1,11 @@
 #include "bindings/python/src/pending.h"
 
-#include <pybind11/stl.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "bindings/python/src/methods.h"
+
 namespace py = pybind11;
-using namespace pybind11::literals;
 
 namespace holdfast::python {
 
@@ -20,9 +20,12 @@ Bell::~Bell() {
 }
 
 void Bell::ring(uint64_t key) {
-  const std::lock_guard lock(mutex_);
-  if (keys_.empty()) eventfd_write(fd_, 1);
-  keys_.push_back(key);
+  {
+    const std::lock_guard lock(mutex_);
+    keys_.push_back(key);
+    if (keys_.size() > 1) return;
+  }
+  eventfd_write(fd_, 1);  // with the mutex held, the loop would wake only to wait for it
 }
 
 std::vector<uint64_t> Bell::take() {
@@ -33,15 +36,16 @@ std::vector<uint64_t> Bell::take() {
   return std::exchange(keys_, {});
 }
 
-void Pending::finish(Make make, const Error* error) {
+void Pending::finish(ResultPtr result, const Error* error) {
+  Bells bells;
   {
     const std::lock_guard lock(mutex_);
-    if (make && !is_dropped_) make_ = std::make_shared<const Make>(std::move(make));
+    if (!is_dropped_) result_.swap(result);
     if (error != nullptr) error_ = *error;
     is_done_ = true;
-    for (const auto& [key, bell] : bells_) bell->ring(key);
-    bells_.clear();
+    bells.swap(bells_);
   }
+  for (const auto& [key, bell] : bells) bell->ring(key);
   signal_.post();
 }
 
@@ -50,29 +54,27 @@ bool Pending::done() const {
   return is_done_;
 }
 
-void Pending::wait(std::optional<int64_t> timeout_ns) {
-  std::optional<nanoseconds> timeout;
-  if (timeout_ns) timeout.emplace(*timeout_ns);
+void Pending::wait(std::optional<nanoseconds> timeout) {
   if (!done() && signal_.wait(timeout)) signal_.post();  // for the next thread that waits
 }
 
 py::object Pending::result() {
   check_process();
-  std::shared_ptr<const Make> make;
+  ResultPtr result;
   {
     const std::lock_guard lock(mutex_);
     if (error_) throw Error(*error_);
-    make = make_;
+    result = result_;
   }
-  return make != nullptr ? (*make)() : py::none();
+  return result != nullptr ? result->for_python() : py::none();
 }
 
 void Pending::drop() {
   if (is_foreign()) return;
-  std::shared_ptr<const Make> make;  // freed after the mutex: that may wait for the cell's thread
+  ResultPtr result;  // freed after the mutex: that may wait for the cell's thread
   const std::lock_guard lock(mutex_);
   is_dropped_ = true;
-  make.swap(make_);
+  result.swap(result_);
 }
 
 void Pending::ring(const std::shared_ptr<Bell>& bell, uint64_t key) {
@@ -88,23 +90,20 @@ void Pending::forget(uint64_t key) {
   bells_.erase(key);
 }
 
-Finished finishing(PendingPtr pending) {
-  return [pending = std::move(pending)](const Error* error) { pending->finish({}, error); };
+PendingPtr new_pending() {
+  return make_bound<Pending>();
 }
 
 void define_pending(py::module_& module) {
-  py::class_<Bell, std::shared_ptr<Bell>>(module, "Bell")
-      .def(py::init([] { return make_bound<Bell>(); }))
-      .def_property_readonly("fd", &Bell::fd)
-      .def("take", &Bell::take);
-  py::class_<Pending, PendingPtr>(module, "Pending")
-      .def(py::init([] { return make_bound<Pending>(); }))
-      .def_property_readonly("done", &Pending::done)
-      .def("wait", &Pending::wait, "timeout_ns"_a)
-      .def("result", &Pending::result)
-      .def("drop", &Pending::drop)
-      .def("ring", &Pending::ring, "bell"_a, "key"_a)
-      .def("forget", &Pending::forget, "key"_a);
+  add_class<Bell>(module, "Bell", {{"take", entry<&Bell::take>}}, {{"fd", entry<&Bell::fd>}});
+  const Methods methods{
+      {"wait", entry<&Pending::wait>},     {"result", entry<&Pending::result>},
+      {"drop", entry<&Pending::drop>},     {"ring", entry<&Pending::ring>},
+      {"forget", entry<&Pending::forget>},
+  };
+  add_class<Pending>(module, "Pending", methods, {{"done", entry<&Pending::done>}});
+  add_functions(module,
+                {{"new_bell", entry<&make_bound<Bell>>}, {"new_pending", entry<new_pending>}});
 }
 
 }  // namespace holdfast::python

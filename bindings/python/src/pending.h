@@ -9,7 +9,6 @@
 
 #include <atomic>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -18,6 +17,7 @@
 #include <vector>
 
 #include "bindings/python/src/process.h"
+#include "bindings/python/src/values.h"
 #include "bindings/python/src/wait.h"
 
 namespace holdfast::python {
@@ -40,62 +40,70 @@ class Bell : public ProcessBound {
   std::vector<uint64_t> keys_;
 };
 
+// The value of an answer. It holds no Python object, so the cell's thread may make and free it.
+class Result {
+ public:
+  virtual ~Result() = default;
+  virtual pybind11::object for_python() const = 0;  // with the GIL held
+};
+
+using ResultPtr = std::shared_ptr<const Result>;
+
+template <class T>
+ResultPtr result_of(T value) {
+  struct Holding final : Result {
+    explicit Holding(T&& own) : held(std::move(own)) {}
+    pybind11::object for_python() const override { return to_python(held); }
+    T held;
+  };
+  const Result* result = new Holding(std::move(value));
+  return ResultPtr(result);  // one kind of pointer for all T compiles faster than make_shared()
+}
+
 class Pending : public ProcessBound {
  public:
-  // Makes the Python value, with the GIL. It captures no Python object.
-  using Make = std::function<pybind11::object()>;
-
-  // From any thread, once. `make` may be empty: the value is None.
-  void finish(Make make, const Error* error = nullptr);
+  // From any thread, once. Without a result the value is None.
+  void finish(ResultPtr result, const Error* error = nullptr);
 
   // The rest with the GIL held.
   bool begin() { return !std::exchange(is_begun_, true); }  // true for the first caller
   bool done() const;
   // Until it is done, or the time is up, or a signal's handler raises.
-  void wait(std::optional<int64_t> timeout_ns);
+  void wait(std::optional<nanoseconds> timeout);
   pybind11::object result();  // of one that is done; throws its error
   void drop();                // nobody wants the value: a session in it is closed
   void ring(const std::shared_ptr<Bell>& bell, uint64_t key);  // when it is done
   void forget(uint64_t key);
 
  private:
+  using Bells = std::map<uint64_t, std::shared_ptr<Bell>>;
+
   Signal signal_;
   bool is_begun_ = false;
   std::atomic<bool> is_done_{false};
   std::mutex mutex_;
   // Under the mutex.
   bool is_dropped_ = false;
-  std::shared_ptr<const Make> make_;
+  ResultPtr result_;
   std::optional<Error> error_;
-  std::map<uint64_t, std::shared_ptr<Bell>> bells_;
+  Bells bells_;
 };
 
 using PendingPtr = std::shared_ptr<Pending>;
 
-// The answer to what start(callback) begins; convert(value) makes the Python value of it.
-template <class T, class Start, class Convert>
-PendingPtr pending_value(Start start, Convert convert) {
-  auto pending = make_bound<Pending>();
-  start(Callback<T>([pending, convert](std::optional<T> value, const Error* error) {
-    if (!value) return pending->finish({}, error);
-    pending->finish([convert, got = std::move(*value)] { return pybind11::object(convert(got)); });
-  }));
-  return pending;
-}
+PendingPtr new_pending();
 
-template <class Start>
-PendingPtr pending_bool(Start start) {
-  return pending_value<bool>(std::move(start), [](bool value) { return pybind11::bool_(value); });
-}
+// A callback for any call of the library. It finishes `pending`.
+struct Finisher {
+  void operator()(const Error* error) const { pending->finish(nullptr, error); }
+  template <class T>
+  void operator()(std::optional<T> value, const Error* error) const {
+    if (!value) return pending->finish(nullptr, error);
+    pending->finish(result_of(std::move(*value)));
+  }
 
-Finished finishing(PendingPtr pending);
-
-template <class Start>
-PendingPtr pending_end(Start start) {
-  auto pending = make_bound<Pending>();
-  start(finishing(pending));
-  return pending;
-}
+  PendingPtr pending = new_pending();
+};
 
 void define_pending(pybind11::module_& module);
 

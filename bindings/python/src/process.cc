@@ -14,6 +14,10 @@ const int fork_watch = pthread_atfork(nullptr, nullptr, [] { ++forks; });
 
 }  // namespace
 
+uint64_t count_forks() {
+  return forks;
+}
+
 ProcessBound::ProcessBound() : forks_(forks) {}
 
 bool ProcessBound::is_foreign() const {

@@ -8,6 +8,9 @@
 
 namespace holdfast::python {
 
+// Grows in the child of each fork, before any Python code runs there.
+uint64_t count_forks();
+
 class ProcessBound {
  public:
   ProcessBound();

@@ -1,24 +1,36 @@
 #include "bindings/python/src/request.h"
 
-#include <pybind11/stl.h>
-
 #include <atomic>
+
+#include "bindings/python/src/methods.h"
 
 namespace py = pybind11;
 
 namespace holdfast::python {
 
+namespace {
+
+const PendingPtr& answer_of(Request& request) {
+  return request.answer;
+}
+
+const PendingPtr& settled_of(Request& request) {
+  return request.settled;
+}
+
+}  // namespace
+
 void Request::give_grants(std::vector<Grant> grants, const Error* error) {
   for (Grant& grant : grants) grants_.push_back(std::make_shared<Grant>(std::move(grant)));
-  give([all = grants_] { return py::cast(all); }, error);
+  give(result_of(grants_), error);
 }
 
 void Request::give_conversion(bool is_made, const Error* error) {
-  give([is_made] { return py::bool_(is_made); }, error);
+  give(result_of(is_made), error);
 }
 
-void Request::give(Pending::Make make, const Error* error) {
-  answer->finish(std::move(make), error);
+void Request::give(ResultPtr result, const Error* error) {
+  answer->finish(std::move(result), error);
   {
     const std::lock_guard lock(mutex_);
     is_answered_ = true;
@@ -54,12 +66,10 @@ void Request::give_back() {
 }
 
 void define_request(py::module_& module) {
-  py::class_<Request, RequestPtr>(module, "Request")
-      .def(py::init([] { return make_bound<Request>(); }))
-      .def_readonly("answer", &Request::answer)
-      .def_readonly("settled", &Request::settled)
-      .def("cancel", &Request::cancel)
-      .def("abandon", &Request::abandon);
+  add_class<Request>(module, "Request",
+                     {{"cancel", entry<&Request::cancel>}, {"abandon", entry<&Request::abandon>}},
+                     {{"answer", entry<answer_of>}, {"settled", entry<settled_of>}});
+  add_functions(module, {{"new_request", entry<&make_bound<Request>>}});
 }
 
 }  // namespace holdfast::python

@@ -19,9 +19,9 @@ namespace holdfast::python {
 class Request : public ProcessBound {
  public:
   // A list of grants, empty if the time ran out; of a conversion, whether it was made.
-  const PendingPtr answer = make_bound<Pending>();
+  const PendingPtr answer = new_pending();
   // Done when abandon() has left nothing at the cell.
-  const PendingPtr settled = make_bound<Pending>();
+  const PendingPtr settled = new_pending();
 
   // From any thread, one of them once.
   void give_grants(std::vector<Grant> grants, const Error* error);
@@ -34,7 +34,7 @@ class Request : public ProcessBound {
   void abandon();
 
  private:
-  void give(Pending::Make make, const Error* error);
+  void give(ResultPtr result, const Error* error);
   void give_back();
 
   std::optional<PendingAcquire> wait_;

@@ -1,9 +1,6 @@
 #include "bindings/python/src/values.h"
 
-#include <pybind11/stl.h>
-
 #include <string>
-#include <type_traits>
 #include <utility>
 
 namespace py = pybind11;
@@ -12,15 +9,14 @@ namespace holdfast::python {
 
 namespace {
 
-// Builds the dict of one result. Durations become seconds.
+// Builds the dict of one result.
 class Fields {
  public:
+  // A copy in each of its many callers would only cost compile time.
   template <class Value>
-  Fields& add(const char* name, const Value& value) {
-    if constexpr (std::is_same_v<Value, milliseconds>) {
-      dict_[name] = to_seconds(value);
-    } else {
-      dict_[name] = value;
+  [[gnu::noinline]] Fields& add(const char* name, const Value& value) {
+    if (PyDict_SetItemString(dict_.ptr(), name, to_python(value).ptr()) != 0) {
+      throw py::error_already_set();
     }
     return *this;
   }
@@ -61,7 +57,7 @@ py::object to_python(const Holder& holder) {
       .add("permits", holder.permits)
       .add("token", holder.token)
       .add("acquired_at", wall_seconds(holder.acquired_at_ms))
-      .add("owner", to_python(holder.owner))
+      .add("owner", holder.owner)
       .add("age", holder.age)
       .add("ends_in", holder.ends_in)
       .add("kept", holder.kept)
@@ -77,7 +73,7 @@ py::object to_python(const Waiter& waiter) {
       .add("permits", waiter.permits)
       .add("position", waiter.position)
       .add("waiting_since", wall_seconds(waiter.waiting_since_ms))
-      .add("owner", to_python(waiter.owner))
+      .add("owner", waiter.owner)
       .add("age", waiter.age)
       .add("converts", waiter.converts)
       .dict();
@@ -89,8 +85,8 @@ py::object to_python(const LockInfo& lock) {
       .add("kind", lock.kind)
       .add("mode", lock.mode)
       .add("capacity", lock.capacity)
-      .add("holders", to_python(lock.holders))
-      .add("waiters", to_python(lock.waiters))
+      .add("holders", lock.holders)
+      .add("waiters", lock.waiters)
       .add("delay_remaining", lock.delay_remaining)
       .add("value", py::bytes(lock.value))
       .add("revision", lock.revision)
@@ -107,7 +103,7 @@ py::object to_python(const LeaseInfo& lease) {
       .add("ttl", lease.ttl)
       .add("remaining", lease.remaining)
       .add("opened_at", wall_seconds(lease.opened_at_ms))
-      .add("owner", to_python(lease.owner))
+      .add("owner", lease.owner)
       .add("holds", lease.holds)
       .add("waits", lease.waits)
       .add("age", lease.age)
@@ -119,7 +115,7 @@ py::object to_python(const Leader& leader) {
   return Fields()
       .add("value", py::bytes(leader.value))
       .add("token", leader.token)
-      .add("owner", to_python(leader.owner))
+      .add("owner", leader.owner)
       .dict();
 }
 
@@ -133,7 +129,7 @@ py::object to_python(const ::holdfast::Event& event) {
       .add("value", py::bytes(event.value))
       .add("token", event.token)
       .add("lease", event.lease)
-      .add("owner", to_python(event.owner))
+      .add("owner", event.owner)
       .add("cause", event.cause)
       .add("at", wall_seconds(event.at_ms))
       .add("mode", event.mode)
@@ -157,9 +153,9 @@ py::object to_python(const Blocker& blocker) {
       .add("position", blocker.position)
       .add("age", blocker.age)
       .add("remaining", blocker.remaining)
-      .add("owner", to_python(blocker.owner))
+      .add("owner", blocker.owner)
       .add("seen", blocker.seen)
-      .add("blockers", to_python(blocker.blockers))
+      .add("blockers", blocker.blockers)
       .add("kept", blocker.kept)
       .dict();
 }
@@ -168,7 +164,7 @@ py::object to_python(const Why& why) {
   return Fields()
       .add("name", why.name)
       .add("text", why.text)
-      .add("blockers", to_python(why.blockers))
+      .add("blockers", why.blockers)
       .add("truncated", why.truncated)
       .dict();
 }
@@ -186,6 +182,14 @@ py::object to_python(const KeyValue& pair) {
       .dict();
 }
 
+py::object to_python(const Cell::Dated<std::optional<KeyValue>>& found) {
+  return py::make_tuple(to_python(found.value), found.as_of.revision);
+}
+
+py::object to_python(const Cell::Dated<std::vector<KeyValue>>& found) {
+  return to_python(found.value);
+}
+
 py::object to_python(const TxnOpResult& result) {
   if (result.kind == TxnOp::Kind::remove) return py::bool_(result.removed);
   return to_python(result.pair);
@@ -195,7 +199,7 @@ py::object to_python(const TxnResult& result) {
   return Fields()
       .add("succeeded", result.succeeded)
       .add("revision", result.revision)
-      .add("results", to_python(result.results))
+      .add("results", result.results)
       .dict();
 }
 
@@ -222,8 +226,8 @@ py::object to_python(const Quota& quota) {
   return Fields()
       .add("of_owner", quota.of_owner)
       .add("name", quota.name)
-      .add("limits", to_python(quota.limits))
-      .add("used", to_python(quota.used))
+      .add("limits", quota.limits)
+      .add("used", quota.used)
       .add("reason", quota.reason)
       .add("by", quota.by)
       .add("since", wall_seconds(quota.since_ms))
@@ -295,18 +299,29 @@ py::object to_python(const CellStatus& status) {
   return Fields()
       .add("cell", status.cell)
       .add("revision", status.revision)
-      .add("nodes", to_python(status.nodes))
+      .add("nodes", status.nodes)
       .add("config_version", status.config_version)
       .add("level", status.level)
-      .add("others", to_python(status.others))
+      .add("others", status.others)
       .dict();
 }
 
-double to_seconds(Deadline deadline) {
-  return to_seconds(deadline.boottime);
+// -- times and modes ------------------------------------------------------------------------------
+
+py::object to_python(Deadline deadline) {
+  return to_python(deadline.boottime);
 }
-double to_seconds(nanoseconds duration) {
-  return static_cast<double>(duration.count()) / 1e9;
+
+py::object to_python(milliseconds duration) {
+  return to_python(nanoseconds(duration));
+}
+
+py::object to_python(nanoseconds duration) {
+  return py::float_(static_cast<double>(duration.count()) / 1e9);
+}
+
+py::object to_python(Mode mode) {
+  return to_python(std::string(mode_name(mode)));
 }
 
 }  // namespace holdfast::python

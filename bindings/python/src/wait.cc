@@ -48,12 +48,12 @@ bool Signal::take(std::optional<nanoseconds> patience) {
 bool Signal::wait(std::optional<nanoseconds> timeout) {
   if (sem_trywait(&semaphore_) == 0) return true;
   const nanoseconds began = monotonic_now();
-  const bool is_main = on_main_thread();
+  bool looks_for_signals = true;  // most waits end before it matters which thread this is
   while (true) {
     std::optional<nanoseconds> patience;
     if (timeout) patience = *timeout - (monotonic_now() - began);
     if (patience && patience->count() <= 0) return false;
-    if (is_main) patience = std::min(patience.value_or(kLookForSignals), kLookForSignals);
+    if (looks_for_signals) patience = std::min(patience.value_or(kLookForSignals), kLookForSignals);
     // Not gil_scoped_release: taking the GIL back ends a daemon thread when the interpreter is
     // finishing, by unwinding the stack, which may not leave a destructor.
     PyThreadState* state = PyEval_SaveThread();
@@ -62,6 +62,7 @@ bool Signal::wait(std::optional<nanoseconds> timeout) {
     if (taken) return true;
     if (PyErr_CheckSignals() != 0) throw py::error_already_set();
     check_process();
+    looks_for_signals = on_main_thread();
   }
 }
 

@@ -3,16 +3,24 @@
 from __future__ import annotations
 
 import asyncio
+import contextvars
 import functools
 import inspect
+import os
+import weakref
 from collections.abc import Callable, Coroutine, Generator
 from typing import Any, Concatenate, Generic, NoReturn, TypeVar
 
 from holdfast._aio.callbacks import tell_untold
-from holdfast._runtime.bell import waking
+from holdfast._runtime.bell import Waiters, keys
 from holdfast._runtime.steps import P, Steps, T, Wait
 
 Inner = TypeVar("Inner")
+
+# By the loop's id. The loop keeps its Waiters until it is closed: to listen anew for each wait
+# would cost more than the wait.
+_waiters: weakref.WeakValueDictionary[int, Waiters] = weakref.WeakValueDictionary()
+os.register_at_fork(after_in_child=_waiters.clear)
 
 
 async def drive(steps: Steps[T]) -> T:
@@ -43,17 +51,25 @@ async def _until(wait: Wait) -> None:
         if not woken.done():
             woken.set_result(None)
 
-    def listen(fd: int, callback: Callable[[], None]) -> Callable[[], object]:
-        loop.add_reader(fd, callback)
-        return functools.partial(loop.remove_reader, fd)
-
+    waiters, key = _waiters.get(id(loop)) or _new_waiters(loop), next(keys)
     timer = None if wait.timeout_ns is None else loop.call_later(wait.timeout_ns / 1e9, wake)
     try:
-        with waking(loop, listen, wait.pending, wake, wake_in_child=False):
-            await woken
+        waiters.add(wait.pending, key, wake)
+        await woken
     finally:
+        waiters.remove(wait.pending, key)
         if timer is not None:
             timer.cancel()
+
+
+def _new_waiters(loop: asyncio.AbstractEventLoop) -> Waiters:
+    def listen(fd: int, callback: Callable[[], None]) -> Callable[[], object]:
+        # In an empty context, or the loop would keep the first waiter's variables alive.
+        contextvars.Context().run(loop.add_reader, fd, callback)
+        return functools.partial(loop.remove_reader, fd)
+
+    waiters = _waiters[id(loop)] = Waiters(listen, wake_in_child=False)
+    return waiters
 
 
 def awaited(method: Callable[Concatenate[Any, P], T]

@@ -23,7 +23,7 @@ class Attempt:
         self.session = session
         self.agent = agent
         self.turn = object()  # names this acquire in its grants; a reentrant one has several
-        self.request = _holdfast.Request()
+        self.request = _holdfast.new_request()
         self.grants: list[Grant] = []  # each is here before it has the turn
         self.is_undone = False
 
@@ -57,7 +57,7 @@ class Attempt:
                 retries -= 1
             finally:
                 waits.discard(request)
-            self.request = _holdfast.Request()
+            self.request = _holdfast.new_request()
 
     def _undo(self, note: list[object]) -> None:
         self.is_undone = True

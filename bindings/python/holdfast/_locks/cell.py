@@ -75,8 +75,8 @@ class Cell(KeyCalls):
     def _connect(self) -> None:
         endpoints, timeout_ms, files, key_may_be_readable = self._settings
         with failures_about():
-            self._native = _holdfast.Cell(endpoints, timeout_ms, _program(), files,
-                                          key_may_be_readable)
+            self._native = _holdfast.connect(endpoints, timeout_ms, _program(), files,
+                                             key_may_be_readable)
         self._events = Events()
         self._sessions: weakref.WeakSet[Session] = weakref.WeakSet()
         self._is_for_workers = is_fork_server()

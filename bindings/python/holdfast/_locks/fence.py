@@ -287,7 +287,7 @@ class FileFence:
             raise InvalidArgument(f"{marks!r} is no place for marks: 'automatic', 'attribute' or "
                                   "'sidecar'")
         with failures_about():
-            self._native = _holdfast.FileFence(os.fspath(file), marks)
+            self._native = _holdfast.new_file_fence(os.fspath(file), marks)
 
     def admit(self, lock: str, token: int, mode: Mode = "exclusive") -> Admission:
         """Waits until the previous admission has ended, also this thread's; Ctrl-C ends the wait.

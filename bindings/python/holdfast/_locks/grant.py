@@ -43,7 +43,7 @@ class Grant(ProcessBound):
         self._owner = attempt.agent.owner
         self._in_body = False  # a `with` statement of its owner will release it
         self._turns: dict[object, bool] = {}  # the acquires that it counts; none: released
-        self._released: _holdfast.Pending[None] = _holdfast.Pending()
+        self._released: _holdfast.Pending[None] = _holdfast.new_pending()
         self._conversion: Attempt | None = None  # the newest
         self._lost_reason: Error | None = None  # as the release told it
         self._losses: dict[None, Loss] = {}  # at most one

@@ -252,8 +252,10 @@ class Lock(ProcessBound):
         return [grant for grant in reversed(list(self._grants)) if grant._turns]
 
     def _own(self, agent: Agent) -> Grant | None:
-        own = [grant for grant in self._unreleased() if grant._is_of(agent)]
-        return own[0] if own else None
+        for grant in reversed(list(self._grants)):
+            if grant._turns and grant._is_of(agent):
+                return grant
+        return None
 
     def _remember(self, agent: Agent, grant: Grant) -> None:
         if (runner := agent.runner()) is not None:
@@ -263,11 +265,12 @@ class Lock(ProcessBound):
         """The grant that the caller means; it may be over. LockError: that could be another's."""
         if self._foreign:
             return None
-        # A generator's body keeps its grant, whichever agent resumes it.
-        bodies = {body.grants[-1]: site for body, site in self._bodies.copy().items()}
-        bodies = {grant: site for grant, site in bodies.items() if grant._turns}
-        if bodies and (generator := enclosing_generator(list(bodies.values()))) is not None:
-            return [grant for grant in bodies if bodies[grant] is generator][-1]
+        if self._bodies:
+            # A generator's body keeps its grant, whichever agent resumes it.
+            bodies = {body.grants[-1]: site for body, site in self._bodies.copy().items()}
+            bodies = {grant: site for grant, site in bodies.items() if grant._turns}
+            if bodies and (generator := enclosing_generator(list(bodies.values()))) is not None:
+                return [grant for grant in bodies if bodies[grant] is generator][-1]
         agent = this_agent()
         if (own := self._own(agent)) is not None:
             return own

@@ -79,7 +79,7 @@ class Session(ProcessBound):
     @property
     def ttl(self) -> float:
         self._check_process()
-        return self._native.ttl_ms / 1e3
+        return self._native.ttl
 
     @property
     def alive(self) -> bool:

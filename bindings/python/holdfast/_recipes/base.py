@@ -137,8 +137,9 @@ class Recipe:
     def _cleanup(self, compare: Sequence[Compare], then: Sequence[Operation],
                  orelse: Sequence[Operation] = ()) -> _holdfast.Cleanup:
         """A transaction that does nothing until it is started."""
-        return _holdfast.Cleanup(self._cell._native, self._session._native, compare_rows(compare),
-                                 operation_rows(then), operation_rows(orelse))
+        return _holdfast.new_cleanup(
+            self._cell._native, self._session._native, compare_rows(compare),
+            operation_rows(then), operation_rows(orelse))
 
     # -- waiting -----------------------------------------------------------------------------------
 

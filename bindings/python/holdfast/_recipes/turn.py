@@ -56,7 +56,7 @@ class Turn:
         self._session = session
         self._first_lock = lock
         self._has_work = has_work
-        self._request = _holdfast.Request()
+        self._request = _holdfast.new_request()
 
     def around(self, steps: Steps[T]) -> Steps[T]:
         """Takes the steps, and passes on the turn that they have taken or waited for."""
@@ -74,7 +74,7 @@ class Turn:
             while True:
                 self._request.abandon()
                 lock = yield from self._lock_in_use()
-                self._request = _holdfast.Request()
+                self._request = _holdfast.new_request()
                 # As an agent of its own: a turn is part of no deadlock.
                 self._session._native.acquire(self._request, (lock, "exclusive", "", 0, 1, None, 0),
                                               wait_ns(deadline.left), _holdfast.new_agent())

@@ -49,8 +49,10 @@ def this_agent() -> Agent:
 
 def awaiting_agent() -> Agent:
     """The caller of a coroutine."""
-    agent = this_agent()
-    return agent._replace(waiter=agent.owner)
+    if (task := this_task()) is None:
+        return this_agent()
+    number = _number_of(task)
+    return Agent(number, number, weakref.ref(task))
 
 
 def this_task() -> Any:
@@ -79,6 +81,8 @@ def _this_greenlet() -> object | None:
 def _this_job() -> object | None:
     """What the ThreadPoolExecutor that this thread belongs to has it do now."""
     pools = sys.modules.get("concurrent.futures.thread")
+    if pools is None:
+        return None
     run = getattr(getattr(pools, "_WorkItem", None), "run", None)
     code = getattr(run, "__code__", None)
     frame = sys._getframe(1) if code is not None else None

@@ -10,20 +10,28 @@ from typing import Any
 
 from holdfast import _holdfast
 
-_keys = itertools.count(1)
+keys = itertools.count(1)
 # listen(fd, callback) has the loop call back while the descriptor is readable, and returns what
 # ends that.
 Listen = Callable[[int, Callable[[], None]], Callable[[], object]]
 
 
-class _Waiters:
-    """Of one loop, and only while there are any."""
+class Waiters:
+    """The waiters of one loop."""
 
     def __init__(self, listen: Listen, wake_in_child: bool) -> None:
-        self.bell = _holdfast.Bell()
+        self.bell = _holdfast.new_bell()
         self.wakers: dict[int, Callable[[], object]] = {}
         self.wake_in_child = wake_in_child
         self.stop = listen(self.bell.fd, self._on_ring)
+
+    def add(self, pending: _holdfast.Pending[Any], key: int, wake: Callable[[], object]) -> None:
+        self.wakers[key] = wake
+        pending.ring(self.bell, key)
+
+    def remove(self, pending: _holdfast.Pending[Any], key: int) -> None:
+        self.wakers.pop(key, None)
+        pending.forget(key)
 
     def _on_ring(self) -> None:
         for key in self.bell.take():
@@ -31,7 +39,8 @@ class _Waiters:
                 wake()
 
 
-_by_loop: dict[object, _Waiters] = {}
+# A hub has them only while somebody waits: gevent's would never end with a listener.
+_by_loop: dict[object, Waiters] = {}
 
 
 @contextlib.contextmanager
@@ -41,17 +50,15 @@ def waking(loop: object, listen: Listen, pending: _holdfast.Pending[Any],
 
     `wake_in_child`: the loop goes on in a forked child, where the answer never comes.
     """
-    key = next(_keys)
+    key = next(keys)
     waiters = _by_loop.get(loop)
     if waiters is None:
-        waiters = _by_loop[loop] = _Waiters(listen, wake_in_child)
+        waiters = _by_loop[loop] = Waiters(listen, wake_in_child)
     try:
-        waiters.wakers[key] = wake
-        pending.ring(waiters.bell, key)
+        waiters.add(pending, key, wake)
         yield
     finally:
-        waiters.wakers.pop(key, None)
-        pending.forget(key)
+        waiters.remove(pending, key)
         if not waiters.wakers and _by_loop.get(loop) is waiters:
             del _by_loop[loop]
             waiters.stop()

@@ -110,7 +110,7 @@ class Events:
     """Of one cell: one slow callback holds up the others of its cell only."""
 
     def __init__(self) -> None:
-        self.queue = _holdfast.Events()
+        self.queue = _holdfast.new_events()
         # Weak: callbacks alone keep no session alive.
         self._listeners: MutableMapping[int, Listener] = weakref.WeakValueDictionary()
         self._keys = itertools.count(1)

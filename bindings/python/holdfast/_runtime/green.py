@@ -37,7 +37,7 @@ def _eventlet_hub() -> Any:
 
 
 def has_hub() -> bool:
-    return hub() is not None or _eventlet_hub() is not None
+    return "greenlet" in sys.modules and (hub() is not None or _eventlet_hub() is not None)
 
 
 def this_greenlet() -> Any:
@@ -55,6 +55,8 @@ def thread_or_greenlet(work: Callable[[], None], name: str) -> Any:
 
 def wait(pending: _holdfast.Pending[Any], timeout_ns: int | None) -> bool:
     """False: there is no hub to wait in."""
+    if "greenlet" not in sys.modules:
+        return False
     own = hub()
     if own is None:
         return _wait_under_eventlet(pending, timeout_ns)

@@ -2,21 +2,11 @@
 
 from __future__ import annotations
 
-import os
 import sys
 from typing import NoReturn
 
+from holdfast._holdfast import count_forks
 from holdfast._runtime.errors import Forked
-
-_forks = 0
-
-
-def _count_fork() -> None:
-    global _forks
-    _forks += 1
-
-
-os.register_at_fork(after_in_child=_count_fork)
 
 
 def is_fork_server() -> bool:
@@ -32,18 +22,16 @@ class ProcessBound:
     """The base of what stands for something in the cell."""
 
     def __init__(self) -> None:
-        self._forks = _forks
-        self._pid = os.getpid()
+        self._forks = count_forks()
 
     @property
     def _foreign(self) -> bool:
         """This process is a fork of the one that made the object."""
-        # A child frees its parent's thread-local objects before it counts the fork. The pid alone
-        # would not do either: a descendant may get that of a parent that has ended.
-        return self._forks != _forks or self._pid != os.getpid()
+        # Not os.register_at_fork(): a child frees its parent's thread-local objects before that.
+        return self._forks != count_forks()
 
     def _check_process(self) -> None:
-        if self._foreign:
+        if self._forks != count_forks():
             raise Forked(f"this {type(self).__name__} belongs to the parent process; "
                          "connect anew after a fork")
 
