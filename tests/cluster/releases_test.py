@@ -79,6 +79,23 @@ def test_up_and_back_under_load_with_each_version_as_the_leader(release):
         assert cell.lockctl("check").returncode == 0
 
 
+def test_waits_are_listed_under_an_older_leader(release):
+    with Cell(start=False) as cell:
+        for node in cell.nodes.values():
+            node.program = release / NEWER
+        cell.start()
+        cell.wait_leader()
+        lockctl = [binary("bindings/cli/lockctl"), "--endpoints", cell.endpoints, "-o", "json"]
+        for name in "idle", "wanted":
+            output(*lockctl, "acquire", name, "--ttl", "10m")
+        with subprocess.Popen([*lockctl, "acquire", "wanted"]) as waiter:
+            try:
+                shown = wait_for(lambda: output(*lockctl, "waits"), "the wait is listed")
+            finally:
+                waiter.terminate()
+        assert json.loads(shown)["name"] == "wanted"
+
+
 def test_old_clients_use_a_new_cell_and_back_it_up(release, cell, tmp_path):
     cell.wait_leader()
     use_clients(release, cell)

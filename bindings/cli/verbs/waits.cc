@@ -35,8 +35,7 @@ std::string blocked_by(const LockInfo& lock, size_t waiter) {
 
 int waits(Context& context, const std::string& prefix) {
   Table table({"LOCK", "POS", "MODE", "WAITING", "WAITER", "WAITS FOR"});
-  for (const LockInfo& lock : context.connect().locks(prefix)) {
-    if (lock.waiters.empty()) continue;
+  for (const LockInfo& lock : context.connect().waited_locks(prefix)) {
     if (context.globals.json) {
       context.out.line(to_json(lock));
       continue;

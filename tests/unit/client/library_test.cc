@@ -576,4 +576,28 @@ TEST_CASE("library: without descriptors for its thread a call fails, and a later
   CHECK(cell.open_session().alive());
 }
 
+TEST_CASE("library: the locks with waiters are listed by name, also if they fill many pages") {
+  TestNode node;
+  Cell cell = connect(node);
+  Session holder = cell.open_session({.ttl = 10min});
+  Session waiter = cell.open_session({.ttl = 10min});
+  std::vector<std::optional<Grant>> grants;
+  grants.push_back(holder.lock("w/idle").acquire());
+  std::vector<std::string> names;
+  for (const size_t count : {size_t{3}, base::kMaxListedRows + 1}) {
+    while (names.size() < count) {  // the oldest wait has the last name
+      names.insert(names.begin(), "w/" + std::to_string(9999 - names.size()));
+      grants.push_back(holder.lock(names.front()).acquire());
+      waiter.lock(names.front()).acquire_async({}, [](auto, const Error*) {});
+    }
+    REQUIRE(until([&] { return waiters(node) == count; }));
+    std::vector<std::string> listed;
+    for (const LockInfo& lock : cell.waited_locks("w/")) listed.push_back(lock.name);
+    CHECK(listed == names);
+  }
+  CHECK(cell.waited_locks("other/").empty());
+  waiter.close();
+  holder.close();
+}
+
 }  // namespace holdfast

@@ -506,7 +506,8 @@ class HOLDFAST_API Cell {
   // -- what is there (linearizable) --------------------------------------------------------------
   LockInfo describe(std::string_view name);
   std::vector<LockInfo> locks(std::string_view prefix = "");
-  LeaseInfo lease(std::string_view id);  // lease_not_found
+  std::vector<LockInfo> waited_locks(std::string_view prefix = "");  // only locks with waiters
+  LeaseInfo lease(std::string_view id);                              // lease_not_found
   std::vector<LeaseInfo> leases();
   // A backup of the cell's whole state: the bytes of a database, piece by piece, from the leader's
   // record. If another node leads meanwhile it begins anew, with the offset 0.

@@ -1,6 +1,7 @@
 // Cell: what is there: locks, leases, nodes. Linearizable reads and the survey of the members.
 #include <holdfast/holdfast.h>
 
+#include <algorithm>
 #include <chrono>
 #include <thread>
 
@@ -88,6 +89,26 @@ std::vector<LockInfo> Cell::locks(std::string_view prefix) {
   using Rows = std::vector<LockInfo>;
   return detail::wait_for_value<Rows>(
       *state_, [&](Callback<Rows> done) { locks_async(prefix, std::move(done)); });
+}
+
+std::vector<LockInfo> Cell::waited_locks(std::string_view prefix) {
+  client::LocksRequest request{std::string(prefix), {}, base::kMaxListedRows, true};
+  try {
+    auto page =
+        detail::wait_for_value<client::LocksPage>(*state_, [&](Callback<client::LocksPage> done) {
+          state_->start(reading(request), report_value(std::move(done)));
+        });
+    // The order of waits changes with every grant, so a second page could skip or repeat locks.
+    if (!page.more) {
+      std::ranges::sort(page.locks, {}, &LockInfo::name);
+      return std::move(page.locks);
+    }
+  } catch (const Error& error) {
+    if (error.code() != Code::unsupported) throw;  // a leader of an older release lacks this read
+  }
+  std::vector<LockInfo> all = locks(prefix);
+  std::erase_if(all, [](const LockInfo& lock) { return lock.waiters.empty(); });
+  return all;
 }
 
 LeaseInfo Cell::lease(std::string_view id) {

@@ -57,6 +57,7 @@ struct LocksRequest {
   std::string prefix;
   std::string after;
   uint32_t limit = 0;
+  bool waited = false;  // only locks with waiters, the longest wait first
 };
 struct LeaseRequest {
   base::LeaseId lease;

@@ -82,12 +82,21 @@ Response verified(wire::Cell::VerifyResults::Reader from) {
   return Verified{from.getValid()};
 }
 
-Response locks_page(wire::Cell::LocksResults::Reader from) {
+template <class Results>
+static Response page_of_locks(Results from) {
   if (from.hasError()) return rpc::read_error(from.getError());
   LocksPage page;
   page.more = from.getMore();
   for (auto lock : from.getLocks()) page.locks.push_back(rpc::lock_info(lock));
   return page;
+}
+
+Response locks_page(wire::Cell::LocksResults::Reader from) {
+  return page_of_locks(from);
+}
+
+Response locks_page(wire::Cell::WaitsResults::Reader from) {
+  return page_of_locks(from);
 }
 
 Response snapshot_part(wire::Operator::ReadSnapshotResults::Reader from) {

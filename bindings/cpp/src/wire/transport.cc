@@ -238,11 +238,13 @@ struct Transport::Call {
     return then(request.send(), [](auto&& results) { return verified(results); });
   }
   kj::Promise<void> operator()(const LocksRequest& list) {
-    auto request = link.cell.locksRequest();
-    request.setPrefix(list.prefix);
-    request.setAfter(list.after);
-    request.setLimit(list.limit);
-    return then(request.send(), [](auto&& results) { return locks_page(results); });
+    const auto ask = [&](auto request) {
+      request.setPrefix(list.prefix);
+      request.setAfter(list.after);
+      request.setLimit(list.limit);
+      return then(request.send(), [](auto&& results) { return locks_page(results); });
+    };
+    return list.waited ? ask(link.cell.waitsRequest()) : ask(link.cell.locksRequest());
   }
   kj::Promise<void> operator()(const LeaseRequest& lease) {
     auto request = link.cell.leaseRequest();
