@@ -12,7 +12,7 @@ holdfast_lib = library('holdfast', library_sources,
   # What lies inside is nobody's business: a program may use another Cap'n Proto or libuv wrapper.
   # src/process/fork.cc notes every socket.
   gnu_symbol_visibility: 'hidden', link_args: ['-Wl,--exclude-libs,ALL', '-Wl,--wrap=socket'],
-  # The first number grows whenever programs built before couldn't use it. docs/clients.md tells how
+  # The first number grows whenever programs built before couldn't use it. docs/library.md tells how
   # to avoid that.
   version: '1.0.0', install: true,
   override_options: together)
