@@ -12,7 +12,8 @@
 #include <cstdio>
 #include <cstdlib>
 #include <future>
-#include <sstream>
+
+#include "tests/bench/endpoints.h"
 
 using namespace std::chrono_literals;
 using Clock = std::chrono::steady_clock;
@@ -21,13 +22,6 @@ namespace {
 
 constexpr auto kBefore = 1s;
 constexpr auto kGiveUp = 30s;
-
-std::vector<std::string> split(const std::string& text) {
-  std::vector<std::string> parts;
-  std::istringstream stream(text);
-  for (std::string part; std::getline(stream, part, ',');) parts.push_back(part);
-  return parts;
-}
 
 // Takes the lock and lets go; returns how long the acquire took.
 Clock::duration take(holdfast::Lock& lock) {
@@ -49,7 +43,7 @@ Clock::duration slowest_beside_transfer(holdfast::Cell& cell, holdfast::Lock& lo
 }
 
 int probe(const std::string& endpoints, pid_t leader, int signal) {
-  auto cell = holdfast::Cell::connect({.endpoints = split(endpoints)});
+  auto cell = holdfast::Cell::connect({.endpoints = split_endpoints(endpoints)});
   auto session = cell.open_session({.ttl = 60s, .reason = "failover probe"});
   auto lock = session.lock("bench/failover");
   for (auto end = Clock::now() + kBefore; Clock::now() < end;) take(lock);

@@ -11,7 +11,8 @@
 #include <cstdio>
 #include <cstdlib>
 #include <mutex>
-#include <sstream>
+
+#include "tests/bench/endpoints.h"
 
 using namespace std::chrono_literals;
 
@@ -19,13 +20,6 @@ namespace {
 
 constexpr auto kTtl = 1h;
 constexpr size_t kAtOnce = 512;
-
-std::vector<std::string> split(const std::string& text) {
-  std::vector<std::string> parts;
-  std::istringstream stream(text);
-  for (std::string part; std::getline(stream, part, ',');) parts.push_back(part);
-  return parts;
-}
 
 class Filler {
  public:
@@ -101,7 +95,7 @@ int main(int argc, char** argv) {
   }
   const size_t count = std::strtoul(argv[2], nullptr, 10);
   const size_t locks = argc == 4 ? std::strtoul(argv[3], nullptr, 10) : 1;
-  Filler filler(holdfast::Cell::connect({.endpoints = split(argv[1])}), count, locks);
+  Filler filler(holdfast::Cell::connect({.endpoints = split_endpoints(argv[1])}), count, locks);
   const size_t held = filler.fill();
   std::printf("%zu\n", held);
   std::fflush(stdout);

@@ -5,39 +5,42 @@ import pathlib
 import re
 import shutil
 import signal
-import statistics
 import subprocess
 import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cell import Cell, binary, wait_for  # noqa: E402
+from builds import Build, CellOfBuild, binary
+from cell import wait_for
+from rows import FLEET
+from timing import command_ms
 
+PYTHON_PROBES = pathlib.Path(__file__).with_name("python_probes.py")
 FILL = 100_000
 A_MILLION = 1_000_000
 LEASES_OF_A_MILLION, LOCKS_OF_EACH = 10_000, 100
-MANY_LOCKS, ALL_AT_ONCE = 10_048, 64
-CALLS = 300
 HTTP_CLIENTS = 64
 BACKGROUND_CLIENTS = 16  # who load the cell while its leader goes
 CAUGHT_UP_SLOTS = 100
 
 
 class HoldfastService:
-    title = "Holdfast"
-
-    def __init__(self, directory, seconds):
+    def __init__(self, directory, seconds, build=None):
+        self.build = build or Build.own()
+        self.title = self.build.title
         self.directory = directory / "holdfast"
         self.seconds = seconds
         self.cell = None
         self.filled = None  # the leases and the locks of each
         self.load = None
-        self.last_bench = {}  # of the last `lockctl bench`: its latencies
+        self.shared = {}  # the runs that the rows of a group have made
 
-    def start(self):
+    def version(self):
+        return self.build.version()
+
+    def start(self, args=()):
         shutil.rmtree(self.directory, ignore_errors=True)
-        self.cell = Cell(nodes=3, directory=self.directory)
-        self.filled = None
+        self.cell = CellOfBuild(self.build, self.directory, args)
+        self.cell.start()
         self.cell.wait_leader()
 
     def stop(self):
@@ -45,21 +48,34 @@ class HoldfastService:
         if self.cell is not None:
             self.cell.close()
             self.cell = None
+        self.filled = None
         shutil.rmtree(self.directory, ignore_errors=True)
 
-    def measure(self, row):
-        """The samples of a row that one round takes."""
-        if row.method:
-            return getattr(self, row.method)(row.samples)
-        self.rest()
-        self.last_bench = self.bench(row.load)
-        return [self.last_bench[row.figure] / (1 if row.is_rate else 1000)]
-
-    def rest(self):
-        if self.filled:  # by a row before
-            self.stop()
+    def measure(self, row, shared=None):
+        """The samples of a row that one round takes. The cell is idle afterwards."""
+        self.shared = {} if shared is None else shared
+        if self.cell is None:
             self.start()
-        self.wait_recorded()  # or this row would pay for the one before
+        samples = getattr(self, row.method)(row.samples) if row.method else [self.of_load(row)]
+        self.wait_recorded()  # or the next row would pay for this one
+        return samples
+
+    def end_turn(self):
+        if self.filled:
+            self.stop()
+
+    def of_load(self, row):
+        result = self.once(row.load, lambda: self.bench(row.load))
+        if row.figure == "tail":
+            return result["p99Us"] / result["p50Us"]
+        return result[row.figure] / (1 if row.is_rate else 1000)
+
+    def once(self, key, run):
+        """What `run` returns, or has returned for an earlier row of this group."""
+        if key not in self.shared:
+            self.wait_recorded()
+            self.shared[key] = run()
+        return self.shared[key]
 
     def bench(self, load, seconds=None):
         seconds = seconds or self.seconds
@@ -72,18 +88,23 @@ class HoldfastService:
             raise RuntimeError(f"{result['errors']} errors: {done.stderr.strip()}")
         return result
 
-    # -- over HTTP ---------------------------------------------------------------------------------
+    # -- other clients -----------------------------------------------------------------------------
 
     def http_pairs(self, _):
-        self.rest()
         leader = self.cell.nodes[self.cell.wait_leader()].address
-        return [float(self.run("tests/bench/http_pairs", "holdfast", leader, HTTP_CLIENTS,
-                               self.seconds))]
+        return [self.once("http", lambda: float(self.run(
+            "tests/bench/http_pairs", "holdfast", leader, HTTP_CLIENTS, self.seconds)))]
 
     def http_cost(self, samples):
-        self.rest()
-        by_rpc = self.bench(("--clients", HTTP_CLIENTS, "--connections", HTTP_CLIENTS))
+        by_rpc = self.once(FLEET, lambda: self.bench(FLEET))
         return [by_rpc["opsPerSecond"] / self.http_pairs(samples)[0]]
+
+    def run_true(self, _):
+        return [command_ms([self.build.lockctl, "--endpoints", self.cell.endpoints, "run", "x",
+                            "--", "true"], self.seconds)]
+
+    def python_pair(self, _):
+        return self.probe("holdfast_pair", self.seconds)
 
     # -- when the leader goes ----------------------------------------------------------------------
 
@@ -122,7 +143,7 @@ class HoldfastService:
         return taken
 
     def start_load(self):
-        command = [binary("bindings/cli/lockctl"), "--endpoints", self.cell.endpoints, "-q",
+        command = [self.build.lockctl, "--endpoints", self.cell.endpoints, "-q",
                    "bench", "--clients", BACKGROUND_CLIENTS, "--duration", "1h"]
         self.load = subprocess.Popen(list(map(str, command)), stdin=subprocess.DEVNULL,
                                      stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
@@ -144,8 +165,12 @@ class HoldfastService:
         wait_for(settled, "a leader and two followers that keep up", timeout=30, interval=0.1)
 
     def wait_recorded(self):
-        wait_for(lambda: all(n["recorded"] == n["applied"] for n in self.cell.status()["nodes"]),
-                 "everything is recorded", timeout=30, interval=0.1)
+        def recorded():
+            nodes = (self.cell.status() or {}).get("nodes")
+            return nodes and all(n["role"] != "unreachable" and n["recorded"] == n["applied"]
+                                 for n in nodes)
+
+        wait_for(recorded, "everything is recorded", timeout=120, interval=0.1)
 
     # -- with many locks ---------------------------------------------------------------------------
 
@@ -155,59 +180,15 @@ class HoldfastService:
 
     def list_a_hundred(self, _):
         self.fill(LEASES_OF_A_MILLION, LOCKS_OF_EACH)
-        with self.connect() as cell:
-            found = len(cell.locks("bench/fill/777/"))
-            if found != LOCKS_OF_EACH:
-                raise RuntimeError(f"{found} were listed, not {LOCKS_OF_EACH}")
-            return [statistics.median(seconds(lambda: cell.locks("bench/fill/777/"))
-                                      for _ in range(CALLS)) * 1000]
+        return self.probe("listing", "bench/fill/777/", LOCKS_OF_EACH)
 
     def renewal_with_locks(self, _):
-        """How many times as long a renewal takes with 10 000 locks as with one.
-
-        In turns: the cell is still busy recording those locks, which must slow down both.
-        """
-        with self.connect() as cell, cell.session(ttl=60) as few, cell.session(ttl=60) as many:
-            few.lock("bench/one").acquire()
-            for first in range(0, MANY_LOCKS, ALL_AT_ONCE):
-                many.acquire_all([(f"bench/many/{number}", "exclusive")
-                                  for number in range(first, first + ALL_AT_ONCE)])
-            taken = [(seconds(many.renew), seconds(few.renew)) for _ in range(CALLS)]
-            with_many, with_one = map(statistics.median, zip(*taken))
-            return [with_many / with_one]
+        return self.probe("renewal_with_locks")
 
     # -- while leases end --------------------------------------------------------------------------
 
     def latency_beside_expiry(self, _):
-        """A pair's p99 while 100 000 leases end, times that without."""
-        with self.connect() as cell, cell.session(ttl=60) as session:
-            def pair():
-                with session.lock("bench/beside"):
-                    pass
-
-            without = p99([seconds(pair) for _ in range(CALLS * 10)])
-            wave = subprocess.Popen(
-                [str(binary("bindings/cli/lockctl")), "--endpoints", self.cell.endpoints, "-o",
-                 "json", "bench", "--workload", "expiry", "--clients", str(FILL), "--duration",
-                 "1s"],
-                stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
-            taken = []
-            while wave.poll() is None:
-                taken.append((time.time(), seconds(pair)))
-            result, trouble = wave.communicate()
-            if wave.returncode != 0 or json.loads(result)["errors"]:
-                raise RuntimeError(f"the leases didn't all end as they should: {trouble.strip()}")
-            # Each lock was granted twice: to the lease that ended, and then to who waited.
-            passed = [cell.history(f"bench/{wave.pid}/0/{number}")[-1].at
-                      for number in range(0, FILL, FILL // 100)]
-            beside = p99([time for began, time in taken
-                          if min(passed) <= began + time and began <= max(passed)])
-            return [beside / without]
-
-    def connect(self):
-        sys.path.insert(0, str(binary("bindings/python/holdfast/__init__.py").parents[1]))
-        import holdfast  # pylint: disable=import-outside-toplevel
-        return holdfast.connect(self.cell.endpoints)
+        return self.probe("latency_beside_expiry", self.build.lockctl, FILL)
 
     # -- a new node --------------------------------------------------------------------------------
 
@@ -244,7 +225,6 @@ class HoldfastService:
 
     def memory(self, _):
         self.fill(FILL)
-        self.wait_recorded()  # what is yet to be is in memory as well
         return [resident_mb(self.cell.nodes[self.cell.wait_leader()].process.pid)]
 
     def restart(self, _):
@@ -255,7 +235,7 @@ class HoldfastService:
             node.clear_log()
         began = time.monotonic()
         self.cell.start()
-        self.run("bindings/cli/lockctl", "--endpoints", self.cell.endpoints, "--timeout", "60s",
+        self.run(self.build.lockctl, "--endpoints", self.cell.endpoints, "--timeout", "60s",
                  "acquire", "-n", "bench/after-restart")
         took = time.monotonic() - began
         status = self.cell.status()
@@ -270,27 +250,23 @@ class HoldfastService:
         self.start()
         self.run("tests/bench/fill_leases", self.cell.endpoints, leases, locks)
         self.wait_settled()
+        self.wait_recorded()  # what is yet to be recorded takes memory and time as well
         self.filled = (leases, locks)
 
     # -- programs ----------------------------------------------------------------------------------
 
+    def probe(self, name, *args):
+        return [float(self.run(sys.executable, "-B", PYTHON_PROBES, name, self.cell.endpoints,
+                               *args))]
+
     def run(self, program, *args):
+        """A helper program of this tree, or any by its full path, with the build's library."""
         done = subprocess.run([str(binary(program)), *map(str, args)], stdin=subprocess.DEVNULL,
-                              capture_output=True, text=True, check=False, timeout=600)
+                              capture_output=True, text=True, check=False, timeout=600,
+                              env=self.build.environment())
         if done.returncode != 0:
             raise RuntimeError(f"{program} failed: {done.stderr.strip()}")
         return done.stdout
-
-
-def seconds(call):
-    """How long it takes."""
-    began = time.perf_counter()
-    call()
-    return time.perf_counter() - began
-
-
-def p99(times):
-    return statistics.quantiles(times, n=100)[-1]
 
 
 def resident_mb(pid):

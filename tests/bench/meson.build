@@ -1,9 +1,16 @@
 # What `./dev bench` runs (the script `run`): helpers of its rows beside lockctl's own bench.
 subdir('micro')
-bench_deps = [holdfast_dep, threads_dep]
-executable('failover_probe', 'failover_probe.cc', dependencies: bench_deps,
-  implicit_include_directories: false)
+bench_deps = [holdfast_dep, fmt_dep, threads_dep]
+foreach helper : ['crowd.cc', 'failover_probe.cc', 'long_queue.cc']
+  executable(helper.split('.')[0], helper, dependencies: bench_deps, include_directories: root_inc,
+    implicit_include_directories: false)
+endforeach
 executable('http_pairs', 'http_pairs.cc', dependencies: fmt_dep,
   implicit_include_directories: false)
 fill_leases = executable('fill_leases', 'fill_leases.cc', dependencies: bench_deps,
-  implicit_include_directories: false)
+  include_directories: root_inc, implicit_include_directories: false)
+
+test('the benchmark, its plan and its verdicts', python,
+  args: ['-B', '-m', 'pytest', '-q', '-p', 'no:cacheprovider', files('harness_test.py')],
+  env: ['HOLDFAST_BUILD=' + meson.project_build_root()], suite: 'cluster',
+  depends: [holdfastd, lockctl] + python_package, timeout: 120)

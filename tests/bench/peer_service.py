@@ -1,16 +1,33 @@
 """etcd or ZooKeeper under measurement, through tests/bench/peers/peers."""
 
+import http.client
 import json
 import os
 import pathlib
 import shutil
 import signal
+import socket
 import subprocess
-import urllib.request
+import sys
 
-from holdfast_service import HTTP_CLIENTS, binary
+from holdfast_service import HTTP_CLIENTS, PYTHON_PROBES, binary
+from timing import command_ms
 
 PEERS = pathlib.Path(__file__).resolve().parent / "peers" / "peers"
+
+
+def etcd_leads(host, port):
+    connection = http.client.HTTPConnection(host, port, timeout=10)
+    connection.request("POST", "/v3/maintenance/status", "{}")
+    status = json.load(connection.getresponse())
+    connection.close()
+    return status.get("leader") == status["header"]["member_id"]
+
+
+def zookeeper_leads(host, port):
+    with socket.create_connection((host, port), timeout=10) as connection:
+        connection.sendall(b"srvr")
+        return b"Mode: leader" in connection.makefile("rb").read()
 
 
 class PeerService:
@@ -19,41 +36,64 @@ class PeerService:
         self.title = title
         self.directory = directory / "peers"
         self.seconds = seconds
-        self.fresh = False  # nothing was hurt since start()
+        self.is_up = False
+        self.is_hurt = False  # by a failover
 
     def setup(self):
         self.peers("setup", self.name)
 
-    def start(self):
-        self.peers("up", self.name, "3")
-        self.fresh = True
+    def version(self):
+        packages = {"etcd": ("etcd-server",), "zk": ("zookeeper", "python3-kazoo")}[self.name]
+        return ", ".join(subprocess.check_output(
+            ["dpkg-query", "-W", "-f", "${Package} ${source:Upstream-Version}\n", *packages],
+            text=True).splitlines())
+
+    def start(self, warm):
+        self.peers("up" if warm else "start", self.name, "3")
+        self.is_up, self.is_hurt = True, False
 
     def stop(self):
         self.peers("down", self.name)
         self.end_strays()
+        self.is_up = False
 
-    def workload(self, row):
-        return getattr(row, self.name)
+    def measure(self, row, shared):
+        work = getattr(row, self.name)
+        if not self.is_up or self.is_hurt:
+            # A stopped leader is noticed by a timeout, so a cold JVM does as well.
+            self.start(warm=work != "failover-stop")
+        if work not in shared:
+            shared[work] = self.figures(work)
+        self.is_hurt = work.startswith("failover")
+        value = float(shared[work][row.metric])
+        if value <= 0:
+            raise RuntimeError(f"the driver has no figure: {shared[work]}")
+        return [value]
 
-    def measure(self, row):
-        work = self.workload(row)
-        if not self.fresh:
-            self.start()
-        self.fresh = not work.startswith("failover")
+    def figures(self, work):
         if work == "gateway":
-            return [self.gateway_pairs()]
-        return [float(json.loads(self.peers("bench", self.name, work))[row.metric])]
+            return {"pairs_s": subprocess.check_output(
+                [binary("tests/bench/http_pairs"), "etcd", self.leader(), str(HTTP_CLIENTS),
+                 str(self.seconds)])}
+        if work == "etcdctl":
+            return {"ms": command_ms(["etcdctl", "--endpoints", self.leader(), "lock", "x", "true"],
+                                     self.seconds)}
+        if work == "kazoo":
+            return {"us": subprocess.check_output(
+                [sys.executable, "-B", PYTHON_PROBES, "kazoo_pair", self.leader(),
+                 str(self.seconds)])}
+        figures = json.loads(self.peers("bench", self.name, work))
+        if "pair_p50_us" in figures:
+            figures["tail"] = figures["pair_p99_us"] / figures["pair_p50_us"]
+        return figures
 
-    def gateway_pairs(self):
-        """Of etcd's JSON gateway, on its leader."""
-        for address in (self.directory / "data/etcd/eps").read_text().strip().split(","):
-            with urllib.request.urlopen(f"http://{address}/v3/maintenance/status", b"{}") as answer:
-                status = json.load(answer)
-            if status["leader"] == status["header"]["member_id"]:
-                return float(subprocess.run(
-                    [binary("tests/bench/http_pairs"), "etcd", address, str(HTTP_CLIENTS),
-                     str(self.seconds)], stdout=subprocess.PIPE, check=True).stdout)
-        raise RuntimeError("no node of etcd leads")
+    def leader(self):
+        leads = {"etcd": etcd_leads, "zk": zookeeper_leads}[self.name]
+        for address in (self.directory / "data" / self.name / "eps").read_text().strip().split(","):
+            host, port = address.split(":")
+            if leads(host, int(port)):
+                return address
+        raise RuntimeError(f"no node of {self.title} leads")
 
     def peers(self, *args):
         """Runs the script in a group of its own, so that all of it can be ended."""

@@ -10,7 +10,8 @@ import ssl
 import struct
 import time
 
-from holdfast_service import p99, resident_mb, seconds
+from holdfast_service import resident_mb
+from timing import p99, seconds
 
 IDLE, RUDE, RETURNING = 10_000, 1000, 5000
 PROCESSES = 10  # of the returning clients: each client has a thread and several descriptors

@@ -1,0 +1,247 @@
+"""`./dev bench --crowds`: many clients, leases, locks and waiters, beside a tenth of them.
+
+Ten times as many may cost eleven times the time and memory, and a failover may cost no lease.
+Memory and processor time are the leader's. Each size gets a fresh cell.
+"""
+
+import collections
+import contextlib
+import ctypes
+import dataclasses
+import json
+import os
+import pathlib
+import resource
+import statistics
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterator, Sequence
+
+from builds import binary
+from cell import wait_for
+from holdfast_service import HoldfastService, resident_mb
+from report import figure, grid, hardware
+
+MOST_TIMES = 11
+MOST_CLIENTS = 20_000  # each has a thread, and Linux often has only 32 768 ids for all
+SPARE_DESCRIPTORS = 250  # of a node: for its files, its peers, and lockctl
+DESCRIPTORS_OF_A_CLIENT = 12  # eight for its loop, and a connection to each node
+PROCESSES = 16  # of clients, at least; as many for a tenth, so that clients come equally fast
+NICENESS = 19
+LEASES_OF_LOCKS = 500
+RENEWAL_PERIOD_S = 10 / 3  # of the usual TTL
+
+
+@dataclasses.dataclass(frozen=True)
+class Figure:
+    what: str
+    unit: str
+    rule: str = "grows"  # with the size, by MOST_TIMES at most; "zero": it must be; "": none
+
+
+Figures = Iterator[tuple[Figure, float]]
+
+
+class Leader:
+    """What the leader has used since this object was made."""
+
+    def __init__(self, service: HoldfastService) -> None:
+        self.service = service
+        self.id = service.cell.wait_leader()
+        self.pid = service.cell.nodes[self.id].process.pid
+        self.clock = ctypes.c_int()  # /proc counts in steps of 10 ms
+        if ctypes.CDLL(None).clock_getcpuclockid(self.pid, ctypes.byref(self.clock)) != 0:
+            raise RuntimeError("the leader has ended")
+        self.before_s = time.clock_gettime(self.clock.value)
+        self.before_mb = resident_mb(self.pid)
+        self.began = time.monotonic()
+
+    def wall_s(self) -> float:
+        return time.monotonic() - self.began
+
+    def processor_s(self) -> float:
+        return time.clock_gettime(self.clock.value) - self.before_s
+
+    def times(self, what: str) -> Figures:
+        yield Figure(what, "s"), self.wall_s()
+        self.service.wait_recorded()
+        if self.service.cell.leader() != self.id:
+            raise RuntimeError(f"the leader changed while {what}")
+        yield Figure(f"{what}: processor time", "s"), self.processor_s()
+
+    def times_and_memory(self, what: str) -> Figures:
+        yield from self.times(what)
+        yield Figure("memory that they add", "MB"), resident_mb(self.pid) - self.before_mb
+        yield Figure("all resident memory", "MB", rule=""), resident_mb(self.pid)
+
+
+class Helpers(contextlib.ExitStack):
+    """Processes of a helper program, which answer each line of input with a line."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.processes: list[subprocess.Popen] = []
+
+    def start(self, service: HoldfastService, program: str, count: int,
+              prepare: Callable[[], None] | None = None) -> None:
+        process = self.enter_context(subprocess.Popen(
+            [binary(program), service.cell.endpoints, str(count)], stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE, bufsize=0, env=service.build.environment(), preexec_fn=prepare))
+        self.callback(process.kill)
+        self.processes.append(process)
+
+    def answers(self) -> list[list[bytes]]:
+        lines = [process.stdout.readline().split() for process in self.processes if process.stdout]
+        if not all(lines):
+            raise RuntimeError("a helper program has ended")
+        return lines
+
+    def ask(self) -> list[list[bytes]]:
+        for process in self.processes:
+            assert process.stdin
+            process.stdin.write(b"\n")
+        return self.answers()
+
+
+# -- the crowds ------------------------------------------------------------------------------------
+
+def descriptors() -> int:
+    return resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+
+
+def as_another_machine() -> None:
+    """Thousands of threads would leave the nodes no processor, so they count as one, and last.
+
+    Anything else that keeps the machine busy starves them, and then they lose their leases.
+    """
+    resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors(), descriptors()))
+    os.setsid()
+    os.nice(NICENESS)  # for a kernel that doesn't group by sessions
+    with contextlib.suppress(OSError):
+        pathlib.Path("/proc/self/autogroup").write_text(str(NICENESS), encoding="ascii")
+
+
+def clients(service: HoldfastService, count: int) -> Figures:
+    cell, leader = service.cell, Leader(service)
+    most_of_each = descriptors() // DESCRIPTORS_OF_A_CLIENT - 10
+    processes = min(count, max(PROCESSES, -(-count // most_of_each)))
+    with Helpers() as crowd:
+        for number in range(processes):
+            crowd.start(service, "tests/bench/crowd", len(range(number, count, processes)),
+                        as_another_machine)
+        crowd.answers()
+        yield from leader.times_and_memory("they connect and take a lock")
+        idle = Leader(service)
+        time.sleep(RENEWAL_PERIOD_S)
+        yield Figure("they only renew: share of a core", "%"), (
+            100 * idle.processor_s() / idle.wall_s())
+
+        yield from failover(service, crowd, "kill -9", cell.kill)
+        cell.start()
+        service.wait_settled()
+        yield from failover(service, crowd, "SIGSTOP", cell.pause)
+        status = wait_for(cell.status, "the cell answers")
+        yield Figure("leases that the cell has lost", "", rule="zero"), (
+            count - max(int(node.get("leases", 0)) for node in status["nodes"]))
+
+
+def failover(service: HoldfastService, crowd: Helpers, name: str,
+             hurt: Callable[[int], None]) -> Figures:
+    def leaders() -> int:
+        return sum(line["message"] == "leading"
+                   for node in service.cell.nodes.values() for line in node.log())
+
+    before = leaders()
+    hurt(service.cell.wait_leader())
+    began = time.monotonic()
+    lost, left_ms = zip(*(map(int, answer) for answer in crowd.ask()))
+    yield Figure(f"{name} of the leader: all have renewed", "s", rule=""), time.monotonic() - began
+    yield Figure(f"{name}: least time left of a lease of 10 s", "s", rule=""), min(left_ms) / 1000
+    yield Figure(f"{name}: new leaders", "", rule=""), leaders() - before
+    yield Figure(f"{name}: clients that have lost their lock", "", rule="zero"), sum(lost)
+
+
+def leases(service: HoldfastService, count: int) -> Figures:
+    leader = Leader(service)
+    service.run("tests/bench/fill_leases", service.cell.endpoints, count, 1)
+    yield from leader.times_and_memory("they open and take a lock")
+
+
+def locks(service: HoldfastService, count: int) -> Figures:
+    leader = Leader(service)
+    service.run("tests/bench/fill_leases", service.cell.endpoints, LEASES_OF_LOCKS,
+                count // LEASES_OF_LOCKS)
+    yield from leader.times_and_memory(f"{LEASES_OF_LOCKS} leases take them")
+
+
+def waiters(service: HoldfastService, count: int) -> Figures:
+    leader = Leader(service)
+    with Helpers() as queue:
+        queue.start(service, "tests/bench/long_queue", count)
+        queue.answers()
+        yield from leader.times_and_memory("they queue for one lock")
+        leader = Leader(service)
+        queue.ask()
+        yield from leader.times("each gets it")
+
+
+CROWDS: dict[str, tuple[Callable[[HoldfastService, int], Figures], int]] = {
+    "clients": (clients, min(MOST_CLIENTS, descriptors() - SPARE_DESCRIPTORS) // 10 * 10),
+    "leases": (leases, 100_000),
+    "locks": (locks, 1_000_000),
+    "waiters": (waiters, 50_000),
+}
+
+
+# -- the table -------------------------------------------------------------------------------------
+
+def judge(rule: str, tenth: Sequence[float], whole: Sequence[float]) -> dict:
+    """A lost lease counts in any round. Of the other figures the median counts."""
+    pick = max if rule == "zero" else statistics.median
+    small, large = (pick(samples) if samples else None for samples in (tenth, whole))
+    times = large / small if rule == "grows" and small and large else None
+    passed = {"zero": small == large == 0, "grows": times is not None and times <= MOST_TIMES}
+    return {"tenth": small, "all": large, "times": times, "pass": passed.get(rule)}
+
+
+def print_rows(rows: Sequence[dict], output: str, version: str) -> None:
+    if output == "json":
+        print(json.dumps({"hardware": hardware(), "version": version, "rows": rows}, indent=2))
+        return
+    lines = [["crowd", "what", "a tenth", "all", "times", "verdict"]]
+    lines += ([f"{row['size']:,} {row['crowd']}".replace(",", " "), row["what"],
+               figure(row["tenth"], row["unit"]), figure(row["all"], row["unit"]),
+               f"{row['times']:.1f}x" if row["times"] else "",
+               {None: "", True: "PASS", False: "MISS"}[row["pass"]]] for row in rows)
+    print(*grid(lines, output), "",
+          f"Memory and processor time are the leader's. They may grow {MOST_TIMES} times.",
+          "Each of the clients is a real Cell, with its own thread and connections.",
+          f"All nodes and clients share {hardware()}; {version}.", sep="\n")
+
+
+def measure_crowds(directory: pathlib.Path, sizes: dict[str, int], rounds: int, output: str) -> int:
+    """Says each figure on stderr as it comes, prints the table, and returns the exit status."""
+    service = HoldfastService(directory, seconds=0)
+    samples: dict = collections.defaultdict(lambda: ([], []))  # of a tenth, and of all
+    has_failed = False
+    try:
+        for name, size in list(sizes.items()) * rounds:
+            for side, count in enumerate((size // 10, size)):
+                try:
+                    service.start(["--max-connections", str(descriptors())])
+                    service.wait_recorded()
+                    for found, value in CROWDS[name][0](service, count):
+                        samples[name, found][side].append(value)
+                        print(f"{count} {name}, {found.what}: {figure(value, found.unit)}",
+                              file=sys.stderr)
+                except (RuntimeError, AssertionError) as error:
+                    has_failed = True
+                    print(f"{count} {name}: FAILED: {error}", file=sys.stderr)
+                finally:
+                    service.stop()
+    finally:
+        rows = [{"crowd": name, "size": sizes[name], "what": found.what, "unit": found.unit,
+                 **judge(found.rule, *taken)} for (name, found), taken in samples.items()]
+        print_rows(rows, output, service.version())
+    return 1 if has_failed or any(row["pass"] is False for row in rows) else 0

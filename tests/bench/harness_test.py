@@ -1,0 +1,86 @@
+"""The benchmark must measure each build with its own programs, in turns, and judge as it says."""
+
+import json
+import pathlib
+import runpy
+import subprocess
+import sys
+
+import pytest
+
+from builds import Build
+from crowds import judge
+from report import Result, table
+from rows import ROWS
+
+RUN = pathlib.Path(__file__).with_name("run")
+ROW = {row.name: row for row in ROWS}
+plan = runpy.run_path(str(RUN))["plan"]
+
+
+def result(name, commit="cd66394", **samples):
+    made = Result(ROW[name], commit)
+    made.samples.update(samples)
+    return made
+
+
+def test_two_builds_take_turns_and_a_peer_takes_its_rounds_between_them():
+    rows = [ROW[name] for name in ("pairs-1", "tail-1", "run", "transfer")]
+    stages = plan(rows, 2, 1, ("holdfast", "against", "zk"))
+    pairs, run, transfer = rows[:2], rows[2:3], rows[3:]
+    assert stages == [
+        [("holdfast", pairs), ("against", pairs), ("holdfast", run), ("against", run)],
+        [("zk", pairs), ("zk", pairs)],
+        [("against", pairs), ("holdfast", pairs), ("against", run), ("holdfast", run)],
+        [("holdfast", transfer), ("against", transfer)]]
+
+
+@pytest.mark.parametrize("name, commit, ours, theirs, verdict", [
+    ("pairs-64", "cd66394", 161, 100, "PASS"),
+    ("pairs-64", "cd66394", 159, 100, "MISS cd66394"),
+    ("pairs-64", "e322ce8", 95, 100, "PASS"),  # the aims are against one commit only
+    ("run", "cd66394", 15, 32, "PASS"),  # less time is better
+    ("run", "cd66394", 64, 32, "MISS cd66394"),
+    ("renew-64", "cd66394", 85, 100, "MISS cd66394"),  # no aim, but worse than it was
+    ("memory-100000", "cd66394", 81, 100, "MISS limit"),
+    ("tail-1", "cd66394", 2.9, 2, "PASS"),
+])
+def test_a_row_is_judged_by_its_aim_and_its_limit(name, commit, ours, theirs, verdict):
+    assert result(name, commit, holdfast=[ours], against=[theirs]).verdict_text() == verdict
+
+
+def test_the_table_names_a_feature_that_the_other_commit_lacks():
+    http = result("http-64", holdfast=[1000, 9000, 2000])
+    http.lacking.add("against")
+    assert table([http], {"holdfast": "Holdfast", "against": "cd66394"}, "markdown")[2] == (
+        "| http-64 | the same over HTTP | 2 000/s |  |  | lacks it |  |  |  |  |")
+
+
+def test_a_crowd_may_cost_eleven_times_as_much_and_no_lease_in_any_round():
+    assert judge("grows", [1, 2, 9], [22])["pass"] is True
+    assert judge("grows", [2], [23])["pass"] is False
+    assert judge("grows", [2], [])["pass"] is False
+    assert judge("zero", [0], [0, 0, 0])["pass"] is True
+    assert judge("zero", [0], [0, 0, 1])["pass"] is False
+
+
+def test_the_other_build_runs_its_own_programs_and_a_failed_row_spares_the_rest(tmp_path):
+    own, other = Build.own(), Build(tmp_path / "other")
+    for name in ("daemon", "lockctl"):
+        script = pathlib.Path(getattr(other, name))
+        script.parent.mkdir(parents=True)
+        script.write_text(f'#!/bin/sh\necho {name} "$@" >>{tmp_path}/calls\n'
+                          f'exec {getattr(own, name)} "$@"\n', encoding="utf-8")
+        script.chmod(0o755)
+    done = subprocess.run(
+        [sys.executable, RUN, "--against", other.directory, "--only", "run,python", "--rounds", "1",
+         "--seconds", "1", "--directory", tmp_path / "data", "-o", "json"],
+        capture_output=True, text=True, check=False)
+    run, python = json.loads(done.stdout)["rows"]
+    assert run["holdfast"] > 0 and run["against"] > 0 and not run["failed"]
+    calls = (tmp_path / "calls").read_text(encoding="utf-8")
+    assert "daemon --id 3" in calls and "run x -- true" in calls
+    # The other build has no library, and this tree's must not stand in for it.
+    assert python["holdfast"] > 0 and python["against"] is None
+    assert "libholdfast.so.1 isn't built" in python["failed"]["against"]
+    assert python["pass"] is False and done.returncode == 1
