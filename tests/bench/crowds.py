@@ -198,7 +198,7 @@ CROWDS: dict[str, tuple[Callable[[HoldfastService, int], Figures], int]] = {
 
 def judge(rule: str, tenth: Sequence[float], whole: Sequence[float]) -> dict:
     """A lost lease counts in any round. Of the other figures the median counts."""
-    pick = max if rule == "zero" else statistics.median
+    pick: Callable = max if rule == "zero" else statistics.median
     small, large = (pick(samples) if samples else None for samples in (tenth, whole))
     times = large / small if rule == "grows" and small and large else None
     passed = {"zero": small == large == 0, "grows": times is not None and times <= MOST_TIMES}
