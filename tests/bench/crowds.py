@@ -141,6 +141,8 @@ def clients(service: HoldfastService, count: int) -> Figures:
         cell.start()
         service.wait_settled()
         yield from failover(service, crowd, "SIGSTOP", cell.pause)
+        for node in cell.nodes:
+            cell.resume(node)  # or the status would wait for the stopped one
         status = wait_for(cell.status, "the cell answers")
         yield Figure("leases that the cell has lost", "", rule="zero"), (
             count - max(int(node.get("leases", 0)) for node in status["nodes"]))
