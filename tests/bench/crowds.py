@@ -200,7 +200,9 @@ CROWDS: dict[str, tuple[Callable[[HoldfastService, int], Figures], int]] = {
 
 def judge(rule: str, tenth: Sequence[float], whole: Sequence[float]) -> dict:
     """A lost lease counts in any round. Of the other figures the median counts."""
-    pick: Callable = max if rule == "zero" else statistics.median
+    def pick(samples: Sequence[float]) -> float:
+        return max(samples) if rule == "zero" else statistics.median(samples)
+
     small, large = (pick(samples) if samples else None for samples in (tenth, whole))
     times = large / small if rule == "grows" and small and large else None
     passed = {"zero": small == large == 0, "grows": times is not None and times <= MOST_TIMES}
