@@ -115,8 +115,23 @@ ClaimTable::~ClaimTable() {
   }
 }
 
+// An acquire asks for its lock several times, and a start adds the locks in the order of their
+// names. Among a million locks, each search misses the processor's cache a dozen times.
+LockRef ClaimTable::lower_bound(std::string_view name) {
+  const auto order = last_ == end() ? std::strong_ordering::greater : last_->first <=> name;
+  if (order == 0) return last_;
+  const bool is_gap = order > 0 && (last_ == locks_.begin() || std::prev(last_)->first < name);
+  if (!is_gap) last_ = locks_.lower_bound(name);
+  return last_;
+}
+
+LockRef ClaimTable::find(std::string_view name) {
+  const LockRef lock = lower_bound(name);
+  return lock != end() && lock->first == name ? lock : end();
+}
+
 LockRef ClaimTable::find_or_add(std::string_view name) {
-  const LockRef after = locks_.lower_bound(name);
+  const LockRef after = lower_bound(name);
   if (after != locks_.end() && after->first == name) return after;
   const LockRef lock = locks_.try_emplace(after, CompactName(name));
   lock->second.drained = policies_.drain_of(name) != nullptr;
@@ -162,11 +177,8 @@ void ClaimTable::grant(Claim& waiter, base::Token token, const base::MetaRow& no
 
 void ClaimTable::convert(Claim& hold, base::Mode mode, base::Token token) {
   HF_ASSERT(hold.held);
-  Lock& lock = hold.lock->second;
   if (token == hold.id) {
-    lock.held_modes.remove(hold.mode);
-    lock.held_modes.add(mode);
-    hold.mode = mode;
+    hold.lock->second.set_mode(hold, mode);
     if (!HF_MUTANT(downgrade_unrecorded)) dirty_claims_.add(hold);
     return;
   }
@@ -185,7 +197,7 @@ void ClaimTable::set_holder(Claim& hold, base::HolderId holder, base::AgentId ag
   hold.lease->orphan_count -= is_orphan(hold);
   hold.holder = holder;
   hold.agent = agent;
-  hold.lease->highest_agent = std::max(hold.lease->highest_agent, agent);
+  hold.lease->note_agent(agent);
   hold.lease->orphan_count += is_orphan(hold);
   if (crowded) by_identity_.insert(&hold);
   dirty_claims_.add(hold);
@@ -227,11 +239,9 @@ void ClaimTable::remove(Claim& claim) {
 
 void ClaimTable::link(Claim& claim) {
   Lock& lock = claim.lock->second;
-  claim.lease->highest_agent = std::max(claim.lease->highest_agent, claim.agent);
+  claim.lease->note_agent(claim.agent);
   if (claim.held) {
-    lock.holders.push_back(&claim);
-    lock.held_modes.add(claim.mode);
-    lock.held_permits += claim.permits;
+    lock.add_holder(claim);
     claim.lease->holds.push_back(&claim);
     ++claim.lease->hold_count;
     claim.lease->orphan_count += is_orphan(claim);
@@ -257,9 +267,7 @@ void ClaimTable::unlink(Claim& claim) {
   policies_.count(claim, -1);
   Lock& lock = claim.lock->second;
   if (claim.held) {
-    lock.holders.remove(&claim);
-    lock.held_modes.remove(claim.mode);
-    lock.held_permits -= claim.permits;
+    lock.remove_holder(claim);
     claim.lease->holds.remove(&claim);
     --claim.lease->hold_count;
     claim.lease->orphan_count -= is_orphan(claim);
@@ -392,7 +400,7 @@ void ClaimTable::drop_if_unused(LockRef lock) {
   HF_ASSERT(!lock->second.backlog);
   dirty_locks_.forget(*lock);
   if (lock->second.mark.recorded) erased_locks_.emplace(lock->first);
-  locks_.erase(lock);
+  last_ = locks_.erase(lock);
 }
 
 void ClaimTable::take_changes(base::StateWrite& out) {

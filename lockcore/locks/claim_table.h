@@ -28,9 +28,9 @@ class ClaimTable {
 
   const LockMap& locks() const { return locks_; }
   // end(): no such lock, so it is free.
-  LockRef find(std::string_view name) { return locks_.find(name); }
+  LockRef find(std::string_view name);
   LockRef end() { return locks_.end(); }
-  LockRef lower_bound(std::string_view name) { return locks_.lower_bound(name); }
+  LockRef lower_bound(std::string_view name);
   LockRef find_or_add(std::string_view name);
   // The hold of this lock with this token; null: there is none.
   Claim* find_hold(std::string_view lock, base::Token token);
@@ -136,7 +136,8 @@ class ClaimTable {
   void free_numbers(const Lock& lock, const std::vector<uint32_t>& numbers);
 
   PolicyTable& policies_;
-  LockMap locks_;  // each owns the claims in its lists
+  LockMap locks_;                // each owns the claims in its lists
+  LockRef last_ = locks_.end();  // where the last search ended
   uint64_t hold_count_ = 0;
   uint64_t waiter_count_ = 0;
   std::map<uint64_t, uint64_t> waits_since_;  // how many began in each step of cell time

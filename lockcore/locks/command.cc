@@ -17,6 +17,7 @@ namespace {
 
 // One request can't wait for itself, and one answer has one token for each name.
 Refusal check_distinct(const std::vector<LockRequest>& locks) {
+  if (locks.size() == 1) return std::nullopt;
   std::vector<std::string_view> names;
   names.reserve(locks.size());
   for (const LockRequest& lock : locks) names.push_back(lock.name);

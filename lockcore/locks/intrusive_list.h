@@ -11,7 +11,8 @@ struct ListLink {
   T* next = nullptr;
 };
 
-// T has an array `links` of ListLink<T>; `kLink` says which of them this list uses.
+// T has an array `links` of ListLink<T>; `kLink` says which of them this list uses. Most locks
+// and leases have lists, so a list is one pointer: the `previous` of its front is its back.
 template <class T, size_t kLink>
 class IntrusiveList {
  public:
@@ -20,21 +21,21 @@ class IntrusiveList {
   static T* next(const T* element) { return element->links[kLink].next; }
 
   void push_back(T* element) {
-    element->links[kLink] = {back_, nullptr};
-    (back_ != nullptr ? back_->links[kLink].next : front_) = element;
-    back_ = element;
+    T* const back = empty() ? element : front_->links[kLink].previous;
+    element->links[kLink] = {back, nullptr};
+    (empty() ? front_ : back->links[kLink].next) = element;
+    front_->links[kLink].previous = element;
   }
   // `element` is in this list.
   void remove(T* element) {
     ListLink<T>& link = element->links[kLink];
-    (link.previous != nullptr ? link.previous->links[kLink].next : front_) = link.next;
-    (link.next != nullptr ? link.next->links[kLink].previous : back_) = link.previous;
+    (link.next != nullptr ? link.next : front_)->links[kLink].previous = link.previous;
+    (element != front_ ? link.previous->links[kLink].next : front_) = link.next;
     link = {};
   }
 
  private:
   T* front_ = nullptr;
-  T* back_ = nullptr;
 };
 
 }  // namespace holdfast::locks

@@ -14,34 +14,33 @@ struct LockCheck {
   uint64_t permits = 0;
   base::Revision last_token, last_queued;
 
-  std::optional<std::string> check(const LockMap::value_type& entry) {
-    const auto& [name, lock] = entry;
-    const std::string what = "lock \"" + name + "\"";
-    if (lock.unused()) return what + " has neither holders nor waiters, nor a delay";
+  // What is wrong with the lock; null: nothing.
+  const char* check(const Lock& lock) {
+    if (lock.unused()) return "has neither holders nor waiters, nor a delay";
     HF_ASSERT(!lock.touched);
     for (const Claim* c = lock.holders.front(); c != nullptr; c = ClaimsOfLock::next(c)) {
       HF_ASSERT(c->held && &c->lock->second == &lock);
       HF_ASSERT(c->partner == nullptr || (c->partner->converts && c->partner->partner == c));
       const bool conflicts = (held.conflicts() & set_of(c->mode)) != 0;
-      if (conflicts && !lock.counts_permits()) return what + " has holds that conflict";
-      if (c->id <= last_token) return what + " has holders out of order";
-      if (c->id > lock.revision) return what + " is older than its newest hold";
+      if (conflicts && !lock.counts_permits()) return "has holds that conflict";
+      if (c->id <= last_token) return "has holders out of order";
+      if (c->id > lock.revision) return "is older than its newest hold";
       last_token = c->id;
       held.add(c->mode);
       permits += c->permits;
     }
-    HF_ASSERT(permits == lock.held_permits);
+    HF_ASSERT(permits == lock.held().permits);
     if (lock.counts_permits() && permits > lock.capacity && !lock.capacity_set) {
-      return what + " has more permits held than its capacity";
+      return "has more permits held than its capacity";
     }
-    if (lock.queue == nullptr && lock.backlog) return what + " has a backlog and no waiters";
-    if (lock.queue == nullptr) return std::nullopt;
+    if (lock.queue == nullptr && lock.backlog) return "has a backlog and no waiters";
+    if (lock.queue == nullptr) return nullptr;
     HF_ASSERT(!lock.queue->empty());
-    if (auto problem = check_queue(what, lock, lock.queue->conversions, true)) return problem;
-    if (auto problem = check_queue(what, lock, lock.queue->waiters, false)) return problem;
+    if (const char* problem = check_queue(lock, lock.queue->conversions, true)) return problem;
+    if (const char* problem = check_queue(lock, lock.queue->waiters, false)) return problem;
     const Claim* due = next_grantable(lock);
-    if (due != nullptr && !is_in_backlog(*due)) return what + " has a waiter whose turn it is";
-    return std::nullopt;
+    if (due != nullptr && !is_in_backlog(*due)) return "has a waiter whose turn it is";
+    return nullptr;
   }
 
  private:
@@ -55,18 +54,17 @@ struct LockCheck {
     return false;
   }
 
-  std::optional<std::string> check_queue(const std::string& what, const Lock& lock,
-                                         const ClaimsOfLock& queue, bool conversions) {
+  const char* check_queue(const Lock& lock, const ClaimsOfLock& queue, bool conversions) {
     last_queued = {};
     for (const Claim* c = queue.front(); c != nullptr; c = ClaimsOfLock::next(c)) {
       HF_ASSERT(!c->held && c->converts == conversions && &c->lock->second == &lock);
       check_partner(*c);
-      if (c->id <= last_queued) return what + " has waiters out of order";
-      if (c->id > lock.revision) return what + " is older than its newest waiter";
+      if (c->id <= last_queued) return "has waiters out of order";
+      if (c->id > lock.revision) return "is older than its newest waiter";
       last_queued = c->id;
       waiting.add(c->mode);
     }
-    return std::nullopt;
+    return nullptr;
   }
 
   static void check_partner(const Claim& waiter) {
@@ -104,7 +102,9 @@ uint32_t count_claims(const Lease& lease, const IntrusiveList<Claim, kLinkInLeas
 
 std::optional<std::string> LockTable::State::contradiction() const {
   for (const auto& entry : claims.locks()) {
-    if (auto problem = LockCheck().check(entry)) return problem;
+    if (const char* problem = LockCheck().check(entry.second)) {
+      return "lock \"" + entry.first + "\" " + problem;
+    }
     if (entry.second.revision > meta.revision) {
       return "lock \"" + entry.first + "\" is above the state's own revision";
     }
@@ -117,10 +117,10 @@ void LockTable::State::check_indexes() const {
   uint64_t holds = 0, waiters = 0;
   for (const auto& entry : claims.locks()) {
     LockCheck counted;
-    HF_ASSERT(!counted.check(entry));
+    HF_ASSERT(!counted.check(entry.second));
     for (size_t i = 0; i < kModeCount; ++i) {
       const auto mode = static_cast<base::Mode>(i);
-      HF_ASSERT(counted.held.of(mode) == entry.second.held_modes.of(mode));
+      HF_ASSERT(counted.held.of(mode) == entry.second.held().modes.of(mode));
       HF_ASSERT(entry.second.queue == nullptr ||
                 counted.waiting.of(mode) == entry.second.queue->modes.of(mode));
     }
@@ -131,7 +131,7 @@ void LockTable::State::check_indexes() const {
 
   uint64_t leased_holds = 0, leased_waits = 0;
   leases.visit_above({}, [&](const Lease& lease) {
-    HF_ASSERT(!lease.ending && lease.row.owner != nullptr);
+    HF_ASSERT(lease.row.owner != nullptr);
     HF_ASSERT(count_claims(lease, lease.holds, true) == lease.hold_count);
     HF_ASSERT(count_claims(lease, lease.waits, false) == lease.wait_count);
     const Rights rights = rights_of(lease.row.owner->proven);

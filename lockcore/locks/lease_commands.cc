@@ -168,11 +168,12 @@ std::optional<Answer> LockTable::State::execute(const OpId&, const ExpireLeases&
   // nothing.
   if (body.decided != meta.leader && !HF_MUTANT(late_decision_counts)) return std::nullopt;
   std::vector<Lease*> ending;
+  std::set<base::LeaseId> named;  // a lease that is named twice ends once
   for (base::LeaseId id : body.leases) {
     Lease* lease = leases.find_living(id);
-    if (lease == nullptr || lease->ending) continue;
-    lease->ending = true;
-    ending.push_back(lease);
+    if (lease == nullptr) continue;
+    named.insert(named.end(), id);
+    if (named.size() > ending.size()) ending.push_back(lease);
   }
   end_leases(ending, EventType::kLeaseExpire, {}, out);
   serve_touched(out);

@@ -8,25 +8,34 @@
 
 namespace holdfast::locks {
 
+OwnerPool::Entry* OwnerPool::find(const base::Owner& owner) {
+  if (last_ != nullptr && (last_->owner.get() == &owner || *last_->owner == owner)) return last_;
+  const auto found = entries_.find(&owner);
+  last_ = found == entries_.end() ? nullptr : &found->second;
+  return last_;
+}
+
 std::shared_ptr<const base::Owner> OwnerPool::share(const base::Owner& owner) {
-  auto found = entries_.find(&owner);
-  if (found == entries_.end()) {
+  Entry* entry = find(owner);
+  if (entry == nullptr) {
     auto shared = std::make_shared<const base::Owner>(owner);
-    found = entries_.emplace(shared.get(), Entry{shared, 0}).first;
+    entry = &entries_.emplace(shared.get(), Entry{shared, 0}).first->second;
   }
-  ++found->second.leases;
-  return found->second.owner;
+  ++entry->leases;
+  return entry->owner;
 }
 
 void OwnerPool::drop(const base::Owner& owner) {
-  const auto found = entries_.find(&owner);
-  HF_ASSERT(found != entries_.end());
-  if (--found->second.leases == 0) entries_.erase(found);
+  Entry* const entry = find(owner);
+  HF_ASSERT(entry != nullptr);
+  if (--entry->leases != 0) return;
+  last_ = nullptr;
+  entries_.erase(&owner);
 }
 
 Lease* LeaseTable::find(base::LeaseId id) {
-  const auto found = leases_.find(id);
-  return found == leases_.end() ? nullptr : &found->second;
+  const std::unique_ptr<Lease>* const found = leases_.find(id);
+  return found == nullptr ? nullptr : found->get();
 }
 
 const Lease* LeaseTable::find(base::LeaseId id) const {
@@ -41,7 +50,6 @@ Lease* LeaseTable::find_living(base::LeaseId id) {
 void LeaseTable::mark_ended(Lease& lease, uint32_t how) {
   to_keep_.erase({lease.row.kept_until_ms, lease.row.id});
   lease.row.ended = how;
-  lease.ending = false;
   file_ended(lease.row);
   unlink_calls(lease);
   if (!HF_MUTANT(end_of_lease_unrecorded)) dirty_.add(lease);
@@ -89,13 +97,9 @@ void LeaseTable::set_ttl(Lease& lease, uint64_t ttl_ms, uint64_t number) {
 }
 
 Lease& LeaseTable::add(base::LeaseRow row, const base::Owner& owner) {
-  HF_ASSERT(order_.empty() || order_.back() < row.id);
-  const auto [place, inserted] = leases_.try_emplace(row.id);
-  HF_ASSERT(inserted);
-  Lease& lease = place->second;
+  Lease& lease = *leases_.add(row.id, std::make_unique<Lease>());
   lease.row = std::move(row);
   lease.row.owner = owners_.share(owner);
-  order_.push_back(lease.row.id);
   if (lease.row.ended != 0) {
     file_ended(lease.row);
   } else if (lease.row.kept_until_ms != 0) {
@@ -116,11 +120,8 @@ void LeaseTable::remove(Lease& lease) {
   policies_.count(lease, -1);
   dirty_.forget(lease);
   if (lease.mark.recorded) erased_.push_back(lease.row.id);
-  // The pool compares owners while it looks for this one: keep it until then.
-  const std::shared_ptr<const base::Owner> owner = lease.row.owner;
-  owners_.drop(*owner);
-  leases_.erase(base::LeaseId{lease.row.id});
-  if (order_.size() > 64 && order_.size() / 2 > leases_.size()) compact();
+  owners_.drop(*lease.row.owner);
+  leases_.erase(lease.row.id);
 }
 
 void LeaseTable::link_to_caller(Lease& lease) {
@@ -166,15 +167,6 @@ void LeaseTable::set_left(Lease& lease, uint64_t left_ms) {
   if (lease.row.left_ms == left_ms) return;
   lease.row.left_ms = left_ms;
   dirty_.add(lease);
-}
-
-size_t LeaseTable::first_above(base::LeaseId after) const {
-  return static_cast<size_t>(std::upper_bound(order_.begin(), order_.end(), after) -
-                             order_.begin());
-}
-
-void LeaseTable::compact() {
-  std::erase_if(order_, [&](base::LeaseId id) { return !leases_.contains(id); });
 }
 
 void LeaseTable::take_changes(base::Changes<base::LeaseRow, base::LeaseId>& out) {

@@ -1,6 +1,7 @@
 // The leases, the claims under each, and the owners that they share.
 #pragma once
 
+#include <algorithm>
 #include <map>
 #include <memory>
 #include <optional>
@@ -11,6 +12,7 @@
 #include "lockcore/base/state_rows.h"
 #include "lockcore/locks/dirty_rows.h"
 #include "lockcore/locks/intrusive_list.h"
+#include "lockcore/locks/lease_map.h"
 
 namespace holdfast::locks {
 
@@ -36,14 +38,23 @@ struct Lease {
   IntrusiveList<Claim, kLinkInLease> waits;  // in queue order
   KeysOfLease keys;                          // in the order of their last changes
   std::unique_ptr<Calls> calls;              // null for most
-  base::AgentId highest_agent;               // no claim has a higher one; nodes may differ in it
+  // No claim has a higher agent; UINT32_MAX: any may. Nodes may differ in it.
+  uint32_t highest_agent = 0;
   uint32_t hold_count = 0;
   uint32_t wait_count = 0;
   uint32_t orphan_count = 0;     // holds of before it was adopted that nobody has taken up
   uint32_t forbidden_count = 0;  // holds and keys that its name may not use any more
   RowMark mark;
-  bool ending = false;  // the command at hand ends it
+
+  void note_agent(base::AgentId agent) {
+    const auto capped = static_cast<uint32_t>(std::min<uint64_t>(agent.value, UINT32_MAX));
+    highest_agent = std::max(highest_agent, capped);
+  }
+  bool may_have_claim_of(base::AgentId agent) const {
+    return highest_agent == UINT32_MAX || agent.value <= highest_agent;
+  }
 };
+static_assert(sizeof(Lease) <= 192, "the allocator's next size is 224 bytes");
 
 // One copy of each owner, however many leases name it: a process may have thousands of leases.
 class OwnerPool {
@@ -63,8 +74,11 @@ class OwnerPool {
   struct SameAs {
     bool operator()(const base::Owner* a, const base::Owner* b) const { return *a == *b; }
   };
+  Entry* find(const base::Owner& owner);
+
   // Keys point at the owners in the entries.
   std::unordered_map<const base::Owner*, Entry, Hash, SameAs> entries_;
+  Entry* last_ = nullptr;  // that was asked for: to compare is cheaper than to hash
 };
 
 inline bool is_bound(const base::LeaseRow& row) {
@@ -109,23 +123,21 @@ class LeaseTable {
 
   // Calls visit(lease) in ascending order of ids above `after`, while it returns true.
   template <class Visit>
-  void visit_above(base::LeaseId after, Visit visit) const;
+  void visit_above(base::LeaseId after, Visit visit) const {
+    leases_.visit_above(after, [&](const auto& lease) { return visit(std::as_const(*lease)); });
+  }
 
   void take_changes(base::Changes<base::LeaseRow, base::LeaseId>& out);
   // As if all had been taken: what was just restored is on the disk.
   void mark_recorded();
 
  private:
-  size_t first_above(base::LeaseId after) const;
-  void compact();
   void file_ended(const base::LeaseRow& row);
   void link_to_caller(Lease& lease);
   static void unlink_calls(Lease& lease);
 
   PolicyTable& policies_;
-  std::unordered_map<base::LeaseId, Lease> leases_;
-  // Ascending; ids of leases that ended stay in it until they are the greater part.
-  std::vector<base::LeaseId> order_;
+  LeaseMap<std::unique_ptr<Lease>> leases_;
   std::set<base::LeaseId> ended_;
   std::set<std::pair<uint64_t, base::LeaseId>> kept_;
   std::set<std::pair<uint64_t, base::LeaseId>> to_keep_;  // the living with a kept_until_ms
@@ -134,13 +146,5 @@ class LeaseTable {
   DirtyRows<Lease> dirty_;
   std::vector<base::LeaseId> erased_;
 };
-
-template <class Visit>
-void LeaseTable::visit_above(base::LeaseId after, Visit visit) const {
-  for (size_t i = first_above(after); i < order_.size(); ++i) {
-    const Lease* lease = find(order_[i]);
-    if (lease != nullptr && !visit(*lease)) return;
-  }
-}
 
 }  // namespace holdfast::locks

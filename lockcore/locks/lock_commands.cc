@@ -62,7 +62,7 @@ base::Error not_held(base::LeaseId lease_id, const std::string& name, base::Toke
   const std::string held = std::to_string(holder.id.value);
   const std::string lease = base::lease_text(holder.lease->row.id);
   error.message = claim + ": it is held with token " + held + " by lease " + lease;
-  if (lock->held_modes.total() > 1) error.message += ", and by others";
+  if (lock->held().modes.total() > 1) error.message += ", and by others";
   error.detail.insert(error.detail.end(), {{"heldToken", held}, {"heldLease", lease}});
   return error;
 }
@@ -237,7 +237,7 @@ const LockRequest* LockTable::State::first_busy(const Acquire& body) {
       continue;
     }
     const bool overtakes = HF_MUTANT(waiter_overtaken) &&
-                           (lock->second.held_modes.conflicts() & set_of(request.mode)) == 0;
+                           (lock->second.held().modes.conflicts() & set_of(request.mode)) == 0;
     if (!overtakes && !grantable(lock->second, mode_of(request), request.permits)) return &request;
   }
   return nullptr;
@@ -339,7 +339,7 @@ std::optional<Answer> LockTable::State::queue_up(Lease& lease, const OpId& op, c
   if (auto error = refuse_quota(lease, body, true)) return std::move(*error);
   // Nothing waits for an agent without claims or a caller. The library numbers its agents upwards,
   // so this spares most new ones a look at all claims of their lease.
-  const bool is_newcomer = body.agent > lease.highest_agent && lease.calls == nullptr;
+  const bool is_newcomer = !lease.may_have_claim_of(body.agent) && lease.calls == nullptr;
   Claim* first = nullptr;
   Claim* last = nullptr;
   base::Revision id = meta.revision;

@@ -79,11 +79,11 @@ LockInfo LockTable::describe(std::string_view name, size_t max_bytes) const {
   }
   const Lock& lock = found->second;
   info.kind = lock.kind;
-  info.mode = lock.held_modes.strongest();
+  info.mode = lock.held().modes.strongest();
   info.capacity = lock.capacity;
   info.revision = lock.revision;
   if (lock.delay != nullptr) info.delay_until_ms = lock.delay->until_ms;
-  info.holder_count = lock.held_modes.total();
+  info.holder_count = lock.held().modes.total();
   info.waiter_count = lock.waiter_count();
   size_t bytes = 0;
   for (const Claim* c = lock.holders.front(); c != nullptr && bytes < max_bytes;

@@ -1,6 +1,10 @@
 // The state as rows, and back: what changed, everything in canonical order, and restoring it.
+#include <fmt/core.h>
+
 #include <algorithm>
+#include <functional>
 #include <map>
+#include <numeric>
 #include <utility>
 
 #include "lockcore/base/assert.h"
@@ -74,10 +78,24 @@ std::optional<std::string> LockTable::restore(base::StateRows rows) {
 
 namespace {
 
+// Sorts places, not rows: std::sort is compiled once, and each row moves once.
+std::vector<size_t> sorted_places(size_t count, const std::function<bool(size_t, size_t)>& less) {
+  std::vector<size_t> places(count);
+  std::iota(places.begin(), places.end(), 0);
+  std::sort(places.begin(), places.end(), std::cref(less));
+  return places;
+}
+
 template <class Row, class Key>
 void sort_by(std::vector<Row>& rows, Key Row::*key) {
-  std::sort(rows.begin(), rows.end(),
-            [key](const Row& a, const Row& b) { return a.*key < b.*key; });
+  if (std::ranges::is_sorted(rows, {}, key)) return;  // as those of state.db are
+  const auto less = [&](size_t a, size_t b) { return rows[a].*key < rows[b].*key; };
+  std::vector<Row> sorted;
+  sorted.reserve(rows.size());
+  for (const size_t place : sorted_places(rows.size(), less)) {
+    sorted.push_back(std::move(rows[place]));
+  }
+  rows.swap(sorted);
 }
 
 void sort_rows(base::StateRows& rows) {
@@ -160,24 +178,38 @@ class Loader {
   }
 
  private:
-  // The first problem is told: those after it may only follow from it.
-  bool require(bool sound, const std::string& what) {
-    if (!sound && !problem_) problem_ = what;
+  // The row at hand. It becomes text only if it has a problem.
+  struct RowName {
+    const char* format = "";  // {0} is the name, {1} the number, {2} the client
+    std::string_view name;
+    uint64_t number = 0;
+    uint64_t client = 0;
+  };
+
+  // `problem` is a format for `detail`.
+  bool require(bool sound, const char* problem, const auto&... detail) {
+    if (!sound) note_problem(problem, fmt::make_format_args(detail...));
     return sound;
   }
+  // The first problem is told: those after it may only follow from it.
+  void note_problem(const char* problem, fmt::format_args detail) {
+    if (problem_) return;
+    problem_ =
+        fmt::vformat(row_.format, fmt::make_format_args(row_.name, row_.number, row_.client));
+    *problem_ += ' ' + fmt::vformat(problem, detail);
+  }
   // Revisions of ids and rows: no two alike, none from the future, ascending after sorting.
-  bool check_id(base::Revision id, base::Revision& last, const std::string& what) {
-    const bool sound = require(last < id, what + " is there twice, or has no id") &&
-                       require(id <= meta_.revision, what + " is above the state's own revision " +
-                                                         std::to_string(meta_.revision.value));
+  bool check_id(base::Revision id, base::Revision& last) {
+    const bool sound =
+        require(last < id, "is there twice, or has no id") &&
+        require(id <= meta_.revision, "is above the state's own revision {}", meta_.revision.value);
     last = id;
     return sound;
   }
 
   void load_policy(base::PolicyRow row) {
-    const std::string what =
-        std::string(base::policy_name(row.key.kind)) + " \"" + row.key.name + "\"";
-    if (!require(policies_.find(row.key) == nullptr, what + " is there twice")) return;
+    row_ = {"{0}", base::policy_name(row.key.kind)};
+    if (!require(policies_.find(row.key) == nullptr, "\"{}\" is there twice", row.key.name)) return;
     policies_.set(std::move(row));
   }
 
@@ -192,79 +224,76 @@ class Loader {
   }
 
   void load_key(const base::KeyRow& row) {
-    const std::string what = "key \"" + row.key + "\"";
-    if (!check_id(row.revision, last_key_, what)) return;
+    row_ = {"key \"{0}\"", row.key};
+    if (!check_id(row.revision, last_key_)) return;
     require(row.version != 0 && row.create && row.create <= row.revision,
-            what + " has a version, a creation and a change that contradict each other");
+            "has a version, a creation and a change that contradict each other");
     Lease* lease = leases_.find(row.lease);
-    if (!require(
-            !row.lease || lease != nullptr,
-            what + " names lease " + std::to_string(row.lease.value) + ", which isn't there")) {
+    if (!require(!row.lease || lease != nullptr, "names lease {}, which isn't there",
+                 row.lease.value)) {
       return;
     }
-    require(keys_.load(row, lease), what + " is there twice");
+    require(keys_.load(row, lease), "is there twice");
   }
 
   void load_sequence(const base::SequenceRow& row) {
-    const std::string what = "the sequence of \"" + row.prefix + "\"";
+    row_ = {"the sequence of \"{0}\"", row.prefix};
     require(row.revision <= meta_.revision && row.last <= base::kMaxSequence,
-            what + " is above what there can be");
-    require(keys_.load(row), what + " is there twice, or was used together with another");
+            "is above what there can be");
+    require(keys_.load(row), "is there twice, or was used together with another");
   }
 
   void load_client(base::ClientRow row) {
-    const std::string what = "client " + std::to_string(row.id.value);
-    if (!check_id({row.id.value}, last_client_, what)) return;
+    row_ = {"client {1}", {}, row.id.value};
+    if (!check_id({row.id.value}, last_client_)) return;
     uint64_t above = row.lowest_unanswered;
     for (const auto& [first, last] : row.acked) {
-      if (!require(first > above && first <= last, what + " has ranges that overlap")) return;
+      if (!require(first > above && first <= last, "has ranges that overlap")) return;
       above = last + 1;
     }
     clients_.add(std::move(row));
   }
 
   void load_lease(base::LeaseRow row) {
-    const std::string what = "lease " + std::to_string(row.id.value);
-    if (!check_id({row.id.value}, last_lease_, what)) return;
+    row_ = {"lease {1}", {}, row.id.value};
+    if (!check_id({row.id.value}, last_lease_)) return;
     const std::shared_ptr<const base::Owner> owner = row.owner;
     clients_.lease_opened(row.client);
     leases_.add(std::move(row), owner != nullptr ? *owner : nobody_);
   }
 
   void load_lock(const base::LockRow& row) {
-    const std::string what = "lock \"" + row.name + "\"";
-    if (!require(claims_.find(row.name) == claims_.end(), what + " is there twice")) return;
-    require(row.revision <= meta_.revision, what + " is above the state's own revision");
+    row_ = {"lock \"{0}\"", row.name};
+    if (!require(claims_.find(row.name) == claims_.end(), "is there twice")) return;
+    require(row.revision <= meta_.revision, "is above the state's own revision");
     require((row.kind == base::LockKind::kSemaphore) == (row.capacity != 0),
-            what + " has a kind and a capacity that contradict each other");
+            "has a kind and a capacity that contradict each other");
     const LockRef lock = claims_.find_or_add(row.name);
     lock->second.kind = row.kind;
     lock->second.capacity = row.capacity;
     lock->second.capacity_set = row.capacity_set;
-    require(row.delay_blocks <= kAllModes, what + " has a delay for modes that there aren't");
+    require(row.delay_blocks <= kAllModes, "has a delay for modes that there aren't");
     if (row.delay_until_ms != 0) {
       claims_.set_delay(lock, {row.delay_until_ms, static_cast<ModeSet>(row.delay_blocks),
                                row.delay_permits, row.delay_permit_numbers});
       require(claims_.restore_numbers(lock, row.delay_permit_numbers),
-              what + " has a delay with a permit number twice");
+              "has a delay with a permit number twice");
     }
     claims_.set_backlog(lock, row.backlog);
     claims_.change(lock, row.revision);
   }
 
   template <class Row>
-  std::optional<Claim> make_claim(Row& row, const std::string& what) {
-    if (!require(static_cast<size_t>(row.mode) < kModeCount, what + " has no known mode")) {
+  std::optional<Claim> make_claim(Row& row) {
+    if (!require(static_cast<size_t>(row.mode) < kModeCount, "has no known mode")) {
       return std::nullopt;
     }
     Claim claim;
     claim.lease = leases_.find(row.lease);
     claim.lock = claims_.find(row.lock);
     const bool sound =
-        require(claim.lease != nullptr,
-                what + " names lease " + std::to_string(row.lease.value) + ", which isn't there") &&
-        require(claim.lock != claims_.end(),
-                what + " names lock \"" + row.lock + "\", which isn't there");
+        require(claim.lease != nullptr, "names lease {}, which isn't there", row.lease.value) &&
+        require(claim.lock != claims_.end(), "names lock \"{}\", which isn't there", row.lock);
     if (!sound) return std::nullopt;
     claim.holder = row.holder;
     claim.agent = row.agent;
@@ -277,23 +306,23 @@ class Loader {
   }
 
   // A new hold, or a wait for one: the only claim of this holder on the lock.
-  bool require_alone(const Claim& claim, const std::string& what) {
-    return require(
-        claims_.find(claim.lock, claim.lease, claim.holder) == nullptr,
-        what + " is the second claim of its holder on lock \"" + claim.lock->first + "\"");
+  bool require_alone(const Claim& claim) {
+    return require(claims_.find(claim.lock, claim.lease, claim.holder) == nullptr,
+                   "is the second claim of its holder on lock \"{}\"",
+                   std::string_view(claim.lock->first));
   }
 
   void load_hold(base::HoldRow& row) {
-    const std::string what = "hold " + std::to_string(row.token.value);
-    if (!check_id(row.token, last_hold_, what)) return;
-    auto claim = make_claim(row, what);
-    if (!claim || !require_alone(*claim, what)) return;
+    row_ = {"hold {1}", {}, row.token.value};
+    if (!check_id(row.token, last_hold_)) return;
+    auto claim = make_claim(row);
+    if (!claim || !require_alone(*claim)) return;
     const Lock& lock = claim->lock->second;
     const bool fits = lock.counts_permits()
-                          ? lock.capacity_set || lock.held_permits + row.permits <= lock.capacity
-                          : (lock.held_modes.conflicts() & set_of(row.mode)) == 0;
-    require(fits, what + " conflicts with another hold of lock \"" + row.lock + "\"");
-    load_numbers(*claim, row.permit_numbers, what);
+                          ? lock.capacity_set || lock.held().permits + row.permits <= lock.capacity
+                          : (lock.held().modes.conflicts() & set_of(row.mode)) == 0;
+    require(fits, "conflicts with another hold of lock \"{}\"", row.lock);
+    load_numbers(*claim, row.permit_numbers);
     claim->id = row.token;
     claim->held = true;
     claim->number = row.number;
@@ -302,39 +331,38 @@ class Loader {
     claims_.add(std::move(*claim));
   }
 
-  void load_numbers(Claim& hold, const std::vector<uint32_t>& numbers, const std::string& what) {
+  void load_numbers(Claim& hold, const std::vector<uint32_t>& numbers) {
     const bool is_numbered = meta_.has_level_5 && hold.lock->second.counts_permits() &&
                              hold.permits <= base::kMaxNumberedPermits;
     require(numbers.size() == (is_numbered ? hold.permits : 0),
-            what + " has permits and permit numbers that contradict each other");
+            "has permits and permit numbers that contradict each other");
     if (numbers.empty()) return;
     require(claims_.restore_numbers(hold.lock, numbers),
-            what + " has a permit number that is taken already");
+            "has a permit number that is taken already");
     if (hold.words == nullptr) hold.words = std::make_unique<Words>();
     hold.words->permit_numbers = numbers;
   }
 
   void load_waiter(base::WaiterRow& row, const std::vector<base::HoldRow>& holds) {
-    const std::string what = "waiter " + std::to_string(row.queued.value);
-    if (!check_id(row.queued, last_waiter_, what)) return;
+    row_ = {"waiter {1}", {}, row.queued.value};
+    if (!check_id(row.queued, last_waiter_)) return;
     const bool is_hold = std::ranges::binary_search(holds, row.queued, {}, &base::HoldRow::token);
-    if (!require(!is_hold, what + " has the id of a hold")) return;
+    if (!require(!is_hold, "has the id of a hold")) return;
     Client* client = clients_.find(row.client);
-    if (!require(client != nullptr, what + " names client " + std::to_string(row.client.value) +
-                                        ", which isn't there")) {
+    if (!require(client != nullptr, "names client {}, which isn't there", row.client.value)) {
       return;
     }
     // Several rows of one operation are one request for several locks.
     Claim*& last = last_of_[{row.client, row.number}];
-    if (last == nullptr && !require_new(*client, row.number, what)) return;
-    auto claim = make_claim(row, what);
+    if (last == nullptr && !require_new(*client, row.number)) return;
+    auto claim = make_claim(row);
     if (!claim) return;
     claim->id = row.queued;
     claim->since_wall_ms = row.since_wall_ms;
     claim->since_cell_ms = row.since_cell_ms;
     if (row.converts) {
-      if (last != nullptr || !load_conversion(*claim, row.converts, what)) return;
-    } else if (!require_alone(*claim, what) || !joins(*claim, last, what)) {
+      if (last != nullptr || !load_conversion(*claim, row.converts)) return;
+    } else if (!require_alone(*claim) || !joins(*claim, last)) {
       return;
     }
     Claim& added = claims_.add(std::move(*claim), last);
@@ -342,16 +370,15 @@ class Loader {
     last = &added;
   }
 
-  bool joins(const Claim& claim, const Claim* last, const std::string& what) {
-    return last == nullptr ||
-           require(last->lease == claim.lease && !last->converts,
-                   what + " belongs to a request of another lease, or of another kind");
+  bool joins(const Claim& claim, const Claim* last) {
+    return last == nullptr || require(last->lease == claim.lease && !last->converts,
+                                      "belongs to a request of another lease, or of another kind");
   }
 
-  bool load_conversion(Claim& claim, base::Token token, const std::string& what) {
+  bool load_conversion(Claim& claim, base::Token token) {
     Claim* hold = claims_.find_hold(claim.lock, token);
     const bool sound = hold != nullptr && hold->lease == claim.lease && hold->partner == nullptr;
-    if (!require(sound, what + " is to change a hold that isn't there, or changes already")) {
+    if (!require(sound, "is to change a hold that isn't there, or changes already")) {
       return false;
     }
     claim.converts = true;
@@ -360,19 +387,18 @@ class Loader {
   }
 
   void load_answer(const base::AnswerRow& row) {
-    const std::string what = "the answer to operation " + std::to_string(row.key.number) +
-                             " of client " + std::to_string(row.key.client.value);
+    row_ = {"the answer to operation {1} of client {2}", {}, row.key.number, row.key.client.value};
     Client* client = clients_.find(row.key.client);
-    if (!require(client != nullptr, what + " has no such client")) return;
-    if (!require_new(*client, row.key.number, what)) return;
+    if (!require(client != nullptr, "has no such client")) return;
+    if (!require_new(*client, row.key.number)) return;
     auto answer = decode_answer(row.answer);
-    if (!require(answer.has_value(), what + " can't be read")) return;
+    if (!require(answer.has_value(), "can't be read")) return;
     clients_.keep_answer(*client, row.key.number, std::move(*answer));
   }
 
-  bool require_new(const Client& client, uint64_t number, const std::string& what) {
+  bool require_new(const Client& client, uint64_t number) {
     return require(clients_.state(client, number) == OpState::kNew,
-                   what + " belongs to an operation that has another record, or is settled");
+                   "belongs to an operation that has another record, or is settled");
   }
 
   const base::MetaRow& meta_;
@@ -383,6 +409,7 @@ class Loader {
   ClientTable& clients_;
   base::Revision last_client_, last_lease_, last_hold_, last_waiter_, last_key_;
   std::map<base::AnswerKey, Claim*> last_of_;  // of an operation that waits, its last claim so far
+  RowName row_;
   std::optional<std::string> problem_;
   const base::Owner nobody_;
 };

@@ -47,6 +47,7 @@ bool has_control_character(std::string_view text) {
 }
 
 bool is_utf8(std::string_view text) {
+  if (std::ranges::all_of(text, [](char c) { return static_cast<uint8_t>(c) < 0x80; })) return true;
   while (!text.empty()) {
     const size_t length = utf8_length(text);
     if (length == 0) return false;

@@ -8,7 +8,7 @@ namespace {
 // What the holders, and those that were lost, leave no room for. `converting`: that hold doesn't
 // stand in its own way.
 ModeSet blocked_by_holders(const Lock& lock, const Claim* converting = nullptr) {
-  ModeCounts counts = lock.held_modes;
+  ModeCounts counts = lock.held().modes;
   if (converting != nullptr) counts.remove(converting->mode);
   return counts.conflicts() | (lock.delay == nullptr ? 0 : lock.delay->blocks);
 }
@@ -16,7 +16,7 @@ ModeSet blocked_by_holders(const Lock& lock, const Claim* converting = nullptr) 
 bool permits_left(const Lock& lock, uint32_t permits) {
   const uint64_t lost = lock.delay == nullptr ? 0 : lock.delay->permits;
   const uint64_t one_too_many = HF_MUTANT(semaphore_admits_too_many) ? 1 : 0;
-  return lock.held_permits + lost + permits <= lock.capacity + one_too_many;
+  return lock.held().permits + lost + permits <= lock.capacity + one_too_many;
 }
 
 // What the conversions and the waiters ahead of this waiter leave no room for.
@@ -88,6 +88,31 @@ void WaitQueue::remove(Claim& claim) {
   (claim.converts ? conversions : waiters).remove(&claim);
 }
 
+void Lock::add_holder(Claim& hold) {
+  if (!holders.empty()) {
+    if (of_several == nullptr) of_several = std::make_unique<Held>(held());
+    of_several->modes.add(hold.mode);
+    of_several->permits += hold.permits;
+  }
+  holders.push_back(&hold);
+}
+
+void Lock::remove_holder(Claim& hold) {
+  holders.remove(&hold);
+  if (of_several == nullptr) return;
+  of_several->modes.remove(hold.mode);
+  of_several->permits -= hold.permits;
+  if (of_several->modes.total() == 1) of_several = nullptr;
+}
+
+void Lock::set_mode(Claim& hold, base::Mode mode) {
+  if (of_several != nullptr) {
+    of_several->modes.remove(hold.mode);
+    of_several->modes.add(mode);
+  }
+  hold.mode = mode;
+}
+
 bool grantable(const Lock& lock, base::Mode mode, uint32_t permits) {
   if (lock.drained && !HF_MUTANT(drain_binds_waiters_only)) return false;
   if (lock.counts_permits()) {
@@ -103,9 +128,9 @@ bool grantable(const Lock& lock, base::Mode mode, uint32_t permits) {
 bool only_delayed(const Lock& lock, base::Mode mode, uint32_t permits) {
   if (lock.delay == nullptr || lock.drained) return false;
   if (lock.counts_permits()) {
-    return lock.queue == nullptr && lock.held_permits + permits <= lock.capacity;
+    return lock.queue == nullptr && lock.held().permits + permits <= lock.capacity;
   }
-  ModeSet blocked = lock.held_modes.conflicts();
+  ModeSet blocked = lock.held().modes.conflicts();
   if (lock.queue != nullptr) blocked |= lock.queue->modes.conflicts();
   return (blocked & set_of(mode)) == 0;
 }

@@ -53,27 +53,38 @@ struct Delay {
   std::vector<uint32_t> permit_numbers = {};  // of those, in any order
 };
 
+// What the holders of a lock have, together.
+struct Held {
+  ModeCounts modes;
+  uint64_t permits = 0;
+};
+
 struct Lock {
-  ClaimsOfLock holders;  // in grant order
-  ModeCounts held_modes;
-  uint64_t held_permits = 0;
-  base::LockKind kind = base::LockKind::kLock;
-  uint32_t capacity = 0;
+  ClaimsOfLock holders;              // in grant order
+  std::unique_ptr<Held> of_several;  // null: at most one holder, whose claim says it all
   base::Revision revision;           // of its last change
   std::unique_ptr<WaitQueue> queue;  // null: nobody waits
   std::unique_ptr<Delay> delay;      // null: none
+  uint32_t capacity = 0;
   RowMark mark;
+  base::LockKind kind = base::LockKind::kLock;
   bool crowded = false;       // has so many claims that they are looked up in an index
   bool touched = false;       // in the list of those that a command has yet to serve
   bool drained = false;       // a drain keeps it from being granted to anybody
   bool backlog = false;       // LockRow::backlog
   bool capacity_set = false;  // LockRow::capacity_set
 
+  Held held() const;
+  void add_holder(Claim& hold);
+  void remove_holder(Claim& hold);
+  void set_mode(Claim& hold, base::Mode mode);
+
   bool unused() const { return holders.empty() && queue == nullptr && delay == nullptr; }
-  uint32_t claim_count() const { return held_modes.total() + waiter_count(); }
+  uint32_t claim_count() const { return held().modes.total() + waiter_count(); }
   uint32_t waiter_count() const { return queue == nullptr ? 0 : queue->modes.total(); }
   bool counts_permits() const { return kind == base::LockKind::kSemaphore; }
 };
+static_assert(sizeof(Lock) <= 56, "with it a node of LockMap just fits the allocator's 96 bytes");
 
 // By name: listings ask for a prefix, in order.
 using LockMap = std::map<CompactName, Lock, std::less<>>;
@@ -116,6 +127,16 @@ struct Claim {
   bool converts = false;
   bool forbidden = false;  // a hold of a lock that the name of its lease may not use any more
 };
+
+inline Held Lock::held() const {
+  if (of_several != nullptr) return *of_several;
+  Held held;
+  if (const Claim* only = holders.front()) {
+    held.modes.add(only->mode);
+    held.permits = only->permits;
+  }
+  return held;
+}
 
 // A hold whose lease was adopted, and that nobody has taken up since.
 inline bool is_orphan(const Claim& claim) {

@@ -24,9 +24,7 @@ void LeaseClock::file(LeaseId lease, Entry& entry) {
 }
 
 void LeaseClock::add(LeaseId lease, Duration ttl, Duration left, Instant now) {
-  const auto [place, added] = leases_.try_emplace(lease);
-  HF_ASSERT(added);
-  Entry& entry = place->second;
+  Entry& entry = leases_.add(lease, {.is_lease = true});
   entry.ttl_ms = static_cast<uint32_t>(ttl.ms_ceil());
   entry.deadline = now + left * (HF_MUTANT(lease_ends_early) ? 9 : 10) / 10;
   entry.noted = now;
@@ -35,7 +33,8 @@ void LeaseClock::add(LeaseId lease, Duration ttl, Duration left, Instant now) {
 }
 
 void LeaseClock::set_ttl(LeaseId lease, Duration ttl, Instant now) {
-  Entry& entry = leases_.at(lease);
+  HF_ASSERT(leases_.find(lease) != nullptr);
+  Entry& entry = *leases_.find(lease);
   entry.ttl_ms = static_cast<uint32_t>(ttl.ms_ceil());
   shorten(lease, now + ttl);
   file_unrenewed(lease, entry);
@@ -63,9 +62,9 @@ void LeaseClock::take_unrenewed(Instant now, size_t limit, std::vector<Left>& du
       if (due.size() >= limit) return;
       const LeaseId id = ids.back();
       ids.pop_back();
-      const auto it = leases_.find(id);
-      if (it == leases_.end() || it->second.unrenewed_bucket != unrenewed_.begin()->first) continue;
-      Entry& entry = it->second;
+      Entry* const found = leases_.find(id);
+      if (found == nullptr || found->unrenewed_bucket != unrenewed_.begin()->first) continue;
+      Entry& entry = *found;
       // Else it was renewed since it was filed. Its bucket is a later one: this loop ends.
       if (entry.noted + step_of(entry) <= now) {
         entry.noted = now;
@@ -93,41 +92,41 @@ void LeaseClock::drop_ghosts() {
   for (auto it = buckets_.begin(); it != buckets_.end();) {
     auto& ids = it->second;
     std::erase_if(ids, [&](LeaseId id) {
-      const auto found = leases_.find(id);
-      return found == leases_.end() || found->second.bucket != it->first;
+      const Entry* const found = leases_.find(id);
+      return found == nullptr || found->bucket != it->first;
     });
     filed_ += ids.size();
     it = ids.empty() ? buckets_.erase(it) : std::next(it);
   }
   for (auto it = unrenewed_.begin(); it != unrenewed_.end();) {
     std::erase_if(it->second, [&](LeaseId id) {
-      const auto found = leases_.find(id);
-      return found == leases_.end() || found->second.unrenewed_bucket != it->first;
+      const Entry* const found = leases_.find(id);
+      return found == nullptr || found->unrenewed_bucket != it->first;
     });
     it = it->second.empty() ? unrenewed_.erase(it) : std::next(it);
   }
 }
 
 bool LeaseClock::renew(LeaseId lease, Instant arrival) {
-  const auto it = leases_.find(lease);
-  if (it == leases_.end()) return false;
-  if (HF_MUTANT(lease_clock_runs_fast)) arrival = arrival - it->second.ttl() / 10;
-  it->second.deadline = std::max(it->second.deadline, arrival + it->second.ttl());
-  it->second.noted = std::max(it->second.noted, arrival);
+  Entry* const entry = leases_.find(lease);
+  if (entry == nullptr) return false;
+  if (HF_MUTANT(lease_clock_runs_fast)) arrival = arrival - entry->ttl() / 10;
+  entry->deadline = std::max(entry->deadline, arrival + entry->ttl());
+  entry->noted = std::max(entry->noted, arrival);
   return true;
 }
 
 void LeaseClock::shorten(LeaseId lease, Instant end) {
-  const auto it = leases_.find(lease);
-  if (it == leases_.end() || it->second.deadline <= end) return;
-  it->second.deadline = end;
-  if (it->second.bucket != kNoBucket) file(lease, it->second);
+  Entry* const entry = leases_.find(lease);
+  if (entry == nullptr || entry->deadline <= end) return;
+  entry->deadline = end;
+  if (entry->bucket != kNoBucket) file(lease, *entry);
 }
 
 std::optional<Instant> LeaseClock::deadline(LeaseId lease) const {
-  const auto it = leases_.find(lease);
-  if (it == leases_.end()) return std::nullopt;
-  return it->second.deadline;
+  const Entry* const entry = leases_.find(lease);
+  if (entry == nullptr) return std::nullopt;
+  return entry->deadline;
 }
 
 void LeaseClock::take_due(Instant as_of, size_t limit, std::vector<LeaseId>& due) {
@@ -139,13 +138,13 @@ void LeaseClock::take_due(Instant as_of, size_t limit, std::vector<LeaseId>& due
       const LeaseId id = ids.back();
       ids.pop_back();
       --filed_;
-      const auto it = leases_.find(id);
-      if (it == leases_.end() || it->second.bucket != bucket) continue;
-      if (it->second.deadline > as_of) {
+      Entry* const entry = leases_.find(id);
+      if (entry == nullptr || entry->bucket != bucket) continue;
+      if (entry->deadline > as_of) {
         // Renewed since it was filed. Its bucket is a later one: this loop ends.
-        file(id, it->second);
+        file(id, *entry);
       } else {
-        it->second.bucket = kNoBucket;
+        entry->bucket = kNoBucket;
         due.push_back(id);
       }
     }

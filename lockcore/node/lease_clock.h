@@ -14,12 +14,12 @@
 #include <cstdint>
 #include <map>
 #include <optional>
-#include <unordered_map>
 #include <vector>
 
 #include "lockcore/base/ids.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/base/time.h"
+#include "lockcore/locks/lease_map.h"
 
 namespace holdfast::node {
 
@@ -34,7 +34,7 @@ class LeaseClock {
   };
   explicit LeaseClock(const Checkpoints& checkpoints) : checkpoints_(checkpoints) {}
 
-  // A lease that lives from now on, with `left` of its TTL.
+  // A lease that lives from now on, with `left` of its TTL. Ids come in ascending order.
   void add(base::LeaseId lease, base::Duration ttl, base::Duration left, base::Instant now);
   void remove(base::LeaseId lease);
   // Moves the deadline to arrival + ttl, if that is later. False: no such lease.
@@ -72,7 +72,9 @@ class LeaseClock {
     int64_t bucket = kNoBucket;  // where it is filed; in other buckets its id means nothing
     int64_t unrenewed_bucket = kNoBucket;  // the same, in unrenewed_
     uint32_t ttl_ms = 0;                   // at most a day
+    bool is_lease = false;                 // else it is a gap in leases_
 
+    explicit operator bool() const { return is_lease; }
     base::Duration ttl() const { return base::Duration::from_ms(ttl_ms); }
   };
   void file(base::LeaseId lease, Entry& entry);
@@ -81,7 +83,7 @@ class LeaseClock {
   void drop_ghosts();
 
   const Checkpoints checkpoints_;
-  std::unordered_map<base::LeaseId, Entry> leases_;
+  locks::LeaseMap<Entry> leases_;
   // By the number of the bucket's end. A filed lease's bucket is never after its deadline's.
   std::map<int64_t, std::vector<base::LeaseId>> buckets_;
   size_t filed_ = 0;  // ids in buckets_, those that mean nothing any more included
