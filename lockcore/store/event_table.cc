@@ -56,23 +56,16 @@ void EventTable::check(const StateMeta& meta) {
   }
   OwnerPool pool;
   std::unordered_set<uint64_t> owners;
-  RowReader<EventOwnerRow> owner_reader(db_, pool);
-  for (EventOwnerRow row; owner_reader.next(); owners.insert(row.id)) {
-    if (owner_reader.read(row)) continue;
-    fail("table `event_owner`: the row with key " + owner_reader.key() + " fails its checksum");
-  }
+  scan_table<EventOwnerRow>(db_, pool, [&](const EventOwnerRow& row) { owners.insert(row.id); });
   uint64_t count = 0;
   uint64_t bytes = 0;
-  RowReader<StoredEvent> reader(db_, pool);
-  for (StoredEvent event; reader.next(); ++count) {
-    if (!reader.read(event)) {
-      fail("table `event`: the row with key " + reader.key() + " fails its checksum");
-    }
+  scan_table<StoredEvent>(db_, pool, [&](const StoredEvent& event) {
     if (event.owner != 0 && !owners.contains(event.owner)) {
       fail("table `event_owner`: row " + std::to_string(event.owner) + " is missing");
     }
+    ++count;
     bytes += bytes_of(event.row);
-  }
+  });
   if (count == meta.events && bytes == meta.event_bytes) return;
   fail("table `event`: has " + std::to_string(count) + " rows and " + std::to_string(bytes) +
        " bytes instead of " + std::to_string(meta.events) + " and " +
@@ -82,10 +75,10 @@ void EventTable::check(const StateMeta& meta) {
 // Under load every command makes an event or two.
 void EventTable::append(const base::EventRows& events, StateMeta& meta) {
   owners_.clear();  // what the pointers pointed at may be gone
-  for (const base::EventRow& event : events) {
-    put_event_.put(EventToStore{event, id_of(event), event.cause});
+  put_event_.put_all(events, [&](const base::EventRow& event) {
     meta.event_bytes += bytes_of(event);
-  }
+    return EventToStore{event, id_of(event), event.cause};
+  });
   meta.events += events.size();
   put_owners();
 }

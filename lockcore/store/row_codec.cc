@@ -4,11 +4,15 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <exception>
 
 #include "lockcore/base/limits.h"
 
 namespace holdfast::store {
 namespace {
+
+// One statement for several rows opens the table and finds its end only once.
+constexpr size_t kRowsPerInsert = 32;
 
 std::vector<std::string> column_names_in(Connection& db, std::string_view table) {
   Statement ask(db, fmt::format("SELECT name FROM pragma_table_info('{}')", table));
@@ -30,7 +34,7 @@ std::string create_statement(std::string_view table, const ColumnList& columns,
                              size_t key_columns) {
   std::vector<std::string> parts, key;
   for (const Columns::Column& column : columns) {
-    if (key.size() < key_columns) key.push_back(column.name);
+    if (key.size() < key_columns) key.emplace_back(column.name);
     parts.push_back(column.is_added ? added_definition(column)
                                     : fmt::format("{} {} NOT NULL", column.name, column.type));
   }
@@ -40,7 +44,87 @@ std::string create_statement(std::string_view table, const ColumnList& columns,
                      has_ids ? "" : ", WITHOUT ROWID");
 }
 
+std::string insert_statement(std::string_view table, const ColumnList& columns, size_t rows) {
+  std::string names, marks;
+  for (const Columns::Column& column : columns) {
+    names.append(names.empty() ? "" : ", ").append(column.name);
+    marks.append(marks.empty() ? "?" : ", ?");
+  }
+  std::string sql = fmt::format("INSERT OR REPLACE INTO {} ({}) VALUES ({})", table, names, marks);
+  for (size_t row = 1; row < rows; ++row) sql.append(", (").append(marks).append(")");
+  return sql;
+}
+
+std::string delete_statement(std::string_view table, const ColumnList& columns,
+                             size_t key_columns) {
+  std::string sql = fmt::format("DELETE FROM {}", table);
+  for (size_t i = 0; i < key_columns; ++i) {
+    sql.append(i == 0 ? " WHERE " : " AND ").append(columns[i].name).append(" = ?");
+  }
+  return sql;
+}
+
+std::string selected_values(Connection& db, std::string_view table, const ColumnList& columns) {
+  const bool may_lack = std::ranges::any_of(columns, &Columns::Column::is_added);
+  const auto present = may_lack ? column_names_in(db, table) : std::vector<std::string>();
+  std::string values;
+  for (const Columns::Column& column : columns) {
+    values.append(values.empty() ? "" : ", ");
+    values.append(lacks(present, column) ? column.fallback() : column.name);
+  }
+  return values;
+}
+
+// The aggregate function of SQL that scan_values() has called for each row, while this lives.
+class TakeRow {
+ public:
+  static constexpr const char* kName = "take_row";
+
+  TakeRow(Connection& db, const std::function<void(sqlite3_value**)>& take) : db_(db), take_(take) {
+    const int code = sqlite3_create_function(db.handle(), kName, -1, kFlags, this, nullptr, on_row,
+                                             [](sqlite3_context*) {});
+    if (code != SQLITE_OK) db.fail(code);
+  }
+  ~TakeRow() {
+    sqlite3_create_function(db_.handle(), kName, -1, kFlags, nullptr, nullptr, nullptr, nullptr);
+  }
+  TakeRow(const TakeRow&) = delete;
+  TakeRow& operator=(const TakeRow&) = delete;
+
+  void rethrow() const {
+    if (thrown_) std::rethrow_exception(thrown_);
+  }
+
+ private:
+  static constexpr int kFlags = SQLITE_UTF8 | SQLITE_DIRECTONLY;  // no file's schema may call it
+
+  // An exception must not pass through SQLite.
+  static void on_row(sqlite3_context* context, int, sqlite3_value** values) {
+    TakeRow& self = *static_cast<TakeRow*>(sqlite3_user_data(context));
+    try {
+      self.take_(values);
+    } catch (...) {
+      self.thrown_ = std::current_exception();
+      sqlite3_result_error_code(context, SQLITE_ABORT);
+    }
+  }
+
+  Connection& db_;
+  const std::function<void(sqlite3_value**)>& take_;
+  std::exception_ptr thrown_;
+};
+
+std::string_view bytes_in(sqlite3_value* value) {
+  const auto* data = static_cast<const char*>(sqlite3_value_blob(value));
+  if (data == nullptr) return "";
+  return {data, static_cast<size_t>(sqlite3_value_bytes(value))};
+}
+
 }  // namespace
+
+void Columns::add(const char* name, std::string_view type, bool is_added) {
+  list_.push_back({name, type, is_added});
+}
 
 bool has_table(Connection& db, std::string_view table) {
   return !column_names_in(db, table).empty();
@@ -56,29 +140,18 @@ void complete_table(Connection& db, std::string_view table, const ColumnList& co
   }
 }
 
-std::string insert_statement(std::string_view table, const ColumnList& columns) {
-  std::vector<std::string> names;
-  for (const Columns::Column& column : columns) names.push_back(column.name);
-  const std::vector<char> marks(columns.size(), '?');
-  return fmt::format("INSERT OR REPLACE INTO {} ({}) VALUES ({})", table, fmt::join(names, ", "),
-                     fmt::join(marks, ", "));
-}
-
 std::string select_statement(Connection& db, std::string_view table, const ColumnList& columns) {
-  const bool may_lack = std::ranges::any_of(columns, &Columns::Column::is_added);
-  const auto present = may_lack ? column_names_in(db, table) : std::vector<std::string>();
-  std::vector<std::string> values;
-  for (const Columns::Column& column : columns) {
-    values.push_back(lacks(present, column) ? std::string(column.fallback()) : column.name);
-  }
-  return fmt::format("SELECT {} FROM {}", fmt::join(values, ", "), table);
+  return fmt::format("SELECT {} FROM {}", selected_values(db, table, columns), table);
 }
 
-std::string delete_statement(std::string_view table, const ColumnList& columns,
-                             size_t key_columns) {
-  std::vector<std::string> conditions;
-  for (size_t i = 0; i < key_columns; ++i) conditions.push_back(columns[i].name + " = ?");
-  return fmt::format("DELETE FROM {} WHERE {}", table, fmt::join(conditions, " AND "));
+void scan_values(Connection& db, std::string_view table, const ColumnList& columns,
+                 const std::function<void(sqlite3_value**)>& take) {
+  const TakeRow function(db, take);
+  const Statement scan(db, fmt::format("SELECT {}({}) FROM {} NOT INDEXED", TakeRow::kName,
+                                       selected_values(db, table, columns), table));
+  const int code = sqlite3_step(scan.handle());
+  function.rethrow();
+  if (code != SQLITE_ROW) db.fail(code);
 }
 
 std::string format_lines(const std::vector<std::string>& lines) {
@@ -157,11 +230,129 @@ bool parse_numbers(std::string_view text, std::vector<uint32_t>& numbers) {
 }
 
 std::shared_ptr<const base::Owner> OwnerPool::intern(const base::Owner& owner) {
+  if (last_ != nullptr && *last_ == owner) return last_;
   // A non-owning pointer is enough to look it up.
   const std::shared_ptr<const base::Owner> key(std::shared_ptr<void>{}, &owner);
-  const auto found = owners_.find(key);
-  if (found != owners_.end()) return *found;
-  return *owners_.insert(std::make_shared<const base::Owner>(owner)).first;
+  auto found = owners_.find(key);
+  if (found == owners_.end()) {
+    found = owners_.insert(std::make_shared<const base::Owner>(owner)).first;
+  }
+  last_ = *found;
+  return last_;
+}
+
+// -- writing --------------------------------------------------------------------------------------
+
+ColumnWriter::ColumnWriter(Connection& db, const char* table, ColumnList (*columns)())
+    : db_(db), table_(table), columns_(columns), sum_(table) {}
+
+ColumnWriter::~ColumnWriter() = default;
+
+void ColumnWriter::begin_row(size_t rows_left) {
+  if (rows_missing_ != 0) return;
+  const size_t rows = rows_left >= kRowsPerInsert ? kRowsPerInsert : 1;
+  std::optional<Statement>& statement = rows == 1 ? put_one_ : put_many_;
+  if (!statement) statement.emplace(db_, insert_statement(table_, columns_(), rows));
+  statement_ = &*statement;
+  rows_missing_ = rows;
+  index_ = 0;
+}
+
+void ColumnWriter::end_row() {
+  statement_->bind(++index_, sum_.take());
+  if (--rows_missing_ != 0) return;
+  statement_->run();
+  formatted_.clear();
+}
+
+Statement& ColumnWriter::eraser(size_t key_columns) {
+  if (!eraser_) eraser_.emplace(db_, delete_statement(table_, columns_(), key_columns));
+  return *eraser_;
+}
+
+void ColumnWriter::operator()(const char*, const std::vector<std::string>& lines) {
+  lines.empty() ? text("") : formatted(format_lines(lines));
+}
+
+void ColumnWriter::operator()(const char*, const Ranges& ranges) {
+  ranges.empty() ? text("") : formatted(format_ranges(ranges));
+}
+
+void ColumnWriter::operator()(const char*, const std::vector<uint32_t>& numbers) {
+  numbers.empty() ? text("") : formatted(format_numbers(numbers));
+}
+
+void ColumnWriter::owner(const std::shared_ptr<const base::Owner>& owner) {
+  static const base::Owner kNobody;
+  base::OwnerColumns::visit(*this, owner ? *owner : kNobody);
+}
+
+void ColumnWriter::number(uint64_t value) {
+  sum_.add(value);
+  statement_->bind(++index_, value);
+}
+
+void ColumnWriter::text(std::string_view value) {
+  sum_.add(value);
+  statement_->bind_text(++index_, value);
+}
+
+void ColumnWriter::formatted(std::string value) {
+  text(formatted_.emplace_front(std::move(value)));
+}
+
+void ColumnWriter::bytes(std::string_view value) {
+  sum_.add(value);
+  statement_->bind_blob(++index_, value);
+}
+
+// -- reading --------------------------------------------------------------------------------------
+
+ColumnReader::ColumnReader(const char* table, OwnerPool& owners)
+    : table_(table), sum_(table), owners_(owners) {}
+
+ColumnReader::~ColumnReader() = default;
+
+std::string ColumnReader::key() const {
+  return std::string(bytes_in(values_[0]));
+}
+
+void ColumnReader::fail(Connection& db) const {
+  db.fail(StoreError::Kind::kDamaged,
+          fmt::format("table `{}`: the row with key {} fails its checksum; {}", table_, key(),
+                      kReplaceAdvice));
+}
+
+// Most texts are empty, or the same as in the row before.
+void ColumnReader::operator()(const char*, std::string& value) {
+  if (const std::string_view read = text(); read != value) value = read;
+}
+
+void ColumnReader::operator()(const char*, base::ProvenName<std::string> proven) {
+  const std::string_view read = text();
+  const std::string_view name = read.empty() ? base::kAnybody : read;
+  if (name != proven.name) proven.name = name;
+}
+
+void ColumnReader::operator()(const char*, std::vector<std::string>& lines) {
+  lines = parse_lines(text());
+}
+
+void ColumnReader::owner(std::shared_ptr<const base::Owner>& owner) {
+  base::OwnerColumns::visit(*this, owner_);
+  owner = owners_.intern(owner_);
+}
+
+uint64_t ColumnReader::number() {
+  const auto value = static_cast<uint64_t>(sqlite3_value_int64(*next_++));
+  sum_.add(value);
+  return value;
+}
+
+std::string_view ColumnReader::text() {
+  const std::string_view value = bytes_in(*next_++);
+  sum_.add(value);
+  return value;
 }
 
 }  // namespace holdfast::store

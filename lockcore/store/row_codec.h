@@ -2,11 +2,15 @@
 //
 // RowWriter binds every column and its checksum; RowReader reads them and says whether the checksum
 // holds; both see the same columns in the same order, so what one writes the other checks.
+// Only the walk over the fields is a template: all else is compiled once.
 #pragma once
 
 #include <charconv>
+#include <forward_list>
+#include <functional>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <type_traits>
@@ -54,13 +58,14 @@ class OwnerPool {
     }
   };
   std::unordered_set<std::shared_ptr<const base::Owner>, Hash, Equal> owners_;
+  std::shared_ptr<const base::Owner> last_;  // to compare is cheaper than to hash
 };
 
 // Collects a table's columns: lease, client, ttl_ms, ..., sum.
 class Columns {
  public:
   struct Column {
-    std::string name;
+    std::string_view name;
     std::string_view type;
     bool is_added = false;  // by a later release: an older file lacks it
 
@@ -76,10 +81,10 @@ class Columns {
     return std::move(columns.list_);
   }
 
-  void operator()(const char* name, const auto& field) { list_.push_back({name, type_of(field)}); }
+  void operator()(const char* name, const auto& field) { add(name, type_of(field), false); }
   void digested_last(const char* name, const auto& field) { (*this)(name, field); }
   void added(base::FeatureLevel, const char* name, const auto& field) {
-    list_.push_back({name, type_of(field), true});
+    add(name, type_of(field), true);
   }
   void owner(const std::shared_ptr<const base::Owner>&) {
     const base::Owner none;
@@ -87,6 +92,7 @@ class Columns {
   }
 
  private:
+  void add(const char* name, std::string_view type, bool is_added);
   template <class Field>
   static std::string_view type_of(const Field&) {
     return std::is_integral_v<Field> ? "INTEGER" : "TEXT";
@@ -106,10 +112,12 @@ bool has_table(Connection& db, std::string_view table);
 // Makes the table if it is missing, and adds the columns that it lacks.
 void complete_table(Connection& db, std::string_view table, const ColumnList& columns,
                     size_t key_columns);
-std::string insert_statement(std::string_view table, const ColumnList& columns);
 // Columns that the file lacks read as their defaults.
 std::string select_statement(Connection& db, std::string_view table, const ColumnList& columns);
-std::string delete_statement(std::string_view table, const ColumnList& columns, size_t key_columns);
+// Calls take(values) for each row of the table, from within one step of SQLite. That takes a third
+// less time than a step for each row. `take` must not use the connection.
+void scan_values(Connection& db, std::string_view table, const ColumnList& columns,
+                 const std::function<void(sqlite3_value**)>& take);
 
 template <class Row>
 constexpr size_t key_columns_of() {
@@ -123,31 +131,22 @@ void complete_tables(Connection& db) {
   (complete_table(db, Table<Rows>::kName, Columns::of<Rows>(), key_columns_of<Rows>()), ...);
 }
 
-// INSERT OR REPLACE of one type of row, used again and again.
-template <class Row>
-class RowWriter {
+// Binds the fields of rows to the statements of one table.
+class ColumnWriter {
  public:
-  explicit RowWriter(Connection& db) : db_(db), sum_(Table<Row>::kName) {}
+  ColumnWriter(Connection& db, const char* table, ColumnList (*columns)());
+  ~ColumnWriter();
 
-  // `row`: a Row, or what has the same members.
-  template <class Like = Row>
-  void put(const Like& row) {
-    // Not before: a file that is only looked at may lack columns.
-    if (!statement_)
-      statement_.emplace(db_, insert_statement(Table<Row>::kName, Columns::of<Row>()));
-    index_ = 0;
-    Table<Row>::visit(*this, row);
-    statement_->bind(++index_, sum_.take());
-    statement_->run();
-  }
+  // Before the fields of a row. `rows_left` counts this row and those that will follow it at once.
+  // The texts of all of them must live until the last end_row().
+  void begin_row(size_t rows_left);
+  void end_row();
   // Deletes the row that has these values in its key columns.
   void erase(const auto&... key) {
-    if (!eraser_) {
-      eraser_.emplace(db_, delete_statement(Table<Row>::kName, Columns::of<Row>(), sizeof...(key)));
-    }
+    Statement& statement = eraser(sizeof...(key));
     int index = 0;
-    (bind_key(++index, key), ...);
-    eraser_->run();
+    (bind_key(statement, ++index, key), ...);
+    statement.run();
   }
 
   template <class Tag>
@@ -174,69 +173,76 @@ class RowWriter {
   void operator()(const char*, base::ProvenName<const std::string> proven) {
     text(base::is_unset(proven) ? std::string_view("") : proven.name);
   }
-  void operator()(const char*, const std::vector<std::string>& lines) {
-    list_ = format_lines(lines);
-    text(list_);
-  }
+  void operator()(const char*, const std::vector<std::string>& lines);
   void operator()(const char*, Blob<const std::string> blob) { bytes(blob.bytes); }
   void operator()(const char*, const base::Secret& secret) { bytes(secret); }
-  void operator()(const char*, const Ranges& ranges) {
-    ranges_ = format_ranges(ranges);
-    text(ranges_);
-  }
-  void operator()(const char*, const std::vector<uint32_t>& numbers) {
-    numbers_ = format_numbers(numbers);
-    text(numbers_);
-  }
-  void owner(const std::shared_ptr<const base::Owner>& owner) {
-    static const base::Owner kNobody;
-    base::OwnerColumns::visit(*this, owner ? *owner : kNobody);
-  }
+  void operator()(const char*, const Ranges& ranges);
+  void operator()(const char*, const std::vector<uint32_t>& numbers);
+  void owner(const std::shared_ptr<const base::Owner>& owner);
 
  private:
-  void bind_key(int index, uint64_t value) { eraser_->bind(index, value); }
-  void bind_key(int index, std::string_view value) { eraser_->bind_text(index, value); }
-  void number(uint64_t value) {
-    sum_.add(value);
-    statement_->bind(++index_, value);
-  }
-  void text(std::string_view value) {
-    sum_.add(value);
-    statement_->bind_text(++index_, value);
-  }
-  void bytes(std::string_view value) {
-    sum_.add(value);
-    statement_->bind_blob(++index_, value);
-  }
+  static void bind_key(Statement& to, int index, uint64_t key) { to.bind(index, key); }
+  static void bind_key(Statement& to, int index, std::string_view key) { to.bind_text(index, key); }
+  Statement& eraser(size_t key_columns);
+  void number(uint64_t value);
+  void text(std::string_view value);
+  void formatted(std::string value);
+  void bytes(std::string_view value);
 
   Connection& db_;
+  const char* const table_;
+  ColumnList (*const columns_)();
   RowSum sum_;
-  std::optional<Statement> statement_;
-  std::optional<Statement> eraser_;
+  // Each is prepared at its first use: a file that is only looked at may lack columns.
+  std::optional<Statement> put_one_, put_many_, eraser_;
+  Statement* statement_ = nullptr;  // that is being bound
+  size_t rows_missing_ = 0;         // until it can run
   int index_ = 0;
-  std::string ranges_, list_, numbers_;  // bound texts live until the statement has run
+  std::forward_list<std::string> formatted_;  // bound texts live until the statement has run
 };
 
-// SELECT of rows of one type: of all in the order of their key, if nothing else is said.
+// INSERT OR REPLACE of one type of row, used again and again.
 template <class Row>
-class RowReader {
+class RowWriter {
  public:
-  RowReader(Connection& db, OwnerPool& owners, const std::string& which = "ORDER BY 1, 2")
-      : sum_(Table<Row>::kName),
-        statement_(db, select_statement(db, Table<Row>::kName, Columns::of<Row>()) + " " + which),
-        owners_(owners) {}
+  explicit RowWriter(Connection& db) : writer_(db, Table<Row>::kName, &Columns::of<Row>) {}
 
-  Statement& statement() { return statement_; }  // to bind what `which` asks for, and to reset it
-  bool next() { return statement_.step(); }
-  // The row that next() found. False: it fails its checksum and must not be used (P11).
-  bool read(Row& row) {
-    column_ = 0;
+  void put(const Row& row) { put_all(std::span(&row, 1)); }
+  void put_all(std::span<const Row> rows) { put_all(rows, std::identity()); }
+  // `as_row` makes of each element a Row, or what has the same members. Its texts must be the
+  // element's own, not copies.
+  void put_all(const auto& elements, const auto& as_row) {
+    size_t left = elements.size();
+    for (const auto& element : elements) {
+      const auto& row = as_row(element);
+      writer_.begin_row(left--);
+      Table<Row>::visit(writer_, row);
+      writer_.end_row();
+    }
+  }
+  void erase(const auto&... key) { writer_.erase(key...); }
+
+ private:
+  ColumnWriter writer_;
+};
+
+// Fills the fields of rows from the values of their columns.
+class ColumnReader {
+ public:
+  ColumnReader(const char* table, OwnerPool& owners);
+  ~ColumnReader();
+
+  // False: the row fails its checksum and must not be used (P11).
+  template <class Row>
+  bool read(sqlite3_value** values, Row& row) {
+    values_ = next_ = values;
     readable_ = true;
     Table<Row>::visit(*this, row);
-    return sum_.take() == statement_.number(column_) && readable_;
+    return sum_.take() == static_cast<uint64_t>(sqlite3_value_int64(*next_)) && readable_;
   }
-  // The row's key, for messages about a row that can't be used.
-  std::string key() const { return std::string(statement_.bytes(0)); }
+  // The key of that row, for messages about a row that can't be used.
+  std::string key() const;
+  [[noreturn]] void fail(Connection& db) const;  // with such a message
 
   template <class Tag>
   void operator()(const char*, base::Id<Tag>& id) {
@@ -245,7 +251,7 @@ class RowReader {
   void operator()(const char*, uint64_t& value) { value = number(); }
   void operator()(const char*, uint32_t& value) { value = static_cast<uint32_t>(number()); }
   void operator()(const char*, bool& value) { value = number() != 0; }
-  void operator()(const char*, std::string& value) { value = text(); }
+  void operator()(const char*, std::string& value);
   void operator()(const char*, base::Mode& mode) {
     named(mode, base::Mode::kExclusive, base::mode_name);
   }
@@ -261,7 +267,7 @@ class RowReader {
   void operator()(const char*, base::EventType& type) {
     named(type, base::kLastEventType, base::event_type_name);
   }
-  void operator()(const char*, Blob<std::string> blob) { blob.bytes = text(); }
+  void operator()(const char* name, Blob<std::string> blob) { (*this)(name, blob.bytes); }
   void operator()(const char*, base::Secret& secret) {
     const std::string_view bytes = text();
     readable_ &= bytes.size() == base::kSecretBytes;
@@ -273,19 +279,13 @@ class RowReader {
     if (base::is_unset(field)) sum_.cut(before);
   }
   void digested_last(const char* name, auto& field) { (*this)(name, field); }
-  void operator()(const char*, base::ProvenName<std::string> proven) {
-    const std::string_view name = text();
-    proven.name = name.empty() ? base::kAnybody : name;
-  }
-  void operator()(const char*, std::vector<std::string>& lines) { lines = parse_lines(text()); }
+  void operator()(const char*, base::ProvenName<std::string> proven);
+  void operator()(const char*, std::vector<std::string>& lines);
   void operator()(const char*, Ranges& ranges) { readable_ &= parse_ranges(text(), ranges); }
   void operator()(const char*, std::vector<uint32_t>& numbers) {
     readable_ &= parse_numbers(text(), numbers);
   }
-  void owner(std::shared_ptr<const base::Owner>& owner) {
-    base::OwnerColumns::visit(*this, owner_);
-    owner = owners_.intern(owner_);
-  }
+  void owner(std::shared_ptr<const base::Owner>& owner);
 
  private:
   // Of an enum's values up to `last`, the one with the name that is read.
@@ -298,23 +298,54 @@ class RowReader {
     }
     readable_ = false;
   }
-  uint64_t number() {
-    const uint64_t value = statement_.number(column_++);
-    sum_.add(value);
-    return value;
-  }
-  std::string_view text() {
-    const std::string_view value = statement_.bytes(column_++);
-    sum_.add(value);
-    return value;
-  }
+  uint64_t number();
+  std::string_view text();
 
+  const char* const table_;
   RowSum sum_;
-  Statement statement_;
   OwnerPool& owners_;
   base::Owner owner_;
-  int column_ = 0;
+  sqlite3_value** values_ = nullptr;
+  sqlite3_value** next_ = nullptr;
   bool readable_ = true;
 };
+
+// SELECT of rows of one type: of all in the order of their key, if nothing else is said.
+template <class Row>
+class RowReader {
+ public:
+  RowReader(Connection& db, OwnerPool& owners, const std::string& which = "ORDER BY 1, 2")
+      : statement_(db, select_statement(db, Table<Row>::kName, Columns::of<Row>()) + " " + which),
+        values_(static_cast<size_t>(sqlite3_column_count(statement_.handle()))),
+        reader_(Table<Row>::kName, owners) {}
+
+  Statement& statement() { return statement_; }  // to bind what `which` asks for, and to reset it
+  bool next() { return statement_.step(); }
+  // The row that next() found, as ColumnReader::read().
+  bool read(Row& row) {
+    // No connection has a mutex, so SQLite allows to read these values as they are.
+    int column = 0;
+    for (auto& value : values_) value = sqlite3_column_value(statement_.handle(), column++);
+    return reader_.read(values_.data(), row);
+  }
+  std::string key() const { return reader_.key(); }
+
+ private:
+  Statement statement_;
+  std::vector<sqlite3_value*> values_;
+  ColumnReader reader_;
+};
+
+// Calls take(row) for each row of a table, in the order of its tree, which is that of the key.
+// `take` may move the row away. Throws kDamaged at a row that fails its checksum.
+template <class Row>
+void scan_table(Connection& db, OwnerPool& owners, const auto& take) {
+  ColumnReader reader(Table<Row>::kName, owners);
+  Row row;
+  scan_values(db, Table<Row>::kName, Columns::of<Row>(), [&](sqlite3_value** values) {
+    if (!reader.read(values, row)) reader.fail(db);
+    take(row);
+  });
+}
 
 }  // namespace holdfast::store

@@ -183,36 +183,22 @@ struct StateDb::Impl {
     return config;
   }
 
-  template <class Row>
-  uint64_t count_rows() {
-    Statement count(db_, std::string("SELECT count(*) FROM ") + Table<Row>::kName);
+  uint64_t count_rows(const char* table) {
+    Statement count(db_, std::string("SELECT count(*) FROM ") + table);
     return count.step() ? count.number(0) : 0;
   }
 
   template <class Row>
-  void read_row(RowReader<Row>& reader, Row& row) {
-    if (reader.read(row)) return;
-    db_.fail(Kind::kDamaged, std::string("table `") + Table<Row>::kName + "`: the row with key " +
-                                 reader.key() + " fails its checksum; " + kReplaceAdvice);
-  }
-
-  template <class Row>
   void load_table(std::vector<Row>& rows, OwnerPool& owners) {
-    rows.reserve(count_rows<Row>());  // growing costs more than counting
-    RowReader<Row> reader(db_, owners);
-    while (reader.next()) read_row(reader, rows.emplace_back());
+    rows.reserve(count_rows(Table<Row>::kName));  // growing costs more than counting
+    scan_table<Row>(db_, owners, [&](Row& row) { rows.push_back(std::move(row)); });
   }
 
   template <class Row>
   void read_table(const std::function<void(base::StatePiece)>& take) {
-    take(count_rows<Row>());
+    take(count_rows(Table<Row>::kName));
     OwnerPool owners;
-    RowReader<Row> reader(db_, owners);
-    while (reader.next()) {
-      Row row;
-      read_row(reader, row);
-      take(&row);
-    }
+    scan_table<Row>(db_, owners, [&](const Row& row) { take(&row); });
   }
 
   void read_pieces(const std::function<void(base::StatePiece)>& take) {
@@ -230,7 +216,7 @@ struct StateDb::Impl {
     const std::vector<base::PolicyRow> policies = load_policies();
     take(policies.size());
     for (const base::PolicyRow& policy : policies) take(&policy);
-    if (has_table(db_, "rule") && count_rows<base::RuleRow>() != 0) read_table<base::RuleRow>(take);
+    if (has_table(db_, "rule") && count_rows("rule") != 0) read_table<base::RuleRow>(take);
   }
 
   std::optional<std::string> verify() {
@@ -299,10 +285,8 @@ struct StateDb::Impl {
   template <class Row, class Key>
   void write_table(RowWriter<Row>& writer, const base::Changes<Row, Key>& changes) {
     for (const Key& key : changes.erase) erase(writer, key);
-    for (const Row& row : changes.put) {
-      writer.put(row);
-      level_ = std::max(level_, base::LevelOfRow::of(row));
-    }
+    writer.put_all(changes.put);
+    for (const Row& row : changes.put) level_ = std::max(level_, base::LevelOfRow::of(row));
   }
   template <class Tag>
   static void erase(auto& writer, base::Id<Tag> id) {
