@@ -165,7 +165,29 @@ TEST_CASE("library: a semaphore object admits several threads, and held() means 
   session.renew();
   REQUIRE(until([&] { return !mine->held(); }));
   CHECK_FALSE(seats.held());
+  CHECK_FALSE(Background<bool>([&] { return seats.held(); }).get());  // it may mean the lost one
+  mine.reset();
   CHECK(Background<bool>([&] { return seats.held(); }).get());
+}
+
+TEST_CASE("library: held() doesn't take a successor's grant for the caller's lost one") {
+  // Why: both threads would believe that they may write.
+  TestNode node;
+  Cell cell = connect(node);
+  Session session = cell.open_session();
+  Lock lock = session.lock("a");
+  auto mine = lock.acquire_async().get();
+  CHECK(lock.held());
+  cell.force_release("a", mine->token(), "it hangs");
+  session.renew();
+  REQUIRE(until([&] { return !mine->held(); }));
+  auto theirs = Background<std::optional<Grant>>([&] { return lock.acquire(); }).get();
+  CHECK_FALSE(lock.held());
+  mine.reset();
+  CHECK_FALSE(lock.held());
+  theirs.reset();
+  mine = lock.acquire_async().get();
+  CHECK(lock.held());
 }
 
 TEST_CASE("library: a grant that is handed over takes its agent along") {

@@ -816,7 +816,8 @@ class HOLDFAST_API Lock {
   const std::string& name() const;
   Mode mode() const;
   bool locked();  // held by anyone; linearizable
-  // This thread's grant of this object, or else the newest one, is certainly good now.
+  // This thread's grant of this object is certainly good now. If it has none: the object has
+  // grants, all are good, and this thread's last one wasn't lost. Grant::held() is exact.
   bool held() const;
   LockInfo info();
   void info_async(Callback<LockInfo> done);

@@ -121,6 +121,7 @@ struct Wait {
 
   const std::shared_ptr<SessionState> session;
   base::Instant until = base::kNever;
+  const Agent asker = Agent::this_thread();
   bool tries = false;
   client::CallId call = 0;  // engine
 };
@@ -138,7 +139,7 @@ struct LockState {
   LockState(std::shared_ptr<SessionState> session, std::string name, LockOptions options);
   // engine
   static Grant make_grant(std::shared_ptr<LockState> lock, std::shared_ptr<client::Hold> hold,
-                          Agent owner);
+                          Agent owner, Agent asker);
 
   const std::shared_ptr<SessionState> session;
   const std::string name;
@@ -146,8 +147,15 @@ struct LockState {
   std::set<std::shared_ptr<Wait>> waits;  // engine
 
   std::mutex mutex;
+  struct Holding {
+    Agent owner;
+    Agent asker;  // the thread that began the acquire, or that last called hand_over()
+    std::shared_ptr<const client::Hold> hold;
+  };
   // Under the mutex: the grants that nobody has begun to release, the newest last.
-  std::map<client::HoldId, std::pair<Agent, std::shared_ptr<const client::Hold>>> holds;
+  std::map<client::HoldId, Holding> holds;
+  // Under the mutex: the askers whose last grant was lost, and is released by now.
+  std::set<Agent> losers;
 };
 
 struct GrantState {

@@ -19,9 +19,10 @@ LockState::LockState(std::shared_ptr<SessionState> own_session, std::string own_
     : session(std::move(own_session)), name(std::move(own_name)), options(std::move(own_options)) {}
 
 Grant LockState::make_grant(std::shared_ptr<LockState> lock, std::shared_ptr<client::Hold> hold,
-                            Agent owner) {
+                            Agent owner, Agent asker) {
   const std::lock_guard guard(lock->mutex);
-  lock->holds[hold->facts.id] = {owner, hold};
+  lock->holds[hold->facts.id] = {owner, asker, hold};
+  lock->losers.erase(asker);
   return Grant(client::make_process_bound<GrantState>(lock, std::move(hold)));
 }
 
@@ -35,7 +36,7 @@ void acquire_through(const std::shared_ptr<LockState>& lock, const std::shared_p
   const Ref ref = engine.expect([lock, wait, agent, done = std::move(done)](Outcome&& outcome) {
     lock->waits.erase(wait);
     if (const auto* granted = std::get_if<client::Granted>(&outcome)) {
-      done(LockState::make_grant(lock, granted->holds.at(0), agent), nullptr);
+      done(LockState::make_grant(lock, granted->holds.at(0), agent, wait->asker), nullptr);
     } else if (const auto* failure = std::get_if<Failure>(&outcome)) {
       const Error error = to_error(*failure);
       done(std::nullopt, &error);
@@ -66,13 +67,16 @@ void release_grant(const std::shared_ptr<GrantState>& grant, const Finished& don
   if (grant->released.exchange(true)) {
     return fail_not_held(*grant, grant->was_lost ? "was lost" : "was released already", done);
   }
+  const Instant asked_at = rpc::boottime_now();
+  const bool was_lost = grant->hold->left(asked_at).ns == 0;
   grant->hold->give_up();
   {
     const std::lock_guard guard(grant->lock->mutex);
-    grant->lock->holds.erase(grant->hold->facts.id);
+    const auto holding = grant->lock->holds.extract(grant->hold->facts.id);
+    if (was_lost) grant->lock->losers.insert(holding.mapped().asker);
   }
   Engine& engine = *grant->cell().engine;
-  const bool runs = engine.run([&engine, grant, done, asked_at = rpc::boottime_now()] {
+  const bool runs = engine.run([&engine, grant, done, asked_at] {
     grant->lock->session->watchers.erase(grant->hold->facts.id);
     const auto note_loss = [weak = std::weak_ptr(grant), done](const Error* error) {
       const auto lost =
@@ -164,10 +168,14 @@ bool Lock::held() const {
   const auto& holds = state_->holds;
   if (holds.empty()) return false;
   const auto own = std::find_if(holds.rbegin(), holds.rend(), [](const auto& each) {
-    return each.second.first == Agent::this_thread();
+    return each.second.owner == Agent::this_thread();
   });
-  const auto& [owner, hold] = (own != holds.rend() ? own : holds.rbegin())->second;
-  return hold->left(rpc::boottime_now()).ns > 0;
+  const auto is_good = [now = rpc::boottime_now()](const auto& each) {
+    return each.second.hold->left(now).ns > 0;
+  };
+  if (own != holds.rend()) return is_good(*own);
+  // The caller may mean any of the grants, or one that it has lost.
+  return !state_->losers.contains(Agent::this_thread()) && std::ranges::all_of(holds, is_good);
 }
 bool Lock::locked() {
   return !info().holders.empty();
@@ -276,7 +284,8 @@ void Grant::hand_over(Agent to) {
     const std::lock_guard guard(state_->lock->mutex);
     const auto hold = state_->lock->holds.find(state_->hold->facts.id);
     if (hold == state_->lock->holds.end()) return;  // released
-    hold->second.first = to;
+    hold->second.owner = to;
+    hold->second.asker = Agent::this_thread();
   }
   state_->cell().run(
       [grant = state_, to] { grant->cell().engine->core().hand_over(*grant->hold, {to.id}); });

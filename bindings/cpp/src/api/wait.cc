@@ -62,14 +62,14 @@ PendingAcquire Session::acquire_all_async(std::vector<LockWish> wishes,
     if (call.value.empty()) call.value = wish.options.value;
     call.terms.push_back(detail::to_terms(wish.options));
   }
-  auto finish = [session = state_, agent, wishes = std::move(wishes),
+  auto finish = [session = state_, agent, asker = wait->asker, wishes = std::move(wishes),
                  done = std::move(done)](client::Outcome&& outcome) {
     if (const auto* granted = std::get_if<client::Granted>(&outcome)) {
       std::vector<Grant> grants;
       for (const auto& [name, options] : wishes) {
         grants.push_back(detail::LockState::make_grant(
             client::make_process_bound<detail::LockState>(session, name, options),
-            granted->holds.at(grants.size()), agent));
+            granted->holds.at(grants.size()), agent, asker));
       }
       done(std::move(grants), nullptr);
     } else if (const auto* failure = std::get_if<client::Failure>(&outcome)) {
