@@ -45,7 +45,8 @@ FLOORS = {
                 ("services/",), ("http/",), ("driver/",), ("watch/",), ("",)],
     "bindings/cli/": [("exit_codes.",), ("process/",), ("text/",), ("",), ("guard/",), ("wait/",),
                       ("run/",), ("load/", "backup/", "console/"), ("verbs/",), ("main.",)],
-    "bindings/cpp/src/": [("core/",), ("process/",), ("fence/", "wire/"), ("engine/",), ("api/",)],
+    "bindings/cpp/src/": [("core/",), ("core/handlers/",), ("core/core.cc",), ("process/",),
+                          ("fence/", "wire/"), ("engine/",), ("api/",)],
 }
 
 # The deterministic core takes time and random numbers as arguments and never waits: that is what

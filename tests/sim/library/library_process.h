@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "bindings/cpp/src/core/core.h"
+#include "bindings/cpp/src/core/router.h"
 #include "tests/sim/clock.h"
 #include "tests/sim/connections.h"
 #include "tests/sim/options.h"

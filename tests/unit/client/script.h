@@ -12,6 +12,8 @@
 #include <vector>
 
 #include "bindings/cpp/src/core/core.h"
+#include "bindings/cpp/src/core/outbox.h"
+#include "bindings/cpp/src/core/sessions.h"
 
 namespace holdfast::client {
 

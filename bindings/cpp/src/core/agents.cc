@@ -52,4 +52,9 @@ void Agents::remove(const Claimant& claimant) {
   by_number_.extract({claimant.session, claimant.at_cell.value, claimant.owner.value});
 }
 
+// Under a bare lease other processes acquire too, and none knows what the others have counted.
+base::HolderId Agents::next_holder(SessionId session) {
+  return {session != 0 ? ++last_holder_ : std::max<uint64_t>(random_.next(), 1)};
+}
+
 }  // namespace holdfast::client

@@ -5,6 +5,7 @@
 // it from then on, and its former owner under another one.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
 #include <set>
@@ -33,11 +34,17 @@ class Agents {
   void remove(const Claimant& claimant);
   size_t claims() const { return by_owner_.size(); }
 
+  // Each acquire names a holder of its own. Session 0: it is under a bare lease.
+  base::HolderId next_holder(SessionId session);
+  // An adopted lease has holders that aren't ours, and new ones must not be taken for them.
+  void skip_holders() { last_holder_ = std::max(last_holder_, random_.next() >> 2); }
+
  private:
   using Key = std::array<uint64_t, 3>;
   bool is_free_for(SessionId session, uint64_t number, uint64_t owner) const;
 
   base::Random& random_;
+  uint64_t last_holder_ = 0;
   // The same claims in both.
   std::multiset<Key> by_owner_;   // session, owner, number
   std::multiset<Key> by_number_;  // session, number, owner

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <algorithm>
+#include <array>
 
 #include "bindings/cpp/src/core/op.h"
 #include "bindings/cpp/src/core/pool.h"
@@ -15,30 +16,28 @@ class Calls {
  public:
   Op& make(OpKind kind, Ref ref, base::Instant deadline) {
     Op& op = ops_.take();
-    HF_ASSERT(op.slot <= kSlotMask);
     op.kind = kind;
     op.ref = ref;
-    op.deadline = deadline;
-    op.order = ++last_order_;
-    background_ += op.is_background();
-    questions_ += kind == OpKind::kQuestion;
+    ++counts_[static_cast<size_t>(kind)];
+    set_deadline(op, deadline);
     return op;
+  }
+  void change_kind(Op& op, OpKind kind) {
+    --counts_[static_cast<size_t>(op.kind)];
+    ++counts_[static_cast<size_t>(kind)];
+    op.kind = kind;
   }
   void remove(Op& op) {
     timers_.drop(op.slot);
-    background_ -= op.is_background();
-    questions_ -= op.kind == OpKind::kQuestion;
+    --counts_[static_cast<size_t>(op.kind)];
     ops_.give_back(op);
   }
   void recycle() { ops_.recycle(); }
 
   // Null: the op is over, or the request is an earlier attempt.
-  Op* find(CallId id) {
-    Op* op = ops_.find(id & kSlotMask);
-    return op != nullptr && op->id() == id ? op : nullptr;
-  }
+  Op* find(CallId id) { return ops_.find(id); }
   Op* find_sent(RequestId request) {
-    Op* op = ops_.find(request & kSlotMask);
+    Op* op = ops_.in_slot(request & kSlotMask);
     return op != nullptr && op->in_flight == request ? op : nullptr;
   }
   // `visit` may make and remove ops.
@@ -46,28 +45,39 @@ class Calls {
   void for_each(Visit visit) {
     ops_.for_each(visit);
   }
-  template <class Test>
-  bool any_of(Test test) {
-    bool found = false;
-    for_each([&](Op& op) { found = found || test(op); });
-    return found;
+  size_t size() const { return ops_.used(); }
+  size_t count(OpKind kind) const { return counts_[static_cast<size_t>(kind)]; }
+
+  void set_deadline(Op& op, base::Instant at) {
+    op.deadline = at;
+    timers_.set(op.slot, timer_of(op));
+  }
+  void set_resend(Op& op, base::Instant at) {
+    op.resend_at = at;
+    timers_.set(op.slot, timer_of(op));
+  }
+  base::Instant next_timer() const { return timers_.next(); }
+  Op* due(base::Instant now) {
+    return next_timer() <= now ? ops_.in_slot(timers_.first()) : nullptr;
   }
 
-  size_t size() const { return ops_.used(); }
-  size_t questions() const { return questions_; }
-  bool is_idle() const { return size() == background_; }
-
-  // To be called after a change of the op's deadline or resend_at.
-  void arm(const Op& op) { timers_.set(op.slot, std::min(op.deadline, op.resend_at)); }
-  base::Instant next_timer() const { return timers_.next(); }
-  Op* due(base::Instant now) { return next_timer() <= now ? &ops_.at(timers_.first()) : nullptr; }
+  void check_invariants() {
+    std::array<size_t, kOpKinds> counts{};
+    for_each([&](const Op& op) {
+      ++counts[static_cast<size_t>(op.kind)];
+      HF_ASSERT(timers_.at(op.slot) == timer_of(op));
+      HF_ASSERT(!op.is_mutation() || std::holds_alternative<locks::Command>(op.request));
+    });
+    HF_ASSERT(counts == counts_);
+    HF_ASSERT(timers_.empty() || ops_.in_slot(timers_.first()) != nullptr);
+  }
 
  private:
+  static base::Instant timer_of(const Op& op) { return std::min(op.deadline, op.resend_at); }
+
   Pool<Op> ops_;
   TimerHeap timers_;  // by slot
-  uint64_t last_order_ = 0;
-  size_t background_ = 0;
-  size_t questions_ = 0;
+  std::array<size_t, kOpKinds> counts_{};
 };
 
 }  // namespace holdfast::client

@@ -6,15 +6,7 @@
 // a little later. A completion is reported exactly once for every non-zero ref. Not thread-safe. No
 // threads, no clock, no randomness but the seed: the simulator drives the same object.
 //
-// Each part owns its state, and Core joins them:
-//   Calls     the ops under way, and their timers
-//   Numbers   exactly once (G7)
-//   Outbox    what is sent when; room at the cell
-//   Waits     crowds, and the numbers of agents
-//   Holds     whether a grant is still held (G4)
-//   Sessions  renewals and local deadlines (G4)
-//   Router    which node leads, and whether it is of this client's cell
-//   Surveys   the status of all members
+// Core only passes each event to its handler. Go on reading in handlers/core_state.h.
 #pragma once
 
 #include <cstdint>
@@ -23,20 +15,18 @@
 #include <string>
 #include <vector>
 
-#include "bindings/cpp/src/core/sessions.h"
-#include "bindings/cpp/src/core/surveys.h"
-#include "bindings/cpp/src/core/waits.h"
+#include "bindings/cpp/src/core/holds.h"
+#include "bindings/cpp/src/core/messages.h"
+#include "lockcore/base/limits.h"
 
 namespace holdfast::client {
 
 // How long past an acquire's timeout its cancelling may take before the caller is told
 // `unavailable`.
 constexpr base::Duration kCancelGrace = base::Duration::from_ms(1000);
-// Between attempts after a refusal that may pass.
-constexpr base::Duration kRefusedPause = base::Duration::from_ms(100);
-// Shutting down: closing leases, and the last word, may take this long.
-constexpr base::Duration kShutdownWait = base::Duration::from_ms(1000);
-constexpr base::Duration kForgetWait = base::Duration::from_ms(200);
+// The waits of all sessions that make a crowd. The rest of the client's room is for other calls.
+constexpr size_t kCrowd = 1'000;
+static_assert(kCrowd < base::kMaxAnswersPerClient);
 
 struct Options {
   std::vector<std::string> endpoints;
@@ -88,15 +78,18 @@ struct SetValueCall {
   std::string value;
 };
 
+struct CoreState;
+struct Session;
+class Router;
+
 class Core {
  public:
   Core(Options options, uint64_t seed);
-  Core(const Core&) = delete;  // its parts refer to each other
-  Core& operator=(const Core&) = delete;
+  ~Core();
 
   // -- callers' calls. Each is completed once, if its ref isn't 0 ---------------------------------
   void open(Ref ref, OpenCall call, base::Instant now, Effects& fx);  // Opened
-  // A session for a living lease. Completed when whoever had it can't believe in it any more:
+  // A session for a living lease. Completed when its former owner can't believe in it any more:
   // within its ttl. Opened.
   void adopt(Ref ref, AdoptCall call, base::Instant now, Effects& fx);
   // Granted, with a Hold for each lock of a session; or NotAcquired.
@@ -132,8 +125,6 @@ class Core {
   // Closes all sessions, says goodbye, then Effects::shut_down. Calls under way end with
   // `cancelled`.
   void shut_down(base::Instant now, Effects& fx);
-  // Whether something that was given back, a lock or a lease, isn't known to the cell yet.
-  bool owes();
 
   // -- events -------------------------------------------------------------------------------------
   void on_connected(ConnectionId connection, base::Instant now, Effects& fx);
@@ -148,118 +139,18 @@ class Core {
   base::Instant next_timer() const;
 
   // -- what is known ------------------------------------------------------------------------------
-  const Session* session(SessionId id) { return sessions_.find(id); }
-  const Router& router() const { return router_; }
-  size_t under_way() const { return calls_.size(); }
-  size_t questions() const { return calls_.questions(); }  // of these
-  void check_invariants();                                 // between events
+  bool owes();  // the cell doesn't know yet of a lock or a lease that was given back
+  const Session* session(SessionId id);
+  const Router& router() const;
+  size_t under_way() const;
+  size_t questions() const;  // of these
+  void check_invariants();   // between events
 
  private:
-  // core.cc: ops, sending
-  void begin_event();
-  void settle(base::Instant now, Effects& fx);
-  // The session, if it lives; else the call is completed with lease_lost.
-  Session* living(SessionId id, Ref ref, Effects& fx);
-  void set_patience(Op& op, const std::optional<base::Duration>& timeout, base::Instant now);
-  Op& make_under(SessionId session, OpKind kind, Ref ref, base::Instant deadline);  // or under 0
-  void begin_acquire(Op& op, AcquireCall call, base::LeaseId lease, base::Instant now);
-  void cancel_op(Op& op, base::Instant now, Effects& fx);
-  void send_release(Ref ref, SessionId session, locks::Release body, base::Instant now);
-  void pump(base::Instant now, Effects& fx);
-  void finish(Op& op, Effects& fx);  // over and forgotten
-  void complete(Op& op, Outcome outcome, Effects& fx);
-  void requeue(Op& op, base::Instant now, Effects& fx);
-  // All that is in flight on `lost`, or, if that is 0, anywhere but at the current leader's.
-  void requeue_in_flight(ConnectionId lost, base::Instant now, Effects& fx);
-  void forget_closed(base::Instant now, Effects& fx);
-  void ask(const Surveys::Question& question, base::Instant now, Effects& fx);
-  Failure out_of_time(const Op& op, base::Instant now) const;
+  CoreState& begin_event(base::Instant now);
+  void end_event(Effects& fx);
 
-  // core_holds.cc
-  Granted make_holds(Op& acquire, const locks::Granted& answer, base::Instant now);
-  void give_back(Hold& hold, Ref ref, base::Instant now, Effects& fx);
-  void end_conversion(Op& convert);
-  void release_converted(base::Instant now, Effects& fx);
-  void check_holds(Request question, std::vector<Doubt> doubts, base::Instant now);
-  void on_checked(Op& op, const Response& response, base::Instant now, Effects& fx);
-
-  // core_answers.cc: what responses mean
-  void on_answer(Op& op, const locks::Answer& answer, base::Instant now, Effects& fx);
-  void on_error(Op& op, const base::Error& error, ConnectionId from, base::Instant now,
-                Effects& fx);
-  void on_refused(Op& op, const base::Error& error, base::Instant now, Effects& fx);
-  void on_unknown_client(Op& op, Effects& fx);
-  void leave_cell(base::Instant now, Effects& fx);
-  void on_register_refused(Op& op, const base::Error& error, base::Instant now, Effects& fx);
-  void on_final_error(Op& op, const base::Error& error, base::Instant now, Effects& fx);
-  void on_call_failed(Op& op, const CallFailed& failed, base::Instant now, Effects& fx);
-  void on_opened(Op& op, const locks::LeaseOpened& opened, base::Instant now, Effects& fx);
-  void on_granted(Op& op, const locks::Granted& granted, base::Instant now, Effects& fx);
-  void on_txn_done(Op& op, locks::TxnDone done, Effects& fx);
-  void on_cancel_answer(Op& cancel, const locks::Answer& answer, base::Instant now, Effects& fx);
-  void on_acquire_error(Op& op, const base::Error& error, base::Instant now, Effects& fx);
-  void on_release_error(Op& op, const base::Error& error, base::Instant now, Effects& fx);
-  void on_renew_response(Op& op, const RenewResponse& response, base::Instant now, Effects& fx);
-  void conclude(Op& op, Outcome outcome, Effects& fx);  // complete and finish
-  Outcome given_up_outcome(const Op& op) const;
-  void give_up(Op& op, GivingUp why, base::Instant now);
-  void on_given_back(Op& op, Effects& fx);
-  void return_late_grant(Op& acquire, const std::vector<base::Token>& tokens);
-  void pause(Op& op, base::Instant now);
-
-  // core_sessions.cc: sessions' lives, time running out, the end
-  bool is_owed(const Op& op) const;
-  void on_out_of_time(Op& op, base::Instant now, Effects& fx);
-  static base::Duration counted_ttl(uint64_t ttl_ms, bool drop_on_disconnect);
-  Session& add_session(const Op& op, const locks::LeaseOpened& lease, base::Instant sent,
-                       base::Instant now);
-  void on_ttl_set(Op& op, base::Instant now, Effects& fx);
-  void on_ttl_refused(const Op& op, base::Instant now);
-  void claim(Session& session, base::Instant now);
-  static RenewRequest& renewal_of(Op& op, base::ClientId client);
-  void send_renewal(const Session& session, Ref ref, base::Instant deadline);
-  void renew_due(base::Instant now, Effects& fx);
-  void unanswered(Op& renewal, base::Instant again);
-  void watch_sessions(base::Instant now, Effects& fx);
-  void lose(Session& session, Failure why, base::Instant now, Effects& fx);
-  bool end_session(Session& session, SessionEvent event, Effects& fx);
-  void end_ops(Session& session, const Failure& why, base::Instant now, Effects& fx);
-  void drop_session(SessionId id);
-  void close_lease(Ref ref, SessionId session, base::LeaseId lease, base::Duration ttl,
-                   base::Instant deadline, std::string note = {});
-  void continue_shutdown(base::Instant now, Effects& fx);
-
-  // core_adoption.cc
-  Op& go_on_with(Op& op, OpKind kind, Effects& fx);
-  bool is_adopting(base::LeaseId lease);
-  bool has_other_secret(const AdoptCall& call);
-  void on_adopted(Op& op, const locks::LeaseOpened& opened, Effects& fx);
-  void on_time_left(Op& op, base::Duration left, base::Instant now, Effects& fx);
-  void on_adoption_renewed(Op& op, base::Instant sent, base::Instant now, Effects& fx);
-  void on_usable(Op& op, base::Instant now, Effects& fx);
-
-  const Options options_;
-  base::Random random_;
-  Router router_{options_.endpoints, random_};
-  Surveys surveys_{router_};
-  Sessions sessions_;
-  Calls calls_;
-  Numbers numbers_;
-  Outbox outbox_{calls_, numbers_, router_};
-  Agents agents_{random_};
-  Waits waits_{calls_, outbox_, agents_, options_.crowd};
-  Holds holds_{agents_};
-
-  ConnectionId current_ = 0;  // where the last things were sent
-  bool registering_ = false;
-  uint64_t last_holder_ = 0;
-  // Gathered during an event, and seen to at its end.
-  Router::Questions questions_;
-  std::vector<std::pair<std::shared_ptr<Hold>, Ref>> converted_releases_;
-
-  base::Instant shutdown_until_ = base::kNever;  // kNever: not shutting down
-  bool forgotten_ = false;                       // the last word was said
-  bool over_ = false;
+  const std::unique_ptr<CoreState> state_;
 };
 
 }  // namespace holdfast::client

@@ -138,9 +138,9 @@ void Holds::on_converted(Hold& hold, base::Token token, base::Mode mode) {
   hold.mode_ = mode;
 }
 
-std::optional<Ref> Holds::end_conversion(Hold& hold) {
-  hold.conversion_ = 0;
-  return std::exchange(hold.release_, std::nullopt);
+void Holds::end_conversion(const std::shared_ptr<Hold>& hold) {
+  hold->conversion_ = 0;
+  if (const auto ref = std::exchange(hold->release_, {})) converted_.emplace_back(hold, *ref);
 }
 
 // -- giving back ----------------------------------------------------------------------------------
@@ -264,6 +264,7 @@ void Holds::check_invariants() const {
     }
   }
   HF_ASSERT(count == by_object_.size());
+  HF_ASSERT(converted_.empty());
   for (const auto& [end, hold] : by_end_) HF_ASSERT(keeps(*hold));
 }
 

@@ -15,6 +15,7 @@
 #include <optional>
 #include <string>
 #include <tuple>
+#include <utility>
 #include <vector>
 
 #include "bindings/cpp/src/core/agents.h"
@@ -103,8 +104,10 @@ class Holds {
   std::optional<Failure> refuse_conversion(const Hold& hold, base::Instant now) const;
   void begin_conversion(Hold& hold, CallId call) { hold.conversion_ = call; }
   void on_converted(Hold& hold, base::Token token, base::Mode mode);
-  // Returns the caller of a release that has waited for the conversion.
-  std::optional<Ref> end_conversion(Hold& hold);
+  void end_conversion(const std::shared_ptr<Hold>& hold);
+  // The releases whose conversions have ended in this event, each with its caller.
+  using Releases = std::vector<std::pair<std::shared_ptr<Hold>, Ref>>;
+  Releases take_converted() { return std::exchange(converted_, {}); }
 
   // -- giving back --------------------------------------------------------------------------------
   // The program released the hold at `asked_at`. Returns the answer if the release has failed.
@@ -140,6 +143,7 @@ class Holds {
   std::map<SessionId, OfSession> holds_;
   std::map<ObjectKey, const Hold*> by_object_;
   std::map<std::pair<base::Instant, HoldId>, std::shared_ptr<Hold>> by_end_;  // with a max_hold
+  Releases converted_;
   HoldId last_id_ = 0;
 };
 

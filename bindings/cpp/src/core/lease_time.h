@@ -6,6 +6,10 @@
 
 namespace holdfast::client {
 
+constexpr base::Duration ttl_of(uint64_t ms) {
+  return base::Duration::from_ms(static_cast<int64_t>(ms));
+}
+
 // ttl * (1 - 2ε), rounded down: a deadline that is a nanosecond early costs nothing, one that is a
 // nanosecond late is a promise broken. The largest ttl, 24 h in ns times 1000, is below 2^63.
 constexpr base::Duration certain_for(base::Duration ttl) {

@@ -35,4 +35,19 @@ Failure to_failure(const base::Error& error) {
   return {code, error.message, error.detail};
 }
 
+Failure lock_lost(const std::string& why) {
+  return {Code::lock_lost, "the lock was lost: " + why};
+}
+
+Failure cell_closed() {
+  return {Code::cancelled, "the connection to the cell was closed", {{"connection", "closed"}}};
+}
+
+std::optional<std::string> detail_of(const base::Error& error, std::string_view name) {
+  for (const auto& [key, value] : error.detail) {
+    if (key == name) return value;
+  }
+  return std::nullopt;
+}
+
 }  // namespace holdfast::client

@@ -36,9 +36,12 @@ class Hold;
 struct Failure {
   Code code = Code::internal;
   std::string message;
-  std::vector<std::pair<std::string, std::string>> detail;
+  std::vector<std::pair<std::string, std::string>> detail = {};
 };
 Failure to_failure(const base::Error& error);
+Failure lock_lost(const std::string& why);
+Failure cell_closed();
+std::optional<std::string> detail_of(const base::Error& error, std::string_view name);
 
 // -- requests to a node --------------------------------------------------------------------------
 struct RegisterRequest {};
@@ -142,6 +145,8 @@ struct RenewResponse {
   std::vector<uint32_t> losses = {};        // likewise
   std::vector<bool> unnamed = {};           // it has no proven name yet, and this client has one
   std::optional<base::Error> refusal = {};  // why the rules forbid one that isn't alive
+
+  bool has_one_alive() const { return alive.size() == 1 && alive[0]; }
 };
 struct Verified {
   bool valid = false;
@@ -287,6 +292,9 @@ struct Effects {
   std::vector<SessionEvent> session_events;
   bool shut_down = false;  // all is said: the driver may end
 
+  void complete(Ref ref, Outcome&& outcome) {
+    if (ref != 0) completions.push_back({ref, std::move(outcome)});
+  }
   void clear() {
     trusted.clear();
     connects.clear();

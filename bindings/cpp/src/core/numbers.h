@@ -31,6 +31,8 @@ class Numbers {
   bool has_room() const;
   size_t unanswered() const { return unanswered_.size(); }
 
+  void check_invariants() const;
+
  private:
   base::ClientId client_;
   uint64_t last_ = 0;

@@ -2,8 +2,8 @@
 #pragma once
 
 #include <cstdint>
-#include <memory>
-#include <string>
+#include <optional>
+#include <variant>
 #include <vector>
 
 #include "bindings/cpp/src/core/holds.h"
@@ -21,90 +21,82 @@ enum class OpKind : uint8_t {
   kConvert,
   kCancelWait,
   kRelease,
-  kSetValue,
   kSetTtl,
   kTxn,
+  kSetValue,
   kCommand,  // any other whose answer is Done
   kForget,
-  // The others may be sent as often as one likes.
+  // The others may be sent any number of times.
   kRegister,
   kRenew,
   kRead,
-  kReadAnywhere,  // for whichever node
+  kReadAnywhere,  // any node may answer
   kCheck,         // asks whether holds were taken by force
-  kQuestion,      // a status question of the router or a survey, for one certain node
-  kAdopted,       // nothing is sent: until whoever had the lease can't believe in it any more
+  kQuestion,      // asks one certain node for its status
+  kAdopted,       // sends nothing: waits until the former owner can't believe in the lease any more
 };
+constexpr size_t kOpKinds = static_cast<size_t>(OpKind::kAdopted) + 1;
 
-// Why an acquire or convert is being cancelled.
-enum class GivingUp : uint8_t {
-  kNo,
-  kTimeout,    // its time is up
-  kCancelled,  // the caller says so
-  kRefused,  // a later copy was refused outside the log: what became of the first is to be settled
+// -- what only some ops need ----------------------------------------------------------------------
+
+struct Opening {      // kOpen
+  bool keep = false;  // the lease becomes a session
+  bool renew_by_hand = false;
 };
-
-// A CallId and a RequestId are a growing number with the op's slot below it.
-constexpr int kSlotBits = 24;
-constexpr uint64_t kSlotMask = (1u << kSlotBits) - 1;
-
-// A lease that is being taken over, from its answer on.
-struct Adoption {
+struct Adoption {  // each step of an adoption: kAdopt, kRead, kRenew and kAdopted
   locks::LeaseOpened lease;
-  base::Instant usable_from;  // once its time left is known
+  bool renew_by_hand = false;
+  base::Instant usable_from;
+};
+// A kAcquire or kConvert that is being cancelled, and each kRelease that gives its late grant back.
+struct GivenUp {
+  std::optional<Failure> failure;  // for the caller, once all is settled; nothing: NotAcquired
+  bool is_wanted = false;          // only a copy has failed: the caller still takes a grant
+  CallId wait = 0;                 // the kAcquire or kConvert
+  CallId cancel = 0;               // its kCancelWait
+};
+struct Cancelling {  // kCancelWait
+  CallId wait = 0;
+};
+struct Renewal {                    // a kRenew of sessions
+  std::vector<SessionId> sessions;  // parallel to the leases of the request
+};
+struct Check {  // kCheck
+  std::vector<Doubt> doubts;
+};
+struct Question {  // kQuestion
+  uint32_t node = 0;
+  uint64_t survey = 0;  // 0: the router asks
 };
 
 struct Op {
+  // Calls keeps these.
   uint32_t slot = 0;
   bool used = false;
-
   OpKind kind = OpKind::kRead;
-  Ref ref = 0;
-  Request request;
-  SessionId session = 0;  // 0: of no session
-  // With a caller: when it wants an answer. Without: when nobody cares any more.
+  CallId id = 0;
+  // With a caller: when the caller wants an answer. Without one: when the core stops trying.
   base::Instant deadline = base::kNever;
-  bool deadline_until_sent = false;  // the deadline falls away with the first sending
-
-  // Sending.
-  uint64_t order = 0;  // of creation: what has to be sent anew is sent in this order
-  bool queued = false;
   base::Instant resend_at = base::kNever;  // after a refusal that may pass
-  ConnectionId connection = 0;             // in flight there; 0: not in flight
-  RequestId in_flight = 0;
+
+  // The handlers keep these.
+  Ref ref = 0;
+  SessionId session = 0;  // 0: of no session
+  Request request;
+  std::variant<std::monostate, Opening, Adoption, GivenUp, Cancelling, Renewal, Check, Question>
+      context;
+  bool wait = false;                 // its answer may take for ever
+  bool deadline_until_sent = false;  // the deadline falls away with the first sending
+  bool heard = false;                // the cell has applied the command, and read its OpId
+
+  // Outbox keeps these.
+  bool queued = false;
   uint32_t attempts = 0;
+  ConnectionId connection = 0;  // in flight there; 0: not in flight
+  RequestId in_flight = 0;
   base::Instant first_sent;
   base::Instant last_sent;
 
-  bool heard = false;  // the cell has applied the mutation, and so taken note of what it told
-
-  // kAcquire, kConvert, kRead, kCancelWait, and a kRelease of a grant that came too late.
-  bool wait = false;
-  GivingUp giving_up = GivingUp::kNo;  // kRelease: of the acquire whose grant it gives back
-  CallId gives_back_from = 0;          // kRelease: that acquire
-  CallId partner = 0;                  // the waiting op's kCancelWait and the other way round
-  Failure refusal;                     // of kRefused
-
-  // kOpen: becomes a session. kClose: the time after which the lease is surely over.
-  // kSetTtl: what the session counted on before.
-  bool keep = false;
-  base::Duration ttl;
-  bool renew_by_hand = false;  // kOpen, and each step of an adoption
-
-  // kRenew: the sessions, parallel to the leases of the request; empty: a lease of no session.
-  std::vector<SessionId> sessions;
-
-  // kRead, kRenew and kAdopted: a step of an adoption.
-  std::unique_ptr<Adoption> adoption;
-
-  std::shared_ptr<Hold> hold;  // kConvert
-  std::vector<Doubt> doubts;   // kCheck
-
-  // kQuestion.
-  uint32_t node = 0;
-  uint64_t survey = 0;  // 0: the router's
-
-  CallId id() const { return (order << kSlotBits) | slot; }
   bool is_mutation() const { return kind <= OpKind::kForget; }
   bool takes() const { return kind == OpKind::kOpen || kind == OpKind::kAdopt || may_queue(); }
   // The cell lets these go beyond a client's limits, so that it gets out of them.
@@ -112,37 +104,35 @@ struct Op {
     return kind == OpKind::kClose || kind == OpKind::kCancelWait || kind == OpKind::kRelease ||
            kind == OpKind::kForget;
   }
-  // A shutdown doesn't wait for these.
-  bool is_background() const {
-    return kind == OpKind::kQuestion || kind == OpKind::kRenew || kind == OpKind::kCheck;
-  }
   // Nobody counts on the leader's answer.
   bool is_for_anybody() const { return kind == OpKind::kReadAnywhere || kind == OpKind::kQuestion; }
   // May have to wait in a queue of the cell, and be cancelled there.
   bool may_queue() const { return kind == OpKind::kAcquire || kind == OpKind::kConvert; }
 
+  // Null: the op has another context, or none.
+  template <class Context>
+  Context* find() {
+    return std::get_if<Context>(&context);
+  }
+  bool is_given_up() const { return std::holds_alternative<GivenUp>(context); }
+  bool is_wanted() const { return !is_given_up() || std::get<GivenUp>(context).is_wanted; }
+
   // Of mutations.
   locks::Command& command() { return std::get<locks::Command>(request); }
-  const locks::Command& command() const { return std::get<locks::Command>(request); }
   template <class Body>
   Body& body() {
     return std::get<Body>(command().body);
   }
   template <class Body>
   const Body& body() const {
-    return std::get<Body>(command().body);
+    return std::get<Body>(std::get<locks::Command>(request).body);
   }
-  uint64_t number() const { return is_mutation() ? command().op.number : 0; }  // 0: none yet
-  locks::Command& make_command() { return request.emplace<locks::Command>(); }
-
-  // As new, but the vectors inside `request` and `sessions` may keep their memory.
-  void reset() {
-    Request kept = std::move(request);
-    std::vector<SessionId> kept_sessions = std::move(sessions);
-    *this = Op{};
-    request = std::move(kept);
-    sessions = std::move(kept_sessions);
-    sessions.clear();
+  bool fits(const locks::Granted& granted) const {  // it has a token for each lock of this op
+    return granted.tokens.size() ==
+           (kind == OpKind::kAcquire ? body<locks::Acquire>().locks.size() : 1);
+  }
+  uint64_t number() const {  // 0: none yet
+    return is_mutation() ? std::get<locks::Command>(request).op.number : 0;
   }
 };
 

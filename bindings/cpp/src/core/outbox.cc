@@ -10,8 +10,7 @@ using base::kNever;
 Outbox::Queue& Outbox::enqueue(Op& op) {
   HF_ASSERT(op.in_flight == 0 && !op.queued);
   op.queued = true;
-  op.resend_at = kNever;
-  calls_.arm(op);
+  calls_.set_resend(op, kNever);
   ++queued_;
   queued_mutations_ += op.is_mutation();
   if (op.kind == OpKind::kReadAnywhere) return for_anybody_;
@@ -20,11 +19,17 @@ Outbox::Queue& Outbox::enqueue(Op& op) {
 }
 
 void Outbox::submit(Op& op) {
-  enqueue(op).push_back(op.id());
+  enqueue(op).push_back(op.id);
 }
 
 void Outbox::resubmit(Op& op) {
-  enqueue(op).push_front(op.id());
+  enqueue(op).push_front(op.id);
+}
+
+void Outbox::resubmit_as_new(Op& op) {
+  numbers_.drop(op.command().op);
+  op.attempts = 0;
+  resubmit(op);
 }
 
 void Outbox::withdraw(Op& op) {
@@ -80,11 +85,7 @@ void Outbox::transmit(Op& op, ConnectionId connection, base::Duration patience, 
   }
   if (op.attempts++ == 0) op.first_sent = now;
   op.last_sent = now;
-  if (op.deadline_until_sent) {
-    op.deadline_until_sent = false;
-    op.deadline = kNever;
-    calls_.arm(op);
-  }
+  if (std::exchange(op.deadline_until_sent, false)) calls_.set_deadline(op, kNever);
   op.connection = connection;
   op.in_flight = (++last_request_ << kSlotBits) | op.slot;
   fx.sends.push_back({connection, op.in_flight, &op.request});

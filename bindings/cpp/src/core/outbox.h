@@ -5,6 +5,7 @@
 #pragma once
 
 #include <deque>
+#include <utility>
 
 #include "bindings/cpp/src/core/calls.h"
 #include "bindings/cpp/src/core/numbers.h"
@@ -18,6 +19,8 @@ constexpr size_t kMaxUnderWay = 512;
 // The client can't tell a wait that is queued at the cell from one that is about to be granted.
 // If no answer makes room for this long, further waits are sent, and the cell refuses them.
 constexpr base::Duration kRoomPatience = base::Duration::from_ms(1000);
+// Between attempts after a refusal that may pass.
+constexpr base::Duration kRefusedPause = base::Duration::from_ms(100);
 
 class Outbox {
  public:
@@ -25,10 +28,14 @@ class Outbox {
       : calls_(calls), numbers_(numbers), router_(router) {}
 
   void submit(Op& op);
-  void resubmit(Op& op);  // ahead of the others
+  void resubmit(Op& op);         // ahead of the others
+  void resubmit_as_new(Op& op);  // the same, if the cell has no record of its number
+  void pause(Op& op, base::Instant now) { calls_.set_resend(op, now + kRefusedPause); }
   void withdraw(Op& op);  // if it is queued
 
   void send_to_anybody(base::Instant now, Effects& fx);
+  // True: the last ops went to another leader.
+  bool turn_to(ConnectionId leader) { return std::exchange(leader_, leader) != leader; }
   void send_to_leader(base::Instant now, Effects& fx);
   // Sends at once. The leader's silence is noticed within `patience`.
   void transmit(Op& op, ConnectionId connection, base::Duration patience, base::Instant now,
@@ -65,6 +72,7 @@ class Outbox {
   base::Instant full_since_ = base::kNever;  // a wait has found no room, and there was none since
   base::Instant send_anyway_at_ = base::kNever;
 
+  ConnectionId leader_ = 0;
   // In flight to a leader.
   size_t waiting_ = 0;   // their answers may take for ever
   size_t ordinary_ = 0;  // all others; of these:

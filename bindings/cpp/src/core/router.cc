@@ -5,6 +5,7 @@
 #include <span>
 #include <utility>
 
+#include "lockcore/base/assert.h"
 #include "lockcore/base/mutant.h"
 
 namespace holdfast::client {
@@ -14,13 +15,6 @@ using base::Instant;
 using base::kNever;
 
 namespace {
-
-std::string_view detail_of(const base::Error& error, std::string_view name) {
-  for (const auto& [key, value] : error.detail) {
-    if (key == name) return value;
-  }
-  return {};
-}
 
 uint64_t number_of(std::string_view text) {
   uint64_t value = 0;
@@ -224,16 +218,16 @@ void Router::close_all(Effects& fx) {
 
 // -- seeking --------------------------------------------------------------------------------------
 
-void Router::seek(Instant now, Effects& fx, Questions& ask) {
+void Router::seek(Instant now, Effects& fx) {
   if (leader_ != kNone || seeking_) return;
   seeking_ = true;
   slack_ = {};
   // A node that names itself active and yet refuses must not be asked without a pause.
   next_round_ = last_round_.ns == 0 ? now : std::max(now, last_round_ + kMinRound);
-  if (next_round_ <= now) round(now, fx, ask);
+  if (next_round_ <= now) round(now, fx);
 }
 
-void Router::round(Instant now, Effects& fx, Questions& ask) {
+void Router::round(Instant now, Effects& fx) {
   for (uint32_t i = 0; i < nodes_.size(); ++i) {
     Node& node = nodes_[i];
     if (!node.keep && node.connection == 0) continue;
@@ -249,7 +243,7 @@ void Router::round(Instant now, Effects& fx, Questions& ask) {
         break;
       case Node::State::kUp:
         if (!node.asked) {
-          ask.push_back(i);
+          questions_.push_back(i);
         } else if (deadline(node.asked_at, kDeadConnection) <= now) {
           drop_silent(node, "does not answer", now, fx);
         }
@@ -277,7 +271,7 @@ Instant Router::deadline(Instant since, Duration limit) const {
   return since + std::max(limit + slack_ * kPatiencePerSlack, std::min(spare, kMaxSpare));
 }
 
-void Router::on_connected(ConnectionId connection, Instant now, Questions& ask) {
+void Router::on_connected(ConnectionId connection, Instant now) {
   std::optional<uint32_t> index = node_of(connection);
   if (!index) return;
   Node& node = nodes_[*index];
@@ -285,7 +279,7 @@ void Router::on_connected(ConnectionId connection, Instant now, Questions& ask) 
   node.backoff = {};
   node.last_error.clear();
   if (*index == leader_) last_heard_ = now;
-  if (*index == leader_ || seeking_) ask.push_back(*index);
+  if (*index == leader_ || seeking_) questions_.push_back(*index);
 }
 
 void Router::on_disconnected(ConnectionId connection, const std::string& why, Instant now) {
@@ -387,14 +381,14 @@ bool Router::on_status(uint32_t index, const StatusResponse& status, const Load&
 }
 
 void Router::on_not_leader(ConnectionId connection, const base::Error& error, Instant now,
-                           Effects& fx, Questions& ask) {
+                           Effects& fx) {
   if (connection != leader()) return;  // a late word of one that isn't believed any more
   uint32_t before = leader_;
   lose_leader();
-  take_hint(number_of(detail_of(error, "leaderId")), std::string(detail_of(error, "leader")), now,
-            fx);
+  take_hint(number_of(detail_of(error, "leaderId").value_or("")),
+            detail_of(error, "leader").value_or(""), now, fx);
   if (leader_ == before) lose_leader();
-  if (leader_ != kNone && leader() == 0) ask_leader(ask);  // for its cell
+  if (leader_ != kNone && leader() == 0) ask_leader();  // for its cell
 }
 
 void Router::take_hint(uint64_t id, const std::string& address, Instant now, Effects& fx) {
@@ -433,24 +427,24 @@ void Router::on_sent(Duration patience, Instant now) {
   sent_since_check_ = true;
 }
 
-void Router::on_heard(ConnectionId connection, Instant now, Questions& ask) {
+void Router::on_heard(ConnectionId connection, Instant now) {
   if (connection != leader()) return;
   last_heard_ = now;
   hops_ = 0;
-  if (!members_known_) ask_leader(ask);
+  if (!members_known_) ask_leader();
 }
 
-void Router::on_config(uint64_t version, Questions& ask) {
+void Router::on_config(uint64_t version) {
   if (HF_MUTANT(new_members_unheard)) return;
-  if (leader() != 0 && version > config_version_) ask_leader(ask);
+  if (leader() != 0 && version > config_version_) ask_leader();
 }
 
-void Router::ask_leader(Questions& ask) {
-  const bool asked = nodes_[leader_].asked || std::ranges::find(ask, leader_) != ask.end();
-  if (!asked) ask.push_back(leader_);
+void Router::ask_leader() {
+  const bool asked = nodes_[leader_].asked || std::ranges::count(questions_, leader_) > 0;
+  if (!asked) questions_.push_back(leader_);
 }
 
-void Router::check_leader(const Load& load, Instant now, Questions& ask) {
+void Router::check_leader(const Load& load, Instant now) {
   if (!load.ordinary && (!load.queued || HF_MUTANT(silence_of_queue_unnoticed))) {
     check_at_ = kNever;
     patience_ = kPatience;
@@ -461,7 +455,7 @@ void Router::check_leader(const Load& load, Instant now, Questions& ask) {
     check_at_ = last_heard_ + patience;
     return;
   }
-  ask_leader(ask);
+  ask_leader();
   ping_until_ = now + std::max(kMinPingWait, std::min(kPingWait, patience / 2));
   check_at_ = kNever;
 }
@@ -474,15 +468,24 @@ Instant Router::hint_until() const {
   return last_heard_ + kPatience;
 }
 
-void Router::on_timer(const Load& load, Instant now, Effects& fx, Questions& ask) {
+void Router::on_timer(const Load& load, Instant now, Effects& fx) {
   // Its connection stays, and what lies with it stays there until another one leads.
   if (std::min(ping_until_, hint_until()) <= now) lose_leader();
-  if (leader() != 0 && check_at_ <= now) check_leader(load, now, ask);
-  if (seeking_ && next_round_ <= now) round(now, fx, ask);
+  if (leader() != 0 && check_at_ <= now) check_leader(load, now);
+  if (seeking_ && next_round_ <= now) round(now, fx);
 }
 
 Instant Router::next_timer() const {
   return std::min({check_at_, ping_until_, hint_until(), seeking_ ? next_round_ : kNever});
+}
+
+void Router::check_invariants() const {
+  HF_ASSERT(leader_ == kNone || (leader_ < nodes_.size() && !seeking_));
+  for (const Node& node : nodes_) {
+    const bool is_up = node.state == Node::State::kUp;
+    HF_ASSERT((node.connection != 0) == (is_up || node.state == Node::State::kConnecting));
+    HF_ASSERT(is_up || !node.asked);
+  }
 }
 
 }  // namespace holdfast::client

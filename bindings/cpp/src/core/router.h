@@ -27,6 +27,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "bindings/cpp/src/core/messages.h"
@@ -98,8 +99,6 @@ class Router {
     bool ordinary = false;
     bool queued = false;
   };
-  // Nodes to be asked for their status; the core sends the question.
-  using Questions = std::vector<uint32_t>;
 
   Router(const std::vector<std::string>& endpoints, base::Random& random);
 
@@ -122,12 +121,12 @@ class Router {
 
   // -- events -------------------------------------------------------------------------------------
   // Somebody needs a leader. Does nothing if there is one or one is sought.
-  void seek(base::Instant now, Effects& fx, Questions& ask);
+  void seek(base::Instant now, Effects& fx);
   // Nobody needs a leader any more.
   void rest() { seeking_ = false; }
   // A lease or a call needs the leader by then. kNever: there is no lease.
   void set_needed_by(base::Instant when) { needed_by_ = when; }
-  void on_connected(ConnectionId connection, base::Instant now, Questions& ask);
+  void on_connected(ConnectionId connection, base::Instant now);
   void on_disconnected(ConnectionId connection, const std::string& why, base::Instant now);
   void on_turned_away(ConnectionId connection, const Failure& why, base::Instant now);
   void on_asked(uint32_t node, base::Instant now);
@@ -135,17 +134,19 @@ class Router {
   bool on_status(uint32_t node, const StatusResponse& status, const Load& load, base::Instant now,
                  Effects& fx);
   void on_not_leader(ConnectionId connection, const base::Error& error, base::Instant now,
-                     Effects& fx, Questions& ask);
+                     Effects& fx);
   // The leader has no majority, or refuses for another reason of its own: look around.
   void on_unavailable(ConnectionId connection);
   // Something was sent to the leader that should be answered, or its silence noticed, within
   // `patience`.
   void on_sent(base::Duration patience, base::Instant now);
-  void on_heard(ConnectionId connection, base::Instant now, Questions& ask);
+  void on_heard(ConnectionId connection, base::Instant now);
   // An answer of the leader's named this version of the membership.
-  void on_config(uint64_t version, Questions& ask);
-  void on_timer(const Load& load, base::Instant now, Effects& fx, Questions& ask);
+  void on_config(uint64_t version);
+  void on_timer(const Load& load, base::Instant now, Effects& fx);
   base::Instant next_timer() const;
+  // The nodes to be asked for their status; the core sends the questions.
+  std::vector<uint32_t> take_questions() { return std::exchange(questions_, {}); }
 
   // Everybody, for a survey of the cell: connects to whom it isn't connected to.
   uint32_t add_node(const std::string& address, bool is_displaced = false);
@@ -156,11 +157,13 @@ class Router {
   // Every connection is given up: the end.
   void close_all(Effects& fx);
 
+  void check_invariants() const;
+
  private:
   static constexpr uint32_t kNone = ~uint32_t{0};
 
   uint32_t find_and_keep(uint64_t id, const std::string& address, uint64_t cell);
-  void round(base::Instant now, Effects& fx, Questions& ask);
+  void round(base::Instant now, Effects& fx);
   void fail(Node& node, const std::string& why, base::Instant now);
   void drop_silent(Node& node, const std::string& why, base::Instant now, Effects& fx);
   bool is_own_cell(uint64_t cell) const;
@@ -168,16 +171,17 @@ class Router {
   void take_hint(uint64_t id, const std::string& address, base::Instant now, Effects& fx);
   void follow(uint32_t node, base::Instant now);
   void lose_leader();
-  void ask_leader(Questions& ask);
+  void ask_leader();
   void learn_members(const StatusResponse& status);
   bool any_up() const;
   void note_delay(Node& node, base::Instant now);
   base::Instant deadline(base::Instant since, base::Duration limit) const;
   base::Instant hint_until() const;
-  void check_leader(const Load& load, base::Instant now, Questions& ask);
+  void check_leader(const Load& load, base::Instant now);
 
   base::Random& random_;
   std::vector<Node> nodes_;
+  std::vector<uint32_t> questions_;
   uint32_t leader_ = kNone;
   uint32_t named_ = kNone;      // as the leader, by the last follower that answered
   size_t configured_ = 0;       // the first of nodes_, which are never forgotten

@@ -4,7 +4,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "bindings/cpp/src/core/lease_time.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/base/mutant.h"
 
@@ -23,8 +22,6 @@ constexpr int64_t kRetryParts = 6;
 // to be renewed together.
 constexpr int64_t kJoinParts = 20;
 
-constexpr int kSessionSlotBits = 24;
-
 Instant deadline_of(Instant sent, Duration ttl) {
   return HF_MUTANT(deadline_without_drift) ? sent + ttl : local_deadline(sent, ttl);
 }
@@ -35,72 +32,80 @@ Instant jeopardy_of(const Session& session) {
 
 }  // namespace
 
-Session& Sessions::add(base::LeaseId lease, std::string secret, Duration ttl, Instant sent,
-                       bool by_hand) {
+// The cell may cut a lease that ends with its connection to the grace, at any time after a renewal.
+Duration counted_ttl(uint64_t ttl_ms, bool drop_on_disconnect) {
+  if (!drop_on_disconnect || HF_MUTANT(drop_counts_on_all_of_it)) return ttl_of(ttl_ms);
+  return std::min(ttl_of(ttl_ms), Duration::from_ms(base::kDisconnectGraceMs));
+}
+
+Session& Sessions::add(const locks::LeaseOpened& lease, Instant sent, bool by_hand, Instant now) {
   Session& session = pool_.take();
-  HF_ASSERT(session.slot < (1u << kSessionSlotBits));
-  session.id = (++last_id_ << kSessionSlotBits) | session.slot;
-  session.lease = lease;
-  session.secret = std::move(secret);
-  session.ttl = ttl;
+  session.lease = lease.lease;
+  session.secret = lease.secret;
+  session.ttl = counted_ttl(lease.ttl_ms, lease.drop_on_disconnect);
+  session.drop_on_disconnect = lease.drop_on_disconnect;
   session.by_hand = by_hand;
   session.alive = true;
   ++alive_;
   session.good_sent = sent;
-  session.deadline = deadline_of(sent, ttl);
+  session.deadline = deadline_of(sent, session.ttl);
   session.certainty = std::make_shared<Certainty>(session.deadline);
-  set_due(session, sent + ttl / kRenewParts);
+  // The first renewal of a lease that ends with its connection tells the cell which one that is.
+  set_due(session, lease.drop_on_disconnect ? now : sent + session.ttl / kRenewParts);
   watch(session);
   return session;
 }
 
-Session* Sessions::find(SessionId id) {
-  Session* session = pool_.find(static_cast<uint32_t>(id & ((1u << kSessionSlotBits) - 1)));
-  return session != nullptr && session->id == id ? session : nullptr;
+Session* Sessions::find_alive(SessionId id) {
+  Session* session = find(id);
+  return session != nullptr && session->alive ? session : nullptr;
 }
 
-bool Sessions::end(Session& session) {
-  if (!session.alive) return false;
+void Sessions::end(Session& session) {
+  HF_ASSERT(session.alive);
   session.alive = false;
   session.certainty->end();
   --alive_;
   due_.drop(session.slot);
   watch_.drop(session.slot);
-  return true;
 }
 
-void Sessions::remove(Session& session) {
-  HF_ASSERT(!session.alive);
-  pool_.give_back(session);
+void Sessions::let_go(SessionId id) {
+  Session* session = find(id);
+  HF_ASSERT(session != nullptr && session->users > 0);
+  if (--session->users == 0 && !session->alive) pool_.give_back(*session);
 }
 
-Duration Sessions::take_due(Instant now, std::vector<SessionId>& sessions,
-                            std::vector<base::LeaseId>& leases) {
-  Duration least = Duration::from_ms(static_cast<int64_t>(base::kMaxLeaseTtlMs));
-  if (due_.next() > now) return least;
-  Instant join = now + pool_.at(due_.first()).ttl / kJoinParts;
-  while (due_.next() <= join && leases.size() < base::kMaxRenewalsPerCall) {
-    Session& session = pool_.at(due_.first());
-    sessions.push_back(session.id);
-    leases.push_back(session.lease);
-    least = std::min(least, session.ttl);
+void Sessions::Batch::add(const Session& session) {
+  sessions.push_back(session.id);
+  leases.push_back(session.lease);
+  least_ttl = std::min(least_ttl, session.ttl);
+}
+
+Sessions::Batch Sessions::take_due(Instant now) {
+  HF_ASSERT(due_.next() <= now);
+  Batch batch;
+  Instant join = now + pool_.in_slot(due_.first())->ttl / kJoinParts;
+  while (due_.next() <= join && batch.leases.size() < base::kMaxRenewalsPerCall) {
+    const Session& session = *pool_.in_slot(due_.first());
+    batch.add(session);
     // A ttl of 500 ms gives 83 ms here: due again only after the join window, so this ends.
     due_.set(session.slot, std::max(now + session.ttl / kRetryParts, join + Duration{1}));
   }
-  return least;
+  return batch;
 }
 
-void Sessions::take_turn(Instant now, std::vector<SessionId>& sessions,
-                         std::vector<base::LeaseId>& leases) {
+Sessions::Batch Sessions::take_turn(Instant now) {
+  Batch batch;
   const uint32_t slots = pool_.slots();
-  for (uint32_t seen = 0; seen < slots && leases.size() < base::kMaxRenewalsPerCall; ++seen) {
+  for (uint32_t seen = 0; seen < slots && batch.leases.size() < base::kMaxRenewalsPerCall; ++seen) {
     turn_ = turn_ + 1 < slots ? turn_ + 1 : 0;
-    Session* session = pool_.find(turn_);
+    const Session* session = pool_.in_slot(turn_);
     if (session == nullptr || !session->alive) continue;
-    sessions.push_back(session->id);
-    leases.push_back(session->lease);
+    batch.add(*session);
     set_due(*session, now + session->ttl / kRetryParts);
   }
+  return batch;
 }
 
 bool Sessions::on_renewed(Session& session, Instant sent) {
@@ -126,7 +131,18 @@ void Sessions::renew_by_hand(Session& session, bool by_hand, Instant now) {
   by_hand ? due_.drop(session.slot) : set_due(session, now);
 }
 
-bool Sessions::shorten(Session& session, Duration ttl, Instant now) {
+bool Sessions::begin_claim(Session& session, Instant now, Instant until) {
+  if (now < session.claim_again_at) return false;
+  session.claim_again_at = until;
+  return true;
+}
+
+// G4: the cell may apply the call at any time from now on, or never. So the session counts on the
+// shorter of the two TTLs until it has the answer.
+bool Sessions::begin_ttl_change(Session& session, CallId call, uint64_t ttl_ms, Instant now) {
+  const Duration ttl = counted_ttl(ttl_ms, session.drop_on_disconnect);
+  session.ttl_change = {call, session.ttl, ttl};
+  if (HF_MUTANT(shorter_ttl_counts_later)) return false;
   session.next_ttl.reset();
   if (ttl >= session.ttl) return false;
   const Instant before = session.deadline;
@@ -141,6 +157,11 @@ bool Sessions::shorten(Session& session, Duration ttl, Instant now) {
   return session.deadline != before;
 }
 
+void Sessions::end_ttl_change(Session& session, CallId call, bool is_applied, Instant now) {
+  const Session::TtlChange& change = session.ttl_change;
+  if (change.call == call) session.next_ttl = {is_applied ? change.wanted : change.before, now};
+}
+
 void Sessions::set_due(const Session& session, Instant at) {
   if (!session.by_hand || HF_MUTANT(hung_program_is_renewed)) due_.set(session.slot, at);
 }
@@ -153,7 +174,7 @@ void Sessions::watch(Session& session) {
 
 Session* Sessions::take_watched(Instant now) {
   if (watch_.next() > now) return nullptr;
-  Session& session = pool_.at(watch_.first());
+  Session& session = *pool_.in_slot(watch_.first());
   if (session.deadline > now) {
     session.jeopardy_told = true;
     watch(session);
@@ -172,7 +193,7 @@ void Sessions::check_invariants() {
   size_t alive = 0;
   pool_.for_each([&](const Session& session) {
     alive += session.alive;
-    HF_ASSERT(session.alive || session.ops > 0);
+    HF_ASSERT(session.alive || session.users > 0);
     HF_ASSERT(session.alive || session.certainty->has_ended());
   });
   HF_ASSERT(alive == alive_);

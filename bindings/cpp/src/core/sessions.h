@@ -8,11 +8,15 @@
 #include <vector>
 
 #include "bindings/cpp/src/core/certainty.h"
+#include "bindings/cpp/src/core/lease_time.h"
 #include "bindings/cpp/src/core/messages.h"
 #include "bindings/cpp/src/core/pool.h"
 #include "bindings/cpp/src/core/timer_heap.h"
 
 namespace holdfast::client {
+
+// What a session may count on from a renewal on.
+base::Duration counted_ttl(uint64_t ttl_ms, bool drop_on_disconnect);
 
 struct Session {
   uint32_t slot = 0;
@@ -24,30 +28,37 @@ struct Session {
   std::string secret;
   bool alive = false;       // neither closed nor lost
   base::Instant good_sent;  // of the newest attempt that was answered yes
-  base::Instant deadline;   // local_deadline(good_sent, ttl); only shorten() moves it back
+  base::Instant deadline;   // local_deadline(good_sent, ttl); only a shorter TTL moves it back
   std::shared_ptr<Certainty> certainty;  // the deadline, for other threads
   bool jeopardy_told = false;            // since good_sent
-  uint32_t ops = 0;                      // operations under it that aren't over
+  uint32_t users = 0;                    // ops and handlers that still need it
   bool drop_on_disconnect = false;
   bool by_hand = false;  // its program renews it: it is never due
   base::Instant claim_again_at;
 
-  uint64_t ttl_call = 0;  // the order of the newest op that changes the TTL
+  struct TtlChange {
+    CallId call = 0;
+    base::Duration before;
+    base::Duration wanted;
+  } ttl_change;  // the newest
   struct NextTtl {
     base::Duration ttl;
     base::Instant from;  // it counts for the renewals that are sent from then on
   };
   std::optional<NextTtl> next_ttl;
 
-  void reset() { *this = Session{}; }
+  Opened opened(const locks::LeaseOpened& answer) const {
+    return {id, lease, secret, answer.ttl_ms, deadline, certainty};
+  }
 };
 
 class Sessions {
  public:
   // `sent`: when the open was first sent.
-  Session& add(base::LeaseId lease, std::string secret, base::Duration ttl, base::Instant sent,
-               bool by_hand = false);
-  Session* find(SessionId id);
+  Session& add(const locks::LeaseOpened& lease, base::Instant sent, bool by_hand,
+               base::Instant now);
+  Session* find(SessionId id) { return pool_.find(id); }
+  Session* find_alive(SessionId id);
   size_t alive() const { return alive_; }
   // `visit` may end sessions.
   template <class Visit>
@@ -57,29 +68,36 @@ class Sessions {
     });
   }
 
-  // No more renewals and no more watching; true if it was alive.
-  bool end(Session& session);
-  // Forgets an ended session, once nothing refers to it.
-  void remove(Session& session);
+  void end(Session& session);  // no more renewals and no more watching
+  // An ended session stays known until its last user lets go.
+  void retain(SessionId id) { ++find(id)->users; }
+  void let_go(SessionId id);
   void recycle() { pool_.recycle(); }
 
   // -- renewing -----------------------------------------------------------------------------------
   base::Instant next_due() const { return due_.next(); }
-  // The sessions that are due, together with those that soon will be, at most one call's worth;
-  // returns the least ttl among them. They count as asked for: unless told otherwise, they are due
-  // again when an answer is overdue.
-  base::Duration take_due(base::Instant now, std::vector<SessionId>& sessions,
-                          std::vector<base::LeaseId>& leases);
+  struct Batch {  // for one call
+    std::vector<SessionId> sessions;
+    std::vector<base::LeaseId> leases;
+    base::Duration least_ttl = ttl_of(base::kMaxLeaseTtlMs);
+    void add(const Session& session);
+  };
+  // The sessions that are due, together with those that soon will be. They count as asked for:
+  // unless told otherwise, they are due again when an answer is overdue.
+  Batch take_due(base::Instant now);
   // Those whose turn it is whether due or not: all, or the next that fit in one call.
-  void take_turn(base::Instant now, std::vector<SessionId>& sessions,
-                 std::vector<base::LeaseId>& leases);
+  Batch take_turn(base::Instant now);
   // Answered yes. Returns whether the deadline moved.
   bool on_renewed(Session& session, base::Instant sent);
   // Not answered, or by one who couldn't tell: due at `again`.
   void on_unanswered(Session& session, base::Instant again);
   void renew_by_hand(Session& session, bool by_hand, base::Instant now);
-  // From `now` on it counts on no more than this TTL. Returns whether the deadline moved.
-  bool shorten(Session& session, base::Duration ttl, base::Instant now);
+  // False: an earlier claim of the lease may still be under way.
+  bool begin_claim(Session& session, base::Instant now, base::Instant until);
+  // Returns whether the deadline moved.
+  bool begin_ttl_change(Session& session, CallId call, uint64_t ttl_ms, base::Instant now);
+  // The cell has applied that call, or it surely never will.
+  void end_ttl_change(Session& session, CallId call, bool is_applied, base::Instant now);
 
   // -- watching -----------------------------------------------------------------------------------
   base::Instant next_watch() const { return watch_.next(); }
@@ -99,7 +117,6 @@ class Sessions {
   TimerHeap due_;    // by slot: the next renewal of those alive
   TimerHeap watch_;  // by slot: jeopardy, or the deadline
   size_t alive_ = 0;
-  uint64_t last_id_ = 0;
   uint32_t turn_ = 0;  // the slot at which take_turn() goes on
 };
 

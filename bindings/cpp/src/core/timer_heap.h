@@ -42,6 +42,10 @@ class TimerHeap {
     sift_down(sift_up(place));
   }
 
+  base::Instant at(uint32_t item) const {
+    return item < place_.size() && place_[item] != kNowhere ? heap_[place_[item]].first
+                                                            : base::kNever;
+  }
   bool empty() const { return heap_.empty(); }
   base::Instant next() const { return heap_.empty() ? base::kNever : heap_.front().first; }
   uint32_t first() const { return heap_.front().second; }  // not empty

@@ -28,20 +28,23 @@ Waits::LineKey Waits::key_of(const Op& acquire) {
   return {acquire.session, locks.empty() ? std::string() : locks.front().name};
 }
 
-void Waits::begin(Op& op, base::AgentId owner, std::vector<HoldTerms> terms) {
+void Waits::begin_acquire(Op& op, base::AgentId owner, std::vector<HoldTerms> terms) {
   if (op.session == 0) {
     agent_of(op) = owner;
     return submit(op);
   }
-  Wait& wait = waits_[op.id()] = {{op.session, owner, {}}, std::move(terms)};
-  if (op.kind == OpKind::kConvert) return admit(op, wait, nullptr);
+  Wait& wait = waits_[op.id] = {{op.session, owner, {}}, std::move(terms), {}};
   Line& line = lines_[key_of(op)];
   const bool is_crowded = line.admitted > 0 && (!line.queued.empty() || admitted_ >= crowd_);
   wait.is_in_line = is_crowded && op.wait && op.body<locks::Acquire>().locks.size() == 1 &&
                     !agents_.has_claims(op.session, owner);
   if (!wait.is_in_line) return admit(op, wait, &line);
-  line.queued.insert(op.id());
-  calls_.arm(op);
+  line.queued.insert(op.id);
+}
+
+void Waits::begin_conversion(Op& op, base::AgentId owner, std::shared_ptr<Hold> hold) {
+  Wait& wait = waits_[op.id] = {{op.session, owner, {}}, {}, std::move(hold)};
+  admit(op, wait, nullptr);
 }
 
 void Waits::admit(Op& op, Wait& wait, Line* line) {
@@ -60,8 +63,7 @@ void Waits::submit(Op& op) {
   if (op.kind == OpKind::kConvert || !may_hold_already(op.body<locks::Acquire>())) {
     return outbox_.submit(op);
   }
-  behind_unsettled_.insert(op.id());
-  calls_.arm(op);
+  behind_unsettled_.insert(op.id);
 }
 
 bool Waits::may_hold_already(const locks::Acquire& wanted) const {
@@ -74,11 +76,11 @@ bool Waits::may_hold_already(const locks::Acquire& wanted) const {
 }
 
 void Waits::end(const Op& op) {
-  behind_unsettled_.erase(op.id());
-  if (unsettled_.erase(op.id()) != 0) {
+  behind_unsettled_.erase(op.id);
+  if (unsettled_.erase(op.id) != 0) {
     for (const CallId id : std::exchange(behind_unsettled_, {})) submit(*calls_.find(id));
   }
-  const auto wait = waits_.extract(op.id());
+  const auto wait = waits_.extract(op.id);
   if (wait.empty()) return;
   agents_.remove(wait.mapped().claimant);
   if (op.kind == OpKind::kAcquire) leave_line(op, wait.mapped());
@@ -88,7 +90,7 @@ void Waits::leave_line(const Op& acquire, const Wait& wait) {
   const auto found = lines_.find(key_of(acquire));
   Line& line = found->second;
   if (wait.is_in_line) {
-    line.queued.erase(acquire.id());
+    line.queued.erase(acquire.id);
   } else {
     --line.admitted;
     --admitted_;

@@ -20,32 +20,30 @@
 
 namespace holdfast::client {
 
-// The waits of all sessions that make a crowd. The rest of the client's room is for other calls.
-constexpr size_t kCrowd = 1'000;
-static_assert(kCrowd < base::kMaxAnswersPerClient);
-
 class Waits {
  public:
   // An acquire or a conversion of a session.
   struct Wait {
-    Claimant claimant;  // without a number while the wait is in a line
-    std::vector<HoldTerms> terms;
+    Claimant claimant;             // without a number while the wait is in a line
+    std::vector<HoldTerms> terms;  // of an acquire
+    std::shared_ptr<Hold> hold;    // of a conversion
     bool is_in_line = false;
   };
 
   Waits(Calls& calls, Outbox& outbox, Agents& agents, size_t crowd)
       : calls_(calls), outbox_(outbox), agents_(agents), crowd_(crowd) {}
 
-  // Submits the op, now or later. It has its command but for the agent.
-  void begin(Op& op, base::AgentId owner, std::vector<HoldTerms> terms);
+  // Both submit the op, now or later. It has its command but for the agent.
+  void begin_acquire(Op& op, base::AgentId owner, std::vector<HoldTerms> terms);
+  void begin_conversion(Op& op, base::AgentId owner, std::shared_ptr<Hold> hold);
   // Until `op` ends, the agent of `acquire` may hold those locks without knowing it.
   void begin_giving_up(const Op& op, const locks::Acquire& acquire) {
-    unsettled_.emplace(op.id(), acquire);
+    unsettled_.emplace(op.id, acquire);
   }
   void end(const Op& op);  // any op, once Calls has removed it
 
-  const Wait& of(const Op& op) const { return waits_.at(op.id()); }
-  bool is_in_line(const Op& op) const { return waits_.contains(op.id()) && of(op).is_in_line; }
+  const Wait& of(const Op& op) const { return waits_.at(op.id); }
+  bool is_in_line(const Op& op) const { return waits_.contains(op.id) && of(op).is_in_line; }
 
   size_t claims() const;  // that Agents has of waits
   void check_invariants() const;

@@ -1,0 +1,191 @@
+#include "bindings/cpp/src/core/handlers/acquiring.h"
+
+#include <algorithm>
+
+#include "bindings/cpp/src/core/handlers/leasing.h"
+#include "lockcore/base/mutant.h"
+
+namespace holdfast::client::acquiring {
+
+namespace {
+
+Op& make_wait(CoreState& s, OpKind kind, Ref ref, SessionId session,
+              const std::optional<base::Duration>& timeout) {
+  Op& op = s.make(kind, ref, session, base::kNever);
+  op.wait = !timeout || timeout->ns > 0;
+  if (op.wait && timeout) {
+    if (timeout->ns < base::kNever.ns - s.now.ns) s.calls.set_deadline(op, s.now + *timeout);
+  } else if (!op.wait || session == 0) {
+    // The end of a session bounds its waits. The core doesn't know the end of a bare lease.
+    s.calls.set_deadline(op, s.timeout());
+    op.deadline_until_sent = op.wait;
+  }
+  return op;
+}
+
+Granted make_holds(CoreState& s, Op& op, locks::Granted& answer) {
+  Granted granted{std::move(answer.tokens), std::move(answer.permit_numbers)};
+  const Session* session = s.sessions.find(op.session);
+  if (session == nullptr) return granted;
+  const Waits::Wait& wait = s.waits.of(op);
+  const auto& asked = op.body<locks::Acquire>().locks;
+  for (size_t i = 0; i < asked.size(); ++i) {
+    Hold::Facts facts{.lock = asked[i].name,
+                      .permit_numbers = granted.numbers_of(i),
+                      .since = s.now,
+                      .terms = i < wait.terms.size() ? wait.terms[i] : HoldTerms{},
+                      .session = session->certainty};
+    const base::Mode mode = asked[i].capacity != 0 ? base::Mode::kShared : asked[i].mode;
+    granted.holds.push_back(s.holds.add(std::move(facts), granted.tokens[i], mode, wait.claimant));
+  }
+  return granted;
+}
+
+// The acquire came through, but its caller has given up. The caller waits for the releases.
+void return_late_grant(CoreState& s, Op& op, const std::vector<base::Token>& tokens) {
+  if (op.session != 0 && s.sessions.find_alive(op.session) == nullptr) return;  // it ends anyway
+  const auto& body = op.body<locks::Acquire>();
+  const size_t count = HF_MUTANT(first_of_several_back) ? 1 : tokens.size();
+  for (size_t i = 0; i < count; ++i) {
+    const Ref ref = std::exchange(op.ref, 0);
+    Op& release = s.submit(OpKind::kRelease, ref, op.session, ref != 0 ? op.deadline : base::kNever,
+                           locks::Release{body.lease, body.locks[i].name, tokens[i]});
+    if (!op.is_given_up()) continue;
+    release.context = op.context;
+    s.waits.begin_giving_up(release,
+                            {.lease = body.lease, .agent = body.agent, .locks = {body.locks[i]}});
+  }
+}
+
+// The op holds nothing, now or later.
+void end_given_up(CoreState& s, Op& op, Effects& fx) {
+  const GivenUp* given_up = op.find<GivenUp>();
+  if (given_up != nullptr && given_up->failure) return s.conclude(op, *given_up->failure, fx);
+  s.conclude(op, NotAcquired{}, fx);
+}
+
+}  // namespace
+
+CallId acquire(CoreState& s, Ref ref, AcquireCall call, Effects& fx) {
+  const SessionId id = call.under.session;
+  const Session* session = id == 0 ? nullptr : s.living(id, ref, fx);
+  if (id != 0 && session == nullptr) return 0;
+  if (!call.terms.empty() && s.holds.is_held_by(call.terms.front().object, call.agent)) {
+    const std::string& name = call.locks.front().name;
+    const std::string why = "this thread holds '" + name + "' through this object already";
+    fx.complete(ref, Failure{Code::already_held, why});
+    return 0;
+  }
+  Op& op = make_wait(s, OpKind::kAcquire, ref, id, call.timeout);
+  auto& body = op.command().body.emplace<locks::Acquire>();
+  body.lease = session != nullptr ? session->lease : call.under.lease;
+  body.holder = s.agents.next_holder(id);
+  body.locks = std::move(call.locks);
+  body.wait = op.wait;
+  body.reason = std::move(call.reason);
+  body.value = std::move(call.value);
+  // The cell shows one end for all of the locks: the last.
+  for (const HoldTerms& terms : call.terms) {
+    body.max_hold_ms = std::max(body.max_hold_ms, terms.max_hold_ms);
+  }
+  s.waits.begin_acquire(op, call.agent, std::move(call.terms));
+  return op.id;
+}
+
+CallId convert(CoreState& s, Ref ref, ConvertCall call, Effects& fx) {
+  Hold& hold = *call.hold;
+  if (auto refusal = s.holds.refuse_conversion(hold, s.now)) {
+    fx.complete(ref, std::move(*refusal));
+    return 0;
+  }
+  const Session& session = *s.sessions.find(hold.session());
+  Op& op = make_wait(s, OpKind::kConvert, ref, session.id, call.timeout);
+  op.command().body =
+      locks::Convert{session.lease, hold.facts.lock, hold.token(), call.mode, {}, op.wait};
+  s.holds.begin_conversion(hold, op.id);
+  s.waits.begin_conversion(op, call.agent, std::move(call.hold));
+  return op.id;
+}
+
+void on_granted(CoreState& s, Op& op, locks::Granted& answer, Effects& fx) {
+  // The caller hears of a conversion even if its time was up: the hold has another token now.
+  if (op.kind == OpKind::kConvert) {
+    s.holds.on_converted(*s.waits.of(op).hold, answer.tokens[0], op.body<locks::Convert>().mode);
+    return s.conclude(op, Granted{answer.tokens}, fx);
+  }
+  if (op.is_wanted() && op.ref != 0) return s.conclude(op, make_holds(s, op, answer), fx);
+  if (HF_MUTANT(late_grant_kept)) return end_given_up(s, op, fx);
+  return_late_grant(s, op, answer.tokens);
+  s.conclude(op, Done{}, fx);
+}
+
+void on_error(CoreState& s, Op& op, const base::Error& error, Effects& fx) {
+  using base::ErrorCode;
+  if (error.code == ErrorCode::kLeaseNotFound) {
+    leasing::lose(s, op.session, {Code::lease_lost, error.message, error.detail}, fx);
+  }
+  const bool is_busy = error.code == ErrorCode::kWouldBlock || error.code == ErrorCode::kLockDelay;
+  if (op.is_given_up() && (is_busy || error.code == ErrorCode::kCancelled)) {
+    return end_given_up(s, op, fx);
+  }
+  if (is_busy && !op.wait) return s.conclude(op, NotAcquired{}, fx);
+  if (op.kind == OpKind::kConvert && error.code == ErrorCode::kNotHeld) {
+    s.holds.take_away(*s.waits.of(op).hold, fx);
+    return s.conclude(op, lock_lost(error.message), fx);
+  }
+  s.conclude(op, to_failure(error), fx);
+}
+
+// -- giving up ------------------------------------------------------------------------------------
+
+void cancel(CoreState& s, Op& op, Effects& fx) {
+  const Failure why{Code::cancelled, "the wait was cancelled"};
+  if (op.attempts == 0 || op.kind == OpKind::kRead) return s.conclude(op, why, fx);
+  GivenUp* given_up = op.find<GivenUp>();
+  if (given_up == nullptr) return give_up(s, op, {why});
+  given_up->failure = why;
+  given_up->is_wanted = false;
+}
+
+void give_up(CoreState& s, Op& op, GivenUp why) {
+  HF_ASSERT(op.may_queue() && op.attempts > 0 && !op.is_given_up());
+  if (op.kind == OpKind::kAcquire) s.waits.begin_giving_up(op, op.body<locks::Acquire>());
+  s.outbox.withdraw(op);  // the answer to the cancel settles the op, so it isn't sent again
+  s.calls.set_resend(op, base::kNever);
+  if (op.kind == OpKind::kConvert) {
+    s.calls.set_deadline(op, base::kNever);
+  } else if (op.ref != 0) {
+    s.calls.set_deadline(op, s.now + kCancelGrace);
+  }
+  Op& cancel =
+      s.submit(OpKind::kCancelWait, 0, op.session, base::kNever, locks::CancelWait{op.number()});
+  cancel.context = Cancelling{op.id};
+  why.wait = op.id;
+  why.cancel = cancel.id;
+  op.context = std::move(why);
+}
+
+// If the cell had answered the wait before, the cancel gets that answer.
+void on_cancel_answer(CoreState& s, Op& cancel, locks::Answer& answer, Effects& fx) {
+  Op* op = s.calls.find(cancel.find<Cancelling>()->wait);
+  s.finish(cancel, fx);
+  if (op == nullptr) return;
+  auto* granted = std::get_if<locks::Granted>(&answer);
+  if (granted != nullptr && op->fits(*granted)) return on_granted(s, *op, *granted, fx);
+  if (const auto* error = std::get_if<base::Error>(&answer)) return on_error(s, *op, *error, fx);
+  end_given_up(s, *op, fx);
+}
+
+// The caller hears when the last of several locks is back. Any of them may be the last: a limit may
+// have refused its release at first.
+void on_given_back(CoreState& s, Op& op, Effects& fx) {
+  s.calls.for_each([&](Op& other) {
+    if (op.ref == 0 || &other == &op || other.kind != OpKind::kRelease) return;
+    if (!other.is_given_up() || other.find<GivenUp>()->wait != op.find<GivenUp>()->wait) return;
+    other.ref = std::exchange(op.ref, 0);
+    s.calls.set_deadline(other, op.deadline);
+  });
+  end_given_up(s, op, fx);
+}
+
+}  // namespace holdfast::client::acquiring

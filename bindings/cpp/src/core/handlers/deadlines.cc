@@ -1,0 +1,66 @@
+#include "bindings/cpp/src/core/handlers/deadlines.h"
+
+#include "bindings/cpp/src/core/handlers/acquiring.h"
+#include "bindings/cpp/src/core/handlers/adopting.h"
+#include "bindings/cpp/src/core/handlers/leasing.h"
+#include "lockcore/base/mutant.h"
+
+namespace holdfast::client::deadlines {
+
+namespace {
+
+Failure out_of_time(const CoreState& s, const Op& op) {
+  const bool may_happen = op.is_mutation() && (op.attempts > 0 || is_owed(op));
+  if (auto refusal = s.router.refusal(); refusal && !may_happen) return std::move(*refusal);
+  const std::string unknown = may_happen ? "; the outcome is unknown" : "";
+  // If the op is unsent although there is a leader, it waits behind one that has no answer.
+  const ConnectionId leader = s.router.leader();
+  if (leader == 0 || (op.in_flight != 0 && op.connection != leader)) {
+    return {Code::unavailable,
+            "no active leader was found in time (" + s.router.complaint(s.now) + ")" + unknown};
+  }
+  const std::string& address = s.router.leader_address();
+  return {op.is_mutation() ? Code::unavailable : Code::timeout,
+          "the leader (" + address + ") did not answer in time" + unknown,
+          {{"leader", address}}};
+}
+
+void go_on_alone(CoreState& s, Op& op, base::Instant until, Effects& fx) {
+  complete(op, out_of_time(s, op), fx);
+  s.calls.set_deadline(op, until);
+}
+
+void on_wait_over(CoreState& s, Op& op, Effects& fx) {
+  // Other waits of this client were in its way, not the cell's silence.
+  const bool lacks_room = op.queued && op.attempts == 0 && op.wait && !op.deadline_until_sent &&
+                          s.outbox.holds_back_waits();
+  if (lacks_room || s.waits.is_in_line(op)) return s.conclude(op, NotAcquired{}, fx);
+  if (op.ref == 0 || op.attempts == 0) {
+    if (Op* cancel = s.cancel_of(op)) s.finish(*cancel, fx);
+    return s.conclude(op, out_of_time(s, op), fx);
+  }
+  if (HF_MUTANT(wait_left_behind)) return s.conclude(op, NotAcquired{}, fx);
+  if (!op.is_given_up()) return acquiring::give_up(s, op, {});
+  if (HF_MUTANT(unknown_told_as_no)) complete(op, NotAcquired{}, fx);
+  go_on_alone(s, op, base::kNever, fx);  // until the cancel is answered, or the lease is over
+}
+
+}  // namespace
+
+void on_deadline(CoreState& s, Op& op, Effects& fx) {
+  if (op.kind == OpKind::kAdopted) return adopting::on_usable(s, op, fx);
+  if (op.may_queue()) return on_wait_over(s, op, fx);
+  if (op.ref != 0 && is_owed(op)) {
+    // The lease of a release is still being renewed, so its hold would stay for ever.
+    if (op.kind == OpKind::kRelease) return go_on_alone(s, op, base::kNever, fx);
+    return go_on_alone(s, op, leasing::surely_over(s, s.sessions.find(op.session)->ttl), fx);
+  }
+  if (op.ref != 0 && op.kind == OpKind::kOpen && op.attempts > 0) {
+    // If the cell has opened the lease, the core closes it.
+    const base::Duration ttl = ttl_of(op.body<locks::OpenLease>().ttl_ms);
+    return go_on_alone(s, op, leasing::surely_over(s, ttl), fx);
+  }
+  s.conclude(op, out_of_time(s, op), fx);
+}
+
+}  // namespace holdfast::client::deadlines

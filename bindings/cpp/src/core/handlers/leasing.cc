@@ -1,0 +1,109 @@
+#include "bindings/cpp/src/core/handlers/leasing.h"
+
+#include <algorithm>
+
+#include "lockcore/base/mutant.h"
+
+namespace holdfast::client::leasing {
+
+namespace {
+
+// Ends a living session and its holds, and calls `end_op` for each of its ops. The caller lets go
+// of the session afterwards.
+template <class EndOp>
+void end_session(CoreState& s, Session& session, SessionEvent event, Effects& fx, EndOp end_op) {
+  const bool has_ops = session.users > 0;
+  s.sessions.retain(session.id);
+  s.sessions.end(session);
+  s.holds.end_session(session.id, std::holds_alternative<Closed>(event.what), fx);
+  fx.session_events.push_back(std::move(event));
+  if (!has_ops) return;
+  s.calls.for_each([&](Op& op) {
+    if (op.session == session.id) end_op(op);
+  });
+}
+
+// The lease may live on, and the cell is not told. The core follows each op that it has sent until
+// the answer comes or the lease is surely over, so that the op's number is settled.
+void abandon(CoreState& s, Session& session, SessionEvent event, const Failure& why, Effects& fx) {
+  end_session(s, session, std::move(event), fx, [&](Op& op) {
+    const bool is_release = op.kind == OpKind::kRelease && !op.is_given_up();
+    complete(op, is_release ? lock_lost(why.message) : why, fx);
+    if (op.attempts == 0) return s.finish(op, fx);
+    s.calls.set_deadline(op, std::min(op.deadline, surely_over(s, session.ttl)));
+  });
+  s.sessions.let_go(session.id);
+}
+
+}  // namespace
+
+void open(CoreState& s, Ref ref, OpenCall call) {
+  Op& op = s.submit(OpKind::kOpen, ref, 0, s.timeout(),
+                    locks::OpenLease{call.ttl_ms,
+                                     call.lock_delay_ms,
+                                     {},
+                                     std::move(call.owner),
+                                     call.drop_on_disconnect,
+                                     call.caller,
+                                     call.min_hold_ms});
+  op.context = Opening{call.keep, call.renew_by_hand};
+}
+
+void on_opened(CoreState& s, Op& op, const locks::LeaseOpened& lease, Effects& fx) {
+  const Opening& opening = *op.find<Opening>();
+  const base::Instant since = HF_MUTANT(open_counts_from_retry) ? op.last_sent : op.first_sent;
+  const base::Instant deadline =
+      local_deadline(since, counted_ttl(lease.ttl_ms, opening.keep && lease.drop_on_disconnect));
+  if (op.ref == 0 || deadline <= s.now) {
+    // Nobody can use the lease. Closing it spares others the wait for its end.
+    const base::Instant until = surely_over(s, ttl_of(lease.ttl_ms));
+    s.submit(OpKind::kClose, 0, 0, until, locks::CloseLease{lease.lease, {}});
+    s.conclude(op, Failure{Code::unavailable, "the lease was opened too late"}, fx);
+  } else if (opening.keep) {
+    s.conclude(op, s.sessions.add(lease, since, opening.renew_by_hand, s.now).opened(lease), fx);
+  } else {
+    s.conclude(op, Opened{0, lease.lease, lease.secret, lease.ttl_ms, deadline}, fx);
+  }
+}
+
+void close(CoreState& s, Ref ref, const LeaseName& name, std::string note, Effects& fx) {
+  if (name.session == 0) {
+    s.submit(OpKind::kClose, ref, 0, s.timeout(), locks::CloseLease{name.lease, std::move(note)});
+    return;
+  }
+  Session* session = s.sessions.find_alive(name.session);
+  if (session == nullptr) return fx.complete(ref, Done{});  // closing twice is fine
+  const base::Instant over = surely_over(s, session->ttl);
+  end_session(s, *session, {session->id, Closed{}}, fx, [&](Op& op) {
+    if (op.kind == OpKind::kRelease) return;  // it ends well either way
+    complete(op, Failure{Code::lease_lost, "the session was closed"}, fx);
+    op.attempts == 0 ? s.finish(op, fx) : s.calls.set_deadline(op, over);
+  });
+  s.submit(OpKind::kClose, ref, session->id, ref != 0 ? s.timeout() : over,
+           locks::CloseLease{session->lease, {}});
+  s.sessions.let_go(session->id);
+}
+
+void detach(CoreState& s, SessionId id, Effects& fx) {
+  const Failure why{Code::lease_lost, "the session was detached from its lease"};
+  if (Session* session = s.sessions.find_alive(id)) abandon(s, *session, {id, Closed{}}, why, fx);
+}
+
+// The core doesn't close a lost lease, because its locks would pass on at once. The lease has to
+// expire: then the lock-delay shields the holder's last writes, and no other process that counts on
+// the lease loses it early.
+void lose(CoreState& s, SessionId id, const Failure& why, Effects& fx) {
+  if (Session* session = s.sessions.find_alive(id)) abandon(s, *session, {id, Lost{why}}, why, fx);
+}
+
+void watch_sessions(CoreState& s, Effects& fx) {
+  while (const Session* session = s.sessions.take_watched(s.now)) {
+    if (session->deadline > s.now) {
+      fx.session_events.push_back({session->id, Jeopardy{session->deadline - s.now}});
+    } else {
+      lose(s, session->id, {Code::lease_lost, "the lease was not renewed in time"}, fx);
+    }
+  }
+}
+
+}  // namespace holdfast::client::leasing

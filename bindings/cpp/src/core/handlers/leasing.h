@@ -1,0 +1,22 @@
+// The beginning and the end of a lease: opening, closing, detaching, and the loss of a session.
+#pragma once
+
+#include "bindings/cpp/src/core/handlers/core_state.h"
+
+namespace holdfast::client::leasing {
+
+void open(CoreState& s, Ref ref, OpenCall call);
+void on_opened(CoreState& s, Op& op, const locks::LeaseOpened& lease, Effects& fx);
+void close(CoreState& s, Ref ref, const LeaseName& name, std::string note, Effects& fx);
+void detach(CoreState& s, SessionId id, Effects& fx);
+// Does nothing if the session has ended, or if `id` is 0.
+void lose(CoreState& s, SessionId id, const Failure& why, Effects& fx);
+// Reports the sessions that are in jeopardy, and loses those that are past their deadline.
+void watch_sessions(CoreState& s, Effects& fx);
+
+// A lease with this TTL that nobody renews is surely over then.
+inline base::Instant surely_over(const CoreState& s, base::Duration ttl) {
+  return s.now + ttl + kCancelGrace;
+}
+
+}  // namespace holdfast::client::leasing

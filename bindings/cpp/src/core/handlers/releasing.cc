@@ -1,0 +1,55 @@
+#include "bindings/cpp/src/core/handlers/releasing.h"
+
+#include "bindings/cpp/src/core/handlers/acquiring.h"
+#include "bindings/cpp/src/core/handlers/leasing.h"
+
+namespace holdfast::client::releasing {
+
+void release(CoreState& s, Ref ref, Hold& hold, base::Instant asked_at, Effects& fx) {
+  if (auto failure = s.holds.release(hold, asked_at)) {
+    fx.complete(std::exchange(ref, 0), std::move(*failure));
+  }
+  if (s.holds.keeps(hold)) give_back(s, ref, hold, fx);
+}
+
+void give_back(CoreState& s, Ref ref, Hold& hold, Effects& fx) {
+  if (const CallId conversion = s.holds.give_back(hold, ref)) {
+    return acquiring::cancel(s, *s.calls.find(conversion), fx);
+  }
+  const Session& session = *s.sessions.find(hold.session());
+  submit(s, ref, session.id, {session.lease, hold.facts.lock, hold.token(), hold.is_overdue()});
+}
+
+void release_converted(CoreState& s, Effects& fx) {
+  for (const auto& [hold, ref] : s.holds.take_converted()) {
+    if (s.holds.keeps(*hold)) {
+      give_back(s, ref, *hold, fx);
+    } else if (ref != 0) {  // its session has ended in this event
+      fx.complete(ref, *s.holds.release(*hold, {}));
+    }
+  }
+}
+
+void submit(CoreState& s, Ref ref, SessionId session, locks::Release body) {
+  s.submit(OpKind::kRelease, ref, session, ref != 0 ? s.timeout() : base::kNever, std::move(body));
+}
+
+void on_error(CoreState& s, Op& op, const base::Error& error, Effects& fx) {
+  const bool is_lease_over = error.code == base::ErrorCode::kLeaseNotFound;
+  if (is_lease_over) {
+    leasing::lose(s, op.session, {Code::lease_lost, error.message, error.detail}, fx);
+  }
+  if (op.is_given_up()) return acquiring::on_given_back(s, op, fx);
+  const Session* session = s.sessions.find(op.session);
+  if (session == nullptr || (!is_lease_over && error.code != base::ErrorCode::kNotHeld)) {
+    return s.conclude(op, to_failure(error), fx);
+  }
+  // Before the session's deadline, the lease can only have been closed, which released the lock. Or
+  // it was adopted, and holds on.
+  const bool is_adopted = detail_of(error, "adopted").has_value();
+  if (is_lease_over && s.now < session->deadline && !is_adopted) return s.conclude(op, Done{}, fx);
+  // The core releases a grant once. So somebody else has ended this hold.
+  s.conclude(op, lock_lost(error.message), fx);
+}
+
+}  // namespace holdfast::client::releasing

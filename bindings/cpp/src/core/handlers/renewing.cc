@@ -1,0 +1,138 @@
+#include "bindings/cpp/src/core/handlers/renewing.h"
+
+#include <algorithm>
+
+#include "bindings/cpp/src/core/handlers/leasing.h"
+
+namespace holdfast::client::renewing {
+
+namespace {
+
+// A renewal's share of the ttl that may pass in silence before the leader is doubted.
+constexpr int64_t kPatienceParts = 8;
+constexpr base::Duration kMinPatience = base::Duration::from_ms(50);
+
+void renew_session(CoreState& s, Ref ref, const Session& session, base::Instant deadline) {
+  Op& op = s.submit(OpKind::kRenew, ref, session.id, deadline,
+                    RenewRequest{{session.lease}, s.numbers.client()});
+  op.context = Renewal{{session.id}};
+}
+
+void check_holds(CoreState& s, Request question, std::vector<Doubt> doubts) {
+  if (doubts.empty()) return;
+  Op& op = s.submit(OpKind::kCheck, 0, 0, s.timeout(), std::move(question));
+  op.context = Check{std::move(doubts)};
+}
+
+// The response says that the session's lease, its entry `i`, is alive.
+void extend(CoreState& s, Session& session, const RenewResponse& response, size_t i,
+            base::Instant sent, Effects& fx) {
+  if (!s.sessions.on_renewed(session, sent)) return;
+  // A7: the lease was opened before the cell knew names. Its secret proves that it is ours.
+  const bool is_unnamed = i < response.unnamed.size() && response.unnamed[i];
+  if (is_unnamed && s.sessions.begin_claim(session, s.now, s.timeout())) {
+    s.submit(OpKind::kCommand, 0, session.id, s.timeout(),
+             locks::ClaimLease{session.lease, session.secret});
+  }
+  fx.session_events.push_back({session.id, DeadlineMoved{session.deadline}});
+  HoldCounts counts;
+  if (i < response.holds.size()) counts.holds = response.holds[i];
+  if (i < response.losses.size()) counts.losses = response.losses[i];
+  check_holds(s, LeaseRequest{session.lease}, s.holds.doubts(session.id, counts, sent));
+}
+
+}  // namespace
+
+void renew(CoreState& s, Ref ref, const LeaseName& name, Effects& fx) {
+  if (name.session == 0) {
+    s.submit(OpKind::kRenew, ref, 0, s.timeout(), RenewRequest{{name.lease}, {}});
+  } else if (const Session* session = s.living(name.session, ref, fx)) {
+    renew_session(s, ref, *session, s.timeout());
+  }
+}
+
+void renew_all(CoreState& s, Ref ref, Effects& fx) {
+  if (s.sessions.alive() == 0) return fx.complete(ref, Done{});
+  Sessions::Batch batch = s.sessions.take_turn(s.now);
+  Op& op = s.submit(OpKind::kRenew, ref, 0, s.timeout(),
+                    RenewRequest{std::move(batch.leases), s.numbers.client()});
+  op.context = Renewal{std::move(batch.sessions)};
+}
+
+void renew_due(CoreState& s, Effects& fx) {
+  const ConnectionId leader = s.router.leader();
+  while (leader != 0 && s.sessions.next_due() <= s.now) {
+    Sessions::Batch batch = s.sessions.take_due(s.now);
+    Op& op = s.make(OpKind::kRenew, 0, 0, base::kNever);
+    op.request = RenewRequest{std::move(batch.leases), s.numbers.client()};
+    op.context = Renewal{std::move(batch.sessions)};
+    const auto patience = std::clamp(batch.least_ttl / kPatienceParts, kMinPatience, kPatience);
+    s.outbox.transmit(op, leader, patience, s.now, fx);
+  }
+}
+
+void on_renewed(CoreState& s, Op& op, const RenewResponse& response, base::Instant sent,
+                Effects& fx) {
+  const Renewal* renewal = op.find<Renewal>();
+  if (renewal == nullptr) {  // of a bare lease
+    if (response.has_one_alive()) return s.conclude(op, Renewed{{}, sent}, fx);
+    if (response.refusal) return s.conclude(op, to_failure(*response.refusal), fx);
+    return s.conclude(op, Failure{Code::lease_not_found, "the lease is not there any more"}, fx);
+  }
+  for (size_t i = 0; i < renewal->sessions.size(); ++i) {
+    Session* session = s.sessions.find_alive(renewal->sessions[i]);
+    if (session == nullptr) continue;
+    if (i >= response.alive.size()) {
+      s.sessions.on_unanswered(*session, s.now + kRefusedPause);
+    } else if (response.alive[i]) {
+      extend(s, *session, response, i, sent, fx);
+    } else {
+      const std::string why =
+          response.refusal ? "the cell refuses to renew the lease: " + response.refusal->message
+                           : "the cell says that the lease is not there any more";
+      leasing::lose(s, session->id, {Code::lease_lost, why}, fx);
+    }
+  }
+  const Session* first = s.sessions.find(renewal->sessions.front());
+  s.conclude(op, Renewed{first != nullptr ? first->deadline : base::Instant{}, sent}, fx);
+}
+
+void on_unanswered(CoreState& s, Op& op, base::Instant again) {
+  const Renewal* renewal = op.find<Renewal>();
+  if (renewal == nullptr) return;
+  for (const SessionId id : renewal->sessions) {
+    if (Session* session = s.sessions.find_alive(id)) s.sessions.on_unanswered(*session, again);
+  }
+}
+
+void on_checked(CoreState& s, Op& op, const Response& response, Effects& fx) {
+  const std::vector<Doubt>& doubts = op.find<Check>()->doubts;
+  if (const auto* verified = std::get_if<Verified>(&response)) {
+    s.holds.settle(doubts.front(), verified->valid, fx);
+  } else if (const auto* lease = std::get_if<LeaseInfo>(&response)) {
+    for (const Doubt& doubt : s.holds.compare(doubts, *lease, fx)) {
+      check_holds(s, VerifyRequest{doubt.hold->facts.lock, doubt.token}, {doubt});
+    }
+  }
+  s.finish(op, fx);
+}
+
+void set_ttl(CoreState& s, Ref ref, SessionId id, uint64_t ttl_ms, Effects& fx) {
+  Session* session = s.living(id, ref, fx);
+  if (session == nullptr) return;
+  const Op& op =
+      s.submit(OpKind::kSetTtl, ref, id, s.timeout(), locks::SetLeaseTtl{session->lease, ttl_ms});
+  if (s.sessions.begin_ttl_change(*session, op.id, ttl_ms, s.now)) {
+    fx.session_events.push_back({id, DeadlineMoved{session->deadline}});
+  }
+}
+
+void on_ttl_set(CoreState& s, Op& op, Effects& fx) {
+  if (Session* session = s.sessions.find_alive(op.session)) {
+    s.sessions.end_ttl_change(*session, op.id, /*is_applied=*/true, s.now);
+    renew_session(s, std::exchange(op.ref, 0), *session, op.deadline);
+  }
+  s.conclude(op, Done{}, fx);
+}
+
+}  // namespace holdfast::client::renewing

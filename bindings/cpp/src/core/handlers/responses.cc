@@ -1,0 +1,260 @@
+#include "bindings/cpp/src/core/handlers/responses.h"
+
+#include <algorithm>
+
+#include "bindings/cpp/src/core/handlers/acquiring.h"
+#include "bindings/cpp/src/core/handlers/adopting.h"
+#include "bindings/cpp/src/core/handlers/leasing.h"
+#include "bindings/cpp/src/core/handlers/releasing.h"
+#include "bindings/cpp/src/core/handlers/renewing.h"
+#include "bindings/cpp/src/core/handlers/sending.h"
+#include "lockcore/base/mutant.h"
+
+namespace holdfast::client::responses {
+
+namespace {
+
+using base::ErrorCode;
+
+// -- failures -------------------------------------------------------------------------------------
+
+// The node may have refused before the log. Then the cell hasn't read the command's OpId.
+bool may_come_before_the_log(ErrorCode code) {
+  return code == ErrorCode::kInternal || code == ErrorCode::kInvalidArgument ||
+         code == ErrorCode::kResourceExhausted || code == ErrorCode::kPermissionDenied ||
+         code == ErrorCode::kUnauthenticated || code == ErrorCode::kUnsupported;
+}
+
+// True if a limit of the state machine refused the command. Every retry then gets the same answer.
+bool came_through_log(const base::Error& refusal) {
+  constexpr std::string_view kOfTheState[] = {
+      "leases", "policies", "keys", "keyBytes", "rules", "sequenceNumbers", "txnAnswerBytes"};
+  if (refusal.detail.empty()) return false;
+  const std::string_view limit = refusal.detail.front().second;
+  return limit.starts_with("quota") ||
+         std::ranges::find(kOfTheState, limit) != std::end(kOfTheState);
+}
+
+// The op is not sent again. If it is a cancel, its wait fails with it.
+void fail(CoreState& s, Op& op, const Failure& why, Effects& fx) {
+  // The cell doesn't know the command. Only a first attempt surely had no effect.
+  if (op.kind == OpKind::kSetTtl && why.code == Code::unsupported && op.attempts == 1) {
+    s.sessions.end_ttl_change(*s.sessions.find(op.session), op.id, /*is_applied=*/false, s.now);
+  }
+  if (op.kind == OpKind::kRenew && op.ref == 0) {
+    renewing::on_unanswered(s, op, s.now + kRefusedPause);
+  }
+  const Cancelling* cancelling = op.find<Cancelling>();
+  Op* wait = cancelling != nullptr ? s.calls.find(cancelling->wait) : nullptr;
+  s.conclude(op, why, fx);
+  if (wait != nullptr) s.conclude(*wait, why, fx);
+}
+
+// A copy of an acquire or a conversion has failed, but the cell may have applied another one.
+void doubt_wait(CoreState& s, Op& op, const Failure& why) {
+  if (!op.is_given_up()) acquiring::give_up(s, op, {why, /*is_wanted=*/true});
+}
+
+// If the rules allow this client nothing, that is the answer to the calls that wait for an id.
+void on_register_refused(CoreState& s, Op& op, const base::Error& error, Effects& fx) {
+  if (error.code != ErrorCode::kPermissionDenied) return s.outbox.pause(op, s.now);
+  bool is_needed = false;
+  s.calls.for_each([&](Op& waiting) {
+    if (!waiting.is_mutation() || !waiting.queued) return;
+    if (waiting.attempts == 0 && !is_owed(waiting)) {
+      s.conclude(waiting, to_failure(error), fx);
+    } else {
+      is_needed = true;
+    }
+  });
+  is_needed ? s.outbox.pause(op, s.now) : s.finish(op, fx);
+}
+
+void on_final_error(CoreState& s, Op& op, const base::Error& error, Effects& fx) {
+  op.heard = !may_come_before_the_log(error.code);
+  if (op.may_queue()) return acquiring::on_error(s, op, error, fx);
+  if (op.kind == OpKind::kRelease) return releasing::on_error(s, op, error, fx);
+  if (op.kind == OpKind::kRegister) return on_register_refused(s, op, error, fx);
+  if (op.kind == OpKind::kCancelWait) {
+    locks::Answer answer = error;
+    return acquiring::on_cancel_answer(s, op, answer, fx);
+  }
+  // The session's lease is over, as its caller wanted.
+  if (op.kind == OpKind::kClose && op.session != 0 && error.code == ErrorCode::kLeaseNotFound) {
+    return s.conclude(op, Done{}, fx);
+  }
+  fail(s, op, to_failure(error), fx);
+}
+
+// G7: a refusal that didn't go through the log is final only for a first and only attempt. Of two
+// copies, one may be refused while the other is being chosen.
+void on_limit(CoreState& s, Op& op, const base::Error& error, Effects& fx) {
+  switch (op.kind) {
+    case OpKind::kAcquire:
+    case OpKind::kConvert:
+      if (op.attempts == 1 || HF_MUTANT(refusal_of_a_copy)) break;
+      return doubt_wait(s, op, to_failure(error));
+    case OpKind::kOpen:
+    case OpKind::kAdopt:
+    case OpKind::kTxn:
+    case OpKind::kSetTtl:
+    case OpKind::kCommand:
+      if (op.attempts == 1 || came_through_log(error)) break;
+      return s.outbox.pause(op, s.now);
+    case OpKind::kClose:
+    case OpKind::kCancelWait:
+    case OpKind::kRelease: return s.outbox.pause(op, s.now);  // these make room
+    default: break;
+  }
+  on_final_error(s, op, error, fx);
+}
+
+// The cell has no record of this client: it expired, or the cell was restored. The numbers under
+// that id mean nothing any more, and the cell refuses late copies.
+void on_unknown_client(CoreState& s, Op& op, Effects& fx) {
+  if (op.command().op.client == s.numbers.client()) s.numbers.set_client({});
+  // A first and only attempt surely had no effect. To release a token or close a lease twice is the
+  // same as once.
+  const bool is_harmless =
+      op.attempts == 1 || op.kind == OpKind::kRelease || op.kind == OpKind::kClose;
+  const bool needs_old_id = op.kind == OpKind::kCancelWait || op.kind == OpKind::kForget;
+  if (is_harmless && !needs_old_id && op.is_wanted()) return s.outbox.resubmit_as_new(op);
+  fail(s, op, {Code::unavailable, "the cell has forgotten this client; the outcome is unknown"},
+       fx);
+}
+
+void on_error(CoreState& s, Op& op, const base::Error& error, ConnectionId from, Effects& fx) {
+  if (error.code == ErrorCode::kNotLeader) {
+    s.router.on_not_leader(from, error, s.now, fx);
+    // That node has no leader to ask. So the read goes to the next leader itself.
+    if (op.kind == OpKind::kReadAnywhere) s.calls.change_kind(op, OpKind::kRead);
+    sending::requeue(s, op, fx);
+  } else if (error.code == ErrorCode::kUnavailable) {
+    s.router.on_unavailable(from);
+    sending::requeue(s, op, fx);
+  } else if (error.code == ErrorCode::kUnknownClient && op.is_mutation()) {
+    on_unknown_client(s, op, fx);
+  } else if (error.code == ErrorCode::kResourceExhausted) {
+    on_limit(s, op, error, fx);
+  } else {
+    on_final_error(s, op, error, fx);
+  }
+}
+
+void on_call_failed(CoreState& s, Op& op, const Failure& why, Effects& fx) {
+  if (op.kind == OpKind::kRegister) return s.outbox.pause(op, s.now);
+  if (!op.may_queue()) return fail(s, op, why, fx);
+  if (op.ref != 0) doubt_wait(s, op, why);
+}
+
+// -- answers --------------------------------------------------------------------------------------
+
+// The cell doesn't send back the keys and values of puts. This takes them from the request. False:
+// the results don't fit it.
+bool fill_in_puts(const locks::Txn& txn, locks::TxnDone& done) {
+  const auto& asked = done.succeeded || HF_MUTANT(told_as_if_then) ? txn.then : txn.orelse;
+  if (done.results.size() != asked.size()) return false;
+  for (size_t i = 0; i < asked.size(); ++i) {
+    base::KeyRow& row = done.results[i].row;
+    if (done.results[i].kind != locks::OpResult::Kind::kStored) continue;
+    if (row.key.empty()) row.key = asked[i].key;
+    row.value = asked[i].value;
+  }
+  return true;
+}
+
+void on_answer(CoreState& s, Op& op, locks::Answer& answer, Effects& fx) {
+  op.heard = true;
+  if (op.kind == OpKind::kCancelWait) return acquiring::on_cancel_answer(s, op, answer, fx);
+  if (op.kind == OpKind::kRegister) {
+    const auto* registered = std::get_if<locks::ClientRegistered>(&answer);
+    if (registered == nullptr) return s.outbox.pause(op, s.now);
+    s.numbers.set_client(registered->client);
+    return s.finish(op, fx);
+  }
+  if (const auto* opened = std::get_if<locks::LeaseOpened>(&answer)) {
+    if (op.kind == OpKind::kOpen) return leasing::on_opened(s, op, *opened, fx);
+    if (op.kind == OpKind::kAdopt) return adopting::on_adopted(s, op, *opened, fx);
+  } else if (auto* granted = std::get_if<locks::Granted>(&answer)) {
+    if (op.may_queue() && op.fits(*granted)) return acquiring::on_granted(s, op, *granted, fx);
+  } else if (auto* done = std::get_if<locks::TxnDone>(&answer)) {
+    const bool fits = op.kind == OpKind::kTxn && fill_in_puts(op.body<locks::Txn>(), *done);
+    if (fits) return s.conclude(op, std::move(*done), fx);
+  } else if (std::holds_alternative<locks::Done>(answer)) {
+    if (op.is_given_up()) return acquiring::on_given_back(s, op, fx);
+    if (op.kind == OpKind::kSetTtl) return renewing::on_ttl_set(s, op, fx);
+    return s.conclude(op, Done{}, fx);
+  }
+  s.conclude(op, Failure{Code::internal, "the cell's answer doesn't fit the question"}, fx);
+}
+
+// Another cell leads at these addresses: a restored one, or one that was founded anew. Our numbers,
+// client id and leases mean nothing there, or they are somebody else's.
+void leave_cell(CoreState& s, Effects& fx) {
+  s.sessions.for_each_alive([&](const Session& session) {
+    leasing::lose(s, session.id, {Code::lease_lost, "another cell answers at its addresses"}, fx);
+  });
+  s.numbers.set_client({});
+  const Failure gone{Code::unavailable, "another cell answers now; the outcome is unknown"};
+  s.calls.for_each([&](Op& op) {
+    const bool is_unsent_open = op.kind == OpKind::kOpen && op.number() == 0;
+    if (!is_unsent_open && op.kind != OpKind::kRead && !op.is_for_anybody())
+      s.conclude(op, gone, fx);
+  });
+}
+
+void on_status(CoreState& s, Op& op, const StatusResponse& status, Effects& fx) {
+  const auto [node, survey] = *op.find<Question>();
+  const bool is_same_cell = s.router.on_status(node, status, s.outbox.load(), s.now, fx);
+  s.surveys.on_status(survey, node, status, s.now);
+  s.finish(op, fx);
+  if (!is_same_cell) leave_cell(s, fx);
+}
+
+void on_renewed(CoreState& s, Op& op, const RenewResponse& response, Effects& fx) {
+  s.router.on_config(response.config_version);
+  // G4: the lease counts from the sending of the attempt that was answered.
+  const base::Instant sent = HF_MUTANT(deadline_from_answer) ? s.now : op.last_sent;
+  if (op.find<Adoption>() && response.has_one_alive()) return adopting::on_renewed(s, op, sent, fx);
+  renewing::on_renewed(s, op, response, sent, fx);
+}
+
+// The result of a read goes to the caller as it is.
+void on_result(CoreState& s, Op& op, Response& response, Effects& fx) {
+  const auto pass_on = [&]<class Result>(Result& result) {
+    if constexpr (std::is_constructible_v<Outcome, Result>) complete(op, std::move(result), fx);
+  };
+  std::visit(pass_on, response);
+  s.finish(op, fx);
+}
+
+}  // namespace
+
+void on_response(CoreState& s, Op& op, Response& response, Effects& fx) {
+  const ConnectionId from = op.connection;
+  s.outbox.land(op);
+  auto* answer = std::get_if<locks::Answer>(&response);
+  const base::Error* error =
+      answer != nullptr ? std::get_if<base::Error>(answer) : std::get_if<base::Error>(&response);
+  if (error == nullptr || error->code != ErrorCode::kNotLeader) s.router.on_heard(from, s.now);
+
+  if (error != nullptr) {
+    on_error(s, op, *error, from, fx);
+  } else if (answer != nullptr) {
+    on_answer(s, op, *answer, fx);
+  } else if (const auto* failed = std::get_if<CallFailed>(&response)) {
+    on_call_failed(s, op, {failed->code, failed->message}, fx);
+  } else if (const auto* status = std::get_if<StatusResponse>(&response)) {
+    on_status(s, op, *status, fx);
+  } else if (const auto* renewed = std::get_if<RenewResponse>(&response)) {
+    on_renewed(s, op, *renewed, fx);
+  } else if (op.kind == OpKind::kCheck) {
+    renewing::on_checked(s, op, response, fx);
+  } else if (const auto* lease = std::get_if<LeaseInfo>(&response); lease && op.find<Adoption>()) {
+    adopting::on_time_left(s, op, base::Duration::from_ms(lease->remaining.count()), fx);
+  } else {
+    on_result(s, op, response, fx);
+  }
+}
+
+}  // namespace holdfast::client::responses

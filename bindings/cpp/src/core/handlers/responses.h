@@ -1,0 +1,10 @@
+// What a response means: an answer, a refusal that passes or stays, or an unknown outcome.
+#pragma once
+
+#include "bindings/cpp/src/core/handlers/core_state.h"
+
+namespace holdfast::client::responses {
+
+void on_response(CoreState& s, Op& op, Response& response, Effects& fx);
+
+}  // namespace holdfast::client::responses

@@ -1,0 +1,116 @@
+#include "bindings/cpp/src/core/handlers/sending.h"
+
+#include <algorithm>
+
+#include "bindings/cpp/src/core/handlers/renewing.h"
+#include "lockcore/base/mutant.h"
+
+namespace holdfast::client::sending {
+
+namespace {
+
+bool any_node_answers(const RepeatableRequest& request) {
+  if (const auto* get = std::get_if<GetRequest>(&request)) return get->stale || get->anywhere;
+  if (const auto* keys = std::get_if<KeysRequest>(&request)) return keys->stale || keys->anywhere;
+  return std::holds_alternative<SqlRequest>(request) ||
+         std::holds_alternative<WhoamiRequest>(request);
+}
+
+// The ops go in front of the queued ones, in the order in which they were made.
+template <class Test>
+void requeue_in_flight(CoreState& s, Effects& fx, Test is_stranded) {
+  std::vector<CallId> stranded;
+  s.calls.for_each([&](const Op& op) {
+    if (op.in_flight != 0 && is_stranded(op)) stranded.push_back(op.id);
+  });
+  std::sort(stranded.rbegin(), stranded.rend());
+  for (const CallId id : stranded) requeue(s, *s.calls.find(id), fx);
+}
+
+void ask(CoreState& s, Question question, StatusRequest request, Effects& fx) {
+  const Router::Node& node = s.router.nodes()[question.node];
+  if (node.state != Router::Node::State::kUp) return;
+  Op& op = s.make(OpKind::kQuestion, 0, 0, base::kNever);
+  op.request = request;
+  op.context = question;
+  s.router.on_asked(question.node, s.now);
+  s.outbox.transmit(op, node.connection, kPatience, s.now, fx);
+}
+
+}  // namespace
+
+CallId read(CoreState& s, Ref ref, RepeatableRequest request) {
+  const auto* events = std::get_if<EventsRequest>(&request);
+  const bool waits = events != nullptr && events->wait_ms != 0;
+  const OpKind kind = any_node_answers(request) ? OpKind::kReadAnywhere : OpKind::kRead;
+  Op& op = s.make(kind, ref, 0, waits ? base::kNever : s.timeout());
+  op.wait = waits;
+  std::visit([&](auto& value) { op.request = std::move(value); }, request);
+  s.outbox.submit(op);
+  return op.id;
+}
+
+void send_queued(CoreState& s, Effects& fx) {
+  s.outbox.send_to_anybody(s.now, fx);
+  const ConnectionId leader = s.router.leader();
+  if (leader == 0) return;
+  if (s.outbox.turn_to(leader) && !HF_MUTANT(left_with_the_former)) {
+    requeue_in_flight(
+        s, fx, [leader](const Op& op) { return op.connection != leader && !op.is_for_anybody(); });
+  }
+  if (!s.numbers.client() && s.outbox.has_mutations() && s.calls.count(OpKind::kRegister) == 0) {
+    s.submit(OpKind::kRegister, 0, 0, base::kNever, RegisterRequest{});
+  }
+  s.outbox.send_to_leader(s.now, fx);
+}
+
+void ask_nodes(CoreState& s, Effects& fx) {
+  const bool has_sessions = s.sessions.alive() > 0;
+  s.router.set_needed_by(has_sessions ? std::min(s.sessions.next_watch(), s.calls.next_timer())
+                                      : base::kNever);
+  if (s.outbox.needs_leader() || (has_sessions && !HF_MUTANT(idle_session_seeks_nobody))) {
+    s.router.seek(s.now, fx);
+  } else {
+    s.router.rest();
+  }
+  for (const uint32_t node : s.router.take_questions()) ask(s, {.node = node}, {}, fx);
+  leave_closed_connections(s, fx);
+  for (const auto& [survey, node, request] : s.surveys.step(s.now, fx)) {
+    ask(s, {node, survey}, request, fx);
+  }
+}
+
+void requeue(CoreState& s, Op& op, Effects& fx) {
+  s.outbox.recall(op, fx);
+  // The core makes these three anew if it still needs them.
+  if (op.kind == OpKind::kQuestion || op.kind == OpKind::kRegister) return s.finish(op, fx);
+  if (op.kind == OpKind::kRenew && op.ref == 0) {
+    renewing::on_unanswered(s, op, s.now);
+    return s.finish(op, fx);
+  }
+  if (op.may_queue() && op.is_given_up()) return;  // the answer to its cancel settles it
+  if (HF_MUTANT(retry_takes_new_number) && op.number() != 0) s.numbers.drop(op.command().op);
+  s.outbox.resubmit(op);
+}
+
+void leave_connection(CoreState& s, ConnectionId connection, Effects& fx) {
+  requeue_in_flight(s, fx, [connection](const Op& op) { return op.connection == connection; });
+}
+
+void leave_closed_connections(CoreState& s, Effects& fx) {
+  for (const ConnectionId connection : fx.closes) leave_connection(s, connection, fx);
+}
+
+void on_turned_away(CoreState& s, ConnectionId connection, const Failure& why, Effects& fx) {
+  s.router.on_turned_away(connection, why, s.now);
+  leave_connection(s, connection, fx);
+  const std::optional<Failure> refusal = s.router.refusal();
+  if (!refusal) return;
+  // A session's calls go on waiting: its certificate may be mended before its lease ends.
+  s.calls.for_each([&](Op& op) {
+    if (op.ref == 0 || !op.queued || op.session != 0) return;
+    if (op.attempts == 0 && !is_owed(op)) s.conclude(op, *refusal, fx);
+  });
+}
+
+}  // namespace holdfast::client::sending

@@ -1,0 +1,21 @@
+// Sending ops to the right node, and sending them again when that node is gone or leads no more.
+#pragma once
+
+#include "bindings/cpp/src/core/handlers/core_state.h"
+
+namespace holdfast::client::sending {
+
+CallId read(CoreState& s, Ref ref, RepeatableRequest request);
+void send_queued(CoreState& s, Effects& fx);
+// Seeks a leader if one is needed, and sends the status questions of the router and the surveys.
+void ask_nodes(CoreState& s, Effects& fx);
+
+// The op gets no answer from the node that it was sent to.
+void requeue(CoreState& s, Op& op, Effects& fx);
+// Requeues all that is in flight there.
+void leave_connection(CoreState& s, ConnectionId connection, Effects& fx);
+// The same for each connection that the router has given up in this event.
+void leave_closed_connections(CoreState& s, Effects& fx);
+void on_turned_away(CoreState& s, ConnectionId connection, const Failure& why, Effects& fx);
+
+}  // namespace holdfast::client::sending
