@@ -12,6 +12,7 @@
 #include <thread>
 #include <vector>
 
+#include "bindings/cpp/src/api/converting.h"
 #include "tests/unit/client/test_node.h"
 
 namespace holdfast {
@@ -386,6 +387,16 @@ TEST_CASE("library: arguments that make no sense are told as such") {
   CHECK(cell.acquire(lease.id, "b", {}, 5s, Agent::script()).has_value());
   cell.close_lease(lease.id);
   CHECK(failure([&] { cell.renew_lease(lease.id); }) == Code::lease_not_found);
+}
+
+TEST_CASE("library: a callback that throws an Error is not called a second time") {
+  int calls = 0;
+  const Callback<bool> throwing = [&](std::optional<bool>, const Error*) {
+    if (++calls == 1) throw Error(Code::conflict, "the program's own");
+  };
+  const auto done = detail::converting<int>(throwing, [](int number) { return number != 0; });
+  CHECK(failure([&] { done(1, nullptr); }) == Code::conflict);
+  CHECK(calls == 1);
 }
 
 TEST_CASE("library: a call that waits is refused in a callback, an async one is not") {

@@ -5,6 +5,7 @@
 
 #include "bindings/cpp/src/api/cell_state.h"
 #include "bindings/cpp/src/api/commanding.h"
+#include "bindings/cpp/src/api/reading.h"
 #include "bindings/cpp/src/core/lease_time.h"
 #include "bindings/cpp/src/wire/link_setup.h"
 #include "lockcore/base/lease_text.h"
@@ -15,22 +16,15 @@
 namespace holdfast {
 namespace detail {
 
-using base::Instant;
-
 CellState::CellState(client::Options options, client::LinkSetup links,
-                     const std::string& own_program, milliseconds timeout)
+                     const std::string& own_program)
     : engine(std::make_unique<Engine>(std::move(options), client::seed_from_system(),
                                       std::move(links))),
-      program(client::owner_field(own_program)),
-      request_timeout(timeout) {}
+      program(client::owner_field(own_program)) {}
 
 CellState::~CellState() {
   closed = true;
   Engine::retire(std::move(engine));
-}
-
-Failure CellState::closed_failure() {
-  return {Code::cancelled, "the connection to the cell was closed", {{"connection", "closed"}}};
 }
 
 void CellState::check_fork() const {
@@ -117,7 +111,7 @@ Cell Cell::connect(CellOptions options) {
   const Location location = locate(options);
   client::Options of_core = core_options(options, location);
   return Cell(client::make_process_bound<detail::CellState>(
-      std::move(of_core), client::link_setup(location), options.program, options.request_timeout));
+      std::move(of_core), client::link_setup(location), options.program));
 }
 
 void Cell::close() {
@@ -175,19 +169,15 @@ void Cell::open_session_async(SessionOptions options, Callback<Session> done) {
   if (options.hold_at_least.count() < 0) {
     throw Error(Code::invalid_argument, "hold_at_least can't be negative");
   }
-  auto got_it = [cell = state_, options, done = std::move(done)](client::Outcome&& outcome) {
-    if (auto* failure = std::get_if<client::Failure>(&outcome)) {
-      Error error = detail::to_error(*failure);
-      return done(std::nullopt, &error);
-    }
-    const auto& opened = std::get<client::Opened>(outcome);
+  auto make_session = [cell = state_, options](const client::Opened& opened) {
     auto state = client::make_process_bound<detail::SessionState>(cell, options, opened);
     cell->engine->watch_session(opened.session,
                                 [weak = std::weak_ptr(state)](const client::SessionEvent& event) {
                                   if (auto session = weak.lock()) session->on_event(event);
                                 });
-    done(Session(std::move(state)), nullptr);
+    return Session(std::move(state));
   };
+  auto got_it = detail::report_as<client::Opened>(std::move(done), std::move(make_session));
   if (!options.lease.empty() || !options.secret.empty()) {
     return state_->start(adopting(adoption(options, state_->owner(options.reason))),
                          std::move(got_it));
@@ -231,8 +221,8 @@ Deadline Cell::renew_lease(std::string_view id) {
   uint64_t ttl_ms = known ? known->ttl_ms : static_cast<uint64_t>(lease(id).ttl.count());
   auto renewed = state_->wait_for<client::Renewed>(
       [name](Core& core, Ref ref, Instant now, Effects& fx) { core.renew(ref, name, now, fx); });
-  const Deadline deadline = detail::to_deadline(
-      client::local_deadline(renewed.sent, Duration::from_ms(static_cast<int64_t>(ttl_ms))));
+  const Deadline deadline =
+      detail::to_deadline(client::local_deadline(renewed.sent, client::ttl_of(ttl_ms)));
   state_->remember(name.lease, {ttl_ms, deadline});
   return deadline;
 }
@@ -290,17 +280,11 @@ std::optional<Cell::NumberedGrant> Cell::acquire_numbered(std::string_view lease
     call.timeout = Duration::from_ms(timeout->count());
   }
 
-  state_->check_may_wait();
-  std::promise<client::Outcome> promise;
-  auto future = promise.get_future();
   base::LeaseId under = call.under.lease;
-  state_->start(
+  const client::Outcome outcome = state_->wait_for(
       [call = std::move(call)](Core& core, Ref ref, Instant now, Effects& fx) mutable {
         core.acquire(ref, std::move(call), now, fx);
-      },
-      [&promise](client::Outcome&& outcome) { promise.set_value(std::move(outcome)); });
-  client::Outcome outcome = future.get();
-  if (auto* failure = std::get_if<client::Failure>(&outcome)) throw detail::to_error(*failure);
+      });
   if (std::holds_alternative<client::NotAcquired>(outcome)) return std::nullopt;
   auto known = state_->recall(under);
   const auto& granted = std::get<client::Granted>(outcome);

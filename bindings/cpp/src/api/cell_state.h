@@ -40,8 +40,7 @@ base::LeaseId lease_named(std::string_view text);  // throws invalid_argument
 struct Feed;
 
 struct CellState : std::enable_shared_from_this<CellState> {
-  CellState(client::Options options, client::LinkSetup links, const std::string& program,
-            milliseconds request_timeout);
+  CellState(client::Options options, client::LinkSetup links, const std::string& program);
   ~CellState();
 
   // Starts a call: begin(core, ref, now, effects), on the engine's thread; `done` gets its outcome
@@ -49,17 +48,15 @@ struct CellState : std::enable_shared_from_this<CellState> {
   template <class Begin>
   void start(Begin begin, Engine::Done done);
   // The same, waiting for the outcome; throws what is a Failure. Not for the engine's own thread.
-  template <class T, class Begin>
+  template <class T = Outcome, class Begin>
   T wait_for(Begin begin);
   // Runs `work` on the engine's thread, if there is still one.
-  bool run(std::function<void()> work) {
+  template <class Work, class... Arguments>
+  bool run(Work work, Arguments&... arguments) {
     check_fork();
-    return engine->run(std::move(work));
+    return engine->run(std::move(work), arguments...);
   }
 
-  template <class Begin>
-  static void begin_here(Engine& engine, Begin& begin, Engine::Done done);
-  static Failure closed_failure();
   void check_fork() const;  // throws `forked`
   bool is_open() const { return !closed && !forked(); }
   bool forked() const { return client::fork_count() != forks; }
@@ -71,7 +68,6 @@ struct CellState : std::enable_shared_from_this<CellState> {
   std::atomic<bool> closed{false};
   const uint64_t forks = client::fork_count();
   const std::string program;
-  const milliseconds request_timeout;
 
   // engine: those that readers of the same name share
   std::map<std::pair<std::string, bool>, std::weak_ptr<Feed>> feeds;
@@ -171,19 +167,12 @@ struct GrantState {
 
 template <class Begin>
 void CellState::start(Begin begin, Engine::Done done) {
-  check_fork();
-  Engine* own = engine.get();
-  if (own->on_thread()) return begin_here(*own, begin, std::move(done));
-  bool running =
-      own->run([own, begin, done]() mutable { begin_here(*own, begin, std::move(done)); });
-  if (!running) done(closed_failure());
-}
-
-template <class Begin>
-void CellState::begin_here(Engine& engine, Begin& begin, Engine::Done done) {
-  if (engine.stopping()) return done(closed_failure());
-  Ref ref = engine.expect(std::move(done));
-  engine.with_core([&](Core& core, base::Instant now, Effects& fx) { begin(core, ref, now, fx); });
+  auto work = [&own = *engine, begin = std::move(begin)](Engine::Done taken) mutable {
+    if (own.stopping()) return taken(client::cell_closed());
+    const Ref ref = own.expect(std::move(taken));
+    own.with_core([&](Core& core, base::Instant now, Effects& fx) { begin(core, ref, now, fx); });
+  };
+  if (!run(std::move(work), done)) done(client::cell_closed());
 }
 
 // -- waiting for the callback forms ---------------------------------------------------------------
@@ -206,18 +195,22 @@ void wait_for_finished(const CellState& cell, Start start) {
   future.get();
 }
 template <class T, class Start>
-T wait_for_value(const CellState& cell, Start start) {
+std::optional<T> wait_for_optional(const CellState& cell, Start start) {
   cell.check_may_wait();
-  std::promise<T> promise;
-  std::future<T> future = promise.get_future();
+  std::promise<std::optional<T>> promise;
+  auto future = promise.get_future();
   start([&promise](std::optional<T> value, const Error* error) {
     if (error != nullptr) {
       promise.set_exception(std::make_exception_ptr(*error));
     } else {
-      promise.set_value(std::move(*value));
+      promise.set_value(std::move(value));
     }
   });
   return future.get();
+}
+template <class T, class Start>
+T wait_for_value(const CellState& cell, Start start) {
+  return *wait_for_optional<T>(cell, std::move(start));
 }
 
 template <class T, class Begin>
@@ -228,7 +221,11 @@ T CellState::wait_for(Begin begin) {
   start(std::move(begin), [&promise](Outcome&& outcome) { promise.set_value(std::move(outcome)); });
   Outcome outcome = future.get();
   if (auto* failure = std::get_if<Failure>(&outcome)) throw to_error(*failure);
-  return std::get<T>(std::move(outcome));
+  if constexpr (std::is_same_v<T, Outcome>) {
+    return outcome;
+  } else {
+    return std::get<T>(std::move(outcome));
+  }
 }
 
 }  // namespace holdfast::detail

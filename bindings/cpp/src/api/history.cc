@@ -38,9 +38,8 @@ EventsPage Cell::events(const EventsQuery& query) {
 }
 
 void Cell::events_async(const EventsQuery& query, Callback<EventsPage> done) {
-  client::EventsRequest request;
-  request.query = query;
-  state_->start(detail::reading(std::move(request)), detail::report_value(std::move(done)));
+  state_->start(detail::reading(client::EventsRequest{query}),
+                detail::report_value(std::move(done)));
 }
 
 uint64_t Cell::read_history(EventsQuery query, const std::function<void(const Event&)>& take,
@@ -61,10 +60,7 @@ std::vector<Event> Cell::history(EventsQuery query) {
 }
 
 SqlRows Cell::sql(std::string_view query) {
-  client::SqlRequest request{std::string(query)};
-  return detail::wait_for_value<SqlRows>(*state_, [&](Callback<SqlRows> done) {
-    state_->start(detail::reading(std::move(request)), detail::report_value(std::move(done)));
-  });
+  return detail::read_now<SqlRows>(*state_, client::SqlRequest{std::string(query)});
 }
 
 void Cell::why_async(std::string_view name, Callback<Why> done) {
@@ -79,10 +75,7 @@ Why Cell::why(std::string_view name) {
 }
 
 Why Cell::why_lease(std::string_view id) {
-  client::WhyRequest request{{}, detail::lease_named(id)};
-  return detail::wait_for_value<Why>(*state_, [&](Callback<Why> done) {
-    state_->start(detail::reading(std::move(request)), detail::report_value(std::move(done)));
-  });
+  return detail::read_now<Why>(*state_, client::WhyRequest{{}, detail::lease_named(id)});
 }
 
 }  // namespace holdfast

@@ -76,19 +76,6 @@ TxnResult to_result(locks::TxnDone done) {
   return result;
 }
 
-// Reports what `convert` makes of a result.
-template <class To, class From, class Convert>
-Callback<From> converting(Callback<To> done, Convert convert) {
-  return [done = std::move(done), convert](std::optional<From> from, const Error* error) {
-    if (error != nullptr) return done(std::nullopt, error);
-    try {
-      done(convert(std::move(*from)), nullptr);
-    } catch (const Error& wrong) {
-      done(std::nullopt, &wrong);
-    }
-  };
-}
-
 void read_keys(const std::shared_ptr<CellState>& cell, client::KeysRequest request,
                std::vector<KeyValue> before, Callback<Cell::Dated<std::vector<KeyValue>>> done) {
   auto on_page = [cell, request, rows = std::move(before), done](
@@ -113,10 +100,9 @@ void Cell::get_async(std::string_view key, ReadOptions options,
   using Found = Dated<std::optional<KeyValue>>;
   state_->start(
       detail::reading(client::GetRequest{std::string(key), options.stale, options.anywhere}),
-      detail::report_value<client::KeyFound>(
-          converting<Found, client::KeyFound>(std::move(done), [](client::KeyFound found) {
-            return Found{std::move(found.pair), found.as_of};
-          })));
+      detail::report_as<client::KeyFound>(std::move(done), [](client::KeyFound found) {
+        return Found{std::move(found.pair), found.as_of};
+      }));
 }
 
 std::optional<KeyValue> Cell::get(std::string_view key, ReadOptions options, AsOf* as_of) {
@@ -153,8 +139,7 @@ void Cell::txn_async(std::vector<Compare> compare, std::vector<TxnOp> then,
       [txn = std::move(txn)](Core& core, Ref ref, Instant now, Effects& fx) mutable {
         core.command(ref, std::move(txn), now, fx);
       },
-      detail::report_value<locks::TxnDone>(
-          converting<TxnResult, locks::TxnDone>(std::move(done), to_result)));
+      detail::report_as<locks::TxnDone>(std::move(done), to_result));
 }
 
 TxnResult Cell::txn(std::vector<Compare> compare, std::vector<TxnOp> then,
@@ -177,7 +162,7 @@ void Cell::put_async(std::string_view key, std::string value, PutOptions options
   };
   txn_async(std::move(guards),
             {TxnOp::put(key, std::move(value), std::move(options.lease), options.sequential)}, {},
-            converting<KeyValue, TxnResult>(std::move(done), stored));
+            detail::converting<TxnResult>(std::move(done), stored));
 }
 
 KeyValue Cell::put(std::string_view key, std::string value, PutOptions options) {
@@ -188,7 +173,7 @@ KeyValue Cell::put(std::string_view key, std::string value, PutOptions options) 
 
 void Cell::remove_async(std::string_view key, Callback<bool> done) {
   txn_async({}, {TxnOp::remove(key)}, {},
-            converting<bool, TxnResult>(std::move(done), [](TxnResult result) {
+            detail::converting<TxnResult>(std::move(done), [](TxnResult result) {
               return !result.results.empty() && result.results[0].removed;
             }));
 }

@@ -63,7 +63,7 @@ void fail_not_held(const GrantState& grant, const char* why, const Finished& don
 }
 
 // Gives the hold back, once; `done` may be empty.
-void release_grant(const std::shared_ptr<GrantState>& grant, const Finished& done) {
+void release_grant(const std::shared_ptr<GrantState>& grant, Finished done) {
   if (grant->released.exchange(true)) {
     return fail_not_held(*grant, grant->was_lost ? "was lost" : "was released already", done);
   }
@@ -76,20 +76,22 @@ void release_grant(const std::shared_ptr<GrantState>& grant, const Finished& don
     if (was_lost) grant->lock->losers.insert(holding.mapped().asker);
   }
   Engine& engine = *grant->cell().engine;
-  const bool runs = engine.run([&engine, grant, done, asked_at] {
+  auto release = [&engine, grant, asked_at](Finished taken) {
     grant->lock->session->watchers.erase(grant->hold->facts.id);
-    const auto note_loss = [weak = std::weak_ptr(grant), done](const Error* error) {
+    const bool is_awaited = taken != nullptr;
+    auto note_loss = [weak = std::weak_ptr(grant), tell = std::move(taken)](const Error* error) {
       const auto lost =
           error != nullptr && error->code() == Code::lock_lost ? weak.lock() : nullptr;
       if (lost) lost->was_lost = true;
-      done(error);
+      tell(error);
     };
-    const Ref ref = done ? engine.expect(report(note_loss)) : 0;
+    const Ref ref = is_awaited ? engine.expect(report(std::move(note_loss))) : 0;
     engine.with_core([&](Core& core, Instant now, Effects& fx) {
       core.release(ref, *grant->hold, asked_at, now, fx);
     });
-  });
-  if (!runs) fail_not_held(*grant, "was released when the cell was closed", done);
+  };
+  if (!engine.run(std::move(release), done))
+    fail_not_held(*grant, "was released when the cell was closed", done);
 }
 
 }  // namespace
@@ -105,44 +107,30 @@ Lock::Lock(std::shared_ptr<detail::LockState> state) : state_(std::move(state)) 
 
 PendingAcquire Lock::acquire_async(std::optional<nanoseconds> timeout, Done done, Agent agent) {
   auto wait = client::make_process_bound<detail::Wait>(state_->session, timeout);
-  const auto begin = [lock = state_, wait, agent, done] {
-    detail::acquire_through(lock, wait, agent, done);
+  auto begin = [lock = state_, wait, agent](Done taken) {
+    detail::acquire_through(lock, wait, agent, std::move(taken));
   };
-  if (!state_->session->cell->run(begin)) {
+  if (!state_->session->cell->run(std::move(begin), done)) {
     const Error error(Code::lease_lost, "the connection to the cell was closed");
     done(std::nullopt, &error);
   }
   return PendingAcquire(std::move(wait));
 }
 
-namespace {
-
-// The promise is shared with the callback, which may come from the cell's thread.
-Lock::Done fulfil(std::shared_ptr<std::promise<std::optional<Grant>>> promise) {
-  return [promise = std::move(promise)](std::optional<Grant> grant, const Error* error) {
-    if (error != nullptr) {
-      promise->set_exception(std::make_exception_ptr(*error));
-    } else {
-      promise->set_value(std::move(grant));
-    }
-  };
-}
-
-}  // namespace
-
 std::future<std::optional<Grant>> Lock::acquire_async(std::optional<nanoseconds> timeout) {
   auto promise = std::make_shared<std::promise<std::optional<Grant>>>();
   auto future = promise->get_future();
-  acquire_async(timeout, fulfil(std::move(promise)));
+  acquire_async(timeout, [promise](std::optional<Grant> grant, const Error* error) {
+    if (error != nullptr) return promise->set_exception(std::make_exception_ptr(*error));
+    promise->set_value(std::move(grant));
+  });
   return future;
 }
 
 std::optional<Grant> Lock::acquire(std::optional<nanoseconds> timeout) {
-  state_->session->cell->check_may_wait();
-  auto promise = std::make_shared<std::promise<std::optional<Grant>>>();
-  auto future = promise->get_future();
-  acquire_async(timeout, fulfil(std::move(promise)), Agent::this_thread());
-  return future.get();
+  return detail::wait_for_optional<Grant>(*state_->session->cell, [&](Done done) {
+    acquire_async(timeout, std::move(done), Agent::this_thread());
+  });
 }
 
 std::optional<Grant> Lock::try_acquire() {
@@ -293,7 +281,7 @@ void Grant::hand_over(Agent to) {
 
 void Grant::release() {
   detail::wait_for_finished(state_->cell(),
-                            [&](const Finished& done) { detail::release_grant(state_, done); });
+                            [&](Finished done) { detail::release_grant(state_, std::move(done)); });
 }
 
 void Grant::release_async(Finished done) {

@@ -1,6 +1,7 @@
 // Elections seen from outside: who leads, and who comes next.
 #include <holdfast/holdfast.h>
 
+#include "bindings/cpp/src/api/converting.h"
 #include "bindings/cpp/src/api/watch.h"
 
 namespace holdfast {
@@ -75,10 +76,7 @@ std::optional<Leader> Cell::leader(std::string_view name) {
 }
 
 void Cell::leader_async(std::string_view name, Callback<std::optional<Leader>> done) {
-  describe_async(name, [done = std::move(done)](std::optional<LockInfo> lock, const Error* error) {
-    if (!lock) return done(std::nullopt, error);
-    done(std::make_optional(detail::leader_of(*lock)), nullptr);
-  });
+  describe_async(name, detail::converting<LockInfo>(std::move(done), detail::leader_of));
 }
 
 Observer Cell::observe(std::string_view name) {

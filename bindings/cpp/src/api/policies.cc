@@ -33,11 +33,8 @@ base::PolicyKind quota_kind(bool of_owner) {
 // Of the list of all policies, those of one kind.
 template <class Rows>
 auto report_part(Rows client::PolicyList::*part, Callback<Rows> done) {
-  return detail::report_value<client::PolicyList>(
-      [part, done = std::move(done)](std::optional<client::PolicyList> list, const Error* error) {
-        if (error != nullptr) return done(std::nullopt, error);
-        done(std::move(*list.*part), nullptr);
-      });
+  return detail::report_as<client::PolicyList>(
+      std::move(done), [part](client::PolicyList list) { return std::move(list.*part); });
 }
 
 }  // namespace
@@ -131,8 +128,7 @@ bool Cell::reset_capacity(std::string_view name) {
 }
 
 std::vector<Capacity> Cell::capacities() {
-  return state_->wait_for<client::PolicyList>(detail::reading(client::PoliciesRequest{}))
-      .capacities;
+  return detail::read_now<client::PolicyList>(*state_, client::PoliciesRequest{}).capacities;
 }
 
 }  // namespace holdfast

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "bindings/cpp/src/api/cell_state.h"
+#include "bindings/cpp/src/api/converting.h"
 
 namespace holdfast::detail {
 
@@ -12,6 +13,12 @@ inline auto reading(client::RepeatableRequest request) {
       [request = std::move(request)](Core& core, Ref ref, base::Instant now, Effects& fx) mutable {
         core.read(ref, std::move(request), now, fx);
       };
+}
+
+// Waits for the answer; throws what is an error.
+template <class T>
+T read_now(CellState& cell, client::RepeatableRequest request) {
+  return cell.wait_for<T>(reading(std::move(request)));
 }
 
 template <class T>
@@ -23,6 +30,11 @@ Engine::Done report_value(Callback<T> done) {
     }
     done(std::get<T>(std::move(outcome)), nullptr);
   };
+}
+
+template <class From, class To, class Convert>
+Engine::Done report_as(Callback<To> done, Convert convert) {
+  return report_value(converting<From>(std::move(done), std::move(convert)));
 }
 
 }  // namespace holdfast::detail

@@ -17,8 +17,8 @@ using base::Instant;
 using client::Core;
 using client::Effects;
 using client::Ref;
-using client::StatusRequest;
 using detail::CellState;
+using detail::read_now;
 using detail::reading;
 using detail::report_value;
 
@@ -65,13 +65,9 @@ LockInfo Cell::describe(std::string_view name) {
 
 void Cell::verify_async(std::string_view name, uint64_t token, Callback<bool> done) {
   client::VerifyRequest request{std::string(name), {token}};
-  state_->start(
-      reading(std::move(request)),
-      report_value<client::Verified>(
-          [done = std::move(done)](std::optional<client::Verified> verified, const Error* error) {
-            if (error != nullptr) return done(std::nullopt, error);
-            done(verified->valid, nullptr);
-          }));
+  state_->start(reading(std::move(request)),
+                detail::report_as<client::Verified>(std::move(done),
+                                                    [](client::Verified it) { return it.valid; }));
 }
 
 bool Cell::verify(std::string_view name, uint64_t token) {
@@ -94,10 +90,7 @@ std::vector<LockInfo> Cell::locks(std::string_view prefix) {
 std::vector<LockInfo> Cell::waited_locks(std::string_view prefix) {
   client::LocksRequest request{std::string(prefix), {}, base::kMaxListedRows, true};
   try {
-    auto page =
-        detail::wait_for_value<client::LocksPage>(*state_, [&](Callback<client::LocksPage> done) {
-          state_->start(reading(request), report_value(std::move(done)));
-        });
+    auto page = read_now<client::LocksPage>(*state_, std::move(request));
     // The order of waits changes with every grant, so a second page could skip or repeat locks.
     if (!page.more) {
       std::ranges::sort(page.locks, {}, &LockInfo::name);
@@ -112,10 +105,7 @@ std::vector<LockInfo> Cell::waited_locks(std::string_view prefix) {
 }
 
 LeaseInfo Cell::lease(std::string_view id) {
-  client::LeaseRequest request{detail::lease_named(id)};
-  return detail::wait_for_value<LeaseInfo>(*state_, [&](Callback<LeaseInfo> done) {
-    state_->start(reading(request), report_value(std::move(done)));
-  });
+  return read_now<LeaseInfo>(*state_, client::LeaseRequest{detail::lease_named(id)});
 }
 
 void Cell::leases_async(Callback<std::vector<LeaseInfo>> done) {
@@ -138,10 +128,7 @@ void Cell::read_snapshot(const std::function<void(const SnapshotPiece&)>& take) 
   int attempts = 0;
   for (bool is_whole = false; !is_whole;) {
     try {
-      const auto part = detail::wait_for_value<base::SnapshotPart>(
-          *state_, [&](Callback<base::SnapshotPart> done) {
-            state_->start(reading(request), report_value(std::move(done)));
-          });
+      const auto part = read_now<base::SnapshotPart>(*state_, request);
       take({part.slot.value, part.offset, part.total_bytes, *part.bytes});
       request = {part.id, part.end(), part.slot};
       is_whole = part.is_last();
@@ -160,19 +147,13 @@ void Cell::status_async(Callback<CellStatus> done) {
 }
 
 CellStatus Cell::status_and_verify() {
-  return detail::wait_for_value<CellStatus>(*state_, [&](Callback<CellStatus> done) {
-    state_->start([](Core& core, Ref ref, Instant now,
-                     Effects& fx) { core.status(ref, now, fx, StatusRequest{.verify = true}); },
-                  report_value(std::move(done)));
+  return state_->wait_for<CellStatus>([](Core& core, Ref ref, Instant now, Effects& fx) {
+    core.status(ref, now, fx, {.verify = true});
   });
 }
 
 uint64_t Cell::compare_nodes() {
-  const auto barrier =
-      detail::wait_for_value<client::Barrier>(*state_, [&](Callback<client::Barrier> done) {
-        state_->start(reading(client::BarrierRequest{}), report_value(std::move(done)));
-      });
-  return barrier.slot.value;
+  return read_now<client::Barrier>(*state_, client::BarrierRequest{}).slot.value;
 }
 
 CellStatus Cell::status() {

@@ -40,7 +40,7 @@ void Cell::enable_rules(bool enable) {
 Rules Cell::rules() {
   Rules all;
   for (client::RulesRequest request;;) {
-    auto page = state_->wait_for<client::RulesPage>(detail::reading(request));
+    auto page = detail::read_now<client::RulesPage>(*state_, request);
     all.enabled = page.enabled;
     std::ranges::move(page.rules, std::back_inserter(all.rules));
     if (!page.next) return all;

@@ -91,20 +91,9 @@ PendingAcquire Session::acquire_all_async(std::vector<LockWish> wishes,
 
 std::optional<std::vector<Grant>> Session::acquire_all(std::vector<LockWish> wishes,
                                                        std::optional<nanoseconds> timeout) {
-  state_->cell->check_may_wait();
-  std::promise<std::optional<std::vector<Grant>>> promise;
-  auto future = promise.get_future();
-  acquire_all_async(
-      std::move(wishes), timeout,
-      [&promise](std::optional<std::vector<Grant>> grants, const Error* error) {
-        if (error != nullptr) {
-          promise.set_exception(std::make_exception_ptr(*error));
-        } else {
-          promise.set_value(std::move(grants));
-        }
-      },
-      Agent::this_thread());
-  return future.get();
+  return detail::wait_for_optional<std::vector<Grant>>(*state_->cell, [&](AllDone done) {
+    acquire_all_async(std::move(wishes), timeout, std::move(done), Agent::this_thread());
+  });
 }
 
 }  // namespace holdfast

@@ -86,7 +86,7 @@ WatchState::~WatchState() {
 }
 
 void WatchState::begin(uint64_t after, bool shares) {
-  if (cell->engine->stopping()) return fail(to_error(CellState::closed_failure()));
+  if (cell->engine->stopping()) return fail(to_error(client::cell_closed()));
   {
     const std::lock_guard lock(mutex);
     if (over) return;
@@ -240,28 +240,18 @@ void WatchState::close() {
 
 namespace {
 
-// The revision of now, as the leader says it. Throws.
-uint64_t present_revision(detail::CellState& cell) {
-  client::EventsRequest request;
-  request.from_now = true;
-  return cell
-      .wait_for<EventsPage>([&](client::Core& core, client::Ref ref, base::Instant now,
-                                client::Effects& fx) { core.read(ref, request, now, fx); })
-      .upto;
-}
-
 void begin_watch(const std::shared_ptr<detail::CellState>& cell,
                  const std::shared_ptr<detail::WatchState>& watch,
                  std::optional<uint64_t> from_revision) {
   uint64_t after = 0;
   if (!from_revision) {
-    after = present_revision(*cell);
+    after = detail::read_now<EventsPage>(*cell, client::EventsRequest{.from_now = true}).upto;
   } else if (*from_revision > 0) {
     after = *from_revision - 1;
   }
   const bool shares = !from_revision;
   if (!cell->run([watch, after, shares] { watch->begin(after, shares); })) {
-    throw detail::to_error(detail::CellState::closed_failure());
+    throw detail::to_error(client::cell_closed());
   }
 }
 
@@ -281,14 +271,12 @@ void Cell::watch_async(std::string_view prefix, std::optional<uint64_t> from_rev
     begin_watch(state_, state, from_revision);
     return done(Watch(std::move(state)), nullptr);
   }
-  client::EventsRequest request;
-  request.from_now = true;
-  auto begin = [state, done = std::move(done)](std::optional<EventsPage> now, const Error* error) {
-    if (!now) return done(std::nullopt, error);
-    state->begin(now->upto, true);
-    done(Watch(state), nullptr);
+  auto begin = [state](const EventsPage& now) {
+    state->begin(now.upto, true);
+    return Watch(state);
   };
-  state_->start(detail::reading(request), detail::report_value<EventsPage>(std::move(begin)));
+  state_->start(detail::reading(client::EventsRequest{.from_now = true}),
+                detail::report_as<EventsPage>(std::move(done), std::move(begin)));
 }
 
 Watch Cell::watch_each(std::string_view prefix, std::function<void(const Event&)> on_event,

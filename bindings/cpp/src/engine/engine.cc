@@ -2,21 +2,67 @@
 #include "bindings/cpp/src/engine/engine.h"
 
 #include <kj/common.h>
+#include <kj/io.h>
 #include <signal.h>
+#include <sys/timerfd.h>
+#include <unistd.h>
 
 #include <optional>
 #include <system_error>
 #include <utility>
 
 #include "bindings/cpp/src/engine/at_exit.h"
-#include "bindings/cpp/src/engine/boottime_timer.h"
 #include "bindings/cpp/src/process/descriptors.h"
 #include "bindings/cpp/src/process/fork.h"
 #include "bindings/cpp/src/wire/transport.h"
+#include "lockcore/base/assert.h"
+#include "rpc/loop/fd_watcher.h"
 
 namespace holdfast::client {
 
 using base::Instant;
+
+namespace {
+
+// Its clock goes on while the machine sleeps, unlike that of libuv's timers. So a lease that ran
+// out meanwhile is told lost right after waking up.
+class BoottimeTimer {
+ public:
+  BoottimeTimer(uv_loop_t& loop, std::function<void()> on_time)
+      : on_time_(std::move(on_time)), watcher_(loop, fd_, [this](int, int) { on_readable(); }) {
+    watcher_.watch(UV_READABLE);
+  }
+
+  // An earlier instant stays, so that the many calls that end before their timeouts cost no system
+  // call.
+  void arm(Instant at) {
+    if (at >= armed_) return;
+    armed_ = at;
+    rpc::arm_timerfd(fd_, at);
+  }
+
+ private:
+  static int create() {
+    const int fd = timerfd_create(CLOCK_BOOTTIME, TFD_NONBLOCK | TFD_CLOEXEC);
+    if (fd < 0) throw std::system_error(errno, std::generic_category(), "timerfd_create");
+    return fd;
+  }
+
+  void on_readable() {
+    uint64_t expirations = 0;
+    if (read(fd_, &expirations, sizeof expirations) < 0) return;
+    if (rpc::boottime_now() < armed_) return rpc::arm_timerfd(fd_, armed_);
+    armed_ = base::kNever;
+    on_time_();
+  }
+
+  const std::function<void()> on_time_;
+  const kj::AutoCloseFd fd_{create()};
+  rpc::FdWatcher watcher_;
+  Instant armed_ = base::kNever;
+};
+
+}  // namespace
 
 struct Engine::Outside {
   Outside(rpc::EventLoop& loop, const LinkSetup& links, std::function<void()> on_time)
@@ -104,11 +150,7 @@ void Engine::serve() {
   loop.port().poll();
 }
 
-bool Engine::run(std::function<void()> work) {
-  if (on_thread()) {
-    work();
-    return true;
-  }
+std::unique_lock<std::mutex> Engine::lock_if_running() {
   std::unique_lock lock(mutex_);
   if (life_ == Life::kIdle) start();
   ready_.wait(lock, [&] { return life_ != Life::kStarting; });
@@ -118,10 +160,12 @@ bool Engine::run(std::function<void()> work) {
     life_ = Life::kIdle;
     throw Error(Code::resource_exhausted, "can't start the client's thread: " + failure_);
   }
-  if (life_ != Life::kRunning) return false;
-  // An exception would end the thread in silence.
-  loop_->post([work = std::move(work)]() noexcept { work(); });
-  return true;
+  if (life_ != Life::kRunning) lock.unlock();
+  return lock;
+}
+
+void Engine::post(std::function<void()> work) {
+  loop_->post(std::move(work));
 }
 
 void Engine::post_when_settled(std::function<void()> settled) {
@@ -252,15 +296,13 @@ Ref Engine::expect(Done done) {
   }
   Ref ref = free_refs_.back();
   free_refs_.pop_back();
-  calls_[ref - 1] = {std::move(done), true};
+  calls_[ref - 1] = std::move(done);
   return ref;
 }
 
 void Engine::deliver_outcome(Completion& completion) {
-  Call& call = calls_[completion.ref - 1];
-  HF_ASSERT(call.used);
-  Done done = std::move(call.done);
-  call = {};
+  const Done done = std::exchange(calls_[completion.ref - 1], nullptr);
+  HF_ASSERT(done != nullptr);
   free_refs_.push_back(completion.ref);
   done(std::move(completion.outcome));
 }

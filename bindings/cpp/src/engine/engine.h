@@ -41,10 +41,23 @@ class Engine {
   void stop();
 
   bool on_thread() const { return std::this_thread::get_id() == thread_id_; }
-  // Runs `work` on the engine's thread: at once if this is it, else soon. Starts the thread if need
-  // be. False: the engine has stopped, and `work` will not run. Throws Error if the system has no
-  // thread or descriptor left for it.
-  bool run(std::function<void()> work);
+  // Runs work(arguments...) on the engine's thread: at once if this is it, else soon. Starts the
+  // thread if need be. False: the engine has stopped, and `work` will not run. Only then does the
+  // caller keep the arguments. Throws Error if the system has no thread or descriptor left.
+  template <class Work, class... Arguments>
+  bool run(Work work, Arguments&... arguments) {
+    if (on_thread()) {
+      work(std::move(arguments)...);
+      return true;
+    }
+    const std::unique_lock lock = lock_if_running();
+    if (!lock) return false;
+    // An exception would end the thread in silence.
+    post([work = std::move(work), ... taken = std::move(arguments)]() mutable noexcept {
+      work(std::move(taken)...);
+    });
+    return true;
+  }
 
   // While the engine runs, from any thread: calls `settled` on the engine's own once every release
   // and every closing is answered. Not at all if the engine ends before that.
@@ -71,12 +84,9 @@ class Engine {
   void watch_session(SessionId session, OnSession on_event);  // until it is lost or closed
 
  private:
-  struct Call {
-    Done done;
-    bool used = false;
-  };
-
-  void start();  // under mutex_
+  std::unique_lock<std::mutex> lock_if_running();
+  void start();                           // under mutex_
+  void post(std::function<void()> work);  // under mutex_
   void shut_down();
   void thread_main();
   void serve();
@@ -94,7 +104,7 @@ class Engine {
   Core core_;
   Effects effects_;
   Outside* outside_ = nullptr;  // while the thread serves
-  std::vector<Call> calls_;     // by ref - 1
+  std::vector<Done> calls_;     // by ref - 1
   std::vector<Ref> free_refs_;
   std::unordered_map<SessionId, OnSession> sessions_;
   std::function<void()> settled_;  // see post_when_settled()

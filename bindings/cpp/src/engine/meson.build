@@ -1,5 +1,4 @@
 library_sources += files(
   'at_exit.cc',
-  'boottime_timer.cc',
   'engine.cc',
 )
