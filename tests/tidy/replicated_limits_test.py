@@ -97,6 +97,7 @@ NOT_REPLICATED = {
     "digest.cc kPiece": "likewise",
     "dirty_rows.h kClean": "no number that anybody sees",
     "explain.cc kMaxRootWaiters": "what a question is told, and no command",
+    "lease_map.h kFewIds": "below how many leases the gaps in memory stay",
     "kEventRing": "events in memory; all are in the history",
     "kEventRingBytes": "likewise",
     "kMaxUnrecordedEventBytes": "apply waits for the disk, and does the same then",

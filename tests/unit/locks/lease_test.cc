@@ -1,4 +1,8 @@
 // Leases: opening, closing, expiring, and what becomes of what is held under them.
+#include <map>
+
+#include "lockcore/base/random.h"
+#include "lockcore/locks/lease_map.h"
 #include "tests/unit/locks/table_fixture.h"
 
 using namespace holdfast::locks;
@@ -217,4 +221,31 @@ TEST_CASE_FIXTURE(LeaseTest,
   CHECK(table.config().members[0].id == NodeId{1});
   change(3, 2);
   CHECK(table.config().members[0].id == NodeId{2});
+}
+
+TEST_CASE("lease map: it answers as std::map does, while it grows, thins out and closes its gaps") {
+  holdfast::base::Random random(1);
+  LeaseMap<uint64_t> map;
+  std::map<uint64_t, uint64_t> model;
+  uint64_t last = 0;
+  for (uint64_t step = 1; step <= 20'000; ++step) {
+    const auto near = model.lower_bound(random.below(last + 2));
+    const uint64_t id =
+        near == model.end() || random.chance(0.2) ? random.below(last + 2) : near->first;
+    const bool grows = step / 2'000 % 2 == 0;
+    if (random.chance(grows ? 0.7 : 0.2)) {
+      last += random.between(1, 3);
+      model[last] = map.add(LeaseId{last}, step);
+    } else if (random.chance(0.8)) {
+      map.erase(LeaseId{id});
+      model.erase(id);
+    }
+    REQUIRE(map.size() == model.size());
+    const uint64_t* found = map.find(LeaseId{id});
+    REQUIRE((found != nullptr ? *found : 0) == (model.contains(id) ? model.at(id) : 0));
+    uint64_t next = 0;
+    map.visit_above(LeaseId{id}, [&](uint64_t value) { return (next = value) == 0; });
+    const auto above = model.upper_bound(id);
+    REQUIRE(next == (above == model.end() ? 0 : above->second));
+  }
 }
