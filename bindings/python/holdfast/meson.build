@@ -23,5 +23,7 @@ subdir('_aio')
 python_package += python.extension_module('_holdfast', extension_sources,
   dependencies: [holdfast_dep, pybind11_dep, python_dep.as_system('system'), threads_dep],
   include_directories: root_inc, implicit_include_directories: false,
-  gnu_symbol_visibility: 'hidden', install: true, install_dir: package_dir,
+  link_args: '-Wl,--version-script=' + (meson.current_source_dir() / 'exports.map'),
+  link_depends: 'exports.map', gnu_symbol_visibility: 'hidden',
+  install: true, install_dir: package_dir,
   install_rpath: install_rpath, override_options: together)
