@@ -6,7 +6,6 @@
 #include <cstring>
 #include <filesystem>
 #include <memory>
-#include <regex>
 #include <vector>
 
 #include "lockcore/store/sqlite.h"
@@ -96,19 +95,33 @@ std::string other_state_file(const std::string& current) {
   return current == kStateFile ? kOtherStateFile : kStateFile;
 }
 
+namespace {
+
+// A record that is not the current one, or an unfinished one; or what SQLite keeps beside these.
+bool is_left_over(std::string_view name, std::string_view current) {
+  const size_t dot = std::min(name.find(".db"), name.size());
+  const std::string_view stem = name.substr(0, dot), ending = name.substr(dot);
+  if (ending == ".db.new" || ending == ".db.new-wal" || ending == ".db.new-shm") {
+    // Older releases wrote snapshots under their slots' names, too.
+    constexpr std::string_view kNumbered = "state-";
+    return stem == "state" || (stem.starts_with(kNumbered) && stem != kNumbered &&
+                               stem.find_first_not_of("0123456789", kNumbered.size()) == stem.npos);
+  }
+  if (stem != "state" && stem != "state-0") return false;
+  if (name.substr(0, dot + 3) == current) return false;
+  return ending == ".db" || ending == ".db-wal" || ending == ".db-shm" || ending == ".db-mark";
+}
+
+}  // namespace
+
 void remove_old_state_files(FileSystem& files, const std::string& dir, const std::string& current) {
   // Only a node's own record has a mark: an operator's copy of this name stays.
   const std::string above = dir + "/" + kStateFileAbove;
   const std::vector<std::string> names = files.list(dir);
   const bool is_marked = std::ranges::count(names, std::string(kStateFileAbove) + "-mark") != 0;
   if (is_marked && current != kStateFileAbove) remove_database(files, above);
-  // Older releases wrote snapshots under their slots' names, too.
-  static const std::regex kUnfinished("state(-[0-9]+)?\\.db\\.new(-wal|-shm)?");
-  static const std::regex kFinished("(state(-0)?\\.db)(-wal|-shm|-mark)?");
   for (const std::string& name : names) {
-    std::smatch parts;
-    const bool is_old = std::regex_match(name, parts, kFinished) && parts[1] != current;
-    if (is_old || std::regex_match(name, kUnfinished)) files.remove(dir + "/" + name);
+    if (is_left_over(name, current)) files.remove(dir + "/" + name);
   }
 }
 

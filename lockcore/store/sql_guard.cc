@@ -43,6 +43,8 @@ bool may_resize(void* block, int bytes) {
 }
 
 bool count_memory() noexcept {
+  // SQLite's own statistics take one mutex for all threads, with every allocation.
+  sqlite3_config(SQLITE_CONFIG_MEMSTATUS, 0);
   if (sqlite3_config(SQLITE_CONFIG_GETMALLOC, &plain_memory) != SQLITE_OK) return false;
   sqlite3_mem_methods counted = plain_memory;
   counted.xMalloc = [](int bytes) {

@@ -74,12 +74,11 @@ bool tells_of_failed_read(const std::string& verdict) {
          (std::atoi(verdict.c_str() + at + kWithCode.size()) & 0xff) == SQLITE_IOERR;
 }
 
-// A row takes some 30 steps and 5 us. Where the kernel doesn't preempt (PREEMPT_NONE), a thread
+// A row takes some 50 steps and 1 us. Where the kernel doesn't preempt (PREEMPT_NONE), a thread
 // that has much to write would else keep the event loop off its processor until the next tick: 3 ms
 // were seen, in the middle of a commit.
-constexpr int kStepsBetweenYields = 300;
-constexpr auto kRest =
-    std::chrono::microseconds(200);  // four times as long as that many steps take
+constexpr int kStepsBetweenYields = 1500;
+constexpr auto kRest = std::chrono::microseconds(200);  // several times what those steps take
 
 int let_others_go_first(void* easy_until) {
   using Steady = std::chrono::steady_clock;
