@@ -46,12 +46,13 @@ interface Operator {
 interface Holdfast {
   # The bootstrap capability: says who one is, and gets what one may do.
 
-  enter @0 (protocol :UInt16, library :Text)
-      -> (cell :Cell, protocol :UInt16, version :Text, tls :Peer.TlsMode);
+  enter @0 (protocol :UInt16, library :Text, tells :Bool)
+      -> (cell :Cell, protocol :UInt16, version :Text, tls :Peer.TlsMode, tells :Bool);
   # For clients. `protocol` of the result is the highest that both sides speak. A node that has no
   # room for another client answers with an exception of type `overloaded`, and hangs up. It
   # refuses a caller with an exception of type `disconnected`, whose reason begins with
   # "unauthenticated: " (no TLS, or a bad certificate) or "permissionDenied: " (a ban).
+  # `tells`: the client would like to send Told, and the node agrees. No client needs that.
 
   peer @1 (hello :Peer.Hello) -> (hello :Peer.Hello, refusal :Peer.Refusal);
   # For nodes of the same cell. `refusal` set: go away, and why. Else Peer.Delivery may follow.
@@ -246,6 +247,20 @@ interface ClientRecord {
   command @12 (command :Cmd.Command) -> (answer :Cmd.Answer);
   # Any command that a client may send, as the log has it. Commands from feature level 4 on have no
   # method of their own. A node that lacks this method throws `unimplemented`.
+}
+
+struct Told {
+  # ClientRecord.command at less cost: one message there and one back, beside the RPC's messages on
+  # the same connection. Each has eight bytes of ones before its segment table. A told command may
+  # overtake a call, so a client that cares for their order sends all its commands in one way.
+
+  tag @0 :UInt64;               # of the client's choice; no two unanswered commands have the same
+  command @1 :Cmd.Command;      # null: nobody waits for the answer with this tag any more
+}
+
+struct ToldAnswer {
+  tag @0 :UInt64;
+  answer @1 :Cmd.Answer;
 }
 
 interface Lease {

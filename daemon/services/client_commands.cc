@@ -89,23 +89,6 @@ locks::Refusal refuse_rules_without_tls(const NodeAccess& access) {
                      {}};
 }
 
-// Adds to a command what only the daemon knows.
-locks::Refusal complete(const Scope& scope, locks::Command& command) {
-  if (scope.refusal) return scope.refusal;
-  command.by = principal_of(*scope.connection);
-  // Drawn here and not in the core: it travels in the command, so that every node knows the same.
-  auto* open = std::get_if<locks::OpenLease>(&command.body);
-  if (open != nullptr && open->secret.empty()) open->secret = random_bytes(base::kSecretBytes);
-  const auto* rules = std::get_if<locks::EnableRules>(&command.body);
-  if (rules != nullptr && rules->enable) {
-    if (auto refusal = refuse_rules_without_tls(scope.connection->access)) return refusal;
-  }
-  if (auto refusal = fill_in_ids(scope, command)) return refusal;
-  NodeAccess& access = scope.connection->access;
-  const std::optional<std::string> banned = NodeBans::banned_by(command.body);
-  return banned ? access.node_bans().admit(access, *banned, command.by) : std::nullopt;
-}
-
 // read() gives the command. Then filled(answer, results) may add a capability to the results.
 template <class Context, class ReadIt, class Filled>
 kj::Promise<void> propose(const Scope& scope, Context context, ReadIt read, capnp::MessageSize size,
@@ -118,21 +101,19 @@ kj::Promise<void> propose(const Scope& scope, Context context, ReadIt read, capn
   };
   auto request = rpc::read_request(read);
   auto* command = std::get_if<locks::Command>(&request);
-  if (const locks::Refusal refusal =
-          command != nullptr ? complete(scope, *command) : std::get<base::Error>(request)) {
+  locks::Refusal refusal = command != nullptr ? scope.refusal : std::get<base::Error>(request);
+  if (!refusal) refusal = fill_in_ids(scope, *command);
+  if (!refusal) refusal = complete(*scope.connection, *command);
+  if (refusal) {
     access.call_stats().refused(*refusal);
     tell(*refusal);
     return kj::READY_NOW;
   }
   context.releaseParams();
-  auto done = [&access, tell = std::move(tell), banned = NodeBans::banned_by(command->body),
-               ends_with_ca = scope.connection->caller->proof().ends_with_ca](
+  auto done = [&access, tell = std::move(tell), end = CommandEnd(*scope.connection, *command)](
                   const node::CommandReply& reply) mutable {
-    if (banned) access.node_bans().settle(*banned);
-    locks::Refusal refusal = ends_with_ca ? refusal_in(reply.answer) : std::nullopt;
-    if (!refusal) return tell(reply.answer);
-    blame_expired_ca(*refusal);
-    tell(*refusal);
+    const locks::Refusal instead = end.settle(access, reply.answer);
+    instead ? tell(*instead) : tell(reply.answer);
   };
   return wait_for_node<node::CommandReply>(
       access, [&](node::ClientRef ref) { access.command(ref, std::move(*command)); },
@@ -287,6 +268,31 @@ void fill_renewals(const node::RenewReply& reply, wire::Cell::RenewResults::Buil
 }
 
 }  // namespace
+
+locks::Refusal complete(const ClientConnection& connection, locks::Command& command) {
+  NodeAccess& access = connection.access;
+  command.by = principal_of(connection);
+  // Drawn here and not in the core: it travels in the command, so that every node knows the same.
+  auto* open = std::get_if<locks::OpenLease>(&command.body);
+  if (open != nullptr && open->secret.empty()) open->secret = random_bytes(base::kSecretBytes);
+  const auto* rules = std::get_if<locks::EnableRules>(&command.body);
+  if (rules != nullptr && rules->enable) {
+    if (auto refusal = refuse_rules_without_tls(access)) return refusal;
+  }
+  const std::optional<std::string> banned = NodeBans::banned_by(command.body);
+  return banned ? access.node_bans().admit(access, *banned, command.by) : std::nullopt;
+}
+
+CommandEnd::CommandEnd(const ClientConnection& connection, const locks::Command& command)
+    : banned_(NodeBans::banned_by(command.body)),
+      ends_with_ca_(connection.caller->proof().ends_with_ca) {}
+
+locks::Refusal CommandEnd::settle(NodeAccess& access, const locks::Answer& answer) const {
+  if (banned_) access.node_bans().settle(*banned_);
+  locks::Refusal refusal = ends_with_ca_ ? refusal_in(answer) : std::nullopt;
+  if (refusal) blame_expired_ca(*refusal);
+  return refusal;
+}
 
 kj::Promise<void> answer_register(const std::shared_ptr<ClientConnection>& connection,
                                   RegisterContext context) {

@@ -6,6 +6,8 @@
 
 #include <cstddef>
 #include <memory>
+#include <optional>
+#include <string>
 
 #include "daemon/services/caller.h"
 #include "daemon/services/node_access.h"
@@ -26,6 +28,21 @@ struct ClientConnection {
   const uint64_t via;
   size_t clients = 0;  // capabilities that it keeps
   size_t leases = 0;
+};
+
+// Adds to a command what only the daemon knows, or refuses it.
+locks::Refusal complete(const ClientConnection& connection, locks::Command& command);
+
+// What is left to do about a complete command when the node has answered it.
+class CommandEnd {
+ public:
+  CommandEnd(const ClientConnection& connection, const locks::Command& command);
+  // Gives an error that the client is told instead of the answer.
+  locks::Refusal settle(NodeAccess& access, const locks::Answer& answer) const;
+
+ private:
+  std::optional<std::string> banned_;
+  bool ends_with_ca_;
 };
 
 using RegisterContext = capnp::CallContext<wire::Cell::RegisterParams, wire::Cell::RegisterResults>;

@@ -15,6 +15,7 @@
 #include "daemon/services/record_calls.h"
 #include "daemon/services/relay.h"
 #include "daemon/services/timed.h"
+#include "daemon/services/told_commands.h"
 #include "daemon/services/waiting_call.h"
 #include "rpc/net/connection.h"
 #include "rpc/peer/peer_server.h"
@@ -29,14 +30,13 @@ wire::Operator::Client new_operator(NodeAccess& access, std::shared_ptr<const Ca
 // One per connection.
 class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
  public:
-  CellServer(NodeAccess& access, const Identity& identity,
-             std::shared_ptr<rpc::ConnectionHandle> connection,
-             std::shared_ptr<const Caller> caller)
-      : Timed(access),
+  CellServer(std::shared_ptr<ClientConnection> client, const Identity& identity,
+             std::shared_ptr<rpc::ConnectionHandle> connection)
+      : Timed(client->access),
         identity_(identity),
-        caller_(std::move(caller)),
-        relay_(access, caller_, connection),
-        connection_(std::make_shared<ClientConnection>(access, caller_)),
+        caller_(client->caller),
+        relay_(access_, caller_, connection),
+        connection_(std::move(client)),
         lane_(std::make_shared<AnswerQueue::Lane>(AnswerQueue::Lane{std::move(connection)})) {}
 
   kj::Promise<void> register_(RegisterContext context) override {
@@ -200,7 +200,8 @@ class HoldfastServer final : public wire::Holdfast::Server {
       : access_(access),
         identity_(identity),
         caller_(std::make_shared<Caller>(connection->proof())),
-        cell_(kj::heap<CellServer>(access, identity, connection, caller_)),
+        client_(std::make_shared<ClientConnection>(access, caller_)),
+        cell_(kj::heap<CellServer>(client_, identity, connection)),
         connection_(std::move(connection)) {}
 
   kj::Promise<void> enter(EnterContext context) override {
@@ -211,6 +212,7 @@ class HoldfastServer final : public wire::Holdfast::Server {
     results.setProtocol(std::min(wire::PROTOCOL_VERSION, context.getParams().getProtocol()));
     results.setVersion(HOLDFAST_VERSION);
     results.setTls(rpc::wire_tls_mode(tls_mode_of(access_)));
+    results.setTells(context.getParams().getTells() && take_told_commands(client_, connection_));
     return kj::READY_NOW;
   }
   kj::Promise<void> enterFor(EnterForContext context) override {
@@ -220,7 +222,8 @@ class HoldfastServer final : public wire::Holdfast::Server {
     KJ_REQUIRE(!std::exchange(passes_on_, true), "a connection passes on one client's calls");
     const auto client = passed_on_caller(access_, *caller_, context.getParams().getCaller());
     check_entry(access_, *client);
-    context.getResults().setCell(kj::heap<CellServer>(access_, identity_, connection_, client));
+    context.getResults().setCell(kj::heap<CellServer>(
+        std::make_shared<ClientConnection>(access_, client), identity_, connection_));
     context.getResults().setNode(new_operator(access_, client));
     return kj::READY_NOW;
   }
@@ -237,6 +240,7 @@ class HoldfastServer final : public wire::Holdfast::Server {
   NodeAccess& access_;
   const Identity& identity_;
   const std::shared_ptr<const Caller> caller_;
+  const std::shared_ptr<ClientConnection> client_;
   bool passes_on_ = false;
   wire::Cell::Client cell_;
   const std::shared_ptr<rpc::ConnectionHandle> connection_;

@@ -11,4 +11,5 @@ daemon_sources += files(
   'reader.cc',
   'record_calls.cc',
   'relay.cc',
+  'told_commands.cc',
 )

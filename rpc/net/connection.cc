@@ -42,6 +42,7 @@ class Server::Accepted {
   void close(const std::string& reason);
   bool take_another_place();
   std::shared_ptr<void> take_lasting_place() const;
+  MessageNetwork* network() { return network_ ? &*network_ : nullptr; }
   size_t queued_bytes() const { return stream_->queued_bytes(); }
   size_t partial_bytes() const { return stream_->input().size(); }
 
@@ -79,6 +80,9 @@ class Server::Handle final : public ConnectionHandle {
   void admit_peer(MessageNetwork::OnTold on_told) override {
     for_peers_only_ = false;
     if (accepted_ != nullptr) accepted_->admit_peer(std::move(on_told));
+  }
+  MessageNetwork* network() override {
+    return accepted_ == nullptr ? nullptr : accepted_->network();
   }
   bool take_another_place() override {
     return accepted_ != nullptr && accepted_->take_another_place();

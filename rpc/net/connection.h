@@ -41,6 +41,8 @@ class ConnectionHandle {
   // Admitted as a node of the cell: larger messages, quicker notice of a dead host, and what it
   // tells goes to `on_told`, which lives as long as the connection.
   virtual void admit_peer(MessageNetwork::OnTold on_told) = 0;
+  // To tell and be told one way. Null: it has ended, or carries no messages.
+  virtual MessageNetwork* network() { return nullptr; }
   // For a connection that a service makes on this one's behalf: it counts against max_connections
   // until this one ends. False: there is no room.
   virtual bool take_another_place() { return false; }
@@ -132,6 +134,7 @@ class Client {
   capnp::Capability::Client bootstrap();
   // One way, if the other side has agreed to it.
   void tell(capnp::MessageBuilder& message) { network_.tell(message); }
+  void set_on_told(MessageNetwork::OnTold on_told) { network_.set_on_told(std::move(on_told)); }
   kj::Promise<void> on_disconnect() { return network_.on_disconnect(); }
   size_t queued_bytes() const { return stream_->queued_bytes(); }
   BufferedStream& stream() { return *stream_; }

@@ -168,6 +168,8 @@ kj::Promise<MessageNetwork::MaybeMessage> MessageNetwork::receiveIncomingMessage
 
 void MessageNetwork::on_stream_changed() {
   if (receive_ == nullptr) return;
+  // A write may end a congestion. Whoever writes must not be told something in the middle of that.
+  if (is_writing_) return read_on_later();
   auto& fulfiller = receive_->fulfiller();
   KJ_IF_MAYBE (error, kj::runCatchingExceptions([&]() {
                  MaybeMessage message;
@@ -181,10 +183,23 @@ void MessageNetwork::on_stream_changed() {
   }
 }
 
+void MessageNetwork::set_paused(bool paused) {
+  if (std::exchange(paused_, paused) && !paused) read_on_later();
+}
+
+void MessageNetwork::read_on_later() {
+  if (std::exchange(reads_on_later_, true)) return;
+  reading_on_ = kj::evalLater([this] {
+                  on_stream_changed();
+                  reads_on_later_ = false;
+                }).eagerlyEvaluate(nullptr);
+}
+
 bool MessageNetwork::take_message(MaybeMessage& message) {
-  if (stream_.failed()) kj::throwFatalException(kj::cp(stream_.error()));
-  if (pause_when_congested_ && stream_.congested()) return false;
   for (;;) {
+    if (stream_.failed()) kj::throwFatalException(kj::cp(stream_.error()));
+    if (pause_when_congested_ && stream_.congested()) return false;
+    if (paused_ && !stream_.input_ended()) return false;
     const auto frame = next_frame();
     if (frame.size() == 0) {
       if (!stream_.input_ended()) return false;
@@ -259,6 +274,8 @@ void MessageNetwork::queue_frame(kj::ArrayPtr<const kj::ArrayPtr<const word>> se
   }
   KJ_REQUIRE(bytes <= kMaxPeerFrameBytes, "the message is too large to be sent", bytes);
   if (shut_down_) return;
+  is_writing_ = true;
+  KJ_DEFER(is_writing_ = false);
   if (is_told) stream_.queue(&kToldMark, sizeof kToldMark);
   stream_.queue(table, entries * sizeof(uint32_t));
   for (auto segment : segments) {

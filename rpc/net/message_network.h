@@ -47,6 +47,9 @@ class MessageNetwork final : public capnp::TwoPartyVatNetworkBase,
   // when this returns; what it throws ends the connection. Not to be called from within.
   using OnTold = std::function<void(capnp::MessageReader& message)>;
   void set_on_told(OnTold on_told) { on_told_ = std::move(on_told); }
+  bool takes_told() const { return on_told_ != nullptr; }
+  // Reads no further message meanwhile. It goes on in a later event, not within this call.
+  void set_paused(bool paused);
 
   // capnp::VatNetwork
   kj::Maybe<kj::Own<capnp::TwoPartyVatNetworkBase::Connection>> connect(
@@ -85,6 +88,7 @@ class MessageNetwork final : public capnp::TwoPartyVatNetworkBase,
   kj::Promise<void> shutdown() override;
 
   void on_stream_changed() override;
+  void read_on_later();
   // Takes the next message, or the end of the stream, into `message`, and what was told before it.
   // False: it is not there yet. Throws on garbage, and on an error of the stream.
   bool take_message(MaybeMessage& message);
@@ -101,6 +105,9 @@ class MessageNetwork final : public capnp::TwoPartyVatNetworkBase,
   size_t open_calls_ = 0;
   size_t refused_bytes_ = 0;
   bool pause_when_congested_ = false;
+  bool paused_ = false;
+  bool is_writing_ = false;
+  bool reads_on_later_ = false;  // by reading_on_
   bool accepted_ = false;
   bool shut_down_ = false;
   uint64_t messages_received_ = 0;
@@ -110,6 +117,7 @@ class MessageNetwork final : public capnp::TwoPartyVatNetworkBase,
   kj::Own<kj::PromiseFulfiller<kj::Own<capnp::TwoPartyVatNetworkBase::Connection>>> never_;
   kj::ForkedPromise<void> disconnected_;
   References references_;
+  kj::Promise<void> reading_on_ = nullptr;
 };
 
 }  // namespace holdfast::rpc

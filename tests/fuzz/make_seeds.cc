@@ -38,6 +38,9 @@ class Recorder {
   }
 
   void tell(capnp::MessageBuilder& message) { client_->tell(message); }
+  void hear_told() {
+    client_->set_on_told([](capnp::MessageReader&) {});
+  }
   wire::Holdfast::Client holdfast() { return client_->bootstrap().castAs<wire::Holdfast>(); }
   wire::Cell::Client enter() {
     auto request = holdfast().enterRequest();
@@ -184,6 +187,33 @@ void attached(Recorder& session) {
   session.wait(close.send());
 }
 
+// Commands that are told one way: a wait that is dropped, and one that the connection's end drops.
+void told(Recorder& session) {
+  auto entering = session.holdfast().enterRequest();
+  entering.setProtocol(wire::PROTOCOL_VERSION);
+  entering.setTells(true);
+  auto cell = entering.send().getCell();
+  auto registered = session.wait(cell.registerRequest().send());
+  auto record = registered.getClient();
+  const auto client = std::get<locks::ClientRegistered>(rpc::read_answer(registered.getAnswer()));
+  const base::LeaseId lease{
+      session.wait(open_request(record, 1).send()).getAnswer().getLeaseOpened().getLease()};
+  const auto tell = [&](uint64_t tag, bool drops) {
+    capnp::MallocMessageBuilder message;
+    auto root = message.initRoot<wire::Told>();
+    root.setTag(tag);
+    const locks::Acquire acquire{
+        .lease = lease, .holder = {tag}, .agent = {tag}, .locks = {{"x"}}, .wait = true};
+    if (!drops)
+      locks::codec::fill_command({{client.client, tag, 1, {}}, acquire}, root.initCommand());
+    session.tell(message);
+    session.settle();
+  };
+  session.hear_told();
+  for (const uint64_t tag : {2, 3, 4}) tell(tag, false);
+  tell(3, true);
+}
+
 std::vector<paxos::Message> peer_messages(base::Ballot ballot, base::Slot slot) {
   const locks::Batch batch{1000, 1'700'000'000'000, {{{}, locks::RegisterClient{60'000}}}};
   const std::vector<base::Entry> entries{
@@ -223,7 +253,7 @@ void peer_link(Recorder& session) {
 void write_sessions(const std::filesystem::path& directory) {
   const std::pair<const char*, std::function<void(Recorder&)>> sessions[] = {
       {"pipelined", pipelined}, {"reads", reads},         {"waits", waits},
-      {"attached", attached},   {"peer_link", peer_link},
+      {"attached", attached},   {"peer_link", peer_link}, {"told", told},
   };
   for (const auto& [name, run] : sessions) {
     Recorder session;

@@ -6,7 +6,8 @@ daemon_tests = executable('daemon_tests',
   'event_polls_test.cc',
   'gate_test.cc',
   'log_test.cc',
-  dependencies: [daemon_dep, doctest_main_dep],
+  'told_commands_test.cc',
+  dependencies: [daemon_dep, dependency('capnp-json'), doctest_main_dep],
   include_directories: root_inc, implicit_include_directories: false,
   override_options: quickly)
 test('daemon', daemon_tests, suite: ['unit', 'threads'], timeout: 300)

@@ -76,20 +76,46 @@ void Transport::send(ConnectionId connection, RequestId id, const Request& body)
   if (slot >= flights_.size()) flights_.resize(slot + 1);
   auto link = links_.find(connection);
   if (link == links_.end() || !link->second.is_up()) return;  // its end is reported
-  flights_[slot].request = id;
-  const auto refused = refuse_size(body);
-  const auto refuse = [this, id, refused] { events_.push_back(Arrived{id, *refused}); };
-  flights_[slot].promise = (refused ? kj::evalLater(kj::cp(refuse)) : call(link->second, id, body))
-                               .eagerlyEvaluate([this, connection, id](kj::Exception&& error) {
-                                 fail(connection, id, error);
-                               });
+  Flight& flight = flights_[slot];
+  drop(flight.request);
+  flight.request = id;
+  if (auto refused = refuse_size(body)) return events_.push_back(Arrived{id, std::move(*refused)});
+  if (const auto* command = std::get_if<locks::Command>(&body); command && link->second.tells) {
+    flight.told_on = connection;
+    return tell(link->second, id, command);
+  }
+  flight.promise =
+      call(link->second, id, body).eagerlyEvaluate([this, connection, id](kj::Exception&& error) {
+        fail(connection, id, error);
+      });
 }
 
 void Transport::drop(RequestId id) {
   Flight& flight = flights_[id & kFlightMask];
-  if (flight.request != id) return;
-  flight.promise = nullptr;
-  flight.request = 0;
+  if (id == 0 || flight.request != id) return;
+  const auto link = links_.find(flight.told_on);
+  if (link != links_.end()) tell(link->second, id, nullptr);
+  flight = {};
+}
+
+// Without a command it tells that nobody waits for the answer any more.
+void Transport::tell(Link& link, RequestId id, const locks::Command* command) {
+  capnp::MallocMessageBuilder message(locks::codec::scratch());
+  auto told = message.initRoot<wire::Told>();
+  told.setTag(id);
+  if (command != nullptr) locks::codec::fill_command(*command, told.initCommand());
+  link.client->tell(message);
+}
+
+void Transport::on_told(ConnectionId connection, capnp::MessageReader& message) {
+  const auto told = message.getRoot<wire::ToldAnswer>();
+  const RequestId id = told.getTag();
+  const size_t slot = id & kFlightMask;
+  // A command that was dropped may have been answered meanwhile.
+  if (slot >= flights_.size() || flights_[slot].request != id) return;
+  if (flights_[slot].told_on != connection) return;
+  events_.push_back(Arrived{id, rpc::read_answer(told.getAnswer())});
+  flights_[slot] = {};
 }
 
 void Transport::take_events(std::vector<Event>& events) {

@@ -1,4 +1,5 @@
-// Transport: the core's connections and requests as Cap'n Proto calls.
+// Transport: the core's connections and requests as Cap'n Proto calls. Commands are told one way
+// instead where the node agrees, which costs both sides much less.
 //
 // Nothing that arrives is handed to the core at once: it is put aside as plain data, and the engine
 // takes it at the end of the loop's turn. By then no promise of ours is running, so the core may
@@ -63,6 +64,7 @@ class Transport {
     bool is_local = false;                      // to a unix socket
     bool is_reached = false;                    // by dialling
     bool is_trusted = false;                    // see trust()
+    bool tells = false;                         // known before the core sends its first command
     rpc::TlsMode tls = rpc::TlsMode::kUnknown;  // of its node
     rpc::Address address;                       // that was dialled
     rpc::TlsContext files;                      // with which it was dialled, if with TLS
@@ -76,7 +78,8 @@ class Transport {
   // One per op slot of the core, which has at most one request under way per slot.
   struct Flight {
     RequestId request = 0;
-    kj::Promise<void> promise = nullptr;
+    ConnectionId told_on = 0;             // of a command that was told
+    kj::Promise<void> promise = nullptr;  // of a call
   };
   struct Call;
   struct Way;
@@ -96,6 +99,8 @@ class Transport {
   // transport.cc
   wire::ClientRecord::Client& capability_of(Link& link, uint64_t client);
   wire::Operator::Client& operated(Link& link);
+  void tell(Link& link, RequestId request, const locks::Command* command);
+  void on_told(ConnectionId connection, capnp::MessageReader& message);
   kj::Promise<void> call(Link& link, RequestId request, const Request& body);
   kj::Promise<void> mutate(Link& link, RequestId request, const locks::Command& command);
   kj::Promise<void> register_client(Link& link, RequestId request);

@@ -245,12 +245,15 @@ kj::Promise<void> Transport::serve(ConnectionId id, Link& link,
   auto request = link.client->bootstrap().castAs<wire::Holdfast>().enterRequest();
   request.setProtocol(wire::PROTOCOL_VERSION);
   request.setLibrary(("holdfast-cpp " + std::string(version())).c_str());
+  request.setTells(true);
+  link.client->set_on_told([this, id](capnp::MessageReader& message) { on_told(id, message); });
   auto entered = request.send();
   link.cell = entered.getCell();  // calls on it are sent along with enter()
   events_.push_back(Connected{id});
   auto refused = entered.then([this, &link](auto&& results) -> kj::Promise<void> {
     if (results.getProtocol() < 1) return KJ_EXCEPTION(FAILED, "speaks no common protocol");
     link.heard = ++last_heard_;
+    link.tells = results.getTells();
     link.tls = rpc::read_tls_mode(results.getTls());
     // Also while the local node restarts: under another name the leases would be lost.
     if (link.is_local) {

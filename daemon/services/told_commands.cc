@@ -1,0 +1,141 @@
+#include "daemon/services/told_commands.h"
+
+#include <kj/debug.h>
+
+#include <unordered_map>
+#include <utility>
+#include <variant>
+
+#include "rpc/wire/convert.h"
+
+namespace holdfast::daemon {
+namespace {
+
+// A command is timed under the name of the method of ClientRecord that would carry it.
+uint16_t method_for(const locks::Body& body) {
+  using namespace locks;
+  const auto place_among = [&body]<class... Bodies>() {
+    uint16_t place = 0;
+    static_cast<void>(((!std::holds_alternative<Bodies>(body) && ++place) && ...));
+    return place;  // behind the last of them stands `command`, which carries all others
+  };
+  return place_among.operator()<OpenLease, CloseLease, Acquire, CancelWait, Release, ForgetClient,
+                                Convert, SetHoldValue, ForceRelease, Txn, SetPolicy, AdoptLease>();
+}
+
+class ToldCommands {
+ public:
+  ToldCommands(std::shared_ptr<ClientConnection> client,
+               std::shared_ptr<rpc::ConnectionHandle> connection)
+      : client_(std::move(client)), access_(client_->access), connection_(std::move(connection)) {}
+  ~ToldCommands() {
+    if (!*client_->access_alive) return;
+    for (const auto& [tag, asked] : open_) access_.drop(asked.ref);
+  }
+  KJ_DISALLOW_COPY(ToldCommands);
+
+  // What this throws ends the connection.
+  void take(wire::Told::Reader told) {
+    const uint64_t tag = told.getTag();
+    if (!told.hasCommand()) return drop(tag);
+    KJ_REQUIRE(!open_.contains(tag), "a command with this tag is not answered yet", tag);
+    KJ_REQUIRE(open_.size() < rpc::kMaxOpenCalls,
+               "too many commands of this connection are not answered", rpc::kMaxOpenCalls);
+    auto read = rpc::read_request(
+        [&] { return locks::codec::read_command(told.getCommand(), locks::codec::From::kClient); });
+    auto* command = std::get_if<locks::Command>(&read);
+    if (const locks::Refusal refusal =
+            command != nullptr ? complete(*client_, *command) : std::get<base::Error>(read)) {
+      access_.call_stats().refused(*refusal);
+      return tell(tag, *refusal);
+    }
+    propose(tag, std::move(*command));
+  }
+
+ private:
+  struct Asked final : Call {
+    Asked(ToldCommands& by, uint64_t its_tag, const locks::Command& command)
+        : owner(by),
+          tag(its_tag),
+          bytes(locks::command_bytes(command)),
+          end(*by.client_, command) {}
+    void on_reply(const node::CommandReply& reply) override { owner.answer(*this, reply.answer); }
+
+    ToldCommands& owner;
+    const uint64_t tag;
+    const size_t bytes;
+    const CommandEnd end;
+    node::ClientRef ref = 0;
+    CallStats::Waiting waiting;
+  };
+
+  void propose(uint64_t tag, locks::Command command) {
+    CallStats& stats = access_.call_stats();
+    const CallStats::Dispatch dispatch(stats, stats.client_record, method_for(command.body));
+    Asked& asked = open_.try_emplace(tag, *this, tag, command).first->second;
+    set_open_bytes(open_bytes_ + asked.bytes);
+    asked.ref = access_.begin(asked);
+    access_.command(asked.ref, std::move(command));
+    asked.waiting = stats.begin();
+  }
+
+  void answer(const Asked& asked, const locks::Answer& answer) {
+    CallStats& stats = access_.call_stats();
+    stats.answered(asked.waiting);
+    if (const auto* error = std::get_if<base::Error>(&answer)) stats.refused(*error);
+    const locks::Refusal instead = asked.end.settle(access_, answer);
+    instead ? tell(asked.tag, *instead) : tell(asked.tag, answer);
+    forget(asked);
+  }
+
+  // This ends the notification, never the operation (G7). The answer may be on its way already.
+  void drop(uint64_t tag) {
+    const auto found = open_.find(tag);
+    if (found == open_.end()) return;
+    access_.drop(found->second.ref);
+    forget(found->second);
+  }
+
+  void forget(const Asked& asked) {
+    set_open_bytes(open_bytes_ - asked.bytes);
+    open_.erase(uint64_t{asked.tag});
+  }
+
+  // As with calls: a client that sends faster than the log takes it has to wait.
+  void set_open_bytes(size_t bytes) {
+    open_bytes_ = bytes;
+    if (rpc::MessageNetwork* network = connection_->network()) {
+      network->set_paused(bytes > rpc::kMaxUnansweredCallBytes);
+    }
+  }
+
+  void tell(uint64_t tag, const locks::Answer& answer) {
+    rpc::MessageNetwork* network = connection_->network();
+    if (network == nullptr) return;
+    capnp::MallocMessageBuilder message(locks::codec::scratch());
+    auto told = message.initRoot<wire::ToldAnswer>();
+    told.setTag(tag);
+    rpc::fill_answer(answer, told.initAnswer());
+    network->tell(message);
+  }
+
+  const std::shared_ptr<ClientConnection> client_;
+  NodeAccess& access_;
+  const std::shared_ptr<rpc::ConnectionHandle> connection_;
+  std::unordered_map<uint64_t, Asked> open_;  // by tag
+  size_t open_bytes_ = 0;                     // their sum
+};
+
+}  // namespace
+
+bool take_told_commands(std::shared_ptr<ClientConnection> client,
+                        std::shared_ptr<rpc::ConnectionHandle> connection) {
+  rpc::MessageNetwork* network = connection->network();
+  if (network == nullptr || network->takes_told()) return false;
+  auto commands = std::make_shared<ToldCommands>(std::move(client), std::move(connection));
+  network->set_on_told(
+      [commands](capnp::MessageReader& message) { commands->take(message.getRoot<wire::Told>()); });
+  return true;
+}
+
+}  // namespace holdfast::daemon
