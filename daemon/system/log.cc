@@ -1,14 +1,13 @@
 #include "daemon/system/log.h"
 
-#include <capnp/compat/json.h>
 #include <fmt/format.h>
-#include <kj/encoding.h>
 #include <kj/exception.h>
 #include <spdlog/sinks/base_sink.h>
 #include <spdlog/spdlog.h>
 #include <unistd.h>
 
 #include "daemon/system/log_writer.h"
+#include "rpc/json/writer.h"
 #include "rpc/loop/uv_event_port.h"
 
 namespace holdfast::daemon {
@@ -34,15 +33,6 @@ spdlog::level::level_enum to_spdlog(LogLevel level) {
   return spdlog::level::info;
 }
 
-kj::StringPtr null_terminated(const std::string& text) {
-  return {text.c_str(), text.size()};
-}
-
-// Words of peers and paths may be any bytes; JSON is UTF-8.
-kj::String valid_utf8(std::string_view text) {
-  return kj::decodeUtf16(kj::encodeUtf16(kj::arrayPtr(text.data(), text.size())));
-}
-
 std::string text_payload(std::string_view message, LogFields fields) {
   std::string line(message);
   for (const auto& [name, value] : fields) {
@@ -57,18 +47,11 @@ std::string text_payload(std::string_view message, LogFields fields) {
 }
 
 std::string json_payload(std::string_view message, LogFields fields) {
-  capnp::MallocMessageBuilder arena;
-  auto object =
-      arena.initRoot<capnp::json::Value>().initObject(static_cast<unsigned>(fields.size() + 1));
-  unsigned next = 0;
-  auto add = [&](std::string_view name, std::string_view value) {
-    object[next].setName(null_terminated(std::string(name)));
-    object[next++].initValue().setString(valid_utf8(value));
-  };
-  add("message", message);
-  for (const auto& [name, value] : fields) add(name, value);
-  auto line = capnp::JsonCodec().encodeRaw(arena.getRoot<capnp::json::Value>());
-  return {line.begin() + 1, line.end() - 1};  // without its braces: the pattern has them
+  rpc::JsonWriter json;
+  json.begin_object().text("message", message);
+  for (const auto& [name, value] : fields) json.text(std::string(name), value);
+  const std::string line = json.end_object().take();
+  return line.substr(1, line.size() - 2);  // without its braces: the pattern has them
 }
 
 class LineSink final : public spdlog::sinks::base_sink<std::mutex> {

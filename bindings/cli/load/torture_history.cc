@@ -1,12 +1,11 @@
 #include "bindings/cli/load/torture_history.h"
 
-#include <capnp/compat/json.h>
-#include <capnp/message.h>
 #include <errno.h>
 #include <string.h>
 #include <time.h>
 
 #include "bindings/cli/exit_codes.h"
+#include "rpc/json/writer.h"
 
 namespace holdfast::cli {
 namespace {
@@ -15,44 +14,21 @@ constexpr const char* kHeader =
     R"({"holdfastHistory":1,"seed":"%llu","clock":"monotonic_raw","epsilon":0.01,)"
     R"("renewals":false,"complete":false})";
 
-// Null: it isn't known.
-void set_ok(capnp::JsonValue::Builder value, SeenOperation::Outcome outcome) {
-  if (outcome == SeenOperation::Outcome::unknown) return value.setNull();
-  value.setBoolean(outcome == SeenOperation::Outcome::done);
-}
-
 std::string line_of(const SeenOperation& seen) {
-  const auto count = static_cast<unsigned>(6 + seen.details.size());
-  capnp::MallocMessageBuilder memory;
-  auto fields = memory.initRoot<capnp::JsonValue>().initObject(count);
-  unsigned at = 0;
-  const auto next = [&](const char* name) {
-    fields[at].setName(name);
-    return fields[at++].initValue();
-  };
-  next("client").setString(seen.client);
-  next("op").setString(seen.op);
+  rpc::JsonWriter json;
+  json.begin_object().text("client", seen.client).text("op", seen.op);
   for (const auto& [name, value] : seen.details) {
-    auto field = next(name.c_str());
     const auto* flag = std::get_if<bool>(&value);
-    flag != nullptr ? field.setBoolean(*flag) : field.setString(std::get<std::string>(value));
+    flag != nullptr ? json.flag(name, *flag) : json.text(name, std::get<std::string>(value));
   }
-  next("start").setString(std::to_string(seen.start));
+  json.large("start", seen.start);
   if (seen.outcome == SeenOperation::Outcome::unknown) {
-    next("end").setNull();
+    json.null("end").null("ok");
   } else {
-    next("end").setString(std::to_string(seen.end));
+    json.large("end", seen.end).flag("ok", seen.outcome == SeenOperation::Outcome::done);
   }
-  set_ok(next("ok"), seen.outcome);
-  auto error = next("error");
-  if (seen.error.empty()) {
-    error.setNull();
-  } else {
-    error.setString(seen.error);
-  }
-  capnp::JsonCodec codec;
-  const kj::String text = codec.encodeRaw(memory.getRoot<capnp::JsonValue>().asReader());
-  return {text.begin(), text.size()};
+  seen.error.empty() ? json.null("error") : json.text("error", seen.error);
+  return json.end_object().take();
 }
 
 }  // namespace
