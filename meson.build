@@ -23,6 +23,8 @@ add_project_arguments(
 # than what they say. A build without optimization is for quick turns, and compiles only the file
 # that changed.
 together = get_option('optimization') == '0' ? [] : ['unity=on', 'unity_size=200']
+# For code whose speed nobody would notice. Full optimization doubles the time to compile it.
+seldom_run = get_option('optimization') in ['2', '3'] ? ['optimization=g'] : []
 
 with_daemon = get_option('daemon')
 with_clients = get_option('clients')
@@ -36,7 +38,6 @@ sanitized = get_option('b_sanitize') != 'none'
 threads_dep = dependency('threads')
 # Each least version is that of Debian 12, the oldest system that is tested.
 capnp_dep = dependency('capnp', version: '>=0.9.2', required: false)
-capnp_json_dep = dependency('capnp-json', version: '>=0.9.2', required: false)
 capnp_rpc_dep = dependency('capnp-rpc', version: '>=0.9.2', required: false)
 kj_async_dep = dependency('kj-async', version: '>=0.9.2', required: false)
 cli11_dep = dependency('CLI11', version: '>=2.1', required: false)
@@ -79,11 +80,10 @@ foreach package, is_missing : {
   'capnproto': not capnp_tool.found(),
   'doctest-dev': with_tests.enabled() and not has['doctest'],
   'libboost-dev': with_daemon and not has['boost'],
-  'libcapnp-dev': not (capnp_dep.found() and capnp_json_dep.found() and capnp_rpc_dep.found()
-    and kj_async_dep.found()),
+  'libcapnp-dev': not (capnp_dep.found() and capnp_rpc_dep.found() and kj_async_dep.found()),
   'libcli11-dev': with_programs and not cli11_dep.found(),
   'libfmt-dev': not (fmt_dep.found() and has['fmt']),
-  'libmimalloc-dev': with_programs and not sanitized and not (mimalloc_dep.found() and has['mimalloc']),
+  'libmimalloc-dev': with_daemon and not sanitized and not (mimalloc_dep.found() and has['mimalloc']),
   'libspdlog-dev': with_daemon and not spdlog_dep.found(),
   'libsqlite3-dev': not sqlite_dep.found(),
   'libssl-dev': not openssl_dep.found(),

@@ -40,6 +40,11 @@ class Program {
     app_.name("lockctl");
     app_.require_subcommand(1);
     flags_.add_to(app_);
+    // Declaring all verbs takes a tenth of a short job's time, and `run` needs no other.
+    if (!typed_.empty() && typed_.front() == "run") {
+      add_run(verbs_);
+      return;
+    }
     add_verbs("Hold a lock, or lead", {add_run, add_acquire, add_release, add_elect, add_lease});
     add_verbs("Ask about locks",
               {add_try, add_held, add_verify, add_ls, add_show, add_why, add_waits, add_top});

@@ -5,13 +5,13 @@ client_core_lib = static_library('holdfast_client_core', client_core_sources,
 client_core_dep = declare_dependency(link_with: client_core_lib, dependencies: base_dep,
   include_directories: [root_inc, client_inc])
 
+socket_wrapper = ['-Wl,--wrap=socket']  # src/process/fork.cc notes every socket
 holdfast_lib = library('holdfast', library_sources,
   dependencies: [client_core_dep, locks_dep, rpc_dep, threads_dep, toml_dep],
   include_directories: [root_inc, client_inc], implicit_include_directories: false,
   cpp_args: '-DHOLDFAST_VERSION="@0@"'.format(meson.project_version()),
   # What lies inside is nobody's business: a program may use another Cap'n Proto or libuv wrapper.
-  # src/process/fork.cc notes every socket.
-  gnu_symbol_visibility: 'hidden', link_args: ['-Wl,--exclude-libs,ALL', '-Wl,--wrap=socket'],
+  gnu_symbol_visibility: 'hidden', link_args: ['-Wl,--exclude-libs,ALL', socket_wrapper],
   # The first number grows whenever programs built before couldn't use it. docs/library.md tells how
   # to avoid that.
   version: '1.0.0', install: true,

@@ -1,4 +1,4 @@
-daemon_sources += files(
+daemon_frame_sources += files(
   'config.cc',
   'own_address.cc',
   'settings.cc',

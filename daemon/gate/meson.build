@@ -1,4 +1,4 @@
-daemon_sources += files(
+daemon_frame_sources += files(
   'audit.cc',
   'gate.cc',
   'handshakes.cc',

@@ -1,4 +1,4 @@
-daemon_sources += files(
+daemon_frame_sources += files(
   'data_home.cc',
   'first_start.cc',
   'force_new_cell.cc',

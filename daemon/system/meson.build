@@ -1,4 +1,4 @@
-daemon_sources += files(
+daemon_frame_sources += files(
   'bus_error.cc',
   'listeners.cc',
   'log.cc',

@@ -1,4 +1,4 @@
-daemon_sources += files(
+daemon_frame_sources += files(
   'health.cc',
   'http_server.cc',
   'metric_page.cc',

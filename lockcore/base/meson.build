@@ -20,8 +20,9 @@ base_dep = declare_dependency(link_with: [base_lib, base_wire_lib],
   sources: command_capnp[1], dependencies: [capnp_dep, fmt_dep], include_directories: root_inc)
 
 # By itself, so that a new commit compiles one small file and links only the programs anew.
-version_dep = declare_dependency(link_with: static_library('holdfast_version',
+version_lib = static_library('holdfast_version',
   vcs_tag(input: 'version.cc.in', output: 'version.cc', fallback: '',
     command: [files('../../packaging/commit.sh')]),
   cpp_args: '-DHOLDFAST_VERSION="@0@"'.format(meson.project_version()),
-  include_directories: root_inc, implicit_include_directories: false))
+  include_directories: root_inc, implicit_include_directories: false)
+version_dep = declare_dependency(link_with: version_lib)

@@ -151,11 +151,12 @@ def rpc_methods(build, _tests):
 def cpp_functions(build, _tests):
     """Those that a program calls that tests run: their own, lockctl and the Python package."""
     def symbols(which, path):
-        text = text_of("nm", "-DC", which, path)
+        text = text_of("nm", "-C" if path.suffix == ".o" else "-DC", which, path)
         return set(re.findall(r"^.{16} [TU] (holdfast::.*)", text, re.MULTILINE))
 
     called = set()
-    for pattern in ("bindings/cli/lockctl", "bindings/python/holdfast/*.so",
+    # lockctl itself may have the library inside.
+    for pattern in ("bindings/cli/lockctl.p/*.o", "bindings/python/holdfast/*.so",
                     "bindings/cpp/examples/*", "tests/unit/client/library_tests",
                     "tests/cluster/contender"):
         for path in build.glob(pattern):

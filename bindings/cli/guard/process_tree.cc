@@ -8,6 +8,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <charconv>
 #include <functional>
 #include <random>
 
@@ -23,6 +24,17 @@ constexpr size_t kMaxProcesses = 65'536;
 bool has_children() {
   siginfo_t info{};
   return waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT) == 0;
+}
+
+// `list` is as /proc has it: a space behind each pid.
+bool lists_only(std::string_view list, pid_t one, pid_t other) {
+  while (!list.empty()) {
+    pid_t pid = 0;
+    const char* end = std::from_chars(list.begin(), list.end(), pid).ptr;
+    if (end == list.end() || (pid != one && pid != other)) return false;
+    list = {end + 1, list.end()};
+  }
+  return true;
 }
 
 // The pid may be another process's by now. A pidfd stays with the process that was checked.
@@ -123,7 +135,13 @@ void ProcessTree::note_adopted() {
   const auto children = read_children(adopter_, buffer);
   if (!children) return;
   const size_t hash = std::hash<std::string_view>{}(*children);
-  if (std::exchange(children_hash_, hash) != hash) look();
+  if (std::exchange(children_hash_, hash) == hash) return;
+  // Most jobs leave no orphan, and a look reads a file for each process of the machine.
+  if (started_ == 0 || !processes_.empty() || !lists_only(*children, getpid(), group_.id())) {
+    return look();
+  }
+  const auto command = read_process(group_.id());
+  if (command && command->started == started_) processes_.push_back({*command, Role::member});
 }
 
 ProcessTree::Census ProcessTree::count(Reach reach) {

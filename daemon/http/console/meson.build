@@ -1,4 +1,4 @@
-daemon_sources += custom_target('console_files', output: 'console_files.cc',
+daemon_frame_sources += custom_target('console_files', output: 'console_files.cc',
   input: [
     'api.js',
     'console.css',
