@@ -44,14 +44,14 @@ void GlobalFlags::add_to(CLI::App& app) {
   add_text(&app, "--key", globals_.key, "Its private key (env HOLDFAST_KEY)").type_name("FILE");
   add_flag(&app, "--key-may-be-readable", globals_.key_may_be_readable,
            "Use the key even if everybody may read its file (env HOLDFAST_KEY_MAY_BE_READABLE)");
-  add_duration(&app, "--timeout", timeout_, "Of a request (5s)");
+  add_duration(&app, "--timeout", timeout_, "How long a request may take (5s)");
   add_choice(&app, "-o,--output", output_, {"table", "json"},
              "How results are printed (env HOLDFAST_OUTPUT; else table)");
   app.add_flag("-q,--quiet", globals_.quiet, "Don't say that a lock was not acquired");
   app.add_flag("-v,--verbose", globals_.verbose, "Say what happens; status: show all columns");
   app.add_flag("--no-pager", globals_.no_pager, "Don't show long lists in $PAGER");
   add_choice(&app, "--color", color_, {"auto", "always", "never"},
-             "Headings (auto: on a terminal)");
+             "Whether headings stand out (auto: on a terminal)");
   app.set_version_flag("--version", base::version_line("lockctl"), "Print the version");
 }
 

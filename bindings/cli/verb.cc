@@ -385,7 +385,8 @@ void add_mode_options(CLI::App* app, ModeOptions& options, const char* shared_he
       "exclusive",        "shared",         "null",           "concurrent-read",
       "concurrent-write", "protected-read", "protected-write"};
   add_flag(app, "-s,--shared", options.shared, shared_help);
-  add_choice(app, "--mode", options.name, kModes, "What may be held beside it (exclusive)")
+  add_choice(app, "--mode", options.name, kModes,
+             "The lock's mode; lockctl(1) lists all six (exclusive)")
       .excludes("--shared")
       .option_text("MODE");
 }
@@ -394,9 +395,9 @@ void add_acquire_options(CLI::App* app, AcquireOptions& options) {
   add_lock(app, options.lock, "Name of the lock, such as billing/ledger");
   add_mode_options(app, options.mode, "Share it with other shared holders");
   constexpr uint64_t kMost = std::numeric_limits<uint32_t>::max();
-  add_count(app, "--permits", options.permits, 1, kMost, "How many of --capacity (1)");
+  add_count(app, "--permits", options.permits, 1, kMost, "How many permits to take (1)");
   add_count(app, "--capacity", options.capacity, 1, kMost,
-            "It is a semaphore of so many permits; all who use the name must agree")
+            "The name is a semaphore of M permits; all its users must give the same M")
       .type_name("M");
   add_flag(app, "-n,--no-wait", options.no_wait, "Fail at once if it is taken");
   add_duration(app, "-w,--wait", options.wait, "Wait at most that long").excludes("--no-wait");

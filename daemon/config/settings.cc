@@ -76,8 +76,8 @@ CommandLine read_flags(int argc, const char* const* argv, std::vector<Problem>& 
   }
   app.add_flag(
       "--force-new-cell", line.force_new_cell,
-      "The majority is lost for good: make what this node knows a new cell of it alone, in "
-      "which all leases are ended. Once, by hand: see the manual's backup.md");
+      "Make a new cell of this node alone, because the majority is lost for good. All leases end. "
+      "Once, by hand: see the manual's backup.md");
   app.add_option(
          "--lost", line.lost,
          "With --force-new-cell: these nodes are lost for good, though their names can't be "
@@ -87,8 +87,8 @@ CommandLine read_flags(int argc, const char* const* argv, std::vector<Problem>& 
       ->check(CLI::PositiveNumber);
   app.add_flag(
       "--give-up-cell", line.give_up_cell,
-      "Put the cell of this node alone aside, with all that it holds, and exit: for another "
-      "cell. Once, by hand: see the manual's install.md");
+      "Move this node's cell of one aside, with all its data, and exit. Once, by hand: see the "
+      "manual's install.md");
   app.add_flag("--check-config", line.check_config,
                "Check the configuration, print what is in effect and exit");
   app.add_flag("--version", line.version, "Print the version and exit");

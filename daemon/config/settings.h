@@ -55,15 +55,15 @@ constexpr std::array<Setting, 24> kSettings{{
     {"node-names", SettingKind::kList, "NAME,...",
      "Certificates with these names are nodes (default holdfast-node)"},
     {"heartbeat", SettingKind::kDuration, "DURATION",
-     "Between a leader's heartbeats (default 50ms)"},
+     "The time between a leader's heartbeats (default 50ms)"},
     {"election", SettingKind::kDuration, "DURATION",
-     "Without a leader's word before an election; at least 4 heartbeats (default 500ms)"},
+     "How long to wait for the leader before an election; at least 4 heartbeats (default 500ms)"},
     {"log-slots", SettingKind::kNumber, "N",
-     "Slots of the log to keep for nodes that were away; a live one may make it 4 times as many "
+     "Slots of the log to keep for nodes that were away; 4 times as many while a node needs them "
      "(default 100000)"},
-    {"log-bytes", SettingKind::kNumber, "BYTES", "And how many bytes of them (default 67108864)"},
+    {"log-bytes", SettingKind::kNumber, "BYTES", "The same limit in bytes (default 67108864)"},
     {"scrub-interval", SettingKind::kDuration, "DURATION",
-     "Between two looks at every row and page of the databases, for damage (default 6h)"},
+     "The time between two checks of the databases for damage (default 6h)"},
     {"log-level", SettingKind::kText, "LEVEL", "trace, debug, info, warn or error (default info)"},
     {"log-format", SettingKind::kText, "FORMAT", "text or json (default text)"},
 }};

@@ -120,7 +120,7 @@ void add_bench(Verbs& verbs) {
                 "  renew    one lease renewed, with a call for each or --batch\n"
                 "  expiry   leases end together; how late the waiters get their locks\n"
                 "  watch    all clients watch a lock; from its change until all have heard\n"
-                "  mixed    of ten seven pairs, two in mode shared, one renewal\n"
+                "  mixed    70 % pairs, 20 % shared pairs, 10 % renewals\n"
                 "Each client has a lease of its own and one operation under way at a time.\n"
                 "\nExample:\n"
                 "  lockctl bench --workload pairs --clients 64 --duration 5s");
@@ -128,13 +128,14 @@ void add_bench(Verbs& verbs) {
              {"pairs", "handoff", "renew", "expiry", "watch", "mixed"},
              "What an operation is (pairs)");
   add_count(app, "--clients", options->load.clients, 1, 100'000, "How many at once (64)");
-  add_count(app, "--connections", options->load.connections, 1, 256, "They share so many (1)");
+  add_count(app, "--connections", options->load.connections, 1, 256,
+            "How many connections the clients share (1)");
   add_count(app, "--locks", options->load.locks, 1, 1'000'000,
             "pairs: choose among so many (one for each client)");
   add_flag(app, "--batch", options->load.batch,
            "renew: one call for all leases of a connection, as the library does by itself");
-  add_duration(app, "--duration", options->duration, "Of the measurement (5s)");
-  add_duration(app, "--warm-up", options->warm_up, "Before it, not counted (1s)");
+  add_duration(app, "--duration", options->duration, "How long to measure (5s)");
+  add_duration(app, "--warm-up", options->warm_up, "How long to run before measuring (1s)");
   verbs.on(app, [options](Context& context) { return bench(context, *options); });
 }
 

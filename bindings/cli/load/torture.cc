@@ -308,8 +308,8 @@ void add_torture(Verbs& verbs) {
   CLI::App* app = verbs.add(
       "torture", "Have clients fight for locks, and check that the cell keeps its promises",
       "Each of the clients acquires and releases locks of the run's own, exclusive and shared.\n"
-      "Checked are: no two clients are certain at once of holds that conflict; no token comes\n"
-      "twice; what a certain holder writes to never has seen a greater one. Break things\n"
+      "It checks that no two clients are certain of conflicting holds at once, that no token comes "
+      "twice, and that no certain holder meets a greater token. Break things\n"
       "meanwhile: kill nodes, part networks, stop processes. Exit 0: all was kept; 1: a promise\n"
       "was broken, told on stderr; 69: nothing was granted.\n"
       "\nExample:\n"

@@ -183,8 +183,9 @@ namespace {
 constexpr char kDetails[] =
     "Waits for the lock, runs CMD with it, gives it back, and exits with CMD's status (128+N:\n"
     "ended by signal N). CMD finds HOLDFAST_LOCK, HOLDFAST_TOKEN (the fencing token: give it to\n"
-    "what CMD writes to), HOLDFAST_LEASE and HOLDFAST_DEADLINE (unix ms) in its environment. All\n"
-    "behind the first -- reaches CMD untouched. With -L it gets several locks at once, all or\n"
+    "what CMD writes to), HOLDFAST_LEASE and HOLDFAST_DEADLINE (unix ms) in its environment. "
+    "Everything after the first -- reaches CMD unchanged. With -L it gets several locks at once, "
+    "all or\n"
     "none: the second is HOLDFAST_LOCK_2 with HOLDFAST_TOKEN_2, and so on. A lockctl or library\n"
     "within CMD uses the same cell and certificate. SIGHUP, SIGUSR1 and SIGUSR2 go to CMD alone.\n"
     "\n"
@@ -219,7 +220,7 @@ void add_run(Verbs& verbs) {
             "Exit code if -n or -w did not get it (1)")
       .type_name("CODE");
   add_duration(app, "--at-least", options->at_least,
-               "The cell keeps the lock so long after its grant, though CMD has ended");
+               "Keep the lock this long after its grant, even if CMD ends earlier");
   add_duration(app, "--max-hold", options->max_hold, "End CMD after so long, and exit 76");
   add_run_options(app, *options);
   verbs.on(app, [options](Context& context) {

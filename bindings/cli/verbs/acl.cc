@@ -236,7 +236,7 @@ bool would_lock_out(const Context& context, Cell& cell, const Rules& rules) {
 void add_enable(Verbs& verbs, CLI::App* group) {
   auto force = std::make_shared<bool>(false);
   CLI::App* app = verbs.add_under(
-      group, "enable", "Let the rules count",
+      group, "enable", "Switch the rules on",
       "All nodes must require TLS, unless the cell has one node. You must be an administrator by\n"
       "the rules. Everybody who holds or waits for a lock, or did in the last 7 days, must keep\n"
       "the right to use it. Else it says what is missing, and exits 1. A busy cell's history is\n"

@@ -175,7 +175,7 @@ int acquire(Context& context, const AcquireArgs& options) {
 void add_acquire(Verbs& verbs) {
   auto options = std::make_shared<AcquireArgs>();
   CLI::App* app = verbs.add(
-      "acquire", "Take a lock and leave it to a script that keeps the lease itself",
+      "acquire", "Take a lock for a script that renews the lease itself",
       "Prints lease=... token=... deadline=... (unix ms), and for a semaphore\n"
       "permit_numbers=... too. Without --lease a lease is opened.\n"
       "Nobody renews it: do so before the deadline, or the lock passes on. `run` does all of that\n"

@@ -55,17 +55,16 @@ int drain(Context& context, const DrainArgs& options) {
 void add_drain(Verbs& verbs) {
   auto options = std::make_shared<DrainArgs>();
   CLI::App* app = verbs.add(
-      "drain", "Let no lock under a prefix be granted any more",
-      "What is held stays held. Nobody is granted anything else: tries fail, and waits go on,\n"
-      "those that were there before too, until --end lets them be served in their order. An\n"
-      "upgrade waits as well. The reason is told to whoever asks; it is recorded, and who you\n"
-      "are.\n"
+      "drain", "Stop granting locks under a prefix",
+      "Holders keep their locks. Tries fail. Waiters keep waiting, and are served in order after "
+      "--end. An\n"
+      "upgrade waits as well. Waiters see the reason. The history records it with your name.\n"
       "\nExample:\n"
       "  lockctl drain billing/ --reason 'moving to new disks'\n"
       "  lockctl drain --end billing/");
   add_prefix(app, options->prefix, "What the names begin with");
   add_reason(app, options->reason, "Told to whoever waits, and recorded");
-  add_flag(app, "--end", options->end, "It is over; exit 1 if there was no such drain");
+  add_flag(app, "--end", options->end, "End the drain; exit 1 if there was none");
   add_flag(app, "--ls", options->list, "List what is being drained");
   verbs.on(app, [options](Context& context) { return drain(context, *options); });
 }

@@ -52,8 +52,8 @@ int lead(Context& context, const RunOptions& options) {
 
 constexpr char kElectDetails[] =
     "Waits to be the one leader of NAME. With a CMD, runs it while leading, with all that `run`\n"
-    "promises, and resigns when it ends; HOLDFAST_TOKEN is the term. Without, says that it leads\n"
-    "and does so until it is ended by a signal (it resigns then) or the lease is lost (76).\n"
+    "promises, and resigns when it ends; HOLDFAST_TOKEN is the term. Without a CMD, prints that it "
+    "leads. It then resigns at a signal, or exits 76 if the lease is lost.\n"
     "--value is what `lockctl observe` and `show` tell of the leader. While it stands by, it\n"
     "ignores SIGHUP, SIGUSR1 and SIGUSR2, and waits through outages of any length.\n"
     "\nExamples:\n"
@@ -68,8 +68,8 @@ void add_elect(Verbs& verbs) {
   options->acquire.election = true;
   CLI::App* app = verbs.add("elect", "Lead, as the only one, while a command runs", kElectDetails);
   AcquireOptions& acquire = options->acquire;
-  add_name(app, acquire.lock, "What is led, such as jobs/scheduler");
-  add_text_or_empty(app, "--value", acquire.value, "What the leader says of itself");
+  add_name(app, acquire.lock, "Name of the election, such as jobs/scheduler");
+  add_text_or_empty(app, "--value", acquire.value, "The leader's value, such as its address");
   add_flag(app, "-n,--no-wait", acquire.no_wait, "Fail at once if another leads");
   add_duration(app, "-w,--wait", acquire.wait, "Wait at most that long").excludes("--no-wait");
   add_ttl_option(app, acquire.ttl);

@@ -90,7 +90,8 @@ void add_history(Verbs& verbs) {
   CLI::App* app = verbs.add(
       "history", "Show what happened: who, what, when, why, how long it took",
       "Columns: revision, time, what, lock or key (or lease), token, where and who, and what\n"
-      "else is known. Kept are 1 000 000 events, 1 GiB or 7 days of them. With -o json, one\n"
+      "else is known. The cell keeps at most 1 000 000 events, 1 GiB and 7 days. With -o json, "
+      "one\n"
       "object a line.\n"
       "\nExamples:\n"
       "  lockctl history billing/ledger\n"

@@ -116,7 +116,7 @@ void add_put(Verbs& verbs, CLI::App* group) {
   add_flag(app, "--sequential", typed->sequential,
            "Append a ten-digit number, unique and growing under KEY");
   add_text(app, "--if-held", typed->lock, "Only if --token holds this lock").type_name("LOCK");
-  add_count(app, "--token", typed->token, 1, UINT64_MAX, "Of --if-held");
+  add_count(app, "--token", typed->token, 1, UINT64_MAX, "The token for --if-held");
   add_count(app, "--if-revision", typed->revision, 0, UINT64_MAX,
             "Only if the key's revision is N; 0: only if there is no such key")
       .excludes("--if-held");

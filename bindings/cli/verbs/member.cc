@@ -198,7 +198,7 @@ void add_replace(Verbs& verbs, CLI::App* group) {
       .type_name("")
       .required();
   add_text(app, "NEW", options->named, "The one that comes: ID=HOST:PORT").type_name("").required();
-  add_duration(app, "-w,--wait", options->wait, "At most, for it to catch up (default 10m)");
+  add_duration(app, "-w,--wait", options->wait, "How long NEW may take to catch up (default 10m)");
   verbs.on(app, [options](Context& context) { return replace(context, *options); });
 }
 
@@ -262,11 +262,11 @@ void add_member(Verbs& verbs) {
             remove_node);
   add_replace(verbs, group);
   add_named(verbs, group, "update", "Tell the cell a node's new address",
-            "The node itself is started with it. One after the other, all nodes may move.\n"
+            "Start the node at its new address first. All nodes may move, one after the other.\n"
             "\nExample:\n  lockctl member update 2=10.0.1.2:7420",
             &Cell::update_member);
   CLI::App* upgrade = verbs.add_under(
-      group, "upgrade", "Let the cell use what all its nodes know, once all are upgraded",
+      group, "upgrade", "Raise the feature level, once all nodes are upgraded",
       "Raises the cell's feature level to the highest that every node's version knows, voters and\n"
       "learners. Before this, nodes may go back to the older version; after it they can't.\n"
       "Refused as long as a node is older or not there, and says which.\n"

@@ -41,9 +41,9 @@ void print_members(Output& out, const CellStatus& status, int64_t asked_ms) {
 
 void add_members(Verbs& verbs) {
   CLI::App* app = verbs.add(
-      "members", "Show who belongs to the cell: voters, learners, how far each is",
-      "LAG is how many slots a node hasn't applied yet that another knows chosen. One\n"
-      "that doesn't answer is `unreachable`. LOG and STATE are the sizes of its databases.\n"
+      "members", "Show the cell's voters and learners, and their lag",
+      "LAG is how many chosen slots a node hasn't applied yet. A node that doesn't answer is "
+      "`unreachable`. LOG and STATE are the sizes of its databases.\n"
       "CLOCK is by how much its clock runs faster than the leader's. LEVEL is the feature\n"
       "level that its version knows; the cell's own is in the first line.\n"
       "With TLS, the fingerprint of each node's certificate follows the table.\n"

@@ -24,8 +24,9 @@ struct QuotaSubject {
 };
 
 void add_subject(CLI::App* app, QuotaSubject& subject) {
-  add_text(app, "--prefix", subject.prefix, "Of what is named so").type_name("PREFIX");
-  add_text(app, "--owner", subject.owner, "Of what the leases of this user have").type_name("USER");
+  add_text(app, "--prefix", subject.prefix, "Limit the locks and keys under this prefix")
+      .type_name("PREFIX");
+  add_text(app, "--owner", subject.owner, "Limit this user").type_name("USER");
 }
 
 struct SetOptions {
@@ -38,15 +39,15 @@ void add_quota_set(Verbs& verbs, CLI::App* group) {
   auto options = std::make_shared<SetOptions>();
   CLI::App* app = verbs.add_under(
       group, "set", "Set a quota, or replace it",
-      "What is there already stays; whoever would go beyond it is refused.\n"
+      "Existing locks and keys stay. A request beyond the quota is refused.\n"
       "\nExample:\n"
       "  lockctl quota set --owner ci --leases 100 --locks 1000 --reason 'shared cell'");
   add_subject(app, options->subject);
   QuotaLimits& limits = options->limits;
-  add_count(app, "--leases", limits.leases, 1, UINT64_MAX, "At most so many (of --owner)");
-  add_count(app, "--locks", limits.locks, 1, UINT64_MAX, "At most so many held or waited for");
-  add_count(app, "--waiters", limits.waiters, 1, UINT64_MAX, "At most so many waited for");
-  add_count(app, "--bytes", limits.bytes, 1, UINT64_MAX, "At most so many in keys and values");
+  add_count(app, "--leases", limits.leases, 1, UINT64_MAX, "At most N leases (only with --owner)");
+  add_count(app, "--locks", limits.locks, 1, UINT64_MAX, "At most N locks, held or waited for");
+  add_count(app, "--waiters", limits.waiters, 1, UINT64_MAX, "At most N waiters");
+  add_count(app, "--bytes", limits.bytes, 1, UINT64_MAX, "At most N bytes of keys and values");
   add_reason(app, options->reason, "Told to whoever is refused, and recorded").required();
   verbs.on(app, [options](Context& context) {
     const bool of_owner = options->subject.of_owner();

@@ -31,15 +31,15 @@ int force(Context& context, const ReleaseForceArgs& options) {
 void add_release_force(Verbs& verbs) {
   auto options = std::make_shared<ReleaseForceArgs>();
   CLI::App* app = verbs.add(
-      "release-force", "End somebody else's hold, for good reason",
+      "release-force", "End another client's hold, and record why",
       "Ends the hold that has this token, as `show` told it, and no other; exit 1 if it isn't\n"
       "current any more. Its holder doesn't know, and may go on writing: what it writes to must\n"
-      "refuse old tokens, or its machine must be powered off first. The reason is recorded, and\n"
-      "who you are. If the lease has a lock-delay, it applies.\n"
+      "refuse old tokens, or its machine must be powered off first. The history records the reason "
+      "and your name. If the lease has a lock-delay, it applies.\n"
       "\nExample:\n"
       "  lockctl release-force billing/ledger --token 4711 --reason 'host burnt down'");
   add_lock(app, options->lock, "Its name");
-  add_count(app, "--token", options->token, 1, UINT64_MAX, "Of the hold, as `show` prints it")
+  add_count(app, "--token", options->token, 1, UINT64_MAX, "The hold's token, as `show` prints it")
       .required();
   add_reason(app, options->reason, "Recorded").required();
   verbs.on(app, [options](Context& context) { return force(context, *options); });

@@ -83,10 +83,10 @@ void print_text(Output& out, const LockInfo& lock, const Estimates& estimates) {
 
 void add_show(Verbs& verbs) {
   auto name = std::make_shared<std::string>();
-  CLI::App* app = verbs.add("show", "Show a lock's holders and queue, with owners and ages",
-                            "ESTIMATE is how much longer one will wait if the lock is held for as\n"
-                            "long as it was of late.\n"
-                            "\nExample:\n  lockctl show billing/ledger");
+  CLI::App* app =
+      verbs.add("show", "Show a lock's holders and queue, with owners and ages",
+                "ESTIMATE is the remaining wait, if holds last as long as the recent ones did.\n"
+                "\nExample:\n  lockctl show billing/ledger");
   add_lock(app, *name, "Its name");
   verbs.on(app, [name](Context& context) {
     Cell cell = context.connect();

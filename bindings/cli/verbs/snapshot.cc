@@ -138,7 +138,7 @@ BackupSource open_source(const Context& context, const std::string& path, Scratc
 void add_inspect(Verbs& verbs, CLI::App* group) {
   auto path = std::make_shared<std::string>();
   CLI::App* app = verbs.add_under(
-      group, "inspect", "Check every page and row of a saved file, and tell of it",
+      group, "inspect", "Check a backup, and show what it holds",
       "Needs no cell. Exit 78 if the file is damaged: the message says where.\n"
       "The data directory of a stopped node can be looked at and restored in the same\n"
       "way, with its log applied. It is not changed.\n"

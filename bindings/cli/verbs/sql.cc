@@ -74,7 +74,7 @@ int sql(Context& context, const std::string& query) {
 void add_sql(Verbs& verbs) {
   auto query = std::make_shared<std::string>();
   CLI::App* app = verbs.add(
-      "sql", "Ask the record of a node, in SQL",
+      "sql", "Query a node's database in SQL",
       "One SELECT over the tables leases, locks, holds, waiters, keys, events, client,\n"
       "event_owner and meta of the node that is reached first: of another with --endpoints. It\n"
       "answers without a majority, too. Nothing can be changed, and secrets read as NULL. With\n"

@@ -24,7 +24,7 @@ void add_verify(Verbs& verbs) {
                             "\nExample:\n"
                             "  lockctl verify billing/ledger \"$HOLDFAST_TOKEN\" || exit");
   add_lock(app, options->lock, "Its name");
-  add_count(app, "TOKEN", options->token, 1, UINT64_MAX, "As the grant had it")
+  add_count(app, "TOKEN", options->token, 1, UINT64_MAX, "The grant's token")
       .required()
       .type_name("");
   verbs.on(app, [options](Context& context) {

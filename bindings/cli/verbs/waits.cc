@@ -59,8 +59,8 @@ void add_waits(Verbs& verbs) {
   auto prefix = std::make_shared<std::string>();
   CLI::App* app = verbs.add(
       "waits", "List who waits for whom",
-      "One line for each waiter of each lock, in the order of the queues. With -o json, one lock\n"
-      "that is waited for a line, as `show` has it. For one lock or lease, and for the whole\n"
+      "One line for each waiter of each lock, in the order of the queues. With -o json, each line "
+      "is one lock with waiters, as `show` prints it. For one lock or lease, and for the whole\n"
       "chain behind it, see `lockctl why`.\n"
       "\nExample:\n"
       "  lockctl waits billing/");

@@ -28,7 +28,7 @@ void print_identity(Output& out, const Identity& me) {
 
 void add_whoami(Verbs& verbs) {
   CLI::App* app = verbs.add(
-      "whoami", "Show as whom the cell takes your calls",
+      "whoami", "Show your name and groups, as the cell sees them",
       "The name is the CN of your certificate; without a CN, uri:URI or dns:HOST from its\n"
       "alternative names. It is unix:USER on a unix socket, and else *.\n"
       "\nExample:\n  lockctl whoami --cacert ca.crt --cert alice.crt --key alice.key");

@@ -33,9 +33,9 @@ int why(Context& context, const WhyArgs& options) {
 void add_why(Verbs& verbs) {
   auto options = std::make_shared<WhyArgs>();
   CLI::App* app = verbs.add(
-      "why", "Tell why one would wait for a lock, or why a lease waits",
-      "Who is in the way, with what, since when and what for; and if that one waits itself, who\n"
-      "is in its way, and so on.\n"
+      "why", "Say who blocks a lock or a lease",
+      "Names each holder and waiter in the way, with its age and reason. If a holder waits too, it "
+      "follows that chain.\n"
       "\nExamples:\n"
       "  lockctl why billing/ledger\n"
       "  lockctl why --lease 00000000000004d2");
