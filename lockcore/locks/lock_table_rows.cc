@@ -82,7 +82,7 @@ namespace {
 std::vector<size_t> sorted_places(size_t count, const std::function<bool(size_t, size_t)>& less) {
   std::vector<size_t> places(count);
   std::iota(places.begin(), places.end(), 0);
-  std::sort(places.begin(), places.end(), std::cref(less));
+  std::sort(places.begin(), places.end(), [&less](size_t a, size_t b) { return less(a, b); });
   return places;
 }
 

@@ -34,7 +34,7 @@ base::PolicyKind quota_kind(bool of_owner) {
 template <class Rows>
 auto report_part(Rows client::PolicyList::*part, Callback<Rows> done) {
   return detail::report_as<client::PolicyList>(
-      std::move(done), [part](client::PolicyList list) { return std::move(list.*part); });
+      std::move(done), [part](client::PolicyList&& list) { return std::move(list.*part); });
 }
 
 }  // namespace
