@@ -195,18 +195,19 @@ def test_the_command_starts_as_lockctl_was_started(shell, tmp_path):
 # -- signals and processes -------------------------------------------------------------------------
 
 # Not signal.pause(): a signal that comes just before it would be shown with the next one only.
+# Not print(): it fails in a handler that interrupts another print().
 SHOW_SIGNAL = """
 import os, signal, sys
 woken, wake = os.pipe()
 os.set_blocking(wake, False)
 signal.set_wakeup_fd(wake)
 def show(number, frame):
-    print(signal.Signals(number).name, flush=True)
+    os.write(1, signal.Signals(number).name.encode() + b"\\n")
     if number in (signal.SIGTERM, signal.SIGQUIT):
         sys.exit(40 + number)
 for number in map(lambda name: getattr(signal, "SIG" + name), sys.argv[1:]):
     signal.signal(number, show)
-print("ready", flush=True)
+os.write(1, b"ready\\n")
 while True:
     os.read(woken, 1)
 """
