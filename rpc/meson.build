@@ -19,14 +19,16 @@ rpc_wire_dep = declare_dependency(link_with: rpc_wire_lib,
 
 # Addresses, what people type, and the clock by themselves, for programs that need no more.
 rpc_plain_lib = static_library('holdfast_rpc_plain', 'address.cc', 'loop/boottime.cc', 'typed_text.cc',
-  include_directories: root_inc, implicit_include_directories: false, pic: true)
+  include_directories: root_inc, implicit_include_directories: false, pic: true,
+  override_options: together)
 rpc_plain_dep = declare_dependency(link_with: rpc_plain_lib, include_directories: root_inc)
 
 # Certificates by themselves, which lockctl makes and shows.
 rpc_certificate_lib = static_library('holdfast_rpc_certificate', 'tls/certificate.cc',
   'tls/certificate_issue.cc',
   dependencies: [fmt_dep, openssl_dep],
-  include_directories: root_inc, implicit_include_directories: false, pic: true)
+  include_directories: root_inc, implicit_include_directories: false, pic: true,
+  override_options: together + seldom_run)
 rpc_certificate_dep = declare_dependency(link_with: rpc_certificate_lib,
   dependencies: [fmt_dep, openssl_dep], include_directories: root_inc)
 

@@ -15,7 +15,8 @@ base_lib = static_library('holdfast_base',
   'nearest.cc',
   'snapshot.cc',
   'state_rows.cc',
-  include_directories: root_inc, implicit_include_directories: false, pic: true)
+  include_directories: root_inc, implicit_include_directories: false, pic: true,
+  override_options: together)
 base_dep = declare_dependency(link_with: [base_lib, base_wire_lib],
   sources: command_capnp[1], dependencies: [capnp_dep, fmt_dep], include_directories: root_inc)
 

@@ -18,6 +18,8 @@
   Type::Type() = default;                           \
   Type::Type(const Type&) = default;                \
   Type::Type(Type&&) noexcept = default;            \
-  Type& Type::operator=(const Type&) = default;     \
+  Type& Type::operator=(const Type& other) {        \
+    return *this = Type(other);                     \
+  }                                                 \
   Type& Type::operator=(Type&&) noexcept = default; \
   Type::~Type() = default

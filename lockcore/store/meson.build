@@ -28,6 +28,7 @@ store_lib = static_library('holdfast_store',
 # By itself: a program that brings its own must not be given this one as well.
 new_cell_lib = static_library('holdfast_new_cell', new_cell_sources,
   dependencies: [base_dep, sqlite_dep, threads_dep], link_with: store_lib,
-  include_directories: root_inc, implicit_include_directories: false, pic: true)
+  include_directories: root_inc, implicit_include_directories: false, pic: true,
+  override_options: together + seldom_run)
 store_dep = declare_dependency(link_with: [new_cell_lib, store_lib],
   dependencies: [base_dep, sqlite_dep, threads_dep])

@@ -179,34 +179,36 @@ void CellState::start(Begin begin, Engine::Done done) {
 
 // Reports an outcome to a caller who needs only to know whether it went well; `done` may be empty.
 Engine::Done report(Finished done);
+// The end of a call, for the thread that waits for it. It carries no value, since a std::promise of
+// each type takes long to compile.
+class CallEnd {
+ public:
+  explicit CallEnd(const CellState& cell);  // throws if this thread may not wait
+  void tell(const Error* error);
+  void wait();  // throws that error
+
+ private:
+  std::promise<void> promise_;
+  std::future<void> future_ = promise_.get_future();
+};
+
 // Waits for what start(done) begins; throws what is an error.
 template <class Start>
 void wait_for_finished(const CellState& cell, Start start) {
-  cell.check_may_wait();
-  std::promise<void> promise;
-  std::future<void> future = promise.get_future();
-  start([&promise](const Error* error) {
-    if (error != nullptr) {
-      promise.set_exception(std::make_exception_ptr(*error));
-    } else {
-      promise.set_value();
-    }
-  });
-  future.get();
+  CallEnd end(cell);
+  start([&end](const Error* error) { end.tell(error); });
+  end.wait();
 }
 template <class T, class Start>
 std::optional<T> wait_for_optional(const CellState& cell, Start start) {
-  cell.check_may_wait();
-  std::promise<std::optional<T>> promise;
-  auto future = promise.get_future();
-  start([&promise](std::optional<T> value, const Error* error) {
-    if (error != nullptr) {
-      promise.set_exception(std::make_exception_ptr(*error));
-    } else {
-      promise.set_value(std::move(value));
-    }
+  CallEnd end(cell);
+  std::optional<T> result;
+  start([&end, &result](std::optional<T> value, const Error* error) {
+    result = std::move(value);
+    end.tell(error);
   });
-  return future.get();
+  end.wait();
+  return result;
 }
 template <class T, class Start>
 T wait_for_value(const CellState& cell, Start start) {
@@ -215,11 +217,13 @@ T wait_for_value(const CellState& cell, Start start) {
 
 template <class T, class Begin>
 T CellState::wait_for(Begin begin) {
-  check_may_wait();
-  std::promise<Outcome> promise;
-  std::future<Outcome> future = promise.get_future();
-  start(std::move(begin), [&promise](Outcome&& outcome) { promise.set_value(std::move(outcome)); });
-  Outcome outcome = future.get();
+  CallEnd end(*this);
+  Outcome outcome;
+  start(std::move(begin), [&end, &outcome](Outcome&& given) {
+    outcome = std::move(given);
+    end.tell(nullptr);
+  });
+  end.wait();
   if (auto* failure = std::get_if<Failure>(&outcome)) throw to_error(*failure);
   if constexpr (std::is_same_v<T, Outcome>) {
     return outcome;

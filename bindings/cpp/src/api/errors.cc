@@ -106,5 +106,18 @@ Engine::Done report(Finished done) {
   };
 }
 
+CallEnd::CallEnd(const CellState& cell) {
+  cell.check_may_wait();
+}
+
+void CallEnd::tell(const Error* error) {
+  if (error != nullptr) return promise_.set_exception(std::make_exception_ptr(*error));
+  promise_.set_value();
+}
+
+void CallEnd::wait() {
+  future_.get();
+}
+
 }  // namespace detail
 }  // namespace holdfast

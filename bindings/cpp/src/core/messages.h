@@ -8,6 +8,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <type_traits>
 #include <utility>
 #include <variant>
 #include <vector>
@@ -117,19 +118,28 @@ struct MemberRequest {
   std::string address;  // of add and update
 };
 
-// What may be sent any number of times, and so needs no operation number: reads, and requests that
-// say how things are to be.
-using RepeatableRequest =
-    std::variant<DescribeRequest, VerifyRequest, LocksRequest, LeaseRequest, LeasesRequest,
-                 EventsRequest, SqlRequest, WhyRequest, SnapshotRequest, BarrierRequest,
-                 TransferRequest, MemberRequest, GetRequest, KeysRequest, PoliciesRequest,
-                 WhoamiRequest, RulesRequest>;
 struct Request
     : std::variant<locks::Command, RegisterRequest, RenewRequest, DescribeRequest, VerifyRequest,
                    LocksRequest, LeaseRequest, LeasesRequest, EventsRequest, SqlRequest, WhyRequest,
                    SnapshotRequest, BarrierRequest, StatusRequest, TransferRequest, MemberRequest,
                    GetRequest, KeysRequest, PoliciesRequest, WhoamiRequest, RulesRequest> {
   HF_DECLARE_VALUE(Request);
+};
+
+template <class T, class... Choices>
+concept OneOf = (std::is_same_v<T, Choices> || ...);
+
+// What may be sent any number of times, and so needs no operation number: reads, and requests that
+// say how things are to be.
+struct RepeatableRequest {
+  template <
+      OneOf<DescribeRequest, VerifyRequest, LocksRequest, LeaseRequest, LeasesRequest,
+            EventsRequest, SqlRequest, WhyRequest, SnapshotRequest, BarrierRequest, TransferRequest,
+            MemberRequest, GetRequest, KeysRequest, PoliciesRequest, WhoamiRequest, RulesRequest>
+          T>
+  RepeatableRequest(T asked) : request(std::move(asked)) {}
+
+  Request request;
 };
 
 // -- responses of a node -------------------------------------------------------------------------

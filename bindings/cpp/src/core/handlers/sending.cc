@@ -9,7 +9,7 @@ namespace holdfast::client::sending {
 
 namespace {
 
-bool any_node_answers(const RepeatableRequest& request) {
+bool any_node_answers(const Request& request) {
   if (const auto* get = std::get_if<GetRequest>(&request)) return get->stale || get->anywhere;
   if (const auto* keys = std::get_if<KeysRequest>(&request)) return keys->stale || keys->anywhere;
   return std::holds_alternative<SqlRequest>(request) ||
@@ -39,13 +39,14 @@ void ask(CoreState& s, Question question, StatusRequest request, Effects& fx) {
 
 }  // namespace
 
-CallId read(CoreState& s, Ref ref, RepeatableRequest request) {
+CallId read(CoreState& s, Ref ref, RepeatableRequest repeatable) {
+  Request& request = repeatable.request;
   const auto* events = std::get_if<EventsRequest>(&request);
   const bool waits = events != nullptr && events->wait_ms != 0;
   const OpKind kind = any_node_answers(request) ? OpKind::kReadAnywhere : OpKind::kRead;
   Op& op = s.make(kind, ref, 0, waits ? base::kNever : s.timeout());
   op.wait = waits;
-  std::visit([&](auto& value) { op.request = std::move(value); }, request);
+  op.request = std::move(request);
   s.outbox.submit(op);
   return op.id;
 }
