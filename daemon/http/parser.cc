@@ -157,6 +157,8 @@ class Parser::Beast final : public beast::http::basic_parser<true> {
   }
 
   void on_response_impl(int, Text, int, beast::error_code&) override {}
+  // Only newer versions of Beast have this one, so it can't say `override`.
+  void on_trailer_field_impl(Field, Text, Text, beast::error_code&) {}
   void on_header_impl(beast::error_code&) override {}
   void on_body_init_impl(const boost::optional<uint64_t>&, beast::error_code&) override {}
   void on_finish_impl(beast::error_code&) override {}

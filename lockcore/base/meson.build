@@ -15,6 +15,8 @@ base_lib = static_library('holdfast_base',
   'nearest.cc',
   'snapshot.cc',
   'state_rows.cc',
+  # With -Og, gcc refuses the inlining that xxHash 0.8.2 and later insist on.
+  cpp_args: get_option('optimization') == 'g' ? ['-DXXH_NO_INLINE_HINTS=1'] : [],
   include_directories: root_inc, implicit_include_directories: false, pic: true,
   override_options: together)
 base_dep = declare_dependency(link_with: [base_lib, base_wire_lib],
