@@ -67,7 +67,8 @@ fmt_dep = cpp.find_library('fmt', required: false)
 utf8proc_dep = cpp.find_library('utf8proc', required: false)
 mimalloc_dep = cpp.find_library('mimalloc', required: false)
 allocator_dep = sanitized ? [] : mimalloc_dep
-doctest_dep = declare_dependency()
+# An assertion is one call, which is quicker to compile. One that throws ends its case.
+doctest_dep = declare_dependency(compile_args: '-DDOCTEST_CONFIG_SUPER_FAST_ASSERTS')
 capnp_tool = find_program('capnp', required: false)
 if with_python
   python = import('python').find_installation(get_option('python_interpreter'))

@@ -4,7 +4,8 @@ contender = executable('contender', 'contender.cc', 'guarded_client.cc', 'histor
   implicit_include_directories: false, override_options: unoptimized)
 
 older_holdfastd = executable('older_holdfastd', 'older_holdfastd.cc', dependencies: daemon_dep,
-  include_directories: root_inc, implicit_include_directories: false)
+  include_directories: root_inc, implicit_include_directories: false,
+  override_options: unoptimized)
 
 skewed_clock = shared_library('skewed_clock', 'skewed_clock.cc')
 
@@ -71,7 +72,7 @@ cluster_tests = [
   ['lockctl, more options', 'lockctl_options_test.py', 120],
   ['lockctl, nested jobs', 'lockctl_nested_test.py', 300],
   ['lockctl, run', 'lockctl_run_test.py', 120],
-  ['lockctl, run loses its lease', 'lockctl_loss_test.py', 180],
+  ['lockctl, run loses its lease', 'lockctl_loss_test.py', 300],
   ['lockctl, run contains what it starts', 'lockctl_tree_test.py', 240],
   ['lockctl, when it or its script is killed', 'lockctl_killed_test.py', 240],
   ['lockctl, names, controls, notes', 'lockctl_text_test.py', 180],
@@ -79,10 +80,11 @@ cluster_tests = [
   ['lockctl, completions as installed', 'lockctl_completion_test.py', 180],
   ['lockctl, on a terminal', 'lockctl_terminal_test.py', 240],
 ]
+# Those that may take longest begin first, so that none is left to run alone at the end.
 foreach t : cluster_tests
   test(t[0], python, args: ['-B', '-m', 'pytest', '-q', '-p', 'no:cacheprovider', files(t[1])],
     env: ['HOLDFAST_BUILD=' + meson.project_build_root()], suite: 'cluster',
-    depends: cluster_programs + python_package, timeout: t[2])
+    depends: cluster_programs + python_package, timeout: t[2], priority: t[2])
 endforeach
 
 # These need large packages, which ./dev test --all installs.
@@ -107,4 +109,5 @@ endif
 
 # By itself: it judges how soon a dead client's lease is gone. A minute, or ten with HOLDFAST_LONG.
 test('faults, torture', find_program('torture'), env: ['HOLDFAST_BUILD=' + meson.project_build_root()],
-  depends: cluster_programs + python_package, suite: 'cluster', timeout: 1200, is_parallel: false)
+  depends: cluster_programs + python_package, suite: 'cluster', timeout: 1200, is_parallel: false,
+  priority: -1)

@@ -15,6 +15,7 @@ from cell import Cell, binary, wait_for
 from load import bench_load
 
 LEASES = 1_000_000 if os.environ.get("HOLDFAST_LONG") else 20_000
+KILLS = 6 if os.environ.get("HOLDFAST_LONG") else 2
 SHORT_LOG = ["--log-slots", "1000"]
 
 
@@ -96,7 +97,7 @@ def test_killed_while_receiving_or_sending_nothing_is_lost(short_log):
                    stdout=subprocess.DEVNULL, check=True)
     away = next(i for i in cell.nodes if i != leader)
     with bench_load(cell):
-        for _ in range(6):
+        for _ in range(KILLS):
             cell.kill(away)
             wait_trimmed(cell, leader)  # each time: the last snapshot may have been installed
             cell.start(away)

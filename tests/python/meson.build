@@ -51,5 +51,5 @@ foreach t : python_tests
     env: ['HOLDFAST_BUILD=' + meson.project_build_root()],
     depends: [holdfastd, lockctl, example_guarded_file, example_ledger, host_program, old_source]
       + python_package,
-    suite: 'python', timeout: t[1])
+    suite: 'python', timeout: t[1], priority: t[1])
 endforeach

@@ -1,16 +1,18 @@
 # Seeds are run by the thousand, so the linker optimizes across files here, and every event is a few
 # small allocations.
-seeds_fast = in_eights
+across_files = sanitized ? [] : ['b_lto=true']
 sim_deps = [allocator_dep, base_dep, store_dep, cli11_dep]
-if not sanitized
-  seeds_fast += 'b_lto=true'
-endif
 # The core with its deliberate bugs compiled in, all of them off until one is named. Not for a
 # library: so the compiler may inline what others could replace there.
-mutant_core = static_library('holdfast_mutant_core', paxos_sources, locks_sources, node_sources,
-  client_core_sources, new_cell_sources, dependencies: [base_dep, fmt_dep, sqlite_dep],
-  include_directories: [root_inc, client_inc], implicit_include_directories: false,
-  cpp_args: ['-DHOLDFAST_MUTANTS', '-fomit-frame-pointer'], pic: false, override_options: seeds_fast)
+mutant_core = []
+foreach name, sources : {'paxos': paxos_sources, 'locks': locks_sources, 'node': node_sources,
+    'client': client_core_sources, 'new_cell': new_cell_sources}
+  mutant_core += static_library('holdfast_mutant_' + name, sources,
+    dependencies: [base_dep, fmt_dep, sqlite_dep],
+    include_directories: [root_inc, client_inc], implicit_include_directories: false,
+    cpp_args: ['-DHOLDFAST_MUTANTS', '-fomit-frame-pointer'], pic: false,
+    override_options: together + across_files)
+endforeach
 subdir('library')
 holdfast_sim = executable('holdfast_sim', library_programs,
   'afterlife.cc',
@@ -64,7 +66,7 @@ holdfast_sim = executable('holdfast_sim', library_programs,
   '../store/fault_vfs.cc',
   link_with: mutant_core, cpp_args: ['-DHOLDFAST_MUTANTS', '-fomit-frame-pointer'], dependencies: sim_deps,
   include_directories: [root_inc, client_inc], implicit_include_directories: false,
-  override_options: seeds_fast)
+  override_options: in_eights + across_files)
 # Under the sanitizers, which look for other things than seeds do, each takes ten times as long.
 sim_env = ['MIMALLOC_LARGE_OS_PAGES=1']  # as in ./dev sim
 seeds = sanitized ? '40' : '300'
