@@ -87,6 +87,8 @@ def fixture_machine():
 def test_an_unused_cell_gives_way_and_a_missing_disk_founds_none(machine):
     with machine.serving():
         before = machine.token()
+        # lockctl waits only a second for its close, and a lease is a use of the cell.
+        wait_for(lambda: not machine.lockctl("-o", "json", "lease", "ls"), "its lease is closed")
     machine.configure(machine.disk)
     with machine.serving():
         assert machine.token() > before

@@ -29,6 +29,9 @@ def run_alone(cell, i, *args):
 def token(cell, lock="billing", endpoints=None):
     done = cell.lockctl("run", lock, "--", "sh", "-c", "echo $HOLDFAST_TOKEN", endpoints=endpoints)
     assert done.returncode == 0, done.stderr
+    if endpoints:  # lockctl waits only a second for its close, and a lease is a use of the cell
+        wait_for(lambda: not cell.lockctl("-o", "json", "lease", "ls", endpoints=endpoints).stdout,
+                 "its lease is closed")
     return int(done.stdout)
 
 

@@ -48,8 +48,9 @@ def test_the_minimum_outlasts_a_failure_and_a_change_of_leaders_and_then_ends(ce
 
 
 def test_max_hold_ends_the_command_and_frees_the_lock(cell):
-    done = cell.lockctl("run", "--max-hold", "1s", "hangs", "--", "sleep", "1000")
+    done = cell.lockctl("run", "--ttl", "5m", "--max-hold", "1s", "hangs", "--", "sleep", "1000")
     assert done.returncode == 76 and "--max-hold" in done.stderr
+    wait_for(lambda: not show(cell, "hangs")["holders"], "the lock is free")
     assert cell.lockctl("run", "-n", "--max-hold", "1h", "hangs", "--", "true").returncode == 0
     with start(cell, "--max-hold", "1h", "hangs"):
         holder, = wait_for(lambda: show(cell, "hangs")["holders"], "it holds")

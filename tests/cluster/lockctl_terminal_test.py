@@ -234,11 +234,11 @@ def test_it_may_be_a_part_of_a_pipeline(bash, shell):
     bash.expect("got it\r\n")
     bash.expect(PROMPT)
     # Ctrl-C for all of it.
-    bash.type("lockctl run tty -- sleep 60 | cat\n")
+    bash.type("lockctl run tty --ttl 5m -- sleep 60 | cat\n")
     wait_for(lambda: shell.code("held", "tty") == 0, "sleep runs, or is about to")
     bash.type("\x03")
     bash.expect(PROMPT)
-    assert shell.code("held", "tty") == 1
+    shell.wait_free("tty")  # before sleep runs, lockctl waits only a second for the cell
 
 
 def test_ctrl_z_while_it_waits(bash, shell):

@@ -485,4 +485,5 @@ def test_a_signal_ends_bench_and_its_leases(shell):
     wait_for(lambda: len(leases()) == 4, "the clients have their leases")
     running.terminate()
     assert running.wait(30) == -15
-    assert leases() == []
+    # It waits only a second for the cell. Its leases would last a minute.
+    wait_for(lambda: leases() == [], "its leases are closed")
