@@ -257,12 +257,12 @@ class Cell:
              "--endpoints", endpoints or self.endpoints, *map(str, args)],
             input=input, capture_output=True, text=True, timeout=timeout, check=False)
 
-    def change(self, *args):
+    def change(self, *args, endpoints=None):
         """A change of members or of the leader that must succeed; returns what lockctl printed.
         It is refused while the leader hasn't heard of a node that is slow, so it is asked again.
         """
         def succeeds():
-            done = self.lockctl(*args, timeout=60)
+            done = self.lockctl(*args, timeout=60, endpoints=endpoints)
             is_early = "does not answer" in done.stderr or "take over in time" in done.stderr
             assert done.returncode == 0 or is_early, f"{args}: {done.stderr}"
             return done.returncode == 0 and done

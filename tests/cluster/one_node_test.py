@@ -33,9 +33,10 @@ def test_operators_need_only_one_node(cell, tmp_path):
     socket = cell.socket(cell.follower())
     status = json.loads(lockctl("-o", "json", "--endpoints", socket, "status").stdout)
     assert sorted(node["role"] for node in status["nodes"]) == ["follower", "follower", "leader"]
-    for verb in ["check"], ["snapshot", "save", tmp_path / "backup"], ["leader", "transfer"]:
+    for verb in ["check"], ["snapshot", "save", tmp_path / "backup"]:
         done = lockctl("--endpoints", socket, "--timeout", "30s", *verb)
         assert done.returncode == 0, done.stderr
+    cell.change("--timeout", "30s", "leader", "transfer", endpoints=socket)
 
 
 def test_holds_and_waits_outlast_a_failover_behind_the_node(cell):
