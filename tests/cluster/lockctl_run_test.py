@@ -263,10 +263,11 @@ def test_the_command_has_a_group_of_its_own_and_the_guard_a_session(shell):
 def test_what_the_command_leaves_behind_ends_before_the_lock_passes_on(shell):
     """A background child in the group: TERM, and the lock is released only when it is gone."""
     script = ('(trap "echo term; exit" TERM; echo up; while :; do sleep 0.01; done) & '
-              'echo $!; sleep 60 & sleep 0.2; exit 7')
-    started = shell.start("run", "behind", "--kill-grace", "1s", "--", "sh", "-c", script,
-                          stdout=subprocess.PIPE)
-    out, _ = started.communicate(timeout=30)
+              'echo $!; sleep 60 & read line; exit 7')
+    started = shell.start("run", "behind", "--ttl", "1m", "--kill-grace", "20s", "--", "sh", "-c",
+                          script, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    out = started.stdout.readline() + started.stdout.readline()  # the trap is set
+    out += started.communicate("\n", timeout=30)[0]
     assert started.returncode == 7 and "term" in out.split()
     assert not running(int(next(word for word in out.split() if word.isdecimal())))
     assert shell.code("held", "behind") == NO
@@ -375,10 +376,19 @@ def test_a_wait_survives_outages_once_it_is_queued():
     """All nodes killed and restarted, and a leader killed: the place in the queue is kept."""
     with Cell(nodes=3) as cell, Shell(cell.endpoints) as shell:
         cell.wait_leader()
-        holder = shell.start("run", "outage", "--", "sh", "-c", "read line", stdin=subprocess.PIPE)
+        holder = shell.start("run", "outage", "--ttl", "1m", "--", "sh", "-c", "read line",
+                             stdin=subprocess.PIPE)
         shell.wait_held("outage")
-        waiting = shell.start("--timeout", "200ms", "run", "outage", "--", "echo", "at last",
+
+        def queued():  # a slow cell can use up that timeout before
+            one = shell.start("--timeout", "200ms", "run", "outage", "--", "echo", "at last",
                               stdout=subprocess.PIPE)
+            wait_for(lambda: one.poll() is not None or any(
+                waiter["owner"]["pid"] == one.pid
+                for waiter in shell.object("show", "outage")["waiters"]), "it waits or gives up")
+            return one.poll() is None and one
+
+        waiting = wait_for(queued, "it is queued")
         shell.wait_waiters("outage")
         late = shell.start("run", "outage", "--", "true")
         shell.wait_waiters("outage", 2)

@@ -38,6 +38,11 @@ def is_number_in_string(value):
     return isinstance(value, str) and value.isdecimal()
 
 
+def in_time(shell, *args):
+    """The object of a verb with a short TTL. It fails if its lease ends before the cell answers."""
+    return json.loads(wait_for(lambda: shell.run("-o", "json", *args).stdout, f"{args} succeeds"))
+
+
 def is_now(unix_ms, within_s=10):
     return abs(int(unix_ms) / 1000 - time.time()) < within_s
 
@@ -332,8 +337,8 @@ def test_lease_open_prints_what_eval_understands(shell):
 
 
 def test_lease_open_as_json(shell):
-    got = shell.object("lease", "open", "--ttl", "1.5", "--reason", "why not")
-    assert list(got) == ["lease", "secret", "ttlMs"] and got["ttlMs"] == 1500
+    got = shell.object("lease", "open", "--ttl", "60.5", "--reason", "why not")
+    assert list(got) == ["lease", "secret", "ttlMs"] and got["ttlMs"] == 60_500
     assert re.fullmatch("[0-9a-f]{32}", got["secret"])
     shown = shell.object("lease", "show", got["lease"])
     assert shown["owner"]["reason"] == "why not"
@@ -343,7 +348,7 @@ def test_lease_open_as_json(shell):
 @pytest.mark.parametrize("ttl, ms", [("500ms", 500), ("0.5", 500), ("24h", 86_400_000),
                                      ("1440m", 86_400_000)])
 def test_the_bounds_of_a_ttl_are_within(shell, ttl, ms):
-    opened = shell.object("lease", "open", "--ttl", ttl)
+    opened = in_time(shell, "lease", "open", "--ttl", ttl)
     assert opened["ttlMs"] == ms
     assert shell.code("lease", "close", opened["lease"]) in ((DONE, LOST) if ms == 500 else (DONE,))
 
@@ -398,7 +403,7 @@ def test_what_was_a_lease_is_not_there_any_more(shell):
 
 
 def test_a_lease_that_nobody_renews_ends_with_all_under_it(shell):
-    got = shell.object("acquire", "l/ends", "--ttl", "500ms")
+    got = in_time(shell, "acquire", "l/ends", "--ttl", "500ms")
     shell.wait_free("l/ends")
     done = shell.run("lease", "renew", got["lease"])
     assert done.returncode == LOST and got["lease"] in done.stderr

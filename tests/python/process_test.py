@@ -160,8 +160,9 @@ except KeyboardInterrupt:
 
 def test_a_handler_that_returns_lets_the_wait_go_on(python, session, waits_for, name):
     program = f"""
-import holdfast, signal
-signal.signal(signal.SIGUSR1, lambda *_: print("handled", flush=True))
+import holdfast, os, signal
+# Not print(): it fails in a handler that interrupts another print().
+signal.signal(signal.SIGUSR1, lambda *_: os.write(1, b"handled\\n"))
 with holdfast.connect() as cell, cell.session() as session:
     with session.lock({name!r}) as grant:
         print("held", grant.held)

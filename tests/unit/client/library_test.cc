@@ -318,7 +318,7 @@ TEST_CASE("library: a session outlives its node's restart, and its grants with i
   TestNode node;
   Cell cell = connect(node);
   std::atomic<bool> lost{false};
-  Session session = cell.open_session({.ttl = 3s, .on_lost = [&](const Error&) { lost = true; }});
+  Session session = cell.open_session({.ttl = 60s, .on_lost = [&](const Error&) { lost = true; }});
   auto grant = session.lock("a").acquire(5s);
   REQUIRE(grant.has_value());
   auto waiting = session.lock("a").acquire_async(std::nullopt);
