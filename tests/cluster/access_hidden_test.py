@@ -50,7 +50,7 @@ def make_events(cell, owner, pool):
         waiting.result()
     dying = owner.session(ttl=60, lock_delay=60, reason=HIDDEN, renew=False)
     dying.lock(f"{HIDDEN}/delayed").acquire()
-    dying.set_ttl(1)
+    dying.set_ttl(3)
     must(cell, "member", "add", f"2={HIDDEN}.localhost:{cell.first_port + 2}")
     must(cell, "member", "remove", "2")
     wait_for(lambda: dying.lease not in [each.lease for each in owner.leases()], "it has expired")

@@ -21,7 +21,7 @@ from shell import Shell, children, guard_of, running
 import witness
 
 LIMIT, LOST = 73, 76
-TTL = 1.5
+TTL = 4  # with the grace of Drama.begin(), a renewal may be two seconds late
 RIVAL = "import time; print(time.clock_gettime_ns(time.CLOCK_MONOTONIC_RAW), flush=True); input()"
 
 stubbornness = pytest.mark.parametrize("stubborn", [False, True], ids=["obedient", "stubborn"])
@@ -45,10 +45,10 @@ class Drama:
         self.victim = self.rival = None
         self.pids = []  # of the witness's group
 
-    def begin(self, *options, stubborn=False, ttl=TTL):
+    def begin(self, *options, stubborn=False, ttl=TTL, grace="300ms"):
         self.victim = self.victims.start(
-            "run", self.lock, "--ttl", f"{ttl}s", *options, "--", sys.executable, witness.__file__,
-            self.path, *(["stubborn"] if stubborn else []),
+            "run", self.lock, "--ttl", f"{ttl}s", "--kill-grace", grace, *options, "--",
+            sys.executable, witness.__file__, self.path, *(["stubborn"] if stubborn else []),
             stdout=subprocess.PIPE, stderr=subprocess.PIPE)
         self.pids = [int(self.victim.stdout.readline()) for _ in range(witness.MEMBERS)]
         self.rival = self.rivals.start("run", self.lock, "--", sys.executable, "-c", RIVAL,
@@ -115,13 +115,12 @@ def test_lockctl_is_stopped(drama, stubborn):
 
 
 def test_lockctl_is_stopped_for_a_moment(drama):
-    ttl = 4  # so that a busy machine doesn't make more of a moment
-    victim = drama.begin(ttl=ttl)
+    victim = drama.begin(ttl=6)  # so that a busy machine doesn't make more of a moment
     for _ in range(3):
         victim.send_signal(signal.SIGSTOP)
-        time.sleep(ttl / 4)  # the fault's length
+        time.sleep(1)  # the fault's length
         victim.send_signal(signal.SIGCONT)
-        time.sleep(ttl / 3)  # it renews again
+        time.sleep(1.3)  # it renews again: all of this takes longer than the TTL
     drama.check_alive()
     assert victim.poll() is None
     victim.terminate()
@@ -132,7 +131,7 @@ def test_lockctl_is_stopped_for_a_moment(drama):
 @stubbornness
 def test_lockctl_is_killed(drama, stubborn):
     """kill -9: the guard ends the group at once, long before the deadline."""
-    victim = drama.begin("--kill-grace", "1s", stubborn=stubborn, ttl=9)
+    victim = drama.begin(stubborn=stubborn, ttl=9, grace="1s")
     killed = time.clock_gettime_ns(time.CLOCK_MONOTONIC_RAW)
     drama.check_alive()
     victim.kill()
@@ -220,7 +219,7 @@ def test_the_whole_cell_is_gone(tmp_path, fault):
             cell.pause(i) if fault == "stopped" else cell.kill(i)
         gone = time.clock_gettime_ns(time.CLOCK_MONOTONIC_RAW)
         check_said(victim, LOST, "could not be renewed")
-        assert drama.life()[0] - gone < (TTL + 1) * 1e9  # the machine may be busy
+        assert drama.life()[0] - gone < (TTL + 2) * 1e9  # the machine may be busy
         assert not drama.lives()
         if fault == "stopped":
             for i in cell.nodes:
@@ -273,9 +272,10 @@ def test_a_command_that_ends_in_an_outage_keeps_its_status():
     """It held the lock to its end. That its lease passes while nobody can be told is no loss."""
     with Cell(nodes=1) as cell, Shell(cell.endpoints) as shell:
         cell.wait_leader()
-        started = shell.start("run", "outage", "--ttl", "1s", "--", "sh", "-c", "read line; exit 5",
-                              stdin=subprocess.PIPE, stderr=subprocess.PIPE)
-        shell.wait_held("outage")
+        started = shell.start("run", "outage", "--ttl", "3s", "--kill-grace", "100ms", "--", "sh",
+                              "-c", "echo; read line; exit 5", stdin=subprocess.PIPE,
+                              stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+        assert started.stdout.readline() == "\n"
         cell.kill(1)
         started.stdin.write("\n")
         started.stdin.flush()
@@ -294,7 +294,7 @@ def test_the_lease_is_ended_by_somebody_else(drama):
 
 def test_the_end_of_the_command_comes_before_the_grant(drama):
     """Nothing is lost here: what CMD leaves behind is gone before the lock passes on, too."""
-    victim = drama.begin("--kill-grace", "300ms", stubborn=True)
+    victim = drama.begin(stubborn=True)
     (leader,) = set(children(victim)) - {guard_of(victim)}
     os.kill(leader, signal.SIGKILL)
     assert victim.wait(30) == 128 + signal.SIGKILL

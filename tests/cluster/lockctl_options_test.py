@@ -26,12 +26,12 @@ def at_the_cell(cell):
 def test_elect_has_the_lease_the_reason_the_hook_and_the_grace_it_was_told(cell, shell, tmp_path):
     """The command ignores SIGTERM, so that only the grace can end it."""
     told = tmp_path / "told"
-    leading = shell.start("elect", "e", "--ttl", "2s", "--reason", "month's end", "--kill-grace",
+    leading = shell.start("elect", "e", "--ttl", "4s", "--reason", "month's end", "--kill-grace",
                           "100ms", "--on-jeopardy", f"echo $HOLDFAST_EVENT >> {told}", "--",
                           "sh", "-c", "trap '' TERM; sleep 60")
     holder = shell.wait_held("e")
     assert holder["owner"]["reason"] == "month's end"
-    assert shell.object("lease", "show", holder["lease"])["ttlMs"] == 2000
+    assert shell.object("lease", "show", holder["lease"])["ttlMs"] == 4000
     cell.pause(1)
     assert leading.wait(timeout=20) == LOST
     cell.resume(1)

@@ -197,7 +197,7 @@ def test_in_the_background_it_stops_when_it_wants_the_terminal(bash):
 
 def test_stopped_for_too_long_the_command_is_ended(bash, shell):
     """Ctrl-Z and off to lunch: the lock passes on, the command doesn't."""
-    bash.type("lockctl run tty --ttl 1s -- sh -c 'echo pid $$; exec cat'\n")
+    bash.type("lockctl run tty --ttl 3s --kill-grace 100ms -- sh -c 'echo pid $$; exec cat'\n")
     pid = int(bash.expect(r"pid (\d+)\r\n")[1])
     bash.type("\x1a")
     bash.expect("Stopped")

@@ -387,9 +387,9 @@ def test_lease_renew_moves_the_end(shell):
 
 
 def test_lease_renew_goes_on_until_the_lease_is_gone(shell):
-    lease = shell.object("lease", "open", "--ttl", "2s")["lease"]
+    lease = shell.object("lease", "open", "--ttl", "3s")["lease"]
     renewing = shell.start("lease", "renew", lease, "--every", "300ms")
-    time.sleep(2.5)  # longer than the TTL: that it lives is what is tested
+    time.sleep(3.5)  # longer than the TTL: that it lives is what is tested
     assert renewing.poll() is None and shell.object("lease", "show", lease)["remainingMs"] > 0
     assert shell.code("lease", "close", lease) == DONE
     assert renewing.wait(30) == LOST

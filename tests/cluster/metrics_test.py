@@ -160,7 +160,7 @@ def test_what_lives_is_shown_and_what_ends_by_time_is_counted():
         assert cell.lockctl("lease", "renew", json.loads(held.stdout)["lease"]).returncode == 0
         assert cell.value(1, "lease_renewals_total") == 1
         assert cell.value(1, "lease_expirations_total") == 0
-        assert cell.lockctl("lease", "open", "--ttl", "500ms").returncode == 0
+        assert cell.lockctl("lease", "open", "--ttl", "3s").returncode == 0
         wait_for(lambda: cell.value(1, "lease_expirations_total") == 1, "it ends")
         assert cell.value(1, "leases") == 1
 
