@@ -39,16 +39,18 @@ def binary(path):
 
 
 def wait_for(condition, what, timeout=20.0, interval=0.01):
-    """Waits until condition() is true, and returns what it returned."""
-    deadline = time.monotonic() + timeout
+    """Waits until condition() is true, and returns what it returned. The longer that takes, the
+    more seldom it asks: a question often starts a process, and other tests need the processor."""
+    begun = time.monotonic()
     while True:
         result = condition()
         if result:
             return result
-        if time.monotonic() > deadline:
+        waited = time.monotonic() - begun
+        if waited > timeout:
             said = what() if callable(what) else what
             raise AssertionError(f"waited {timeout} s in vain: {said}")
-        time.sleep(interval)
+        time.sleep(max(interval, min(waited / 5, 0.1)))
 
 
 def own_address():
