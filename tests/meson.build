@@ -4,9 +4,9 @@ unoptimized = sanitized ? [] : ['optimization=0']
 in_eights = together.length() == 0 ? [] : ['unity=on', 'unity_size=8']
 quickly = in_eights + unoptimized
 
+subdir('sim')  # first, since it takes longest to build
 subdir('unit')
 subdir('store')
-subdir('sim')
 subdir('fuzz')
 subdir('bench')
 subdir('cluster')

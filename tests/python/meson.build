@@ -45,11 +45,12 @@ python_tests = [
   ['watch', 120],
   ['whose', 600],
 ]
+# The type checker runs with the linters.
 foreach t : python_tests
   test('python_' + t[0], python,
     args: ['-B', '-m', 'pytest', '-q', '-p', 'no:cacheprovider', files(t[0] + '_test.py')],
     env: ['HOLDFAST_BUILD=' + meson.project_build_root()],
     depends: [holdfastd, lockctl, example_guarded_file, example_ledger, host_program, old_source]
       + python_package,
-    suite: 'python', timeout: t[1], priority: t[1])
+    suite: t[0] == 'typing' ? 'lint' : 'python', timeout: t[1], priority: t[1])
 endforeach

@@ -14,7 +14,7 @@ struct Kind {
   std::string_view story;  // {who}, {whom}, {how}
 };
 
-constexpr std::array kKinds = std::to_array<Kind>({
+constexpr std::array kFaultKinds = std::to_array<Kind>({
     {FaultKind::kCrash, "crash", "{who} dies"},
     {FaultKind::kCrashWithin, "crash-within", "{who} dies within a turn, after {how} effects"},
     {FaultKind::kCrashInstalling, "crash-installing", "{who} dies when it has got a snapshot"},
@@ -65,7 +65,7 @@ constexpr std::array kKinds = std::to_array<Kind>({
 });
 
 const Kind& find(FaultKind kind) {
-  return *std::ranges::find(kKinds, kind, &Kind::kind);
+  return *std::ranges::find(kFaultKinds, kind, &Kind::kind);
 }
 
 std::string text_of_targets(Targets targets) {
@@ -117,8 +117,8 @@ bool take_targets(std::string_view& text, char mark, Targets& targets) {
 
 std::optional<Fault> read_fault(std::string_view text) {
   const std::string_view name = text.substr(0, text.find('@'));
-  const auto kind = std::ranges::find(kKinds, name, &Kind::name);
-  if (kind == kKinds.end()) return std::nullopt;
+  const auto kind = std::ranges::find(kFaultKinds, name, &Kind::name);
+  if (kind == kFaultKinds.end()) return std::nullopt;
   text.remove_prefix(name.size());
   Fault fault;
   fault.kind = kind->kind;

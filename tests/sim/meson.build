@@ -66,10 +66,10 @@ holdfast_sim = executable('holdfast_sim', library_programs,
   '../store/fault_vfs.cc',
   link_with: mutant_core, cpp_args: ['-DHOLDFAST_MUTANTS', '-fomit-frame-pointer'], dependencies: sim_deps,
   include_directories: [root_inc, client_inc], implicit_include_directories: false,
-  override_options: in_eights + across_files)
+  override_options: together + across_files)
 # Under the sanitizers, which look for other things than seeds do, each takes ten times as long.
 sim_env = ['MIMALLOC_LARGE_OS_PAGES=1']  # as in ./dev sim
-seeds = sanitized ? '40' : '300'
+seeds = sanitized ? '40' : '100'
 if not sanitized
   test('every deliberate bug is found', holdfast_sim,
     args: ['--check-mutants', '--found', meson.current_source_dir() / 'mutants.found'],
@@ -80,3 +80,7 @@ test('what failed once', holdfast_sim,
   env: sim_env)
 test(seeds + ' seeds', find_program('commit_seeds.sh'), args: [holdfast_sim, seeds], suite: 'sim',
   timeout: 900, env: sim_env)
+if not sanitized
+  test('200 more seeds', find_program('commit_seeds.sh'), args: [holdfast_sim, '200', 'more'],
+    suite: 'large', timeout: 900, env: sim_env)
+endif
