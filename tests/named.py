@@ -73,10 +73,10 @@ def doctest_cases(path, command):
 
 def sources_of(target):
     """Its own folder's, also those that are compiled several at once."""
-    for group in target["target_sources"]:
-        for source in group["sources"]:
+    for group in target["target_sources"]:  # a newer Meson lists the linker too, without sources
+        for source in group.get("sources", ()):
             yield below_root(source)
-        for source in group["generated_sources"]:
+        for source in group.get("generated_sources", ()):
             if "-unity" in source:
                 included = re.findall("#include<(.*)>", pathlib.Path(source).read_text("utf-8"))
                 yield from map(below_root, included)

@@ -24,7 +24,7 @@ def fixture_venv(tmp_path_factory):
                for each in introspect(build, "buildoptions")
                if each["name"] in ("optimization", "debug", "werror")]
     compiler = next(sources["compiler"] for target in introspect(build, "targets")
-                    for sources in target["target_sources"] if sources["language"] == "cpp")
+                    for sources in target["target_sources"] if sources.get("language") == "cpp")
     venv = tmp_path_factory.mktemp("venv")
     run(PYTHON, "-m", "venv", "--without-pip", venv)
     shutil.rmtree(beside, ignore_errors=True)
