@@ -12,8 +12,9 @@
 namespace holdfast::client {
 namespace {
 
-// Two pipes, the epoll set and an eventfd of libuv; our eventfd and timer; one connection.
-constexpr size_t kLoopDescriptors = 9;
+// Two pipes, the epoll set and an eventfd of libuv; our eventfd and timer; one connection. From
+// version 1.45 on libuv has an io_uring as well.
+constexpr size_t kLoopDescriptors = UV_VERSION_HEX >= 0x012d00 ? 10 : 9;
 
 // One loop at a time: another thread's placeholders would go while this one counts on them.
 std::mutex& room_mutex() {

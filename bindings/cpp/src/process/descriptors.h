@@ -20,7 +20,8 @@ class RoomForLoop {
   std::vector<int> placeholders_;  // in place of the standard streams that the program has closed
 };
 
-// Those of the loop itself, and those that it watches now.
+// Those of the loop itself, and those that it watches now. A newer libuv's io_uring is not among
+// them: libuv hides its number, and it keeps no socket open.
 std::vector<int> descriptors_of(uv_loop_t& loop);
 
 }  // namespace holdfast::client
