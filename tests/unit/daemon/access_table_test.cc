@@ -240,7 +240,8 @@ std::vector<std::string> all_in_the_schema() {
                                   method.getProto().getName().cStr()));
     }
   }
-  for (const auto field : capnp::Schema::from<wire::Command>().getUnionFields()) {
+  const capnp::StructSchema command = capnp::Schema::from<wire::Command>();
+  for (const auto field : command.getUnionFields()) {
     names.push_back(fmt::format("Command.{}", field.getProto().getName().cStr()));
   }
   return names;

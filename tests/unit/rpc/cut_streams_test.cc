@@ -2,6 +2,7 @@
 // bytes, the TLS handshake, its records, and the frames of messages.
 #include <capnp/message.h>
 
+#include <algorithm>
 #include <array>
 #include <limits>
 #include <memory>
