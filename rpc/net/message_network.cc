@@ -45,7 +45,10 @@ class MessageNetwork::Outgoing final : public capnp::OutgoingRpcMessage {
   size_t sizeInWords() override { return message_.sizeInWords(); }
 
   // What this throws reaches the caller of the RPC.
-  void send() override { network_.queue_frame(message_.getSegmentsForOutput(), false); }
+  void send() override {
+    network_.queue_frame(message_.getSegmentsForOutput(), false);
+    network_.count_answer(getBody().asReader());
+  }
 
  private:
   // Most messages fit: with Cap'n Proto's own default each of them would allocate and zero 8 KiB.
@@ -284,19 +287,23 @@ void MessageNetwork::queue_frame(kj::ArrayPtr<const kj::ArrayPtr<const word>> se
 }
 
 void MessageNetwork::count_call(capnp::IncomingRpcMessage& message) {
-  switch (message.getBody().getAs<capnp::rpc::Message>().which()) {
-    case capnp::rpc::Message::BOOTSTRAP:
-    case capnp::rpc::Message::CALL:
-      ++open_calls_;
-      KJ_REQUIRE(open_calls_ <= max_open_calls_,
-                 "too many calls of this connection are not finished", max_open_calls_);
-      break;
-    case capnp::rpc::Message::FINISH:
-      // One for no call ends the connection in the RPC system.
-      if (open_calls_ > 0) --open_calls_;
-      break;
-    default: break;
+  const auto body = message.getBody().getAs<capnp::rpc::Message>();
+  if (body.isCall()) open_calls_.insert(body.getCall().getQuestionId());
+  if (body.isBootstrap()) open_calls_.insert(body.getBootstrap().getQuestionId());
+  if (body.isFinish()) open_calls_.erase(body.getFinish().getQuestionId());
+  KJ_REQUIRE(open_calls_.size() <= max_open_calls_,
+             "too many calls of this connection are not finished", max_open_calls_);
+}
+
+// From Cap'n Proto 1.0 on, an answer without capabilities ends its call by itself. A caller of that
+// version sends no Finish then; an older one still does.
+void MessageNetwork::count_answer([[maybe_unused]] capnp::AnyPointer::Reader message) {
+#if CAPNP_VERSION_MAJOR >= 1
+  const auto body = message.getAs<capnp::rpc::Message>();
+  if (body.isReturn() && body.getReturn().getNoFinishNeeded()) {
+    open_calls_.erase(body.getReturn().getAnswerId());
   }
+#endif
 }
 
 // The RPC system is done with the connection: it broke, or the other side ended it. Nobody waits

@@ -13,6 +13,7 @@
 #include <capnp/rpc-twoparty.h>
 
 #include <functional>
+#include <unordered_set>
 
 #include "rpc/net/buffered_stream.h"
 
@@ -34,7 +35,7 @@ class MessageNetwork final : public capnp::TwoPartyVatNetworkBase,
   // Reads no further message while the stream is congested: who doesn't read answers, asks no
   // more. Only one end of a connection may do so, or both could wait for each other.
   void set_pause_when_congested() { pause_when_congested_ = true; }
-  // Calls and bootstraps received whose Finish has not come. The RPC system keeps something for
+  // Calls and bootstraps received that still need a Finish. The RPC system keeps something for
   // each, also when it was answered long ago; one more than `calls` ends the connection.
   void set_max_open_calls(size_t calls) { max_open_calls_ = calls; }
   // The size of the message that was too large, if one ended the connection; else 0.
@@ -96,13 +97,14 @@ class MessageNetwork final : public capnp::TwoPartyVatNetworkBase,
   kj::ArrayPtr<const capnp::word> next_frame();
   void queue_frame(kj::ArrayPtr<const kj::ArrayPtr<const capnp::word>> segments, bool is_told);
   void count_call(capnp::IncomingRpcMessage& message);
+  void count_answer(capnp::AnyPointer::Reader message);
   kj::Own<capnp::TwoPartyVatNetworkBase::Connection> as_connection();
 
   BufferedStream& stream_;
   const capnp::rpc::twoparty::Side side_;
   size_t max_frame_bytes_;
   size_t max_open_calls_ = ~size_t{0};
-  size_t open_calls_ = 0;
+  std::unordered_set<uint32_t> open_calls_;  // by the ids of their questions
   size_t refused_bytes_ = 0;
   bool pause_when_congested_ = false;
   bool paused_ = false;

@@ -453,9 +453,11 @@ TEST_CASE("connection: calls that wait, and answers that nobody says to have got
       bytes.insert(bytes.end(), one.begin(), one.end());
     }
   }
+#if CAPNP_VERSION_MAJOR < 1  // later versions keep nothing of these
   SUBCASE("answered calls") {
     for (uint32_t i = 2; i < 1500; ++i) append_locks(bytes, i, 1);
   }
+#endif
   SUBCASE("waiting calls") {
     for (uint32_t i = 2; i < 1500; ++i) append_describe(bytes, i, 1);
   }
