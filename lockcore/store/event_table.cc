@@ -54,6 +54,8 @@ void EventTable::check(const StateMeta& meta) {
   if (const auto damage = db_.find_disagreement("event_owner")) {
     fail("table `event_owner` is damaged (" + *damage + ")");
   }
+  // The checks of SQLite 3.46 pass an empty index whose page is of the wrong kind. A read doesn't.
+  db_.exec("SELECT min(last_event) FROM event_owner");
   OwnerPool pool;
   std::unordered_set<uint64_t> owners;
   scan_table<EventOwnerRow>(db_, pool, [&](const EventOwnerRow& row) { owners.insert(row.id); });
