@@ -1,15 +1,18 @@
 """The README's commands in a fresh Debian 13: a first lock, the tests, the packages and the wheel.
+And its programs, which have Cap'n Proto 1, in one cell with those of this build.
 
 It needs root, the Debian mirror, and HOLDFAST_LONG=1: ./dev test --long packaging_debian13
 """
 
 import os
+import pathlib
 import shlex
 import shutil
 
 import pytest
 
-from cell import ROOT
+from cell import ROOT, Cell, binary
+from load import Load
 from roots import APT, Root
 from tools import LOCAL_CELL, may_make_namespaces, packages_of, run
 
@@ -38,8 +41,36 @@ def test_a_first_lock(root):
     assert "I hold demo/hello" in root.run("cd holdfast; ./dev up; ./dev down", timeout=HOURS)
 
 
+def taken_out(root, program, folder):
+    """A copy of a program of that build, which runs here with the libraries of that system."""
+    copy = pathlib.Path(shutil.copy(root.path / "holdfast/build/release" / program, folder))
+    loader = next(root.path.glob("usr/lib/*/ld-linux*"))
+    run("patchelf", "--set-interpreter", loader, "--force-rpath", "--set-rpath",
+        f"{loader.parent}:{root.path}/holdfast/build/release/bindings/cpp", copy)
+    return copy
+
+
+def test_its_programs_and_these_make_one_cell(root, tmp_path):
+    root.run("cd holdfast; ./dev up; ./dev down", timeout=HOURS)
+    lockctls = binary("bindings/cli/lockctl"), taken_out(root, "bindings/cli/lockctl", tmp_path)
+    with Cell(start=False) as cell:
+        cell.nodes[1].program = taken_out(root, "daemon/holdfastd", tmp_path)
+        cell.start()
+        cell.wait_leader()
+        with Load(cell) as load:
+            for leader in 1, 2, 1:
+                cell.change("leader", "transfer", leader)
+                load.wait_grants(20)
+                for lockctl in lockctls:
+                    assert run(lockctl, "--endpoints", cell.endpoints, "--timeout", "60s", "run",
+                               "job", "--", "echo", "held") == "held\n"
+            load.finish()
+        cell.wait_caught_up()
+        assert cell.lockctl("check").returncode == 0
+
+
 def test_the_suites(root):
-    said = root.run("cd holdfast; LC_ALL=C.UTF-8 ./dev test", timeout=HOURS)
+    said = root.run("cd holdfast; ./dev test", timeout=HOURS)
     assert " passed, 0 failed" in said.splitlines()[-1]
 
 

@@ -13,6 +13,6 @@ foreach t : [
 ]
   test('packaging_' + t[0], python, args: pytest + files(t[0] + '_test.py'),
     env: ['HOLDFAST_BUILD=' + meson.project_build_root()], workdir: meson.current_build_dir(),
-    depends: [holdfastd, lockctl] + python_package, suite: 'packaging', timeout: t[1],
+    depends: [contender, holdfastd, lockctl] + python_package, suite: 'packaging', timeout: t[1],
     is_parallel: t[2], priority: t[2] ? t[1] : -1)
 endforeach
