@@ -251,6 +251,8 @@ std::optional<std::string> Cluster::unsettled(const Machine& machine,
   if (oracles_.lives.is_stranger(machine.id())) return std::nullopt;
   // It was told so by a stranger, before it had joined.
   if (oracles_.lives.has_strangers() && machine.disk().is_lost()) return std::nullopt;
+  // Or it was told by one that its id is removed. With an empty disk it can't know its own cell.
+  if (oracles_.lives.has_strangers() && !machine.up() && machine.disk().is_empty()) return {};
   if (oracles_.lives.has_forgotten(machine.id())) {
     if (machine.up()) return machine.name() + " still runs although its disk has forgotten (P10)";
     return std::nullopt;
