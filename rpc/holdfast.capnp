@@ -47,12 +47,14 @@ interface Holdfast {
   # The bootstrap capability: says who one is, and gets what one may do.
 
   enter @0 (protocol :UInt16, library :Text, tells :Bool)
-      -> (cell :Cell, protocol :UInt16, version :Text, tls :Peer.TlsMode, tells :Bool);
+      -> (cell :Cell, protocol :UInt16, version :Text, tls :Peer.TlsMode, tells :Bool,
+          tellsRenewals :Bool);
   # For clients. `protocol` of the result is the highest that both sides speak. A node that has no
   # room for another client answers with an exception of type `overloaded`, and hangs up. It
   # refuses a caller with an exception of type `disconnected`, whose reason begins with
   # "unauthenticated: " (no TLS, or a bad certificate) or "permissionDenied: " (a ban).
   # `tells`: the client would like to send Told, and the node agrees. No client needs that.
+  # `tellsRenewals`: a Told may also carry a renewal.
 
   peer @1 (hello :Peer.Hello) -> (hello :Peer.Hello, refusal :Peer.Refusal);
   # For nodes of the same cell. `refusal` set: go away, and why. Else Peer.Delivery may follow.
@@ -116,9 +118,12 @@ interface Cell {
   leases @6 (after :UInt64, limit :UInt32, stale :Bool)
       -> (leases :List(LeaseInfo), more :Bool, error :Cmd.Error);
 
-  status @7 (verify :Bool) -> (status :NodeStatus);
+  status @7 (verify :Bool, waitMs :UInt32, seenNews :UInt64) -> (status :NodeStatus);
   # Of the node asked, whatever its role. `verify`: it begins to look at every page and row of its
   # databases, if it doesn't already; `verifications` counts when that is done.
+  # A client that seeks the leader needn't poll. With `waitMs` (its limit: 60 s) the node answers
+  # when it knows a leader and its `leaderNews` differs from `seenNews`, or when the time is up. An
+  # older node answers at once. So does a node where 16 such calls of this connection wait already.
 
   verify @8 (name :Text, token :UInt64) -> (valid :Bool, error :Cmd.Error);
   # Does this token hold this lock now? Linearizable.
@@ -255,12 +260,14 @@ struct Told {
   # overtake a call, so a client that cares for their order sends all its commands in one way.
 
   tag @0 :UInt64;               # of the client's choice; no two unanswered commands have the same
-  command @1 :Cmd.Command;      # null: nobody waits for the answer with this tag any more
+  command @1 :Cmd.Command;      # both null: nobody waits for the answer with this tag any more
+  renew @2 :AnyPointer;         # instead of a command: the parameters of Cell.renew
 }
 
 struct ToldAnswer {
   tag @0 :UInt64;
   answer @1 :Cmd.Answer;
+  renewed @2 :AnyPointer;       # instead of an answer: the results of Cell.renew
 }
 
 interface Lease {
@@ -485,6 +492,8 @@ struct NodeStatus {
   accessWarnings @47 :List(Text);      # it is open to strangers, a certificate ends soon, ...
   withoutTls @48 :List(PlainHost);     # where TLS is optional: who came without it in the last day
   timerTrouble @49 :Text;       # names the nodes whose timers don't fit together; empty: they fit
+  leaderNews @50 :UInt64;       # changes with the leader that this node knows, see Cell.status;
+                                # 1: it knows none, or leads and isn't active; 0: an older version
 
   struct PlainHost {
     host @0 :Text;
