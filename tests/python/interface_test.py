@@ -3,6 +3,7 @@
 import pathlib
 import shutil
 import struct
+import subprocess
 
 import pytest
 
@@ -37,6 +38,15 @@ def test_the_headers_compile_as_cpp17():
     assert "sqlite_fence.h" in source
     cpp_interface.output_of("g++", "-std=c++17", "-pedantic-errors", "-Wall", "-Werror",
                             "-fsyntax-only", f"-I{INCLUDE}", "-x", "c++", "-", input=source)
+
+
+def test_the_compiler_warns_of_each_grant_that_is_thrown_away():
+    calls = ["lock.acquire()", "lock.try_acquire()", "lock.acquire_async()", "all.acquire_all({})"]
+    source = ("#include <holdfast/holdfast.h>\n"
+              f"void f(holdfast::Lock lock, holdfast::Session all) {{ {'; '.join(calls)}; }}")
+    said = subprocess.run(["g++", "-fsyntax-only", f"-I{INCLUDE}", "-x", "c++", "-"], input=source,
+                          capture_output=True, text=True, check=True).stderr
+    assert said.count("[-Wunused-result]") == len(calls)
 
 
 def test_only_a_number_in_a_spare_word_is_growth_without_a_break(present, tmp_path):

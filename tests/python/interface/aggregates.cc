@@ -7,7 +7,7 @@ using namespace std::chrono_literals;
 bool fill_and_unpack(const std::string& endpoint) {
   auto cell = holdfast::Cell::connect({{endpoint}, 5s, "report"});
   auto session = cell.open_session({.ttl = 10s, .reason = "report", .on_lost = [](auto&) {}});
-  session.acquire_all({{"a"}, {"b", {holdfast::Mode::shared, "reading"}}});
+  const auto both = session.acquire_all({{"a"}, {"b", {holdfast::Mode::shared, "reading"}}});
   cell.history({"a", true, 0, 1h, 10});
   cell.get("k", {true, false});
   cell.put("k", "v", {.lease = session.lease(), .guard = holdfast::Compare::absent("k")});

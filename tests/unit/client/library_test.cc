@@ -89,7 +89,7 @@ TEST_CASE("library: a shared object admits its threads one at a time, each by it
   auto grant = lock.acquire(5s);
   REQUIRE(grant.has_value());
   CHECK(lock.held());
-  CHECK(failure([&] { lock.acquire(5s); }) == Code::already_held);
+  CHECK(failure([&] { (void)lock.acquire(5s); }) == Code::already_held);
   Background<bool> other([&] { return lock.acquire(5s).has_value(); });
   CHECK(until([&] { return waiters(node) == 1; }));
   grant->release_async(nullptr);
@@ -107,7 +107,7 @@ TEST_CASE("library: a thread that waits for another thread's grant hears of the 
   Lock lock = session.lock("a");
   auto grant = lock.acquire(5s);
   REQUIRE(grant.has_value());
-  Background<std::optional<Code>> waiting([&] { return failure([&] { lock.acquire(); }); });
+  Background<std::optional<Code>> waiting([&] { return failure([&] { (void)lock.acquire(); }); });
   REQUIRE(until([&] { return waiters(node) == 1; }));
   int losses = 0;
   SUBCASE("lost") {
@@ -142,7 +142,7 @@ TEST_CASE("library: threads that take shared objects crosswise are refused") {
     return one.acquire().has_value();
   });
   REQUIRE(until([&] { return waiters(node) == 1; }));
-  CHECK(failure([&] { two.acquire(); }) == Code::deadlock);
+  CHECK(failure([&] { (void)two.acquire(); }) == Code::deadlock);
   grant.reset();
   CHECK(other.get());
 }
@@ -200,7 +200,7 @@ TEST_CASE("library: a grant that is handed over takes its agent along") {
   grant->hand_over();
   Background<std::optional<Code>> receiver([&] {
     grant->hand_over(Agent::this_thread());
-    const auto refusal = failure([&] { session.lock("a").acquire(); });
+    const auto refusal = failure([&] { (void)session.lock("a").acquire(); });
     until([&] { return waiters(node) == 1; });
     grant.reset();
     return refusal;
@@ -221,7 +221,7 @@ TEST_CASE("library: a crowd that is too large for the cell waits in the library"
   for (auto& wait : crowd) wait = lock.acquire_async();
   CHECK_FALSE(lock.acquire_async(10ms).get().has_value());
   CHECK(session.lock("b").acquire().has_value());
-  CHECK(failure([&] { session.lock("a").acquire(); }) == Code::deadlock);
+  CHECK(failure([&] { (void)session.lock("a").acquire(); }) == Code::deadlock);
   Code expected = Code::lease_lost;
   SUBCASE("cancelled") {
     expected = Code::cancelled;
@@ -308,7 +308,7 @@ TEST_CASE("library: with no network the loss is told at the deadline, not before
   CHECK(grant->remaining() == 0ns);
   CHECK(failure([&] { grant->release(); }) == Code::lock_lost);
   CHECK(failure([&] { session.renew(); }) == Code::lease_lost);
-  CHECK(failure([&] { session.lock("a").acquire(1s); }) == Code::lease_lost);
+  CHECK(failure([&] { (void)session.lock("a").acquire(1s); }) == Code::lease_lost);
   session.close();
   node.thaw();
 }
@@ -339,9 +339,9 @@ TEST_CASE("library: cancelling ends a wait with `cancelled`, here and at the cel
   Session session = cell.open_session();
   auto holder = session.lock("a").acquire(5s);
   Lock lock = session.lock("a");
-  Background<std::optional<Code>> at_cell([&] { return failure([&] { lock.acquire(); }); });
+  Background<std::optional<Code>> at_cell([&] { return failure([&] { (void)lock.acquire(); }); });
   REQUIRE(until([&] { return waiters(node) == 1; }));
-  Background<std::optional<Code>> behind([&] { return failure([&] { lock.acquire(); }); });
+  Background<std::optional<Code>> behind([&] { return failure([&] { (void)lock.acquire(); }); });
   REQUIRE(until([&] { return waiters(node) == 2; }));
   lock.cancel();
   CHECK(at_cell.get() == Code::cancelled);
@@ -366,8 +366,8 @@ TEST_CASE("library: arguments that make no sense are told as such") {
   TestNode node;
   Cell cell = connect(node);
   Session session = cell.open_session();
-  CHECK(failure([&] { session.lock("a").acquire(-1ns); }) == Code::invalid_argument);
-  CHECK(failure([&] { session.lock("a//b").acquire(1s); }) == Code::invalid_argument);
+  CHECK(failure([&] { (void)session.lock("a").acquire(-1ns); }) == Code::invalid_argument);
+  CHECK(failure([&] { (void)session.lock("a//b").acquire(1s); }) == Code::invalid_argument);
   CHECK(failure([&] { cell.open_session({.ttl = 1ms}); }) == Code::invalid_argument);
   CHECK(failure([&] { cell.open_session({.ttl = -1ms}); }) == Code::invalid_argument);
   CHECK(failure([&] { cell.lease("no hex"); }) == Code::invalid_argument);
@@ -408,7 +408,7 @@ TEST_CASE("library: a call that waits is refused in a callback, an async one is 
   std::promise<std::optional<Code>> sync;
   std::promise<bool> async;
   session.renew_async([&](const Error*) {
-    sync.set_value(failure([&] { lock.acquire(1s); }));
+    sync.set_value(failure([&] { (void)lock.acquire(1s); }));
     CHECK(failure([&] { session.renew(); }) == Code::invalid_argument);
     CHECK(failure([&] { session.close(); }) == Code::invalid_argument);
     CHECK(failure([&] { cell.status(); }) == Code::invalid_argument);
@@ -504,7 +504,7 @@ TEST_CASE("library: closing a cell ends every call under way, from whatever thre
       callers.push_back(std::make_unique<Background<int>>([&ready, cell, session]() mutable {
         int calls = 0;
         for (; !failure([&] { session.renew(); }); ++calls) ready = true;
-        failure([&] { session.lock("a").acquire(); });
+        failure([&] { (void)session.lock("a").acquire(); });
         failure([&] { cell.status(); });
         failure([&] { session.close(); });
         return calls;
@@ -565,7 +565,7 @@ TEST_CASE("library: a forked child holds nothing, is told so, and exits in peace
   const pid_t child = fork();
   if (child == 0) {
     bool right = !grant->held() && !lock.held() && !session.alive() && grant->remaining() == 0ns;
-    right = right && failure([&] { lock.acquire(1s); }) == Code::forked;
+    right = right && failure([&] { (void)lock.acquire(1s); }) == Code::forked;
     right = right && failure([&] { grant->release(); }) == Code::forked;
     right = right && failure([&] { grant->release_async(nullptr); }) == Code::forked;
     right = right && failure([&] { session.renew(); }) == Code::forked;

@@ -1,8 +1,7 @@
 // Holdfast's C++ client: fenced, TTL-bound locks from a Holdfast cell.
 //
-//   auto cell = holdfast::Cell::connect({.endpoints = {"host:7421"}});
-//   auto session = cell.open_session({.ttl = 10s});
-//   if (auto grant = session.lock("billing/ledger").acquire(5s)) write(data, grant->token());
+//   auto ledger = holdfast::Cell::connect({.endpoints = {"host:7421"}}).lock("billing/ledger");
+//   if (auto grant = ledger.acquire(5s)) write(data, grant->token());
 //
 // Thread-safety: every object may be used from several threads at once. Cell, Session, Lock and
 // Grant are handles: copies of Cell, Session and Lock share one object; a Grant is move-only and
@@ -492,6 +491,17 @@ class HOLDFAST_API Cell {
   // a file that can't be used. Requests fail with `unauthenticated` if TLS is refused.
   static Cell connect(CellOptions options = {});
 
+  // Locks for the life of a program. The cell opens a session for them at the first acquire, and
+  // a new one after a loss. A lost grant stays lost; a wait queues again, until its time is up.
+  // Locks with the same `ttl` share a session. A wait without a timeout fails with `unavailable`
+  // only if none of these sessions has been opened yet, since the endpoints may be wrong.
+  Lock lock(std::string_view name, LockOptions options = {},
+            milliseconds ttl = milliseconds(10000));
+  Lock shared_lock(std::string_view name, std::string reason = {},
+                   milliseconds ttl = milliseconds(10000));
+  Lock semaphore(std::string_view name, uint32_t capacity, uint32_t permits = 1,
+                 std::string reason = {}, milliseconds ttl = milliseconds(10000));
+
   // Opens a lease and renews it on the cell's thread until the session is closed or lost.
   Session open_session(SessionOptions options = {});
   void open_session_async(SessionOptions options, Callback<Session> done);
@@ -760,8 +770,8 @@ class HOLDFAST_API Session {
   // All of them or none, up to 64, each named once. While it waits none is held, and it has its
   // turn in all their queues. Grants in the order of the wishes. Reasons and errors as of
   // Lock::acquire().
-  std::optional<std::vector<Grant>> acquire_all(std::vector<LockWish> wishes,
-                                                std::optional<nanoseconds> timeout = std::nullopt);
+  [[nodiscard]] std::optional<std::vector<Grant>> acquire_all(
+      std::vector<LockWish> wishes, std::optional<nanoseconds> timeout = std::nullopt);
   // Neither grants nor error: surely not acquired. It is ended with the session.
   using AllDone = std::function<void(std::optional<std::vector<Grant>> grants, const Error* error)>;
   PendingAcquire acquire_all_async(std::vector<LockWish> wishes, std::optional<nanoseconds> timeout,
@@ -800,8 +810,9 @@ class HOLDFAST_API Lock {
   // Errors: lease_lost, cancelled, already_held (this thread holds this object), deadlock (this
   // thread holds the lock through another object of the session), unavailable (time is up and no
   // majority answered), invalid_argument, resource_exhausted.
-  std::optional<Grant> acquire(std::optional<nanoseconds> timeout = std::nullopt);
-  std::optional<Grant> try_acquire();
+  // Keep the result: a grant releases its lock when it goes.
+  [[nodiscard]] std::optional<Grant> acquire(std::optional<nanoseconds> timeout = std::nullopt);
+  [[nodiscard]] std::optional<Grant> try_acquire();
   // Ends the waits of acquire() in other threads with `cancelled`. Not sticky.
   void cancel();
 
@@ -810,19 +821,21 @@ class HOLDFAST_API Lock {
   using Done = std::function<void(std::optional<Grant> grant, const Error* error)>;
   PendingAcquire acquire_async(std::optional<nanoseconds> timeout, Done done,
                                Agent agent = Agent::create());
-  std::future<std::optional<Grant>> acquire_async(
+  [[nodiscard]] std::future<std::optional<Grant>> acquire_async(
       std::optional<nanoseconds> timeout = std::nullopt);
 
   const std::string& name() const;
   Mode mode() const;
   bool locked();  // held by anyone; linearizable
   // This thread's grant of this object is certainly good now. If it has none: the object has
-  // grants, all are good, and this thread's last one wasn't lost. Grant::held() is exact.
+  // grants, all are good, and this thread's last acquire neither failed nor ended in a loss.
+  // Grant::held() is exact.
   bool held() const;
   LockInfo info();
   void info_async(Callback<LockInfo> done);
 
  private:
+  friend class Cell;
   friend class Session;
   friend class Grant;
   explicit Lock(std::shared_ptr<detail::LockState> state);
