@@ -372,10 +372,11 @@ HOLDFAST_API Location locate(const CellOptions& options = {});
 // The unix socket of this machine's node, whatever files and variables say.
 HOLDFAST_API std::string local_endpoint();
 
+inline constexpr milliseconds kDefaultTtl{10000};
 struct SessionOptions {
-  milliseconds ttl{10000};     // 500 ms to 24 h
-  milliseconds lock_delay{0};  // how long its locks stay closed when it expires; up to 60 s
-  std::string reason = {};     // shown wherever the holder is shown
+  milliseconds ttl{kDefaultTtl};  // 500 ms to 24 h
+  milliseconds lock_delay{0};     // how long its locks stay closed when it expires; up to 60 s
+  std::string reason = {};        // shown wherever the holder is shown
   // Frees the locks of a crashed program quickly: the lease ends 1.5 s after its connection closes,
   // unless it is renewed over another one by then. The library then counts on only 1.5 s after each
   // renewal, and renews twice a second. If the leader changes too, the lease lasts its full ttl.
@@ -491,16 +492,12 @@ class HOLDFAST_API Cell {
   // a file that can't be used. Requests fail with `unauthenticated` if TLS is refused.
   static Cell connect(CellOptions options = {});
 
-  // Locks for the life of a program. The cell opens a session for them at the first acquire, and
-  // a new one after a loss. A lost grant stays lost; a wait queues again, until its time is up.
-  // Locks with the same `ttl` share a session. A wait without a timeout fails with `unavailable`
-  // only if none of these sessions has been opened yet, since the endpoints may be wrong.
-  Lock lock(std::string_view name, LockOptions options = {},
-            milliseconds ttl = milliseconds(10000));
-  Lock shared_lock(std::string_view name, std::string reason = {},
-                   milliseconds ttl = milliseconds(10000));
+  // Locks for the life of a program. The cell opens a session for each `ttl` at the first acquire,
+  // and a new one after a loss. A lost grant stays lost; a wait queues again. See docs/clients.md.
+  Lock lock(std::string_view name, LockOptions options = {}, milliseconds ttl = kDefaultTtl);
+  Lock shared_lock(std::string_view name, std::string reason = {}, milliseconds ttl = kDefaultTtl);
   Lock semaphore(std::string_view name, uint32_t capacity, uint32_t permits = 1,
-                 std::string reason = {}, milliseconds ttl = milliseconds(10000));
+                 std::string reason = {}, milliseconds ttl = kDefaultTtl);
 
   // Opens a lease and renews it on the cell's thread until the session is closed or lost.
   Session open_session(SessionOptions options = {});
@@ -810,7 +807,6 @@ class HOLDFAST_API Lock {
   // Errors: lease_lost, cancelled, already_held (this thread holds this object), deadlock (this
   // thread holds the lock through another object of the session), unavailable (time is up and no
   // majority answered), invalid_argument, resource_exhausted.
-  // Keep the result: a grant releases its lock when it goes.
   [[nodiscard]] std::optional<Grant> acquire(std::optional<nanoseconds> timeout = std::nullopt);
   [[nodiscard]] std::optional<Grant> try_acquire();
   // Ends the waits of acquire() in other threads with `cancelled`. Not sticky.
@@ -829,7 +825,6 @@ class HOLDFAST_API Lock {
   bool locked();  // held by anyone; linearizable
   // This thread's grant of this object is certainly good now. If it has none: the object has
   // grants, all are good, and this thread's last acquire neither failed nor ended in a loss.
-  // Grant::held() is exact.
   bool held() const;
   LockInfo info();
   void info_async(Callback<LockInfo> done);
