@@ -76,6 +76,9 @@ constexpr int64_t kNextAddressMs = 250;
 // Links to peers: what may wait to be sent to one peer; beyond it messages are dropped and counted.
 constexpr size_t kMaxQueuedDeliveryBytes = 8 * 1024 * 1024;
 constexpr unsigned kMaxMessagesPerDelivery = 4096;
+// Bytes on their way to a peer, which a heartbeat can't pass.
+constexpr size_t kMinPeerWindowBytes = 16 * 1024;
+constexpr size_t kMaxPeerWindowBytes = 4 * 1024 * 1024;
 constexpr int64_t kDialTimeoutMs = 2'000;
 constexpr int64_t kHelloTimeoutMs = 5'000;
 constexpr int64_t kMinRedialMs = 20;

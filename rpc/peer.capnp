@@ -8,6 +8,13 @@ $Cxx.namespace("holdfast::wire::peer");
 
 struct Delivery {
   messages @0 :List(Message);
+
+  # The rest is only for a peer whose hello says `twoWay`.
+  mark @1 :UInt64;              # asks for a receipt with this number; 0: for none
+  receipt @2 :UInt64;           # the last mark that has arrived; 0: no new one
+  piece @3 :Data;               # the next words of a serialized Delivery that has only messages
+  isLastPiece @4 :Bool;
+  callBack @5 :UInt64;          # asks for a new connection that begins with this number; 0: doesn't
 }
 # What an admitted peer tells on its connection, beside the RPC (rpc/net/message_network.h): one
 # way, in order.
@@ -47,6 +54,7 @@ struct Hello {
   tls @15 :TlsMode;
   heartbeatMs @16 :UInt32;      # 0: an older build, which doesn't say
   electionMs @17 :UInt32;       # the same
+  twoWay @18 :Bool;             # it knows all of Delivery, and takes one on a connection it dialled
 }
 
 struct Entry {

@@ -138,6 +138,7 @@ class Client {
   kj::Promise<void> on_disconnect() { return network_.on_disconnect(); }
   size_t queued_bytes() const { return stream_->queued_bytes(); }
   BufferedStream& stream() { return *stream_; }
+  MessageNetwork& network() { return network_; }
 
  private:
   kj::Own<BufferedStream> stream_;

@@ -42,6 +42,7 @@ class MessageNetwork final : public capnp::TwoPartyVatNetworkBase,
   size_t refused_bytes() const { return refused_bytes_; }
   uint64_t messages_received() const { return messages_received_; }
 
+  BufferedStream& stream() { return stream_; }
   // Queues a message that has no answer.
   void tell(capnp::MessageBuilder& message);
   // Takes what the other side tells, which is garbage as long as nobody does. The message is gone
