@@ -23,6 +23,7 @@ Cluster::Cluster(World& world, const Options& options, Beginning* beginning)
     links_.add(*machines_.back());
     if (is_stranger) {
       oracles_.lives.on_stranger(id);
+      oracles.lives.on_heir();
       machines_.back()->put_back(std::move(beginning->strangers.at(id).disk), nullptr);
     } else if (beginning != nullptr && beginning->directories.contains(id)) {
       machines_.back()->disk().begin_with(beginning->directories.at(id));
@@ -76,8 +77,10 @@ void Cluster::command(uint32_t client, uint32_t index, locks::Command command, C
   const base::AnswerKey key{command.op.client, command.op.number};
   call(
       client, index, key,
-      [command = std::move(command)](node::Node& node, node::ClientRef ref, base::Instant now,
-                                     node::Effects& fx) { node.on_command(ref, command, now, fx); },
+      [&machine = *machines_[index], command = std::move(command)](
+          node::Node&, node::ClientRef ref, base::Instant, node::Effects& fx) {
+        machine.command(ref, command, fx);
+      },
       std::move(done));
 }
 

@@ -18,15 +18,18 @@ Life::Life(World& world, const Options& options, Faults faults, Beginning* begin
       cluster_(world, options_, beginning),
       workload_(world, cluster_, options_,
                 beginning ? std::move(beginning->survivors) : std::vector<Survivor>()),
+      holders_(world, workload_.connections(), options_),
       injector_(world, cluster_, workload_, std::move(faults)) {}
 
 void Life::run() {
   injector_.start();
   world_.run_until(begins_at_ + kCalmStartMs * kMs);
   workload_.start();
+  holders_.start();
   world_.run_until(begins_at_ + (kCalmStartMs + options_.run_ms) * kMs);
   if (options_.steady_ms != 0 && !world_.failed()) check_steady();
   injector_.stop();
+  holders_.stop();
   workload_.drain();
   // In the end everything pending is answered, every dead lease is gone, and all states are equal.
   std::optional<std::string> unsettled = "";

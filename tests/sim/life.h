@@ -4,6 +4,7 @@
 #include <cstdint>
 
 #include "tests/sim/cluster.h"
+#include "tests/sim/holders.h"
 #include "tests/sim/injector.h"
 #include "tests/sim/options.h"
 #include "tests/sim/workload.h"
@@ -34,6 +35,7 @@ class Life {
   const int64_t begins_at_;
   Cluster cluster_;
   Workload workload_;
+  Holders holders_;
   Injector injector_;
 };
 

@@ -144,18 +144,23 @@ void Machine::crash() {
   if (on_end_) on_end_();
 }
 
+// The reason must name something that has happened to this node.
+bool Machine::may_end_for(std::string_view reason) const {
+  const auto says = [reason](std::string_view words) { return reason.find(words) != reason.npos; };
+  // A node that comes back from an older cell may know the id of one that has yet to join, and
+  // tells it that its disk was lost, or that it was removed.
+  const bool is_mistaken = oracles_.lives.has_strangers() && disk_->is_empty();
+  if (says("feature level")) return oracles_.log.config().level > level_;
+  if (says("must never serve again")) return oracles_.lives.has_heir();
+  if (says("was lost or wiped")) return oracles_.lives.has_forgotten(id_) || is_mistaken;
+  return says("was removed from") && (oracles_.log.config().has_removed(id_) || is_mistaken);
+}
+
 // P10: the process ends by itself, and with everything on its disk that it had handed over. Its
 // service manager starts it again, to no avail.
 void Machine::end_refused(const std::string& reason) {
   const bool is_too_old = oracles_.log.config().level > level_;
-  // A node that comes back from an older cell may know the id of one that has yet to join, and
-  // tells it that its disk was lost.
-  const bool is_mistaken = oracles_.lives.has_strangers() && disk_->is_empty();
-  if (!is_too_old && !is_mistaken && !oracles_.lives.has_forgotten(id_) &&
-      !oracles_.log.config().has_removed(id_)) {
-    world_.fail(name() + " gives up: " + reason);
-    return;
-  }
+  if (!may_end_for(reason)) return world_.fail(name() + " gives up: " + reason);
   world_.trace(name() + " gives up: " + reason);
   const bool has_left = reason.find("was removed from") != std::string::npos;
   if (has_left && !disk_->is_empty()) oracles_.log.on_left(id_);
@@ -272,6 +277,11 @@ node::ClientRef Machine::call(base::AnswerKey key, const Ask& ask, CallDone done
   return ref;
 }
 
+void Machine::command(node::ClientRef call, locks::Command command, node::Effects& fx) {
+  calls_.at(call).by = command.by;
+  node_->on_command(call, std::move(command), now(), fx);
+}
+
 void Machine::renew(node::ClientRef call, const node::RenewRequest& request, node::Effects& fx) {
   endings_.on_renewal(*node_, request, arrived_.value_or(now()), now());
   node_->on_renew(call, request, now(), fx);
@@ -373,7 +383,6 @@ void Machine::tell_peers_and_disk() {
     for (const base::Entry& entry : write.entries) {
       oracles_.log.on_written(id_, entry);
       oracles_.levels.on_written(entry);
-      highest_written_ = std::max(highest_written_, entry.slot);
       if (entry.kind == base::EntryKind::kReconfigure) {
         oracles_.leaders.on_change_written(id_, entry, now());
       }
@@ -425,7 +434,8 @@ void Machine::answer_calls(node::Effects& fx) {
   for (auto& reply : fx.replies) {
     if (dies_here()) return;
     if (const auto it = calls_.find(reply.ref); it != calls_.end()) {
-      oracles_.model.on_told(id_, it->second.key, reply.answer);
+      oracles_.model.on_told(id_, it->second.key, it->second.by, node_->table().meta().revision,
+                             reply.answer);
     }
     answer(reply.ref, CallResult{.answer = std::move(reply.answer)});
   }
@@ -466,31 +476,15 @@ void Machine::check_confirmed(node::ClientRef ref, bool is_error) {
   oracles_.leaders.on_confirmed_answer(id_, node_->replica().ballot(), it->second.since);
 }
 
-// L4: a leader whose disk does nothing steps down. It has longer while
-// the others haven't chosen what it writes.
-void Machine::check_disk_of_leader(int64_t patience) {
-  if (log_group_ == 0 || wild_clock_) return;
-  if (node_->replica().chosen_upto() < log_group_upto_) others_slow_at_ = world_.now();
-  const int64_t could_notice = std::max({disk_moved_at_, leads_since_, resumed_at_});
-  if (world_.now() - std::max(could_notice, others_slow_at_) > patience) {
-    world_.fail(name() + " leads on although its disk does nothing");
-  }
-  if (world_.now() - could_notice > patience + 8 * options_.election_ms_of(id_) * kMs) {
-    world_.fail(name() + " waits for ever for disks that all do nothing");
-  }
-}
-
 // A leader without a quorum's word for an election timeout steps down (P8). After a standstill it
 // has a moment to read what came meanwhile.
 void Machine::check_leader() {
   const paxos::Replica& replica = node_->replica();
   if (replica.role() != paxos::Role::kLeader) {
     if (replica.role() != paxos::Role::kCandidate) asks_since_ = world_.now();
-    // L4: it waits for stalled disks for eight of its own election timeouts.
-    const bool is_early = world_.now() - disk_moved_at_ < 7 * options_.election_ms_of(id_) * kMs;
-    if (options_.outlasts_stalls != 0 && leads_in_ != base::Ballot{} && is_early &&
-        disk_stalled_until_ > world_.now()) {
-      world_.fail(name() + " steps down although no disk does better than its own (L4)");
+    const bool is_slow = disk_stalled_until_ > world_.now() || disk_slower_ms_ != 0;
+    if (options_.outlasts_stalls != 0 && leads_in_ != base::Ballot{} && is_slow) {
+      world_.fail(name() + " steps down although no majority could do without its disk (L4)");
     }
     leads_in_ = {};
     return;
@@ -510,7 +504,6 @@ void Machine::check_leader() {
   if (world_.now() - std::max(keeps_office_at_, resumed_at_) > 2 * patience && !wild_clock_) {
     world_.fail(name() + " neither leads nor gives up handing over");
   }
-  check_disk_of_leader(patience);
   if (replica.config().voters() == 1) return;
   const int64_t slow_patience = patience + base::kSlowLinkElections * options_.election_ms * kMs;
   if (slow_link_at_ && world_.now() - *slow_link_at_ < slow_patience) return;
@@ -599,8 +592,6 @@ int64_t Machine::disk_delay(int64_t times) {
 void Machine::write_log() {
   if (log_group_ != 0) return;
   log_group_ = disk_->log_writes();
-  log_group_upto_ = highest_written_;
-  disk_moved_at_ = world_.now();
   world_.after(disk_delay(), [this, process = process_] { finish_log_write(process); });
 }
 

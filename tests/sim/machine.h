@@ -74,7 +74,8 @@ class Machine {
   // A client's call, as such an event. `key` is that of a command. `done` runs at the end of the
   // turn that answers it, while the node is as the answer says.
   node::ClientRef call(base::AnswerKey key, const Ask& ask, CallDone done, bool here = false);
-  // In the event of such a call: it renews leases.
+  // In the event of such a call: it brings a command, or renews leases.
+  void command(node::ClientRef call, locks::Command command, node::Effects& fx);
   void renew(node::ClientRef call, const node::RenewRequest& request, node::Effects& fx);
   // Nobody waits for it any more.
   void drop(node::ClientRef call);
@@ -135,8 +136,9 @@ class Machine {
     CallDone done;
     int64_t since;  // true time
     base::AnswerKey key;
-    bool here;           // a read that whichever node answers
-    base::Slot applied;  // anywhere, when it came
+    bool here;                // a read that whichever node answers
+    base::Slot applied;       // anywhere, when it came
+    base::Principal by = {};  // of a command
   };
 
   std::unique_ptr<Disk> new_voters_disk();
@@ -154,7 +156,6 @@ class Machine {
   void answer(node::ClientRef ref, const CallResult& result);
   void follow_members();
   void check_confirmed(node::ClientRef ref, bool is_error);
-  void check_disk_of_leader(int64_t patience);
   void check_leader();
   void crash_in(int64_t ns, int64_t most_down_ns);
   int64_t draw_below(int64_t most) {
@@ -162,6 +163,7 @@ class Machine {
   }
   void check_age();
   void check_log_length();
+  bool may_end_for(std::string_view reason) const;
   void end_refused(const std::string& reason);
   bool dies_here();  // in the middle of a turn's effects
   void plan_tick();
@@ -211,10 +213,6 @@ class Machine {
   bool turn_planned_ = false;
   int64_t tick_planned_at_ = -1;   // true time of the earliest planned tick; -1: none
   size_t log_group_ = 0;           // writes in the log transaction under way; 0: there is none
-  base::Slot highest_written_;     // that any of its processes has given to the disk
-  base::Slot log_group_upto_;      // that, when the write under way began
-  int64_t others_slow_at_ = 0;     // it led, and knew that slot not to be chosen
-  int64_t disk_moved_at_ = 0;      // when it began, or ended, a write to the log
   std::deque<bool> state_writes_;  // under way: whether the nodes are compared after it
   std::deque<Event> state_tasks_;  // of snapshots
   bool doing_state_task_ = false;

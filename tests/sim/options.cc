@@ -110,6 +110,9 @@ constexpr std::array kOfTheWorkload = std::to_array<Field>({
     {"most_leaders", &Options::most_leaders},
     {"steady_ms", &Options::steady_ms},
     {"many_records", &Options::many_records},
+    {"holders", &Options::holders},
+    {"most_gap_ms", &Options::most_gap_ms},
+    {"bulk_writes", &Options::bulk_writes},
 });
 
 constexpr auto kFields = [] {

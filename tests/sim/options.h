@@ -18,6 +18,9 @@ namespace holdfast::sim {
 // The cell is founded, and little goes wrong, for so long: every run grants something.
 constexpr int64_t kCalmStartMs = 2'000;
 
+// So long after that, the holders have their locks (holders.h).
+constexpr int64_t kHoldersReadyMs = 4'000;
+
 // Administrators change its capacity while it is in use.
 constexpr std::string_view kResizedSemaphore = "t/pool";
 
@@ -139,8 +142,13 @@ struct Options {
   int64_t most_snapshots = 0;   // that one process may need; 0: any number
   int64_t most_leaders = 0;     // ballots in which somebody leads over narrow links; 0: any number
   int64_t steady_ms = 0;        // for so long one ballot has led when the faults end
-  int64_t outlasts_stalls = 0;  // 1: no leader steps down while its disk stalls
+  int64_t outlasts_stalls = 0;  // 1: no leader steps down while its disk stalls or is slow
   int64_t many_records = 0;     // 1: the records of a majority may be damaged while they run
+
+  // Set by bad days (bad_day.h).
+  int64_t holders = 0;      // programs that must keep their locks
+  int64_t most_gap_ms = 0;  // between two answers to a busy program; 0: there is none
+  int64_t bulk_writes = 0;  // large values that one program has under way at all times
 
   bool is_hasty(base::NodeId node) const { return (hasty >> (node.value - 1) & 1) != 0; }
   int64_t heartbeat_ms_of(base::NodeId node) const { return is_hasty(node) ? 10 : heartbeat_ms; }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "tests/sim/bad_day.h"
 #include "tests/sim/schedule.h"
 
 namespace holdfast::sim {
@@ -10,7 +11,8 @@ namespace {
 class Stage {
  public:
   explicit Stage(Plan& plan)
-      : o_(plan.options),
+      : plan_(plan),
+        o_(plan.options),
         faults_(plan.faults),
         random_(base::Random(plan.options.seed ^ kStream).next()) {}
 
@@ -28,6 +30,11 @@ class Stage {
       case 9: return drills();
       case 10: return random_.chance(0.7) ? distant_nodes() : slow_beat();
       case 11: return random_.chance(0.5) ? handover_to_a_prober() : removed_and_wiped();
+      case 12:
+      case 13:
+      case 14:
+      case 15:
+      case 16: return draw_bad_day(plan_, random_);
       default: return;
     }
   }
@@ -145,13 +152,12 @@ class Stage {
     add({FaultKind::kNarrow, at, end() - at, 0, 0, between(15, 125)});
   }
 
-  // The storage under all nodes stands still: for less time than a leader waits for it, or for
-  // more.
+  // The storage under all nodes stands still, under load.
   void shared_disk() {
     clear(3, 8'000);
     o_.clients = 10;
-    o_.outlasts_stalls = between(0, 1);
-    const int64_t for_ms = o_.outlasts_stalls != 0 ? between(700, 3'500) : between(5'500, 6'500);
+    o_.outlasts_stalls = 1;
+    const int64_t for_ms = between(700, 6'500);
     add({FaultKind::kStall, kCalmStartMs + between(500, 1'000), for_ms, kEverybody});
   }
 
@@ -234,6 +240,7 @@ class Stage {
     }
   }
 
+  Plan& plan_;
   Options& o_;
   Faults& faults_;
   base::Random random_;

@@ -95,8 +95,8 @@ struct Server {
     const base::AnswerKey key{command.op.client, command.op.number};
     return machine.call(
         key,
-        [&command](node::Node& node, node::ClientRef ref, base::Instant now, node::Effects& fx) {
-          node.on_command(ref, std::move(command), now, fx);
+        [&](node::Node&, node::ClientRef ref, base::Instant, node::Effects& fx) {
+          machine.command(ref, std::move(command), fx);
         },
         [answer = answer](const CallResult& result) {
           if (result.answer) answer(*result.answer);

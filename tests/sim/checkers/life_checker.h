@@ -24,6 +24,9 @@ class LifeChecker {
   void on_stranger(base::NodeId node) { strangers_.insert(node); }
   bool is_stranger(base::NodeId node) const { return strangers_.contains(node); }
   bool has_strangers() const { return !strangers_.empty(); }
+  // A node of this cell runs beside a newer cell.
+  void on_heir() { has_heir_ = true; }
+  bool has_heir() const { return has_heir_; }
   // `by` heard the hello of the present process of `peer`, and has nothing against it.
   void on_admitted(base::NodeId by, base::NodeId peer) {
     if (is_stranger(peer) != is_stranger(by)) {
@@ -59,6 +62,7 @@ class LifeChecker {
   World& world_;
   std::set<base::NodeId> forgotten_;
   std::set<base::NodeId> strangers_;
+  bool has_heir_ = false;
 };
 
 }  // namespace holdfast::sim

@@ -303,15 +303,18 @@ void ModelChecker::check_cell_time(uint64_t cell_time_ms) {
   }
 }
 
-void ModelChecker::on_told(base::NodeId node, const base::AnswerKey& key,
-                           const locks::Answer& answer) {
+void ModelChecker::on_told(base::NodeId node, const base::AnswerKey& key, const base::Principal& by,
+                           base::Revision seen, const locks::Answer& answer) {
   if (!key.client) return;
   const auto* error = std::get_if<base::Error>(&answer);
   const bool is_unknown = error != nullptr && error->code == base::ErrorCode::kUnknownClient;
-  // The caller may be a stranger to this client. Tenants check what strangers are told.
   const bool is_denied = error != nullptr && error->code == base::ErrorCode::kPermissionDenied;
-  if ((is_unknown || is_denied) && model_.rights_changed_at() != 0) return;
-  if (is_unknown && model_.has_client(key.client)) {
+  // A7: a leader turns strangers and banned callers away without the log. It goes by the rules that
+  // it has applied, and the model may know newer ones.
+  if ((is_unknown || is_denied) && model_.rights_changed_at() > seen.value) return;
+  if (is_denied && model_.rules().is_banned(by)) return;
+  if (is_unknown && model_.is_unknown_to(key.client, by)) return;
+  if (is_unknown) {
     world_.fail(name(node) + " told client " + std::to_string(key.client.value) +
                 " that nobody knows it; by the chosen commands it is registered");
   }

@@ -47,8 +47,9 @@ class ModelChecker {
   locks::SimpleModel model_after(base::Slot slot, const std::vector<base::Entry>& more) const;
   // Slots come in order.
   void on_chosen(const base::Entry& entry);
-  // A node told a client this answer to its operation.
-  void on_told(base::NodeId node, const base::AnswerKey& key, const locks::Answer& answer);
+  // A node told a client this answer to its operation. The node had applied revision `seen`.
+  void on_told(base::NodeId node, const base::AnswerKey& key, const base::Principal& by,
+               base::Revision seen, const locks::Answer& answer);
   // A node's clock runs beyond ε: cell time follows no bound any more.
   void on_wild_clock() { wild_clocks_ = true; }
 

@@ -32,6 +32,11 @@ class ModelState : public ModelText, public ModelClaims {
     const auto client = clients_.find(id.value);
     return rules_.enabled && client != clients_.end() && client->second.by.name != who.name;
   }
+  bool is_unknown_to(base::ClientId id, const base::Principal& who) const {
+    const auto client = clients_.find(id.value);
+    return client == clients_.end() || is_stranger(id, who) ||
+           is_expired_stranger(who, client->second.by);
+  }
   bool forbids_renewal(base::LeaseId lease, const base::Principal& who) const {
     if (!has_lease(lease)) return false;
     return is_expired_stranger(who, name_of(lease.value)) || rules_.is_banned(who) ||
@@ -76,7 +81,6 @@ class ModelState : public ModelText, public ModelClaims {
     }
     return tokens;
   }
-  bool has_client(base::ClientId client) const { return clients_.contains(client.value); }
   bool has_lease(base::LeaseId lease) const {
     return leases_.contains(lease.value) && leases_.at(lease.value).ended == 0;
   }

@@ -1,0 +1,167 @@
+#include "tests/sim/bad_day.h"
+
+#include <algorithm>
+
+namespace holdfast::sim {
+namespace {
+
+class BadDay {
+ public:
+  BadDay(Plan& plan, base::Random& random)
+      : o_(plan.options), faults_(plan.faults), random_(random) {}
+
+  void draw() {
+    switch (random_.below(10)) {
+      case 0:
+      case 1: return slow_disks();
+      case 2: return needed_disk_is_slow();
+      case 3: return storage_stalls();
+      case 4: return leaders_disk_hangs();
+      case 5: return failover_beside_slow_disk();
+      case 6: return election_on_slow_disks();
+      case 7: return thin_links();
+      case 8: return long_round_trips();
+      default: return hung_disk_and_broken_link();
+    }
+  }
+
+ private:
+  static constexpr int64_t kBeginsMs = kCalmStartMs + kHoldersReadyMs;
+  // A command waits for the batch before it, for its own, and for the leader's record (S1). Each
+  // write may wait for the sync before it.
+  static constexpr int64_t kSyncsPerAnswer = 6;
+
+  int64_t between(int64_t low, int64_t high) { return draw_between(random_, low, high); }
+  int64_t three_or_five() { return random_.chance(0.6) ? 3 : 5; }
+  int64_t any_size() { return random_.chance(0.25) ? 1 : three_or_five(); }
+  int64_t sync_ms() { return between(100, random_.chance(0.5) ? 1'500 : 10'000); }
+  // 0 is the leader, and the others are its followers.
+  Targets node(int64_t rank) const { return Targets{1} << ((leader_ + rank) % o_.nodes + 1); }
+
+  // A cell with the default settings.
+  void begin(int64_t nodes, int64_t fault_ms) {
+    o_ = {.seed = o_.seed, .nodes = nodes, .clients = 1, .run_ms = kHoldersReadyMs + fault_ms};
+    o_.record_ms = 1'000;
+    o_.barriers = 0;
+    o_.think_ms = 1'000;
+    o_.holders = 5;
+    o_.most_gap_ms = 3'000;
+    leader_ = between(0, nodes - 1);
+    faults_.clear();
+    if (nodes > 1) faults_.push_back({FaultKind::kTransfer, kCalmStartMs, 0, node(0)});
+  }
+
+  // It lasts until the end.
+  void add(FaultKind kind, Targets who, int64_t how = 0, int64_t after_ms = 0, Targets whom = 0) {
+    const int64_t at = kBeginsMs + after_ms;
+    faults_.push_back({kind, at, kCalmStartMs + o_.run_ms - at, who, whom, how});
+  }
+
+  void slow_down(Targets who, int64_t ms) {
+    add(FaultKind::kSlow, who, ms);
+    o_.most_gap_ms += kSyncsPerAnswer * std::max<int64_t>(0, ms - slowest_ms_);
+    slowest_ms_ = std::max(slowest_ms_, ms);
+  }
+
+  // Leaves a bare majority, with the leader in it.
+  void crash_minority() {
+    for (int64_t rank = 1; rank <= o_.nodes / 2; ++rank) add(FaultKind::kCrash, node(rank));
+  }
+
+  void slow_disks() {
+    const int64_t most_ms = sync_ms();
+    begin(any_size(), 20'000 + 7 * most_ms);
+    for (int64_t rank = 0; rank < o_.nodes; ++rank) {
+      if (random_.chance(0.7)) slow_down(node(rank), between(100, most_ms));
+    }
+  }
+
+  void needed_disk_is_slow() {
+    const int64_t ms = sync_ms();
+    begin(any_size(), 20'000 + 7 * ms);
+    o_.outlasts_stalls = 1;
+    crash_minority();
+    slow_down(node(0), ms);
+  }
+
+  // The leader's disk may stop a moment before the others, or go on a moment after them.
+  void storage_stalls() {
+    const int64_t ms = between(5'000, 90'000);
+    begin(any_size(), ms + 3'000);
+    o_.outlasts_stalls = 1;
+    o_.most_gap_ms = random_.chance(0.5) ? 0 : o_.most_gap_ms + ms;
+    for (int64_t rank = 0; rank < o_.nodes; ++rank) {
+      faults_.push_back(
+          {FaultKind::kStall, kBeginsMs + (rank == 0 ? 0 : between(0, 400)), ms, node(rank)});
+    }
+  }
+
+  void leaders_disk_hangs() {
+    begin(three_or_five(), 15'000);
+    o_.most_gap_ms = 1'500;
+    add(FaultKind::kStall, node(0));
+    if (o_.nodes == 5) add(FaultKind::kSlow, node(between(1, 4)), sync_ms());
+  }
+
+  // Only the followers know whether they could do without the leader.
+  void hung_disk_and_broken_link() {
+    begin(3, 20'000);
+    const bool are_followers_apart = random_.chance(0.5);
+    add(FaultKind::kPartition, node(are_followers_apart ? 2 : 0), 0, 0, node(1));
+    add(FaultKind::kStall, node(0), 0, 3'000);
+    o_.outlasts_stalls = are_followers_apart ? 1 : 0;
+    o_.most_gap_ms = are_followers_apart ? 0 : 5'000;
+  }
+
+  void failover_beside_slow_disk() {
+    begin(three_or_five(), 20'000);
+    slow_down(node(1), between(500, 1'000));
+    if (o_.nodes == 5 && random_.chance(0.7)) add(FaultKind::kCrash, node(2));
+    add(random_.chance(0.7) ? FaultKind::kCrash : FaultKind::kPause, node(0), 0, between(0, 4'000));
+  }
+
+  // The election outlasts every short lease, but it must end.
+  void election_on_slow_disks() {
+    const int64_t most_ms = between(1'500, 10'000);
+    begin(three_or_five(), 10'000 + 14 * most_ms);
+    o_.holders = 0;
+    for (int64_t rank = 0; rank < o_.nodes; ++rank) {
+      if (random_.chance(0.7)) slow_down(node(rank), between(most_ms / 2, most_ms));
+    }
+    o_.most_gap_ms *= 2;
+    const int64_t down_ms = random_.chance(0.5) ? 50 : o_.run_ms;
+    faults_.push_back({FaultKind::kCrash, kBeginsMs + between(0, 2'000), down_ms, node(0)});
+  }
+
+  // 1 to 2 Mbit/s, and a client that writes more than that.
+  void thin_links() {
+    begin(three_or_five(), 40'000);
+    o_.bulk_writes = between(20, 40);
+    o_.most_gap_ms = 20'000;  // twice kMaxBytesInFlight may be ahead of a command
+    add(FaultKind::kNarrow, 0, between(125, 250));
+    if (random_.chance(0.3)) crash_minority();
+    if (random_.chance(0.4)) slow_down(kEverybody, between(100, 4'000));
+  }
+
+  void long_round_trips() {
+    begin(three_or_five(), 30'000);
+    const int64_t one_way_ms = between(150, 500);
+    o_.most_gap_ms += 10 * one_way_ms;
+    add(FaultKind::kFar, 0, one_way_ms);
+    if (random_.chance(0.5)) add(FaultKind::kCrash, kLeader, 0, between(12'000, 16'000));
+  }
+
+  Options& o_;
+  Faults& faults_;
+  base::Random& random_;
+  int64_t leader_ = 0;
+  int64_t slowest_ms_ = 0;
+};
+
+}  // namespace
+
+void draw_bad_day(Plan& plan, base::Random& random) {
+  BadDay(plan, random).draw();
+}
+
+}  // namespace holdfast::sim

@@ -1,0 +1,144 @@
+#include "tests/sim/holders.h"
+
+#include <utility>
+
+namespace holdfast::sim {
+namespace {
+
+// Longer than any run: the busy program tests progress, not timeouts.
+constexpr int64_t kEndlessMs = 600'000;
+constexpr auto kBusyPause = base::Duration::from_ms(100);
+constexpr size_t kBulkValueBytes = 60'000;
+
+}  // namespace
+
+Holders::Holders(World& world, Connections& connections, const Options& options)
+    : world_(world),
+      connections_(connections),
+      options_(options),
+      random_(world.stream("holders")),
+      clock_(random_) {
+  options_.request_timeout_ms = kEndlessMs;
+}
+
+Holders::~Holders() {
+  for (const auto& program : programs_) program->die(true);
+}
+
+// They are numbered after the workload's clients.
+LibraryProcess& Holders::begin_program() {
+  const auto host = static_cast<uint32_t>(options_.clients + options_.programs + programs_.size());
+  return *programs_.emplace_back(std::make_shared<LibraryProcess>(world_, connections_, options_,
+                                                                  host, clock_, random_.next()));
+}
+
+template <class Outcome, class Then>
+client::Ref Holders::expect(LibraryProcess& program, Then then) {
+  return program.expect([this, &program, then = std::move(then)](client::Outcome&& outcome) {
+    if (stopped_) return;
+    if (const auto* wanted = std::get_if<Outcome>(&outcome)) return then(*wanted);
+    const auto* failure = std::get_if<client::Failure>(&outcome);
+    world_.fail("a call of healthy " + program.name() + " fails" +
+                (failure != nullptr ? ": " + failure->message : ""));
+  });
+}
+
+void Holders::open(LibraryProcess& program, int64_t ttl_ms,
+                   std::function<void(client::SessionId)> then) {
+  const auto on_event = [this, &program](const client::SessionEvent& event) {
+    if (stopped_ || !std::holds_alternative<client::Lost>(event.what)) return;
+    world_.fail(program.name() + " is healthy, and loses its lease (G11)");
+  };
+  const client::Ref ref = expect<client::Opened>(
+      program, [&program, on_event, then = std::move(then)](const client::Opened& opened) {
+        program.watch(opened.session, on_event);
+        then(opened.session);
+      });
+  program.with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
+    core.open(ref, {.ttl_ms = static_cast<uint64_t>(ttl_ms)}, now, fx);
+  });
+}
+
+void Holders::acquire(LibraryProcess& program, client::SessionId session,
+                      std::function<void(client::Hold&)> then) {
+  const client::Ref ref = expect<client::Granted>(
+      program, [then = std::move(then)](const client::Granted& grant) { then(*grant.holds[0]); });
+  client::AcquireCall call;
+  call.under.session = session;
+  call.agent = {1};
+  call.locks = {locks::LockRequest{"held by " + program.name()}};
+  program.with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
+    core.acquire(ref, call, now, fx);
+  });
+}
+
+void Holders::keep_busy(LibraryProcess& program, client::SessionId session) {
+  if (stopped_) return;
+  acquire(program, session, [this, &program, session](client::Hold& hold) {
+    answered_at_ = world_.now();
+    const client::Ref ref = expect<client::Done>(program, [this, &program, session](client::Done) {
+      answered_at_ = world_.now();
+      program.after(kBusyPause, [this, &program, session] { keep_busy(program, session); });
+    });
+    program.with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
+      core.release(ref, hold, now, now, fx);
+    });
+  });
+}
+
+void Holders::keep_writing(LibraryProcess& program) {
+  const client::Ref ref = expect<locks::TxnDone>(
+      program, [this, &program](const locks::TxnDone&) { keep_writing(program); });
+  locks::Txn txn;
+  txn.then.push_back({locks::TxnOp::Kind::kPut, "bulk", std::string(kBulkValueBytes, 'v')});
+  program.with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
+    core.command(ref, std::move(txn), now, fx);
+  });
+}
+
+void Holders::watch_progress() {
+  if (stopped_) return;
+  const int64_t left = answered_at_ + options_.most_gap_ms * kMs - world_.now();
+  if (left > 0) return world_.after(left, [this] { watch_progress(); });
+  world_.fail("the cell grants nothing for " + std::to_string(options_.most_gap_ms) +
+              " ms, although a majority can write (G11)");
+}
+
+void Holders::start() {
+  for (int64_t i = 0; i < options_.holders; ++i) {
+    LibraryProcess& program = begin_program();
+    // The first one's lease is long enough for checkpoints (L5).
+    const int64_t ttl_ms = i == 0 ? base::kMinCheckpointTtlMs : base::kDefaultLeaseTtlMs;
+    // Their renewals are spread out, so that a fault meets one at its worst moment.
+    program.after(base::Duration::from_ms(i * 900), [this, &program, ttl_ms] {
+      open(program, ttl_ms, [this, &program](client::SessionId session) {
+        acquire(program, session, [this](client::Hold&) { ++holding_; });
+      });
+    });
+  }
+  if (options_.most_gap_ms != 0) {
+    LibraryProcess& program = begin_program();
+    open(program, kEndlessMs, [this, &program](client::SessionId id) { keep_busy(program, id); });
+    answered_at_ = world_.now();
+    watch_progress();
+  }
+  if (options_.bulk_writes != 0) {
+    LibraryProcess& program = begin_program();
+    program.after(base::Duration::from_ms(kHoldersReadyMs + 200), [this, &program] {
+      for (int64_t i = 0; i < options_.bulk_writes; ++i) keep_writing(program);
+    });
+  }
+}
+
+void Holders::stop() {
+  stopped_ = true;
+  if (world_.failed()) return;
+  if (holding_ != options_.holders) return world_.fail("a holder never got its lock");
+  for (const auto& program : programs_) {
+    program->with_core([](client::Core& core, base::Instant now, client::Effects& fx) {
+      core.shut_down(now, fx);
+    });
+  }
+}
+
+}  // namespace holdfast::sim
