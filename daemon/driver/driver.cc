@@ -245,7 +245,9 @@ void Driver::drain_writer() {
 void Driver::drain_snapshots(store::Finished& finished, base::Instant now) {
   for (store::SnapshotReadResult& read : finished.snapshot_reads) {
     if (!read.peer) {
-      if (read.part.id != 0 && read.part.end() == read.part.total_bytes) note_backup(data_dir_);
+      if (read.part.id != 0 && read.part.end() == read.part.total_bytes) {
+        writer_->run_after_record([dir = data_dir_] { note_backup(dir); });
+      }
       backups_.on_part(std::move(read.part));
       continue;
     }

@@ -18,6 +18,7 @@ namespace holdfast::daemon {
 namespace {
 
 constexpr auto kLastLinesWithin = std::chrono::milliseconds(500);
+constexpr auto kFileLineWithin = std::chrono::milliseconds(20);
 
 void write_to_stderr(std::string_view text) {
   while (!text.empty()) {
@@ -36,8 +37,7 @@ void write_to_stderr(std::string_view text) {
 struct LogWriter {
   LogWriter() {
     struct stat target {};
-    // A file has no reader to wait for, and so gets even the line before a crash.
-    if (fstat(STDERR_FILENO, &target) == 0 && S_ISREG(target.st_mode)) return;
+    is_file = fstat(STDERR_FILENO, &target) == 0 && S_ISREG(target.st_mode);
     try {
       std::thread([this] { serve(); }).detach();
       has_thread = true;
@@ -59,6 +59,7 @@ struct LogWriter {
     }
   }
 
+  bool is_file = false;
   bool has_thread = false;
   std::mutex mutex;
   std::condition_variable changed;
@@ -78,7 +79,7 @@ LogWriter& log_writer() {
 void write_log_line(std::string_view line) {
   LogWriter& writer = log_writer();
   if (!writer.has_thread) return write_to_stderr(line);
-  const std::lock_guard lock(writer.mutex);
+  std::unique_lock lock(writer.mutex);
   if (writer.unwritten_bytes >= kMaxUnwrittenBytes) {
     ++writer.dropped;
     ++writer.untold;
@@ -86,6 +87,9 @@ void write_log_line(std::string_view line) {
   }
   writer.unwritten_bytes += writer.lines.emplace_back(line).size();
   writer.changed.notify_all();
+  // A file gets even the line before a crash, unless its disk has fallen behind (G11).
+  if (!writer.is_file || writer.unwritten_bytes > line.size()) return;
+  writer.changed.wait_for(lock, kFileLineWithin, [&] { return writer.unwritten_bytes == 0; });
 }
 
 uint64_t dropped_log_lines() {

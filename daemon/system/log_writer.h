@@ -1,6 +1,5 @@
-// Writes the log's lines to stderr without ever waiting for their reader. A pipe, a socket or a
-// terminal is written by a thread; when kMaxUnwrittenBytes wait for it, lines are dropped and
-// counted.
+// Writes the log's lines to stderr on a thread, so that neither their reader nor their disk holds
+// up the daemon. When kMaxUnwrittenBytes wait for it, lines are dropped and counted.
 #pragma once
 
 #include <cstddef>

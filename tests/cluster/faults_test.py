@@ -9,6 +9,7 @@ import contextlib
 import json
 import os
 import random
+import signal
 import statistics
 import subprocess
 import time
@@ -268,6 +269,19 @@ def test_a_disk_that_stalls_under_all_nodes_as_root(disk):
                 assert shell.code("lease", "renew", lease) == 0
             assert waiting.wait(60) == 0
         assert not cell.nodes[leader].logged("its disk has not finished a write")
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root: freezes a filesystem")
+def test_a_log_file_on_a_stalled_disk_holds_up_no_renewal_as_root(disk):
+    with Cell(nodes=1, directory=disk) as cell, Shell(cell.endpoints) as shell:
+        cell.wait_leader()
+        lease = shell.object("lease", "open", "--ttl", "50s")["lease"]
+        with faults.frozen(disk):
+            lines = len(cell.nodes[1].log())
+            cell.nodes[1].process.send_signal(signal.SIGHUP)  # the daemon logs its reload
+            for _ in range(3):
+                assert shell.code("lease", "renew", lease) == 0
+        wait_for(lambda: len(cell.nodes[1].log()) > lines, "the line is written afterwards")
 
 
 def bench(cell):

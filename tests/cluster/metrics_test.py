@@ -201,7 +201,7 @@ def test_the_cell_the_oldest_wait_and_the_last_backup_are_shown(tmp_path):
 
         assert cell.value(1, "last_backup_age_seconds") == float("inf")
         assert shell.code("snapshot", "save", tmp_path / "backup") == 0
-        assert cell.value(1, "last_backup_age_seconds") < 60
+        wait_for(lambda: cell.value(1, "last_backup_age_seconds") < 60, "the backup is noted")
 
 
 def test_a_node_is_ready_as_long_as_a_majority_is_up():
