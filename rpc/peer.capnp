@@ -162,6 +162,7 @@ struct Message {
       chosen @47 :UInt64;
       wallMs @48 :UInt64;       # its wall clock; 0: an older build doesn't say
       isShort @50 :Bool;        # of room on its disk
+      hears @54 :List(UInt64);  # voters, and itself; empty: an older build doesn't say
     }
     readIndexQuery :group {
       process @41 :UInt64;

@@ -288,7 +288,10 @@ void Node::State::answer_reads(Effects& fx) {
 void Node::State::answer_renewal(RenewCall call, Effects& fx) {
   const auto decide = [this, &call](uint32_t i) {
     const base::LeaseId lease = call.request.leases[i];
-    if (leader->ending.contains(lease) && !HF_MUTANT(renewed_while_ending)) return false;
+    // G11: a close waits for the disks, and the call's other leases must not wait with it.
+    const bool waits = leader->ending.contains(lease) &&
+                       (call.request.leases.size() == 1 || leader->clock.is_taken(lease));
+    if (waits && !HF_MUTANT(renewed_while_ending)) return false;
     if (is_refused(call, i, lease, call.request.by)) return true;
     const bool alive = leader->clock.deadline(lease) && table.may_renew(lease, call.request.client);
     if (alive && must_end_checkpoint(lease)) return false;

@@ -175,9 +175,11 @@ void Node::State::propose_slice(Instant now, Effects& fx) {
 
 // P12: a batch is sealed when the writer becomes free, or is full; never by a timer. While a write
 // is under way, what arrives gathers for the next one. If the followers have chosen everything
-// without this node's write, its disk is the slow one, and isn't waited for.
+// without this node's write, its disk is the slow one, and isn't waited for. A batch also takes
+// the place of an empty one, which would keep the writer busy.
 void Node::State::seal_batches(Instant now, WallClock wall, Effects& fx) {
-  bool may_seal = replica.writer_idle() || replica.next_slot() == replica.chosen_upto().next();
+  bool may_seal = replica.writer_idle() || replica.next_slot() == replica.chosen_upto().next() ||
+                  replica.slots_to_fill() > 0;
   leader->batcher.hold_back_large(table.unrecorded_percent() >= kBulkPercent);
   while (leader->batcher.ready() && replica.can_propose() && (may_seal || leader->batcher.full())) {
     locks::Batch batch = leader->batcher.seal(cell_time_ms(now), wall.ms);
@@ -193,8 +195,8 @@ void Node::State::seal_batches(Instant now, WallClock wall, Effects& fx) {
   }
 }
 
-// P11: so that a voter that lost the end of its log learns what is chosen there. Not no-ops, which
-// are barriers here.
+// P11: so that a voter that lost the end of its log learns what is chosen there. L4: as a test
+// write. Not no-ops, which are barriers here.
 void Node::State::fill_slots(Instant now, WallClock wall, Effects& fx) {
   for (uint64_t left = replica.slots_to_fill(); left > 0 && replica.can_propose(); --left) {
     const locks::Batch nothing{cell_time_ms(now), wall.ms, {}};

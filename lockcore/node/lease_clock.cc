@@ -152,6 +152,11 @@ void LeaseClock::take_due(Instant as_of, size_t limit, std::vector<LeaseId>& due
   }
 }
 
+bool LeaseClock::is_taken(LeaseId lease) const {
+  const Entry* const entry = leases_.find(lease);
+  return entry != nullptr && entry->bucket == kNoBucket;
+}
+
 Instant LeaseClock::next_due() const {
   return buckets_.empty() ? base::kNever : Instant{buckets_.begin()->first * kBucketNs};
 }

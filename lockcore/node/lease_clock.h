@@ -48,6 +48,7 @@ class LeaseClock {
   // Removes from the buckets, and appends to `due`, every lease whose deadline is at or before
   // `as_of`, at most `limit`. A lease that is taken stays known (deadline()) until remove().
   void take_due(base::Instant as_of, size_t limit, std::vector<base::LeaseId>& due);
+  bool is_taken(base::LeaseId lease) const;
   // Appends to `due`, with what is left of them, leases that went unrenewed and without a
   // checkpoint for a whole step, at most `limit`. It counts as if they were checkpointed now.
   struct Left {

@@ -13,6 +13,7 @@ paxos_sources = files(
   'consensus/proposer.cc',
   'consensus/read_index.cc',
   'consensus/roles.cc',
+  'consensus/stall_watch.cc',
   'consensus/transfer.cc',
   'effects.cc',
   'handlers/election.cc',

@@ -115,6 +115,7 @@ struct Heartbeat {
   base::Slot chosen_upto;
   base::Confirm confirm;
 };
+// Without a counter it also tells a candidate that the promise is still being written.
 struct HeartbeatReply {
   base::Ballot ballot;
   base::Confirm confirm;   // of the very message answered
@@ -176,6 +177,8 @@ struct ClockReply {
   base::Slot chosen_upto;  // as far as the answerer knows; 0: an older build doesn't say
   uint64_t wall_ms = 0;    // its wall clock, for people; 0: an older build doesn't say
   bool is_short = false;   // little room is left on its disk (watch/space_watch.h)
+  // The voters that it hears, and itself (consensus/stall_watch.h). Empty: an older build.
+  std::vector<base::NodeId> hears = {};
 };
 
 // Which slot must I apply before I answer a read? (consensus/read_index.h)

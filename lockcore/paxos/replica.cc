@@ -75,7 +75,10 @@ struct Dispatch {
     if (Leader* leader = s.roles.leading()) leader->on_accepted(from, m, s.now);
   }
   void operator()(const Heartbeat& m) { following::on_heartbeat(s, from, m, fx); }
-  void operator()(const HeartbeatReply& m) { leading::on_heartbeat_reply(s, from, m); }
+  void operator()(const HeartbeatReply& m) {
+    if (s.roles.is(Role::kCandidate)) return election::on_promise_pending(s, from, m.ballot);
+    leading::on_heartbeat_reply(s, from, m);
+  }
   void operator()(const Reject& m) { election::on_reject(s, m, fx); }
   void operator()(const TakeOver& m) { following::on_take_over(s, from, m, fx); }
   void operator()(const Fetch& m) { s.fetch_server.on_fetch(from.id, m, s.log, fx); }
@@ -296,7 +299,7 @@ base::Slot Replica::next_slot() const {
 
 uint64_t Replica::slots_to_fill() const {
   const Leader* leader = state_->roles.leading();
-  return leader != nullptr ? leader->slots_to_fill() : 0;
+  return leader != nullptr ? leader->slots_to_fill(state_->now) : 0;
 }
 
 bool Replica::writer_idle() const {

@@ -104,6 +104,7 @@ class Replica {
   base::Slot next_slot() const;
   // P11: a voter's log may end above all proposals. If it lost rows there, it needs something to be
   // chosen in their place. Returns how many slots to fill with values that do nothing.
+  // A leader whose disk stalls fills one to time the other disks (L4).
   uint64_t slots_to_fill() const;
   bool writer_idle() const;  // no write is under way, so it is time to seal a batch (P12)
   // P8: returns a counter that no message has carried yet. Its round is therefore newer than every

@@ -200,6 +200,8 @@ struct Fill {
     out.setChosen(it.chosen_upto.value);
     out.setWallMs(it.wall_ms);
     out.setIsShort(it.is_short);
+    auto hears = out.initHears(static_cast<unsigned>(it.hears.size()));
+    for (unsigned i = 0; i < hears.size(); ++i) hears.set(i, it.hears[i].value);
   }
   void operator()(const paxos::ReadIndexQuery& it) {
     auto out = to.initReadIndexQuery();
@@ -309,9 +311,14 @@ std::optional<paxos::Message> read_kind(Wire::Reader from, std::string& why) {
       auto it = from.getClockReply();
       // Another value is of a later version: no help to be counted on.
       const uint8_t record = std::min<uint8_t>(it.getRecord(), 2);
-      return paxos::ClockReply{
+      paxos::ClockReply reply{
           {it.getAsked()},  {it.getClock()}, static_cast<paxos::StateHealth>(record),
           {it.getChosen()}, it.getWallMs(),  it.getIsShort()};
+      for (const uint64_t voter : it.getHears()) {
+        if (reply.hears.size() == base::kMaxMembers) break;
+        reply.hears.push_back({voter});
+      }
+      return reply;
     }
     case Wire::READ_INDEX_QUERY: {
       auto it = from.getReadIndexQuery();

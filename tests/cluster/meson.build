@@ -8,8 +8,10 @@ older_holdfastd = executable('older_holdfastd', 'older_holdfastd.cc', dependenci
   override_options: unoptimized)
 
 skewed_clock = shared_library('skewed_clock', 'skewed_clock.cc')
+slow_disk = shared_library('slow_disk', 'slow_disk.cc')
 
-cluster_programs = [contender, fill_leases, holdfastd, lockctl, older_holdfastd, skewed_clock]
+cluster_programs = [contender, fill_leases, holdfastd, lockctl, older_holdfastd, skewed_clock,
+  slow_disk]
 cluster_tests = [
   # name, file, seconds
   ['daemon, configuration', 'daemon_config_test.py', 60],
@@ -19,6 +21,7 @@ cluster_tests = [
   ['daemon, names and addresses', 'names_test.py', 300],
   ['daemon, limits and neighbours', 'neighbours_test.py', 600],
   ['faults, processes and disks', 'faults_test.py', 1200],
+  ['slow disks', 'slow_disks_test.py', 300],
   ['data directories and full disks', 'disk_test.py', 300],
   ['data of earlier releases', 'old_data_test.py', 120],
   ['faults, partitions', 'partition_test.py', 1200],

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "lockcore/base/mutant.h"
+#include "lockcore/paxos/log/write_gate.h"
 #include "lockcore/paxos/watch/timer_watch.h"
 
 namespace holdfast::paxos {
@@ -77,9 +78,27 @@ void ElectionTimer::on_ballot_started(base::Instant now) {
 
 // Counter-example to a fixed patience: a round trip takes 0.8 s. A waits 0.5 s, and B and C wait
 // 3 s. A always asks first, and gives up before the promises arrive. B and C never get to ask.
-void ElectionTimer::on_ballot_timed_out() {
+void ElectionTimer::raise_patience(base::Duration wanted) {
   if (HF_MUTANT(patience_never_grows)) return;
-  patience_ = std::min(patience_ * 2, std::max(kLongestPatience, election_ * kPatientElections));
+  patience_ =
+      std::clamp(wanted, patience_, std::max(kLongestPatience, election_ * kPatientElections));
+}
+
+void ElectionTimer::on_ballot_durable(base::Duration round_trip, base::Instant now) {
+  ballot_write_ = now - ballot_started_at_;
+  if (!HF_MUTANT(round_trip_unheeded)) raise_patience(round_trip * 2);
+  deadline_ = now + patience_;
+}
+
+void ElectionTimer::on_ballot_timed_out() {
+  raise_patience(patience_ * 2);
+}
+
+// The rival may still be writing its ballot. Counter-example to asking again soon: A's and B's
+// writes take 3 s. Each begins a higher ballot while the other one writes, and then rejects it.
+void ElectionTimer::on_outbid() {
+  if (HF_MUTANT(slow_candidates_duel)) return;
+  deadline_ = deadline_ + std::min(ballot_write_, kLongestWrite);
 }
 
 // The first confirm round takes about as long as the promises did. Later rounds overlap, so one of

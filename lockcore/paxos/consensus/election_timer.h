@@ -39,7 +39,9 @@ class ElectionTimer {
   // time, and is an election timeout again once a leader is found.
   base::Duration patience() const { return patience_; }
   void on_ballot_started(base::Instant now);
+  void on_ballot_durable(base::Duration round_trip, base::Instant now);  // to a quorum
   void on_ballot_timed_out();
+  void on_outbid();  // after restart()
   void on_election_won(base::Instant now);
   void on_leader_found() { patience_ = election_; }
 
@@ -54,6 +56,7 @@ class ElectionTimer {
  private:
   base::Duration jitter();
   base::Duration short_wait();
+  void raise_patience(base::Duration wanted);
 
   base::Duration heartbeat_, election_, patience_;
   base::Random random_;
@@ -61,6 +64,7 @@ class ElectionTimer {
   base::NodeId heard_from_;
   base::Instant heard_until_;  // heard_from_ counts as alive until then
   base::Instant ballot_started_at_;
+  base::Duration ballot_write_;  // how long this node's last ballot took to become durable
   base::Instant first_round_until_;
   base::Instant slow_until_;
   base::Instant paused_until_;

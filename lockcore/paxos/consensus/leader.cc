@@ -17,7 +17,6 @@ namespace {
 constexpr size_t kAcceptBytes = base::kMaxPeerMessageBytes / 2;
 constexpr size_t kResendBytes = 1024 * 1024;  // to one follower, at one tick
 constexpr int64_t kVoteHeartbeats = 2;
-constexpr int64_t kSharedStallElections = 8;
 
 // A voter's log may end this far above the chosen slots: it may hold proposals of two leaders that
 // no other node has, and it may have lost rows.
@@ -36,7 +35,8 @@ Leader::Leader(const Options& options, const Membership& members, const Acceptor
       ballot_(acceptor.promised()),
       proposer_(ballot_, reported, log),
       rounds_(options, members.electorate(), members.own_index(), now),
-      fan_out_(options, members.own_index()) {
+      fan_out_(options, members.own_index()),
+      stalls_(options, members, gate, log, proposer_, now) {
   for (const Peer& peer : members.peers()) {
     if (const std::optional<size_t> index = members.electorate().index_of(peer.id)) {
       followers_.push_back({peer.id, *index, log.chosen_upto()});
@@ -54,7 +54,8 @@ base::Slot Leader::propose(base::EntryKind kind, std::string value) {
   return slot;
 }
 
-uint64_t Leader::slots_to_fill() const {
+uint64_t Leader::slots_to_fill(base::Instant now) const {
+  if (stalls_.wants_test_write(now)) return 1;
   const base::Slot chosen_upto = log_.chosen_upto();
   const bool is_idle = proposer_.new_leader_slot() && proposer_.proposed_upto() <= chosen_upto;
   if (!is_idle || HF_MUTANT(slots_left_unfilled)) return 0;
@@ -70,7 +71,6 @@ uint64_t Leader::slots_to_fill() const {
 void Leader::on_accepted(Peer& from, const Accepted& message, base::Instant now) {
   const Follower* follower = find_follower(from.id);
   if (message.ballot != ballot_ || follower == nullptr) return;
-  if (is_quorum_as_slow(now)) quorum_slow_at_ = now;
   from.heard_at = now;
   from.mark.promised = std::max(from.mark.promised, message.ballot);
   for (const base::Slot slot : message.slots) {
@@ -79,6 +79,7 @@ void Leader::on_accepted(Peer& from, const Accepted& message, base::Instant now)
     count_vote(slot, follower->index, now);
   }
   from.mark.highest_accepted = std::max(from.mark.highest_accepted, from.accepted);
+  stalls_.on_vote(from, now);
   log_.advance_chosen();
   on_echo(from.id, message.confirm, now);
 }
@@ -102,9 +103,7 @@ void Leader::count_vote(base::Slot slot, size_t voter, base::Instant now) {
 
 void Leader::on_echo(base::NodeId from, base::Confirm echoed, base::Instant now) {
   HF_ASSERT(acceptor_.promised() == ballot_);
-  // L4: a leader whose disk stalls confirms nothing. It would keep a lease alive that it can't
-  // release, and whose lock it can't grant.
-  if (is_stalled(now)) return;
+  if (HF_MUTANT(stalled_leader_confirms_nothing) && gate_.is_stalled(now)) return;
   // A learner's echo decides nothing.
   if (const Follower* follower = find_follower(from)) rounds_.on_echo(follower->index, echoed, now);
 }
@@ -118,39 +117,6 @@ void Leader::on_read_index_query(base::NodeId from, const ReadIndexQuery& query)
 base::Instant Leader::quorum_deadline(base::Instant patient_until) const {
   if (members_.electorate().voters() <= 1) return base::kNever;
   return std::max(rounds_.confirmed_at() + options_.election, patient_until);
-}
-
-std::string_view Leader::reason_to_step_down(base::Instant patient_until, base::Instant now) const {
-  if (HF_MUTANT(leads_without_quorum)) return {};
-  if (is_stalled(now)) return "its disk has not finished a write for an election timeout";
-  if (now >= quorum_deadline(patient_until)) return "no quorum answered for an election timeout";
-  return {};
-}
-
-// -- a stalled disk (L4) --------------------------------------------------------------------------
-
-// The oldest write that is still under way isn't chosen, and a voter that answers lacks it too.
-bool Leader::is_quorum_as_slow(base::Instant now) const {
-  const base::Slot slot = gate_.oldest_write_upto();
-  const auto is_as_slow = [&](const Peer& peer) {
-    return members_.is_voter(peer.id) && peer.accepted < slot &&
-           members_.presence(peer.id, now) != Presence::kSilent;
-  };
-  return slot > log_.chosen_upto() && std::ranges::any_of(members_.peers(), is_as_slow);
-}
-
-// While all disks are slow, no other node would lead better, and an election costs leases. The wait
-// is bounded, because voters that this node doesn't reach may have a quorum with working disks.
-base::Instant Leader::stalls_at(base::Instant now) const {
-  const base::Instant own = gate_.stalls_at();
-  if (own == base::kNever || HF_MUTANT(shared_stall_deposes)) return own;
-  const base::Instant latest = own + options_.election * (kSharedStallElections - 1);
-  if (is_quorum_as_slow(now)) return HF_MUTANT(shared_stall_never_ends) ? base::kNever : latest;
-  return std::clamp(quorum_slow_at_ + options_.election, own, latest);
-}
-
-bool Leader::is_stalled(base::Instant now) const {
-  return gate_.is_stalled(now) && now >= stalls_at(now);
 }
 
 // -- transfer -------------------------------------------------------------------------------------
@@ -205,10 +171,10 @@ bool Leader::on_slow_link(Peer& peer, base::Instant now) const {
   return static_cast<size_t>(alive) + 1 >= members_.electorate().quorum();
 }
 
-void Leader::announce_chosen(Effects& fx) {
+void Leader::announce_chosen(base::Instant now, Effects& fx) {
   for (const Peer& peer : members_.peers()) {
     if (!peer.connected) continue;
-    bring_up_to_date(peer.id, fx);
+    bring_up_to_date(peer.id, now, fx);
     send_heartbeat(peer.id, fx);
   }
 }
@@ -219,11 +185,11 @@ void Leader::finish_turn(base::Instant now, Effects& fx) {
   HF_ASSERT(acceptor_.promised() == ballot_);  // P2, P8
   send_proposals(now, fx);
   send_round(now, fx);
-  if (!is_stalled(now)) rounds_.count_own_echo(now);
-  answer_reads(fx);
+  rounds_.count_own_echo(now);
+  answer_reads(now, fx);
   // The successor should find nothing to propose again. And a Reconfigure ends this ballot anyway.
   if (transfer_ && proposer_.is_drained() && transfer_->is_time_to_send(now)) {
-    bring_up_to_date(transfer_->to(), fx);
+    bring_up_to_date(transfer_->to(), now, fx);
     fx.send(transfer_->to(), TakeOver{ballot_, log_.chosen_upto()});
   }
 }
@@ -234,7 +200,7 @@ void Leader::send_proposals(base::Instant now, Effects& fx) {
   rounds_.start_broadcast();
   const VoterSet to = fan_out_.for_proposals(linked_followers(), sent(), now);
   for (Follower& follower : followers_) {
-    if (to.has(follower.index)) send_unsent(follower, fx);
+    if (to.has(follower.index)) send_unsent(follower, now, fx);
     if (!follower.votes.is_awaited()) await_votes(follower, now);
   }
   proposer_.end_turn(gate_.last());
@@ -249,7 +215,7 @@ void Leader::send_round(base::Instant now, Effects& fx) {
   for (Follower& follower : followers_) {
     if (!to.has(follower.index)) continue;
     // A heartbeat says what is chosen. A follower without those entries would answer with a Fetch.
-    send_unsent(follower, fx);
+    send_unsent(follower, now, fx);
     send_heartbeat(follower.id, fx);
   }
   if (!to_all) return;
@@ -260,12 +226,12 @@ void Leader::send_round(base::Instant now, Effects& fx) {
   fan_out_.on_heartbeat(proposer_.proposed_upto());
 }
 
-void Leader::answer_reads(Effects& fx) {
+void Leader::answer_reads(base::Instant now, Effects& fx) {
   // P3: everything that a client may have seen under an earlier leader lies below NewLeader.
   const base::Slot new_leader = proposer_.new_leader_slot();
   if (!new_leader || log_.chosen_upto() < new_leader) return;
   for (const ReadIndexServer::Question& question : reads_.take_confirmed(rounds_.confirmed())) {
-    bring_up_to_date(question.peer, fx);  // saves the peer a Fetch
+    bring_up_to_date(question.peer, now, fx);  // saves the peer a Fetch
     // The applied slot would be too low: another node may have applied more, and shown it.
     fx.send(question.peer, ReadIndexReply{ballot_, question.query.process, question.query.number,
                                           log_.chosen_upto()});
@@ -299,7 +265,7 @@ void Leader::serve_deferred(base::Instant now, Effects& fx) {
   for (Follower& follower : followers_) {
     if (!linked.has(follower.index)) continue;
     if (follower.sent_upto < proposer_.proposed_upto()) {
-      send_unsent(follower, fx);
+      send_unsent(follower, now, fx);
     } else if (flush->heartbeat_to.has(follower.index)) {
       send_heartbeat(follower.id, fx);
     }
@@ -307,8 +273,8 @@ void Leader::serve_deferred(base::Instant now, Effects& fx) {
 }
 
 base::Instant Leader::next_tick(base::Instant patient_until, base::Instant now) const {
-  base::Instant next = std::min({rounds_.next_heartbeat(), quorum_deadline(patient_until),
-                                 stalls_at(now), fan_out_.next_tick()});
+  base::Instant next =
+      std::min({rounds_.next_heartbeat(), quorum_deadline(patient_until), fan_out_.next_tick()});
   for (const Follower& follower : followers_) next = std::min(next, follower.votes.next_tick());
   return transfer_ ? std::min(next, transfer_->next_tick(now)) : next;
 }
@@ -341,14 +307,15 @@ void Leader::await_votes(Follower& follower, base::Instant now) {
 
 // The follower fetches the entries that are no longer in memory, once it hears that they are
 // chosen.
-void Leader::send_unsent(Follower& follower, Effects& fx) {
+void Leader::send_unsent(Follower& follower, base::Instant now, Effects& fx) {
+  if (follower.sent_upto < proposer_.proposed_upto()) stalls_.on_sent(follower.id, now);
   send_entries(follower.id, proposer_.entries_from(follower.sent_upto.next()), fx);
   follower.sent_upto = proposer_.proposed_upto();
 }
 
-void Leader::bring_up_to_date(base::NodeId peer, Effects& fx) {
+void Leader::bring_up_to_date(base::NodeId peer, base::Instant now, Effects& fx) {
   Follower* follower = find_follower(peer);
-  if (follower != nullptr && members_.find(peer)->connected) send_unsent(*follower, fx);
+  if (follower != nullptr && members_.find(peer)->connected) send_unsent(*follower, now, fx);
 }
 
 void Leader::send_entries(base::NodeId to, const std::vector<base::Entry>& entries, Effects& fx) {

@@ -1,8 +1,8 @@
 // Leader: all that a node does only while it leads. One object serves one ballot, and stepping down
 // destroys it, so nothing of an old ballot is ever resumed (P1).
 //
-// Proposer, ConfirmRounds, FanOut, ReadIndexServer and Transfer make the decisions. Leader sends
-// the messages that follow from them, and repeats the lost ones.
+// Proposer, ConfirmRounds, FanOut, StallWatch, ReadIndexServer and Transfer make the decisions.
+// Leader sends the messages that follow from them, and repeats the lost ones.
 #pragma once
 
 #include <cstddef>
@@ -17,6 +17,7 @@
 #include "lockcore/paxos/consensus/fan_out.h"
 #include "lockcore/paxos/consensus/proposer.h"
 #include "lockcore/paxos/consensus/read_index.h"
+#include "lockcore/paxos/consensus/stall_watch.h"
 #include "lockcore/paxos/consensus/transfer.h"
 #include "lockcore/paxos/effects.h"
 #include "lockcore/paxos/log/log.h"
@@ -37,7 +38,9 @@ class Leader {
   base::Slot propose(base::EntryKind kind, std::string value);
   // P11: a voter that lost a row above all chosen slots needs something to be chosen there, and in
   // an idle cell nothing would be. Returns how many slots to fill to reach the end of every log.
-  uint64_t slots_to_fill() const;
+  // A test write (L4) fills one.
+  uint64_t slots_to_fill(base::Instant now) const;
+  const StallWatch& stalls() const { return stalls_; }
   void on_accepted(Peer& from, const Accepted& message, base::Instant now);
   void on_written(base::Instant now);
 
@@ -46,9 +49,8 @@ class Leader {
   base::Confirm want_confirm() { return rounds_.want(); }
   void on_echo(base::NodeId from, base::Confirm echoed, base::Instant now);
   void on_read_index_query(base::NodeId from, const ReadIndexQuery& query);
-  // Why this leader must step down now. Empty: it may go on. A silent quorum is no reason before
-  // `patient_until`.
-  std::string_view reason_to_step_down(base::Instant patient_until, base::Instant now) const;
+  // When this leader must step down, unless a quorum answers. Never before `patient_until`.
+  base::Instant quorum_deadline(base::Instant patient_until) const;
 
   // -- transfer (P7)
   void start_transfer(const Peer& to, base::Instant now, Effects& fx);
@@ -61,7 +63,7 @@ class Leader {
   // A long message to or from this peer makes progress. True: a quorum shows signs of life.
   bool on_slow_link(Peer& peer, base::Instant now) const;
   // Sends every peer the entries that it lacks, and says how far they are chosen.
-  void announce_chosen(Effects& fx);
+  void announce_chosen(base::Instant now, Effects& fx);
   void on_tick(base::Instant now, Effects& fx);
   void finish_turn(base::Instant now, Effects& fx);
   base::Instant next_tick(base::Instant patient_until, base::Instant now) const;
@@ -81,21 +83,17 @@ class Leader {
   Follower* find_follower(base::NodeId id);
   VoterSet linked_followers() const;
   FanOut::Progress sent() const;
-  base::Instant quorum_deadline(base::Instant patient_until) const;
-  bool is_quorum_as_slow(base::Instant now) const;
-  base::Instant stalls_at(base::Instant now) const;
-  bool is_stalled(base::Instant now) const;
   void count_vote(base::Slot slot, size_t voter, base::Instant now);
   void await_votes(Follower& follower, base::Instant now);
   void give_up_transfer(std::string_view why, Effects& fx);
 
   void send_proposals(base::Instant now, Effects& fx);
   void send_round(base::Instant now, Effects& fx);
-  void answer_reads(Effects& fx);
+  void answer_reads(base::Instant now, Effects& fx);
   void resend_lost(base::Instant now, Effects& fx);
   void serve_deferred(base::Instant now, Effects& fx);
-  void send_unsent(Follower& follower, Effects& fx);
-  void bring_up_to_date(base::NodeId peer, Effects& fx);
+  void send_unsent(Follower& follower, base::Instant now, Effects& fx);
+  void bring_up_to_date(base::NodeId peer, base::Instant now, Effects& fx);
   void send_entries(base::NodeId to, const std::vector<base::Entry>& entries, Effects& fx);
   void send_heartbeat(base::NodeId to, Effects& fx);
 
@@ -108,10 +106,10 @@ class Leader {
   Proposer proposer_;
   ConfirmRounds rounds_;
   FanOut fan_out_;
+  StallWatch stalls_;
   ReadIndexServer reads_;
   std::optional<Transfer> transfer_;
   std::vector<Follower> followers_;
-  base::Instant quorum_slow_at_;  // of the last vote that came while is_quorum_as_slow()
 };
 
 }  // namespace holdfast::paxos

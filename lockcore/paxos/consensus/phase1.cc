@@ -93,6 +93,13 @@ bool Phase1::on_promise(base::NodeId from, const Promise& message) {
   return true;
 }
 
+bool Phase1::on_pending(base::NodeId from, base::Instant now) {
+  const auto question = questions_.find(from);
+  if (question == questions_.end()) return false;
+  question->second.part = AwaitedReply(now, heartbeat_, 2 * kPromiseHeartbeats);
+  return true;
+}
+
 // A complete promise stands, because its rows are on the voter's disk. But the slots that it left
 // out as chosen can't be fetched from the new process. So that voter must report everything again.
 void Phase1::on_peer_restarted(base::NodeId peer, base::Slot chosen_upto) {

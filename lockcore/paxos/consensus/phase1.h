@@ -33,6 +33,8 @@ class Phase1 {
   static bool is_plausible(const Promise& message);
   // False: this is not the next part of the voter's promise, and it was ignored.
   bool on_promise(base::NodeId from, const Promise& message);
+  // The voter's answer waits for its disk, so it isn't lost. False: none is awaited.
+  bool on_pending(base::NodeId from, base::Instant now);
   // The voter's new process may not know what the former one left out of its promise.
   void on_peer_restarted(base::NodeId peer, base::Slot chosen_upto);
   void on_tick(const Membership& members, base::Instant now, Effects& fx);

@@ -31,7 +31,11 @@ const Peer* Successors::best() const {
   for (const Peer& peer : members.peers()) {
     if (!members.is_voter(peer.id) || members.presence(peer.id, now) != Presence::kVotes) continue;
     if (clocks.is_unfit(peer.id) || space.is_unfit(peer.id)) continue;
-    if (found == nullptr || lag_of(peer) < lag_of(*found)) found = &peer;
+    // A voter with a slow disk knows what is chosen too, but its votes are behind.
+    if (found == nullptr ||
+        std::pair(lag_of(peer), found->accepted) < std::pair(lag_of(*found), peer.accepted)) {
+      found = &peer;
+    }
   }
   return found;
 }

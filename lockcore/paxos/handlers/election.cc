@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <vector>
 
 #include "lockcore/base/ballot_text.h"
 #include "lockcore/base/mutant.h"
@@ -22,6 +23,17 @@ bool can_start_from_handover(const ReplicaState& s) {
          can_run(s) && !s.clocks.stands_back(s.now);
 }
 
+// How long the nearest quorum takes to answer. Zero: not known.
+base::Duration quorum_round_trip(const ReplicaState& s) {
+  std::vector<base::Duration> trips{base::Duration{}};  // this node's own
+  for (const Peer& peer : s.members.peers()) {
+    const bool is_known = peer.connected && peer.echoed != base::Instant{};
+    if (is_known && s.members.is_voter(peer.id)) trips.push_back(peer.replied_at - peer.echoed);
+  }
+  std::ranges::sort(trips);
+  return trips[std::min(trips.size(), s.members.electorate().quorum()) - 1];
+}
+
 void run_if_supported(ReplicaState& s, Effects& fx) {
   // P9: if a Reconfigure waits to be applied, the node probes again afterwards.
   if (s.roles.has_support() && s.members.is_current(s.log)) s.roles.become_candidate(s.now, fx);
@@ -40,7 +52,11 @@ void probe(ReplicaState& s, Effects& fx) {
 
 void on_timeout(ReplicaState& s, Effects& fx) {
   if (!s.members.self_votes()) return s.roles.forget_leader(s.now);
-  if (s.roles.is(Role::kCandidate)) {
+  if (const Phase1* phase1 = s.roles.candidate()) {
+    // Its own disk is still writing the ballot, and would take as long for the next one.
+    if (!phase1->has_sent_prepares() && !HF_MUTANT(slow_ballot_given_up)) {
+      return s.timer.set_deadline(s.now + s.options.election);
+    }
     s.timer.on_ballot_timed_out();
     s.roles.step_down("", s.now, fx);
   }
@@ -78,10 +94,10 @@ void try_to_lead(ReplicaState& s, Phase1& phase1, Effects& fx) {
 void on_probe(ReplicaState& s, const Peer& from, const Probe& message, Effects& fx) {
   if (!is_ballot_of(from.id, message.ballot)) return;
   // P7: a leader without a quorum steps down within an election timeout, and a candidate without
-  // promises gives up within one. Until then both count as working.
+  // promises gives up too. Until then both count as working.
   const bool has_leader = s.roles.has_own_ballot() || s.timer.hears_leader(s.now);
-  // The asker would wait in vain for a promise that waits for a stalled disk or for mending (P11).
-  const bool can_promise = !s.disk_stalled() && s.mending.may_accept(s.members, s.log);
+  // The asker would wait in vain for a promise that waits for a dead disk or for mending (P11).
+  const bool can_promise = !s.gate.is_dead(s.now) && s.mending.may_accept(s.members, s.log);
   const bool yes = (!has_leader && can_promise) || HF_MUTANT(probe_always_yes);
   fx.send(from.id, ProbeReply{message.ballot, yes, s.acceptor.promised()});
 }
@@ -108,6 +124,11 @@ void on_promise(ReplicaState& s, Peer& from, const Promise& message, Effects& fx
   try_to_lead(s, *phase1, fx);
 }
 
+void on_promise_pending(ReplicaState& s, const Peer& from, const base::Ballot& ballot) {
+  if (ballot != s.roles.own_ballot() || !s.roles.candidate()->on_pending(from.id, s.now)) return;
+  s.timer.postpone_to(s.now + s.timer.patience());
+}
+
 void on_reject(ReplicaState& s, const Reject& message, Effects& fx) {
   if (message.promised.round >= kMaxCounter) return;
   s.acceptor.note_ballot(message.promised);
@@ -115,6 +136,7 @@ void on_reject(ReplicaState& s, const Reject& message, Effects& fx) {
   if (s.roles.has_own_ballot() && message.ballot == own && message.promised > own) {
     s.roles.step_down("another node promised ballot " + base::ballot_text(message.promised), s.now,
                       fx);
+    s.timer.on_outbid();
   }
 }
 
@@ -135,7 +157,7 @@ void on_written(ReplicaState& s, Effects& fx) {
   Phase1* phase1 = s.roles.candidate();
   if (phase1 == nullptr || phase1->has_sent_prepares()) return;
   if (!phase1->is_ballot_durable(s.gate)) return;
-  s.timer.set_deadline(s.now + s.timer.patience());
+  s.timer.on_ballot_durable(quorum_round_trip(s), s.now);
   phase1->send_prepares(s.members, s.now, fx);
   try_to_lead(s, *phase1, fx);  // a single voter's own promise is a quorum
 }

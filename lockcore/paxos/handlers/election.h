@@ -8,6 +8,8 @@ namespace holdfast::paxos::election {
 void on_probe(ReplicaState& s, const Peer& from, const Probe& message, Effects& fx);
 void on_probe_reply(ReplicaState& s, const Peer& from, const ProbeReply& message, Effects& fx);
 void on_promise(ReplicaState& s, Peer& from, const Promise& message, Effects& fx);
+// The voter is still writing its promise of this ballot.
+void on_promise_pending(ReplicaState& s, const Peer& from, const base::Ballot& ballot);
 void on_reject(ReplicaState& s, const Reject& message, Effects& fx);
 
 // Starts phase 1 without a probe, if a leader has handed over to this node and it can lead.

@@ -41,7 +41,11 @@ void on_prepare(ReplicaState& s, const Peer& from, const Prepare& message, Effec
   }
   // The candidate may need longer than an election timeout to receive all promises.
   s.timer.on_heard(from, s.now);
-  if (message.from != kNoSlots) s.acceptor.answer_prepare(from.id, message, fx);
+  if (message.from != kNoSlots) return s.acceptor.answer_prepare(from.id, message, fx);
+  // P7: the promise waits for this disk. Another ballot would only add another write.
+  if (s.gate.held() != 0 && !s.gate.is_dead(s.now) && !HF_MUTANT(slow_promise_unannounced)) {
+    fx.send(from.id, heartbeat_reply(s, message.ballot, {}));
+  }
 }
 
 void on_accept(ReplicaState& s, const Peer& from, Accept message, Effects& fx) {

@@ -3,7 +3,8 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <string_view>
+
+#include "lockcore/base/mutant.h"
 
 namespace holdfast::paxos::leading {
 
@@ -26,8 +27,17 @@ void on_heartbeat_reply(ReplicaState& s, Peer& from, const HeartbeatReply& messa
 void on_tick(ReplicaState& s, Effects& fx) {
   Leader* leader = s.roles.leading();
   if (leader == nullptr) return;
-  const std::string_view reason = leader->reason_to_step_down(s.timer.patient_until(), s.now);
-  if (!reason.empty()) return s.roles.step_down(reason, s.now, fx);
+  if (s.now >= leader->quorum_deadline(s.timer.patient_until()) &&
+      !HF_MUTANT(leads_without_quorum)) {
+    return s.roles.step_down("no quorum answered for an election timeout", s.now, fx);
+  }
+  if (HF_MUTANT(shared_stall_deposes) && s.disk_stalled()) return s.roles.step_down("", s.now, fx);
+  if (const Peer* successor = leader->stalls().successor(s.now)) {
+    // L4: an orderly transfer would wait for proposals that may need the stalled disk.
+    fx.send(successor->id, TakeOver{s.roles.own_ballot(), s.log.chosen_upto()});
+    return s.roles.step_down(
+        "its disk has not finished a write in time, and a majority writes faster", s.now, fx);
+  }
   leader->on_tick(s.now, fx);
 }
 

@@ -10,7 +10,8 @@
 namespace holdfast::paxos::leading {
 
 void on_heartbeat_reply(ReplicaState& s, Peer& from, const HeartbeatReply& message);
-// Steps down if the leader has lost its quorum or its disk. Otherwise sends what is due.
+// Steps down if the leader has lost its quorum, or if one does better without its disk. Otherwise
+// sends what is due.
 void on_tick(ReplicaState& s, Effects& fx);
 
 Successors successors(const ReplicaState& s);

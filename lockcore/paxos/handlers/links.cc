@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "lockcore/paxos/handlers/following.h"
 #include "lockcore/paxos/members/succession.h"
@@ -42,6 +43,18 @@ void on_peer_admitted(ReplicaState& s, const Peer& peer, Effects& fx) {
   } else if (Leader* leader = s.roles.leading()) {
     leader->on_peer_admitted(id, s.now, fx);
   }
+}
+
+std::vector<base::NodeId> heard_voters(const ReplicaState& s) {
+  std::vector<base::NodeId> heard{s.members.self()};
+  for (const Peer& peer : s.members.peers()) {
+    const bool is_heard =
+        peer.connected && s.now - peer.replied_at < s.options.election * kHeardElections;
+    if (is_heard && s.members.is_voter(peer.id) && peer.state_health != StateHealth::kLost) {
+      heard.push_back(peer.id);
+    }
+  }
+  return heard;
 }
 
 }  // namespace
@@ -97,12 +110,14 @@ void on_receiving(ReplicaState& s, Peer& from, Effects& fx) {
 void on_clock_query(const ReplicaState& s, const Peer& from, const ClockQuery& message,
                     Effects& fx) {
   fx.send(from.id, ClockReply{message.sent, s.now, s.mending.health(s.log), s.log.chosen_upto(),
-                              s.wall_clocks.own_ms(s.now), s.space.is_short()});
+                              s.wall_clocks.own_ms(s.now), s.space.is_short(), heard_voters(s)});
 }
 
 void on_clock_reply(ReplicaState& s, Peer& from, const ClockReply& message) {
   // A moment in the future belongs to a query of this node's former process, before a reboot.
   if (message.asked <= s.now) from.echoed = std::max(from.echoed, message.asked);
+  from.replied_at = s.now;
+  from.hears = message.hears;
   // A node without a leader fetches from any peer that knows more. Counter-example to waiting for a
   // leader: a learner is promoted, and the only other voter is removed. The new voter crashes
   // before either change is in its state.db. It comes back as a learner, and no other node can

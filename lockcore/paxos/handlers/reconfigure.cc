@@ -21,7 +21,7 @@ void close_ballot(ReplicaState& s, Leader& leader, bool is_removed, Effects& fx)
   if (const Peer* successor = is_removed ? leading::successors(s).best() : nullptr) {
     fx.send(successor->id, TakeOver{s.roles.own_ballot(), s.log.chosen_upto()});
   }
-  leader.announce_chosen(fx);
+  leader.announce_chosen(s.now, fx);
 }
 
 void adopt(ReplicaState& s, base::Config next, Effects& fx) {

@@ -81,10 +81,6 @@ std::optional<base::Instant> WriteGate::oldest() const {
   return sealed_.front().at;
 }
 
-base::Slot WriteGate::oldest_write_upto() const {
-  return idle() ? base::Slot{} : sealed_.front().facts.highest_accepted;
-}
-
 bool WriteGate::is_stalled(base::Instant now) const {
   return !idle() && now >= stalls_at() && !HF_MUTANT(disk_stall_unnoticed);
 }

@@ -21,6 +21,9 @@ struct DurableFacts {
   base::FoundingState founding = base::FoundingState::kEmpty;
 };
 
+// Other nodes wait so long for a write. After that they take the disk for dead, not for slow.
+constexpr auto kLongestWrite = base::Duration::from_ms(60'000);
+
 class WriteGate {
  public:
   // The disk counts as stalled when a write takes longer than `stall_timeout`.
@@ -46,9 +49,9 @@ class WriteGate {
   const DurableFacts& facts() const { return durable_facts_; }
   // When the oldest write that is still with the writer was handed over.
   std::optional<base::Instant> oldest() const;
-  base::Slot oldest_write_upto() const;  // the log's end with that write; 0: there is none
   // A write has taken so long that the node can't count on its disk.
   bool is_stalled(base::Instant now) const;
+  bool is_dead(base::Instant now) const { return now - oldest().value_or(now) > kLongestWrite; }
   base::Instant stalls_at() const;  // if no write ends before; kNever: none is under way
   // The whole process was paused, so the writer's answer may still be unread. No write that is
   // under way counts as stalled before `until`.

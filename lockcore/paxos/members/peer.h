@@ -5,12 +5,16 @@
 #include <algorithm>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "lockcore/base/log_row.h"
 #include "lockcore/base/time.h"
 #include "lockcore/paxos/message.h"
 
 namespace holdfast::paxos {
+
+// A node hears a peer for so many election timeouts after its ClockReply.
+constexpr int64_t kHeardElections = 4;
 
 struct Peer {
   base::NodeId id;
@@ -36,6 +40,8 @@ struct Peer {
   // -- its answers to ClockQuery
   std::optional<StateHealth> state_health;  // nullopt: its current process hasn't answered
   base::Instant echoed;                     // when the newest query that it answered was sent
+  base::Instant replied_at;                 // when the last answer came
+  std::vector<base::NodeId> hears;          // as that answer says
 
   // When a long message to or from it last made progress (slow_link.h).
   base::Instant busy_at = base::kNever;

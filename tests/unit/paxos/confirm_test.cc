@@ -215,69 +215,6 @@ TEST_CASE("paxos: a leader that slept first listens, and answers nothing meanwhi
   }
 }
 
-TEST_CASE("paxos: a leader whose disk stalls neither confirms nor stays") {
-  // etcd #15247: it went on answering renewals while it could commit nothing.
-  Cell cell(3);
-  cell.elect(1);
-  cell.propose(1, "x");  // its own write never ends; the others answer
-  cell.deliver_if(everything);
-  cell.flush(2);
-  cell.flush(3);
-  cell.deliver_if(everything);
-  for (int i = 0; i < 12; ++i) {
-    cell.pass(40);
-    cell.deliver_if(everything);
-    cell.tick(1);
-    cell.flush(2);
-    cell.flush(3);
-  }
-  CHECK(cell[1].role() == Role::kLeader);  // 480 ms
-  const Confirm wanted = cell[1].want_confirm();
-  cell.turn(1);
-  cell.pass(30);
-  cell.deliver_if(everything);
-  cell.deliver_if(everything);
-  CHECK(cell[1].confirmed() < wanted);
-  cell.tick(1);
-  CHECK(cell[1].role() == Role::kFollower);
-}
-
-TEST_CASE("paxos: a leader goes on while its followers' disks stall like its own") {
-  // Why: on shared storage nobody would do better, and without a leader leases run out.
-  Cell cell(3);
-  cell.elect(1);
-  cell.propose(1, "x");
-  const auto leads_after = [&cell](int64_t ms) {
-    for (; ms > 0; ms -= 50) {
-      cell.pass(50);
-      cell.tick(1);
-      while (cell.deliver_if(everything) > 0) continue;
-    }
-    return cell[1].role() == Role::kLeader;
-  };
-  REQUIRE(leads_after(2000));
-  const Confirm wanted = cell.want_confirm(1);
-  REQUIRE(leads_after(50));
-  CHECK(cell[1].confirmed() >= wanted);
-
-  SUBCASE("and steps down a timeout after theirs have recovered") {
-    cell.flush(2);
-    cell.flush(3);
-    CHECK(leads_after(450));
-    CHECK_FALSE(leads_after(150));
-  }
-  SUBCASE("also if one has recovered and the other is out of reach: those two may do better") {
-    cell.flush(2);
-    REQUIRE(leads_after(50));
-    cell.cut(1, 3);
-    CHECK_FALSE(leads_after(600));
-  }
-  SUBCASE("but not for ever") {
-    CHECK(leads_after(1900));
-    CHECK_FALSE(leads_after(100));
-  }
-}
-
 TEST_CASE("paxos: a single voter's round is confirmed at the end of the turn") {
   Cell cell(1);
   cell.ask_to_lead(1);

@@ -185,9 +185,7 @@ TEST_CASE("paxos: a node whose disk stalls doesn't ask to lead") {
   CHECK(cell[1].role() == Role::kProbing);
 }
 
-TEST_CASE("paxos: a node whose disk stalls would not promise, and says so") {
-  // P7: its promise would not be durable in time. A yes would cost a ballot, and the candidate an
-  // election timeout.
+TEST_CASE("paxos: a node whose disk is slow would promise, and one whose disk is dead would not") {
   Cell cell(3);
   const Ballot ballot{4, NodeId{2}};
   cell.say(2, 1, Accept{ballot, {entry(1, ballot, "x")}, Slot{}, Confirm{1}});
@@ -197,6 +195,13 @@ TEST_CASE("paxos: a node whose disk stalls would not promise, and says so") {
   }
   cell.say(3, 1, Probe{Ballot{5, NodeId{3}}});
   REQUIRE(cell.find<ProbeReply>(1, 3) != nullptr);
+  CHECK(cell.find<ProbeReply>(1, 3)->yes);
+  for (int i = 0; i < 1200; ++i) {
+    cell.pass(50);
+    cell.tick(1);
+  }
+  cell.drop_if(everything);
+  cell.say(3, 1, Probe{Ballot{5, NodeId{3}}});
   CHECK_FALSE(cell.find<ProbeReply>(1, 3)->yes);
   cell.drop_if(everything);
   cell.flush(1);

@@ -121,8 +121,8 @@ bool same(const paxos::ClockQuery& a, const paxos::ClockQuery& b) {
   return a.sent == b.sent;
 }
 bool same(const paxos::ClockReply& a, const paxos::ClockReply& b) {
-  return std::tie(a.asked, a.clock, a.record, a.chosen_upto, a.wall_ms, a.is_short) ==
-         std::tie(b.asked, b.clock, b.record, b.chosen_upto, b.wall_ms, b.is_short);
+  return std::tie(a.asked, a.clock, a.record, a.chosen_upto, a.wall_ms, a.is_short, a.hears) ==
+         std::tie(b.asked, b.clock, b.record, b.chosen_upto, b.wall_ms, b.is_short, b.hears);
 }
 bool same(const paxos::ReadIndexQuery& a, const paxos::ReadIndexQuery& b) {
   return std::tie(a.process, a.number) == std::tie(b.process, b.number);

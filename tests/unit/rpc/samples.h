@@ -195,8 +195,13 @@ class Samples {
       case 16: return paxos::SnapshotReply{number(), snapshot_part()};
       case 17: return paxos::ClockQuery{instant()};
       case 18:
-        return paxos::ClockReply{instant(), instant(), paxos::StateHealth::kDamaged,
-                                 slot(),    number(),  true};
+        return paxos::ClockReply{instant(),
+                                 instant(),
+                                 paxos::StateHealth::kDamaged,
+                                 slot(),
+                                 number(),
+                                 true,
+                                 {base::NodeId{number()}, base::NodeId{number()}}};
       case 19: return paxos::ReadIndexQuery{number(), number()};
       default: return paxos::ReadIndexReply{ballot(), number(), number(), slot()};
     }

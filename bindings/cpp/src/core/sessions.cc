@@ -26,6 +26,17 @@ Instant deadline_of(Instant sent, Duration ttl) {
   return HF_MUTANT(deadline_without_drift) ? sent + ttl : local_deadline(sent, ttl);
 }
 
+// G11: a long lease is renewed before the leader checkpoints it (L5). After that, a renewal would
+// have to wait for the disks.
+Duration renewal_interval(Duration ttl) {
+  if (ttl < ttl_of(base::kMinCheckpointTtlMs) || HF_MUTANT(renewed_after_checkpoint)) {
+    return ttl / kRenewParts;
+  }
+  const Duration step = std::min(ttl / static_cast<int64_t>(base::kCheckpointStepsPerTtl),
+                                 ttl_of(base::kMaxCheckpointStepMs));
+  return step * 4 / 5;
+}
+
 Instant jeopardy_of(const Session& session) {
   return session.good_sent + session.ttl * 2 / kRenewParts;
 }
@@ -51,7 +62,7 @@ Session& Sessions::add(const locks::LeaseOpened& lease, Instant sent, bool by_ha
   session.deadline = deadline_of(sent, session.ttl);
   session.certainty = std::make_shared<Certainty>(session.deadline);
   // The first renewal of a lease that ends with its connection tells the cell which one that is.
-  set_due(session, lease.drop_on_disconnect ? now : sent + session.ttl / kRenewParts);
+  set_due(session, lease.drop_on_disconnect ? now : sent + renewal_interval(session.ttl));
   watch(session);
   return session;
 }
@@ -85,12 +96,12 @@ void Sessions::Batch::add(const Session& session) {
 Sessions::Batch Sessions::take_due(Instant now) {
   HF_ASSERT(due_.next() <= now);
   Batch batch;
-  Instant join = now + pool_.in_slot(due_.first())->ttl / kJoinParts;
-  while (due_.next() <= join && batch.leases.size() < base::kMaxRenewalsPerCall) {
+  while (batch.leases.size() < base::kMaxRenewalsPerCall) {
     const Session& session = *pool_.in_slot(due_.first());
+    // Each goes by its own ttl, or a long lease would put off the retry of a short one.
+    if (due_.next() > now + session.ttl / kJoinParts) break;
     batch.add(session);
-    // A ttl of 500 ms gives 83 ms here: due again only after the join window, so this ends.
-    due_.set(session.slot, std::max(now + session.ttl / kRetryParts, join + Duration{1}));
+    due_.set(session.slot, now + session.ttl / kRetryParts);  // beyond its window, so this ends
   }
   return batch;
 }
@@ -117,7 +128,7 @@ bool Sessions::on_renewed(Session& session, Instant sent) {
   session.jeopardy_told = false;
   session.deadline = std::max(session.deadline, deadline_of(sent, session.ttl));
   session.certainty->set(session.deadline);
-  set_due(session, sent + session.ttl / kRenewParts);
+  set_due(session, sent + renewal_interval(session.ttl));
   watch(session);
   return true;
 }
@@ -152,7 +163,7 @@ bool Sessions::begin_ttl_change(Session& session, CallId call, uint64_t ttl_ms, 
   // As if a renewal with this TTL had given that deadline.
   session.good_sent = now - (deadline_of(now, ttl) - session.deadline);
   if (session.deadline != before) session.jeopardy_told = false;  // of the new deadline
-  set_due(session, session.good_sent + ttl / kRenewParts);
+  set_due(session, session.good_sent + renewal_interval(ttl));
   watch(session);
   return session.deadline != before;
 }
