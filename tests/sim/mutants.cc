@@ -13,7 +13,7 @@ namespace {
 constexpr auto kMutants = [] {
   constexpr size_t kAll = kOfPaxos.size() + kOfLeaseTime.size() + kOfTheLibrary.size() +
                           kOfTheStateMachine.size() + kOfSlices.size() + kOfNewCells.size() +
-                          kOfTenants.size();
+                          kOfTenants.size() + kOfBadDays.size();
   std::array<Mutant, kAll> all{};
   auto end = std::ranges::copy(kOfPaxos, all.begin()).out;
   end = std::ranges::copy(kOfLeaseTime, end).out;
@@ -21,6 +21,7 @@ constexpr auto kMutants = [] {
   end = std::ranges::copy(kOfTheStateMachine, end).out;
   end = std::ranges::copy(kOfSlices, end).out;
   end = std::ranges::copy(kOfNewCells, end).out;
+  end = std::ranges::copy(kOfBadDays, end).out;
   std::ranges::copy(kOfTenants, end);
   return all;
 }();

@@ -246,24 +246,22 @@ TEST_CASE("node: a renewal that waits for a close is answered when the leader st
   CHECK(code_of(bench.answers.commands.at(close)) == ErrorCode::kNotLeader);
 }
 
-TEST_CASE("node: of many leases renewed at once, only those whose end is proposed are waited for") {
-  // A process with many sessions renews all of them in one call and closes some all the time. Were
-  // the whole call judged anew whenever one close is through, it would meet the next one.
+TEST_CASE("node: of many leases renewed at once, only those that expire are waited for") {
+  // A process with many sessions renews all of them in one call and closes some all the time.
   Bench bench(3);
   const uint32_t leader = bench.elect();
   const auto client = bench.register_client(leader);
   const auto a = bench.open_lease(leader, client, 1, 10'000);
-  const auto b = bench.open_lease(leader, client, 2, 10'000);
+  const auto b = bench.open_lease(leader, client, 2, 500);
   const auto c = bench.open_lease(leader, client, 3, 10'000);
   for (uint32_t i = 0; i < 3; ++i) bench.disk_stalled[i] = i != leader;
-  bench.command(leader, make(client, 4, locks::CloseLease{b}));
-  bench.settle();
+  bench.pass_ms(550);  // b's expiry is proposed
   const ClientRef renewal = bench.renew(leader, {a, b, c});
   bench.settle();
   bench.command(leader, make(client, 5, locks::CloseLease{c}));  // after c was found alive
   bench.settle();
   REQUIRE_FALSE(bench.answers.renewals.contains(renewal));
-  // The first close gets through, the second doesn't.
+  // The expiry gets through, the close doesn't.
   bench.lost = [leader, held = 0](uint32_t from, uint32_t, const paxos::Message& message) mutable {
     const auto* accepted = std::get_if<paxos::Accepted>(&message);
     return from != leader && accepted != nullptr && !accepted->slots.empty() && held++ >= 2;
