@@ -61,6 +61,7 @@ cluster_tests = [
   ['daemon, where its data is', 'data_home_test.py', 300],
   ['daemon, named events in its log', 'log_events_test.py', 120],
   ['a client stays in its cell', 'own_cell_test.py', 180],
+  ['a client behind a thin link', 'thin_client_test.py', 300],
   ['TLS on links that cut the stream', 'tls_links_test.py', 300],
   ['TLS with certificates of other CAs', 'tls_certificates_test.py', 300],
   ['rules of access, bans', 'access_bans_test.py', 300],

@@ -34,7 +34,7 @@ def fixture_client(busy):
     leader = busy.wait_leader()
     changes = busy.value(leader, "leader_changes_total")
     client = holdfast.connect(busy.endpoints, timeout=PATIENCE)
-    with client.session(ttl=PATIENCE) as session, session.lock("innocent") as grant:
+    with client.session(ttl=10) as session, session.lock("innocent") as grant:
         yield client
         assert grant.held
     client.close()

@@ -3,6 +3,9 @@
 import json
 
 from cell import Cell, wait_for
+from secured import holdfast
+
+UNAVAILABLE = 69
 
 
 def move(cell, addresses):
@@ -55,3 +58,27 @@ def test_two_nodes_may_swap_their_addresses(cell):
     assert cell.lockctl("run", "ledger", "--", "true", endpoints=given).returncode == 0
     wait_for(lambda: roles(cell, given) == {1: "follower", 2: "leader", 3: "follower"},
              lambda: f"status shows {roles(cell, given)}")
+
+
+def test_a_machine_that_was_set_up_anew_gets_neither_holders_nor_new_clients(cell):
+    cell.wait_leader()
+    cell.wait_caught_up()
+    with (holdfast.connect(cell.endpoints, timeout=30) as client, client.session(ttl=30) as session,
+          session.lock("ledger") as grant, Cell(nodes=1, start=False) as stray):
+        ids = [cell.status()["cell"]]
+        cell.kill(1)
+        leader = cell.wait_leader()
+        stray.nodes[1].address = cell.nodes[1].address
+        stray.start()
+        stray.wait_leader()
+        ids.append(stray.status()["cell"])
+
+        cell.kill(leader)  # now only the stray cell has a leader
+        done = cell.lockctl("run", "-n", "ledger", "--", "echo", "ran")
+        assert (done.stdout, done.returncode) == ("", UNAVAILABLE), done.stderr
+        assert all(each in done.stderr for each in ids), done.stderr
+
+        cell.start(leader)
+        client.put("balance", b"1", guard=grant)
+        assert grant.held
+        assert stray.lockctl("-o", "json", "history").stdout.count("lease") == 0

@@ -2,6 +2,7 @@
 client_inc = include_directories('../include')
 client_core_sources = files(
   'core/agents.cc',
+  'core/cell_choice.cc',
   'core/core.cc',
   'core/handlers/acquiring.cc',
   'core/handlers/adopting.cc',
@@ -14,10 +15,12 @@ client_core_sources = files(
   'core/handlers/sending.cc',
   'core/handlers/stopping.cc',
   'core/holds.cc',
+  'core/lifeline.cc',
   'core/messages.cc',
   'core/numbers.cc',
   'core/outbox.cc',
   'core/router.cc',
+  'core/router_search.cc',
   'core/sessions.cc',
   'core/surveys.cc',
   'core/waits.cc',

@@ -166,6 +166,8 @@ TEST_CASE("client: a session that ends with its connection is not given past its
   const auto open = s.find<locks::OpenLease>();
   s.advance_with("a:1", static_cast<int64_t>(base::kDisconnectGraceMs) + 50);
   s.respond(open.request, locks::Answer(locks::LeaseOpened{{kLease}, 10'000, "secret", true}));
-  CHECK(s.failure(1) == Code::unavailable);
-  s.find<locks::CloseLease>();
+  CHECK(!s.completed(1));
+  s.respond(s.find<RenewRequest>().request, RenewResponse{{true}});
+  CHECK(std::get<Opened>(s.outcome(1)).deadline ==
+        local_deadline(s.now, ttl_of(base::kDisconnectGraceMs)));
 }

@@ -18,7 +18,7 @@ int64_t ms_until_a_silent_leader_is_dialled_anew(uint64_t ttl_ms, bool with_call
   if (with_call) read(s);
   const ConnectionId dead = s.open.at("b:1");
   int64_t waited_ms = 0;
-  for (; s.open.at("b:1") == dead && waited_ms < 10'000; waited_ms += 50) {
+  for (; !s.address_of(dead).empty() && waited_ms < 10'000; waited_ms += 50) {
     for (const Script::Sent& one : std::vector<Script::Sent>(s.sent)) {
       const bool is_question = std::holds_alternative<StatusRequest>(one.body);
       if (!is_question || s.address_of(one.connection) != "c:1") continue;

@@ -65,7 +65,8 @@ TEST_CASE("outbox: a mutation waits for the client's id, and a release overtakes
   Router router({"a:1"}, random);
   Calls calls;
   Numbers numbers;
-  Outbox outbox(calls, numbers, router);
+  Lifeline lifeline(router);
+  Outbox outbox(calls, numbers, router, lifeline);
   Op& acquire = calls.make(OpKind::kAcquire, 1, base::kNever);
   Op& release = calls.make(OpKind::kRelease, 2, base::kNever);
   outbox.submit(acquire);
@@ -102,9 +103,10 @@ TEST_CASE("router: it follows the node that says that it leads, until the connec
   router.seek(at_ms(1), fx);
   const ConnectionId connection = fx.connects.at(0).connection;
   router.on_connected(connection, at_ms(2));
-  CHECK(router.take_questions() == std::vector<uint32_t>{0});
+  CHECK(router.take_questions().size() == 1);
   CHECK(router.take_questions().empty());
-  router.on_status(0, {.cell = 1, .active = true}, {}, at_ms(3), fx);
+  router.on_status({0}, {.cell = 1, .active = true}, {}, at_ms(3), fx);
+  CHECK(!router.choose_cell(/*has_leases=*/false, {}, at_ms(3)));
   CHECK(router.leader() == connection);
   router.check_invariants();
   router.on_disconnected(connection, "cut", at_ms(4));

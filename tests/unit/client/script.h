@@ -27,7 +27,9 @@ class Script {
 
   explicit Script(std::vector<std::string> nodes = {"a:1", "b:1", "c:1"},
                   int64_t request_timeout_ms = 5000, uint64_t seed = 7, size_t crowd = kCrowd)
-      : core({std::move(nodes), base::Duration::from_ms(request_timeout_ms), crowd}, seed) {}
+      : core({nodes, base::Duration::from_ms(request_timeout_ms), crowd}, seed) {
+    for (std::string& address : nodes) members.push_back({members.size() + 1, std::move(address)});
+  }
 
   // -- the clock and the effects ------------------------------------------------------------------
   template <class Event>
@@ -203,15 +205,15 @@ class Script {
   base::Instant now = base::Instant{} + base::Duration::from_ms(1'000'000);
   Core core;
   std::vector<std::pair<ConnectionId, std::string>> connecting;
-  std::map<std::string, ConnectionId> open;
-  std::vector<Sent> sent;  // and neither answered nor dropped
+  std::map<std::string, ConnectionId> open;  // "a:1+" is a lifeline to a:1
+  std::vector<Sent> sent;                    // and neither answered nor dropped
   std::map<Ref, Outcome> outcomes;
   std::vector<SessionEvent> events;
   std::map<uint64_t, std::shared_ptr<Hold>> holds;  // by their first tokens
   std::set<ConnectionId> trusted, detours;
   bool shut_down = false;
   uint64_t cell = 1;            // whose nodes answer
-  std::vector<Member> members;  // what they say of the cell; empty: nothing
+  std::vector<Member> members;  // what they say of the cell
   uint64_t config_version = 0;
 
  private:
@@ -228,7 +230,7 @@ class Script {
     core.check_invariants();
     trusted.insert(fx.trusted.begin(), fx.trusted.end());
     for (auto& effect : fx.connects) {
-      connecting.emplace_back(effect.connection, effect.address);
+      connecting.emplace_back(effect.connection, effect.address + (effect.beside != 0 ? "+" : ""));
       if (effect.through_others) detours.insert(effect.connection);
     }
     for (auto& effect : fx.sends) sent.push_back({effect.connection, effect.request, *effect.body});

@@ -35,10 +35,11 @@ CoreState& Core::begin_event(Instant now) {
 void Core::end_event(Effects& fx) {
   CoreState& s = *state_;
   if (s.stop.is_over) return;
+  sending::choose_cell(s, fx);
+  s.lifeline.close_if_useless(s.now, fx);
   sending::leave_closed_connections(s, fx);
   releasing::release_converted(s, fx);
   sending::send_queued(s, fx);
-  renewing::renew_due(s, fx);
   sending::ask_nodes(s, fx);
   stopping::step(s, fx);
 }
@@ -158,7 +159,15 @@ void Core::shut_down(Instant now, Effects& fx) {
 // -- events ---------------------------------------------------------------------------------------
 
 void Core::on_connected(ConnectionId connection, Instant now, Effects& fx) {
-  begin_event(now).router.on_connected(connection, now);
+  sending::on_connected(begin_event(now), connection, fx);
+  end_event(fx);
+}
+
+void Core::on_progress(ConnectionId connection, Instant now, Effects& fx) {
+  CoreState& s = begin_event(now);
+  s.router.on_progress(connection, now);
+  if (s.lifeline.is(connection)) s.lifeline.on_progress(now);
+  if (connection == s.router.presumed_leader()) s.lifeline.on_bulk(now);
   end_event(fx);
 }
 
@@ -166,6 +175,7 @@ void Core::on_disconnected(ConnectionId connection, const std::string& why, Inst
                            Effects& fx) {
   CoreState& s = begin_event(now);
   s.router.on_disconnected(connection, why, now);
+  if (s.lifeline.is(connection)) s.lifeline.on_disconnected(now);
   if (!HF_MUTANT(calls_end_with_connection)) sending::leave_connection(s, connection, fx);
   end_event(fx);
 }
@@ -198,11 +208,10 @@ void Core::on_timer(Instant now, Effects& fx) {
 Instant Core::next_timer() const {
   const CoreState& s = *state_;
   if (s.stop.is_over) return base::kNever;
-  const Instant next =
-      std::min({s.calls.next_timer(), s.sessions.next_watch(), s.holds.next_timer(),
-                s.router.next_timer(), s.surveys.next_timer(), s.stop.until});
-  if (s.router.leader() == 0) return next;
-  return std::min({next, s.sessions.next_due(), s.outbox.next_timer()});
+  return std::min({s.calls.next_timer(), s.sessions.next_watch(), s.holds.next_timer(),
+                   s.router.next_timer(), s.lifeline.next_timer(), s.surveys.next_timer(),
+                   s.stop.until, s.lifeline.route() != 0 ? s.sessions.next_due() : base::kNever,
+                   s.router.leader() != 0 ? s.outbox.next_timer() : base::kNever});
 }
 
 // -- what is known --------------------------------------------------------------------------------

@@ -128,6 +128,8 @@ class Core {
 
   // -- events -------------------------------------------------------------------------------------
   void on_connected(ConnectionId connection, base::Instant now, Effects& fx);
+  // A part of a large answer has arrived. Before on_connected(): the TLS handshake begins.
+  void on_progress(ConnectionId connection, base::Instant now, Effects& fx);
   // Also: connecting failed. What was in flight there gets no response any more.
   void on_disconnected(ConnectionId connection, const std::string& why, base::Instant now,
                        Effects& fx);

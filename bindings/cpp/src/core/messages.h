@@ -108,6 +108,10 @@ struct BarrierRequest {};
 struct WhoamiRequest {};
 struct StatusRequest {
   bool verify = false;
+  // Not 0: the node answers when it knows a leader and its `news` isn't the one seen, or after
+  // this.
+  uint32_t wait_ms = 0;
+  uint64_t seen_news = 0;
 };
 struct TransferRequest {
   uint64_t to = 0;
@@ -204,7 +208,8 @@ struct StatusResponse {
   uint64_t cell_level = 0;
   std::vector<std::pair<uint64_t, std::string>> away;  // members that it has no link with, and why
   std::vector<std::pair<uint64_t, std::string>> certificates =
-      {};  // of members, as it has seen them
+      {};             // of members, as it has seen them
+  uint64_t news = 0;  // changes with the leader that it knows; 0: an older node, which can't wait
 };
 struct Transferred {
   uint64_t leader = 0;
@@ -283,6 +288,9 @@ struct Effects {
     std::string address;
     // Another cell answers at this address here: a trusted connection's node passes the calls on.
     bool through_others = false;
+    // Not 0: a socket of its own, to where this connection's goes, with the same certificate. With
+    // `through_others`, the node that answers there passes the calls on to its leader.
+    ConnectionId beside = 0;
   };
   struct Send {
     ConnectionId connection = 0;

@@ -39,9 +39,10 @@ constexpr size_t kOpKinds = static_cast<size_t>(OpKind::kAdopted) + 1;
 
 // -- what only some ops need ----------------------------------------------------------------------
 
-struct Opening {      // kOpen
+struct Opening {      // kOpen, and the kRenew that follows if its answer was late
   bool keep = false;  // the lease becomes a session
   bool renew_by_hand = false;
+  locks::LeaseOpened lease = {};  // once the cell has answered
 };
 struct Adoption {  // each step of an adoption: kAdopt, kRead, kRenew and kAdopted
   locks::LeaseOpened lease;
@@ -64,8 +65,8 @@ struct Renewal {                    // a kRenew of sessions
 struct Check {  // kCheck
   std::vector<Doubt> doubts;
 };
-struct Question {  // kQuestion
-  uint32_t node = 0;
+struct Question {       // kQuestion
+  uint32_t node = 0;    // kNoNode: at the end of the lifeline
   uint64_t survey = 0;  // 0: the router asks
 };
 
@@ -92,6 +93,7 @@ struct Op {
   // Outbox keeps these.
   bool queued = false;
   uint32_t attempts = 0;
+  size_t bytes = 0;             // of a command in flight
   ConnectionId connection = 0;  // in flight there; 0: not in flight
   RequestId in_flight = 0;
   base::Instant first_sent;
@@ -103,6 +105,10 @@ struct Op {
   bool gives_back() const {
     return kind == OpKind::kClose || kind == OpKind::kCancelWait || kind == OpKind::kRelease ||
            kind == OpKind::kForget;
+  }
+  bool may_get_large_answer() const {
+    return kind == OpKind::kRead || kind == OpKind::kReadAnywhere || kind == OpKind::kCheck ||
+           kind == OpKind::kTxn;
   }
   // Nobody counts on the leader's answer.
   bool is_for_anybody() const { return kind == OpKind::kReadAnywhere || kind == OpKind::kQuestion; }

@@ -14,6 +14,7 @@ Outbox::Queue& Outbox::enqueue(Op& op) {
   ++queued_;
   queued_mutations_ += op.is_mutation();
   if (op.kind == OpKind::kReadAnywhere) return for_anybody_;
+  if (op.kind == OpKind::kRenew) return renewing_;
   if (!op.is_mutation()) return reading_;
   return op.takes() ? taking_ : changing_;
 }
@@ -45,8 +46,13 @@ void Outbox::send_to_anybody(Instant now, Effects& fx) {
   if (anybody != 0) send(for_anybody_, anybody, now, fx);
 }
 
+void Outbox::send_renewals(Instant now, Effects& fx) {
+  if (!renewing_.empty() && lifeline_.route() != 0) send(renewing_, lifeline_.route(), now, fx);
+}
+
 void Outbox::send_to_leader(Instant now, Effects& fx) {
   send_anyway_at_ = kNever;
+  held_write_ = 0;
   if (numbers_.has_room()) full_since_ = kNever;
   for (Queue* queue : {&reading_, &changing_, &taking_}) send(*queue, router_.leader(), now, fx);
 }
@@ -65,6 +71,12 @@ bool Outbox::may_send(const Op& op, Instant now) {
   if (!op.is_mutation()) return true;
   if (!numbers_.client()) return false;
   if (op.gives_back()) return giving_ < kMaxUnderWay;
+  if (!op.takes() && bytes_ >= kMaxBytesUnderWay) {
+    held_write_ = op.id;
+    return false;
+  }
+  // A release may wait behind that write, and a later acquire must not overtake it.
+  if (held_write_ != 0 && op.id > held_write_) return false;
   // An op that has its number has its place at the cell.
   const bool has_room = op.number() != 0 || numbers_.has_room();
   // Without room and without an answer to wait for, the cell's refusal is the right answer.
@@ -89,6 +101,14 @@ void Outbox::transmit(Op& op, ConnectionId connection, base::Duration patience, 
   op.connection = connection;
   op.in_flight = (++last_request_ << kSlotBits) | op.slot;
   fx.sends.push_back({connection, op.in_flight, &op.request});
+  reads_ += op.may_get_large_answer();
+  if (op.kind == OpKind::kRenew) lifeline_.on_renewal_sent(connection, patience, now);
+  if (op.is_mutation()) {
+    op.bytes = locks::command_bytes(op.command());
+    burst_bytes_ += op.bytes;
+    if (!op.wait) bytes_ += op.bytes;
+    if (std::max(bytes_, burst_bytes_) >= kBulkBytes) lifeline_.on_bulk(now);
+  }
   if (op.is_for_anybody()) return;
   ++(op.wait ? waiting_ : ordinary_);
   if (op.is_mutation() && !op.wait) ++(op.gives_back() ? giving_ : using_);
@@ -99,6 +119,9 @@ void Outbox::land(Op& op) {
   HF_ASSERT(op.in_flight != 0);
   op.in_flight = 0;
   op.connection = 0;
+  reads_ -= op.may_get_large_answer();
+  if (!op.wait) bytes_ -= op.bytes;
+  burst_bytes_ = 0;
   if (op.is_for_anybody()) return;
   --(op.wait ? waiting_ : ordinary_);
   if (op.is_mutation() && !op.wait) --(op.gives_back() ? giving_ : using_);
@@ -114,13 +137,16 @@ void Outbox::check_invariants() const {
   size_t queued = 0;
   size_t in_flight = 0;
   size_t numbered = 0;
+  size_t bytes = 0;
   calls_.for_each([&](const Op& op) {
     HF_ASSERT(!op.queued || op.in_flight == 0);
     queued += op.queued;
     in_flight += op.in_flight != 0 && !op.is_for_anybody();
     numbered += op.number() != 0;
+    if (op.in_flight != 0 && !op.wait) bytes += op.bytes;
   });
   HF_ASSERT(queued == queued_);
+  HF_ASSERT(bytes == bytes_);
   HF_ASSERT(in_flight == waiting_ + ordinary_);
   HF_ASSERT(giving_ + using_ <= ordinary_);
   HF_ASSERT(numbered == numbers_.unanswered());

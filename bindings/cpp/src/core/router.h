@@ -1,8 +1,9 @@
 // Router: which nodes there are, which of them leads, and how to find that out quickly.
 //
-// With no leader known and somebody in need of one, it seeks: every 20 to 50 ms it connects to the
-// nodes that it isn't connected to and asks all others for their status, all at once, until one
-// says that it is the active leader. A follower's hint is followed at once, without a round.
+// With no leader known and somebody in need of one, it seeks: it connects to all nodes and asks
+// them for their status, all at once, until one says that it is the active leader. A node answers a
+// further question when it has news of a leader; an older node is asked every 20 to 50 ms. A
+// follower's hint is followed at once. cell_choice.h says what happens if the nodes show two cells.
 //
 // A member's address is the one that the nodes dial. On the client's side it may belong to another
 // cell, with the same node ids. So the first thing on every connection is a status question. A node
@@ -16,7 +17,8 @@
 // A leader may also fall silent with its connection open (a stopped process, a cut cable). When
 // something waits and nothing was heard for a while, the leader is asked for its status; if that
 // goes unanswered too, seeking begins, and what lies with the silent node stays there until another
-// one leads. A slow answer is thus never taken for a failure.
+// one leads. A slow answer is thus never taken for a failure. Doubt is quick, and costs little.
+// Hanging up throws away what is on its way, so it waits longer: see deadline().
 //
 // The nodes that a client was given may all leave the cell one day, and the last of them goes soon
 // after it has handed over. So the client knows the members in time: whoever leads is asked for
@@ -30,7 +32,7 @@
 #include <utility>
 #include <vector>
 
-#include "bindings/cpp/src/core/messages.h"
+#include "bindings/cpp/src/core/cell_choice.h"
 #include "lockcore/base/random.h"
 #include "lockcore/base/time.h"
 
@@ -48,11 +50,21 @@ constexpr base::Duration kMaxRound = base::Duration::from_ms(50);
 constexpr base::Duration kMinBackoff = base::Duration::from_ms(20);
 constexpr base::Duration kMaxBackoff = base::Duration::from_ms(500);
 constexpr base::Duration kMaxBackoffBesideLiving = base::Duration::from_ms(200);
+// While a node will tell of the next leader, an absent one is dialled less often: after this part
+// of the time that the leases have left, up to a limit.
+constexpr int64_t kQuietRedialParts = 8;
+constexpr base::Duration kMaxQuietRedial = base::Duration::from_ms(1000);
+constexpr uint32_t kNewsWaitMs = 2000;
+constexpr uint64_t kSeenNoLeader = 1;  // as StatusRequest::seen_news: any leader is news
+// For the connection, and again for the TLS handshake; twice as long after it has run out.
 constexpr base::Duration kConnectTimeout = base::Duration::from_ms(2000);
 // A connection whose status question goes unanswered for this long is made anew.
 constexpr base::Duration kDeadConnection = base::Duration::from_ms(3000);
 // The same while others name that node as the leader: leases may be waiting for it.
 constexpr base::Duration kDeafToLeader = base::Duration::from_ms(500);
+// What a byte takes at 1 Mbit/s. A node can't answer before the requests have arrived, and a tunnel
+// or a proxy hides how far they have come.
+constexpr base::Duration kThinLinkPerByte{8'000};
 // So many times the delay of an answer is added to the pause between rounds, up to a limit.
 constexpr int64_t kSlackPerDelay = 8;
 constexpr base::Duration kMaxSlack = base::Duration::from_ms(1000);
@@ -65,47 +77,33 @@ constexpr size_t kMaxNodes = 32;
 // Hints followed in a row without an answer from a leader: two confused nodes can't play ping-pong.
 constexpr int kMaxHops = 2;
 
-// A cell's id as people see it: 16 hex digits.
-std::string cell_text(uint64_t cell);
-
 class Router {
  public:
-  struct Node {
-    enum class State : uint8_t { kIdle, kConnecting, kUp, kBackingOff };
-    std::string address;
-    // Stands for the member that the cell lists at this address, while another member answers
-    // there: the two have moved, or the client's tunnel has that address. Never dialled directly.
-    bool is_displaced = false;
-    uint64_t id = 0;    // as it said itself; 0: not yet known
-    uint64_t cell = 0;  // the same
-    bool keep = true;   // it was configured, or is a member as far as is known
-    State state = State::kIdle;
-    ConnectionId connection = 0;  // 0 unless connecting or up
-    base::Instant since;          // of the connecting
-    base::Instant retry_at;       // while backing off
-    base::Duration backoff;
-    bool asked = false;                      // a status question is under way on `connection`
-    base::Instant asked_at;                  // the oldest of them
-    bool answered = false;                   // an earlier one was answered there
-    std::optional<base::Duration> quickest;  // of its answers
-    base::Duration delay;                    // of the last one, beyond that
-    std::string last_error;                  // why it couldn't be reached; empty: it could
-    std::string stranger;    // says which other cell answered at this address; empty: none did
-    bool is_detour = false;  // the last connection was to go through another node
-    std::optional<Failure> refusal;  // how the last attempt ended, if TLS or a ban ended it
-  };
+  using Node = KnownNode;
   // What waits for the leader's answers.
   struct Load {
     bool ordinary = false;
     bool queued = false;
   };
+  struct Needs {
+    base::Instant by = base::kNever;  // a lease or a call needs the leader; kNever: no lease
+    base::Instant leases_end = base::kNever;  // the most urgent one
+    bool has_lifeline = false;                // the leases don't depend on the router's connections
+    size_t upload_bytes = 0;                  // of unanswered commands
+  };
+  struct Question {
+    uint32_t node = 0;
+    StatusRequest request = {};
+  };
 
   Router(const std::vector<std::string>& endpoints, base::Random& random);
 
   // -- what is known ------------------------------------------------------------------------------
-  ConnectionId leader() const;                // 0: none, or it hasn't shown its cell yet
-  const std::string& leader_address() const;  // empty: none
-  ConnectionId anybody() const;               // to a node that is reached; 0: none is
+  ConnectionId leader() const;  // 0: none, or it hasn't shown its cell yet
+  // The same, or the leader that has fallen silent, until anything else is known. Null, 0: none.
+  const Node* presumed_node() const;
+  ConnectionId presumed_leader() const;
+  ConnectionId anybody() const;  // to a node that is reached; 0: none is
   uint64_t config_version() const { return config_version_; }  // of the members that it knows
   const std::vector<Node>& nodes() const { return nodes_; }
   // The node has answered on its present connection, and is of a cell that the client was given.
@@ -116,23 +114,26 @@ class Router {
   std::string complaint(base::Instant now) const;
 
   // Why waiting won't help: the leader, or every given node that is reached, turns this client
-  // away.
+  // away; or the endpoints show two cells, and none has served it so far.
   std::optional<Failure> refusal() const;
+  bool sees_two_cells() const { return sees_two_cells_; }
+  // When to give up a connection that owes an answer `since`. `limit` is for a near node.
+  base::Instant deadline(const Patience& patience, base::Instant since, base::Duration limit) const;
 
   // -- events -------------------------------------------------------------------------------------
   // Somebody needs a leader. Does nothing if there is one or one is sought.
   void seek(base::Instant now, Effects& fx);
   // Nobody needs a leader any more.
   void rest() { seeking_ = false; }
-  // A lease or a call needs the leader by then. kNever: there is no lease.
-  void set_needed_by(base::Instant when) { needed_by_ = when; }
+  void set_needs(const Needs& needs) { needs_ = needs; }
   void on_connected(ConnectionId connection, base::Instant now);
   void on_disconnected(ConnectionId connection, const std::string& why, base::Instant now);
   void on_turned_away(ConnectionId connection, const Failure& why, base::Instant now);
-  void on_asked(uint32_t node, base::Instant now);
-  // False: it leads another cell than the one that was known so far, and is followed.
-  bool on_status(uint32_t node, const StatusResponse& status, const Load& load, base::Instant now,
-                 Effects& fx);
+  void on_asked(const Question& question, base::Instant now);
+  void on_status(const Question& question, const StatusResponse& status, const Load& load,
+                 base::Instant now, Effects& fx);
+  // After each event: follows the leader of a new cell, if it may. True: it has left another cell.
+  bool choose_cell(bool has_leases, const Load& load, base::Instant now);
   void on_not_leader(ConnectionId connection, const base::Error& error, base::Instant now,
                      Effects& fx);
   // The leader has no majority, or refuses for another reason of its own: look around.
@@ -140,13 +141,17 @@ class Router {
   // Something was sent to the leader that should be answered, or its silence noticed, within
   // `patience`.
   void on_sent(base::Duration patience, base::Instant now);
-  void on_heard(ConnectionId connection, base::Instant now);
+  void on_idle();  // nothing waits for the leader's answers
+  void on_answer(ConnectionId connection, base::Duration took, base::Instant now);
+  void on_progress(ConnectionId connection, base::Instant now);  // see Core::on_progress
+  // Looks around. The leader's connection and its calls stay until another node leads.
+  void doubt_leader();
   // An answer of the leader's named this version of the membership.
   void on_config(uint64_t version);
   void on_timer(const Load& load, base::Instant now, Effects& fx);
   base::Instant next_timer() const;
   // The nodes to be asked for their status; the core sends the questions.
-  std::vector<uint32_t> take_questions() { return std::exchange(questions_, {}); }
+  std::vector<Question> take_questions() { return std::exchange(questions_, {}); }
 
   // Everybody, for a survey of the cell: connects to whom it isn't connected to.
   uint32_t add_node(const std::string& address, bool is_displaced = false);
@@ -154,48 +159,62 @@ class Router {
   // which is added.
   uint32_t find(uint64_t id, const std::string& address, uint64_t cell = 0);
   void connect(uint32_t node, base::Instant now, Effects& fx);
+  ConnectionId new_connection() { return ++last_connection_; }
   // Every connection is given up: the end.
   void close_all(Effects& fx);
 
   void check_invariants() const;
 
  private:
-  static constexpr uint32_t kNone = ~uint32_t{0};
-
-  uint32_t find_and_keep(uint64_t id, const std::string& address, uint64_t cell);
+  // router_search.cc
   void round(base::Instant now, Effects& fx);
-  void fail(Node& node, const std::string& why, base::Instant now);
-  void drop_silent(Node& node, const std::string& why, base::Instant now, Effects& fx);
-  bool is_own_cell(uint64_t cell) const;
+  base::Instant next_round() const;
+  base::Instant due_at(uint32_t node) const;
+  base::Instant redial_at(uint32_t node) const;
+  base::Instant hang_up_at(uint32_t node) const;
+  base::Instant deadline(const Patience& patience, base::Instant since, base::Duration limit,
+                         base::Duration generous, base::Instant leases_end) const;
+  bool is_named(uint32_t node) const;
+  void note_delay(Node& node, base::Instant now);
   bool admit(uint32_t node, const StatusResponse& status, base::Instant now, Effects& fx);
+  void note_named(uint32_t by, const StatusResponse& status, base::Instant now, Effects& fx);
+  void accept_leader(uint32_t node, const Load& load, base::Instant now);
+
+  // router.cc
+  uint32_t find_and_keep(uint64_t id, const std::string& address, uint64_t cell);
+  void fail(Node& node, const std::string& why, base::Instant now);
+  void hang_up(Node& node, const std::string& why, base::Instant now, Effects& fx);
+  bool is_own_cell(uint64_t cell) const;
   void take_hint(uint64_t id, const std::string& address, base::Instant now, Effects& fx);
   void follow(uint32_t node, base::Instant now);
   void lose_leader();
   void ask_leader();
-  void learn_members(const StatusResponse& status);
+  void hear_leader(base::Instant now);
+  void learn_members();
   bool any_up() const;
-  void note_delay(Node& node, base::Instant now);
-  base::Instant deadline(base::Instant since, base::Duration limit) const;
   base::Instant hint_until() const;
   void check_leader(const Load& load, base::Instant now);
 
   base::Random& random_;
   std::vector<Node> nodes_;
-  std::vector<uint32_t> questions_;
-  uint32_t leader_ = kNone;
-  uint32_t named_ = kNone;      // as the leader, by the last follower that answered
+  std::vector<Question> questions_;
+  uint32_t leader_ = kNoNode;
+  uint32_t doubted_ = kNoNode;  // led, and has fallen silent
+  uint32_t named_ = kNoNode;    // as the leader, by the last follower that answered
   size_t configured_ = 0;       // the first of nodes_, which are never forgotten
   bool members_known_ = false;  // as the present leader knows them
   uint64_t config_version_ = 0;
-  uint64_t cell_ = 0;         // of the last active leader; 0: not yet known
-  uint64_t given_cell_ = 0;   // of the configured node that was the last to answer
-  base::Ballot best_ballot_;  // the highest that an active leader named; never an older one again
+  ShownCell cell_;         // by the last active leader; an older ballot is never believed again
+  std::string objection_;  // against another cell that answers
+  bool sees_two_cells_ = false;
+  base::Instant choose_again_at_ = base::kNever;
   int hops_ = 0;
   bool seeking_ = false;
-  base::Instant next_round_;
+  base::Instant seeking_since_;
+  base::Instant next_round_;  // at the earliest
   base::Instant last_round_;
   base::Duration slack_;  // 0 unless the nodes are crowded
-  base::Instant needed_by_ = base::kNever;
+  Needs needs_;
   ConnectionId last_connection_ = 0;
 
   // The watch on the leader's silence.

@@ -101,6 +101,10 @@ class Sessions {
 
   // -- watching -----------------------------------------------------------------------------------
   base::Instant next_watch() const { return watch_.next(); }
+  // Of the session that is watched next; kNever: there is none.
+  base::Instant next_deadline() {
+    return watch_.empty() ? base::kNever : pool_.in_slot(watch_.first())->deadline;
+  }
   // The next session that is in jeopardy or past its deadline; null: none. One in jeopardy is
   // returned once per good renewal; one past its deadline until it is ended.
   Session* take_watched(base::Instant now);

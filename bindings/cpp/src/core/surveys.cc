@@ -116,7 +116,7 @@ void Surveys::fail_all(const Failure& why, Effects& fx) {
 
 Instant Surveys::next_timer() const {
   Instant next = kNever;
-  for (const Survey& survey : surveys_) next = std::min({next, survey.until, survey.next_step});
+  for (const Survey& survey : surveys_) next = std::min({next, end_of(survey), survey.next_step});
   return next;
 }
 
@@ -172,13 +172,26 @@ void Surveys::on_status(uint64_t id, uint32_t node, const StatusResponse& status
     return asked.request.reset();  // it has shown its cell, and gets the real question now
   }
   asked.status = status;
-  survey->until = std::min(survey->until, now + kSurveyWait);
+  survey->first_answer = std::min(survey->first_answer, now);
+  survey->round_trip = std::max(survey->round_trip, router_.nodes()[node].patience.round_trip());
   if (!counts) return;
   for (const auto& member : status.members) router_.find(member.id, member.address, status.cell);
 }
 
+Instant Surveys::end_of(const Survey& survey) const {
+  if (survey.first_answer == kNever) return survey.deadline;
+  Instant last = survey.first_answer + survey.round_trip * 2;
+  for (uint32_t i = 0; i < survey.nodes.size(); ++i) {
+    const Router::Node& node = router_.nodes()[i];
+    if (survey.nodes[i].status || node.connection == 0) continue;
+    const base::Duration round_trip = std::max(survey.round_trip, node.patience.round_trip());
+    last = std::max(last, std::max(survey.first_answer, node.patience.heard_at()) + round_trip * 2);
+  }
+  return std::min(survey.deadline, last + kSurveyWait);
+}
+
 bool Surveys::is_over(const Survey& survey, Instant now) const {
-  if (survey.until <= now) return true;
+  if (end_of(survey) <= now) return true;
   bool answered = false;
   for (uint32_t i = 0; i < router_.nodes().size(); ++i) {
     if (i >= survey.nodes.size()) return false;  // just heard of

@@ -11,7 +11,8 @@
 
 namespace holdfast::client {
 
-// A survey waits this long for the others after the first node answered.
+// A survey waits this long for the others after the first node answered, or after their last sign
+// of life, and two round trips more.
 constexpr base::Duration kSurveyWait = base::Duration::from_ms(1000);
 constexpr base::Duration kSurveyStep = base::Duration::from_ms(20);
 
@@ -44,12 +45,15 @@ class Surveys {
     uint64_t id = 0;
     Ref ref = 0;
     StatusRequest request;
-    base::Instant until;  // the deadline, or soon after the first answer
+    base::Instant deadline;
     base::Instant next_step;
     std::vector<Asked> nodes;  // parallel to the router's
+    base::Instant first_answer = base::kNever;
+    base::Duration round_trip = {};  // to the farthest node that has answered
   };
 
   void step(Survey& survey, base::Instant now, Effects& fx, std::vector<Question>& questions);
+  base::Instant end_of(const Survey& survey) const;
   bool is_over(const Survey& survey, base::Instant now) const;
   Outcome outcome_of(const Survey& survey, base::Instant now) const;
 

@@ -51,7 +51,8 @@ class BoottimeTimer {
   void on_readable() {
     uint64_t expirations = 0;
     if (read(fd_, &expirations, sizeof expirations) < 0) return;
-    if (rpc::boottime_now() < armed_) return rpc::arm_timerfd(fd_, armed_);
+    // It may be early. Then the engine arms it anew, unless nothing waits for that instant any
+    // more.
     armed_ = base::kNever;
     on_time_();
   }
@@ -212,6 +213,7 @@ void Engine::retire(std::unique_ptr<Engine> engine) {
 // -- the loop -------------------------------------------------------------------------------------
 
 bool Engine::end_turn() {
+  outside_->transport.note_progress();
   if (!outside_->transport.has_events()) return false;
   take_events();
   return true;
@@ -227,6 +229,10 @@ void Engine::take_events() {
     } else if (auto* connected = std::get_if<Transport::Connected>(&event)) {
       with_core([&](Core& core, Instant now, Effects& fx) {
         core.on_connected(connected->connection, now, fx);
+      });
+    } else if (auto* progress = std::get_if<Transport::Progress>(&event)) {
+      with_core([&](Core& core, Instant now, Effects& fx) {
+        core.on_progress(progress->connection, now, fx);
       });
     } else {
       auto& gone = std::get<Transport::Disconnected>(event);
@@ -245,9 +251,7 @@ void Engine::on_time() noexcept {
 
 void Engine::carry_out() {
   for (ConnectionId connection : effects_.trusted) outside_->transport.trust(connection);
-  for (const Effects::Connect& effect : effects_.connects) {
-    outside_->transport.connect(effect.connection, effect.address, effect.through_others);
-  }
+  for (const Effects::Connect& effect : effects_.connects) outside_->transport.connect(effect);
   for (const Effects::Send& effect : effects_.sends) {
     outside_->transport.send(effect.connection, effect.request, *effect.body);
   }

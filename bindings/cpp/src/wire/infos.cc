@@ -144,6 +144,7 @@ Response status_of(wire::NodeStatus::Reader from) {
   }
   to.config_version = from.getConfigVersion();
   to.cell_level = from.getCellLevel();
+  to.news = from.getLeaderNews();
   return to;
 }
 

@@ -11,6 +11,8 @@ namespace holdfast::client {
 namespace {
 
 constexpr uint64_t kSnapshotReadBytes = 512 * 1024;
+// A smaller part of a message is no progress: any status answer may come in two packets.
+constexpr size_t kLeastProgressBytes = 4096;
 constexpr uint64_t kFlightMask = (1u << 24) - 1;  // of a RequestId: the core's op slot
 
 std::string text_of(const kj::Exception& error) {
@@ -49,6 +51,12 @@ std::optional<CallFailed> refuse_size(const Request& request) {
                         std::to_string(base::kMaxNameBytes)};
 }
 
+void fill_renewal(const RenewRequest& renew, wire::Cell::RenewParams::Builder to) {
+  to.setClient(renew.client.value);
+  auto leases = to.initLeases(static_cast<unsigned>(renew.leases.size()));
+  for (unsigned i = 0; i < leases.size(); ++i) leases.set(i, renew.leases[i].value);
+}
+
 }  // namespace
 
 // -- capabilities ---------------------------------------------------------------------------------
@@ -80,9 +88,10 @@ void Transport::send(ConnectionId connection, RequestId id, const Request& body)
   drop(flight.request);
   flight.request = id;
   if (auto refused = refuse_size(body)) return events_.push_back(Arrived{id, std::move(*refused)});
-  if (const auto* command = std::get_if<locks::Command>(&body); command && link->second.tells) {
+  if ((link->second.tells && std::holds_alternative<locks::Command>(body)) ||
+      (link->second.tells_renewals && std::holds_alternative<RenewRequest>(body))) {
     flight.told_on = connection;
-    return tell(link->second, id, command);
+    return tell(link->second, id, &body);
   }
   flight.promise =
       call(link->second, id, body).eagerlyEvaluate([this, connection, id](kj::Exception&& error) {
@@ -98,12 +107,16 @@ void Transport::drop(RequestId id) {
   flight = {};
 }
 
-// Without a command it tells that nobody waits for the answer any more.
-void Transport::tell(Link& link, RequestId id, const locks::Command* command) {
+// Without a body it tells that nobody waits for the answer any more.
+void Transport::tell(Link& link, RequestId id, const Request* body) {
   capnp::MallocMessageBuilder message(locks::codec::scratch());
   auto told = message.initRoot<wire::Told>();
   told.setTag(id);
-  if (command != nullptr) locks::codec::fill_command(*command, told.initCommand());
+  if (const auto* command = std::get_if<locks::Command>(body)) {
+    locks::codec::fill_command(*command, told.initCommand());
+  } else if (const auto* renew = std::get_if<RenewRequest>(body)) {
+    fill_renewal(*renew, told.initRenew().initAs<wire::Cell::RenewParams>());
+  }
   link.client->tell(message);
 }
 
@@ -114,8 +127,24 @@ void Transport::on_told(ConnectionId connection, capnp::MessageReader& message) 
   // A command that was dropped may have been answered meanwhile.
   if (slot >= flights_.size() || flights_[slot].request != id) return;
   if (flights_[slot].told_on != connection) return;
-  events_.push_back(Arrived{id, rpc::read_answer(told.getAnswer())});
+  if (told.hasRenewed()) {
+    events_.push_back(Arrived{id, renewed(told.getRenewed().getAs<wire::Cell::RenewResults>())});
+  } else {
+    events_.push_back(Arrived{id, rpc::read_answer(told.getAnswer())});
+  }
   flights_[slot] = {};
+}
+
+void Transport::note_progress() {
+  for (auto& [id, link] : links_) {
+    if (link.client.get() == nullptr) continue;
+    const size_t bytes = link.client->stream().input().size();
+    if (std::exchange(link.partial_bytes, bytes) == bytes || bytes < kLeastProgressBytes) continue;
+    // The links that this one carries wait behind the same message.
+    for (const auto& [other, each] : links_) {
+      if (other == id || each.carrier == id) events_.push_back(Progress{other});
+    }
+  }
 }
 
 void Transport::take_events(std::vector<Event>& events) {
@@ -126,7 +155,7 @@ void Transport::take_events(std::vector<Event>& events) {
 void Transport::fail(ConnectionId connection, RequestId id, const kj::Exception& error) {
   // The way behind the node in between has no end of its own that could be watched.
   const auto link = links_.find(connection);
-  if (link != links_.end() && link->second.carrier != 0 &&
+  if (link != links_.end() && link->second.is_relayed &&
       error.getType() == kj::Exception::Type::DISCONNECTED) {
     link->second.broken->reject(kj::cp(error));
   }
@@ -247,9 +276,7 @@ struct Transport::Call {
   }
   kj::Promise<void> operator()(const RenewRequest& renew) {
     auto request = link.cell.renewRequest();
-    request.setClient(renew.client.value);
-    auto leases = request.initLeases(static_cast<unsigned>(renew.leases.size()));
-    for (unsigned i = 0; i < leases.size(); ++i) leases.set(i, renew.leases[i].value);
+    fill_renewal(renew, request);
     return then(request.send(), [](auto&& results) { return renewed(results); });
   }
   kj::Promise<void> operator()(const DescribeRequest& describe) {
@@ -366,6 +393,8 @@ struct Transport::Call {
   kj::Promise<void> operator()(const StatusRequest& status) {
     auto request = link.cell.statusRequest();
     request.setVerify(status.verify);
+    request.setWaitMs(status.wait_ms);
+    request.setSeenNews(status.seen_news);
     return then(request.send(), [&owner = transport, &asked = link](auto&& results) {
       asked.heard = ++owner.last_heard_;
       return status_of(results.getStatus());

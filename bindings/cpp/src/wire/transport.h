@@ -1,5 +1,5 @@
-// Transport: the core's connections and requests as Cap'n Proto calls. Commands are told one way
-// instead where the node agrees, which costs both sides much less.
+// Transport: the core's connections and requests as Cap'n Proto calls. Commands and renewals are
+// told one way instead where the node agrees, which costs both sides much less.
 //
 // Nothing that arrives is handed to the core at once: it is put aside as plain data, and the engine
 // takes it at the end of the loop's turn. By then no promise of ours is running, so the core may
@@ -38,18 +38,22 @@ class Transport {
     RequestId request = 0;
     Response response;
   };
-  using Event = std::variant<Arrived, Connected, Disconnected>;
+  struct Progress {  // see Core::on_progress
+    ConnectionId connection = 0;
+  };
+  using Event = std::variant<Arrived, Connected, Disconnected, Progress>;
 
   Transport(rpc::UvEventPort& port, LinkSetup setup) : port_(port), setup_(std::move(setup)) {}
 
-  // `through_others`: a node of another cell answers at this address, so it isn't dialled.
-  void connect(ConnectionId connection, const std::string& address, bool through_others = false);
+  void connect(const Effects::Connect& wanted);
   // The node of this link has shown the client's cell: it may pass calls on for other links.
   void trust(ConnectionId connection);
   void close(ConnectionId connection);
   void send(ConnectionId connection, RequestId request, const Request& body);
   void drop(RequestId request);
 
+  // At the end of each turn: makes an event for each link on which a large answer has grown.
+  void note_progress();
   // What has happened since the last call, in order. Swaps, so that the memory is kept.
   void take_events(std::vector<Event>& events);
   bool has_events() const { return !events_.empty(); }
@@ -58,13 +62,17 @@ class Transport {
   struct Link {
     bool is_up() const { return client.get() != nullptr || carrier != 0; }
 
+    ConnectionId id = 0;
     // One of these two once it is up.
     kj::Own<rpc::Client> client;
-    ConnectionId carrier = 0;                   // the link whose node passes this one's calls on
-    bool is_local = false;                      // to a unix socket
-    bool is_reached = false;                    // by dialling
-    bool is_trusted = false;                    // see trust()
-    bool tells = false;                         // known before the core sends its first command
+    ConnectionId carrier = 0;  // the link whose node passes this one's calls on
+    bool is_local = false;     // to a unix socket
+    bool is_reached = false;   // by dialling
+    bool is_trusted = false;   // see trust()
+    bool tells = false;        // known before the core sends its first command
+    bool tells_renewals = false;
+    bool is_relayed = false;                    // a node in between passes its calls on
+    size_t partial_bytes = 0;                   // of an incomplete message, at the last look
     rpc::TlsMode tls = rpc::TlsMode::kUnknown;  // of its node
     rpc::Address address;                       // that was dialled
     rpc::TlsContext files;                      // with which it was dialled, if with TLS
@@ -78,7 +86,7 @@ class Transport {
   // One per op slot of the core, which has at most one request under way per slot.
   struct Flight {
     RequestId request = 0;
-    ConnectionId told_on = 0;             // of a command that was told
+    ConnectionId told_on = 0;             // of a request that was told
     kj::Promise<void> promise = nullptr;  // of a call
   };
   struct Call;
@@ -87,6 +95,7 @@ class Transport {
   // transport_links.cc
   bool stays_on_socket() const;
   kj::Promise<Way> find_way(Link& link, const std::string& address);
+  kj::Promise<Way> dial_beside(Link& link, ConnectionId beside, bool through_others);
   kj::Promise<Way> dial(Link& link, const rpc::Address& address);
   kj::Promise<kj::Own<rpc::BufferedStream>> secure(kj::Own<rpc::BufferedStream> stream,
                                                    const rpc::TlsContext& files,
@@ -99,7 +108,7 @@ class Transport {
   // transport.cc
   wire::ClientRecord::Client& capability_of(Link& link, uint64_t client);
   wire::Operator::Client& operated(Link& link);
-  void tell(Link& link, RequestId request, const locks::Command* command);
+  void tell(Link& link, RequestId request, const Request* body);
   void on_told(ConnectionId connection, capnp::MessageReader& message);
   kj::Promise<void> call(Link& link, RequestId request, const Request& body);
   kj::Promise<void> mutate(Link& link, RequestId request, const locks::Command& command);

@@ -56,11 +56,13 @@ struct Transport::Way {
   wire::Operator::Client operated = nullptr;
 };
 
-void Transport::connect(ConnectionId id, const std::string& address, bool through_others) {
+void Transport::connect(const Effects::Connect& wanted) {
+  const ConnectionId id = wanted.connection;
   Link& link = links_[id];
+  link.id = id;
   auto broken = kj::newPromiseAndFulfiller<void>();
   link.broken = kj::mv(broken.fulfiller);
-  link.is_local = address.starts_with("unix:");
+  link.is_local = wanted.address.starts_with("unix:");
   // The node of a socket tells whether this client may dial others itself, so it is heard first.
   const auto awaits_socket = [this, &link] {
     return !link.is_local && std::ranges::any_of(links_, [](const auto& each) {
@@ -68,8 +70,11 @@ void Transport::connect(ConnectionId id, const std::string& address, bool throug
     });
   };
   link.task = while_true(port_.timer(), awaits_socket, kTryOtherWayAfter)
-                  .then([this, &link, address, through_others] {
-                    return through_others ? pass_through(address) : find_way(link, address);
+                  .then([this, &link, wanted] {
+                    if (wanted.beside != 0)
+                      return dial_beside(link, wanted.beside, wanted.through_others);
+                    return wanted.through_others ? pass_through(wanted.address)
+                                                 : find_way(link, wanted.address);
                   })
                   .then([this, id, &link](Way&& way) {
                     return way.carrier != 0 ? ride(id, link, kj::mv(way))
@@ -151,15 +156,30 @@ kj::Promise<Transport::Way> Transport::find_way(Link& link, const std::string& t
   return direct.exclusiveJoin(kj::mv(other));
 }
 
+// A7: it shows the certificate of the other link, since the files may bear another name by now.
+kj::Promise<Transport::Way> Transport::dial_beside(Link& link, ConnectionId beside,
+                                                   bool through_others) {
+  auto other = links_.find(beside);
+  const bool rides = other != links_.end() && other->second.carrier != 0;
+  if (rides) other = links_.find(other->second.carrier);
+  if (other == links_.end()) return link_ended("the connection to the leader is gone");
+  link.is_relayed = rides || through_others;
+  link.is_local = other->second.is_local;
+  link.files = other->second.files;
+  return dial(link, other->second.address);
+}
+
 kj::Promise<Transport::Way> Transport::dial(Link& link, const rpc::Address& address) {
   link.address = address;
   return rpc::dial(port_, address)
       .then([this, &link](kj::Own<rpc::BufferedStream> stream) -> kj::Promise<Way> {
         link.is_reached = true;
         if (link.is_local || !setup_.credentials) return Way{kj::mv(stream)};
-        auto guard = without_fork();
-        link.files = setup_.credentials->current();
-        guard.unlock();
+        events_.push_back(Progress{link.id});
+        if (!link.files.openssl) {
+          const auto guard = without_fork();
+          link.files = setup_.credentials->current();
+        }
         return secure(kj::mv(stream), link.files, link.address.host)
             .then([](kj::Own<rpc::BufferedStream> secured) { return Way{kj::mv(secured)}; });
       });
@@ -233,6 +253,7 @@ kj::Promise<Transport::Way> Transport::pass_through(const std::string& address) 
 // These two last as long as the link.
 kj::Promise<void> Transport::ride(ConnectionId id, Link& link, Way way) {
   link.carrier = way.carrier;
+  link.is_relayed = true;
   link.cell = kj::mv(way.cell);
   link.operated = kj::mv(way.operated);
   events_.push_back(Connected{id});
@@ -245,15 +266,17 @@ kj::Promise<void> Transport::serve(ConnectionId id, Link& link,
   auto request = link.client->bootstrap().castAs<wire::Holdfast>().enterRequest();
   request.setProtocol(wire::PROTOCOL_VERSION);
   request.setLibrary(("holdfast-cpp " + std::string(version())).c_str());
-  request.setTells(true);
+  request.setTells(!link.is_relayed);
   link.client->set_on_told([this, id](capnp::MessageReader& message) { on_told(id, message); });
   auto entered = request.send();
   link.cell = entered.getCell();  // calls on it are sent along with enter()
+  if (link.is_relayed) link.cell = link.cell.leaderRequest().send().getCell();
   events_.push_back(Connected{id});
   auto refused = entered.then([this, &link](auto&& results) -> kj::Promise<void> {
     if (results.getProtocol() < 1) return KJ_EXCEPTION(FAILED, "speaks no common protocol");
     link.heard = ++last_heard_;
     link.tells = results.getTells();
+    link.tells_renewals = link.tells && results.getTellsRenewals();
     link.tls = rpc::read_tls_mode(results.getTls());
     // Also while the local node restarts: under another name the leases would be lost.
     if (link.is_local) {

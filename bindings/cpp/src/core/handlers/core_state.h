@@ -27,11 +27,12 @@ struct CoreState {
 
   Router router{options.endpoints, random};  // which node leads, and whether it is of our cell
   Surveys surveys{router};                   // the status of all members
+  Lifeline lifeline{router};                 // the way of renewals past bulk (G11)
   Sessions sessions;                         // renewals and local deadlines (G4)
   Calls calls;                               // the ops under way, and their timers
   Numbers numbers;                           // exactly once (G7)
-  Outbox outbox{calls, numbers, router};     // what is sent when; room at the cell
-  Agents agents{random};                     // the numbers of agents and holders
+  Outbox outbox{calls, numbers, router, lifeline};    // what is sent when; room at the cell
+  Agents agents{random};                              // the numbers of agents and holders
   Waits waits{calls, outbox, agents, options.crowd};  // acquires that are kept back
   Holds holds{agents};                                // whether a grant is still held (G4)
 

@@ -14,12 +14,17 @@ Failure out_of_time(const CoreState& s, const Op& op) {
   if (auto refusal = s.router.refusal(); refusal && !may_happen) return std::move(*refusal);
   const std::string unknown = may_happen ? "; the outcome is unknown" : "";
   // If the op is unsent although there is a leader, it waits behind one that has no answer.
-  const ConnectionId leader = s.router.leader();
-  if (leader == 0 || (op.in_flight != 0 && op.connection != leader)) {
+  // A leader that is doubted during a large transfer is more likely slow than gone.
+  const KnownNode* node = s.router.presumed_node();
+  const bool is_transfer =
+      node != nullptr && (node->is_mid_answer || s.outbox.bytes_in_flight() >= kBulkBytes);
+  const ConnectionId leader = is_transfer ? node->connection : s.router.leader();
+  if (leader == 0 ||
+      (op.in_flight != 0 && op.connection != leader && !s.lifeline.is(op.connection))) {
     return {Code::unavailable,
             "no active leader was found in time (" + s.router.complaint(s.now) + ")" + unknown};
   }
-  const std::string& address = s.router.leader_address();
+  const std::string& address = node->address;
   return {op.is_mutation() ? Code::unavailable : Code::timeout,
           "the leader (" + address + ") did not answer in time" + unknown,
           {{"leader", address}}};
@@ -49,6 +54,7 @@ void on_wait_over(CoreState& s, Op& op, Effects& fx) {
 
 void on_deadline(CoreState& s, Op& op, Effects& fx) {
   if (op.kind == OpKind::kAdopted) return adopting::on_usable(s, op, fx);
+  if (op.kind == OpKind::kRenew && op.find<Opening>()) return leasing::give_up_opened(s, op, fx);
   if (op.may_queue()) return on_wait_over(s, op, fx);
   if (op.ref != 0 && is_owed(op)) {
     // The lease of a release is still being renewed, so its hold would stay for ever.

@@ -35,6 +35,23 @@ void abandon(CoreState& s, Session& session, SessionEvent event, const Failure& 
   s.sessions.let_go(session.id);
 }
 
+base::Duration ttl_counted_by(const Opening& opening) {
+  return counted_ttl(opening.lease.ttl_ms, opening.keep && opening.lease.drop_on_disconnect);
+}
+
+void hand_out(CoreState& s, Op& op, base::Instant since, Effects& fx) {
+  const Opening& opening = *op.find<Opening>();
+  const locks::LeaseOpened& lease = opening.lease;
+  const base::Instant deadline = local_deadline(since, ttl_counted_by(opening));
+  if (op.ref == 0 || deadline <= s.now) {
+    give_up_opened(s, op, fx);
+  } else if (opening.keep) {
+    s.conclude(op, s.sessions.add(lease, since, opening.renew_by_hand, s.now).opened(lease), fx);
+  } else {
+    s.conclude(op, Opened{0, lease.lease, lease.secret, lease.ttl_ms, deadline}, fx);
+  }
+}
+
 }  // namespace
 
 void open(CoreState& s, Ref ref, OpenCall call) {
@@ -50,20 +67,32 @@ void open(CoreState& s, Ref ref, OpenCall call) {
 }
 
 void on_opened(CoreState& s, Op& op, const locks::LeaseOpened& lease, Effects& fx) {
-  const Opening& opening = *op.find<Opening>();
+  Opening& opening = *op.find<Opening>();
+  opening.lease = lease;
   const base::Instant since = HF_MUTANT(open_counts_from_retry) ? op.last_sent : op.first_sent;
-  const base::Instant deadline =
-      local_deadline(since, counted_ttl(lease.ttl_ms, opening.keep && lease.drop_on_disconnect));
-  if (op.ref == 0 || deadline <= s.now) {
-    // Nobody can use the lease. Closing it spares others the wait for its end.
-    const base::Instant until = surely_over(s, ttl_of(lease.ttl_ms));
-    s.submit(OpKind::kClose, 0, 0, until, locks::CloseLease{lease.lease, {}});
-    s.conclude(op, Failure{Code::unavailable, "the lease was opened too late"}, fx);
-  } else if (opening.keep) {
-    s.conclude(op, s.sessions.add(lease, since, opening.renew_by_hand, s.now).opened(lease), fx);
-  } else {
-    s.conclude(op, Opened{0, lease.lease, lease.secret, lease.ttl_ms, deadline}, fx);
-  }
+  const bool is_late = s.now - since > ttl_counted_by(opening) / 2;
+  if (op.ref == 0 || !is_late || HF_MUTANT(late_open_is_not_renewed))
+    return hand_out(s, op, since, fx);
+  // G4: slow disks have used up what the client may count on. A renewal needs no disk (L1).
+  Op& renewal = s.submit(OpKind::kRenew, std::exchange(op.ref, 0), 0, op.deadline,
+                         RenewRequest{{lease.lease}, s.numbers.client()});
+  renewal.context = opening;
+  s.finish(op, fx);
+}
+
+void on_first_renewal(CoreState& s, Op& op, const RenewResponse& response, base::Instant sent,
+                      Effects& fx) {
+  if (response.has_one_alive()) return hand_out(s, op, sent, fx);
+  if (response.refusal) complete(op, to_failure(*response.refusal), fx);
+  give_up_opened(s, op, fx);
+}
+
+// Nobody can use the lease. Closing it spares others the wait for its end.
+void give_up_opened(CoreState& s, Op& op, Effects& fx) {
+  const locks::LeaseOpened& lease = op.find<Opening>()->lease;
+  const base::Instant until = surely_over(s, ttl_of(lease.ttl_ms));
+  s.submit(OpKind::kClose, 0, 0, until, locks::CloseLease{lease.lease, {}});
+  s.conclude(op, Failure{Code::unavailable, "the lease was opened too late"}, fx);
 }
 
 void close(CoreState& s, Ref ref, const LeaseName& name, std::string note, Effects& fx) {

@@ -7,6 +7,10 @@ namespace holdfast::client::leasing {
 
 void open(CoreState& s, Ref ref, OpenCall call);
 void on_opened(CoreState& s, Op& op, const locks::LeaseOpened& lease, Effects& fx);
+// If a lease was opened late, its caller gets it after a renewal. Otherwise it is given up.
+void on_first_renewal(CoreState& s, Op& op, const RenewResponse& response, base::Instant sent,
+                      Effects& fx);
+void give_up_opened(CoreState& s, Op& op, Effects& fx);
 void close(CoreState& s, Ref ref, const LeaseName& name, std::string note, Effects& fx);
 void detach(CoreState& s, SessionId id, Effects& fx);
 // Does nothing if the session has ended, or if `id` is 0.

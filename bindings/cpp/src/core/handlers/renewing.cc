@@ -60,14 +60,19 @@ void renew_all(CoreState& s, Ref ref, Effects& fx) {
 }
 
 void renew_due(CoreState& s, Effects& fx) {
-  const ConnectionId leader = s.router.leader();
-  while (leader != 0 && s.sessions.next_due() <= s.now) {
+  while (s.sessions.next_due() <= s.now && s.lifeline.route() != 0) {
     Sessions::Batch batch = s.sessions.take_due(s.now);
-    Op& op = s.make(OpKind::kRenew, 0, 0, base::kNever);
-    op.request = RenewRequest{std::move(batch.leases), s.numbers.client()};
-    op.context = Renewal{std::move(batch.sessions)};
     const auto patience = std::clamp(batch.least_ttl / kPatienceParts, kMinPatience, kPatience);
-    s.outbox.transmit(op, leader, patience, s.now, fx);
+    const auto send = [&](Sessions::Batch sent, ConnectionId connection) {
+      Op& op = s.make(OpKind::kRenew, 0, 0, base::kNever);
+      op.request = RenewRequest{std::move(sent.leases), s.numbers.client()};
+      op.context = Renewal{std::move(sent.sessions)};
+      s.outbox.transmit(op, connection, patience, s.now, fx);
+    };
+    // Either connection may have died without a word.
+    const ConnectionId leader = s.router.presumed_leader();
+    if (leader != 0 && s.lifeline.is_late(patience, s.now)) send(batch, leader);
+    send(std::move(batch), s.lifeline.route());
   }
 }
 

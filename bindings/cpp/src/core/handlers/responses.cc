@@ -188,27 +188,28 @@ void on_answer(CoreState& s, Op& op, locks::Answer& answer, Effects& fx) {
   s.conclude(op, Failure{Code::internal, "the cell's answer doesn't fit the question"}, fx);
 }
 
-// Another cell leads at these addresses: a restored one, or one that was founded anew. Our numbers,
-// client id and leases mean nothing there, or they are somebody else's.
-void leave_cell(CoreState& s, Effects& fx) {
-  s.sessions.for_each_alive([&](const Session& session) {
-    leasing::lose(s, session.id, {Code::lease_lost, "another cell answers at its addresses"}, fx);
-  });
-  s.numbers.set_client({});
-  const Failure gone{Code::unavailable, "another cell answers now; the outcome is unknown"};
-  s.calls.for_each([&](Op& op) {
-    const bool is_unsent_open = op.kind == OpKind::kOpen && op.number() == 0;
-    if (!is_unsent_open && op.kind != OpKind::kRead && !op.is_for_anybody())
-      s.conclude(op, gone, fx);
-  });
-}
-
 void on_status(CoreState& s, Op& op, const StatusResponse& status, Effects& fx) {
   const auto [node, survey] = *op.find<Question>();
-  const bool is_same_cell = s.router.on_status(node, status, s.outbox.load(), s.now, fx);
-  s.surveys.on_status(survey, node, status, s.now);
+  if (node == kNoNode) {
+    s.lifeline.on_status(status, s.now, fx);
+    if (s.lifeline.is_ready()) sending::on_lifeline_ready(s, fx);
+  } else {
+    const Router::Question question{node, std::get<StatusRequest>(op.request)};
+    s.router.on_status(question, status, s.outbox.load(), s.now, fx);
+    s.surveys.on_status(survey, node, status, s.now);
+  }
   s.finish(op, fx);
-  if (!is_same_cell) leave_cell(s, fx);
+}
+
+// Returns the router's connection that the response tells of, or else the lifeline.
+ConnectionId on_lifeline_response(CoreState& s, const Op& op, const Response& response,
+                                  ConnectionId from, Effects& fx) {
+  s.lifeline.on_answer(s.now - op.last_sent, s.now);
+  const bool is_good = std::holds_alternative<RenewResponse>(response) ||
+                       std::holds_alternative<StatusResponse>(response);
+  const ConnectionId leader = s.lifeline.is_ready() ? s.router.presumed_leader() : 0;
+  if (!is_good) s.lifeline.close(s.now, fx);
+  return leader != 0 ? leader : from;
 }
 
 void on_renewed(CoreState& s, Op& op, const RenewResponse& response, Effects& fx) {
@@ -216,6 +217,7 @@ void on_renewed(CoreState& s, Op& op, const RenewResponse& response, Effects& fx
   // G4: the lease counts from the sending of the attempt that was answered.
   const base::Instant sent = HF_MUTANT(deadline_from_answer) ? s.now : op.last_sent;
   if (op.find<Adoption>() && response.has_one_alive()) return adopting::on_renewed(s, op, sent, fx);
+  if (op.find<Opening>()) return leasing::on_first_renewal(s, op, response, sent, fx);
   renewing::on_renewed(s, op, response, sent, fx);
 }
 
@@ -231,12 +233,17 @@ void on_result(CoreState& s, Op& op, Response& response, Effects& fx) {
 }  // namespace
 
 void on_response(CoreState& s, Op& op, Response& response, Effects& fx) {
-  const ConnectionId from = op.connection;
+  ConnectionId from = op.connection;
   s.outbox.land(op);
   auto* answer = std::get_if<locks::Answer>(&response);
   const base::Error* error =
       answer != nullptr ? std::get_if<base::Error>(answer) : std::get_if<base::Error>(&response);
-  if (error == nullptr || error->code != ErrorCode::kNotLeader) s.router.on_heard(from, s.now);
+  if (op.kind == OpKind::kRenew) s.lifeline.on_renewal_answered();
+  if (s.lifeline.is(from)) {
+    from = on_lifeline_response(s, op, response, from, fx);
+  } else if (error == nullptr || error->code != ErrorCode::kNotLeader) {
+    s.router.on_answer(from, s.now - op.last_sent, s.now);
+  }
 
   if (error != nullptr) {
     on_error(s, op, *error, from, fx);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "bindings/cpp/src/core/handlers/leasing.h"
 #include "bindings/cpp/src/core/handlers/renewing.h"
 #include "lockcore/base/mutant.h"
 
@@ -27,14 +28,44 @@ void requeue_in_flight(CoreState& s, Effects& fx, Test is_stranded) {
   for (const CallId id : stranded) requeue(s, *s.calls.find(id), fx);
 }
 
-void ask(CoreState& s, Question question, StatusRequest request, Effects& fx) {
-  const Router::Node& node = s.router.nodes()[question.node];
-  if (node.state != Router::Node::State::kUp) return;
+void ask_at(CoreState& s, ConnectionId connection, Question question, StatusRequest request,
+            Effects& fx) {
   Op& op = s.make(OpKind::kQuestion, 0, 0, base::kNever);
   op.request = request;
   op.context = question;
-  s.router.on_asked(question.node, s.now);
-  s.outbox.transmit(op, node.connection, kPatience, s.now, fx);
+  s.outbox.transmit(op, connection, kPatience, s.now, fx);
+}
+
+void ask(CoreState& s, Question question, StatusRequest request, Effects& fx) {
+  const Router::Node& node = s.router.nodes()[question.node];
+  if (node.state != Router::Node::State::kUp) return;
+  s.router.on_asked({question.node, request}, s.now);
+  ask_at(s, node.connection, question, request, fx);
+}
+
+void fail_if_refused(CoreState& s, Effects& fx) {
+  const std::optional<Failure> refusal = s.router.refusal();
+  if (!refusal) return;
+  // A session's calls go on waiting: its certificate may be mended before its lease ends.
+  s.calls.for_each([&](Op& op) {
+    if (op.ref == 0 || !op.queued || op.session != 0) return;
+    if (op.attempts == 0 && !is_owed(op)) s.conclude(op, *refusal, fx);
+  });
+}
+
+// Another cell leads at these addresses: a restored one, or one that was founded anew. Our numbers,
+// client id and leases mean nothing there, or they are somebody else's.
+void leave_cell(CoreState& s, Effects& fx) {
+  s.sessions.for_each_alive([&](const Session& session) {
+    leasing::lose(s, session.id, {Code::lease_lost, "another cell answers at its addresses"}, fx);
+  });
+  s.numbers.set_client({});
+  const Failure gone{Code::unavailable, "another cell answers now; the outcome is unknown"};
+  s.calls.for_each([&](Op& op) {
+    const bool is_unsent_open = op.kind == OpKind::kOpen && op.number() == 0;
+    if (!is_unsent_open && op.kind != OpKind::kRead && !op.is_for_anybody())
+      s.conclude(op, gone, fx);
+  });
 }
 
 }  // namespace
@@ -51,14 +82,21 @@ CallId read(CoreState& s, Ref ref, RepeatableRequest repeatable) {
   return op.id;
 }
 
+void choose_cell(CoreState& s, Effects& fx) {
+  if (s.router.choose_cell(s.sessions.alive() > 0, s.outbox.load(), s.now)) leave_cell(s, fx);
+}
+
 void send_queued(CoreState& s, Effects& fx) {
-  s.outbox.send_to_anybody(s.now, fx);
   const ConnectionId leader = s.router.leader();
-  if (leader == 0) return;
-  if (s.outbox.turn_to(leader) && !HF_MUTANT(left_with_the_former)) {
+  if (leader != 0 && s.outbox.turn_to(leader) && !HF_MUTANT(left_with_the_former)) {
     requeue_in_flight(
         s, fx, [leader](const Op& op) { return op.connection != leader && !op.is_for_anybody(); });
   }
+  // G11: a new leader gets the renewals before the bulk that the former one has left.
+  renewing::renew_due(s, fx);
+  s.outbox.send_renewals(s.now, fx);
+  s.outbox.send_to_anybody(s.now, fx);
+  if (leader == 0) return;
   if (!s.numbers.client() && s.outbox.has_mutations() && s.calls.count(OpKind::kRegister) == 0) {
     s.submit(OpKind::kRegister, 0, 0, base::kNever, RegisterRequest{});
   }
@@ -67,18 +105,37 @@ void send_queued(CoreState& s, Effects& fx) {
 
 void ask_nodes(CoreState& s, Effects& fx) {
   const bool has_sessions = s.sessions.alive() > 0;
-  s.router.set_needed_by(has_sessions ? std::min(s.sessions.next_watch(), s.calls.next_timer())
-                                      : base::kNever);
+  s.lifeline.open_if_needed(has_sessions || s.calls.count(OpKind::kRenew) > 0,
+                            s.outbox.has_reads_in_flight(), s.now, fx);
+  s.router.set_needs(
+      {has_sessions ? std::min(s.sessions.next_watch(), s.calls.next_timer()) : base::kNever,
+       s.sessions.next_deadline(), s.lifeline.is_ready(), s.outbox.bytes_in_flight()});
+  if (s.router.leader() != 0 && !s.outbox.needs_leader()) s.router.on_idle();
   if (s.outbox.needs_leader() || (has_sessions && !HF_MUTANT(idle_session_seeks_nobody))) {
     s.router.seek(s.now, fx);
   } else {
     s.router.rest();
   }
-  for (const uint32_t node : s.router.take_questions()) ask(s, {.node = node}, {}, fx);
+  for (const auto& [node, request] : s.router.take_questions()) ask(s, {node}, request, fx);
+  if (s.router.sees_two_cells()) fail_if_refused(s, fx);
   leave_closed_connections(s, fx);
   for (const auto& [survey, node, request] : s.surveys.step(s.now, fx)) {
     ask(s, {node, survey}, request, fx);
   }
+}
+
+void on_connected(CoreState& s, ConnectionId connection, Effects& fx) {
+  if (!s.lifeline.is(connection)) return s.router.on_connected(connection, s.now);
+  s.lifeline.on_connected(s.now);
+  ask_at(s, connection, {kNoNode}, {}, fx);
+}
+
+void on_lifeline_ready(CoreState& s, Effects& fx) {
+  s.calls.for_each([&](Op& op) {
+    if (op.kind != OpKind::kRenew || op.in_flight == 0) return;
+    // The core's own attempt stays, as its answer may be about to arrive.
+    op.ref == 0 ? renewing::on_unanswered(s, op, s.now) : requeue(s, op, fx);
+  });
 }
 
 void requeue(CoreState& s, Op& op, Effects& fx) {
@@ -104,14 +161,9 @@ void leave_closed_connections(CoreState& s, Effects& fx) {
 
 void on_turned_away(CoreState& s, ConnectionId connection, const Failure& why, Effects& fx) {
   s.router.on_turned_away(connection, why, s.now);
+  if (s.lifeline.is(connection)) s.lifeline.on_disconnected(s.now);
   leave_connection(s, connection, fx);
-  const std::optional<Failure> refusal = s.router.refusal();
-  if (!refusal) return;
-  // A session's calls go on waiting: its certificate may be mended before its lease ends.
-  s.calls.for_each([&](Op& op) {
-    if (op.ref == 0 || !op.queued || op.session != 0) return;
-    if (op.attempts == 0 && !is_owed(op)) s.conclude(op, *refusal, fx);
-  });
+  fail_if_refused(s, fx);
 }
 
 }  // namespace holdfast::client::sending

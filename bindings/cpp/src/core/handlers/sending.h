@@ -6,9 +6,15 @@
 namespace holdfast::client::sending {
 
 CallId read(CoreState& s, Ref ref, RepeatableRequest request);
+// Lets the router go on in a new cell, and ends all that belonged to the old one.
+void choose_cell(CoreState& s, Effects& fx);
+// Also the renewals that are due.
 void send_queued(CoreState& s, Effects& fx);
 // Seeks a leader if one is needed, and sends the status questions of the router and the surveys.
 void ask_nodes(CoreState& s, Effects& fx);
+void on_connected(CoreState& s, ConnectionId connection, Effects& fx);
+// Repeats the renewals that are in flight, since they may be stuck behind bulk.
+void on_lifeline_ready(CoreState& s, Effects& fx);
 
 // The op gets no answer from the node that it was sent to.
 void requeue(CoreState& s, Op& op, Effects& fx);

@@ -50,6 +50,7 @@ void step(CoreState& s, Effects& fx) {
   }
   s.stop.is_over = true;
   s.router.close_all(fx);
+  s.lifeline.close(s.now, fx);
   fx.shut_down = true;
 }
 

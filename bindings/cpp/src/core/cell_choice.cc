@@ -1,0 +1,87 @@
+#include "bindings/cpp/src/core/cell_choice.h"
+
+#include <algorithm>
+
+#include "lockcore/base/kinship.h"
+#include "lockcore/base/mutant.h"
+
+namespace holdfast::client {
+
+namespace {
+
+// S5: it was made from the old cell's data, leads, and has taken a member's place. A test restore
+// at other addresses is no heir.
+bool is_heir(const ShownCell& cell, const ShownCell& old) {
+  const auto took_place = [&old](const Member& member) { return old.lists(member.address); };
+  return base::are_kin(base::CellId{cell.id}, base::CellId{old.id}) && cell.has_leader &&
+         cell.revision > old.revision && std::ranges::any_of(cell.members, took_place);
+}
+
+std::string shown_text(const KnownNode& node) {
+  return "cell " + cell_text(node.cell.id) + " at " + node.address;
+}
+
+const KnownNode* find_rival(const CellChoice& choice, const ShownCell& cell) {
+  for (size_t i = 0; i < choice.nodes.size(); ++i) {
+    const KnownNode& node = choice.nodes[i];
+    if (!node.is_shown() || node.cell.id == 0 || node.cell.id == cell.id) continue;
+    const bool matters = i < choice.given || (choice.has_leases && node.cell.id == choice.own.id);
+    if (matters && !is_heir(cell, node.cell)) return &node;
+  }
+  return nullptr;
+}
+
+}  // namespace
+
+std::string cell_text(uint64_t cell) {
+  std::string text(16, '0');
+  for (size_t i = 16; i-- > 0; cell >>= 4) text[i] = "0123456789abcdef"[cell & 15];
+  return text;
+}
+
+CellChoice::Verdict CellChoice::judge(const KnownNode& candidate, base::Instant now) const {
+  const ShownCell& cell = candidate.cell;
+  if (cell.id == 0 || cell.id == own.id || is_heir(cell, own)) return {};
+  if (own.id != 0 && HF_MUTANT(moves_to_stray_cell)) return {};
+  if (const KnownNode* rival = find_rival(*this, cell)) {
+    return {
+        "the endpoints show two cells, which would grant the same locks: " + shown_text(candidate) +
+            ", and " + shown_text(*rival) + "; stop the wrong one, or take it out of the endpoints",
+        /*is_conflict=*/true};
+  }
+  if (HF_MUTANT(first_cell_is_taken)) return {};
+
+  const auto belongs = [&cell](const KnownNode& node) {
+    return node.is_shown() ? node.cell.id == cell.id : cell.lists(node.address);
+  };
+  const bool has_most =
+      static_cast<size_t>(std::ranges::count_if(nodes.first(given), belongs)) * 2 > given;
+  const bool has_room = cell.members.size() >= given;
+  for (size_t i = 0; i < nodes.size(); ++i) {
+    const KnownNode& node = nodes[i];
+    if (!node.keep || node.is_shown() || belongs(node)) continue;
+    const bool may_disagree = i < given && !(has_most && has_room);
+    const bool is_absent = node.is_absent && now < node.failed_at + kAbsence;
+    // The own cell may be restarting, stopped or cut off, with all its locks.
+    const bool was_own = own.id != 0 && (node.cell.id == own.id || own.lists(node.address));
+    if (was_own && (has_leases || (may_disagree && (!is_absent || node.was_silent)))) {
+      return {"this client stays in cell " + cell_text(own.id) + ", which may still be at " +
+              node.address + ", and doesn't use " + shown_text(candidate)};
+    }
+    if (!may_disagree || is_absent) continue;
+    base::Instant until = base::kNever;
+    if (has_most || has_room) {
+      const auto distance = std::max(node.patience.round_trip(), candidate.patience.round_trip());
+      until = std::max(node.patience.heard_at(), seeking_since) + distance * 2 +
+              (has_most ? kHearMinority : kHearAlias);
+    }
+    if (until <= now) continue;
+    return {shown_text(candidate) + " has no member at the endpoint " + node.address +
+                ", which may show another cell; if that machine is gone, take it out of the "
+                "endpoints",
+            /*is_conflict=*/false, until};
+  }
+  return {};
+}
+
+}  // namespace holdfast::client

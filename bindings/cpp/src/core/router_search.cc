@@ -1,0 +1,269 @@
+// Router: the search for a leader. Whom to dial and ask, when to hang up, and whom to believe.
+#include <algorithm>
+#include <span>
+#include <utility>
+
+#include "bindings/cpp/src/core/router.h"
+#include "lockcore/base/mutant.h"
+
+namespace holdfast::client {
+
+using base::Duration;
+using base::Instant;
+using base::kNever;
+
+// -- rounds ---------------------------------------------------------------------------------------
+
+void Router::seek(Instant now, Effects& fx) {
+  if (leader_ != kNoNode || seeking_) return;
+  seeking_ = true;
+  seeking_since_ = now;
+  slack_ = {};
+  for (Node& node : nodes_) {
+    node.names = kNoNode;
+    // The former leader may lead still. That is no news to a question of an earlier search.
+    if (node.is_waiting() && node.seen_news != kSeenNoLeader) node.ping_at = now;
+    if (node.seen_news != 0) node.seen_news = kSeenNoLeader;
+  }
+  // A node that names itself active and yet refuses must not be asked without a pause.
+  next_round_ = last_round_.ns == 0 ? now : std::max(now, last_round_ + kMinRound);
+  if (next_round_ <= now) round(now, fx);
+}
+
+void Router::round(Instant now, Effects& fx) {
+  for (uint32_t i = 0; i < nodes_.size(); ++i) {
+    Node& node = nodes_[i];
+    if (due_at(i) > now || std::ranges::count(questions_, i, &Question::node) > 0) continue;
+    if (node.connection == 0) {
+      connect(i, now, fx);
+    } else if (hang_up_at(i) <= now) {
+      const bool is_up = node.state == Node::State::kUp;
+      if (is_up && !HF_MUTANT(patience_never_grows)) node.patience.on_hang_up(now);
+      hang_up(node, is_up ? "does not answer" : "connecting timed out", now, fx);
+      node.was_silent = true;
+    } else if (node.seen_news == 0 || node.is_waiting()) {
+      questions_.push_back({i});
+    } else {
+      questions_.push_back({i, {.wait_ms = kNewsWaitMs, .seen_news = node.seen_news}});
+    }
+  }
+  last_round_ = now;
+  auto span = static_cast<uint64_t>((kMaxRound - kMinRound).ns);
+  next_round_ = now + slack_ + kMinRound + Duration{static_cast<int64_t>(random_.below(span))};
+}
+
+// The client's thread sleeps while no node needs anything.
+Instant Router::next_round() const {
+  if (!seeking_) return kNever;
+  Instant first = kNever;
+  for (uint32_t i = 0; i < nodes_.size(); ++i) first = std::min(first, due_at(i));
+  return std::max(first, next_round_);
+}
+
+// When the node is to be dialled, asked or given up.
+Instant Router::due_at(uint32_t index) const {
+  const Node& node = nodes_[index];
+  if (node.connection == 0) return node.keep ? redial_at(index) : kNever;
+  if (node.state == Node::State::kConnecting || node.asked) return hang_up_at(index);
+  return node.is_waiting() ? std::min(node.ping_at, hang_up_at(index)) : seeking_since_;
+}
+
+Instant Router::redial_at(uint32_t index) const {
+  const Node& node = nodes_[index];
+  if (node.state == Node::State::kIdle) return seeking_since_;
+  const auto will_tell = [this](const Node& other) {
+    return other.is_shown() && other.seen_news != 0 && cell_.id != 0 && other.cell.id == cell_.id;
+  };
+  if (!node.is_absent || is_named(index) || std::ranges::none_of(nodes_, will_tell)) {
+    return node.retry_at;
+  }
+  if (needs_.leases_end == kNever) return node.retry_at + kMaxQuietRedial;
+  const Duration share = (needs_.leases_end - node.retry_at) / kQuietRedialParts;
+  return node.retry_at + std::clamp(share, Duration{}, kMaxQuietRedial);
+}
+
+bool Router::is_named(uint32_t index) const {
+  return std::ranges::find(nodes_, index, &Node::names) != nodes_.end();
+}
+
+// -- hanging up -----------------------------------------------------------------------------------
+
+Instant Router::hang_up_at(uint32_t index) const {
+  const Node& node = nodes_[index];
+  const Instant leases_end = needs_.has_lifeline ? kNever : needs_.leases_end;
+  if (node.state == Node::State::kConnecting) {
+    return deadline(node.patience, node.patience.heard_at(), kConnectTimeout,
+                    kConnectTimeout * (node.was_silent ? 2 : 1), leases_end);
+  }
+  const Duration limit = is_named(index) ? kDeafToLeader : kDeadConnection;
+  // A full link loses packets, and TCP pauses before it sends them again.
+  Duration generous = node.is_mid_answer ? kDeadConnection : limit;
+  if (index == doubted_ && !HF_MUTANT(upload_gets_no_time)) {
+    generous = generous + kThinLinkPerByte * static_cast<int64_t>(needs_.upload_bytes) * 2;
+  }
+  const Instant since = node.owes_since();
+  return deadline(node.patience, since, limit, node.patience.grown(generous, since), leases_end);
+}
+
+Instant Router::deadline(const Patience& patience, Instant since, Duration limit) const {
+  return deadline(patience, since, limit, patience.grown(limit, since), needs_.leases_end);
+}
+
+// The connection gets the generous time only as far as that leaves the leases time for a new one.
+Instant Router::deadline(const Patience& patience, Instant since, Duration limit, Duration generous,
+                         Instant leases_end) const {
+  if (since == kNever) return kNever;
+  since = std::max(since, patience.heard_at());
+  Duration farthest = patience.round_trip();
+  for (const Node& node : nodes_) {
+    if (node.is_shown()) farthest = std::max(farthest, node.patience.round_trip());
+  }
+  generous = generous + farthest * 2;
+  if (leases_end != kNever) generous = std::min(generous, (leases_end - since) / 2);
+  const Duration least = limit + patience.round_trip() + slack_ * kPatiencePerSlack;
+  const Duration spare = needs_.by == kNever ? Duration{} : (needs_.by - since) / kSpareParts;
+  return since + std::max({least, generous, std::min(spare, kMaxSpare)});
+}
+
+// Neither a delay below a round nor a single one is a crowd.
+void Router::note_delay(Node& node, Instant now) {
+  const Duration took = now - node.asked_at;
+  const Duration newest = std::max(took - node.patience.round_trip() - kMaxRound, Duration{});
+  const Duration delay = std::min(newest, std::exchange(node.delay, newest));
+  const bool is_lease_short = patience_ < kPatience;
+  slack_ = std::min(delay * kSlackPerDelay, is_lease_short ? patience_ : kMaxSlack);
+}
+
+// -- questions and answers ------------------------------------------------------------------------
+
+void Router::on_asked(const Question& question, Instant now) {
+  Node& node = nodes_[question.node];
+  if (question.request.wait_ms != 0) {
+    node.wait_until = now + Duration::from_ms(question.request.wait_ms);
+  } else if (!std::exchange(node.asked, true)) {
+    node.asked_at = now;
+  }
+}
+
+// Notes who answered. False: nothing that this node says is believed.
+bool Router::admit(uint32_t index, const StatusResponse& status, Instant now, Effects& fx) {
+  Node& node = nodes_[index];
+  if (was_given(index) && status.cell != node.cell.id) {
+    for (Node& each : nodes_) each.stranger.clear();  // they may be of this cell
+  }
+  node.answered = true;
+  node.claims_lead = node.is_eligible = false;
+  node.names = kNoNode;
+  node.ping_at = kNever;
+  node.refusal.reset();
+  node.id = status.node.id;
+  node.seen_news = status.news;
+  node.cell = {status.cell,           status.revision, status.ballot,
+               status.config_version, status.members,  status.active || status.leader != 0};
+  const auto given = std::span(nodes_).first(configured_);
+  if (counts(index)) {
+    // A stray cell's node knows no way to the members of the client's cell.
+    const bool is_stray = cell_.id != 0 && status.cell != cell_.id &&
+                          std::ranges::any_of(given, [this](const Node& each) {
+                            return each.is_shown() && each.cell.id == cell_.id;
+                          });
+    if (!is_stray && !std::exchange(node.is_trusted, true)) fx.trusted.push_back(node.connection);
+    if (!node.is_detour) node.stranger.clear();
+    return true;
+  }
+  if (index == leader_) lose_leader();
+  if (status.cell == 0) return false;  // it is founded or joins, and shows its cell later
+  node.id = 0;
+  node.cell = {};
+  if (!node.stranger.empty()) node.backoff = kMaxBackoff;  // spare the other cell
+  const std::string there = " (" + cell_text(status.cell) + ") answers at " + node.address;
+  const bool knows_cell =
+      cell_.id != 0 || std::ranges::any_of(given, [](const Node& it) { return it.cell.id != 0; });
+  node.stranger = knows_cell ? "another cell" + there + " from here"
+                             : "a cell" + there + ", and no given node knows its own cell yet";
+  hang_up(node, node.stranger, now, fx);
+  return false;
+}
+
+void Router::on_status(const Question& question, const StatusResponse& status, const Load& load,
+                       Instant now, Effects& fx) {
+  const uint32_t index = question.node;
+  Node& node = nodes_[index];
+  if (question.request.wait_ms != 0) {
+    node.wait_until = kNever;
+  } else if (std::exchange(node.asked, false) && seeking_ && status.news == 0) {
+    note_delay(node, now);
+  }
+  if (index == doubted_) doubted_ = kNoNode;
+  if (!admit(index, status, now, fx)) return;
+  named_ = kNoNode;
+  // Ballots of active leaders only grow: one that was stopped, wakes, and still thinks that it
+  // leads is not believed.
+  if (status.active && status.cell == cell_.id && status.ballot >= cell_.ballot) {
+    return accept_leader(index, load, now);
+  }
+  node.claims_lead = status.active && status.cell != cell_.id;
+  if (index == leader_) lose_leader();
+  if (seeking_ && status.leader != 0 && status.leader != status.node.id) {
+    note_named(index, status, now, fx);
+  }
+}
+
+// The named node says for itself whether it leads.
+void Router::note_named(uint32_t by, const StatusResponse& status, Instant now, Effects& fx) {
+  const uint32_t index = find_and_keep(status.leader, status.leader_address, status.cell);
+  if (index == kNoNode) return;
+  named_ = nodes_[by].names = index;
+  // Older nodes can't pass calls on to a moved member, but it may have another's address.
+  for (size_t i = 0; nodes_[index].is_displaced && i < status.members.size(); ++i) {
+    find_and_keep(/*id=*/0, status.members[i].address, status.cell);
+  }
+  Node& named = nodes_[index];
+  if (named.state == Node::State::kIdle) connect(index, now, fx);
+  // A waiting question is silent both on a dead connection and until the leader is active.
+  const Duration silence = deadline(named.patience, now, kDeafToLeader, {}, kNever) - now;
+  named.ping_at = std::min(named.ping_at, now + silence / 2);
+}
+
+void Router::accept_leader(uint32_t index, const Load& load, Instant now) {
+  cell_ = nodes_[index].cell;
+  if (index != leader_) follow(index, now);
+  learn_members();
+  ping_until_ = kNever;
+  patience_ = kPatience;
+  sent_since_check_ = false;
+  check_at_ = now + (load.ordinary ? kPatience * 2 : kQueuedPatience);
+}
+
+// Another cell is no reason to leave a leader.
+bool Router::choose_cell(bool has_leases, const Load& load, Instant now) {
+  objection_.clear();
+  sees_two_cells_ = false;
+  choose_again_at_ = kNever;
+  if (leader_ != kNoNode) return false;
+  const CellChoice choice{nodes_, configured_, cell_, has_leases, seeking_ ? seeking_since_ : now};
+  uint32_t best = kNoNode;
+  bool all_conflict = true;
+  for (uint32_t i = 0; i < nodes_.size(); ++i) {
+    Node& node = nodes_[i];
+    if (!counts(i)) continue;
+    CellChoice::Verdict verdict = choice.judge(node, now);
+    node.is_eligible = verdict.objection.empty();
+    all_conflict &= verdict.is_conflict || node.cell.id == 0;
+    choose_again_at_ = std::min(choose_again_at_, verdict.until);
+    if (objection_.empty()) objection_ = std::move(verdict.objection);
+    if (!node.is_eligible || !node.claims_lead) continue;
+    // Another cell's ballots have nothing to do with the old one's.
+    if (HF_MUTANT(old_cells_ballots) && node.cell.ballot < cell_.ballot) continue;
+    if (best == kNoNode || node.cell.ballot > nodes_[best].cell.ballot) best = i;
+  }
+  sees_two_cells_ = cell_.id == 0 && all_conflict && !objection_.empty();
+  if (best == kNoNode) return false;
+  const bool leaves = cell_.id != 0;
+  for (Node& node : nodes_) node.claims_lead = node.is_eligible = false;
+  config_version_ = 0;
+  accept_leader(best, load, now);
+  return leaves;
+}
+
+}  // namespace holdfast::client
