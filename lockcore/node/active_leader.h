@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <deque>
 #include <optional>
+#include <set>
 #include <unordered_map>
 #include <vector>
 
@@ -53,6 +54,12 @@ struct ActiveLeader {
   std::deque<ReadCall> confirmed_reads;  // `chosen` isn't applied yet; that ascends
   std::vector<RenewCall> held_renewals;  // confirmed, but the fate of a lease in them is open
   size_t renewing_leases = 0;            // named by all renewals that wait
+  std::set<uint64_t> beyond_limit;  // connections whose renewal was let in since the last round
+  base::Instant routine_round_at;   // routine renewals start no round before this
+  base::Instant next_routine_round() const {
+    return !confirms.empty() && confirms.back().needed == kUndrawn ? routine_round_at
+                                                                   : base::kNever;
+  }
 
   // -- leases
   LeaseClock clock;

@@ -18,11 +18,29 @@ using locks::OpState;
 
 namespace {
 
+// P8: with a crowd of idle clients, a round for each renewal would be most of the leader's work. So
+// routine renewals start a round only this often.
+constexpr Duration kRoutineRoundInterval = Duration::from_ms(25);
+
+// The lease has time to spare, and its client doesn't renew in a loop that waits for each answer.
+bool is_routine(Instant old_deadline, Instant new_deadline, Instant now) {
+  return old_deadline - now >= Duration::from_ms(1000) &&
+         new_deadline - old_deadline >= Duration::from_ms(500);
+}
+
 Error too_many(const char* what, const char* limit, size_t value) {
   return Error{ErrorCode::kResourceExhausted,
                std::string("the leader has ") + std::to_string(value) + " " + what +
                    " waiting already; try again in a moment",
                {{"limit", limit}, {"value", std::to_string(value)}}};
+}
+
+// `leases`: all that are named by the renewals that wait.
+std::optional<Error> too_many_renewals(size_t calls, size_t most_calls, size_t leases) {
+  if (leases > base::kMaxLeases)
+    return too_many("leases to renew", "pendingRenewals", base::kMaxLeases);
+  if (calls > most_calls) return too_many("renewals and reads", "pendingReads", most_calls);
+  return std::nullopt;
 }
 
 }  // namespace
@@ -61,6 +79,7 @@ void Node::State::take_renewal(ClientRef ref, RenewRequest request, Instant now,
   // its lease; it is told only when a confirm round has shown that this node still leads. If the
   // round fails, the node steps down and its deadlines mean nothing any more.
   RenewCall call{ref, {}, std::vector(request.leases.size(), Renewal::kNotFound), {}};
+  size_t routine = 0;
   for (uint32_t i = 0; i < request.leases.size(); ++i) {
     const base::LeaseId lease = request.leases[i];
     call.undecided.push_back(i);
@@ -69,21 +88,25 @@ void Node::State::take_renewal(ClientRef ref, RenewRequest request, Instant now,
     // A8: before the deadline moves, or refused renewals would keep the lease alive.
     // It stays refused if the rules change again before the answer: the deadline has not moved.
     if (is_refused(call, i, lease, request.by) && !HF_MUTANT(refused_renewal_counts)) continue;
+    // One urgent lease decides for the whole call, which spares the others these look-ups.
+    const auto before = routine == i ? leader->clock.deadline(lease) : std::nullopt;
     leader->clock.renew(lease, now);
+    routine += before && is_routine(*before, leader->clock.deadline(lease).value_or(now), now);
     if (request.via != 0 && table.drops_on_disconnect(lease))
       leader->bound_leases.bind(lease, request.via);
   }
   const size_t count = request.leases.size();
-  call.request = std::move(request);
-  if (leader->renewing_leases + count > base::kMaxLeases) {
-    fx.renewals.push_back(
-        RenewReply{ref, {}, {}, too_many("leases to renew", "pendingRenewals", base::kMaxLeases)});
-  } else if (!wait_for_confirm(std::move(call))) {
-    fx.renewals.push_back(RenewReply{
-        ref, {}, {}, too_many("renewals and reads", "pendingReads", base::kMaxPendingReads)});
-  } else {
-    leader->renewing_leases += count;
+  // Reads can take only half of the room. And if others have filled all of it, each connection
+  // still has one renewal in every round.
+  auto refusal = too_many_renewals(leader->confirms.size() + 1, 2 * base::kMaxPendingReads,
+                                   leader->renewing_leases + count);
+  if (refusal && (request.via == 0 || !leader->beyond_limit.insert(request.via).second)) {
+    return fx.renewals.push_back(RenewReply{ref, {}, {}, std::move(refusal)});
   }
+  call.request = std::move(request);
+  leader->renewing_leases += count;
+  leader->confirms.push_back(ConfirmWait{kUndrawn, std::move(call)});
+  if (routine < count) draw_confirm();
 }
 
 void Node::on_read(ClientRef ref, Instant, Effects& fx) {
@@ -150,13 +173,21 @@ bool Node::State::wait_for_confirm(decltype(ConfirmWait::call) call) {
   if (leader->confirms.size() + leader->confirmed_reads.size() + leader->held_renewals.size() >=
       base::kMaxPendingReads)
     return false;
-  // P8: the counter is drawn now, after the request arrived. An echo of an older one proves only
-  // that this node led before the request came.
-  const base::Confirm none;
-  const bool blind = (HF_MUTANT(renewed_unconfirmed) && std::holds_alternative<RenewCall>(call)) ||
-                     (HF_MUTANT(read_unconfirmed) && std::holds_alternative<ReadCall>(call));
-  leader->confirms.push_back(ConfirmWait{blind ? none : replica.want_confirm(), std::move(call)});
+  leader->confirms.push_back(ConfirmWait{kUndrawn, std::move(call)});
+  draw_confirm();
   return true;
+}
+
+// P8: the counter is drawn now, after these requests arrived. An echo of an older one proves only
+// that this node led before they came.
+void Node::State::draw_confirm() {
+  auto& waits = leader->confirms;
+  for (auto wait = waits.rbegin(); wait != waits.rend() && wait->needed == kUndrawn; ++wait) {
+    const bool blind =
+        (HF_MUTANT(renewed_unconfirmed) && std::holds_alternative<RenewCall>(wait->call)) ||
+        (HF_MUTANT(read_unconfirmed) && std::holds_alternative<ReadCall>(wait->call));
+    wait->needed = blind ? base::Confirm{} : replica.want_confirm();
+  }
 }
 
 // G7: first the record of the operation, then refusals, then the log.
@@ -254,12 +285,19 @@ void Node::State::propose_command(ClientRef ref, locks::Command command, Effects
 // Answers all that waited for a confirm round which is through by now.
 void Node::State::answer_confirmed(Instant now, Effects& fx) {
   if (!is_active()) return;
+  if (now >= leader->next_routine_round()) {
+    leader->routine_round_at = now + kRoutineRoundInterval;
+    draw_confirm();
+  }
   const base::Confirm confirmed = replica.confirmed();
   while (!leader->confirms.empty() && leader->confirms.front().needed <= confirmed) {
     auto call = std::move(leader->confirms.front().call);
     leader->confirms.pop_front();
+    leader->beyond_limit.clear();
     if (auto* renewal = std::get_if<RenewCall>(&call)) {
+      const size_t held = leader->held_renewals.size();
       answer_renewal(std::move(*renewal), fx);
+      if (leader->held_renewals.size() > held) limit_held_renewals(fx);
     } else if (const auto* read = std::get_if<ReadCall>(&call)) {
       leader->confirmed_reads.push_back(*read);
     } else if (const auto* request = std::get_if<AdminCall>(&call)) {
@@ -269,6 +307,16 @@ void Node::State::answer_confirmed(Instant now, Effects& fx) {
     }
   }
   answer_reads(fx);
+}
+
+// Held renewals wait for the disk. They have a limit of their own, which refuses no other renewal.
+void Node::State::limit_held_renewals(Effects& fx) {
+  auto& held = leader->held_renewals;
+  auto refusal = too_many_renewals(held.size(), base::kMaxPendingReads, leader->renewing_leases);
+  if (!refusal) return;
+  fx.renewals.push_back(RenewReply{held.back().ref, {}, {}, std::move(refusal)});
+  leader->renewing_leases -= held.back().request.leases.size();
+  held.pop_back();
 }
 
 // Linearizable: all that anybody was told is applied on the leader, and it led after that.

@@ -235,6 +235,7 @@ Instant Node::next_tick() const {
                               state.replica.confirmed() < state.leader->expiry_round->needed;
     if (!expiry_waits) next = std::min(next, state.leader->clock.next_due());
     next = std::min({next, state.next_time_to_propose(), state.leader->clock.next_unrenewed()});
+    next = std::min(next, state.leader->next_routine_round());
   }
   if (!state.arrivals.empty()) next = std::min(next, state.arrivals_until);
   if (!state.asked_reads.empty()) next = std::min(next, state.asked_reads.front().until);

@@ -67,6 +67,8 @@ struct Node::State {
   bool must_end_checkpoint(base::LeaseId lease);
   // Queues a call for the next confirm round. False: too many wait already.
   bool wait_for_confirm(decltype(ConfirmWait::call) call);
+  void draw_confirm();
+  void limit_held_renewals(Effects& fx);
 
   // -- deferred_calls.cc --------------------------------------------------------------------------
   struct CommandArrival {

@@ -65,6 +65,8 @@ struct AdminCall {
   ClientRef ref = 0;
   AdminRequest request;
 };
+// The counter of a call whose round has not been asked for yet. No echo reaches it.
+constexpr base::Confirm kUndrawn{~uint64_t{0}};
 struct ConfirmWait {
   base::Confirm needed;
   std::variant<RenewCall, ReadCall, LookupCall, AdminCall> call;

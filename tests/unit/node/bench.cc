@@ -137,9 +137,10 @@ base::Slot Bench::barrier(uint32_t index) {
   return std::get<base::Slot>(nodes_[index]->propose_barrier(now_, effects_[index]));
 }
 
-ClientRef Bench::renew(uint32_t index, std::vector<base::LeaseId> leases, base::Principal by) {
+ClientRef Bench::renew(uint32_t index, std::vector<base::LeaseId> leases, base::Principal by,
+                       uint64_t via) {
   const ClientRef ref = next_ref_++;
-  nodes_[index]->on_renew(ref, {std::move(leases), {}, 0, std::move(by)}, now_, effects_[index]);
+  nodes_[index]->on_renew(ref, {std::move(leases), {}, via, std::move(by)}, now_, effects_[index]);
   return ref;
 }
 

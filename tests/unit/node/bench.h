@@ -42,7 +42,8 @@ class Bench {
   base::Instant now() const { return now_; }
 
   ClientRef command(uint32_t node, locks::Command command);
-  ClientRef renew(uint32_t node, std::vector<base::LeaseId> leases, base::Principal by = {});
+  ClientRef renew(uint32_t node, std::vector<base::LeaseId> leases, base::Principal by = {},
+                  uint64_t via = 0);
   ClientRef read(uint32_t node);
   ClientRef read_here(uint32_t node);
   ClientRef admin(uint32_t node, AdminRequest request);
