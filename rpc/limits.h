@@ -24,15 +24,19 @@ constexpr int kNestingLimit = 32;
 // nothing more is read from that connection, renewals included: it must be far above what a client
 // with many waiting acquires needs (about 250 bytes each).
 constexpr size_t kMaxUnansweredCallBytes = 16 * 1024 * 1024;
+// A connection may have more in told commands while all connections together have less than this.
+constexpr size_t kSpareToldBytes = base::kMaxPendingBytes / 4;
 // Calls of one connection whose Finish has not come, whether they wait or were answered. Whoever
 // has more is hung up on.
 constexpr size_t kMaxOpenCalls = 16'384;
 
 // Bytes read ahead of what was asked for, and read at once.
 constexpr size_t kReadAheadBytes = 64 * 1024;
-// Below this many queued bytes a write counts as done at once; above it, when they have gone. A
-// server reads no further request from a connection with more, until it has read its answers.
+// Below this many queued bytes a write counts as done at once; above it, when they have gone.
 constexpr size_t kWriteWatermarkBytes = 256 * 1024;
+// A server reads no further request from a connection with more queued bytes, until it has read its
+// answers. Listings and watches alone stay below this, so they don't keep a renewal unread.
+constexpr size_t kMaxUnreadAnswerBytes = 2 * kWriteWatermarkBytes + kMaxStrangerFrameBytes;
 // A connection with more queued bytes than this doesn't read, and is closed.
 constexpr size_t kMaxQueuedBytes = 8 * 1024 * 1024;
 
@@ -46,6 +50,11 @@ constexpr int64_t kFirstMessageTimeoutMs = 10'000;
 // Connections accepted in one turn of the loop: the others' turn comes in between.
 constexpr int kAcceptsPerTurn = 64;
 constexpr int64_t kAcceptPauseMs = 200;  // after running out of descriptors
+
+// Status calls: answered in one turn of the loop, waiting for one connection, and for how long.
+constexpr size_t kStatusesPerTurn = 64;
+constexpr size_t kMaxWaitingStatuses = 16;
+constexpr int64_t kMaxStatusWaitMs = 60'000;
 
 // TLS. A record has at most 16 KiB; a handshake, at most this much from the other side.
 constexpr size_t kMaxHandshakeBytes = 48 * 1024;
@@ -89,6 +98,6 @@ constexpr size_t kMaxHelloTextBytes = 16 * 1024;
 static_assert(kMaxStrangerFrameBytes < kMaxPeerFrameBytes);
 static_assert(kMaxPeerFrameBytes <= kMaxQueuedBytes, "one message must fit the queue");
 static_assert(kMaxPeerFrameBytes <= kMaxQueuedDeliveryBytes);
-static_assert(kWriteWatermarkBytes < kMaxQueuedBytes);
+static_assert(kMaxUnreadAnswerBytes < kMaxQueuedBytes);
 
 }  // namespace holdfast::rpc

@@ -12,6 +12,7 @@
 #include "daemon/system/wall_clock.h"
 #include "lockcore/base/assert.h"
 #include "lockcore/locks/digest.h"
+#include "lockcore/node/leader_news.h"
 #include "rpc/peer/peer_server.h"
 
 namespace holdfast::daemon {
@@ -348,7 +349,10 @@ bool Driver::end_turn() {
   audit_trail().look(node_.table());
   answered |= event_polls_.look(node_.table(), now);
   answered |= answers().run(loop_.port().polls());
-  timer_->arm(answers().is_behind() ? now : std::min(node_.next_tick(), damage_.next_due()), now);
+  answered |= statuses().run(loop_.port().polls(), node::leader_news(node_), now);
+  const base::Instant due =
+      std::min({node_.next_tick(), damage_.next_due(), statuses().next_due()});
+  timer_->arm(answers().is_behind() ? now : due, now);
   return answered;
 }
 

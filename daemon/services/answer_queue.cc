@@ -6,8 +6,12 @@ namespace holdfast::daemon {
 
 bool AnswerQueue::has_room(Lane& lane) const {
   if (std::exchange(lane.turn, turn_) != turn_) lane.built_bytes = 0;
+  // A congestion ends at half the watermark. Let it end, for the connection may have paused
+  // reading.
+  const size_t queued = lane.connection->queued_bytes();
   return spent_ < kAnswerBudget && lane.connection->open() &&
-         lane.built_bytes + lane.connection->queued_bytes() < rpc::kWriteWatermarkBytes;
+         queued <= rpc::kWriteWatermarkBytes / 2 &&
+         lane.built_bytes + queued < rpc::kWriteWatermarkBytes;
 }
 
 void AnswerQueue::build(Lane& lane, const Build& answer) {

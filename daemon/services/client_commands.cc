@@ -252,7 +252,24 @@ wire::ClientRecord::Client new_client(Scope scope) {
   return kj::heap<ClientRecordServer>(std::move(scope));
 }
 
-void fill_renewals(const node::RenewReply& reply, wire::Cell::RenewResults::Builder results) {
+}  // namespace
+
+std::variant<node::RenewRequest, base::Error> read_renewal(ClientConnection& connection,
+                                                           wire::Cell::RenewParams::Reader asked) {
+  auto leases = rpc::read_leases(asked.getLeases());
+  if (auto* error = std::get_if<base::Error>(&leases)) return std::move(*error);
+  connection.has_renewed = true;
+  return node::RenewRequest{std::get<std::vector<base::LeaseId>>(std::move(leases)),
+                            {asked.getClient()},
+                            connection.via,
+                            principal_of(connection)};
+}
+
+void fill_renewal(NodeAccess& access, const node::RenewReply& reply,
+                  wire::Cell::RenewResults::Builder results) {
+  results.setConfigVersion(access.node().replica().config().version.value);
+  if (reply.error) return rpc::fill_error(*reply.error, results.initError());
+  if (reply.refusal) access.call_stats().refused(*reply.refusal);
   const auto count = static_cast<unsigned>(reply.leases.size());
   auto alive = results.initAlive(count);
   auto holds = results.initHolds(count);
@@ -266,8 +283,6 @@ void fill_renewals(const node::RenewReply& reply, wire::Cell::RenewResults::Buil
   }
   if (reply.refusal) rpc::fill_error(*reply.refusal, results.initRefusal());
 }
-
-}  // namespace
 
 locks::Refusal complete(const ClientConnection& connection, locks::Command& command) {
   NodeAccess& access = connection.access;
@@ -317,26 +332,21 @@ kj::Promise<void> answer_attach(const std::shared_ptr<ClientConnection>& connect
 
 kj::Promise<void> answer_renew(ClientConnection& connection, RenewContext context) {
   NodeAccess& access = connection.access;
-  auto leases = rpc::read_leases(context.getParams().getLeases());
-  if (auto* error = std::get_if<base::Error>(&leases)) {
+  auto request = read_renewal(connection, context.getParams());
+  if (auto* error = std::get_if<base::Error>(&request)) {
     refuse_call(access, *error, context.getResults(kSmallAnswer));
     return kj::READY_NOW;
   }
-  node::RenewRequest request{std::get<std::vector<base::LeaseId>>(std::move(leases)),
-                             {context.getParams().getClient()},
-                             connection.via,
-                             principal_of(connection)};
   context.releaseParams();
   return wait_for_node<node::RenewReply>(
-      access, [&](node::ClientRef ref) { access.renew(ref, std::move(request)); },
+      access,
+      [&](node::ClientRef ref) {
+        access.renew(ref, std::get<node::RenewRequest>(std::move(request)));
+      },
       [&access, context](const node::RenewReply& reply) mutable {
         auto size = kSmallAnswer;
         size.wordCount += reply.leases.size() / 32 + reply.leases.size();
-        auto results = context.getResults(size);
-        results.setConfigVersion(access.node().replica().config().version.value);
-        if (reply.error) return rpc::fill_error(*reply.error, results.initError());
-        if (reply.refusal) access.call_stats().refused(*reply.refusal);
-        fill_renewals(reply, results);
+        fill_renewal(access, reply, context.getResults(size));
       });
 }
 

@@ -8,6 +8,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <variant>
 
 #include "daemon/services/caller.h"
 #include "daemon/services/node_access.h"
@@ -28,6 +29,8 @@ struct ClientConnection {
   const uint64_t via;
   size_t clients = 0;  // capabilities that it keeps
   size_t leases = 0;
+  size_t statuses = 0;  // calls that wait in the StatusQueue
+  bool has_renewed = false;
 };
 
 // Adds to a command what only the daemon knows, or refuses it.
@@ -44,6 +47,12 @@ class CommandEnd {
   std::optional<std::string> banned_;
   bool ends_with_ca_;
 };
+
+// The two ends of a renewal, whether it was called or told.
+std::variant<node::RenewRequest, base::Error> read_renewal(ClientConnection& connection,
+                                                           wire::Cell::RenewParams::Reader asked);
+void fill_renewal(NodeAccess& access, const node::RenewReply& reply,
+                  wire::Cell::RenewResults::Builder results);
 
 using RegisterContext = capnp::CallContext<wire::Cell::RegisterParams, wire::Cell::RegisterResults>;
 using AttachContext = capnp::CallContext<wire::Cell::AttachParams, wire::Cell::AttachResults>;

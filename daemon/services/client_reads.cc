@@ -11,6 +11,7 @@
 #include "daemon/system/wall_clock.h"
 #include "lockcore/base/lease_text.h"
 #include "lockcore/base/limits.h"
+#include "lockcore/node/leader_news.h"
 #include "rpc/wire/convert.h"
 
 namespace holdfast::daemon {
@@ -395,6 +396,7 @@ void fill_status(const NodeAccess& access, const Identity& identity, wire::NodeS
   to.setRecorded(node.recorded().value);
   to.setRevision(meta.revision.value);
   to.setLeader(replica.leader().value);
+  to.setLeaderNews(node::leader_news(node));
   to.setWaitingFor(replica.waiting_for());
   fill_clock(replica, to);
   to.setTimerTrouble(replica.timer_trouble());

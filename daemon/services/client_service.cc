@@ -100,18 +100,21 @@ class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
     return change_member(access_, *caller_, context);
   }
 
-  // Open to everybody, but for what only an administrator may ask.
   kj::Promise<void> status(StatusContext context) override {
-    auto status = context.getResults().initStatus();
-    fill_status(access_, identity_, status);
-    fill_protection(access_, status);
-    if (Reader(access_.node().table(), *caller_).refuse_unless_admin()) {
-      status.disownWithoutTls();
+    if (connection_->statuses >= rpc::kMaxWaitingStatuses) {
+      answer_status(context);
       return kj::READY_NOW;
     }
-    if (context.getParams().getVerify()) access_.verify();
-    fill_deep_status(access_, status);
-    return kj::READY_NOW;
+    ++connection_->statuses;
+    auto counted = kj::defer([connection = connection_] { --connection->statuses; });
+    const auto asked = context.getParams();
+    // A holder that doubts its leader renews nothing until it has this answer.
+    const StatusQueue::Question question{rpc::boottime_now(),
+                                         base::Duration::from_ms(asked.getWaitMs()),
+                                         asked.getSeenNews(), connection_->has_renewed};
+    return access_.statuses().add(question).attach(kj::mv(counted)).then([this, context] {
+      if (*connection_->access_alive) answer_status(context);
+    });
   }
   kj::Promise<void> leader(LeaderContext context) override {
     return relay_.answer(context, [this](Relay::Results results) {
@@ -125,6 +128,19 @@ class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
   }
 
  private:
+  // Open to everybody, but for what only an administrator may ask.
+  void answer_status(StatusContext context) {
+    auto status = context.getResults(capnp::MessageSize{192, 0}).initStatus();
+    fill_status(access_, identity_, status);
+    fill_protection(access_, status);
+    if (Reader(access_.node().table(), *caller_).refuse_unless_admin()) {
+      status.disownWithoutTls();
+      return;
+    }
+    if (context.getParams().getVerify()) access_.verify();
+    fill_deep_status(access_, status);
+  }
+
   static ReadBy by_any_node(bool stale) { return stale ? ReadBy::kStaleState : ReadBy::kAnyNode; }
   template <class Context>
   static ReadBy by_leader(Context& context) {
@@ -213,6 +229,7 @@ class HoldfastServer final : public wire::Holdfast::Server {
     results.setVersion(HOLDFAST_VERSION);
     results.setTls(rpc::wire_tls_mode(tls_mode_of(access_)));
     results.setTells(context.getParams().getTells() && take_told_commands(client_, connection_));
+    results.setTellsRenewals(results.getTells());
     return kj::READY_NOW;
   }
   kj::Promise<void> enterFor(EnterForContext context) override {

@@ -11,5 +11,6 @@ daemon_sources += files(
   'reader.cc',
   'record_calls.cc',
   'relay.cc',
+  'status_queue.cc',
   'told_commands.cc',
 )

@@ -17,6 +17,7 @@
 #include "daemon/services/call_stats.h"
 #include "daemon/services/calls.h"
 #include "daemon/services/node_bans.h"
+#include "daemon/services/status_queue.h"
 #include "lockcore/base/principal.h"
 #include "lockcore/node/node.h"
 #include "lockcore/store/reader_thread.h"
@@ -74,6 +75,9 @@ class NodeAccess : public NodeView {
   virtual Verification verification() const = 0;
 
   AnswerQueue& answers() { return answers_; }
+  StatusQueue& statuses() { return statuses_; }
+  // The bytes of all connections' told commands that are not answered yet.
+  size_t& told_bytes() { return told_bytes_; }
   CallStats& call_stats() { return call_stats_; }
   const CallStats& call_stats() const { return call_stats_; }
   AuditTrail& audit_trail() { return audit_trail_; }
@@ -114,6 +118,8 @@ class NodeAccess : public NodeView {
   uint64_t last_connection_ = 0;
   CallStats call_stats_;
   AnswerQueue answers_;
+  StatusQueue statuses_;
+  size_t told_bytes_ = 0;
   AuditTrail audit_trail_;
   NodeBans node_bans_;
   const std::shared_ptr<bool> is_alive_ = std::make_shared<bool>(true);

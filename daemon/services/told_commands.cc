@@ -31,14 +31,18 @@ class ToldCommands {
   ~ToldCommands() {
     if (!*client_->access_alive) return;
     for (const auto& [tag, asked] : open_) access_.drop(asked.ref);
+    for (const auto& [tag, renewal] : renewals_) access_.drop(renewal.ref);
+    access_.told_bytes() -= open_bytes_;
   }
   KJ_DISALLOW_COPY(ToldCommands);
 
   // What this throws ends the connection.
   void take(wire::Told::Reader told) {
     const uint64_t tag = told.getTag();
-    if (!told.hasCommand()) return drop(tag);
-    KJ_REQUIRE(!open_.contains(tag), "a command with this tag is not answered yet", tag);
+    if (!told.hasCommand() && !told.hasRenew()) return drop(tag);
+    KJ_REQUIRE(!open_.contains(tag) && !renewals_.contains(tag),
+               "a command with this tag is not answered yet", tag);
+    if (!told.hasCommand()) return renew(tag, told.getRenew().getAs<wire::Cell::RenewParams>());
     KJ_REQUIRE(open_.size() < rpc::kMaxOpenCalls,
                "too many commands of this connection are not answered", rpc::kMaxOpenCalls);
     auto read = rpc::read_request(
@@ -69,6 +73,35 @@ class ToldCommands {
     CallStats::Waiting waiting;
   };
 
+  struct Renewal final : Call {
+    Renewal(ToldCommands& by, uint64_t its_tag) : owner(by), tag(its_tag) {}
+    void on_reply(const node::RenewReply& reply) override {
+      owner.access_.call_stats().answered(waiting);
+      owner.tell_renewed(tag, reply);
+      owner.renewals_.erase(uint64_t{tag});
+    }
+
+    ToldCommands& owner;
+    const uint64_t tag;
+    node::ClientRef ref = 0;
+    CallStats::Waiting waiting;
+  };
+
+  void renew(uint64_t tag, wire::Cell::RenewParams::Reader asked) {
+    constexpr uint16_t kRenewMethod = 2;  // of Cell
+    KJ_REQUIRE(renewals_.size() < rpc::kMaxOpenCalls,
+               "too many renewals of this connection are not answered", rpc::kMaxOpenCalls);
+    auto request = read_renewal(*client_, asked);
+    if (auto* error = std::get_if<base::Error>(&request))
+      return tell_renewed(tag, {0, {}, {}, *error});
+    CallStats& stats = access_.call_stats();
+    const CallStats::Dispatch dispatch(stats, stats.cell, kRenewMethod);
+    Renewal& renewal = renewals_.try_emplace(tag, *this, tag).first->second;
+    renewal.ref = access_.begin(renewal);
+    access_.renew(renewal.ref, std::get<node::RenewRequest>(std::move(request)));
+    renewal.waiting = stats.begin();
+  }
+
   void propose(uint64_t tag, locks::Command command) {
     CallStats& stats = access_.call_stats();
     const CallStats::Dispatch dispatch(stats, stats.client_record, method_for(command.body));
@@ -90,6 +123,7 @@ class ToldCommands {
 
   // This ends the notification, never the operation (G7). The answer may be on its way already.
   void drop(uint64_t tag) {
+    if (const auto renewal = renewals_.extract(tag)) access_.drop(renewal.mapped().ref);
     const auto found = open_.find(tag);
     if (found == open_.end()) return;
     access_.drop(found->second.ref);
@@ -101,29 +135,44 @@ class ToldCommands {
     open_.erase(uint64_t{asked.tag});
   }
 
-  // As with calls: a client that sends faster than the log takes it has to wait.
+  // As with calls: a client that sends faster than the log takes it has to wait. But its renewals
+  // would wait too, so the node reads on while it has room to spare.
   void set_open_bytes(size_t bytes) {
-    open_bytes_ = bytes;
+    size_t& of_all = access_.told_bytes();
+    of_all = of_all + bytes - std::exchange(open_bytes_, bytes);
     if (rpc::MessageNetwork* network = connection_->network()) {
-      network->set_paused(bytes > rpc::kMaxUnansweredCallBytes);
+      network->set_paused(bytes > rpc::kMaxUnansweredCallBytes && of_all > rpc::kSpareToldBytes);
     }
   }
 
   void tell(uint64_t tag, const locks::Answer& answer) {
+    send(tag, [&](wire::ToldAnswer::Builder told) { rpc::fill_answer(answer, told.initAnswer()); });
+  }
+
+  void tell_renewed(uint64_t tag, const node::RenewReply& reply) {
+    if (reply.error) access_.call_stats().refused(*reply.error);
+    send(tag, [&](wire::ToldAnswer::Builder told) {
+      fill_renewal(access_, reply, told.initRenewed().initAs<wire::Cell::RenewResults>());
+    });
+  }
+
+  template <class Fill>
+  void send(uint64_t tag, Fill fill) {
     rpc::MessageNetwork* network = connection_->network();
     if (network == nullptr) return;
     capnp::MallocMessageBuilder message(locks::codec::scratch());
     auto told = message.initRoot<wire::ToldAnswer>();
     told.setTag(tag);
-    rpc::fill_answer(answer, told.initAnswer());
+    fill(told);
     network->tell(message);
   }
 
   const std::shared_ptr<ClientConnection> client_;
   NodeAccess& access_;
   const std::shared_ptr<rpc::ConnectionHandle> connection_;
-  std::unordered_map<uint64_t, Asked> open_;  // by tag
-  size_t open_bytes_ = 0;                     // their sum
+  std::unordered_map<uint64_t, Asked> open_;        // by tag
+  size_t open_bytes_ = 0;                           // their sum
+  std::unordered_map<uint64_t, Renewal> renewals_;  // by tag
 };
 
 }  // namespace

@@ -1,5 +1,5 @@
-// Commands that a client tells one way, and their answers (Told in rpc/holdfast.capnp). They take
-// the same way to the node as a call's command, without the promises and messages of a call.
+// Commands and renewals that a client tells one way, and their answers (Told in holdfast.capnp).
+// They take the same way to the node as a call's, without the promises and messages of a call.
 #pragma once
 
 #include <memory>

@@ -46,8 +46,10 @@ kj::Promise<kj::Own<BufferedStream>> connect_to(UvEventPort& port, const SocketA
     outcome = kj::newAdaptedPromise<int, Connecting>(port, fd);
   }
   // The watcher of the connect is gone when the continuation runs; the descriptor goes last.
-  return outcome.then([&port, address, owned = kj::mv(owned)](int error) mutable {
-    if (error != 0) kj::throwFatalException(socket_error(address.text().c_str(), error));
+  return outcome.then([&port, address, owned = kj::mv(owned)](
+                          int error) mutable -> kj::Promise<kj::Own<BufferedStream>> {
+    // Not thrown: after a failover every client is refused, and unwinding is slow.
+    if (error != 0) return socket_error(address.text().c_str(), error);
     return kj::heap<BufferedStream>(port, kj::mv(owned));
   });
 }

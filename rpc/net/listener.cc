@@ -19,7 +19,8 @@ namespace holdfast::rpc {
 
 namespace {
 
-constexpr int kBacklog = 1024;
+// A client that finds the queue full loses a second. The kernel cuts this to net.core.somaxconn.
+constexpr int kBacklog = kMaxConnections;
 
 [[noreturn]] void refuse(const Address& address, kj::StringPtr why,
                          kj::Exception::Type type = kj::Exception::Type::FAILED) {

@@ -201,7 +201,7 @@ void MessageNetwork::read_on_later() {
 bool MessageNetwork::take_message(MaybeMessage& message) {
   for (;;) {
     if (stream_.failed()) kj::throwFatalException(kj::cp(stream_.error()));
-    if (pause_when_congested_ && stream_.congested()) return false;
+    if (pause_when_congested_ && stream_.queued_bytes() > kMaxUnreadAnswerBytes) return false;
     if (paused_ && !stream_.input_ended()) return false;
     const auto frame = next_frame();
     if (frame.size() == 0) {

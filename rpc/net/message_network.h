@@ -32,7 +32,7 @@ class MessageNetwork final : public capnp::TwoPartyVatNetworkBase,
   kj::Promise<void> on_disconnect() { return disconnected_.addBranch(); }
   // A message whose frame is larger ends the connection; so does garbage.
   void set_max_frame_bytes(size_t bytes) { max_frame_bytes_ = bytes; }
-  // Reads no further message while the stream is congested: who doesn't read answers, asks no
+  // Reads no further message above kMaxUnreadAnswerBytes: who doesn't read answers, asks no
   // more. Only one end of a connection may do so, or both could wait for each other.
   void set_pause_when_congested() { pause_when_congested_ = true; }
   // Calls and bootstraps received that still need a Finish. The RPC system keeps something for

@@ -32,6 +32,12 @@ class TellingClient {
     link_ = kj::heap<rpc::Client>(stream(ends[1]));
     link_->set_on_told([this](capnp::MessageReader& message) {
       const auto told = message.getRoot<wire::ToldAnswer>();
+      if (told.hasRenewed()) {
+        const auto results = told.getRenewed().getAs<wire::Cell::RenewResults>();
+        std::string& said = renewals[told.getTag()] = results.hasError() ? "refused" : "";
+        for (const bool is_alive : results.getAlive()) said += is_alive ? '+' : '-';
+        return;
+      }
       CHECK(answers.emplace(told.getTag(), rpc::read_answer(told.getAnswer())).second);
     });
     auto entering = link_->bootstrap().castAs<wire::Holdfast>().enterRequest();
@@ -53,6 +59,15 @@ class TellingClient {
     locks::codec::fill_command({{client_, number != 0 ? number : tag, 1, {}}, std::move(body)},
                                told.initCommand());
     link_->tell(message);
+  }
+  uint64_t renew(const std::vector<uint64_t>& leases) {
+    capnp::MallocMessageBuilder message;
+    auto told = message.initRoot<wire::Told>();
+    told.setTag(++last_tag_);
+    told.initRenew().initAs<wire::Cell::RenewParams>().setLeases(
+        kj::arrayPtr(leases.data(), leases.size()));
+    link_->tell(message);
+    return last_tag_;
   }
   void drop(uint64_t tag) {
     capnp::MallocMessageBuilder message;
@@ -79,6 +94,7 @@ class TellingClient {
   bool is_served() const { return server_.counts().open == 1; }
 
   std::map<uint64_t, locks::Answer> answers;  // by tag
+  std::map<uint64_t, std::string> renewals;
 
  private:
   Cell& cell_;
@@ -141,6 +157,29 @@ TEST_CASE_FIXTURE(ToldWait, "told commands: a tag that is in use ends the connec
   cell.await([&] { return !client.is_served(); });
 }
 
+TEST_CASE_FIXTURE(ToldWait, "told renewals: each is answered as a call would be, unless dropped") {
+  client.drop(client.renew({holding.lease.value}));
+  const uint64_t too_many = client.renew(std::vector<uint64_t>(base::kMaxRenewalsPerCall + 1, 1));
+  const uint64_t two = client.renew({holding.lease.value, 12345});
+  cell.await([&] { return client.renewals.contains(two); });
+  CHECK(client.renewals == decltype(client.renewals){{too_many, "refused"}, {two, "+-"}});
+  const auto method = capnp::Schema::from<wire::Cell>().getMethodByName("renew");
+  CHECK(cell.driver.call_stats().cell.at(method.getOrdinal()).total() == 1);
+}
+
+TEST_CASE_FIXTURE(ToldWait, "told renewals: one passes 32 MiB of commands that get no answer") {
+  // Under the number of the wait, each counts as its retry.
+  const locks::TxnOp put{.kind = locks::TxnOp::Kind::kPut,
+                         .key = "k",
+                         .value = std::string(base::kMaxValueBytes, 'v')};
+  for (int i = 0; i < 512; ++i) client.tell(locks::Txn{.then = {put}}, wait);
+  const uint64_t renewal = client.renew({holding.lease.value});
+  cell.await([&] { return client.renewals.contains(renewal); });
+  CHECK(cell.driver.told_bytes() > 2 * rpc::kMaxUnansweredCallBytes);
+  client.hang_up();
+  cell.await([&] { return cell.driver.told_bytes() == 0; });
+}
+
 TEST_CASE("told commands: they are garbage from a client that has not asked to tell") {
   Directory directory;
   Cell cell(directory.path());
@@ -157,8 +196,9 @@ TEST_CASE("told commands: more bytes than a connection may have under way wait, 
   const locks::TxnOp put{.kind = locks::TxnOp::Kind::kPut,
                          .key = "k",
                          .value = std::string(base::kMaxValueBytes, 'v')};
-  std::vector<uint64_t> tags(2 * rpc::kMaxUnansweredCallBytes / base::kMaxValueBytes);
-  for (uint64_t& tag : tags) tag = client.tell(locks::Txn{.then = {put}});
+  std::vector<uint64_t> tags(rpc::kSpareToldBytes / (3 * base::kMaxValueBytes));
+  for (uint64_t& tag : tags)
+    tag = client.tell(locks::Txn{.then = {put}, .orelse = {put, put, put}});
   base::Revision last;
   for (const uint64_t tag : tags) {
     const base::Revision revision = client.answer_to<locks::TxnDone>(tag).revision;

@@ -389,7 +389,7 @@ TEST_CASE("connection: who doesn't read answers asks no more, and loses none whe
   for (uint32_t i = 0; i < kAsked; ++i) append_locks(bytes, 2 + i, kAnswer);
   world.send_some(fd.get(), view(bytes));
   CHECK(world.seen.answered < kAsked);
-  CHECK(world.seen.connection->queued_bytes() < 2 * kWriteWatermarkBytes);
+  CHECK(world.seen.connection->queued_bytes() < kMaxUnreadAnswerBytes + kWriteWatermarkBytes);
   size_t received = 0;
   CHECK(run_until(world.loop, [&] {
     char buffer[65536];
@@ -398,6 +398,19 @@ TEST_CASE("connection: who doesn't read answers asks no more, and loses none whe
     return received >= size_t{kAnswer} * kAsked;
   }));
   CHECK(world.server.counts().slow_total == 0);
+}
+
+TEST_CASE("connection: one unread page of a listing keeps no request unread") {
+  World world;
+  auto fd = world.stranger();
+  Bytes page = entering(), next;
+  append_locks(page, 2, base::kMaxMessageBytes);
+  REQUIRE(world.send(fd.get(), view(page)));
+  REQUIRE(run_until(world.loop, [&] { return world.seen.answered == 1; }));
+  REQUIRE(world.seen.connection->queued_bytes() > kWriteWatermarkBytes);
+  append_locks(next, 3, 1);
+  REQUIRE(world.send(fd.get(), view(next)));
+  CHECK(run_until(world.loop, [&] { return world.seen.answered == 2; }));
 }
 
 TEST_CASE("connection: who lets large answers pile up is hung up on, and people are told") {
