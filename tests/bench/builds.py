@@ -52,8 +52,9 @@ class Build:
 
 
 class CellOfBuild(Cell):
-    def __init__(self, build: Build, directory: pathlib.Path, args: Sequence[str] = ()) -> None:
-        super().__init__(nodes=3, directory=directory, args=args, start=False)
+    def __init__(self, build: Build, directory: pathlib.Path, args: Sequence[str] = (),
+                 nodes: int = 3, network: object = None) -> None:
+        super().__init__(nodes, directory=directory, args=args, start=False, network=network)
         self.build = build
         for node in self.nodes.values():
             node.program = build.daemon

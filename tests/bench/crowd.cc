@@ -55,15 +55,19 @@ std::chrono::nanoseconds wait_renewed(const std::vector<Client>& clients) {
   const auto began = std::chrono::steady_clock::now();
   const std::chrono::nanoseconds certain = clients.front().session.ttl() * 98 / 100;  // G4
   auto least = certain;
-  for (bool is_over = false; !is_over; std::this_thread::sleep_for(50ms)) {
-    is_over = true;
-    for (const Client& client : clients) {
-      const auto left = client.session.remaining();
-      if (left == 0ns) continue;
+  // Looks seldom, and only at those that are left: the clients need the processor.
+  std::vector<const Client*> pending;
+  pending.reserve(clients.size());
+  for (const Client& client : clients) pending.push_back(&client);
+  for (; !pending.empty(); std::this_thread::sleep_for(200ms)) {
+    std::erase_if(pending, [&](const Client* client) {
+      const auto passed = std::chrono::steady_clock::now() - began;
+      const auto left = client->session.remaining();
+      if (left == 0ns) return true;
       least = std::min(least, left);
       // The deadline counts from the sending, so a late answer of the old leader doesn't pass.
-      if (left + (std::chrono::steady_clock::now() - began) < certain) is_over = false;
-    }
+      return left + passed >= certain;
+    });
   }
   return least;
 }

@@ -133,9 +133,11 @@ def clients(service: HoldfastService, count: int) -> Figures:
         crowd.answers()
         yield from leader.times_and_memory("they connect and take a lock")
         idle = Leader(service)
-        time.sleep(RENEWAL_PERIOD_S)
-        yield Figure("they only renew: share of a core", "%"), (
-            100 * idle.processor_s() / idle.wall_s())
+        time.sleep(2 * RENEWAL_PERIOD_S)
+        share = idle.processor_s() / idle.wall_s()
+        yield Figure("they only renew: share of a core", "%"), 100 * share
+        yield Figure("they only renew: processor time for each renewal", "us", rule=""), (
+            1e6 * share * RENEWAL_PERIOD_S / count)
 
         yield from failover(service, crowd, "kill -9", cell.kill)
         cell.start()

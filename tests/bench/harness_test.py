@@ -10,6 +10,8 @@ import pytest
 
 from builds import Build
 from crowds import judge
+from fault_trials import summarize
+from network import possible
 from report import Result, table
 from rows import ROWS
 
@@ -62,6 +64,24 @@ def test_a_crowd_may_cost_eleven_times_as_much_and_no_lease_in_any_round():
     assert judge("grows", [2], [])["pass"] is False
     assert judge("zero", [0], [0, 0, 0])["pass"] is True
     assert judge("zero", [0], [0, 0, 1])["pass"] is False
+
+
+def test_a_gap_in_grants_ends_with_the_fault_but_a_later_loss_counts():
+    said = [(1, "grant"), (11, "grant"), (12, "done 7"), (13, "grant"), (31, "done 1"),
+            (32, "lost"), (34, "grant")]
+    assert summarize(said, 10, 30) == {"lost": 1, "gapSeconds": 17, "keys": 7}
+    assert summarize([], 10, 30)["gapSeconds"] == 20
+
+
+@pytest.mark.skipif(not possible or not pathlib.Path("/dev/net/tun").exists(),
+                    reason="needs root, nft and TUN devices")
+def test_the_faults_reach_the_disks_and_the_links(tmp_path):
+    done = subprocess.run([sys.executable, RUN, "--faults", "--only", "stall-all,far", "--seconds",
+                           "2", "--directory", tmp_path, "-o", "json"],
+                          capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+    assert [row["gapSeconds"] > 1.5 for row in json.loads(done.stdout)["rows"]] == [True, True]
+    assert not list(tmp_path.iterdir())
 
 
 def test_the_other_build_runs_its_own_programs_and_a_failed_row_spares_the_rest(tmp_path):
