@@ -28,7 +28,7 @@ class BusyClient:
         self.endpoints = endpoints
         self.cell = aio.connect(endpoints, timeout=TIMEOUT_S)
         self.names = (f"busy/{number}" for number in itertools.count())
-        self.batches = 0
+        self.batches = self.deleted = 0
 
     async def add_keys(self) -> None:
         await self.cell.txn(then=[("put", f"keys/{self.batches}/{i}", b"x" * 1000)
@@ -85,10 +85,9 @@ class BusyClient:
         await asyncio.gather(*map(one, range(PUTS)))
 
     async def delete(self) -> None:
-        while self.batches:
-            await self.cell.txn(then=[("delete", f"keys/{self.batches - 1}/{i}")
-                                      for i in range(BATCH)])
-            self.batches -= 1
+        while self.deleted < self.batches:
+            await self.cell.txn(then=[("delete", f"keys/{self.deleted}/{i}") for i in range(BATCH)])
+            self.deleted += 1
             print("done", BATCH)
 
 

@@ -197,8 +197,10 @@ TEST_CASE("told commands: more bytes than a connection may have under way wait, 
                          .key = "k",
                          .value = std::string(base::kMaxValueBytes, 'v')};
   std::vector<uint64_t> tags(rpc::kSpareToldBytes / (3 * base::kMaxValueBytes));
-  for (uint64_t& tag : tags)
-    tag = client.tell(locks::Txn{.then = {put}, .orelse = {put, put, put}});
+  locks::Txn txn{.then = {put}, .orelse = {put, put, put}};
+  txn.orelse[1].key = "l";
+  txn.orelse[2].key = "m";
+  for (uint64_t& tag : tags) tag = client.tell(txn);
   base::Revision last;
   for (const uint64_t tag : tags) {
     const base::Revision revision = client.answer_to<locks::TxnDone>(tag).revision;
