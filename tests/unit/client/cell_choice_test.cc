@@ -49,6 +49,15 @@ TEST_CASE_FIXTURE(Stage, "two cells: a new client hears the others first, and re
   CHECK(address_of(await<KeysRequest>().connection) == "a:1");
 }
 
+TEST_CASE_FIXTURE(Stage, "two cells: a stopped majority doesn't leave a new client to the stray") {
+  set_up_anew(*this, 'c');
+  nodes['a'].is_stopped = nodes['b'].is_stopped = true;
+  list(1);
+  run(60'000);
+  CHECK(failure(1) == Code::unavailable);
+  CHECK(leader().empty());
+}
+
 TEST_CASE_FIXTURE(Stage, "two cells: a holder stays in its cell through a failover") {
   begin_session();
   set_up_anew(*this, 'c');
@@ -118,6 +127,27 @@ TEST_CASE("two cells: a silent endpoint delays a client only as far as it may di
   CHECK(delay_ms({"a:1", "b:1", "c:1", "d:1"}) == kHearMinority.ms_floor());
   CHECK(delay_ms({"a:1", "d:1"}) == kHearAlias.ms_floor());
   CHECK(delay_ms({"a:1", "b:1", "d:1", "e:1"}) == kDeadConnection.ms_floor());
+}
+
+TEST_CASE("two cells: dead machines that may have been members leave a call most of its time") {
+  Script s({"a:1", "b:1", "c:1"}, 400);
+  StatusResponse alone{.cell = 1, .active = true, .members = {{1, "a:1"}}, .config_version = 1};
+  size_t sent = 1;
+  SUBCASE("the cell has shrunk") {
+    alone.config_version = 3;
+  }
+  SUBCASE("it was forced") {
+    alone.revision = uint64_t{1} << 60;
+  }
+  SUBCASE("but not if it never had other members") {
+    sent = 0;
+  }
+  s.with([&](Effects& fx) { s.core.read(1, DescribeRequest{"l"}, s.now, fx); });
+  s.connecting.resize(1);
+  s.accept_all();
+  s.respond(s.find<StatusRequest>().request, alone);
+  s.advance(100);
+  CHECK(s.count<DescribeRequest>() == sent);
 }
 
 }  // namespace holdfast::client

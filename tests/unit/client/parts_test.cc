@@ -106,7 +106,7 @@ TEST_CASE("router: it follows the node that says that it leads, until the connec
   CHECK(router.take_questions().size() == 1);
   CHECK(router.take_questions().empty());
   router.on_status({0}, {.cell = 1, .active = true}, {}, at_ms(3), fx);
-  CHECK(!router.choose_cell(/*has_leases=*/false, {}, at_ms(3)));
+  CHECK(!router.choose_cell(/*has_leases=*/false, {}, {}, at_ms(3)));
   CHECK(router.leader() == connection);
   router.check_invariants();
   router.on_disconnected(connection, "cut", at_ms(4));

@@ -17,6 +17,14 @@ bool is_heir(const ShownCell& cell, const ShownCell& old) {
          cell.revision > old.revision && std::ranges::any_of(cell.members, took_place);
 }
 
+// A cell that has changed its members, or that was made from another one (S5), may have left dead
+// machines among the endpoints. A cell that was just set up has not.
+bool may_be_former_member(const KnownNode& node, const ShownCell& cell) {
+  constexpr uint64_t kLeastRevisionOfHeir = uint64_t{1} << 40;
+  const bool is_alive = node.was_mute || node.patience.is_accepted();
+  return !is_alive && (cell.config_version > 1 || cell.revision >= kLeastRevisionOfHeir);
+}
+
 std::string shown_text(const KnownNode& node) {
   return "cell " + cell_text(node.cell.id) + " at " + node.address;
 }
@@ -54,8 +62,13 @@ CellChoice::Verdict CellChoice::judge(const KnownNode& candidate, base::Instant 
   const auto belongs = [&cell](const KnownNode& node) {
     return node.is_shown() ? node.cell.id == cell.id : cell.lists(node.address);
   };
-  const bool has_most =
-      static_cast<size_t>(std::ranges::count_if(nodes.first(given), belongs)) * 2 > given;
+  const auto most_endpoints = [this](const auto& test) {
+    return static_cast<size_t>(std::ranges::count_if(nodes.first(given), test)) * 2 > given;
+  };
+  const bool has_most = most_endpoints(belongs);
+  // They may be the majority of a cell that is stopped or overloaded, and has holders.
+  const bool are_most_mute =
+      most_endpoints([](const KnownNode& node) { return node.was_mute && !node.is_shown(); });
   const bool has_room = cell.members.size() >= given;
   for (size_t i = 0; i < nodes.size(); ++i) {
     const KnownNode& node = nodes[i];
@@ -68,12 +81,13 @@ CellChoice::Verdict CellChoice::judge(const KnownNode& candidate, base::Instant 
       return {"this client stays in cell " + cell_text(own.id) + ", which may still be at " +
               node.address + ", and doesn't use " + shown_text(candidate)};
     }
-    if (!may_disagree || is_absent) continue;
+    if (!may_disagree || (is_absent && !are_most_mute)) continue;
     base::Instant until = base::kNever;
-    if (has_most || has_room) {
+    if (has_most || has_room || may_be_former_member(node, cell)) {
       const auto distance = std::max(node.patience.round_trip(), candidate.patience.round_trip());
-      until = std::max(node.patience.heard_at(), seeking_since) + distance * 2 +
-              (has_most ? kHearMinority : kHearAlias);
+      const base::Duration wait = (has_most ? kHearMinority : kHearAlias) + distance * 2;
+      until = std::max(node.patience.heard_at(), seeking_since) +
+              std::min(wait, call_timeout / kHearingParts);
     }
     if (until <= now) continue;
     return {shown_text(candidate) + " has no member at the endpoint " + node.address +

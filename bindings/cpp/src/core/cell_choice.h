@@ -14,9 +14,11 @@
 namespace holdfast::client {
 
 // How long a silent endpoint is waited for, besides its distance: if most endpoints are of the cell
-// in question, or else if the cell has enough members for the endpoint to be one by another name.
+// in question, or else if the endpoint may be a member by another name, or a former member.
 constexpr base::Duration kHearMinority = base::Duration::from_ms(250);
 constexpr base::Duration kHearAlias = base::Duration::from_ms(1000);
+// Neither takes more than this part of a call's timeout.
+constexpr int64_t kHearingParts = 4;
 // After an attempt has failed, an endpoint counts as absent for this long.
 constexpr base::Duration kAbsence = base::Duration::from_ms(10'000);
 
@@ -36,6 +38,7 @@ struct CellChoice {
   const ShownCell& own;  // has served the client so far
   bool has_leases = false;
   base::Instant seeking_since;
+  base::Duration call_timeout;
 };
 
 }  // namespace holdfast::client

@@ -71,6 +71,7 @@ struct KnownNode {
   base::Duration backoff;
   bool is_absent = false;          // the last connection ended without any answer
   bool was_silent = false;         // the client gave the last connection up
+  bool was_mute = false;           // although something had accepted it
   std::string last_error;          // why it couldn't be reached; empty: it could
   std::string stranger;            // says which other cell answered here; empty: none did
   std::optional<Failure> refusal;  // how the last attempt ended, if TLS or a ban ended it

@@ -39,6 +39,7 @@ class Patience {
     forget_at_ = now + kForgetHangUps;
   }
 
+  bool is_accepted() const { return connect_time_.has_value(); }
   base::Instant heard_at() const { return heard_at_; }  // or dialled
   // A tunnel accepts at once, however far its other end is. So an answer counts before that.
   base::Duration round_trip() const {

@@ -192,7 +192,7 @@ void Router::connect(uint32_t index, Instant now, Effects& fx) {
 void Router::fail(Node& node, const std::string& why, Instant now) {
   node.state = Node::State::kBackingOff;
   node.connection = 0;
-  node.asked = node.claims_lead = node.was_silent = false;
+  node.asked = node.claims_lead = node.was_silent = node.was_mute = false;
   node.wait_until = node.ping_at = kNever;
   node.names = kNoNode;
   node.is_absent = !node.answered;

@@ -133,7 +133,8 @@ class Router {
   void on_status(const Question& question, const StatusResponse& status, const Load& load,
                  base::Instant now, Effects& fx);
   // After each event: follows the leader of a new cell, if it may. True: it has left another cell.
-  bool choose_cell(bool has_leases, const Load& load, base::Instant now);
+  bool choose_cell(bool has_leases, base::Duration call_timeout, const Load& load,
+                   base::Instant now);
   void on_not_leader(ConnectionId connection, const base::Error& error, base::Instant now,
                      Effects& fx);
   // The leader has no majority, or refuses for another reason of its own: look around.

@@ -41,6 +41,7 @@ void Router::round(Instant now, Effects& fx) {
       if (is_up && !HF_MUTANT(patience_never_grows)) node.patience.on_hang_up(now);
       hang_up(node, is_up ? "does not answer" : "connecting timed out", now, fx);
       node.was_silent = true;
+      node.was_mute = is_up;
     } else if (node.seen_news == 0 || node.is_waiting()) {
       questions_.push_back({i});
     } else {
@@ -236,12 +237,13 @@ void Router::accept_leader(uint32_t index, const Load& load, Instant now) {
 }
 
 // Another cell is no reason to leave a leader.
-bool Router::choose_cell(bool has_leases, const Load& load, Instant now) {
+bool Router::choose_cell(bool has_leases, Duration call_timeout, const Load& load, Instant now) {
   objection_.clear();
   sees_two_cells_ = false;
   choose_again_at_ = kNever;
   if (leader_ != kNoNode) return false;
-  const CellChoice choice{nodes_, configured_, cell_, has_leases, seeking_ ? seeking_since_ : now};
+  const Instant since = seeking_ ? seeking_since_ : now;
+  const CellChoice choice{nodes_, configured_, cell_, has_leases, since, call_timeout};
   uint32_t best = kNoNode;
   bool all_conflict = true;
   for (uint32_t i = 0; i < nodes_.size(); ++i) {

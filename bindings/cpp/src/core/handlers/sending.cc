@@ -83,7 +83,10 @@ CallId read(CoreState& s, Ref ref, RepeatableRequest repeatable) {
 }
 
 void choose_cell(CoreState& s, Effects& fx) {
-  if (s.router.choose_cell(s.sessions.alive() > 0, s.outbox.load(), s.now)) leave_cell(s, fx);
+  if (s.router.choose_cell(s.sessions.alive() > 0, s.options.request_timeout, s.outbox.load(),
+                           s.now)) {
+    leave_cell(s, fx);
+  }
 }
 
 void send_queued(CoreState& s, Effects& fx) {
