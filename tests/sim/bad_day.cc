@@ -11,7 +11,7 @@ class BadDay {
       : o_(plan.options), faults_(plan.faults), random_(random) {}
 
   void draw() {
-    switch (random_.below(10)) {
+    switch (random_.below(15)) {
       case 0:
       case 1: return slow_disks();
       case 2: return needed_disk_is_slow();
@@ -21,6 +21,11 @@ class BadDay {
       case 6: return election_on_slow_disks();
       case 7: return thin_links();
       case 8: return long_round_trips();
+      case 10:
+      case 11:
+      case 12: return remote_client();
+      case 13: return session_opens_on_slow_disks();
+      case 14: return stray_cell();
       default: return hung_disk_and_broken_link();
     }
   }
@@ -149,6 +154,43 @@ class BadDay {
     o_.most_gap_ms += 10 * one_way_ms;
     add(FaultKind::kFar, 0, one_way_ms);
     if (random_.chance(0.5)) add(FaultKind::kCrash, kLeader, 0, between(12'000, 16'000));
+  }
+
+  // 1 to 2 Mbit/s between one program and the cell, and round trips of up to 1 s.
+  void remote_client() {
+    const bool is_hidden = random_.chance(0.25);
+    begin(three_or_five(), is_hidden ? 90'000 : 40'000);
+    o_.holders = 0;
+    o_.most_gap_ms = 0;
+    o_.remote_width = between(125, 250);
+    o_.remote_ms = between(0, random_.chance(0.5) ? 20 : 500);
+    o_.remote_hidden = is_hidden ? 1 : 0;
+    o_.remote_holds = random_.chance(0.75) ? 1 : 0;
+    if (!is_hidden && random_.chance(0.5)) o_.remote_writes = between(1, 6);
+    if (o_.remote_writes == 0 || random_.chance(0.3)) o_.remote_reads = between(2, 3);
+    if (is_hidden || random_.chance(0.3)) return;
+    add(random_.chance(0.25) ? FaultKind::kCrash : FaultKind::kPause, node(0), 0,
+        between(8'000, 20'000));
+  }
+
+  // The answer to the open may come after the whole TTL.
+  void session_opens_on_slow_disks() {
+    const int64_t ms = between(3'000, 10'000);
+    begin(any_size(), 5'000 + 3 * kSyncsPerAnswer * ms);
+    o_.holders = 0;
+    o_.late_holders = 1;
+    crash_minority();
+    slow_down(node(0), ms);
+  }
+
+  // A follower's machine is set up anew as a cell of one. Then the leader is away for a moment.
+  void stray_cell() {
+    begin(three_or_five(), 12'000);
+    o_.stray = (leader_ + 1) % o_.nodes + 1;
+    o_.most_gap_ms += 2'000;
+    add(FaultKind::kCrash, node(1));
+    faults_.push_back({random_.chance(0.7) ? FaultKind::kCrash : FaultKind::kPause,
+                       kBeginsMs + between(1'000, 5'000), between(50, 2'000), node(0)});
   }
 
   Options& o_;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "lockcore/node/leader_news.h"
 #include "tests/sim/service.h"
 
 namespace holdfast::sim {
@@ -10,6 +11,18 @@ namespace {
 constexpr int64_t kRetransmit = 200 * kMs;  // TCP's least
 constexpr int64_t kLastRetransmit = 2'000 * kMs;
 constexpr double kSilentEnd = 0.2;  // of the processes of nodes: their machine is gone as well
+constexpr int64_t kPieceBytes = 4'096;
+constexpr size_t kFrameBytes = 200;  // of any message
+constexpr int64_t kLookForNews = 15 * kMs;
+constexpr uint64_t kStrayCell = 0x5712'a700'0000'0001;
+
+size_t payload_of(const client::Response& response) {
+  size_t bytes = 0;
+  if (const auto* page = std::get_if<client::KeysPage>(&response)) {
+    for (const KeyValue& pair : page->keys) bytes += pair.value.size();
+  }
+  return bytes;
+}
 
 }  // namespace
 
@@ -23,8 +36,16 @@ bool Connection::is_blocked(const Pipe& pipe) const {
 }
 
 void Connection::dial() {
-  network_.world_.after(network_.delay(), [this, self = shared_from_this()] {
+  const int64_t distance = network_.link_of(host_).distance_ms * kMs;
+  network_.world_.after(network_.delay() + distance, [this, self = shared_from_this()] {
     if (broken_ || client_.expired()) return;
+    const auto connected = [this] {
+      if (const auto client = client_.lock()) client->on_connected(id_);
+    };
+    if (way_ == Way::kDirect && network_.stray_ == node() && !machine_.up()) {
+      way_ = Way::kStray;
+      return transfer(to_client_, connected);
+    }
     // A machine that is down doesn't even refuse.
     const bool silent = !machine_.up() && network_.random_.chance(kSilentEnd);
     if (silent || is_blocked(to_node_) || is_blocked(to_client_)) {
@@ -37,16 +58,44 @@ void Connection::dial() {
     }
     process_ = machine_.process();
     name_ = ++network_.last_name_;
-    transfer(to_client_, [this] {
-      if (const auto client = client_.lock()) client->on_connected(id_);
-    });
+    transfer(to_client_, connected);
   });
 }
 
-void Connection::transfer(Pipe& pipe, std::function<void()> what) {
+void Connection::transfer(Pipe& pipe, std::function<void()> what, size_t bytes) {
+  if (broken_ || (network_.link_of(host_).width == 0 && pipe.unsent.empty()))
+    return propagate(pipe, std::move(what));
+  pipe.unsent.push_back({static_cast<int64_t>(bytes + kFrameBytes), std::move(what)});
+  if (pipe.unsent.size() == 1) send_piece(pipe);
+}
+
+void Connection::send_piece(Pipe& pipe) {
+  World& world = network_.world_;
+  ClientLink& link = network_.link_of(host_);
+  int64_t& free_at = &pipe == &to_node_ ? link.up_free_at : link.down_free_at;
+  int64_t& left = pipe.unsent.front().bytes;
+  const int64_t piece = link.width == 0 ? left : std::min(left, kPieceBytes);
+  left -= piece;
+  free_at = std::max(free_at, world.now()) + (link.width == 0 ? 0 : piece * kMs / link.width);
+  world.after(free_at - world.now(), [this, &pipe, &link, self = shared_from_this()] {
+    if (broken_) return;
+    if (pipe.unsent.front().bytes == 0) {
+      propagate(pipe, std::move(pipe.unsent.front().what));
+      pipe.unsent.pop_front();
+    } else if (&pipe == &to_client_ && !link.hides_progress) {
+      propagate(pipe, [this] {
+        if (const auto client = client_.lock()) client->on_progress(id_);
+      });
+    }
+    if (!pipe.unsent.empty()) send_piece(pipe);
+  });
+}
+
+void Connection::propagate(Pipe& pipe, std::function<void()> what) {
   if (broken_) return;
   World& world = network_.world_;
-  pipe.last_at = std::max(pipe.last_at, world.now() + network_.delay());
+  const int64_t distance = network_.link_of(host_).distance_ms * kMs;
+  pipe.last_at = std::max(pipe.last_at, world.now() + network_.delay() + distance);
   pipe.in_flight.push_back(std::move(what));
   world.after(pipe.last_at - world.now(),
               [this, &pipe, self = shared_from_this()] { arrive(pipe); });
@@ -75,6 +124,12 @@ void Connection::send(client::RequestId request, const client::Request& body) {
     return network_.world_.fail("client " + std::to_string(host_) +
                                 " is served by a cell that it was not given");
   }
+  if (way_ == Way::kStray) {
+    if (std::holds_alternative<client::StatusRequest>(body)) return answer_as_stray(request);
+    return network_.world_.fail(
+        "client " + std::to_string(host_) +
+        " uses a stray cell, although its other endpoints show the true one");
+  }
   // A machine that is there again knows nothing of connections from before.
   const bool is_another = broken_ && machine_.up() && machine_.process() != process_;
   if (is_another && !is_blocked(to_node_)) {
@@ -82,28 +137,63 @@ void Connection::send(client::RequestId request, const client::Request& body) {
   } else if (std::exchange(unheard_, false)) {
     tell_disconnected("timed out", network_.until_noticed(true));
   }
-  transfer(to_node_, [this, request, body] {
+  const auto* command = std::get_if<locks::Command>(&body);
+  auto deliver = [this, request, body] {
     machine_.deliver(
         process_, [self = shared_from_this(), request, body](
                       node::Node&, base::Instant, node::Effects&) { self->take(request, body); });
+  };
+  transfer(to_node_, std::move(deliver), command != nullptr ? locks::command_bytes(*command) : 0);
+}
+
+void Connection::answer(client::RequestId request, client::Response response) {
+  calls_.erase(request);
+  if (auto* status = std::get_if<client::StatusResponse>(&response)) {
+    if (way_ == Way::kOtherCell && status->cell != 0) status->cell = ~status->cell;
+    if ((host_ + node().value) % 4 == 0) status->news = 0;  // as an older release
+  }
+  const size_t bytes = payload_of(response);
+  auto deliver = [this, request, response = std::move(response)] {
+    if (const auto client = client_.lock()) client->on_response(request, response);
+  };
+  transfer(to_client_, std::move(deliver), bytes);
+}
+
+void Connection::answer_as_stray(client::RequestId request) {
+  if (machine_.up()) return cut("reset", /*silently=*/false);
+  answer(request, client::StatusResponse{.node = {.id = 1},
+                                         .cell = kStrayCell,
+                                         .ballot = {1, {1}},
+                                         .active = true,
+                                         .leader = 1,
+                                         .members = {{1, address_, true}}});
+}
+
+// In an event of the node's process.
+void Connection::wait_for_news(client::RequestId request, uint64_t seen, int64_t until) {
+  World& world = network_.world_;
+  if (until <= world.now() || node::is_news(node::leader_news(*machine_.node()), seen)) {
+    return take(request, client::StatusRequest{});
+  }
+  world.after(kLookForNews, [=, this, self = shared_from_this()] {
+    if (broken_) return;
+    machine_.deliver(process_, [=](node::Node&, base::Instant, node::Effects&) {
+      self->wait_for_news(request, seen, until);
+    });
   });
 }
 
 void Connection::take(client::RequestId request, const client::Request& body) {
-  const auto answer = [this, request, self = shared_from_this()](client::Response response) {
-    calls_.erase(request);
-    auto* status = std::get_if<client::StatusResponse>(&response);
-    if (way_ == Way::kOtherCell && status != nullptr && status->cell != 0) {
-      status->cell = ~status->cell;
-    }
-    transfer(to_client_, [this, request, response = std::move(response)] {
-      if (const auto client = client_.lock()) client->on_response(request, response);
-    });
+  if (const auto* asked = std::get_if<client::StatusRequest>(&body); asked && asked->wait_ms != 0) {
+    return wait_for_news(request, asked->seen_news, network_.world_.now() + asked->wait_ms * kMs);
+  }
+  const auto reply = [request, self = shared_from_this()](client::Response response) {
+    self->answer(request, std::move(response));
   };
   if (std::holds_alternative<locks::Command>(body) && network_.cluster_.network().refuses()) {
-    return answer(base::Error{base::ErrorCode::kResourceExhausted, "at a limit", {}});
+    return reply(base::Error{base::ErrorCode::kResourceExhausted, "at a limit", {}});
   }
-  if (const auto call = serve(machine_, name_, body, answer)) calls_[request] = *call;
+  if (const auto call = serve(machine_, name_, body, reply)) calls_[request] = *call;
 }
 
 void Connection::drop(client::RequestId request) {
@@ -130,6 +220,17 @@ void Connection::end_at_node() {
 }
 
 void Connection::close() {
+  const auto moves_bulk = [](const Pipe& pipe) {
+    return !pipe.unsent.empty() && pipe.unsent.front().bytes > kPieceBytes;
+  };
+  const ClientLink& link = network_.link_of(host_);
+  const bool serves =
+      !broken_ && machine_.up() && !machine_.stands_still() && machine_.node()->active();
+  if (serves && link.width != 0 &&
+      (moves_bulk(to_node_) || (moves_bulk(to_client_) && !link.hides_progress))) {
+    network_.world_.fail("client " + std::to_string(host_) +
+                         " hangs up on a leader while their bytes are moving (G11)");
+  }
   client_.reset();
   transfer(to_node_, [this] {
     broken_ = true;

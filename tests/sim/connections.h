@@ -6,6 +6,7 @@
 // which ends the notification and never what the call asked for.
 #pragma once
 
+#include <array>
 #include <deque>
 #include <functional>
 #include <map>
@@ -30,14 +31,27 @@ enum class Way : uint8_t {
   // To a node of an unrelated cell. It has the id of the member, and leads when the member does.
   // Oracle: a client sends it nothing but status questions, and has it pass no calls on.
   kOtherCell,
+  kStray,   // the same, but a cell of one that has the address of a node that is down
   kDetour,  // to the member, through another node
   kNone,    // there is no node to go through
+};
+
+// The link between one client's machine and all nodes. Its connections take turns, piece by piece.
+// Oracle: the client doesn't hang up on a leader while their bulk is moving (G11).
+struct ClientLink {
+  int64_t width = 0;        // bytes a millisecond, in each direction; 0: any number
+  int64_t distance_ms = 0;  // one way
+  bool hides_progress =
+      false;  // as a node in between does: an answer arrives at once, or not at all
+  int64_t up_free_at = 0;
+  int64_t down_free_at = 0;
 };
 
 // The end at the client. Nothing comes any more after on_disconnected(), or after its close().
 class ConnectionEvents {
  public:
   virtual void on_connected(client::ConnectionId connection) = 0;
+  virtual void on_progress(client::ConnectionId connection) = 0;
   virtual void on_disconnected(client::ConnectionId connection, const std::string& why) = 0;
   virtual void on_response(client::RequestId request, const client::Response& response) = 0;
 
@@ -73,14 +87,24 @@ class Connection : public std::enable_shared_from_this<Connection> {
   base::NodeId node() const { return machine_.id(); }
 
  private:
+  struct Unsent {
+    int64_t bytes = 0;
+    std::function<void()> what;
+  };
   struct Pipe {
+    std::deque<Unsent> unsent;  // they wait for a thin link
     int64_t last_at = 0;
     std::deque<std::function<void()>> in_flight;
   };
   bool is_blocked(const Pipe& pipe) const;
-  void transfer(Pipe& pipe, std::function<void()> what);
+  void transfer(Pipe& pipe, std::function<void()> what, size_t bytes = 0);
+  void send_piece(Pipe& pipe);
+  void propagate(Pipe& pipe, std::function<void()> what);
   void arrive(Pipe& pipe);
   void take(client::RequestId request, const client::Request& body);
+  void answer(client::RequestId request, client::Response response);
+  void answer_as_stray(client::RequestId request);
+  void wait_for_news(client::RequestId request, uint64_t seen, int64_t until);
   void end_at_node();
   void tell_disconnected(const std::string& why, int64_t delay_ns);
 
@@ -90,7 +114,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   const client::ConnectionId id_;
   Machine& machine_;
   const std::string address_;
-  const Way way_;
+  Way way_;
   bool is_trusted_ = false;
   uint64_t process_ = 0;  // of the machine; 0: not connected yet
   uint64_t name_ = 0;     // as the node knows it
@@ -107,6 +131,8 @@ class Connections {
                                    client::ConnectionId id, const std::string& dialled, Way way);
   // Those of this client with this node.
   void cut(uint32_t host, base::NodeId node, bool silently);
+  ClientLink& link_of(uint32_t host) { return links_.at(host); }
+  void set_stray(base::NodeId node) { stray_ = node; }
 
  private:
   friend class Connection;
@@ -123,6 +149,8 @@ class Connections {
   base::Random random_;
   std::vector<std::weak_ptr<Connection>> connections_;
   uint64_t last_name_ = 0;
+  std::array<ClientLink, kMaxClients> links_{};
+  base::NodeId stray_;  // see Way::kStray
 };
 
 }  // namespace holdfast::sim

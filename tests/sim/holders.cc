@@ -86,14 +86,70 @@ void Holders::keep_busy(LibraryProcess& program, client::SessionId session) {
   });
 }
 
-void Holders::keep_writing(LibraryProcess& program) {
-  const client::Ref ref = expect<locks::TxnDone>(
-      program, [this, &program](const locks::TxnDone&) { keep_writing(program); });
+void Holders::hold(LibraryProcess& program, int64_t ttl_ms, int64_t after_ms) {
+  ++without_lock_;
+  program.after(base::Duration::from_ms(after_ms), [this, &program, ttl_ms] {
+    open(program, ttl_ms, [this, &program](client::SessionId session) {
+      acquire(program, session, [this](client::Hold&) { --without_lock_; });
+    });
+  });
+}
+
+void Holders::keep_writing(LibraryProcess& program, size_t values) {
+  const client::Ref ref =
+      expect<locks::TxnDone>(program, [this, &program, values](const locks::TxnDone&) {
+        ++transfers_;
+        keep_writing(program, values);
+      });
   locks::Txn txn;
-  txn.then.push_back({locks::TxnOp::Kind::kPut, "bulk", std::string(kBulkValueBytes, 'v')});
+  for (size_t i = 0; i < values; ++i) {
+    txn.then.push_back(
+        {locks::TxnOp::Kind::kPut, "bulk" + std::to_string(i), std::string(kBulkValueBytes, 'v')});
+  }
   program.with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
     core.command(ref, std::move(txn), now, fx);
   });
+}
+
+void Holders::keep_reading(LibraryProcess& program) {
+  const client::Ref ref =
+      expect<client::KeysPage>(program, [this, &program](const client::KeysPage&) {
+        ++transfers_;
+        keep_reading(program);
+      });
+  program.with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
+    core.read(ref, client::KeysRequest{.limit = base::kMaxMessageBytes / base::kMaxValueBytes}, now,
+              fx);
+  });
+}
+
+void Holders::start_remote() {
+  LibraryProcess& program = begin_program();
+  connections_.link_of(program.host()) = {options_.remote_width, options_.remote_ms,
+                                          options_.remote_hidden != 0};
+  if (options_.remote_holds != 0) hold(program, base::kDefaultLeaseTtlMs, 0);
+  program.after(base::Duration::from_ms(draw_between(random_, 8'000, 12'000)), [this, &program] {
+    for (int64_t i = 0; i < options_.remote_reads; ++i) keep_reading(program);
+    for (int64_t i = 0; i < options_.remote_writes; ++i) {
+      keep_writing(program, base::kMaxTxnBytes / kBulkValueBytes);
+    }
+  });
+}
+
+// They may be served or refused. Their connections check that the stray cell gets no call.
+void Holders::start_newcomers() {
+  constexpr int64_t kNewcomers = 8;
+  connections_.set_stray({static_cast<uint64_t>(options_.stray)});
+  for (int64_t i = 0; i < kNewcomers; ++i) {
+    LibraryProcess& program = begin_program();
+    const int64_t at_ms = draw_between(random_, kHoldersReadyMs, options_.run_ms - 1'000);
+    program.after(base::Duration::from_ms(at_ms), [&program] {
+      const client::Ref ref = program.expect([](client::Outcome&&) {});
+      program.with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
+        core.read(ref, client::DescribeRequest{"any"}, now, fx);
+      });
+    });
+  }
 }
 
 void Holders::watch_progress() {
@@ -110,12 +166,13 @@ void Holders::start() {
     // The first one's lease is long enough for checkpoints (L5).
     const int64_t ttl_ms = i == 0 ? base::kMinCheckpointTtlMs : base::kDefaultLeaseTtlMs;
     // Their renewals are spread out, so that a fault meets one at its worst moment.
-    program.after(base::Duration::from_ms(i * 900), [this, &program, ttl_ms] {
-      open(program, ttl_ms, [this, &program](client::SessionId session) {
-        acquire(program, session, [this](client::Hold&) { ++holding_; });
-      });
-    });
+    hold(program, ttl_ms, i * 900);
   }
+  for (int64_t i = 0; i < options_.late_holders; ++i) {
+    hold(begin_program(), base::kDefaultLeaseTtlMs, kHoldersReadyMs + 1'000);
+  }
+  if (options_.remote_width != 0) start_remote();
+  if (options_.stray != 0) start_newcomers();
   if (options_.most_gap_ms != 0) {
     LibraryProcess& program = begin_program();
     open(program, kEndlessMs, [this, &program](client::SessionId id) { keep_busy(program, id); });
@@ -133,8 +190,12 @@ void Holders::start() {
 void Holders::stop() {
   stopped_ = true;
   if (world_.failed()) return;
-  if (holding_ != options_.holders) return world_.fail("a holder never got its lock");
+  if (without_lock_ != 0) return world_.fail("a holder never got its lock");
+  if (options_.remote_width != 0 && transfers_ == 0) {
+    return world_.fail("nothing large ever gets through a client's thin link (G11)");
+  }
   for (const auto& program : programs_) {
+    connections_.link_of(program->host()) = {};
     program->with_core([](client::Core& core, base::Instant now, client::Effects& fx) {
       core.shut_down(now, fx);
     });

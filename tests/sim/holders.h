@@ -2,6 +2,7 @@
 //
 // Each holder takes one lock, and must not lose its lease. One more program acquires and releases
 // all the time, and must get an answer within `most_gap_ms`. Another one writes large values.
+// A remote one moves bulk over a thin link, and some of that must arrive.
 #pragma once
 
 #include <functional>
@@ -34,7 +35,11 @@ class Holders {
   void acquire(LibraryProcess& program, client::SessionId session,
                std::function<void(client::Hold&)> then);
   void keep_busy(LibraryProcess& program, client::SessionId session);
-  void keep_writing(LibraryProcess& program);
+  void hold(LibraryProcess& program, int64_t ttl_ms, int64_t after_ms);
+  void keep_writing(LibraryProcess& program, size_t values = 1);
+  void keep_reading(LibraryProcess& program);
+  void start_remote();
+  void start_newcomers();
   void watch_progress();
 
   World& world_;
@@ -43,8 +48,9 @@ class Holders {
   base::Random random_;
   SkewedClock clock_;
   std::vector<std::shared_ptr<LibraryProcess>> programs_;
-  int64_t holding_ = 0;
-  int64_t answered_at_ = 0;  // the busy program's last answer, in true time
+  int64_t without_lock_ = 0;  // holders that still wait for it
+  int64_t transfers_ = 0;     // large writes and reads that were answered
+  int64_t answered_at_ = 0;   // the busy program's last answer, in true time
   bool stopped_ = false;
 };
 

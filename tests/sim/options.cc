@@ -113,6 +113,14 @@ constexpr std::array kOfTheWorkload = std::to_array<Field>({
     {"holders", &Options::holders},
     {"most_gap_ms", &Options::most_gap_ms},
     {"bulk_writes", &Options::bulk_writes},
+    {"remote_width", &Options::remote_width},
+    {"remote_ms", &Options::remote_ms},
+    {"remote_hidden", &Options::remote_hidden},
+    {"remote_holds", &Options::remote_holds},
+    {"remote_writes", &Options::remote_writes},
+    {"remote_reads", &Options::remote_reads},
+    {"late_holders", &Options::late_holders},
+    {"stray", &Options::stray},
 });
 
 constexpr auto kFields = [] {

@@ -149,6 +149,15 @@ struct Options {
   int64_t holders = 0;      // programs that must keep their locks
   int64_t most_gap_ms = 0;  // between two answers to a busy program; 0: there is none
   int64_t bulk_writes = 0;  // large values that one program has under way at all times
+  // One more program is behind a link of its own (ClientLink), if that has a width.
+  int64_t remote_width = 0;
+  int64_t remote_ms = 0;
+  int64_t remote_hidden = 0;
+  int64_t remote_holds = 0;   // 1: it has a lock
+  int64_t remote_writes = 0;  // the largest transactions that it has under way at all times
+  int64_t remote_reads = 0;   // the same of the largest pages
+  int64_t late_holders = 0;   // open their sessions during the faults
+  int64_t stray = 0;          // while this node is down, a cell of one has its address
 
   bool is_hasty(base::NodeId node) const { return (hasty >> (node.value - 1) & 1) != 0; }
   int64_t heartbeat_ms_of(base::NodeId node) const { return is_hasty(node) ? 10 : heartbeat_ms; }

@@ -5,6 +5,7 @@
 
 #include "lockcore/base/lease_text.h"
 #include "lockcore/base/limits.h"
+#include "lockcore/node/leader_news.h"
 
 namespace holdfast::sim {
 namespace {
@@ -23,6 +24,7 @@ client::StatusResponse status_of(base::NodeId id, const node::Node& node) {
   status.revision = node.table().meta().revision.value;
   status.ballot = replica.ballot();
   status.active = node.active();
+  status.news = node::leader_news(node);
   status.leader = replica.leader().value;
   status.config_version = replica.config().version.value;
   for (const base::Member& member : replica.config().members) {
@@ -127,6 +129,14 @@ struct Server {
       const auto holders = at.node()->table().describe(request.name).holders;
       return client::Verified{
           std::ranges::count(holders, request.token, &locks::HolderInfo::token) > 0};
+    });
+  }
+  // Only the size of this answer matters: `limit` of the largest values.
+  Ref operator()(const client::KeysRequest& request) const {
+    return read([count = request.limit](Machine&) -> client::Response {
+      KeyValue pair;
+      pair.value.assign(base::kMaxValueBytes, 'v');
+      return client::KeysPage{std::vector(count, pair)};
     });
   }
   Ref operator()(const client::StatusRequest&) const {

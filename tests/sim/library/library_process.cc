@@ -83,6 +83,14 @@ void LibraryProcess::on_connected(client::ConnectionId connection) {
   });
 }
 
+void LibraryProcess::on_progress(client::ConnectionId connection) {
+  handle([this, connection] {
+    with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
+      core.on_progress(connection, now, fx);
+    });
+  });
+}
+
 void LibraryProcess::on_disconnected(client::ConnectionId connection, const std::string& why) {
   handle([this, connection, why] {
     if (open_.erase(connection) == 0) return;

@@ -30,6 +30,7 @@ class LibraryProcess final : public ConnectionEvents,
 
   // CLOCK_BOOTTIME as this process reads it.
   base::Instant now() const;
+  uint32_t host() const { return host_; }
   std::string name() const { return "client " + std::to_string(host_); }
   // What a thread does after having slept, unless the process died; it sleeps on while stopped.
   void after(base::Duration sleep, std::function<void()> what);
@@ -73,6 +74,7 @@ class LibraryProcess final : public ConnectionEvents,
   void die(bool vanish);
 
   void on_connected(client::ConnectionId connection) override;
+  void on_progress(client::ConnectionId connection) override;
   void on_disconnected(client::ConnectionId connection, const std::string& why) override;
   void on_response(client::RequestId request, const client::Response& response) override;
 

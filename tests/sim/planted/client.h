@@ -32,6 +32,15 @@ constexpr std::array kOfTheLibrary = std::to_array<Mutant>({
     {"learnt_address_believed", "S5", 400, "any cell's node at a member's address is believed"},
     {"hint_followed_unasked", "S5", 1600, "commands follow a hint before the node shows its cell"},
     {"old_cells_ballots", "S5", 400, "a new cell's leader is held to the ballots of the old one"},
+    {"moves_to_stray_cell", "S5", 1600, "at a failover a client follows any cell at an endpoint"},
+    {"first_cell_is_taken", "S5", 1600, "a cell is used before the other endpoints are heard"},
+    // -- thin links and slow disks
+    {"arriving_bytes_unheard", "G11", 1600, "a leader is silent until its whole answer has come"},
+    {"upload_gets_no_time", "G11", 1600, "a leader must answer before the request has arrived"},
+    {"patience_never_grows", "G11", 3200, "each new connection is given up as soon as the last"},
+    {"renewals_behind_bulk", "G11", 1600, "renewals have no connection of their own"},
+    {"last_bytes_hide_failover", "G11", 3200, "a stopped leader counts while its bytes arrive"},
+    {"late_open_is_not_renewed", "G11", 1600, "a lease that slow disks open late is given up"},
     // -- what it tells, and sees through
     {"wait_left_behind", "G7", 50, "a wait isn't cancelled before its caller is told no"},
     {"unknown_told_as_no", "G7", 400, "a cancelling that isn't answered is told as no"},

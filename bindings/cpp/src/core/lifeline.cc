@@ -78,7 +78,7 @@ void Lifeline::open_if_needed(bool has_leases, bool has_reads, Instant now, Effe
   if (overdue_at_ <= now) {
     overdue_at_ = kNever;
     // The kernel of a stopped or killed leader goes on sending what it has, for many seconds.
-    if (now < wanted_until_) router_.doubt_leader();
+    if (now < wanted_until_ && !HF_MUTANT(last_bytes_hide_failover)) router_.doubt_leader();
     // Many small answers are bulk too, and a node in between hides a large one until it is whole.
     if (has_reads) on_bulk(now);
   }
