@@ -94,6 +94,8 @@ int let_others_go_first(void* easy_until) {
 
 Connection::Connection(FileSystem& files, std::string path, Options options)
     : files_(files), path_(std::move(path)), wal_frames_(options.wal_frames) {
+  // SQLite doesn't remember that these frames were copied, and appends until the next checkpoint.
+  wal_bytes_ = wal_frames_ * kFrameBytes;
   try {
     options.read_only ? open_read_only() : open(options);
   } catch (...) {

@@ -5,6 +5,7 @@
 #include <memory>
 
 #include "lockcore/store/space_reserve.h"
+#include "lockcore/store/state_keeper.h"
 #include "tests/store/fault_disk.h"
 #include "tests/store/samples.h"
 #include "tests/store/temp_dir.h"
@@ -177,6 +178,35 @@ TEST_CASE("space: a node that stops to take in what grows lives on as the disk f
       CHECK(left < kDisk / 2);
     }
   }
+}
+
+TEST_CASE("space: the WAL of the last process is no free room until it has begun anew") {
+  Disk d;
+  const store::LogDb log("/node", base::NodeId{1}, kIncarnation, "boot", d.disk);
+  const auto open = [&] {
+    return std::make_unique<store::StateDb>("/node", log.state_file(), kIncarnation, d.disk);
+  };
+  base::StateWrite puts, deletes;
+  puts.meta.applied = {1};
+  deletes.meta.applied = {2};
+  for (int i = 0; i < 100; ++i) {
+    puts.keys.put.push_back({std::to_string(i), std::string(60'000, 'v'), {1}, {1}, 1, {}});
+    deletes.keys.erase.push_back(std::to_string(i));
+  }
+  auto state = open();
+  state->write(puts);
+  SUBCASE("it was killed") {}
+  SUBCASE("it was stopped") {
+    state->checkpoint();
+  }
+  state.reset();
+
+  store::StateKeeper keeper(d.disk, "/node", kIncarnation, log.state_file(), open());
+  CHECK(keeper.state().use().free_wal < 1000);
+  d.fill(d.disk.room("/node").free - keeper.state().use().uncopied - 10'000);
+  keeper.checkpoint_if_due(true);
+  CHECK(keeper.state().use().free_wal > 5 * kMb);
+  CHECK_FALSE(refusal_of([&] { keeper.state().write(deletes); }).thrown);
 }
 
 TEST_CASE("space: of a real disk it is known, also before there is a data directory") {
