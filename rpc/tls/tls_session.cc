@@ -157,10 +157,19 @@ void TlsSession::judge_other_side() {
     return refuse(why);
   }
   const bool is_node = !is_server() || std::ranges::count(node_names_, name) != 0;
-  if (const int64_t now_ms = system_time_ms(); !is_node && now_ms < read.begins_ms) {
-    return refuse(fmt::format("{} is valid from {} on, and the node's clock shows {}",
+  // A11 is for certificates that are known to be a node's. A client knows only the default name:
+  // another one may be that of a web server, whose key was thrown away when it expired.
+  const bool has_dates = node_names_.empty() && !is_server() ? name != kNodeName : !is_node;
+  const int64_t now_ms = system_time_ms();
+  if (has_dates && now_ms < read.begins_ms) {
+    return refuse(fmt::format("{} is valid from {} on, and {} clock shows {}",
                               now_ms < own.begins_ms ? "it" : "its CA", utc_text(read.begins_ms),
-                              utc_text(now_ms)));
+                              is_server() ? "the node's" : "this machine's", utc_text(now_ms)));
+  }
+  if (has_dates && !is_server() && now_ms > read.expires_ms) {
+    return refuse(fmt::format("{} expired on {}, and its name is {}, not {}",
+                              now_ms > own.expires_ms ? "it" : "its CA", utc_text(read.expires_ms),
+                              name, kNodeName));
   }
   proof_.principal = std::move(read.principal);
   proof_.expires_ms = read.expires_ms;

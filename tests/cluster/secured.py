@@ -126,12 +126,12 @@ class SecuredCell(WatchedCell):
         return next(i for i, node in self.nodes.items() if i != leader and node.running)
 
 
-def by_openssl(directory, stem, subject, *extensions, signer=None, key=("rsa:2048",)):
+def by_openssl(directory, stem, subject, *extensions, signer=None, key=("rsa:2048",), under=()):
     """STEM.crt and STEM.key as a company's CA makes them. Without a `signer` it is a root."""
     cert, own_key = directory / f"{stem}.crt", directory / f"{stem}.key"
     signing = ["-CA", signer[0], "-CAkey", signer[1]] if signer else []
     subprocess.run(
-        ["openssl", "req", "-x509", "-newkey", *key, "-noenc", "-subj", subject, *signing,
+        [*under, "openssl", "req", "-x509", "-newkey", *key, "-noenc", "-subj", subject, *signing,
          "-out", cert, "-keyout", own_key,
          *(word for each in extensions for word in ("-addext", each))],
         capture_output=True, timeout=60, check=True)

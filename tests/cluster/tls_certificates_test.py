@@ -141,6 +141,17 @@ def test_a_cell_says_which_names_are_nodes(ca, tmp_path):
         cell.wait_logged(1, "holdfast-node is no node")
 
 
+@pytest.mark.parametrize("name, days, refusal", [
+    ("web", -60, "it expired on"), ("web", 60, "it is valid from"), ("holdfast-node", -60, "")])
+def test_a_client_passes_over_dates_only_for_the_name_of_nodes(ca, tmp_path, name, days, refusal):
+    files = by_openssl(tmp_path, "old", f"/CN={name}", LEAF, f"subjectAltName=IP:{own_address()}",
+                       key=("ed25519",), signer=(ca.file, ca.directory / "ca.key"),
+                       under=shifted(days * DAY))
+    with SecuredCell(ca, files=holdfast.TLS(ca.file, *files), args=["--node-names", name]) as cell:
+        done = cell.lockctl("run", "a", "--", "true")
+        assert done.returncode == (DENIED if refusal else 0) and refusal in done.stderr
+
+
 # -- files that can't be used ----------------------------------------------------------------------
 
 def test_a_readable_key_is_used_only_by_a_setting(ca, ruled, tmp_path):
