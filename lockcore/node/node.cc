@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "lockcore/base/assert.h"
+#include "lockcore/base/mutant.h"
 #include "lockcore/node/known_chosen.h"
 #include "lockcore/node/node_state.h"
 
@@ -57,7 +58,12 @@ Node::Node(Node&&) noexcept = default;
 
 paxos::Hello Node::hello() const {
   paxos::Hello hello = state_->replica.hello();
-  hello.next_revision = std::max(hello.next_revision, state_->table.meta().revision.next());
+  const base::MetaRow& meta = state_->table.meta();
+  hello.next_revision = std::max(hello.next_revision, meta.revision.next());
+  // S5: a cell that never led has given out no token, so no other cell needs to end for it. Without
+  // a revision it is ahead of none, also in the eyes of older releases.
+  const bool never_led = hello.founding == base::FoundingState::kFounded && !meta.leader;
+  if (never_led && !HF_MUTANT(heir_before_it_led)) hello.next_revision = {};
   return hello;
 }
 
@@ -73,7 +79,9 @@ void Node::on_refused(base::NodeId by, const paxos::Refusal& refusal, Instant no
   const paxos::Replica& replica = state_->replica;
   const bool is_whole_founder = replica.config().version.value == 1 && !replica.mending();
   const bool knows_revision = state_->table.meta().applied || is_whole_founder;
-  if (knows_revision && refusal.hello && refusal.hello->next_revision > hello().next_revision) {
+  const base::Revision next =
+      std::max(replica.hello().next_revision, state_->table.meta().revision.next());
+  if (knows_revision && refusal.hello && refusal.hello->next_revision > next) {
     state_->replica.on_cell_ahead(by, *refusal.hello, now, fx.paxos);
   }
   state_->replica.on_refused(by, refusal, now, fx.paxos);

@@ -122,11 +122,12 @@ def test_a_backup_that_was_restored_on_each_machine_makes_one_cell_at_most(cell,
     for i in cell.nodes:
         restore(cell, tmp_path, f"on machine {i}", i)
     cell.start()
-    for i in (1, 2):
-        check_has_ended(cell, i)
-    assert cell.nodes[3].running
+    for i in cell.nodes:
+        cell.wait_logged(i, "restore it once")
+    assert cell.leader() is None
     # As they say: once, and each node its directory of that one restore.
-    cell.stop(3)
+    for i in cell.nodes:
+        cell.stop(i)
     restore(cell, tmp_path, "once", 1, 2, 3)
     cell.start()
     cell.wait_leader()

@@ -21,6 +21,7 @@ Drill::Drill(World& world, Cluster& cluster, base::NodeId member, int64_t until)
   }
   if (disks.empty()) return;
   restore(*disks[random_.below(disks.size())]);
+  lead();
   answer_dials();
 }
 
@@ -45,6 +46,20 @@ void Drill::restore(const Disk& disk) {
   HF_ASSERT(!table.restore(made->load()));
   base::RecoveredLog log = made->recover(table.meta().applied);
   node_ = std::make_unique<node::Node>(options, std::move(log), std::move(table), base::Instant{});
+}
+
+// A cell that never led would end nothing in any case.
+void Drill::lead() {
+  constexpr int kMostTurns = 20;
+  base::WriteId written;
+  for (int turn = 0; turn < kMostTurns && !node_->active(); ++turn) {
+    node::Effects fx;
+    if (written) node_->on_written(std::exchange(written, {}), {}, fx);
+    node_->on_tick({}, fx);
+    node_->finish_turn({}, {static_cast<uint64_t>(world_.wall_ms())}, fx);
+    if (!fx.paxos.writes.empty()) written = fx.paxos.writes.back().id;
+  }
+  HF_ASSERT(node_->active());
 }
 
 void Drill::answer_dials() {

@@ -17,6 +17,7 @@ class Drill {
 
  private:
   void restore(const Disk& disk);
+  void lead();
   void answer_dials();
   void answer(node::Node& dialler, base::Instant now, node::Effects& fx);
 

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "lockcore/base/ballot_text.h"
+#include "lockcore/base/kinship.h"
 #include "lockcore/base/mutant.h"
 #include "lockcore/paxos/text.h"
 
@@ -171,8 +172,14 @@ Admission::Verdict Admission::check(const Hello& peer, base::Slot recorded, bool
   if (founding_.state() == FoundingState::kEmpty) return check_founder(peer);
   const base::Config& config = members_.config();
   if (peer.founding != FoundingState::kEmpty && peer.cell != config.cell) {
-    return {refuse("{} belongs to {}, node {} to {}", sender_text(peer), cell_text(peer.cell),
-                   self.value, cell_text(config.cell))};
+    const bool may_be_twins =
+        base::are_kin(peer.cell, config.cell) && !peer.promised && !gate_.facts().promised;
+    return {refuse("{} belongs to {}, node {} to {}{}", sender_text(peer), cell_text(peer.cell),
+                   self.value, cell_text(config.cell),
+                   may_be_twins
+                       ? ". If a backup was restored on each machine, restore it once, and "
+                         "give each node its directory of that one restore"
+                       : "")};
   }
   if (config.has_removed(peer.node)) {
     Refusal removed = refuse(

@@ -37,6 +37,9 @@ std::optional<std::string> check_succession(const Membership& members, base::Nod
                                             const Hello& peer) {
   const base::Config& ours = members.config();
   if (peer.founding != base::FoundingState::kFounded || peer.cell == ours.cell) return std::nullopt;
+  // An older release reports its revision before its cell has led (Node::hello).
+  const bool never_voted = !peer.promised && peer.config_version.value == 1;
+  if (never_voted && !HF_MUTANT(heir_before_it_led)) return std::nullopt;
   const base::Member* dialled = ours.find(member);
   if (dialled == nullptr || !is_related(ours, peer) || !has_taken_place(members, *dialled, peer)) {
     return std::nullopt;
@@ -44,8 +47,7 @@ std::optional<std::string> check_succession(const Membership& members, base::Nod
   return fmt::format(
       "{0} belongs to {1}, which was made of {2}, or of the same one, by --force-new-cell or "
       "`lockctl snapshot restore`. So {2} has ended, and this directory must never serve again: "
-      "two cells would grant the same locks. If a backup was restored on each machine, restore it "
-      "once, and give each node its directory of that one restore. If the new cell is a mistake, "
+      "two cells would grant the same locks. If the new cell is a mistake, "
       "stop it, and give this directory to `lockctl snapshot restore`. A node that is to belong to "
       "the new cell joins it (--join) with a new id and an empty data directory",
       node_text(peer.node, peer.address), cell_text(peer.cell), cell_text(ours.cell));

@@ -10,6 +10,8 @@
 // the two must end, and only the new one can continue. Its tokens are greater, so a resource that
 // has seen one of them refuses every later token of the old cell.
 //
+// A cell that has never led is no heir. It has no tokens yet, and may never have a majority.
+//
 // A backup that is restored elsewhere, as a test, must not end the cell. So a node that dials this
 // one doesn't count, and neither does an address at which the member has never answered.
 #pragma once

@@ -53,6 +53,10 @@ class LifeChecker {
   void on_met_drill(base::NodeId node, bool ends) {
     if (ends) world_.fail(name(node) + " ends for a test restore, which is no heir (S5)");
   }
+  // The node has met another cell, of which no leader is known there.
+  void on_met_unled(base::NodeId node, bool ends) {
+    if (ends) world_.fail(name(node) + " ends for a cell that never led, which is no heir (S5)");
+  }
   // A node of an older cell has dialled a member's old place, and found a newer cell there.
   void on_met_heir(base::NodeId node, bool ends) {
     if (!ends) world_.fail(name(node) + " meets its cell's heir, and goes on beside it (S5)");

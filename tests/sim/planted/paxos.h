@@ -105,6 +105,7 @@ constexpr std::array kOfNewCells = std::to_array<Mutant>({
     {"old_rows_stay", "S5", 800, "a forced node keeps rows that its old cell proposed"},
     {"new_cell_keeps_id", "S5", 100, "a new cell has the id of the old one"},
     {"kin_by_members_alone", "S5", 1600, "a cell knows its heir only by its present members"},
+    {"heir_before_it_led", "S5", 400, "a cell ends for a restored one that never led"},
     {"any_address_ends_a_cell", "S5", 400, "a cell ends for a test restore at a new address"},
     {"updated_address_trusted", "S5", 400, "a member's new address counts before it has answered"},
     {"doubts_end_with_process", "S5", 800, "a restart trusts an address that has never answered"},

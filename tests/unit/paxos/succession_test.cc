@@ -26,6 +26,7 @@ Effects meet(Cell& cell, Hello peer, base::NodeId member = kMember) {
 Hello forced(Cell& cell) {
   Hello hello = cell[1].hello();
   hello.cell = {4711};
+  hello.promised = {1, kMember};
   return hello;
 }
 
@@ -34,6 +35,7 @@ Hello restored(Cell& cell, const std::string& dialled) {
   Hello hello = cell[1].hello();
   hello.cell = base::descendant_of(hello.cell, uint64_t{4711} << 32);
   hello.incarnation = {uint64_t{9} << 32};
+  hello.promised = {1, kMember};
   hello.dialled = dialled;
   return hello;
 }
@@ -87,6 +89,9 @@ TEST_CASE("paxos: whatever else answers in a member's place ends nothing") {
   }
   SUBCASE("a node that has no cell yet") {
     peer.founding = base::FoundingState::kEmpty;
+  }
+  SUBCASE("a founder that has never voted") {
+    peer.promised = {};
   }
   SUBCASE("somebody in nobody's place") {
     member = {9};
