@@ -23,6 +23,7 @@
 #include "daemon/start/first_start.h"
 #include "daemon/start/force_new_cell.h"
 #include "daemon/start/require_tls.h"
+#include "daemon/start/restored_start.h"
 #include "daemon/start/store.h"
 #include "daemon/system/bus_error.h"
 #include "daemon/system/listeners.h"
@@ -137,6 +138,7 @@ Outcome serve_until_ended(rpc::EventLoop& loop, const Config& config, OpenedStor
       loop.uv(), [&] { ended.fulfiller->fulfill(Ended::kStopped); },
       [&] { reload(config, reread()); });
   Throttle throttle(kRepeatServerNotices);
+  check_old_cell_is_gone(loop, config, store);
   check_others_speak_tls(loop, config, other_nodes(config, store.table.config()));
   // Destroyed in the opposite order: nobody is let in any more, connections and links are closed,
   // so that followers elect at once, and then the writers finish what was handed to them.

@@ -2,18 +2,18 @@
 #pragma once
 
 #include "lockcore/base/principal.h"
-#include "lockcore/node/node.h"
+#include "lockcore/locks/lock_table.h"
 
 namespace holdfast::daemon {
 
 class NodeView {
  public:
-  virtual const node::Node& node() const = 0;
+  virtual const locks::LockTable& table() const = 0;
 
-  bool rules_enabled() const { return node().table().meta().rules_enabled; }
+  bool rules_enabled() const { return table().meta().rules_enabled; }
   // A4: only the ban of a certificate applies to a node. All nodes may share a name or a group.
   bool is_banned_node(const base::Principal& who) const {
-    return rules_enabled() && node().table().rules().ban_of_node(who) != nullptr;
+    return rules_enabled() && table().rules().ban_of_node(who) != nullptr;
   }
 
  protected:

@@ -84,6 +84,8 @@ class NodeAccess : public NodeView {
   NodeBans& node_bans() { return node_bans_; }
 
   // The receiving end of the peers' links.
+  virtual const node::Node& node() const = 0;
+  const locks::LockTable& table() const final { return node().table(); }
   virtual rpc::PeerServer& peer_server() = 0;
   // Puts a question to the record on disk, off the loop. A SQL query finds there all that this node
   // has applied by now; events may be missing that are still in memory. `answered` is called once,

@@ -4,5 +4,6 @@ daemon_frame_sources += files(
   'force_new_cell.cc',
   'joiner.cc',
   'require_tls.cc',
+  'restored_start.cc',
   'store.cc',
 )

@@ -5,6 +5,7 @@ import shutil
 import pytest
 
 from cell import Cell, wait_for
+from secured import Ca, SecuredCell
 
 EXIT_CONFIG = 78
 
@@ -68,6 +69,50 @@ def test_the_backup_of_a_replaced_node_makes_an_heir(spare, tmp_path):
         for i in (2, 3):
             assert cell.wait_exit(i) == EXIT_CONFIG
             assert cell.nodes[i].logged("must never serve again")
+
+
+def restore_for_node_3(cell, folder, is_alone=False):
+    """Node 3 has lost its disk, and gets a directory from a backup."""
+    node = cell.nodes[3]
+    succeed(cell, "snapshot", "save", folder / "backup")
+    cell.kill(3)
+    cell.wipe(3)
+    succeed(cell, "key", "put", "since", "the backup")
+    succeed(cell, "snapshot", "restore", folder / "backup", "--data-dir", folder / "new",
+            "--cluster", f"3={node.address}" if is_alone else cell.founders)
+    shutil.move(folder / "new" if is_alone else folder / "new/3", node.data_dir)
+
+
+@pytest.mark.parametrize("mode, is_alone", [("off", False), ("required", True)])
+def test_a_restore_for_one_dead_node_is_refused_while_its_cell_serves(tmp_path, mode, is_alone):
+    """As a cell of one it knows no other address, and would lead at once."""
+    with SecuredCell(Ca(tmp_path), mode) as cell:
+        restore_for_node_3(cell, tmp_path, is_alone)
+        node = cell.nodes[3]
+        command = [f"3={node.address}" if is_alone and word == cell.founders else word
+                   for word in node.process.args]
+        for _ in range(2 if is_alone else 1):
+            node.spawn(command, cell.env)
+            assert cell.wait_exit(3) == EXIT_CONFIG
+            assert node.logged("still serves", since_start=True)
+        assert node.logged("lockctl member replace 3")
+        cell.join(4)
+        cell.change("member", "replace", 3, f"4={cell.nodes[4].address}")
+        assert cell.lockctl("key", "get", "since").stdout.strip() == "the backup"
+
+
+def test_a_restored_cell_that_never_led_is_no_heir(cell, tmp_path):
+    cell.wait_leader()
+    restore_for_node_3(cell, tmp_path)
+    for i in (1, 2):
+        cell.stop(i)
+    cell.start(3)
+    cell.wait_logged(3, "listening")
+    cell.start(1, 2)
+    for i in (1, 2):
+        cell.wait_logged(i, "node 3 refuses this node")
+    old = f"{cell.nodes[1].address},{cell.nodes[2].address}"
+    assert cell.lockctl("key", "get", "since", endpoints=old).stdout.strip() == "the backup"
 
 
 def test_a_removed_node_with_an_empty_directory_ends():
