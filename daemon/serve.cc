@@ -106,7 +106,9 @@ HttpAnswer answer(const HttpRequest& request, const Driver& driver, const Metric
   if (request.path == "/livez") return tell_checks({{"loop", ""}}, request.verbose);
   if (request.path == "/readyz") {
     const bool has_room = !driver.disk_space().is_short;
-    return tell_checks(readiness(driver.node(), has_room, rpc::boottime_now()), request.verbose);
+    const base::NodeId awaited = driver.peers().awaited_dialler(driver.node().replica().leader());
+    return tell_checks(readiness(driver.node(), awaited, has_room, rpc::boottime_now()),
+                       request.verbose);
   }
   return {404, "not here: there are /metrics, /livez and /readyz\n"};
 }
@@ -164,6 +166,7 @@ Outcome serve_until_ended(rpc::EventLoop& loop, const Config& config, OpenedStor
     if (!config.http_api) return kj::READY_NOW;  // hangs up
     return api.serve(stream, connection);
   });
+  driver.gate()->call_backs().set_server(std::bind_front(&rpc::Server::serve, &server));
   driver.gate()->log_if_open();
   std::optional<ListenError> failed;
   const auto fail = [&](const std::string& why) {

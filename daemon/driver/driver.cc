@@ -332,7 +332,7 @@ bool Driver::end_turn() {
   base::Instant now = rpc::boottime_now();
   // Last of all: after a stall, what lay in the sockets has been handled by now (L4).
   look_for_damage(now);
-  for (const base::NodeId peer : peers_.server().slow_senders(now, heartbeat_)) {
+  for (const base::NodeId peer : peers_.slow_senders(now, heartbeat_)) {
     node_.on_receiving(peer, now, fx_);
     fed_ = true;
   }
@@ -346,6 +346,7 @@ bool Driver::end_turn() {
     finish_node(now);
     answered = carry_out();
   }
+  peers_.flush();
   audit_trail().look(node_.table());
   answered |= event_polls_.look(node_.table(), now);
   answered |= answers().run(loop_.port().polls());

@@ -81,6 +81,7 @@ class Driver final : public NodeAccess, private PeerHandler {
 
   // -- for /metrics -------------------------------------------------------------------------------
   const store::WriterThreads& writer() const { return *writer_; }
+  const Peers& peers() const { return peers_; }
   const EventPolls& event_polls() const { return event_polls_; }
   const rpc::UvEventPort& port() const { return loop_.port(); }
   uint64_t leader_changes() const { return news_.leader_changes(); }

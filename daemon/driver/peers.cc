@@ -8,6 +8,7 @@
 #include "daemon/gate/gate.h"
 #include "daemon/system/random.h"
 #include "lockcore/base/assert.h"
+#include "lockcore/paxos/link_rules.h"
 #include "rpc/peer/peer_link.h"
 #include "rpc/peer/peer_server.h"
 
@@ -15,11 +16,23 @@ namespace holdfast::daemon {
 namespace {
 
 constexpr auto kRepeatNotices = base::Duration::from_ms(30'000);
+// Kubernetes' name servers let an address be cached for 30 s.
+constexpr auto kNameCachesLast = base::Duration::from_ms(35'000);
+
+paxos::ConnectionState connection_state(const rpc::PeerChannel* channel, base::Instant now) {
+  using enum paxos::ConnectionState;
+  return channel == nullptr ? kDown : channel->is_silent(now) ? kSilent : kWorking;
+}
 
 }  // namespace
 
 Peers::Peers(rpc::UvEventPort& port, base::NodeId self, Gate& gate, PeerHandler& handler)
-    : port_(port), self_(self), gate_(gate), handler_(handler), throttle_(kRepeatNotices) {
+    : port_(port),
+      self_(self),
+      gate_(gate),
+      handler_(handler),
+      throttle_(kRepeatNotices),
+      started_at_(rpc::boottime_now()) {
   rpc::PeerServerEvents events;
   events.hello = [this] { return handler_.hello(); };
   events.on_hello = [this](const paxos::Hello& peer) {
@@ -46,10 +59,12 @@ Peers::Peers(rpc::UvEventPort& port, base::NodeId self, Gate& gate, PeerHandler&
   };
   server_ = std::make_unique<rpc::PeerServer>(std::move(events));
   gate_.set_on_review([this] { review(); });
+  gate_.call_backs().set_channels([this](base::NodeId id) { return channel_instead(id); });
 }
 
 Peers::~Peers() {
   gate_.set_on_review(nullptr);
+  gate_.call_backs().set_channels(nullptr);
 }
 
 void Peers::review() {
@@ -75,8 +90,8 @@ std::string Peers::refuse(const rpc::Proof& proof, base::NodeId id) const {
 
 rpc::TlsMode Peers::tls_of(base::NodeId id) const {
   const auto found = peers_.find(id);
-  return found != peers_.end() && found->second.link ? found->second.link->peer_tls()
-                                                     : rpc::TlsMode::kUnknown;
+  const rpc::PeerLink* link = found != peers_.end() ? found->second.link.get() : nullptr;
+  return link != nullptr && link->is_proven() ? link->peer_tls() : server_->peer_tls(id);
 }
 
 void Peers::set_members(const std::vector<base::Member>& members) {
@@ -131,6 +146,12 @@ void Peers::dial(const base::Member& member) {
   events.on_refused = [this, id](const paxos::Refusal& refusal) {
     handler_.on_refused(id, refusal);
   };
+  events.on_message = [this](base::NodeId from, paxos::Message message) {
+    handler_.on_message(from, std::move(message));
+  };
+  events.on_call_back = [this](const rpc::Address& at, uint64_t number) {
+    gate_.call_backs().call(at, number);
+  };
   events.on_down = [this, id](const std::string& why_down) {
     log_info("the link to a node is down",
              {{"node", std::to_string(id.value)}, {"reason", why_down}});
@@ -138,9 +159,9 @@ void Peers::dial(const base::Member& member) {
   };
   events.notices = log_notices(throttle_);
   events.tls = gate_.mode();
-  events.dial = [this, id](const rpc::Address& to) {
+  events.dial = [this, id](const rpc::Address& to, const rpc::Connect& connect) {
     peers_.at(id).dialled_with = gate_.principal_of(self_).certificate;
-    return gate_.dial(to, rpc::TlsSession::Role::kPeer);
+    return gate_.dial(to, rpc::TlsSession::Role::kPeer, connect);
   };
   events.refuse = [this, id](const rpc::Proof& proof) { return refuse(proof, id); };
   events.on_linked = [this, id](const rpc::Proof& proof, const rpc::Address& at) {
@@ -167,20 +188,62 @@ void Peers::also_try(const std::vector<base::Member>& members) {
   }
 }
 
+rpc::PeerChannel* Peers::dialled_channel(base::NodeId id) const {
+  const auto found = peers_.find(id);
+  return found != peers_.end() && found->second.link ? found->second.link->channel() : nullptr;
+}
+
+rpc::PeerChannel* Peers::channel_instead(base::NodeId id) const {
+  const base::Instant now = rpc::boottime_now();
+  rpc::PeerChannel* accepted = server_->channel(id);
+  const bool is_better = paxos::sends_on_accepted(connection_state(dialled_channel(id), now),
+                                                  connection_state(accepted, now));
+  return is_better ? accepted : nullptr;
+}
+
 void Peers::send(base::NodeId to, paxos::Message message) {
-  auto found = peers_.find(to);
-  if (found != peers_.end() && found->second.link) found->second.link->send(std::move(message));
+  rpc::PeerChannel* channel = channel_instead(to);
+  if (channel == nullptr) channel = dialled_channel(to);
+  if (channel != nullptr) channel->send(std::move(message));
 }
 
 std::string Peers::trouble_with(base::NodeId id) const {
   const auto found = peers_.find(id);
-  return found != peers_.end() && found->second.link ? found->second.link->trouble() : "";
+  if (found == peers_.end() || !found->second.link || server_->channel(id) != nullptr) return {};
+  return found->second.link->trouble();
+}
+
+// A restarted node may have a new address. If the next one got its own before the caches have run
+// out, neither could dial the other. And an older release sends nothing until it has dialled.
+base::NodeId Peers::awaited_dialler(base::NodeId leader) const {
+  if (rpc::boottime_now() - started_at_ > kNameCachesLast) return {};
+  for (const auto& [id, peer] : peers_) {
+    const rpc::PeerChannel* own = dialled_channel(id);
+    if (own != nullptr && server_->links(id) == 0 && (id == leader || !own->is_two_way()))
+      return id;
+  }
+  return {};
+}
+
+void Peers::for_each_channel(
+    const std::function<void(base::NodeId, rpc::PeerChannel&)>& visit) const {
+  for (const auto& [id, peer] : peers_) {
+    if (peer.link && peer.link->up()) visit(id, *peer.link->channel());
+  }
+  server_->for_each_channel(visit);
 }
 
 void Peers::flush() {
-  for (auto& [id, peer] : peers_) {
-    if (peer.link) peer.link->flush();
-  }
+  for_each_channel([](base::NodeId, rpc::PeerChannel& channel) { channel.flush(); });
+}
+
+std::vector<base::NodeId> Peers::slow_senders(base::Instant now, base::Duration interval) {
+  std::vector<base::NodeId> senders;
+  const auto look = [&](base::NodeId id, rpc::PeerChannel& channel) {
+    if (channel.gets_on_slowly(now, interval)) senders.push_back(id);
+  };
+  for_each_channel(std::cref(look));
+  return senders;
 }
 
 std::optional<paxos::Refusal> Peers::admit(const paxos::Hello& peer) {
@@ -230,7 +293,6 @@ void Peers::set_inbound(base::NodeId id, bool up) {
   auto found = peers_.find(id);
   if (found == peers_.end()) return;
   Peer& peer = found->second;
-  peer.inbound = up;
   // It has just been able to dial us: no reason to wait for the end of our own backoff.
   if (up && !peer.outbound && peer.link) peer.link->hurry();
   if (!up && !peer.outbound) handler_.on_peer_lost(id);
@@ -243,7 +305,7 @@ void Peers::set_outbound(base::NodeId id, bool up) {
     log_info("the link to a node is up",
              {{"node", std::to_string(id.value)}, {"address", peer.address}});
   }
-  if (!up && !peer.inbound) handler_.on_peer_lost(id);
+  if (!up && server_->links(id) == 0) handler_.on_peer_lost(id);
 }
 
 }  // namespace holdfast::daemon

@@ -1,7 +1,8 @@
-// The links with the other nodes of the cell: one that we dial and speak on, one that they dial and
-// speak on.
+// The links with the other nodes of the cell. Two nodes dial each other, and either connection is
+// enough for both directions (lockcore/paxos/link_rules.h).
 #pragma once
 
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -16,6 +17,7 @@
 #include "rpc/proof.h"
 
 namespace holdfast::rpc {
+class PeerChannel;
 class PeerLink;
 class PeerServer;
 class UvEventPort;
@@ -49,19 +51,24 @@ class Peers {
   void set_members(const std::vector<base::Member>& members);
   // Those of them that are members may be reached here, too.
   void also_try(const std::vector<base::Member>& members);
-  // What is sent goes out with the next flush(), which doesn't wait for the turn's end.
+  // What is sent goes out with the next flush(), which doesn't wait for the turn's end. Every
+  // turn needs one.
   void send(base::NodeId to, paxos::Message message);
   void flush();
-  std::string trouble_with(base::NodeId id) const;  // why it can't be dialled; empty: it can
+  // The peers from which more has come of a message that began `interval` ago, or earlier. To be
+  // called in every turn; names a link's peer once an interval at most.
+  std::vector<base::NodeId> slow_senders(base::Instant now, base::Duration interval);
+  // A peer that should dial this node before the next one is restarted; 0: none.
+  base::NodeId awaited_dialler(base::NodeId leader) const;
+  std::string trouble_with(base::NodeId id) const;  // why nothing can be sent to it; empty: it can
   rpc::TlsMode tls_of(base::NodeId id) const;       // unknown without a proven link
-  // The receiving end, to which the RPC server hands Holdfast.peer().
+  // The accepting end, to which the RPC server hands Holdfast.peer().
   rpc::PeerServer& server() { return *server_; }
 
  private:
   struct Peer {
     std::unique_ptr<rpc::PeerLink> link;
     std::string address;
-    bool inbound = false;   // it has a link to us
     bool outbound = false;  // we have a link to it
     // The fingerprint of this node's certificate: at the last dial, and on the link that is up.
     std::string dialled_with, linked_with;
@@ -70,6 +77,10 @@ class Peers {
   void dial(const base::Member& member);
   // Why a connection with this proof can't be a link with that node; empty: it can.
   std::string refuse(const rpc::Proof& proof, base::NodeId id) const;
+  rpc::PeerChannel* dialled_channel(base::NodeId id) const;
+  // The channel that the peer has dialled, if this node sends on it; else null.
+  rpc::PeerChannel* channel_instead(base::NodeId id) const;
+  void for_each_channel(const std::function<void(base::NodeId, rpc::PeerChannel&)>& visit) const;
   void set_inbound(base::NodeId id, bool up);
   void set_outbound(base::NodeId id, bool up);
   void follow_address(const paxos::Hello& peer);
@@ -87,6 +98,7 @@ class Peers {
   std::map<base::NodeId, Peer> peers_;
   std::unique_ptr<rpc::PeerServer> server_;
   Throttle throttle_;
+  const base::Instant started_at_;
 };
 
 }  // namespace holdfast::daemon

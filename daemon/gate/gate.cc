@@ -53,6 +53,13 @@ kj::Promise<rpc::Proof> Gate::greet(rpc::BufferedStream& stream,
                                     const std::shared_ptr<rpc::ConnectionHandle>& connection) {
   const std::string& peer = connection->peer();
   if (peer.starts_with("unix:")) return unix_names_.prove(KJ_ASSERT_NONNULL(stream.getFd()));
+  if (!call_backs_.is_waiting()) return greet_by_tcp(stream, connection);
+  return call_backs_.intercept(stream).then(
+      [this, &stream, connection] { return greet_by_tcp(stream, connection); });
+}
+
+kj::Promise<rpc::Proof> Gate::greet_by_tcp(
+    rpc::BufferedStream& stream, const std::shared_ptr<rpc::ConnectionHandle>& connection) {
   if (mode_ == rpc::TlsMode::kOff) return rpc::Proof{};
   return rpc::await_opening(stream).then(
       [this, &stream, connection](rpc::Opening opening) -> kj::Promise<rpc::Proof> {
@@ -144,15 +151,23 @@ base::Principal Gate::principal_of(base::NodeId member) {
   return found != shown_.end() ? found->second : base::Principal{};
 }
 
-std::optional<rpc::Address> Gate::address_of(base::NodeId member) const {
+std::optional<kj::Promise<kj::Own<rpc::BufferedStream>>> Gate::dial_member(base::NodeId member) {
+  constexpr auto kRole = rpc::TlsSession::Role::kClient;
+  if (call_backs_.is_needed_for(member)) {
+    return dial({}, kRole, [this, member] { return call_backs_.ask(member); });
+  }
+  // A member that has moved stays reachable, and whoever took its address is not dialled.
   const auto found = reached_.find(member);
-  return found != reached_.end() ? std::optional(found->second) : std::nullopt;
+  if (found == reached_.end()) return std::nullopt;
+  return dial(found->second, kRole);
 }
 
 kj::Promise<kj::Own<rpc::BufferedStream>> Gate::dial(const rpc::Address& address,
-                                                     rpc::TlsSession::Role role) {
+                                                     rpc::TlsSession::Role role,
+                                                     rpc::Connect connect) {
   using Stream = kj::Own<rpc::BufferedStream>;
-  if (mode_ == rpc::TlsMode::kOff) return rpc::dial(port_, address);
+  if (!connect) connect = [this, address] { return rpc::dial(port_, address); };
+  if (mode_ == rpc::TlsMode::kOff) return connect();
   const auto secure = [this, role, host = address.host](Stream stream) {
     auto session = std::make_shared<rpc::TlsSession>(context(), role, host);
     auto shaken =
@@ -161,7 +176,7 @@ kj::Promise<kj::Own<rpc::BufferedStream>> Gate::dial(const rpc::Address& address
     return shaken.then([stream = kj::mv(stream)]() mutable { return kj::mv(stream); });
   };
   // A node that is away, or slow, is no reason to do without TLS.
-  const auto fall_back = [this, address](kj::Exception&& error) -> kj::Promise<Stream> {
+  const auto fall_back = [this, address, connect](kj::Exception&& error) -> kj::Promise<Stream> {
     const auto refused = rpc::read_refused_entry(error);
     if (!refused || !takes_plain_nodes()) return kj::mv(error);
     const std::string why = rpc::speaks_no_tls(error) ? "it runs with tls = off" : refused->message;
@@ -170,9 +185,9 @@ kj::Promise<kj::Own<rpc::BufferedStream>> Gate::dial(const rpc::Address& address
           "dials a node without TLS",
           {{"address", address.text()}, {"reason", why}, {"again", std::to_string(*held_back)}});
     }
-    return rpc::dial(port_, address);
+    return connect();
   };
-  return rpc::dial(port_, address).then(kj::cp(secure)).catch_(kj::cp(fall_back));
+  return connect().then(kj::cp(secure)).catch_(kj::cp(fall_back));
 }
 
 // -- what operators are told ----------------------------------------------------------------------

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "daemon/config/config.h"
+#include "daemon/gate/call_backs.h"
 #include "daemon/gate/handshakes.h"
 #include "daemon/gate/node_view.h"
 #include "daemon/gate/plain_hosts.h"
@@ -20,6 +21,7 @@
 #include "daemon/system/log.h"
 #include "rpc/holdfast.capnp.h"
 #include "rpc/net/connection.h"
+#include "rpc/net/dial.h"
 
 namespace holdfast::daemon {
 
@@ -34,7 +36,12 @@ class Gate {
                                 const std::shared_ptr<rpc::ConnectionHandle>& connection);
   // Dials another node, with this node's certificate if it can. `role` is kPeer for a link.
   kj::Promise<kj::Own<rpc::BufferedStream>> dial(const rpc::Address& address,
-                                                 rpc::TlsSession::Role role);
+                                                 rpc::TlsSession::Role role,
+                                                 rpc::Connect connect = nullptr);
+  // For calls that are passed on: dials where the member answered last, or has it call back.
+  // nullopt: it has not answered yet.
+  std::optional<kj::Promise<kj::Own<rpc::BufferedStream>>> dial_member(base::NodeId member);
+  CallBacks& call_backs() { return call_backs_; }
   // Why the other side can't be a node of this cell; empty: it can.
   std::string refuse_as_node(const rpc::Proof& proof) const;
   // Why a client that came this way can't call here; empty: it can.
@@ -49,8 +56,6 @@ class Gate {
   // Of the certificate that the member showed last, also if it is gone; of this node, its own. The
   // fingerprint is empty if there was none since this process started.
   base::Principal principal_of(base::NodeId member);
-  // Where the member answered last. A member that has moved is not where the cell knows it.
-  std::optional<rpc::Address> address_of(base::NodeId member) const;
 
   void log_if_open() const;
   void fill_status(wire::NodeStatus::Builder to);
@@ -66,6 +71,8 @@ class Gate {
 
  private:
   bool takes_plain_nodes() const;
+  kj::Promise<rpc::Proof> greet_by_tcp(rpc::BufferedStream& stream,
+                                       const std::shared_ptr<rpc::ConnectionHandle>& connection);
   kj::Promise<rpc::Proof> greet_by_tls(rpc::BufferedStream& stream, Handshakes::Lane lane,
                                        const std::shared_ptr<rpc::ConnectionHandle>& connection);
   void tell_refusal(const std::string& peer, const std::string& why);
@@ -84,6 +91,7 @@ class Gate {
   const std::shared_ptr<rpc::Credentials> credentials_;  // null while TLS is off
   const std::unique_ptr<Handshakes> handshakes_;         // likewise
   UnixNames unix_names_;
+  CallBacks call_backs_{port_};
   PlainHosts plain_hosts_;
   std::vector<std::weak_ptr<rpc::ConnectionHandle>> of_nodes_;  // connections that came in
   std::map<base::NodeId, base::Principal> shown_;

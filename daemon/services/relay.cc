@@ -53,10 +53,9 @@ kj::Promise<void> Relay::answer(Context context, const std::function<void(Result
   // After a failover every client asks for the dead leader, again and again.
   std::string why = access_.why_away(member.id);
   if (!why.empty()) return refuse({base::ErrorCode::kUnavailable, why, {}});
-  // A member that has moved stays reachable, and whoever took its address is not dialled.
-  std::optional<rpc::Address> address = access_.gate()->address_of(member.id);
-  if (!address) why = fmt::format("node {} has not answered yet", member.id.value);
-  if (!address) return refuse({base::ErrorCode::kUnavailable, why, {}});
+  auto dialled = access_.gate()->dial_member(member.id);
+  if (!dialled) why = fmt::format("node {} has not answered yet", member.id.value);
+  if (!dialled) return refuse({base::ErrorCode::kUnavailable, why, {}});
   if (!ways_.contains(member.id) && !connection_->take_another_place()) {
     return refuse(
         {base::ErrorCode::kUnavailable, "this node has as many connections as it may have", {}});
@@ -64,7 +63,7 @@ kj::Promise<void> Relay::answer(Context context, const std::function<void(Result
   Way& way = ways_[member.id];
   way.opening.cancel("the client has asked anew");
   way.client = nullptr;
-  return way.opening.wrap(open(way, *address, context))
+  return way.opening.wrap(open(way, kj::mv(*dialled), context))
       .catch_([context](kj::Exception&& exception) mutable {
         const base::Error away{
             base::ErrorCode::kUnavailable, exception.getDescription().cStr(), {}};
@@ -73,17 +72,17 @@ kj::Promise<void> Relay::answer(Context context, const std::function<void(Result
       });
 }
 
-kj::Promise<void> Relay::open(Way& way, const rpc::Address& address, Context context) {
+kj::Promise<void> Relay::open(Way& way, kj::Promise<kj::Own<rpc::BufferedStream>> dialled,
+                              Context context) {
   Gate& gate = *access_.gate();
-  return gate.dial(address, rpc::TlsSession::Role::kClient)
-      .then([this, &gate, &way, context](kj::Own<rpc::BufferedStream> stream) {
-        const std::string why = gate.refuse_as_node(stream->proof());
-        if (!why.empty()) {
-          kj::throwFatalException(KJ_EXCEPTION(FAILED, "the member is refused", why));
-        }
-        way.client = kj::heap<rpc::Client>(kj::mv(stream));
-        return enter(way, context);
-      });
+  return dialled.then([this, &gate, &way, context](kj::Own<rpc::BufferedStream> stream) {
+    const std::string why = gate.refuse_as_node(stream->proof());
+    if (!why.empty()) {
+      kj::throwFatalException(KJ_EXCEPTION(FAILED, "the member is refused", why));
+    }
+    way.client = kj::heap<rpc::Client>(kj::mv(stream));
+    return enter(way, context);
+  });
 }
 
 kj::Promise<void> Relay::enter(Way& way, Context context) {

@@ -36,7 +36,8 @@ class Relay {
     kj::Canceler opening;
   };
 
-  kj::Promise<void> open(Way& way, const rpc::Address& address, Context context);
+  kj::Promise<void> open(Way& way, kj::Promise<kj::Own<rpc::BufferedStream>> dialled,
+                         Context context);
   kj::Promise<void> enter(Way& way, Context context);
 
   NodeAccess& access_;

@@ -15,7 +15,9 @@
 namespace holdfast::daemon {
 namespace {
 
-constexpr auto kAttempt = 3000 * kj::MILLISECONDS;
+// An attempt takes about eight round trips and a commit. Each one that runs out of time doubles it.
+constexpr auto kFirstAttempt = 3 * kj::SECONDS;
+constexpr auto kLongestAttempt = 24 * kj::SECONDS;
 constexpr auto kPause = 300 * kj::MILLISECONDS;
 
 }  // namespace
@@ -45,6 +47,7 @@ struct Joiner::State {
   size_t next = 0;                     // of `cell`
   std::optional<rpc::Address> leader;  // as somebody named it
   uint64_t asked_cell = 0;             // of the node that answered last
+  kj::Duration patience = kFirstAttempt;
   bool done = false;
   std::string last_trouble;
   kj::Promise<void> running = nullptr;  // last: uses all of the above
@@ -55,8 +58,9 @@ kj::Promise<void> Joiner::State::run() {
   const bool named = leader.has_value();
   rpc::Address address = named ? *std::exchange(leader, std::nullopt) : cell[next++ % cell.size()];
   return port.timer()
-      .timeoutAfter(kAttempt, ask(address, named ? asked_cell : 0))
-      .catch_([this, address](kj::Exception&& error) {
+      .timeoutAfter(patience, ask(address, named ? asked_cell : 0))
+      .catch_([this, address, end = port.timer().now() + patience](kj::Exception&& error) {
+        if (port.timer().now() >= end) patience = kj::min(patience * 2, kLongestAttempt);
         trouble(address.text() + ": " + std::string(error.getDescription().cStr()));
       })
       .then([this, named]() -> kj::Promise<void> {

@@ -9,14 +9,16 @@
 namespace holdfast::daemon {
 namespace {
 
-std::string leader_trouble(const node::Node& node) {
+std::string leader_trouble(const node::Node& node, base::NodeId awaited_dialler) {
   const paxos::Replica& replica = node.replica();
   if (replica.founding() != base::FoundingState::kFounded) {
     return "the cell isn't founded yet: waiting for " + replica.waiting_for();
   }
   if (!replica.leader()) return "no leader is known: is a majority up and connected?";
   if (replica.role() == paxos::Role::kLeader && !node.active()) return "about to lead, not yet";
-  return "";
+  if (!awaited_dialler) return "";
+  return fmt::format("node {} has not dialled this node yet: it may still know an old address",
+                     awaited_dialler.value);
 }
 
 std::string catch_up_trouble(const node::Node& node) {
@@ -39,9 +41,10 @@ std::string vote_trouble(const node::Node& node) {
 
 }  // namespace
 
-std::vector<Check> readiness(const node::Node& node, bool has_room, base::Instant now) {
+std::vector<Check> readiness(const node::Node& node, base::NodeId awaited_dialler, bool has_room,
+                             base::Instant now) {
   const bool stalled = node.replica().disk_stalled(now);
-  return {{"leader", leader_trouble(node)},
+  return {{"leader", leader_trouble(node, awaited_dialler)},
           {"caught up", catch_up_trouble(node)},
           {"whole", vote_trouble(node)},
           {"disk", stalled ? "a write to the disk takes too long" : ""},

@@ -15,7 +15,8 @@ struct Check {
 };
 
 // What a node needs to serve clients, and to be counted on when another one is taken down.
-std::vector<Check> readiness(const node::Node& node, bool has_room, base::Instant now);
+std::vector<Check> readiness(const node::Node& node, base::NodeId awaited_dialler, bool has_room,
+                             base::Instant now);
 
 // 200 if no check found trouble, else 503 with the reasons, one a line. `verbose`: all checks.
 HttpAnswer tell_checks(const std::vector<Check>& checks, bool verbose);

@@ -4,6 +4,8 @@
 #include <kj/async.h>
 #include <kj/memory.h>
 
+#include <functional>
+
 #include "rpc/address.h"
 #include "rpc/net/buffered_stream.h"
 
@@ -13,5 +15,8 @@ namespace holdfast::rpc {
 // silent (RFC 8305). Fails with DISCONNECTED and a sentence saying what was tried. Has no timeout
 // of its own: drop the promise, or timer.timeoutAfter(). The port must outlive the promise.
 kj::Promise<kj::Own<BufferedStream>> dial(UvEventPort& port, const Address& address);
+
+// Makes a plain connection to one place, as often as it is called.
+using Connect = std::function<kj::Promise<kj::Own<BufferedStream>>()>;
 
 }  // namespace holdfast::rpc

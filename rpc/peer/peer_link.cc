@@ -1,6 +1,5 @@
 #include "rpc/peer/peer_link.h"
 
-#include <capnp/message.h>
 #include <kj/debug.h>
 
 #include <algorithm>
@@ -18,18 +17,6 @@
 namespace holdfast::rpc {
 
 namespace {
-
-// Puts a delivery on the wire of a connection that is up. False: too much waits there already.
-bool tell(Client& client, const paxos::Message* messages, unsigned count, size_t bytes) {
-  if (client.queued_bytes() + bytes > kMaxQueuedDeliveryBytes) return false;
-  constexpr size_t kFrame = 64;
-  capnp::MallocMessageBuilder delivery(
-      static_cast<unsigned>((bytes + kFrame) / sizeof(capnp::word)));
-  auto list = delivery.initRoot<wire::peer::Delivery>().initMessages(count);
-  for (unsigned i = 0; i < count; ++i) fill_message(messages[i], list[i]);
-  client.tell(delivery);
-  return true;
-}
 
 std::string what(const kj::Exception& error) {
   return error.getDescription().cStr();
@@ -67,8 +54,8 @@ struct PeerLink::State {
   kj::Promise<void> pause();
   const Address& dialled() const { return dials_other ? *other : address; }
   void trouble(const std::string& text);
-  void flush();
-  void deliver(const paxos::Message* messages, unsigned count, size_t bytes);
+  void open_channel(bool is_two_way);
+  kj::Promise<kj::Own<BufferedStream>> fail_after(int64_t ms, const char* why);
 
   UvEventPort& port;
   const base::NodeId peer;
@@ -77,13 +64,13 @@ struct PeerLink::State {
   bool dials_other = false;
   base::Random random;
   PeerLinkEvents events;
-  Counts counts;
+  uint64_t dials_total = 0;
 
   kj::Own<Client> client;                     // null: the link is down
+  std::unique_ptr<PeerChannel> channel;       // on `client`
   Address reached_at;                         // by `client`
   kj::Own<kj::PromiseFulfiller<void>> renew;  // while it is up
   TlsMode peer_tls = TlsMode::kUnknown;
-  std::vector<paxos::Message> pending;  // until the flush
   int64_t pause_ms = kMinRedialMs;
   kj::Own<kj::PromiseFulfiller<void>> hurry;  // while pausing
   std::string last_trouble[2];                // by dials_other
@@ -99,15 +86,21 @@ kj::Promise<void> PeerLink::State::run() {
       .then([this]() { return run(); });
 }
 
+kj::Promise<kj::Own<BufferedStream>> PeerLink::State::fail_after(int64_t ms, const char* why) {
+  return port.timer().afterDelay(ms * kj::MILLISECONDS).then([why]() -> kj::Own<BufferedStream> {
+    fail(why);
+  });
+}
+
+// A silent address is soon tried again. One that answers gets time for the round trips of TLS.
 kj::Promise<PeerLink::State::Greeted> PeerLink::State::attempt(const Address& to) {
-  ++counts.dials_total;
-  auto silence = port.timer()
-                     .afterDelay(kDialTimeoutMs * kj::MILLISECONDS)
-                     .then([]() -> kj::Own<BufferedStream> {
-                       fail("no answer from that address, or from the name servers");
-                     });
-  return (events.dial ? events.dial(to) : dial(port, to))
-      .exclusiveJoin(kj::mv(silence))
+  ++dials_total;
+  const Connect connect = [this, to] {
+    return dial(port, to).exclusiveJoin(
+        fail_after(kDialTimeoutMs, "no answer from that address, or from the name servers"));
+  };
+  return (events.dial ? events.dial(to, connect) : connect())
+      .exclusiveJoin(fail_after(kDialTimeoutMs + kHelloTimeoutMs, "no answer to the TLS handshake"))
       .then([this, to](kj::Own<BufferedStream> stream) { return introduce(kj::mv(stream), to); });
 }
 
@@ -149,6 +142,7 @@ kj::Promise<PeerLink::State::Greeted> PeerLink::State::introduce(kj::Own<Buffere
   auto request = its->bootstrap().castAs<wire::Holdfast>().peerRequest();
   fill_hello(events.hello(), request.initHello());
   request.getHello().setTls(wire_tls_mode(events.tls));
+  request.getHello().setTwoWay(true);
   auto answer = request.send();
   return port.timer()
       .timeoutAfter(kHelloTimeoutMs * kj::MILLISECONDS, kj::mv(answer))
@@ -196,10 +190,22 @@ void PeerLink::State::admitted(Greeted greeted) {
   }
   client = kj::mv(greeted.client);
   reached_at = greeted.address;
+  open_channel(answer.getHello().getTwoWay());
   if (events.on_linked) events.on_linked(client->stream().proof(), reached_at);
   peer_tls = read_tls_mode(answer.getHello().getTls());
   pause_ms = kMinRedialMs;
   for (std::string& told : last_trouble) told.clear();
+}
+
+void PeerLink::State::open_channel(bool is_two_way) {
+  const auto call_back = [this](uint64_t number) {
+    if (events.on_call_back) events.on_call_back(reached_at, number);
+  };
+  channel = std::make_unique<PeerChannel>(
+      client->network(), peer, PeerChannel::Events{events.on_message, events.notices, call_back});
+  if (!is_two_way) return;
+  client->set_on_told([this](capnp::MessageReader& told) { channel->take(told); });
+  channel->open_both_ways();
 }
 
 void PeerLink::State::ended(const kj::Exception* error) {
@@ -210,6 +216,7 @@ void PeerLink::State::ended(const kj::Exception* error) {
   }
   const bool was_up = client.get() != nullptr;
   client = nullptr;
+  channel = nullptr;
   if (was_up) {
     events.on_down(why);
   } else {
@@ -237,38 +244,6 @@ void PeerLink::State::trouble(const std::string& text) {
                                          dialled().text() + ": " + text);
 }
 
-void PeerLink::State::flush() {
-  if (pending.empty()) return;
-  std::vector<paxos::Message> messages;
-  messages.swap(pending);
-  size_t first = 0;
-  size_t bytes = 0;
-  const auto deliver_upto = [&](size_t end) {
-    if (end > first) deliver(&messages[first], static_cast<unsigned>(end - first), bytes);
-    first = end;
-    bytes = 0;
-  };
-  for (size_t i = 0; i < messages.size(); ++i) {
-    const size_t size = wire_bytes(messages[i]);
-    const bool full =
-        bytes + size > base::kMaxPeerMessageBytes || i - first >= kMaxMessagesPerDelivery;
-    if (full) deliver_upto(i);
-    bytes += size;
-  }
-  deliver_upto(messages.size());
-  if (client.get() != nullptr) client->stream().flush();
-}
-
-void PeerLink::State::deliver(const paxos::Message* messages, unsigned count, size_t bytes) {
-  const bool sendable = client.get() != nullptr && bytes <= kMaxPeerFrameBytes;
-  if (!sendable || !tell(*client, messages, count, bytes)) {
-    counts.dropped_total += count;
-    return;
-  }
-  ++counts.deliveries_total;
-  counts.messages_total += count;
-}
-
 PeerLink::PeerLink(UvEventPort& port, base::NodeId peer, Address address, uint64_t random_seed,
                    PeerLinkEvents events)
     : state_(
@@ -281,17 +256,8 @@ PeerLink::PeerLink(UvEventPort& port, base::NodeId peer, Address address, uint64
 
 PeerLink::~PeerLink() noexcept(false) = default;
 
-void PeerLink::send(paxos::Message message) {
-  State& state = *state_;
-  if (state.client.get() == nullptr) {
-    ++state.counts.dropped_total;
-    return;
-  }
-  state.pending.push_back(std::move(message));
-}
-
-void PeerLink::flush() {
-  state_->flush();
+PeerChannel* PeerLink::channel() const {
+  return state_->channel.get();
 }
 
 void PeerLink::hurry() {
@@ -341,8 +307,8 @@ const Address& PeerLink::address() const {
   return state_->address;
 }
 
-PeerLink::Counts PeerLink::counts() const {
-  return state_->counts;
+uint64_t PeerLink::dials_total() const {
+  return state_->dials_total;
 }
 
 }  // namespace holdfast::rpc

@@ -1,6 +1,5 @@
-// PeerLink: this node's way to tell one peer something. It dials the peer's address for ever,
-// introduces itself (P10), and delivers messages one way. The peer's messages come on the peer's
-// own link, to peer_server.h.
+// PeerLink: the connection that this node dials to one peer. It dials the peer's address for ever,
+// introduces itself (P10), and then has a channel. The peer's own link ends in peer_server.h.
 #pragma once
 
 #include <kj/async.h>
@@ -18,7 +17,9 @@
 #include "rpc/address.h"
 #include "rpc/loop/uv_event_port.h"
 #include "rpc/net/buffered_stream.h"
+#include "rpc/net/dial.h"
 #include "rpc/notice.h"
+#include "rpc/peer/peer_channel.h"
 #include "rpc/proof.h"
 
 namespace holdfast::rpc {
@@ -32,12 +33,17 @@ struct PeerLinkEvents {
   std::function<std::optional<paxos::Refusal>(const paxos::Hello& peer)> on_up;
   // The peer refused us. The link is redialled, slowly.
   std::function<void(const paxos::Refusal&)> on_refused;
+  // From the admitted peer, between on_up and on_down.
+  std::function<void(base::NodeId from, paxos::Message message)> on_message;
   // The link was up and is no more.
   std::function<void(const std::string& why)> on_down;
   NoticeSink notices;
   // The rest may be left out: then the link is plain, and anybody may answer.
   TlsMode tls = TlsMode::kOff;  // this node's, which its hello tells
-  std::function<kj::Promise<kj::Own<BufferedStream>>(const Address&)> dial;
+  // Gets a connection to this address from `connect`, and adds TLS.
+  std::function<kj::Promise<kj::Own<BufferedStream>>(const Address&, const Connect& connect)> dial;
+  // The peer, which answers at this address, asks for another connection.
+  std::function<void(const Address&, uint64_t number)> on_call_back;
   // Why the side that answered can't be the peer; empty: it can.
   std::function<std::string(const Proof&)> refuse;
   // Both sides have admitted each other on a new connection, which was dialled at this address.
@@ -54,12 +60,7 @@ class PeerLink {
   PeerLink(const PeerLink&) = delete;
   PeerLink& operator=(const PeerLink&) = delete;
 
-  // Gathers messages until flush(), which puts them on the wire at once, as one delivery (or a few,
-  // under kMaxPeerMessageBytes). While the link is down, or kMaxQueuedDeliveryBytes wait to be
-  // sent, messages are dropped: Paxos tolerates loss, and a peer that does not read must not make
-  // this node grow.
-  void send(paxos::Message message);
-  void flush();
+  PeerChannel* channel() const;  // null: the link is down
 
   // The peer's connection to us has just come up: it lives, so dial now rather than after the
   // backoff.
@@ -85,10 +86,7 @@ class PeerLink {
   const std::string& trouble() const;  // why the last attempt failed; empty: it is up
   base::NodeId peer() const;
   const Address& address() const;
-  struct Counts {
-    uint64_t deliveries_total = 0, messages_total = 0, dropped_total = 0, dials_total = 0;
-  };
-  Counts counts() const;
+  uint64_t dials_total() const;
 
  private:
   struct State;

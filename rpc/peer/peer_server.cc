@@ -5,10 +5,8 @@
 #include <algorithm>
 #include <string>
 #include <unordered_map>
-#include <unordered_set>
 #include <utility>
 
-#include "rpc/limits.h"
 #include "rpc/peer/peer_convert.h"
 #include "rpc/wire/proof_convert.h"
 
@@ -17,22 +15,35 @@ namespace holdfast::rpc {
 // Shared with the links, which may outlive the server while their connections last.
 struct PeerServer::State {
   PeerServerEvents events;
-  std::unordered_map<base::NodeId, std::unordered_set<Link*>> links;  // of admitted peers
+  std::unordered_map<base::NodeId, std::vector<Link*>> links;  // of admitted peers, oldest first
   bool serving = true;
+
+  template <class Condition>
+  Link* newest(base::NodeId peer, Condition condition) const {
+    const auto all = links.find(peer);
+    if (all == links.end()) return nullptr;
+    const auto found = std::find_if(all->second.rbegin(), all->second.rend(), condition);
+    return found == all->second.rend() ? nullptr : *found;
+  }
 };
 
 // The connection of an admitted peer, for as long as it lasts.
 class PeerServer::Link {
  public:
-  Link(std::shared_ptr<State> state, base::NodeId peer,
+  Link(std::shared_ptr<State> state, base::NodeId peer, TlsMode tls,
        std::shared_ptr<ConnectionHandle> connection)
-      : state_(std::move(state)), peer_(peer), connection_(std::move(connection)) {
-    state_->links[peer_].insert(this);
+      : state_(std::move(state)),
+        peer_(peer),
+        tls_(tls),
+        connection_(std::move(connection)),
+        channel_(*connection_->network(), peer,
+                 {state_->events.on_message, state_->events.notices}) {
+    state_->links[peer_].push_back(this);
   }
 
   ~Link() noexcept(false) {
     const auto found = state_->links.find(peer_);
-    found->second.erase(this);
+    std::erase(found->second, this);
     if (!found->second.empty()) return;
     state_->links.erase(found);
     if (state_->serving) state_->events.on_down(peer_);
@@ -40,49 +51,20 @@ class PeerServer::Link {
   KJ_DISALLOW_COPY(Link);
 
   ConnectionHandle& connection() { return *connection_; }
+  PeerChannel& channel() { return channel_; }
+  bool is_proven() const { return connection_->proof().is_node(); }
+  TlsMode tls() const { return tls_; }
 
-  void take(wire::peer::Delivery::Reader delivery) {
-    report_at_ = base::kNever;
-    reported_bytes_ = 0;
-    auto messages = delivery.getMessages();
-    KJ_REQUIRE(messages.size() <= kMaxMessagesPerDelivery, "too many messages in a delivery");
-    std::string why;
-    for (auto wire : messages) {
-      if (!state_->serving) return;
-      if (auto message = read_message(wire, why)) {
-        state_->events.on_message(peer_, std::move(*message));
-      } else if (!why.empty()) {
-        tell_damage(why);
-      }
-    }
-  }
-
-  bool gets_on_slowly(base::Instant now, base::Duration interval) {
-    const size_t bytes = connection_->partial_bytes();
-    if (bytes == reported_bytes_) return false;
-    if (report_at_ == base::kNever) report_at_ = now + interval;
-    if (now < report_at_) return false;
-    report_at_ = now + interval;
-    reported_bytes_ = bytes;
-    return true;
+  void take(capnp::MessageReader& told) {
+    if (state_->serving) channel_.take(told);
   }
 
  private:
-  void tell_damage(const std::string& why) {
-    if (told_) return;
-    told_ = true;
-    if (!state_->events.notices) return;
-    state_->events.notices(Severity::kError, "node " + std::to_string(peer_.value) +
-                                                 " sent a message that was dropped: " + why);
-  }
-
   std::shared_ptr<State> state_;
   const base::NodeId peer_;
+  const TlsMode tls_;
   const std::shared_ptr<ConnectionHandle> connection_;
-  bool told_ = false;  // of a damaged message, once a link
-  // Of the delivery that is coming in.
-  base::Instant report_at_ = base::kNever;
-  size_t reported_bytes_ = 0;
+  PeerChannel channel_;
 };
 
 PeerServer::PeerServer(PeerServerEvents events) : state_(std::make_shared<State>()) {
@@ -96,6 +78,7 @@ PeerServer::~PeerServer() noexcept(false) {
 kj::Promise<void> PeerServer::peer(Context context, std::shared_ptr<ConnectionHandle> connection) {
   const auto hello = read_hello(context.getParams().getHello());
   KJ_REQUIRE(hello.has_value() && hello->node, "this is not a hello");
+  KJ_REQUIRE(connection->network() != nullptr, "this connection can't be a link");
   const PeerServerEvents& events = state_->events;
   const Proof& proof = connection->proof();
   auto results = context.getResults();
@@ -108,27 +91,29 @@ kj::Promise<void> PeerServer::peer(Context context, std::shared_ptr<ConnectionHa
   if (!refusal || proof.is_node() || events.tls == TlsMode::kOff) {
     fill_hello(events.hello(), results.initHello());
     results.getHello().setTls(wire_tls_mode(events.tls));
+    results.getHello().setTwoWay(true);
   }
   if (refusal) {
     fill_refusal(*refusal, results.initRefusal());
     return kj::READY_NOW;
   }
   if (events.on_linked) events.on_linked(proof, hello->node);
-  connection->admit_peer(
-      [link = std::make_shared<Link>(state_, hello->node, connection)](capnp::MessageReader& told) {
-        link->take(told.getRoot<wire::peer::Delivery>());
-      });
+  const TlsMode tls = read_tls_mode(context.getParams().getHello().getTls());
+  const auto link = std::make_shared<Link>(state_, hello->node, tls, connection);
+  connection->admit_peer([link](capnp::MessageReader& told) { link->take(told); });
   return kj::READY_NOW;
 }
 
-std::vector<base::NodeId> PeerServer::slow_senders(base::Instant now, base::Duration interval) {
-  std::vector<base::NodeId> senders;
+PeerChannel* PeerServer::channel(base::NodeId peer) const {
+  Link* link = state_->newest(peer, [](Link* each) { return each->channel().is_two_way(); });
+  return link != nullptr ? &link->channel() : nullptr;
+}
+
+void PeerServer::for_each_channel(
+    const std::function<void(base::NodeId, PeerChannel&)>& visit) const {
   for (const auto& [peer, links] : state_->links) {
-    for (Link* link : links) {
-      if (link->gets_on_slowly(now, interval)) senders.push_back(peer);
-    }
+    for (Link* link : links) visit(peer, link->channel());
   }
-  return senders;
 }
 
 size_t PeerServer::links(base::NodeId peer) const {
@@ -161,10 +146,12 @@ void PeerServer::review() {
 }
 
 bool PeerServer::is_proven(base::NodeId peer) const {
-  const auto found = state_->links.find(peer);
-  return found != state_->links.end() && std::ranges::any_of(found->second, [](Link* link) {
-           return link->connection().proof().is_node();
-         });
+  return state_->newest(peer, std::mem_fn(&Link::is_proven)) != nullptr;
+}
+
+TlsMode PeerServer::peer_tls(base::NodeId peer) const {
+  const Link* link = state_->newest(peer, std::mem_fn(&Link::is_proven));
+  return link != nullptr ? link->tls() : TlsMode::kUnknown;
 }
 
 }  // namespace holdfast::rpc

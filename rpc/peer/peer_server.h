@@ -1,4 +1,4 @@
-// PeerServer: the receiving end of peers' links. The daemon's Holdfast server hands its peer()
+// PeerServer: the accepting end of peers' links. The daemon's Holdfast server hands its peer()
 // calls to it.
 #pragma once
 
@@ -15,6 +15,7 @@
 #include "rpc/holdfast.capnp.h"
 #include "rpc/net/connection.h"
 #include "rpc/notice.h"
+#include "rpc/peer/peer_channel.h"
 
 namespace holdfast::rpc {
 
@@ -24,7 +25,7 @@ struct PeerServerEvents {
   std::function<paxos::Hello()> hello;
   // A peer introduces itself. A refusal is told to it, and no message of it comes through.
   std::function<std::optional<paxos::Refusal>(const paxos::Hello& peer)> on_hello;
-  // From an admitted peer, in the order in which it sent them.
+  // From an admitted peer.
   std::function<void(base::NodeId from, paxos::Message message)> on_message;
   // The last link from this peer is gone.
   std::function<void(base::NodeId peer)> on_down;
@@ -47,9 +48,9 @@ class PeerServer {
   using Context = capnp::CallContext<wire::Holdfast::PeerParams, wire::Holdfast::PeerResults>;
   // Answers Holdfast.peer().
   kj::Promise<void> peer(Context context, std::shared_ptr<ConnectionHandle> connection);
-  // The peers from which more has come of a delivery that began `interval` ago, or earlier. To be
-  // called in every turn; names a peer once an interval at most.
-  std::vector<base::NodeId> slow_senders(base::Instant now, base::Duration interval);
+  // Of this peer's newest link that carries both directions; null: it has none.
+  PeerChannel* channel(base::NodeId peer) const;
+  void for_each_channel(const std::function<void(base::NodeId, PeerChannel&)>& visit) const;
   size_t links(base::NodeId peer) const;
   // Ends the connections of all other peers: who was removed is told so when it says hello again.
   void keep_only(const std::vector<base::NodeId>& peers);
@@ -58,6 +59,7 @@ class PeerServer {
   void review();
   // Whether a link from this peer has shown a node's certificate.
   bool is_proven(base::NodeId peer) const;
+  TlsMode peer_tls(base::NodeId peer) const;  // by its hello; unknown unless is_proven()
 
  private:
   class Link;

@@ -97,6 +97,17 @@ class Network:
             self.nft(f"add rule ip faults loss ip saddr {self.address(source)} "
                      f"ip daddr {self.address(target)} numgen random mod 100 < {percent} drop")
 
+    def block_dials(self, source, address):
+        """What `source` sends to HOST:PORT is lost. Connections that it has accepted work."""
+        host, port = address.split(":")
+        self.nft(f"add rule ip faults loss ip saddr {self.address(source)} "
+                 f"ip daddr {host} tcp dport {port} drop")
+
+    def narrow(self, host, rate):
+        """What goes to that host has this bandwidth, and a queue of many seconds."""
+        self.tc("add", host, "tbf", "rate", rate, "burst", "4kb", "limit", "4mb")
+        self._slow.add(host)
+
     def slow(self, host):
         """What goes to that host is late."""
         self.tc("add", host, *(NETEM if self.has_netem else THIN))

@@ -32,6 +32,7 @@ constexpr std::array kFaultKinds = std::to_array<Kind>({
     {FaultKind::kWall, "wall", "{who} has its wall clock set by {how} ms"},
     {FaultKind::kPartition, "partition", "{who} and {whom} don't hear each other"},
     {FaultKind::kDeaf, "deaf", "{who} isn't heard by {whom}"},
+    {FaultKind::kNoDial, "no-dial", "{who} can't dial {whom}"},
     {FaultKind::kLarge, "large", "{who} sends nothing above {how} bytes to {whom}"},
     {FaultKind::kNoneOf, "none-of", "{who} sends no message of kind {how} to {whom}"},
     {FaultKind::kLateOf, "late-of", "{who} sends messages of kind {how} to {whom} that are late"},

@@ -29,6 +29,7 @@ enum class FaultKind : uint8_t {
   kWall,             // its wall clock jumps by HOW ms
   kPartition,        // WHO and WHOM don't hear each other
   kDeaf,             // WHO's messages don't reach WHOM
+  kNoDial,           // WHO can't dial WHOM, and loses the connection that it has dialled
   kLarge,            // of WHO's messages to WHOM those above HOW bytes are lost
   kNoneOf,           // ..., those of the kind that is number HOW in paxos::Message
   kLateOf,           // ..., and those take up to options.late_ms

@@ -165,6 +165,11 @@ void Injector::on_network(const Fault& fault, bool on) {
         network.block(from.id(), to.id(), on);
         network.block(to.id(), from.id(), on);
       });
+    case FaultKind::kNoDial:
+      return for_each_pair(fault, [&](Machine& from, Machine& to) {
+        network.block_dials(from.id(), to.id(), on);
+        if (on && from.up()) cluster_.links().cut(from, to, false);
+      });
     case FaultKind::kDeaf:
       return for_each_pair(fault, [&](const Machine& from, const Machine& to) {
         network.block(from.id(), to.id(), on);

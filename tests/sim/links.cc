@@ -1,6 +1,10 @@
 #include "tests/sim/links.h"
 
 #include <algorithm>
+#include <utility>
+
+#include "lockcore/paxos/link_rules.h"
+#include "rpc/limits.h"
 
 namespace holdfast::sim {
 
@@ -37,7 +41,11 @@ std::string Links::address_of(const Machine& to, const Machine& from) {
 
 bool Links::can_dial(const Machine& from, const Machine& to) const {
   return to.up() && wants(from, to) && !from.stands_still() && !to.deaf() &&
-         network_.reaches(from.id(), to.id());
+         network_.can_dial(from.id(), to.id());
+}
+
+bool Links::are_two_way(const Machine& one, const Machine& other) {
+  return one.options().is_two_way(one.id()) && one.options().is_two_way(other.id());
 }
 
 // Also on who was let in just now, and doesn't know yet.
@@ -60,6 +68,7 @@ struct Links::Dialling {
   uint64_t from_process, to_process;
   paxos::Hello hello;
   std::string address;
+  base::MetaRow state_there = {};  // when it answered
 
   bool same_process() const { return from.up() && from.process() == from_process; }
   bool same_process_there() const { return to.up() && to.process() == to_process; }
@@ -69,8 +78,8 @@ struct Links::Dialling {
 void Links::connect(Machine& from, Machine& to) {
   Link& mine = link(from, to);
   mine.up = false;
-  mine.under_way = 0;
-  mine.busy_until = mine.last_arrival = mine.promise_until = 0;
+  mine.out = mine.back = {};
+  if (std::exchange(mine.is_accepted, false) && to.up()) tell_lost(to, from);
   auto dialling = std::make_shared<Dialling>(
       Dialling{from, to, ++mine.epoch, from.process(), to.process(), {}, {}});
   const auto still_wanted = [this, dialling] {
@@ -106,6 +115,9 @@ void Links::greet(const std::shared_ptr<Dialling>& dialling) {
                            const auto refusal = node.on_hello(dialling->hello, now, fx);
                            if (!refusal && dialling->same_process()) {
                              oracles_.lives.on_admitted(dialling->to.id(), from.id());
+                             Link& its = link(from, dialling->to);
+                             if (its.epoch == dialling->epoch)
+                               its.is_accepted = are_two_way(from, dialling->to);
                            } else if (!refusal) {  // it died meanwhile, and so did the connection
                              lose_peer(dialling->to, from, now, fx);
                            } else {
@@ -113,6 +125,7 @@ void Links::greet(const std::shared_ptr<Dialling>& dialling) {
                            }
                            paxos::Hello hello = node.hello();
                            hello.dialled = dialling->address;
+                           dialling->state_there = node.table().meta();
                            answer(dialling, refusal, hello);
                          });
   });
@@ -145,7 +158,7 @@ void Links::answer(const std::shared_ptr<Dialling>& dialling,
                      paxos::Refusal said = *refusal;
                      said.hello = std::make_shared<const paxos::Hello>(hello);
                      node.on_refused(to.id(), said, now, fx);
-                     return check_heir(dialling->from, to, hello, fx.paxos.fatal.has_value());
+                     return check_heir(*dialling, hello, fx);
                    }
                    if (const auto ours = node.on_hello(hello, now, fx)) {
                      check_refusal(node, hello, *ours, fx);
@@ -161,45 +174,79 @@ void Links::answer(const std::shared_ptr<Dialling>& dialling,
 }
 
 // All cells of a run descend from the first one.
-void Links::check_heir(const Machine& from, const Machine& to, const paxos::Hello& hello,
-                       bool ends) {
+void Links::check_heir(const Dialling& dialling, const paxos::Hello& hello,
+                       const node::Effects& fx) {
+  const Machine &from = dialling.from, &to = dialling.to;
   if (!oracles_.lives.is_stranger(from.id())) return;
+  if (!dialling.state_there.leader) {
+    return oracles_.lives.on_met_unled(from.id(), fx.paxos.fatal_event != nullptr);
+  }
   const node::Node& node = *from.node();
   const base::Member* member = node.replica().config().find(to.id());
-  if (member == nullptr || !member->voter || hello.founding != base::FoundingState::kFounded)
-    return;
-  const bool is_ahead = hello.next_revision > node.hello().next_revision;
+  if (member == nullptr || !member->voter || !hello.promised) return;
+  const bool is_ahead = dialling.state_there.revision > node.table().meta().revision;
   const bool was_there =
       from.disk().config_version() == node.replica().config().version &&
       from.disk().known_mark(to.id()).answered_at.value_or(member->address) == hello.dialled;
-  if (is_ahead && was_there) oracles_.lives.on_met_heir(from.id(), ends);
+  if (is_ahead && was_there) oracles_.lives.on_met_heir(from.id(), fx.paxos.fatal.has_value());
 }
 
 // -- messages -------------------------------------------------------------------------------------
+
+Links::Way Links::way_of(const Machine& from, const Machine& to) {
+  using enum paxos::ConnectionState;
+  Link &mine = link(from, to), &its = link(to, from);
+  if (paxos::sends_on_accepted(mine.up ? kWorking : kDown,
+                               its.up && its.is_accepted ? kWorking : kDown)) {
+    return {its, its.back, its.epoch};
+  }
+  return {mine, mine.out, mine.epoch};
+}
 
 void Links::send(Machine& from, paxos::Outgoing out) {
   oracles_.claims.on_said(from.id(), from.disk(), out.message);
   oracles_.leaders.on_said(from.id(), out.message);
   Machine& to = *machines_[out.to.value - 1];
-  Link& mine = link(from, to);
+  const Way way = way_of(from, to);
+  if (!way.link.up) return;
+  if (send_ahead(from, to, way, out.message) && !paxos::also_keeps_its_place(out.message)) return;
+  Lane& mine = way.lane;
   const size_t bytes = bytes_of(out.message);
-  if (!mine.up || (mine.under_way > 0 && mine.under_way + bytes > network_.window())) return;
+  if (mine.under_way > 0 && mine.under_way + bytes > network_.window()) return;
   auto message = std::make_shared<const paxos::Message>(std::move(out.message));
   for (int copies = network_.copies(); copies > 0; --copies) {
     const auto delay = network_.delay(from.id(), to.id(), *message);
     if (!delay) continue;
     mine.under_way += bytes;
-    world_.after(squeeze(from, to, *message, *delay),
-                 [this, &from, &to, message, bytes, epoch = mine.epoch, process = to.process()] {
-                   if (Link& then = link(from, to); then.epoch == epoch) then.under_way -= bytes;
-                   arrive(from, to, epoch, process, message);
+    world_.after(squeeze(from, to, way, *message, *delay),
+                 [this, &from, &to, message, bytes, way, process = to.process()] {
+                   if (way.link.epoch == way.epoch) way.lane.under_way -= bytes;
+                   arrive(from, to, way, process, message);
                  });
   }
 }
 
+// As rpc/peer/peer_channel.cc does it: the message waits only for the bytes that are on the wire.
+bool Links::send_ahead(Machine& from, Machine& to, Way way, const paxos::Message& message) {
+  if (network_.width() == 0 || !are_two_way(from, to)) return false;
+  const int64_t on_wire =
+      static_cast<int64_t>(2 * rpc::kMinPeerWindowBytes) * kMs / network_.width();
+  if (way.lane.busy_until <= world_.now() + on_wire) return false;
+  std::optional<paxos::Message> ahead = paxos::sent_ahead(message);
+  if (!ahead) return false;
+  if (const auto delay = network_.delay(from.id(), to.id(), message)) {
+    auto sent = std::make_shared<const paxos::Message>(std::move(*ahead));
+    world_.after(on_wire + *delay, [this, &from, &to, way, sent, process = to.process()] {
+      arrive(from, to, way, process, sent);
+    });
+  }
+  return true;
+}
+
 // How long the message takes if the link is narrow. Its receiver sees it come, as a driver does.
-int64_t Links::squeeze(Machine& from, Machine& to, const paxos::Message& message, int64_t delay) {
-  Link& mine = link(from, to);
+int64_t Links::squeeze(Machine& from, Machine& to, Way way, const paxos::Message& message,
+                       int64_t delay) {
+  Lane& mine = way.lane;
   const int64_t now = world_.now();
   if (network_.width() == 0) return delay;
   const int64_t begins = std::max(now, mine.busy_until);
@@ -207,8 +254,8 @@ int64_t Links::squeeze(Machine& from, Machine& to, const paxos::Message& message
   mine.last_arrival = std::max(mine.last_arrival, mine.busy_until + delay);
   const int64_t step = to.options().heartbeat_ms_of(to.id()) * kMs;
   for (int64_t at = begins + delay + step; at < mine.last_arrival; at += step) {
-    world_.after(at - now, [this, &from, &to, epoch = mine.epoch, process = to.process()] {
-      if (link(from, to).epoch != epoch) return;
+    world_.after(at - now, [this, &from, &to, way, process = to.process()] {
+      if (way.link.epoch != way.epoch) return;
       to.on_slow_link();
       to.deliver(process, [&from](node::Node& node, base::Instant own, node::Effects& fx) {
         node.on_receiving(from.id(), own, fx);
@@ -226,12 +273,12 @@ int64_t Links::squeeze(Machine& from, Machine& to, const paxos::Message& message
   return mine.last_arrival - now;
 }
 
-void Links::arrive(Machine& from, Machine& to, uint64_t epoch, uint64_t process,
+void Links::arrive(Machine& from, Machine& to, Way way, uint64_t process,
                    const std::shared_ptr<const paxos::Message>& message) {
   // TCP gives nothing of a connection after its end.
-  const Link& mine = link(from, to);
-  const bool leaks = mine.leaks == epoch && random_.chance(0.5);
-  if ((mine.epoch != epoch && !leaks) || to.deaf()) return;
+  const bool leaks =
+      &way.lane == &way.link.out && way.link.leaks == way.epoch && random_.chance(0.5);
+  if ((way.link.epoch != way.epoch && !leaks) || to.deaf()) return;
   if (!network_.reaches(from.id(), to.id(), *message)) return;
   if (const auto exchange = exchange_of(*message)) {
     from.on_exchange(*exchange);
@@ -267,7 +314,7 @@ void Links::check_handover(const Machine& from, const Machine& to, const paxos::
 void Links::cut(Machine& from, Machine& to, bool in_the_middle) {
   Link& mine = link(from, to);
   mine.leaks = in_the_middle && mine.up ? mine.epoch : 0;
-  mine.up = false;
+  mine.up = mine.is_accepted = false;
   const uint64_t epoch = ++mine.epoch;
   if (to.up()) tell_lost(to, from);
   if (!from.up()) return;
@@ -293,7 +340,7 @@ void Links::tell_lost(Machine& machine, Machine& peer) {
 
 // As daemon/driver/peers.cc has it: old news, if a new connection is there already.
 void Links::lose_peer(Machine& machine, const Machine& peer, base::Instant now, node::Effects& fx) {
-  if (link(machine, peer).up) return;
+  if (link(machine, peer).up || link(peer, machine).is_accepted) return;
   machine.node()->on_peer_lost(peer.id(), now, fx);
   oracles_.leaders.on_link_lost(machine.id(), peer.id());
 }

@@ -30,22 +30,35 @@ class Links {
   void cut(Machine& from, Machine& to, bool in_the_middle);
 
  private:
+  // One direction of a connection.
+  struct Lane {
+    size_t under_way = 0;  // bytes
+    // Of a narrow one, in true time.
+    int64_t busy_until = 0;                 // the last byte of its queue is on the wire then
+    int64_t last_arrival = 0;               // only paxos::sent_ahead() overtakes that
+    std::optional<paxos::Promise> promise;  // the last part that was queued,
+    int64_t promise_until = 0;              // and when it arrives
+  };
   struct Link {
     uint64_t epoch = 0;  // of the connection; messages of an older one are lost
     bool up = false;
-    size_t under_way = 0;  // bytes
-    uint64_t leaks = 0;    // the broken connection of which some messages yet arrive; 0: none
-    // Of a narrow one, in true time.
-    int64_t busy_until = 0;                 // the last byte of its queue is on the wire then
-    int64_t last_arrival = 0;               // nothing overtakes that
-    std::optional<paxos::Promise> promise;  // the last part that was queued,
-    int64_t promise_until = 0;              // and when it arrives
+    bool is_accepted = false;  // it is to carry both directions, and its first hello was admitted
+    uint64_t leaks = 0;        // the broken connection of which some messages yet arrive; 0: none
+    Lane out, back;
+  };
+  // The connection that a message takes.
+  struct Way {
+    Link& link;
+    Lane& lane;
+    uint64_t epoch;
   };
   struct Dialling;
 
   Link& link(const Machine& from, const Machine& to) {
     return links_[from.id().value][to.id().value];
   }
+  static bool are_two_way(const Machine& one, const Machine& other);
+  Way way_of(const Machine& from, const Machine& to);
   static bool wants(const Machine& machine, const Machine& other);
   static std::string address_of(const Machine& to, const Machine& from);
   bool can_dial(const Machine& from, const Machine& to) const;
@@ -55,13 +68,15 @@ class Links {
               const std::optional<paxos::Refusal>& refusal, const paxos::Hello& hello);
   void check_refusal(const node::Node& by, const paxos::Hello& peer, const paxos::Refusal& refusal,
                      const node::Effects& fx);
-  void check_heir(const Machine& from, const Machine& to, const paxos::Hello& hello, bool ends);
+  void check_heir(const Dialling& dialling, const paxos::Hello& hello, const node::Effects& fx);
   void check_handover(const Machine& from, const Machine& to, const paxos::Message& message,
                       base::Instant now);
   void tell_lost(Machine& machine, Machine& peer);
   void lose_peer(Machine& machine, const Machine& peer, base::Instant now, node::Effects& fx);
-  int64_t squeeze(Machine& from, Machine& to, const paxos::Message& message, int64_t delay);
-  void arrive(Machine& from, Machine& to, uint64_t epoch, uint64_t process,
+  bool send_ahead(Machine& from, Machine& to, Way way, const paxos::Message& message);
+  int64_t squeeze(Machine& from, Machine& to, Way way, const paxos::Message& message,
+                  int64_t delay);
+  void arrive(Machine& from, Machine& to, Way way, uint64_t process,
               const std::shared_ptr<const paxos::Message>& message);
 
   World& world_;
@@ -69,7 +84,7 @@ class Links {
   Oracles& oracles_;
   base::Random random_;
   std::vector<Machine*> machines_;
-  std::array<std::array<Link, kMaxNodes + 1>, kMaxNodes + 1> links_;  // by who sends, who receives
+  std::array<std::array<Link, kMaxNodes + 1>, kMaxNodes + 1> links_;  // by who dials, and whom
 };
 
 }  // namespace holdfast::sim

@@ -83,7 +83,7 @@ void Network::limit(base::NodeId from, base::NodeId to, size_t bytes, bool on) {
 void Network::heal() {
   loss_ = duplication_ = late_ = refusal_ = 0;
   width_ = distance_ms_ = 0;
-  links_ = {};
+  links_ = dials_ = {};
   lost_kinds_ = late_kinds_ = {};
   clients_ = deaf_clients_ = {};
   limits_ = {};

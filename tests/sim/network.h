@@ -32,11 +32,14 @@ class Network {
   // How often it arrives.
   int copies() { return random_.chance(duplication_) ? 2 : 1; }
   // So many bytes may be under way on a link. What comes on top is lost, as in
-  // rpc/peer/peer_link.cc.
+  // rpc/peer/peer_channel.cc.
   size_t window() const;
   // Asked at arrival.
   bool reaches(base::NodeId from, base::NodeId to) const;
   bool reaches(base::NodeId from, base::NodeId to, const paxos::Message& message) const;
+  bool can_dial(base::NodeId from, base::NodeId to) const {
+    return reaches(from, to) && dials_[from.value][to.value] <= 0;
+  }
   bool client_reaches(uint32_t client, base::NodeId node) const;
   bool client_hears(uint32_t client, base::NodeId node) const;
   // Of the requests of clients: a node says that it is at a limit.
@@ -45,6 +48,9 @@ class Network {
   // -- faults. `on`: it begins, else it ends.
   void block(base::NodeId from, base::NodeId to, bool on) {
     links_[from.value][to.value] += by(on);
+  }
+  void block_dials(base::NodeId from, base::NodeId to, bool on) {
+    dials_[from.value][to.value] += by(on);
   }
   void block_client(uint32_t client, base::NodeId node, bool on) {
     clients_[client][node.value] += by(on);
@@ -82,7 +88,7 @@ class Network {
   base::Random random_;
   double loss_ = 0, duplication_ = 0, late_ = 0, refusal_ = 0;
   int64_t width_ = 0, distance_ms_ = 0;
-  Pairs links_{};  // > 0: blocked
+  Pairs links_{}, dials_{};  // > 0: blocked
   std::array<Pairs, std::variant_size_v<paxos::Message>> lost_kinds_{}, late_kinds_{};
   std::array<std::array<int, kMaxNodes + 1>, kMaxClients> clients_{}, deaf_clients_{};
   std::array<std::array<size_t, kMaxNodes + 1>, kMaxNodes + 1> limits_{};  // 0: none

@@ -161,6 +161,10 @@ void Drawing::draw_partitions() {
   sometimes(0.5, [&](int64_t at) {
     add(FaultKind::kCut, at, 0, leader_or_any(), some_nodes(), often(0.5) ? 1 : 0);
   });
+  if (options_.two_way == 0) return;
+  sometimes(0.5, [&](int64_t at) {
+    add(FaultKind::kNoDial, at, length() * 3, some_nodes(), some_nodes());
+  });
 }
 
 void Drawing::draw_disks() {

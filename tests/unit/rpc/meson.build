@@ -6,6 +6,7 @@ test('rpc', executable('rpc_tests',
   'cut_streams_test.cc',
   'event_port_test.cc',
   'peer_link_test.cc',
+  'send_window_test.cc',
   dependencies: [rpc_dep, locks_dep, doctest_main_dep, threads_dep, allocator_dep],
   include_directories: root_inc, implicit_include_directories: false,
   override_options: quickly), suite: ['unit', 'threads'], timeout: 300)

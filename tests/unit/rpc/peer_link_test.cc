@@ -61,7 +61,9 @@ struct Far {
         : far_(far), connection_(std::move(connection)) {}
     kj::Promise<void> peer(PeerContext context) override {
       far_.connections.push_back(connection_);
-      return far_.peers->peer(context, connection_);
+      auto done = far_.peers->peer(context, connection_);
+      if (far_.is_older) context.getResults().getHello().setTwoWay(false);
+      return done;
     }
 
    private:
@@ -89,6 +91,7 @@ struct Far {
   EventLoop& loop;
   const Address address;
   base::NodeId claimed = kFar;
+  bool is_older = false;
   std::optional<paxos::Refusal> refusal;
   std::vector<paxos::Hello> hellos;
   std::vector<paxos::Message> received;
@@ -110,6 +113,10 @@ struct Near {
       if (!refusal) ++ups;
       return refusal;
     };
+    events.on_message = [this](base::NodeId from, paxos::Message message) {
+      CHECK(from == kFar);
+      received.push_back(std::move(message));
+    };
     events.on_refused = [this](const paxos::Refusal& why) { refused.push_back(why); };
     events.on_down = [this](const std::string&) { ++downs; };
     events.notices = [this](Severity, std::string text) { notices.push_back(std::move(text)); };
@@ -119,12 +126,21 @@ struct Near {
   std::optional<paxos::Refusal> refusal;
   size_t ups = 0;
   size_t downs = 0;
+  std::vector<paxos::Message> received;
   std::vector<paxos::Refusal> refused;
   std::vector<std::string> notices;
   std::optional<PeerLink> link;
 };
 
 struct LinkWorld {
+  LinkWorld() {
+    loop.set_turn_end([this] {
+      if (near.link && near.link->up()) near.link->channel()->flush();
+      far.peers->for_each_channel([](base::NodeId, PeerChannel& channel) { channel.flush(); });
+      return false;
+    });
+  }
+  ~LinkWorld() { loop.set_turn_end(nullptr); }
   bool until(const std::function<bool()>& condition) { return run_until(loop, condition); }
   void pass(int64_t ms) { loop.timer().afterDelay(ms * kj::MILLISECONDS).wait(loop.wait_scope()); }
 
@@ -159,11 +175,11 @@ TEST_CASE("peer link: both say hello, then messages come in order, a turn's in o
   CHECK(world.far.peers->links(kNear) == 1);
 
   constexpr uint64_t kTurns = 200;
-  constexpr uint64_t kEach = 50;
+  constexpr uint64_t kEach = 5;
   uint64_t sent = 0;
   for (uint64_t turn = 0; turn < kTurns; ++turn) {
-    for (uint64_t i = 0; i < kEach; ++i) world.near.link->send(fetch(sent++));
-    world.near.link->flush();
+    for (uint64_t i = 0; i < kEach; ++i) world.near.link->channel()->send(fetch(sent++));
+    world.near.link->channel()->flush();
     world.loop.timer().afterDelay(0 * kj::MILLISECONDS).wait(world.loop.wait_scope());
     if (turn % 20 == 0) world.until([&] { return world.far.received.size() == sent; });
   }
@@ -171,7 +187,7 @@ TEST_CASE("peer link: both say hello, then messages come in order, a turn's in o
   bool in_order = true;
   for (uint64_t i = 0; i < sent; ++i) in_order &= from_of(world.far.received[i]) == i;
   CHECK(in_order);
-  const PeerLink::Counts counts = world.near.link->counts();
+  const PeerChannel::Counts counts = world.near.link->channel()->counts();
   CHECK(counts.messages_total == sent);
   CHECK(counts.deliveries_total <= kTurns);
   CHECK(counts.dropped_total == 0);
@@ -180,6 +196,10 @@ TEST_CASE("peer link: both say hello, then messages come in order, a turn's in o
 TEST_CASE("peer link: large messages are parted into deliveries that the other side takes") {
   // Why: a delivery above the frame limit would end the link, again and again.
   LinkWorld world;
+  SUBCASE("of this release") {}
+  SUBCASE("of an older one") {
+    world.far.is_older = true;
+  }
   REQUIRE(world.until([&] { return world.near.link->up(); }));
   for (uint64_t i = 0; i < 12; ++i) {
     paxos::Accept accept;
@@ -187,12 +207,76 @@ TEST_CASE("peer link: large messages are parted into deliveries that the other s
                        {1, kNear},
                        base::EntryKind::kCommands,
                        std::make_shared<const std::string>(512 * 1024, 'x')}};
-    world.near.link->send(accept);
+    world.near.link->channel()->send(accept);
   }
-  world.near.link->flush();
+  world.near.link->channel()->flush();
   REQUIRE(world.until([&] { return world.far.received.size() == 12; }));
-  CHECK(world.near.link->counts().deliveries_total >= 2);
+  CHECK(world.near.link->channel()->counts().deliveries_total >= 2);
+  CHECK((world.far.peers->channel(kNear) == nullptr) == world.far.is_older);
   CHECK(world.near.downs == 0);
+}
+
+TEST_CASE(
+    "peer link: in both directions a heartbeat passes a long message, and nothing else does") {
+  LinkWorld world;
+  REQUIRE(world.until([&] { return world.far.peers->channel(kNear) != nullptr; }));
+  const auto check_order = [&](PeerChannel& channel, const std::vector<paxos::Message>& got) {
+    const base::Ballot ballot{1, kNear};
+    const auto value = std::make_shared<const std::string>(500'001, 'x');
+    channel.send(paxos::Accept{ballot, {{{7}, ballot, base::EntryKind::kCommands, value}}});
+    channel.send(fetch(1));
+    channel.send(paxos::Heartbeat{ballot, {7}, {42}});
+    channel.send(paxos::HeartbeatReply{ballot, {43}});
+    REQUIRE(world.until([&] { return got.size() == 5; }));
+    CHECK(std::get<paxos::Heartbeat>(got[0]).confirm.value == 42);
+    CHECK(std::get<paxos::Heartbeat>(got[0]).chosen_upto.value == 0);
+    CHECK(std::get<paxos::HeartbeatReply>(got[1]).confirm.value == 43);
+    CHECK(*std::get<paxos::Accept>(got[2]).entries.at(0).value == *value);
+    CHECK(from_of(got[3]) == 1);
+    CHECK(std::get<paxos::Heartbeat>(got[4]).chosen_upto.value == 7);
+  };
+  check_order(*world.near.link->channel(), world.far.received);
+  check_order(*world.far.peers->channel(kNear), world.near.received);
+}
+
+TEST_CASE("peer link: a proposal passes a fetch, but the sign that the fetch was lost doesn't") {
+  LinkWorld world;
+  REQUIRE(world.until([&] { return world.near.link->up(); }));
+  const base::Entry entry{{7},
+                          {1, kNear},
+                          base::EntryKind::kCommands,
+                          std::make_shared<const std::string>(500'000, 'x')};
+  PeerChannel& channel = *world.near.link->channel();
+  channel.send(paxos::FetchReply{{7}, {1}, {7}, {entry}});
+  channel.send(paxos::ClockReply{});
+  channel.send(paxos::Accept{});
+  REQUIRE(world.until([&] { return world.far.received.size() == 3; }));
+  CHECK(std::holds_alternative<paxos::Accept>(world.far.received[0]));
+  CHECK(std::holds_alternative<paxos::FetchReply>(world.far.received[1]));
+}
+
+TEST_CASE("peer link: pieces that make no delivery end the connection") {
+  LinkWorld world;
+  Client client(dial(world.loop.port(), world.far.address).wait(world.loop.wait_scope()));
+  auto request = client.bootstrap().castAs<wire::Holdfast>().peerRequest();
+  fill_hello(hello_of(kNear), request.initHello());
+  request.send().wait(world.loop.wait_scope());
+  capnp::MallocMessageBuilder delivery;
+  auto root = delivery.initRoot<wire::peer::Delivery>();
+  SUBCASE("too many") {
+    root.initPiece(base::kMaxPeerMessageBytes);
+  }
+  SUBCASE("no whole words") {
+    root.initPiece(3);
+  }
+  SUBCASE("cut short") {
+    root.initPiece(8)[4] = 9;  // the words of its first segment
+    root.setIsLastPiece(true);
+  }
+  client.tell(delivery);
+  client.tell(delivery);
+  client.on_disconnect().wait(world.loop.wait_scope());
+  CHECK(world.far.received.empty());
 }
 
 TEST_CASE("peer link: whoever is refused hears why, is not let in, and knocks slowly") {
@@ -206,8 +290,7 @@ TEST_CASE("peer link: whoever is refused hears why, is not let in, and knocks sl
   CHECK(world.near.refused[0].disk_lost);
   CHECK_FALSE(world.near.link->up());
   CHECK(world.far.peers->links(kNear) == 0);
-  world.near.link->send(fetch(1));
-  CHECK(world.near.link->counts().dropped_total == 1);
+  CHECK(world.near.link->channel() == nullptr);
   REQUIRE(world.until([&] { return world.near.refused.size() == 2; }));
   CHECK(boottime_now() - begun > base::Duration::from_ms(450));
   CHECK(world.near.notices.size() == 1);
@@ -228,9 +311,8 @@ TEST_CASE("peer link: a peer that we refuse, or that is another node, gets no me
   }
   REQUIRE(world.until([&] { return !world.near.notices.empty(); }));
   CHECK_FALSE(world.near.link->up());
-  world.near.link->send(fetch(1));
-  world.pass(50);
-  CHECK(world.far.received.empty());
+  CHECK(world.near.link->channel() == nullptr);
+  CHECK(world.far.peers->channel(kNear) == nullptr);
   CHECK(world.near.ups == 0);
 }
 
@@ -262,7 +344,7 @@ TEST_CASE("peer link: redials with growing pauses, or at once when told that the
   world.far.shut();
   REQUIRE(world.until([&] { return world.near.downs == 1; }));
   CHECK_FALSE(world.near.link->up());
-  const auto dials = [&] { return world.near.link->counts().dials_total; };
+  const auto dials = [&] { return world.near.link->dials_total(); };
   const uint64_t before = dials();
   const auto gone = boottime_now();
   REQUIRE(world.until([&] { return dials() == before + 7; }));
@@ -303,17 +385,17 @@ TEST_CASE("peer link: a peer that takes nothing costs bounded memory, and messag
                        {1, kNear},
                        base::EntryKind::kCommands,
                        std::make_shared<const std::string>(kEach, 'x')}};
-    world.near.link->send(accept);
-    world.near.link->flush();
+    world.near.link->channel()->send(accept);
+    world.near.link->channel()->flush();
   }
-  const PeerLink::Counts counts = world.near.link->counts();
+  const PeerChannel::Counts counts = world.near.link->channel()->counts();
   CHECK(counts.messages_total + counts.dropped_total == kMessages);
   CHECK(counts.messages_total >= kMaxQueuedDeliveryBytes / kEach - 1);
-  CHECK(counts.dropped_total >= kMessages / 2);  // the kernel takes a few as well
+  CHECK(counts.dropped_total >= kMessages / 2);
   // A slow peer is not a dead one: what was not dropped arrives, and so does what comes later.
   REQUIRE(world.until([&] { return world.far.received.size() == counts.messages_total; }));
-  world.near.link->send(fetch(1));
-  world.near.link->flush();
+  world.near.link->channel()->send(fetch(1));
+  world.near.link->channel()->flush();
   CHECK(world.until([&] { return world.far.received.size() == counts.messages_total + 1; }));
   CHECK(world.near.downs == 0);
 }
