@@ -25,7 +25,7 @@ inline bool sends_on_accepted(ConnectionState dialled, ConnectionState accepted)
 inline std::optional<Message> sent_ahead(const Message& message) {
   if (std::holds_alternative<HeartbeatReply>(message)) return message;
   const auto* beat = std::get_if<Heartbeat>(&message);
-  if (beat == nullptr) return std::nullopt;
+  if (beat == nullptr || HF_MUTANT(heartbeat_behind_bulk)) return std::nullopt;
   // If it said what is chosen, the follower would fetch the very entries that it has passed.
   return Heartbeat{beat->ballot, {}, beat->confirm};
 }

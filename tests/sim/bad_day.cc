@@ -11,7 +11,7 @@ class BadDay {
       : o_(plan.options), faults_(plan.faults), random_(random) {}
 
   void draw() {
-    switch (random_.below(15)) {
+    switch (random_.below(16)) {
       case 0:
       case 1: return slow_disks();
       case 2: return needed_disk_is_slow();
@@ -26,6 +26,7 @@ class BadDay {
       case 12: return remote_client();
       case 13: return session_opens_on_slow_disks();
       case 14: return stray_cell();
+      case 15: return failover_with_one_connection();
       default: return hung_disk_and_broken_link();
     }
   }
@@ -50,6 +51,7 @@ class BadDay {
     o_.barriers = 0;
     o_.think_ms = 1'000;
     o_.holders = 5;
+    o_.two_way = kAllTwoWay;
     o_.most_gap_ms = 3'000;
     leader_ = between(0, nodes - 1);
     faults_.clear();
@@ -146,6 +148,21 @@ class BadDay {
     add(FaultKind::kNarrow, 0, between(125, 250));
     if (random_.chance(0.3)) crash_minority();
     if (random_.chance(0.4)) slow_down(kEverybody, between(100, 4'000));
+  }
+
+  // Of each two nodes, only one can dial the other.
+  void failover_with_one_connection() {
+    begin(three_or_five(), 20'000);
+    for (int64_t one = 0; one < o_.nodes; ++one) {
+      for (int64_t other = 0; other < one; ++other) {
+        const bool is_up = random_.chance(0.5);
+        add(FaultKind::kNoDial, node(is_up ? other : one), 0, between(0, 2'000),
+            node(is_up ? one : other));
+      }
+    }
+    faults_.push_back({FaultKind::kCrash, kBeginsMs + 2'000, between(1, 1'000), node(1)});
+    if (o_.nodes == 5) add(FaultKind::kCrash, node(2));
+    add(random_.chance(0.7) ? FaultKind::kCrash : FaultKind::kPause, node(0), 0, 5'000);
   }
 
   void long_round_trips() {

@@ -161,7 +161,6 @@ struct Options {
   int64_t late_holders = 0;   // open their sessions during the faults
   int64_t stray = 0;          // while this node is down, a cell of one has its address
 
-
   // One bit for each node whose links follow paxos/link_rules.h. The others play older releases.
   int64_t two_way = 0;
 

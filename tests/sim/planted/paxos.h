@@ -88,6 +88,8 @@ constexpr std::array kOfBadDays = std::to_array<Mutant>({
     {"unreached_voters_ignored", "L4", 1600,
      "a stalled leader blocks a majority that it can't see"},
     {"slow_ballot_given_up", "P7", 1600, "a candidate gives up while it writes its ballot"},
+    {"links_carry_one_way", "G11", 1600, "a node sends only on a connection that it has dialled"},
+    {"heartbeat_behind_bulk", "G11", 1600, "a heartbeat waits behind all that a link has queued"},
     {"slow_promise_unannounced", "P7", 1600, "a candidate gives up while voters write promises"},
     {"slow_candidates_duel", "P7", 1600, "candidates with slow disks outbid each other for ever"},
     {"round_trip_unheeded", "P7", 1600, "a candidate gives up before a round trip is over"},
