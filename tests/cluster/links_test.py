@@ -4,13 +4,14 @@ thin or long. The cell serves, and a holder keeps its lock."""
 import contextlib
 import json
 import subprocess
+import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 import network
-from cell import Cell, binary, wait_for
+from cell import ROOT, Cell, binary, wait_for
 from secured import Ca, SecuredCell, fingerprint, lockctl, variables
 
 pytestmark = pytest.mark.skipif(not network.possible,
@@ -113,6 +114,19 @@ def test_a_restarted_node_is_ready_when_the_leader_has_dialled_it_as_root(net):
         wait_for(lambda: "node 1 has not dialled" in readiness(), "node 3 follows, and waits")
         net.heal()
         wait_for(lambda: readiness() == "ok\n", "node 3 is ready")
+
+
+def test_tls_links_come_up_with_round_trips_of_a_second_as_root(net, tmp_path):
+    cell, _ = secured(net, Ca(tmp_path), "required")
+    delay = [*net.enter("router"), sys.executable, ROOT / "tests/bench/delay_line.py",
+             net.address(3), f"{net.address(1)}=0.5", f"{net.address(2)}=0.5"]
+    with subprocess.Popen(delay, stdout=subprocess.PIPE) as line:
+        try:
+            assert line.stdout.readline()
+            with cell:  # founding needs every node
+                succeed(cell, "--timeout", "25s", "key", "put", "a", "b")
+        finally:
+            line.kill()
 
 
 @pytest.mark.parametrize("bulk", ["accepts", "fetches"])
