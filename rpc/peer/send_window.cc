@@ -9,9 +9,11 @@ constexpr auto kMarkEvery = base::Duration::from_ms(200);
 constexpr auto kBusyPeerDelay = base::Duration::from_ms(25);
 constexpr auto kLongestRoundTrip = base::Duration::from_ms(1'500);
 constexpr auto kSilentAfter = base::Duration::from_ms(500);
-constexpr int64_t kSilentRoundTrips = 4;
+constexpr int64_t kLateRoundTrips = 4;
 // For each millisecond of the round trip. It bounds what is under way when a wide link turns thin.
 constexpr size_t kWindowBytesPerMs = 256 * 1024;
+constexpr size_t kStepsPerWindow = 16;
+constexpr size_t kMinStepBytes = kMinPeerWindowBytes / 4;
 
 }  // namespace
 
@@ -23,6 +25,7 @@ void SendWindow::advance(base::Instant now) {
 }
 
 size_t SendWindow::size() const {
+  if (measures_anew_) return kMinPeerWindowBytes;
   const size_t most = kWindowBytesPerMs * static_cast<size_t>(round_trip_.ms_floor() + 1);
   return std::clamp(std::min(2 * recent_bytes_, most), kMinPeerWindowBytes, kMaxPeerWindowBytes);
 }
@@ -31,12 +34,16 @@ size_t SendWindow::room() const {
   return size() - std::min<uint64_t>(size(), sent_ - arrived_);
 }
 
+size_t SendWindow::step() const {
+  return std::max(size() / kStepsPerWindow, kMinStepBytes);
+}
+
 bool SendWindow::wants_mark(base::Instant now) const {
   return sent_ - marked_ >= step() || (sent_ != marked_ && now >= next_mark_at_);
 }
 
 uint64_t SendWindow::mark(base::Instant now) {
-  constexpr size_t kLittle = kMinPeerWindowBytes + kMinPeerWindowBytes / kSteps;
+  constexpr size_t kLittle = kMinPeerWindowBytes + kMinStepBytes;
   marks_.push_back({sent_, now, sent_ - arrived_ <= kLittle});
   next_mark_at_ = now + kMarkEvery;
   return marked_ = sent_;
@@ -46,9 +53,11 @@ void SendWindow::on_receipt(uint64_t mark, base::Instant now) {
   const auto found = std::ranges::find(marks_, mark, &Mark::sent);
   if (found == marks_.end()) return;
   // A mark behind a large window measures that window. If it raised the round trip, the window
-  // would grow without end. If no mark did, a link that became longer would stay nearly unused.
-  const base::Duration most = found->is_unhindered ? kLongestRoundTrip : round_trip_;
-  round_trip_ = std::min(now - found->at, most);
+  // would grow without end. If it is very late, the link has become longer or thinner.
+  const base::Duration took = now - found->at;
+  round_trip_ = std::min(took, found->is_unhindered ? kLongestRoundTrip : round_trip_);
+  const bool is_late = took > (round_trip_ + kBusyPeerDelay) * kLateRoundTrips;
+  measures_anew_ = !found->is_unhindered && (measures_anew_ || is_late);
   marks_.erase(marks_.begin(), found + 1);
   recent_.push_back({static_cast<size_t>(mark - arrived_), now});
   recent_bytes_ += recent_.back().bytes;
@@ -59,7 +68,7 @@ void SendWindow::on_receipt(uint64_t mark, base::Instant now) {
 bool SendWindow::is_silent(base::Instant now) const {
   if (marks_.empty()) return false;
   const base::Instant since = std::max(marks_.front().at, last_receipt_at_);
-  return now - since > kSilentAfter + round_trip_ * kSilentRoundTrips;
+  return now - since > kSilentAfter + round_trip_ * kLateRoundTrips;
 }
 
 }  // namespace holdfast::rpc

@@ -20,7 +20,7 @@ class SendWindow {
   // Forgets the receipts that are older than a round trip. Call it before the next two.
   void advance(base::Instant now);
   size_t room() const;
-  size_t step() const { return size() / kSteps; }  // bytes between two marks
+  size_t step() const;  // bytes between two marks
 
   void on_sent(size_t bytes) { sent_ += bytes; }
   bool wants_mark(base::Instant now) const;
@@ -30,7 +30,6 @@ class SendWindow {
   bool is_silent(base::Instant now) const;
 
  private:
-  static constexpr size_t kSteps = 4;
   struct Mark {
     uint64_t sent;
     base::Instant at;
@@ -48,6 +47,7 @@ class SendWindow {
   std::deque<Receipt> recent_;
   size_t recent_bytes_ = 0;
   base::Duration round_trip_;
+  bool measures_anew_ = false;  // the window is at its least until the round trip is known again
 };
 
 }  // namespace holdfast::rpc

@@ -47,7 +47,13 @@ struct ModelledLink {
 TEST_CASE("send window: a link is used, and its queue stays short, also after it has changed") {
   ModelledLink link;
   using Shape = std::pair<int64_t, int64_t>;  // bytes a millisecond, and the round trip
-  for (const Shape& shape : {Shape{125, 1}, {100'000, 1}, {1250, 1000}, {12'500, 50}, {125, 1}}) {
+  for (const Shape& shape : {Shape{125, 1},
+                             {100'000, 1},
+                             {1250, 1000},
+                             {12'500, 50},
+                             {125, 1},
+                             {100'000, 1},
+                             {12'500, 70}}) {
     CAPTURE(shape.first);
     link.run(shape.first, shape.second, 20'000);
     const auto seen = link.run(shape.first, shape.second, 20'000);
