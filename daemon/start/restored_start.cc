@@ -24,7 +24,7 @@ constexpr auto kOldNodesDialWithin = (rpc::kDialTimeoutMs + rpc::kMaxRedialMs) *
 constexpr auto kOldNodeAnswersWithin = rpc::kHelloTimeoutMs * kj::MILLISECONDS;
 // The operator may have stopped the old majority only a moment ago.
 constexpr auto kLoneLeaderResignsWithin = 2 * base::kDefaultElectionMs * kj::MILLISECONDS;
-constexpr size_t kMaxAskedAddresses = 4 * base::kMaxMembers;
+constexpr size_t kMaxOldDiallers = 4 * base::kMaxMembers;
 
 // Takes the hellos of nodes, and serves nobody.
 class HelloCatcher final : public wire::Holdfast::Server {
@@ -54,6 +54,7 @@ class OldCellSearch final : private NodeView, private kj::TaskSet::ErrorHandler 
 
   // Returns what stands in the way, in words; empty: nothing.
   std::string run() {
+    loop_.wait_scope().poll();  // the loop's time is from before the databases were opened
     const base::Config& own = opened_.recovered.config;
     const auto& listed = config_.cluster.size() > 1 ? config_.cluster : own.members;
     for (const base::Member& member : listed) {
@@ -116,17 +117,18 @@ class OldCellSearch final : private NodeView, private kj::TaskSet::ErrorHandler 
   }
 
   void on_hello(const paxos::Hello& hello) {
-    if (!may_be_old_cell(hello.cell) || cells_.size() >= kMaxAskedAddresses) return;
+    if (!may_be_old_cell(hello.cell) || diallers_.size() + cells_.size() >= kMaxOldDiallers) return;
     OldCell& cell = cells_[hello.cell];
     cell.shares_an_address = true;
     cell.address = hello.address;
-    ask(hello.address, false);
+    // It may have started since it was asked.
+    if (diallers_.insert(hello.address).second) ask(hello.address, false);
   }
 
   void ask(const std::string& text, bool is_new_member) {
     std::string why;
     const auto address = rpc::parse_address(text, why);
-    if (!address || asked_.size() == kMaxAskedAddresses || !asked_.insert(text).second) return;
+    if (!address) return;
     auto ask_status = [this, text, is_new_member](kj::Own<rpc::BufferedStream> stream) {
       auto client = kj::heap<rpc::Client>(kj::mv(stream));
       auto enter = client->bootstrap().castAs<wire::Holdfast>().enterRequest();
@@ -166,7 +168,7 @@ class OldCellSearch final : private NodeView, private kj::TaskSet::ErrorHandler 
   const Config& config_;
   const OpenedStore& opened_;
   Gate gate_;
-  std::set<std::string> asked_;
+  std::set<std::string> diallers_;  // their addresses
   std::map<base::CellId, OldCell> cells_;
   kj::TaskSet questions_{*this};
 };
