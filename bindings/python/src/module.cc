@@ -31,6 +31,17 @@ namespace {
 using std::chrono::milliseconds;
 using std::chrono::nanoseconds;
 
+// The package keeps track of its own lock objects: each acquire has a new one here.
+void acquire_through(Lock lock, const RequestPtr& request, std::optional<nanoseconds> timeout,
+                     Agent agent) {
+  auto done = [request](std::optional<Grant> grant, const Error* error) {
+    std::vector<Grant> grants;
+    if (grant) grants.push_back(std::move(*grant));
+    request->give_grants(std::move(grants), error);
+  };
+  request->on_begun(lock.acquire_async(timeout, std::move(done), agent));
+}
+
 // -- cells ----------------------------------------------------------------------------------------
 
 Cell connect(std::vector<std::string> endpoints, milliseconds timeout, std::string program,
@@ -62,6 +73,15 @@ PendingPtr open_session(Cell& cell, milliseconds ttl, milliseconds lock_delay, T
   const Finisher done;
   cell.open_session_async(std::move(options), done);
   return done.pending;
+}
+
+void check_cell_wish(Cell& cell, LockWish wish, milliseconds ttl) {
+  cell.lock(wish.name, std::move(wish.options), ttl);
+}
+
+void acquire_in_cell(Cell& cell, const RequestPtr& request, LockWish wish, milliseconds ttl,
+                     std::optional<nanoseconds> timeout, Agent agent) {
+  acquire_through(cell.lock(wish.name, std::move(wish.options), ttl), request, timeout, agent);
 }
 
 PendingPtr locks(Cell& cell, const Text& prefix) {
@@ -149,6 +169,8 @@ PendingPtr close_cell_aside(Cell& cell) {
 void define_cell(py::module_& module) {
   const Methods methods{
       {"open_session", entry<open_session>},
+      {"check", entry<check_cell_wish>},
+      {"acquire", entry<acquire_in_cell>},
       {"describe", entry<describe>},
       {"locks", entry<locks>},
       {"leases", entry<leases>},
@@ -173,16 +195,9 @@ void check_wish(Session& session, LockWish wish) {
   session.lock(wish.name, std::move(wish.options));
 }
 
-// The package keeps track of its own lock objects: each acquire has a new one here.
 void acquire(Session& session, const RequestPtr& request, LockWish wish,
              std::optional<nanoseconds> timeout, Agent agent) {
-  auto done = [request](std::optional<Grant> grant, const Error* error) {
-    std::vector<Grant> grants;
-    if (grant) grants.push_back(std::move(*grant));
-    request->give_grants(std::move(grants), error);
-  };
-  request->on_begun(session.lock(wish.name, std::move(wish.options))
-                        .acquire_async(timeout, std::move(done), agent));
+  acquire_through(session.lock(wish.name, std::move(wish.options)), request, timeout, agent);
 }
 
 void acquire_all(Session& session, const RequestPtr& request, std::vector<LockWish> wishes,
@@ -211,11 +226,17 @@ PendingPtr close_session(Session& session) {
   return done.pending;
 }
 
+// It waits for the cell's thread, which never needs the GIL, and not for the network.
+void detach_session(Session& session) {
+  session.detach();
+}
+
 void define_session(py::module_& module) {
   const Methods methods{
       {"check", entry<check_wish>},        {"acquire", entry<acquire>},
       {"acquire_all", entry<acquire_all>}, {"renew", entry<renew>},
       {"set_ttl", entry<set_ttl>},         {"close", entry<close_session>},
+      {"detach", entry<detach_session>},
   };
   const Methods getters{
       {"lease", entry<&Session::lease>},       {"secret", entry<&Session::secret>},

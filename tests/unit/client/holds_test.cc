@@ -47,6 +47,28 @@ TEST_CASE_FIXTURE(HoldsTest, "holds: an upgrade has a new token, a downgrade let
   CHECK(lock.info().holders.size() == 2);
 }
 
+TEST_CASE_FIXTURE(HoldsTest, "holds: one dropped during its upgrade is not in its thread's way") {
+  const auto reader = other.shared_lock("a").acquire(5s);
+  auto grant = session.shared_lock("a").acquire(5s);
+  REQUIRE(grant.has_value());
+  node.freeze();  // so the next acquire begins before the upgrade has ended
+  grant->convert_async(Mode::exclusive, {}, [](auto, const Error*) {});
+  grant.reset();
+  std::promise<std::string> outcome;
+  auto report = [&](auto, const Error* error) { outcome.set_value(error ? error->what() : ""); };
+  session.lock("a").acquire_async(1s, report, Agent::this_thread());
+  node.thaw();
+  CHECK(outcome.get_future().get() == "");
+}
+
+TEST_CASE_FIXTURE(HoldsTest, "holds: a thread that was refused doesn't hold a shared object") {
+  Lock lock = session.lock("a");
+  const auto grant = lock.acquire(5s);
+  CHECK(Background<bool>([&] { return lock.held(); }).get());  // it may be the holder's helper
+  CHECK_FALSE(Background<bool>([&] { return lock.try_acquire() || lock.held(); }).get());
+  CHECK(lock.held());
+}
+
 TEST_CASE_FIXTURE(HoldsTest, "holds: one is lost at its max_hold, and given back if so wished") {
   // Why: `lockctl run --max-hold` must keep the lock while its command outlives the KILL.
   auto kept = session.lock("kept", {.max_hold = 10ms, .release_by_hand = true}).acquire(5s);

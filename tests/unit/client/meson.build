@@ -20,8 +20,9 @@ client_tests = executable('client_tests',
   override_options: quickly)
 test('client', client_tests, suite: 'unit')
 # The library as it is installed, and a node to talk to, in one process.
-library_tests = executable('library_tests', 'fence_test.cc', 'holds_test.cc', 'library_test.cc',
-  'watch_test.cc', dependencies: [holdfast_dep, daemon_dep, doctest_main_dep, sqlite_dep, threads_dep],
+library_tests = executable('library_tests', 'cell_locks_test.cc', 'fence_test.cc', 'holds_test.cc',
+  'library_test.cc', 'watch_test.cc',
+  dependencies: [holdfast_dep, daemon_dep, doctest_main_dep, sqlite_dep, threads_dep],
   include_directories: root_inc, implicit_include_directories: false,
   override_options: quickly)
 test('library', library_tests, suite: ['unit', 'threads'], timeout: 300)

@@ -18,7 +18,8 @@ namespace detail {
 
 CellState::CellState(client::Options options, client::LinkSetup links,
                      const std::string& own_program)
-    : engine(std::make_unique<Engine>(std::move(options), client::seed_from_system(),
+    : sessions(*this, options.request_timeout),
+      engine(std::make_unique<Engine>(std::move(options), client::seed_from_system(),
                                       std::move(links))),
       program(client::owner_field(own_program)) {}
 
@@ -170,12 +171,7 @@ void Cell::open_session_async(SessionOptions options, Callback<Session> done) {
     throw Error(Code::invalid_argument, "hold_at_least can't be negative");
   }
   auto make_session = [cell = state_, options](const client::Opened& opened) {
-    auto state = client::make_process_bound<detail::SessionState>(cell, options, opened);
-    cell->engine->watch_session(opened.session,
-                                [weak = std::weak_ptr(state)](const client::SessionEvent& event) {
-                                  if (auto session = weak.lock()) session->on_event(event);
-                                });
-    return Session(std::move(state));
+    return Session(detail::SessionState::watching(cell, options, opened));
   };
   auto got_it = detail::report_as<client::Opened>(std::move(done), std::move(make_session));
   if (!options.lease.empty() || !options.secret.empty()) {
@@ -201,6 +197,27 @@ void Cell::renew_async(Finished done) {
   state_->start(
       [](Core& core, Ref ref, Instant now, Effects& fx) { core.renew_sessions(ref, now, fx); },
       detail::report(std::move(done)));
+}
+
+// -- locks in the cell's own sessions -------------------------------------------------------------
+
+Lock Cell::lock(std::string_view name, LockOptions options, milliseconds ttl) {
+  state_->check_fork();
+  detail::check_lock(name, options);
+  if (const auto error = locks::validate_ttl("lease's TTL", ttl_ms(ttl))) {
+    throw detail::to_error(client::to_failure(*error));
+  }
+  return Lock(client::make_process_bound<detail::LockState>(state_, ttl_ms(ttl), std::string(name),
+                                                            std::move(options)));
+}
+
+Lock Cell::shared_lock(std::string_view name, std::string reason, milliseconds ttl) {
+  return lock(name, {Mode::shared, std::move(reason)}, ttl);
+}
+
+Lock Cell::semaphore(std::string_view name, uint32_t capacity, uint32_t permits, std::string reason,
+                     milliseconds ttl) {
+  return lock(name, detail::semaphore_options(capacity, permits, std::move(reason)), ttl);
 }
 
 // -- leases that their owners keep alive ----------------------------------------------------------

@@ -17,6 +17,7 @@
 #include <utility>
 #include <vector>
 
+#include "bindings/cpp/src/api/cell_sessions.h"
 #include "bindings/cpp/src/engine/engine.h"
 #include "bindings/cpp/src/process/fork.h"
 #include "bindings/cpp/src/process/process.h"
@@ -64,6 +65,7 @@ struct CellState : std::enable_shared_from_this<CellState> {
   base::Owner owner(const std::string& reason) const;
   std::string who() const;  // this process, in words, as admins' acts are recorded
 
+  CellSessions sessions;  // engine
   std::unique_ptr<Engine> engine;
   std::atomic<bool> closed{false};
   const uint64_t forks = client::fork_count();
@@ -90,6 +92,10 @@ struct SessionState {
   SessionState(std::shared_ptr<CellState> cell, SessionOptions options,
                const client::Opened& opened);
   ~SessionState();
+  // engine: makes a state that gets the session's events
+  static std::shared_ptr<SessionState> watching(const std::shared_ptr<CellState>& cell,
+                                                SessionOptions options,
+                                                const client::Opened& opened);
 
   base::Duration left() const;                       // while it is certainly alive; else 0
   void on_event(const client::SessionEvent& event);  // engine
@@ -106,20 +112,24 @@ struct SessionState {
   std::atomic<Deadline> deadline;   // the certainty for programs
   base::Instant deadline_from;      // engine: the certainty that `deadline` was computed from
   std::atomic<bool> closed{false};  // on purpose
+  bool stays_open = false;          // the session is the cell's own, and outlives this state
   std::map<client::HoldId, std::function<void(const Error&)>> watchers;  // engine: of losses
 };
 
 // An acquire or a conversion. Its time counts from the program's call.
 struct Wait {
-  Wait(std::shared_ptr<SessionState> session, std::optional<nanoseconds> timeout);  // may throw
+  Wait(std::shared_ptr<CellState> cell, std::shared_ptr<SessionState> session,
+       std::optional<nanoseconds> timeout);                     // may throw
   std::optional<base::Duration> left(base::Instant now) const;  // as the core takes it
-  void cancel() const;                                          // engine
+  void cancel();                                                // engine
 
-  const std::shared_ptr<SessionState> session;
+  const std::shared_ptr<CellState> cell;
+  const std::shared_ptr<SessionState> session;  // kept open meanwhile; null: the cell's own
   base::Instant until = base::kNever;
   const Agent asker = Agent::this_thread();
   bool tries = false;
-  client::CallId call = 0;  // engine
+  client::CallId call = 0;    // engine
+  bool is_cancelled = false;  // engine
 };
 
 constexpr base::Mode to_core(Mode mode) {
@@ -130,14 +140,22 @@ static_assert(to_core(Mode::shared) == base::Mode::kShared);
 static_assert(to_core(Mode::exclusive) == base::Mode::kExclusive);
 client::HoldTerms to_terms(const LockOptions& options);  // throws invalid_argument
 locks::LockRequest to_request(std::string_view name, const LockOptions& options);
+void check_lock(std::string_view name, const LockOptions& options);  // throws invalid_argument
+LockOptions semaphore_options(uint32_t capacity, uint32_t permits, std::string reason);  // likewise
 
 struct LockState {
+  LockState(std::shared_ptr<CellState> cell, uint64_t ttl_ms, std::string name,
+            LockOptions options);
   LockState(std::shared_ptr<SessionState> session, std::string name, LockOptions options);
   // engine
-  static Grant make_grant(std::shared_ptr<LockState> lock, std::shared_ptr<client::Hold> hold,
-                          Agent owner, Agent asker);
+  static Grant make_grant(std::shared_ptr<LockState> lock, std::shared_ptr<SessionState> session,
+                          std::shared_ptr<client::Hold> hold, Agent owner, Agent asker);
+  void note_refusal(Agent asker);
+  void add_loser(Agent asker);  // under the mutex
 
-  const std::shared_ptr<SessionState> session;
+  const std::shared_ptr<CellState> cell;
+  const std::shared_ptr<SessionState> session;  // null: the cell's own, with this TTL
+  const uint64_t ttl_ms = 0;
   const std::string name;
   const LockOptions options;
   std::set<std::shared_ptr<Wait>> waits;  // engine
@@ -150,16 +168,18 @@ struct LockState {
   };
   // Under the mutex: the grants that nobody has begun to release, the newest last.
   std::map<client::HoldId, Holding> holds;
-  // Under the mutex: the askers whose last grant was lost, and is released by now.
+  // Under the mutex: the askers whose last acquire failed, or whose lost grant is released by now.
   std::set<Agent> losers;
 };
 
 struct GrantState {
-  GrantState(std::shared_ptr<LockState> own_lock, std::shared_ptr<client::Hold> own_hold)
-      : lock(std::move(own_lock)), hold(std::move(own_hold)) {}
-  CellState& cell() const { return *lock->session->cell; }
+  GrantState(std::shared_ptr<LockState> own_lock, std::shared_ptr<SessionState> own_session,
+             std::shared_ptr<client::Hold> own_hold)
+      : lock(std::move(own_lock)), session(std::move(own_session)), hold(std::move(own_hold)) {}
+  CellState& cell() const { return *lock->cell; }
 
   const std::shared_ptr<LockState> lock;
+  const std::shared_ptr<SessionState> session;
   const std::shared_ptr<client::Hold> hold;
   std::atomic<bool> released{false};
   std::atomic<bool> was_lost{false};  // as its release has said

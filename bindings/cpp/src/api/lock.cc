@@ -16,35 +16,85 @@ namespace detail {
 
 LockState::LockState(std::shared_ptr<SessionState> own_session, std::string own_name,
                      LockOptions own_options)
-    : session(std::move(own_session)), name(std::move(own_name)), options(std::move(own_options)) {}
+    : cell(own_session->cell),
+      session(std::move(own_session)),
+      name(std::move(own_name)),
+      options(std::move(own_options)) {}
 
-Grant LockState::make_grant(std::shared_ptr<LockState> lock, std::shared_ptr<client::Hold> hold,
-                            Agent owner, Agent asker) {
+LockState::LockState(std::shared_ptr<CellState> own_cell, uint64_t own_ttl_ms, std::string own_name,
+                     LockOptions own_options)
+    : cell(std::move(own_cell)),
+      ttl_ms(own_ttl_ms),
+      name(std::move(own_name)),
+      options(std::move(own_options)) {}
+
+void LockState::note_refusal(Agent asker) {
+  const std::lock_guard guard(mutex);
+  // With the callback forms, a thread may have another acquire that succeeded.
+  const auto is_askers = [&](const auto& each) { return each.second.asker == asker; };
+  if (std::ranges::none_of(holds, is_askers)) add_loser(asker);
+}
+
+// Nobody tells the object when a thread ends, so it forgets the oldest threads.
+void LockState::add_loser(Agent asker) {
+  constexpr size_t kMaxLosers = 16384;
+  if (losers.size() >= kMaxLosers) losers.erase(losers.begin());
+  losers.insert(asker);
+}
+
+Grant LockState::make_grant(std::shared_ptr<LockState> lock, std::shared_ptr<SessionState> session,
+                            std::shared_ptr<client::Hold> hold, Agent owner, Agent asker) {
   const std::lock_guard guard(lock->mutex);
   lock->holds[hold->facts.id] = {owner, asker, hold};
   lock->losers.erase(asker);
-  return Grant(client::make_process_bound<GrantState>(lock, std::move(hold)));
+  return Grant(client::make_process_bound<GrantState>(lock, std::move(session), std::move(hold)));
 }
 
 namespace {
 
-// On the engine's thread, also while it stops: the core then says that the session is over.
-void acquire_through(const std::shared_ptr<LockState>& lock, const std::shared_ptr<Wait>& wait,
-                     Agent agent, Lock::Done done) {
-  Engine& engine = *lock->session->cell->engine;
-  lock->waits.insert(wait);
-  const Ref ref = engine.expect([lock, wait, agent, done = std::move(done)](Outcome&& outcome) {
+// One acquire through a Lock. Its functions run on the engine's thread, also while that stops.
+struct Acquiring {
+  std::shared_ptr<LockState> lock;
+  std::shared_ptr<Wait> wait;
+  Agent agent;
+  Lock::Done done;
+};
+
+void begin_acquire(Acquiring acquiring);
+
+// Without a failure, the lock was busy.
+void refuse_acquire(const Acquiring& acquiring, const Failure* failure) {
+  acquiring.lock->waits.erase(acquiring.wait);
+  acquiring.lock->note_refusal(acquiring.wait->asker);
+  if (failure == nullptr) return acquiring.done(std::nullopt, nullptr);
+  const Error error = to_error(*failure);
+  acquiring.done(std::nullopt, &error);
+}
+
+void end_acquire(const Acquiring& acquiring, const std::shared_ptr<SessionState>& session,
+                 const Outcome& outcome) {
+  const auto& [lock, wait, agent, done] = acquiring;
+  if (const auto* granted = std::get_if<client::Granted>(&outcome)) {
     lock->waits.erase(wait);
-    if (const auto* granted = std::get_if<client::Granted>(&outcome)) {
-      done(LockState::make_grant(lock, granted->holds.at(0), agent, wait->asker), nullptr);
-    } else if (const auto* failure = std::get_if<Failure>(&outcome)) {
-      const Error error = to_error(*failure);
-      done(std::nullopt, &error);
-    } else {
-      done(std::nullopt, nullptr);
-    }
+    return done(LockState::make_grant(lock, session, granted->holds.at(0), agent, wait->asker),
+                nullptr);
+  }
+  const auto* failure = std::get_if<Failure>(&outcome);
+  const bool is_lost =
+      failure != nullptr && failure->code == Code::lease_lost && session->certainty->has_ended();
+  if (is_lost && lock->session == nullptr) return begin_acquire(acquiring);
+  refuse_acquire(acquiring, failure);
+}
+
+void acquire_under(const std::shared_ptr<SessionState>& session, Acquiring acquiring) {
+  const auto lock = acquiring.lock;
+  const auto wait = acquiring.wait;
+  const Agent agent = acquiring.agent;
+  Engine& engine = *lock->cell->engine;
+  const Ref ref = engine.expect([session, acquiring = std::move(acquiring)](Outcome&& outcome) {
+    end_acquire(acquiring, session, outcome);
   });
-  AcquireCall call{.under = lock->session->name(),
+  AcquireCall call{.under = session->name(),
                    .agent = {agent.id},
                    .locks = {to_request(lock->name, lock->options)},
                    .reason = lock->options.reason,
@@ -55,6 +105,17 @@ void acquire_through(const std::shared_ptr<LockState>& lock, const std::shared_p
     call.timeout = wait->left(now);
     wait->call = core.acquire(ref, std::move(call), now, fx);
   });
+}
+
+void begin_acquire(Acquiring acquiring) {
+  LockState& lock = *acquiring.lock;
+  if (lock.session != nullptr) return acquire_under(lock.session, std::move(acquiring));
+  lock.cell->sessions.provide(
+      lock.ttl_ms, acquiring.wait,
+      [acquiring](const std::shared_ptr<SessionState>& session, const Failure* failure) {
+        if (failure != nullptr) return refuse_acquire(acquiring, failure);
+        acquire_under(session, acquiring);
+      });
 }
 
 void fail_not_held(const GrantState& grant, const char* why, const Finished& done) {
@@ -73,11 +134,11 @@ void release_grant(const std::shared_ptr<GrantState>& grant, Finished done) {
   {
     const std::lock_guard guard(grant->lock->mutex);
     const auto holding = grant->lock->holds.extract(grant->hold->facts.id);
-    if (was_lost) grant->lock->losers.insert(holding.mapped().asker);
+    if (was_lost) grant->lock->add_loser(holding.mapped().asker);
   }
   Engine& engine = *grant->cell().engine;
   auto release = [&engine, grant, asked_at](Finished taken) {
-    grant->lock->session->watchers.erase(grant->hold->facts.id);
+    grant->session->watchers.erase(grant->hold->facts.id);
     const bool is_awaited = taken != nullptr;
     auto note_loss = [weak = std::weak_ptr(grant), tell = std::move(taken)](const Error* error) {
       const auto lost =
@@ -100,17 +161,18 @@ void release_grant(const std::shared_ptr<GrantState>& grant, Finished done) {
 PendingAcquire::PendingAcquire(std::shared_ptr<detail::Wait> wait) : wait_(std::move(wait)) {}
 
 void PendingAcquire::cancel() {
-  wait_->session->cell->run([wait = wait_] { wait->cancel(); });
+  wait_->cell->run([wait = wait_] { wait->cancel(); });
 }
 
 Lock::Lock(std::shared_ptr<detail::LockState> state) : state_(std::move(state)) {}
 
 PendingAcquire Lock::acquire_async(std::optional<nanoseconds> timeout, Done done, Agent agent) {
-  auto wait = client::make_process_bound<detail::Wait>(state_->session, timeout);
+  auto wait = client::make_process_bound<detail::Wait>(state_->cell, state_->session, timeout);
   auto begin = [lock = state_, wait, agent](Done taken) {
-    detail::acquire_through(lock, wait, agent, std::move(taken));
+    lock->waits.insert(wait);
+    detail::begin_acquire({lock, wait, agent, std::move(taken)});
   };
-  if (!state_->session->cell->run(std::move(begin), done)) {
+  if (!state_->cell->run(std::move(begin), done)) {
     const Error error(Code::lease_lost, "the connection to the cell was closed");
     done(std::nullopt, &error);
   }
@@ -128,7 +190,7 @@ std::future<std::optional<Grant>> Lock::acquire_async(std::optional<nanoseconds>
 }
 
 std::optional<Grant> Lock::acquire(std::optional<nanoseconds> timeout) {
-  return detail::wait_for_optional<Grant>(*state_->session->cell, [&](Done done) {
+  return detail::wait_for_optional<Grant>(*state_->cell, [&](Done done) {
     acquire_async(timeout, std::move(done), Agent::this_thread());
   });
 }
@@ -138,7 +200,7 @@ std::optional<Grant> Lock::try_acquire() {
 }
 
 void Lock::cancel() {
-  state_->session->cell->run([lock = state_] {
+  state_->cell->run([lock = state_] {
     const auto waits = lock->waits;  // callbacks may begin new ones
     for (const auto& wait : waits) wait->cancel();
   });
@@ -151,7 +213,7 @@ Mode Lock::mode() const {
   return state_->options.mode;
 }
 bool Lock::held() const {
-  if (!state_->session->cell->is_open()) return false;  // a forked child must not touch the mutex
+  if (!state_->cell->is_open()) return false;  // a forked child must not touch the mutex
   const std::lock_guard guard(state_->mutex);
   const auto& holds = state_->holds;
   if (holds.empty()) return false;
@@ -170,11 +232,11 @@ bool Lock::locked() {
 }
 
 LockInfo Lock::info() {
-  return Cell(state_->session->cell).describe(state_->name);
+  return Cell(state_->cell).describe(state_->name);
 }
 
 void Lock::info_async(Callback<LockInfo> done) {
-  Cell(state_->session->cell).describe_async(state_->name, std::move(done));
+  Cell(state_->cell).describe_async(state_->name, std::move(done));
 }
 
 Grant::Grant(std::shared_ptr<detail::GrantState> state) : state_(std::move(state)) {}
@@ -208,7 +270,7 @@ bool Grant::held() const {
   return remaining().count() > 0;
 }
 Deadline Grant::deadline() const {
-  const Deadline of_session = state_->lock->session->deadline;
+  const Deadline of_session = state_->session->deadline;
   const Instant ends = state_->hold->facts.ends;
   return ends == base::kNever ? of_session : std::min(of_session, detail::to_deadline(ends));
 }
@@ -218,7 +280,8 @@ nanoseconds Grant::remaining() const {
 
 PendingAcquire Grant::convert_async(Mode mode, std::optional<nanoseconds> timeout,
                                     Callback<bool> done, Agent agent) {
-  auto wait = client::make_process_bound<detail::Wait>(state_->lock->session, timeout);
+  auto wait =
+      client::make_process_bound<detail::Wait>(state_->lock->cell, state_->session, timeout);
   const auto report = [wait, done](client::Outcome&& outcome) {
     const auto* failure = std::get_if<client::Failure>(&outcome);
     if (failure == nullptr) return done(std::holds_alternative<client::Granted>(outcome), nullptr);
@@ -254,7 +317,7 @@ void Grant::downgrade() {
 void Grant::set_value_async(std::string value, Finished done) {
   const auto& state = *state_;
   if (state.released) return detail::fail_not_held(state, "was released already", done);
-  client::SetValueCall call{state.lock->session->id, state.lock->name, state.hold->token(),
+  client::SetValueCall call{state.session->id, state.lock->name, state.hold->token(),
                             std::move(value)};
   state.cell().start([call = std::move(call)](Core& core, Ref ref, Instant now,
                                               Effects& fx) { core.set_value(ref, call, now, fx); },
@@ -292,7 +355,7 @@ void Grant::release_async(Finished done) {
 
 void Grant::on_lost(std::function<void(const Error& why)> callback) {
   state_->cell().run([state = state_, callback = std::move(callback)] {
-    detail::SessionState& session = *state->lock->session;
+    detail::SessionState& session = *state->session;
     if (state->released || session.closed) return;
     if (const auto loss = state->hold->loss()) return callback(detail::to_error(*loss));
     session.watchers[state->hold->facts.id] = callback;

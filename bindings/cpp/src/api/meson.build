@@ -1,6 +1,7 @@
 library_sources += files(
   'admin.cc',
   'cell.cc',
+  'cell_sessions.cc',
   'errors.cc',
   'history.cc',
   'keys.cc',

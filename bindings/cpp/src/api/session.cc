@@ -25,8 +25,19 @@ SessionState::SessionState(std::shared_ptr<CellState> own_cell, SessionOptions o
       deadline(to_deadline(opened.deadline)),
       deadline_from(opened.deadline) {}
 
+std::shared_ptr<SessionState> SessionState::watching(const std::shared_ptr<CellState>& cell,
+                                                     SessionOptions options,
+                                                     const client::Opened& opened) {
+  auto state = client::make_process_bound<SessionState>(cell, std::move(options), opened);
+  cell->engine->watch_session(opened.session,
+                              [weak = std::weak_ptr(state)](const client::SessionEvent& event) {
+                                if (auto session = weak.lock()) session->on_event(event);
+                              });
+  return state;
+}
+
 SessionState::~SessionState() {
-  if (certainty->has_ended()) return;
+  if (stays_open || certainty->has_ended()) return;
   cell->engine->run([engine = cell->engine.get(), name = name()] {
     engine->with_core([&](Core& core, Instant now, Effects& fx) { core.close(0, name, now, fx); });
   });
@@ -75,10 +86,7 @@ Session::Session(std::shared_ptr<detail::SessionState> state) : state_(std::move
 
 Lock Session::lock(std::string_view name, LockOptions options) {
   state_->cell->check_fork();
-  if (const auto error = detail::to_request(name, options).check()) {
-    throw detail::to_error(client::to_failure(*error));
-  }
-  detail::to_terms(options);
+  detail::check_lock(name, options);
   return Lock(
       client::make_process_bound<detail::LockState>(state_, std::string(name), std::move(options)));
 }
@@ -89,8 +97,7 @@ Lock Session::shared_lock(std::string_view name, std::string reason) {
 
 Lock Session::semaphore(std::string_view name, uint32_t capacity, uint32_t permits,
                         std::string reason) {
-  if (capacity == 0) throw Error(Code::invalid_argument, "a semaphore's capacity is at least 1");
-  return lock(name, {.reason = std::move(reason), .capacity = capacity, .permits = permits});
+  return lock(name, detail::semaphore_options(capacity, permits, std::move(reason)));
 }
 
 Lock Session::election(std::string_view name, std::string value, std::string reason) {

@@ -11,8 +11,9 @@ namespace detail {
 using base::Duration;
 using base::Instant;
 
-Wait::Wait(std::shared_ptr<SessionState> own_session, std::optional<nanoseconds> timeout)
-    : session(std::move(own_session)), tries(timeout == nanoseconds(0)) {
+Wait::Wait(std::shared_ptr<CellState> own_cell, std::shared_ptr<SessionState> own_session,
+           std::optional<nanoseconds> timeout)
+    : cell(std::move(own_cell)), session(std::move(own_session)), tries(timeout == nanoseconds(0)) {
   if (!timeout) return;
   if (timeout->count() < 0) throw Error(Code::invalid_argument, "a timeout can't be negative");
   const Instant now = rpc::boottime_now();
@@ -26,8 +27,10 @@ std::optional<Duration> Wait::left(Instant now) const {
   return std::max(until - now, Duration{1});
 }
 
-void Wait::cancel() const {
-  session->cell->engine->with_core(
+void Wait::cancel() {
+  is_cancelled = true;
+  if (cell->sessions.cancel(*this)) return;
+  cell->engine->with_core(
       [&](Core& core, Instant now, Effects& fx) { core.cancel(call, now, fx); });
 }
 
@@ -47,12 +50,24 @@ locks::LockRequest to_request(std::string_view name, const LockOptions& options)
   return request;
 }
 
+void check_lock(std::string_view name, const LockOptions& options) {
+  if (const auto error = to_request(name, options).check()) {
+    throw to_error(client::to_failure(*error));
+  }
+  to_terms(options);
+}
+
+LockOptions semaphore_options(uint32_t capacity, uint32_t permits, std::string reason) {
+  if (capacity == 0) throw Error(Code::invalid_argument, "a semaphore's capacity is at least 1");
+  return {.reason = std::move(reason), .capacity = capacity, .permits = permits};
+}
+
 }  // namespace detail
 
 PendingAcquire Session::acquire_all_async(std::vector<LockWish> wishes,
                                           std::optional<nanoseconds> timeout, AllDone done,
                                           Agent agent) {
-  auto wait = client::make_process_bound<detail::Wait>(state_, timeout);
+  auto wait = client::make_process_bound<detail::Wait>(state_->cell, state_, timeout);
   client::AcquireCall call;
   call.under = state_->name();
   call.agent = {agent.id};
@@ -68,7 +83,7 @@ PendingAcquire Session::acquire_all_async(std::vector<LockWish> wishes,
       std::vector<Grant> grants;
       for (const auto& [name, options] : wishes) {
         grants.push_back(detail::LockState::make_grant(
-            client::make_process_bound<detail::LockState>(session, name, options),
+            client::make_process_bound<detail::LockState>(session, name, options), session,
             granted->holds.at(grants.size()), agent, asker));
       }
       done(std::move(grants), nullptr);

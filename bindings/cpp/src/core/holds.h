@@ -55,6 +55,7 @@ class Hold {
 
   // -- for the core's thread ----------------------------------------------------------------------
   SessionId session() const { return claimant_.session; }
+  base::AgentId agent_at_cell() const { return claimant_.at_cell; }
   std::optional<Failure> loss() const;  // why the hold is lost; nothing: it isn't
   bool is_overdue() const { return loss_ == Loss::kOverdue; }
 

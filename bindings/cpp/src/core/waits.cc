@@ -75,11 +75,13 @@ bool Waits::may_hold_already(const locks::Acquire& wanted) const {
   });
 }
 
+void Waits::submit_settled() {
+  for (const CallId id : std::exchange(behind_unsettled_, {})) submit(*calls_.find(id));
+}
+
 void Waits::end(const Op& op) {
   behind_unsettled_.erase(op.id);
-  if (unsettled_.erase(op.id) != 0) {
-    for (const CallId id : std::exchange(behind_unsettled_, {})) submit(*calls_.find(id));
-  }
+  if (unsettled_.erase(op.id) != 0 && op.kind != OpKind::kConvert) submit_settled();
   const auto wait = waits_.extract(op.id);
   if (wait.empty()) return;
   agents_.remove(wait.mapped().claimant);

@@ -6,7 +6,8 @@
 //     in a line: they can't be part of a deadlock.
 //   - An acquire of the same agent that is being given up, and may have been granted. The new one
 //     could close a cycle with that grant, and the cell would refuse it as a deadlock, though its
-//     caller holds nothing. So it waits until the grant is back.
+//     caller holds nothing. So it waits until the grant is back. The same goes for a hold
+//     that was released during its conversion: its release waits for the conversion's end.
 #pragma once
 
 #include <map>
@@ -41,6 +42,9 @@ class Waits {
     unsettled_.emplace(op.id, acquire);
   }
   void end(const Op& op);  // any op, once Calls has removed it
+  // Submits the acquires that nothing keeps back any more. end() doesn't do that for a
+  // conversion, whose release has to go first.
+  void submit_settled();
 
   const Wait& of(const Op& op) const { return waits_.at(op.id); }
   bool is_in_line(const Op& op) const { return waits_.contains(op.id) && of(op).is_in_line; }

@@ -247,6 +247,15 @@ void Engine::take_events() {
 
 void Engine::on_time() noexcept {
   with_core([](Core& core, Instant now, Effects& fx) { core.on_timer(now, fx); });
+  while (!alarms_.empty() && alarms_.begin()->first <= rpc::boottime_now()) {
+    alarms_.extract(alarms_.begin()).mapped()();
+  }
+  if (!alarms_.empty()) outside_->timer.arm(alarms_.begin()->first);
+}
+
+void Engine::call_at(Instant at, std::function<void()> alarm) {
+  alarms_.emplace(at, std::move(alarm));
+  outside_->timer.arm(at);
 }
 
 void Engine::carry_out() {

@@ -7,6 +7,7 @@
 #include <atomic>
 #include <condition_variable>
 #include <functional>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <thread>
@@ -82,6 +83,8 @@ class Engine {
   Core& core() { return core_; }
   bool stopping() const { return stopping_; }                 // no further calls
   void watch_session(SessionId session, OnSession on_event);  // until it is lost or closed
+  // Calls `alarm` at that instant, unless the engine ends before.
+  void call_at(base::Instant at, std::function<void()> alarm);
 
  private:
   std::unique_lock<std::mutex> lock_if_running();
@@ -107,6 +110,7 @@ class Engine {
   std::vector<Done> calls_;     // by ref - 1
   std::vector<Ref> free_refs_;
   std::unordered_map<SessionId, OnSession> sessions_;
+  std::multimap<base::Instant, std::function<void()>> alarms_;
   std::function<void()> settled_;  // see post_when_settled()
   std::vector<std::variant<SessionEvent, Completion>> deliveries_;
   size_t delivered_ = 0;

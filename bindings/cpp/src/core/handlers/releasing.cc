@@ -13,21 +13,26 @@ void release(CoreState& s, Ref ref, Hold& hold, base::Instant asked_at, Effects&
 }
 
 void give_back(CoreState& s, Ref ref, Hold& hold, Effects& fx) {
-  if (const CallId conversion = s.holds.give_back(hold, ref)) {
-    return acquiring::cancel(s, *s.calls.find(conversion), fx);
-  }
   const Session& session = *s.sessions.find(hold.session());
+  if (const CallId conversion = s.holds.give_back(hold, ref)) {
+    Op& op = *s.calls.find(conversion);
+    s.waits.begin_giving_up(
+        op, {.lease = session.lease, .agent = hold.agent_at_cell(), .locks = {{hold.facts.lock}}});
+    return acquiring::cancel(s, op, fx);
+  }
   submit(s, ref, session.id, {session.lease, hold.facts.lock, hold.token(), hold.is_overdue()});
 }
 
 void release_converted(CoreState& s, Effects& fx) {
-  for (const auto& [hold, ref] : s.holds.take_converted()) {
+  const Holds::Releases releases = s.holds.take_converted();
+  for (const auto& [hold, ref] : releases) {
     if (s.holds.keeps(*hold)) {
       give_back(s, ref, *hold, fx);
     } else if (ref != 0) {  // its session has ended in this event
       fx.complete(ref, *s.holds.release(*hold, {}));
     }
   }
+  if (!releases.empty()) s.waits.submit_settled();
 }
 
 void submit(CoreState& s, Ref ref, SessionId session, locks::Release body) {

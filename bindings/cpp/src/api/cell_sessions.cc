@@ -1,0 +1,118 @@
+#include "bindings/cpp/src/api/cell_sessions.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "bindings/cpp/src/api/cell_state.h"
+
+namespace holdfast::detail {
+
+namespace {
+
+// A wait with a shorter timeout gives the cell this long to open its session.
+constexpr base::Duration kLeastTimeToOpen = base::Duration::from_ms(1000);
+
+Failure wait_cancelled() {
+  return {Code::cancelled, "the wait was cancelled"};
+}
+
+Failure closed_for_good() {
+  return {Code::lease_lost, "the connection to the cell was closed"};
+}
+
+}  // namespace
+
+void CellSessions::provide(uint64_t ttl_ms, const std::shared_ptr<Wait>& wait, Then then) {
+  if (wait->is_cancelled || cell_.engine->stopping()) {
+    const Failure failure = wait->is_cancelled ? wait_cancelled() : closed_for_good();
+    return then(nullptr, &failure);
+  }
+  Slot& slot = slots_[ttl_ms];
+  if (const auto session = living(slot)) return then(session, nullptr);
+  const base::Instant now = rpc::boottime_now();
+  slot.parked.push_back({wait, std::move(then), now});
+  if (!wait->tries && wait->until != base::kNever) {
+    fail_at(std::max(wait->until, now + kLeastTimeToOpen), wait,
+            {Code::unavailable, "no active leader was found in time to open a session"});
+  }
+  open(ttl_ms);
+}
+
+bool CellSessions::cancel(const Wait& wait) {
+  return fail(wait, wait_cancelled());
+}
+
+std::shared_ptr<SessionState> CellSessions::living(Slot& slot) {
+  if (!slot.opened || slot.opened->certainty->has_ended()) return nullptr;
+  auto state = slot.state.lock();
+  if (state != nullptr) return state;
+  slot.opened->deadline = slot.opened->certainty->until();
+  state = SessionState::watching(cell_.shared_from_this(), {}, *slot.opened);
+  state->stays_open = true;
+  slot.state = state;
+  return state;
+}
+
+void CellSessions::open(uint64_t ttl_ms) {
+  Slot& slot = slots_.at(ttl_ms);
+  if (slot.parked.empty() || std::exchange(slot.is_opening, true)) return;
+  auto begin = [call = client::OpenCall{ttl_ms, cell_.owner({})}](Core& core, Ref ref,
+                                                                  base::Instant now, Effects& fx) {
+    core.open(ref, call, now, fx);
+  };
+  cell_.start(std::move(begin), [weak = cell_.weak_from_this(), ttl_ms](Outcome&& outcome) {
+    const auto cell = weak.lock();
+    if (cell == nullptr) return;  // so no wait is left
+    if (const auto* opened = std::get_if<client::Opened>(&outcome)) {
+      return cell->sessions.on_opened(ttl_ms, *opened);
+    }
+    cell->sessions.on_failed(
+        ttl_ms, cell->engine->stopping() ? closed_for_good() : std::get<Failure>(outcome));
+  });
+}
+
+void CellSessions::on_opened(uint64_t ttl_ms, const client::Opened& opened) {
+  has_opened_ = true;
+  Slot before = std::exchange(slots_.at(ttl_ms), {opened, {}, false, {}});
+  for (Parked& each : before.parked) provide(ttl_ms, each.wait, std::move(each.then));
+}
+
+// Both codes of an outage come after a time of waiting, so the next attempt needs no pause.
+void CellSessions::on_failed(uint64_t ttl_ms, const Failure& failure) {
+  const bool is_outage = failure.code == Code::unavailable || failure.code == Code::timeout;
+  Slot& slot = slots_.at(ttl_ms);
+  slot.is_opening = false;
+  std::list<Parked> failed;
+  for (Parked& each : std::exchange(slot.parked, {})) {
+    const bool is_patient = !each.wait->tries && (has_opened_ || each.wait->until != base::kNever);
+    // A wait that joined this attempt late has the rest of its own time for the next one.
+    const base::Instant end = is_patient ? base::kNever : each.since + request_timeout_;
+    const bool stays = is_outage && rpc::boottime_now() < end;
+    if (stays && !is_patient) fail_at(end, each.wait, failure);
+    (stays ? slot.parked : failed).push_back(std::move(each));
+  }
+  open(ttl_ms);
+  for (const Parked& each : failed) each.then(nullptr, &failure);
+}
+
+void CellSessions::fail_at(base::Instant at, const std::shared_ptr<Wait>& wait,
+                           const Failure& failure) {
+  cell_.engine->call_at(at, [weak = std::weak_ptr(wait), failure] {
+    if (const auto late = weak.lock()) late->cell->sessions.fail(*late, failure);
+  });
+}
+
+bool CellSessions::fail(const Wait& wait, const Failure& failure) {
+  const auto is_it = [&](const Parked& each) { return each.wait.get() == &wait; };
+  for (auto& [ttl_ms, slot] : slots_) {
+    const auto found = std::ranges::find_if(slot.parked, is_it);
+    if (found == slot.parked.end()) continue;
+    const Parked ended = std::move(*found);
+    slot.parked.erase(found);
+    ended.then(nullptr, &failure);
+    return true;
+  }
+  return false;
+}
+
+}  // namespace holdfast::detail

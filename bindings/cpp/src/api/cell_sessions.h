@@ -1,0 +1,57 @@
+// CellSessions: the sessions behind Cell::lock(), one for each TTL, and the waits that need one.
+//
+// A session is opened only while a wait needs it, and stays open until it is lost or the cell is
+// closed. Nothing here decides who holds a lock: a grant lives and dies with the session that got
+// it. Everything runs on the engine's thread.
+#pragma once
+
+#include <functional>
+#include <list>
+#include <map>
+#include <memory>
+#include <optional>
+
+#include "bindings/cpp/src/core/messages.h"
+
+namespace holdfast::detail {
+
+class CellSessions {
+ public:
+  // Gets either a session or a failure.
+  using Then = std::function<void(const std::shared_ptr<SessionState>&, const client::Failure*)>;
+
+  CellSessions(CellState& cell, base::Duration request_timeout)
+      : cell_(cell), request_timeout_(request_timeout) {}
+
+  // Calls `then` once: now, or when the session is open, or when the wait can't go on.
+  void provide(uint64_t ttl_ms, const std::shared_ptr<Wait>& wait, Then then);
+  bool cancel(const Wait& wait);  // false: it doesn't wait for a session
+
+ private:
+  struct Parked {
+    std::shared_ptr<Wait> wait;
+    Then then;
+    base::Instant since;
+  };
+  struct Slot {
+    std::optional<client::Opened> opened;
+    // Weak, because a state keeps its cell alive. It is made anew from `opened`.
+    std::weak_ptr<SessionState> state;
+    bool is_opening = false;
+    std::list<Parked> parked;  // the oldest first
+  };
+
+  std::shared_ptr<SessionState> living(Slot& slot);
+  void open(uint64_t ttl_ms);
+  void on_opened(uint64_t ttl_ms, const client::Opened& opened);
+  void on_failed(uint64_t ttl_ms, const client::Failure& failure);
+  bool fail(const Wait& wait, const client::Failure& failure);
+  void fail_at(base::Instant at, const std::shared_ptr<Wait>& wait, const client::Failure& failure);
+
+  CellState& cell_;
+  const base::Duration request_timeout_;
+  std::map<uint64_t, Slot> slots_;  // by TTL
+  bool has_opened_ = false;
+};
+
+}  // namespace holdfast::detail
