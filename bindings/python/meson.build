@@ -42,6 +42,6 @@ subdir('holdfast.dist-info')
 python_package += fs.copyfile('pytest_holdfast.py')
 install_data('pytest_holdfast.py', install_dir: site_dir)
 alias_target('python_package', python_package)
-install_data('examples/upload.py', 'examples/upload_server.py',
+install_data('examples/upload.py', 'examples/upload_server.py', 'examples/fastapi_app.py',
   'examples/celery_beat.py', 'examples/django_site.py', 'examples/gunicorn_app.py',
   install_dir: doc_dir / 'examples/python')

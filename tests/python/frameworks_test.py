@@ -1,4 +1,4 @@
-"""The examples for Celery, Django and gunicorn, run as their first lines say."""
+"""The examples for Celery, Django, FastAPI and gunicorn, run as their first lines say."""
 
 import contextlib
 import http.client
@@ -143,3 +143,24 @@ def test_gunicorns_workers_count_together_and_leave_with_it(start, cell, threads
     server.terminate()
     assert server.wait(LONG) == 0
     wait_for(lambda: party.members() == [], "the workers have left", LONG)
+
+
+@needs("fastapi")
+@needs("uvicorn")
+@pytest.mark.parametrize("command", [
+    "uvicorn --host {} --port {}",
+    "gunicorn --workers 2 --preload --worker-class uvicorn.workers.UvicornWorker --bind {}:{}",
+], ids=["uvicorn", "gunicorn"])
+def test_a_service_goes_on_after_an_outage_longer_than_its_ttl(start, local, cell, threads,
+                                                               monkeypatch, command):
+    monkeypatch.setenv("LEDGER_TTL", "2")
+    address = free_address()
+    start("server", PYTHON, "-m", *command.format(*address.split(":")).split(), "fastapi_app:app")
+    assert ask(address, "POST", "/entries") == (200, "1")
+    in_the_way = cell.lock("ledger", ttl=3).acquire()
+    answers = [threads(ask, address, "POST", "/entries") for _ in range(6)]
+    wait_for(lambda: len(cell.describe("ledger").waiters) == 6, "the requests wait", LONG)
+    local.kill(1)
+    in_the_way.lost.result(LONG)
+    local.start(1)
+    assert {answer.result(LONG) for answer in answers} == {(200, str(n)) for n in range(2, 8)}

@@ -14,7 +14,7 @@ from holdfast import aio
 from holdfast.testing import LocalCell
 
 
-def test_a_call_runs_under_the_lock_and_leaves_no_lease(cell, name):
+def test_a_call_runs_under_the_lock_in_the_cells_own_session(cell, name):
     @holdfast.only_one(name, cell=cell)
     def job(a, *, b):
         """Its manual."""
@@ -22,7 +22,7 @@ def test_a_call_runs_under_the_lock_and_leaves_no_lease(cell, name):
 
     total, holder = job(1, b=2)
     assert total == 3 and holder.owner.reason.endswith(".job")
-    assert holder.lease not in [lease.lease for lease in cell.leases()]
+    assert job(1, b=2)[1].lease == holder.lease and not cell.describe(name).holders
     assert (job.__doc__, str(inspect.signature(job))) == ("Its manual.", "(a, *, b)")
 
 
@@ -119,14 +119,15 @@ def test_a_cell_that_is_down_is_an_error_and_not_a_taken_lock():
             holdfast.only_one("job", cell=cell)(pytest.fail)("it ran")
 
 
-def test_a_function_that_has_run_gives_its_result_also_if_the_release_fails(cell, name,
-                                                                            monkeypatch):
-    def unavailable(grant):
-        raise holdfast.Unavailable("no leader")
+def test_a_function_that_has_run_gives_its_result_also_if_the_release_fails():
+    with LocalCell(1) as local, holdfast.connect(local.endpoints, timeout=0.5) as cell:
+        assert holdfast.only_one("job", 60, cell)(lambda: local.kill(1) or "ran")() == "ran"
 
-    monkeypatch.setattr(holdfast.Grant, "release", unavailable)
-    assert holdfast.only_one(name, cell=cell)(lambda: "ran")() == "ran"
-    assert not cell.describe(name).holders
+
+def test_a_function_may_return_anothers_generator(cell, tmp_path, name):
+    (tmp_path / "report").touch()
+    found = holdfast.only_one(name, cell=cell)(lambda: tmp_path.glob("*"))()
+    assert [each.name for each in found] == ["report"]
 
 
 def test_forked_workers_take_turns_without_a_connection_of_their_own(python, tmp_path, name):

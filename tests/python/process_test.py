@@ -194,8 +194,8 @@ def check_given_back(cell, name):
 
 
 def test_an_expression_that_keeps_nothing_leaves_nothing(python, cell, name):
-    """The line that `./dev up` shows: session and cell go as soon as the grant does."""
-    program = f"import holdfast; print(holdfast.connect().session().lock({name!r}).acquire())"
+    """The line that `./dev up` shows: the lock goes with the process."""
+    program = f"import holdfast; print(holdfast.connect().lock({name!r}).acquire())"
     assert "held" in ends_well(python(program))
     check_given_back(cell, name)
 

@@ -62,6 +62,20 @@ def test_a_get_puts_the_entry_back_if_it_never_hears_the_answer(local, cell, not
         assert cell.session().queue(name).get(LONG) == b"entry"
 
 
+def test_a_cleanup_begins_only_when_its_change_is_answered(local, cell, name):
+    session = cell.session()
+    joining = steps_of(holdfast.Party.join)(session.party(name))
+    local.pause(1)
+    try:
+        next(joining)
+        session._detach()  # from now on, a cleanup ends as soon as it begins
+        cleanup = joining.throw(KeyboardInterrupt).pending
+        assert not cleanup.done
+    finally:
+        local.resume(1)
+    wait_for(lambda: cleanup.done, "the cleanup has ended", LONG)
+
+
 def attempt(call, *args):
     try:
         return call(*args)

@@ -1,5 +1,6 @@
 """Releasing: whose hold it is, and what a `with` body may rely on."""
 
+import concurrent.futures
 import gc
 import threading
 
@@ -111,8 +112,9 @@ def test_a_hold_lasts_though_nobody_refers_to_it_as_long_as_its_session(cell, na
     gc.collect()
     assert [lock.name for lock in cell.locks(name)] == names
     session.renew()
-    del session
-    gc.collect()
+    with pytest.warns(RuntimeWarning, match=name):
+        del session
+        gc.collect()
     wait_for(lambda: not cell.locks(name), "the session closed its lease")
 
 
@@ -163,6 +165,26 @@ def test_the_future_of_a_loss_is_cancelled_by_a_release(session, cell, name):
     with cell.session() as short:
         lost = short.lock(name).acquire().lost
     assert lost.cancelled()
+
+
+def test_a_wait_for_a_loss_wakes_at_a_release(session, name):
+    with session.lock(name) as grant:
+        lost = grant.lost
+    assert concurrent.futures.wait([lost], 0).done == {lost}
+
+
+def test_a_loss_that_is_asked_for_after_the_sessions_end_is_settled(cell, name):
+    with cell.session() as session:
+        grant = session.lock(name).acquire()
+    assert grant.lost.cancelled()
+
+
+def test_the_body_of_a_grant_that_was_given_back_does_not_run(session, name):
+    for end in lambda: grant.release(), session.close:
+        grant = session.lock(name).acquire()
+        end()
+        with pytest.raises(holdfast.NotHeld, match="released"), grant:
+            pytest.fail("the body ran")
 
 
 def test_leaving_a_cells_body_gives_all_back_however_it_ends(daemons, other, name):

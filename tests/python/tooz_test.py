@@ -100,6 +100,17 @@ def test_any_id_comes_back_as_that_version_of_tooz_wants_it(start, monkeypatch, 
         assert coordinator.get_lock(odd + odd).acquire(blocking=False)
 
 
+def test_a_stop_with_a_lock_held_warns_of_no_loss(python, name):
+    process = python(f"""
+from tooz import coordination
+member = coordination.get_coordinator("holdfast:///{name}", b"one")
+member.start()
+assert member.get_lock(b"lock").acquire()
+member.stop()
+""")
+    assert process.communicate(timeout=100) == ("", "")
+
+
 def test_waiters_are_in_the_cells_queue(start, local, threads, name):
     with start(b"one").get_lock("lock"), holdfast.connect(local.endpoints, timeout=60) as cell:
         waiter = threads(start(b"two").get_lock(b"lock").acquire)

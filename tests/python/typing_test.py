@@ -1,5 +1,6 @@
 """Types: the package and a program that uses it are clean under mypy --strict, the stubs true."""
 
+import graphlib
 import os
 import re
 import subprocess
@@ -74,6 +75,14 @@ def test_the_package_is_clean_under_mypy_strict(tmp_path):
 def test_a_program_that_uses_it_is_clean_under_mypy_strict(tmp_path):
     (tmp_path / "program.py").write_text(PROGRAM, encoding="utf-8")
     mypy("--strict", "program.py", cwd=tmp_path)
+
+
+def test_the_modules_import_each_other_in_no_circle_even_for_types():
+    imports = {".".join(path.relative_to(PACKAGE).with_suffix("").parts):
+               re.findall(r"from (holdfast\._\S+) import", path.read_text(encoding="utf-8"))
+               for path in PACKAGE.glob("holdfast/_*/*.py")}
+    order = list(graphlib.TopologicalSorter(imports).static_order())
+    assert order.index("holdfast._locks.whose") < order.index("holdfast._locks.cell")
 
 
 def test_the_stubs_tell_what_the_extension_module_has(tmp_path):

@@ -2,12 +2,14 @@
 
 import datetime
 import gc
+import os
 import time
 
 import pytest
 
 import holdfast
-from cell import Cell
+from cell import Cell, wait_for
+from faults import fill, small_disk
 
 
 def use(session, name, times=1):
@@ -39,6 +41,30 @@ def test_two_watches_of_one_name_each_hear_everything(cell, session, name):
     with cell.watch(name) as one, cell.watch(name) as other:
         use(session, name, 3)
         assert [next(one) for _ in range(6)] == [next(other) for _ in range(6)]
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root: mounts a file system")
+def test_a_watcher_hears_that_the_history_was_trimmed_as_root(tmp_path):
+    with (small_disk(tmp_path / "1", "96m"), Cell(nodes=1, directory=tmp_path) as daemons,
+          holdfast.connect(daemons.endpoints, timeout=60) as cell):
+        revisions = []
+        for _ in range(4):  # more than an eighth of the disk, in parts that the node has room for
+            revisions += [cell.put("large", bytes(60_000)).revision for _ in range(60)]
+            daemons.wait_recorded()
+        fill(tmp_path / "1" / "filler", leave=5_000_000)
+        daemons.wait_logged(1, "nothing can be added")
+        cell.delete("large")  # the node trims its history when it writes
+
+        def refusal():
+            try:
+                with cell.watch("large", from_revision=revisions[0]) as watch:
+                    next(watch)
+            except holdfast.Compacted as gone:
+                return gone
+
+        oldest = wait_for(refusal, "the first event is gone", 60, 0.2).oldest
+        with cell.watch("large", from_revision=oldest) as watch:
+            assert revisions[0] < next(watch).revision == oldest
 
 
 def test_a_slow_reader_misses_nothing(cell, session, name):

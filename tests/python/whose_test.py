@@ -7,6 +7,8 @@ import os
 import queue
 import random
 import threading
+from concurrent.futures import ThreadPoolExecutor
+from multiprocessing.pool import ThreadPool
 
 import pytest
 
@@ -64,12 +66,84 @@ def test_the_only_grant_is_meant_by_every_thread(session, threads, name):
 def test_a_thread_without_a_grant_is_told_that_several_can_be_meant(session, threads, name):
     lock = session.semaphore(name, 2)
     grants = [threads(lock.acquire).result(LONG) for _ in range(2)]
-    for use in (lambda: lock.held, lambda: lock.token, lambda: lock.deadline, lock.upgrade,
-                lock.release, lambda: lock.release(missing_ok=True),
-                lambda: lock.__exit__(None, None, None)):
+    assert lock.held and {grant.permit_numbers for grant in grants} == {(0,), (1,)}
+    for use in (lambda: lock.token, lambda: lock.deadline, lock.upgrade, lock.release,
+                lambda: lock.release(missing_ok=True), lambda: lock.__exit__(None, None, None)):
         with pytest.raises(holdfast.LockError, match=UNCLEAR):
             use()
     assert all(grant.held for grant in grants) and repr(lock).endswith(" held>")
+
+
+def test_a_bystander_sees_two_readers_and_ends_neither_body(session, threads, name):
+    lock = session.shared_lock(name)
+    grants = [threads(lock.__enter__).result(LONG) for _ in range(2)]
+    assert lock.held
+    for end in lock.release, lambda: lock.__exit__(None, None, None):
+        with pytest.raises(holdfast.LockError, match=UNCLEAR):
+            end()
+    assert all(grant.held for grant in grants)
+
+
+def test_a_task_whose_helper_still_waits_has_no_grant(session, threads, waits_for, name):
+    lock = session.lock(name)
+    grant = threads(lambda: lock.acquire()).result(LONG)
+
+    async def impatient():
+        threads(lock.acquire)
+        waits_for(name)
+        lock.release(missing_ok=True)
+        return lock.held
+
+    assert not asyncio.run(impatient()) and grant.held
+
+
+def test_jobs_release_the_permits_that_were_handed_over(session, name):
+    seats, full = session.semaphore(name, 4), threading.Barrier(3, timeout=LONG)
+
+    def job():
+        full.wait()
+        seats.release()
+
+    with ThreadPoolExecutor(4) as pool:
+        bystander = pool.submit(seats.__enter__).result(LONG)
+        for each in [seats.acquire(timeout=LONG).hand_over() and pool.submit(job)
+                     for _ in range(30)]:
+            each.result(LONG)
+    assert [each.token for each in seats.info().holders] == [bystander.token]
+
+
+def test_the_job_of_a_lost_grant_does_not_release_the_next_jobs(session, threads, take_away, name):
+    lock = session.lock(name)
+    take_away(lock.acquire().hand_over())
+    successor = lock.acquire().hand_over()
+    with pytest.raises(holdfast.LockLost):
+        threads(lambda: lock.release()).result(LONG)
+    assert successor.held
+    threads(lambda: lock.release()).result(LONG)
+    assert not successor.held
+
+
+@pytest.mark.parametrize("lent", [True, False], ids=["by a helper", "by a thread that ended"])
+def test_a_lost_grant_that_nobody_releases_does_not_spoil_the_object(session, threads, take_away,
+                                                                     name, lent):
+    lock = session.lock(name)
+    with ThreadPool(1) as pool:
+        take_away(pool.apply(lock.acquire if lent else lambda: lock.acquire()))
+    pool.join()
+    grant = lock.acquire()
+    assert threads(look, lock).result(LONG) == (True, grant.token)
+    threads(lambda: lock.release()).result(LONG)
+    assert not lock.locked()
+
+
+def test_a_helper_of_a_former_holder_gets_no_other_token(session, threads, take_away, name):
+    lock = session.lock(name)
+    take_away(lock.acquire())
+    successor = threads(lambda: lock.acquire()).result(LONG)
+    assert UNCLEAR in threads(look, lock).result(LONG)
+    with pytest.raises(holdfast.LockLost):
+        threads(lock.release).result(LONG)
+    assert successor.held
 
 
 @pytest.mark.parametrize("ending", ["released", "lost"])
@@ -179,8 +253,8 @@ def look(lock):
 class Holder:
     """Acquires in one way, and then obeys "look", "end" and "abort". It answers each in `told`."""
 
-    def __init__(self, lock, loop, way):
-        self.lock, self.loop, self.way = lock, loop, way
+    def __init__(self, lock, loop, pool, way):
+        self.lock, self.loop, self.pool, self.way = lock, loop, pool, way
         self.told, self.orders, self.aio_orders = queue.Queue(), queue.Queue(), asyncio.Queue()
         self.is_lost = False
         if inspect.iscoroutinefunction(way):
@@ -255,6 +329,28 @@ class Holder:
         finally:
             elsewhere(cursor.close)
 
+    def foreign_pool(self, lock):
+        """One thread runs the steps of all such holders, as under a web framework."""
+        def request():
+            try:
+                yield lock.acquire()
+                while True:
+                    yield look(lock)
+            finally:
+                lock.release()
+
+        steps = request()
+        try:
+            self.obey(self.pool.apply(next, [steps]), lambda: self.pool.apply(next, [steps]))
+        finally:
+            self.pool.apply(steps.close)
+
+    def thread_through_pool(self, lock):
+        try:
+            self.obey(self.pool.apply(lock.acquire), lambda: look(lock))
+        finally:
+            self.pool.apply(lock.release)
+
     async def task_with(self, lock):
         with self.ending():
             async with lock as grant:
@@ -267,12 +363,7 @@ class Holder:
             try:
                 await self.obey_in_task(grant, lambda: asyncio.sleep(0, look(lock)))
             finally:
-                try:
-                    await lock.release()
-                except holdfast.LockError as error:
-                    if UNCLEAR not in str(error):
-                        raise
-                    await grant.release()
+                await lock.release()
 
     async def async_generator(self, lock):
         """Each of its steps runs in a new task."""
@@ -294,7 +385,42 @@ class Holder:
 
 
 WAYS = [Holder.thread_with, Holder.thread_bare, Holder.generator, Holder.task_with,
-        Holder.task_through_another, Holder.async_generator]
+        Holder.task_through_another, Holder.async_generator, Holder.foreign_pool,
+        Holder.thread_through_pool]
+
+
+def fail_to_acquire(lock, loop, pool, dice):
+    """The lock is full. A caller is refused in some way, and then cleans up as if it held."""
+    def clean_up():
+        assert not lock.held
+        with pytest.raises(holdfast.NotHeld):
+            lock.release()
+
+    def plain():
+        assert not lock.acquire(timeout=dice.choice([0, 0.001]))
+        clean_up()
+
+    def through_pool():
+        assert not pool.apply(lock.try_acquire)
+        clean_up()
+
+    def request():
+        yield lock.try_acquire()
+        yield clean_up()
+
+    def moving():
+        assert not pool.apply(next, [steps := request()])
+        next(steps)
+
+    async def cancelled():
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(aio.Lock(lock).acquire(), 0.005)
+        clean_up()
+
+    way = dice.choice([plain, lambda: pool.apply(plain), through_pool, moving,
+                       lambda: asyncio.run_coroutine_threadsafe(cancelled(), loop).result(LONG)])
+    with ThreadPoolExecutor(1) as fresh:
+        fresh.submit(way).result(LONG)
 
 
 async def cancel_an_entry(lock, seconds):
@@ -319,8 +445,16 @@ def fixture_loop():
     loop.close()
 
 
+@pytest.fixture(name="pool")
+def fixture_pool():
+    """One thread of a pool that the library doesn't know."""
+    with ThreadPool(1) as pool:
+        yield pool
+
+
 @pytest.mark.parametrize("seed", range(SEEDS))
-def test_each_holder_sees_and_ends_only_its_own_hold(cell, session, loop, take_away, name, seed):
+def test_each_holder_sees_and_ends_only_its_own_hold(cell, session, loop, pool, take_away, name,
+                                                     seed):
     dice = random.Random(seed)
     room = dice.choice([1, 3])
     lock = session.lock(name) if room == 1 else session.semaphore(name, room)
@@ -334,7 +468,9 @@ def test_each_holder_sees_and_ends_only_its_own_hold(cell, session, loop, take_a
         holding = [each for each in holders if not each.is_lost]
         step = dice.choice(["begin", "begin", "lose", "end", "cancel"])
         if step == "begin" and len(holding) < room:
-            holders.append(Holder(lock, loop, dice.choice(WAYS)))
+            holders.append(Holder(lock, loop, pool, dice.choice(WAYS)))
+        elif step == "begin":
+            fail_to_acquire(lock, loop, pool, dice)
         elif step == "lose" and holding:
             loser = dice.choice(holding)
             take_away(loser.grant)
@@ -347,10 +483,6 @@ def test_each_holder_sees_and_ends_only_its_own_hold(cell, session, loop, take_a
             asyncio.run_coroutine_threadsafe(entry, loop).result(LONG)
         wait_for(agrees, lambda: f"after {step}, the cell has {cell.describe(name).holders}", LONG)
         for each in holders:
-            seen = each.tell("look")
-            if each.way is Holder.task_through_another and len(holders) > 1:
-                assert UNCLEAR in seen
-            else:
-                assert seen == (not each.is_lost, each.grant.token), each.way
+            assert each.tell("look") == (not each.is_lost, each.grant.token), each.way
     for each in holders:
         each.tell("end")

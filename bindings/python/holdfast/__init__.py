@@ -3,15 +3,15 @@
     import holdfast
 
     cell = holdfast.connect()                     # $HOLDFAST_ENDPOINTS, client.toml, the defaults
-    with cell.session(ttl=10.0) as session:       # a lease, renewed in the background
-        with session.lock("billing/ledger", timeout=5) as grant:
-            storage.put(key, value, token=grant.token)
+    ledger = cell.lock("billing/ledger")          # good for the life of the program
+    with ledger as grant:
+        storage.put(key, value, token=grant.token)
 
 A grant is held for certain as long as `held` says so: until its `remaining` time is over, and then
 the library says that it is lost, with or without a network. Its `deadline`, a reading of
 CLOCK_BOOTTIME, comes somewhat earlier, since NTP may slow that clock down. Nothing closes the gap
 between checking and acting: hand the token to what you write to. Durations are seconds. All objects
-may be used from several threads; none may be used in a process forked from the one that made it.
+may be used from several threads; only the locks of Cell.lock(), and their Cell, work after a fork.
 
 A Session also makes barriers, latches, parties, counters and queues. `only_one` runs a function in
 one place at a time. `holdfast.testing` starts cells for tests; `holdfast.tooz` and

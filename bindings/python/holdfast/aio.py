@@ -2,9 +2,10 @@
 
     from holdfast import aio
 
-    async with aio.connect() as cell, cell.session(ttl=10.0) as session:
-        async with session.lock("billing/ledger", timeout=5) as grant:
-            await storage.put(key, value, token=grant.token)
+    ledger = aio.connect().lock("billing/ledger", timeout=5)
+
+    async with ledger as grant:
+        await storage.put(key, value, token=grant.token)
 
 Everything that talks to the cell is awaited; `held`, `token`, `deadline` and `remaining` are not.
 A wait needs no thread. A task may be cancelled at any `await`: its wait leaves the queue, a grant
@@ -44,6 +45,23 @@ def connect(endpoints: str | Iterable[str] | None = None, *, timeout: float = 5.
 
 class Cell(Facade[holdfast.Cell]):
     """Made by connect(), as holdfast.Cell."""
+
+    def lock(self, name: str, mode: Mode = "exclusive", timeout: float | None = None,
+             reentrant: bool = False, reason: str | None = None, max_hold: float | None = None,
+             ttl: float = 10.0) -> Lock:
+        """A lock object for the life of the program. It can be made before a loop runs."""
+        return Lock(self._inner.lock(name, mode, timeout, reentrant, reason, max_hold, ttl))
+
+    def shared_lock(self, name: str, timeout: float | None = None, reentrant: bool = False,
+                    reason: str | None = None, max_hold: float | None = None,
+                    ttl: float = 10.0) -> Lock:
+        return Lock(self._inner.shared_lock(name, timeout, reentrant, reason, max_hold, ttl))
+
+    def semaphore(self, name: str, capacity: int, permits: int = 1, timeout: float | None = None,
+                  reentrant: bool = False, reason: str | None = None, max_hold: float | None = None,
+                  ttl: float = 10.0) -> Lock:
+        return Lock(self._inner.semaphore(name, capacity, permits, timeout, reentrant, reason,
+                                          max_hold, ttl))
 
     def session(self, ttl: float = 10.0, lock_delay: float = 0.0, reason: str | None = None,
                 on_jeopardy: Callable[[float], object] | None = None,

@@ -12,8 +12,9 @@ from holdfast._locks.attempt import Attempt
 from holdfast._locks.grant import Leaving
 from holdfast._locks.modes import Mode
 from holdfast._locks.sites import this_site
-from holdfast._runtime.agent import awaiting_agent
-from holdfast._runtime.errors import Unavailable
+from holdfast._locks.whose import Use, noting_asker
+from holdfast._runtime.agent import Agent, awaiting_agent
+from holdfast._runtime.errors import NotHeld, Unavailable
 from holdfast._runtime.events import Loss
 
 if TYPE_CHECKING:
@@ -84,7 +85,11 @@ class Grant(Facade[holdfast.Grant]):
         await self.convert("shared")
 
     async def __aenter__(self) -> Grant:
-        self._inner._enter_body(awaiting_agent())
+        try:
+            self._inner._enter_body(awaiting_agent())
+        except NotHeld as over:
+            await drive(Leaving(self._inner).steps(over))
+            raise
         return self
 
     async def __aexit__(self, exc_type: type[BaseException] | None, exc: BaseException | None,
@@ -100,7 +105,7 @@ class Grant(Facade[holdfast.Grant]):
 
 
 class Lock(Facade[holdfast.Lock]):
-    """Made by Session.lock(), as holdfast.Lock. Tasks may share it."""
+    """Made by Cell.lock() or Session.lock(), as holdfast.Lock. Tasks may share it."""
 
     @property
     def name(self) -> str:
@@ -110,12 +115,17 @@ class Lock(Facade[holdfast.Lock]):
     def mode(self) -> Mode:
         return self._inner.mode
 
+    def _asked_by(self, asker: Agent) -> Lock:
+        return Lock(self._inner._asked_by(asker))
+
+    @noting_asker
     async def acquire(self, blocking: bool = True,
                       timeout: float | None = None) -> Grant | Literal[False]:
         """False: surely not acquired, now or later. The same holds after a cancellation."""
         grant = await drive(self._inner._acquire(blocking, timeout, awaiting_agent()))
         return False if grant is None else facade_of(grant)
 
+    @noting_asker
     async def try_acquire(self) -> Grant | Literal[False]:
         return await self.acquire(blocking=False)
 
@@ -125,7 +135,7 @@ class Lock(Facade[holdfast.Lock]):
         return Done()
 
     async def __aenter__(self) -> Grant:
-        attempt = Attempt(self._inner._session, awaiting_agent())
+        attempt: Attempt[holdfast.Grant] = Attempt(self._inner._holdings, awaiting_agent())
         entering = self._inner._enter_body(attempt, this_site())
         return facade_of(await drive(attempt.or_nothing(entering)))
 
@@ -133,15 +143,15 @@ class Lock(Facade[holdfast.Lock]):
                         traceback: TracebackType | None) -> None:
         await drive(self._inner._leaving([]).steps(exc))
 
-    release = awaited(holdfast.Lock.release)
+    release = noting_asker(awaited(holdfast.Lock.release))
     locked = awaited(holdfast.Lock.locked)
     info = awaited(holdfast.Lock.info)
 
     async def upgrade(self, timeout: float | None = None) -> bool:
-        return await self._current(to_change=True).upgrade(timeout)
+        return await self._current(Use.CHANGE).upgrade(timeout)
 
     async def downgrade(self) -> None:
-        await self._current(to_change=True).downgrade()
+        await self._current(Use.CHANGE).downgrade()
 
     @property
     def held(self) -> bool:
@@ -155,8 +165,8 @@ class Lock(Facade[holdfast.Lock]):
     def deadline(self) -> float:
         return self._inner.deadline
 
-    def _current(self, to_change: bool = False) -> Grant:
-        return facade_of(self._inner._current(to_change))
+    def _current(self, use: Use = Use.READ) -> Grant:
+        return facade_of(self._inner._current(use))
 
 
 class Election(Facade[holdfast.Election]):

@@ -3,28 +3,37 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import Any, Generic, Protocol, TypeVar
 
 from holdfast import _holdfast
+from holdfast._locks.holdings import Holdings
+from holdfast._locks.origin import Origin
+from holdfast._locks.whose import settle_doubts
 from holdfast._runtime.agent import Agent
 from holdfast._runtime.errors import Deadlock, failures_about
 from holdfast._runtime.steps import Steps, T, Wait, cleanup
-
-if TYPE_CHECKING:
-    from holdfast._locks.grant import Grant
-    from holdfast._locks.session import Session
 
 # After a refusal that named a grant which the caller has passed on.
 _MAX_RETRIES = 2
 
 
-class Attempt:
-    def __init__(self, session: Session, agent: Agent) -> None:
-        self.session = session
+class _Leavable(Protocol):
+    def _leave(self, turn: object) -> bool: ...
+
+
+G = TypeVar("G", bound=_Leavable)
+
+
+class Attempt(Generic[G]):
+    def __init__(self, holdings: Holdings, agent: Agent, asker: Agent | None = None,
+                 for_body: bool = False) -> None:
+        self.holdings = holdings
         self.agent = agent
+        self.asker = None if asker is None or asker.owner == agent.owner else asker
+        self.origin = Origin(for_body)
         self.turn = object()  # names this acquire in its grants; a reentrant one has several
         self.request = _holdfast.new_request()
-        self.grants: list[Grant] = []  # each is here before it has the turn
+        self.grants: list[G] = []  # each is here before it has the turn
         self.is_undone = False
 
     def or_nothing(self, steps: Steps[T]) -> Steps[T]:
@@ -42,6 +51,7 @@ class Attempt:
             token: int | None = None) -> Steps[Any]:
         """The cell's answer to what `start` begins. The request is in `waits` meanwhile."""
         waits = set() if waits is None else waits
+        settle_doubts(self.agent)
         retries = _MAX_RETRIES
         while True:
             request = self.request
@@ -52,7 +62,7 @@ class Attempt:
                     yield Wait(request.answer)
                     return request.answer.result()
             except Deadlock as deadlock:
-                if retries == 0 or not self.session._has_passed_on(deadlock.cycle, self.agent):
+                if retries == 0 or not self.holdings._has_passed_on(deadlock.cycle, self.agent):
                     raise
                 retries -= 1
             finally:

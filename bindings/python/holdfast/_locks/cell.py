@@ -7,39 +7,38 @@ import sys
 import threading
 import weakref
 from collections.abc import Callable, Iterable
-from datetime import timedelta
 from typing import TYPE_CHECKING
 
 from holdfast import _holdfast
-from holdfast._locks.fence import check_revision, checked_token
-from holdfast._locks.session import Session, check_count
+from holdfast._locks.fence import checked_token
+from holdfast._locks.holdings import CellHoldings, Holdings
+from holdfast._locks.lock import Lock
+from holdfast._locks.modes import Mode, check_count, lock_wish, semaphore_wish
+from holdfast._locks.session import Session
 from holdfast._runtime import green
+from holdfast._runtime.connection import Connection
 from holdfast._runtime.durations import milliseconds
 from holdfast._runtime.errors import Error, InvalidArgument, failures_about
 from holdfast._runtime.events import Events
 from holdfast._runtime.exit import close_at_exit
-from holdfast._runtime.keys import KeyCalls
 from holdfast._runtime.process import is_fork_server
 from holdfast._runtime.steps import Steps, answer, blocking, confirmed, run
 from holdfast._runtime.tls import TLS, Identity, file_names, identity
 from holdfast._runtime.values import (
     CellStatus,
-    Event,
     LeaseInfo,
     LockInfo,
     Why,
     cell_status,
-    event,
     lease_info,
     lock_info,
     why,
 )
-from holdfast._runtime.watch import Watch
 
 if TYPE_CHECKING:
     from types import TracebackType
 
-_connecting = threading.RLock()  # for the threads of a fork server's worker
+_mutexes: dict[int, threading.RLock] = {}
 
 
 def connect(endpoints: str | Iterable[str] | None = None, *, timeout: float = 5.0,
@@ -63,13 +62,16 @@ def connect(endpoints: str | Iterable[str] | None = None, *, timeout: float = 5.
     return Cell(addresses, timeout, tls)
 
 
-class Cell(KeyCalls):
+class Cell(Connection):
     """Finds and follows the leader, reconnects, retries. Make one and share it among threads."""
 
     def __init__(self, endpoints: list[str], timeout: float, tls: TLS | None = None) -> None:
         self._closed = True  # nothing to close yet
         self._settings = (endpoints, milliseconds("a timeout", timeout), file_names(tls),
                           tls is not None and tls.key_may_be_readable)
+        self._makes_locks = False
+        # At most one. Weak, because it refers to the cell.
+        self._holdings = weakref.WeakValueDictionary[None, CellHoldings]()
         self._connect()
 
     def _connect(self) -> None:
@@ -85,12 +87,52 @@ class Cell(KeyCalls):
         close_at_exit(self)
 
     def _check_process(self) -> None:
-        """A fork server imports modules for its workers. Each worker connects such a Cell anew."""
-        if self._is_for_workers and self._foreign and not self._closed:
-            with _connecting:
+        """A forked worker connects anew if the Cell has made a lock, or is a fork server's."""
+        if (self._makes_locks or self._is_for_workers) and self._foreign and not self._closed:
+            with _mutex():
                 if self._foreign:
                     self._connect()
         super()._check_process()
+
+    def lock(self, name: str, mode: Mode = "exclusive", timeout: float | None = None,
+             reentrant: bool = False, reason: str | None = None, max_hold: float | None = None,
+             ttl: float = 10.0) -> Lock:
+        """A lock object for the life of the program. Its arguments are those of Session.lock().
+
+        The cell opens a session with this `ttl` at the first acquire, and a new one after a loss
+        or a fork. A lost grant stays lost; a wait queues again. A hold lasts until it is released
+        or lost, the cell is closed or the process ends, also if no variable refers to it.
+        """
+        return self._make_lock(lock_wish(name, mode, reason, max_hold), timeout, reentrant, ttl)
+
+    def shared_lock(self, name: str, timeout: float | None = None, reentrant: bool = False,
+                    reason: str | None = None, max_hold: float | None = None,
+                    ttl: float = 10.0) -> Lock:
+        """As Session.shared_lock(), for the life of the program; see lock()."""
+        return self.lock(name, "shared", timeout, reentrant, reason, max_hold, ttl)
+
+    def semaphore(self, name: str, capacity: int, permits: int = 1, timeout: float | None = None,
+                  reentrant: bool = False, reason: str | None = None, max_hold: float | None = None,
+                  ttl: float = 10.0) -> Lock:
+        """As Session.semaphore(), for the life of the program; see lock()."""
+        wish = semaphore_wish(name, capacity, permits, reason, max_hold)
+        return self._make_lock(wish, timeout, reentrant, ttl)
+
+    def _make_lock(self, wish: _holdfast.Wish, timeout: float | None, reentrant: bool,
+                   ttl: float) -> Lock:
+        self._makes_locks = True
+        self._check_process()
+        ttl_ms = milliseconds("a ttl", ttl)
+        with failures_about(wish[0]):
+            self._native.check(wish, ttl_ms)
+
+        def start(request: _holdfast.Request, wish: _holdfast.Wish, limit_ns: int | None,
+                  agent: int) -> None:
+            self._native.acquire(request, wish, ttl_ms, limit_ns, agent)
+
+        with _mutex():
+            holdings = self._holdings.setdefault(None, CellHoldings(self))
+        return Lock(holdings, start, wish, timeout, reentrant)
 
     @blocking
     def session(self, ttl: float = 10.0, lock_delay: float = 0.0, reason: str | None = None,
@@ -169,23 +211,6 @@ class Cell(KeyCalls):
             yield from answer(self._native.force_release(name, checked_token(token), reason))
 
     @blocking
-    def watch(self, prefix: str = "", from_revision: int | None = None) -> Steps[Watch]:
-        """The events of locks and keys whose names begin with `prefix`, as they happen.
-
-        From `from_revision` on, inclusive; None: from now on. "": of all, and of leases as well.
-        """
-        with failures_about():
-            return Watch(self, (yield from answer(self._begin_watch(prefix, from_revision))))
-
-    def _begin_watch(self, prefix: str,
-                     from_revision: int | None) -> _holdfast.Pending[_holdfast.Watch]:
-        self._check_process()
-        if from_revision is not None:
-            check_revision(from_revision)
-        with failures_about():
-            return self._native.watch(prefix, from_revision)
-
-    @blocking
     def set_capacity(self, name: str, capacity: int, reason: str) -> Steps[None]:
         """Sets a semaphore's capacity, also in use. Until it is reset, clients' are ignored."""
         self._check_process()
@@ -199,26 +224,6 @@ class Cell(KeyCalls):
         self._check_process()
         with failures_about(name):
             return (yield from answer(self._native.reset_capacity(name)))
-
-    @blocking
-    def history(self, name: str | None = None,
-                since: int | timedelta | None = None) -> Steps[list[Event]]:
-        """What happened, oldest first: to one lock or key, or to all.
-
-        `since`: a revision, inclusive, or how long ago. Compacted: it lies before the beginning of
-        what is kept.
-        """
-        self._check_process()
-        after, max_age_ms = 0, 0
-        if isinstance(since, timedelta):
-            # 0 would be all there is.
-            max_age_ms = max(milliseconds("an age", since.total_seconds()), 1)
-        elif since is not None:
-            check_revision(since)
-            after = max(since - 1, 0)
-        with failures_about(name):
-            rows = yield from answer(self._native.history(name or "", after, max_age_ms))
-        return [event(row) for row in rows]
 
     @blocking
     def why(self, name: str) -> Steps[Why]:
@@ -258,13 +263,13 @@ class Cell(KeyCalls):
         finally:
             self._end_closing(alive)
 
-    def _begin_closing(self) -> list[Session]:
+    def _begin_closing(self) -> list[Holdings]:
         self._check_process()
-        return [session for session in self._sessions if session.alive]
+        return [each for each in (*self._sessions, *self._holdings.values()) if each.alive]
 
-    def _end_closing(self, alive: list[Session]) -> None:
-        for session in alive:
-            session._settle_all(None)
+    def _end_closing(self, alive: list[Holdings]) -> None:
+        for holdings in alive:
+            holdings._settle_all(None)
         self._events.close()
         self._closed = True
 
@@ -285,6 +290,11 @@ class Cell(KeyCalls):
     def __del__(self) -> None:
         if not self._closed and not self._foreign:
             self._close_now()
+
+
+def _mutex() -> threading.RLock:
+    """One for each process, since a fork may copy a mutex that is taken."""
+    return _mutexes.setdefault(_holdfast.count_forks(), threading.RLock())
 
 
 def _program() -> str:

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
 from holdfast import _holdfast
 from holdfast._locks.attempt import Attempt
 from holdfast._locks.grant import Grant
+from holdfast._locks.holdings import Holdings
 from holdfast._runtime.agent import Agent, this_agent
 from holdfast._runtime.durations import wait_ns
 from holdfast._runtime.errors import NotHeld, failures_about
@@ -16,18 +17,17 @@ from holdfast._runtime.steps import Steps, answer, blocking, run
 from holdfast._runtime.values import Leader, leader
 from holdfast._runtime.watch import Observer
 
-if TYPE_CHECKING:
-    from holdfast._locks.session import Session
-
 
 class Election(ProcessBound):
     """Made by Session.election(): one candidate. The grant's token is the term."""
 
-    def __init__(self, session: Session, name: str) -> None:
+    def __init__(self, session: Holdings, native: _holdfast.Session, name: str) -> None:
         super().__init__()
         self._session = session
         self._name = name
-        session._check(self._wish(b""))
+        self._native = native
+        with failures_about(name):
+            native.check(self._wish(b""))
         self._waits: set[_holdfast.Request] = set()
         self._grant: Grant | None = None
 
@@ -47,7 +47,7 @@ class Election(ProcessBound):
         self._check_process()
         limit = wait_ns(timeout)
         wish = self._wish(as_bytes(value))
-        attempt = Attempt(self._session, agent)
+        attempt: Attempt[Grant] = Attempt(self._session, agent)
 
         def steps() -> Steps[Grant | None]:
             leading = self._leading()
@@ -55,7 +55,7 @@ class Election(ProcessBound):
                 yield from self._proclaim(value)
                 return leading
             natives = yield from attempt.ask(
-                lambda request: self._session._native.acquire(request, wish, limit, agent.waiter),
+                lambda request: self._native.acquire(request, wish, limit, agent.waiter),
                 self._waits, self._name)
             if not natives:
                 return None

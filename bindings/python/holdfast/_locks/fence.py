@@ -18,11 +18,6 @@ from holdfast._runtime.errors import Error, Fenced, Forked, InvalidArgument, fai
 _MAX_TOKEN = 2 ** 63 - 1  # what SQLite keeps as an integer
 
 
-def check_revision(revision: int) -> None:
-    if not isinstance(revision, int) or not 0 <= revision <= _MAX_TOKEN:
-        raise InvalidArgument(f"{revision!r} is no revision: those count from 1")
-
-
 def checked_token(token: int) -> int:
     """The token as a plain int, also if it is another library's integer, such as NumPy's."""
     if isinstance(token, bool) or not hasattr(token, "__index__"):

@@ -7,51 +7,39 @@ operation on a dict, and may be repeated after an interruption.
 from __future__ import annotations
 
 import contextlib
-import warnings
-import weakref
 from typing import TYPE_CHECKING, Any, Literal
 
 from holdfast import _holdfast
 from holdfast._locks.attempt import Attempt
-from holdfast._locks.handed import is_with_another
 from holdfast._locks.modes import Mode, check_mode
+from holdfast._locks.origin import Origin
+from holdfast._locks.whose import Claim, Claims
 from holdfast._runtime.agent import Agent, this_agent
 from holdfast._runtime.durations import wait_ns
 from holdfast._runtime.errors import Error, LockLost, NotHeld, failures_about
 from holdfast._runtime.events import Loss
-from holdfast._runtime.process import ProcessBound
 from holdfast._runtime.steps import Steps, answer, blocking, confirmed, run
 
 if TYPE_CHECKING:
     from concurrent.futures import Future
     from types import TracebackType
 
-    from holdfast._locks.lock import Lock
 
-
-class Grant(ProcessBound):
+class Grant(Claim):
     """One hold. Always true. Lasts until it is released or lost, or its session ends."""
 
-    def __init__(self, attempt: Attempt, native: _holdfast.Grant, lock: str,
-                 through: Lock | None = None) -> None:
-        super().__init__()
-        self._session = attempt.session
-        self._native = native
-        self._lock = lock
-        self._through = None if through is None else weakref.ref(through)
-        self._acquirer = attempt.agent
-        self._owner = attempt.agent.owner
-        self._in_body = False  # a `with` statement of its owner will release it
-        self._turns: dict[object, bool] = {}  # the acquires that it counts; none: released
+    def __init__(self, attempt: Attempt[Grant], native: _holdfast.Grant, lock: str,
+                 through: Claims[Grant] | None = None) -> None:
+        super().__init__(native, lock, attempt.agent, attempt.asker, through)
+        self._holdings = attempt.holdings
         self._released: _holdfast.Pending[None] = _holdfast.new_pending()
-        self._conversion: Attempt | None = None  # the newest
-        self._lost_reason: Error | None = None  # as the release told it
+        self._conversion: Attempt[Grant] | None = None  # the newest
         self._losses: dict[None, Loss] = {}  # at most one
         attempt.grants.append(self)
-        self._turns[attempt.turn] = True
-        self._session._holds[native] = weakref.ref(self, _Reminder(native, lock))
+        self._add_turn(attempt.turn, attempt.origin, attempt.agent)
+        self._holdings._keep(self)
         if through is not None:
-            through._grants[self] = None
+            through.on_granted(self, attempt.agent, attempt.asker, attempt.origin)
 
     @property
     def lock(self) -> str:
@@ -80,6 +68,7 @@ class Grant(ProcessBound):
         Empty for a lock, and in a cell below feature level 5.
         """
         self._check_process()
+        self._is_numbered = True
         return tuple(self._native.permit_numbers)
 
     @property
@@ -123,8 +112,7 @@ class Grant(ProcessBound):
         `with grant:`.
         """
         self._check_process()
-        nobody = _holdfast.new_agent()
-        self._give_to(nobody, nobody)
+        self._give_to(None)
         return self
 
     def convert(self, mode: Mode, timeout: float | None = None) -> bool:
@@ -167,27 +155,18 @@ class Grant(ProcessBound):
         state = "held" if self.held else "over"
         return f"<holdfast.Grant of {self._lock!r} with token {self._native.token}, {state}>"
 
-    # -- whose it is -------------------------------------------------------------------------------
-
-    def _is_of(self, agent: Agent) -> bool:
-        return self._owner in (agent.owner, agent.waiter)
-
-    def _give_to(self, owner: int, waiter: int) -> None:
-        with failures_about(self._lock):
-            self._native.hand_over(waiter)
-        self._owner, self._in_body = owner, False
-
     def _enter_body(self, agent: Agent) -> None:
-        if not self._foreign and not self._is_of(agent):
-            self._give_to(agent.owner, agent.waiter)
+        """Raises if the body would run without the lock."""
+        self._check_process()
+        turn = self._newest_turn()
+        if turn is None or self._holdings._ends[:1] == [None]:
+            raise self._why_over()
+        if not self.held:
+            raise LockLost(f"{self._lock!r} was lost", lock=self._lock, token=self._native.token)
+        if not self._is_surely_of(agent):
+            self._give_to(agent)
+        self._add_turn(turn, Origin(for_body=True), agent)
         self._in_body = True
-
-    def _notice_handed(self, agent: Agent) -> bool:
-        """True: the agent has passed it on. It is another's now, or released."""
-        through = self._through and self._through()
-        if not self._in_body and is_with_another(self, through) and self._is_of(agent):
-            self.hand_over()
-        return not self._is_of(agent) or not self._turns
 
     # -- converting --------------------------------------------------------------------------------
 
@@ -195,7 +174,7 @@ class Grant(ProcessBound):
         self._check_process()
         check_mode(mode)
         limit = wait_ns(timeout)
-        attempt = Attempt(self._session, agent)
+        attempt: Attempt[Grant] = Attempt(self._holdings, agent)
 
         def steps() -> Steps[bool]:
             if (outcome := self._unknown_outcome()) is not None:
@@ -230,24 +209,27 @@ class Grant(ProcessBound):
         if self._foreign:
             return False
         try:
-            return self._turns.pop(turn, False)
+            return self._turns.pop(turn, None) is not None
         finally:
             if not self._turns:
                 self._native.release(self._released)
-                self._session._holds.pop(self._native, None)
-                if self._through is not None and (lock := self._through()) is not None:
-                    lock._grants.pop(self, None)
+                self._holdings._forget(self._native)
+                if (claims := self._claims()) is not None:
+                    claims.on_released(self)
 
     def _release(self) -> Steps[None]:
         self._check_process()
-        self._note_releaser()
-        if not self._leave(self._newest_turn()):
+        if not self._begin_release():
             raise self._why_over()
         yield from self._confirm()
 
+    def _begin_release(self) -> bool:
+        self._note_releaser()
+        return self._leave(self._newest_turn())
+
     def _note_releaser(self) -> None:
-        if self._turns and self._through is not None and (lock := self._through()) is not None:
-            lock._remember(this_agent(), self)
+        if self._turns and (claims := self._claims()) is not None:
+            claims.on_releasing(self)
 
     def _why_over(self) -> NotHeld:
         """The error for a grant that was given back before."""
@@ -272,42 +254,31 @@ class Grant(ProcessBound):
             raise
         finally:
             for loss in list(self._losses.values()):
-                self._session._settle(loss, self._lost_reason)
+                loss.settle(self._lost_reason)
 
     def _loss(self) -> Loss:
         self._check_process()
         if self._turns:
-            self._session._cell._events.start()
+            self._holdings._cell._events.start()
         fresh = Loss()
         loss = self._losses.setdefault(None, fresh)
         if loss is fresh and self._turns:
-            self._session._tell_loss(self._native, loss)
+            self._holdings._tell_loss(self._native, loss)
         if not self._turns and loss is fresh:
-            self._session._settle(loss, self._lost_reason)
+            loss.settle(self._lost_reason)
         return loss
-
-
-class _Reminder:
-    """Warns when the last reference to a grant goes while it is held: nobody can release it."""
-
-    def __init__(self, native: _holdfast.Grant, lock: str) -> None:
-        self._native = native
-        self._lock = lock
-
-    def __call__(self, gone: object) -> None:
-        if self._native.held:
-            warnings.warn(f"the grant of {self._lock!r} was dropped without a release; the lock "
-                          "stays held until its session ends", ResourceWarning)
 
 
 class Leaving:
     """The end of a `with` body. It counts one acquire off, however often it is begun."""
 
-    def __init__(self, grant: Grant | None, bodies: dict[Attempt, object] | None = None,
-                 body: Attempt | None = None) -> None:
+    def __init__(self, grant: Grant | None, bodies: dict[Attempt[Grant], object] | None = None,
+                 body: Attempt[Grant] | None = None) -> None:
         self._grant = grant
         # None: the body has released the grant itself.
         self._turn = None if grant is None or grant._foreign else grant._newest_turn()
+        if grant is not None and self._turn and body is not None and body.turn in grant._turns:
+            self._turn = body.turn  # a generator's later turn may outlast this one
         self._bodies: dict[Any, object] = {} if bodies is None else bodies
         self._body = body
         self._is_awaited = False

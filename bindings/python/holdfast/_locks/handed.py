@@ -37,16 +37,16 @@ _TAKING = {"method": "args", "_enter": "self"}
 _DEAD_ENDS = (str, bytes, int, float, type, ModuleType, CodeType, FrameType, ProcessBound)
 
 
-def is_with_another(grant: object, lock: object) -> bool:
-    """Another agent has the grant, or the method release() of its lock object."""
+def is_with_another(grant: object, claims: object) -> bool:
+    """Another agent has the grant, or the method release() of the lock with these claims."""
     for _ in range(_SEARCHES - 1 if len(sys._current_frames()) > 1 else 0):
-        if _search(grant, lock):
+        if _search(grant, claims):
             return True
         time.sleep(_PAUSE_S)
-    return _search(grant, lock)
+    return _search(grant, claims)
 
 
-def _search(grant: object, lock: object) -> bool:
+def _search(grant: object, claims: object) -> bool:
     own = _own_runners()
     shared = (value for value in _variables(sys._getframe()) if not _is_carrier(value))
     seen = {id(value): value for value in (*own, *shared) if value is not grant}
@@ -54,7 +54,7 @@ def _search(grant: object, lock: object) -> bool:
     for _ in range(_MAX_DEPTH):
         deeper: list[object] = []
         for value in layer:
-            if value is grant or _is_release_of(value, lock):
+            if value is grant or _is_release_of(value, claims):
                 return True
             if id(value) in seen or issubclass(type(value), _DEAD_ENDS):
                 continue
@@ -119,5 +119,6 @@ def _is_carrier(value: object) -> bool:
     return issubclass(kind, _CARRIERS) or kind.__module__.partition(".")[0] in _CARRIER_PACKAGES
 
 
-def _is_release_of(value: object, lock: object) -> bool:
-    return type(value) is MethodType and value.__self__ is lock and value.__name__ == "release"
+def _is_release_of(value: object, claims: object) -> bool:
+    return (type(value) is MethodType and isinstance(value.__self__, ProcessBound)
+            and value.__name__ == "release" and vars(value.__self__).get("_claims", ()) is claims)

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import contextlib
-import weakref
-from typing import TYPE_CHECKING, Literal
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Literal, cast
 
 from holdfast import _holdfast
 from holdfast._locks.attempt import Attempt
 from holdfast._locks.grant import Grant, Leaving
+from holdfast._locks.holdings import Holdings
 from holdfast._locks.modes import Mode, check_mode
-from holdfast._locks.sites import enclosing_generator, this_site
+from holdfast._locks.sites import this_site
+from holdfast._locks.whose import Claims, Use, noting_asker, unclear
 from holdfast._runtime.agent import Agent, this_agent
 from holdfast._runtime.durations import wait_ns
 from holdfast._runtime.errors import (
@@ -29,35 +31,46 @@ from holdfast._runtime.values import LockInfo, lock_info
 if TYPE_CHECKING:
     from types import TracebackType
 
-    from holdfast._locks.session import Session
-
 __all__ = ["Grant", "Lock", "Mode", "check_mode"]
+
+# Begins an acquire. The numbers are the timeout in ns, and the agent.
+Start = Callable[[_holdfast.Request, "_holdfast.Wish", int | None, int], None]
 
 
 class Lock(ProcessBound):
-    """Made by Session.lock(). Threads, tasks and greenlets may share it.
+    """Made by Cell.lock() or Session.lock(). Threads, tasks and greenlets may share it.
 
     Each of them has its own place in the cell's queue, and its own grant. A `with` ends the hold
-    that it began. release(), held, token and the like mean the caller's grant, or else the only
-    one. Where they could mean another's, they raise LockError: use the grant's own methods there.
+    that it began. release(), held, token and the like mean the caller's grant. A caller whose
+    acquire has failed has none. For other callers they mean the only grant, and raise LockError
+    where a guess could do harm: use the grant's own methods there.
     """
 
-    def __init__(self, session: Session, wish: _holdfast.Wish, mode: Mode, timeout: float | None,
-                 reentrant: bool) -> None:
+    def __init__(self, holdings: Holdings, start: Start, wish: _holdfast.Wish,
+                 timeout: float | None, reentrant: bool) -> None:
         super().__init__()
         wait_ns(timeout)
-        self._session = session
+        self._holdings = holdings
+        self._start = start
         self._wish = wish
         self._name = wish[0]
-        self._mode: Mode = mode
+        self._mode = cast(Mode, wish[1])
         self._timeout = timeout
         self._reentrant = reentrant
+        self._asker: Agent | None = None
         # As in Grant, no mutex guards these. The dicts keep their order.
         self._waits: set[_holdfast.Request] = set()
-        self._grants: dict[Grant, None] = {}  # until they are released
-        self._bodies: dict[Attempt, object] = {}  # the open `with` statements, and their sites
-        # The grant that each thread, task or greenlet acquired or released last.
-        self._last: weakref.WeakKeyDictionary[object, Grant] = weakref.WeakKeyDictionary()
+        self._claims: Claims[Grant] = Claims(self._name)
+        self._bodies: dict[Attempt[Grant], object] = {}  # each open `with`, and its site
+
+    def _asked_by(self, asker: Agent) -> Lock:
+        """For noting_asker(): another handle of the same state."""
+        handle = object.__new__(type(self))
+        vars(handle).update(vars(self), _asker=self._asker or asker)
+        return handle
+
+    def _check_process(self) -> None:
+        self._holdings._check_process()
 
     @property
     def name(self) -> str:
@@ -69,6 +82,7 @@ class Lock(ProcessBound):
 
     # -- acquiring ---------------------------------------------------------------------------------
 
+    @noting_asker
     def acquire(self, blocking: bool = True,
                 timeout: float | None = None) -> Grant | Literal[False]:
         """Waits for the lock: for ever, or `timeout` seconds, or as long as the object says.
@@ -79,6 +93,7 @@ class Lock(ProcessBound):
         grant = run(self._acquire(blocking, timeout, this_agent()))
         return grant or False
 
+    @noting_asker
     def try_acquire(self) -> Grant | Literal[False]:
         return self.acquire(False)
 
@@ -96,40 +111,46 @@ class Lock(ProcessBound):
             limit = 0
         else:
             raise InvalidArgument("a timeout means waiting, which blocking=False excludes")
-        attempt = Attempt(self._session, agent)
+        attempt: Attempt[Grant] = Attempt(self._holdings, agent, self._asker)
         return attempt.or_nothing(self._obtain(attempt, limit))
 
-    def _obtain(self, attempt: Attempt, limit_ns: int | None) -> Steps[Grant | None]:
-        own = self._own(attempt.agent)
-        if own is not None and self._reentrant and not own.held and self._session.alive:
+    def _obtain(self, attempt: Attempt[Grant], limit_ns: int | None) -> Steps[Grant | None]:
+        grant = None
+        try:
+            grant = self._reenter(attempt) or (yield from self._ask(attempt, limit_ns))
+            return grant
+        finally:
+            if grant is None:
+                self._claims.on_refused(attempt.agent, attempt.asker)
+
+    def _reenter(self, attempt: Attempt[Grant]) -> Grant | None:
+        own = self._claims.own(attempt.agent)
+        if own is not None and self._reentrant and not own.held and self._holdings.alive:
             # With a new grant, the code around this call would go on as if nothing had happened.
             raise LockLost(f"{self._name!r} was lost: release it before you acquire it again",
                            lock=self._name)
         if own is not None and own.held:
             if self._reentrant:
                 attempt.grants.append(own)
-                own._turns[attempt.turn] = True
+                own._add_turn(attempt.turn, attempt.origin, attempt.agent)
                 if own.held:  # else another thread has just released it
                     return own
                 own._leave(attempt.turn)
-            elif not own._notice_handed(attempt.agent):
+            elif own._is_in_way_of(attempt.agent):
                 raise AlreadyHeld(f"this thread or task holds {self._name!r} through this object "
                                   "already", lock=self._name)
-        native, waiter = self._session._native, attempt.agent.waiter
+        return None
+
+    def _ask(self, attempt: Attempt[Grant], limit_ns: int | None) -> Steps[Grant | None]:
+        self._claims.on_waiting(attempt.asker)
         natives = yield from attempt.ask(
-            lambda request: native.acquire(request, self._wish, limit_ns, waiter), self._waits,
-            self._name)
-        if not natives:
-            return None
-        if own is not None and not own.held:
-            self._grants.pop(own, None)  # it was lost, and the new one takes its place
-        grant = Grant(attempt, natives[0], self._name, self)
-        self._remember(attempt.agent, grant)
-        return grant
+            lambda request: self._start(request, self._wish, limit_ns, attempt.agent.waiter),
+            self._waits, self._name)
+        return Grant(attempt, natives[0], self._name, self._claims) if natives else None
 
     # -- with --------------------------------------------------------------------------------------
 
-    def _enter_body(self, attempt: Attempt, site: object) -> Steps[Grant]:
+    def _enter_body(self, attempt: Attempt[Grant], site: object) -> Steps[Grant]:
         self._check_process()
         try:
             grant = yield from self._obtain(attempt, wait_ns(self._timeout))
@@ -143,12 +164,12 @@ class Lock(ProcessBound):
             self._bodies.pop(attempt, None)
             raise
 
-    def _enter(self, note: list[Attempt]) -> Grant:
-        attempt = Attempt(self._session, this_agent())
+    def _enter(self, note: list[Attempt[Grant]]) -> Grant:
+        attempt: Attempt[Grant] = Attempt(self._holdings, this_agent(), for_body=True)
         note.append(attempt)
         return run(attempt.or_nothing(self._enter_body(attempt, this_site())))
 
-    def _undo_enter(self, note: list[Attempt]) -> None:
+    def _undo_enter(self, note: list[Attempt[Grant]]) -> None:
         for attempt in note:
             attempt.undo()
             self._bodies.pop(attempt, None)
@@ -165,35 +186,44 @@ class Lock(ProcessBound):
         """The end of the caller's body."""
         if not note:
             body = self._body_that_ends()
-            note.append(Leaving(self._meant(to_change=True)) if body is None
+            note.append(Leaving(self._claims.meant(Use.CHANGE)) if body is None
                         else Leaving(body.grants[-1], self._bodies, body))
         return note[0]
 
-    def _body_that_ends(self) -> Attempt | None:
+    def _body_that_ends(self) -> Attempt[Grant] | None:
         """None: the caller got its grant from acquire()."""
         site, bodies = this_site(), self._bodies.copy()
         if here := [body for body in bodies if bodies[body] is site]:
             return here[-1]
         # The program calls __exit__() itself, and not where it called __enter__().
         agent = this_agent()
-        if own := [body for body in bodies if body.agent.owner == agent.owner]:
+        if own := [body for body in bodies
+                   if body.agent.owner == agent.owner and body.origin.is_same_job()]:
             return own[-1]
-        if not bodies or self._foreign or self._own(agent) is not None:
+        others = [body for body in bodies if not body.grants[-1]._foreign]
+        if not others or self._claims.own(agent) is not None:
             return None
-        if len({body.grants[-1] for body in bodies}.union(self._unreleased())) > 1:
-            raise self._unclear()
-        return list(bodies)[-1]
+        if len({body.grants[-1] for body in others}.union(self._claims.unreleased())) > 1:
+            raise unclear(self._name)
+        return others[-1]
 
     __enter__ = _holdfast.guarded(_enter, _undo_enter)
     __exit__ = _holdfast.guarded(_exit, _exit_anyway)
 
     # -- holding -----------------------------------------------------------------------------------
 
+    @noting_asker
     @blocking
     def release(self, missing_ok: bool = False) -> Steps[None]:
         """Gives back this object's hold. NotHeld: there is none. LockLost: it was lost."""
         try:
-            yield from self._current(to_change=True)._release()
+            # Two callers may choose the same one of several equal grants.
+            grant = self._meant(Use.RELEASE)
+            while not grant._begin_release():
+                grant, gone = self._meant(Use.RELEASE), grant
+                if grant is gone:
+                    raise grant._why_over()
+            yield from grant._confirm()
         except NotHeld:
             if not missing_ok:
                 raise
@@ -204,16 +234,16 @@ class Lock(ProcessBound):
         False: the time is up, and the shared hold is as it was. Deadlock, at once: another holder
         waits for an upgrade as well. NotHeld: there is no hold.
         """
-        return self._current(to_change=True).upgrade(timeout)
+        return self._current(Use.CHANGE).upgrade(timeout)
 
     def downgrade(self) -> None:
         """Makes this object's hold shared, at once; its token stays. NotHeld: there is no hold."""
-        self._current(to_change=True).downgrade()
+        self._current(Use.CHANGE).downgrade()
 
     @property
     def held(self) -> bool:
         """This object has a grant that is certainly good now."""
-        grant = self._meant()
+        grant = self._claims.meant(Use.HELD)
         return grant is not None and grant.held
 
     @property
@@ -237,70 +267,24 @@ class Lock(ProcessBound):
         return (yield from self._info())
 
     def __repr__(self) -> str:
-        state = "held" if any(grant.held for grant in self._unreleased()) else "not held"
+        state = "held" if any(grant.held for grant in self._claims.unreleased()) else "not held"
         return f"<holdfast.Lock {self._name!r}, {self._mode}, {state}>"
 
     def _info(self) -> Steps[LockInfo]:
         self._check_process()
         with failures_about(self._name):
-            return lock_info((yield from answer(self._session._cell._native.describe(self._name))))
+            row = yield from answer(self._holdings._cell._native.describe(self._name))
+        return lock_info(row)
 
-    # -- whose grant is meant ----------------------------------------------------------------------
-
-    def _unreleased(self) -> list[Grant]:
-        """The newest first."""
-        return [grant for grant in reversed(list(self._grants)) if grant._turns]
-
-    def _own(self, agent: Agent) -> Grant | None:
-        for grant in reversed(list(self._grants)):
-            if grant._turns and grant._is_of(agent):
-                return grant
-        return None
-
-    def _remember(self, agent: Agent, grant: Grant) -> None:
-        if (runner := agent.runner()) is not None:
-            self._last[runner] = grant
-
-    def _meant(self, to_change: bool = False) -> Grant | None:
-        """The grant that the caller means; it may be over. LockError: that could be another's."""
-        if self._foreign:
-            return None
-        if self._bodies:
-            # A generator's body keeps its grant, whichever agent resumes it.
-            bodies = {body.grants[-1]: site for body, site in self._bodies.copy().items()}
-            bodies = {grant: site for grant, site in bodies.items() if grant._turns}
-            if bodies and (generator := enclosing_generator(list(bodies.values()))) is not None:
-                return [grant for grant in bodies if bodies[grant] is generator][-1]
-        agent = this_agent()
-        if (own := self._own(agent)) is not None:
-            return own
-        # The caller may be a helper of the holder, or may have acquired through another task.
-        grants, last = self._unreleased(), self._last.get(agent.runner())
-        if len(grants) > 1:
-            raise self._unclear()
-        if last is None or last._turns:
-            return grants[0] if grants else None
-        # The caller has had a grant. It must not take its successor's for that one.
-        was_lost = last._lost_reason is not None
-        if not grants or (grants[0]._in_body and (was_lost or to_change)):
-            return last
-        # A helper that acquires for the caller, as in asyncio.wait_for(), has ended by now.
-        had_helper = last._acquirer.has_ended() and not grants[0]._acquirer.has_ended()
-        if was_lost and (last._is_of(agent) or had_helper):
-            raise self._unclear()
-        return grants[0]
-
-    def _current(self, to_change: bool = False) -> Grant:
+    def _meant(self, use: Use) -> Grant:
         self._check_process()
-        grant = self._meant(to_change)
+        grant = self._claims.meant(use, self._asker)
         if grant is None:
             raise NotHeld(f"{self._name!r} is not held through this object", lock=self._name)
+        return grant
+
+    def _current(self, use: Use = Use.READ) -> Grant:
+        grant = self._meant(use)
         if not grant._turns:
             raise grant._why_over()
         return grant
-
-    def _unclear(self) -> LockError:
-        return LockError(
-            f"more than one grant of {self._name!r} can be meant, and the caller might get "
-            "another's: use release(), held and token of the grant that acquire() returned",
-            code=InvalidArgument.code, lock=self._name)

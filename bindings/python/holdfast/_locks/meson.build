@@ -6,11 +6,14 @@ folder_files = files(
   'fence.py',
   'grant.py',
   'handed.py',
+  'holdings.py',
   'lock.py',
   'modes.py',
   'only_one.py',
+  'origin.py',
   'session.py',
   'sites.py',
+  'whose.py',
 )
 foreach file : folder_files
   python_package += fs.copyfile(file)

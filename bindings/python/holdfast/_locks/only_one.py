@@ -9,11 +9,11 @@ import contextlib
 import functools
 import inspect
 import os
-from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Iterator
+from collections.abc import Callable, Coroutine, Iterator
 from typing import TYPE_CHECKING, Any, ParamSpec, Protocol, TypeVar, overload
 
 from holdfast._locks.cell import Cell, connect
-from holdfast._locks.session import Session
+from holdfast._locks.lock import Lock
 from holdfast._runtime.agent import Agent, awaiting_agent, this_agent
 from holdfast._runtime.durations import wait_ns
 from holdfast._runtime.errors import Error, InvalidArgument, Timeout, Unavailable
@@ -24,8 +24,8 @@ if TYPE_CHECKING:
 P = ParamSpec("P")
 R = TypeVar("R")
 
-# The session of each call that runs now, by its process, agent and cell.
-_running: dict[tuple[int, int, Cell | str | None], Session] = {}
+# The connection of each call without a `cell` that runs now, by its process, agent and endpoints.
+_running: dict[tuple[int, int, str | None], Cell] = {}
 
 
 class _Decorator(Protocol):
@@ -79,32 +79,17 @@ def _guard(function: Callable[..., Any], name: str, wait: float | None,
            cell: Cell | None) -> Callable[..., Any]:
     title = _title(function)
 
-    def session_of_call(stack: contextlib.ExitStack) -> Session:
-        caller = _caller(this_agent(), cell)
-        if caller not in _running:
-            own = cell or connect()
-            if cell is None:
-                stack.callback(_quietly, own.close)
-            session = own.session(reason=title)
-            stack.callback(_quietly, session.close)
-            stack.callback(lambda: _running.pop(caller, None))
-            _running[caller] = session
-        return _running[caller]
-
     def locked(*args: Any, **kwargs: Any) -> Any:
         with contextlib.ExitStack() as stack:
-            grant = session_of_call(stack).lock(name, reason=title).acquire(timeout=wait)
+            own = cell or _connection(stack, this_agent(), stack.push)
+            lock = own.lock(name, reason=title)
+            stack.callback(_release_quietly, lock)  # a signal may come before `with grant` begins
+            grant = lock.acquire(timeout=wait)
             if not grant:
                 return None
-            try:
-                result = _finished(function, function(*args, **kwargs))
-            except BaseException:
-                _quietly(grant.release)  # the session may be a caller's, and go on
-                raise
-            # The function has run, so its caller must not hear that the cell is unavailable.
-            with contextlib.suppress(Unavailable, Timeout):
-                grant.release()
-        return result
+            with _result() as result, grant:
+                result.append(_finished(function, function(*args, **kwargs)))
+        return result[0]
 
     return locked
 
@@ -116,48 +101,46 @@ def _guard_awaited(function: Callable[..., Any], name: str, wait: float | None,
 
     title = _title(function)
 
-    async def quietly(end: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        with contextlib.suppress(Error):
-            await end()
-
-    async def session_of_call(stack: contextlib.AsyncExitStack) -> aio.Session:
-        caller = _caller(awaiting_agent(), cell)
-        if caller not in _running:
-            own = aio.Cell(cell or connect())
-            if cell is None:
-                stack.push_async_callback(quietly, own.close)
-            session = await own.session(reason=title)
-            stack.push_async_callback(quietly, session.close)
-            stack.callback(lambda: _running.pop(caller, None))
-            _running[caller] = session._inner
-        return aio.Session(_running[caller])
-
     async def locked(*args: Any, **kwargs: Any) -> Any:
         async with contextlib.AsyncExitStack() as stack:
-            session = await session_of_call(stack)
-            grant = await session.lock(name, reason=title).acquire(timeout=wait)
+            own = cell or _connection(stack, awaiting_agent(),
+                                      lambda new: stack.push_async_exit(aio.Cell(new)))
+            grant = await aio.Cell(own).lock(name, reason=title).acquire(timeout=wait)
             if not grant:
                 return None
-            try:
-                result = _finished(function, await function(*args, **kwargs))
-            except BaseException:
-                await quietly(grant.release)
-                raise
-            with contextlib.suppress(Unavailable, Timeout):
-                await grant.release()
-        return result
+            with _result() as result:
+                async with grant:
+                    result.append(_finished(function, await function(*args, **kwargs)))
+        return result[0]
 
     return locked
 
 
-def _caller(agent: Agent, cell: Cell | None) -> tuple[int, int, Cell | str | None]:
-    """An inner call uses its caller's session. Else the cell couldn't see a cycle of waits."""
-    return os.getpid(), agent.waiter, cell or os.environ.get("HOLDFAST_ENDPOINTS")
+def _connection(stack: contextlib.ExitStack | contextlib.AsyncExitStack, agent: Agent,
+                close_later: Callable[[Cell], object]) -> Cell:
+    """An inner call uses its caller's connection. Else the cell couldn't see a cycle of waits."""
+    caller = os.getpid(), agent.waiter, os.environ.get("HOLDFAST_ENDPOINTS")
+    if caller not in _running:
+        close_later(cell := connect())
+        stack.callback(lambda: _running.pop(caller, None))
+        _running[caller] = cell
+    return _running[caller]
 
 
-def _quietly(end: Callable[[], object]) -> None:
-    with contextlib.suppress(Error):  # it has ended already, or will end by itself
-        end()
+@contextlib.contextmanager
+def _result() -> Iterator[list[Any]]:
+    """Once the function has given its result, the caller must not hear that the cell is away."""
+    result: list[Any] = []
+    try:
+        yield result
+    except (Unavailable, Timeout):
+        if not result:
+            raise
+
+
+def _release_quietly(lock: Lock) -> None:
+    with contextlib.suppress(Error):
+        lock.release()
 
 
 def _title(function: Callable[..., Any]) -> str:
@@ -171,9 +154,9 @@ def _finished(function: Callable[..., Any], result: R) -> R:
     """
     inner = inspect.unwrap(function)
     body = getattr(result, "gen", result) if type(result).__module__ == "contextlib" else result
-    if isinstance(body, (Coroutine, Generator, AsyncGenerator)):
-        # An expression that a finished function returns, such as (row for row in rows), is a value.
-        is_pending = getattr(body, "__name__", "") != "<genexpr>" or _is_generator(inner)
+    # Another function's generator, such as that of path.glob(), is a value.
+    if isinstance(body, Coroutine):
+        is_pending = True
     elif _is_generator(inner):
         is_pending = isinstance(body, Iterator) or any(
             hasattr(body, method) for method in ("__enter__", "__aenter__", "__anext__"))
@@ -190,7 +173,8 @@ def _finished(function: Callable[..., Any], result: R) -> R:
 
 
 def _is_generator(function: Callable[..., Any]) -> bool:
-    return inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function)
+    return any(inspect.isgeneratorfunction(each) or inspect.isasyncgenfunction(each)
+               for each in (function, type(function).__call__))
 
 
 def _unguarded(function: Callable[..., Any]) -> InvalidArgument:

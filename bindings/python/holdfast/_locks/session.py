@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 import contextlib
-import weakref
-from collections.abc import Callable, Iterable, Sequence
+import warnings
+from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
 from holdfast import _holdfast
 from holdfast._locks.attempt import Attempt
 from holdfast._locks.election import Election
 from holdfast._locks.grant import Grant
+from holdfast._locks.holdings import Holdings
 from holdfast._locks.lock import Lock
-from holdfast._locks.modes import Mode, check_mode
+from holdfast._locks.modes import Mode, check_mode, lock_wish, semaphore_wish
 from holdfast._recipes.counter import Counter
 from holdfast._recipes.double_barrier import DoubleBarrier
 from holdfast._recipes.gates import Barrier, Latch
@@ -20,38 +21,35 @@ from holdfast._recipes.party import Party
 from holdfast._recipes.queue import Queue
 from holdfast._recipes.turn import Lookout
 from holdfast._runtime.agent import Agent, this_agent
+from holdfast._runtime.connection import Connection
 from holdfast._runtime.durations import milliseconds, wait_ns
-from holdfast._runtime.errors import CycleStep, Error, InvalidArgument, LeaseLost, failures_about
-from holdfast._runtime.events import Loss
+from holdfast._runtime.errors import Error, InvalidArgument, LeaseLost, failures_about
+from holdfast._runtime.events import tell_from_finalizer
 from holdfast._runtime.keys import Bytes
-from holdfast._runtime.process import ProcessBound
 from holdfast._runtime.steps import Steps, answer, blocking, confirmed, run
 
 if TYPE_CHECKING:
     from types import TracebackType
 
-    from holdfast._locks.cell import Cell
+_MAX_NAMED = 10  # locks in one warning
+
+# By the id of a session. If Python collected a session together with its cell, the cell might be
+# closed first, and the session could not tell what it had held.
+_cells: dict[int, Connection] = {}
 
 
-class Session(ProcessBound):
+class Session(Holdings):
     """Made by Cell.session(). Ends its lease when it is closed, or when nobody refers any more to
-    it or to a lock or grant of it.
+    it or to a lock or grant of it. A lock that it holds then is lost, with a RuntimeWarning.
     """
 
     _native: _holdfast.Session  # once it is open
 
-    def __init__(self, cell: Cell, on_jeopardy: Callable[[float], object] | None,
+    def __init__(self, cell: Connection, on_jeopardy: Callable[[float], object] | None,
                  on_lost: Callable[[Error], object] | None) -> None:
-        super().__init__()
-        self._cell = cell  # kept open as long as the session is there
+        super().__init__(cell)
         self._jeopardy_callback = on_jeopardy
         self._lost_callback = on_lost
-        # Empty while it lives. The first entry says why it was lost, or None: it was closed.
-        self._ends: list[Error | None] = []
-        self._losses: set[Loss] = set()  # what grants' owners wait on, until it is settled
-        # The holds last until they are released or the session ends, also when nobody refers to
-        # their grants any more: to lose a lock without a word is no one's wish.
-        self._holds: dict[_holdfast.Grant, weakref.ref[Grant]] = {}
         self._lookouts: dict[str, Lookout] = {}  # for the recipes' turns, by lock
 
     def _open(self, ttl_ms: int, lock_delay_ms: int, reason: str, drop_on_disconnect: bool,
@@ -63,6 +61,22 @@ class Session(ProcessBound):
             self._native = yield from answer(self._cell._native.open_session(
                 ttl_ms, lock_delay_ms, reason, drop_on_disconnect, lease, secret, renew,
                 events.queue, events.register(self)))
+        _cells[id(self)] = self._cell
+
+    def __del__(self, cells: dict[int, Connection] = _cells) -> None:
+        if cells.pop(id(self), None) is None:
+            return
+        names = sorted({hold.lock for native, hold in self._holds.items() if native.held})
+        if not names:
+            return
+        more = f" and {len(names) - _MAX_NAMED} more" if len(names) > _MAX_NAMED else ""
+        message = (f"Python freed the session that held {', '.join(map(repr, names[:_MAX_NAMED]))}"
+                   f"{more}, so the lock is lost: write cell.lock({names[0]!r}), or keep the "
+                   "session in a variable")
+        self._native.close()
+        if self._lost_callback is not None or self._losses:
+            tell_from_finalizer(self, LeaseLost(message, lock=names[0]))
+        warnings.warn(message, RuntimeWarning, stacklevel=2)
 
     @property
     def lease(self) -> str:
@@ -102,23 +116,14 @@ class Session(ProcessBound):
         instead of the session's. `max_hold`: so many seconds after its grant the lock is lost and
         given back, in case its thread has died or hangs.
         """
-        check_mode(mode)
-        return self._make_lock(name, mode, timeout, reentrant, reason, 0, 1, max_hold)
+        return self._make_lock(lock_wish(name, mode, reason, max_hold), timeout, reentrant)
 
-    def _make_lock(self, name: str, mode: Mode, timeout: float | None, reentrant: bool,
-                   reason: str | None, capacity: int, permits: int, max_hold: float | None) -> Lock:
-        max_hold_ms = 0 if max_hold is None else milliseconds("max_hold", max_hold)
-        if max_hold is not None and max_hold_ms == 0:
-            raise InvalidArgument("max_hold is at least 0.001 seconds, or None for no limit")
-        wish = (name, mode, reason or "", capacity, permits, None, max_hold_ms)
-        self._check(wish)
-        return Lock(self, wish, mode, timeout, reentrant)
-
-    def _check(self, wish: _holdfast.Wish) -> None:
+    def _make_lock(self, wish: _holdfast.Wish, timeout: float | None, reentrant: bool) -> Lock:
         self._check_process()
         self._must_live()
         with failures_about(wish[0]):
             self._native.check(wish)
+        return Lock(self, self._native.acquire, wish, timeout, reentrant)
 
     def shared_lock(self, name: str, timeout: float | None = None, reentrant: bool = False,
                     reason: str | None = None, max_hold: float | None = None) -> Lock:
@@ -132,14 +137,14 @@ class Session(ProcessBound):
 
         Served in order: a small request waits behind a large one.
         """
-        check_count("capacity", capacity)
-        check_count("permits", permits)
-        return self._make_lock(name, "shared", timeout, reentrant, reason, capacity, permits,
-                               max_hold)
+        wish = semaphore_wish(name, capacity, permits, reason, max_hold)
+        return self._make_lock(wish, timeout, reentrant)
 
     def election(self, name: str) -> Election:
         """A candidate in the election of that name; see Election."""
-        return Election(self, name)
+        self._check_process()
+        self._must_live()
+        return Election(self, self._native, name)
 
     def acquire_all(self, locks: Iterable[tuple[str, Mode] | str],
                     timeout: float | None = None) -> tuple[Grant, ...] | None:
@@ -157,7 +162,7 @@ class Session(ProcessBound):
         if isinstance(locks, str):
             raise InvalidArgument(f"{locks!r} is one lock, not several: give a list")
         wishes: list[_holdfast.Wish] = [(*_wish(each), "", 0, 1, None, 0) for each in locks]
-        attempt = Attempt(self, agent)
+        attempt: Attempt[Grant] = Attempt(self, agent)
 
         def steps() -> Steps[tuple[Grant, ...] | None]:
             natives = yield from attempt.ask(
@@ -166,16 +171,6 @@ class Session(ProcessBound):
             return tuple(grants) or None
 
         return attempt.or_nothing(steps())
-
-    def _has_passed_on(self, cycle: Sequence[CycleStep], agent: Agent) -> bool:
-        """True: the cycle may be no deadlock. It ends at a grant that isn't the agent's now."""
-        if not cycle or cycle[-1].lease != self._native.lease or cycle[-1].token == 0:
-            return False
-        for native, find in list(self._holds.items()):
-            if native.token == cycle[-1].token:
-                grant = find()
-                return grant is not None and grant._notice_handed(agent)
-        return True  # the receiver has released it meanwhile
 
     @blocking
     def renew(self) -> Steps[None]:
@@ -207,6 +202,11 @@ class Session(ProcessBound):
         finally:
             if not lost:
                 self._settle_all(None)
+
+    def _detach(self) -> None:
+        """Stops renewing, and leaves the lease to end by its ttl."""
+        with failures_about():
+            self._native.detach()
 
     def __enter__(self) -> Session:
         self._check_process()
@@ -272,30 +272,6 @@ class Session(ProcessBound):
         self._settle_all(reason)
         if self._lost_callback is not None:
             self._lost_callback(reason)
-
-    def _tell_loss(self, native: _holdfast.Grant, loss: Loss) -> None:
-        """Has `loss` settled when that hold is lost, or when the session ends."""
-        self._losses.add(loss)
-        if self._ends:
-            self._settle(loss, self._ends[0])
-            return
-        events = self._cell._events
-        native.tell_loss(events.queue, events.register(loss))
-
-    def _settle(self, loss: Loss, lost_reason: Error | None) -> None:
-        loss.settle(lost_reason)
-        self._losses.discard(loss)
-
-    def _settle_all(self, lost_reason: Error | None) -> None:
-        """The session is over: its grants were lost for this reason, or ended with it."""
-        self._ends.append(lost_reason)
-        for loss in list(self._losses):
-            self._settle(loss, lost_reason)
-
-
-def check_count(what: str, count: int) -> None:
-    if not 0 < count < 2 ** 32:
-        raise InvalidArgument(f"{what} must be from 1 to {2 ** 32 - 1}, not {count}")
 
 
 def _wish(wish: tuple[str, Mode] | str) -> tuple[str, Mode]:

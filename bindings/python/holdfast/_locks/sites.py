@@ -8,14 +8,11 @@ the same frame, or from the same ExitStack. That frame or stack is the statement
 from __future__ import annotations
 
 import contextlib
-import inspect
 import sys
-from collections.abc import Collection
 from types import FrameType
 
 # A program's own context manager passes both calls on. The site is the statement that uses it.
 _PASSING_ON = ("__enter__", "__exit__", "__aenter__", "__aexit__")
-_GENERATORS = inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
 
 
 def this_site() -> object:
@@ -31,11 +28,3 @@ def this_site() -> object:
             return frame
         frame = frame.f_back
     return object()
-
-
-def enclosing_generator(sites: Collection[object]) -> FrameType | None:
-    """The innermost of these sites that the caller runs in, if that site is a generator."""
-    frame: FrameType | None = sys._getframe(1)
-    while frame is not None and frame not in sites:
-        frame = frame.f_back
-    return frame if frame is not None and frame.f_code.co_flags & _GENERATORS else None

@@ -12,9 +12,10 @@ from __future__ import annotations
 import contextlib
 import secrets
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, ClassVar
+from typing import ClassVar
 
 from holdfast import _holdfast
+from holdfast._recipes.host import Session
 from holdfast._recipes.turn import Turn
 from holdfast._runtime.durations import Deadline
 from holdfast._runtime.errors import Compacted, InvalidArgument, LeaseLost, failures_about
@@ -28,9 +29,6 @@ from holdfast._runtime.keys import (
 )
 from holdfast._runtime.steps import Steps, T, answer, cleanup, confirmed, steps_of
 from holdfast._runtime.watch import Watch
-
-if TYPE_CHECKING:
-    from holdfast._locks.session import Session
 
 _KINDS = (".barrier", ".counter", ".double-barrier", ".latch", ".party", ".queue")
 _MOST_NAME_BYTES = 400  # leaves room for the longest key of a recipe

@@ -10,17 +10,14 @@ when fast ones have begun the next.
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
 from holdfast import _holdfast
 from holdfast._recipes.base import Recipe, exists, insist, unchanged, undo, unique, whole_number
+from holdfast._recipes.host import Session
 from holdfast._runtime.durations import Deadline
 from holdfast._runtime.errors import InvalidArgument
 from holdfast._runtime.keys import Compare, KeyValue, Operation
 from holdfast._runtime.steps import Steps, blocking
-
-if TYPE_CHECKING:
-    from holdfast._locks.session import Session
 
 
 @dataclass(frozen=True)

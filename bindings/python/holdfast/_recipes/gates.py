@@ -2,16 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from holdfast._recipes.base import Recipe, exists, unchanged, whole_number
+from holdfast._recipes.host import Session
 from holdfast._runtime.durations import Deadline
 from holdfast._runtime.errors import Compacted, InvalidArgument
 from holdfast._runtime.keys import Compare, KeyValue, Operation
 from holdfast._runtime.steps import Steps, blocking, steps_of
-
-if TYPE_CHECKING:
-    from holdfast._locks.session import Session
 
 
 class Barrier(Recipe):

@@ -4,6 +4,7 @@ folder_files = files(
   'counter.py',
   'double_barrier.py',
   'gates.py',
+  'host.py',
   'party.py',
   'queue.py',
   'turn.py',

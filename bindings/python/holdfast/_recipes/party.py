@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from holdfast import _holdfast
 from holdfast._recipes.base import Recipe, exists, insist, unchanged, undo, unique
+from holdfast._recipes.host import Session
 from holdfast._runtime.keys import Bytes, as_bytes
 from holdfast._runtime.steps import Steps, blocking, run, steps_of
-
-if TYPE_CHECKING:
-    from holdfast._locks.session import Session
 
 
 @dataclass

@@ -12,9 +12,9 @@ import itertools
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from holdfast import _holdfast
+from holdfast._recipes.host import Session
 from holdfast._runtime.durations import Deadline, wait_ns
 from holdfast._runtime.errors import (
     LockDelay,
@@ -24,9 +24,6 @@ from holdfast._runtime.errors import (
     failures_about,
 )
 from holdfast._runtime.steps import Steps, T, Wait, answer, cleanup
-
-if TYPE_CHECKING:
-    from holdfast._locks.session import Session
 
 # A holder has stalled if two looks, this many seconds apart, find it there and its work undone.
 _PATIENCE = 1.0
@@ -119,7 +116,7 @@ class Turn:
         return False
 
     def _lookout(self, lock: str) -> Lookout:
-        lookouts = self._session._lookouts
+        lookouts: dict[str, Lookout] = self._session._lookouts
         if len(lookouts) > _MOST_LOOKOUTS:
             lookouts.pop(list(lookouts)[0], None)
         return lookouts.setdefault(lock, Lookout(time.monotonic() + _PATIENCE))

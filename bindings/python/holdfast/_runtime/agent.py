@@ -25,6 +25,8 @@ class Agent(NamedTuple):
     owner: int  # of the grants that it gets
     waiter: int  # for the cell's search for deadlocks
     runner: weakref.ref[Any]  # the owner's thread, job, greenlet or task
+    is_task: bool = False
+    is_thread: bool = False
 
     def has_ended(self) -> bool:
         runner: Any = self.runner()
@@ -42,9 +44,9 @@ def this_agent() -> Agent:
     waiter = _holdfast.this_thread() if runner is None else _number_of(runner)
     task = this_task()
     if task is not None:
-        return Agent(_number_of(task), waiter, weakref.ref(task))
+        return Agent(_number_of(task), waiter, weakref.ref(task), is_task=True)
     own = threading.current_thread() if runner is None else runner
-    return Agent(waiter, waiter, weakref.ref(own))
+    return Agent(waiter, waiter, weakref.ref(own), is_thread=runner is None)
 
 
 def awaiting_agent() -> Agent:
@@ -52,7 +54,7 @@ def awaiting_agent() -> Agent:
     if (task := this_task()) is None:
         return this_agent()
     number = _number_of(task)
-    return Agent(number, number, weakref.ref(task))
+    return Agent(number, number, weakref.ref(task), is_task=True)
 
 
 def this_task() -> Any:

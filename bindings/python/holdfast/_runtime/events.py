@@ -11,6 +11,7 @@ import functools
 import itertools
 import logging
 import sys
+import threading
 import weakref
 from collections.abc import Callable, Generator, MutableMapping
 from concurrent.futures import Future, InvalidStateError
@@ -26,6 +27,8 @@ if TYPE_CHECKING:
 
 _log = logging.getLogger("holdfast")
 
+_FINALIZER_PATIENCE_S = 1.0
+
 
 class Loss(Future[Error]):
     """Tells of the loss of one hold: with its reason, or is cancelled where there was none.
@@ -37,6 +40,7 @@ class Loss(Future[Error]):
     def __init__(self) -> None:
         super().__init__()
         self._in_loops: dict[Callable[[Loss], object], AbstractEventLoop] = {}
+        self._notifier: dict[None, object] = {}
         super().add_done_callback(lambda loss: cast(Loss, loss)._call_in_loops())
 
     def cancel(self) -> bool:
@@ -84,7 +88,10 @@ class Loss(Future[Error]):
     def settle(self, reason: Error | None) -> None:
         """Of several words the first one counts."""
         if reason is None:
-            super().cancel()
+            # concurrent.futures.wait() wakes only at the second step, which must be taken once.
+            word = object()
+            if super().cancel() and self._notifier.setdefault(None, word) is word:
+                self.set_running_or_notify_cancel()
             return
         with contextlib.suppress(InvalidStateError):
             self.set_result(reason)
@@ -139,6 +146,15 @@ class Events:
 
     def close(self) -> None:
         self.queue.close()
+
+
+def tell_from_finalizer(listener: Listener, reason: Error) -> None:
+    """On another thread: the code that a finalizer interrupts may have a callback's mutex."""
+    thread = green.thread_or_greenlet(lambda: listener._on_lost(reason), "holdfast-events")
+    with contextlib.suppress(RuntimeError):  # the process may start no thread
+        thread.start()
+        if isinstance(thread, threading.Thread):
+            thread.join(_FINALIZER_PATIENCE_S)
 
 
 def _next(queue: _holdfast.Events) -> _holdfast.NewsRow | None:

@@ -7,10 +7,15 @@ import os
 import sys
 import threading
 import weakref
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 
-if TYPE_CHECKING:
-    from holdfast._locks.cell import Cell
+
+class Cell(Protocol):
+    @property
+    def _foreign(self) -> bool: ...
+
+    def _close_now(self) -> None: ...
+
 
 # multiprocessing runs the finalizers of a higher priority first, and they may still use a cell.
 _LAST_PRIORITY = -1_000_000

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Literal, Union
+from typing import TYPE_CHECKING, Any, Literal, Protocol, Union
 
 from holdfast._runtime.errors import InvalidArgument, failures_about
 from holdfast._runtime.process import ProcessBound
@@ -13,8 +13,6 @@ from holdfast._runtime.values import make
 
 if TYPE_CHECKING:
     from holdfast import _holdfast
-    from holdfast._locks.grant import Grant
-    from holdfast._locks.session import Session
 
 Bytes = Union[bytes, bytearray, memoryview, str]  # str: as UTF-8
 Relation = Literal["==", "!=", "<", ">"]
@@ -27,8 +25,21 @@ Compare = Union[
 Operation = Union[
     tuple[Literal["get", "delete"], str],
     tuple[Literal["put", "put-sequential"], str, Bytes],
-    tuple[Literal["put", "put-sequential"], str, Bytes, "Session | str | None"],
+    tuple[Literal["put", "put-sequential"], str, Bytes, "Leased | str | None"],
 ]
+
+
+class Leased(Protocol):
+    """A Session."""
+
+    @property
+    def lease(self) -> str: ...
+
+
+class Guarding(Protocol):
+    """A Grant."""
+
+    def guard(self) -> Compare: ...
 
 
 @dataclass(frozen=True)
@@ -114,8 +125,8 @@ class KeyCalls(ProcessBound):
         return [_pair(row) for row in rows]
 
     @blocking
-    def put(self, key: str, value: Bytes, *, lease: Session | str | None = None,
-            guard: Compare | Grant | None = None, sequential: bool = False) -> Steps[KeyValue]:
+    def put(self, key: str, value: Bytes, *, lease: Leased | str | None = None,
+            guard: Compare | Guarding | None = None, sequential: bool = False) -> Steps[KeyValue]:
         """Sets the key, and returns it as it is now.
 
         `lease`: a session, or a lease's id; the key is deleted when it ends. `guard`: it is put
@@ -138,7 +149,7 @@ class KeyCalls(ProcessBound):
         return row["results"][0] is True
 
     @blocking
-    def txn(self, compare: Sequence[Compare | Grant] = (), then: Sequence[Operation] = (),
+    def txn(self, compare: Sequence[Compare | Guarding] = (), then: Sequence[Operation] = (),
             orelse: Sequence[Operation] = ()) -> Steps[TxnResult]:
         """If all compares hold, does `then`, else `orelse`, all at once.
 
@@ -220,7 +231,7 @@ def _quota(of_owner: bool, name: str, **row: Any) -> Quota:
                 limits=Limits(**row["limits"]), used=Limits(**row["used"]))
 
 
-def compare_rows(compares: Sequence[Compare | Grant]) -> list[_holdfast.CompareRow]:
+def compare_rows(compares: Sequence[Compare | Guarding]) -> list[_holdfast.CompareRow]:
     return [_compare(each) for each in compares]
 
 
@@ -254,7 +265,7 @@ def _lease(lease: object) -> str:
     raise InvalidArgument(f"a lease is a session or an id, not {type(lease).__name__}")
 
 
-def _compare(compare: Compare | Grant) -> _holdfast.CompareRow:
+def _compare(compare: Compare | Guarding) -> _holdfast.CompareRow:
     guard = getattr(compare, "guard", None)  # of a grant
     parts: Any = compare if guard is None else guard()
     match parts:

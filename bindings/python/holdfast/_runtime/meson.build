@@ -2,6 +2,7 @@ folder_files = files(
   '__init__.py',
   'agent.py',
   'bell.py',
+  'connection.py',
   'durations.py',
   'errors.py',
   'events.py',

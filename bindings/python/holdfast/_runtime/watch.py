@@ -16,15 +16,13 @@ from holdfast._runtime.values import Event, Leader, event, leader
 if TYPE_CHECKING:
     from types import TracebackType
 
-    from holdfast._locks.cell import Cell
-
 
 class Watch(ProcessBound):
     """Made by Cell.watch(). An iterator over events: each once and in order, over reconnections and
     changes of leaders, until it is closed, which another thread may do.
     """
 
-    def __init__(self, cell: Cell, native: _holdfast.Watch) -> None:
+    def __init__(self, cell: object, native: _holdfast.Watch) -> None:
         super().__init__()
         self._cell = cell  # kept open as long as somebody watches
         self._native = native
@@ -73,7 +71,7 @@ class Observer(ProcessBound):
     vacancy. The same leader comes again when it proclaims another value.
     """
 
-    def __init__(self, cell: Cell, native: _holdfast.Observer) -> None:
+    def __init__(self, cell: object, native: _holdfast.Observer) -> None:
         super().__init__()
         self._cell = cell
         self._native = native

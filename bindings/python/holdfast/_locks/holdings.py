@@ -1,0 +1,123 @@
+"""Holdings: the holds of a session, or of a cell's own sessions, and the futures of their losses.
+
+A hold lasts also when nobody refers to its grant any more: a bare lock.acquire() must not unlock.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import warnings
+import weakref
+from collections.abc import Callable, Sequence
+from typing import Any, NamedTuple, TypeVar
+
+from holdfast import _holdfast
+from holdfast._locks.whose import Claim
+from holdfast._runtime.agent import Agent
+from holdfast._runtime.connection import Connection
+from holdfast._runtime.errors import CycleStep, Error
+from holdfast._runtime.events import Loss
+from holdfast._runtime.process import ProcessBound
+
+V = TypeVar("V")
+
+_FIRST_SWEEP = 8
+
+
+class _WhileHeld(dict[_holdfast.Grant, V]):
+    """Nobody may ever release a lost hold. Those are dropped whenever the dict has doubled."""
+
+    _sweep_at = _FIRST_SWEEP
+
+    def add(self, native: _holdfast.Grant, value: V) -> None:
+        if len(self) >= self._sweep_at:
+            for each in list(self):
+                if not each.held:
+                    with contextlib.suppress(KeyError):
+                        del self[each]
+            self._sweep_at = max(2 * len(self), _FIRST_SWEEP)
+        self[native] = value
+
+
+class _Hold(NamedTuple):
+    lock: str
+    claim: weakref.ref[Claim]
+
+
+class Holdings(ProcessBound):
+    """The base of Session. Locks and grants keep it alive, and it keeps its cell open."""
+
+    def __init__(self, cell: Connection) -> None:
+        super().__init__()
+        self._cell = cell
+        self._holds: _WhileHeld[_Hold] = _WhileHeld()
+        self._losses: set[Loss] = set()  # what grants' owners wait on, until it is settled
+        # Empty while it lives. The first entry says why it was lost, or None: it was closed.
+        self._ends: list[Error | None] = []
+
+    @property
+    def alive(self) -> bool:
+        return not self._ends
+
+    def _keep(self, claim: Claim) -> None:
+        find = weakref.ref(claim, _reminder(claim._native, claim._lock))
+        self._holds.add(claim._native, _Hold(claim._lock, find))
+
+    def _forget(self, native: _holdfast.Grant) -> None:
+        self._holds.pop(native, None)
+
+    def _has_passed_on(self, cycle: Sequence[CycleStep], agent: Agent) -> bool:
+        """True: the cycle may be no deadlock. It ends at a grant that isn't surely the agent's."""
+        if not cycle or cycle[-1].token == 0:
+            return False
+        for native, hold in self._holds.copy().items():
+            if native.token == cycle[-1].token:
+                claim = hold.claim()
+                return claim is not None and not claim._is_in_way_of(agent)
+        return True  # the receiver has released it meanwhile
+
+    def _tell_loss(self, native: _holdfast.Grant, loss: Loss) -> None:
+        """Has `loss` settled when that hold is lost, or when the holdings end."""
+        losses: set[Any] = self._losses
+        losses.add(loss)
+        loss.add_done_callback(losses.discard)
+        if self._ends:
+            loss.settle(self._ends[0])
+            return
+        events = self._cell._events
+        native.tell_loss(events.queue, events.register(loss))
+
+    def _settle_all(self, lost_reason: Error | None) -> None:
+        """The holdings end: their grants were lost for this reason, or ended with them."""
+        self._ends.append(lost_reason)
+        for loss in list(self._losses):
+            loss.settle(lost_reason)
+
+
+# A hold of Cell.lock() keeps its cell open, whatever becomes of the program's variables.
+_anchors: _WhileHeld[CellHoldings] = _WhileHeld()
+
+
+class CellHoldings(Holdings):
+    """Behind Cell.lock(). libholdfast opens the sessions, so these end only with the cell."""
+
+    def _check_process(self) -> None:
+        self._cell._check_process()  # connects anew in a forked child
+
+    def _keep(self, claim: Claim) -> None:
+        self._holds.add(claim._native, _Hold(claim._lock, weakref.ref(claim)))
+        _anchors.add(claim._native, self)
+
+    def _forget(self, native: _holdfast.Grant) -> None:
+        super()._forget(native)
+        _anchors.pop(native, None)
+
+
+def _reminder(native: _holdfast.Grant, lock: str) -> Callable[[object], None]:
+    """Warns when the last reference to a grant goes while it is held: nobody can release it."""
+    def remind(gone: object) -> None:
+        if native.held:
+            warnings.warn(f"the grant of {lock!r} was dropped without a release; the lock "
+                          "stays held until its session ends", ResourceWarning)
+
+    return remind

@@ -1,0 +1,340 @@
+"""Whose grant it is. docs/clients.md has this rule as a table.
+
+Claim._is_surely_of() decides on re-entry, AlreadyHeld and Deadlock: in doubt the caller waits.
+Claims.meant() decides which grant a lock object's `held`, `token` and release() mean.
+
+No mutex guards this state, because a signal's handler may release a grant. Each change is one
+operation on a dict, and the dicts keep their order. any() and all() get lists: Python would drop
+an exception that comes while it closes an unfinished generator.
+"""
+
+from __future__ import annotations
+
+import enum
+import functools
+import weakref
+from collections.abc import Callable
+from types import MethodType
+from typing import Any, Generic, NamedTuple, TypeVar, cast
+
+from holdfast import _holdfast
+from holdfast._locks.handed import is_with_another
+from holdfast._locks.origin import Origin, generators_of_caller
+from holdfast._runtime.agent import Agent, this_agent
+from holdfast._runtime.errors import Error, InvalidArgument, LockError, failures_about
+from holdfast._runtime.process import ProcessBound
+
+# A lock object remembers so many lost grants whose holders it doesn't know.
+_MAX_STRAYS = 64
+# Before a wait, the library looks at so many of the agent's newest grants that can be in doubt.
+_MAX_DOUBTFUL = 16
+_DOUBTFUL = "_holdfast_doubtful"  # the attribute of a runner that lists them
+
+F = TypeVar("F", bound=Callable[..., Any])
+
+
+class Claim(ProcessBound):
+    """The part of a Grant that says whose it is."""
+
+    def __init__(self, native: _holdfast.Grant, lock: str, agent: Agent, asker: Agent | None,
+                 through: Claims[Any] | None) -> None:
+        super().__init__()
+        self._native = native
+        self._lock = lock
+        self._through = None if through is None else weakref.ref(through)
+        self._owner: Agent | None = agent  # None: handed over, to nobody in particular
+        self._asker = asker  # gave acquire() to the owner, as to a helper
+        self._giver: Agent | None = None  # has handed it over
+        self._waiter: int | None = agent.waiter  # as whose the cell counts it
+        self._turns: dict[object, Origin] = {}  # the acquires that it counts; none: released
+        self._in_body = False  # a `with` statement of its owner will release it
+        self._is_numbered = False  # the program has read its permit numbers
+        self._lost_reason: Error | None = None  # as the release told it
+
+    def _claims(self) -> Claims[Any] | None:
+        return None if self._through is None else self._through()
+
+    def _add_turn(self, turn: object, origin: Origin, agent: Agent) -> None:
+        self._turns[turn] = origin
+        if origin.can_be_left:
+            others = [each for each in _doubtful(agent) if each is not self]
+            setattr(agent.runner(), _DOUBTFUL,
+                    [weakref.ref(each) for each in (*others, self)[-_MAX_DOUBTFUL:]])
+
+    def _is_of(self, agent: Agent) -> bool:
+        return _is_same(self._owner, agent)
+
+    def _encloses_caller(self) -> bool:
+        return self._owner is not None and any([
+            origin.encloses_caller() for origin in list(self._turns.values())])
+
+    def _is_of_job(self, agent: Agent) -> bool:
+        return self._is_of(agent) and any([
+            origin.is_same_job() for origin in list(self._turns.values())])
+
+    def _is_surely_of(self, agent: Agent) -> bool:
+        return self._encloses_caller() or self._is_of(agent) and any([
+            not origin.is_kept_by_generator and origin.is_same_job()
+            for origin in list(self._turns.values())])
+
+    def _is_loose(self) -> bool:
+        """No agent that the library knows of will release it."""
+        return not self._in_body and all([
+            each is None or each.has_ended() for each in (self._owner, self._asker)])
+
+    def _is_abandoned(self) -> bool:
+        """Its holder has ended. A job or a task, unlike a thread, may have returned the grant."""
+        if self._owner is None or not self._is_loose():
+            return False
+        in_generator = any([origin.is_kept_by_generator for origin in list(self._turns.values())])
+        return not in_generator and (self._asker is not None or self._owner.is_thread)
+
+    def _count_for(self, waiter: int | None) -> None:
+        if waiter != self._waiter:
+            with failures_about(self._lock):
+                self._native.hand_over(waiter or _holdfast.new_agent())
+            self._waiter = waiter
+
+    def _give_to(self, owner: Agent | None) -> None:
+        self._count_for(None if owner is None else owner.waiter)
+        self._giver = (self._asker or self._owner or self._giver) if owner is None else None
+        self._owner, self._asker, self._in_body = owner, None, False
+
+    def _is_in_way_of(self, agent: Agent) -> bool:
+        """True: a wait for this grant would never end. Else the cell is told so."""
+        owner = self._owner
+        if self._is_surely_of(agent):
+            is_passed_on = not self._in_body and is_with_another(self, self._claims())
+            if is_passed_on and self._owner is owner:
+                self._give_to(None)
+            return self._owner is owner and bool(self._turns)
+        if self._is_of(agent):
+            self._count_for(None)
+        return False
+
+
+def settle_doubts(agent: Agent) -> None:
+    """Before a wait: the cell's search for deadlocks must count only what is surely the agent's."""
+    for claim in _doubtful(agent):
+        if claim._is_of(agent):
+            claim._count_for(agent.waiter if claim._is_surely_of(agent) else None)
+
+
+def _doubtful(agent: Agent) -> list[Claim]:
+    found = [find() for find in getattr(agent.runner(), _DOUBTFUL, ())]
+    return [claim for claim in found if claim is not None and claim._native.held]
+
+
+def _is_same(known: Agent | None, caller: Agent) -> bool:
+    return known is not None and known.owner in (caller.owner, caller.waiter)
+
+
+class _NotingAsker:
+    def __init__(self, method: Callable[..., Any]) -> None:
+        self._method = method
+        functools.update_wrapper(cast(Any, self), method)
+
+    def __get__(self, lock: Any, kind: object = None) -> Any:
+        if lock is None:
+            return self._method
+        return MethodType(self._method, lock._asked_by(this_agent()))
+
+
+def noting_asker(method: F) -> F:
+    """For a method that helpers run: wait_for(lock.acquire()), to_thread(lock.release).
+
+    The agent that looks the method up is the asker. Nothing else links the helper to it.
+    """
+    return cast(F, _NotingAsker(method))
+
+
+class Use(enum.Enum):
+    HELD = enum.auto()
+    READ = enum.auto()  # the token or the deadline
+    CHANGE = enum.auto()  # needs the very grant, as READ does
+    RELEASE = enum.auto()  # any of several equal grants will do
+
+
+class _Past(NamedTuple):
+    """How an agent's last use of a lock object ended."""
+
+    claim: Any  # the grant that it acquired or released; None: its acquire failed
+    origin: Origin | None = None  # the job that this is true of; None: every job
+    has_released: bool = False
+
+
+C = TypeVar("C", bound=Claim)
+
+
+class Claims(Generic[C]):
+    """The grants that have come through one lock object."""
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+        self._claims: dict[C, None] = {}  # until they are released, or lost and forgotten
+        # By thread, job, task, greenlet or generator.
+        self._pasts: weakref.WeakKeyDictionary[object, _Past] = weakref.WeakKeyDictionary()
+
+    def unreleased(self) -> list[C]:
+        """The oldest first."""
+        return [claim for claim in list(self._claims) if claim._turns and not claim._foreign]
+
+    def own(self, agent: Agent) -> C | None:
+        """The grant that is surely the caller's. A generator's goes before its present agent's."""
+        own = [claim for claim in self.unreleased() if claim._is_surely_of(agent)]
+        inner = [claim for claim in own if claim._encloses_caller()]
+        return (inner or own)[-1] if own else None
+
+    # -- what happens ------------------------------------------------------------------------------
+
+    def on_waiting(self, asker: Agent | None) -> None:
+        """A task may give up on a thread that goes on waiting for it."""
+        if asker is not None and asker.is_task and not self._asked_by(asker):
+            self._note(asker, _Past(None))
+
+    def on_granted(self, claim: C, agent: Agent, asker: Agent | None, origin: Origin) -> None:
+        self._forget_lost(agent, asker)
+        self._claims[claim] = None
+        self._note(agent, _Past(claim, origin))
+        if asker is not None and not self._has_lost_own(asker):
+            self._note(asker, _Past(claim))
+
+    def on_refused(self, agent: Agent, asker: Agent | None) -> None:
+        origin = Origin()
+        self._note(agent, _Past(None, origin))
+        if (generator := origin.generator) is not None:
+            self._pasts[generator] = _Past(None)
+        if asker is not None and not self._asked_by(asker):
+            self._note(asker, _Past(None))
+
+    def on_releasing(self, claim: C) -> None:
+        self._note(this_agent(), _Past(claim, None if claim._native.held else Origin(), True))
+
+    def on_released(self, claim: C) -> None:
+        self._claims.pop(claim, None)
+
+    def _note(self, agent: Agent, past: _Past) -> None:
+        if (runner := agent.runner()) is not None:
+            self._pasts[runner] = past
+
+    def _forget_lost(self, agent: Agent, asker: Agent | None) -> None:
+        """A new grant takes the place of its holder's lost one."""
+        strays = []
+        for claim in _lost(self.unreleased()):
+            if (claim._is_surely_of(agent) or _is_same(claim._asker, asker or agent)
+                    or (asker is not None and asker.is_task and claim._is_of(asker)
+                        and not claim._in_body)
+                    or claim._is_abandoned()):
+                self._claims.pop(claim, None)
+            elif claim._is_loose() or (claim._is_of(agent) and not claim._in_body):
+                strays.append(claim)
+        for claim in strays[:-_MAX_STRAYS]:
+            self._claims.pop(claim, None)
+
+    # -- which one is meant ------------------------------------------------------------------------
+
+    def meant(self, use: Use, asker: Agent | None = None) -> C | None:
+        """The grant that the caller means; it may be over. LockError: that could be another's."""
+        agent = this_agent()
+        if (own := self.own(agent)) is not None:
+            return own
+        if asker is not None and asker.owner != agent.owner:  # the caller is its helper
+            agent, past = asker, self._past_of(asker)
+            if of_job := self._for_helper_of(asker):
+                return self._one_of(of_job, use)
+        else:
+            past = self._past_of_caller(agent)
+            of_job = [claim for claim in self.unreleased() if claim._is_of_job(agent)]
+            # A lost grant stays its owner's, also after this object has forgotten it.
+            if not of_job and past is not None and past.claim and past.claim._is_of_job(agent):
+                of_job = [past.claim]
+        asked = self._asked_by(agent)
+        # A thread may start others for their own sake, so its own failure counts for more.
+        if asked and agent.is_task:
+            return self._one_of(asked, use)
+        if past is not None and past.claim is None:
+            return None
+        if of_job or (asked and not self._has_lost_own(agent)):
+            return self._one_of(of_job or asked, use)
+        return self._anothers(agent, past, use)
+
+    def _for_helper_of(self, asker: Agent) -> list[C]:
+        """The asker may have acquired again since it gave release() away with a grant."""
+        claims = self.unreleased()
+        given = [claim for claim in claims if _is_same(claim._giver, asker)]
+        own = [claim for claim in claims
+               if claim._is_of(asker) or (asker.is_task and _is_same(claim._asker, asker))]
+        return _lost(given) or [claim for claim in own if not claim._in_body] or given or own
+
+    def _anothers(self, agent: Agent, past: _Past | None, use: Use) -> C | None:
+        """The caller has no grant that the library knows of. It may have been given one."""
+        claims = self.unreleased()
+        claims = [it for it in claims if it._native.held or not it._is_abandoned()] or claims
+        if past is not None and not past.claim._turns:
+            # The caller has had a grant. It must not take its successor's for that one.
+            last: C = past.claim
+            was_lost = last._lost_reason is not None
+            is_change = use in (Use.CHANGE, Use.RELEASE)
+            if not claims or ((was_lost or is_change) and all([each._in_body for each in claims])):
+                return last
+            was_own = last._is_of(agent) or _is_same(last._asker, agent)
+            had_helper = last._owner is not None and last._is_loose()
+            if was_lost and (was_own or (had_helper and not all([c._is_loose() for c in claims]))):
+                return self._unclear(use)
+            is_second_release = use is Use.RELEASE and was_own and past.has_released
+            if is_second_release and len(claims) > 1 and not any([c._is_loose() for c in claims]):
+                return last
+        return self._one_of(claims, use) if claims else None
+
+    def _one_of(self, claims: list[C], use: Use) -> C | None:
+        if len(claims) == 1:
+            return claims[0]
+        if use in (Use.READ, Use.CHANGE):
+            return self._unclear(use)
+        lost = _lost(claims)
+        if use is Use.HELD and not lost:
+            return claims[0]
+        # Each release ends one grant, the lost ones first. So never fewer are held than are in use.
+        loose = [claim for claim in claims if claim._is_loose()]
+        if stray := [claim for claim in loose if claim in lost]:
+            return stray[0]
+        free = loose if loose or lost else [claim for claim in claims if not claim._in_body]
+        are_equal = len(free) == 1 or (len({claim._native.mode for claim in free}) == 1
+                                       and not any([claim._is_numbered for claim in free]))
+        return free[0] if are_equal else self._unclear(use)
+
+    def _asked_by(self, agent: Agent) -> list[C]:
+        return [claim for claim in self.unreleased() if _is_same(claim._asker, agent)]
+
+    def _past_of(self, agent: Agent) -> _Past | None:
+        runner = agent.runner()
+        past = None if runner is None else self._pasts.get(runner)
+        return None if past is None or (past.claim and past.claim._foreign) else past
+
+    def _past_of_caller(self, agent: Agent) -> _Past | None:
+        for generator in generators_of_caller():
+            if generator in self._pasts:
+                return self._pasts[generator]
+        past = self._past_of(agent)
+        return past if past is None or past.origin is None or past.origin.is_same_job() else None
+
+    def _has_lost_own(self, agent: Agent) -> bool:
+        past = self._past_of(agent)
+        return (not agent.is_task and past is not None and past.claim is not None
+                and past.claim._lost_reason is not None and past.claim._is_of(agent))
+
+    def _unclear(self, use: Use) -> C | None:
+        if use is Use.HELD:
+            return None
+        raise unclear(self._name)
+
+
+def _lost(claims: list[C]) -> list[C]:
+    return [claim for claim in claims if not claim._native.held and claim._turns]
+
+
+def unclear(name: str) -> LockError:
+    return LockError(
+        f"more than one grant of {name!r} can be meant, and the caller might get "
+        "another's: use release(), held and token of the grant that acquire() returned",
+        code=InvalidArgument.code, lock=name)

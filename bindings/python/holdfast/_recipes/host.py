@@ -1,0 +1,27 @@
+"""What recipes need of the session that makes them."""
+
+from __future__ import annotations
+
+from typing import Any, Protocol
+
+from holdfast import _holdfast
+from holdfast._runtime.connection import Connection
+from holdfast._runtime.keys import Leased
+
+
+class Session(Leased, Protocol):
+    _native: _holdfast.Session
+    _lookouts: dict[str, Any]  # for the turns, by lock
+
+    @property
+    def _cell(self) -> Connection: ...
+
+    @property
+    def _foreign(self) -> bool: ...
+
+    @property
+    def alive(self) -> bool: ...
+
+    def lock(self, name: str) -> object: ...
+
+    def renew(self) -> None: ...
