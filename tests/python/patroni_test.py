@@ -108,6 +108,19 @@ def test_the_leaders_key_ends_when_patronis_loop_hangs(local, tmp_path, name, dr
         assert not one._update_leader()
 
 
+def test_the_keys_outlast_patronis_exit(local, name):
+    program = f"""
+import types, conftest, patroni_test
+one = patroni_test.store(types.SimpleNamespace(endpoints={local.endpoints!r}), {name!r}, "one")
+assert one.touch_member({{}}) and one.attempt_to_acquire_leader()
+"""
+    subprocess.run([sys.executable, "-B", "-c", program], cwd=pathlib.Path(__file__).parent,
+                   timeout=LONG, check=True)
+    two = store(local, name, "two")
+    assert [member.name for member in two.get_cluster().members] == ["one"]
+    assert not two.attempt_to_acquire_leader()
+
+
 def test_each_update_of_a_member_renews_its_lease(local, name):
     one = store(local, name, "one")
     assert one.touch_member({}) and one.attempt_to_acquire_leader()

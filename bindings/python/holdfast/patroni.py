@@ -8,7 +8,7 @@ give Patroni's configuration this section:
 
 Patroni's keys are keys of the cell, without the first "/". The leader's key and the members' keys
 end with the lease of their Patroni. Patroni's loop renews it, so it ends `ttl` seconds after that
-loop has begun to hang. The keys `cacert`, `cert` and `key` name the files for TLS.
+loop has ended or begun to hang. The keys `cacert`, `cert` and `key` name the files for TLS.
 
 With `drop_on_disconnect: true` that lease ends 1.5 s after Patroni has died, and not after `ttl`.
 That is safe only if PostgreSQL stops first. So the option needs `data_dir`, PostgreSQL's data
@@ -20,6 +20,7 @@ directory: a guard process stops a primary there when Patroni dies or loses its 
 
 from __future__ import annotations
 
+import atexit
 import collections
 import contextlib
 import json
@@ -59,6 +60,17 @@ while read -r word; do
 done
 stop
 """
+
+# Kept here, so that no lease is closed because Python frees its store.
+_sessions: set[holdfast.Session] = set()
+
+
+@atexit.register  # after the package's handler, which closes all sessions, and so it runs first
+def _leave_leases_to_expire() -> None:
+    """Patroni deletes the leader's key itself if that is safe. It counts on the rest for `ttl`."""
+    for session in list(_sessions):
+        with contextlib.suppress(holdfast.Error):  # it is over, or a forked child exits
+            session._detach()
 
 
 class HoldfastError(DCSError):  # type: ignore[misc]
@@ -211,6 +223,8 @@ class Holdfast(dcs.AbstractDCS):  # type: ignore[misc]
                 new = self._cell.session(self._ttl, reason=f"Patroni member {self._name}",
                                          on_lost=self._on_lost, renew=self._guard is not None,
                                          drop_on_disconnect=self._guard is not None)
+                _sessions.difference_update([old for old in list(_sessions) if not old.alive])
+                _sessions.add(new)
                 if self._session is not None:
                     self._retired.append(self._session)
                 self._session, self._session_is_outdated = new, False
