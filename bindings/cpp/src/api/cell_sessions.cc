@@ -11,6 +11,8 @@ namespace {
 
 // A wait with a shorter timeout gives the cell this long to open its session.
 constexpr base::Duration kLeastTimeToOpen = base::Duration::from_ms(1000);
+// Between two attempts to open one. An attempt may fail at once, as when two cells answer.
+constexpr base::Duration kPauseBeforeOpening = base::Duration::from_ms(100);
 
 Failure wait_cancelled() {
   return {Code::cancelled, "the wait was cancelled"};
@@ -77,7 +79,6 @@ void CellSessions::on_opened(uint64_t ttl_ms, const client::Opened& opened) {
   for (Parked& each : before.parked) provide(ttl_ms, each.wait, std::move(each.then));
 }
 
-// Both codes of an outage come after a time of waiting, so the next attempt needs no pause.
 void CellSessions::on_failed(uint64_t ttl_ms, const Failure& failure) {
   const bool is_outage = failure.code == Code::unavailable || failure.code == Code::timeout;
   Slot& slot = slots_.at(ttl_ms);
@@ -91,7 +92,10 @@ void CellSessions::on_failed(uint64_t ttl_ms, const Failure& failure) {
     if (stays && !is_patient) fail_at(end, each.wait, failure);
     (stays ? slot.parked : failed).push_back(std::move(each));
   }
-  open(ttl_ms);
+  cell_.engine->call_at(rpc::boottime_now() + kPauseBeforeOpening,
+                        [weak = cell_.weak_from_this(), ttl_ms] {
+                          if (const auto cell = weak.lock()) cell->sessions.open(ttl_ms);
+                        });
   for (const Parked& each : failed) each.then(nullptr, &failure);
 }
 

@@ -179,6 +179,7 @@ void Engine::post_when_settled(std::function<void()> settled) {
 void Engine::shut_down() {
   stopping_ = true;
   with_core([](Core& core, Instant now, Effects& fx) { core.shut_down(now, fx); });
+  for (const auto& [at, alarm] : std::exchange(alarms_, {})) alarm();
 }
 
 void Engine::stop() {

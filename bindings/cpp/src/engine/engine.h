@@ -83,7 +83,7 @@ class Engine {
   Core& core() { return core_; }
   bool stopping() const { return stopping_; }                 // no further calls
   void watch_session(SessionId session, OnSession on_event);  // until it is lost or closed
-  // Calls `alarm` at that instant, unless the engine ends before.
+  // Calls `alarm` at that instant, or when the engine begins to stop.
   void call_at(base::Instant at, std::function<void()> alarm);
 
  private:
