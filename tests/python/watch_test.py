@@ -1,5 +1,6 @@
 """Watches and the history: every event once and in order, whoever leads."""
 
+import contextlib
 import datetime
 import gc
 import os
@@ -47,22 +48,24 @@ def test_two_watches_of_one_name_each_hear_everything(cell, session, name):
 def test_a_watcher_hears_that_the_history_was_trimmed_as_root(tmp_path):
     with (small_disk(tmp_path / "1", "96m"), Cell(nodes=1, directory=tmp_path) as daemons,
           holdfast.connect(daemons.endpoints, timeout=60) as cell):
-        revisions = []
-        for _ in range(4):  # more than an eighth of the disk, in parts that the node has room for
-            revisions += [cell.put("large", bytes(60_000)).revision for _ in range(60)]
-            daemons.wait_recorded()
+        def put():
+            # Until it has recorded a large write, the node assumes the worst of their size.
+            with contextlib.suppress(holdfast.ResourceExhausted):
+                return cell.put("large", bytes(60_000)).revision
+
+        revisions = [wait_for(put, "room", 60) for _ in range(230)]  # over an eighth of the disk
+        daemons.wait_recorded()
         fill(tmp_path / "1" / "filler", leave=5_000_000)
-        daemons.wait_logged(1, "nothing can be added")
+        wait_for(lambda: "nearly full" in daemons.lockctl("status").stdout, "the node notices")
         cell.delete("large")  # the node trims its history when it writes
-
-        def refusal():
-            try:
-                with cell.watch("large", from_revision=revisions[0]) as watch:
-                    next(watch)
-            except holdfast.Compacted as gone:
-                return gone
-
-        oldest = wait_for(refusal, "the first event is gone", 60, 0.2).oldest
+        daemons.wait_recorded()
+        (tmp_path / "1" / "filler").unlink()
+        daemons.stop(1)  # it has the latest events in memory too
+        daemons.start(1)
+        with cell.watch("large", from_revision=revisions[0]) as watch:
+            with pytest.raises(holdfast.Compacted) as gone:
+                watch.next(60)
+        oldest = gone.value.oldest
         with cell.watch("large", from_revision=oldest) as watch:
             assert revisions[0] < next(watch).revision == oldest
 

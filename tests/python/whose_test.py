@@ -74,6 +74,14 @@ def test_a_thread_without_a_grant_is_told_that_several_can_be_meant(session, thr
     assert all(grant.held for grant in grants) and repr(lock).endswith(" held>")
 
 
+def test_of_several_grants_that_its_helpers_got_a_caller_means_the_newest(session, threads, name):
+    lock = session.semaphore(name, 2)
+    for grant in reversed([threads(lock.acquire).result(LONG) for _ in range(2)]):
+        assert lock.token == grant.token
+        lock.release()
+        assert not grant.held
+
+
 def test_a_bystander_sees_two_readers_and_ends_neither_body(session, threads, name):
     lock = session.shared_lock(name)
     grants = [threads(lock.__enter__).result(LONG) for _ in range(2)]

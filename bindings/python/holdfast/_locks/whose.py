@@ -249,6 +249,9 @@ class Claims(Generic[C]):
             if not of_job and past is not None and past.claim and past.claim._is_of_job(agent):
                 of_job = [past.claim]
         asked = self._asked_by(agent)
+        are_alike = not _lost(asked) and not any([claim._is_numbered for claim in asked])
+        if are_alike and use is not Use.CHANGE:
+            asked = asked[-1:]  # all are the caller's, and nothing tells them apart
         # A thread may start others for their own sake, so its own failure counts for more.
         if asked and agent.is_task:
             return self._one_of(asked, use)
