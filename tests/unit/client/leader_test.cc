@@ -135,6 +135,17 @@ TEST_CASE("client: a leader that falls silent is left for the one that the other
   CHECK(s.count<locks::Acquire>() == 1);
 }
 
+TEST_CASE("client: a silent leader is left although each call gives up before it is doubted") {
+  Script s({"a:1", "b:1", "c:1"}, 100);
+  read(s);
+  s.settle_on("a:1");
+  s.advance(650);
+  REQUIRE(s.completed(1));
+  s.with([&](Effects& fx) { s.core.read(2, DescribeRequest{"l"}, s.now, fx); });
+  s.answer_status("b:1", 2, "a:1");
+  CHECK(s.address_of(s.find<DescribeRequest>().connection) == "b:1");
+}
+
 TEST_CASE("client: the connection to a new leader that only others hear is made anew") {
   // Why: it may have died without a word long ago; with short leases there is no time to wait until
   // that is certain.

@@ -277,6 +277,7 @@ void Router::follow(uint32_t node, Instant now) {
   leader_ = node;
   doubted_ = kNoNode;
   members_known_ = false;
+  sent_since_heard_ = false;
   seeking_ = false;
   last_heard_ = now;
   check_at_ = kNever;
@@ -299,10 +300,13 @@ void Router::on_sent(Duration patience, Instant now) {
   patience_ = std::min(patience_, patience);
   if (leader() == 0) return;
   check_at_ = std::min(check_at_, now + patience);
-  sent_since_check_ = true;
+  sent_since_check_ = sent_since_heard_ = true;
 }
 
+// A call that ran out of time is still a reason to ask. Otherwise a client whose timeouts are
+// shorter than its patience would stay with a stopped leader for ever.
 void Router::on_idle() {
+  if (sent_since_heard_) return;
   check_at_ = kNever;
   patience_ = kPatience;
 }
@@ -329,6 +333,7 @@ void Router::on_progress(ConnectionId connection, Instant now) {
 
 // The answer to a ping may be far behind what has arrived.
 void Router::hear_leader(Instant now) {
+  sent_since_heard_ = false;
   last_heard_ = now;
   if (std::exchange(ping_until_, kNever) != kNever) check_at_ = now + patience_;
 }
@@ -353,7 +358,8 @@ void Router::ask_leader() {
 }
 
 void Router::check_leader(const Load& load, Instant now) {
-  if (!load.ordinary && (!load.queued || HF_MUTANT(silence_of_queue_unnoticed))) return on_idle();
+  const bool is_queued = load.queued && !HF_MUTANT(silence_of_queue_unnoticed);
+  if (!load.ordinary && !is_queued && !sent_since_heard_) return on_idle();
   Duration patience = load.ordinary || sent_since_check_ ? patience_ : kQueuedPatience;
   if (last_heard_ + patience > now) {
     check_at_ = last_heard_ + patience;

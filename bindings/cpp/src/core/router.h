@@ -224,6 +224,7 @@ class Router {
   base::Instant ping_until_ = base::kNever;  // kNever: not asked
   base::Duration patience_ = kPatience;      // the least of what was sent since the last check
   bool sent_since_check_ = false;
+  bool sent_since_heard_ = false;
 };
 
 }  // namespace holdfast::client
