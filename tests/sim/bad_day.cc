@@ -13,7 +13,7 @@ class BadDay {
   void draw() {
     switch (random_.below(16)) {
       case 0:
-      case 1: return slow_disks();
+      case 1: return random_.chance(0.7) ? slow_disks() : failover_beside_laggard();
       case 2: return needed_disk_is_slow();
       case 3: return storage_stalls();
       case 4: return leaders_disk_hangs();
@@ -55,7 +55,10 @@ class BadDay {
     o_.most_gap_ms = 3'000;
     leader_ = between(0, nodes - 1);
     faults_.clear();
-    if (nodes > 1) faults_.push_back({FaultKind::kTransfer, kCalmStartMs, 0, node(0)});
+    // The operator asks a follower now and then, so one request isn't enough.
+    for (int64_t at = 1'000; at < kCalmStartMs && nodes > 1; at += 100) {
+      faults_.push_back({FaultKind::kTransfer, at, 0, node(0)});
+    }
   }
 
   // It lasts until the end.
@@ -91,7 +94,7 @@ class BadDay {
     slow_down(node(0), ms);
   }
 
-  // The leader's disk may stop a moment before the others, or go on a moment after them.
+  // The leader's disk may stop a moment before the others.
   void storage_stalls() {
     const int64_t ms = between(5'000, 90'000);
     begin(any_size(), ms + 3'000);
@@ -127,16 +130,28 @@ class BadDay {
     add(random_.chance(0.7) ? FaultKind::kCrash : FaultKind::kPause, node(0), 0, between(0, 4'000));
   }
 
+  // A follower returns just before the leader dies, and would need longer than a TTL to catch up.
+  void failover_beside_laggard() {
+    begin(3, 35'000);
+    o_.bulk_writes = 1;
+    o_.most_gap_ms = 20'000;
+    add(FaultKind::kNarrow, 0, 250);
+    faults_.push_back({FaultKind::kCrash, kBeginsMs, 15'000, node(1)});
+    add(FaultKind::kCrash, node(0), 0, 15'000 + between(200, 1'000));
+  }
+
   // The election outlasts every short lease, but it must end.
   void election_on_slow_disks() {
-    const int64_t most_ms = between(1'500, 10'000);
+    const bool are_alike = random_.chance(0.5);
+    const int64_t most_ms = between(are_alike ? 7'000 : 1'500, 10'000);
     begin(three_or_five(), 10'000 + 14 * most_ms);
     o_.holders = 0;
-    for (int64_t rank = 0; rank < o_.nodes; ++rank) {
+    if (are_alike) slow_down(kEverybody, most_ms);
+    for (int64_t rank = 0; rank < o_.nodes && !are_alike; ++rank) {
       if (random_.chance(0.7)) slow_down(node(rank), between(most_ms / 2, most_ms));
     }
     o_.most_gap_ms *= 2;
-    const int64_t down_ms = random_.chance(0.5) ? 50 : o_.run_ms;
+    const int64_t down_ms = random_.chance(0.7) ? between(50, 2 * most_ms) : o_.run_ms;
     faults_.push_back({FaultKind::kCrash, kBeginsMs + between(0, 2'000), down_ms, node(0)});
   }
 

@@ -14,6 +14,8 @@ namespace {
 // this many election timeouts if that is longer.
 constexpr auto kLongestPatience = base::Duration::from_ms(8'000);
 constexpr int64_t kPatientElections = 4;
+// The voters probe within two election timeouts after a candidate has fallen silent.
+constexpr int64_t kMakeWayElections = 3;
 
 }  // namespace
 
@@ -73,6 +75,7 @@ void ElectionTimer::on_probe_sent(base::Instant now) {
 
 void ElectionTimer::on_ballot_started(base::Instant now) {
   ballot_started_at_ = now;
+  make_way_at_ = base::kNever;
   deadline_ = now + patience_;
 }
 
@@ -109,6 +112,21 @@ void ElectionTimer::on_election_won(base::Instant now) {
   if (!HF_MUTANT(first_round_hurried)) first_round_until_ = now + std::min(took, patience_) * 2;
   // Otherwise this leader needs its patience again, after the next membership change.
   if (took < election_) on_leader_found();
+}
+
+void ElectionTimer::on_leader_found() {
+  patience_ = election_;
+  has_made_way_ = false;
+}
+
+void ElectionTimer::on_candidate_lags(base::Instant now) {
+  if (has_made_way_ || HF_MUTANT(laggard_holds_up_election)) return;
+  make_way_at_ = std::min(make_way_at_, now + std::min(patience_, election_ * kMakeWayElections));
+}
+
+void ElectionTimer::make_way(base::Instant now) {
+  has_made_way_ = true;
+  postpone_to(now + election_ * kMakeWayElections + patience_);
 }
 
 // Messages that arrived during the pause are still unread, so the silence proves nothing yet. Only

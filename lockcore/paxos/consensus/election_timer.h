@@ -43,7 +43,13 @@ class ElectionTimer {
   void on_ballot_timed_out();
   void on_outbid();  // after restart()
   void on_election_won(base::Instant now);
-  void on_leader_found() { patience_ = election_; }
+  void on_leader_found();
+
+  // A candidate that has much to fetch makes way for a voter that has it. It does so once for each
+  // election, because that voter may be unable to lead.
+  void on_candidate_lags(base::Instant now);
+  bool should_make_way(base::Instant now) const { return now >= make_way_at_; }
+  void make_way(base::Instant now);
 
   // A long message is on its way, so silence proves nothing before `until` (members/slow_link.h).
   void on_slow_link(base::Instant until) { slow_until_ = until; }
@@ -68,6 +74,8 @@ class ElectionTimer {
   base::Instant first_round_until_;
   base::Instant slow_until_;
   base::Instant paused_until_;
+  base::Instant make_way_at_ = base::kNever;
+  bool has_made_way_ = false;
   uint32_t failed_probes_ = 0;  // since the last leader
 };
 

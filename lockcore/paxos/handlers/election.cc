@@ -78,6 +78,7 @@ void try_to_lead(ReplicaState& s, Phase1& phase1, Effects& fx) {
   if (furthest->chosen_upto > chosen_upto && !HF_MUTANT(chosen_not_fetched)) {
     // P3: the promise left out the chosen slots, so they are fetched.
     if (furthest->first_retained <= chosen_upto.next()) {
+      s.timer.on_candidate_lags(s.now);
       return s.catch_up.fetch_from(furthest->from, furthest->chosen_upto);
     }
     // P6: the voter has trimmed them. They are chosen, so nothing may be proposed there.
@@ -165,6 +166,10 @@ void on_written(ReplicaState& s, Effects& fx) {
 void on_tick(ReplicaState& s, Effects& fx) {
   if (s.roles.is(Role::kLeader)) return;
   start_from_handover(s, fx);
+  if (s.roles.is(Role::kCandidate) && s.timer.should_make_way(s.now)) {
+    s.roles.step_down("", s.now, fx);
+    s.timer.make_way(s.now);
+  }
   if (s.now >= s.timer.deadline()) return on_timeout(s, fx);
   if (Phase1* phase1 = s.roles.candidate()) phase1->on_tick(s.members, s.now, fx);
 }

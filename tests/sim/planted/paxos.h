@@ -92,6 +92,7 @@ constexpr std::array kOfBadDays = std::to_array<Mutant>({
     {"heartbeat_behind_bulk", "G11", 1600, "a heartbeat waits behind all that a link has queued"},
     {"slow_promise_unannounced", "P7", 1600, "a candidate gives up while voters write promises"},
     {"slow_candidates_duel", "P7", 1600, "candidates with slow disks outbid each other for ever"},
+    {"laggard_holds_up_election", "P7", 1600, "the cell waits while its candidate catches up"},
     {"round_trip_unheeded", "P7", 1600, "a candidate gives up before a round trip is over"},
     {"renewed_after_checkpoint", "L5", 1600, "the renewal of a long lease needs the disks"},
 });
