@@ -134,6 +134,7 @@ class BadDay {
   void failover_beside_laggard() {
     begin(3, 35'000);
     o_.bulk_writes = 1;
+    o_.message_bytes = 64 * 1024;  // on a real link, votes pass a long FetchReply
     o_.most_gap_ms = 20'000;
     add(FaultKind::kNarrow, 0, 250);
     faults_.push_back({FaultKind::kCrash, kBeginsMs, 15'000, node(1)});
