@@ -7,6 +7,7 @@
 #include <sys/timerfd.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <optional>
 #include <system_error>
 #include <utility>
@@ -28,18 +29,19 @@ namespace {
 // out meanwhile is told lost right after waking up.
 class BoottimeTimer {
  public:
-  BoottimeTimer(uv_loop_t& loop, std::function<void()> on_time)
-      : on_time_(std::move(on_time)), watcher_(loop, fd_, [this](int, int) { on_readable(); }) {
+  explicit BoottimeTimer(uv_loop_t& loop)
+      : watcher_(loop, fd_, [this](int, int) { on_readable(); }) {
     watcher_.watch(UV_READABLE);
   }
 
   // An earlier instant stays, so that the many calls that end before their timeouts cost no system
-  // call.
+  // call. But once after each firing it is put off: an idle client's answered renewal wakes nobody.
   void arm(Instant at) {
-    if (at >= armed_) return;
+    if (at == armed_ || (at > armed_ && !std::exchange(may_put_off_, false))) return;
     armed_ = at;
     rpc::arm_timerfd(fd_, at);
   }
+  bool take_firing() { return std::exchange(has_fired_, false); }
 
  private:
   static int create() {
@@ -54,20 +56,21 @@ class BoottimeTimer {
     // It may be early. Then the engine arms it anew, unless nothing waits for that instant any
     // more.
     armed_ = base::kNever;
-    on_time_();
+    has_fired_ = may_put_off_ = true;
   }
 
-  const std::function<void()> on_time_;
   const kj::AutoCloseFd fd_{create()};
   rpc::FdWatcher watcher_;
   Instant armed_ = base::kNever;
+  bool has_fired_ = false;
+  bool may_put_off_ = false;
 };
 
 }  // namespace
 
 struct Engine::Outside {
-  Outside(rpc::EventLoop& loop, const LinkSetup& links, std::function<void()> on_time)
-      : transport(loop.port(), links), timer(loop.uv(), std::move(on_time)) {}
+  Outside(rpc::EventLoop& loop, const LinkSetup& links)
+      : transport(loop.port(), links), timer(loop.uv()) {}
 
   kj::PromiseFulfillerPair<void> finished = kj::newPromiseAndFulfiller<void>();
   Transport transport;
@@ -125,7 +128,7 @@ void Engine::thread_main() {
 void Engine::serve() {
   std::optional<RoomForLoop> room(std::in_place);
   rpc::EventLoop loop;
-  Outside outside(loop, links_, [this] { on_time(); });
+  Outside outside(loop, links_);
   room.reset();
   const ClosedInChild inherited(descriptors_of(loop.uv()));
   outside_ = &outside;
@@ -215,8 +218,12 @@ void Engine::retire(std::unique_ptr<Engine> engine) {
 
 bool Engine::end_turn() {
   outside_->transport.note_progress();
-  if (!outside_->transport.has_events()) return false;
+  const bool has_fired = outside_->timer.take_firing();
+  if (!outside_->transport.has_events() && !has_fired) return false;
+  // Answers first: a thread that was kept from running must not take its own delay for the leader's
+  // silence. On a crowded machine its questions would delay all other clients further.
   take_events();
+  if (has_fired) on_time();
   return true;
 }
 
@@ -251,12 +258,19 @@ void Engine::on_time() noexcept {
   while (!alarms_.empty() && alarms_.begin()->first <= rpc::boottime_now()) {
     alarms_.extract(alarms_.begin()).mapped()();
   }
-  if (!alarms_.empty()) outside_->timer.arm(alarms_.begin()->first);
+  arm_timer();
+}
+
+// Always for the earliest of all, since the timer may be put off.
+void Engine::arm_timer() {
+  if (outside_ == nullptr) return;
+  const Instant alarm = alarms_.empty() ? base::kNever : alarms_.begin()->first;
+  outside_->timer.arm(std::min(core_.next_timer(), alarm));
 }
 
 void Engine::call_at(Instant at, std::function<void()> alarm) {
   alarms_.emplace(at, std::move(alarm));
-  outside_->timer.arm(at);
+  arm_timer();
 }
 
 void Engine::carry_out() {
@@ -272,7 +286,7 @@ void Engine::carry_out() {
     deliveries_.emplace_back(std::move(completion));
   }
   if (effects_.shut_down) outside_->finished.fulfiller->fulfill();
-  if (outside_ != nullptr) outside_->timer.arm(core_.next_timer());
+  arm_timer();
   deliver();
   if (settled_ && !stopping_ && !core_.owes()) std::exchange(settled_, nullptr)();
 }

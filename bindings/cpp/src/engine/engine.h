@@ -95,6 +95,7 @@ class Engine {
   void serve();
   bool end_turn();
   void take_events();
+  void arm_timer();
   void on_time() noexcept;
   void carry_out();
   void deliver() noexcept;  // what a callback throws has nowhere to go
