@@ -9,12 +9,16 @@ namespace holdfast::client {
 
 namespace {
 
-// S5: it was made from the old cell's data, leads, and has taken a member's place. A test restore
-// at other addresses is no heir.
+// S5: it was made from the old cell's data, and leads.
+bool descends_from(const ShownCell& cell, const ShownCell& old) {
+  return base::are_kin(base::CellId{cell.id}, base::CellId{old.id}) && cell.has_leader &&
+         cell.revision > old.revision;
+}
+
+// It has also taken a member's place. A test restore at other addresses is no heir.
 bool is_heir(const ShownCell& cell, const ShownCell& old) {
   const auto took_place = [&old](const Member& member) { return old.lists(member.address); };
-  return base::are_kin(base::CellId{cell.id}, base::CellId{old.id}) && cell.has_leader &&
-         cell.revision > old.revision && std::ranges::any_of(cell.members, took_place);
+  return descends_from(cell, old) && std::ranges::any_of(cell.members, took_place);
 }
 
 // A cell that has changed its members, or that was made from another one (S5), may have left dead
@@ -29,12 +33,14 @@ std::string shown_text(const KnownNode& node) {
   return "cell " + cell_text(node.cell.id) + " at " + node.address;
 }
 
-const KnownNode* find_rival(const CellChoice& choice, const ShownCell& cell) {
+const KnownNode* find_rival(const CellChoice& choice, const ShownCell& cell, bool has_most) {
   for (size_t i = 0; i < choice.nodes.size(); ++i) {
     const KnownNode& node = choice.nodes[i];
     if (!node.is_shown() || node.cell.id == 0 || node.cell.id == cell.id) continue;
     const bool matters = i < choice.given || (choice.has_leases && node.cell.id == choice.own.id);
-    if (matters && !is_heir(cell, node.cell)) return &node;
+    // An old node that has come back may know the members by addresses of long ago.
+    const bool is_left_over = has_most && !node.cell.has_leader && descends_from(cell, node.cell);
+    if (matters && !is_left_over && !is_heir(cell, node.cell)) return &node;
   }
   return nullptr;
 }
@@ -51,14 +57,6 @@ CellChoice::Verdict CellChoice::judge(const KnownNode& candidate, base::Instant 
   const ShownCell& cell = candidate.cell;
   if (cell.id == 0 || cell.id == own.id || is_heir(cell, own)) return {};
   if (own.id != 0 && HF_MUTANT(moves_to_stray_cell)) return {};
-  if (const KnownNode* rival = find_rival(*this, cell)) {
-    return {
-        "the endpoints show two cells, which would grant the same locks: " + shown_text(candidate) +
-            ", and " + shown_text(*rival) + "; stop the wrong one, or take it out of the endpoints",
-        /*is_conflict=*/true};
-  }
-  if (HF_MUTANT(first_cell_is_taken)) return {};
-
   const auto belongs = [&cell](const KnownNode& node) {
     return node.is_shown() ? node.cell.id == cell.id : cell.lists(node.address);
   };
@@ -66,6 +64,14 @@ CellChoice::Verdict CellChoice::judge(const KnownNode& candidate, base::Instant 
     return static_cast<size_t>(std::ranges::count_if(nodes.first(given), test)) * 2 > given;
   };
   const bool has_most = most_endpoints(belongs);
+  if (const KnownNode* rival = find_rival(*this, cell, has_most)) {
+    return {
+        "the endpoints show two cells, which would grant the same locks: " + shown_text(candidate) +
+            ", and " + shown_text(*rival) + "; stop the wrong one, or take it out of the endpoints",
+        /*is_conflict=*/true};
+  }
+  if (HF_MUTANT(first_cell_is_taken)) return {};
+
   // They may be the majority of a cell that is stopped or overloaded, and has holders.
   const bool are_most_mute =
       most_endpoints([](const KnownNode& node) { return node.was_mute && !node.is_shown(); });

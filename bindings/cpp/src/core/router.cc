@@ -358,8 +358,11 @@ void Router::ask_leader() {
 }
 
 void Router::check_leader(const Load& load, Instant now) {
-  const bool is_queued = load.queued && !HF_MUTANT(silence_of_queue_unnoticed);
-  if (!load.ordinary && !is_queued && !sent_since_heard_) return on_idle();
+  if (!load.ordinary && load.queued && HF_MUTANT(silence_of_queue_unnoticed)) {
+    check_at_ = kNever;
+    return;
+  }
+  if (!load.ordinary && !load.queued && !sent_since_heard_) return on_idle();
   Duration patience = load.ordinary || sent_since_check_ ? patience_ : kQueuedPatience;
   if (last_heard_ + patience > now) {
     check_at_ = last_heard_ + patience;
