@@ -37,7 +37,7 @@ constexpr std::array kOfTheLibrary = std::to_array<Mutant>({
     // -- thin links and slow disks
     {"arriving_bytes_unheard", "G11", 1600, "a leader is silent until its whole answer has come"},
     {"upload_gets_no_time", "G11", 1600, "a leader must answer before the request has arrived"},
-    {"patience_never_grows", "G11", 3200, "each new connection is given up as soon as the last"},
+    {"hang_ups_stay_hasty", "G11", 3200, "each new connection is given up as soon as the last"},
     {"renewals_behind_bulk", "G11", 1600, "renewals have no connection of their own"},
     {"last_bytes_hide_failover", "G11", 3200, "a stopped leader counts while its bytes arrive"},
     {"late_open_is_not_renewed", "G11", 1600, "a lease that slow disks open late is given up"},

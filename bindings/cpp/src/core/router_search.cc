@@ -38,7 +38,7 @@ void Router::round(Instant now, Effects& fx) {
       connect(i, now, fx);
     } else if (hang_up_at(i) <= now) {
       const bool is_up = node.state == Node::State::kUp;
-      if (is_up && !HF_MUTANT(patience_never_grows)) node.patience.on_hang_up(now);
+      if (is_up && !HF_MUTANT(hang_ups_stay_hasty)) node.patience.on_hang_up(now);
       hang_up(node, is_up ? "does not answer" : "connecting timed out", now, fx);
       node.was_silent = true;
       node.was_mute = is_up;
