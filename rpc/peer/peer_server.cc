@@ -78,7 +78,6 @@ PeerServer::~PeerServer() noexcept(false) {
 kj::Promise<void> PeerServer::peer(Context context, std::shared_ptr<ConnectionHandle> connection) {
   const auto hello = read_hello(context.getParams().getHello());
   KJ_REQUIRE(hello.has_value() && hello->node, "this is not a hello");
-  KJ_REQUIRE(connection->network() != nullptr, "this connection can't be a link");
   const PeerServerEvents& events = state_->events;
   const Proof& proof = connection->proof();
   auto results = context.getResults();
@@ -97,6 +96,7 @@ kj::Promise<void> PeerServer::peer(Context context, std::shared_ptr<ConnectionHa
     fill_refusal(*refusal, results.initRefusal());
     return kj::READY_NOW;
   }
+  KJ_REQUIRE(connection->network() != nullptr, "this connection can't be a link");
   if (events.on_linked) events.on_linked(proof, hello->node);
   const TlsMode tls = read_tls_mode(context.getParams().getHello().getTls());
   const auto link = std::make_shared<Link>(state_, hello->node, tls, connection);
