@@ -35,6 +35,7 @@ class Stage {
       case 14:
       case 15:
       case 16: return draw_bad_day(plan_, random_);
+      case 17: return random_.chance(0.3) ? two_leaders_of_one_round() : void();
       default: return;
     }
   }
@@ -88,6 +89,27 @@ class Stage {
       add({FaultKind::kCrash, dies_at, 1'000, leader});
       add({FaultKind::kNoneOf, dies_at, 500, other, lags, kind_of(paxos::Probe{})});
     }
+  }
+
+  // Nodes 1 and 2 win the same round, one after the other, and only node 2's value is chosen. Node
+  // 3 forgets that it is, and then has to pick between the two.
+  void two_leaders_of_one_round() {
+    clear(3, 5'000);
+    o_.clients = 2;
+    o_.record_ms = 5'000;
+    const Targets rivals = node(1) | node(2);
+    add({FaultKind::kTransfer, 1'000, 0, node(3)});
+    add({FaultKind::kNoneOf, 2'500, 1'500, node(3), rivals, kind_of(paxos::Accept{})});
+    add({FaultKind::kNoneOf, 2'500, 1'500, node(3), rivals, kind_of(paxos::Heartbeat{})});
+    add({FaultKind::kNoneOf, 2'500, 2'000, node(3), rivals, kind_of(paxos::Probe{})});
+    add({FaultKind::kPartition, 2'500, 2'000, node(1), node(2)});
+    add({FaultKind::kNoneOf, 2'500, 2'000, node(1), node(3), kind_of(paxos::Accept{})});
+    add({FaultKind::kNoneOf, 2'500, 2'000, node(3), node(1), kind_of(paxos::FetchReply{})});
+    add({FaultKind::kStall, 2'600, 1'500, node(1)});
+    add({FaultKind::kStall, 2'600, 1'700, node(2)});
+    add({FaultKind::kNoneOf, 4'000, 2'500, node(1), node(3), kind_of(paxos::Probe{})});
+    add({FaultKind::kCrash, 4'500, 2'000, node(2)});
+    add({FaultKind::kCrash, 4'500, 10, node(3)});
   }
 
   // The log turns over several times while one snapshot is taken in.

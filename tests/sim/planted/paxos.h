@@ -18,7 +18,7 @@ constexpr std::array kOfPaxos = std::to_array<Mutant>({
     {"own_vote_before_durable", "P2", 50, "the leader counts its own vote before its write ends"},
     {"phase1_asks_too_far", "P3", 400, "phase 1 leaves out the first slot not known chosen"},
     {"lowest_ballot_wins", "P3", 400, "of the answers' values the lowest ballot's is proposed"},
-    {"rounds_without_node", "P3", 8000, "of two values of the same round the lower node's may win"},
+    {"rounds_without_node", "P3", 1600, "of two values of the same round the lower node's may win"},
     {"no_op_over_value", "P3", 400, "a no-op is proposed where another node accepted a value"},
     {"own_rows_forgotten", "P3", 400, "the new leader doesn't count what it accepted itself"},
     {"own_tail_forgotten", "P3", 400, "a leader forgets what it alone accepted at the end"},
