@@ -164,7 +164,8 @@ void Holders::start() {
   for (int64_t i = 0; i < options_.holders; ++i) {
     LibraryProcess& program = begin_program();
     // The first one's lease is long enough for checkpoints (L5).
-    const int64_t ttl_ms = i == 0 ? base::kMinCheckpointTtlMs : base::kDefaultLeaseTtlMs;
+    const auto ttl_ms =
+        static_cast<int64_t>(i == 0 ? base::kMinCheckpointTtlMs : base::kDefaultLeaseTtlMs);
     // Their renewals are spread out, so that a fault meets one at its worst moment.
     hold(program, ttl_ms, i * 900);
   }
