@@ -203,6 +203,15 @@ std::unique_ptr<Life> Afterlife::make_heir(const Legacy& legacy) {
   Faults faults = draw_faults(options);
   if (random_.chance(0.5)) add_stranger(beginning, faults);
   if (options_.survivors != 0) beginning.survivors = survivors(options);
+  // A client rightly stays with an old node if the new cell has none of its members' addresses.
+  const auto is_succeeded = [&](const base::Config& known) {
+    return std::ranges::any_of(known.members, [&](const base::Member& member) {
+      return options.founds(member.id) && member.address == first_address(member.id);
+    });
+  };
+  for (const auto& [id, stranger] : beginning.strangers) {
+    if (!is_succeeded(stranger.disk->last_config())) beginning.survivors.clear();
+  }
   return std::make_unique<Life>(world_, options, std::move(faults), &beginning);
 }
 

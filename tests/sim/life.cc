@@ -4,12 +4,16 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "tests/sim/beginning.h"
 #include "tests/sim/last_wait.h"
 #include "tests/sim/run.h"
 
 namespace holdfast::sim {
+
+// A node that has caught up records within this time.
+constexpr int64_t kToRecordNs = 10'000 * kMs;
 
 Life::Life(World& world, const Options& options, Faults faults, Beginning* beginning)
     : world_(world),
@@ -36,6 +40,8 @@ void Life::run() {
   bool is_calm = false;
   int64_t end = begins_at_ + (kCalmStartMs + options_.run_ms + options_.quiet_ms) * kMs;
   base::ConfigVersion members;
+  base::Slot slowest;
+  const int64_t latest_end = end + options_.quiet_ms * kMs;
   while (unsettled && !world_.failed() && world_.now() < end) {
     world_.run_until(world_.now() + 500 * kMs);
     // Programs hear of the last change with a renewal, and their time for that begins with it.
@@ -43,6 +49,9 @@ void Life::run() {
       members = cluster_.config().version;
       end = std::max(end, world_.now() + options_.ttl_ms * kMs);
     }
+    // With tiny messages on slow links, a node needs longer to fetch the whole log.
+    const base::Slot before = std::exchange(slowest, slowest_member());
+    if (slowest > before) end = std::max(end, std::min(world_.now() + kToRecordNs, latest_end));
     unsettled = workload_.unsettled();
     if (injector_.is_somebody_gone()) {
       if (unsettled && cluster_.has_quorum()) continue;
@@ -62,6 +71,18 @@ void Life::run() {
   }
   if (!world_.failed() && options_.last_crash != 0) outlive_leader();
   if (!world_.failed()) cluster_.look_at_all();
+}
+
+// The least slot that a running member has applied, if another one is ahead. Else 0.
+base::Slot Life::slowest_member() {
+  std::vector<base::Slot> applied;
+  for (const auto& machine : cluster_.machines()) {
+    if (!machine->up() || cluster_.config().find(machine->id()) == nullptr) continue;
+    applied.push_back(machine->node()->table().meta().applied);
+  }
+  if (applied.empty()) return {};
+  const auto [least, most] = std::ranges::minmax(applied);
+  return least < most ? least : base::Slot{};
 }
 
 // P7: a majority that is up and connected keeps a leader, whatever timers its nodes have.

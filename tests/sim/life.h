@@ -27,6 +27,7 @@ class Life {
   Workload& workload() { return workload_; }
 
  private:
+  base::Slot slowest_member();
   void check_steady();
   void outlive_leader();
 
