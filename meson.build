@@ -114,7 +114,7 @@ doc_dir = get_option('datadir') / 'doc/holdfast'
 root_inc = include_directories('.')
 
 subdir('lockcore')
-subdir('rpc/infos')
+subdir('rpc/results')
 subdir('bindings/cpp/src')
 subdir('rpc')
 if with_programs

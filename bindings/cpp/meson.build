@@ -17,10 +17,8 @@ holdfast_lib = library('holdfast', library_sources,
   version: '1.0.0', install: true,
   override_options: together)
 holdfast_dep = declare_dependency(link_with: holdfast_lib, include_directories: client_inc)
-install_headers('include/holdfast/access.h', 'include/holdfast/fence.h',
-  'include/holdfast/holdfast.h',
-  'include/holdfast/keys.h', 'include/holdfast/spare.h', 'include/holdfast/sqlite_fence.h',
-  'include/holdfast/tls.h', subdir: 'holdfast')
+install_headers(results_headers, 'include/holdfast/fence.h', 'include/holdfast/holdfast.h',
+  'include/holdfast/sqlite_fence.h', 'include/holdfast/tls.h', subdir: 'holdfast')
 import('pkgconfig').generate(holdfast_lib, name: 'holdfast', filebase: 'holdfast',
   description: 'Client of the Holdfast lock manager: fenced, TTL-bound locks')
 subdir('examples')

@@ -5,7 +5,7 @@ subdir('console')
 http_parser_lib = static_library('holdfast_http_parser', 'parser.cc',
   include_directories: root_inc, implicit_include_directories: false)
 http_deps = [rpc_dep, json_dep]
-http_lib = static_library('holdfast_http', infos_sources,
+http_lib = static_library('holdfast_http', results_sources,
   'api.cc',
   'cell_ways.cc',
   'changes.cc',

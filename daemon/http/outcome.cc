@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "rpc/json/results.h"
+#include "rpc/results/to_json.h"
 
 namespace holdfast::daemon::http {
 namespace {

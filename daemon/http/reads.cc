@@ -8,8 +8,8 @@
 #include "daemon/http/query.h"
 #include "lockcore/base/lease_text.h"
 #include "lockcore/base/limits.h"
-#include "rpc/infos/infos.h"
-#include "rpc/json/results.h"
+#include "rpc/results/from_wire.h"
+#include "rpc/results/to_json.h"
 #include "rpc/wire/convert.h"
 
 namespace holdfast::daemon::http {

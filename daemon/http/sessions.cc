@@ -10,9 +10,9 @@
 #include "lockcore/base/lease_text.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/locks/refusal.h"
-#include "rpc/infos/infos.h"
-#include "rpc/json/results.h"
 #include "rpc/loop/boottime.h"
+#include "rpc/results/from_wire.h"
+#include "rpc/results/to_json.h"
 #include "rpc/wire/convert.h"
 
 namespace holdfast::daemon::http {

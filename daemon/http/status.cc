@@ -4,9 +4,9 @@
 #include <utility>
 
 #include "daemon/http/query.h"
-#include "rpc/infos/infos.h"
-#include "rpc/infos/later_fields.h"
-#include "rpc/json/results.h"
+#include "rpc/results/from_wire.h"
+#include "rpc/results/later_fields.h"
+#include "rpc/results/to_json.h"
 
 namespace holdfast::daemon::http {
 namespace {

@@ -50,7 +50,7 @@ def test_the_compiler_warns_of_each_grant_that_is_thrown_away():
 
 
 def test_only_a_number_in_a_spare_word_is_growth_without_a_break(present, tmp_path):
-    header = shutil.copytree(INCLUDE, tmp_path / "include") / "holdfast/holdfast.h"
+    header = shutil.copytree(INCLUDE, tmp_path / "include") / "holdfast/results.h"
     text = header.read_text(encoding="utf-8")
     for name, tail in {"LockInfo": "uint64_t later = 0; Spare<7> spare = {};",
                        "LeaseInfo": "uint64_t later = 0; Spare<> spare = {};",
@@ -59,7 +59,9 @@ def test_only_a_number_in_a_spare_word_is_growth_without_a_break(present, tmp_pa
         before, start, rest = text.partition(f"struct {name} {{")
         text = before + start + rest.replace("Spare<> spare = {};", tail, 1)
     text = text.replace("bool more = false;", "bool more = false, later = false;")
-    header.write_text(text.replace("  would_block,\n", ""), encoding="utf-8")
+    header.write_text(text, encoding="utf-8")
+    codes = header.with_name("holdfast.h")
+    codes.write_text(codes.read_text("utf-8").replace("  would_block,\n", ""), encoding="utf-8")
     old = [fact for fact in present if fact[0] != "function"]
     grown = cpp_interface.type_facts(tmp_path / "include")
     said = [each.replace("holdfast::", "") for each in cpp_interface.binary_breaks(old, grown)]

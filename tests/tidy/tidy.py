@@ -40,7 +40,8 @@ MAY_INCLUDE = {
 # Folder -> its floors, the lowest first. A file includes only its own floor and lower ones. A floor
 # lists the beginnings of its paths; "" takes all that no other floor has.
 FLOORS = {
-    "rpc/": [("",), ("loop/",), ("tls/",), ("wire/",), ("net/",), ("peer/", "infos/"), ("json/",)],
+    "rpc/": [("",), ("loop/",), ("tls/",), ("wire/",), ("net/",), ("peer/", "results/"),
+             ("json/",), ("results/to_json.",)],
     "daemon/": [("exit_codes.",), ("config/",), ("system/",), ("gate/",), ("start/",),
                 ("services/",), ("http/",), ("driver/",), ("watch/",), ("",)],
     "bindings/cli/": [("exit_codes.",), ("process/",), ("text/",), ("",), ("guard/",), ("wait/",),
@@ -120,6 +121,7 @@ class Tidy:
     def run(self):
         self.check_top_level()
         self.check_dead_files()
+        self.check_linked_headers()
         for complaint in citations.Citations(self.files, self.read).check():
             self.complain(*complaint)
         for path, text in self.text.items():
@@ -154,6 +156,14 @@ class Tidy:
             if path.endswith(".h") and not any(path == i or path.endswith("/" + i)
                                                for i in included):
                 self.complain(path, 1, "dead: nothing includes it")
+
+    def check_linked_headers(self):
+        """A tool that rewrites a file may turn its link into a copy."""
+        for path in self.files:
+            name = os.path.basename(path)
+            if (path.startswith("bindings/cpp/include/") and f"rpc/results/{name}" in self.text
+                    and not os.path.islink(os.path.join(self.root, path))):
+                self.complain(path, 1, f"must be a symbolic link to rpc/results/{name}")
 
     def named_in_build(self, path):
         pure = PurePosixPath(path)
@@ -199,7 +209,7 @@ class Tidy:
             if (path.startswith(PURE_ROOMS) and IMPURE_HEADER.match(header)
                     and not (header == "atomic" and path in READ_BY_HANDLES)):
                 self.complain(path, number, f"<{header}>: the core has no clock, thread or I/O")
-            target = room_of(header)
+            target = "bindings" if header.startswith("holdfast/") else room_of(header)
             if target and room and target != room and target not in MAY_INCLUDE[room]:
                 self.complain(path, number, f"{room} may not include {target}")
             for folder in FLOORS:

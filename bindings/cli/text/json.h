@@ -8,7 +8,7 @@
 
 #include "bindings/cli/text/results.h"
 #include "holdfast/holdfast.h"
-#include "rpc/json/results.h"
+#include "rpc/results/to_json.h"
 
 namespace holdfast::store {
 struct BackupInfo;
@@ -49,7 +49,7 @@ struct Acquired {
   std::vector<uint32_t> permit_numbers = {};
 };
 
-// Of a result that rpc/json/results.h knows.
+// Of a result that rpc/results/to_json.h knows.
 template <class Result>
 std::string to_json(const Result& result) {
   rpc::JsonWriter out;

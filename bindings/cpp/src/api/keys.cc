@@ -7,7 +7,7 @@
 #include "bindings/cpp/src/api/reading.h"
 #include "lockcore/base/lease_text.h"
 #include "lockcore/base/limits.h"
-#include "rpc/infos/infos.h"
+#include "rpc/results/from_wire.h"
 
 namespace holdfast {
 

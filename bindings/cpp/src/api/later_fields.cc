@@ -1,5 +1,5 @@
 // Reading the fields that public results keep behind `spare.more`.
-#include "rpc/infos/later_fields.h"
+#include "rpc/results/later_fields.h"
 
 namespace holdfast {
 

@@ -6,7 +6,7 @@
 #include <map>
 #include <tuple>
 
-#include "rpc/infos/later_fields.h"
+#include "rpc/results/later_fields.h"
 
 namespace holdfast::client {
 

@@ -1,6 +1,6 @@
 // What nodes tell about the past, the record and who waits for whom, into what callers see.
 #include "bindings/cpp/src/wire/infos.h"
-#include "rpc/infos/infos.h"
+#include "rpc/results/from_wire.h"
 #include "rpc/wire/convert.h"
 #include "rpc/wire/wire_text.h"
 

@@ -1,6 +1,6 @@
 #include "bindings/cpp/src/wire/identity.h"
 
-#include "rpc/infos/infos.h"
+#include "rpc/results/from_wire.h"
 
 namespace holdfast::client {
 

@@ -1,8 +1,8 @@
 // Conversions of results. Texts and lists were bounded by the connection's limit on messages.
 #include "bindings/cpp/src/wire/infos.h"
 
-#include "rpc/infos/infos.h"
 #include "rpc/peer/peer_convert.h"
+#include "rpc/results/from_wire.h"
 #include "rpc/wire/convert.h"
 #include "rpc/wire/wire_text.h"
 

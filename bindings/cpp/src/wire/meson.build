@@ -1,4 +1,4 @@
-library_sources += infos_sources + files(
+library_sources += results_sources + files(
   'history_infos.cc',
   'identity.cc',
   'infos.cc',

@@ -1,13 +1,12 @@
 // What nodes tell about locks, leases, keys and themselves, from the wire into the plain structs of
-// holdfast.h. The library hands them to programs, and the HTTP API writes them as JSON.
+// results.h. The library hands them to programs, and the HTTP API writes them as JSON.
 #pragma once
-
-#include <holdfast/holdfast.h>
 
 #include <string>
 
 #include "lockcore/base/state_rows.h"
 #include "rpc/holdfast.capnp.h"
+#include "rpc/results/results.h"
 
 namespace holdfast::rpc {
 

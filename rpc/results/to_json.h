@@ -2,8 +2,6 @@
 // daemon/http/openapi.json describe the fields.
 #pragma once
 
-#include <holdfast/holdfast.h>
-
 #include <optional>
 #include <string>
 #include <string_view>
@@ -11,6 +9,7 @@
 #include <vector>
 
 #include "rpc/json/writer.h"
+#include "rpc/results/results.h"
 
 namespace holdfast::rpc {
 

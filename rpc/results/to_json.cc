@@ -1,9 +1,9 @@
-#include "rpc/json/results.h"
+#include "rpc/results/to_json.h"
 
 #include <algorithm>
 
 #include "lockcore/locks/validate.h"
-#include "rpc/infos/later_fields.h"
+#include "rpc/results/later_fields.h"
 
 namespace holdfast::rpc {
 namespace {

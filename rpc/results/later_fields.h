@@ -2,12 +2,12 @@
 // `spare.more` (spare.h). The wire sets them, and functions of holdfast.h read them.
 #pragma once
 
-#include <holdfast/holdfast.h>
-
 #include <memory>
 #include <string>
 #include <utility>
 #include <vector>
+
+#include "rpc/results/results.h"
 
 namespace holdfast::rpc {
 

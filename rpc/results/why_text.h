@@ -1,9 +1,9 @@
 // Why somebody waits, in words that a tired person understands.
 #pragma once
 
-#include <holdfast/holdfast.h>
-
 #include <string>
+
+#include "rpc/results/results.h"
 
 namespace holdfast::rpc {
 

@@ -1,4 +1,4 @@
-#include "rpc/infos/why_text.h"
+#include "rpc/results/why_text.h"
 
 #include <algorithm>
 #include <string_view>

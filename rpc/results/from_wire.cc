@@ -1,12 +1,12 @@
-#include "rpc/infos/infos.h"
+#include "rpc/results/from_wire.h"
 
 #include <algorithm>
 #include <chrono>
 
 #include "lockcore/base/ballot_text.h"
 #include "lockcore/base/lease_text.h"
-#include "rpc/infos/later_fields.h"
-#include "rpc/infos/why_text.h"
+#include "rpc/results/later_fields.h"
+#include "rpc/results/why_text.h"
 #include "rpc/wire/convert.h"
 #include "rpc/wire/proof_convert.h"
 #include "rpc/wire/wire_text.h"

@@ -1,0 +1,1 @@
+../../../../rpc/results/results.h
