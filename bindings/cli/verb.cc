@@ -19,6 +19,7 @@ namespace holdfast::cli {
 namespace {
 
 constexpr char kShield = '\x01';
+constexpr const char* kTtlRange = "from 500ms to 24h";
 
 // Takes the mark off and hands the value on.
 CLI::Option* add_value(CLI::App* app, const char* name, const char* type, const char* help,
@@ -201,8 +202,10 @@ Argument add_texts(CLI::App* app, const char* name, std::vector<std::string>& ta
 }
 
 Argument add_duration(CLI::App* app, const char* name,
-                      std::optional<std::chrono::milliseconds>& target, const char* help) {
-  return add_value(app, name, "DUR", help, [&target, name](const std::string& text) {
+                      std::optional<std::chrono::milliseconds>& target, const char* help,
+                      const char* range) {
+  return add_value(app, name, "DUR", help, [&target, name, range](const std::string& text) {
+    if (is_too_long_duration(text)) reject(name, text, std::string("a duration ") + range);
     target = parse_duration(text);
     if (!target) reject(name, text, "a duration; write 500ms, 10s, 2m, 1h30m or 1d");
   });
@@ -406,7 +409,7 @@ void add_acquire_options(CLI::App* app, AcquireOptions& options) {
 }
 
 void add_ttl_option(CLI::App* app, std::optional<std::chrono::milliseconds>& ttl) {
-  add_duration(app, "--ttl", ttl, "How long the lease outlives its last renewal (10s)");
+  add_duration(app, "--ttl", ttl, "How long the lease outlives its last renewal (10s)", kTtlRange);
 }
 
 std::chrono::milliseconds checked_ttl(const std::optional<std::chrono::milliseconds>& ttl) {
@@ -414,7 +417,7 @@ std::chrono::milliseconds checked_ttl(const std::optional<std::chrono::milliseco
       ttl.value_or(std::chrono::milliseconds(base::kDefaultLeaseTtlMs));
   if (value.count() < static_cast<int64_t>(base::kMinLeaseTtlMs) ||
       value.count() > static_cast<int64_t>(base::kMaxLeaseTtlMs)) {
-    throw UsageError("--ttl must be from 500ms to 24h");
+    throw UsageError(std::string("--ttl must be ") + kTtlRange);
   }
   return value;
 }

@@ -11,6 +11,7 @@
 #include "bindings/cli/globals.h"
 #include "bindings/cli/process/inherited.h"
 #include "bindings/cli/text/output.h"
+#include "bindings/cli/text/text.h"
 #include "holdfast/holdfast.h"
 
 namespace CLI {
@@ -105,8 +106,10 @@ Argument add_text(CLI::App* app, const char* name, std::optional<std::string>& t
 // One value each time that it is given; as a positional, all that are left.
 Argument add_texts(CLI::App* app, const char* name, std::vector<std::string>& target,
                    const char* help);
+// A duration above a year is refused with the words of `range`. The verb checks a narrower range.
 Argument add_duration(CLI::App* app, const char* name,
-                      std::optional<std::chrono::milliseconds>& target, const char* help);
+                      std::optional<std::chrono::milliseconds>& target, const char* help,
+                      const char* range = kAnyDuration);
 Argument add_count(CLI::App* app, const char* name, uint64_t& target, uint64_t least, uint64_t most,
                    const char* help);
 Argument add_count(CLI::App* app, const char* name, std::optional<uint64_t>& target, uint64_t least,

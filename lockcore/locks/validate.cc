@@ -85,8 +85,10 @@ Refusal validate_reason(std::string_view reason) {
 
 Refusal validate_value(std::string_view value) {
   if (value.size() <= base::kMaxValueBytes) return std::nullopt;
-  return exhausted("valueBytes", base::kMaxValueBytes,
-                   fmt::format("a value of {} bytes is too long", value.size()));
+  return exhausted(
+      "valueBytes", base::kMaxValueBytes,
+      fmt::format("a value of {} bytes is too long; at most {} bytes ({} KiB) are allowed",
+                  value.size(), base::kMaxValueBytes, base::kMaxValueBytes / 1024));
 }
 
 Refusal validate_range(std::string_view what, uint64_t ms, uint64_t least_ms, uint64_t most_ms) {

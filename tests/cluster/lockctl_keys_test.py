@@ -101,6 +101,18 @@ def test_bad_names_and_large_values_are_told(shell):
     assert shell.code("key", "put", "k/half", "1", "--if-held", "k/lock") == USAGE
 
 
+def test_a_value_that_is_too_long_names_the_limit(shell):
+    value = "x" * (64 * 1024 + 1)
+    transaction = json.dumps({"then": [["put", "k/long", value]]})
+    for args, text, status in [(["key", "put", "k/long", value], "", LIMIT),
+                               (["key", "put", "k/long"], value, USAGE),
+                               (["txn"], transaction, LIMIT),
+                               (["elect", "k/long", "--value", value], "", USAGE)]:
+        done = shell.run(*args, input=text)
+        assert done.returncode == status, done.stderr
+        assert "65536 bytes" in done.stderr and "64 KiB" in done.stderr
+
+
 # -- txn -------------------------------------------------------------------------------------------
 
 

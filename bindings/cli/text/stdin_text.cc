@@ -28,7 +28,8 @@ std::string read_all(const std::string& path, size_t most) {
     if (size < 0) fail(errno);
     text.append(buffer, static_cast<size_t>(size));
     if (text.size() > most) {
-      throw UsageError(name + " has more than " + std::to_string(most) + " bytes");
+      throw UsageError(name + " has more than " + std::to_string(most) + " bytes; at most " +
+                       std::to_string(most / 1024) + " KiB are allowed");
     }
   }
 }

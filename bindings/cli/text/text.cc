@@ -36,6 +36,10 @@ std::optional<std::chrono::milliseconds> parse_duration(std::string_view text) {
   return std::chrono::milliseconds(static_cast<int64_t>(std::ceil(*ms)));
 }
 
+bool is_too_long_duration(std::string_view text) {
+  return rpc::parse_duration_ms(text).value_or(0) > kMaxDurationMs;
+}
+
 std::string format_duration(std::chrono::milliseconds duration) {
   const int64_t ms = std::max<int64_t>(duration.count(), 0);
   const int64_t seconds = ms / 1000, minutes = seconds / 60, hours = minutes / 60,

@@ -13,6 +13,9 @@ namespace holdfast::cli {
 // "500ms", "10s", "2m", "1h30m", "1.5s"; a bare number is seconds. nullopt: anything else, negative
 // durations and those above a year included.
 std::optional<std::chrono::milliseconds> parse_duration(std::string_view text);
+// Whether parse_duration() refuses the text for its length alone; and that limit, for messages.
+bool is_too_long_duration(std::string_view text);
+inline constexpr const char* kAnyDuration = "of at most a year (366d)";
 
 // "350ms", "12s", "4m10s", "2h03m", "5d04h".
 std::string format_duration(std::chrono::milliseconds duration);

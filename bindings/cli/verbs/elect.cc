@@ -9,7 +9,7 @@
 #include "bindings/cli/verb.h"
 #include "bindings/cli/wait/acquisition.h"
 #include "bindings/cli/wait/wait_for_lock.h"
-#include "lockcore/base/limits.h"
+#include "lockcore/locks/validate.h"
 
 namespace holdfast::cli {
 namespace {
@@ -76,8 +76,8 @@ void add_elect(Verbs& verbs) {
   add_reason(app, acquire.reason, "Shown to whoever asks who leads");
   add_run_options(app, *options);
   verbs.on(app, [options](Context& context) {
-    if (options->acquire.value.size() > base::kMaxValueBytes) {
-      throw UsageError("--value is longer than 64 KiB");
+    if (const auto error = locks::validate_value(options->acquire.value)) {
+      throw UsageError("--value: " + error->message);
     }
     return context.command.empty() ? lead(context, *options) : run_under_lock(context, *options);
   });

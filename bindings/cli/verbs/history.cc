@@ -43,6 +43,9 @@ int64_t set_since(EventsQuery& query, const std::string& since) {
     query.max_age = age + kClockAllowance;
     return *moment;
   }
+  if (is_too_long_duration(since)) {
+    throw UsageError("--since '" + printable(since) + "' is not a duration " + kAnyDuration);
+  }
   const auto age = parse_duration(since);
   if (!age || age->count() == 0) {
     throw UsageError("--since '" + printable(since) +
