@@ -202,6 +202,16 @@ def test_a_drain_keeps_locks_from_being_granted(shell, lease):
     assert shell.objects("drain", "--ls") == []
 
 
+def test_a_drain_or_a_quota_of_the_empty_prefix_warns_of_the_whole_cell(shell):
+    for begin, end in [(["drain"], ["drain", "--end"]),
+                       (["quota", "set", "--locks", 999, "--prefix"], ["quota", "rm", "--prefix"])]:
+        for prefix in "", "some/":
+            done = shell.run("-q", *begin, prefix, "--reason", "a test")
+            assert shell.code(*end, prefix) == DONE
+            assert (done.returncode, done.stdout) == (DONE, "")
+            assert "the whole cell" in done.stderr if prefix == "" else done.stderr == ""
+
+
 def test_a_drain_needs_a_prefix_and_a_reason(shell):
     assert shell.code("drain", "d/") == USAGE
     assert shell.code("drain") == USAGE

@@ -47,6 +47,12 @@ int drain(Context& context, const DrainArgs& options) {
   }
   if (options.reason.empty()) throw UsageError("--reason is missing: it is told to who waits");
   cell.drain(*options.prefix, options.reason);
+  // Also with -q: an unset variable in a script gives this prefix.
+  if (options.prefix->empty()) {
+    note(context,
+         "warning: the prefix is empty, so this drains the whole cell; to end that: "
+         "lockctl drain --end ''");
+  }
   return kExitDone;
 }
 
@@ -62,7 +68,7 @@ void add_drain(Verbs& verbs) {
       "\nExample:\n"
       "  lockctl drain billing/ --reason 'moving to new disks'\n"
       "  lockctl drain --end billing/");
-  add_prefix(app, options->prefix, "What the names begin with");
+  add_prefix(app, options->prefix, "What the names begin with; '' is the whole cell");
   add_reason(app, options->reason, "Told to whoever waits, and recorded");
   add_flag(app, "--end", options->end, "End the drain; exit 1 if there was none");
   add_flag(app, "--ls", options->list, "List what is being drained");

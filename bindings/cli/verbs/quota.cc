@@ -54,6 +54,11 @@ void add_quota_set(Verbs& verbs, CLI::App* group) {
     if (options->subject.owner == "") throw UsageError("--owner: its value is empty; name a user");
     context.connect().set_quota(of_owner, options->subject.name(), options->limits,
                                 options->reason);
+    if (options->subject.prefix == "") {
+      note(context,
+           "warning: the prefix is empty, so this quota limits the whole cell; to end that: "
+           "lockctl quota rm --prefix ''");
+    }
     return kExitDone;
   });
 }
