@@ -1,7 +1,10 @@
 """What a backup is saved to and restored from: links, streams, volumes and data directories."""
 
+import bz2
 import fcntl
+import gzip
 import json
+import lzma
 import os
 import shutil
 import sqlite3
@@ -59,6 +62,18 @@ def test_a_backup_is_written_through(shell, tmp_path, script):
     told = json.loads(shell("cat got | lockctl -o json snapshot inspect -").stdout)
     assert int(told["bytes"]) == (tmp_path / "got").stat().st_size
     assert keys_in(tmp_path / "got") == 1
+
+
+@pytest.mark.parametrize("tool, module", [("gzip", gzip), ("bzip2", bz2), ("xz", lzma)])
+def test_a_compressed_backup_is_not_called_damaged(shell, tmp_path, tool, module):
+    shell("lockctl snapshot save cell.hf")
+    for name in "packed", "a;b":
+        (tmp_path / name).write_bytes(module.compress((tmp_path / "cell.hf").read_bytes()))
+    for typed, file in [("inspect packed", "packed"), ("inspect - <packed", "FILE"),
+                        ("inspect 'a;b'", "FILE"), ("restore packed --data-dir new", "packed")]:
+        said = shell(f"lockctl snapshot {typed}", REFUSED).stderr
+        assert f"unpack it with `{tool} -dc {file}`" in said and "another" not in said
+    assert not (tmp_path / "new").exists()
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root: makes devices")

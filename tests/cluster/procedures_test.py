@@ -161,6 +161,17 @@ def test_a_backup_is_restored(machines):
     assert machines.run("lock1", "lockctl key get lost").returncode == 1
 
 
+def test_a_compressed_backup_is_restored(machines):
+    machines.found(*MACHINES[:3])
+    machines.type("lockctl key put kept value")
+    for line in blocks("backup.md", "## Backing up")[0]:
+        machines.type(line)
+    for name in MACHINES[:3]:
+        machines.stop(name)
+    put_in_place(machines, blocks("backup.md", "### A compressed backup")[0])
+    assert machines.type("lockctl key get kept")
+
+
 def put_in_place(machines, restoring):
     """Makes the directories, moves each to its machine, and starts all."""
     for line in restoring:

@@ -3,9 +3,13 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <array>
+#include <cctype>
 #include <cerrno>
 #include <filesystem>
 #include <memory>
+#include <string_view>
 #include <variant>
 
 #include "bindings/cli/process/unique_fd.h"
@@ -157,6 +161,47 @@ std::string copy_of_stream(const std::string& given, Scratch& scratch) {
   return scratch.add("input", from.get(), given);
 }
 
+// The command that unpacks the file to the standard output. Empty: the file isn't compressed.
+std::string_view unpacker_of(const std::string& file) {
+  struct Format {
+    std::string_view magic, command;
+  };
+  constexpr auto kFormats = std::to_array<Format>({{"\x1f\x8b", "gzip -dc"},
+                                                   {"\x1f\x9d", "gzip -dc"},  // of compress(1)
+                                                   {"BZh", "bzip2 -dc"},
+                                                   {"\xfd\x37zXZ", "xz -dc"},
+                                                   {"\x28\xb5\x2f\xfd", "zstd -dc"},
+                                                   {"\x50\x2a\x4d\x18", "zstd -dc"},  // of pzstd
+                                                   {"\x04\x22\x4d\x18", "lz4 -dc"},
+                                                   {"LZIP", "lzip -dc"},
+                                                   {"\x89LZO", "lzop -dc"},
+                                                   {"PK\x03\x04", "unzip -p"}});
+  std::array<char, 8> start{};
+  const UniqueFd fd(open(file.c_str(), O_RDONLY | O_CLOEXEC));
+  if (read(fd.get(), start.data(), start.size()) <= 0) return {};  // the store says what is wrong
+  for (const Format& format : kFormats) {
+    if (std::string_view(start.data(), start.size()).starts_with(format.magic))
+      return format.command;
+  }
+  return {};
+}
+
+// The store would call it damaged, and the operator would throw a good backup away.
+void refuse_compressed(const std::string& file, const std::string& given) {
+  const std::string_view unpacker = unpacker_of(file);
+  if (unpacker.empty()) return;
+  // The command may be pasted into a shell. A stream can't be read again by its name.
+  const auto is_plain = [](unsigned char c) {
+    return isalnum(c) != 0 ||
+           std::string_view("/._-+:").find(static_cast<char>(c)) != std::string_view::npos;
+  };
+  const bool can_be_pasted =
+      file == given && given[0] != '-' && std::ranges::all_of(given, is_plain);
+  refuse_source((given == "-" ? "the standard input" : given) + " is compressed: unpack it with `" +
+                std::string(unpacker) + " " + (can_be_pasted ? given : "FILE") +
+                "`, into a file or into a pipe; lockctl reads a pipe as -");
+}
+
 }  // namespace
 
 BackupSource open_backup(const std::string& given, Scratch& scratch) {
@@ -172,6 +217,7 @@ BackupSource open_backup(const std::string& given, Scratch& scratch) {
     open_record(given, scratch, source);
   }
   if (access(source.file.c_str(), R_OK) != 0) fail_on_file(given, "can't open it");
+  refuse_compressed(source.file, given);
   try {
     const base::CellId cell_of_log = source.info.cell;
     source.info = store::inspect_backup(source.file);

@@ -139,7 +139,7 @@ void add_inspect(Verbs& verbs, CLI::App* group) {
   auto path = std::make_shared<std::string>();
   CLI::App* app = verbs.add_under(
       group, "inspect", "Check a backup, and show what it holds",
-      "Needs no cell. Exit 78 if the file is damaged: the message says where.\n"
+      "Needs no cell. Exit 78 if the file is damaged or compressed: the message says which.\n"
       "The data directory of a stopped node can be looked at and restored in the same\n"
       "way, with its log applied. It is not changed.\n"
       "\nExample:\n"
