@@ -44,7 +44,8 @@ void GlobalFlags::add_to(CLI::App& app) {
   add_text(&app, "--key", globals_.key, "Its private key (env HOLDFAST_KEY)").type_name("FILE");
   add_flag(&app, "--key-may-be-readable", globals_.key_may_be_readable,
            "Use the key even if everybody may read its file (env HOLDFAST_KEY_MAY_BE_READABLE)");
-  add_duration(&app, "--timeout", timeout_, "How long a request may take (5s)");
+  add_duration(&app, "--timeout", timeout_,
+               "How long a request may take (5s); -w limits the wait for a lock");
   add_choice(&app, "-o,--output", output_, {"table", "json"},
              "How results are printed (env HOLDFAST_OUTPUT; else table)");
   app.add_flag("-q,--quiet", globals_.quiet, "Don't say that a lock was not acquired");
@@ -64,7 +65,11 @@ Globals GlobalFlags::settle() const {
   }
   if (out.local) out.endpoints = {local_endpoint()};
   if (timeout_) out.timeout = *timeout_;
-  if (out.timeout.count() == 0) throw UsageError("--timeout must be above 0");
+  out.timeout_was_typed = timeout_.has_value();
+  if (out.timeout.count() == 0) {
+    throw UsageError(
+        "--timeout must be above 0: it limits each request. -n and -w limit the wait for a lock");
+  }
   out.json = means_json(output_);
   out.color = color_ == "always"  ? ColorWhen::always
               : color_ == "never" ? ColorWhen::never

@@ -20,6 +20,7 @@ struct Globals {
   std::string cacert, cert, key;       // empty: the library's default
   bool key_may_be_readable = false;
   std::chrono::milliseconds timeout{5000};
+  bool timeout_was_typed = false;
   bool json = false;
   bool quiet = false;
   bool verbose = false;

@@ -1,6 +1,7 @@
 """What lockctl prints: names that look alike, characters that terminals obey, JSON, and notes."""
 
 import json
+import select
 import subprocess
 import unicodedata
 
@@ -116,6 +117,23 @@ def test_with_v_a_wait_says_how_long_it_may_take(shell):
     assert '"release 1.4"' in waiting.stderr.readline()
     silent.terminate()
     assert silent.stderr.read() == ""  # cron would send a mail
+
+
+def test_a_wait_that_outlasts_a_typed_timeout_points_to_w(shell):
+    """flock's --timeout limits the wait."""
+    lease = shell.words("acquire", "flock", "--ttl", "1m")["lease"]
+
+    def waiter(*options):
+        return shell.start("run", *options, "flock", "--", "true", stderr=subprocess.PIPE)
+
+    silent = [waiter("--timeout", "3s", "-q"), waiter("--timeout", "3s", "-w", "1m"),
+              waiter("--timeout", "1m")]
+    shell.wait_waiters("flock", 3)
+    told = waiter("--timeout", "3s")
+    assert select.select([told.stderr], [], [], 20)[0]
+    shell.run("lease", "close", lease)
+    assert told.wait(timeout=20) == 0 and "-w limits the wait" in told.stderr.read()
+    assert [process.communicate(timeout=20)[1] for process in silent] == ["", "", ""]
 
 
 def test_those_that_follow_events_say_when_the_cell_is_gone_and_back():

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <system_error>
+#include <utility>
 
 #include "bindings/cli/text/names.h"
 #include "bindings/cli/text/text.h"
@@ -12,8 +13,13 @@
 namespace holdfast::cli {
 namespace {
 
-constexpr std::chrono::seconds kSilence{1};
+constexpr milliseconds kSilence{1000};
 constexpr size_t kMaxLines = 6;
+
+// --timeout was typed, and nothing limits the wait.
+bool may_mean_wait(const Context& context, const AcquireOptions& options) {
+  return context.globals.timeout_was_typed && !options.timeout();
+}
 
 }  // namespace
 
@@ -21,9 +27,12 @@ WaitNotice::WaitNotice(const Context& context, Cell cell, const AcquireOptions& 
                        std::function<std::string()> lease)
     : context_(context), cell_(std::move(cell)), options_(options), lease_(std::move(lease)) {
   const bool is_read = context.globals.verbose || isatty(STDERR_FILENO) != 0;
-  if (context.globals.quiet || !is_read || options.timeout() == milliseconds(0)) return;
+  if (context.globals.quiet || options.timeout() == milliseconds(0)) return;
+  if (!is_read && !may_mean_wait(context, options)) return;
+  // Under cron each line is a mail, so a --timeout that was meant stays silent through short waits.
+  const milliseconds silence = is_read ? kSilence : std::max(kSilence, context.globals.timeout);
   try {
-    thread_ = std::thread([this] { run(); });
+    thread_ = std::thread([this, silence] { run(silence); });
   } catch (const std::system_error&) {
     context.verbose("there is no thread to spare for news of the wait");
   }
@@ -38,9 +47,9 @@ WaitNotice::~WaitNotice() {
   if (thread_.joinable()) thread_.join();
 }
 
-void WaitNotice::run() {
+void WaitNotice::run(milliseconds silence) {
   std::unique_lock lock(mutex_);
-  while (!changed_.wait_for(lock, kSilence, [this] { return over_; })) {
+  while (!changed_.wait_for(lock, std::exchange(silence, kSilence), [this] { return over_; })) {
     lock.unlock();
     const std::vector<std::string> lines = ask();
     lock.lock();
@@ -65,6 +74,11 @@ std::vector<std::string> WaitNotice::ask() try {
   for (const std::string& name : options_.more_locks) first += ", " + shown_name(name);
   if (options_.wait) first += " (at most " + format_duration(*options_.wait) + ")";
   lines.insert(lines.begin(), first + "; " + how_long(lease));
+  if (may_mean_wait(context_, options_)) {
+    lines.emplace_back(
+        "this wait has no limit: --timeout limits each request to the cell, and "
+        "-w limits the wait, as flock's --timeout does");
+  }
   return lines;
 } catch (const Error&) {
   return {};  // the wait itself reports a lasting trouble

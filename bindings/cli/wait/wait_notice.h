@@ -1,7 +1,10 @@
 // Tells a person why lockctl stands still: after a second of waiting for a lock, who is in the way,
 // what for, and how long it may take. It speaks once, on a terminal or with -v.
+//
+// flock's --timeout is our -w. So a wait that outlasts a typed --timeout is reported everywhere.
 #pragma once
 
+#include <chrono>
 #include <condition_variable>
 #include <functional>
 #include <mutex>
@@ -23,7 +26,7 @@ class WaitNotice {
   WaitNotice& operator=(const WaitNotice&) = delete;
 
  private:
-  void run();
+  void run(std::chrono::milliseconds silence);
   std::vector<std::string> ask();
   std::string how_long(const std::string& lease);
 
