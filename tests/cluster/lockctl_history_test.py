@@ -9,7 +9,8 @@ import time
 import pytest
 
 from cell import Cell, binary, own_address, wait_for
-from shell import Shell, children, error_of
+from shell import Shell, children, error_of, guard_of, running
+from terminal import Terminal
 
 DONE, NO, USAGE, LOST, DENIED = 0, 1, 2, 76, 77
 EVENT = {"revision", "type", "name", "value", "token", "lease", "owner", "cause", "at", "mode",
@@ -113,6 +114,51 @@ def test_history_that_follows_goes_on_without_gap_or_repeat(shell):
     assert following.object()["type"] == "grant"
     assert following.object()["type"] == "release"
     assert following.end() == -signal.SIGINT
+
+
+def test_history_of_a_prefix_tells_all_under_it(shell):
+    for lock in "h/p", "h/p/a", "h/pb", "h/p/b/c":
+        shell.run("run", lock, "--", "true")
+    assert {event["name"] for event in shell.objects("history", "h/p")} == {"h/p"}
+    events = shell.objects("history", "h/p/")
+    assert [event["name"] for event in events] == ["h/p/a"] * 2 + ["h/p/b/c"] * 2
+    following = Lines(shell, "-o", "json", "history", "h/p/", "-f")
+    assert [following.object() for _ in events] == events
+    for key in "h/pb", "h/p/key":
+        shell.run("key", "put", key, "1")
+    assert following.object()["name"] == "h/p/key"
+    following.end()
+
+
+def test_history_has_a_heading_on_a_terminal_alone(shell):
+    shell.run("run", "h/heading", "--", "true")
+
+    def shown(*args):
+        command = shell.command("--no-pager", "--color", "never", "history", *args)
+        with Terminal(shell.env, "sh", "-c", '"$@"; echo end', "sh", *command) as terminal:
+            return terminal.expect("(?s)(.*)end\r\n")[1].splitlines()
+
+    heading, grant, _ = shown("h/heading")
+    assert heading.split()[:5] == ["REVISION", "TIME", "EVENT", "NAME", "TOKEN"]
+    assert heading.index("EVENT") == grant.index("grant")
+    assert heading.index("NAME") == grant.index("h/heading")
+    assert shown("h/never") == [heading]
+    assert kinds(map(json.loads, shown("h/heading", "-o", "json"))) == ["grant", "release"]
+    assert "REVISION" not in shell.run("history", "h/heading").stdout
+
+
+def test_history_shows_the_note_of_a_closed_lease_and_its_owner_once():
+    with Cell(nodes=1, start=False) as one, Shell(f"unix:{one.directory}/socket") as shell:
+        one.start(args=["--listen", one.endpoints, "--listen", shell.env["HOLDFAST_ENDPOINTS"]])
+        one.wait_leader()
+        for lock, endpoints in ("own", shell.env["HOLDFAST_ENDPOINTS"]), ("other", one.endpoints):
+            lease = shell.words("--endpoints", endpoints, "acquire", lock, "--ttl", "1m")["lease"]
+            assert shell.code("lease", "close", lease, "--reason", "exit 3") == DONE
+        ends = [event for event in shell.objects("history") if event["cause"] == "closed"]
+        assert kinds(ends) == ["lease-close", "release"] * 2
+        assert all(re.fullmatch(r"exit 3 .* \[proven: unix:.*\]", end["note"]) for end in ends)
+        lines = [line for line in shell.run("history").stdout.splitlines() if "exit 3" in line]
+        assert ["[proven: unix:" in line for line in lines] == [False, False, True, True]
 
 
 def test_a_forced_release_is_recorded_with_its_reason(shell):

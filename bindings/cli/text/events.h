@@ -8,6 +8,8 @@
 
 namespace holdfast::cli {
 
+// The names of the columns of event_line().
+std::string event_heading(const Output& out);
 // One line; the columns of one follow those of the one before.
 std::string event_line(const Output& out, const Event& event);
 

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <charconv>
 #include <memory>
+#include <utility>
 
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/text/events.h"
@@ -64,17 +65,25 @@ int history(Context& context, const HistoryArgs& options) {
   EventsQuery query;
   if (options.lock == "") throw UsageError("LOCK is empty; leave it out for the events of all");
   query.name = options.lock.value_or("");
-  query.exact = options.lock.has_value();
+  // No name ends with a slash, so that can only be a prefix.
+  query.exact = options.lock && !options.lock->ends_with('/');
   const int64_t since_ms = set_since(query, options.since);
   Cell cell = context.connect();
   if (query.after != 0) require_reached(cell, query, "--since", query.after + 1);
   if (!context.globals.json && !options.follow) context.out.page();
+  // The heading waits for the cell's first answer, which may be a refusal.
+  bool needs_heading = !context.globals.json && terminal_columns();
+  const auto print_heading = [&] {
+    if (std::exchange(needs_heading, false)) context.out.line(event_heading(context.out));
+  };
   const uint64_t end = cell.read_history(
       query,
       [&](const Event& event) {
+        print_heading();
         if (event.at_ms >= since_ms) print(context, event);
       },
       [&] { note(context, "some events here are no longer kept"); });
+  print_heading();
   if (!options.follow) return kExitDone;
   context.out.flush();
   Watch watch = cell.watch(query.name, end + 1, query.exact);
@@ -98,10 +107,11 @@ void add_history(Verbs& verbs) {
       "object a line.\n"
       "\nExamples:\n"
       "  lockctl history billing/ledger\n"
-      "  lockctl history --since 2h\n"
+      "  lockctl history jobs/ --since 2h\n"
       "  lockctl history --since 2025-12-26T14:00:00+01:00\n"
       "  lockctl history billing/ledger --since 1234 -f");
-  add_text(app, "LOCK", options->lock, "Of this lock or key alone");
+  add_text(app, "LOCK", options->lock,
+           "Of this lock or key alone; with a / at its end, of all under it");
   add_text(app, "--since", options->since,
            "From this revision on, so long ago (2h), or from this date and time (local, if "
            "it has no zone)")
