@@ -1,6 +1,8 @@
 """What lockctl tells of the past, of what happens, of who waits and of who leads."""
 
+import contextlib
 import json
+import os
 import re
 import signal
 import subprocess
@@ -19,9 +21,9 @@ EVENT = {"revision", "type", "name", "value", "token", "lease", "owner", "cause"
 
 @pytest.fixture(scope="module")
 def cell():
-    with Cell(nodes=3) as running:
-        running.wait_leader()
-        yield running
+    with Cell(nodes=3) as three:
+        three.wait_leader()
+        yield three
 
 
 @pytest.fixture
@@ -213,6 +215,77 @@ def test_a_watch_runs_a_command_for_each_event(shell, tmp_path):
     wait_for(lambda: seen.exists() and seen.read_text().count("\n") == 2, "two events were handled")
     assert kinds(map(json.loads, seen.read_text().splitlines())) == ["grant", "release"]
     lines.end()
+
+
+@pytest.fixture
+def handling(shell, tmp_path):
+    """Gives the arguments of a watch whose handler is this script, and the pids that the script
+    has appended to the file $0. The event is larger than a pipe, and no script reads it."""
+    key, file = f"w/{tmp_path.name}", tmp_path / "pids"
+    file.touch()
+    revision = shell.object("key", "put", key, "x" * 65536)["revision"]
+
+    def pids(number=0):
+        wait_for(lambda: file.read_text().count("\n") >= number, "the handler runs")
+        return [int(pid) for pid in file.read_text().split()]
+
+    yield lambda *script: ("watch", key, "--from", revision, "--", *script, file), pids
+    for pid in filter(running, pids()):
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGKILL)
+
+
+# The handler, a child without an environment, and an orphan in a session of its own.
+FAMILY = """env -i sleep 60 & echo $! >>"$0"
+(setsid sleep 60 & echo $! >>"$0")
+echo $$ >>"$0"; wait"""
+
+
+@pytest.mark.parametrize("name", ["SIGTERM", "SIGINT", "SIGHUP", "SIGUSR1", "SIGKILL"])
+def test_a_handler_and_all_that_it_started_end_with_the_watch(shell, handling, name):
+    arguments, pids = handling
+    watch = shell.start(*arguments("sh", "-c", FAMILY))
+    family = pids(3)
+    guard = wait_for(lambda: guard_of(watch), "the handler has its guard")
+    watch.send_signal(signal.Signals[name])
+    assert watch.wait(timeout=20) == -signal.Signals[name]
+    if name == "SIGKILL":
+        wait_for(lambda: not running(guard), "the guard is done")
+    assert not [*filter(running, [guard, *family])]
+
+
+def test_a_handler_gets_sigterm_first_and_is_killed_if_it_stays(shell, handling):
+    arguments, pids = handling
+    script = """trap 'echo $$ >>"$0"' TERM; echo $$ >>"$0"; while :; do sleep 0.05; done"""
+    watch = shell.start(*arguments("env", "-i", "sh", "-c", script))
+    (handler,) = pids(1)
+    watch.terminate()
+    assert watch.wait(timeout=20) == -signal.SIGTERM
+    assert pids() == [handler, handler] and not running(handler)
+
+
+def test_a_handler_has_the_terminal_and_ctrl_c_ends_its_children_too(shell, handling):
+    arguments, pids = handling
+    command = shell.command(*arguments("sh", "-c", "read line </dev/tty\n" + FAMILY))
+    with Terminal(shell.env, *command) as terminal:
+        terminal.type("go\n")
+        family = pids(3)
+        terminal.type("\x03")
+        assert terminal.wait() == -signal.SIGINT
+        assert not [*filter(running, family)]
+
+
+def test_what_a_finished_handler_has_left_outlives_the_watch(shell, handling):
+    arguments, pids = handling
+    script = """if [ -s "$0" ]; then echo $$ >>"$0"; exec sleep 60; fi
+                sleep 60 </dev/null & echo $! >>"$0" """
+    typed = arguments("sh", "-c", script)
+    watch = shell.start(*typed)
+    shell.run("key", "del", typed[1])
+    server, handler = pids(2)
+    watch.terminate()
+    watch.wait(timeout=20)
+    assert running(server) and not running(handler)
 
 
 def test_a_command_that_is_not_there_ends_the_watch(shell):

@@ -31,6 +31,7 @@ lockctl_sources += files(
   'verify.cc',
   'waits.cc',
   'watch.cc',
+  'watch_handler.cc',
   'whoami.cc',
   'why.cc',
 )

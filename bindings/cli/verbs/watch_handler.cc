@@ -1,0 +1,196 @@
+#include "bindings/cli/verbs/watch_handler.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <spawn.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <array>
+#include <cerrno>
+#include <cstring>
+#include <optional>
+#include <string_view>
+#include <vector>
+
+#include "bindings/cli/exit_codes.h"
+#include "bindings/cli/guard/helper_process.h"
+#include "bindings/cli/guard/process_tree.h"
+#include "bindings/cli/process/proc_files.h"
+#include "bindings/cli/process/process_limit.h"
+#include "bindings/cli/process/signals.h"
+#include "bindings/cli/process/unique_fd.h"
+#include "rpc/loop/boottime.h"
+
+namespace holdfast::cli {
+namespace {
+
+constexpr int64_t kHandlerGraceMs = 2000;
+constexpr int kHandlerLookEveryMs = 10;
+
+// Returns when `is_done()`, or after the grace.
+template <class Condition>
+void wait_for_grace(const Condition& is_done) {
+  const base::Instant end = rpc::boottime_now() + base::Duration::from_ms(kHandlerGraceMs);
+  while (!is_done() && rpc::boottime_now() < end) poll(nullptr, 0, kHandlerLookEveryMs);
+}
+
+// A running handler and the processes that it has started.
+class Handler {
+ public:
+  Handler(Context& context, int input_fd) { spawn(context, input_fd); }
+
+  // It stays a zombie until reap(), so its pid is not given to another process.
+  bool has_exited() const {
+    siginfo_t info{};
+    return waitid(P_PID, static_cast<id_t>(pid_), &info, WEXITED | WNOHANG | WNOWAIT) != 0 ||
+           info.si_pid != 0;
+  }
+
+  int reap() const {
+    int status = 0;
+    waitpid(pid_, &status, 0);
+    return WIFSIGNALED(status) ? kExitSignalBase + WTERMSIG(status) : WEXITSTATUS(status);
+  }
+
+  // A terminal sends its signal to the handler too. The handler then gets time to obey that one.
+  void end(bool has_the_signal) {
+    track();
+    if (has_the_signal) wait_for_grace([this] { return has_exited(); });
+    if (started_ != 0) return end_tree();
+    // Without /proc only the handler itself is known.
+    kill(pid_, SIGTERM);
+    wait_for_grace([this] { return has_exited(); });
+    kill(pid_, SIGKILL);
+  }
+
+  // The duty of the guard process.
+  void end_when_lockctl_is_gone(int socket) {
+    track();
+    pollfd closed{socket, POLLIN, 0};
+    while (!other_end_is_gone(socket)) poll(&closed, 1, -1);
+    end_tree();
+  }
+
+ private:
+  void spawn(Context& context, int input_fd);
+
+  // The handler is known as lockctl's child. Its orphans are known by their mark, since lockctl is
+  // no subreaper here: it would also adopt what earlier handlers have left.
+  void track() {
+    tree_.begin(pid_, started_);
+    tree_.note_adopted();
+    tree_.forget_adopter();
+  }
+
+  void end_tree() {
+    const auto is_gone = [this] { return tree_.count(Reach::all).running == 0; };
+    tree_.terminate(Reach::all);
+    wait_for_grace(is_gone);
+    wait_for_grace([&] {
+      tree_.kill(Reach::all);
+      return is_gone();
+    });
+  }
+
+  ProcessTree tree_;
+  pid_t pid_ = -1;
+  uint64_t started_ = 0;  // 0: /proc is of no use
+};
+
+void Handler::spawn(Context& context, int input_fd) {
+  std::vector<char*> arguments;
+  arguments.reserve(context.command.size() + 1);
+  for (std::string& argument : context.command) arguments.push_back(argument.data());
+  arguments.push_back(nullptr);
+  const auto [name, value] = tree_.mark();
+  std::string mark = name + "=" + value;
+  std::vector<char*> environment = {mark.data()};
+  for (char** entry = environ; *entry != nullptr; ++entry) environment.push_back(*entry);
+  environment.push_back(nullptr);
+
+  posix_spawn_file_actions_t actions;
+  posix_spawn_file_actions_init(&actions);
+  posix_spawn_file_actions_adddup2(&actions, input_fd, STDIN_FILENO);
+  posix_spawnattr_t attributes;
+  posix_spawnattr_init(&attributes);
+  // The handler gets the signals as lockctl was started with them.
+  sigset_t defaults;
+  sigemptyset(&defaults);
+  if (!context.inherited.pipe_ignored) sigaddset(&defaults, SIGPIPE);
+  posix_spawnattr_setsigdefault(&attributes, &defaults);
+  posix_spawnattr_setsigmask(&attributes, &context.inherited.mask);
+  posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK);
+  const int error = posix_spawnp(&pid_, arguments[0], &actions, &attributes, arguments.data(),
+                                 environment.data());
+  posix_spawn_file_actions_destroy(&actions);
+  posix_spawnattr_destroy(&attributes);
+  if (error == EAGAIN) throw cannot_start("a process", error);
+  if (error != 0) {
+    throw Failure(error == ENOENT ? kExitNotFound : kExitCannotRun, "invalidArgument",
+                  context.command[0] + ": " + strerror(error));
+  }
+  const auto info = proc_is_usable() ? read_process(pid_) : std::nullopt;
+  if (info) started_ = info->started;
+}
+
+// Writes as much as the pipe takes, and closes it behind the last byte.
+void feed_handler(UniqueFd& pipe, std::string_view& input) {
+  if (pipe.get() < 0) return;
+  const ssize_t count = write(pipe.get(), input.data(), input.size());
+  if (count > 0) input.remove_prefix(static_cast<size_t>(count));
+  const bool is_unread = count < 0 && errno != EAGAIN;  // that is the handler's own business
+  if (input.empty() || is_unread) pipe.reset();
+}
+
+// A handler that sets the terminal from the background must stop the whole job. Otherwise the
+// shell would not notice.
+void stop_at_terminal_output() {
+  sigset_t output;
+  sigemptyset(&output);
+  sigaddset(&output, SIGTTOU);
+  pthread_sigmask(SIG_UNBLOCK, &output, nullptr);
+}
+
+}  // namespace
+
+int run_handler(Context& context, const std::string& input) {
+  Signals signals(context.inherited);  // the library's threads block all signals by themselves
+  stop_at_terminal_output();
+  std::array<int, 2> ends{};
+  if (pipe2(ends.data(), O_CLOEXEC) != 0) {
+    throw Failure(kExitIo, "internal", std::string("pipe: ") + strerror(errno));
+  }
+  UniqueFd reads(ends[0]);
+  UniqueFd writes(ends[1]);
+  fcntl(writes.get(), F_SETFL, O_NONBLOCK);  // an event may be larger than the pipe
+  Handler handler(context, reads.get());
+  reads.reset();
+  std::string_view unwritten = input;
+  feed_handler(writes, unwritten);
+  std::optional<HelperProcess> guard;
+  try {
+    guard.emplace(context.inherited, kGuardName, 0,
+                  [&handler](int socket) { handler.end_when_lockctl_is_gone(socket); });
+  } catch (const Failure& failure) {
+    context.verbose(std::string("the command has no guard: ") + failure.what());
+  }
+  for (;;) {
+    // Signals come second: a handler that died of Ctrl-C may have left children.
+    const bool is_over = writes.get() < 0 && handler.has_exited();
+    while (const auto number = signals.next()) {
+      if (*number == SIGTSTP) signals.stop_self(false);
+      if (!Signals::ends(*number)) continue;
+      handler.end(signals.came_from_kernel());
+      throw Interrupted{*number};
+    }
+    if (is_over) return handler.reap();
+    // The loop above may have taken the SIGCHLD.
+    if (writes.get() < 0 && handler.has_exited()) continue;
+    std::array<pollfd, 2> events = {{{signals.fd(), POLLIN, 0}, {writes.get(), POLLOUT, 0}}};
+    poll(events.data(), events.size(), -1);
+    feed_handler(writes, unwritten);
+  }
+}
+
+}  // namespace holdfast::cli
