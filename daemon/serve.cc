@@ -102,14 +102,8 @@ std::vector<rpc::Address> other_nodes(const Config& config, const base::Config& 
 // What there is to read over HTTP.
 HttpAnswer answer(const HttpRequest& request, const Driver& driver, const Metrics& metrics) {
   if (request.path == "/metrics") return {200, metrics.text(), Metrics::kType};
-  // A loop that doesn't turn answers nobody, which is what a probe notices.
-  if (request.path == "/livez") return tell_checks({{"loop", ""}}, request.verbose);
-  if (request.path == "/readyz") {
-    const bool has_room = !driver.disk_space().is_short;
-    const base::NodeId awaited = driver.peers().awaited_dialler(driver.node().replica().leader());
-    return tell_checks(readiness(driver.node(), awaited, has_room, rpc::boottime_now()),
-                       request.verbose);
-  }
+  if (request.path == "/livez") return answer_livez(request);
+  if (request.path == "/readyz") return answer_readyz(request, judge(gather_facts(driver)));
   return {404, "not here: there are /metrics, /livez and /readyz\n"};
 }
 
@@ -133,8 +127,14 @@ struct Outcome {
   paxos::FoundPropose record;  // kToFound
 };
 
+// What a process keeps when it opens its data directory anew.
+struct Memory {
+  Verification verification;
+  std::vector<Start> starts;
+};
+
 Outcome serve_until_ended(rpc::EventLoop& loop, const Config& config, OpenedStore store,
-                          const std::function<Invocation()>& reread, Verification& verification) {
+                          const std::function<Invocation()>& reread, Memory& memory) {
   auto ended = kj::newPromiseAndFulfiller<Ended>();
   Signals signals(
       loop.uv(), [&] { ended.fulfiller->fulfill(Ended::kStopped); },
@@ -144,7 +144,9 @@ Outcome serve_until_ended(rpc::EventLoop& loop, const Config& config, OpenedStor
   check_others_speak_tls(loop, config, other_nodes(config, store.table.config()));
   // Destroyed in the opposite order: nobody is let in any more, connections and links are closed,
   // so that followers elect at once, and then the writers finish what was handed to them.
-  Driver driver(loop, config, std::move(store), verification);
+  Driver driver(loop, config, std::move(store), memory.verification);
+  if (memory.starts.empty()) memory.starts = note_start(config.data_dir);
+  driver.set_starts(memory.starts);
   driver.set_on_mendable([&] { ended.fulfiller->fulfill(Ended::kToMend); });
   Outcome outcome;
   driver.set_on_found_above([&](paxos::FoundPropose record) {
@@ -167,7 +169,6 @@ Outcome serve_until_ended(rpc::EventLoop& loop, const Config& config, OpenedStor
     return api.serve(stream, connection);
   });
   driver.gate()->call_backs().set_server(std::bind_front(&rpc::Server::serve, &server));
-  driver.gate()->log_if_open();
   std::optional<ListenError> failed;
   const auto fail = [&](const std::string& why) {
     failed.emplace(why);
@@ -188,8 +189,7 @@ Outcome serve_until_ended(rpc::EventLoop& loop, const Config& config, OpenedStor
   Listeners of_http(loop.port(), "serving HTTP",
                     config.http ? std::vector{*config.http} : std::vector<rpc::Address>(),
                     {serve_http, log_notices(throttle), fail});
-  auto reporting =
-      report_readiness(loop.timer(), driver.node(), listeners).eagerlyEvaluate(nullptr);
+  auto reporting = report_readiness(loop.timer(), driver, listeners).eagerlyEvaluate(nullptr);
   outcome.how = ended.promise.wait(loop.wait_scope());
   reporting = nullptr;
   if (failed) throw ListenError(*failed);
@@ -203,7 +203,8 @@ Outcome serve_until_ended(rpc::EventLoop& loop, const Config& config, OpenedStor
   std::signal(SIGALRM, [](int) { _exit(kExitIo); });
   alarm(kStopWithinS);
   hand_over(driver).wait(loop.wait_scope());
-  verification = driver.verification();
+  if (outcome.how == Ended::kStopped) note_clean_stop(config.data_dir, memory.starts);
+  memory.verification = driver.verification();
   return outcome;
 }
 
@@ -212,11 +213,10 @@ Outcome serve_until_ended(rpc::EventLoop& loop, const Config& config, OpenedStor
 void serve_until_stopped(const Config& config, const std::function<Invocation()>& reread) {
   Config again = config;
   again.force_new_cell = false;
-  Verification verification;
+  Memory memory;
   for (;;) {
     rpc::EventLoop loop;
-    const Outcome outcome =
-        serve_until_ended(loop, again, open_configured(again), reread, verification);
+    const Outcome outcome = serve_until_ended(loop, again, open_configured(again), reread, memory);
     if (outcome.how == Ended::kStopped || Signals::stop_was_asked()) return;
     alarm(0);
     if (outcome.how == Ended::kToFound) {
@@ -226,8 +226,9 @@ void serve_until_stopped(const Config& config, const std::function<Invocation()>
                          outcome.record.above);
     }
     // As that start looks at all of both databases.
-    ++verification.finished;
-    verification.damage.clear();
+    ++memory.verification.finished;
+    memory.verification.damage.clear();
+    memory.verification.state_is_damaged = false;
   }
 }
 

@@ -494,6 +494,17 @@ struct NodeStatus {
   timerTrouble @49 :Text;       # names the nodes whose timers don't fit together; empty: they fit
   leaderNews @50 :UInt64;       # changes with the leader that this node knows, see Cell.status;
                                 # 1: it knows none, or leads and isn't active; 0: an older version
+  findings @51 :List(Finding);  # null: an older version, which doesn't judge itself
+
+  struct Finding {              # docs/troubles.md has the codes
+    code @0 :Text;
+    severity @1 :Text;          # critical, warning, note
+    node @2 :UInt64;            # the faulty one; 0: none is known to be
+    message @3 :Text;
+    advice @4 :Text;
+    peer @5 :UInt64;            # the other end, if it is about a link
+    costsVote @6 :Bool;         # the cell can't count on the node that reports it
+  }
 
   struct PlainHost {
     host @0 :Text;
@@ -507,5 +518,6 @@ struct NodeStatus {
     voter @2 :Bool;
     away @3 :Text;              # why this node has no link with it; empty: it has one
     certificate @4 :Text;       # "cert:..." that the member last showed here; empty: not known
+    heard @5 :Bool;             # it has answered this node within two election timeouts
   }
 }

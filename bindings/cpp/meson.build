@@ -1,9 +1,9 @@
-client_core_lib = static_library('holdfast_client_core', client_core_sources,
-  dependencies: locks_dep, include_directories: [root_inc, client_inc],
+client_core_lib = static_library('holdfast_client_core', core_sources,
+  dependencies: [locks_dep, rpc_plain_dep], include_directories: [root_inc, client_inc],
   implicit_include_directories: false, pic: true, gnu_symbol_visibility: 'hidden',
   override_options: together)
-client_core_dep = declare_dependency(link_with: client_core_lib, dependencies: locks_dep,
-  include_directories: [root_inc, client_inc])
+client_core_dep = declare_dependency(link_with: client_core_lib,
+  dependencies: [locks_dep, rpc_plain_dep], include_directories: [root_inc, client_inc])
 
 socket_wrapper = ['-Wl,--wrap=socket']  # src/process/fork.cc notes every socket
 holdfast_lib = library('holdfast', library_sources,

@@ -61,6 +61,7 @@ bool DamageWatch::on_finished(store::Finished& finished, bool others_vote, base:
   bool record_is_damaged = false;
   for (store::Verified& verified : finished.verified) {
     if (--checking_ == 0) ++found_.finished;
+    if (verified.of_state) found_.state_is_damaged = verified.damage.has_value();
     if (!verified.damage) continue;
     log_error("a database is damaged", {{"event", "damage_found"},
                                         {"database", verified.of_state ? "state.db" : "log.db"},

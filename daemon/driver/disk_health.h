@@ -1,32 +1,23 @@
-// How this node's disk is, for people: how much room it has, and how fast it writes.
+// Times this node's writes, for the findings about its disk.
 #pragma once
 
+#include <array>
 #include <cstdint>
-#include <memory>
-#include <string>
 
 #include "lockcore/base/time.h"
-#include "lockcore/store/space_reserve.h"
 
 namespace holdfast::daemon {
 
 class DiskHealth {
  public:
-  explicit DiskHealth(std::shared_ptr<store::SpaceReserve> space) : space_(std::move(space)) {}
-
   // How long a transaction of log.db took, which every change of the cell waits for.
   void wrote(uint64_t us, base::Instant now);
-  // Tells the log what has changed since the last call. Returns whether little room is left.
-  bool tell_space();
-
-  store::SpaceReserve::Space space() const { return space_->space(); }
-  // What is wrong, in words; empty: nothing.
-  std::string trouble(base::Instant now) const;
+  // The median of the last writes, so a disk that was busy once isn't slow. 0: none was recent.
+  base::Duration usual_write(base::Instant now) const;
 
  private:
-  const std::shared_ptr<store::SpaceReserve> space_;
-  store::SpaceReserve::Space told_;
-  uint64_t mean_us_ = 0;  // of the last writes
+  std::array<uint64_t, 8> last_us_{};
+  size_t writes_ = 0;
   base::Instant wrote_at_;
 };
 

@@ -18,8 +18,8 @@
 namespace holdfast::daemon {
 namespace {
 
-constexpr uint64_t kSlowFsyncUs = 100'000;
-constexpr auto kRepeatSlowDisk = base::Duration::from_ms(10'000);
+// Nodes that refuse each other dial again every second.
+constexpr auto kOtherCellIsGone = base::Duration::from_ms(5'000);
 constexpr auto kLongWait = base::Duration::from_ms(1'000);
 
 node::Options node_options(const Config& config) {
@@ -104,8 +104,7 @@ Driver::Driver(rpc::EventLoop& loop, const Config& config, OpenedStore store,
       gate_(std::make_unique<Gate>(loop.port(), config, *this)),
       peers_(loop.port(), config.id, *gate_, *this),
       space_(std::move(store.space)),
-      damage_(before, config.scrub_interval, config.election, rpc::boottime_now()),
-      slow_disk_(kRepeatSlowDisk) {
+      damage_(before, config.scrub_interval, config.election, rpc::boottime_now()) {
   const std::string record = store.log->state_file();
   // Called on a writer's thread, once for all that finishes until the next drain.
   auto wake = [this] { loop_.post([this] { drain_writer(); }); };
@@ -200,10 +199,15 @@ uint64_t Driver::ask_record(store::StateQuestion question,
 }
 
 std::optional<paxos::Refusal> Driver::on_hello(const paxos::Hello& peer) {
-  return node_.on_hello(peer, event(), fx_);
+  if (peer.founding == base::FoundingState::kFounded) note_cell(peer.cell);
+  const base::Instant now = event();
+  auto refusal = node_.on_hello(peer, now, fx_);
+  if (!refusal && node_.replica().config().find(peer.node) != nullptr) linked_at_[peer.node] = now;
+  return refusal;
 }
 
 void Driver::on_refused(base::NodeId by, const paxos::Refusal& refusal) {
+  note_cell(refusal.cell);
   node_.on_refused(by, refusal, event(), fx_);
 }
 
@@ -226,6 +230,7 @@ void Driver::drain_writer() {
   base::Instant now = event();
   if (finished.written) node_.on_written(finished.written, now, fx_);
   if (finished.recorded) {
+    recording_since_.reset();
     const FreedAtOnce freed;
     finished.spent_state.clear();
     node_.on_recorded(finished.recorded, now, fx_);
@@ -240,7 +245,7 @@ void Driver::drain_writer() {
   for (const base::Slot slot : finished.damaged) node_.on_log_damaged(slot, now, fx_);
   drain_snapshots(finished, now);
   drain_damage(finished, now);
-  tell_slow_disk(finished.last_fsync_us);
+  disk_.wrote(finished.last_fsync_us, now);
 }
 
 void Driver::drain_snapshots(store::Finished& finished, base::Instant now) {
@@ -323,6 +328,7 @@ void Driver::carry_out_snapshots() {
     questions_->use(data_dir_ + "/" + *fx_.state_file);
     watch_->use(*fx_.state_file);
     writer_->switch_state();
+    recording_since_.reset();
   }
 }
 
@@ -344,7 +350,9 @@ bool Driver::end_turn() {
   if (fed_) {
     fed_ = false;
     finish_node(now);
+    if (fx_.record && !recording_since_) recording_since_ = now;
     answered = carry_out();
+    time_commits(now);
   }
   peers_.flush();
   audit_trail().look(node_.table());
@@ -468,16 +476,48 @@ std::vector<base::NodeId> Driver::members_without_required_tls() const {
 }
 
 void Driver::follow_space() {
-  node_.on_space(disk_.tell_space(), event());
+  node_.on_space(space_->space().is_short, event());
 }
 
-void Driver::tell_slow_disk(uint64_t fsync_us) {
-  disk_.wrote(fsync_us, rpc::boottime_now());
-  if (fsync_us < kSlowFsyncUs) return;
-  if (auto held_back = slow_disk_.admit("fsync", rpc::boottime_now())) {
-    log_warn("the disk is slow", {{"event", "disk_slow"},
-                                  {"transaction_ms", std::to_string(fsync_us / 1000)},
-                                  {"again", std::to_string(*held_back)}});
+void Driver::note_cell(base::CellId met) {
+  const paxos::Replica& replica = node_.replica();
+  const bool is_founded = replica.founding() == base::FoundingState::kFounded;
+  if (!is_founded || !met || met == replica.config().cell) return;
+  other_cell_ = met;
+  met_other_cell_at_ = rpc::boottime_now();
+}
+
+void Driver::time_commits(base::Instant now) {
+  const paxos::Replica& replica = node_.replica();
+  const bool has_chosen = std::exchange(chosen_, replica.chosen_upto()) != replica.chosen_upto();
+  if (replica.next_slot() <= chosen_.next()) {
+    uncommitted_since_.reset();
+  } else if (has_chosen || !uncommitted_since_) {
+    uncommitted_since_ = now;
+  }
+}
+
+void Driver::add_facts(Facts& facts, base::Instant now) const {
+  facts.awaited_dialler = peers_.awaited_dialler(node_.replica().leader());
+  // A new link has had no question to answer yet.
+  for (LinkFacts& link : facts.links) {
+    const auto linked = linked_at_.find(link.member.id);
+    if (linked != linked_at_.end())
+      link.silent_for = std::min(link.silent_for, now - linked->second);
+  }
+  facts.uncommitted_for = now - uncommitted_since_.value_or(now);
+  if (now - met_other_cell_at_ < kOtherCellIsGone) facts.other_cell = other_cell_;
+  facts.disk.space = space_->space();
+  facts.disk.usual_write = disk_.usual_write(now);
+  if (node_.recorded() < node_.table().meta().applied) {
+    facts.disk.recording_for = now - recording_since_.value_or(now);
+  }
+  for (size_t i = 0; i < starts_.size(); ++i) {
+    const int64_t age_ms = facts.wall_ms - starts_[i].wall_ms;
+    if (age_ms < 0 || age_ms > kStartWindow.ms_floor()) continue;
+    ++facts.starts.starts;
+    const bool follows_crash = i != 0 && !starts_[i - 1].has_stopped;
+    facts.starts.crashes = follows_crash ? facts.starts.crashes + 1 : 0;
   }
 }
 

@@ -9,6 +9,7 @@
 #include <uv.h>
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -26,6 +27,7 @@
 #include "daemon/services/event_polls.h"
 #include "daemon/services/node_access.h"
 #include "daemon/start/joiner.h"
+#include "daemon/start/start_history.h"
 #include "daemon/start/store.h"
 #include "daemon/system/log.h"
 #include "lockcore/node/node.h"
@@ -51,6 +53,8 @@ class Driver final : public NodeAccess, private PeerHandler {
     on_found_above_ = std::move(call);
   }
 
+  void set_starts(std::vector<Start> starts) { starts_ = std::move(starts); }
+
   // -- NodeAccess, for the services ---------------------------------------------------------------
   node::ClientRef begin(Call& call) override { return calls_.add(call); }
   void command(node::ClientRef ref, locks::Command command) override;
@@ -74,17 +78,18 @@ class Driver final : public NodeAccess, private PeerHandler {
   std::string why_away(base::NodeId member) const override;
   std::vector<base::NodeId> members_without_required_tls() const override;
   Gate* gate() const override { return gate_.get(); }
-  std::string disk_trouble() const override { return disk_.trouble(rpc::boottime_now()); }
-  store::SpaceReserve::Space disk_space() const override { return disk_.space(); }
+  void add_facts(Facts& facts, base::Instant now) const override;
   uint64_t log_bytes() const override { return writer_->log_bytes(); }
   uint64_t state_bytes() const override { return writer_->state_bytes(); }
 
   // -- for /metrics -------------------------------------------------------------------------------
   const store::WriterThreads& writer() const { return *writer_; }
   const Peers& peers() const { return peers_; }
+  store::SpaceReserve::Space disk_space() const { return space_->space(); }
   const EventPolls& event_polls() const { return event_polls_; }
   const rpc::UvEventPort& port() const { return loop_.port(); }
   uint64_t leader_changes() const { return news_.leader_changes(); }
+  uint64_t new_leaders() const { return news_.new_leaders(); }
   // What turns that applied something took for it, in microseconds.
   const base::Histogram& apply_us() const { return apply_us_; }
 
@@ -118,7 +123,8 @@ class Driver final : public NodeAccess, private PeerHandler {
   base::Instant event();
 
   // -- what people are told -----------------------------------------------------------------------
-  void tell_slow_disk(uint64_t fsync_us);
+  void note_cell(base::CellId met);
+  void time_commits(base::Instant now);
   void follow_space();
 
   // Ends the process once everything handed to the writer is on the disk.
@@ -141,7 +147,7 @@ class Driver final : public NodeAccess, private PeerHandler {
   Peers peers_;
   uint64_t dialled_ = 0;  // the version of the contacts that peers_ was last told of
   const std::shared_ptr<store::SpaceReserve> space_;
-  DiskHealth disk_{space_};
+  DiskHealth disk_;
   std::unique_ptr<store::WriterThreads> writer_;
   std::unique_ptr<DiskWatch> watch_;
   BackupReaders backups_;
@@ -154,7 +160,15 @@ class Driver final : public NodeAccess, private PeerHandler {
   std::unique_ptr<Joiner> joiner_;  // as long as this node hasn't joined
   NodeNews news_;
   base::Histogram apply_us_;
-  Throttle slow_disk_;
+
+  // For add_facts().
+  std::vector<Start> starts_;
+  base::Slot chosen_;  // at the end of the last turn
+  std::optional<base::Instant> uncommitted_since_;
+  std::optional<base::Instant> recording_since_;
+  std::map<base::NodeId, base::Instant> linked_at_;
+  base::CellId other_cell_;
+  base::Instant met_other_cell_at_;
 };
 
 }  // namespace holdfast::daemon

@@ -27,6 +27,7 @@ void tell_notices(const node::Effects& fx) {
 void NodeNews::tell_role(const node::Node& node, const node::Effects& fx) {
   if (!fx.stepped_down && !fx.paxos.role_changed && !fx.became_active) return;
   const paxos::Replica& replica = node.replica();
+  if (replica.leader() && last_led_.node && last_led_.node != replica.leader()) ++new_leaders_;
   if (replica.leader() && std::exchange(last_led_, replica.ballot()) != replica.ballot())
     ++leader_changes_;
   const std::string ballot = base::ballot_text(replica.ballot());

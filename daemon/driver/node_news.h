@@ -16,9 +16,12 @@ class NodeNews {
   void tell_founding(const paxos::Replica& replica, bool is_joining);
   // Each ballot in which somebody leads counts, also if the same node leads again: clients felt it.
   uint64_t leader_changes() const { return leader_changes_; }
+  // Another node leads than before. The first leader that this node sees is no change.
+  uint64_t new_leaders() const { return new_leaders_; }
 
  private:
   uint64_t leader_changes_ = 0;
+  uint64_t new_leaders_ = 0;
   base::Ballot last_led_;
   std::string told_role_;
   std::string told_waiting_for_;

@@ -9,7 +9,6 @@
 #include <fmt/ranges.h>
 
 #include "daemon/gate/audit.h"
-#include "daemon/system/wall_clock.h"
 #include "rpc/net/dial.h"
 #include "rpc/tls/certificate.h"
 #include "rpc/wire/proof_convert.h"
@@ -17,9 +16,6 @@
 namespace holdfast::daemon {
 namespace {
 
-constexpr int64_t kDayMs = int64_t{24} * 3600 * 1000;
-constexpr int64_t kWarnBeforeExpiryMs = 30 * kDayMs;
-constexpr auto kRepeatExpiryWarning = base::Duration::from_ms(kDayMs);
 constexpr auto kRepeatGateRefusals = base::Duration::from_ms(30'000);
 constexpr auto kReviewEvery = 1 * kj::SECONDS;
 
@@ -39,8 +35,7 @@ Gate::Gate(rpc::UvEventPort& port, const Config& config, const NodeView& access)
       handshakes_(credentials_ ? std::make_unique<Handshakes>(port) : nullptr),
       unix_names_(port),
       refusals_(kRepeatGateRefusals),
-      fall_backs_(kRepeatGateRefusals),
-      expiries_(kRepeatExpiryWarning) {
+      fall_backs_(kRepeatGateRefusals) {
   if (!credentials_) return;
   reviewing_ = kj::evalLater([this] {
                  return review_for_ever();
@@ -218,61 +213,19 @@ kj::Promise<void> Gate::review_for_ever() {
     return false;
   });
   if (on_review_) on_review_();
-  const std::string warning = expiry_warning();
-  if (!warning.empty() && expiries_.admit(warning, now)) log_warn(warning);
   return port_.timer().afterDelay(kReviewEvery).then([this] { return review_for_ever(); });
 }
 
-std::string Gate::expiry_warning() {
-  const int64_t expires_ms = context().expires_ms;
-  const int64_t left_ms = expires_ms - static_cast<int64_t>(wall_clock_ms());
-  if (left_ms > kWarnBeforeExpiryMs) return {};
-  return fmt::format(
-      "the node's certificate or its CA {} on {}: replace it, and those of clients that are as old",
-      left_ms < 0 ? "expired" : "expires", rpc::utc_text(expires_ms));
-}
-
-std::string Gate::open_warning() const {
-  const bool has_rules = access_.rules_enabled();
-  if (!listens_beyond_loopback_ || (has_rules && mode_ == rpc::TlsMode::kRequired)) return {};
-  if (has_rules) return "listens beyond loopback and doesn't require TLS: set tls = \"required\"";
-  return fmt::format(
-      "listens beyond loopback without {}: anybody who reaches its port may take and end any "
-      "lock. docs/close.md tells how to close a cell",
-      mode_ == rpc::TlsMode::kRequired   ? "rules"
-      : mode_ == rpc::TlsMode::kOptional ? "rules, and doesn't require TLS"
-                                         : "TLS and rules");
-}
-
-void Gate::log_if_open() const {
-  if (const std::string warning = open_warning(); !warning.empty()) log_warn(warning);
-}
-
-void Gate::fill_status(wire::NodeStatus::Builder to) {
-  to.setTls(rpc::wire_tls_mode(mode_));
-  for (auto member : to.getMembers())
-    member.setCertificate(principal_of({member.getId()}).certificate);
-  std::vector<std::string> warnings{open_warning()};
-  if (credentials_) {
-    to.setCertificateExpiresAtMs(static_cast<uint64_t>(context().expires_ms));
-    warnings.push_back(expiry_warning());
-    // The reason names files, and anybody may ask for a status.
-    if (!told_fault_.empty()) warnings.emplace_back("can't use its new TLS files: see its log");
-  }
-  std::erase(warnings, "");
-  auto told = to.initAccessWarnings(static_cast<unsigned>(warnings.size()));
-  for (unsigned i = 0; i < told.size(); ++i) told.set(i, warnings[i]);
-  if (mode_ != rpc::TlsMode::kOptional) return;
+TlsFacts Gate::facts() {
+  TlsFacts facts{mode_, listens_beyond_loopback_, access_.rules_enabled()};
+  if (credentials_) facts.expires_ms = context().expires_ms;
+  facts.files_are_faulty = !told_fault_.empty();
+  if (mode_ != rpc::TlsMode::kOptional) return facts;
   const base::Instant now = rpc::boottime_now();
-  const auto& hosts = plain_hosts_.prune(now);
-  auto listed = to.initWithoutTls(static_cast<unsigned>(hosts.size()));
-  unsigned next = 0;
-  for (const auto& [name, host] : hosts) {
-    auto row = listed[next++];
-    row.setHost(name);
-    row.setConnections(static_cast<uint32_t>(host.open.size()));
-    row.setAgeMs(static_cast<uint64_t>((now - host.seen).ms_floor()));
+  for (const auto& [name, host] : plain_hosts_.prune(now)) {
+    facts.plain_hosts.push_back({name, host.open.size(), now - host.seen});
   }
+  return facts;
 }
 
 Gate::Counts Gate::counts() {
@@ -281,9 +234,6 @@ Gate::Counts Gate::counts() {
   for (const auto& [name, host] : plain_hosts_.prune(rpc::boottime_now())) {
     all.plain_connections += host.open.size();
   }
-  all.expires_ms = context().expires_ms;
-  all.expires_soon = !expiry_warning().empty();
-  all.files_are_faulty = !told_fault_.empty();
   return all;
 }
 

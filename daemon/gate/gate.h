@@ -17,6 +17,7 @@
 #include "daemon/gate/handshakes.h"
 #include "daemon/gate/node_view.h"
 #include "daemon/gate/plain_hosts.h"
+#include "daemon/gate/tls_facts.h"
 #include "daemon/gate/unix_names.h"
 #include "daemon/system/log.h"
 #include "rpc/holdfast.capnp.h"
@@ -57,15 +58,12 @@ class Gate {
   // fingerprint is empty if there was none since this process started.
   base::Principal principal_of(base::NodeId member);
 
-  void log_if_open() const;
-  void fill_status(wire::NodeStatus::Builder to);
+  TlsFacts facts();
 
   // -- for /metrics, while TLS is on --------------------------------------------------------------
   struct Counts {
     uint64_t done_total = 0, refused_total = 0, failed_total = 0, dropped_total = 0;  // handshakes
     size_t plain_connections = 0;
-    int64_t expires_ms = 0;
-    bool expires_soon = false, files_are_faulty = false;
   };
   Counts counts();
 
@@ -79,9 +77,6 @@ class Gate {
   // Tells the log when the files have changed.
   const rpc::TlsContext& context();
   kj::Promise<void> review_for_ever();
-  // Each is a sentence; empty: there is nothing to say.
-  std::string open_warning() const;
-  std::string expiry_warning();
 
   rpc::UvEventPort& port_;
   const NodeView& access_;
@@ -100,7 +95,7 @@ class Gate {
   Counts counts_;
   rpc::TlsContext told_context_;
   std::string told_fault_;
-  Throttle refusals_, fall_backs_, expiries_;
+  Throttle refusals_, fall_backs_;
   kj::Promise<void> reviewing_ = nullptr;  // last: uses all of the above
 };
 

@@ -20,6 +20,7 @@ class CallStats {
   // By the numbers that one interface of rpc/holdfast.capnp gives its methods, in microseconds.
   using Methods = std::array<base::Histogram, 32>;
   Methods cell, client_record, lease;
+  uint64_t banned = 0;  // callers that were refused at the entry
 
   // The driver reads the clock for each event, and once for all answers of a turn: calls are timed
   // by these readings, and need none of their own.

@@ -1,9 +1,6 @@
 #include "daemon/services/client_reads.h"
 
-#include <unistd.h>
-
 #include <algorithm>
-#include <cmath>
 #include <vector>
 
 #include <fmt/format.h>
@@ -11,7 +8,6 @@
 #include "daemon/system/wall_clock.h"
 #include "lockcore/base/lease_text.h"
 #include "lockcore/base/limits.h"
-#include "lockcore/node/leader_news.h"
 #include "rpc/wire/convert.h"
 
 namespace holdfast::daemon {
@@ -19,6 +15,8 @@ namespace holdfast::daemon {
 using locks::Refusal;
 
 namespace {
+
+const base::Instant kProcessStart = rpc::boottime_now();
 
 std::string_view view(capnp::Text::Reader text) {
   return {text.begin(), text.size()};
@@ -216,7 +214,7 @@ Refusal fill_get(const node::Node& node, const Reader& reader, wire::Cell::GetPa
   const std::string_view name = view(asked.getKey());
   if (auto refusal = reader.refuse_name(name)) return refusal;
   to.setRevision(node.table().meta().revision.value);
-  to.setAgeMs(node.state_age_ms(rpc::boottime_now()));
+  to.setAgeMs(state_age_ms(node));
   const std::optional<base::KeyRow> key = node.table().key(name);
   to.setFound(key.has_value());
   if (key) rpc::fill_key(*key, to.initPair());
@@ -239,7 +237,7 @@ Refusal fill_keys(const node::Node& node, const Reader& reader,
   node.table().for_each_key(view(asked.getPrefix()), view(asked.getAfter()), take, reader.rights());
   to.setMore(more);
   to.setRevision(node.table().meta().revision.value);
-  to.setAgeMs(node.state_age_ms(rpc::boottime_now()));
+  to.setAgeMs(state_age_ms(node));
   auto list = to.initKeys(static_cast<unsigned>(page.size()));
   for (unsigned i = 0; i < page.size(); ++i) rpc::fill_key(page[i], list[i]);
   return std::nullopt;
@@ -351,91 +349,14 @@ Refusal fill_why(const node::Node& node, const Reader& reader, wire::Cell::WhyPa
   return std::nullopt;
 }
 
-namespace {
-
-double ppm(double part) {
-  constexpr double kMost = 2e9;  // next to a clock that stood still
-  return std::clamp(std::round(part * 1e6), -kMost, kMost);
-}
-
-void fill_clock(const paxos::Replica& replica, wire::NodeStatus::Builder to) {
-  const paxos::Replica::ClockView clock = replica.clock();
-  to.setClockTrouble(clock.trouble);
-  to.setClockStandsBack(clock.verdict == paxos::ClockVerdict::kOdd);
-  to.setWallClockMs(wall_clock_ms());
-  to.setWallClockTrouble(clock.wall_trouble);
-  if (!clock.against_leader || replica.role() == paxos::Role::kLeader) return;
-  const auto [low, high] = *clock.against_leader;
-  to.setClockPpm(static_cast<int32_t>(ppm((low + high) / 2 - 1)));
-  to.setClockErrorPpm(static_cast<uint32_t>(std::max(ppm((high - low) / 2), 1.0)));
-}
-
-}  // namespace
-
-void fill_status(const NodeAccess& access, const Identity& identity, wire::NodeStatus::Builder to) {
-  const node::Node& node = access.node();
-  const paxos::Replica& replica = node.replica();
-  const base::Config& config = replica.config();
-  const base::MetaRow& meta = node.table().meta();
-  to.setCell(config.cell.value);
-  to.setId(identity.id.value);
-  to.setName(identity.name);
-  const base::Member* self = config.find(identity.id);
-  to.setAddress(self != nullptr ? self->address : identity.address);
-  const bool learns = replica.role() == paxos::Role::kFollower && self != nullptr && !self->voter;
-  to.setRole(learns ? "learner" : paxos::role_name(replica.role()));
-  to.setConfigVersion(config.version.value);
-  to.setActive(node.active());
-  to.setPid(static_cast<uint64_t>(getpid()));
-  to.setVersion(HOLDFAST_VERSION);
-  to.setLevel(replica.hello().level.value);
-  to.setCellLevel(config.level.value);
-  rpc::fill_ballot(replica.ballot(), to.initBallot());
-  to.setChosen(replica.chosen_upto().value);
-  to.setApplied(meta.applied.value);
-  to.setRecorded(node.recorded().value);
-  to.setRevision(meta.revision.value);
-  to.setLeader(replica.leader().value);
-  to.setLeaderNews(node::leader_news(node));
-  to.setWaitingFor(replica.waiting_for());
-  fill_clock(replica, to);
-  to.setTimerTrouble(replica.timer_trouble());
-  const auto& members = config.members.empty() ? identity.cluster : config.members;
-  auto listed = to.initMembers(static_cast<unsigned>(members.size()));
-  for (unsigned i = 0; i < members.size(); ++i) {
-    listed[i].setId(members[i].id.value);
-    listed[i].setAddress(members[i].address);
-    listed[i].setVoter(members[i].voter);
-    listed[i].setAway(access.why_away(members[i].id));
-    if (members[i].id == replica.leader()) to.setLeaderAddress(members[i].address);
+uint64_t state_age_ms(const node::Node& node) {
+  if (node.replica().followed_at() != base::Instant{}) {
+    return node.state_age_ms(rpc::boottime_now());
   }
-  locks::LockTable::Counts counts = node.table().counts();
-  to.setLeases(counts.leases);
-  to.setLocks(counts.locks);
-  to.setHolds(counts.holds);
-  to.setWaiters(counts.waiters);
-  to.setClients(counts.clients);
-  if (const auto snapshot = replica.snapshot_progress()) {
-    to.setSnapshotFrom(snapshot->source.value);
-    to.setSnapshotBytes(snapshot->stored);
-    to.setSnapshotTotal(snapshot->total);
-  }
-  to.setMendsThrough(replica.mending().value_or(base::Slot{}).value);
-}
-
-void fill_deep_status(const NodeAccess& access, wire::NodeStatus::Builder to) {
-  to.setLogBytes(access.log_bytes());
-  to.setStateBytes(access.state_bytes());
-  const Verification verification = access.verification();
-  to.setDigestSlot(verification.digest_slot.value);
-  to.setDigest(verification.digest);
-  to.setVerifications(verification.finished);
-  to.setDamage(verification.damage);
-  to.setDamaged(verification.damaged);
-  const store::SpaceReserve::Space space = access.disk_space();
-  to.setDiskFreeBytes(space.free);
-  to.setDiskSizeBytes(space.size);
-  to.setDiskTrouble(access.disk_trouble());
+  // This process has heard no leader yet. Its state was current when the last change was made.
+  const uint64_t changed_ms = node.table().meta().wall_ms;
+  const auto running_ms = static_cast<uint64_t>((rpc::boottime_now() - kProcessStart).ms_ceil());
+  return changed_ms == 0 ? running_ms : std::max(wall_age_ms(changed_ms), running_ms);
 }
 
 }  // namespace holdfast::daemon

@@ -1,5 +1,4 @@
-// The results of clients' reads: what the caller may see of the lock table and of the node's
-// status, cut to fit a message.
+// The results of clients' reads: what the caller may see of the lock table, cut to fit a message.
 #pragma once
 
 #include "daemon/services/client_service.h"
@@ -26,8 +25,7 @@ FillRead<wire::Cell::RulesParams, wire::Cell::RulesResults> fill_rules;
 FillRead<wire::Cell::GetParams, wire::Cell::GetResults> fill_get;
 FillRead<wire::Cell::KeysParams, wire::Cell::KeysResults> fill_keys;
 
-void fill_status(const NodeAccess& access, const Identity& identity, wire::NodeStatus::Builder to);
-// What only administrators are told: the node's files and disk.
-void fill_deep_status(const NodeAccess& access, wire::NodeStatus::Builder to);
+// By so much at most the node's state lags behind the cell's.
+uint64_t state_age_ms(const node::Node& node);
 
 }  // namespace holdfast::daemon

@@ -10,6 +10,7 @@
 #include "daemon/services/client_commands.h"
 #include "daemon/services/client_reads.h"
 #include "daemon/services/entry.h"
+#include "daemon/services/node_status.h"
 #include "daemon/services/read_call.h"
 #include "daemon/services/reader.h"
 #include "daemon/services/record_calls.h"
@@ -130,15 +131,10 @@ class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
  private:
   // Open to everybody, but for what only an administrator may ask.
   void answer_status(StatusContext context) {
-    auto status = context.getResults(capnp::MessageSize{192, 0}).initStatus();
-    fill_status(access_, identity_, status);
-    fill_protection(access_, status);
-    if (Reader(access_.node().table(), *caller_).refuse_unless_admin()) {
-      status.disownWithoutTls();
-      return;
-    }
-    if (context.getParams().getVerify()) access_.verify();
-    fill_deep_status(access_, status);
+    const bool is_admin = !Reader(access_.node().table(), *caller_).refuse_unless_admin();
+    if (is_admin && context.getParams().getVerify()) access_.verify();
+    fill_status(access_, identity_, is_admin,
+                context.getResults(capnp::MessageSize{192, 0}).initStatus());
   }
 
   static ReadBy by_any_node(bool stale) { return stale ? ReadBy::kStaleState : ReadBy::kAnyNode; }
@@ -293,7 +289,7 @@ CellView ClientService::view() const {
 }
 
 uint64_t ClientService::state_age_ms() const {
-  return state_->access.node().state_age_ms(rpc::boottime_now());
+  return daemon::state_age_ms(state_->access.node());
 }
 
 AnswerQueue& ClientService::answers() {

@@ -10,7 +10,7 @@
 
 namespace holdfast::daemon {
 
-void check_entry(const NodeAccess& access, const Caller& caller) {
+void check_entry(NodeAccess& access, const Caller& caller) {
   const rpc::Proof& proof = caller.proof();
   if (!proof.refusal.empty()) {
     kj::throwFatalException(rpc::refused_entry(base::ErrorCode::kUnauthenticated, proof.refusal));
@@ -27,6 +27,7 @@ void check_entry(const NodeAccess& access, const Caller& caller) {
           ? access.is_banned_node(proof.principal)
           : access.node().table().rights_of(proof.principal).refuse_banned().has_value();
   if (is_banned) {
+    ++access.call_stats().banned;
     audit(AuditEvent::kBanned, {.who = proof.principal.name,
                                 .certificate = proof.principal.certificate,
                                 .detail = "a connection"});
@@ -40,10 +41,6 @@ void check_entry(const NodeAccess& access, const Caller& caller) {
 
 rpc::TlsMode tls_mode_of(const NodeAccess& access) {
   return access.gate() != nullptr ? access.gate()->mode() : rpc::TlsMode::kOff;
-}
-
-void fill_protection(const NodeAccess& access, wire::NodeStatus::Builder to) {
-  if (Gate* gate = access.gate()) gate->fill_status(to);
 }
 
 void fill_whoami(const Caller& caller, wire::Cell::WhoamiResults::Builder to) {

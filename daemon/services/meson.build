@@ -8,9 +8,15 @@ daemon_sources += files(
   'entry.cc',
   'event_polls.cc',
   'node_bans.cc',
+  'node_status.cc',
   'reader.cc',
   'record_calls.cc',
   'relay.cc',
   'status_queue.cc',
   'told_commands.cc',
+)
+daemon_frame_sources += files(
+  'facts.cc',
+  'finding_log.cc',
+  'findings.cc',
 )

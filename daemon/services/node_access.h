@@ -16,12 +16,13 @@
 #include "daemon/services/audit_trail.h"
 #include "daemon/services/call_stats.h"
 #include "daemon/services/calls.h"
+#include "daemon/services/finding_log.h"
 #include "daemon/services/node_bans.h"
 #include "daemon/services/status_queue.h"
 #include "lockcore/base/principal.h"
 #include "lockcore/node/node.h"
 #include "lockcore/store/reader_thread.h"
-#include "lockcore/store/space_reserve.h"
+#include "rpc/loop/boottime.h"
 
 namespace holdfast::rpc {
 class PeerServer;
@@ -37,11 +38,12 @@ constexpr size_t kMaxRecordReads = 256;
 
 // What is known of this node's databases, beyond that they work.
 struct Verification {
-  base::Slot digest_slot;  // the last barrier at which the state was digested; 0: none
-  uint64_t digest = 0;     // of state.db at that slot; 0: it is damaged
-  uint64_t finished = 0;   // how often all pages and rows were looked at, in this process
-  std::string damage;      // what was found the last time; empty: nothing
-  uint64_t damaged = 0;    // rows of the log, and records, found damaged in this process
+  base::Slot digest_slot;         // the last barrier at which the state was digested; 0: none
+  uint64_t digest = 0;            // of state.db at that slot; 0: it is damaged
+  uint64_t finished = 0;          // how often all pages and rows were looked at, in this process
+  std::string damage;             // what was found the last time; empty: nothing
+  uint64_t damaged = 0;           // rows of the log, and records, found damaged in this process
+  bool state_is_damaged = false;  // state.db, as of the last check that has ended
 };
 
 class NodeAccess : public NodeView {
@@ -82,6 +84,8 @@ class NodeAccess : public NodeView {
   const CallStats& call_stats() const { return call_stats_; }
   AuditTrail& audit_trail() { return audit_trail_; }
   NodeBans& node_bans() { return node_bans_; }
+  FindingLog& finding_log() { return finding_log_; }
+  base::Instant started_at() const { return started_at_; }
 
   // The receiving end of the peers' links.
   virtual const node::Node& node() const = 0;
@@ -106,9 +110,8 @@ class NodeAccess : public NodeView {
   }
   // Null: this node has no TLS, and passes no calls on.
   virtual Gate* gate() const { return nullptr; }
-  // What is wrong with this node's disk, in words, and how much room it has.
-  virtual std::string disk_trouble() const { return {}; }
-  virtual store::SpaceReserve::Space disk_space() const { return {}; }
+  // What only the driver knows, for gather_facts().
+  virtual void add_facts(Facts&, base::Instant) const {}
   virtual uint64_t log_bytes() const = 0;
   virtual uint64_t state_bytes() const = 0;
 
@@ -124,6 +127,8 @@ class NodeAccess : public NodeView {
   size_t told_bytes_ = 0;
   AuditTrail audit_trail_;
   NodeBans node_bans_;
+  FindingLog finding_log_;
+  const base::Instant started_at_ = rpc::boottime_now();
   const std::shared_ptr<bool> is_alive_ = std::make_shared<bool>(true);
   const std::shared_ptr<const bool> alive_ = is_alive_;
 };

@@ -5,5 +5,6 @@ daemon_frame_sources += files(
   'joiner.cc',
   'require_tls.cc',
   'restored_start.cc',
+  'start_history.cc',
   'store.cc',
 )

@@ -4,7 +4,11 @@
 #include <kj/exception.h>
 #include <spdlog/sinks/base_sink.h>
 #include <spdlog/spdlog.h>
+#include <sys/stat.h>
+#include <syslog.h>
 #include <unistd.h>
+
+#include <cstdlib>
 
 #include "daemon/system/log_writer.h"
 #include "rpc/json/writer.h"
@@ -54,13 +58,33 @@ std::string json_payload(std::string_view message, LogFields fields) {
   return line.substr(1, line.size() - 2);  // without its braces: the pattern has them
 }
 
+// The variable is inherited, so it counts only if it names this process's stderr (systemd.exec(5)).
+bool logs_to_journal() {
+  const char* stream = std::getenv("JOURNAL_STREAM");
+  struct stat own {};
+  return stream != nullptr && fstat(STDERR_FILENO, &own) == 0 &&
+         stream == fmt::format("{}:{}", own.st_dev, own.st_ino);
+}
+
+int syslog_priority(spdlog::level::level_enum level) {
+  return level >= spdlog::level::err    ? LOG_ERR
+         : level == spdlog::level::warn ? LOG_WARNING
+         : level == spdlog::level::info ? LOG_INFO
+                                        : LOG_DEBUG;
+}
+
 class LineSink final : public spdlog::sinks::base_sink<std::mutex> {
   void sink_it_(const spdlog::details::log_msg& message) override {
     spdlog::memory_buf_t line;
+    // journald takes this prefix off, and makes it the line's priority.
+    if (is_journal_)
+      fmt::format_to(std::back_inserter(line), "<{}>", syslog_priority(message.level));
     formatter_->format(message, line);
     write_log_line({line.data(), line.size()});
   }
   void flush_() override {}
+
+  const bool is_journal_ = logs_to_journal();
 };
 
 }  // namespace

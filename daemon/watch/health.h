@@ -1,24 +1,16 @@
-// /livez and /readyz: whether this node does its part, and if not, why, in words.
+// /livez and /readyz: a node's findings as the answer to a probe.
 #pragma once
 
-#include <string>
 #include <vector>
 
+#include "daemon/services/findings.h"
 #include "daemon/watch/http_server.h"
-#include "lockcore/node/node.h"
 
 namespace holdfast::daemon {
 
-struct Check {
-  const char* name;
-  std::string trouble;  // in words; empty: all is well
-};
-
-// What a node needs to serve clients, and to be counted on when another one is taken down.
-std::vector<Check> readiness(const node::Node& node, base::NodeId awaited_dialler, bool has_room,
-                             base::Instant now);
-
-// 200 if no check found trouble, else 503 with the reasons, one a line. `verbose`: all checks.
-HttpAnswer tell_checks(const std::vector<Check>& checks, bool verbose);
+HttpAnswer answer_livez(const HttpRequest& request);
+// 200, or 503 with the reasons, one a line. The question is whether another node may stop now. With
+// ?for=clients it is whether a renewal through this node would succeed.
+HttpAnswer answer_readyz(const HttpRequest& request, const std::vector<Verdict>& found);
 
 }  // namespace holdfast::daemon

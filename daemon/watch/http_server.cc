@@ -32,9 +32,14 @@ HttpAnswer refuse_watcher(const http::Fault& fault, const http::Request& request
   return {400, why};
 }
 
-bool asks_verbose(const http::Request& request) {
+// Empty: the parameter has no value. nullopt: it isn't there.
+std::optional<std::string> parameter_of(const http::Request& request, const std::string& name) {
   const std::string query = "&" + request.query + "&";
-  return query.find("&verbose&") != query.npos || query.find("&verbose=") != query.npos;
+  if (query.find("&" + name + "&") != std::string::npos) return "";
+  const size_t found = query.find("&" + name + "=");
+  if (found == std::string::npos) return std::nullopt;
+  const size_t value = found + name.size() + 2;
+  return query.substr(value, query.find('&', value) - value);
 }
 
 }  // namespace
@@ -57,7 +62,8 @@ void HttpServer::serve(kj::AutoCloseFd socket) {
   const auto answer = [this, watcher](const http::Request& request) -> kj::Promise<HttpAnswer> {
     watchers_.splice(watchers_.end(), watchers_, watcher);
     if (!only_reads(request)) return refuse_method();
-    return handler_({request.path, asks_verbose(request)});
+    return handler_(
+        {request.path, parameter_of(request, "verbose").has_value(), parameter_of(request, "for")});
   };
   const http::Site site{answer, refuse_watcher, 0, kHttpTimeoutMs, kHttpTimeoutMs};
   // Later, because the loop's time is old while it accepts connections.

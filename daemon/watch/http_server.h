@@ -8,6 +8,8 @@
 
 #include <functional>
 #include <list>
+#include <optional>
+#include <string>
 #include <string_view>
 
 #include "daemon/http/message.h"
@@ -21,7 +23,8 @@ constexpr int64_t kHttpTimeoutMs = 5'000;  // for a request to begin, and to arr
 
 struct HttpRequest {
   std::string_view path;
-  bool verbose = false;  // ?verbose
+  bool verbose = false;                     // ?verbose
+  std::optional<std::string> purpose = {};  // ?for=
 };
 
 using HttpAnswer = http::Answer;

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <limits>
 #include <map>
+#include <set>
 #include <string_view>
 #include <utility>
 
@@ -90,6 +91,14 @@ bool is_everyday(std::string_view method) {
   return method == "acquire" || method == "release" || method == "renew";
 }
 
+void add_findings(MetricPage& page, const std::vector<Verdict>& found) {
+  std::set<std::pair<std::string, std::string>> kinds;  // several links may be down
+  for (const Verdict& verdict : found)
+    kinds.emplace(verdict.finding.code, verdict.finding.severity);
+  page.gauge("finding", "1: this node reports this finding. docs/troubles.md has the codes.");
+  for (const auto& [code, severity] : kinds) page.add({{"code", code}, {"severity", severity}}, 1);
+}
+
 }  // namespace
 
 Metrics::Metrics(const Driver& driver, const rpc::Server& server, std::string data_dir)
@@ -104,7 +113,10 @@ std::string Metrics::text() const {
   add_locks(page);
   add_clients(page);
   add_storage(page);
-  add_tls(page);
+  const Facts facts = gather_facts(driver_);
+  const std::vector<Verdict> found = judge(facts);
+  add_findings(page, found);
+  add_tls(page, facts.tls, found);
   add_trouble(page);
   add_process(page);
   return page.text();
@@ -124,6 +136,8 @@ void Metrics::add_consensus(MetricPage& page) const {
   page.counter("leader_changes_total",
                "Ballots in which this node saw somebody lead, the same node anew included.",
                number(driver_.leader_changes()));
+  page.counter("new_leaders_total", "How often this node saw another node take the lead.",
+               number(driver_.new_leaders()));
   page.gauge("ballot", "Round of the ballot that this node leads or follows.",
              number(replica.ballot().round));
   page.gauge("chosen_slot", "The last slot of the log that this node knows to be chosen.",
@@ -189,9 +203,13 @@ void Metrics::add_locks(MetricPage& page) const {
   page.gauge("locks", "Locks that are held, waited for or delayed.", number(counts.locks));
   page.gauge("holds", "Holds of locks.", number(counts.holds));
   page.gauge("waiters", "Requests that wait for a lock.", number(counts.waiters));
-  const auto since_ms = table.oldest_wait_since_ms();
-  page.gauge("oldest_wait_seconds", "How long the oldest of them has waited; 0: none waits.",
-             since_ms ? number(driver_.node().age_ms(*since_ms, rpc::boottime_now())) / 1e3 : 0);
+  const auto age = [this](std::optional<uint64_t> since_ms) {
+    return since_ms ? number(driver_.node().age_ms(*since_ms, rpc::boottime_now())) / 1e3 : 0;
+  };
+  page.gauge("oldest_wait_seconds", "The age of the oldest wait, elections aside; 0: none waits.",
+             age(table.oldest_wait_since_ms()));
+  page.gauge("oldest_hold_seconds", "The age of the oldest hold, elections aside; 0: none holds.",
+             age(table.oldest_hold_since_ms()));
   page.gauge("keys", "Keys.", number(counts.keys));
   page.gauge("clients", "Clients that are registered.", number(counts.clients));
   page.counter("lease_renewals_total", "Leases renewed by this node, as leader.",
@@ -231,6 +249,9 @@ void Metrics::add_clients(MetricPage& page) const {
   }
   page.counter("rpc_errors_total", "Answers to clients that were errors, by code.");
   for (const auto& [code, count] : errors) page.add({{"code", std::string(code)}}, number(count));
+  page.counter("banned_connections_total",
+               "Connections and HTTP requests that were refused because their client is banned.",
+               number(calls.banned));
 
   page.gauge("connections", "Connections of clients and peers.", number(server_.counts().open));
   page.counter("rejected_total", "What was refused or cut off because a limit was reached.")
@@ -271,7 +292,8 @@ void Metrics::add_storage(MetricPage& page) const {
              number(uint64_t{disk.f_blocks} * disk.f_frsize));
 }
 
-void Metrics::add_tls(MetricPage& page) const {
+void Metrics::add_tls(MetricPage& page, const TlsFacts& tls,
+                      const std::vector<Verdict>& found) const {
   Gate& gate = *driver_.gate();
   page.gauge("tls_info", "The setting `tls`, as a label.");
   page.add({{"mode", std::string(rpc::tls_mode_name(gate.mode()))}}, 1);
@@ -279,11 +301,13 @@ void Metrics::add_tls(MetricPage& page) const {
   const Gate::Counts counts = gate.counts();
   page.gauge("certificate_expiry_timestamp_seconds",
              "When this node's certificate or its CA expires, in unix time.",
-             static_cast<double>(counts.expires_ms) / 1000);
+             static_cast<double>(tls.expires_ms) / 1000);
   page.gauge("certificate_expires_soon", "1: that is less than 30 days away, or past.",
-             counts.expires_soon);
+             std::ranges::any_of(found, [](const Verdict& verdict) {
+               return verdict.finding.code.starts_with("certificate_expir");
+             }));
   page.gauge("tls_files_faulty", "1: the TLS files can't be used, and the old ones stay.",
-             counts.files_are_faulty);
+             tls.files_are_faulty);
   page.gauge("plain_connections", "Open TCP connections without TLS.",
              number(counts.plain_connections));
   page.counter("tls_handshakes_total", "Handshakes of connections that came in, by their result.")

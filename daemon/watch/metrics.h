@@ -26,7 +26,7 @@ class Metrics {
   void add_locks(MetricPage& page) const;
   void add_clients(MetricPage& page) const;
   void add_storage(MetricPage& page) const;
-  void add_tls(MetricPage& page) const;
+  void add_tls(MetricPage& page, const TlsFacts& tls, const std::vector<Verdict>& found) const;
   void add_trouble(MetricPage& page) const;
 
   const Driver& driver_;

@@ -1,44 +1,35 @@
 #include "daemon/watch/readiness.h"
 
+#include <algorithm>
+
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "daemon/watch/sd_notify.h"
+#include "rpc/loop/boottime.h"
 
 namespace holdfast::daemon {
-namespace {
 
-constexpr const char* kServing = "serving";
-
-std::string service_status(const node::Node& node, const Listeners& listeners) {
-  const paxos::Replica& replica = node.replica();
-  if (!listeners.missing().empty()) return "waiting to listen on " + listeners.missing();
-  if (replica.founding() != base::FoundingState::kFounded) {
-    return "in no cell yet: waiting for " + replica.waiting_for();
-  }
-  if (node.active() || (replica.role() == paxos::Role::kFollower && replica.leader()))
-    return kServing;
-  std::string away;
-  for (const paxos::Replica::PeerView& peer : replica.peers()) {
-    const base::Member* member = replica.config().find(peer.node);
-    if (peer.connected || member == nullptr || !member->voter) continue;
-    away +=
-        fmt::format("{}node {} ({})", away.empty() ? "" : ", ", peer.node.value, member->address);
-  }
-  return "no leader: waiting for " + (away.empty() ? "an election" : away);
-}
-
-}  // namespace
-
-kj::Promise<void> report_readiness(kj::Timer& timer, const node::Node& node,
-                                   const Listeners& listeners, const std::string& told) {
-  const std::string status = service_status(node, listeners);
-  const bool serves = status == kServing;
+kj::Promise<void> report_readiness(kj::Timer& timer, NodeAccess& access, const Listeners& listeners,
+                                   const std::string& told) {
+  const std::vector<Verdict> found = judge(gather_facts(access));
+  access.finding_log().update(found, rpc::boottime_now());
+  const auto stops_clients = [](const Verdict& verdict) { return verdict.kind->stops_clients; };
+  const bool listens = listeners.missing().empty();
+  const bool serves = listens && std::ranges::none_of(found, stops_clients);
+  std::vector<std::string> parts;
+  if (!listens) parts.push_back("waiting to listen on " + listeners.missing());
+  if (serves) parts.emplace_back("serving");
+  for (const Verdict& verdict : found) parts.push_back(verdict.finding.message);
+  std::string status = fmt::format("{}", fmt::join(parts, "; "));
+  // A message may quote a peer, and another line would be another order to the service manager.
+  std::ranges::replace(status, '\n', ' ');
   if (status != told) {
     notify_service_manager("STATUS=" + status);
-    if (serves) notify_service_manager("READY=1");
+    if (serves && !told.starts_with("serving")) notify_service_manager("READY=1");
   }
   return timer.afterDelay((serves ? 1'000 : 20) * kj::MILLISECONDS).then([&, status] {
-    return report_readiness(timer, node, listeners, status);
+    return report_readiness(timer, access, listeners, status);
   });
 }
 

@@ -1,16 +1,16 @@
-// Tells the service manager when this node serves its cell, and until then what it waits for.
+// Shows a node's findings in its log and to the service manager, and says when the node serves.
 #pragma once
 
 #include <kj/async.h>
 #include <kj/timer.h>
 
+#include "daemon/services/node_access.h"
 #include "daemon/system/listeners.h"
-#include "lockcore/node/node.h"
 
 namespace holdfast::daemon {
 
 // Goes on until the promise is dropped.
-kj::Promise<void> report_readiness(kj::Timer& timer, const node::Node& node,
-                                   const Listeners& listeners, const std::string& told = {});
+kj::Promise<void> report_readiness(kj::Timer& timer, NodeAccess& access, const Listeners& listeners,
+                                   const std::string& told = {});
 
 }  // namespace holdfast::daemon

@@ -240,6 +240,9 @@ void ClaimTable::remove(Claim& claim) {
 void ClaimTable::link(Claim& claim) {
   Lock& lock = claim.lock->second;
   claim.lease->note_agent(claim.agent);
+  if (lock.kind != base::LockKind::kElection) {
+    ++(claim.held ? holds_since_ : waits_since_)[claim.since_cell_ms / kAgeStepMs];
+  }
   if (claim.held) {
     lock.add_holder(claim);
     claim.lease->holds.push_back(&claim);
@@ -254,7 +257,6 @@ void ClaimTable::link(Claim& claim) {
       awaited_.emplace(claim.lock->first, &lock);
     }
     lock.queue->add(claim);
-    ++waits_since_[claim.since_cell_ms / kAgeStepMs];
     claim.lease->waits.push_back(&claim);
     ++claim.lease->wait_count;
     ++waiter_count_;
@@ -264,6 +266,11 @@ void ClaimTable::link(Claim& claim) {
 }
 
 void ClaimTable::unlink(Claim& claim) {
+  if (claim.lock->second.kind != base::LockKind::kElection) {
+    auto& began = claim.held ? holds_since_ : waits_since_;
+    const auto since = began.find(claim.since_cell_ms / kAgeStepMs);
+    if (since != began.end() && --since->second == 0) began.erase(since);
+  }
   policies_.count(claim, -1);
   Lock& lock = claim.lock->second;
   if (claim.held) {
@@ -276,8 +283,6 @@ void ClaimTable::unlink(Claim& claim) {
     if (lock.crowded) by_token_.erase(claim.id);
   } else {
     lock.queue->remove(claim);
-    const auto since = waits_since_.find(claim.since_cell_ms / kAgeStepMs);
-    if (--since->second == 0) waits_since_.erase(since);
     if (lock.queue->empty()) {
       lock.queue = nullptr;
       awaited_.erase(claim.lock->first);
@@ -383,6 +388,11 @@ std::optional<uint64_t> ClaimTable::next_delay_end() const {
 std::optional<uint64_t> ClaimTable::oldest_wait_since_ms() const {
   if (waits_since_.empty()) return std::nullopt;
   return waits_since_.begin()->first * kAgeStepMs;
+}
+
+std::optional<uint64_t> ClaimTable::oldest_hold_since_ms() const {
+  if (holds_since_.empty()) return std::nullopt;
+  return holds_since_.begin()->first * kAgeStepMs;
 }
 
 void ClaimTable::set_backlog(LockRef lock, bool backlog) {

@@ -43,6 +43,7 @@ class ClaimTable {
   uint64_t hold_count() const { return hold_count_; }
   uint64_t waiter_count() const { return waiter_count_; }
   std::optional<uint64_t> oldest_wait_since_ms() const;
+  std::optional<uint64_t> oldest_hold_since_ms() const;
 
   // Puts a claim at the end of the holders, the waiters or the conversions, as it says itself.
   // `claim` has everything but links; its id is above those of all others in that list. A waiter
@@ -140,7 +141,8 @@ class ClaimTable {
   LockRef last_ = locks_.end();  // where the last search ended
   uint64_t hold_count_ = 0;
   uint64_t waiter_count_ = 0;
-  std::map<uint64_t, uint64_t> waits_since_;  // how many began in each step of cell time
+  // How many began in each step of cell time, but for those of elections.
+  std::map<uint64_t, uint64_t> waits_since_, holds_since_;
   // Of crowded locks.
   std::unordered_set<Claim*, HashIdentity, SameIdentity> by_identity_;
   std::unordered_map<base::Token, Claim*> by_token_;

@@ -182,7 +182,9 @@ class LockTable {
   const std::set<base::LeaseId>& ended_leases() const;
   // There are such leases, or locks with a backlog (LockRow), of which it serves some more.
   bool needs_slices() const;
-  std::optional<uint64_t> oldest_wait_since_ms() const;  // cell time, to a tenth of a second
+  // In cell time, to a tenth of a second. Elections are left out: they are meant to last.
+  std::optional<uint64_t> oldest_wait_since_ms() const;
+  std::optional<uint64_t> oldest_hold_since_ms() const;
   // Names with `prefix` that the reader may read, ascending, above `after`, at most `limit`.
   std::vector<std::string> lock_names(std::string_view prefix, std::string_view after, size_t limit,
                                       const Rights& reader = {}) const;

@@ -170,6 +170,10 @@ std::optional<uint64_t> LockTable::oldest_wait_since_ms() const {
   return state_->claims.oldest_wait_since_ms();
 }
 
+std::optional<uint64_t> LockTable::oldest_hold_since_ms() const {
+  return state_->claims.oldest_hold_since_ms();
+}
+
 std::vector<std::string> LockTable::lock_names(std::string_view prefix, std::string_view after,
                                                size_t limit, const Rights& reader) const {
   const LockMap& locks = state_->claims.locks();

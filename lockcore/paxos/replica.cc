@@ -449,6 +449,8 @@ std::vector<Replica::PeerView> Replica::peers() const {
                      peer.applied, peer.recorded,
                      peer.connected ? peer.hello->level : base::FeatureLevel{},
                      state_->clocks.round_trip(peer.id)});
+    views.back().alive_at =
+        peer.busy_at == base::kNever ? peer.replied_at : std::max(peer.replied_at, peer.busy_at);
     if (peer.connected) {
       views.back().address = peer.hello->address;
     } else {
@@ -470,6 +472,14 @@ uint64_t Replica::proposals() const {
 
 bool Replica::disk_stalled(base::Instant now) const {
   return state_->gate.is_stalled(now);
+}
+
+std::optional<base::Instant> Replica::writing_since() const {
+  return state_->gate.oldest();
+}
+
+base::Slot Replica::chosen_anywhere() const {
+  return std::max(state_->log.chosen_upto(), state_->catch_up.target());
 }
 
 Replica::ClockView Replica::clock() const {

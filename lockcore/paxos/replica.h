@@ -138,6 +138,7 @@ class Replica {
   // The node has applied the slots through `applied`, and state.db holds those through `recorded`.
   void set_progress(base::Slot applied, base::Slot recorded);
   base::Slot chosen_upto() const;
+  base::Slot chosen_anywhere() const;  // as far as any node has said; at least chosen_upto()
   base::Slot durable_upto() const;  // every slot through here is chosen, and durable on this node
   // For a read on a node that doesn't lead (consensus/read_index.h). Returns the number of a
   // question to the leader. Once read_index().number has reached it, the read waits for .slot.
@@ -176,8 +177,9 @@ class Replica {
     base::Slot accepted, chosen, applied, recorded;  // as last heard
     base::FeatureLevel level;                        // of its build; 0: it isn't connected
     std::optional<base::Duration> round_trip;        // of the last question that it answered
-    std::string refusal;  // why one of the two refused the other, if it isn't connected
-    std::string address;  // where it says that it lives, if it is connected
+    std::string refusal;          // why one of the two refused the other, if it isn't connected
+    std::string address;          // where it says that it lives, if it is connected
+    base::Instant alive_at = {};  // its last sign of life, whoever leads; 0: none in this process
   };
   std::vector<PeerView> peers() const;
   // Of a peer as this leader sees it, or of this node itself.
@@ -185,6 +187,7 @@ class Replica {
   uint64_t proposals() const;  // of new values, in this process
   // A write has taken so long that the node can't count on its disk.
   bool disk_stalled(base::Instant now) const;
+  std::optional<base::Instant> writing_since() const;  // of the oldest write that is under way
 
   // This node's clock, compared with the others.
   struct ClockView {

@@ -17,10 +17,10 @@ namespace {
 
 using detail::text;
 
-Owner owner_of(const std::shared_ptr<const base::Owner>& from, const std::string& own_reason) {
-  Owner to;
-  if (from != nullptr) to = public_owner(*from);
-  if (!own_reason.empty()) to.reason = own_reason;
+template <class HolderOrWaiter>
+Owner owner_of_claim(HolderOrWaiter claim) {
+  Owner to = public_owner(read_owner(claim.getOwner()));
+  if (claim.getReason().size() != 0) to.reason = text(claim.getReason());
   return to;
 }
 
@@ -87,6 +87,84 @@ Blocker blocker_of(wire::Blocker::Reader from) {
   return to;
 }
 
+Holder holder_of(wire::HolderInfo::Reader from) {
+  Holder to{base::lease_text({from.getLease()}),
+            from.getHolder(),
+            base::mode_name(read_mode(from.getMode())),
+            from.getPermits(),
+            from.getToken(),
+            static_cast<int64_t>(from.getAcquiredAtMs()),
+            owner_of_claim(from),
+            age_of(from.getAgeMs(), from.getAcquiredAtMs())};
+  to.kept = from.getKept();
+  set_permit_numbers(to, numbers_in(from.getPermitNumbers()));
+  if (from.getEndsInMs() >= 0) to.ends_in = milliseconds(std::max<int64_t>(from.getEndsInMs(), 1));
+  return to;
+}
+
+Waiter waiter_of(wire::WaiterInfo::Reader from) {
+  return {base::lease_text({from.getLease()}),
+          from.getHolder(),
+          base::mode_name(read_mode(from.getMode())),
+          from.getPermits(),
+          from.getPosition(),
+          static_cast<int64_t>(from.getWaitingSinceMs()),
+          owner_of_claim(from),
+          from.getConverts(),
+          age_of(from.getAgeMs(), from.getWaitingSinceMs())};
+}
+
+NodeStatus node_info(wire::NodeStatus::Reader from) {
+  NodeStatus to;
+  to.id = from.getId();
+  to.name = text(from.getName());
+  to.address = text(from.getAddress());
+  to.role = text(from.getRole());
+  to.pid = from.getPid();
+  to.version = text(from.getVersion());
+  to.level = from.getLevel();
+  to.ballot = base::ballot_text({from.getBallot().getRound(), {from.getBallot().getNode()}});
+  to.chosen = from.getChosen();
+  to.applied = from.getApplied();
+  to.recorded = from.getRecorded();
+  to.waiting_for = text(from.getWaitingFor());
+  to.leases = from.getLeases();
+  to.locks = from.getLocks();
+  to.holds = from.getHolds();
+  to.waiters = from.getWaiters();
+  to.log_bytes = from.getLogBytes();
+  to.state_bytes = from.getStateBytes();
+  to.digest_slot = from.getDigestSlot();
+  to.digest = from.getDigest();
+  to.verifications = from.getVerifications();
+  to.damage = text(from.getDamage());
+  to.damaged = from.getDamaged();
+  to.mends_through = from.getMendsThrough();
+  to.snapshot_from = from.getSnapshotFrom();
+  to.snapshot_bytes = from.getSnapshotBytes();
+  to.snapshot_total = from.getSnapshotTotal();
+  to.clock_error_ppm = from.getClockErrorPpm();
+  if (from.getClockErrorPpm() != 0) {
+    to.clock_ppm = from.getClockPpm();
+  } else if (to.role == "leader") {
+    to.clock_ppm = 0;
+  }
+  to.clock_trouble = text(from.getClockTrouble());
+  to.clock_stands_back = from.getClockStandsBack();
+  to.wall_clock_ms = static_cast<int64_t>(from.getWallClockMs());
+  to.wall_clock_trouble = text(from.getWallClockTrouble());
+  to.disk_free = from.getDiskFreeBytes();
+  to.disk_size = from.getDiskSizeBytes();
+  to.disk_trouble = text(from.getDiskTrouble());
+  NodeTexts& texts = edit_texts(to);
+  texts.protection = protection_in(from);
+  texts.timer_trouble = text(from.getTimerTrouble());
+  for (const auto member : from.getMembers()) {
+    if (member.getId() == to.id) texts.certificate = text(member.getCertificate());
+  }
+  return to;
+}
+
 }  // namespace
 
 Owner public_owner(const base::Owner& from) {
@@ -105,58 +183,41 @@ KeyValue key_info(base::KeyRow row) {
           row.version,        row.lease ? base::lease_text(row.lease) : std::string()};
 }
 
-LockInfo lock_info(wire::LockInfo::Reader reader) {
-  const locks::LockInfo from = read_lock(reader);
+LockInfo lock_info(wire::LockInfo::Reader from) {
   LockInfo to;
-  to.delay_remaining = milliseconds(reader.getDelayRemainingMs());
-  to.name = from.name;
-  to.kind = base::kind_name(from.kind);
-  if (!from.holders.empty()) to.mode = base::mode_name(from.mode);
-  to.capacity = from.capacity;
-  to.holder_count = reader.getHolderCount();
-  to.waiter_count = reader.getWaiterCount();
-  to.revision = from.revision.value;
-  to.drain = text(reader.getDrain());
-  if (!from.holders.empty()) to.value = from.holders.front().value;
-  // Asked for once: each time counts the whole list towards the message's traversal limit.
-  const auto holders = reader.getHolders();
-  const auto waiters = reader.getWaiters();
-  for (const locks::HolderInfo& holder : from.holders) {
-    const auto i = static_cast<unsigned>(to.holders.size());
-    to.holders.push_back({base::lease_text(holder.lease), holder.holder.value,
-                          base::mode_name(holder.mode), holder.permits, holder.token.value,
-                          static_cast<int64_t>(holder.acquired_wall_ms),
-                          owner_of(holder.owner, holder.reason),
-                          age_of(holders[i].getAgeMs(), holder.acquired_wall_ms)});
-    to.holders.back().kept = holders[i].getKept();
-    set_permit_numbers(to.holders.back(), numbers_in(holders[i].getPermitNumbers()));
-    if (const int64_t ends_in_ms = holders[i].getEndsInMs(); ends_in_ms >= 0) {
-      to.holders.back().ends_in = milliseconds(std::max<int64_t>(ends_in_ms, 1));
+  to.name = text(from.getName());
+  to.kind = base::kind_name(read_kind(from.getKind()));
+  to.capacity = from.getCapacity();
+  to.revision = from.getRevision();
+  to.delay_remaining = milliseconds(from.getDelayRemainingMs());
+  to.drain = text(from.getDrain());
+  to.holder_count = from.getHolderCount();
+  to.waiter_count = from.getWaiterCount();
+  for (const auto holder : from.getHolders()) {
+    if (to.holders.empty()) {
+      const auto value = holder.getValue().asChars();
+      to.value.assign(value.begin(), value.end());
+      to.mode = base::mode_name(read_mode(from.getMode()));
     }
+    to.holders.push_back(holder_of(holder));
   }
-  for (const locks::WaiterInfo& waiter : from.waiters) {
-    const auto i = static_cast<unsigned>(to.waiters.size());
-    to.waiters.push_back({base::lease_text(waiter.lease), waiter.holder.value,
-                          base::mode_name(waiter.mode), waiter.permits, waiter.position,
-                          static_cast<int64_t>(waiter.since_wall_ms),
-                          owner_of(waiter.owner, waiter.reason), waiter.converts.value,
-                          age_of(waiters[i].getAgeMs(), waiter.since_wall_ms)});
-  }
+  for (const auto waiter : from.getWaiters()) to.waiters.push_back(waiter_of(waiter));
   return to;
 }
 
-LeaseInfo lease_info(wire::LeaseInfo::Reader reader) {
-  locks::LeaseInfo from = read_lease(reader);
+LeaseInfo lease_info(wire::LeaseInfo::Reader from) {
   LeaseInfo to;
-  to.lease = base::lease_text(from.lease);
-  to.ttl = milliseconds(from.ttl_ms);
-  to.remaining = milliseconds(reader.getRemainingMs());
-  to.opened_at_ms = static_cast<int64_t>(from.opened_wall_ms);
-  to.owner = owner_of(from.owner, {});
-  for (const auto& [lock, token] : from.holds) to.holds.emplace_back(lock, token.value);
-  to.waits = from.waits;
-  to.hold_count = reader.getHoldCount();
-  to.age = age_of(reader.getAgeMs(), from.opened_wall_ms);
+  to.lease = base::lease_text({from.getLease()});
+  to.ttl = milliseconds(from.getTtlMs());
+  to.remaining = milliseconds(from.getRemainingMs());
+  to.opened_at_ms = static_cast<int64_t>(from.getOpenedAtMs());
+  to.owner = public_owner(read_owner(from.getOwner()));
+  for (const auto hold : from.getHolds()) {
+    to.holds.emplace_back(text(hold.getLock()), hold.getToken());
+  }
+  to.waits = from.getWaits();
+  to.hold_count = from.getHoldCount();
+  to.age = age_of(from.getAgeMs(), from.getOpenedAtMs());
   return to;
 }
 
@@ -225,53 +286,33 @@ Capacity capacity_info(wire::PolicyInfo::Reader reader) {
           static_cast<int64_t>(row.since_wall_ms)};
 }
 
-NodeStatus node_info(wire::NodeStatus::Reader from) {
-  NodeStatus to;
-  to.id = from.getId();
-  to.name = text(from.getName());
-  to.address = text(from.getAddress());
-  to.role = text(from.getRole());
-  to.pid = from.getPid();
-  to.version = text(from.getVersion());
-  to.level = from.getLevel();
-  to.ballot = base::ballot_text({from.getBallot().getRound(), {from.getBallot().getNode()}});
-  to.chosen = from.getChosen();
-  to.applied = from.getApplied();
-  to.recorded = from.getRecorded();
-  to.waiting_for = text(from.getWaitingFor());
-  to.leases = from.getLeases();
-  to.locks = from.getLocks();
-  to.holds = from.getHolds();
-  to.waiters = from.getWaiters();
-  to.log_bytes = from.getLogBytes();
-  to.state_bytes = from.getStateBytes();
-  to.digest_slot = from.getDigestSlot();
-  to.digest = from.getDigest();
-  to.verifications = from.getVerifications();
-  to.damage = text(from.getDamage());
-  to.damaged = from.getDamaged();
-  to.mends_through = from.getMendsThrough();
-  to.snapshot_from = from.getSnapshotFrom();
-  to.snapshot_bytes = from.getSnapshotBytes();
-  to.snapshot_total = from.getSnapshotTotal();
-  to.clock_error_ppm = from.getClockErrorPpm();
-  if (from.getClockErrorPpm() != 0) {
-    to.clock_ppm = from.getClockPpm();
-  } else if (to.role == "leader") {
-    to.clock_ppm = 0;
+NodeReport node_report(wire::NodeStatus::Reader from) {
+  NodeReport to;
+  to.node = node_info(from);
+  to.ballot = {from.getBallot().getRound(), {from.getBallot().getNode()}};
+  to.cell = from.getCell();
+  to.revision = from.getRevision();
+  to.active = from.getActive();
+  to.leader = from.getLeader();
+  to.leader_address = text(from.getLeaderAddress());
+  for (auto member : from.getMembers()) {
+    if (member.getAway().size() != 0) to.away.emplace_back(member.getId(), text(member.getAway()));
+    if (member.getCertificate().size() != 0) {
+      to.certificates.emplace_back(member.getId(), text(member.getCertificate()));
+    }
+    if (member.getHeard()) to.heard.push_back(member.getId());
+    to.members.push_back({member.getId(), text(member.getAddress()), member.getVoter()});
   }
-  to.clock_trouble = text(from.getClockTrouble());
-  to.clock_stands_back = from.getClockStandsBack();
-  to.wall_clock_ms = static_cast<int64_t>(from.getWallClockMs());
-  to.wall_clock_trouble = text(from.getWallClockTrouble());
-  to.disk_free = from.getDiskFreeBytes();
-  to.disk_size = from.getDiskSizeBytes();
-  to.disk_trouble = text(from.getDiskTrouble());
-  NodeTexts& texts = edit_texts(to);
-  texts.protection = protection_in(from);
-  texts.timer_trouble = text(from.getTimerTrouble());
-  for (const auto member : from.getMembers()) {
-    if (member.getId() == to.id) texts.certificate = text(member.getCertificate());
+  to.config_version = from.getConfigVersion();
+  to.cell_level = from.getCellLevel();
+  to.news = from.getLeaderNews();
+  if (!from.hasFindings()) return to;
+  std::vector<NodeFinding>& findings = to.findings.emplace();
+  for (auto each : from.getFindings()) {
+    findings.push_back({{text(each.getCode()), text(each.getSeverity()), each.getNode(),
+                         text(each.getMessage()), text(each.getAdvice())},
+                        each.getPeer(),
+                        each.getCostsVote()});
   }
   return to;
 }

@@ -21,6 +21,10 @@ struct NodeTexts {
   std::string timer_trouble;
   std::string certificate;
 };
+// Behind a CellStatus.
+struct CellLists {
+  std::vector<Finding> findings;
+};
 
 template <class Later, class Result>
 Later later_fields(const Result& result) {

@@ -215,6 +215,15 @@ struct NodeStatus {
   std::string away;  // why the others have no link with it, as one of them says; empty: they have
   Spare<> spare = {};
 };
+// Something that is wrong with a node or the cell. docs/troubles.md has a heading for each code.
+struct Finding {
+  std::string code;      // such as "disk_stalled"; later releases add more
+  std::string severity;  // critical, warning, note
+  uint64_t node = 0;     // the faulty node; 0: it is the cell's own
+  std::string message;   // one sentence
+  std::string advice;    // what to do
+  Spare<> spare = {};
+};
 struct CellStatus {
   std::string cell;  // 16 hex digits; empty before founding
   uint64_t revision = 0;
@@ -224,7 +233,8 @@ struct CellStatus {
   // Cells of their own to which other nodes that answered belong. If there are any, the endpoints
   // name more than one cell, and each grants the same locks.
   std::vector<CellStatus> others = {};
-  Spare<> spare = {};
+  alignas(8) uint64_t may_fail = 0;  // how many more voters may fail while the cell serves on
+  Spare<7> spare = {};
 };
 // Who belongs to the cell, as of one moment.
 struct Member {

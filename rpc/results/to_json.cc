@@ -29,7 +29,7 @@ void write_waiter(JsonWriter& out, const Waiter& waiter, std::optional<milliseco
   out.count("position", waiter.position).large("waitingSince", waiter.waiting_since_ms);
   write_object(out, "owner", waiter.owner);
   out.count("estimatedWaitMs", estimate ? estimate->count() : -1);
-  out.count("ageMs", waiter.age.count()).end_object();
+  out.count("ageMs", waiter.age.count()).large("converts", waiter.converts).end_object();
 }
 
 void write_blockers(JsonWriter& out, const std::vector<Blocker>& blockers) {
@@ -123,6 +123,16 @@ void write_member(JsonWriter& out, const NodeStatus& node) {
   out.text("certificate", later_fields<NodeTexts>(node).certificate).end_object();
 }
 
+void write_findings(JsonWriter& out, const CellStatus& status) {
+  out.begin_array("findings");
+  for (const Finding& finding : later_fields<CellLists>(status).findings) {
+    out.begin_object().text("code", finding.code).text("severity", finding.severity);
+    if (finding.node != 0) out.count("node", finding.node);
+    out.text("message", finding.message).text("advice", finding.advice).end_object();
+  }
+  out.end_array();
+}
+
 void write_other_cells(JsonWriter& out, const CellStatus& status,
                        void (*write_cell)(JsonWriter&, const CellStatus&)) {
   if (status.others.empty()) return;
@@ -140,7 +150,8 @@ void write_fields(JsonWriter& out, const CellStatus& status) {
   out.text("cell", status.cell).count("leader", leader_of(status));
   out.large("revision", status.revision).begin_array("nodes");
   for (const NodeStatus& node : status.nodes) write_node(out, node);
-  out.end_array().count("level", status.level);
+  out.end_array().count("level", status.level).count("mayFail", status.may_fail);
+  write_findings(out, status);
   write_other_cells(out, status, write_fields);
 }
 

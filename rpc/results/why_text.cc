@@ -40,13 +40,13 @@ std::string what_for(const Blocker& blocker) {
   return blocker.owner.reason.empty() ? "" : ": " + in_quotes(blocker.owner.reason);
 }
 
-std::string claim(const Blocker& blocker) {
+std::string claim_text(const Blocker& blocker) {
   if (blocker.permits > 1) return std::to_string(blocker.permits) + " permits";
   return blocker.mode == "exclusive" ? "" : blocker.mode;
 }
 
 std::string in_mode(const Blocker& blocker) {
-  const std::string text = claim(blocker);
+  const std::string text = claim_text(blocker);
   return text.empty() ? "" : " (" + text + ")";
 }
 

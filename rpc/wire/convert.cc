@@ -137,42 +137,6 @@ void fill_lock(const locks::LockInfo& lock, wire::LockInfo::Builder to) {
   }
 }
 
-locks::LockInfo read_lock(wire::LockInfo::Reader from) {
-  locks::LockInfo lock;
-  lock.name = text(from.getName());
-  lock.kind = read_kind(from.getKind());
-  lock.mode = read_mode(from.getMode());
-  lock.capacity = from.getCapacity();
-  lock.revision = {from.getRevision()};
-  for (auto it : from.getHolders()) {
-    locks::HolderInfo& out = lock.holders.emplace_back();
-    out.lease = {it.getLease()};
-    out.holder = {it.getHolder()};
-    out.mode = read_mode(it.getMode());
-    out.permits = it.getPermits();
-    out.token = {it.getToken()};
-    out.acquired_wall_ms = it.getAcquiredAtMs();
-    out.reason = text(it.getReason());
-    out.value = bytes(it.getValue());
-    out.permit_numbers = locks::codec::read_permit_numbers(it.getPermitNumbers());
-    out.kept = it.getKept();
-    out.owner = std::make_shared<const base::Owner>(read_owner(it.getOwner()));
-  }
-  for (auto it : from.getWaiters()) {
-    locks::WaiterInfo& out = lock.waiters.emplace_back();
-    out.lease = {it.getLease()};
-    out.holder = {it.getHolder()};
-    out.mode = read_mode(it.getMode());
-    out.permits = it.getPermits();
-    out.position = it.getPosition();
-    out.since_wall_ms = it.getWaitingSinceMs();
-    out.reason = text(it.getReason());
-    out.converts = {it.getConverts()};
-    out.owner = std::make_shared<const base::Owner>(read_owner(it.getOwner()));
-  }
-  return lock;
-}
-
 void fill_lease(const locks::LeaseInfo& lease, int64_t remaining_ms, wire::LeaseInfo::Builder to) {
   to.setLease(lease.lease.value);
   to.setTtlMs(lease.ttl_ms);
@@ -186,20 +150,6 @@ void fill_lease(const locks::LeaseInfo& lease, int64_t remaining_ms, wire::Lease
     holds[i].setLock(text(lease.holds[i].first));
     holds[i].setToken(lease.holds[i].second.value);
   }
-}
-
-locks::LeaseInfo read_lease(wire::LeaseInfo::Reader from) {
-  locks::LeaseInfo lease;
-  lease.lease = {from.getLease()};
-  lease.ttl_ms = from.getTtlMs();
-  lease.lock_delay_ms = from.getLockDelayMs();
-  lease.opened_wall_ms = from.getOpenedAtMs();
-  lease.owner = std::make_shared<const base::Owner>(read_owner(from.getOwner()));
-  lease.waits = from.getWaits();
-  for (auto it : from.getHolds()) {
-    lease.holds.emplace_back(text(it.getLock()), base::Token{it.getToken()});
-  }
-  return lease;
 }
 
 // -- how much it takes ----------------------------------------------------------------------------

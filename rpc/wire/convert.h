@@ -56,8 +56,6 @@ void fill_rule(const base::RuleRow& rule, wire::RuleInfo::Builder to);
 void fill_policy(const locks::PolicyInfo& policy, wire::PolicyInfo::Builder to);
 void fill_lock(const locks::LockInfo& lock, wire::LockInfo::Builder to);
 void fill_lease(const locks::LeaseInfo& lease, int64_t remaining_ms, wire::LeaseInfo::Builder to);
-locks::LockInfo read_lock(wire::LockInfo::Reader from);
-locks::LeaseInfo read_lease(wire::LeaseInfo::Reader from);
 
 // A bound on the bytes that this takes in an answer: pages of lists are cut by it
 // (base::kMaxMessageBytes).

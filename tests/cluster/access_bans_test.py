@@ -175,6 +175,7 @@ def test_the_log_tells_who_did_what(ca, ruled, tmp_path):
             ("rule-removed", "admin"), ("rules-disabled", "admin")]:
         wait_for(lambda: any(all(word in str(line) for word in words)
                              for line in audited(ruled, event)), event)
+    assert ruled.value(1, "banned_connections_total") >= 1
 
 
 def test_a_flood_of_refusals_is_counted_and_hides_no_other_event(ca, ruled):

@@ -42,6 +42,7 @@ cluster_tests = [
   ['released commits', 'releases_test.py', 900],
   ['many leases', 'capacity_test.py', 300],
   ['metrics and health', 'metrics_test.py', 180],
+  ['findings, in every display', 'findings_test.py', 900],
   ['reads on followers and learners', 'reads_test.py', 120],
   ['clocks that run wrong, or are slewed', 'clock_test.py', 180],
   ['ages, and wall clocks that differ', 'ages_test.py', 240],

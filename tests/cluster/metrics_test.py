@@ -34,7 +34,8 @@ OF_THE_PROCESS = ["cpu_seconds_total", "open_fds", "max_fds", "virtual_memory_by
 ALSO = ["damaged_rows_total", "mending", "clock_odd", "clock_disagrees", "wall_clock_differs",
         "snapshot_received_bytes", "disk_free_bytes", "disk_space_low", "peer_connected",
         "disk_stalled", "build_info", "disk_size_bytes", "is_voter", "record_backlog_ratio",
-        "snapshot_size_bytes", "verifications_total", "loop_turn_seconds", "loop_stalls_total"]
+        "snapshot_size_bytes", "verifications_total", "loop_turn_seconds", "loop_stalls_total",
+        "oldest_hold_seconds", "new_leaders_total", "banned_connections_total"]
 
 
 @pytest.fixture(name="watched", scope="module")
@@ -221,7 +222,7 @@ def test_a_node_is_ready_as_long_as_a_majority_is_up():
         cell.kill(2)
         cell.kill(3)
         wait_for(lambda: cell.ask(1, "/readyz")[0] == 503, "it notices")
-        assert cell.ask(1, "/readyz")[1] == "no leader is known: is a majority up and connected?\n"
+        assert cell.ask(1, "/readyz")[1].startswith("node 1 reaches no leader")
         assert "disk: ok\n" in cell.ask(1, "/readyz?verbose")[1]
         assert cell.value(1, "has_leader") == cell.value(1, "is_leader") == 0
         assert cell.ask(1, "/livez")[0] == 200

@@ -11,6 +11,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 #include <kj/debug.h>
+#include <kj/vector.h>
 
 #include "rpc/net/dial.h"
 #include "rpc/net/listener.h"
@@ -24,6 +25,8 @@ constexpr size_t kMaxRequestHeadBytes = 8192;
 constexpr size_t kMaxBrowserConnections = 64;
 constexpr auto kHeadPatience = 10 * kj::SECONDS;
 constexpr auto kNodePatience = 4 * kj::SECONDS;  // the page itself waits for 8 s
+constexpr auto kOthersPatience = 3 * kj::SECONDS;
+constexpr size_t kMaxStatusBytes = size_t{1} << 20;
 constexpr auto kAnswerPatience = 90 * kj::SECONDS;
 
 // Other users of this machine, and web pages, reach loopback too. They can't guess this.
@@ -48,6 +51,16 @@ kj::Promise<void> answer_error(rpc::BufferedStream& browser, std::string_view st
       status, code, message);
   browser.queue(answer.data(), answer.size());
   return kj::READY_NOW;
+}
+
+// Inside a JSON string the quotes would be escaped, so no name or message can look like this.
+bool knows_no_leader(std::string_view status) {
+  return status.find(R"("leader":0,)") != std::string_view::npos;
+}
+
+kj::Promise<std::string> whole_answer(kj::Own<rpc::BufferedStream> node) {
+  auto text = node->readAllText(kMaxStatusBytes);
+  return text.attach(kj::mv(node)).then([](kj::String&& all) { return std::string(all.cStr()); });
 }
 
 class ConsoleRelay final : private kj::TaskSet::ErrorHandler {
@@ -104,7 +117,10 @@ class ConsoleRelay final : private kj::TaskSet::ErrorHandler {
     return port_.timer()
         .timeoutAfter(kNodePatience, ask(nodes_[chosen], request))
         .then(
-            [this, &browser](Stream&& node) {
+            [this, &browser, request](Stream&& node) {
+              if (request.starts_with("GET /v1/status")) {
+                return pass_status(browser, request, kj::mv(node));
+              }
               auto copied = node->pumpTo(browser).ignoreResult().then(
                   [&browser] { return until_sent(browser); });
               return port_.timer().timeoutAfter(kAnswerPatience, copied.attach(kj::mv(node)));
@@ -113,6 +129,49 @@ class ConsoleRelay final : private kj::TaskSet::ErrorHandler {
               next_ = (chosen + 1) % nodes_.size();
               return pass_on(browser, request, tries - 1);
             });
+  }
+
+  // A node without a leader may be cut off from a majority that serves. The page reads the status
+  // at each look, so its other reads follow to the node that is chosen here.
+  kj::Promise<void> pass_status(rpc::BufferedStream& browser, const std::string& request,
+                                Stream node) {
+    return port_.timer()
+        .timeoutAfter(kNodePatience, whole_answer(kj::mv(node)))
+        .then([this, request](std::string&& first) -> kj::Promise<std::string> {
+          if (nodes_.size() == 1 || !knows_no_leader(first)) return std::move(first);
+          return find_status_with_leader(request, std::move(first));
+        })
+        .then([&browser](std::string&& answer) {
+          browser.queue(answer.data(), answer.size());
+          return until_sent(browser);
+        });
+  }
+
+  // Asks the other endpoints at once. `otherwise` is the answer if none of them knows a leader.
+  kj::Promise<std::string> find_status_with_leader(const std::string& request,
+                                                   std::string otherwise) {
+    auto found = kj::newPromiseAndFulfiller<std::string>();
+    kj::Vector<kj::Promise<void>> asked;
+    for (size_t i = 0; i < nodes_.size(); ++i) {
+      if (i == next_) continue;
+      auto take = [this, i, &finder = *found.fulfiller](std::string&& answer) {
+        if (!finder.isWaiting() || !answer.starts_with("HTTP/1.1 200") || knows_no_leader(answer)) {
+          return;
+        }
+        next_ = i;
+        finder.fulfill(std::move(answer));
+      };
+      asked.add(ask(nodes_[i], request)
+                    .then([](Stream&& node) { return whole_answer(kj::mv(node)); })
+                    .then(kj::mv(take))
+                    .catch_([](kj::Exception&&) {}));
+    }
+    auto over = kj::joinPromises(asked.releaseAsArray())
+                    .exclusiveJoin(port_.timer().afterDelay(kOthersPatience))
+                    .then([&finder = *found.fulfiller, otherwise = std::move(otherwise)] {
+                      finder.fulfill(std::string(otherwise));
+                    });
+    return found.promise.attach(over.attach(kj::mv(found.fulfiller)).eagerlyEvaluate(nullptr));
   }
 
   // A stream that is destroyed drops what the kernel hasn't taken. So the browser hangs up first.

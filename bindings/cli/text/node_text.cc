@@ -2,10 +2,6 @@
 
 #include <algorithm>
 #include <cstdio>
-#include <map>
-
-#include <fmt/format.h>
-#include <fmt/ranges.h>
 
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/text/text.h"
@@ -26,21 +22,6 @@ std::string size_text(const NodeStatus& node, uint64_t bytes) {
 
 namespace {
 
-// An upgrade that isn't finished: the operator is to know what comes next.
-void print_level(Output& out, const CellStatus& status) {
-  uint64_t newest = 0, oldest = UINT64_MAX;
-  for (const NodeStatus& node : status.nodes) {
-    newest = std::max(newest, node.level);
-    oldest = std::min(oldest, node.level);  // 0 of one that doesn't answer
-  }
-  if (status.cell.empty() || newest <= status.level) return;
-  out.sentence(oldest > status.level
-                   ? "all nodes know feature level " + std::to_string(oldest) +
-                         ": `lockctl member upgrade` lets the cell use it, and ends the way back"
-                   : "the cell is being upgraded: not all nodes know feature level " +
-                         std::to_string(status.level + 1) + " yet");
-}
-
 // The leader's clock is what people read in the history; without a leader any will do.
 const NodeStatus* whose_clock_counts(const CellStatus& status) {
   const NodeStatus* found = nullptr;
@@ -51,16 +32,14 @@ const NodeStatus* whose_clock_counts(const CellStatus& status) {
   return found;
 }
 
-// It showed what it says between `asked_ms` and now, by this machine's clock.
-void print_wall_clocks(Output& out, const CellStatus& status, int64_t asked_ms) {
+}  // namespace
+
+// The node read its clock between `asked_ms` and now.
+void print_own_clock(Output& out, const CellStatus& status, int64_t asked_ms) {
   constexpr int64_t kDifferMs = 1000;
   const NodeStatus* node = whose_clock_counts(status);
   if (node == nullptr) return;
   const std::string name = "node " + std::to_string(node->id);
-  if (!node->wall_clock_trouble.empty()) {
-    out.sentence("wall clocks differ: by that of " + name + ", " +
-                 printable(node->wall_clock_trouble));
-  }
   const int64_t now_ms = wall_now_ms();
   const bool is_behind = node->wall_clock_ms > now_ms + kDifferMs;
   if (!is_behind && node->wall_clock_ms >= asked_ms - kDifferMs) return;
@@ -71,66 +50,13 @@ void print_wall_clocks(Output& out, const CellStatus& status, int64_t asked_ms) 
       (is_behind ? " behind that of " : " ahead of that of ") + name);
 }
 
-// Nodes that say the same share a line.
-void print_protection(Output& out, const CellStatus& status) {
-  std::map<std::string, std::vector<uint64_t>> nodes_by_warning;
-  for (const NodeStatus& node : status.nodes) {
-    const Protection protection = protection_of(node);
-    for (const std::string& warning : protection.warnings) {
-      nodes_by_warning[warning].push_back(node.id);
-    }
-    std::vector<std::string> hosts;
-    hosts.reserve(protection.without_tls.size());
-    for (const auto& [host, connections, age] : protection.without_tls) {
-      hosts.push_back(connections != 0 ? fmt::format("{} ({} open)", host, connections)
-                                       : fmt::format("{} ({} ago)", host, format_duration(age)));
-    }
-    if (hosts.empty()) continue;
-    out.sentence(printable(
-        fmt::format("node {} is reached without TLS from {}", node.id, fmt::join(hosts, ", "))));
-  }
-  for (const auto& [warning, nodes] : nodes_by_warning) {
-    out.sentence(printable(fmt::format("node {}: {}", fmt::join(nodes, ", "), warning)));
-  }
-}
-
-// The nodes say the same of each other, so one of them speaks for all.
-void print_timers(Output& out, const CellStatus& status) {
-  for (const NodeStatus& node : status.nodes) {
-    const std::string trouble = timer_trouble_of(node);
-    if (trouble.empty()) continue;
-    return out.sentence("warning: timers don't fit: " + printable(trouble) +
-                        ". Give all nodes the same --heartbeat and --election");
-  }
-}
-
-}  // namespace
-
-void print_troubles(Output& out, const CellStatus& status, int64_t asked_ms) {
-  print_level(out, status);
-  print_wall_clocks(out, status, asked_ms);
-  print_timers(out, status);
-  print_protection(out, status);
-  for (const NodeStatus& node : status.nodes) {
-    const std::string name = "node " + std::to_string(node.id);
-    if (!node.away.empty()) out.sentence(name + " is away: " + printable(node.away));
-    if (!node.waiting_for.empty()) out.sentence(name + " waits for " + printable(node.waiting_for));
-    if (node.mends_through != 0) {
-      out.sentence(name +
-                   " has a damaged disk, and doesn't vote before the others have mended it, " +
-                   "through slot " + std::to_string(node.mends_through));
-    }
-    if (node.snapshot_from != 0) {
-      out.sentence(name + " is sent a snapshot by node " + std::to_string(node.snapshot_from) +
-                   (node.snapshot_total == 0 ? ""
-                                             : ": " + format_bytes(node.snapshot_bytes) + " of " +
-                                                   format_bytes(node.snapshot_total)));
-    }
-    if (!node.disk_trouble.empty()) out.sentence(name + ": " + printable(node.disk_trouble));
-    if (node.clock_trouble.empty()) continue;
-    const std::string trouble = printable(node.clock_trouble);
-    out.sentence(node.clock_stands_back ? name + " doesn't lead, its clock is wrong: " + trouble
-                                        : "by the clock of " + name + ", " + trouble);
+// Findings with the same advice share it.
+void print_findings(Output& out, const CellStatus& status) {
+  const std::vector<Finding> findings = findings_of(status);
+  for (size_t i = 0; i < findings.size(); ++i) {
+    out.sentence(printable(findings[i].severity + ": " + findings[i].message));
+    if (i + 1 < findings.size() && findings[i + 1].advice == findings[i].advice) continue;
+    out.sentence("  " + printable(findings[i].advice));
   }
 }
 

@@ -15,9 +15,11 @@ std::string clock_text(const NodeStatus& node);
 // One of the node's sizes: "12.3M"; "-" if the caller may not see them.
 std::string size_text(const NodeStatus& node, uint64_t bytes);
 
-// What needs somebody's attention, below the table: a line for each. `asked_ms`: what the wall
-// clock of this machine showed before the cell was asked.
-void print_troubles(Output& out, const CellStatus& status, int64_t asked_ms);
+// Each finding with its advice, for below the table.
+void print_findings(Output& out, const CellStatus& status);
+// A line if this machine's wall clock differs from the cell's, which no node can know. `asked_ms`:
+// what it showed before the cell was asked.
+void print_own_clock(Output& out, const CellStatus& status, int64_t asked_ms);
 
 // Each cell by itself: mostly there is one.
 void print_cells(Output& out, const CellStatus& status,

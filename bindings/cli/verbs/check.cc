@@ -159,6 +159,7 @@ int check(Context& context, bool deep) {
     context.out.line(to_json(result));
   } else {
     print_text(context, result);
+    if (!result.agrees) print_findings(context.out, status);
   }
   require_one_cell(context.out, status);
   if (!result.complete) note_unless_quiet(context, "not every node was compared");

@@ -34,7 +34,8 @@ void print_members(Output& out, const CellStatus& status, int64_t asked_ms) {
     const std::string certificate = printable(certificate_of(node));
     if (!certificate.empty()) out.line("node " + std::to_string(node.id) + ": " + certificate);
   }
-  print_troubles(out, status, asked_ms);
+  print_findings(out, status);
+  print_own_clock(out, status, asked_ms);
 }
 
 }  // namespace

@@ -1,4 +1,7 @@
 // lockctl status: the cell's nodes, who leads, who lags.
+#include <algorithm>
+#include <memory>
+
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
@@ -49,9 +52,11 @@ void print_status(const Context& context, const CellStatus& status, int64_t aske
   out.line(out.bold("cell " + (status.cell.empty() ? "not founded yet" : status.cell)) +
            "  revision " + std::to_string(status.revision) + "  level " +
            std::to_string(status.level) + "  leader " +
-           (leader == 0 ? "none" : std::to_string(leader)));
+           (leader == 0 ? "none" : std::to_string(leader)) +
+           fmt::format("  {} more may fail", status.may_fail));
   (context.globals.verbose ? full_table(status) : short_table(status)).print_folded(out);
-  print_troubles(out, status, asked_ms);
+  print_findings(out, status);
+  print_own_clock(out, status, asked_ms);
 }
 
 void tell_location(const Context& context) {
@@ -72,7 +77,9 @@ void tell_location(const Context& context) {
 void add_status(Verbs& verbs) {
   CLI::App* app = verbs.add(
       "status", "Show the cell's nodes: who leads, who lags, what is wrong",
-      "LAG is how many slots a node hasn't applied yet. CLOCK is by how much its clock runs\n"
+      "The first line names the cell, and says how many more voters may fail. Below the table\n"
+      "are the findings: what is wrong, and what to do.\n"
+      "\nLAG is how many slots a node hasn't applied yet. CLOCK is by how much its clock runs\n"
       "faster than the leader's. Exit 69 if none of them leads, and 1 if the endpoints belong to\n"
       "more than one cell: each is shown by itself.\n"
       "\nWith -v it says where its endpoints come from, and shows more columns. LEVEL is the\n"
@@ -80,7 +87,9 @@ void add_status(Verbs& verbs) {
       "`member upgrade`. LOG and STATE are the sizes of its databases, FREE the space on its\n"
       "disk; only an administrator sees them.\n"
       "\nExample:\n  lockctl status -o json");
-  verbs.on(app, [](Context& context) {
+  auto check = std::make_shared<bool>(false);
+  add_flag(app, "--check", *check, "Exit 1 if there is a finding that is more than a note");
+  verbs.on(app, [check](Context& context) {
     if (context.globals.verbose) tell_location(context);
     const int64_t asked_ms = wall_now_ms();
     const CellStatus status = context.connect().status();
@@ -92,6 +101,8 @@ void add_status(Verbs& verbs) {
                   [&](const CellStatus& cell) { print_status(context, cell, asked_ms); });
     }
     require_one_cell(context.out, status);
+    const auto is_note = [](const Finding& finding) { return finding.severity == "note"; };
+    if (*check && !std::ranges::all_of(findings_of(status), is_note)) return kExitNo;
     if (leader == 0) {
       context.out.flush();
       throw Failure(kExitUnreachable, "unavailable", "no node leads at the moment");

@@ -67,7 +67,8 @@ class Page {
 };
 
 void add_nodes(Page& page, const CellStatus& status) {
-  page.heading("cell " + status.cell + ", revision " + std::to_string(status.revision));
+  page.heading("cell " + status.cell + ", revision " + std::to_string(status.revision) + ", " +
+               std::to_string(status.may_fail) + " more may fail");
   std::vector<std::vector<std::string>> rows = {
       {"NODE", "ADDRESS", "ROLE", "APPLIED", "LAG", "LEASES", "LOCKS", "HOLDS", "WAITERS"}};
   for (const NodeStatus& node : status.nodes) {
@@ -77,6 +78,10 @@ void add_nodes(Page& page, const CellStatus& status) {
                     std::to_string(node.waiters)});
   }
   page.table(rows);
+  for (const Finding& finding : findings_of(status)) {
+    if (finding.severity == "note") continue;
+    page.lines.push_back(printable(finding.severity + ": " + finding.message));
+  }
 }
 
 }  // namespace

@@ -1,6 +1,6 @@
 # The core alone: the simulator drives it too, with deliberate bugs compiled in.
 client_inc = include_directories('../include')
-client_core_sources = files(
+core_sources = files(
   'core/agents.cc',
   'core/cell_choice.cc',
   'core/core.cc',
@@ -25,6 +25,8 @@ client_core_sources = files(
   'core/surveys.cc',
   'core/waits.cc',
 )
+# With what it needs of rpc, for the simulator, which links none of that.
+client_core_sources = core_sources + cell_status_sources
 
 library_sources = []
 subdir('api')

@@ -67,6 +67,7 @@ from holdfast._runtime.values import (
     Blocker,
     CellStatus,
     Event,
+    Finding,
     Hold,
     Holder,
     Leader,
@@ -88,7 +89,7 @@ __all__ = [
     "LeaseInfo", "LeaseLost", "Limits", "Lock", "LockDelay", "LockError", "LockInfo", "LockLost",
     "LockTimeout", "NodeStatus", "NotHeld", "Observer", "Owner", "PermissionDenied", "Quota",
     "ResourceExhausted", "Session", "SqliteFence", "Timeout", "TxnResult", "Unavailable", "Waiter",
-    "Watch", "Why", "connect", "Identity", "TLS",
+    "Watch", "Why", "connect", "Identity", "TLS", "Finding",
     "Barrier", "Counter", "DoubleBarrier", "Latch", "Party", "Queue", "only_one",
 ]
 

@@ -295,6 +295,16 @@ py::object to_python(const NodeStatus& node) {
       .dict();
 }
 
+py::object to_python(const Finding& finding) {
+  return Fields()
+      .add("code", finding.code)
+      .add("severity", finding.severity)
+      .add("node", finding.node)
+      .add("message", finding.message)
+      .add("advice", finding.advice)
+      .dict();
+}
+
 py::object to_python(const CellStatus& status) {
   return Fields()
       .add("cell", status.cell)
@@ -303,6 +313,8 @@ py::object to_python(const CellStatus& status) {
       .add("config_version", status.config_version)
       .add("level", status.level)
       .add("others", status.others)
+      .add("may_fail", status.may_fail)
+      .add("findings", findings_of(status))
       .dict();
 }
 

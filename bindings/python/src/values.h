@@ -16,6 +16,7 @@ pybind11::object to_python(const Blocker& blocker);
 pybind11::object to_python(const CellStatus& status);
 pybind11::object to_python(const Drain& drain);
 pybind11::object to_python(const ::holdfast::Event& event);
+pybind11::object to_python(const Finding& finding);
 pybind11::object to_python(const Holder& holder);
 pybind11::object to_python(const Identity& identity);
 pybind11::object to_python(const KeyValue& pair);

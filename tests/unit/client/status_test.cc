@@ -1,4 +1,5 @@
 // Surveys: every member is asked, and one that doesn't answer is unreachable.
+#include "rpc/results/later_fields.h"
 #include "tests/unit/client/script.h"
 
 namespace holdfast::client {
@@ -84,6 +85,39 @@ TEST_CASE("client: nodes of two cells are two statuses, also when they bear the 
   REQUIRE(cell.others[0].nodes.size() == 2);
   CHECK(cell.others[0].nodes[1].address == "b:1");
   CHECK(cell.others[0].nodes[1].role == "follower");
+}
+
+TEST_CASE("client: an older node's texts become findings, and count in may_fail") {
+  // Why: during an upgrade a new client must not call a cell well that an old one would not.
+  std::vector<StatusResponse> reports = {status_of(1), status_of(2), status_of(3)};
+  for (StatusResponse& report : reports) {
+    report.leader = 1;
+    for (Member& member : report.members) member.voter = true;
+  }
+  const auto merged = [&] { return rpc::cell_status({&reports[0], &reports[1], &reports[2]}, {}); };
+  CHECK(rpc::later_fields<rpc::CellLists>(merged()).findings.empty());
+  CHECK(merged().may_fail == 1);
+  reports[1].node.disk_trouble = "its disk is nearly full, and nothing can be added";
+  const std::vector<Finding> findings = rpc::later_fields<rpc::CellLists>(merged()).findings;
+  REQUIRE(findings.size() == 1);
+  CHECK(findings[0].code == "disk_nearly_full");
+  CHECK(findings[0].node == 2);
+  CHECK(merged().may_fail == 0);
+}
+
+TEST_CASE("client: a majority without a leader is one finding, and the cell's own") {
+  // Why: only then is it certain that the cell grants nothing.
+  std::vector<StatusResponse> reports = {status_of(1), status_of(2)};
+  for (StatusResponse& report : reports) {
+    for (Member& member : report.members) member.voter = true;
+  }
+  const auto first = [](const CellStatus& cell) {
+    return rpc::later_fields<rpc::CellLists>(cell).findings.at(0);
+  };
+  const Finding of_two = first(rpc::cell_status({&reports[0], &reports[1]}, {}));
+  CHECK(of_two.code == "no_leader");
+  CHECK(of_two.node == 0);
+  CHECK(first(rpc::cell_status({&reports[0]}, {})).node == 1);
 }
 
 TEST_CASE("client: surveys don't pile up questions to a node that stands still") {

@@ -10,9 +10,11 @@
 #include <string>
 #include <tuple>
 
+#include "lockcore/base/lease_text.h"
 #include "lockcore/base/limits.h"
 #include "rpc/limits.h"
 #include "rpc/peer/peer_convert.h"
+#include "rpc/results/from_wire.h"
 #include "tests/unit/rpc/samples.h"
 
 namespace holdfast::rpc {
@@ -32,17 +34,25 @@ bool same(const base::Owner& a, const base::Owner& b) {
                   a.started_at_ms) == std::tie(b.host, b.pid, b.boot_id, b.program, b.user,
                                                b.reason, b.version, b.started_at_ms);
 }
-bool same(const locks::HolderInfo& a, const locks::HolderInfo& b) {
-  return std::tie(a.lease, a.holder, a.mode, a.permits, a.token, a.acquired_wall_ms, a.reason,
-                  a.value) == std::tie(b.lease, b.holder, b.mode, b.permits, b.token,
-                                       b.acquired_wall_ms, b.reason, b.value) &&
-         same(*a.owner, *b.owner);
+bool same(const Owner& a, const base::Owner& b, const std::string& own_reason = {}) {
+  return std::tie(a.host, a.pid, a.boot_id, a.program, a.user, a.version) ==
+             std::tie(b.host, b.pid, b.boot_id, b.program, b.user, b.version) &&
+         a.reason == (own_reason.empty() ? b.reason : own_reason) &&
+         a.started_at_ms == static_cast<int64_t>(b.started_at_ms);
 }
-bool same(const locks::WaiterInfo& a, const locks::WaiterInfo& b) {
-  return std::tie(a.lease, a.holder, a.mode, a.permits, a.position, a.since_wall_ms, a.reason,
-                  a.converts) == std::tie(b.lease, b.holder, b.mode, b.permits, b.position,
-                                          b.since_wall_ms, b.reason, b.converts) &&
-         same(*a.owner, *b.owner);
+template <class Result, class Sent>
+bool same_claim(const Result& a, const Sent& b) {
+  return a.lease == base::lease_text(b.lease) && a.holder == b.holder.value &&
+         a.mode == base::mode_name(b.mode) && a.permits == b.permits &&
+         same(a.owner, *b.owner, b.reason);
+}
+bool same_holder(const Holder& a, const locks::HolderInfo& b) {
+  return same_claim(a, b) && a.token == b.token.value &&
+         a.acquired_at_ms == static_cast<int64_t>(b.acquired_wall_ms);
+}
+bool same_waiter(const Waiter& a, const locks::WaiterInfo& b) {
+  return same_claim(a, b) && a.position == b.position && a.converts == b.converts.value &&
+         a.waiting_since_ms == static_cast<int64_t>(b.since_wall_ms);
 }
 bool same(const base::Entry& a, const base::Entry& b) {
   return std::tie(a.slot, a.ballot, a.kind, *a.value) ==
@@ -238,20 +248,27 @@ TEST_CASE("convert: what a node answers arrives as it was answered") {
     CHECK(carried<wire::Error>([&](auto to) { fill_error(error, to); }, read_error) == error);
 
     const locks::LockInfo lock = samples.lock_info();
-    const auto lock2 = carried<wire::LockInfo>([&](auto to) { fill_lock(lock, to); }, read_lock);
-    CHECK(std::tie(lock2.name, lock2.kind, lock2.mode, lock2.capacity, lock2.revision) ==
-          std::tie(lock.name, lock.kind, lock.mode, lock.capacity, lock.revision));
-    CHECK(same(lock2.holders, lock.holders));
-    CHECK(same(lock2.waiters, lock.waiters));
+    const auto lock2 = carried<wire::LockInfo>([&](auto to) { fill_lock(lock, to); }, lock_info);
+    CHECK(std::tie(lock2.name, lock2.capacity, lock2.revision) ==
+          std::tie(lock.name, lock.capacity, lock.revision.value));
+    CHECK(lock2.kind == base::kind_name(lock.kind));
+    CHECK(lock2.mode == (lock.holders.empty() ? "" : base::mode_name(lock.mode)));
+    CHECK(lock2.value == (lock.holders.empty() ? "" : lock.holders.front().value));
+    CHECK(std::ranges::equal(lock2.holders, lock.holders, same_holder));
+    CHECK(std::ranges::equal(lock2.waiters, lock.waiters, same_waiter));
 
     const locks::LeaseInfo lease = samples.lease_info();
     const auto lease2 =
-        carried<wire::LeaseInfo>([&](auto to) { fill_lease(lease, -5, to); }, read_lease);
-    CHECK(std::tie(lease2.lease, lease2.ttl_ms, lease2.lock_delay_ms, lease2.opened_wall_ms,
-                   lease2.holds,
-                   lease2.waits) == std::tie(lease.lease, lease.ttl_ms, lease.lock_delay_ms,
-                                             lease.opened_wall_ms, lease.holds, lease.waits));
-    CHECK(same(*lease2.owner, *lease.owner));
+        carried<wire::LeaseInfo>([&](auto to) { fill_lease(lease, -5, to); }, lease_info);
+    CHECK(lease2.lease == base::lease_text(lease.lease));
+    CHECK(lease2.ttl == milliseconds(lease.ttl_ms));
+    CHECK(lease2.remaining.count() == -5);
+    CHECK(lease2.opened_at_ms == static_cast<int64_t>(lease.opened_wall_ms));
+    CHECK(lease2.waits == lease.waits);
+    CHECK(std::ranges::equal(lease2.holds, lease.holds, [](const auto& a, const auto& b) {
+      return a.first == b.first && a.second == b.second.value;
+    }));
+    CHECK(same(lease2.owner, *lease.owner));
   }
 }
 
@@ -429,8 +446,8 @@ void read_as_everything(kj::ArrayPtr<const capnp::word> words) {
   caught([](auto& r) { kAsDaemon(r.template getRoot<wire::OpenLease>()); });
   caught([](auto& r) { kAsDaemon(r.template getRoot<wire::Release>()); });
   caught([](auto& r) { read_answer(r.template getRoot<wire::Answer>()); });
-  caught([](auto& r) { read_lock(r.template getRoot<wire::LockInfo>()); });
-  caught([](auto& r) { read_lease(r.template getRoot<wire::LeaseInfo>()); });
+  caught([](auto& r) { lock_info(r.template getRoot<wire::LockInfo>()); });
+  caught([](auto& r) { lease_info(r.template getRoot<wire::LeaseInfo>()); });
   caught([](auto& r) { read_hello(r.template getRoot<wire::peer::Hello>()); });
   caught([](auto& r) { read_refusal(r.template getRoot<wire::peer::Refusal>()); });
   caught([](auto& r) {

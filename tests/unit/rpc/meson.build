@@ -1,4 +1,4 @@
-test('rpc', executable('rpc_tests',
+test('rpc', executable('rpc_tests', results_sources,
   'boottime_test.cc',
   'buffered_stream_test.cc',
   'connection_test.cc',

@@ -140,6 +140,8 @@ HOLDFAST_API Protection protection_of(const NodeStatus& node);
 HOLDFAST_API std::string timer_trouble_of(const NodeStatus& node);
 // "cert:" and the fingerprint of the node's certificate, as a ban takes it. Empty: it has none.
 HOLDFAST_API std::string certificate_of(const NodeStatus& node);
+// What is wrong with the cell and its nodes, the gravest first.
+HOLDFAST_API std::vector<Finding> findings_of(const CellStatus& status);
 
 HOLDFAST_API std::string_view right_name(Right right);  // "none", "read", "use", "admin"
 

@@ -23,4 +23,8 @@ std::string certificate_of(const NodeStatus& node) {
   return rpc::later_fields<rpc::NodeTexts>(node).certificate;
 }
 
+std::vector<Finding> findings_of(const CellStatus& status) {
+  return rpc::later_fields<rpc::CellLists>(status).findings;
+}
+
 }  // namespace holdfast

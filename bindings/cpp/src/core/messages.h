@@ -20,6 +20,7 @@
 #include "lockcore/base/time.h"
 #include "lockcore/base/value.h"
 #include "lockcore/locks/command.h"
+#include "rpc/results/cell_status.h"
 
 namespace holdfast::client {
 
@@ -195,22 +196,7 @@ struct RulesPage {
   std::vector<Rule> rules;
   std::optional<base::RuleKey> next;  // the first of the next page
 };
-struct StatusResponse {
-  NodeStatus node;
-  uint64_t cell = 0;
-  uint64_t revision = 0;
-  base::Ballot ballot;
-  bool active = false;  // leads, and its NewLeader is applied
-  uint64_t leader = 0;  // the id of the leader that it knows; 0: none
-  std::string leader_address;
-  std::vector<Member> members;
-  uint64_t config_version = 0;
-  uint64_t cell_level = 0;
-  std::vector<std::pair<uint64_t, std::string>> away;  // members that it has no link with, and why
-  std::vector<std::pair<uint64_t, std::string>> certificates =
-      {};             // of members, as it has seen them
-  uint64_t news = 0;  // changes with the leader that it knows; 0: an older node, which can't wait
-};
+using StatusResponse = rpc::NodeReport;
 struct Transferred {
   uint64_t leader = 0;
 };

@@ -127,25 +127,7 @@ Response leases_page(wire::Cell::LeasesResults::Reader from) {
 }
 
 Response status_of(wire::NodeStatus::Reader from) {
-  StatusResponse to;
-  to.node = rpc::node_info(from);
-  to.ballot = {from.getBallot().getRound(), {from.getBallot().getNode()}};
-  to.cell = from.getCell();
-  to.revision = from.getRevision();
-  to.active = from.getActive();
-  to.leader = from.getLeader();
-  to.leader_address = text(from.getLeaderAddress());
-  for (auto member : from.getMembers()) {
-    if (member.getAway().size() != 0) to.away.emplace_back(member.getId(), text(member.getAway()));
-    if (member.getCertificate().size() != 0) {
-      to.certificates.emplace_back(member.getId(), text(member.getCertificate()));
-    }
-    to.members.push_back({member.getId(), text(member.getAddress()), member.getVoter()});
-  }
-  to.config_version = from.getConfigVersion();
-  to.cell_level = from.getCellLevel();
-  to.news = from.getLeaderNews();
-  return to;
+  return rpc::node_report(from);
 }
 
 Response transferred(wire::Cell::TransferLeaderResults::Reader from) {

@@ -202,6 +202,17 @@ class NodeStatus:
 
 
 @dataclass(frozen=True)
+class Finding:
+    """Something that is wrong. docs/troubles.md has a heading for each code."""
+
+    code: str
+    severity: str  # critical, warning, note
+    node: int | None  # the faulty node; None: it is the cell's own
+    message: str
+    advice: str
+
+
+@dataclass(frozen=True)
 class CellStatus:
     cell: str
     leader: int | None  # a node's id
@@ -210,6 +221,8 @@ class CellStatus:
     level: int  # the feature level that the cell uses
     others: tuple[CellStatus, ...] = ()  # the endpoints name more than one cell
     config_version: int = 0  # grows by 1 with each change of the membership
+    may_fail: int = 0  # how many more voters may fail while the cell serves on
+    findings: tuple[Finding, ...] = ()  # the gravest first
 
 
 # -- from the extension module's dicts, whose keys are the names of the fields ---------------------
@@ -260,5 +273,7 @@ def lease_info(row: _holdfast.ResultRow) -> LeaseInfo:
 
 def cell_status(row: _holdfast.ResultRow) -> CellStatus:
     nodes = tuple(NodeStatus(**node) for node in row["nodes"])
+    findings = tuple(make(Finding, each, node=each["node"] or None) for each in row["findings"])
     return make(CellStatus, row, nodes=nodes, others=tuple(map(cell_status, row["others"])),
+                findings=findings,
                 leader=next((node.id for node in nodes if node.role == "leader"), None))

@@ -1,0 +1,27 @@
+// How a node is protected, as plain data for its status and its findings.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "lockcore/base/time.h"
+#include "rpc/proof.h"
+
+namespace holdfast::daemon {
+
+struct TlsFacts {
+  struct PlainHost {
+    std::string host;
+    size_t connections = 0;  // that are open now
+    base::Duration age;      // since the last one was open
+  };
+  rpc::TlsMode mode = rpc::TlsMode::kOff;
+  bool listens_beyond_loopback = false;
+  bool has_rules = false;
+  int64_t expires_ms = 0;  // wall time, of its certificate or its CA; 0: it has none
+  bool files_are_faulty = false;
+  std::vector<PlainHost> plain_hosts;  // only while TLS is optional
+};
+
+}  // namespace holdfast::daemon

@@ -1,0 +1,47 @@
+#include "daemon/services/finding_log.h"
+
+#include <algorithm>
+#include <utility>
+
+#include <fmt/format.h>
+
+namespace holdfast::daemon {
+namespace {
+
+// Every start and every election leaves a node without a leader for a moment.
+constexpr auto kUsualElection = base::Duration::from_ms(3'000);
+
+LogLevel level_of(const Verdict& verdict) {
+  if (verdict.kind->is_error) return LogLevel::kError;
+  return verdict.finding.severity == rpc::severity::kNote ? LogLevel::kInfo : LogLevel::kWarn;
+}
+
+}  // namespace
+
+void FindingLog::update(const std::vector<Verdict>& found, base::Instant now) {
+  std::map<std::string, Seen> before = std::exchange(seen_, {});
+  for (const Verdict& verdict : found) {
+    const Finding& finding = verdict.finding;
+    const std::string key =
+        fmt::format("{} {} {}", finding.code, finding.severity, verdict.peer.value);
+    seen_.insert(before.extract(key));
+    Seen& seen = seen_.try_emplace(key, Seen{verdict.kind, now}).first->second;
+    const bool is_early = verdict.kind->stops_clients && now - seen.since < kUsualElection;
+    if (seen.is_logged || is_early || !flapping_.admit(key, now)) continue;
+    seen.is_logged = true;
+    log(level_of(verdict), finding.message,
+        {{"event", finding.code}, {"severity", finding.severity}, {"advice", finding.advice}});
+  }
+  for (const auto& [key, gone] : before) {
+    // A disk that was low may be nearly full now, which is no good news.
+    const bool is_replaced = std::ranges::any_of(found, [&gone = gone](const Verdict& verdict) {
+      return gone.kind->ended != nullptr && verdict.kind->is_error &&
+             verdict.kind->ended == gone.kind->ended;
+    });
+    if (!gone.is_logged || is_replaced) continue;
+    log_info(gone.kind->ended != nullptr ? gone.kind->ended : "a finding has ended",
+             {{"ended", gone.kind->code}});
+  }
+}
+
+}  // namespace holdfast::daemon

@@ -1,0 +1,397 @@
+#include "daemon/services/findings.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include "lockcore/base/limits.h"
+#include "rpc/tls/certificate.h"
+
+namespace holdfast::daemon {
+namespace {
+
+using rpc::severity::kCritical;
+using rpc::severity::kNote;
+using rpc::severity::kWarning;
+
+// A node asks each peer once per election timeout. The gap between the two limits keeps a node that
+// has just stopped from being heard by one peer and missed by another.
+constexpr int64_t kHeardWithinElections = 2;
+constexpr int64_t kLinkDownElections = 4;
+// Timers may be much shorter than the pauses of a busy machine.
+constexpr auto kLeastTrouble = base::Duration::from_ms(3'000);
+// A disk that usually takes so long makes a slow leader.
+constexpr auto kSlowWrite = base::Duration::from_ms(50);
+// Nobody waits for state.db, and a write to it may be large.
+constexpr auto kStalledRecord = base::Duration::from_ms(10'000);
+constexpr int64_t kExpiryNoticeMs = int64_t{30} * 24 * 3600 * 1000;
+constexpr size_t kTooManyCrashes = 3;
+constexpr size_t kTooManyStarts = 6;  // closing a cell takes three
+
+constexpr const char* kRoomAgain = "there is room on the disk again";
+constexpr auto kInDiskTrouble = FindingKind::Field::kDiskTrouble;
+constexpr auto kInAccessWarnings = FindingKind::Field::kAccessWarnings;
+
+class Verdicts {
+ public:
+  explicit Verdicts(base::NodeId self) : self_(self) {}
+
+  // A fault that no single node is known to have.
+  Verdict& of_cell(const FindingKind& kind, std::string message, std::string advice) {
+    return all.emplace_back(
+        Verdict{&kind, {kind.code, kind.severity, 0, std::move(message), std::move(advice)}});
+  }
+  // `text` follows this node's name.
+  void of_node(const FindingKind& kind, std::string_view text, std::string advice) {
+    of_cell(kind, fmt::format("node {} {}", self_.value, text), std::move(advice)).finding.node =
+        self_.value;
+  }
+
+  std::vector<Verdict> all;
+
+ private:
+  const base::NodeId self_;
+};
+
+int64_t whole_seconds(base::Duration time) {
+  return time.ms_floor() / 1000;
+}
+
+bool is_down(const Facts& facts, const LinkFacts& link) {
+  return link.silent_for > std::max(facts.election * kLinkDownElections, kLeastTrouble);
+}
+
+bool has_other_voters(const Facts& facts) {
+  return std::ranges::any_of(facts.links, [](const LinkFacts& link) { return link.member.voter; });
+}
+
+bool is_disk_stalled(const Facts& facts) {
+  return facts.disk.is_stalled || facts.disk.recording_for > kStalledRecord;
+}
+
+// -- the cell -------------------------------------------------------------------------------------
+
+constexpr FindingKind kNotFounded{.code = "not_founded",
+                                  .severity = kWarning,
+                                  .fails = "leader",
+                                  .stops_clients = true,
+                                  .costs_vote = true};
+constexpr FindingKind kNoLeader{.code = "no_leader",
+                                .severity = kCritical,
+                                .fails = "leader",
+                                .stops_clients = true,
+                                .costs_vote = true};
+constexpr FindingKind kNoCommits{.code = "no_commits", .severity = kCritical, .fails = "leader"};
+constexpr FindingKind kTwoCells{.code = "two_cells", .severity = kCritical};
+
+std::string no_leader_text(const Facts& facts) {
+  std::vector<std::string> missed;
+  for (const LinkFacts& link : facts.links) {
+    if (!link.member.voter || (link.view.connected && !is_down(facts, link))) continue;
+    missed.push_back(fmt::format("node {} ({})", link.member.id.value, link.member.address));
+  }
+  if (missed.empty()) return "reaches no leader, and is waiting for an election";
+  return fmt::format("reaches no leader, and is waiting for {}; the other nodes may still serve",
+                     fmt::join(missed, ", "));
+}
+
+void judge_leader(const Facts& facts, Verdicts& out) {
+  if (!facts.is_founded) {
+    out.of_node(kNotFounded,
+                "is in a cell that isn't founded yet: waiting for " + facts.waiting_for,
+                "Start all nodes of a new cell once, with the same list in their setting cluster.");
+  } else if (!facts.has_leader) {
+    out.of_node(kNoLeader, no_leader_text(facts),
+                "Ask the other nodes too, with `lockctl status`. Start those that are down, and "
+                "mend the network between them. Don't force a new cell while they may be up.");
+  } else if (facts.uncommitted_for > std::max(facts.election * 2, kLeastTrouble)) {
+    out.of_cell(kNoCommits,
+                fmt::format("the cell has committed nothing for {} s, and grants no locks",
+                            whole_seconds(facts.uncommitted_for)),
+                "A majority of the voters can't write. Mend their disks, and stop no other node: "
+                "the leader still renews leases.");
+  }
+  if (facts.other_cell) {
+    out.of_cell(kTwoCells,
+                fmt::format("there are two cells, which grant the same locks: node {} of cell "
+                            "{:016x} meets a node of cell {:016x}",
+                            facts.self.value, facts.config.cell.value, facts.other_cell.value),
+                "Stop the nodes of the cell that shouldn't be there. The log has their addresses.");
+  }
+}
+
+constexpr FindingKind kUpgradeUnfinished{.code = "upgrade_unfinished", .severity = kNote};
+
+void judge_level(const Facts& facts, Verdicts& out) {
+  if (facts.level <= facts.config.level) return;
+  base::FeatureLevel oldest = facts.level;
+  for (const LinkFacts& link : facts.links) oldest = std::min(oldest, link.view.level);
+  if (oldest > facts.config.level) {
+    out.of_cell(
+        kUpgradeUnfinished,
+        fmt::format("the upgrade isn't finished: all nodes know feature level {}", oldest.value),
+        "`lockctl member upgrade` lets the cell use it, and ends the way back.");
+  } else {
+    out.of_cell(kUpgradeUnfinished,
+                fmt::format("the cell is being upgraded: not all nodes know feature level {} yet",
+                            facts.config.level.value + 1),
+                "Upgrade the other nodes, one after the other.");
+  }
+}
+
+// -- links ----------------------------------------------------------------------------------------
+
+constexpr FindingKind kLinkDown{.code = "link_down", .severity = kWarning};
+constexpr FindingKind kNodeRefused{.code = "node_refused", .severity = kWarning};
+constexpr FindingKind kNotDialled{.code = "not_dialled", .severity = kNote, .fails = "leader"};
+
+void judge_links(const Facts& facts, Verdicts& out) {
+  for (const LinkFacts& link : facts.links) {
+    const base::NodeId peer = link.member.id;
+    if (!link.view.refusal.empty()) {
+      Verdict& refused = out.of_cell(
+          kNodeRefused, fmt::format("node {} is away: refused: {}", peer.value, link.view.refusal),
+          "Correct what the reason names. If the node has lost its data, replace it under a new "
+          "id, as docs/grow.md says.");
+      refused.finding.node = peer.value;
+      refused.peer = peer;
+    } else if (is_down(facts, link)) {
+      const std::string why = link.why_away.empty() ? "nothing arrives" : link.why_away;
+      out.of_cell(kLinkDown,
+                  fmt::format("the link between node {} and node {} is down: {}", facts.self.value,
+                              peer.value, why),
+                  fmt::format("If node {} is up, mend the network or the firewall between the two. "
+                              "Its address is {}.",
+                              peer.value, link.member.address))
+          .peer = peer;
+    }
+  }
+  if (!facts.awaited_dialler) return;
+  out.of_node(kNotDialled,
+              fmt::format("has just started, and node {} has not dialled it yet",
+                          facts.awaited_dialler.value),
+              "Wait before you stop the next node: the other one may still know an old address.");
+}
+
+constexpr FindingKind kLagging{
+    .code = "lagging", .severity = kWarning, .fails = "caught up", .costs_vote = true};
+
+void judge_lag(const Facts& facts, Verdicts& out) {
+  if (facts.mends_through || is_disk_stalled(facts)) return;  // the cause has its own finding
+  const char* const advice =
+      "It catches up by itself. Stop no other node until then. If it gets no nearer, give it a "
+      "faster disk or link.";
+  if (facts.snapshot) {
+    out.of_node(
+        kLagging,
+        fmt::format("is sent a snapshot by node {}: {} of {} bytes", facts.snapshot->source.value,
+                    facts.snapshot->stored, facts.snapshot->total),
+        advice);
+  } else if (facts.slots_behind > base::kMaxPromotionLag) {
+    out.of_node(kLagging, fmt::format("lags by {} slots", facts.slots_behind), advice);
+  }
+}
+
+// -- the disk -------------------------------------------------------------------------------------
+
+constexpr FindingKind kDiskStalled{.code = "disk_stalled",
+                                   .severity = kCritical,
+                                   .fails = "disk",
+                                   .costs_vote = true,
+                                   .field = kInDiskTrouble};
+constexpr FindingKind kDiskSlow{.code = "disk_slow", .severity = kWarning, .field = kInDiskTrouble};
+// It fails no check. All disks of a cell fill up together, and their nodes still renew leases.
+constexpr FindingKind kDiskNearlyFull{.code = "disk_nearly_full",
+                                      .severity = kCritical,
+                                      .costs_vote = true,
+                                      .is_error = true,
+                                      .ended = kRoomAgain,
+                                      .field = kInDiskTrouble};
+constexpr FindingKind kDiskLow{
+    .code = "disk_low", .severity = kWarning, .ended = kRoomAgain, .field = kInDiskTrouble};
+
+void judge_disk(const Facts& facts, Verdicts& out) {
+  const DiskFacts& disk = facts.disk;
+  if (is_disk_stalled(facts)) {
+    out.of_node(kDiskStalled,
+                fmt::format("has a stalled disk: a write to the disk takes too long, {} s so far",
+                            whole_seconds(std::max(disk.writing_for, disk.recording_for))),
+                "Mend that disk or its volume; the node then goes on by itself. Stop no other "
+                "node meanwhile.");
+  } else if (disk.usual_write >= kSlowWrite) {
+    out.of_node(
+        kDiskSlow,
+        fmt::format("has a disk that is slow: a write takes {} ms", disk.usual_write.ms_floor()),
+        "Take other load off that disk, or move the data directory to a faster one.");
+  }
+  const std::string left = disk.space.size == 0
+                               ? ""
+                               : fmt::format(" ({} MB of {} MB)", disk.space.free / 1'000'000,
+                                             disk.space.size / 1'000'000);
+  const char* const advice = "Make room on that disk, enlarge it, or delete keys.";
+  if (disk.space.is_short) {
+    out.of_node(kDiskNearlyFull, "has a disk that is nearly full: nothing can be added" + left,
+                advice);
+  } else if (disk.space.is_low) {
+    out.of_node(kDiskLow, "has a disk that fills up: little room is left" + left, advice);
+  }
+}
+
+constexpr FindingKind kLogDamaged{.code = "damage_found", .severity = kWarning};
+constexpr FindingKind kStateDamaged{
+    .code = "damage_found", .severity = kCritical, .fails = "whole"};
+// It fails no check: the node still serves, and a probe must not get it restarted.
+constexpr FindingKind kOnlyStateDamaged{.code = "damage_found", .severity = kCritical};
+constexpr FindingKind kMending{
+    .code = "mending", .severity = kWarning, .fails = "whole", .costs_vote = true};
+
+void judge_damage(const Facts& facts, Verdicts& out) {
+  const DiskFacts& disk = facts.disk;
+  const std::string what = disk.damage.empty() ? "" : ": " + disk.damage;
+  if (disk.state_is_damaged && !has_other_voters(facts)) {
+    out.of_node(kOnlyStateDamaged, "has a damaged state.db, and no other voter to mend it" + what,
+                "Don't restart it: it serves from memory, and won't start again. Let the jobs "
+                "end, then restore the last backup, as docs/backup.md says.");
+  } else if (disk.state_is_damaged) {
+    out.of_node(kStateDamaged, "has a damaged state.db" + what,
+                "It mends itself once the other voters are a majority without it, so keep them "
+                "up. In a cell of two, restart the damaged node.");
+  } else if (!disk.damage.empty()) {
+    out.of_node(kLogDamaged, "has found damage in log.db" + what,
+                "It writes such rows again, or drops them. Look again with `lockctl check "
+                "--deep`. If damage comes back, replace the disk.");
+  }
+  if (!facts.mends_through) return;
+  out.of_node(kMending,
+              fmt::format("has a damaged disk, and doesn't vote before the others have mended it, "
+                          "through slot {}",
+                          facts.mends_through->value),
+              "Start all other nodes, and stop none until this is over.");
+}
+
+// -- the machine ----------------------------------------------------------------------------------
+
+constexpr FindingKind kClockWrong{.code = "clock_wrong", .severity = kWarning};
+constexpr FindingKind kClocksDiffer{.code = "clocks_differ", .severity = kWarning};
+constexpr FindingKind kWallClocksDiffer{.code = "wall_clocks_differ", .severity = kWarning};
+constexpr FindingKind kTimersDiffer{.code = "timers_differ", .severity = kWarning};
+
+void judge_clocks(const Facts& facts, Verdicts& out) {
+  const paxos::Replica::ClockView& clock = facts.clock;
+  if (clock.verdict == paxos::ClockVerdict::kOdd) {
+    out.of_node(kClockWrong, "doesn't lead, its clock is wrong: " + clock.trouble,
+                "Mend the clock source of its machine, or move the node to another one.");
+  } else if (clock.verdict == paxos::ClockVerdict::kDisputed) {
+    out.of_cell(kClocksDiffer,
+                fmt::format("clock rates differ: by the clock of node {}, {}", facts.self.value,
+                            clock.trouble),
+                "Compare each machine's clock with true time, and mend the wrong one's source.");
+  }
+  if (!clock.wall_trouble.empty()) {
+    out.of_cell(kWallClocksDiffer,
+                fmt::format("wall clocks differ: by that of node {}, {}", facts.self.value,
+                            clock.wall_trouble),
+                "Set the clocks by NTP. Only the times in the history depend on them.");
+  }
+  if (facts.timer_trouble.empty()) return;
+  out.of_cell(kTimersDiffer, "timers don't fit: " + facts.timer_trouble,
+              "Give all nodes the same --heartbeat and --election.");
+}
+
+constexpr FindingKind kRestarting{.code = "restarting", .severity = kWarning};
+
+void judge_starts(const Facts& facts, Verdicts& out) {
+  const auto [starts, crashes] = facts.starts;
+  if (crashes < kTooManyCrashes && starts < kTooManyStarts) return;
+  out.of_node(kRestarting,
+              fmt::format("keeps restarting: {} starts in {} minutes, {} of them after a crash",
+                          starts, whole_seconds(kStartWindow) / 60, crashes),
+              "Find out what ends it: its log, or the kernel's if memory ran out, or a probe. The "
+              "finding ends when those starts are ten minutes old.");
+}
+
+// -- protection -----------------------------------------------------------------------------------
+
+constexpr FindingKind kTlsFilesFaulty{
+    .code = "tls_files_faulty", .severity = kWarning, .field = kInAccessWarnings};
+constexpr FindingKind kCertificateExpiring{
+    .code = "certificate_expiring", .severity = kWarning, .field = kInAccessWarnings};
+constexpr FindingKind kCertificateExpired{
+    .code = "certificate_expired", .severity = kCritical, .field = kInAccessWarnings};
+
+void judge_certificate(const Facts& facts, Verdicts& out) {
+  // The reason names files, and anybody may ask for a status.
+  if (facts.tls.files_are_faulty) {
+    out.of_node(kTlsFilesFaulty, "can't use its new TLS files: see its log",
+                "Put a good certificate, key and CA in their place. Don't restart the node "
+                "before: it serves with the old ones, and wouldn't start with these.");
+  }
+  const int64_t left_ms = facts.tls.expires_ms - facts.wall_ms;
+  if (facts.tls.expires_ms == 0 || left_ms > kExpiryNoticeMs) return;
+  out.of_node(left_ms < 0 ? kCertificateExpired : kCertificateExpiring,
+              fmt::format("needs a new certificate: its certificate or its CA {} on {}",
+                          left_ms < 0 ? "expired" : "expires", rpc::utc_text(facts.tls.expires_ms)),
+              "Replace it, and those of clients that are as old, as docs/close.md says.");
+}
+
+constexpr FindingKind kOpenCell{.code = "open_cell", .severity = kNote, .field = kInAccessWarnings};
+constexpr FindingKind kPlainConnections{.code = "plain_connections", .severity = kNote};
+
+void judge_access(const Facts& facts, Verdicts& out) {
+  const TlsFacts& tls = facts.tls;
+  const bool requires_tls = tls.mode == rpc::TlsMode::kRequired;
+  if (tls.listens_beyond_loopback && !tls.has_rules) {
+    out.of_node(kOpenCell,
+                fmt::format("listens beyond loopback without {}: anybody who reaches its port may "
+                            "take and end any lock",
+                            requires_tls                          ? "rules"
+                            : tls.mode == rpc::TlsMode::kOptional ? "rules, and doesn't require TLS"
+                                                                  : "TLS and rules"),
+                "Close the cell, as docs/close.md says.");
+  } else if (tls.listens_beyond_loopback && !requires_tls) {
+    out.of_node(kOpenCell, "listens beyond loopback and doesn't require TLS",
+                "Set tls = \"required\".");
+  }
+  std::vector<std::string> hosts;
+  hosts.reserve(tls.plain_hosts.size());
+  for (const auto& [host, connections, age] : tls.plain_hosts) {
+    hosts.push_back(connections != 0 ? fmt::format("{} ({} open)", host, connections)
+                                     : fmt::format("{} ({} s ago)", host, whole_seconds(age)));
+  }
+  if (hosts.empty()) return;
+  out.of_node(kPlainConnections,
+              fmt::format("is reached without TLS from {}", fmt::join(hosts, ", ")),
+              "Give these hosts the cell's CA before you require TLS.");
+}
+
+}  // namespace
+
+bool is_heard(const Facts& facts, const LinkFacts& link) {
+  return link.view.connected && link.silent_for < facts.election * kHeardWithinElections;
+}
+
+std::vector<Verdict> judge(const Facts& facts) {
+  Verdicts out(facts.self);
+  judge_leader(facts, out);
+  // A node without a leader may be the one that is cut off, so it speaks only for itself.
+  if (facts.has_leader) {
+    judge_links(facts, out);
+    judge_lag(facts, out);
+    judge_level(facts, out);
+  }
+  judge_disk(facts, out);
+  judge_damage(facts, out);
+  judge_clocks(facts, out);
+  judge_starts(facts, out);
+  judge_certificate(facts, out);
+  judge_access(facts, out);
+  std::ranges::stable_sort(out.all, {}, [](const Verdict& verdict) {
+    return std::pair(verdict.finding.severity != kCritical, verdict.finding.severity == kNote);
+  });
+  return std::move(out.all);
+}
+
+}  // namespace holdfast::daemon

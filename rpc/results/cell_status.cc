@@ -1,0 +1,269 @@
+#include "rpc/results/cell_status.h"
+
+#include <algorithm>
+#include <functional>
+#include <iterator>
+#include <map>
+#include <set>
+#include <tuple>
+
+#include <fmt/format.h>
+
+#include "rpc/results/later_fields.h"
+#include "rpc/results/older_findings.h"
+
+namespace holdfast::rpc {
+namespace {
+
+// Of nodes that say that they belong to one cell.
+using Reports = std::vector<const NodeReport*>;
+
+// Which of several cells is the one that counts: where somebody leads, and then the newest, since a
+// cell that is made of another begins above all of its revisions.
+std::tuple<bool, uint64_t, size_t> rank_of(const Reports& reports) {
+  uint64_t revision = 0;
+  for (const NodeReport* report : reports) revision = std::max(revision, report->revision);
+  const bool is_led = std::ranges::any_of(reports, &NodeReport::active);
+  return {is_led, revision, reports.size()};
+}
+
+// -- the table of nodes ---------------------------------------------------------------------------
+
+NodeStatus* find_node(CellStatus& cell, uint64_t id) {
+  const auto found = std::ranges::find(cell.nodes, id, &NodeStatus::id);
+  return found == cell.nodes.end() ? nullptr : &*found;
+}
+
+bool is_silent(const NodeStatus& node) {
+  return node.role == "unreachable";
+}
+
+bool misses(const NodeReport& report, uint64_t member) {
+  const auto names = [member](const auto& away) { return away.first == member; };
+  return std::ranges::any_of(report.away, names) ||
+         (report.findings && std::ranges::count(*report.findings, member, &NodeFinding::peer) != 0);
+}
+
+void add_silent_members(CellStatus& cell, const NodeReport& report, const Vantage& vantage) {
+  for (const Member& member : report.members) {
+    if (find_node(cell, member.id) != nullptr) continue;
+    NodeStatus& silent = cell.nodes.emplace_back();
+    silent.id = member.id;
+    silent.address = member.address;
+    silent.voter = member.voter;
+    silent.role = vantage.asked_others || misses(report, member.id) ? "unreachable"
+                  : member.id == report.leader                      ? "leader"
+                                                                    : "unknown";
+  }
+}
+
+void add_what_others_know(NodeStatus& node, const NodeReport& report) {
+  // The leader's word counts most. A node that is cut off itself misses all the others.
+  for (const auto& [member, why] : report.away) {
+    if (member == node.id && (report.active || (node.away.empty() && is_silent(node)))) {
+      node.away = why;
+    }
+  }
+  // A silent member's certificate is what an administrator needs to ban it.
+  for (const auto& [member, certificate] : report.certificates) {
+    if (member == node.id && node.version.empty()) edit_texts(node).certificate = certificate;
+  }
+}
+
+CellStatus table_of(const Reports& reports, const Vantage& vantage) {
+  CellStatus cell;
+  uint64_t chosen = 0;
+  for (const NodeReport* report : reports) {
+    if (report->cell != 0) cell.cell = fmt::format("{:016x}", report->cell);
+    cell.revision = std::max(cell.revision, report->revision);
+    chosen = std::max(chosen, report->node.chosen);
+    // One node may have been asked under two names.
+    if (find_node(cell, report->node.id) == nullptr) cell.nodes.push_back(report->node);
+  }
+  for (NodeStatus& node : cell.nodes) node.lag = chosen - std::min(chosen, node.applied);
+  // A node that lags tells of a membership that is over.
+  const NodeReport& newest = **std::ranges::max_element(reports, {}, &NodeReport::config_version);
+  cell.config_version = newest.config_version;
+  cell.level = newest.cell_level;
+  for (const Member& member : newest.members) {
+    if (NodeStatus* node = find_node(cell, member.id)) node->voter = member.voter;
+  }
+  for (const NodeReport* report : reports) {
+    if (report->config_version == cell.config_version) add_silent_members(cell, *report, vantage);
+  }
+  for (NodeStatus& node : cell.nodes) {
+    for (const NodeReport* report : reports) add_what_others_know(node, *report);
+    // The nodes may reach the member well, so their reason would mislead.
+    for (const auto& [address, why] : vantage.strangers) {
+      if (is_silent(node) && node.address == address) node.away = why;
+    }
+  }
+  std::ranges::sort(cell.nodes, {}, &NodeStatus::id);
+  return cell;
+}
+
+// -- findings -------------------------------------------------------------------------------------
+
+// Puts the findings of one cell's nodes together. One fault gives one finding, and a node is not
+// blamed for what it only witnesses.
+class FindingMerge {
+ public:
+  FindingMerge(CellStatus& cell, Reports reports, const Vantage& vantage)
+      : cell_(cell), reports_(std::move(reports)), vantage_(vantage) {
+    // Of the nodes that say the same, the leader speaks.
+    std::ranges::stable_partition(reports_, &NodeReport::active);
+    for (const NodeReport* report : reports_) {
+      has_leader_ |= report->leader != 0;
+      const auto own = report->findings ? *report->findings : findings_of_older_node(*report);
+      for (const NodeFinding& each : own) said_.emplace_back(report->node.id, each);
+    }
+  }
+
+  void run() {
+    const bool is_leaderless = !has_leader_ && answering_voters() >= quorum();
+    for (const auto& [node, each] : said_) {
+      if (each.costs_vote) unreliable_.insert(node);
+      if (each.peer == 0 && !(is_leaderless && each.finding.code == "no_leader")) add(each.finding);
+    }
+    if (is_leaderless && !cell_.cell.empty()) {
+      add({"no_leader", severity::kCritical, 0, "the cell has no leader, and grants nothing",
+           "An election takes a moment. If this lasts, mend the other findings, and check that "
+           "the nodes reach each other."});
+    }
+    for (const auto& [node, each] : said_) {
+      if (each.finding.code == "node_refused") add_refused(each);
+    }
+    for (const NodeStatus& node : cell_.nodes) {
+      if (is_silent(node)) add_silent(node);
+    }
+    for (const auto& [node, each] : said_) {
+      if (each.finding.code == "link_down") add_link(node, each);
+    }
+    const auto counts = [this](const NodeStatus& node) { return is_counted(node.id); };
+    const auto counted = static_cast<size_t>(std::ranges::count_if(cell_.nodes, counts));
+    const bool commits = std::ranges::count(findings, "no_commits", &Finding::code) == 0;
+    if (has_leader_ && commits && counted > quorum()) cell_.may_fail = counted - quorum();
+  }
+
+  std::vector<Finding> findings;
+
+ private:
+  size_t quorum() const {
+    return static_cast<size_t>(std::ranges::count_if(cell_.nodes, &NodeStatus::voter)) / 2 + 1;
+  }
+  size_t answering_voters() const {
+    return static_cast<size_t>(std::ranges::count_if(cell_.nodes, [this](const NodeStatus& node) {
+      return node.voter && report_of(node.id) != nullptr;
+    }));
+  }
+  const NodeReport* report_of(uint64_t id) const {
+    const auto found = std::ranges::find_if(
+        reports_, [id](const NodeReport* report) { return report->node.id == id; });
+    return found == reports_.end() ? nullptr : *found;
+  }
+  bool is_counted(uint64_t id) const {
+    const NodeStatus* node = find_node(cell_, id);
+    return node != nullptr && node->voter && !unreliable_.contains(id);
+  }
+  bool is_heard(uint64_t id) const {
+    return std::ranges::any_of(reports_, [id](const NodeReport* report) {
+      return std::ranges::count(report->heard, id) != 0;
+    });
+  }
+
+  void add(const Finding& finding) {
+    const bool is_known = std::ranges::any_of(findings, [&](const Finding& known) {
+      return known.code == finding.code && known.node == finding.node;
+    });
+    if (!is_known) findings.push_back(finding);
+  }
+
+  void add_refused(const NodeFinding& refusal) {
+    add(refusal.finding);
+    unreliable_.insert(refusal.peer);
+    explained_.insert(refusal.peer);
+  }
+
+  void add_silent(const NodeStatus& node) {
+    const bool is_missed = std::ranges::any_of(
+        reports_, [&node](const NodeReport* report) { return misses(*report, node.id); });
+    // The node that asked can't reach it, and another one can: only a link is broken.
+    if (vantage_.asker != 0 && is_missed && is_heard(node.id)) return;
+    unreliable_.insert(node.id);
+    if (!explained_.insert(node.id).second) return;
+    // A node that is cut off can't tell whether the others are well.
+    if (vantage_.asker != 0 && !has_leader_ && answering_voters() < quorum()) return;
+    add({"node_unreachable", severity::kWarning, node.id,
+         node.away.empty() ? fmt::format("node {} doesn't answer at {}", node.id, node.address)
+                           : fmt::format("node {} is away: {}", node.id, node.away),
+         "Start it, or mend the network on the way to it. If it has ended, its log says why. If "
+         "it is gone for good, replace it as docs/grow.md says."});
+  }
+
+  void add_link(uint64_t from, const NodeFinding& link) {
+    const NodeReport* other = report_of(link.peer);
+    // A node that is down, or cut off from all, has a finding of its own.
+    const bool is_cut_off = other != nullptr && other->leader == 0 && other->heard.empty();
+    if (explained_.contains(link.peer) || is_cut_off) return;
+    if (find_node(cell_, link.peer) == nullptr) return;
+    if (!links_.emplace(std::min(from, link.peer), std::max(from, link.peer)).second) return;
+    findings.push_back(link.finding);
+    // The two are no majority together, so only one of them counts.
+    if (is_counted(from) && is_counted(link.peer)) unreliable_.insert(link.peer);
+  }
+
+  CellStatus& cell_;
+  Reports reports_;
+  const Vantage& vantage_;
+  bool has_leader_ = false;                             // some node knows one
+  std::vector<std::pair<uint64_t, NodeFinding>> said_;  // with the node that says it
+  std::set<uint64_t> unreliable_;                       // the cell can't count on their votes
+  std::set<uint64_t> explained_;                        // their broken links need no finding
+  std::set<std::pair<uint64_t, uint64_t>> links_;
+};
+
+CellStatus one_cell(const Reports& reports, const Vantage& vantage, const std::string& all_cells) {
+  CellStatus cell = table_of(reports, vantage);
+  FindingMerge merge(cell, reports, vantage);
+  if (!all_cells.empty()) {
+    merge.findings.push_back(
+        {"two_cells", severity::kCritical, 0,
+         "the nodes belong to different cells, which grant the same locks: " + all_cells,
+         "Give the endpoints of one cell only. If there should be just one, stop the nodes of the "
+         "other for good."});
+  }
+  merge.run();
+  std::ranges::stable_sort(merge.findings, {}, [](const Finding& finding) {
+    return std::tuple(finding.severity != severity::kCritical, finding.severity == severity::kNote,
+                      finding.node);
+  });
+  cell.spare.more = std::make_shared<CellLists>(CellLists{std::move(merge.findings)});
+  return cell;
+}
+
+}  // namespace
+
+CellStatus cell_status(const Reports& reports, const Vantage& vantage) {
+  std::map<uint64_t, Reports> cells;
+  for (const NodeReport* report : reports) cells[report->cell].push_back(report);
+  // Nodes without a cell, which are being founded or join one, are shown with the first.
+  Reports homeless;
+  if (cells.size() > 1 && cells.contains(0)) homeless = std::move(cells.extract(0).mapped());
+  std::vector<Reports> by_rank;
+  by_rank.reserve(cells.size());
+  std::string all_cells;
+  for (const auto& [cell, of_cell] : cells) {
+    by_rank.push_back(of_cell);
+    if (cells.size() > 1)
+      all_cells += fmt::format("{}{:016x}", all_cells.empty() ? "" : ", ", cell);
+  }
+  std::ranges::stable_sort(by_rank, std::greater(), rank_of);
+  std::ranges::copy(homeless, std::back_inserter(by_rank.front()));
+  CellStatus status = one_cell(by_rank.front(), vantage, all_cells);
+  for (size_t i = 1; i < by_rank.size(); ++i) {
+    status.others.push_back(one_cell(by_rank[i], {}, all_cells));
+  }
+  return status;
+}
+
+}  // namespace holdfast::rpc

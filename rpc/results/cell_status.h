@@ -1,0 +1,61 @@
+// The only merge of the nodes' reports into the status of a cell, for the library and for HTTP.
+//
+// Each node judges itself (daemon/services/findings.h). The merge adds what no node can know alone:
+// a member that doesn't answer, a cell without a leader, and two cells.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "lockcore/base/ballot.h"
+#include "rpc/results/results.h"
+
+namespace holdfast::rpc {
+
+namespace severity {
+constexpr const char* kCritical = "critical";  // locks or data are at stake now
+constexpr const char* kWarning = "warning";    // somebody should act soon
+constexpr const char* kNote = "note";          // may be meant so
+}  // namespace severity
+
+// A finding as its node reports it.
+struct NodeFinding {
+  Finding finding;
+  uint64_t peer = 0;        // the other end of the link that it is about; 0: it is about none
+  bool costs_vote = false;  // the cell can't count on the reporting node
+};
+
+// One node's answer to Cell.status.
+struct NodeReport {
+  NodeStatus node;
+  uint64_t cell = 0;
+  uint64_t revision = 0;
+  base::Ballot ballot;
+  bool active = false;  // leads, and its NewLeader is applied
+  uint64_t leader = 0;  // the id of the leader that it knows; 0: none
+  std::string leader_address;
+  std::vector<Member> members;
+  uint64_t config_version = 0;
+  uint64_t cell_level = 0;
+  std::vector<std::pair<uint64_t, std::string>> away;  // members that it has no link with, and why
+  std::vector<std::pair<uint64_t, std::string>> certificates = {};  // as it has seen them
+  uint64_t news = 0;  // changes with the leader that it knows; 0: an older node, which can't wait
+  std::vector<uint64_t> heard = {};                       // members that answered it a moment ago
+  std::optional<std::vector<NodeFinding>> findings = {};  // nullopt: an older node
+};
+
+// How the reports were gathered.
+struct Vantage {
+  uint64_t asker = 0;        // the node that asked the others; 0: a client did
+  bool asked_others = true;  // false: the asker's own report is the only one
+  // Addresses of members at which a client found another cell, each with its explanation.
+  std::vector<std::pair<std::string, std::string>> strangers = {};
+};
+
+// `reports` must not be empty.
+CellStatus cell_status(const std::vector<const NodeReport*>& reports, const Vantage& vantage);
+
+}  // namespace holdfast::rpc

@@ -1,0 +1,500 @@
+"""Each finding, caused on real daemons, is in every display and blames no healthy node. It ends
+when its advice is followed."""
+
+import contextlib
+import json
+import os
+import re
+import socket
+import subprocess
+import urllib.request
+
+import pytest
+
+import network
+from cell import ROOT, Cell, binary, own_address, wait_for
+from clock_test import clocks
+from faults import fill, small_disk
+from mending_test import damage_record, overwrite_each
+from secured import DAY, Ca, holdfast, put_in_place
+from watched_cell import WatchedCell
+
+AS_ROOT = pytest.mark.skipif(os.geteuid() != 0, reason="needs root: mounts a small disk")
+IN_NAMESPACES = pytest.mark.skipif(not network.possible, reason="needs root and nft")
+FOR_EVER = 10**9
+
+
+def get(url):
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with opener.open(url, timeout=20) as answer:
+        return json.load(answer)
+
+
+def blamed(status):
+    """Code and node of each finding that is more than a note. A busy machine's disks are slow."""
+    return sorted((each["code"], each.get("node", 0)) for each in status["findings"]
+                  if each["severity"] != "note" and each["code"] != "disk_slow")
+
+
+class Clinic(WatchedCell):
+    """A cell with disks that can be slowed, and a service manager for each node."""
+
+    def __init__(self, nodes=3, args=("--election", "500ms"), **how):
+        super().__init__(nodes=nodes, args=args, start=False, **how)
+        self.managers = {}
+        for i, node in self.nodes.items():
+            manager = self.managers[i] = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+            self._at_the_end.enter_context(manager)
+            manager.bind(str(self.directory / f"notify-{i}"))
+            manager.setblocking(False)
+            node.env = {"NOTIFY_SOCKET": manager.getsockname(),
+                        "LD_PRELOAD": str(binary("tests/cluster/libslow_disk.so")),
+                        "SLOW_DISK": str(self.directory / f"sync-{i}")}
+        self.told = dict.fromkeys(self.nodes, "")
+
+    def serve(self):
+        """Starts all nodes, and makes node 1 the leader."""
+        self.start()
+        if self.wait_leader() != 1:
+            self.change("leader", "transfer", 1)
+        self.wait_caught_up()
+
+    def set_sync_ms(self, ms, *ids):
+        for i in ids:
+            (self.directory / f"sync-{i}").write_text(str(ms))
+
+    def put(self, timeout="20s"):
+        return self.lockctl("--timeout", timeout, "key", "put", "a", "b").returncode == 0
+
+    def shown(self):
+        """The status, also without a leader."""
+        return json.loads(self.lockctl("-o", "json", "status").stdout)
+
+    def service_status(self, i):
+        for each, manager in self.managers.items():
+            with contextlib.suppress(BlockingIOError):
+                while said := manager.recv(8192).decode():
+                    if said.startswith("STATUS="):
+                        self.told[each] = said
+        return self.told[i]
+
+    def see(self, code, by, node=0, ready=True, for_clients=True, also=()):
+        """Node `by` reports this finding about `node`, and only the findings `also` are beside it.
+        Returns the status."""
+        def finding_in(status):
+            return next((each for each in status["findings"]
+                         if (each["code"], each.get("node", 0)) == (code, node)), None)
+
+        def settled(status):
+            return finding_in(status) and set(blamed(status)) - {(code, node)} == set(also)
+
+        def by_http():
+            return get(f"http://{self.nodes[by].address}/v1/status")
+
+        status = wait_for(lambda: settled(now := self.shown()) and now, self.shown, 60)
+        finding = finding_in(status)
+        assert finding["advice"].endswith(".")
+        words = re.sub(r"\d+", r"\\d+", re.escape(re.split("[:(]", finding["message"])[0]))
+        checked = self.lockctl("status", "--check")
+        assert re.search(f"^{finding['severity']}: {words}", checked.stdout, re.M)
+        assert finding["advice"] in checked.stdout
+        if finding["severity"] != "note" or "disk that is slow" not in checked.stdout:
+            assert checked.returncode == (finding["severity"] != "note" or bool(also))
+        with holdfast.connect(self.endpoints) as client:
+            assert (code, node or None) in [(f.code, f.node) for f in client.status().findings]
+        wait_for(lambda: finding_in(by_http()), by_http)
+        wait_for(lambda: self.value(by, "finding", code=code, severity=finding["severity"]) == 1,
+                 "the gauge shows it")
+        wait_for(lambda: re.search(words, self.service_status(by)), lambda: self.told[by])
+        wait_for(lambda: [line for line in self.nodes[by].log(since_start=True)
+                          if line.get("event") == code and "advice" in line], "the log has it")
+        answer, why = self.ask(by, "/readyz")
+        assert (answer == 200) if ready else (answer == 503 and re.search(words, why)), why
+        assert self.ask(by, "/readyz?for=clients")[0] == (200 if for_clients else 503)
+        return status
+
+    def see_end(self, code, may_fail):
+        def is_over():
+            status = self.shown()
+            return (code not in [each["code"] for each in status["findings"]]
+                    and status["mayFail"] == may_fail
+                    and all(self.value(i, "finding", code=code) is None
+                            for i, node in self.nodes.items() if node.running))
+        wait_for(is_over, self.shown, 60)
+
+
+def codes_in(*paths, pattern):
+    return {code for path in paths for code in re.findall(pattern, (ROOT / path).read_text(), re.M)}
+
+
+def test_each_code_has_a_heading_and_a_test():
+    codes = codes_in("daemon/services/findings.cc", pattern=r'\.code = "(\w+)"') | codes_in(
+        "rpc/results/cell_status.cc", "rpc/results/older_findings.cc",
+        pattern=r'"(\w+)",\s+severity::')
+    assert codes == codes_in("docs/troubles.md", pattern=r"^### (\w+)$")
+    assert codes <= codes_in("tests/cluster/findings_test.py", pattern=r'"(\w+)"')
+
+
+def test_a_healthy_cell_has_no_finding_and_says_how_many_may_fail():
+    with Clinic() as cell:
+        cell.serve()
+        wait_for(lambda: cell.lockctl("status", "--check").returncode == 0, cell.shown, 90)
+        first = cell.lockctl("status").stdout.splitlines()[0]
+        assert cell.shown()["cell"] in first and first.endswith("1 more may fail")
+        assert cell.ask(2, "/readyz?for=clients&verbose") == (200, "leader: ok\n")
+        assert cell.ask(2, "/readyz?for=client")[0] == 400
+        alone = get(f"http://{cell.nodes[2].address}/v1/status?stale=true")
+        assert blamed(alone) == [] and alone["mayFail"] == 1
+
+
+# -- the cell and its links ------------------------------------------------------------------------
+
+
+def test_a_cell_that_is_not_founded():
+    with Clinic() as cell:
+        cell.start(1)
+        cell.see("not_founded", 1, 1, ready=False, for_clients=False,
+                 also=[("node_unreachable", 2), ("node_unreachable", 3)])
+        cell.start()
+        cell.wait_leader()
+        cell.see_end("not_founded", 1)
+
+
+def test_nodes_that_go_down_one_after_the_other():
+    with Clinic() as cell:
+        cell.serve()
+        cell.pause(3)
+        wait_for(lambda: cell.value(1, "finding", code="link_down") == 1, "the witness misses it")
+        for status in cell.shown(), get(f"http://{cell.nodes[2].address}/v1/status"):
+            assert blamed(status) == [("node_unreachable", 3)] and status["mayFail"] == 0
+        assert cell.lockctl("status").returncode == 0
+        cell.resume(3)
+        cell.see_end("link_down", 1)
+        cell.kill(2)
+        cell.kill(3)
+        cell.see("no_leader", 1, 1, ready=False, for_clients=False,
+                 also=[("node_unreachable", 2), ("node_unreachable", 3)])
+        assert cell.lockctl("status").returncode == 69
+        cell.start()
+        cell.see_end("no_leader", 1)
+
+
+def test_a_wiped_node_is_refused():
+    with Clinic() as cell:
+        cell.serve()
+        cell.kill(3)
+        cell.wipe(3)
+        cell.start(3)
+        cell.wait_exit(3)
+        assert cell.see("node_refused", 1, 3)["mayFail"] == 0
+        cell.change("member", "remove", 3)
+        cell.see_end("node_refused", 0)
+
+
+def test_a_second_cell_at_a_members_address(tmp_path):
+    with Clinic() as cell:
+        cell.serve()
+        cell.kill(3)
+        with Cell(nodes=1, directory=tmp_path, start=False) as other:
+            other.nodes[1].address = cell.nodes[3].address
+            other.start()
+            other.wait_leader()
+            wait_for(lambda: cell.value(1, "finding", code="two_cells") == 1, "node 1 meets it")
+            for status in cell.shown(), get(f"http://{cell.nodes[1].address}/v1/status"):
+                assert ("two_cells", 0) in blamed(status)
+            wait_for(lambda: "two cells" in cell.service_status(1), "the service manager is told")
+            for node in cell.nodes[1], other.nodes[1]:
+                wait_for(lambda node=node: node.logged("two_cells"), "both sides log it")
+        cell.start(3)
+        cell.see_end("two_cells", 1)
+
+
+def test_an_unfinished_upgrade():
+    with Clinic(nodes=1) as cell:
+        cell.nodes[1].program = "tests/cluster/older_holdfastd"
+        cell.serve()
+        cell.stop(1)
+        cell.nodes[1].program = "daemon/holdfastd"
+        cell.serve()
+        status = cell.see("upgrade_unfinished", 1)
+        cell.change(*re.search("`lockctl (.*?)`", status["findings"][-1]["advice"])[1].split())
+        cell.see_end("upgrade_unfinished", 0)
+
+
+@contextlib.contextmanager
+def cell_in_namespaces():
+    with network.Network(1, 2, 3, "client") as net, Clinic(network=net) as cell:
+        def curl(host, url):
+            return subprocess.run([*net.enter(host), "curl", "-s", "--noproxy", "*", url],
+                                  capture_output=True, text=True, timeout=20, check=False).stdout
+        cell.serve()
+        yield net, cell, curl
+
+
+@IN_NAMESPACES
+def test_a_broken_link_blames_neither_end_as_root():
+    with cell_in_namespaces() as (net, cell, curl):
+        net.isolate(2, 3)
+        wait_for(lambda: blamed(cell.shown()) == [("link_down", 0)], cell.shown)
+        for i, node in cell.nodes.items():
+            def by_http(node=node):
+                return json.loads(curl("client", f"{node.address}/v1/status"))
+            wait_for(lambda: blamed(by_http()) == [("link_down", 0)], by_http)
+            assert by_http()["mayFail"] == 0, f"without node 1 there is no majority, says {i}"
+        wait_for(lambda: "node 2 and node 3 is down" in cell.service_status(2), "systemd is told")
+        assert cell.nodes[2].logged("link_down")
+        net.heal()
+        wait_for(lambda: cell.shown()["mayFail"] == 1, cell.shown, 60)
+
+        cell.stop(3)
+        net.block_dials(1, cell.nodes[3].address)
+        cell.start(3)
+        wait_for(lambda: "not_dialled" in str(cell.shown()["findings"]), cell.shown)
+
+
+@IN_NAMESPACES
+def test_a_node_that_is_cut_off_speaks_for_itself_and_the_console_asks_another_as_root():
+    with cell_in_namespaces() as (net, cell, curl):
+        with subprocess.Popen([*net.enter("client"), binary("bindings/cli/lockctl"), "--endpoints",
+                               cell.endpoints, "console"], stdout=subprocess.PIPE,
+                              text=True) as console:
+            try:
+                url = console.stdout.readline().strip() + "v1/status"
+                assert json.loads(curl("client", url))["answeredBy"] == 1
+                net.isolate(1, 2, 3)
+                cell.wait_leader(other_than=1)
+
+                def own():
+                    return json.loads(curl("client", f"{cell.nodes[1].address}/v1/status"))
+                wait_for(lambda: "may still serve" in own()["findings"][0]["message"], own)
+                assert blamed(own()) == [("no_leader", 1)]
+                wait_for(lambda: blamed(cell.shown()) == [("no_leader", 1)], cell.shown)
+                relayed = json.loads(curl("client", url))
+                assert relayed["answeredBy"] != 1 and relayed["leader"] in (2, 3)
+            finally:
+                console.kill()
+
+
+@IN_NAMESPACES
+def test_a_node_that_fetches_is_not_ready_and_takes_clients_as_root():
+    with cell_in_namespaces() as (net, cell, curl):
+        cell.stop(3)
+        behind = int(cell.node_status(1)["applied"]) + 1500
+        while int(cell.node_status(1)["applied"]) < behind:
+            cell.lockctl("bench", "--clients", "1", "--duration", "1s")
+        net.narrow(3, "200kbit")
+        cell.start(3)
+        probe = f"{cell.http_address(3)}/readyz"
+        wait_for(lambda: "node 3 lags by" in curl(3, probe), lambda: curl(3, probe))
+        assert curl(3, probe + "?for=clients") == "ok\n"
+        assert 'code="lagging"' in curl(3, f"{cell.http_address(3)}/metrics")
+        net.heal()
+        wait_for(lambda: curl(3, probe) == "ok\n", "it catches up", 60)
+
+
+# -- disks -----------------------------------------------------------------------------------------
+
+
+def test_disks_that_hang_one_after_the_other():
+    with Clinic() as cell:
+        cell.serve()
+        cell.set_sync_ms(FOR_EVER, 3)
+        assert cell.put()
+        assert cell.see("disk_stalled", 3, 3, ready=False)["mayFail"] == 0
+        cell.set_sync_ms(FOR_EVER, 2)
+        assert not cell.put("1s")
+        cell.see("no_commits", 1, ready=False, also=[("disk_stalled", 2), ("disk_stalled", 3)])
+        cell.set_sync_ms(FOR_EVER, 1)
+        assert [cell.ask(i, "/readyz?for=clients")[0] for i in cell.nodes] == [200] * 3
+        cell.set_sync_ms(0, *cell.nodes)
+        cell.see_end("disk_stalled", 1)
+        cell.see_end("no_commits", 1)
+
+
+def test_a_slow_disk():
+    with Clinic(nodes=1, args=["--election", "5s"]) as cell:
+        cell.serve()
+        cell.set_sync_ms(80, 1)
+        assert all(cell.put() for _ in range(5))
+        cell.see("disk_slow", 1, 1)
+        assert "is slow" in cell.node_status(1)["disk"]["trouble"]
+        cell.set_sync_ms(0, 1)
+        wait_for(lambda: cell.put() and not cell.shown()["findings"], cell.shown, 60)
+
+
+@AS_ROOT
+def test_a_disk_that_fills_up_fails_no_probe_as_root(tmp_path):
+    with small_disk(tmp_path / "1", "64m") as disk, Clinic(nodes=1, directory=tmp_path) as cell:
+        cell.serve()
+        cell.see("disk_low", 1, 1)
+        fill(disk / "filler", leave=5_000_000)
+        cell.see("disk_nearly_full", 1, 1)
+        (disk / "filler").unlink()
+        cell.see_end("disk_nearly_full", 0)
+
+
+@pytest.mark.parametrize("nodes", [1, 3])
+def test_a_damaged_record(nodes):
+    with Clinic(nodes=nodes) as cell:
+        cell.serve()
+        assert cell.lockctl("acquire", "a-lock-with-a-long-name", "--ttl", "1h").returncode == 0
+        cell.wait_recorded()
+        if nodes == 3:
+            cell.stop(2)  # so node 3 can't mend yet
+        record = cell.nodes[nodes].data_dir.glob("state*.db*")
+        assert overwrite_each(record, b"with-a-long-name", b"with-a-wrong-nam")
+        checked = cell.lockctl("check", "--deep", timeout=120)
+        assert checked.returncode == 1 and "damaged state.db" in checked.stdout
+        cell.see("damage_found", nodes, nodes, ready=nodes == 1,
+                 also=[("node_unreachable", 2)] if nodes == 3 else [])
+        assert ("Don't restart it" in checked.stdout) == (nodes == 1)
+        if nodes == 3:
+            cell.start(2)
+            wait_for(lambda: blamed(cell.shown()) == [], cell.shown, 90)
+
+
+def test_a_node_that_mends():
+    with Clinic(args=["--log-slots", "1000"]) as cell:
+        cell.serve()
+        while int(cell.node_status(3)["applied"]) < 2500:
+            cell.lockctl("bench", "--clients", "1", "--duration", "1s")
+        cell.wait_recorded()
+        for i in cell.nodes:
+            cell.stop(i)
+        damage_record(cell.nodes[3])
+        cell.start(3)
+        wait_for(lambda: cell.nodes[3].logged("serving HTTP", since_start=True), "it starts")
+        cell.see("mending", 3, 3, ready=False, for_clients=False,
+                 also=[("no_leader", 3), ("node_unreachable", 1), ("node_unreachable", 2)])
+        cell.start()
+        cell.see_end("mending", 1)
+
+
+# -- machines --------------------------------------------------------------------------------------
+
+
+def test_a_node_that_keeps_restarting():
+    with Clinic(nodes=1) as cell:
+        for _ in range(3):
+            cell.serve()
+            assert blamed(cell.shown()) == []
+            cell.service_status(1)
+            cell.kill(1)
+        cell.serve()
+        cell.see("restarting", 1, 1)
+        cell.stop(1)
+        cell.nodes[1].env.update(clocks(WALL_CLOCK_AHEAD=601))
+        cell.serve()
+        cell.see_end("restarting", 0)
+
+
+@pytest.mark.parametrize("code,node,how", [
+    ("clock_wrong", 3, {3: {"SKEWED_CLOCK_RATE": 1.2}}),
+    ("clocks_differ", 0, {2: {"SKEWED_CLOCK_RATE": 1.2}, 3: {"SKEWED_CLOCK_RATE": 1.5}}),
+    ("wall_clocks_differ", 0, {3: {"WALL_CLOCK_AHEAD": 3600}}),
+    ("timers_differ", 0, {3: {"HOLDFASTD_ELECTION": "2s"}})])
+def test_clocks_and_timers(code, node, how):
+    with Clinic(args=[], env={"HOLDFASTD_ELECTION": "300ms"}) as cell:
+        good = {i: dict(cell.nodes[i].env) for i in how}
+        for i, wrong in how.items():
+            cell.nodes[i].env.update(clocks(**wrong))
+        cell.start()
+        cell.wait_leader()
+        cell.see(code, 3, node)
+        for i, env in good.items():
+            cell.stop(i)
+            cell.nodes[i].env = env
+            cell.start(i)
+            cell.wait_logged(i, "serving HTTP")
+        cell.see_end(code, 1)
+
+
+# -- protection ------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("code", ["tls_files_faulty", "certificate_expiring",
+                                  "certificate_expired"])
+def test_certificates(tmp_path, code):
+    ca = Ca(tmp_path)
+    good = tmp_path / "good.pem"
+    put_in_place(good, *ca.make("node", "good", own_address()))
+    used = tmp_path / "used.pem"
+    days = "365" if code == "tls_files_faulty" else "1"
+    put_in_place(used, *ca.make("node", "used", own_address(), "--days", days))
+    with Clinic(nodes=1, args=["--tls", "optional", "--cacert", ca.file, "--cert", str(used),
+                               "--key", str(used)]) as cell:
+        if code == "certificate_expired":
+            cell.nodes[1].env.update(clocks(WALL_CLOCK_AHEAD=2 * DAY))
+        cell.serve()
+        if code == "tls_files_faulty":
+            put_in_place(used, __file__)
+        cell.see(code, 1, 1)
+        assert cell.node_status(1)["accessWarnings"]
+        put_in_place(used, good)
+        cell.see_end(code, 0)
+        cell.see("plain_connections", 1, 1)
+
+
+@IN_NAMESPACES
+def test_an_open_cell_is_only_a_note_as_root():
+    with cell_in_namespaces() as (_, cell, curl):
+        wait_for(lambda: cell.lockctl("status", "--check").returncode == 0, cell.shown, 90)
+        assert [each["node"] for each in cell.shown()["findings"]
+                if each["code"] == "open_cell"] == [1, 2, 3]
+        assert 'code="open_cell",severity="note"' in curl(1, f"{cell.http_address(1)}/metrics")
+
+
+# -- what goes with findings -----------------------------------------------------------------------
+
+
+def test_after_a_start_without_a_leader_the_data_is_as_old_as_its_last_change():
+    with Clinic() as cell:
+        cell.serve()
+        cell.wait_recorded()
+        for i in 3, 2, 1:
+            cell.stop(i)
+        cell.nodes[1].env.update(clocks(WALL_CLOCK_AHEAD=400 * DAY))
+        cell.start(1)
+        cell.wait_logged(1, "serving HTTP")
+        age_ms = get(f"http://{cell.nodes[1].address}/v1/locks?stale=true")["ageMs"]
+        assert 0 <= age_ms / 1000 - 400 * DAY < 300
+
+
+def test_the_oldest_hold_and_wait_leave_out_elections():
+    with Clinic(nodes=1) as cell, holdfast.connect(cell.endpoints) as client:
+        cell.serve()
+        with contextlib.ExitStack() as stack:
+            for _ in range(2):
+                rival = subprocess.Popen([binary("bindings/cli/lockctl"), "--endpoints",
+                                          cell.endpoints, "elect", "chief", "--value", "me"])
+                stack.enter_context(rival)
+                stack.callback(rival.kill)
+            wait_for(lambda: cell.value(1, "waiters") == 1, "one stands by")
+            with client.session() as session, session.lock("job"):
+                wait_for(lambda: cell.value(1, "oldest_hold_seconds") > 0.5, "the hold ages")
+            assert cell.value(1, "oldest_hold_seconds") == cell.value(1, "oldest_wait_seconds") == 0
+
+
+def test_only_another_node_counts_as_a_new_leader():
+    with Clinic(args=["--election", "2s"]) as cell:
+        cell.serve()
+        before = cell.value(1, "new_leaders_total"), cell.value(1, "leader_changes_total")
+        cell.change("member", "remove", 3)
+        wait_for(lambda: cell.value(1, "leader_changes_total") > before[1], "a new ballot")
+        assert cell.value(1, "new_leaders_total") == before[0]
+        cell.change("leader", "transfer", 2)
+        wait_for(lambda: cell.value(1, "new_leaders_total") == before[0] + 1, "node 2 counts")
+
+
+@pytest.mark.parametrize("is_journal", [True, False])
+def test_the_journal_gets_each_lines_priority(is_journal):
+    with Cell(start=False) as cell:
+        log = cell.nodes[1].log_path
+        log.touch()
+        cell.env["JOURNAL_STREAM"] = f"{log.stat().st_dev}:{log.stat().st_ino + (not is_journal)}"
+        cell.log_format = "text"
+        cell.start(1)
+        wait_for(lambda: " warning " in log.read_text(), "it misses node 2")
+        prefixes = set(re.findall(r"^(<\d>)?\S+ (\w+)", log.read_text(), re.M))
+        assert prefixes == ({("<6>", "info"), ("<4>", "warning")} if is_journal else
+                            {("", "info"), ("", "warning")})
