@@ -111,7 +111,7 @@ class FindingMerge {
   FindingMerge(CellStatus& cell, Reports reports, const Vantage& vantage)
       : cell_(cell), reports_(std::move(reports)), vantage_(vantage) {
     // Of the nodes that say the same, the leader speaks.
-    std::ranges::stable_partition(reports_, &NodeReport::active);
+    std::ranges::stable_sort(reports_, std::greater(), &NodeReport::active);
     for (const NodeReport* report : reports_) {
       has_leader_ |= report->leader != 0;
       const auto own = report->findings ? *report->findings : findings_of_older_node(*report);
