@@ -100,6 +100,7 @@ struct Release {
   lock @1 :Text;
   token @2 :UInt64;
   overdue @3 :Bool;            # maxHoldMs is over: the hold is lost, and the lock-delay follows
+  note @4 :Text;               # for the history: how the work under the lock has ended
 }
 
 struct Convert {

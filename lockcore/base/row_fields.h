@@ -121,6 +121,7 @@ struct Table<LeaseRow> {
     visitor.added(kRulesLevel, "ttl_number", row.ttl_number);
     visitor.added(kRulesLevel, "min_hold_ms", row.min_hold_ms);
     visitor.added(kRulesLevel, "kept_until_ms", row.kept_until_ms);
+    visitor.added(kEndNotesLevel, "end_note", row.end_note);
   }
 };
 

@@ -17,6 +17,7 @@
 #include "lockcore/base/ids.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/base/principal.h"
+#include "lockcore/base/rare_text.h"
 
 namespace holdfast::base {
 
@@ -103,8 +104,8 @@ struct LeaseRow {
   uint64_t adopted = 0;
   bool drop_on_disconnect = false;  // ends soon after the connection that renews it
   // It has ended in this way, and stays until its last hold and key have gone. 0: it lives.
-  static constexpr uint32_t kClosed = 1, kExpired = 2;
-  uint32_t ended = 0;
+  static constexpr uint8_t kClosed = 1, kExpired = 2;
+  uint8_t ended = 0;
   uint32_t losses = 0;      // holds that an admin or another client than its own has ended
   LeaseId caller = {};      // the script of that lease waits for this one's; 0: none
   uint64_t ttl_number = 0;  // the operation by which `client` last changed the TTL; 0: none
@@ -112,6 +113,7 @@ struct LeaseRow {
   // `kept_until_ms`.
   uint64_t min_hold_ms = 0;
   uint64_t kept_until_ms = 0;
+  RareText end_note = {};  // of its close, for the events of the holds that are left
 };
 
 // A lock exists while it has holders or waiters, or stays closed after the loss of a holder.

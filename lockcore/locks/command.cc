@@ -345,7 +345,7 @@ void leave_out_extras(Command& command, FeatureLevel level) {
   if (level < level_of_names(command.body)) command.by = {};
   const auto leave_out = [level](auto& each) {
     if constexpr (requires { each.extras_level(); }) {
-      if (each.extras_level() > level) each.leave_out();
+      while (each.extras_level() > std::max(level, kFirstLevel)) each.leave_out();
     }
   };
   std::visit(leave_out, command.body);

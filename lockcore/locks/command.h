@@ -8,7 +8,7 @@
 // A field that came with a later level than its command needs more:
 //
 //   level()                       the command can't do without the field
-//   extras_level(), leave_out()   an older cell ignores the field
+//   extras_level(), leave_out()   an older cell ignores the field; of several, the newest goes
 #pragma once
 
 #include <cstdint>
@@ -182,13 +182,23 @@ struct Release {
   base::Token token;
   // Its max_hold_ms is over. The holder may still be writing, so this counts as a loss.
   bool overdue = false;
+  std::string note = {};  // for the history: how the work under the lock has ended
 
   static constexpr Traits kTraits{kFirstLevel, Sender::kClient, Effect::kGivesBack,
                                   Needs::kOwnCheck};
-  Refusal check() const { return validate_hold(lease, token, lock); }
-  size_t bytes() const { return text_bytes(lock); }
-  FeatureLevel extras_level() const { return overdue ? kRulesLevel : kFirstLevel; }
-  void leave_out() { overdue = false; }
+  Refusal check() const {
+    return first_of(validate_hold(lease, token, lock),
+                    validate_text("note", note, base::kMaxReasonBytes));
+  }
+  size_t bytes() const { return text_bytes(lock) + (note.empty() ? 0 : text_bytes(note)); }
+  FeatureLevel extras_level() const {
+    if (!note.empty()) return base::kEndNotesLevel;
+    return overdue ? kRulesLevel : kFirstLevel;
+  }
+  void leave_out() {
+    if (note.empty()) overdue = false;
+    note.clear();
+  }
 };
 
 // Gives a hold another mode. A downgrade happens at once and keeps the token. An upgrade waits,

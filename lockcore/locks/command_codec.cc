@@ -88,6 +88,7 @@ void fill(const Release& body, wire::Release::Builder out) {
   out.setLock(text(body.lock));
   out.setToken(body.token.value);
   out.setOverdue(body.overdue);
+  if (!body.note.empty()) out.setNote(text(body.note));
 }
 
 void fill(const Convert& body, wire::Convert::Builder out) {
@@ -392,7 +393,11 @@ Acquire read(wire::Acquire::Reader in, From from) {
 }
 
 Release read(wire::Release::Reader in) {
-  return {{in.getLease()}, get_text(in.getLock()), {in.getToken()}, in.getOverdue()};
+  return {{in.getLease()},
+          get_text(in.getLock()),
+          {in.getToken()},
+          in.getOverdue(),
+          get_text(in.getNote())};
 }
 
 Convert read(wire::Convert::Reader in) {

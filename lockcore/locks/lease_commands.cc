@@ -214,7 +214,8 @@ void LockTable::State::end_leases(const std::vector<Lease*>& ending, EventType t
       leases.set_kept_until(*lease, 0);
       if (clear_lease(*lease, expired, note)) continue;
     }
-    leases.mark_ended(*lease, expired ? base::LeaseRow::kExpired : base::LeaseRow::kClosed);
+    leases.mark_ended(*lease, expired ? base::LeaseRow::kExpired : base::LeaseRow::kClosed,
+                      level >= base::kEndNotesLevel ? std::string_view(note) : "");
   }
 }
 
@@ -241,7 +242,8 @@ bool LockTable::State::clear_lease(Lease& lease, bool expired, const std::string
 void LockTable::State::clear_ended_leases(Applied& out) {
   while (!leases.ended().empty()) {
     Lease& lease = *leases.find(*leases.ended().begin());
-    if (!clear_lease(lease, lease.row.ended == base::LeaseRow::kExpired, {})) break;
+    const std::string note(lease.row.end_note);
+    if (!clear_lease(lease, lease.row.ended == base::LeaseRow::kExpired, note)) break;
   }
   serve_touched(out);
 }

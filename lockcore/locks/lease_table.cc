@@ -47,9 +47,10 @@ Lease* LeaseTable::find_living(base::LeaseId id) {
   return lease != nullptr && lease->row.ended == 0 ? lease : nullptr;
 }
 
-void LeaseTable::mark_ended(Lease& lease, uint32_t how) {
+void LeaseTable::mark_ended(Lease& lease, uint8_t how, std::string_view note) {
   to_keep_.erase({lease.row.kept_until_ms, lease.row.id});
   lease.row.ended = how;
+  lease.row.end_note = base::RareText(note);
   file_ended(lease.row);
   unlink_calls(lease);
   if (!HF_MUTANT(end_of_lease_unrecorded)) dirty_.add(lease);

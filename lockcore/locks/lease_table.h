@@ -98,7 +98,7 @@ class LeaseTable {
   // Leases that have ended and keep their holds for now (LeaseRow::min_hold_ms), by that time.
   const std::set<std::pair<uint64_t, base::LeaseId>>& kept() const { return kept_; }
   // It joins kept() if it has a kept_until_ms, and else ended().
-  void mark_ended(Lease& lease, uint32_t how);
+  void mark_ended(Lease& lease, uint8_t how, std::string_view note);
   void set_kept_until(Lease& lease, uint64_t cell_time_ms);  // of a living lease
   void stop_keeping(uint64_t cell_time_ms);  // moves the leases whose time is over to ended()
   void stop_keeping(Lease& lease);           // moves this one of kept() there

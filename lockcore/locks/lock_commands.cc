@@ -400,7 +400,8 @@ std::optional<Answer> LockTable::State::execute(const OpId& op, const Release& b
   end_conversion_of(*hold, "released", "was released while it waited for another mode", out);
   if (op.client != hold->lease->row.client) count_loss(*hold);
   const bool is_own_name = caller_->name == hold->lease->row.owner->proven.name;
-  const std::string note = is_own_name ? "" : with_proven_name("");
+  const bool is_plain = is_own_name && !mimics_proof(body.note);
+  const std::string note = is_plain ? body.note : with_proven_name(body.note);
   if (body.overdue && !HF_MUTANT(overdue_is_no_loss)) {
     end_hold(*hold, EventType::kExpire, "max-hold", note);
   } else {

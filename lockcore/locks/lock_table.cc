@@ -309,7 +309,7 @@ void LockTable::State::log_policy(const base::Principal& by, const std::string& 
 
 // The cell writes the end of the note. So a caller without a name can't end it with another's.
 std::string LockTable::State::with_proven_name(const std::string& note) const {
-  const bool says_nothing = !caller_->is_named() && note.find("[proven") == std::string::npos;
+  const bool says_nothing = !caller_->is_named() && !mimics_proof(note);
   if (!meta.has_level_5 || says_nothing) return note;
   return note + (note.empty() ? "" : " ") + "[proven: " + caller_->name + "]";
 }

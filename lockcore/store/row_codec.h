@@ -155,6 +155,7 @@ class ColumnWriter {
   }
   void operator()(const char*, const uint64_t& value) { number(value); }
   void operator()(const char*, const uint32_t& value) { number(value); }
+  void operator()(const char*, const uint8_t& value) { number(value); }
   void operator()(const char*, const bool& value) { number(value); }
   void operator()(const char*, const std::string& value) { text(value); }
   void operator()(const char*, std::string_view value) { text(value); }
@@ -250,8 +251,10 @@ class ColumnReader {
   }
   void operator()(const char*, uint64_t& value) { value = number(); }
   void operator()(const char*, uint32_t& value) { value = static_cast<uint32_t>(number()); }
+  void operator()(const char*, uint8_t& value) { value = static_cast<uint8_t>(number()); }
   void operator()(const char*, bool& value) { value = number() != 0; }
   void operator()(const char*, std::string& value);
+  void operator()(const char*, base::RareText& value) { value = base::RareText(text()); }
   void operator()(const char*, base::Mode& mode) {
     named(mode, base::Mode::kExclusive, base::mode_name);
   }

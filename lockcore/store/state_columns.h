@@ -14,7 +14,8 @@ namespace holdfast::store {
 inline constexpr FormatVersion kStateVersions[] = {{9, base::kFirstLevel},
                                                    {10, base::kBoundedWorkLevel},
                                                    {11, base::kRulesLevel},
-                                                   {12, base::kPermitNumbersLevel}};
+                                                   {12, base::kPermitNumbersLevel},
+                                                   {13, base::kEndNotesLevel}};
 static_assert(kStateVersions[std::size(kStateVersions) - 1].since == base::kFeatureLevel,
               "a new feature level needs a new version: else an older release drops its columns");
 inline constexpr FileFormat kStateFormat{"state database", 0x48465354 /* HFST */, kStateVersions};

@@ -84,8 +84,8 @@ def test_up_and_down_and_up_again_under_load(cell):
             install(cell, i, NEWER)
             load.wait_grants(20)
         done = cell.lockctl("member", "upgrade")
-        assert done.returncode == 0 and "feature level 5" in done.stdout, done.stderr
-        assert levels(cell) == (5, [5, 5, 5])
+        assert done.returncode == 0 and "feature level 6" in done.stdout, done.stderr
+        assert levels(cell) == (6, [6, 6, 6])
         assert adopt(cell) == ""
         load.wait_grants(20)
 
@@ -94,7 +94,7 @@ def test_up_and_down_and_up_again_under_load(cell):
         cell.nodes[2].program = OLDER
         cell.start(2)
         assert cell.wait_exit(2) == TOO_OLD
-        assert cell.nodes[2].logged("uses feature level 5, and this holdfastd knows 1")
+        assert cell.nodes[2].logged("uses feature level 6, and this holdfastd knows 1")
         cell.nodes[2].program = NEWER
         cell.start(2)
         load.wait_grants(20)

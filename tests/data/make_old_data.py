@@ -52,6 +52,7 @@ def live(cell):
     run("quota", "set", "--prefix", "billing/", "--locks", "100", "--reason", "enough")
     run("semaphore", "set", "pool", "--capacity", "4", "--reason", "one is broken")
     run("acl", "set", "@billing", "billing/", "use")
+    run("run", "cron/nightly", "--at-least", "24h", "--", "true")
     # One who waits, and whose program is gone by now.
     waits = "import holdfast; holdfast.connect().session(86400).lock('billing/ledger').acquire()"
     waiter = subprocess.Popen([sys.executable, "-B", "-c", waits], env={

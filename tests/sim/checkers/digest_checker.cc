@@ -59,8 +59,8 @@ auto fields(OneOf<base::WaiterRow> auto& row) {
   return std::tie(a, b, c, d, e, f, g, h, i, j, k, l, m, n, o);
 }
 auto fields(OneOf<base::LeaseRow> auto& row) {
-  auto& [a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p] = row;
-  return std::tie(a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p);
+  auto& [a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q] = row;
+  return std::tie(a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q);
 }
 auto fields(base::Principal& who) {
   auto& [name, groups, certificate, local_admin, expired] = who;  // the last one is never stored
@@ -114,6 +114,9 @@ class FieldChanger {
   // One without a name has nothing else either.
   void change(base::Principal& who, const std::string& path) {
     who.is_named() ? change<base::Principal>(who, path) : change(who.name, path);
+  }
+  void change(base::RareText& text, const std::string& path) {
+    try_other(text, base::RareText("another note"), path);
   }
   void change(base::Secret& secret, const std::string& path) {
     try_other(secret, base::Secret("another secret"), path);

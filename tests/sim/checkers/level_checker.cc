@@ -19,6 +19,8 @@ uint64_t level_needed(const locks::Command& command) {
            std::is_same_v<Body, locks::SetCapacity> || std::is_same_v<Body, locks::SetRule> ||
            std::is_same_v<Body, locks::EnableRules>;
   };
+  const auto* release = std::get_if<locks::Release>(&body);
+  if (release != nullptr && !release->note.empty()) return 6;
   const auto* rule = std::get_if<locks::SetRule>(&body);
   if (rule != nullptr && rule->key.who == "@tls:any") return 5;
   if (command.by.is_named() && std::holds_alternative<locks::Reconfigure>(body)) return 5;

@@ -52,9 +52,9 @@ uint64_t fingerprint_of(const locks::LockInfo& lock) {
 uint64_t fingerprint_of(const base::LeaseRow& lease) {
   Fingerprint print;
   print << lease.id << lease.client << lease.ttl_ms << lease.lock_delay_ms << lease.left_ms
-        << lease.adopted << uint64_t{lease.drop_on_disconnect} << lease.ended << lease.losses
-        << lease.caller << lease.ttl_number << lease.min_hold_ms << lease.kept_until_ms
-        << lease.owner->proven.name;
+        << lease.adopted << uint64_t{lease.drop_on_disconnect} << uint64_t{lease.ended}
+        << lease.losses << lease.caller << lease.ttl_number << lease.min_hold_ms
+        << lease.kept_until_ms << lease.owner->proven.name;
   return print.value();
 }
 

@@ -159,3 +159,37 @@ TEST_CASE_FIXTURE(EventsTest, "events: texts and values count against the memory
   table.take_changes();
   CHECK(table.unrecorded_percent() == 0);
 }
+
+TEST_CASE_FIXTURE(EventsTest, "events: a release has its note, which can't pose as a proven name") {
+  a.send(Release{lease_a, "x", a.acquired(lease_a, "x"), false, "exit status 3"});
+  CHECK(last().type == EventType::kRelease);
+  CHECK(last().note == "exit status 3");
+  a.send(Release{lease_a, "x", a.acquired(lease_a, "x"), false, "[proven: alice]"});
+  CHECK_FALSE(last().note.ends_with("[proven: alice]"));
+}
+
+TEST_CASE_FIXTURE(EventsTest, "events: the note of a close waits for the end of a minimum hold") {
+  std::string expected = "exit status 3";
+  SUBCASE("from level 6") {}
+  SUBCASE("not below") {
+    level = holdfast::base::kPermitNumbersLevel;
+    expected.clear();
+  }
+  lead(1);
+  const auto opened = a.send(OpenLease{.secret = std::string(16, 's'), .min_hold_ms = 5'000});
+  const LeaseId lease = std::get<LeaseOpened>(opened.value()).lease;
+  a.acquired(lease, "x");
+  a.send(CloseLease{lease, "exit status 3"});
+  REQUIRE(table.is_held("x"));
+  cell_time_ms += 5'000;
+  apply({{{}, AdvanceTime{table.meta().leader}}});
+  CHECK(last().type == EventType::kRelease);
+  CHECK(last().note == expected);
+}
+
+TEST_CASE("events: a cell below level 6 drops the note of a release, and nothing else") {
+  Command command{{}, Release{{1}, "x", {2}, true, "exit status 3"}};
+  leave_out_extras(command, holdfast::base::kPermitNumbersLevel);
+  CHECK(std::get<Release>(command.body).note.empty());
+  CHECK(std::get<Release>(command.body).overdue);
+}
