@@ -56,6 +56,13 @@ class LeaseMap {
     }
   }
 
+  template <class Change>
+  void change_each(Change change) {
+    for (Value& value : values_) {
+      if (value) change(value);
+    }
+  }
+
  private:
   static constexpr size_t kFewIds = 64;
 

@@ -22,7 +22,7 @@ namespace holdfast::node {
 struct ActiveLeader {
   ActiveLeader(base::Ballot led, base::Instant now, uint64_t cell_ms,
                const LeaseClock::Checkpoints& steps)
-      : ballot(led), since(now), since_cell_ms(cell_ms), clock(steps) {}
+      : ballot(led), since(now), since_cell_ms(cell_ms), clock(steps), last_turn(now) {}
 
   const base::Ballot ballot;
   const base::Instant since;
@@ -63,6 +63,7 @@ struct ActiveLeader {
 
   // -- leases
   LeaseClock clock;
+  base::Instant last_turn;
   BoundLeases bound_leases;
   struct ExpiryRound {
     base::Confirm needed;

@@ -85,6 +85,16 @@ void Node::State::step_down(Effects& fx) {
 
 // -- what only an active leader does: finish_turn() asks once whether it is one -------------------
 
+// L4: a leader has a turn with each heartbeat. Without one for an election timeout it stood still,
+// and no client could renew. Its sockets may not show that they tried: a client hangs up on a
+// silent node, and asks for the status before it renews on a new connection.
+void Node::State::forgive_pause(Instant now) {
+  const base::Duration pause = now - std::exchange(leader->last_turn, now);
+  if (pause > options.paxos.election && !HF_MUTANT(pause_counts_against_leases)) {
+    leader->clock.forgive(pause, now);
+  }
+}
+
 // Expiry takes two steps. When leases fall due, a confirm round is begun; only when it is through,
 // those that are still due are proposed. The round does two things. It makes sure that this node
 // still leads, so that a stopped and continued leader ends nobody's lease. And since its answers

@@ -123,6 +123,14 @@ void LeaseClock::shorten(LeaseId lease, Instant end) {
   if (entry->bucket != kNoBucket) file(lease, *entry);
 }
 
+// Not a full TTL, as a new leader gives it: frequent pauses would keep dead leases for ever.
+void LeaseClock::forgive(Duration pause, Instant now) {
+  leases_.change_each([pause, now](Entry& entry) {
+    entry.deadline = std::max(entry.deadline, std::min(entry.deadline + pause, now + entry.ttl()));
+    entry.noted = std::min(entry.noted + pause, now);
+  });
+}
+
 std::optional<Instant> LeaseClock::deadline(LeaseId lease) const {
   const Entry* const entry = leases_.find(lease);
   if (entry == nullptr) return std::nullopt;

@@ -43,6 +43,8 @@ class LeaseClock {
   void shorten(base::LeaseId lease, base::Instant end);
   // A shorter TTL counts from now on, a longer one from the next renewal.
   void set_ttl(base::LeaseId lease, base::Duration ttl, base::Instant now);
+  // The leader stood still for so long, until now. That time counts against no lease.
+  void forgive(base::Duration pause, base::Instant now);
   std::optional<base::Instant> deadline(base::LeaseId lease) const;
 
   // Removes from the buckets, and appends to `due`, every lease whose deadline is at or before

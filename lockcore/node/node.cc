@@ -192,6 +192,7 @@ void Node::finish_turn(Instant now, WallClock wall, Effects& fx,
   State& state = *state_;
   state.replica.set_wall_clock(wall.ms, now);
   state.follow_role(fx);
+  if (state.is_active()) state.forgive_pause(now);
   state.install_snapshot(now, fx);
   if (state.replica.role() == paxos::Role::kFollower) {
     // The leader waits for what a follower writes, nobody for what it applies: that has time until

@@ -34,6 +34,7 @@ struct Node::State {
   void become_active(base::Instant now, Effects& fx);
   void step_down(Effects& fx);
   void propose_new_leader(base::Instant now, WallClock wall, Effects& fx);
+  void forgive_pause(base::Instant now);
   void expire(base::Instant now);
   void advance_time(base::Instant now);
   void propose_slice(base::Instant now, Effects& fx);

@@ -31,7 +31,7 @@ void EndingChecker::begin_reign(const node::Node& node, base::Instant now) {
   unanswered_.clear();
   overtaken_.clear();
   looked_at_ = node.table().meta().revision;
-  looked_ms_ = cell_ms(node, now);
+  turn_ms_ = looked_ms_ = cell_ms(node, now);
   look_at_ms_ = resumed_ms_ = 0;
 }
 
@@ -89,8 +89,9 @@ void EndingChecker::on_disconnected(const node::Node& node, uint64_t via, base::
 void EndingChecker::on_turn(const node::Node& node, base::Instant now) {
   if (!node.active()) return;
   begin_reign(node, now);
-  check_not_early(node.table());
   const uint64_t now_ms = cell_ms(node, now);
+  note_pause(node.table(), now_ms);
+  check_not_early(node.table());
   check_renewals_go_on(node);
   check_time_is_logged(node, now_ms);
   for (const base::LeaseId id : std::exchange(held_, {})) {
@@ -143,6 +144,25 @@ void EndingChecker::on_turn(const node::Node& node, base::Instant now) {
     }
     if (applied_ms <= std::max(lease.due_ms, resumed_ms_) + patience_ms) continue;
     return fail(id, lease.due_ms, applied_ms);
+  }
+}
+
+// Cell time is rounded, so a pause of about an election timeout may count or not.
+void EndingChecker::note_pause(const locks::LockTable& table, uint64_t now_ms) {
+  const uint64_t pause_ms = now_ms - std::exchange(turn_ms_, now_ms);
+  if (pause_ms + kRoundingMs < election_ms_) return;
+  for (auto& [id, lease] : leases_) {
+    const base::LeaseRow* row = table.lease(id);
+    if (row == nullptr) continue;
+    const auto later = [&](uint64_t end_ms, uint64_t by_ms) {
+      return std::max(end_ms, std::min(end_ms + by_ms, now_ms + row->ttl_ms));
+    };
+    lease.due_ms = later(lease.due_ms, pause_ms);
+    lease.renewed_ms = std::min(lease.renewed_ms + pause_ms, now_ms);
+    // The expiry of a lease that was due before may be under way.
+    const bool had_time = lease.until_ms > now_ms - pause_ms + kRoundingMs;
+    if (had_time && pause_ms > election_ms_ + kRoundingMs)
+      lease.until_ms = later(lease.until_ms, pause_ms - 1);
   }
 }
 

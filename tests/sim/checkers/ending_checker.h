@@ -1,7 +1,8 @@
 // Oracle: a lease that isn't renewed ends in time (G5): within its TTL, or its grace after
 // the connection that it ends with, by the clock of the node that leads. And no lease ends before,
 // whose renewal had come, be it into the socket of a process that stood still; and what is left of
-// those that go unrenewed is kept for the next leader (L5).
+// those that go unrenewed is kept for the next leader (L5). A long standstill of the leader counts
+// against no lease (L4).
 //
 // A batch says when its leader sealed it. What had to be over long before is over once that batch
 // is applied, however slow disks and networks are.
@@ -27,7 +28,8 @@ inline constexpr std::string_view kBystander = "bystander";
 // Of one node.
 class EndingChecker {
  public:
-  EndingChecker(World& world, const Options& options) : world_(world), options_(options) {}
+  EndingChecker(World& world, const Options& options, base::NodeId node)
+      : world_(world), options_(options), election_ms_(options.election_ms_of(node)) {}
   // A renewal has come to it; a connection on which some came has ended.
   void on_renewal(const node::Node& node, const node::RenewRequest& request, base::Instant arrived,
                   base::Instant now);
@@ -50,6 +52,7 @@ class EndingChecker {
     bool was_retimed = false;
   };
   void begin_reign(const node::Node& node, base::Instant now);
+  void note_pause(const locks::LockTable& table, uint64_t now_ms);
   void check_not_early(const locks::LockTable& table);
   void check_renewals_go_on(const node::Node& node);
   void check_time_is_logged(const node::Node& node, uint64_t now_ms);
@@ -57,6 +60,7 @@ class EndingChecker {
 
   World& world_;
   const Options& options_;
+  const uint64_t election_ms_;
   // As long as it leads in one ballot.
   base::Ballot ballot_;
   std::map<base::LeaseId, Lease> leases_;
@@ -67,6 +71,7 @@ class EndingChecker {
   uint64_t arrivals_ = 0;
   std::set<base::LeaseId> overtaken_;  // bystanders' leases whose renewal waited for the log
   base::Revision looked_at_;           // events through here
+  uint64_t turn_ms_ = 0;
   uint64_t looked_ms_ = 0;
   uint64_t look_at_ms_ = 0;
   uint64_t resumed_ms_ = 0;

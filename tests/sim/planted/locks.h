@@ -15,6 +15,7 @@ constexpr std::array kOfLeaseTime = std::to_array<Mutant>({
     {"renewed_unconfirmed", "P8", 400, "a renewal is answered without a confirm round"},
     {"renewed_while_ending", "L3", 800, "a renewal is answered yes after the expiry was proposed"},
     {"expired_unread", "L4", 800, "a lease ends whose renewal lies in a socket yet"},
+    {"pause_counts_against_leases", "L4", 800, "leases run out while their leader stands still"},
     {"held_renewals_forgotten", "G5", 400, "a renewal that waits is forgotten at a step-down"},
     {"cell_time_turns_back", "M1", 400, "cell time may turn back"},
     {"cell_time_from_own_clock", "M1", 400, "cell time is each leader's own clock"},

@@ -1,4 +1,5 @@
-// A leader whose disk stalls: when it stays and renews leases, and when it resigns (L4, G11).
+// A leader whose disk stalls: when it stays and renews leases, and when it resigns (L4, G11). And
+// one that stalls as a whole.
 #include <doctest/doctest.h>
 
 #include "tests/unit/node/bench.h"
@@ -82,6 +83,18 @@ TEST_CASE_FIXTURE(StalledLeader, "stall: the close of one lease holds back no ot
   bench.command(leader, make(client, 3, locks::CloseLease{other_lease, {}}));
   CHECK(renews({lease, other_lease}));
   CHECK_FALSE(renews({other_lease}));
+}
+
+TEST_CASE("stall: the time in which the leader stood still counts against no lease") {
+  Bench bench(1);
+  const uint32_t leader = bench.elect();
+  const base::LeaseId lease = bench.open_lease(leader, bench.register_client(leader), 1, 10'000);
+  bench.pass_ms(4'000);
+  bench.jump_ms(120'000);
+  bench.pass_ms(5'900);
+  CHECK(bench.node(leader).table().lease(lease) != nullptr);
+  bench.pass_ms(300);  // and it gives no new TTL
+  CHECK(bench.node(leader).table().lease(lease) == nullptr);
 }
 
 }  // namespace holdfast::node::test
