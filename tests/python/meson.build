@@ -38,6 +38,7 @@ python_tests = [
   ['recipe_guards', 300],
   ['recipes', 600],
   ['release', 60],
+  ['ride_out', 300],
   ['session', 120],
   ['signal', 240],
   ['sqlite_fence', 300],

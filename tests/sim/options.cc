@@ -94,6 +94,7 @@ constexpr std::array kOfTheWorkload = std::to_array<Field>({
     {"lookalikes", &Options::lookalikes},
     {"max_hold", &Options::max_hold},
     {"handed_over", &Options::handed_over},
+    {"ride_out_ms", &Options::ride_out_ms},
     {"crowd", &Options::crowd},
     {"tenants", &Options::tenants},
     {"last_crash", &Options::last_crash},
@@ -235,6 +236,13 @@ void draw_program_habits(Options& o, base::Random& random) {
   if (random.chance(0.5)) o.crowd = draw_between(random, 1, 2);
 }
 
+// Much has to happen while a session is suspended, so its holds are long and are taken by force.
+void draw_riding_out(Options& o, base::Random& random) {
+  o.ride_out_ms = draw_between(random, 100, 8'000);
+  if (random.chance(0.5)) o.hold_on = 300;
+  if (random.chance(0.5)) o.forced = 500;
+}
+
 }  // namespace
 
 void set_limits(const Options& options) {
@@ -326,6 +334,7 @@ Options draw_options(uint64_t seed) {
   if (random.below(6) == 0) draw_tenants(o, random);
   if (o.programs > 0) draw_program_habits(o, random);
   if (random.chance(0.6)) o.two_way = random.chance(0.7) ? kAllTwoWay : between(1, kAllTwoWay);
+  if (o.programs > 0 && random.chance(0.2)) draw_riding_out(o, random);
   return o;
 }
 

@@ -67,7 +67,9 @@ class Cell(Facade[holdfast.Cell]):
                 on_jeopardy: Callable[[float], object] | None = None,
                 on_lost: Callable[[holdfast.Error], object] | None = None,
                 drop_on_disconnect: bool = False, secret: str | None = None,
-                lease: str | None = None, renew: bool = True) -> _Opening:
+                lease: str | None = None, renew: bool = True, ride_out: float = 0.0,
+                on_suspended: Callable[[], object] | None = None,
+                on_resumed: Callable[[], object] | None = None) -> _Opening:
         """Opens a session, in `async with` or by `await`.
 
         The callbacks run in the event loop, and may be coroutine functions. If this loop has ended,
@@ -76,7 +78,8 @@ class Cell(Facade[holdfast.Cell]):
         async def opening() -> Session:
             return Session(await drive(steps_of(holdfast.Cell.session)(
                 self._inner, ttl, lock_delay, reason, in_loop(on_jeopardy, keep=False),
-                in_loop(on_lost, keep=True), drop_on_disconnect, secret, lease, renew)))
+                in_loop(on_lost, keep=True), drop_on_disconnect, secret, lease, renew, ride_out,
+                in_loop(on_suspended, keep=True), in_loop(on_resumed, keep=True))))
 
         return _Opening(opening())
 
@@ -151,6 +154,10 @@ class Session(Facade[holdfast.Session]):
     @property
     def alive(self) -> bool:
         return self._inner.alive
+
+    @property
+    def suspended(self) -> bool:
+        return self._inner.suspended
 
     @property
     def deadline(self) -> float:

@@ -8,24 +8,36 @@ namespace py = pybind11;
 namespace holdfast::python {
 
 py::object to_python(const Event& event) {
-  if (event.lost) return py::make_tuple(event.session, py::none(), to_python(*event.lost));
-  return py::make_tuple(event.session, to_python(event.deadline.remaining()), py::none());
+  return py::make_tuple(event.session, event.kind, to_python(event.deadline.remaining()),
+                        event.lost ? py::object(to_python(*event.lost)) : py::none());
 }
 
 void Events::jeopardy(uint64_t session, Deadline deadline) {
-  const std::lock_guard lock(mutex_);
-  for (Event& event : events_) {
-    if (event.session != session || event.lost) continue;
-    event.deadline = deadline;  // not fetched yet: the newer one counts
-    return;
-  }
-  events_.push_back({session, deadline, std::nullopt});
-  serve_reader();
+  add({session, "jeopardy", deadline});
+}
+
+void Events::suspended(uint64_t session) {
+  add({session, "suspended"});
+}
+
+void Events::resumed(uint64_t session) {
+  add({session, "resumed"});
 }
 
 void Events::lost(uint64_t session, const Error& why) {
+  add({session, "lost", {}, why});
+}
+
+// An event replaces one of its kind that isn't fetched yet. So the last one tells the present
+// state.
+void Events::add(Event event) {
   const std::lock_guard lock(mutex_);
-  events_.push_back({session, {}, why});
+  if (!event.lost) {
+    std::erase_if(events_, [&](const Event& older) {
+      return older.session == event.session && older.kind == event.kind;
+    });
+  }
+  events_.push_back(std::move(event));
   serve_reader();
 }
 

@@ -1,6 +1,6 @@
 // Events: what the cell's thread has to tell of sessions, fetched by a Python thread.
 //
-// Bounded: a session has at most one jeopardy and one loss in it, however slow the one who fetches.
+// Bounded: a session has at most one event of each kind in it, however slow the reader is.
 #pragma once
 
 #include <holdfast/holdfast.h>
@@ -9,24 +9,28 @@
 #include <deque>
 #include <mutex>
 #include <optional>
+#include <string_view>
 
 #include "bindings/python/src/pending.h"
 
 namespace holdfast::python {
 
 struct Event {
-  uint64_t session = 0;  // as its opener named it
-  Deadline deadline;     // of a jeopardy
-  std::optional<Error> lost;
+  uint64_t session = 0;    // as its opener named it
+  std::string_view kind;   // jeopardy, suspended, resumed or lost
+  Deadline deadline = {};  // of a jeopardy
+  std::optional<Error> lost = {};
 };
 
-// (session, seconds left, None) of a jeopardy, (session, None, reason) of a loss.
+// (session, kind, seconds left, the reason of a loss or None).
 pybind11::object to_python(const Event& event);
 
 class Events : public ProcessBound {
  public:
   // On any thread.
   void jeopardy(uint64_t session, Deadline deadline);
+  void suspended(uint64_t session);
+  void resumed(uint64_t session);
   void lost(uint64_t session, const Error& why);
   // No more events; those that are there can still be fetched.
   void close();
@@ -35,6 +39,7 @@ class Events : public ProcessBound {
   PendingPtr next();
 
  private:
+  void add(Event event);
   void serve_reader();  // under the mutex
 
   std::mutex mutex_;  // never held while waiting for anything

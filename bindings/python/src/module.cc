@@ -57,10 +57,12 @@ Cell connect(std::vector<std::string> endpoints, milliseconds timeout, std::stri
 
 PendingPtr open_session(Cell& cell, milliseconds ttl, milliseconds lock_delay, Text reason,
                         bool drop_on_disconnect, Text lease, Text secret, bool renew,
-                        const std::shared_ptr<Events>& events, uint64_t key) {
+                        milliseconds ride_out, const std::shared_ptr<Events>& events,
+                        uint64_t key) {
   SessionOptions options;
   options.drop_on_disconnect = drop_on_disconnect;
   options.renew_by_hand = !renew;
+  options.ride_out = ride_out;
   options.lease = std::move(lease);
   options.secret = std::move(secret);
   options.ttl = ttl;
@@ -71,7 +73,14 @@ PendingPtr open_session(Cell& cell, milliseconds ttl, milliseconds lock_delay, T
   };
   options.on_lost = [events, key](const Error& why) { events->lost(key, why); };
   const Finisher done;
-  cell.open_session_async(std::move(options), done);
+  auto opened = [events, key, done](std::optional<Session> session, const Error* error) {
+    if (session) {
+      session->on_suspended([events, key] { events->suspended(key); });
+      session->on_resumed([events, key] { events->resumed(key); });
+    }
+    done(std::move(session), error);
+  };
+  cell.open_session_async(std::move(options), std::move(opened));
   return done.pending;
 }
 
@@ -241,7 +250,8 @@ void define_session(py::module_& module) {
   const Methods getters{
       {"lease", entry<&Session::lease>},       {"secret", entry<&Session::secret>},
       {"ttl", entry<&Session::ttl>},           {"alive", entry<&Session::alive>},
-      {"deadline", entry<&Session::deadline>},
+      {"deadline", entry<&Session::deadline>}, {"suspended", entry<&Session::suspended>},
+      {"over", entry<&Session::over>},
   };
   add_class<Session>(module, "Session", methods, getters);
 }
@@ -260,6 +270,12 @@ void convert(Grant& grant, const RequestPtr& request, Mode mode, std::optional<n
   request->on_begun(grant.convert_async(mode, timeout, std::move(done), agent));
 }
 
+PendingPtr wait_held(Grant& grant, std::optional<nanoseconds> timeout) {
+  const Finisher done;
+  grant.wait_held_async(timeout, done);
+  return done.pending;
+}
+
 void tell_loss(Grant& grant, const std::shared_ptr<Events>& events, uint64_t key) {
   grant.on_lost([events, key](const Error& why) { events->lost(key, why); });
 }
@@ -275,6 +291,7 @@ void define_grant(py::module_& module) {
       {"release", entry<release>},
       {"convert", entry<convert>},
       {"hand_over", entry<&Grant::hand_over>},
+      {"wait_held", entry<wait_held>},
       {"tell_loss", entry<tell_loss>},
       {"set_value", entry<set_value>},
   };
@@ -282,6 +299,7 @@ void define_grant(py::module_& module) {
       {"token", entry<&Grant::token>},       {"permit_numbers", entry<&Grant::permit_numbers>},
       {"mode", entry<&Grant::mode>},         {"held", entry<&Grant::held>},
       {"deadline", entry<&Grant::deadline>}, {"remaining", entry<&Grant::remaining>},
+      {"over", entry<&Grant::over>},
   };
   add_class<Grant>(module, "Grant", methods, getters);
 }

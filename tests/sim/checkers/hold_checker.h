@@ -43,6 +43,12 @@ class HoldChecker final : public ModelChecker::Listener {
   void on_released(Acquire acquire, const std::string& lock, base::Token token);
   // Its caller's lease was lost, not given back.
   void on_lost(base::LeaseId lease) { lost_.insert(lease); }
+  // An admin was told that the hold is gone. So every later renewal can find that out.
+  void on_force_told(base::Token token) { force_told_at_.emplace(token, world_.now()); }
+  bool was_forced_before(base::Token token, int64_t true_ns) const {
+    const auto told = force_told_at_.find(token);
+    return told != force_told_at_.end() && told->second < true_ns;
+  }
   // A hold of its caller's has another mode, and this token.
   void on_converted(base::Token token) { told_.insert(token); }
   // The name of one transaction: what it writes first begins with that. It is carried out once at
@@ -83,6 +89,7 @@ class HoldChecker final : public ModelChecker::Listener {
   std::unordered_set<base::Token> told_;
   std::map<base::AnswerKey, base::Token> forcing_;  // what admins asked to take away,
   std::unordered_set<base::Token> forced_;          // and what they took
+  std::unordered_map<base::Token, int64_t> force_told_at_;
   std::unordered_set<base::LeaseId> lost_, adopted_;
 };
 

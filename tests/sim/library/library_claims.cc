@@ -99,7 +99,8 @@ void LibraryThread::force() {
   doing_ = "takes away " + lock;
   ++user.operations;
   const client::Ref ref = user.process->expect(
-      [this, self = shared_from_this()](client::Outcome&&) {
+      [this, self = shared_from_this(), seen](client::Outcome&& outcome) {
+        if (std::holds_alternative<client::Done>(outcome)) user_->holds.on_force_told(seen);
         if (!user_->world.failed()) sleep(user_->think(), [this] { work(); });
       },
       Duration::from_ms(user.options.request_timeout_ms));

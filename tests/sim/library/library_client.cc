@@ -137,20 +137,27 @@ client::OpenCall LibraryClient::plain_session() const {
   return call;
 }
 
+Duration LibraryClient::draw_ride_out() {
+  const bool rides_out = options_.ride_out_ms != 0 && random_.chance(0.8);
+  return Duration::from_ms(rides_out ? options_.ride_out_ms : 0);
+}
+
 void LibraryClient::open_session() {
   if (options_.adopt > 0 && chance_of(random_, options_.adopt)) {
     if (auto known = leases_.draw(random_)) return adopt_session(std::move(*known));
   }
   ++opening_;
   const bool by_hand = options_.by_hand > 0 && chance_of(random_, options_.by_hand);
+  const Duration ride_out = draw_ride_out();
   const client::Ref ref = user_->process->expect(
-      [this, by_hand](client::Outcome&& outcome) {
+      [this, by_hand, ride_out](client::Outcome&& outcome) {
         --opening_;
-        on_opened(std::move(outcome), false, by_hand);
+        on_opened(std::move(outcome), false, by_hand, ride_out);
       },
       Duration::from_ms(options_.request_timeout_ms));
   client::OpenCall call = plain_session();
   call.renew_by_hand = by_hand;
+  call.ride_out = ride_out;
   call.drop_on_disconnect = options_.drop > 0 && chance_of(random_, options_.drop);
   user_->process->with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
     core.open(ref, call, now, fx);
@@ -166,17 +173,18 @@ void LibraryClient::adopt_session(LeasePool::Known known) {
   leases_.on_adopting(known.lease);
   // It also waits until whoever had the lease can't believe in it any more.
   const int64_t most_ms = options_.request_timeout_ms + 2 * options_.ttl_ms;
+  const Duration ride_out = draw_ride_out();
   const client::Ref ref = user_->process->expect(
-      [this, guesses](client::Outcome&& outcome) {
+      [this, guesses, ride_out](client::Outcome&& outcome) {
         --opening_;
         if (guesses && std::holds_alternative<client::Opened>(outcome)) {
           return world_.fail(user_->process->name() + " adopted a lease without its secret");
         }
-        on_opened(std::move(outcome), true, false);
+        on_opened(std::move(outcome), true, false, ride_out);
       },
       Duration::from_ms(most_ms));
   user_->process->with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
-    core.adopt(ref, {known.lease, known.secret, {.user = user_name()}}, now, fx);
+    core.adopt(ref, {known.lease, known.secret, {.user = user_name()}, false, ride_out}, now, fx);
   });
   maybe_end_soon();
 }
@@ -202,7 +210,8 @@ void LibraryClient::on_not_opened(const client::Failure& failure, bool adopted) 
   });
 }
 
-void LibraryClient::on_opened(client::Outcome&& outcome, bool adopted, bool by_hand) {
+void LibraryClient::on_opened(client::Outcome&& outcome, bool adopted, bool by_hand,
+                              Duration ride_out) {
   if (const auto* failure = std::get_if<client::Failure>(&outcome)) {
     return on_not_opened(*failure, adopted);
   }
@@ -212,6 +221,7 @@ void LibraryClient::on_opened(client::Outcome&& outcome, bool adopted, bool by_h
   session->id = opened.session;
   session->lease = opened.lease;
   session->adopted = adopted;
+  session->ride_out = ride_out;
   session->may_be_renewed = !by_hand;
   session->ttl = Duration::from_ms(static_cast<int64_t>(opened.ttl_ms));
   session->deadline = opened.deadline;
@@ -224,13 +234,21 @@ void LibraryClient::on_opened(client::Outcome&& outcome, bool adopted, bool by_h
   user_->process->watch(session->id, [this, session](const client::SessionEvent& event) {
     on_session(session, event);
   });
+  if (ride_out.ns == 0) return;
+  // As `lockctl run` has it.
+  user_->process->with_core([&](client::Core& core, base::Instant, client::Effects&) {
+    core.set_end_note(session->id, "exit 0");
+    if (random_.chance(0.5)) core.renew_every(session->id, session->ttl / 10);
+  });
 }
 
 void LibraryClient::on_session(const std::shared_ptr<UserSession>& session,
                                const client::SessionEvent& event) {
   const base::Instant now = user_->process->now();
   if (const auto* moved = std::get_if<client::DeadlineMoved>(&event.what)) {
-    if (now >= session->deadline && beliefs_.trusts(user_->client)) {
+    const base::Instant end =
+        session->deadline + (session->suspended ? session->ride_out : Duration{});
+    if (now >= end && beliefs_.trusts(user_->client)) {
       world_.fail("a session of " + user_->process->name() + " came back after its deadline");
     }
     if (!session->may_be_renewed) {
@@ -246,6 +264,14 @@ void LibraryClient::on_session(const std::shared_ptr<UserSession>& session,
     beliefs_.check(user_->client);
   } else if (std::holds_alternative<client::Jeopardy>(event.what)) {
     session->in_jeopardy = true;
+  } else if (std::holds_alternative<client::Suspended>(event.what)) {
+    if (std::exchange(session->suspended, true) || session->ride_out.ns == 0 ||
+        session->alive(now)) {
+      world_.fail("a session of " + user_->process->name() + " is suspended without a reason");
+    }
+  } else if (std::holds_alternative<client::Resumed>(event.what)) {
+    check_resumed(*session);
+    session->suspended = false;
   } else if (const auto* taken = std::get_if<client::HoldLost>(&event.what)) {
     if (!session->lost_holds.insert(taken->hold).second) {
       world_.fail(user_->process->name() + " is told twice that it lost a hold");
@@ -265,6 +291,25 @@ void LibraryClient::on_session(const std::shared_ptr<UserSession>& session,
     holds_.on_lost(session->lease);
     end_session(session);
     if (!draining_ && !user_->shutting_down) open_session();
+  }
+}
+
+// G12. Below feature level 3 a forced release may hide behind a grant that the client hasn't heard
+// of.
+void LibraryClient::check_resumed(const UserSession& session) const {
+  const base::Instant now = user_->process->now();
+  if (!beliefs_.trusts(user_->client)) return;
+  if (!session.suspended || !session.alive(now)) {
+    return world_.fail("a session of " + user_->process->name() + " resumes without a reason");
+  }
+  if (options_.level < static_cast<int64_t>(base::kBoundedWorkLevel.value)) return;
+  const Duration since_sent = Duration::from_ms(options_.ttl_ms) - (session.deadline - now);
+  const int64_t sent_after = world_.now() - since_sent.ns * 102 / 100;
+  for (const auto& each : session.forcible) {
+    const auto grant = each.lock();
+    if (grant == nullptr || grant->left(now).ns == 0) continue;
+    if (!holds_.was_forced_before(grant->token(), sent_after)) continue;
+    world_.fail(user_->process->name() + " resumes with a hold that an admin had taken away");
   }
 }
 

@@ -59,12 +59,14 @@ class LibraryClient {
   void end_life(bool vanish);
   void look_for_chores();
   client::OpenCall plain_session() const;
+  base::Duration draw_ride_out();
   void open_session();
   void adopt_session(LeasePool::Known known);
   std::string user_name() const;
-  void on_opened(client::Outcome&& outcome, bool adopted, bool by_hand);
+  void on_opened(client::Outcome&& outcome, bool adopted, bool by_hand, base::Duration ride_out);
   void on_not_opened(const client::Failure& failure, bool adopted);
   void on_session(const std::shared_ptr<UserSession>& session, const client::SessionEvent& event);
+  void check_resumed(const UserSession& session) const;
   void check_warned(const UserSession& session) const;
   void end_session(const std::shared_ptr<UserSession>& session);
   std::shared_ptr<UserSession> some_session();

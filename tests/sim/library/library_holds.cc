@@ -23,6 +23,10 @@ client::HoldTerms LibraryThread::draw_terms() {
 void LibraryThread::take_grant(Hold& hold, std::shared_ptr<client::Hold> grant) {
   hold.grant = std::move(grant);
   hold.granted_at = user_->process->now();
+  if (hold.session->suspended) {
+    return user_->world.fail(user_->process->name() + " gets a grant in a suspended session");
+  }
+  if (may_be_forced(hold.lock)) hold.session->forcible.push_back(hold.grant);
   begin_belief(hold);
 }
 

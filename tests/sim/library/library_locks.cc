@@ -34,7 +34,8 @@ void LibraryThread::trace(const Hold& hold, const std::string& what) const {
 }
 
 void LibraryUser::check_told(const UserSession& session) const {
-  if (session.over || !beliefs.trusts(client) || session.deadline >= process->looked_at()) return;
+  const base::Instant due = session.deadline + (session.suspended ? session.ride_out : Duration{});
+  if (session.over || !beliefs.trusts(client) || due >= process->looked_at()) return;
   world.fail("the loss of a session of " + process->name() + " wasn't told at its deadline");
 }
 
@@ -265,12 +266,16 @@ void LibraryThread::release(std::shared_ptr<Hold> hold, Then then) {
   const bool waits = !chance_of(user.random, user.options.let_go);
   client::Ref ref = 0;
   if (waits) {
+    Duration within = Duration::from_ms(user.options.request_timeout_ms);
+    if (const Duration ride_out = hold->session->ride_out; ride_out.ns > 0) {
+      within = within + Duration::from_ms(user.options.ttl_ms) + ride_out;
+    }
     ref = user.process->expect(
         [this, self = shared_from_this(), hold, then](client::Outcome&& outcome) {
           on_released(*hold, outcome);
           if (!user_->world.failed()) sleep({}, then);
         },
-        Duration::from_ms(user.options.request_timeout_ms));
+        within);
   }
   user.process->with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
     core.release(ref, *hold->grant, now, now, fx);

@@ -27,6 +27,9 @@ struct UserSession {
   std::set<client::HoldId> lost_holds;  // as it was told
   base::Instant moved_at;               // when the deadline was last heard of
   bool in_jeopardy = false;             // told so since
+  base::Duration ride_out;
+  bool suspended = false;                                   // as it was told
+  std::vector<std::weak_ptr<const client::Hold>> forcible;  // its grants that an admin may take
   bool adopted = false;
   bool may_be_renewed = true;  // it renews itself, or its program has asked for that
   bool over = false;           // lost, closed or detached
@@ -55,7 +58,7 @@ struct LibraryUser {
   uint64_t grants = 0;
 
   base::Duration think();
-  // 2.4: past its deadline a session is lost, and whoever has it was told so, at once.
+  // Past its deadline a session is lost or suspended, and its program was told so at once.
   void check_told(const UserSession& session) const;
 };
 

@@ -17,8 +17,9 @@
 // so they come up to 11 % of the remaining time early; held() and remaining() are exact.
 //
 // What a deadline promises: before it, the hold is certainly this client's, as long as
-// clock rates are within 1 %. Past it, the library says that it is lost, with or without a network.
-// Nothing closes the gap between checking and acting: give the token to what you write to.
+// clock rates are within 1 %. Past it, the library says that it is lost, or with `ride_out`
+// suspended, with or without a network. Nothing closes the gap between checking and acting: give
+// the token to what you write to.
 #pragma once
 
 #include <chrono>
@@ -181,6 +182,7 @@ HOLDFAST_API Location locate(const CellOptions& options = {});
 HOLDFAST_API std::string local_endpoint();
 
 inline constexpr milliseconds kDefaultTtl{10000};
+inline constexpr milliseconds kLongestRideOut = std::chrono::hours(7 * 24);
 struct SessionOptions {
   milliseconds ttl{kDefaultTtl};  // 500 ms to 24 h
   milliseconds lock_delay{0};     // how long its locks stay closed when it expires; up to 60 s
@@ -211,7 +213,11 @@ struct SessionOptions {
   // The library doesn't renew: call Session::renew() within each ttl. So a program whose main loop
   // hangs loses its lease.
   alignas(8) bool renew_by_hand = false;
-  Spare<6> spare = {};
+  // Past its deadline the session is suspended for up to so long, and not lost: nothing is held,
+  // waits keep their places, and renewals go on. It resumes if the cell says that the lease stands.
+  // A release waits for that outcome. At most kLongestRideOut.
+  alignas(8) milliseconds ride_out{0};
+  Spare<5> spare = {};
 };
 
 struct LockOptions {
@@ -585,15 +591,25 @@ class HOLDFAST_API Session {
   std::string lease() const;   // as lockctl takes it
   std::string secret() const;  // hex
   milliseconds ttl() const;
-  bool alive() const;  // certainly alive now, by the local deadline
+  bool alive() const;      // certainly alive now, by the local deadline
+  bool suspended() const;  // past that deadline, and not lost yet; see SessionOptions::ride_out
+  bool over() const;       // neither: lost, closed or detached
+  // The callback for each suspension, and for each return from one. It replaces an earlier one.
+  void on_suspended(std::function<void()> callback);
+  void on_resumed(std::function<void()> callback);
   Deadline deadline() const;
   nanoseconds remaining() const;  // how much longer it is certainly alive; 0: it isn't
   void renew();                   // now; lease_lost
   void renew_async(Finished done);
+  // From now on the library renews at least this often, so that the holds outlast a longer silence.
+  void renew_every(milliseconds interval);
   // Changes the TTL and renews. A shorter one counts at once, also if the call fails: forget any
   // deadline() that you read before. It needs feature level 4.
   void set_ttl(milliseconds ttl);
   void set_ttl_async(milliseconds ttl, Finished done);
+  // How the work has ended, in up to 1024 bytes. The history notes it at the session's later
+  // releases and at its close. For the releases that needs feature level 6.
+  void set_end_note(std::string note);
   void close();  // twice is fine; later use throws lease_lost
   void close_async(Finished done);
   // Stops renewing. The lease ends by its TTL, unless another program renews it by its id.
@@ -661,6 +677,10 @@ class HOLDFAST_API Grant {
   // hold of the semaphore has one of them. Empty for a lock, and below feature level 5.
   std::vector<uint32_t> permit_numbers() const;
   bool held() const;  // certainly held now, by the local deadline
+  bool over() const;  // lost or released. In a suspended session a grant is neither held nor over.
+  // True as soon as it is held; false at the timeout. Errors: lock_lost, not_held.
+  bool wait_held(std::optional<nanoseconds> timeout = std::nullopt);
+  void wait_held_async(std::optional<nanoseconds> timeout, Callback<bool> done);
   Deadline deadline() const;
   nanoseconds remaining() const;
   // A compare for transactions: this hold is still the cell's word.

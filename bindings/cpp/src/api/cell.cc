@@ -142,7 +142,7 @@ client::AdoptCall adoption(const SessionOptions& options, base::Owner owner) {
         "a lease's secret is " + std::to_string(2 * base::kSecretBytes) + " hexadecimal digits");
   }
   return {detail::lease_named(options.lease), std::move(*secret), std::move(owner),
-          options.renew_by_hand};
+          options.renew_by_hand, Duration::from_ms(options.ride_out.count())};
 }
 
 auto opening(client::OpenCall call) {
@@ -170,6 +170,9 @@ void Cell::open_session_async(SessionOptions options, Callback<Session> done) {
   if (options.hold_at_least.count() < 0) {
     throw Error(Code::invalid_argument, "hold_at_least can't be negative");
   }
+  if (options.ride_out.count() < 0 || options.ride_out > kLongestRideOut) {
+    throw Error(Code::invalid_argument, "ride_out is between 0 and 7 days");
+  }
   auto make_session = [cell = state_, options](const client::Opened& opened) {
     return Session(detail::SessionState::watching(cell, options, opened));
   };
@@ -183,6 +186,7 @@ void Cell::open_session_async(SessionOptions options, Callback<Session> done) {
   call.drop_on_disconnect = options.drop_on_disconnect;
   call.min_hold_ms = static_cast<uint64_t>(options.hold_at_least.count());
   call.renew_by_hand = options.renew_by_hand;
+  call.ride_out = Duration::from_ms(options.ride_out.count());
   if (!options.caller.empty()) call.caller = detail::lease_named(options.caller);
   state_->start(opening(std::move(call)), std::move(got_it));
 }

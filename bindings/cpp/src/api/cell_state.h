@@ -97,8 +97,10 @@ struct SessionState {
                                                 SessionOptions options,
                                                 const client::Opened& opened);
 
-  base::Duration left() const;                       // while it is certainly alive; else 0
+  base::Duration left() const;  // while it is certainly alive; else 0
+  bool is_over(base::Instant now) const;
   void on_event(const client::SessionEvent& event);  // engine
+  void wake_waiters();                               // engine
   void update_deadline();                            // engine
   client::LeaseName name() const { return {id, lease}; }
 
@@ -114,6 +116,9 @@ struct SessionState {
   std::atomic<bool> closed{false};  // on purpose
   bool stays_open = false;          // the session is the cell's own, and outlives this state
   std::map<client::HoldId, std::function<void(const Error&)>> watchers;  // engine: of losses
+  std::function<void()> on_suspended, on_resumed;                        // engine
+  // engine: the calls of wait_held(). Each returns true once it has told its caller.
+  std::vector<std::function<bool()>> waiters;
 };
 
 // An acquire or a conversion. Its time counts from the program's call.
@@ -177,6 +182,7 @@ struct GrantState {
              std::shared_ptr<client::Hold> own_hold)
       : lock(std::move(own_lock)), session(std::move(own_session)), hold(std::move(own_hold)) {}
   CellState& cell() const { return *lock->cell; }
+  bool is_over(base::Instant now) const { return hold->has_ended(now) || session->is_over(now); }
 
   const std::shared_ptr<LockState> lock;
   const std::shared_ptr<SessionState> session;

@@ -150,9 +150,28 @@ void release_grant(const std::shared_ptr<GrantState>& grant, Finished done) {
     engine.with_core([&](Core& core, Instant now, Effects& fx) {
       core.release(ref, *grant->hold, asked_at, now, fx);
     });
+    grant->session->wake_waiters();
   };
   if (!engine.run(std::move(release), done))
     fail_not_held(*grant, "was released when the cell was closed", done);
+}
+
+// On the engine's thread. False: the grant's session is suspended, and the caller has time left.
+bool tell_if_held(const GrantState& grant, Instant until, const Callback<bool>& done) {
+  const Instant now = rpc::boottime_now();
+  if (grant.is_over(now)) {
+    const auto loss = grant.hold->loss();
+    const bool is_given_back = grant.released || grant.session->closed || !grant.cell().is_open();
+    const std::string name = "'" + grant.lock->name + "'";
+    const Error error = loss            ? to_error(*loss)
+                        : is_given_back ? Error(Code::not_held, name + " was released already")
+                                        : Error(Code::lock_lost, name + " was lost");
+    done(std::nullopt, &error);
+    return true;
+  }
+  const bool is_held = grant.hold->left(now).ns > 0;
+  if (is_held || until <= now) done(is_held, nullptr);
+  return is_held || until <= now;
 }
 
 }  // namespace
@@ -269,6 +288,9 @@ std::vector<uint32_t> Grant::permit_numbers() const {
 bool Grant::held() const {
   return remaining().count() > 0;
 }
+bool Grant::over() const {
+  return state_->is_over(rpc::boottime_now());
+}
 Deadline Grant::deadline() const {
   const Deadline of_session = state_->session->deadline;
   const Instant ends = state_->hold->facts.ends;
@@ -276,6 +298,27 @@ Deadline Grant::deadline() const {
 }
 nanoseconds Grant::remaining() const {
   return nanoseconds(state_->cell().is_open() ? state_->hold->left(rpc::boottime_now()).ns : 0);
+}
+
+void Grant::wait_held_async(std::optional<nanoseconds> timeout, Callback<bool> done) {
+  const Instant until = detail::Wait(state_->lock->cell, nullptr, timeout).until;
+  auto begin = [grant = state_, until](Callback<bool> taken) {
+    if (detail::tell_if_held(*grant, until, taken)) return;
+    grant->session->waiters.emplace_back(
+        [grant, until, taken] { return detail::tell_if_held(*grant, until, taken); });
+    if (until == base::kNever) return;
+    grant->cell().engine->call_at(until, [weak = std::weak_ptr(grant->session)] {
+      if (const auto session = weak.lock()) session->wake_waiters();
+    });
+  };
+  if (state_->cell().run(std::move(begin), done)) return;
+  const Error error(Code::not_held, "'" + lock() + "' was released when the cell was closed");
+  done(std::nullopt, &error);
+}
+
+bool Grant::wait_held(std::optional<nanoseconds> timeout) {
+  return detail::wait_for_value<bool>(
+      state_->cell(), [&](Callback<bool> done) { wait_held_async(timeout, std::move(done)); });
 }
 
 PendingAcquire Grant::convert_async(Mode mode, std::optional<nanoseconds> timeout,

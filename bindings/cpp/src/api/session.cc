@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "bindings/cpp/src/api/cell_state.h"
+#include "bindings/cpp/src/core/lease_time.h"
 #include "lockcore/base/lease_text.h"
 #include "lockcore/locks/validate.h"
 
@@ -47,6 +48,17 @@ base::Duration SessionState::left() const {
   return cell->is_open() ? certainty->left(rpc::boottime_now()) : base::Duration{};
 }
 
+bool SessionState::is_over(Instant now) const {
+  const base::Duration ride_out = base::Duration::from_ms(options.ride_out.count());
+  return !cell->is_open() || certainty->until() <= now - ride_out;
+}
+
+void SessionState::wake_waiters() {
+  for (auto& tell : std::exchange(waiters, {})) {
+    if (!tell()) waiters.push_back(std::move(tell));
+  }
+}
+
 // to_deadline() is not monotonic, so the direction of the move decides.
 void SessionState::update_deadline() {
   const Instant until = certainty->until();
@@ -65,6 +77,10 @@ void SessionState::on_event(const client::SessionEvent& event) {
     if (options.on_renewed) options.on_renewed(deadline);
   } else if (const auto* jeopardy = std::get_if<client::Jeopardy>(&event.what)) {
     if (options.on_jeopardy) options.on_jeopardy(nanoseconds(jeopardy->left.ns));
+  } else if (std::holds_alternative<client::Suspended>(event.what)) {
+    if (const auto callback = on_suspended) callback();
+  } else if (std::holds_alternative<client::Resumed>(event.what)) {
+    if (const auto callback = on_resumed) callback();
   } else if (const auto* lost = std::get_if<client::HoldLost>(&event.what)) {
     if (auto watcher = watchers.extract(lost->hold)) watcher.mapped()(to_error(lost->why));
   } else {
@@ -73,6 +89,7 @@ void SessionState::on_event(const client::SessionEvent& event) {
     if (options.on_lost) options.on_lost(error);
     for (const auto& [hold, callback] : told) callback(error);
   }
+  wake_waiters();
 }
 
 }  // namespace detail
@@ -116,11 +133,28 @@ milliseconds Session::ttl() const {
 bool Session::alive() const {
   return state_->left().ns > 0;
 }
+bool Session::suspended() const {
+  const Instant now = rpc::boottime_now();
+  return state_->certainty->until() <= now && !state_->is_over(now);
+}
+bool Session::over() const {
+  return state_->is_over(rpc::boottime_now());
+}
 Deadline Session::deadline() const {
   return state_->deadline;
 }
 nanoseconds Session::remaining() const {
   return nanoseconds(state_->left().ns);
+}
+
+void Session::on_suspended(std::function<void()> callback) {
+  state_->cell->run(
+      [state = state_, callback = std::move(callback)] { state->on_suspended = callback; });
+}
+
+void Session::on_resumed(std::function<void()> callback) {
+  state_->cell->run(
+      [state = state_, callback = std::move(callback)] { state->on_resumed = callback; });
 }
 
 void Session::renew_async(Finished done) {
@@ -131,6 +165,15 @@ void Session::renew_async(Finished done) {
 
 void Session::renew() {
   detail::wait_for_finished(*state_->cell, [&](Finished done) { renew_async(std::move(done)); });
+}
+
+void Session::renew_every(milliseconds interval) {
+  if (interval.count() <= 0) throw Error(Code::invalid_argument, "an interval must be above 0");
+  const auto ms = std::min(static_cast<uint64_t>(interval.count()), base::kMaxLeaseTtlMs);
+  state_->cell->run([state = state_, ms] {
+    state->cell->engine->with_core(
+        [&](Core& core, Instant, Effects&) { core.renew_every(state->id, client::ttl_of(ms)); });
+  });
 }
 
 void Session::set_ttl_async(milliseconds ttl, Finished done) {
@@ -154,6 +197,15 @@ void Session::set_ttl_async(milliseconds ttl, Finished done) {
 void Session::set_ttl(milliseconds ttl) {
   detail::wait_for_finished(*state_->cell,
                             [&](Finished done) { set_ttl_async(ttl, std::move(done)); });
+}
+
+void Session::set_end_note(std::string note) {
+  if (const auto error = locks::validate_text("note", note, base::kMaxReasonBytes)) {
+    throw detail::to_error(client::to_failure(*error));
+  }
+  state_->cell->run([state = state_, note = std::move(note)] {
+    state->cell->engine->core().set_end_note(state->id, note);
+  });
 }
 
 void Session::close_async(Finished done) {

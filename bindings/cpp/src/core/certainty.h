@@ -1,7 +1,8 @@
 // Certainty: the instant until which a lease or a hold is certainly this client's (G4).
 //
 // The core sets it before it sends anything that could end the lease or the hold sooner. Any thread
-// may read it, and may end it. An ended certainty never begins again.
+// may read it, and may end it. An ended certainty never begins again. One that has merely run out
+// does, if its session rides out an outage.
 #pragma once
 
 #include <algorithm>

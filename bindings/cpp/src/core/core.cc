@@ -90,6 +90,15 @@ void Core::set_ttl(Ref ref, SessionId session, uint64_t ttl_ms, Instant now, Eff
   end_event(fx);
 }
 
+void Core::renew_every(SessionId id, base::Duration interval) {
+  Sessions& sessions = state_->sessions;
+  if (Session* session = sessions.find_alive(id)) sessions.renew_every(*session, interval);
+}
+
+void Core::set_end_note(SessionId id, std::string note) {
+  if (Session* session = state_->sessions.find_alive(id)) session->end_note = std::move(note);
+}
+
 void Core::cancel(CallId call, Instant now, Effects& fx) {
   CoreState& s = begin_event(now);
   Op* op = s.calls.find(call);
@@ -187,8 +196,8 @@ void Core::on_turned_away(ConnectionId connection, const Failure& why, Instant n
 
 void Core::on_response(RequestId request, Response response, Instant now, Effects& fx) {
   CoreState& s = begin_event(now);
-  // A lease whose time is up is lost, whatever the response says. After a stop of the process, the
-  // driver may see the response before the timer.
+  // A lease whose time is up is lost or suspended, whatever the response says. After a stop of the
+  // process, the driver may see the response before the timer.
   if (!HF_MUTANT(answer_before_deadline)) leasing::watch_sessions(s, fx);
   if (Op* op = s.calls.find_sent(request)) responses::on_response(s, *op, response, fx);
   end_event(fx);

@@ -43,12 +43,14 @@ struct OpenCall {
   base::LeaseId caller = {};
   uint64_t min_hold_ms = 0;
   bool renew_by_hand = false;
+  base::Duration ride_out = {};  // for so long past its deadline the session is only suspended
 };
 struct AdoptCall {
   base::LeaseId lease;
   std::string secret;
   base::Owner owner;
   bool renew_by_hand = false;
+  base::Duration ride_out = {};
 };
 // Of a session, or of a bare lease when session is 0.
 struct LeaseName {
@@ -103,6 +105,10 @@ class Core {
   void command(Ref ref, locks::Body body, base::Instant now, Effects& fx);
   // Changes the TTL, and then renews. Renewed.
   void set_ttl(Ref ref, SessionId session, uint64_t ttl_ms, base::Instant now, Effects& fx);
+  // From now on the session is renewed at least this often.
+  void renew_every(SessionId session, base::Duration interval);
+  // The note that the session's later releases and its close leave in the history.
+  void set_end_note(SessionId session, std::string note);
   // Ends an acquire, convert or read with `cancelled`; does nothing if it is over.
   void cancel(CallId call, base::Instant now, Effects& fx);
   void hand_over(Hold& hold, base::AgentId owner);

@@ -188,7 +188,7 @@ std::vector<std::shared_ptr<Hold>> Holds::take_overdue(Instant now, Effects& fx)
 
 // -- losses by force ------------------------------------------------------------------------------
 
-// During a conversion the token may change at any time, so the cell's word on it means nothing.
+// During a conversion the token may change at any time, so it means nothing if the cell lacks it.
 bool Holds::is_sure(const Hold& hold) {
   return !hold.certainty_.has_ended() && hold.conversion_ == 0;
 }
@@ -203,7 +203,7 @@ std::vector<Doubt> Holds::doubts(SessionId session, const HoldCounts& counts, In
   if (counts.losses == 0 && !counts_fewer_than(kept->second.size())) return {};
   std::vector<Doubt> found;
   for (const auto& [id, hold] : kept->second) {
-    if (hold->facts.since < sent && is_sure(*hold)) {
+    if (hold->facts.since < sent && !hold->certainty_.has_ended()) {
       found.push_back({hold, hold->token(), counts.losses});
     }
   }
@@ -211,6 +211,18 @@ std::vector<Doubt> Holds::doubts(SessionId session, const HoldCounts& counts, In
     std::erase_if(found, [](const Doubt& it) { return it.hold->losses_checked_ == it.losses; });
   }
   return found;
+}
+
+bool Holds::all_stand(SessionId session, const HoldCounts& counts) const {
+  const auto kept = holds_.find(session);
+  if (kept == holds_.end()) return true;
+  size_t believed = 0;
+  for (const auto& [id, hold] : kept->second) {
+    if (hold->certainty_.has_ended()) continue;
+    if (hold->losses_checked_ != counts.losses) return false;
+    ++believed;
+  }
+  return counts.holds.value_or(0) >= believed;
 }
 
 std::vector<Doubt> Holds::compare(const std::vector<Doubt>& doubts, const LeaseInfo& lease,
@@ -231,9 +243,11 @@ std::vector<Doubt> Holds::compare(const std::vector<Doubt>& doubts, const LeaseI
 
 void Holds::settle(const Doubt& doubt, bool is_held, Effects& fx) {
   Hold& hold = *doubt.hold;
-  if (!is_sure(hold) || hold.token() != doubt.token) return;
-  hold.losses_checked_ = doubt.losses;
-  if (!is_held) take_away(hold, fx);
+  if (is_held) {
+    hold.losses_checked_ = doubt.losses;
+  } else if (is_sure(hold) && hold.token() == doubt.token) {
+    take_away(hold, fx);
+  }
 }
 
 void Holds::take_away(Hold& hold, Effects& fx) {

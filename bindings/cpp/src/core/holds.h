@@ -5,6 +5,7 @@
 //   - its max_hold is over: the hold is lost, and given back unless the program does that by hand;
 //   - the cell says that its token holds no more: an administrator has taken it by force.
 // A hold stops being certain before the cell is asked to end it, and never becomes certain again.
+// While its session is suspended it is neither certain nor lost (G12).
 //
 // Holds sends nothing. It says what to give back and what to ask, and Core makes the calls.
 #pragma once
@@ -50,6 +51,7 @@ class Hold {
   base::Token token() const { return {token_}; }
   base::Mode mode() const { return mode_; }
   base::Duration left(base::Instant now) const;  // while it is certainly held; else 0
+  bool has_ended(base::Instant now) const { return certainty_.left(now).ns == 0; }  // by itself
   // The program counts on the hold no more, and calls Core::release() next.
   void give_up() { certainty_.end(); }
 
@@ -124,6 +126,8 @@ class Holds {
   // -- losses by force ----------------------------------------------------------------------------
   // After a renewal: the holds about which the cell is to be asked.
   std::vector<Doubt> doubts(SessionId session, const HoldCounts& counts, base::Instant sent) const;
+  // The same answer shows that none of them was taken away.
+  bool all_stand(SessionId session, const HoldCounts& counts) const;
   // Settles them by the lease's list of holds. Returns those of which a cut list says nothing.
   std::vector<Doubt> compare(const std::vector<Doubt>& doubts, const LeaseInfo& lease, Effects& fx);
   void settle(const Doubt& doubt, bool is_held, Effects& fx);

@@ -252,6 +252,8 @@ struct DeadlineMoved {
 struct Jeopardy {
   base::Duration left;
 };
+struct Suspended {};  // past its deadline, and riding out; Resumed, Lost or Closed follows
+struct Resumed {};    // comes after the DeadlineMoved with the new deadline
 struct Lost {
   Failure why;
 };
@@ -262,7 +264,7 @@ struct HoldLost {  // while the session lives on
 };
 struct SessionEvent {
   SessionId session = 0;
-  std::variant<DeadlineMoved, Jeopardy, Lost, Closed, HoldLost> what;
+  std::variant<DeadlineMoved, Jeopardy, Suspended, Resumed, Lost, Closed, HoldLost> what;
 };
 
 // -- effects -------------------------------------------------------------------------------------

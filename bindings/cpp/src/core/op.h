@@ -42,11 +42,13 @@ constexpr size_t kOpKinds = static_cast<size_t>(OpKind::kAdopted) + 1;
 struct Opening {      // kOpen, and the kRenew that follows if its answer was late
   bool keep = false;  // the lease becomes a session
   bool renew_by_hand = false;
+  base::Duration ride_out = {};
   locks::LeaseOpened lease = {};  // once the cell has answered
 };
 struct Adoption {  // each step of an adoption: kAdopt, kRead, kRenew and kAdopted
   locks::LeaseOpened lease;
   bool renew_by_hand = false;
+  base::Duration ride_out;
   base::Instant usable_from;
 };
 // A kAcquire or kConvert that is being cancelled, and each kRelease that gives its late grant back.

@@ -37,6 +37,10 @@ Duration renewal_interval(Duration ttl) {
   return step * 4 / 5;
 }
 
+Instant renewal_of(const Session& session) {
+  return session.good_sent + std::min(renewal_interval(session.ttl), session.longest_interval);
+}
+
 Instant jeopardy_of(const Session& session) {
   return session.good_sent + session.ttl * 2 / kRenewParts;
 }
@@ -62,7 +66,7 @@ Session& Sessions::add(const locks::LeaseOpened& lease, Instant sent, bool by_ha
   session.deadline = deadline_of(sent, session.ttl);
   session.certainty = std::make_shared<Certainty>(session.deadline);
   // The first renewal of a lease that ends with its connection tells the cell which one that is.
-  set_due(session, lease.drop_on_disconnect ? now : sent + renewal_interval(session.ttl));
+  set_due(session, lease.drop_on_disconnect ? now : renewal_of(session));
   watch(session);
   return session;
 }
@@ -76,6 +80,7 @@ void Sessions::end(Session& session) {
   HF_ASSERT(session.alive);
   session.alive = false;
   session.certainty->end();
+  set_suspended(session, false);
   --alive_;
   due_.drop(session.slot);
   watch_.drop(session.slot);
@@ -119,8 +124,15 @@ Sessions::Batch Sessions::take_turn(Instant now) {
   return batch;
 }
 
-bool Sessions::on_renewed(Session& session, Instant sent) {
+bool Sessions::on_renewed(Session& session, Instant sent, Instant now) {
   if (!session.alive || sent <= session.good_sent) return false;
+  // G12: the answer may have been under way for most of the outage, and promise nothing any more.
+  if (session.is_suspended && HF_MUTANT(resumed_from_answer)) sent = now;
+  if (session.is_suspended && deadline_of(sent, session.ttl) <= now) {
+    set_due(session, now);
+    return false;
+  }
+  set_suspended(session, false);
   if (session.next_ttl && sent >= session.next_ttl->from) {
     session.ttl = std::exchange(session.next_ttl, std::nullopt)->ttl;
   }
@@ -128,7 +140,7 @@ bool Sessions::on_renewed(Session& session, Instant sent) {
   session.jeopardy_told = false;
   session.deadline = std::max(session.deadline, deadline_of(sent, session.ttl));
   session.certainty->set(session.deadline);
-  set_due(session, sent + renewal_interval(session.ttl));
+  set_due(session, renewal_of(session));
   watch(session);
   return true;
 }
@@ -140,6 +152,11 @@ void Sessions::on_unanswered(Session& session, Instant again) {
 void Sessions::renew_by_hand(Session& session, bool by_hand, Instant now) {
   if (std::exchange(session.by_hand, by_hand) == by_hand) return;
   by_hand ? due_.drop(session.slot) : set_due(session, now);
+}
+
+void Sessions::renew_every(Session& session, Duration interval) {
+  session.longest_interval = interval;
+  set_due(session, renewal_of(session));
 }
 
 bool Sessions::begin_claim(Session& session, Instant now, Instant until) {
@@ -163,7 +180,7 @@ bool Sessions::begin_ttl_change(Session& session, CallId call, uint64_t ttl_ms, 
   // As if a renewal with this TTL had given that deadline.
   session.good_sent = now - (deadline_of(now, ttl) - session.deadline);
   if (session.deadline != before) session.jeopardy_told = false;  // of the new deadline
-  set_due(session, session.good_sent + renewal_interval(ttl));
+  set_due(session, renewal_of(session));
   watch(session);
   return session.deadline != before;
 }
@@ -177,7 +194,16 @@ void Sessions::set_due(const Session& session, Instant at) {
   if (!session.by_hand || HF_MUTANT(hung_program_is_renewed)) due_.set(session.slot, at);
 }
 
+void Sessions::set_suspended(Session& session, bool is_suspended) {
+  if (std::exchange(session.is_suspended, is_suspended) == is_suspended) return;
+  is_suspended ? ++suspended_ : --suspended_;
+}
+
 void Sessions::watch(Session& session) {
+  if (session.is_suspended) {
+    const Instant end = session.lost_at();
+    return watch_.set(session.slot, HF_MUTANT(rides_out_too_long) ? end + session.ttl : end);
+  }
   const Instant end = HF_MUTANT(loss_told_late) ? session.deadline + session.ttl : session.deadline;
   const bool told = session.jeopardy_told || HF_MUTANT(jeopardy_untold);
   watch_.set(session.slot, told ? end : std::min(jeopardy_of(session), end));
@@ -186,8 +212,9 @@ void Sessions::watch(Session& session) {
 Session* Sessions::take_watched(Instant now) {
   if (watch_.next() > now) return nullptr;
   Session& session = *pool_.in_slot(watch_.first());
-  if (session.deadline > now) {
+  if (session.lost_at() > now) {
     session.jeopardy_told = true;
+    set_suspended(session, session.deadline <= now);
     watch(session);
   }
   return &session;
@@ -202,12 +229,15 @@ void Sessions::hand_out(Session& session, Instant now) {
 
 void Sessions::check_invariants() {
   size_t alive = 0;
+  size_t suspended = 0;
   pool_.for_each([&](const Session& session) {
     alive += session.alive;
+    suspended += session.is_suspended;
     HF_ASSERT(session.alive || session.users > 0);
     HF_ASSERT(session.alive || session.certainty->has_ended());
   });
   HF_ASSERT(alive == alive_);
+  HF_ASSERT(suspended == suspended_);
 }
 
 }  // namespace holdfast::client

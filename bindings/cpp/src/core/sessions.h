@@ -1,5 +1,8 @@
 // Sessions: leases that are kept alive: when to renew which, when to worry, when to give up.
 //
+// A session is certain until its deadline. Then it is lost, unless it rides out: that one is
+// suspended, until a renewal makes it certain again or its time to ride out is over (G12).
+//
 // Knows instants only; the Core sends the renewals and says how they went.
 #pragma once
 
@@ -34,6 +37,10 @@ struct Session {
   uint32_t users = 0;                    // ops and handlers that still need it
   bool drop_on_disconnect = false;
   bool by_hand = false;  // its program renews it: it is never due
+  base::Duration longest_interval = ttl_of(base::kMaxLeaseTtlMs);  // between two renewals
+  base::Duration ride_out;
+  bool is_suspended = false;
+  std::string end_note;
   base::Instant claim_again_at;
 
   struct TtlChange {
@@ -47,6 +54,7 @@ struct Session {
   };
   std::optional<NextTtl> next_ttl;
 
+  base::Instant lost_at() const { return deadline + ride_out; }  // unless it is renewed
   Opened opened(const locks::LeaseOpened& answer) const {
     return {id, lease, secret, answer.ttl_ms, deadline, certainty};
   }
@@ -59,7 +67,7 @@ class Sessions {
                base::Instant now);
   Session* find(SessionId id) { return pool_.find(id); }
   Session* find_alive(SessionId id);
-  size_t alive() const { return alive_; }
+  size_t alive() const { return alive_; }  // the suspended ones too
   // `visit` may end sessions.
   template <class Visit>
   void for_each_alive(Visit visit) {
@@ -87,11 +95,12 @@ class Sessions {
   Batch take_due(base::Instant now);
   // Those whose turn it is whether due or not: all, or the next that fit in one call.
   Batch take_turn(base::Instant now);
-  // Answered yes. Returns whether the deadline moved.
-  bool on_renewed(Session& session, base::Instant sent);
+  // Answered yes. Returns whether the deadline moved; a suspended session is then resumed.
+  bool on_renewed(Session& session, base::Instant sent, base::Instant now);
   // Not answered, or by one who couldn't tell: due at `again`.
   void on_unanswered(Session& session, base::Instant again);
   void renew_by_hand(Session& session, bool by_hand, base::Instant now);
+  void renew_every(Session& session, base::Duration interval);
   // False: an earlier claim of the lease may still be under way.
   bool begin_claim(Session& session, base::Instant now, base::Instant until);
   // Returns whether the deadline moved.
@@ -101,12 +110,13 @@ class Sessions {
 
   // -- watching -----------------------------------------------------------------------------------
   base::Instant next_watch() const { return watch_.next(); }
-  // Of the session that is watched next; kNever: there is none.
+  // Of the session that is watched next; kNever: there is none. Long ago while one is suspended.
   base::Instant next_deadline() {
+    if (suspended_ > 0) return {};
     return watch_.empty() ? base::kNever : pool_.in_slot(watch_.first())->deadline;
   }
   // The next session that is in jeopardy or past its deadline; null: none. One in jeopardy is
-  // returned once per good renewal; one past its deadline until it is ended.
+  // returned once per good renewal, and so is one that this suspends; a lost one until it is ended.
   Session* take_watched(base::Instant now);
   // Its caller gets it in this event: of jeopardy it is to hear after that.
   void hand_out(Session& session, base::Instant now);
@@ -116,11 +126,13 @@ class Sessions {
  private:
   void set_due(const Session& session, base::Instant at);
   void watch(Session& session);
+  void set_suspended(Session& session, bool is_suspended);
 
   Pool<Session> pool_;
   TimerHeap due_;    // by slot: the next renewal of those alive
-  TimerHeap watch_;  // by slot: jeopardy, or the deadline
+  TimerHeap watch_;  // by slot: jeopardy, the deadline, or the end of riding out
   size_t alive_ = 0;
+  size_t suspended_ = 0;
   uint32_t turn_ = 0;  // the slot at which take_turn() goes on
 };
 

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from types import FrameType
 from typing import Any
 
-from holdfast._runtime.steps import T
+from holdfast._runtime.steps import P
 
 # The loop doesn't keep its tasks alive.
 _tasks: set[asyncio.Future[Any]] = set()
@@ -22,7 +22,7 @@ _untold: dict[Callable[[], None], asyncio.AbstractEventLoop] = {}
 os.register_at_fork(after_in_child=_untold.clear)
 
 
-def in_loop(callback: Callable[[T], object] | None, *, keep: bool) -> Callable[[T], None] | None:
+def in_loop(callback: Callable[P, object] | None, *, keep: bool) -> Callable[P, None] | None:
     """For the cell's thread of events: has the running loop, or a later one, make the call.
 
     `keep`: if no loop runs then, the call waits for the next loop that uses the library.
@@ -31,20 +31,21 @@ def in_loop(callback: Callable[[T], object] | None, *, keep: bool) -> Callable[[
         return None
     loop, thread, function = asyncio.get_running_loop(), threading.get_ident(), callback
 
-    def call(argument: T) -> None:
-        if inspect.isawaitable(result := function(argument)):
+    def call(bound: Callable[[], object]) -> None:
+        if inspect.isawaitable(result := bound()):
             task = asyncio.ensure_future(result)
             _tasks.add(task)
             task.add_done_callback(_tasks.discard)
 
-    def post(argument: T) -> None:
+    def post(*args: P.args, **kwargs: P.kwargs) -> None:
+        bound = functools.partial(function, *args, **kwargs)
         chosen = loop if loop.is_running() else _loop_of(thread) or loop
         with contextlib.suppress(RuntimeError):  # the loop is closed
             if keep:
-                _untold[functools.partial(call, argument)] = chosen
+                _untold[functools.partial(call, bound)] = chosen
                 chosen.call_soon_threadsafe(tell_untold)
             else:
-                chosen.call_soon_threadsafe(call, argument)
+                chosen.call_soon_threadsafe(call, bound)
 
     return post
 

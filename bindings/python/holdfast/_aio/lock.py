@@ -68,6 +68,7 @@ class Grant(Facade[holdfast.Grant]):
     def guard(self) -> tuple[Literal["holds"], str, Literal["=="], int]:
         return self._known().guard()
 
+    wait_held = awaited(holdfast.Grant.wait_held)
     release = awaited(holdfast.Grant.release)
 
     def hand_over(self) -> Grant:
@@ -85,6 +86,7 @@ class Grant(Facade[holdfast.Grant]):
         await self.convert("shared")
 
     async def __aenter__(self) -> Grant:
+        await drive(self._inner._outlast_suspension())
         try:
             self._inner._enter_body(awaiting_agent())
         except NotHeld as over:

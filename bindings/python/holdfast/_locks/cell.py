@@ -139,7 +139,9 @@ class Cell(Connection):
                 on_jeopardy: Callable[[float], object] | None = None,
                 on_lost: Callable[[Error], object] | None = None,
                 drop_on_disconnect: bool = False, secret: str | None = None,
-                lease: str | None = None, renew: bool = True) -> Steps[Session]:
+                lease: str | None = None, renew: bool = True, ride_out: float = 0.0,
+                on_suspended: Callable[[], object] | None = None,
+                on_resumed: Callable[[], object] | None = None) -> Steps[Session]:
         """Opens a lease that is renewed in the background until the session is closed or lost.
 
         `on_jeopardy(seconds_left)`: the renewal is overdue. `on_lost(reason)`: the lease is lost,
@@ -151,6 +153,10 @@ class Cell(Connection):
         `renew=False`: the program calls session.renew() itself, within each ttl. So it loses its
         lease if its loop hangs.
 
+        `ride_out`: past its deadline the session is suspended for up to so many seconds, and not
+        lost. `held` is false then, and waits keep their places. If the cell says that the lease
+        stands, the session resumes with its tokens. `on_suspended()` and `on_resumed()` tell of it.
+
         `lease` and `secret`, of a session of before: adopts that lease instead of opening one. It
         keeps its ttl, lock-delay and drop_on_disconnect, and what is held under it: to acquire such
         a lock, alone and in the mode held, takes up the hold, with a new token. Whoever had the
@@ -158,10 +164,11 @@ class Cell(Connection):
         of the lease, at most its ttl. PermissionDenied: it has another secret.
         """
         self._check_process()
-        session = Session(self, on_jeopardy, on_lost)
+        session = Session(self, on_jeopardy, on_lost, on_suspended, on_resumed)
         yield from session._open(milliseconds("a ttl", ttl),
                                  milliseconds("a lock-delay", lock_delay), reason or "",
-                                 drop_on_disconnect, lease or "", secret or "", renew)
+                                 drop_on_disconnect, lease or "", secret or "", renew,
+                                 milliseconds("ride_out", ride_out))
         self._sessions.add(session)
         return session
 
@@ -265,7 +272,7 @@ class Cell(Connection):
 
     def _begin_closing(self) -> list[Holdings]:
         self._check_process()
-        return [each for each in (*self._sessions, *self._holdings.values()) if each.alive]
+        return [each for each in (*self._sessions, *self._holdings.values()) if not each._is_over]
 
     def _end_closing(self, alive: list[Holdings]) -> None:
         for holdings in alive:

@@ -50,8 +50,10 @@ class Election(ProcessBound):
         attempt: Attempt[Grant] = Attempt(self._session, agent)
 
         def steps() -> Steps[Grant | None]:
-            leading = self._leading()
-            if leading is not None:
+            leading = self._grant
+            if leading is not None and not leading._native.over:
+                if not (yield from leading._wait_held(limit)):  # its session is suspended
+                    return None
                 yield from self._proclaim(value)
                 return leading
             natives = yield from attempt.ask(
@@ -111,11 +113,8 @@ class Election(ProcessBound):
     @property
     def leading(self) -> bool:
         """This candidate leads, for certain, by the local deadline."""
-        return self._leading() is not None
-
-    def _leading(self) -> Grant | None:
         grant = self._grant
-        return grant if grant is not None and grant.held else None
+        return grant is not None and grant.held
 
     def _must_lead(self) -> Grant:
         grant = self._grant

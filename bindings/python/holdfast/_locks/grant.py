@@ -96,6 +96,15 @@ class Grant(Claim):
         """
         return self._loss()
 
+    @blocking
+    def wait_held(self, timeout: float | None = None) -> Steps[bool]:
+        """True as soon as it is held: at once, or when its suspended session resumes.
+
+        False: the time is up. LockLost: it is lost. NotHeld: it was released.
+        """
+        self._check_process()
+        return (yield from self._wait_held(wait_ns(timeout)))
+
     def guard(self) -> tuple[Literal["holds"], str, Literal["=="], int]:
         """A compare for Cell.txn() and Cell.put(): this hold is still the cell's word."""
         return "holds", self._lock, "==", self.token
@@ -133,6 +142,7 @@ class Grant(Claim):
         self.convert("shared")
 
     def _enter(self, note: list[Leaving]) -> Grant:
+        run(self._outlast_suspension())
         self._enter_body(this_agent())
         return self
 
@@ -152,8 +162,20 @@ class Grant(Claim):
     __exit__ = _holdfast.guarded(_exit, _exit_anyway)
 
     def __repr__(self) -> str:
-        state = "held" if self.held else "over"
+        state = "held" if self.held else "over" if self._native.over else "suspended"
         return f"<holdfast.Grant of {self._lock!r} with token {self._native.token}, {state}>"
+
+    def _wait_held(self, limit_ns: int | None) -> Steps[bool]:
+        if self.held:
+            return True
+        with failures_about(self._lock, self._native.token):
+            return (yield from answer(self._native.wait_held(limit_ns)))
+
+    def _outlast_suspension(self) -> Steps[None]:
+        """Afterwards the grant is held or over."""
+        if not self._native.over:
+            with contextlib.suppress(NotHeld):
+                yield from self._wait_held(None)
 
     def _enter_body(self, agent: Agent) -> None:
         """Raises if the body would run without the lock."""
@@ -241,7 +263,8 @@ class Grant(Claim):
     def _confirm(self) -> Steps[None]:
         """After _leave(): raises what the release has come to."""
         if self._turns:
-            if not self._native.held:
+            yield from self._outlast_suspension()
+            if self._native.over:
                 raise LockLost(f"{self._lock!r} was lost", lock=self._lock,
                                token=self._native.token)
             return
@@ -288,11 +311,14 @@ class Leaving:
         self._bodies.pop(self._body, None)
         if self._grant is None or self._turn is None:
             return
+        is_suspended = not self._grant.held and not self._grant._native.over
         self._grant._note_releaser()
         self._grant._leave(self._turn)
         if self._is_awaited:
             return
         self._is_awaited = True
+        if is_suspended and not isinstance(raised, Exception | None):
+            return  # Ctrl-C and a cancellation don't wait for the end of an outage
         try:
             yield from self._grant._confirm()
         except Error as error:

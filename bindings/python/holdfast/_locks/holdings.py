@@ -32,7 +32,7 @@ class _WhileHeld(dict[_holdfast.Grant, V]):
     def add(self, native: _holdfast.Grant, value: V) -> None:
         if len(self) >= self._sweep_at:
             for each in list(self):
-                if not each.held:
+                if each.over:
                     with contextlib.suppress(KeyError):
                         del self[each]
             self._sweep_at = max(2 * len(self), _FIRST_SWEEP)
@@ -56,8 +56,8 @@ class Holdings(ProcessBound):
         self._ends: list[Error | None] = []
 
     @property
-    def alive(self) -> bool:
-        return not self._ends
+    def _is_over(self) -> bool:
+        return bool(self._ends)
 
     def _keep(self, claim: Claim) -> None:
         find = weakref.ref(claim, _reminder(claim._native, claim._lock))
@@ -116,7 +116,7 @@ class CellHoldings(Holdings):
 def _reminder(native: _holdfast.Grant, lock: str) -> Callable[[object], None]:
     """Warns when the last reference to a grant goes while it is held: nobody can release it."""
     def remind(gone: object) -> None:
-        if native.held:
+        if not native.over:
             warnings.warn(f"the grant of {lock!r} was dropped without a release; the lock "
                           "stays held until its session ends", ResourceWarning)
 

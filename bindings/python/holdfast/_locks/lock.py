@@ -117,7 +117,12 @@ class Lock(ProcessBound):
     def _obtain(self, attempt: Attempt[Grant], limit_ns: int | None) -> Steps[Grant | None]:
         grant = None
         try:
-            grant = self._reenter(attempt) or (yield from self._ask(attempt, limit_ns))
+            grant = self._reenter(attempt)
+            if grant is None:
+                grant = yield from self._ask(attempt, limit_ns)
+            elif not (yield from grant._wait_held(limit_ns)):  # its session is suspended
+                grant._leave(attempt.turn)
+                grant = None
             return grant
         finally:
             if grant is None:
@@ -125,15 +130,16 @@ class Lock(ProcessBound):
 
     def _reenter(self, attempt: Attempt[Grant]) -> Grant | None:
         own = self._claims.own(attempt.agent)
-        if own is not None and self._reentrant and not own.held and self._holdings.alive:
+        if (own is not None and self._reentrant and own._native.over
+                and not self._holdings._is_over):
             # With a new grant, the code around this call would go on as if nothing had happened.
             raise LockLost(f"{self._name!r} was lost: release it before you acquire it again",
                            lock=self._name)
-        if own is not None and own.held:
+        if own is not None and not own._native.over:
             if self._reentrant:
                 attempt.grants.append(own)
                 own._add_turn(attempt.turn, attempt.origin, attempt.agent)
-                if own.held:  # else another thread has just released it
+                if not own._native.over:  # else another thread has just released it
                     return own
                 own._leave(attempt.turn)
             elif own._is_in_way_of(attempt.agent):

@@ -46,27 +46,31 @@ class Session(Holdings):
     _native: _holdfast.Session  # once it is open
 
     def __init__(self, cell: Connection, on_jeopardy: Callable[[float], object] | None,
-                 on_lost: Callable[[Error], object] | None) -> None:
+                 on_lost: Callable[[Error], object] | None,
+                 on_suspended: Callable[[], object] | None = None,
+                 on_resumed: Callable[[], object] | None = None) -> None:
         super().__init__(cell)
         self._jeopardy_callback = on_jeopardy
         self._lost_callback = on_lost
+        self._riding_callbacks = {"suspended": on_suspended, "resumed": on_resumed}
         self._lookouts: dict[str, Lookout] = {}  # for the recipes' turns, by lock
 
     def _open(self, ttl_ms: int, lock_delay_ms: int, reason: str, drop_on_disconnect: bool,
-              lease: str, secret: str, renew: bool) -> Steps[None]:
+              lease: str, secret: str, renew: bool, ride_out_ms: int) -> Steps[None]:
         events = self._cell._events
-        if self._jeopardy_callback is not None or self._lost_callback is not None:
+        callbacks = self._jeopardy_callback, self._lost_callback, *self._riding_callbacks.values()
+        if any(callback is not None for callback in callbacks):
             events.start()
         with failures_about():
             self._native = yield from answer(self._cell._native.open_session(
                 ttl_ms, lock_delay_ms, reason, drop_on_disconnect, lease, secret, renew,
-                events.queue, events.register(self)))
+                ride_out_ms, events.queue, events.register(self)))
         _cells[id(self)] = self._cell
 
     def __del__(self, cells: dict[int, Connection] = _cells) -> None:
         if cells.pop(id(self), None) is None:
             return
-        names = sorted({hold.lock for native, hold in self._holds.items() if native.held})
+        names = sorted({hold.lock for native, hold in self._holds.items() if not native.over})
         if not names:
             return
         more = f" and {len(names) - _MAX_NAMED} more" if len(names) > _MAX_NAMED else ""
@@ -99,6 +103,15 @@ class Session(Holdings):
     def alive(self) -> bool:
         """Certainly alive now, by the local deadline."""
         return self._native.alive
+
+    @property
+    def suspended(self) -> bool:
+        """Past its deadline, and not lost yet. Only a session with `ride_out` can be."""
+        return self._native.suspended
+
+    @property
+    def _is_over(self) -> bool:
+        return self._native.over
 
     @property
     def deadline(self) -> float:
@@ -195,7 +208,7 @@ class Session(Holdings):
 
     def _close(self) -> Steps[None]:
         self._check_process()
-        lost = not self._native.alive  # then the loss is told, if it isn't yet
+        lost = self._is_over  # then the loss is told, if it isn't yet
         try:
             with failures_about():
                 yield from confirmed(self._native.close())
@@ -233,7 +246,7 @@ class Session(Holdings):
     __exit__ = _holdfast.guarded(_exit, _exit_anyway)
 
     def _must_live(self) -> None:
-        if not self._native.alive:
+        if self._is_over:
             raise LeaseLost("the session is over")
 
     # -- recipes: each kind has names of its own, apart from locks and keys ------------------------
@@ -264,9 +277,11 @@ class Session(Holdings):
 
     # -- losses ------------------------------------------------------------------------------------
 
-    def _on_jeopardy(self, seconds_left: float) -> None:
-        if self._jeopardy_callback is not None:
+    def _on_news(self, kind: str, seconds_left: float) -> None:
+        if kind == "jeopardy" and self._jeopardy_callback is not None:
             self._jeopardy_callback(seconds_left)
+        elif (callback := self._riding_callbacks.get(kind)) is not None:
+            callback()
 
     def _on_lost(self, reason: Error) -> None:
         self._settle_all(reason)

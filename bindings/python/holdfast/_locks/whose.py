@@ -122,7 +122,7 @@ def settle_doubts(agent: Agent) -> None:
 
 def _doubtful(agent: Agent) -> list[Claim]:
     found = [find() for find in getattr(agent.runner(), _DOUBTFUL, ())]
-    return [claim for claim in found if claim is not None and claim._native.held]
+    return [claim for claim in found if claim is not None and not claim._native.over]
 
 
 def _is_same(known: Agent | None, caller: Agent) -> bool:
@@ -208,7 +208,7 @@ class Claims(Generic[C]):
             self._note(asker, _Past(None))
 
     def on_releasing(self, claim: C) -> None:
-        self._note(this_agent(), _Past(claim, None if claim._native.held else Origin(), True))
+        self._note(this_agent(), _Past(claim, Origin() if claim._native.over else None, True))
 
     def on_released(self, claim: C) -> None:
         self._claims.pop(claim, None)
@@ -272,7 +272,7 @@ class Claims(Generic[C]):
     def _anothers(self, agent: Agent, past: _Past | None, use: Use) -> C | None:
         """The caller has no grant that the library knows of. It may have been given one."""
         claims = self.unreleased()
-        claims = [it for it in claims if it._native.held or not it._is_abandoned()] or claims
+        claims = [it for it in claims if not (it._native.over and it._is_abandoned())] or claims
         if past is not None and not past.claim._turns:
             # The caller has had a grant. It must not take its successor's for that one.
             last: C = past.claim
@@ -333,7 +333,7 @@ class Claims(Generic[C]):
 
 
 def _lost(claims: list[C]) -> list[C]:
-    return [claim for claim in claims if not claim._native.held and claim._turns]
+    return [claim for claim in claims if claim._native.over and claim._turns]
 
 
 def unclear(name: str) -> LockError:

@@ -107,7 +107,7 @@ class Recipe:
     def _check(self) -> None:
         """LeaseLost: the session is over. It asks no node."""
         lease = self._session.lease  # raises Forked in a child
-        if not self._session.alive:
+        if self._session._is_over:
             raise LeaseLost(f"the session with the lease {lease} is over")
 
     def _renew(self) -> Steps[None]:

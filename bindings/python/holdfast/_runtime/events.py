@@ -1,4 +1,4 @@
-"""The thread that tells Python of jeopardy and loss.
+"""The thread that tells Python of jeopardy, suspension and loss.
 
 The cell's own thread never touches Python: a program that keeps the GIL for long must not hold up
 renewals, nor may a callback. It leaves its news in a queue of C++, and this thread fetches it.
@@ -101,14 +101,15 @@ class Loss(Future[Error]):
     def _on_lost(self, reason: Error) -> None:
         self.settle(reason)
 
-    def _on_jeopardy(self, seconds_left: float) -> None:
+    def _on_news(self, kind: str, seconds_left: float) -> None:
         pass
 
 
 class Listener(Protocol):
     """A session, or the loss of one hold. Both are called on this thread."""
 
-    def _on_jeopardy(self, seconds_left: float) -> None: ...
+    def _on_news(self, kind: str, seconds_left: float) -> None:
+        """The kinds: jeopardy, suspended and resumed."""
 
     def _on_lost(self, reason: Error) -> None: ...
 
@@ -167,15 +168,15 @@ def _next(queue: _holdfast.Events) -> _holdfast.NewsRow | None:
 
 def _tell(queue: _holdfast.Events, listeners: MutableMapping[int, Listener]) -> None:
     while (event := _next(queue)) is not None:
-        key, seconds_left, reason = event
+        key, kind, seconds_left, reason = event
         listener = listeners.get(key)
         if listener is None:
             continue
         try:
             if reason is not None:
                 listener._on_lost(from_native(reason))
-            elif seconds_left is not None:
-                listener._on_jeopardy(seconds_left)
+            else:
+                listener._on_news(kind, seconds_left)
         except Exception:
             _log.exception("a callback of a session raised")
         del listener  # or it would live until the next event

@@ -113,7 +113,15 @@ void on_granted(CoreState& s, Op& op, locks::Granted& answer, Effects& fx) {
     s.holds.on_converted(*s.waits.of(op).hold, answer.tokens[0], op.body<locks::Convert>().mode);
     return s.conclude(op, Granted{answer.tokens}, fx);
   }
-  if (op.is_wanted() && op.ref != 0) return s.conclude(op, make_holds(s, op, answer), fx);
+  if (op.is_wanted() && op.ref != 0) {
+    const Session* session = s.sessions.find(op.session);
+    if (session == nullptr || !session->is_suspended || HF_MUTANT(granted_while_suspended)) {
+      return s.conclude(op, make_holds(s, op, answer), fx);
+    }
+    // G12: the caller would begin its work with a grant that isn't held. The cell keeps the answer
+    // for a later copy (G7).
+    if (!op.is_given_up()) return s.outbox.pause(op, s.now);
+  }
   if (HF_MUTANT(late_grant_kept)) return end_given_up(s, op, fx);
   return_late_grant(s, op, answer.tokens);
   s.conclude(op, Done{}, fx);

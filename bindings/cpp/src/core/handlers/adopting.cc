@@ -42,7 +42,7 @@ void adopt(CoreState& s, Ref ref, AdoptCall call, Effects& fx) {
   });
   Op& op = s.submit(OpKind::kAdopt, ref, 0, s.timeout(),
                     locks::AdoptLease{call.lease, std::move(call.secret), std::move(call.owner)});
-  op.context = Adoption{{.lease = call.lease}, call.renew_by_hand, {}};
+  op.context = Adoption{{.lease = call.lease}, call.renew_by_hand, call.ride_out, {}};
 }
 
 void on_adopted(CoreState& s, Op& op, const locks::LeaseOpened& lease, Effects& fx) {
@@ -75,6 +75,7 @@ void on_usable(CoreState& s, Op& op, Effects& fx) {
   if (session == nullptr || session->deadline <= s.now) {
     return s.conclude(op, Failure{Code::lease_lost, "the lease ended while it was adopted"}, fx);
   }
+  session->ride_out = adoption.ride_out;
   s.sessions.hand_out(*session, s.now);
   s.sessions.renew_by_hand(*session, adoption.renew_by_hand, s.now);
   s.conclude(op, session->opened(adoption.lease), fx);

@@ -46,7 +46,9 @@ void hand_out(CoreState& s, Op& op, base::Instant since, Effects& fx) {
   if (op.ref == 0 || deadline <= s.now) {
     give_up_opened(s, op, fx);
   } else if (opening.keep) {
-    s.conclude(op, s.sessions.add(lease, since, opening.renew_by_hand, s.now).opened(lease), fx);
+    Session& session = s.sessions.add(lease, since, opening.renew_by_hand, s.now);
+    session.ride_out = opening.ride_out;
+    s.conclude(op, session.opened(lease), fx);
   } else {
     s.conclude(op, Opened{0, lease.lease, lease.secret, lease.ttl_ms, deadline}, fx);
   }
@@ -63,7 +65,7 @@ void open(CoreState& s, Ref ref, OpenCall call) {
                                      call.drop_on_disconnect,
                                      call.caller,
                                      call.min_hold_ms});
-  op.context = Opening{call.keep, call.renew_by_hand};
+  op.context = Opening{call.keep, call.renew_by_hand, call.ride_out};
 }
 
 void on_opened(CoreState& s, Op& op, const locks::LeaseOpened& lease, Effects& fx) {
@@ -109,7 +111,7 @@ void close(CoreState& s, Ref ref, const LeaseName& name, std::string note, Effec
     op.attempts == 0 ? s.finish(op, fx) : s.calls.set_deadline(op, over);
   });
   s.submit(OpKind::kClose, ref, session->id, ref != 0 ? s.timeout() : over,
-           locks::CloseLease{session->lease, {}});
+           locks::CloseLease{session->lease, session->end_note});
   s.sessions.let_go(session->id);
 }
 
@@ -129,6 +131,8 @@ void watch_sessions(CoreState& s, Effects& fx) {
   while (const Session* session = s.sessions.take_watched(s.now)) {
     if (session->deadline > s.now) {
       fx.session_events.push_back({session->id, Jeopardy{session->deadline - s.now}});
+    } else if (session->lost_at() > s.now) {
+      fx.session_events.push_back({session->id, Suspended{}});
     } else {
       lose(s, session->id, {Code::lease_lost, "the lease was not renewed in time"}, fx);
     }

@@ -15,7 +15,8 @@ void close(CoreState& s, Ref ref, const LeaseName& name, std::string note, Effec
 void detach(CoreState& s, SessionId id, Effects& fx);
 // Does nothing if the session has ended, or if `id` is 0.
 void lose(CoreState& s, SessionId id, const Failure& why, Effects& fx);
-// Reports the sessions that are in jeopardy, and loses those that are past their deadline.
+// Reports the sessions that are in jeopardy, and suspends or loses those that are past their
+// deadline.
 void watch_sessions(CoreState& s, Effects& fx);
 
 // A lease with this TTL that nobody renews is surely over then.

@@ -20,7 +20,8 @@ void give_back(CoreState& s, Ref ref, Hold& hold, Effects& fx) {
         op, {.lease = session.lease, .agent = hold.agent_at_cell(), .locks = {{hold.facts.lock}}});
     return acquiring::cancel(s, op, fx);
   }
-  submit(s, ref, session.id, {session.lease, hold.facts.lock, hold.token(), hold.is_overdue()});
+  submit(s, ref, session.id,
+         {session.lease, hold.facts.lock, hold.token(), hold.is_overdue(), session.end_note});
 }
 
 void release_converted(CoreState& s, Effects& fx) {
@@ -35,8 +36,13 @@ void release_converted(CoreState& s, Effects& fx) {
   if (!releases.empty()) s.waits.submit_settled();
 }
 
-void submit(CoreState& s, Ref ref, SessionId session, locks::Release body) {
-  s.submit(OpKind::kRelease, ref, session, ref != 0 ? s.timeout() : base::kNever, std::move(body));
+// G12: in a session that rides out, the caller waits to hear whether the lock was its own.
+void submit(CoreState& s, Ref ref, SessionId id, locks::Release body) {
+  const Session* session = s.sessions.find(id);
+  const bool rides_out = session != nullptr && session->ride_out.ns > 0;
+  const base::Instant until =
+      rides_out ? s.timeout() + session->ttl + session->ride_out : s.timeout();
+  s.submit(OpKind::kRelease, ref, id, ref != 0 ? until : base::kNever, std::move(body));
 }
 
 void on_error(CoreState& s, Op& op, const base::Error& error, Effects& fx) {

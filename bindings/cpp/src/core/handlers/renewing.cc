@@ -27,7 +27,19 @@ void check_holds(CoreState& s, Request question, std::vector<Doubt> doubts) {
 // The response says that the session's lease, its entry `i`, is alive.
 void extend(CoreState& s, Session& session, const RenewResponse& response, size_t i,
             base::Instant sent, Effects& fx) {
-  if (!s.sessions.on_renewed(session, sent)) return;
+  HoldCounts counts;
+  if (i < response.holds.size()) counts.holds = response.holds[i];
+  if (i < response.losses.size()) counts.losses = response.losses[i];
+  const auto check = [&] {
+    check_holds(s, LeaseRequest{session.lease}, s.holds.doubts(session.id, counts, sent));
+  };
+  // G12: a hold may have been taken by force long ago, and have another holder. It must not count
+  // again for the round trip that finds that out. So a later renewal resumes the session.
+  const bool was_suspended = session.is_suspended;
+  if (was_suspended && !s.holds.all_stand(session.id, counts) && !HF_MUTANT(resumed_unchecked)) {
+    return check();
+  }
+  if (!s.sessions.on_renewed(session, sent, s.now)) return;
   // A7: the lease was opened before the cell knew names. Its secret proves that it is ours.
   const bool is_unnamed = i < response.unnamed.size() && response.unnamed[i];
   if (is_unnamed && s.sessions.begin_claim(session, s.now, s.timeout())) {
@@ -35,10 +47,8 @@ void extend(CoreState& s, Session& session, const RenewResponse& response, size_
              locks::ClaimLease{session.lease, session.secret});
   }
   fx.session_events.push_back({session.id, DeadlineMoved{session.deadline}});
-  HoldCounts counts;
-  if (i < response.holds.size()) counts.holds = response.holds[i];
-  if (i < response.losses.size()) counts.losses = response.losses[i];
-  check_holds(s, LeaseRequest{session.lease}, s.holds.doubts(session.id, counts, sent));
+  if (was_suspended) fx.session_events.push_back({session.id, Resumed{}});
+  check();
 }
 
 }  // namespace
@@ -118,6 +128,10 @@ void on_checked(CoreState& s, Op& op, const Response& response, Effects& fx) {
     for (const Doubt& doubt : s.holds.compare(doubts, *lease, fx)) {
       check_holds(s, VerifyRequest{doubt.hold->facts.lock, doubt.token}, {doubt});
     }
+  }
+  Session* session = s.sessions.find_alive(doubts.front().hold->session());
+  if (session != nullptr && session->is_suspended) {
+    s.sessions.on_unanswered(*session, s.now + kRefusedPause);
   }
   s.finish(op, fx);
 }

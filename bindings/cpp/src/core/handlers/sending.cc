@@ -110,9 +110,10 @@ void ask_nodes(CoreState& s, Effects& fx) {
   const bool has_sessions = s.sessions.alive() > 0;
   s.lifeline.open_if_needed(has_sessions || s.calls.count(OpKind::kRenew) > 0,
                             s.outbox.has_reads_in_flight(), s.now, fx);
-  s.router.set_needs(
-      {has_sessions ? std::min(s.sessions.next_watch(), s.calls.next_timer()) : base::kNever,
-       s.sessions.next_deadline(), s.lifeline.is_ready(), s.outbox.bytes_in_flight()});
+  const base::Instant leases_end = s.sessions.next_deadline();
+  const base::Instant by = std::min({s.sessions.next_watch(), leases_end, s.calls.next_timer()});
+  s.router.set_needs({has_sessions ? by : base::kNever, leases_end, s.lifeline.is_ready(),
+                      s.outbox.bytes_in_flight()});
   if (s.router.leader() != 0 && !s.outbox.needs_leader()) s.router.on_idle();
   if (s.outbox.needs_leader() || (has_sessions && !HF_MUTANT(idle_session_seeks_nobody))) {
     s.router.seek(s.now, fx);
