@@ -160,6 +160,7 @@ struct AcquireOptions {
   std::string reason;
   std::chrono::milliseconds at_least{0};  // as SessionOptions::hold_at_least
   std::chrono::milliseconds max_hold{0};  // as in LockOptions
+  std::chrono::milliseconds ride_out{0};  // as in SessionOptions
 
   // 0 with -n, none without -n and -w.
   std::optional<std::chrono::milliseconds> timeout() const;

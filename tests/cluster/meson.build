@@ -79,6 +79,8 @@ cluster_tests = [
   ['lockctl, nested jobs', 'lockctl_nested_test.py', 300],
   ['lockctl, run', 'lockctl_run_test.py', 120],
   ['lockctl, run loses its lease', 'lockctl_loss_test.py', 300],
+  ['lockctl, run rides out an outage', 'lockctl_ride_out_test.py', 600],
+  ['lockctl, run tells how a job ended', 'lockctl_ending_test.py', 300],
   ['lockctl, run contains what it starts', 'lockctl_tree_test.py', 240],
   ['lockctl, when it or its script is killed', 'lockctl_killed_test.py', 240],
   ['lockctl, names, controls, notes', 'lockctl_text_test.py', 180],

@@ -2,8 +2,9 @@
 
 The command under the lock is this file again: it lives for a moment, writes to what the lock
 protects, and leaves the time of its last sign of life in a file, which is read after its death. Its
-life is the hold: `lockctl run` promises that no process of it outlives the lock. Ends on SIGTERM,
-after the present command; fails with status 1 if lockctl ended in a way that faults don't explain.
+life is the hold: `lockctl run` promises that no process of it outlives the lock. Half of the runs
+ride out outages. Ends on SIGTERM, after the present command; fails with status 1 if lockctl ended
+in a way that faults don't explain.
 
 usage: run_client.py ENDPOINTS GUARDED DIRECTORY LOCKCTL [--locks N] [--ttl S] [--seed N]
 """
@@ -65,12 +66,14 @@ class Client:
         lock = f"contend/{self.draw.randrange(self.options.locks)}"
         mode = "shared" if self.draw.random() < 0.25 else "exclusive"
         wait = f"{self.draw.uniform(0.5, 3):.3f}"
+        riding = ["--ride-out", f"{self.draw.uniform(1, 6):.3f}"] * (self.draw.random() < 0.5)
         self.life.unlink(missing_ok=True)
         start = true_ns()
         with subprocess.Popen(
                 [self.options.lockctl, "--endpoints", self.options.endpoints, "run",
                  *(["-s"] if mode == "shared" else []), "-w", wait, "-E", str(NO),
-                 "--ttl", f"{self.options.ttl}s", lock, "--", "/usr/bin/python3", "-S", "-E", "-B",
+                 "--ttl", f"{self.options.ttl}s", *riding, lock, "--",
+                 "/usr/bin/python3", "-S", "-E", "-B",
                  __file__, "--under-lock", str(self.life), self.options.guarded,
                  self.recorder.client, mode, str(self.draw.uniform(0, self.draw.choice(LIFE_S)))],
                 stdin=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as lockctl:
@@ -91,7 +94,7 @@ class Client:
         else:
             what |= {"lease": f"{lease + (1 << 63):x}", "token": str(token)}
             self.line("acquire", start, began, True, what)
-            if status == 0 and said == "":
+            if status == 0 and "the lock stays taken" not in said:
                 self.line("release", last, end, True, what)
             elif status == 0:  # it says so when the cell couldn't be told
                 self.line("release", last, None, None, what)

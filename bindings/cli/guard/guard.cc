@@ -13,13 +13,15 @@
 #include <new>
 #include <utility>
 
+#include "bindings/cli/guard/anchors.h"
 #include "rpc/loop/boottime.h"
 
 namespace holdfast::cli {
 namespace {
 
 constexpr int64_t kNever = INT64_MAX;
-constexpr int kGuardLookMs = 10;       // between looks whether the tree is gone
+constexpr int kGuardLookMs = 10;   // between looks whether the tree is gone
+constexpr int kPausedLookMs = 50;  // between looks whether another process has continued the tree
 constexpr int kGuardSlowLookMs = 500;  // between looks for orphans, or at what survived a KILL
 // For so long the guard tries to close the lease while the cell is away.
 constexpr std::chrono::milliseconds kClosePatience = std::chrono::minutes(5);
@@ -39,7 +41,9 @@ struct GuardBoard {
   std::atomic<int64_t> term_at{kNever};
   std::atomic<int64_t> kill_at{kNever};        // by the lease
   std::atomic<int64_t> early_kill_at{kNever};  // by the grace, once the tree is being ended
-  std::atomic<Ender> ender{Ender::nobody};     // the one that sends the TERM: never both
+  std::atomic<int64_t> ride_until{0};
+  std::atomic<bool> paused{false};
+  std::atomic<Ender> ender{Ender::nobody};                // the one that sends the TERM: never both
   std::array<std::atomic<int64_t>, NSIG> signalled_at{};  // by number; 0: never
 
   bool begin_ending(Ender who, int64_t kill_by) {
@@ -87,6 +91,7 @@ class GuardProcess {
   int act() {
     // The clock first: after a stall between these readings, the times are the newer ones.
     const int64_t now = rpc::boottime_now().ns;
+    const int64_t ride_until = board_.ride_until;
     const int64_t term_at = board_.term_at;
     const Reach reach = board_.reach;
     if (reach == Reach::none) return -1;
@@ -94,10 +99,17 @@ class GuardProcess {
     if (!std::exchange(has_begun_, true)) tree_->begin(board_.leader, board_.started);
     if (orphaned_ || !board_.adopts) tree_->forget_adopter();
 
-    if ((orphaned_ || now >= term_at) && board_.begin_ending(Ender::guard, now + grace_ns_)) {
-      tree_->terminate(reach);
+    anchors_.reap();
+    const bool is_due = now >= term_at;
+    // A service manager continues every process behind its TERM.
+    const bool must_end = orphaned_ || (std::exchange(got_stop_, false) && board_.paused);
+    if (is_due && !must_end && now < ride_until && board_.ender == Ender::nobody && keep_paused()) {
+      return kPausedLookMs;
     }
+    is_pausing_ = false;
+    if (is_due || must_end) begin_ending(reach, now);
     if (board_.ender == Ender::nobody) {
+      if (!board_.paused) anchors_.remove_all();
       rpc::arm_timerfd(timer_.get(), {term_at});
       tree_->note_adopted();
       return kGuardSlowLookMs;
@@ -107,8 +119,33 @@ class GuardProcess {
       rpc::arm_timerfd(timer_.get(), {kill_at});
       return orphaned_ ? kGuardLookMs : -1;
     }
-    tree_->kill(reach);
+    board_.paused ? tree_->kill_paused() : tree_->kill(reach);
     return now - kill_at < kSecondNs ? kGuardLookMs : kGuardSlowLookMs;
+  }
+
+  // False: a member can't be stopped, so the tree has to end while there is time.
+  bool keep_paused() {
+    const bool is_first = !std::exchange(is_pausing_, true);
+    if (!is_first && tree_->stands_still()) return true;
+    const bool was_paused = board_.paused.exchange(true);
+    anchors_.add(tree_->group().id());
+    if (!tree_->pause() && !was_paused) {
+      board_.paused = false;
+      return false;
+    }
+    tree_->for_each_group_below(lockctl_, [this](pid_t group) { anchors_.add(group); });
+    board_.paused = true;  // again: lockctl may have begun to continue the tree meanwhile
+    send_byte(socket_);
+    return true;
+  }
+
+  // TERM comes with a CONT. That is too late for a tree that a surrounding run has paused for long.
+  void begin_ending(Reach reach, int64_t now) {
+    if (now >= board_.kill_at && board_.ender == Ender::nobody) board_.paused = true;
+    const bool is_paused = board_.paused;
+    if (board_.begin_ending(Ender::guard, is_paused ? now : now + grace_ns_) && !is_paused) {
+      tree_->terminate(reach);
+    }
   }
 
   bool end_tree() {
@@ -135,6 +172,7 @@ class GuardProcess {
     poll(events, 3, timeout_ms);
     for (signalfd_siginfo stop{}; read(stops_.get(), &stop, sizeof stop) > 0;) {
       board_.signalled_at[stop.ssi_signo] = rpc::boottime_now().ns;
+      got_stop_ = true;
     }
     uint64_t expirations = 0;
     [[maybe_unused]] const ssize_t got = read(timer_.get(), &expirations, sizeof expirations);
@@ -146,6 +184,10 @@ class GuardProcess {
   GuardBoard& board_;
   ProcessTree* const tree_;  // null only if the reach stays none
   const int64_t grace_ns_;
+  const pid_t lockctl_ = getppid();
+  Anchors anchors_;
+  bool is_pausing_ = false;
+  bool got_stop_ = false;  // since the last act()
   bool has_begun_ = false;
   bool orphaned_ = false;  // lockctl is gone
 };
@@ -175,10 +217,11 @@ std::vector<std::string> close_command(const Context& context, std::chrono::mill
 // -- in lockctl -----------------------------------------------------------------------------------
 
 Guard::Guard(const Context& context, std::chrono::milliseconds ttl, ProcessTree* tree,
-             int64_t grace_ns)
+             int64_t grace_ns, bool rides_out)
     : inherited_(context.inherited),
       tree_(tree),
       grace_ns_(grace_ns),
+      rides_out_(rides_out),
       close_command_(close_command(context, ttl)) {
   void* page =
       mmap(nullptr, sizeof(GuardBoard), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
@@ -207,7 +250,7 @@ void Guard::restart() {
   std::vector<char*> arguments;
   for (std::string& word : close_command_) arguments.push_back(word.data());
   arguments.insert(arguments.end(), {board_->lease.data(), nullptr});
-  process_.emplace(inherited_, kGuardName, 0, [&](int socket) {
+  process_.emplace(inherited_, kGuardName, rides_out_ ? kOwnGroup : kOwnSession, [&](int socket) {
     const bool tree_is_gone = GuardProcess(socket, *board_, tree_, grace_ns_).run();
     if (tree_is_gone && board_->has_lease) execv("/proc/self/exe", arguments.data());
   });
@@ -234,6 +277,16 @@ void Guard::watch(pid_t leader, uint64_t started) {
 void Guard::set_times(const EndTimes& times) {
   board_->kill_at = times.kill_at;
   board_->term_at = times.term_at;
+  board_->ride_until = times.ride_until;
+}
+
+void Guard::set_paused(bool is_paused) {
+  board_->paused = is_paused;
+  wake();
+}
+
+bool Guard::is_paused() const {
+  return board_->paused;
 }
 
 void Guard::set_reach(Reach reach) {

@@ -8,9 +8,13 @@
 // both cases TERM and CONT come first, and KILL after the grace, in any case before the lease's
 // local deadline, hence before the cell gives the lock to another (G4).
 //
+// With --ride-out the tree is paused in place of that TERM. Either process may pause it, and the
+// guard keeps it so; only lockctl continues it. A paused tree gets no TERM, just the KILL.
+//
 // The two processes share a page of memory, and no messages queue up: a guard that was stalled, or
 // a new one, finds the newest times there. The guard runs in its own session, so that neither the
-// terminal's signals nor a `kill -9 -GROUP` reach it.
+// terminal's signals nor a `kill -9 -GROUP` reach it. With --ride-out it only has its own process
+// group, because its anchors must be in CMD's session (anchors.h).
 #pragma once
 
 #include <sys/types.h>
@@ -34,6 +38,7 @@ constexpr int64_t kSecondNs = 1'000'000'000;
 struct EndTimes {
   int64_t term_at = 0;
   int64_t kill_at = 0;
+  int64_t ride_until = 0;  // from term_at until then the tree is paused instead; 0: it isn't
 };
 
 struct GuardBoard;
@@ -41,7 +46,8 @@ struct GuardBoard;
 class Guard {
  public:
   // `tree` outlives the guard; null: there is no CMD. Failure: no process to be had.
-  Guard(const Context& context, std::chrono::milliseconds ttl, ProcessTree* tree, int64_t grace_ns);
+  Guard(const Context& context, std::chrono::milliseconds ttl, ProcessTree* tree, int64_t grace_ns,
+        bool rides_out = false);
   // The guard process ends, and does nothing more.
   ~Guard();
   Guard(const Guard&) = delete;
@@ -58,6 +64,10 @@ class Guard {
   void set_times(const EndTimes& times);
   void set_reach(Reach reach);
   void forget_adopter();
+
+  // The tree stands still, or is about to. The guard wakes lockctl when it has paused it.
+  void set_paused(bool is_paused);
+  bool is_paused() const;
 
   // lockctl begins to end the tree. False: the guard has begun already, and has sent the TERM.
   bool begin_ending(int64_t kill_at);
@@ -85,6 +95,7 @@ class Guard {
   const Inherited& inherited_;
   ProcessTree* const tree_;
   const int64_t grace_ns_;
+  const bool rides_out_;
   std::vector<std::string> close_command_;  // without the lease's id
   std::unique_ptr<GuardBoard, Unmap> board_;
   std::optional<HelperProcess> process_;

@@ -28,12 +28,12 @@ void close_all_but(int kept) {
   }
 }
 
+}  // namespace
+
 void send_byte(int socket) {
   const char byte = 0;
   send(socket, &byte, 1, MSG_DONTWAIT | MSG_NOSIGNAL);
 }
-
-}  // namespace
 
 HelperProcess::HelperProcess(const Inherited& inherited, std::string_view name, pid_t group,
                              const std::function<void(int socket)>& duty) {
@@ -49,7 +49,7 @@ HelperProcess::HelperProcess(const Inherited& inherited, std::string_view name, 
     sigset_t all;
     sigfillset(&all);
     sigprocmask(SIG_SETMASK, &all, nullptr);
-    if ((group == 0 ? setsid() : setpgid(0, group)) < 0) _exit(1);
+    if ((group == kOwnSession ? setsid() : setpgid(0, group)) < 0) _exit(1);
     // The reader of our stdout must see its end when CMD has ended.
     close_all_but(theirs.get());
     rename_process(inherited, name);

@@ -13,12 +13,15 @@ namespace holdfast::cli {
 
 inline constexpr std::string_view kGuardName = "holdfast-guard";
 
+// In place of a process group: a new session, or a new group in lockctl's session.
+inline constexpr pid_t kOwnSession = -1;
+inline constexpr pid_t kOwnGroup = 0;
+
 class HelperProcess {
  public:
   // Runs `duty` in a child that has this name, every signal blocked, and no descriptor but the
-  // socket. The child is in the process group `group`, or with 0 in a session of its own, by the
-  // time this returns. lockctl may have threads, so `duty` calls only what is async-signal-safe.
-  // Failure: no process to be had.
+  // socket. The child is in the process group `group` by the time this returns. lockctl may have
+  // threads, so `duty` calls only what is async-signal-safe. Failure: no process to be had.
   HelperProcess(const Inherited& inherited, std::string_view name, pid_t group,
                 const std::function<void(int socket)>& duty);
   // Kills and reaps it: in a container without an init process nobody else would reap it.
@@ -38,6 +41,8 @@ class HelperProcess {
   pid_t pid_ = -1;
 };
 
+// Makes the other end of such a socket readable. Never blocks.
+void send_byte(int socket);
 // Reads all that has come on such a socket. True: the process at the other end is gone.
 bool other_end_is_gone(int socket);
 

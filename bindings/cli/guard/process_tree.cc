@@ -4,8 +4,6 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "bindings/cli/process/pidfd.h"
-
 #include <algorithm>
 #include <cerrno>
 #include <charconv>
@@ -37,18 +35,6 @@ bool lists_only(std::string_view list, pid_t one, pid_t other) {
   return true;
 }
 
-// The pid may be another process's by now. A pidfd stays with the process that was checked.
-void send_signal(const ProcessInfo& process, int number) {
-  const UniqueFd handle(open_pidfd(process.pid));
-  const auto now = read_process(process.pid);
-  if (!now || !now->same_process(process)) return;
-  if (handle.get() >= 0) {
-    signal_pidfd(handle.get(), number);
-  } else {
-    kill(process.pid, number);  // an old kernel, or a container that forbids pidfds
-  }
-}
-
 }  // namespace
 
 ProcessTree::ProcessTree() {
@@ -58,6 +44,7 @@ ProcessTree::ProcessTree() {
   if (getpid() != 1 && !has_children()) adopter_ = getpid();
   processes_.reserve(kMaxProcesses);
   earlier_.reserve(kMaxProcesses);
+  by_age_.reserve(kMaxProcesses);
 }
 
 std::pair<std::string, std::string> ProcessTree::mark() const {
@@ -72,7 +59,7 @@ void ProcessTree::begin(pid_t leader, uint64_t started) {
 
 // -- finding the members --------------------------------------------------------------------------
 
-const ProcessTree::Process* ProcessTree::find(const std::vector<Process>& list, pid_t pid) {
+ProcessTree::Process* ProcessTree::find(std::vector<Process>& list, pid_t pid) {
   const auto found =
       std::ranges::lower_bound(list, pid, {}, [](const Process& each) { return each.info.pid; });
   return found != list.end() && found->info.pid == pid ? &*found : nullptr;
@@ -89,7 +76,11 @@ void ProcessTree::look() {
     if (!info || info->started < started_) continue;
     Process process{*info};
     const Process* before = find(earlier_, *pid);
-    if (before != nullptr && before->info.same_process(*info)) process.role = before->role;
+    if (before != nullptr && before->info.same_process(*info)) {
+      process = *before;
+      process.info = *info;
+      process.signalled = false;
+    }
     const bool in_group = group_exists && info->group == group_.id();
     const bool adopted = adopter_ != 0 && info->parent == adopter_;
     if (info->name() == kGuardName) process.role = Role::guard;
@@ -125,6 +116,24 @@ void ProcessTree::add_relatives() {
       if (!is_member(info.parent) && !is_member(info.group) && !is_member(info.session)) continue;
       process.role = Role::member;
       grew = true;
+    }
+  }
+}
+
+// The marks outlast a nested run that is killed: its guard then ends its command.
+void ProcessTree::find_nested_runs() {
+  for (bool grew = true; std::exchange(grew, false);) {
+    for (Process& process : processes_) {
+      Process* parent = find(processes_, process.info.parent);
+      if (parent == nullptr || parent->role != Role::member) continue;
+      const bool is_guard = process.role == Role::guard;
+      if (is_guard) {
+        process.is_nested_guard = true;
+        grew |= !std::exchange(parent->is_nested_run, true);
+      }
+      if (parent->is_below_run || (parent->is_nested_run && !is_guard)) {
+        grew |= !std::exchange(process.is_below_run, true);
+      }
     }
   }
 }
@@ -184,13 +193,13 @@ std::vector<ProcessInfo> ProcessTree::running() {
 
 // -- signals --------------------------------------------------------------------------------------
 
-void ProcessTree::signal_outside_group(int first, int second) {
+void ProcessTree::signal_outside_group(int number) {
   const pid_t group = group_.alive() ? group_.id() : -1;
   for (Process& process : processes_) {
     if (process.role != Role::member || process.info.group == group) continue;
     if (std::exchange(process.signalled, true)) continue;
-    send_signal(process.info, first);
-    if (second != 0) send_signal(process.info, second);
+    send_signal(process.info, number);
+    if (number == SIGTERM && !process.is_below_run) send_signal(process.info, SIGCONT);
   }
 }
 
@@ -199,11 +208,13 @@ void ProcessTree::terminate(Reach reach) {
   // Before any signal: a parent that dies no longer leads to its children. And the processes that
   // a handler of TERM starts to clean up must not get the TERM.
   if (reach == Reach::all) look();
+  find_nested_runs();
   group_.terminate();
   if (reach == Reach::group) return;
-  signal_outside_group(SIGTERM, SIGCONT);
+  signal_outside_group(SIGTERM);
   look_for_marks();
-  signal_outside_group(SIGTERM, SIGCONT);
+  signal_outside_group(SIGTERM);
+  wake_nested_guards();
 }
 
 void ProcessTree::kill(Reach reach) {
@@ -212,10 +223,10 @@ void ProcessTree::kill(Reach reach) {
   group_.signal(SIGKILL);
   if (reach == Reach::group) return;
   for (Process& process : processes_) process.signalled = false;
-  signal_outside_group(SIGKILL, 0);
+  signal_outside_group(SIGKILL);
   look();
   look_for_marks();
-  signal_outside_group(SIGKILL, 0);
+  signal_outside_group(SIGKILL);
 }
 
 }  // namespace holdfast::cli

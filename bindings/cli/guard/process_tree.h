@@ -9,6 +9,9 @@
 //  - it was a member at an earlier look.
 // A guard process is never a member: the guard of a nested run has its own lock to give back.
 //
+// A nested run, which is a member with a guard, decides by its own lease whether its command may
+// run. So the processes below it are stopped and killed with the others, but never continued.
+//
 // Without a usable /proc the tree is CMD's process group. Only the constructor and running()
 // allocate; the rest is async-signal-safe, since the guard process uses it too.
 #pragma once
@@ -58,20 +61,43 @@ class ProcessTree {
   // Call it until count() finds nobody: a member may fork before the signal arrives.
   void kill(Reach reach);
 
+  // -- pausing (process_tree_pause.cc) ------------------------------------------------------------
+  // Stops every member. False: one of them is another user's, and goes on.
+  bool pause();
+  // After pause(), and without a look at all processes: no member runs.
+  bool stands_still() const;
+  void resume();
+  // As kill(Reach::all), and no stopped member runs again before its end.
+  void kill_paused();
+  // After pause(): calls `visit` with the group of each member that is a child of `parent`.
+  template <class Visit>
+  void for_each_group_below(pid_t parent, Visit visit) const {
+    visit(group_.id());
+    for (const Process& process : processes_) {
+      if (process.role == Role::member && process.info.parent == parent) visit(process.info.group);
+    }
+  }
+
  private:
   enum class Role { stranger, member, guard };
   struct Process {
     ProcessInfo info;
     Role role = Role::stranger;
     bool signalled = false;  // since the last look
+    bool is_nested_run = false;
+    bool is_nested_guard = false;
+    bool is_below_run = false;  // a nested run has started it, or the run that it guards
   };
 
-  static const Process* find(const std::vector<Process>& list, pid_t pid);
+  static Process* find(std::vector<Process>& list, pid_t pid);
   void look();
   void look_for_marks();
   void add_relatives();
   Census count_once(Reach reach);
-  void signal_outside_group(int first, int second);
+  void signal_outside_group(int number);
+  void find_nested_runs();
+  void look_closely();
+  void wake_nested_guards();
 
   std::string mark_;   // "NAME=value"
   pid_t adopter_ = 0;  // the process whose children are all members; 0: there is none
@@ -81,6 +107,8 @@ class ProcessTree {
   // The processes that are no older than CMD, by pid: at the last look, and at the one before.
   std::vector<Process> processes_;
   std::vector<Process> earlier_;
+  std::vector<const Process*> by_age_;  // the oldest first, after look_closely()
+  bool stood_still_ = false;            // at the last look of pause()
 };
 
 }  // namespace holdfast::cli

@@ -2,10 +2,13 @@
 
 #include <dirent.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <charconv>
+
+#include "bindings/cli/process/pidfd.h"
 
 namespace holdfast::cli {
 namespace {
@@ -76,8 +79,20 @@ std::optional<ProcessInfo> read_process(pid_t pid) {
   info.forked = (number_in<uint64_t>(fields[9]) & kForkedWithoutExec) != 0;
   // A process whose main thread has ended looks like a zombie while its other threads work.
   info.running = (fields[3] != "Z" && fields[3] != "X") || number_in<int>(fields[20]) > 1;
+  info.stopped = fields[3] == "T" || fields[3] == "t";
   info.started = number_in<uint64_t>(fields[22]);
   return info;
+}
+
+// A pidfd stays with the process that was checked. An old kernel has none, and a container may
+// forbid them.
+bool send_signal(const ProcessInfo& process, int number) {
+  const UniqueFd handle(open_pidfd(process.pid));
+  const auto now = read_process(process.pid);
+  if (!now || !now->same_process(process)) return true;
+  const int result =
+      handle.get() >= 0 ? signal_pidfd(handle.get(), number) : kill(process.pid, number);
+  return result == 0 || errno != EPERM;
 }
 
 bool environment_has(pid_t pid, std::string_view entry) {

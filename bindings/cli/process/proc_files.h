@@ -1,5 +1,5 @@
-// What /proc says about other processes. Everything here is async-signal-safe and allocates
-// nothing: the guard process uses it too.
+// What /proc says about other processes, and signals to them. Everything here is async-signal-safe
+// and allocates nothing: the guard process uses it too.
 #pragma once
 
 #include <sys/types.h>
@@ -21,12 +21,16 @@ struct ProcessInfo {
   pid_t session = 0;
   uint64_t started = 0;  // in ticks since the boot; a pid can come twice, but not with this
   bool running = false;  // more than a zombie
+  bool stopped = false;  // by a signal or a debugger
   bool forked = false;   // a copy of its parent that has not called exec, such as a subshell
   std::array<char, 16> name_bytes{};
 
   std::string_view name() const { return name_bytes.data(); }
   bool same_process(const ProcessInfo& other) const {
     return pid == other.pid && started == other.started;
+  }
+  bool is_older_than(const ProcessInfo& other) const {
+    return started != other.started ? started < other.started : pid < other.pid;
   }
 };
 
@@ -35,6 +39,9 @@ bool proc_is_usable();
 
 // nullopt: the process is gone, or hidden from this user.
 std::optional<ProcessInfo> read_process(pid_t pid);
+
+// Sends the signal if that pid is still this process. False: it is another user's.
+bool send_signal(const ProcessInfo& process, int number);
 
 // Whether the environment that the process started with has this entry, "NAME=value".
 bool environment_has(pid_t pid, std::string_view entry);

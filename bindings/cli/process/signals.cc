@@ -36,6 +36,7 @@ std::optional<int> Signals::next() {
   signalfd_siginfo info{};
   if (read(fd_.get(), &info, sizeof info) != static_cast<ssize_t>(sizeof info)) return std::nullopt;
   came_from_kernel_ = info.ssi_code == SI_KERNEL;
+  was_queued_ = info.ssi_code == SI_QUEUE;
   sender_ = static_cast<pid_t>(info.ssi_pid);
   return static_cast<int>(info.ssi_signo);
 }

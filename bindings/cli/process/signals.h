@@ -24,6 +24,7 @@ class Signals {
   std::optional<int> next();  // none: nothing has arrived
   // Of the signal that next() gave last. The kernel sends those of the terminal's keys.
   bool came_from_kernel() const { return came_from_kernel_; }
+  bool was_queued() const { return was_queued_; }  // by sigqueue(), and not by kill()
   pid_t sender() const { return sender_; }
   // Those by which people and service managers end a program.
   static bool ends(int signal_number);
@@ -37,6 +38,7 @@ class Signals {
   sigset_t before_;
   UniqueFd fd_;
   bool came_from_kernel_ = false;
+  bool was_queued_ = false;
   pid_t sender_ = 0;
 };
 

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include <array>
 #include <chrono>
 
 #include "bindings/cli/exit_codes.h"
@@ -9,16 +10,10 @@
 
 namespace holdfast::cli {
 
-void JeopardyHook::look(bool in_jeopardy, Deadline deadline) {
-  if (lost_ || in_jeopardy == told_) return;
-  told_ = in_jeopardy;
-  run(in_jeopardy ? "jeopardy" : "safe", deadline);
-}
-
-void JeopardyHook::lost(Deadline deadline) {
-  if (lost_) return;
-  lost_ = true;
-  run("lost", deadline);
+void JeopardyHook::tell(State state, Deadline deadline) {
+  constexpr std::array kEvents{"safe", "jeopardy", "suspended", "lost"};
+  if (told_ == State::lost || std::exchange(told_, state) == state) return;
+  run(kEvents.at(static_cast<size_t>(state)), deadline);
 }
 
 void JeopardyHook::run(const char* event, Deadline deadline) {

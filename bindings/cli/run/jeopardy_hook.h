@@ -1,4 +1,5 @@
-// The command of `run --on-jeopardy`: told when the lease is in danger, safe again, or lost.
+// The command of `run --on-jeopardy`: told when the lease is in danger, when CMD is paused, and
+// when it is safe again or lost.
 #pragma once
 
 #include <functional>
@@ -20,8 +21,8 @@ class JeopardyHook {
   // `callback` is called before each start of the command.
   void before_run(std::function<void()> callback) { before_run_ = std::move(callback); }
   // What is known of the lease now; the command runs at each change, and isn't waited for.
-  void look(bool in_jeopardy, Deadline deadline);
-  void lost(Deadline deadline);
+  enum class State { safe, jeopardy, suspended, lost };
+  void tell(State state, Deadline deadline);
 
  private:
   void run(const char* event, Deadline deadline);
@@ -30,8 +31,7 @@ class JeopardyHook {
   const std::string command_;
   const std::vector<std::pair<std::string, std::string>> environment_;
   std::function<void()> before_run_;
-  bool told_ = false;
-  bool lost_ = false;
+  State told_ = State::safe;
 };
 
 }  // namespace holdfast::cli

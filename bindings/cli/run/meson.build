@@ -3,7 +3,9 @@ lockctl_sources += files(
   'interrupt_witness.cc',
   'jeopardy_hook.cc',
   'leftovers.cc',
+  'pipe_readers.cc',
   'run.cc',
   'signal_relay.cc',
   'supervisor.cc',
+  'supervisor_pause.cc',
 )

@@ -25,15 +25,20 @@ constexpr milliseconds kDefaultGrace{2000};
 constexpr milliseconds kMaxMargin{250};
 constexpr char kPermitNumbers[] = "HOLDFAST_PERMIT_NUMBERS";
 
-// The library renews at a third of the TTL. TERM must come after that, with time for a second
-// attempt while the cell changes its leader; so the grace is at most half of the TTL.
+// A waiter renews at a third of the TTL, so its grant may be that old. TERM must come well after
+// that; so the grace is at most half of the TTL.
 Graces graces(const RunOptions& options) {
   const milliseconds ttl = options.acquire.lease_ttl();
   const milliseconds grace = options.kill_grace.value_or(std::min(kDefaultGrace, ttl / 4));
   if (grace > ttl / 2) {
     throw UsageError("--kill-grace must be at most half of the TTL, " + format_duration(ttl / 2));
   }
-  return {nanoseconds(grace).count(), nanoseconds(std::min(kMaxMargin, ttl / 20)).count()};
+  const milliseconds ride_out = options.ride_out.value_or(milliseconds(0));
+  if (ride_out > kLongestRideOut) {
+    throw UsageError("--ride-out must be at most " + format_duration(kLongestRideOut));
+  }
+  return {nanoseconds(grace).count(), nanoseconds(std::min(kMaxMargin, ttl / 20)).count(),
+          nanoseconds(ride_out).count()};
 }
 
 // CMD gets its TERM at --max-hold. The hold itself lasts until the KILL has had its effect.
@@ -44,14 +49,14 @@ AcquireOptions what_to_acquire(const RunOptions& options, const Graces& times) {
     throw UsageError("--at-least must be at most " +
                      format_duration(milliseconds(base::kLongestMinHoldMs)));
   }
+  acquire.ride_out = options.ride_out.value_or(milliseconds(0));
   if (!options.max_hold) return acquire;
   acquire.max_hold = *options.max_hold +
                      std::chrono::ceil<milliseconds>(nanoseconds(times.grace_ns + times.margin_ns));
   if (options.max_hold->count() == 0 || acquire.max_hold > milliseconds(base::kLongestMaxHoldMs)) {
-    throw UsageError("--max-hold must be above 0, and less than a year");
+    throw UsageError("--max-hold must be above 0, and less than " +
+                     format_duration(milliseconds(base::kLongestMaxHoldMs)));
   }
-  if (*options.max_hold < acquire.at_least)
-    throw UsageError("--max-hold can't be shorter than --at-least");
   return acquire;
 }
 
@@ -62,6 +67,9 @@ Variables lock_variables(const RunOptions& options, const Acquisition& acquisiti
                    {"HOLDFAST_DEADLINE", std::to_string(acquisition.deadline().unix_ms())}};
   if (const std::vector<uint32_t> numbers = acquisition.permit_numbers(); !numbers.empty()) {
     all.emplace_back(kPermitNumbers, format_numbers(numbers));
+  } else if (const char* outer = std::getenv(kPermitNumbers);
+             outer && options.acquire.capacity == 0) {
+    all.emplace_back(kPermitNumbers, outer);  // the surrounding run holds them for this job
   }
   const std::vector<uint64_t> tokens = acquisition.tokens();
   for (size_t i = 0; i < options.acquire.more_locks.size(); ++i) {
@@ -92,7 +100,7 @@ void require_numbers_if_named(const Context& context, const Acquisition& acquisi
 // deadline that passes while the cell can't be reached is no such loss.
 int release(Context& context, Acquisition& acquisition, int status) {
   try {
-    acquisition.release();
+    acquisition.release(context.cell_options().request_timeout);
   } catch (const Error& error) {
     if (exit_code_of(error) == kExitLost && Deadline::now() < acquisition.deadline()) {
       context.complain(
@@ -109,18 +117,11 @@ int release(Context& context, Acquisition& acquisition, int status) {
   return status;
 }
 
-std::optional<Reach> end_leftovers(const RunOptions& options) {
-  if (options.end_leftovers.empty()) return std::nullopt;
-  if (options.end_leftovers == "group") return Reach::group;
-  return options.end_leftovers == "all" ? Reach::all : Reach::none;
-}
-
-// Of any bytes, the fit ones: an owner's program is short UTF-8.
-std::string program_name(const Context& context, const RunOptions& options) {
+// Of any bytes, the fit ones: the cell takes short UTF-8 as an owner's program, or as a note.
+std::string short_text(const std::string& text) {
   constexpr size_t kMaxBytes = 200;
   // Escapes make it longer, and the cut may leave half a character.
-  return "lockctl " + options.verb + " " +
-         printable(printable(context.command[0]).substr(0, kMaxBytes));
+  return printable(printable(text).substr(0, kMaxBytes));
 }
 
 Outcome hold_and_run(Context& context, const RunOptions& options) {
@@ -129,10 +130,10 @@ Outcome hold_and_run(Context& context, const RunOptions& options) {
   wanted.lock_options();  // what doesn't go together is an error before anything is done
   Signals signals(context.inherited);
   ProcessTree tree;
-  Guard guard(context, options.acquire.lease_ttl(), &tree, times.grace_ns);
+  Guard guard(context, options.acquire.lease_ttl(), &tree, times.grace_ns, times.ride_out_ns != 0);
 
   CellOptions cell_options = context.cell_options();
-  cell_options.program = program_name(context, options);
+  cell_options.program = "lockctl " + options.verb + " " + short_text(context.command[0]);
   Variables variables = context.cell_variables();  // now: the wait may be long
   Cell cell = Cell::connect(cell_options);
   Acquisition acquisition(cell, wanted, &guard);
@@ -145,13 +146,15 @@ Outcome hold_and_run(Context& context, const RunOptions& options) {
                   std::to_string(acquisition.token()) + ", lease " + acquisition.lease());
 
   acquisition.rethrow();
+  acquisition.renew_often();
   if (wanted.capacity != 0) require_numbers_if_named(context, acquisition);
   std::ranges::copy(lock_variables(options, acquisition), std::back_inserter(variables));
   Supervisor supervisor(context, signals, acquisition, times, tree, guard,
                         JeopardyHook(context, options.on_jeopardy, variables),
-                        end_leftovers(options),
+                        options.end_leftovers,
                         options.signal_to == "group" ? SignalTo::group : SignalTo::command);
   Outcome outcome = supervisor.run(context.command, variables);
+  acquisition.set_end_note(short_text(outcome.note));
   if (!outcome.ended_early) outcome.status = release(context, acquisition, outcome.status);
   return outcome;
 }
@@ -169,11 +172,13 @@ int run_under_lock(Context& context, const RunOptions& options) {
 void add_run_options(CLI::App* app, RunOptions& options) {
   add_duration(app, "--kill-grace", options.kill_grace,
                "From SIGTERM to SIGKILL (a quarter of the TTL, at most 2s)");
+  add_duration(app, "--ride-out", options.ride_out,
+               "Pause CMD while its lock is uncertain, for at most so long, and don't end it");
   add_text_or_empty(app, "--on-jeopardy", options.on_jeopardy,
-                    "Run by /bin/sh when the renewal is overdue, safe again, or the lease lost")
+                    "Run by /bin/sh when the renewal is overdue, CMD paused, all safe, or lost")
       .type_name("CMD");
-  add_choice(app, "--end-leftovers", options.end_leftovers, {"group", "all", "none"},
-             "Which processes are ended when CMD has ended by itself (group)");
+  add_choice(app, "--end-leftovers", options.end_leftovers, {"group", "all", "none", "wait"},
+             "Which processes are ended when CMD has ended by itself; wait: as flock does");
   add_choice(app, "--signal-to", options.signal_to, {"group", "command"},
              "Who gets a SIGTERM, SIGINT or SIGQUIT that lockctl gets (group)");
 }
@@ -195,8 +200,11 @@ constexpr char kDetails[] =
     "CMD has a process group of its own. If the lease is lost or can't be renewed in time, CMD\n"
     "and all that it started get SIGTERM and, after --kill-grace, SIGKILL, before the lock can\n"
     "pass to another, and lockctl exits 76. They are ended too if a signal ends CMD, or if\n"
-    "lockctl is killed or stays stopped. When CMD ends by itself, the rest of its group is ended\n"
-    "and processes outside of the group go on; both are named, and --end-leftovers chooses.\n"
+    "lockctl is killed or stays stopped. With --ride-out they are stopped during an outage, and\n"
+    "go on with the same token if the cell has kept the lock; if not, they never run again.\n"
+    "When CMD ends by itself, readers of its pipes finish under the lock, the rest of its group\n"
+    "is ended, and other processes go on; all are named, and --end-leftovers chooses.\n"
+    "`lockctl history LOCK` tells how each command ended.\n"
     "\n"
     "Exit: CMD's status; 1 not acquired (-E); 69 cell unreachable; 76 lock lost; 126 CMD can't be\n"
     "run; 127 CMD not found.\n"
@@ -204,6 +212,7 @@ constexpr char kDetails[] =
     "Examples:\n"
     "  lockctl run billing/ledger -- ./close-the-month 2024\n"
     "  lockctl run -n -E 0 --at-least 5m --max-hold 2h cron/backup -- ./backup.sh\n"
+    "  lockctl run --ride-out 10m backup -- ./six-hour-backup\n"
     "  lockctl run -s -w 30s config -- cat /srv/config\n"
     "  lockctl run --capacity 3 builders -- make\n"
     "  lockctl run --capacity 4 gpus -- sh -c \\\n"

@@ -14,9 +14,9 @@ struct RunOptions {
   std::string verb = "run";
   AcquireOptions acquire;
   std::optional<std::chrono::milliseconds> kill_grace;
-  std::optional<std::chrono::milliseconds> at_least, max_hold;
+  std::optional<std::chrono::milliseconds> at_least, max_hold, ride_out;
   std::string on_jeopardy;          // for /bin/sh; empty: nothing
-  std::string end_leftovers;        // group, all or none; empty: the user has not chosen
+  std::string end_leftovers;        // group, all, none or wait; empty: the user has not chosen
   std::string signal_to = "group";  // or command
   uint64_t not_acquired = kExitNo;  // exit code
 };

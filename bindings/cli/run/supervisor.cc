@@ -17,10 +17,10 @@ namespace {
 
 // A `tee` behind CMD's output needs a moment to finish, and `setsid daemon &` to leave the group.
 constexpr int64_t kSettleNs = 100'000'000;
-constexpr int kLookMs = 10;       // between looks whether the tree is gone
-constexpr int kSlowLookMs = 200;  // the same, when KILL has not helped for a second
+constexpr int kLookMs = 10;  // between looks whether the tree is gone
+constexpr int kSlowLookMs =
+    200;  // the same, when KILL has not helped for a second, or leftovers work
 constexpr int kMaxGuardsLost = 3;
-constexpr char kLost[] = "leaseNotFound";  // as all tools call a lease that is over
 
 bool asks_to_end(int signal_number) {
   return signal_number == SIGHUP || signal_number == SIGINT || signal_number == SIGQUIT ||
@@ -34,6 +34,12 @@ bool ended_by_signal(int wait_status) {
   return asks_to_end(number) || number == SIGKILL;
 }
 
+std::string signal_text(int number) {
+  const char* name = sigabbrev_np(number);
+  return "signal " + std::to_string(number) +
+         (name != nullptr ? " (SIG" + std::string(name) + ")" : "");
+}
+
 // A surrounding `lockctl run` passes the terminal's Ctrl-C on with kill().
 bool is_lockctl(pid_t pid) {
   const auto other = read_process(pid);
@@ -45,12 +51,13 @@ bool is_lockctl(pid_t pid) {
 
 EndTimes Graces::times(base::Instant certain_until) const {
   const int64_t kill_at = certain_until.ns - margin_ns;
-  return {kill_at - grace_ns, kill_at};
+  const int64_t term_at = kill_at - grace_ns;
+  return {term_at, kill_at, ride_out_ns == 0 ? 0 : term_at + ride_out_ns};
 }
 
 Supervisor::Supervisor(Context& context, Signals& signals, Acquisition& acquisition, Graces graces,
                        ProcessTree& tree, Guard& guard, JeopardyHook hook,
-                       std::optional<Reach> end_leftovers, SignalTo stops_to)
+                       std::string end_leftovers, SignalTo stops_to)
     : context_(context),
       signals_(signals),
       acquisition_(acquisition),
@@ -59,9 +66,9 @@ Supervisor::Supervisor(Context& context, Signals& signals, Acquisition& acquisit
       guard_(guard),
       hook_(std::move(hook)),
       relay_(tree.group(), guard, stops_to),
-      timer_(timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK)) {
+      timer_(timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK)),
+      leftovers_(context, tree, std::move(end_leftovers)) {
   if (timer_.get() < 0) throw_system_error("timerfd_create");
-  leftovers_.wish = end_leftovers;
   // The hook is our child too, and its orphans will be. From then on only the mark tells them
   // from CMD's.
   hook_.before_run([this] {
@@ -74,7 +81,7 @@ Supervisor::Supervisor(Context& context, Signals& signals, Acquisition& acquisit
 }
 
 Supervisor::~Supervisor() {
-  tree_.kill(reach_);
+  kill_tree();
 }
 
 Outcome Supervisor::run(const std::vector<std::string>& command,
@@ -92,8 +99,13 @@ Outcome Supervisor::run(const std::vector<std::string>& command,
   if (const int error = child.exec_error(); error != 0) {
     context_.complain("invalidArgument", "cannot run " + command[0] + ": " + strerror(error));
     outcome_.status = error == ENOENT ? kExitNotFound : kExitCannotRun;
+    outcome_.note = "exit status " + std::to_string(outcome_.status) + ": " + strerror(error);
   }
-  if (!outcome_.ended_early) leftovers_.report(context_);
+  if (outcome_.ended_early) return outcome_;
+  leftovers_.report();
+  if (const std::string ended = leftovers_.ended_text(); !ended.empty()) {
+    outcome_.note += "; leftovers were ended: " + ended;
+  }
   return outcome_;
 }
 
@@ -102,16 +114,17 @@ void Supervisor::start(const Child& child) {
   const auto info = proc_is_usable() ? read_process(leader_) : std::nullopt;
   const uint64_t started = info ? info->started : 0;
   tree_.begin(leader_, started);
-  leftovers_.group = leader_;
   reach_ = Reach::all;
-  times_ = graces_.times(acquisition_.certain_until());
+  times_ = newest_times();
   guard_.set_times(guard_times());
   guard_.watch(leader_, started);
   if (terminal_.interactive() && terminal_.ours()) give_terminal();
 }
 
 void Supervisor::wait() {
-  const int64_t next_signal = terminated_ ? kill_at_ : times_.term_at;
+  const int64_t by_lease =
+      knows_of_pause_ ? std::max(times_.term_at, times_.ride_until) : times_.term_at;
+  const int64_t next_signal = terminated_ ? kill_at_ : by_lease;
   rpc::arm_timerfd(timer_.get(), {std::min(next_signal, relay_.next_step().value_or(INT64_MAX))});
   pollfd events[] = {{signals_.fd(), POLLIN, 0},
                      {acquisition_.fd(), POLLIN, 0},
@@ -120,7 +133,9 @@ void Supervisor::wait() {
   // Once KILL is due, the timer has nothing more to say.
   const int64_t since_kill = terminated_ ? rpc::boottime_now().ns - kill_at_ : -1;
   // Members that are not our children end without a SIGCHLD.
-  const int look_ms = since_kill > kSecondNs ? kSlowLookMs : kLookMs;
+  const bool takes_long =
+      terminated_ ? since_kill > kSecondNs : awaits_leftovers_ || knows_of_pause_;
+  const int look_ms = takes_long ? kSlowLookMs : kLookMs;
   poll(events, since_kill >= 0 ? 3 : 4, leader_ended_ || terminated_ ? look_ms : -1);
 }
 
@@ -130,27 +145,38 @@ void Supervisor::step() {
   const int64_t now = rpc::boottime_now().ns;
   relay_.step(now);
   watch_guard(now);  // it says so before it ends anybody: after a death, its word is there
-  if (terminated_ && now >= kill_at_) tree_.kill(reach_);
+  if (terminated_ && now >= kill_at_) kill_tree();
   if (leader_ended_) clear_up(now);
   if (!finished_) watch_lease(now);  // else a loss comes too late to matter
 }
 
 // -- CMD ------------------------------------------------------------------------------------------
 
+// The children come last: a SIGCONT may say that a surrounding run has stopped them.
 void Supervisor::take_signals() {
-  while (const auto number = signals_.next()) {
-    if (*number == SIGCHLD) {
-      reap();
-    } else if (*number == SIGCONT) {
-      resume();
-    } else {
-      forward(*number);
+  for (bool has_news = true; std::exchange(has_news, false);) {
+    while (const auto number = signals_.next()) {
+      if (*number == SIGCHLD) {
+        has_news = true;
+      } else if (*number == SIGCONT) {
+        on_continued();
+      } else {
+        forward(*number);
+      }
     }
+    if (has_news) reap();
   }
 }
 
 void Supervisor::forward(int number) {
+  if (guard_.is_paused() && on_signal_in_pause(number)) return;
   told_to_end_ = told_to_end_ || asks_to_end(number);
+  // The job's last processes are a part of its work, so that is no success any more.
+  if (awaits_leftovers_ && asks_to_end(number) && !leftovers_.is_cut_short()) {
+    leftovers_.cut_short();
+    if (outcome_.status == 0) outcome_.status = kExitSignalBase + number;
+    outcome_.note += "; " + signal_text(number) + " ended the wait for its leftovers";
+  }
   const bool is_ctrl_c =
       number == SIGINT && (signals_.came_from_kernel() || is_lockctl(signals_.sender()));
   if (is_ctrl_c) {
@@ -178,21 +204,26 @@ void Supervisor::on_ended(int wait_status) {
   terminal_.take_back(leader_);
   const int status =
       WIFEXITED(wait_status) ? WEXITSTATUS(wait_status) : kExitSignalBase + WTERMSIG(wait_status);
-  if (!outcome_.ended_early) outcome_.status = status;
+  if (!outcome_.ended_early) {
+    outcome_.status = status;
+    outcome_.note = WIFEXITED(wait_status) ? "exit status " + std::to_string(status)
+                                           : "killed by " + signal_text(WTERMSIG(wait_status));
+  }
   if (!outcome_.ended_early && status == kExitSignalBase + SIGINT) {
     outcome_.caller_missed_interrupt = witness_ && witness_->saw_interrupt();
     outcome_.interrupted =
         WIFSIGNALED(wait_status) && (got_ctrl_c_ || outcome_.caller_missed_interrupt);
   }
   witness_.reset();
-  leftovers_.cut_short = told_to_end_ || ended_by_signal(wait_status);
-  settled_at_ = rpc::boottime_now().ns + (leftovers_.cut_short ? 0 : kSettleNs);
+  if (told_to_end_ || ended_by_signal(wait_status)) return leftovers_.cut_short();
+  settled_at_ = rpc::boottime_now().ns + kSettleNs;
+  if (!has_only_the_guard()) leftovers_.find_readers();
 }
 
 // CMD stopped. On a terminal we stop too, so that the shell takes over; elsewhere nobody would
 // continue us, and the lease would be lost for a stop that may last a moment.
 void Supervisor::on_stopped(int number) {
-  if (!terminal_ || terminated_) return;
+  if (!terminal_ || terminated_ || guard_.is_paused()) return;
   const bool wants_terminal = number == SIGTTIN || number == SIGTTOU;
   if (wants_terminal && terminal_.ours()) {
     // It ran beside the other parts of a pipeline and now needs the terminal itself.
@@ -209,7 +240,15 @@ void Supervisor::on_stopped(int number) {
   resume();
 }
 
+// A surrounding run that has paused our tree leaves it to us (ProcessTree::resume()).
+void Supervisor::on_continued() {
+  if (signals_.was_queued() && !terminated_) guard_.set_paused(true);
+  resume();
+}
+
+// As `fg` asks. But only the lease ends a pause, and we may have been stopped for too long.
 void Supervisor::resume() {
+  if (guard_.is_paused() || rpc::boottime_now().ns >= times_.term_at) return;
   if (!leader_ended_ && terminal_.ours() && terminal_.interactive()) give_terminal();
   tree_.group().signal(SIGCONT);
 }
@@ -230,6 +269,10 @@ void Supervisor::set_reach(Reach reach) {
   guard_.set_reach(reach);
 }
 
+void Supervisor::kill_tree() {
+  guard_.is_paused() && reach_ != Reach::none ? tree_.kill_paused() : tree_.kill(reach_);
+}
+
 // The usual end, and it needs no look at every process: each member has a child of ours above it.
 bool Supervisor::has_only_the_guard() const {
   std::array<char, 64> buffer{};
@@ -240,6 +283,10 @@ bool Supervisor::has_only_the_guard() const {
 void Supervisor::clear_up(int64_t now) {
   if (has_only_the_guard()) {
     finished_ = true;
+    if (knows_of_pause_ && now >= times_.kill_at && outcome_.status == 0) {
+      end_early(kExitLost, kLost, "the paused command was continued, and finished without its lock",
+                now);
+    }
     return;
   }
   if (terminated_) {
@@ -249,8 +296,11 @@ void Supervisor::clear_up(int64_t now) {
     return;
   }
   if (now < settled_at_ || relay_.next_step()) return;
-  leftovers_.processes = tree_.running();
-  set_reach(leftovers_.reach());
+  // Ending a leftover lets it run, for its TERM.
+  if ((guard_.is_paused() || now >= times_.term_at) && !leftovers_.is_cut_short()) return;
+  awaits_leftovers_ = leftovers_.are_awaited(now, graces_.grace_ns);
+  if (awaits_leftovers_) return;
+  set_reach(leftovers_.take_stock());
   const ProcessTree::Census census = tree_.count(reach_);
   finished_ = census.running + census.untouchable == 0;
   if (!finished_) begin_ending(now, !relay_.all_had_term());
@@ -258,8 +308,13 @@ void Supervisor::clear_up(int64_t now) {
 
 void Supervisor::begin_ending(int64_t now, bool with_term) {
   terminated_ = true;
-  kill_at_ = std::min(now + graces_.grace_ns, times_.kill_at);
-  if (guard_.begin_ending(kill_at_) && with_term) tree_.terminate(reach_);
+  // TERM comes with a CONT. A tree that stands still without its lock must not run again.
+  if (now >= times_.kill_at) guard_.set_paused(true);
+  const bool is_paused = guard_.is_paused();
+  kill_at_ = is_paused ? now : std::min(now + graces_.grace_ns, times_.kill_at);
+  const bool is_first = guard_.begin_ending(kill_at_);
+  if (is_paused) return kill_tree();
+  if (is_first && with_term) tree_.terminate(reach_);
 }
 
 // -- the guard ------------------------------------------------------------------------------------
@@ -267,11 +322,12 @@ void Supervisor::begin_ending(int64_t now, bool with_term) {
 void Supervisor::watch_guard(int64_t now) {
   if (guard_.was_killed()) replace_guard(now);
   // It acted because we did not: we were stopped for too long.
-  if (guard_.has_begun_ending()) {
-    end_early(kExitLost, kLost,
-              "the lease was not renewed in time, since lockctl was stopped; the command was ended",
-              now);
-  }
+  if (!guard_.has_begun_ending()) return;
+  end_early(kExitLost, kLost,
+            knows_of_pause_ ? "the lease could not be renewed; the paused command was killed"
+                            : "the lease was not renewed in time, since lockctl was stopped; the "
+                              "command was ended",
+            now);
 }
 
 // Somebody killed it. If there can't be a new one, CMD is ended: it must not run where nothing
@@ -291,23 +347,39 @@ void Supervisor::replace_guard(int64_t now) {
 
 // The guard's TERM is the second line: late enough to leave the first word to us.
 EndTimes Supervisor::guard_times() const {
-  return {times_.term_at + graces_.margin_ns / 2, times_.kill_at};
+  const int64_t delay = graces_.margin_ns / 2;
+  return {times_.term_at + delay, times_.kill_at,
+          times_.ride_until == 0 ? 0 : times_.ride_until + delay};
 }
 
 // -- the lease ------------------------------------------------------------------------------------
 
+// No renewal moves the end by --max-hold, so there is nothing to ride out.
+EndTimes Supervisor::newest_times() const {
+  EndTimes times = graces_.times(acquisition_.certain_until());
+  if (acquisition_.ends_by_max_hold()) times.ride_until = 0;
+  return times;
+}
+
 void Supervisor::watch_lease(int64_t now) {
-  const EndTimes newest = graces_.times(acquisition_.certain_until());
+  const EndTimes newest = newest_times();
   if (newest.kill_at > times_.kill_at && !outcome_.ended_early) {
     times_ = newest;
     guard_.set_times(guard_times());
   }
   if (outcome_.ended_early) return;
-  hook_.look(acquisition_.in_jeopardy(), acquisition_.deadline());
+  if (!acquisition_.lost() && !terminated_ && ride_out(now)) return;
+  if (!knows_of_pause_) {
+    hook_.tell(
+        acquisition_.in_jeopardy() ? JeopardyHook::State::jeopardy : JeopardyHook::State::safe,
+        acquisition_.deadline());
+  }
   if (const auto why = acquisition_.lost()) {
     end_early(kExitLost, kLost, why->what() + std::string("; ending the command"), now);
   } else if (now >= times_.term_at && acquisition_.ends_by_max_hold()) {
     end_early(kExitLost, "timeout", "the lock was held for --max-hold; ending the command", now);
+  } else if (now >= times_.term_at && knows_of_pause_) {
+    end_early(kExitLost, kLost, "the lease could not be renewed; killing the paused command", now);
   } else if (now >= times_.term_at) {
     end_early(kExitLost, kLost,
               "the lease could not be renewed and is about to end; ending the command", now);
@@ -316,11 +388,13 @@ void Supervisor::watch_lease(int64_t now) {
 
 void Supervisor::end_early(int exit, const std::string& code, const std::string& why, int64_t now) {
   if (outcome_.ended_early) return;
-  outcome_ = {.status = exit, .ended_early = true};
+  outcome_ = {.status = exit,
+              .ended_early = true,
+              .note = "ended by lockctl: " + why.substr(0, why.rfind(';'))};
   set_reach(Reach::all);
   if (!terminated_) begin_ending(now);  // first: stderr may block
   context_.complain(code, why);
-  if (exit == kExitLost) hook_.lost(acquisition_.deadline());
+  if (exit == kExitLost) hook_.tell(JeopardyHook::State::lost, acquisition_.deadline());
 }
 
 }  // namespace holdfast::cli

@@ -1,11 +1,13 @@
 // Runs CMD under a lock that is held: passes signals on, shares the terminal, and ends CMD's
 // processes (process_tree.h) before the lock can be another's. They get TERM and, after the grace,
 // KILL:
-//  - CMD ended by itself: the rest of its process group, or what --end-leftovers says;
+//  - CMD ended by itself: the rest of its process group, or what --end-leftovers says, once the
+//    readers of its pipes have finished (leftovers.h);
 //  - a signal ended CMD: the whole tree;
 //  - the lease is lost, or its local deadline is near: the whole tree, with KILL before that
 //    deadline;
 //  - lockctl itself is stopped or killed: the guard ends the whole tree (guard.h).
+// With --ride-out a near deadline pauses the tree instead (supervisor_pause.cc).
 #pragma once
 
 #include <optional>
@@ -26,9 +28,12 @@
 
 namespace holdfast::cli {
 
+inline constexpr char kLost[] = "leaseNotFound";  // as all tools call a lease that is over
+
 struct Graces {
   int64_t grace_ns = 0;   // between TERM and KILL
   int64_t margin_ns = 0;  // between KILL and the lease's deadline: KILL takes a moment
+  int64_t ride_out_ns = 0;
 
   // When the tree has to get what, for a lease that is certain until then.
   EndTimes times(base::Instant certain_until) const;
@@ -38,6 +43,7 @@ struct Outcome {
   int status = 0;            // CMD's exit status, or why there is none (126, 127, 76, 73)
   bool ended_early = false;  // CMD was ended because the lock or the guard was lost
   bool interrupted = false;  // CMD died of Ctrl-C
+  std::string note = {};     // how CMD has ended, for the history
   // Ctrl-C ended CMD while CMD had the terminal, so lockctl's own process group has not got it.
   bool caller_missed_interrupt = false;
 };
@@ -46,7 +52,7 @@ class Supervisor {
  public:
   // `guard` was made with `tree`. `end_leftovers`: what the user chose, if anything.
   Supervisor(Context& context, Signals& signals, Acquisition& acquisition, Graces graces,
-             ProcessTree& tree, Guard& guard, JeopardyHook hook, std::optional<Reach> end_leftovers,
+             ProcessTree& tree, Guard& guard, JeopardyHook hook, std::string end_leftovers,
              SignalTo stops_to);
   // After an exception it kills the tree: the lock is about to be given back.
   ~Supervisor();
@@ -67,19 +73,27 @@ class Supervisor {
   void reap();
   void on_ended(int wait_status);
   void on_stopped(int signal_number);
+  void on_continued();
   void resume();
   void give_terminal();
 
   void set_reach(Reach reach);
   bool has_only_the_guard() const;
+  void kill_tree();
   void clear_up(int64_t now);
   void begin_ending(int64_t now, bool with_term = true);
 
   void watch_guard(int64_t now);
   void replace_guard(int64_t now);
   EndTimes guard_times() const;
+  EndTimes newest_times() const;
   void watch_lease(int64_t now);
   void end_early(int exit, const std::string& code, const std::string& why, int64_t now);
+
+  // supervisor_pause.cc
+  bool ride_out(int64_t now);
+  bool pause();
+  bool on_signal_in_pause(int signal_number);
 
   Context& context_;
   Signals& signals_;
@@ -103,11 +117,13 @@ class Supervisor {
   Leftovers leftovers_;
   int64_t settled_at_ = 0;     // CMD's leftovers may end by themselves until then
   Reach reach_ = Reach::none;  // none also before CMD starts, and when all is over
+  bool awaits_leftovers_ = false;
   bool finished_ = false;
 
-  EndTimes times_;           // by the lease; move with every renewal
-  bool terminated_ = false;  // the tree had its TERM, by us or by the guard: never twice
-  int64_t kill_at_ = 0;      // then it gets KILL; at most times_.kill_at
+  EndTimes times_;               // by the lease; move with every renewal
+  bool terminated_ = false;      // the tree had its TERM, by us or by the guard: never twice
+  bool knows_of_pause_ = false;  // the guard, or a surrounding run, may have paused the tree first
+  int64_t kill_at_ = 0;          // then it gets KILL; at most times_.kill_at
 };
 
 }  // namespace holdfast::cli

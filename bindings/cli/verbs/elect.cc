@@ -25,6 +25,7 @@ void print(Context& context, const RunOptions& options, const Acquisition& acqui
 
 // Without a command: until a signal, or the loss.
 int lead(Context& context, const RunOptions& options) {
+  if (options.ride_out) throw UsageError("--ride-out needs a command to pause: elect NAME -- CMD");
   options.acquire.lease_ttl();
   Signals signals(context.inherited);
   const auto guard = Guard::for_wait(context, options.acquire);
@@ -37,11 +38,12 @@ int lead(Context& context, const RunOptions& options) {
   }
   // From here on others act on our word, and may do so until the deadline that we print.
   if (guard) guard->stop();
+  acquisition.renew_often();
   print(context, options, acquisition);
   for (;;) {
     if (const auto ended = wait_or_signal(signals, acquisition.fd())) {
       pthread_sigmask(SIG_SETMASK, &context.inherited.mask, nullptr);
-      acquisition.release();
+      acquisition.release(context.cell_options().request_timeout);
       cell.close();
       die_by(*ended);
     }

@@ -1,5 +1,6 @@
 #include "bindings/cli/wait/acquisition.h"
 
+#include <future>
 #include <mutex>
 
 #include "bindings/cli/guard/guard.h"
@@ -8,7 +9,16 @@
 
 namespace holdfast::cli {
 
-struct Acquisition::State {
+namespace {
+
+// A job ends a grace before its deadline: with the defaults, 7.55 s after the last renewal. So it
+// outlasts 7 s in which the cell takes none.
+constexpr int kRenewalsPerTtl = 20;
+constexpr milliseconds kShortestInterval{100};
+
+}  // namespace
+
+struct Acquisition::State : std::enable_shared_from_this<State> {
   mutable std::mutex mutex;
   Bell bell;
   AcquireOptions options;
@@ -21,6 +31,8 @@ struct Acquisition::State {
   Deadline deadline;            // only ever grows
   base::Instant certain_until;  // the same
   base::Instant max_hold_ends = base::kNever;
+  base::Instant confirmed_until;
+  bool is_confirming = false;
   bool in_jeopardy = false;
   bool abandoned = false;  // nobody wants the session any more
 
@@ -53,6 +65,32 @@ struct Acquisition::State {
     bell.ring();
   }
 
+  // The steps of confirm() behind its renewal, which is certain `until` then: one for each lock.
+  void verify_from(size_t index, Cell cell, base::Instant until) {
+    std::unique_lock guard(mutex);
+    if (index >= grants.size()) {
+      guard.unlock();
+      return end_confirming(until, nullptr);
+    }
+    const std::string name = grants[index].lock();
+    const uint64_t token = grants[index].token();
+    guard.unlock();
+    cell.verify_async(
+        name, token,
+        [=, self = shared_from_this()](std::optional<bool> is_held, const Error* failure) {
+          if (is_held == true) return self->verify_from(index + 1, cell, until);
+          const Error gone(Code::lock_lost, "'" + name + "' was taken away by force");
+          self->end_confirming({}, failure != nullptr ? failure : &gone);
+        });
+  }
+  void end_confirming(base::Instant until, const Error* failure) {
+    if (failure != nullptr && !is_outage(*failure)) note_loss(*failure);
+    const std::scoped_lock guard(mutex);
+    confirmed_until = std::max(confirmed_until, until);
+    is_confirming = false;
+    bell.ring();
+  }
+
   // Call it with the mutex held.
   void move_end(Deadline renewed) {
     deadline = std::max(deadline, renewed);
@@ -75,8 +113,9 @@ bool Acquisition::can_begin_again() const {
   const std::scoped_lock guard(state_->mutex);
   const std::optional<Error>& why = state_->error ? state_->error : state_->lost;
   const base::Instant now = rpc::boottime_now();
-  if (!why || !state_->grants.empty() || now >= wait_ends_) return false;
-  if (!state_->session) return is_repeated_ && is_outage(*why);
+  if (!why || now >= wait_ends_) return false;
+  // Without -w the first attempt decides: the endpoints may be wrong.
+  if (!state_->session) return (is_repeated_ || state_->options.wait) && is_outage(*why);
   // A lease that is lost before its deadline was closed by somebody, to end this wait.
   return exit_code_of(*why) == kExitLost && now >= state_->certain_until;
 }
@@ -96,6 +135,7 @@ void Acquisition::begin(const AcquireOptions& options, Guard* guard_process) {
   session_options.ttl = options.lease_ttl();
   session_options.reason = options.reason;
   session_options.hold_at_least = options.at_least;
+  session_options.ride_out = options.ride_out;
   session_options.on_renewed = [state](Deadline renewed) { state->note_renewal(renewed); };
   session_options.on_jeopardy = [state](std::chrono::nanoseconds) { state->note_jeopardy(); };
   session_options.on_lost = [state](const Error& why) { state->note_loss(why); };
@@ -170,10 +210,13 @@ bool Acquisition::acquired() const {
   return !state_->grants.empty();
 }
 
-void Acquisition::rethrow() const {
+std::optional<Error> Acquisition::failure() const {
   const std::scoped_lock guard(state_->mutex);
-  if (state_->error) throw Error(*state_->error);
-  if (state_->lost) throw Error(*state_->lost);
+  return state_->error ? state_->error : state_->lost;
+}
+
+void Acquisition::rethrow() const {
+  if (const auto why = failure()) throw Error(*why);
 }
 
 std::optional<Error> Acquisition::lost() const {
@@ -219,7 +262,40 @@ std::string Acquisition::lease() const {
   return state_->session ? state_->session->lease() : "";
 }
 
-void Acquisition::release() {
+bool Acquisition::is_stale() const {
+  const std::scoped_lock guard(state_->mutex);
+  const auto ttl = base::Duration::from_ms(state_->options.lease_ttl().count());
+  return state_->certain_until - rpc::boottime_now() < ttl * 3 / 5;
+}
+
+void Acquisition::confirm() {
+  {
+    const std::scoped_lock guard(state_->mutex);
+    if (std::exchange(state_->is_confirming, true)) return;
+  }
+  session().renew_async([state = state_, cell = cell_](const Error* failure) {
+    if (failure != nullptr) return state->end_confirming({}, failure);
+    std::unique_lock guard(state->mutex);
+    const base::Instant until = state->certain_until;
+    guard.unlock();
+    state->verify_from(0, cell, until);
+  });
+}
+
+base::Instant Acquisition::confirmed_until() const {
+  const std::scoped_lock guard(state_->mutex);
+  return std::min(state_->confirmed_until, state_->max_hold_ends);
+}
+
+void Acquisition::renew_often() {
+  session().renew_every(std::max(state_->options.lease_ttl() / kRenewalsPerTtl, kShortestInterval));
+}
+
+void Acquisition::set_end_note(const std::string& note) {
+  session().set_end_note(note);
+}
+
+void Acquisition::release(milliseconds patience) {
   if (state_->options.at_least.count() != 0) return close_and_keep();
   // Not under the mutex: release() waits for the cell's thread, which may be about to leave word.
   std::vector<Grant> grants;
@@ -227,7 +303,19 @@ void Acquisition::release() {
     const std::scoped_lock guard(state_->mutex);
     grants.swap(state_->grants);
   }
-  for (Grant& grant : grants) grant.release();
+  for (Grant& grant : grants) {
+    // In a session that rides out, the release would wait for the end of an outage.
+    const auto released = std::make_shared<std::promise<std::optional<Error>>>();
+    auto answer = released->get_future();
+    grant.release_async([released](const Error* error) {
+      released->set_value(error != nullptr ? std::optional(*error) : std::nullopt);
+    });
+    const bool rides_out = state_->options.ride_out.count() != 0;
+    if (rides_out && answer.wait_for(patience) == std::future_status::timeout) {
+      throw Error(Code::unavailable, "no leader answered in time");
+    }
+    if (const auto error = answer.get()) throw Error(*error);
+  }
 }
 
 void Acquisition::close_and_keep() {

@@ -30,6 +30,7 @@ class Acquisition {
   bool can_begin_again() const;
   // Asks again under a new lease, for the time that is left. fd() changes.
   void begin_again();
+  base::Instant wait_ends() const { return wait_ends_; }
 
   // Readable when something below has changed.
   int fd() const;
@@ -37,7 +38,8 @@ class Acquisition {
 
   bool answered() const;  // acquired, or surely not, or failed
   bool acquired() const;
-  // Throws what went wrong, if anything did: the acquire, or the lease since.
+  // What went wrong, if anything did: the acquire, or the lease since.
+  std::optional<Error> failure() const;
   void rethrow() const;
   std::optional<Error> lost() const;    // the lease or the lock is not certainly ours any more
   bool in_jeopardy() const;             // the renewal is overdue
@@ -49,9 +51,20 @@ class Acquisition {
   std::vector<uint32_t> permit_numbers() const;  // of a semaphore
   std::string lease() const;                     // empty until it is open
 
+  // The last renewal is older than those of a client that runs and reaches its cell.
+  bool is_stale() const;
+  // Renews, and asks whether the locks are still held. Nothing happens while that is under way. A
+  // yes moves confirmed_until(), a no is a loss, and after an outage the caller asks again.
+  void confirm();
+  base::Instant confirmed_until() const;  // as certain_until()
+  // For as long as the locks are held: it lets them outlast a longer silence of the cell.
+  void renew_often();
+
+  // How the work has ended, for the history.
+  void set_end_note(const std::string& note);
   // Gives the locks back, or with `at_least` leaves them to the cell. Throws what Grant::release()
-  // throws.
-  void release();
+  // throws; `unavailable` if that would wait for longer than `patience`.
+  void release(std::chrono::milliseconds patience);
   // Leaves lock and lease to whoever has their names.
   OpenedLease detach();
 

@@ -2,20 +2,44 @@
 
 #include <poll.h>
 
+#include <algorithm>
+#include <climits>
+
 #include "bindings/cli/process/terminal.h"
 #include "bindings/cli/wait/wait_notice.h"
+#include "rpc/loop/boottime.h"
 
 namespace holdfast::cli {
 
-std::optional<int> wait_or_signal(Signals& signals, int fd) {
+namespace {
+
+// Between two attempts to reach a cell. An attempt may fail at once, as when two cells answer.
+constexpr base::Duration kPauseBeforeRetry = base::Duration::from_ms(100);
+
+// A lockctl that was stopped finds a grant with little time left. It renews before it acts on it.
+bool is_decided(Acquisition& acquisition) {
+  if (acquisition.lost()) return true;
+  if (!acquisition.acquired()) return acquisition.answered();
+  if (!acquisition.is_stale() || acquisition.confirmed_until() > rpc::boottime_now()) return true;
+  acquisition.confirm();
+  return false;
+}
+
+}  // namespace
+
+std::optional<int> wait_or_signal(Signals& signals, int fd, base::Instant until) {
   for (;;) {
     pollfd events[] = {{fd, POLLIN, 0}, {signals.fd(), POLLIN, 0}};
-    poll(events, 2, -1);
+    const int64_t left_ms =
+        until == base::kNever
+            ? -1
+            : std::clamp<int64_t>((until - rpc::boottime_now()).ms_ceil(), 0, INT_MAX);
+    poll(events, 2, static_cast<int>(left_ms));
     while (const auto signal_number = signals.next()) {
       if (Signals::ends(*signal_number)) return signal_number;
       if (*signal_number == SIGTSTP) signals.stop_self(false);
     }
-    if ((events[0].revents & POLLIN) != 0) return std::nullopt;
+    if ((events[0].revents & POLLIN) != 0 || left_ms == 0) return std::nullopt;
   }
 }
 
@@ -28,22 +52,35 @@ void wait_for_lock(Context& context, Signals& signals, Cell& cell, const Acquire
     const bool is_hangup = signals.came_from_kernel() || terminal.is_hangup(signals.sender());
     return number == SIGUSR1 || number == SIGUSR2 || (number == SIGHUP && !is_hangup);
   };
+  const auto wait = [&](int fd, base::Instant until) {
+    const auto interrupted = wait_or_signal(signals, fd, until);
+    if (!interrupted || (options.election && is_reload(*interrupted))) return;
+    context.verbose("interrupted: leaving the queue");
+    // The cell may be out of reach and closing take its time; a second signal doesn't wait for it.
+    pthread_sigmask(SIG_SETMASK, &context.inherited.mask, nullptr);
+    cell.close();
+    throw Interrupted{*interrupted};
+  };
   std::optional<WaitNotice> notice;
+  std::optional<Error> outage;  // why the last attempt got no lease
   for (;;) {
     if (!notice) notice.emplace(context, cell, options, [&] { return acquisition.lease(); });
-    if (const auto interrupted = wait_or_signal(signals, acquisition.fd())) {
-      if (options.election && is_reload(*interrupted)) continue;
-      context.verbose("interrupted: leaving the queue");
-      // The cell may be out of reach and closing take its time; a second signal doesn't wait for
-      // it.
-      pthread_sigmask(SIG_SETMASK, &context.inherited.mask, nullptr);
-      cell.close();
-      throw Interrupted{*interrupted};
-    }
+    const auto is_still_away = [&] { return outage && acquisition.lease().empty(); };
+    wait(acquisition.fd(), is_still_away() ? acquisition.wait_ends() : base::kNever);
     acquisition.clear_fd();
-    if (!acquisition.answered() && !acquisition.lost()) continue;
+    if (!is_decided(acquisition)) {
+      if (is_still_away() && rpc::boottime_now() >= acquisition.wait_ends()) throw Error(*outage);
+      continue;
+    }
     if (!acquisition.can_begin_again()) return acquisition.rethrow();
-    if (!acquisition.lease().empty()) {
+    if (acquisition.lease().empty()) {
+      if (!outage && !context.globals.quiet &&
+          (context.globals.verbose || isatty(STDERR_FILENO) != 0)) {
+        note(context, "the cell can't be reached; waiting for it");
+      }
+      outage = acquisition.failure();
+      wait(-1, rpc::boottime_now() + kPauseBeforeRetry);
+    } else {
       note_unless_quiet(context, "the lease ran out during the wait; queueing again at the end");
     }
     notice.reset();  // its thread reads the lease

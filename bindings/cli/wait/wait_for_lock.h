@@ -10,7 +10,7 @@
 namespace holdfast::cli {
 
 // Returns when `fd` is readable; or with a signal that is to end this process.
-std::optional<int> wait_or_signal(Signals& signals, int fd);
+std::optional<int> wait_or_signal(Signals& signals, int fd, base::Instant until = base::kNever);
 
 // Returns when it is acquired, or surely not. Throws what went wrong. A signal that ends programs
 // closes the cell, so that nothing stays locked or queued, and is thrown as Interrupted.

@@ -1,0 +1,40 @@
+// Anchors: idle children of the guard, one in each process group of a paused tree.
+//
+// When a process group with stopped members loses its last parent in the session, the kernel sends
+// it SIGHUP and SIGCONT. lockctl is that parent, so its death would let the job run without its
+// lock. An anchor's parent is the guard, which stays.
+//
+// Only the guard process uses this, so it is async-signal-safe.
+#pragma once
+
+#include <sys/types.h>
+
+#include <array>
+#include <cstddef>
+
+namespace holdfast::cli {
+
+class Anchors {
+ public:
+  Anchors() = default;
+  ~Anchors() { remove_all(); }
+  Anchors(const Anchors&) = delete;
+  Anchors& operator=(const Anchors&) = delete;
+
+  // Does nothing if the group has its anchor, or is of another session.
+  void add(pid_t group);
+  // Forgets the anchors that were killed with their groups.
+  void reap();
+  void remove_all();
+
+ private:
+  static constexpr size_t kMaxGroups = 64;
+  struct Anchor {
+    pid_t group = 0;
+    pid_t pid = 0;  // 0: it has ended
+  };
+  std::array<Anchor, kMaxGroups> anchors_{};
+  size_t count_ = 0;
+};
+
+}  // namespace holdfast::cli

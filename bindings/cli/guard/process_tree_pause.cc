@@ -1,0 +1,106 @@
+// ProcessTree: stopping the members, and continuing or killing them afterwards.
+//
+// The order matters each time. A parent must not see that its child stops: a shell with job control
+// would go on to its next command. And a parent must not die before its child: the kernel continues
+// a process group that loses its last parent in the session.
+#include <poll.h>
+#include <signal.h>
+
+#include <algorithm>
+#include <ranges>
+
+#include "bindings/cli/guard/process_tree.h"
+
+namespace holdfast::cli {
+namespace {
+
+constexpr int kMaxPauseLooks = 8;
+constexpr int kParentPatienceMs = 20;  // for all parents together
+
+bool has_come_to_rest(const ProcessInfo& process) {
+  const auto now = read_process(process.pid);
+  return !now || !now->same_process(process) || now->stopped || !now->running;
+}
+
+}  // namespace
+
+void ProcessTree::look_closely() {
+  look();
+  look_for_marks();
+  find_nested_runs();
+  by_age_.clear();
+  for (const Process& process : processes_) {
+    const bool is_ours = process.role == Role::member || process.is_nested_guard;
+    if (is_ours && process.info.running) by_age_.push_back(&process);
+  }
+  std::ranges::sort(by_age_, [](const Process* one, const Process* other) {
+    return one->info.is_older_than(other->info);
+  });
+}
+
+// The guards of nested runs stop too. They would continue their commands, for a last TERM.
+bool ProcessTree::pause() {
+  group_.signal(SIGSTOP);
+  bool stops_all = true;
+  int patience_ms = kParentPatienceMs;
+  // A member may fork just before its signal, so the looks go on until one finds no new process.
+  bool has_news = true;
+  for (int looks = 0; has_news && looks < kMaxPauseLooks; ++looks) {
+    look_closely();
+    has_news = false;
+    stood_still_ = started_ != 0;
+    for (const Process* process : by_age_) {
+      const ProcessInfo& info = process->info;
+      if (info.stopped) continue;
+      stood_still_ = false;
+      has_news |= looks == 0 || find(earlier_, info.pid) == nullptr;
+      const Process* parent = find(processes_, info.parent);
+      if (parent != nullptr && parent->role == Role::member && parent->info.group != info.group) {
+        for (; patience_ms > 0 && !has_come_to_rest(parent->info); --patience_ms)
+          poll(nullptr, 0, 1);
+      }
+      stops_all &= send_signal(info, SIGSTOP);
+    }
+  }
+  return stops_all;
+}
+
+bool ProcessTree::stands_still() const {
+  return stood_still_ && std::ranges::all_of(processes_, [](const Process& process) {
+           return process.role != Role::member || has_come_to_rest(process.info);
+         });
+}
+
+void ProcessTree::resume() {
+  look_closely();
+  for (const Process* process : by_age_ | std::views::reverse) {
+    if (process->is_below_run) continue;
+    if (process->is_nested_run) {
+      sigqueue(process->info.pid, SIGCONT, {});  // tells it that its tree is left to it
+    } else {
+      send_signal(process->info, SIGCONT);
+    }
+  }
+  group_.signal(SIGCONT);
+  // A daemon may outlive the nested run that started it.
+  for (Process& process : processes_) process.is_below_run = false;
+}
+
+void ProcessTree::kill_paused() {
+  pause();
+  for (const Process* process : by_age_ | std::views::reverse) {
+    const bool is_outside = process->role == Role::member && process->info.group != group_.id();
+    if (is_outside) send_signal(process->info, SIGKILL);
+  }
+  group_.signal(SIGKILL);
+  wake_nested_guards();
+}
+
+// Each has a lease to close.
+void ProcessTree::wake_nested_guards() {
+  for (const Process& process : processes_) {
+    if (process.is_nested_guard) send_signal(process.info, SIGCONT);
+  }
+}
+
+}  // namespace holdfast::cli

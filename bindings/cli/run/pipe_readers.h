@@ -1,0 +1,28 @@
+// The leftovers that still work on the job's output, as in `dump | tee >(xz >f)` or behind
+// `exec > >(mail ...)`. They end by themselves when they have read it all.
+//
+// A reader is in CMD's session, and has a pipe of the job's own as its standard input. What it has
+// started counts too. But the pipe must come to an end. So its other writers may only be readers,
+// or younger processes of CMD's group, which are ended: `tail -f log | grep x &` has no reader.
+#pragma once
+
+#include <sys/types.h>
+
+#include <vector>
+
+#include "bindings/cli/process/proc_files.h"
+
+namespace holdfast::cli {
+
+class PipeReaders {
+ public:
+  // The readers among the running members of the tree, the oldest first. `group` is CMD's.
+  std::vector<ProcessInfo> find(std::vector<ProcessInfo> members, pid_t group);
+
+ private:
+  std::vector<ProcessInfo> known_;  // a reader may close its input before it has finished
+};
+
+bool contains(const std::vector<ProcessInfo>& processes, const ProcessInfo& process);
+
+}  // namespace holdfast::cli

@@ -1,0 +1,65 @@
+// Supervisor: --ride-out. The tree stands still while its lock is uncertain, and goes on only when
+// the cell has confirmed the lease and every lock. It is killed without running again otherwise.
+#include <signal.h>
+
+#include "bindings/cli/run/supervisor.h"
+#include "bindings/cli/text/text.h"
+#include "rpc/loop/boottime.h"
+
+namespace holdfast::cli {
+
+// True: the tree is paused, and stays so for now. False: it runs, or is to be ended.
+bool Supervisor::ride_out(int64_t now) {
+  const bool is_uncertain = now >= times_.term_at;
+  if (is_uncertain && now >= times_.ride_until) return false;
+  if (is_uncertain && !guard_.is_paused() && !pause()) return false;
+  if (!guard_.is_paused()) return false;
+  if (!std::exchange(knows_of_pause_, true)) {
+    terminal_.take_back(leader_);  // so that Ctrl-C reaches us
+    if (is_uncertain) {
+      hook_.tell(JeopardyHook::State::suspended, acquisition_.deadline());
+      const auto most = std::chrono::nanoseconds(graces_.ride_out_ns);
+      note_unless_quiet(context_,
+                        "the lease could not be renewed; the command is paused for up to " +
+                            format_duration(std::chrono::duration_cast<milliseconds>(most)));
+    }
+  }
+  // The clock anew: stderr may have blocked.
+  if (rpc::boottime_now().ns >= graces_.times(acquisition_.confirmed_until()).term_at) {
+    if (!is_uncertain) acquisition_.confirm();
+    return true;
+  }
+  knows_of_pause_ = false;
+  guard_.set_paused(false);
+  if (!leader_ended_ && terminal_.ours() && terminal_.interactive()) give_terminal();
+  tree_.resume();
+  note_unless_quiet(context_, "the lock is still held; the command goes on");
+  return false;
+}
+
+// False: a process of the tree can't be stopped. Then TERM is the only way, as sudo passes it on.
+bool Supervisor::pause() {
+  guard_.set_paused(true);
+  if (tree_.pause()) return true;
+  guard_.set_paused(false);
+  note(context_, "the command can't be paused: it has processes of another user");
+  return false;
+}
+
+// True: the signal is dealt with. The command can't act on a request to end without running.
+bool Supervisor::on_signal_in_pause(int number) {
+  if (number == SIGTSTP) {
+    signals_.stop_self(true);
+    return true;
+  }
+  const bool is_hangup =
+      number == SIGHUP && (signals_.came_from_kernel() || terminal_.is_hangup(signals_.sender()));
+  if (number != SIGTERM && number != SIGINT && number != SIGQUIT && !is_hangup) return false;
+  end_early(kExitLost, kLost,
+            "lockctl was told to end while the lease was uncertain; killing the paused command",
+            rpc::boottime_now().ns);
+  outcome_.interrupted = number == SIGINT && signals_.came_from_kernel();
+  return true;
+}
+
+}  // namespace holdfast::cli
