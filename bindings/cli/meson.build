@@ -4,7 +4,7 @@ lockctl_deps = [rpc_dep, holdfast_dep, locks_dep, store_dep, cli11_dep, threads_
   version_dep]
 # The files that include CLI11 come first, so that it is compiled once.
 lockctl_sources = files('completion.cc', 'globals.cc', 'help.cc', 'main.cc', 'usage.cc', 'verb.cc',
-  'exit_codes.cc')
+  'exit_codes.cc', 'not_acquired.cc')
 subdir('backup')
 subdir('console')
 subdir('guard')

@@ -7,6 +7,7 @@
 #include <limits>
 
 #include "bindings/cli/exit_codes.h"
+#include "bindings/cli/not_acquired.h"
 #include "bindings/cli/text/json.h"
 #include "bindings/cli/text/names.h"
 #include "bindings/cli/text/text.h"
@@ -106,10 +107,10 @@ void Context::complain(const Error& error) const {
                : say(printable(error.what()));
 }
 
-void Context::say_not_acquired(const AcquireOptions& options) const {
+void Context::say_not_acquired(Cell& cell, const AcquireOptions& options) const {
   if (globals.quiet) return;
   const bool waited = options.timeout().value_or(std::chrono::milliseconds(0)).count() > 0;
-  complain(waited ? "timeout" : "wouldBlock", "not acquired: " + shown_name(options.lock));
+  complain(waited ? "timeout" : "wouldBlock", not_acquired_text(cell, options, globals.timeout));
 }
 
 void note(const Context& context, const std::string& message) {

@@ -42,8 +42,8 @@ struct Context {
   // On stderr, as text or JSON.
   void complain(const std::string& code, const std::string& message) const;
   void complain(const Error& error) const;
-  // That the lock is somebody else's, unless -q.
-  void say_not_acquired(const AcquireOptions& options) const;
+  // That the lock was not acquired, and who is in the way; nothing with -q.
+  void say_not_acquired(Cell& cell, const AcquireOptions& options) const;
 };
 
 // A line on stderr that is no error: "lockctl: ...", or with -o json {"note":{"message":"..."}}.

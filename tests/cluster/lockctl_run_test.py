@@ -314,7 +314,7 @@ def test_not_acquired(shell, taken):
                           (["-w", "50ms"], "timeout"), (["--wait", "0"], "wouldBlock")):
         done = shell.run(run[0], *options, *run[1:])
         assert (done.returncode, done.stdout) == (NO, "")
-        assert done.stderr == "lockctl: not acquired: taken\n"
+        assert done.stderr.startswith("lockctl: not acquired: taken: ")
         for status in (0, 7, 255):
             done = shell.run(run[0], "-q", *options, "-E", status, *run[1:])
             assert (done.returncode, done.stdout, done.stderr) == (status, "", "")

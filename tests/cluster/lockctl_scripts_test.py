@@ -75,7 +75,7 @@ def test_an_empty_reason_leaves_the_second_lock_in_place(shell):
     shell.object("acquire", "empty/database", "--ttl", "5m")
     done = shell.run("run", "-n", "--reason=", "--with=empty/database", "empty/deploy",
                      "--", "true")
-    assert (done.returncode, done.stderr) == (1, "lockctl: not acquired: empty/deploy\n")
+    assert done.returncode == 1 and "not acquired: empty/database: " in done.stderr
 
 
 @pytest.mark.parametrize("value", ["", "{}", "%%", "++", "[a,b]", "--a=", "--a=[b", "--a=-b",
@@ -186,7 +186,7 @@ def test_no_example_works_while_its_lock_is_taken(shell, examples, start_example
         if process.poll() is None:
             os.killpg(process.pid, signal.SIGTERM)
         else:
-            assert "not acquired" in process.stderr.read(), script
+            assert ("not acquired" in process.stderr.read()) != (" -q " in script), script
         shell.wait_waiters(lock, 0)
         holder.communicate(timeout=30)
         assert not (tmp_path / "worked").exists(), script

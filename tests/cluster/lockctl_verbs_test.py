@@ -1,12 +1,16 @@
 """Every verb of lockctl but run: what it does, prints and exits with, as a table and as JSON."""
 
+import contextlib
 import json
 import re
+import signal
+import socket
 import time
 
 import pytest
 
 from cell import Cell, wait_for
+from proxy import Proxy
 from shell import Shell, error_of
 
 DONE, NO, LOST = 0, 1, 76
@@ -86,7 +90,8 @@ def test_acquire_gives_up_as_told(shell, lease):
                        "wouldBlock"), (["-w", "50ms"], "timeout"), (["--wait", "0.05"], "timeout")):
         done = shell.run("acquire", "a/taken", *args)
         assert (done.returncode, done.stdout) == (NO, "")
-        assert done.stderr == "lockctl: not acquired: a/taken\n"
+        assert re.fullmatch(f'lockctl: not acquired: a/taken: .*{lease}. holds "a/taken" .*\n',
+                            done.stderr)
         quiet = shell.run("acquire", "a/taken", "-q", *args)
         assert (quiet.returncode, quiet.stdout, quiet.stderr) == (NO, "", "")
         done = shell.run("acquire", "-o", "json", "a/taken", "--reason", "in vain", "--ttl", "5m",
@@ -96,6 +101,87 @@ def test_acquire_gives_up_as_told(shell, lease):
     # What a refused acquire had opened is closed again.
     wait_for(lambda: all(one["owner"]["reason"] != "in vain"
                          for one in shell.objects("lease", "ls")), "its lease is closed")
+
+
+def refusal(shell, verb, *args):
+    """The one line behind "not acquired: "."""
+    done = shell.run(verb, "-n", *args, *(["--", "true"] if verb == "run" else []))
+    assert done.returncode == NO, done.stderr
+    return re.fullmatch("lockctl: not acquired: (.*)\n", done.stderr)[1]
+
+
+def test_each_verb_that_was_refused_names_the_holder_or_the_drain(shell, lease):
+    shell.object("acquire", "n/held", "--lease", lease, "--reason", "two\nlines")
+    shell.start("elect", "n/led", "--reason", "two\nlines", "--", "sleep", "60")
+    shell.wait_held("n/led")
+    shell.run("drain", "n/drained/", "--reason", "new disks")
+    drained = shell.run("why", "n/drained/x").stdout.strip()
+    for verb, *options in ["run"], ["acquire"], ["acquire", "--lease", lease], ["elect"]:
+        assert refusal(shell, verb, *options, "n/drained/x") == f"n/drained/x: {drained}"
+    for verb, lock in ("run", "n/held"), ("acquire", "n/held"), ("elect", "n/led"):
+        assert re.match(f'{lock}: .* holds "{lock}" .*: "two.lines"', refusal(shell, verb, lock))
+    error = error_of(shell.run("-o", "json", "acquire", "-w", "50ms", "n/held"))
+    assert set(error) == {"code", "message"} and lease in error["message"]
+    shell.run("drain", "--end", "n/drained/")
+
+
+def test_a_refusal_names_only_what_is_in_the_way_of_this_request(shell, lease):
+    shell.object("acquire", "n/read", "-s", "--lease", lease)
+    shell.object("acquire", "n/written", "--lease", lease)
+    locks = ["n/free", "-L", "n/read", "-L", "n/written"]
+    assert refusal(shell, "run", *locks).startswith("n/read, n/written: ")
+    said = refusal(shell, "run", "-s", *locks)
+    assert said.startswith("n/written: ") and "n/read" not in said and "n/free" not in said
+    # A reader is kept out by the writer that waits, and a writer by the reader that holds.
+    writer = shell.start("run", "n/read", "--", "true")
+    shell.wait_waiters("n/read")
+    assert re.findall("holds|waits", refusal(shell, "run", "-s", "n/read")) == ["waits"]
+    assert re.findall("holds|waits", refusal(shell, "run", "n/read")) == ["holds"]
+    writer.terminate()
+
+
+def test_a_refusal_names_a_few_holders_of_a_semaphore_if_it_is_full(shell, lease):
+    for _ in range(5):
+        shell.object("acquire", "n/pool", "--capacity", 6, "--lease", lease)
+    said = refusal(shell, "acquire", "n/pool", "--capacity", 6, "--permits", 2)
+    assert said.count("holds") == 3 and "and more" in said
+    shell.run("drain", "n/pool", "--reason", "new disks")
+    assert "holds" not in refusal(shell, "acquire", "n/pool", "--capacity", 6)
+    shell.run("semaphore", "set", "n/pool", "--capacity", 5, "--reason", "one is broken")
+    shell.run("drain", "--end", "n/pool")
+    assert "holds" in refusal(shell, "acquire", "n/pool", "--capacity", 6)
+
+
+class BeforeSecondRequest(Proxy):
+    """Calls `act` before it forwards the second request that names the lock."""
+
+    def __init__(self, target, lock, act):
+        super().__init__(target)
+        self._lock, self._act, self._requests = lock.encode(), act, 0
+
+    def _forward(self, source, to):
+        if source.fileno() >= 0 and source not in self._far:
+            with contextlib.suppress(OSError):
+                self._requests += self._lock in source.recv(65536, socket.MSG_PEEK)
+            if self._requests == 2:
+                self._requests += 1
+                self._act()
+        super()._forward(source, to)
+
+
+def test_a_refusal_blames_nobody_if_the_cell_goes_silent_or_the_lock_is_free_again():
+    with Cell(nodes=1) as one, Shell(one.endpoints) as shell:
+        one.wait_leader()
+        holder = shell.words("acquire", "n/brief", "--ttl", "1m")["lease"]
+        own = shell.words("lease", "open", "--ttl", "1m")["lease"]
+        for act, said in [(lambda: one.nodes[1].process.send_signal(signal.SIGSTOP), "n/brief"),
+                          (lambda: shell.run("lease", "close", holder),
+                           "n/brief: nothing is in the way any more")]:
+            with BeforeSecondRequest(one.endpoints, "n/brief", act) as proxy:
+                # The request's timeout is longer than the test waits.
+                assert refusal(shell, "acquire", "n/brief", "--lease", own, "--timeout", "5m",
+                               "--endpoints", proxy.address) == said
+                one.nodes[1].process.send_signal(signal.SIGCONT)
 
 
 def test_acquire_waits_for_as_long_as_it_takes(shell, lease):

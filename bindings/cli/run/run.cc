@@ -139,7 +139,7 @@ Outcome hold_and_run(Context& context, const RunOptions& options) {
   Acquisition acquisition(cell, wanted, &guard);
   wait_for_lock(context, signals, cell, options.acquire, acquisition);
   if (!acquisition.acquired()) {
-    context.say_not_acquired(options.acquire);
+    context.say_not_acquired(cell, options.acquire);
     return {.status = static_cast<int>(options.not_acquired)};
   }
   context.verbose("acquired " + shown_name(options.acquire.lock) + ", token " +

@@ -60,7 +60,10 @@ bool under_new_lease(Context& context, const AcquireOptions& options) {
   Cell cell = context.connect();
   Acquisition acquisition(cell, options, guard.get());
   wait_for_lock(context, signals, cell, options, acquisition);
-  if (!acquisition.acquired()) return false;
+  if (!acquisition.acquired()) {
+    context.say_not_acquired(cell, options);
+    return false;
+  }
   const uint64_t token = acquisition.token();
   const std::vector<uint32_t> numbers = acquisition.permit_numbers();
   const OpenedLease lease = acquisition.detach();
@@ -145,7 +148,10 @@ bool under_lease(Context& context, const AcquireArgs& options) {
   Signals signals(context.inherited);
   Cell cell = context.connect();
   const auto grant = acquire_raw(context, signals, cell, options, stand_in);
-  if (!grant) return false;
+  if (!grant) {
+    context.say_not_acquired(cell, options.acquire);
+    return false;
+  }
   const std::string& lock = options.acquire.lock;
   try {
     const Deadline deadline = deadline_of(cell, *options.lease);
@@ -166,7 +172,6 @@ int acquire(Context& context, const AcquireArgs& options) {
   if (options.lease ? under_lease(context, options) : under_new_lease(context, options.acquire)) {
     return kExitDone;
   }
-  context.say_not_acquired(options.acquire);
   return kExitNo;
 }
 

@@ -33,7 +33,7 @@ int lead(Context& context, const RunOptions& options) {
   Acquisition acquisition(cell, options.acquire, guard.get());
   wait_for_lock(context, signals, cell, options.acquire, acquisition);
   if (!acquisition.acquired()) {
-    context.say_not_acquired(options.acquire);
+    context.say_not_acquired(cell, options.acquire);
     return static_cast<int>(options.not_acquired);
   }
   // From here on others act on our word, and may do so until the deadline that we print.

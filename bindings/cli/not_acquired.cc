@@ -1,0 +1,117 @@
+#include "bindings/cli/not_acquired.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <future>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "bindings/cli/text/names.h"
+
+namespace holdfast::cli {
+namespace {
+
+constexpr milliseconds kLongestInquiry{2000};
+constexpr size_t kMaxNamedBlockers = 3;
+
+// The answer to an asynchronous read.
+template <class Result>
+class Inquiry {
+ public:
+  Callback<Result> callback() const {
+    return [promise = promise_](std::optional<Result> result, const Error*) {
+      promise->set_value(std::move(result));
+    };
+  }
+  // Nothing: the read failed, or takes longer. Call it once.
+  std::optional<Result> answer(std::chrono::steady_clock::time_point deadline) {
+    auto future = promise_->get_future();
+    return future.wait_until(deadline) == std::future_status::ready ? future.get() : std::nullopt;
+  }
+
+ private:
+  using Promise = std::promise<std::optional<Result>>;
+  std::shared_ptr<Promise> promise_ = std::make_shared<Promise>();
+};
+
+// An administrator may have set another capacity than the one that was typed.
+bool has_room_for(const LockInfo& semaphore, uint64_t permits) {
+  uint64_t taken = 0;
+  for (const Holder& holder : semaphore.holders) taken += holder.permits;
+  const bool is_cut = semaphore.holders.size() < semaphore.holder_count;
+  return semaphore.holders.empty() || (!is_cut && taken + permits <= semaphore.capacity);
+}
+
+// `why` answers for an exclusive request. Ours may go together with some of its blockers.
+bool blocks_request(const Blocker& blocker, const AcquireOptions& options, bool has_room) {
+  if (blocker.kind != "holder" && blocker.kind != "waiter") return true;
+  if (options.capacity != 0) return blocker.kind == "waiter" || !has_room;
+  return !go_together(options.mode.mode(), mode_named(blocker.mode).value_or(Mode::exclusive));
+}
+
+// The lines of `why` about the blockers of this request. Nothing: the answer doesn't tell.
+std::optional<std::vector<std::string>> blocker_lines(const Why& why, const AcquireOptions& options,
+                                                      bool has_room) {
+  std::vector<std::string> found;
+  if (why.blockers.empty()) return found;
+  // Each blocker has one line. The indented lines tell what a blocker waits for.
+  std::vector<std::string> lines = lines_of(why);
+  std::erase_if(lines, [](const std::string& line) { return line.starts_with("  "); });
+  if (lines.size() != why.blockers.size() + (why.truncated ? 1 : 0)) return std::nullopt;
+  for (size_t i = 0; i < why.blockers.size(); ++i) {
+    const Blocker& blocker = why.blockers[i];
+    // A waiter may have come after us. It is named only if nothing else explains the refusal.
+    if (blocker.kind == "waiter" && !found.empty()) break;
+    if (!blocks_request(blocker, options, has_room)) continue;
+    found.push_back(blocker.seen ? lines[i].substr(0, lines[i].rfind(" (see above)")) : lines[i]);
+  }
+  if (found.empty() && why.truncated) return std::nullopt;
+  return found;
+}
+
+}  // namespace
+
+std::string not_acquired_text(Cell& cell, const AcquireOptions& options, milliseconds timeout) {
+  const auto deadline = std::chrono::steady_clock::now() + std::min(timeout, kLongestInquiry);
+  const std::vector<LockWish> wishes = options.wishes();
+  std::vector<Inquiry<Why>> inquiries(wishes.size());
+  for (size_t i = 0; i < wishes.size(); ++i)
+    cell.why_async(wishes[i].name, inquiries[i].callback());
+  bool has_room = false;
+  if (options.capacity != 0) {
+    Inquiry<LockInfo> inquiry;
+    cell.describe_async(options.lock, inquiry.callback());
+    const std::optional<LockInfo> semaphore = inquiry.answer(deadline);
+    has_room = semaphore && has_room_for(*semaphore, options.permits);
+  }
+
+  std::vector<std::string> wanted, blocked, blockers, further_blockers;
+  bool is_all_known = true;
+  for (size_t i = 0; i < wishes.size(); ++i) {
+    wanted.push_back(shown_name(wishes[i].name));
+    const std::optional<Why> why = inquiries[i].answer(deadline);
+    const auto lines = why ? blocker_lines(*why, options, has_room) : std::nullopt;
+    if (!lines) is_all_known = false;
+    if (!lines || lines->empty()) continue;
+    blocked.push_back(wanted.back());
+    blockers.push_back(lines->front());
+    further_blockers.insert(further_blockers.end(), lines->begin() + 1, lines->end());
+  }
+  if (blocked.empty()) {
+    return fmt::format("not acquired: {}{}", fmt::join(wanted, ", "),
+                       is_all_known ? ": nothing is in the way any more" : "");
+  }
+  // The first blocker of each lock comes before the second of any.
+  blockers.insert(blockers.end(), further_blockers.begin(), further_blockers.end());
+  if (blockers.size() > kMaxNamedBlockers) {
+    blockers.resize(kMaxNamedBlockers);
+    blockers.emplace_back("more, which `lockctl why` lists");
+  }
+  return fmt::format("not acquired: {}: {}", fmt::join(blocked, ", "),
+                     fmt::join(blockers, "; and "));
+}
+
+}  // namespace holdfast::cli
