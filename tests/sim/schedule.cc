@@ -37,6 +37,7 @@ class Drawing {
     draw_records();
     draw_duels();
     draw_heirs();
+    draw_short_pauses();
     std::ranges::stable_sort(faults_, {}, &Fault::at_ms);
     return std::move(faults_);
   }
@@ -105,6 +106,7 @@ class Drawing {
   void draw_records();
   void draw_duels();
   void draw_heirs();
+  void draw_short_pauses();
 
   const Options& options_;
   base::Random random_;
@@ -142,6 +144,14 @@ void Drawing::draw_processes() {
   sometimes(0.4, [this](int64_t at) {
     const FaultKind kind = often(0.7) ? FaultKind::kPause : FaultKind::kSuspend;
     add(kind, at, up_to(3 * options_.ttl_ms), leader_or_any());
+  });
+}
+
+// L4: too short to be given back, and long enough for a late renewal to miss its deadline.
+void Drawing::draw_short_pauses() {
+  if (options_.renew_percent < 80 || options_.timers_first == 0 || options_.clients == 0) return;
+  sometimes(0.5, [this](int64_t at) {
+    add(FaultKind::kPause, at, options_.election_ms * 4 / 5, kLeader);
   });
 }
 

@@ -66,12 +66,15 @@ void LibraryThread::check_hold(const Hold& hold) const {
 }
 
 // Half of the programs go on until the library acts: it must notice a loss by force, and must give
-// a hold back at its max_hold. Otherwise this thread never rests.
+// a hold back at its max_hold. Otherwise this thread never rests. They also wait out a suspension.
 void LibraryThread::wait_for_loss(std::shared_ptr<Hold> hold, Then then) {
   const bool is_at_cell = user_->holds.is_held(hold->lock, hold->token);
   const bool is_unnoticed = may_be_forced(hold->lock) && !is_at_cell && is_held(*hold);
   const bool is_kept = is_overdue(*hold) && !hold->terms.release_by_hand && is_at_cell;
-  if (hold->acquire % 2 == 0 || hold->session->over || !(is_unnoticed || is_kept)) return then();
+  const bool is_suspended =
+      hold->session->ride_out.ns > 0 && !hold->session->alive(user_->process->now());
+  if (hold->acquire % 2 == 0 || hold->session->over || !(is_unnoticed || is_kept || is_suspended))
+    return then();
   doing_ = "waits for the loss of " + hold->lock;
   sleep(Duration::from_ms(50),
         [this, hold = std::move(hold), then = std::move(then)] { wait_for_loss(hold, then); });

@@ -17,8 +17,8 @@ constexpr std::array kOfTheLibrary = std::to_array<Mutant>({
     {"jeopardy_untold", "G4", 400, "a session runs out of time without a word before"},
     {"answer_before_deadline", "G4", 1600, "an answer brings back a session past its deadline"},
     // -- riding out
-    {"resumed_from_answer", "G12", 3200, "a suspended session counts from when an answer came"},
-    {"resumed_unchecked", "G12", 3200, "a session resumes with a hold that was taken by force"},
+    {"resumed_from_answer", "G12", 1600, "a suspended session counts from when an answer came"},
+    {"resumed_unchecked", "G12", 1600, "a session resumes with a hold that was taken by force"},
     {"granted_while_suspended", "G12", 1600, "a caller gets a grant that isn't held"},
     {"rides_out_too_long", "G12", 800, "a session stays suspended past its time"},
     // -- how long it counts on a hold

@@ -171,7 +171,8 @@ TEST_CASE("node: a leader that was stopped reads the renewals in its sockets bef
   const uint32_t leader = bench.elect();
   const auto client = bench.register_client(leader);
   const auto lease = bench.open_lease(leader, client, 1, 500);
-  bench.jump_ms(600);
+  bench.pass_ms(300);
+  bench.jump_ms(300);  // too short to be given back
   Effects fx;
   bench.node(leader).on_tick(bench.now(), fx);  // the timer comes first ...
   bench.turn(leader);
