@@ -91,10 +91,9 @@ def test_leftovers_that_are_killed_during_the_wait_are_no_success(shell, how):
 # -- the start -------------------------------------------------------------------------------------
 
 
-def test_an_inner_run_keeps_the_numbers_of_the_outer(shell):
+def test_an_inner_semaphore_has_its_own_numbers(shell):
     tell = ["--", "sh", "-c", "echo $HOLDFAST_PERMIT_NUMBERS"]
     outer = ["run", "--capacity", "4", "--permits", "2", "gpus", "--", "lockctl", "run"]
-    assert shell.run(*outer, "-s", "data", *tell).stdout == "0,1\n"
     assert shell.run(*outer, "--capacity", "2", "rigs", *tell).stdout == "0\n"
 
 

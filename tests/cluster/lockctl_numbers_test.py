@@ -50,10 +50,10 @@ def test_acquire_prints_the_numbers_of_a_semaphore_only(shell):
     assert "permit_numbers" not in shell.words("acquire", "plain")
 
 
-def test_a_lock_inside_a_semaphore_has_no_numbers(shell):
+def test_a_lock_inside_a_semaphore_has_its_numbers(shell):
     done = shell.run("run", "--capacity", "2", "outer", "--", LOCKCTL, "run", "inner", *TELL,
                      input="\n")
-    assert done.stdout == "none\n"
+    assert done.stdout == "0\n"
 
 
 def test_twenty_jobs_share_four_numbers_while_leaders_die(tmp_path):

@@ -157,7 +157,7 @@ def test_every_example_fails_while_the_cell_is_away(examples, start_example, tmp
         for script in examples:
             if lasting.search(script):
                 continue
-            process = start_example(shell, script, "20ms")
+            process = start_example(shell, re.sub(r" -w \w+", " -w 50ms", script), "20ms")
             out, said = process.communicate(timeout=60)
             # 78: the example names a certificate that isn't here.
             assert process.returncode in (69, 78), (script, said)

@@ -173,7 +173,8 @@ void add_run_options(CLI::App* app, RunOptions& options) {
   add_duration(app, "--kill-grace", options.kill_grace,
                "From SIGTERM to SIGKILL (a quarter of the TTL, at most 2s)");
   add_duration(app, "--ride-out", options.ride_out,
-               "Pause CMD while its lock is uncertain, for at most so long, and don't end it");
+               "Pause CMD while its lock is uncertain, for at most so long, and don't end it",
+               "of at most 7d");
   add_text_or_empty(app, "--on-jeopardy", options.on_jeopardy,
                     "Run by /bin/sh when the renewal is overdue, CMD paused, all safe, or lost")
       .type_name("CMD");
@@ -211,7 +212,7 @@ constexpr char kDetails[] =
     "\n"
     "Examples:\n"
     "  lockctl run billing/ledger -- ./close-the-month 2024\n"
-    "  lockctl run -n -E 0 --at-least 5m --max-hold 2h cron/backup -- ./backup.sh\n"
+    "  lockctl run -q -n -E 0 --at-least 5m --max-hold 2h cron/backup -- ./backup.sh\n"
     "  lockctl run --ride-out 10m backup -- ./six-hour-backup\n"
     "  lockctl run -s -w 30s config -- cat /srv/config\n"
     "  lockctl run --capacity 3 builders -- make\n"
@@ -229,7 +230,8 @@ void add_run(Verbs& verbs) {
             "Exit code if -n or -w did not get it (1)")
       .type_name("CODE");
   add_duration(app, "--at-least", options->at_least,
-               "Keep the lock this long after its grant, even if CMD ends earlier");
+               "Keep the lock this long after its grant, even if CMD ends earlier",
+               "of at most 7d");
   add_duration(app, "--max-hold", options->max_hold, "End CMD after so long, and exit 76");
   add_run_options(app, *options);
   verbs.on(app, [options](Context& context) {
