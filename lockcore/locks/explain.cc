@@ -10,10 +10,13 @@
 namespace holdfast::locks {
 namespace {
 
-// Of those who only wait for the lock that is asked about: the front of its queue tells enough.
-constexpr size_t kMaxRootWaiters = 20;
+// The front of a queue tells enough.
+constexpr size_t kMaxWaitersOfLock = 20;
+// Bounds the search for holders that wait, in claims looked at.
+constexpr size_t kMaxSearchSteps = 100'000;
 
-// Breadth first: what is nearest comes first, and is what stays when the list is cut.
+// The list has a limit, and a crowd must not push out the client that keeps everybody waiting. So
+// the chains of waiting holders are followed to their ends first. The crowds get the room left.
 class Explainer {
  public:
   Explainer(const PolicyTable& policies, size_t limit) : policies_(policies), limit_(limit) {}
@@ -28,19 +31,10 @@ class Explainer {
     blocker->since_wall_ms = drain->since_wall_ms;
   }
 
-  // For who would ask for the lock exclusively now.
+  // For a client that would ask for the lock exclusively now.
   void begin_with_lock(const LockMap::value_type& lock) {
     add_delay(lock, -1);
-    uint64_t position = 0;
-    for (const Claim* claim = first_claim(lock.second); claim != nullptr;
-         claim = next_claim(*claim)) {
-      if (!claim->held && ++position > kMaxRootWaiters) {
-        out_.truncated = true;
-        break;
-      }
-      if (!add(*claim, position, -1)) break;
-    }
-    go_on();
+    add_claims(lock.second, nullptr, -1);
   }
 
   void begin_with_lease(const Lease& lease) {
@@ -48,38 +42,78 @@ class Explainer {
          wait = ClaimsOfLease::next(wait)) {
       add_those_in_the_way_of(*wait, -1);
     }
-    go_on();
   }
 
-  Explanation take() { return std::move(out_); }
+  Explanation finish() {
+    for (; !crowd_.empty() && !is_cut_; crowd_.pop_front()) add(crowd_.front());
+    return std::move(out_);
+  }
 
  private:
-  struct Reached {
+  struct Entry {
     const Claim* claim;
-    int index;
+    uint64_t position;
+    int parent;
+    bool needs_cause = false;  // a waiter, and nothing else in the list says why it waits
   };
-
-  // Its agent may wait elsewhere: what is in the way there keeps all the others waiting as well.
-  void go_on() {
-    for (; !reached_.empty() && !out_.truncated; reached_.pop_front()) {
-      const auto [claim, index] = reached_.front();
-      if (!claim->agent) continue;
-      for (const Claim* wait = claim->lease->waits.front(); wait != nullptr;
-           wait = ClaimsOfLease::next(wait)) {
-        const bool is_told = !claim->held && wait->lock == claim->lock;
-        if (wait->agent == claim->agent && !is_told) add_those_in_the_way_of(*wait, index);
-      }
-    }
-  }
 
   void add_those_in_the_way_of(const Claim& waiter, int parent) {
     add_drain(waiter.lock->first, parent);
     add_delay(*waiter.lock, parent);
+    add_claims(waiter.lock->second, &waiter, parent);
+  }
+
+  // Adds the claims that continue a chain, and defers the others. No `waiter`: all are in the way.
+  void add_claims(const Lock& lock, const Claim* waiter, int parent) {
+    if (is_cut_) return;
+    std::deque<Entry> chains, others;
     uint64_t position = 0;
-    for (const Claim* claim = first_claim(waiter.lock->second);
-         claim != nullptr && claim != &waiter; claim = next_claim(*claim)) {
+    size_t waiters = 0;
+    for (const Claim* claim = first_claim(lock); claim != nullptr && claim != waiter;
+         claim = next_claim(*claim)) {
       if (!claim->held) ++position;
-      if (stands_in_the_way(*claim, waiter) && !add(*claim, position, parent)) return;
+      if (waiter != nullptr && !stands_in_the_way(*claim, *waiter)) continue;
+      const bool has_room = chains.size() + others.size() <= limit_;
+      if (claim->held ? !has_room && steps_ >= kMaxSearchSteps : ++waiters > kMaxWaitersOfLock) {
+        out_.truncated = true;
+        break;
+      }
+      if (claim->held && agent_waits(*claim)) {
+        chains.push_back({claim, position, parent});
+      } else if (has_room) {
+        others.push_back({claim, position, parent});
+      }
+    }
+    if (chains.empty() && !others.empty()) {
+      Entry& first = chains.emplace_back(others.front());
+      others.pop_front();
+      // A reader behind a writer is kept waiting by the readers that the writer waits for.
+      first.needs_cause = !first.claim->held && waiter != nullptr && lock.delay == nullptr &&
+                          policies_.drain_of(waiter->lock->first) == nullptr;
+    }
+    crowd_.insert(crowd_.end(), others.begin(), others.end());
+    for (const Entry& entry : chains) add(entry);
+  }
+
+  bool agent_waits(const Claim& hold) {
+    ++steps_;
+    if (!hold.agent) return false;
+    for (const Claim* wait = hold.lease->waits.front();
+         wait != nullptr && ++steps_ < kMaxSearchSteps; wait = ClaimsOfLease::next(wait)) {
+      if (wait->agent == hold.agent) return true;
+    }
+    return false;
+  }
+
+  // The claim's agent may wait elsewhere. The blockers there keep all the others waiting as well.
+  void follow(const Entry& entry, int index) {
+    const Claim& claim = *entry.claim;
+    if (entry.needs_cause) add_those_in_the_way_of(claim, index);
+    if (!claim.agent) return;
+    for (const Claim* wait = claim.lease->waits.front(); wait != nullptr && !is_cut_;
+         wait = ClaimsOfLease::next(wait)) {
+      const bool is_told = !claim.held && wait->lock == claim.lock;
+      if (wait->agent == claim.agent && !is_told) add_those_in_the_way_of(*wait, index);
     }
   }
 
@@ -89,10 +123,11 @@ class Explainer {
     if (blocker != nullptr) blocker->until_cell_ms = lock.second.delay->until_ms;
   }
 
-  bool add(const Claim& claim, uint64_t position, int parent) {
+  void add(const Entry& entry) {
+    const Claim& claim = *entry.claim;
     const auto kind = claim.held ? Blocker::Kind::kHolder : Blocker::Kind::kWaiter;
-    Blocker* blocker = next(claim.lock->first, kind, parent);
-    if (blocker == nullptr) return false;
+    Blocker* blocker = next(claim.lock->first, kind, entry.parent);
+    if (blocker == nullptr) return;
     blocker->lease = claim.lease->row.id;
     blocker->holder = claim.holder;
     blocker->mode = claim.mode;
@@ -102,20 +137,19 @@ class Explainer {
     if (claim.held) blocker->token = claim.id;
     if (claim.lease->row.ended != 0) blocker->until_cell_ms = end_of_hold(claim);
     blocker->kept = is_kept(claim);
-    if (!claim.held) blocker->position = position;
+    if (!claim.held) blocker->position = entry.position;
     if (claim.words != nullptr) blocker->reason = claim.words->reason;
     blocker->seen = std::any_of(seen_.begin(), seen_.end(), [&](const Claim* other) {
       return claim.agent && other->lease == claim.lease && other->agent == claim.agent;
     });
-    if (blocker->seen) return true;
+    if (blocker->seen) return;
     seen_.push_back(&claim);
-    reached_.push_back({&claim, static_cast<int>(out_.blockers.size()) - 1});
-    return true;
+    follow(entry, static_cast<int>(out_.blockers.size()) - 1);
   }
 
   Blocker* next(std::string_view lock, Blocker::Kind kind, int parent) {
     if (out_.blockers.size() >= limit_) {
-      out_.truncated = true;
+      out_.truncated = is_cut_ = true;
       return nullptr;
     }
     Blocker& blocker = out_.blockers.emplace_back();
@@ -129,7 +163,9 @@ class Explainer {
   const size_t limit_;
   Explanation out_;
   std::vector<const Claim*> seen_;  // at most limit_
-  std::deque<Reached> reached_;
+  std::deque<Entry> crowd_;
+  size_t steps_ = 0;
+  bool is_cut_ = false;  // the list is full, and a blocker found no room
 };
 
 }  // namespace
@@ -139,14 +175,14 @@ Explanation LockTable::explain_lock(std::string_view name, size_t limit) const {
   explainer.add_drain(name, -1);
   const LockRef lock = state_->claims.find(name);
   if (lock != state_->claims.end()) explainer.begin_with_lock(*lock);
-  return explainer.take();
+  return explainer.finish();
 }
 
 Explanation LockTable::explain_lease(base::LeaseId id, size_t limit) const {
   Explainer explainer(state_->policies, limit);
   const Lease* lease = std::as_const(state_->leases).find(id);
   if (lease != nullptr) explainer.begin_with_lease(*lease);
-  return explainer.take();
+  return explainer.finish();
 }
 
 }  // namespace holdfast::locks

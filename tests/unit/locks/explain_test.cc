@@ -1,4 +1,6 @@
 // Why somebody waits.
+#include <algorithm>
+
 #include "tests/unit/locks/table_fixture.h"
 
 using namespace holdfast::locks;
@@ -20,6 +22,18 @@ struct ExplainTest : TableFixture {
   }
   void wait(TestClient& client, LeaseId lease, const std::string& lock) {
     REQUIRE_FALSE(client.acquire(lease, lock, Mode::kExclusive, ++holder_, true, kAgent));
+  }
+  // Claims of agents that have nothing else.
+  void crowd(const std::string& lock, size_t count, Mode mode = Mode::kExclusive) {
+    while (count-- > 0) c.acquire(lease_c, lock, mode, ++holder_);
+  }
+  // The locks on the way from the blocker with this token back to the client that asks.
+  static std::string chain_from(Token token, const Explanation& why) {
+    const auto found = std::ranges::find(why.blockers, token, &Blocker::token);
+    if (found == why.blockers.end()) return "";
+    std::string locks = found->lock;
+    for (int i = found->parent; i >= 0; i = why.blockers[i].parent) locks += why.blockers[i].lock;
+    return locks;
   }
 
  private:
@@ -74,9 +88,12 @@ TEST_CASE_FIXTURE(ExplainTest, "why: only what conflicts is in the way of a wait
   REQUIRE_FALSE(c.acquire(lease_c, "x", Mode::kShared, 91, true, kAgent));
   // The shared waiter is kept waiting by the exclusive one ahead, not by the shared holder.
   const Explanation why = table.explain_lease(lease_c, 10);
-  REQUIRE(why.blockers.size() == 1);
+  REQUIRE(why.blockers.size() == 2);
   CHECK(why.blockers[0].lease == lease_b);
   CHECK(why.blockers[0].kind == Blocker::Kind::kWaiter);
+  // The chain goes on to the holder, which keeps that waiter waiting.
+  CHECK(why.blockers[1].lease == lease_a);
+  CHECK(why.blockers[1].parent == 0);
 }
 
 TEST_CASE_FIXTURE(ExplainTest, "why: who is met again is not told again") {
@@ -113,4 +130,35 @@ TEST_CASE_FIXTURE(ExplainTest, "why: a long answer is cut, and says so") {
   const Explanation why = table.explain_lock("x", 1000);
   CHECK(why.truncated);  // of a queue the front is enough
   CHECK(why.blockers.size() == 21);
+}
+
+TEST_CASE_FIXTURE(ExplainTest, "why: queues of any length leave the chain to the culprit") {
+  for (const size_t waiters : {20, 21, 300}) {
+    CAPTURE(waiters);
+    const std::string x = "x" + std::to_string(waiters), y = "y" + x, z = "z" + x;
+    TestClient first{*this}, second{*this}, third{*this};
+    const LeaseId of_first = first.open(), of_second = second.open();
+    hold(first, of_first, x);
+    hold(second, of_second, y);
+    const Token culprit = hold(third, third.open(), z);
+    for (const std::string& lock : {x, y, z}) crowd(lock, waiters);
+    wait(first, of_first, y);
+    wait(second, of_second, z);
+    for (const size_t limit : {3, 200}) {
+      CHECK(chain_from(culprit, table.explain_lock(x, limit)) == z + y + x);
+      CHECK(chain_from(culprit, table.explain_lease(of_first, limit)) == z + y);
+    }
+    CHECK(table.explain_lock(x, 200).truncated == (waiters > 20));
+  }
+}
+
+TEST_CASE_FIXTURE(ExplainTest, "why: a crowd of readers doesn't hide the one that waits") {
+  crowd("x", 300, Mode::kShared);
+  REQUIRE(is<Granted>(a.acquire(lease_a, "x", Mode::kShared, 900, false, kAgent)));
+  const Token culprit = hold(b, lease_b, "y");
+  wait(a, lease_a, "y");
+  const Explanation why = table.explain_lock("x", 200);
+  CHECK(chain_from(culprit, why) == "yx");
+  CHECK(why.blockers.size() == 200);
+  CHECK(why.truncated);
 }
