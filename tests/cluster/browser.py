@@ -22,6 +22,19 @@ session = holdfast.connect(endpoints).session(ttl=600)
 grants = [session.lock(name, reason=reason).acquire() for name in names]
 signal.pause()
 """
+# The texts whose contrast with their background is below WCAG's 4.5.
+FAINT_TEXTS = """[...document.querySelectorAll("body *")].filter((each) => {
+  if (![...each.childNodes].some((child) => child.data?.trim())) return false;
+  const channels = (colour) => colour.match(/[\\d.]+/g).map(Number);
+  const luminance = (colour) => [0.2126, 0.7152, 0.0722].reduce((sum, weight, i) => (
+    sum + weight * ((channels(colour)[i] / 255 + 0.055) / 1.055) ** 2.4), 0.05);
+  const styles = [];
+  for (let at = each; at; at = at.parentElement) styles.push(getComputedStyle(at));
+  const ink = luminance(each instanceof SVGTextElement ? styles[0].fill : styles[0].color);
+  const paper = luminance(
+    styles.map((style) => style.backgroundColor).find((colour) => channels(colour)[3] !== 0));
+  return styles.some((style) => style.opacity < 1) || Math.max(ink / paper, paper / ink) < 4.5;
+}).map((each) => each.textContent)"""
 
 
 def is_installed():
@@ -72,6 +85,13 @@ class Browser:
             text = self.ask("document.body.innerText")
             return all(piece in text for piece in pieces) and text
         return wait_for(shown, lambda: f"{pieces} in {self.texts('main')} {self.errors()}", 60, 0.2)
+
+    def check_readable(self):
+        """The page has its heading, and enough contrast in light and in dark."""
+        assert self.driver.find_element("tag name", "h1").aria_role == "heading"
+        for scheme in ("dark", "light"):
+            self.show_as(scheme=scheme)
+            assert self.ask(FAINT_TEXTS) == []
 
     def errors(self):
         """Those of the browser's log since the last call."""

@@ -1,41 +1,39 @@
-// Is the cell well, and if not, which node isn't?
+// Displays the cell's findings and its nodes. The nodes judge; this page has no threshold.
 
 import { command, element, quiet, section, table, text } from "./dom.js";
 import { bytes, duration } from "./words.js";
 
-const LAG_SLOTS = 1000;
-const CERTIFICATE_WARNING_MS = 30 * 86400e3;
+const GRADES = { critical: "bad", warning: "warn" };
+
+const sentence = (message) => `${message.charAt(0).toUpperCase()}${message.slice(1)}.`;
+/** Findings come with the worst first. A note is no fault. */
+const gradeOf = ([worst]) => GRADES[worst?.severity] ?? "good";
 
 function certificateLeft(node) {
   const end = Number(node.certificateExpiresAt);
   return end > 0 ? end - (Number(node.clock.wall) || Date.now()) : Infinity;
 }
 
-/** A sentence for each thing that is wrong with a node. */
-function troublesOf(node) {
-  const name = `Node ${node.id}`;
-  if (node.role === "unreachable") {
-    return [`${name} at ${node.address} does not answer${node.away ? `: ${node.away}` : ""}.`];
-  }
-  const left = certificateLeft(node);
-  const told = [node.disk.trouble, node.clock.trouble, node.clock.wallTrouble, node.timerTrouble];
-  return [
-    node.waitingFor && `${name} waits for ${node.waitingFor}.`,
-    Number(node.mendsThrough) > 0 && `${name} mends damage, and does not vote.`,
-    node.snapshot.source > 0 && `${name} gets a snapshot from node ${node.snapshot.source}.`,
-    node.lag > LAG_SLOTS && `${name} is ${node.lag} slots behind.`,
-    left <= 0 && `${name}'s certificate has expired.`,
-    left > 0 && left < CERTIFICATE_WARNING_MS && `${name}'s certificate ends in ${duration(left)}.`,
-    ...told.map((trouble) => trouble && `${name}: ${trouble}.`),
-  ].filter(Boolean);
+function headline({ status, failure }) {
+  if (failure) return failure;
+  const verdict = {
+    good: () => "The cell is well.",
+    warn: () => "The cell serves, but needs attention.",
+    bad: () => text(sentence(status.findings[0].message)),
+  }[gradeOf(status.findings)]();
+  const cell = status.cell ? `Cell ${status.cell}` : "The cell is not founded yet";
+  const margin = status.mayFail === 0 ? "no more nodes may fail"
+    : `${status.mayFail} more ${status.mayFail === 1 ? "node" : "nodes"} may fail`;
+  // A node without a leader can't know the margin: the others may serve.
+  return [verdict, " ", element("small", {}, cell, status.leader ? `: ${margin}.` : ".")];
 }
 
-function verdict({ status, failure }, reasons) {
-  if (failure) return ["bad", failure];
-  if (status.otherCells) return ["bad", "The nodes belong to different cells."];
-  if (!status.leader) return ["bad", "The cell has no leader, and grants nothing."];
-  if (reasons.length > 0) return ["warn", "The cell serves, but needs attention."];
-  return ["good", "The cell is well."];
+function findingItem({ code, severity, node, message, advice }, isHeadline) {
+  const parts = advice.split("`").map((part, i) => (i % 2 === 1 ? command(part) : part));
+  return element("li", { "data-key": `${code} ${node}` },
+    element("p", {}, element("b", { class: GRADES[severity] ?? "quiet" }, severity), " ",
+      element("code", {}, code), !isHeadline && [" ", text(sentence(message))]),
+    quiet(parts));
 }
 
 function origin({ status, identity, seenAt, staleMs }) {
@@ -47,17 +45,20 @@ function origin({ status, identity, seenAt, staleMs }) {
 }
 
 export function health(view) {
-  const reasons = view.status ? view.status.nodes.flatMap(troublesOf) : [];
-  const [grade, sentence] = verdict(view, reasons);
+  const findings = view.failure ? [] : view.status.findings;
+  const grade = view.failure ? "bad" : gradeOf(findings);
   return element("section", { class: `health ${grade}` },
     element("div", { class: "title" },
-      element("h1", { role: "status" }, sentence), command("lockctl status")),
-    element("ul", {}, reasons.map((reason) => element("li", {}, reason))),
+      element("div", { role: "status" }, element("h1", {}, headline(view))),
+      command("lockctl status")),
+    findings.length > 0 && element("ul", {},
+      findings.map((finding, i) => findingItem(finding, i === 0 && grade === "bad"))),
     Boolean(view.status) && origin(view));
 }
 
-function nodeRow(node) {
-  const grade = troublesOf(node).length > 0 ? "bad" : "good";
+function nodeRow(node, findings) {
+  // Without a finding, a silent node is only out of this node's reach.
+  const grade = node.role === "unreachable" && findings.length === 0 ? "quiet" : gradeOf(findings);
   const known = [[element("span", { class: grade, "aria-hidden": true }, "● "), `${node.id}`],
     text(node.address), node.role === "leader" ? element("b", {}, "leader") : node.role];
   if (node.role === "unreachable") return [...known, "-", "-", "-", "-", "-"];
@@ -70,9 +71,10 @@ function nodeRow(node) {
 }
 
 export function nodes(status) {
-  const isWell = (node) => Number(troublesOf(node).length === 0);
+  const findingsOf = (node) => status.findings.filter((finding) => finding.node === node.id);
+  const isWell = (node) => Number(gradeOf(findingsOf(node)) === "good");
   const sorted = [...status.nodes].sort((a, b) => isWell(a) - isWell(b) || a.id - b.id);
   return section("Nodes", "lockctl status -v", table(
     ["Node", "Address", "Role", "Lag", "Free disk", "Clock", "Version", "Certificate"],
-    sorted.map(nodeRow)));
+    sorted.map((node) => nodeRow(node, findingsOf(node)))));
 }

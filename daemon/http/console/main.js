@@ -22,8 +22,12 @@ const page = choosePage(new URLSearchParams(location.search));
 // staleMs is the age of what a node said alone; null: a leader stands behind it.
 let view = { status: null, staleMs: null, sections: [] };
 
+const isSilence = (error) => error instanceof TypeError || error instanceof DOMException;
+
 async function look() {
   const status = await get("status");
+  // Behind a balancer or `lockctl console`, another node may answer than served this page.
+  if (!status.findings) throw new Error("An older node answers now. Load the page again.");
   const next = { status, identity: await get("whoami"), staleMs: null };
   const read = async (route, query = {}) => {
     if (status.leader) return get(route, query);
@@ -34,8 +38,10 @@ async function look() {
   try {
     next.sections = await page(read, status);
   } catch (error) {
-    if (!(error instanceof Refusal)) throw error;
-    next.sections = [nodes(status), element("section", {}, quiet(error.message))];
+    // The findings stay on the page: they may say why the other reads fail.
+    if (!(error instanceof Refusal) && !isSilence(error)) throw error;
+    const message = isSilence(error) ? "The node does not answer about locks." : error.message;
+    next.sections = [nodes(status), element("section", {}, quiet(message))];
   }
   return { ...next, seenAt: Date.now() };
 }
@@ -44,8 +50,7 @@ async function refresh() {
   try {
     view = await look();
   } catch (error) {
-    const isSilent = error instanceof TypeError || error instanceof DOMException;
-    view.failure = isSilent ? "This node does not answer. Try another one." : error.message;
+    view.failure = isSilence(error) ? "This node does not answer. Try another one." : error.message;
   }
   const isOld = view.failure || view.staleMs !== null;
   // update() takes nodes from its argument, and the sections may be shown again.

@@ -10,6 +10,7 @@ daemon_frame_sources += custom_target('console_files', output: 'console_files.cc
     'main.js',
     'overview.js',
     'picture.js',
+    'remedy.js',
     'timeline.js',
     'words.js',
   ],

@@ -13,7 +13,8 @@ function lockRow(lock) {
   const [holder] = lock.holders;
   const others = lock.holderCount > 1 ? ` and ${lock.holderCount - 1} more` : "";
   const longest = Math.max(0, ...lock.waiters.map((waiter) => waiter.ageMs));
-  return [lockLink(lock.name), `${lock.waiterCount}`, lock.waiterCount ? duration(longest) : "-",
+  return [[lockLink(lock.name), lock.capacity > 0 && ` (capacity ${lock.capacity})`],
+    `${lock.waiterCount}`, lock.waiterCount ? duration(longest) : "-",
     holder ? [text(who(holder)), others] : "-", holder ? duration(holder.ageMs) : "-",
     holder ? text(holder.owner.reason) : ""];
 }
@@ -28,14 +29,19 @@ function policyTables({ items }) {
     .map(([kind, limit]) => `${quota.used[kind]} of ${limit} ${kind}`).join(", ");
   const drains = items.filter((policy) => !policy.limits && "prefix" in policy);
   const quotas = items.filter((policy) => policy.limits);
+  const capacities = items.filter((policy) => "capacity" in policy);
   return [
-    drains.length > 0 && section("Drains", "lockctl drain --list", table(
+    drains.length > 0 && section("Drains", "lockctl drain --ls", table(
       ["Prefix", "For", "By", "Reason"],
       drains.map((one) => [text(one.prefix), duration(one.ageMs), text(one.by),
         text(one.reason)]))),
     quotas.length > 0 && section("Quotas", "lockctl quota ls", table(
       ["Of", "Used", "Reason"],
       quotas.map((one) => [text("owner" in one ? `owner ${one.owner}` : one.prefix), used(one),
+        text(one.reason)]))),
+    capacities.length > 0 && section("Capacities", "lockctl semaphore ls", table(
+      ["Semaphore", "Capacity", "By", "Reason"],
+      capacities.map((one) => [lockLink(one.name), `${one.capacity}`, text(one.by),
         text(one.reason)]))),
   ];
 }

@@ -1,17 +1,23 @@
 // Who waits for whom: the waiters on top, below them the lock and its holders, and below each
-// holder the locks that it waits for.
+// holder the locks that it waits for. A tree that is too wide for the screen becomes an outline.
 
-import { element, lockAddress, wide } from "./dom.js";
+import { element, lockAddress } from "./dom.js";
 import { duration, who } from "./words.js";
 
-const BOX = { width: 216, height: 44, letters: 28 };
-const STEP = { x: 232, y: 74 };
-const SIDE_BY_SIDE = 4;
+// In pixels, for the font of console.css.
+const LETTER = 7.3;
+const LINE = 15;
+const BOX_WIDTH = 216;
+const GAP = { x: 16, y: 30 };
+const OUTLINE = { indent: 22, gap: 18, leastWidth: 200, mostWidth: 480 };
 
-/** At most SIDE_BY_SIDE boxes; the last one stands for those that find no room. */
-function some(items, count, kind, boxOf) {
-  if (count <= SIDE_BY_SIDE) return items.map(boxOf);
-  const shown = items.slice(0, SIDE_BY_SIDE - 1).map(boxOf);
+const SIDE_BY_SIDE = 4;
+const TITLE_LINES = 3;
+
+/** At most `most` boxes; the last one stands for those that find no room. */
+function some(items, count, kind, boxOf, most = SIDE_BY_SIDE) {
+  if (count <= most) return items.map(boxOf);
+  const shown = items.slice(0, most - 1).map(boxOf);
   return [...shown, { kind, title: `${count - shown.length} more`, note: "", below: [] }];
 }
 
@@ -27,55 +33,109 @@ function blockerBox(blocker) {
   return { kind: blocker.kind, title, note: blocker.seen ? `${note}, as above` : note, below };
 }
 
-function lockBox(name, blockers) {
+function lockBox(name, blockers, note = "lock") {
   const holding = blockers.filter((blocker) => blocker.kind !== "waiter");
   const shown = holding.length > 0 ? holding : blockers;
-  return { kind: "lock", title: name, note: "lock", address: lockAddress(name),
+  return { kind: "lock", title: name, note, address: lockAddress(name),
     below: some(shown, shown.length, "holder", blockerBox) };
 }
 
-const columnsOf = (box) => Math.max(1, box.below.reduce((sum, next) => sum + columnsOf(next), 0));
-const rowsOf = (box) => 1 + Math.max(0, ...box.below.map(rowsOf));
+function waiterBoxes(lock, most) {
+  const boxOf = (one) => (
+    { kind: "waiter", title: who(one), note: `waits for ${duration(one.ageMs)}`, below: [] });
+  return some(lock.waiters, lock.waiterCount, "waiter", boxOf, most);
+}
 
-function drawBox(box, x, row) {
+/** A very long title loses its middle: hosts differ at the start, and processes at the end. */
+function linesOf(box, width) {
+  const perLine = Math.floor((width - 20) / LETTER);
+  const room = perLine * TITLE_LINES;
   const letters = [...box.title];
-  const title = letters.length > BOX.letters
-    ? `…${letters.slice(1 - BOX.letters).join("")}` : box.title;
-  const y = row * STEP.y + 1;
+  if (letters.length > room) letters.splice(room - perLine, letters.length - room + 1, "…");
+  return Array.from({ length: Math.max(1, Math.ceil(letters.length / perLine)) },
+    (_, i) => letters.slice(i * perLine, (i + 1) * perLine).join(""));
+}
+
+const heightOf = (box, width) => 29 + LINE * linesOf(box, width).length;
+const columnsOf = (box) => Math.max(1, box.below.reduce((sum, next) => sum + columnsOf(next), 0));
+const arrow = (way) => element("path", { d: `${way} m-4 -6 l4 6 l4 -6` });
+const sideArrow = (way) => element("path", { d: `${way} m-6 -4 l6 4 l-6 4` });
+
+function drawBox(box, left, top, width) {
+  const x = left + width / 2;
+  const lines = linesOf(box, width);
   const drawn = element("g", { class: box.kind }, element("title", {}, box.title),
-    element("rect", { x: x - BOX.width / 2, y, width: BOX.width, height: BOX.height,
-      rx: box.kind === "lock" ? BOX.height / 2 : 6 }),
-    element("text", { x, y: y + 19 }, title),
-    element("text", { x, y: y + 35, class: "below" }, box.note));
+    element("rect", { x: left, y: top, width, height: heightOf(box, width),
+      rx: box.kind === "lock" ? 22 : 6 }),
+    lines.map((line, i) => element("text", { x, y: top + 19 + i * LINE }, line)),
+    element("text", { x, y: top + 20 + lines.length * LINE, class: "below" }, box.note));
   return box.address ? element("svg:a", { href: box.address }, drawn) : drawn;
 }
 
-function drawArrow(fromX, row, toX) {
-  const top = row * STEP.y + BOX.height + 2;
-  const end = (row + 1) * STEP.y - 1;
-  return element("path", { d: `M${fromX} ${top} v12 H${toX} V${end} m-4 -6 l4 6 l4 -6` });
-}
-
-function drawTree(box, x, row) {
-  let left = x - (columnsOf(box) * STEP.x) / 2;
-  return [drawBox(box, x, row), box.below.map((next) => {
-    const middle = left + (columnsOf(next) * STEP.x) / 2;
-    left += columnsOf(next) * STEP.x;
-    return [drawArrow(x, row, middle), drawTree(next, middle, row + 1)];
-  })];
-}
-
-export function picture(lock, why) {
-  const root = lockBox(lock.name, why.blockers);
-  const waiters = some(lock.waiters, lock.waiterCount, "waiter",
-    (one) => ({ kind: "waiter", title: who(one), note: `waits for ${duration(one.ageMs)}` }));
-  const first = waiters.length > 0 ? 1 : 0;
-  const width = Math.max(columnsOf(root), waiters.length) * STEP.x;
-  const height = (first + rowsOf(root) - 1) * STEP.y + BOX.height + 2;
-  const above = waiters.map((waiter, i) => {
-    const x = width / 2 + (i - (waiters.length - 1) / 2) * STEP.x;
-    return [drawBox(waiter, x, 0), drawArrow(x, 0, width / 2)];
+function asTree(root, waiters) {
+  const step = BOX_WIDTH + GAP.x;
+  const width = Math.max(columnsOf(root), waiters.length) * step;
+  const shapes = [];
+  let height = 0;
+  const place = (box, x, top) => {
+    shapes.push(drawBox(box, x - BOX_WIDTH / 2, top, BOX_WIDTH));
+    const bottom = top + heightOf(box, BOX_WIDTH);
+    height = Math.max(height, bottom);
+    let left = x - (columnsOf(box) * step) / 2;
+    for (const next of box.below) {
+      const middle = left + (columnsOf(next) * step) / 2;
+      left += columnsOf(next) * step;
+      shapes.push(arrow(`M${x} ${bottom + 1} v12 H${middle} V${bottom + GAP.y - 2}`));
+      place(next, middle, bottom + GAP.y);
+    }
+  };
+  const waitersEnd = 1 + Math.max(0, ...waiters.map((box) => heightOf(box, BOX_WIDTH)));
+  waiters.forEach((box, i) => {
+    const x = width / 2 + (i - (waiters.length - 1) / 2) * step;
+    place(box, x, waitersEnd - heightOf(box, BOX_WIDTH));
+    shapes.push(arrow(`M${x} ${waitersEnd + 1} v12 H${width / 2} V${waitersEnd + GAP.y - 2}`));
   });
-  return wide(why.text, element("svg", { class: "picture", width, height }, above,
-    drawTree(root, width / 2, first)));
+  place(root, width / 2, waiters.length > 0 ? waitersEnd + GAP.y : 1);
+  return { shapes, width, height };
+}
+
+/** One box below the other. Boxes with the same parent are indented, and hang on its left edge. */
+function asOutline(root, waiters, room) {
+  const width = Math.min(room, OUTLINE.mostWidth);
+  const shapes = [];
+  let top = 1;
+  const place = (box, left) => {
+    shapes.push(drawBox(box, left, top, width - left - 1));
+    const bottom = top + heightOf(box, width - left - 1);
+    top = bottom + OUTLINE.gap;
+    return bottom;
+  };
+  const descend = (box, left) => {
+    const bottom = place(box, left);
+    const inner = Math.min(left + OUTLINE.indent, Math.max(left, width - OUTLINE.leastWidth));
+    for (const next of box.below) {
+      const isOnly = box.below.length === 1;
+      shapes.push(isOnly ? arrow(`M${(left + width) / 2} ${bottom + 1} V${top - 2}`)
+        : sideArrow(`M${left + 8} ${bottom - 4} V${top + 22} H${inner}`));
+      descend(next, isOnly ? left : inner);
+    }
+  };
+  for (const box of waiters) {
+    const bottom = place(box, 1);
+    shapes.push(arrow(`M${width / 2} ${bottom + 1} V${top - 2}`));
+  }
+  descend(root, 1);
+  return { shapes, width, height: top - OUTLINE.gap };
+}
+
+/** `room` is the width that the picture may take. */
+export function picture(lock, why, room) {
+  const root = lockBox(lock.name, why.blockers,
+    lock.capacity > 0 ? `semaphore of ${lock.capacity}` : "lock");
+  const tree = asTree(root, waiterBoxes(lock, SIDE_BY_SIDE));
+  // In a column the queue reads upwards: its first waiter is next to the lock.
+  const { shapes, width, height } = tree.width <= room ? tree
+    : asOutline(root, waiterBoxes(lock, 2).reverse(), room);
+  return element("svg", { class: "picture", width, viewBox: `0 0 ${width} ${height + 1}`,
+    role: "group", "aria-label": why.text }, shapes);
 }

@@ -11,7 +11,8 @@ function turnsOf(lock, events, now) {
   const grants = events.filter((event) => event.type === "grant");
   const waited = new Map(grants.map((grant) => [grant.token, grant.waitedMs]));
   const turn = (claim, state, end, heldMs, waitedMs) => (
-    { name: who(claim), state, end, heldMs, waitedMs: waitedMs || waited.get(claim.token) || 0 });
+    { name: who(claim), state, note: claim.note ?? "", end, heldMs,
+      waitedMs: waitedMs || waited.get(claim.token) || 0 });
   const ended = events.filter((event) => event.type in ENDS).map(
     (event) => turn(event, ENDS[event.type], Number(event.at), event.heldMs, event.waitedMs));
   const open = [...lock.holders.map((holder) => turn(holder, "holds", now, holder.ageMs)),
@@ -29,13 +30,14 @@ export function timeline(lock, events, now) {
     return element("rect",
       { class: kind, x: `${x}%`, width: `${width}%`, y: 5, height: 12, rx: 2 });
   };
-  const rows = turns.map(({ name, state, end, heldMs, waitedMs }) => {
+  const rows = turns.map(({ name, state, note, end, heldMs, waitedMs }) => {
     const hasHeld = state !== "waits" && state !== ENDS.cancel;
     return [text(name), element("svg", { class: "bars", "aria-hidden": true },
       waitedMs > 0 && bar("waited", end - heldMs, waitedMs), hasHeld && bar("held", end, heldMs)),
-    waitedMs > 0 ? duration(waitedMs) : "-", hasHeld ? duration(heldMs) : "-", state];
+    waitedMs > 0 ? duration(waitedMs) : "-", hasHeld ? duration(heldMs) : "-",
+    [state, note !== "" && [": ", text(note)]]];
   });
-  const key = (kind) => [element("svg", { class: "key" },
+  const key = (kind) => [element("svg", { class: "key", "aria-hidden": true },
     element("rect", { class: kind, width: "100%", height: "100%", rx: 2 })), kind];
   return [table(["Who", `The last ${duration(now - begin)}`, "Waited", "Held", "End"], rows),
     rows.length > 0 && quiet(key("waited"), key("held"))];

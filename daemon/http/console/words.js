@@ -18,7 +18,12 @@ export function bytes(count) {
   return `${value.toFixed(power > 0 && value < 10 ? 1 : 0)} ${unit}`;
 }
 
-export const time = (unixMs) => new Date(Number(unixMs)).toLocaleTimeString([], { hour12: false });
+/** In the browser's time zone: 2026-12-26 19:27:49. */
+export function time(unixMs) {
+  const at = new Date(Number(unixMs));
+  const local = new Date(at.getTime() - at.getTimezoneOffset() * 60e3);
+  return local.toISOString().slice(0, 19).replace("T", " ");
+}
 
 export function who({ owner, lease }) {
   const place = owner.host && owner.pid ? `${owner.host}:${owner.pid}` : owner.host;

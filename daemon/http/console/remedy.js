@@ -1,0 +1,42 @@
+// The commands that end a stuck hold.
+//
+// They are for the holds that the page saw first, and they never change. A reader ends a holder's
+// process, the lock passes on, and then the reader runs the command: it must not hit the successor.
+
+import { command, element, lockAddress, lockLink, quiet, text } from "./dom.js";
+import { lockctl, who } from "./words.js";
+
+const HOLDS = 5;
+
+function offerFor(name, holder) {
+  // The command goes to a terminal, and a client chooses its own user and host.
+  const victim = holder.kept ? "the minimum hold" : who(holder).replace(/[^\w@:./ -]/g, "?");
+  return { token: holder.token, victim,
+    line: lockctl("release-force", name, "--token", holder.token, "--reason", `stuck: ${victim}`) };
+}
+
+function caution(offer, lock, why) {
+  const isOffered = (hold) => hold.token === offer.token;
+  if (!lock.holders.some(isOffered)) return "This hold has ended. Its command does nothing now.";
+  const [cause] = why.blockers.find(isOffered)?.blockers ?? [];
+  return Boolean(cause) && ["This holder waits for ", lockLink(cause.lock), ". Look there first."];
+}
+
+/** Returns a function that makes the section, or false while the lock has had no holder. */
+export function remedyFor(name) {
+  let offers = [];
+  return (lock, why) => {
+    if (offers.length === 0) offers = lock.holders.slice(0, HOLDS).map((h) => offerFor(name, h));
+    const isNew = (holder) => !offers.some((offer) => offer.token === holder.token);
+    return offers.length > 0 && element("section", { "data-key": "remedy" },
+      element("h2", {}, "If it is stuck"),
+      quiet("End the holder's process first. Its hold then ends within its TTL. After a forced "
+        + "release the holder may go on writing, unless a fence stops it."),
+      offers.map((offer) => element("div", { class: "offer" },
+        element("p", {}, "To end the hold of ", text(offer.victim), ":"),
+        element("p", {}, command(offer.line)),
+        element("p", { class: "warn" }, caution(offer, lock, why)))),
+      lock.holders.slice(0, HOLDS).some(isNew) && quiet("The lock has a new holder. ",
+        element("a", { href: lockAddress(name) }, "Load the page again"), " if it is stuck."));
+  };
+}
