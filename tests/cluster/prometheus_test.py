@@ -1,5 +1,6 @@
 """The shipped alerts and dashboard, with a real Prometheus that scrapes a real cell."""
 
+import contextlib
 import json
 import re
 import subprocess
@@ -11,13 +12,17 @@ import pytest
 import yaml  # type: ignore[import]
 
 import guardian
-from cell import ROOT, own_address, wait_for
+from cell import ROOT, binary, own_address, wait_for
 from load import bench_load
+from shell import Shell
+from slow_disks_test import FOR_EVER, set_sync_ms
 from watched_cell import WatchedCell
 
 SHIPPED = ROOT / "packaging/prometheus"
 TOOLS = ROOT / "build/tools/usr/bin"
 RULES = yaml.safe_load((SHIPPED / "holdfast.rules.yml").read_text("utf-8"))["groups"][0]["rules"]
+ALERTS = [rule for rule in RULES if "alert" in rule]
+PANELS = json.loads((SHIPPED / "holdfast.dashboard.json").read_text("utf-8"))["panels"]
 ADDRESS = f"{own_address()}:9441"
 # These say that the machine is busy, as that of the tests may be.
 OF_THE_MACHINE = {"HoldfastDiskSlow", "HoldfastLoopStalls", "HoldfastLeadersComeAndGo",
@@ -41,14 +46,29 @@ def query(expression):
 
 
 def alerts():
-    """Those that fire, or will if their fault stays."""
-    return {sample["metric"]["alertname"] for sample in query("ALERTS") or []} - OF_THE_MACHINE
+    """The name and the instance of those that fire, or will if their fault stays."""
+    labels = [sample["metric"] for sample in query("ALERTS") or []]
+    return [(each["alertname"], each.get("instance")) for each in labels
+            if each["alertname"] not in OF_THE_MACHINE]
+
+
+def wait_alerts(*expected):
+    wait_for(lambda: alerts() == list(expected), lambda: f"{expected}, but {alerts()}", 60, 0.2)
+
+
+def panel_data(target):
+    asked = target["expr"].replace("$job", "holdfast").replace("$__rate_interval", "1m")
+    return [each for each in query(asked) if each["value"][1] != "NaN"]
 
 
 @pytest.fixture(name="cell", scope="module")
 def scraped_cell(tmp_path_factory):
     folder = tmp_path_factory.mktemp("prometheus")
-    with WatchedCell() as cell:
+    with WatchedCell(start=False) as cell:
+        for i, node in cell.nodes.items():
+            node.env = {"LD_PRELOAD": str(binary("tests/cluster/libslow_disk.so")),
+                        "SLOW_DISK": str(cell.directory / f"sync-{i}")}
+        cell.start()
         cell.wait_leader()
         (folder / "config.yml").write_text(json.dumps({
             "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
@@ -66,40 +86,76 @@ def scraped_cell(tmp_path_factory):
 
 def test_each_alert_has_a_unit_test_that_passes():
     tests = (SHIPPED / "holdfast.rules.test.yml").read_text("utf-8")
-    assert [rule["alert"] for rule in RULES if f'"{rule["alert"]}"' not in tests] == []
+    assert [rule["alert"] for rule in ALERTS if f'"{rule["alert"]}"' not in tests] == []
     subprocess.run([TOOLS / "promtool", "test", "rules", "holdfast.rules.test.yml"], cwd=SHIPPED,
                    check=True)
 
 
-def test_each_alert_links_to_its_procedure():
-    for rule in RULES:
-        page, _, anchor = rule["annotations"]["runbook_url"].rpartition("/")[2].partition("#")
-        headings = re.findall(r"^#+ (.*)", (ROOT / "docs" / page).read_text("utf-8"), re.MULTILINE)
-        assert anchor in [heading.lower().replace(" ", "-") for heading in headings], rule["alert"]
+def test_each_alert_links_to_its_procedure_and_each_code_has_one():
+    headings = re.findall(r"^#+ (.*)", (ROOT / "docs/troubles.md").read_text("utf-8"), re.MULTILINE)
+    anchors = {heading.lower().replace(" ", "-") for heading in headings}
+    for rule in ALERTS:
+        anchor = rule["annotations"]["runbook_url"].split("/troubles.md#")[1]
+        assert set(re.sub("{{.*?}}", " ", anchor).split()) <= anchors, rule["alert"]
+        if "finding" in rule["expr"]:
+            codes = "|".join(re.findall(r'code[=!]~?"(.*?)"', rule["expr"])).split("|")
+            assert set(codes) <= anchors, rule["alert"]
+
+
+def test_a_stat_panel_shows_the_present():
+    """With a range query it would show a dead cell's last leader for hours."""
+    assert {target.get("instant") for panel in PANELS if panel["type"] == "stat"
+            for target in panel["targets"]} == {True}
 
 
 def test_the_alerts_ask_only_for_metrics_that_there_are(cell):
     names = set(re.findall(r"(?:holdfast|process)_\w+", " ".join(rule["expr"] for rule in RULES)))
-    only_with_tls = {"holdfast_certificate_expires_soon", "holdfast_tls_files_faulty"}
-    for name in names - only_with_tls:
+    for name in names - {"holdfast_finding"}:  # the faults below bring that one
         wait_for(lambda: query(name), f"there is {name}", 30, 0.2)
 
 
 def test_each_panel_has_data_and_ordinary_load_raises_no_alert(cell):
-    dashboard = json.loads((SHIPPED / "holdfast.dashboard.json").read_text("utf-8"))
     with bench_load(cell, clients=2):
         assert cell.lockctl("acquire", "taken", "--ttl", "1h").returncode == 0
         for _ in range(20):
             assert cell.lockctl("run", "-n", "taken", "--", "true").returncode == 1
-        for target in (target for panel in dashboard["panels"] for target in panel["targets"]):
-            asked = target["expr"].replace("$job", "holdfast").replace("$__rate_interval", "1m")
-            wait_for(lambda: [each for each in query(asked) if each["value"][1] != "NaN"], asked,
-                     30, 0.2)
-        wait_for(lambda: not alerts(), lambda: f"no alert, but {alerts()}", 30, 0.2)
+        for panel in (panel for panel in PANELS if panel["title"] != "Findings"):
+            for target in panel["targets"]:
+                wait_for(lambda: panel_data(target), target["expr"], 30, 0.2)
+        wait_alerts()
 
 
-def test_a_lost_majority_raises_its_alerts(cell):
+@contextlib.contextmanager
+def hung_disks(cell, *nodes):
+    with Shell(cell.endpoints) as shell:
+        try:
+            set_sync_ms(cell, nodes, FOR_EVER)
+            shell.start("--timeout", "60s", "key", "put", "written", "now")
+            yield
+        finally:
+            set_sync_ms(cell, nodes, 0)
+
+
+def test_hung_disks_raise_one_alert(cell):
+    leader = cell.wait_leader()
+    first, second = (i for i in cell.nodes if i != leader)
+    with hung_disks(cell, first):
+        wait_alerts(("HoldfastCritical", cell.http_address(first)))
+        (findings,) = (panel for panel in PANELS if panel["title"] == "Findings")
+        assert "disk_stalled" in str(panel_data(findings["targets"][0]))
+        with hung_disks(cell, second):
+            wait_alerts(("HoldfastNoCommits", None))
+    wait_alerts()
+
+
+def test_dead_nodes_raise_one_alert(cell):
     cell.kill(1)
+    wait_for(lambda: query('holdfast_finding{code="link_down"}'), "the others miss it", 60, 0.2)
+    wait_alerts(("HoldfastNodeDown", cell.http_address(1)))
     cell.kill(2)
-    expected = {"HoldfastNoLeader", "HoldfastNodeDown", "HoldfastNodeCutOff"}
-    wait_for(lambda: alerts() == expected, lambda: f"{expected}, but {alerts()}", 60, 0.2)
+    wait_alerts(("HoldfastNoLeader", None))
+    cell.kill(3)
+    wait_for(lambda: not query("holdfast_has_leader"), "no node answers", 60, 0.2)
+    (since,) = query("time()")[:1]
+    wait_for(lambda: query(f"timestamp(ALERTS) > {since}"), "the next evaluation", 60, 0.2)
+    assert alerts() == [("HoldfastNoLeader", None)]
