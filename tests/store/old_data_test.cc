@@ -22,11 +22,13 @@ struct Release {
   const char* name;
   int log_format;
   int state_format;
+  size_t holds = 3;
 };
 constexpr Release kReleases[] = {{"log4-state9", 4, 9},
                                  {"log4-state10", 4, 10},
                                  {"log4-state11", 4, 11},
-                                 {"log4-state12", 4, 12}};
+                                 {"log4-state12", 4, 12},
+                                 {"log4-state13", 4, 13, 4}};
 
 void unpack(const std::string& archive, const std::string& dir) {
   std::filesystem::create_directories(dir);
@@ -121,8 +123,12 @@ TEST_CASE(
       CHECK(opened.log.damage == "");
       CHECK(opened.log.founding == base::FoundingState::kFounded);
       CHECK(opened.log.promised);
-      CHECK(opened.rows.holds.size() == 3);
+      CHECK(opened.rows.holds.size() == release.holds);
       CHECK(opened.rows.waiters.size() == 1);
+      const auto has_note = [](const base::LeaseRow& lease) {
+        return std::string_view(lease.end_note) == "exit status 0";
+      };
+      CHECK(std::ranges::any_of(opened.rows.leases, has_note) == (release.state_format >= 13));
       const bool knows_rules = release.state_format >= 11;
       CHECK(opened.rows.policies.size() == (knows_rules ? 3 : 2));
       CHECK(opened.rows.rules.size() == (knows_rules ? 1 : 0));
@@ -141,7 +147,7 @@ TEST_CASE("old data: a backup of each earlier release is looked at and restored"
     unpack(std::string(release.name) + "-backup", dir.path());
     const std::string backup = dir.path() + "/cell.hf";
     const store::BackupInfo info = store::inspect_backup(backup);
-    CHECK(info.holds == 3);
+    CHECK(info.holds == release.holds);
     CHECK(info.events > 10);
     store::NewCell cell = store::cell_after(info.meta, info.meta.applied, 1'800'000'000'000, {});
     cell.config = {{55}, {1}, {{{1}, {101}, "a:1", true}}, {}, {1}};
