@@ -115,7 +115,8 @@ def test_an_explicit_wait_covers_a_cell_that_is_away_at_the_start():
     with Cell(nodes=1, start=False) as cell, Shell(cell.endpoints) as shell:
         patient = shell.start("--timeout", "300ms", "run", "-w", "5m", "job", "--", "true")
         began = time.monotonic()
-        assert shell.code("--timeout", "300ms", "run", "-w", "2s", "job", "--", "true") == UNREACHABLE
+        brief = shell.run("--timeout", "300ms", "run", "-w", "2s", "job", "--", "true")
+        assert brief.returncode == UNREACHABLE
         assert time.monotonic() - began >= 2
         assert shell.code("--timeout", "300ms", "run", "job", "--", "true") == UNREACHABLE
         cell.start()

@@ -293,6 +293,20 @@ def test_an_outer_run_that_does_not_ride_out_never_wakes_a_paused_job(cell, star
     job.check_killed()
 
 
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can start a process of another user")
+def test_a_job_with_another_users_process_is_ended_in_time(cell, shell):
+    """As sudo does, the shell passes its TERM on: here by the end of a pipe."""
+    script = "sleep 60 | setpriv --reuid 65534 sh -c 'echo up; cat; echo ended'"
+    run = shell.command("run", "job", "--ttl", f"{TTL}s", "--ride-out", "2m", "--", "sh", "-c",
+                        script)
+    with subprocess.Popen(["setpriv", "--bounding-set=-kill", "--inh-caps=-kill", *run], text=True,
+                          env=shell.env, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as job:
+        assert job.stdout.readline() == "up\n"
+        cell.pause(1)
+        out, said = job.communicate(timeout=30)
+    assert (job.returncode, out) == (LOST, "ended\n") and "can't be paused" in said
+
+
 def test_a_restored_cell_has_no_lease_for_it(cell, shell, start, tmp_path):
     job = start()
     assert shell.code("snapshot", "save", tmp_path / "backup") == 0

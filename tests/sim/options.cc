@@ -238,6 +238,7 @@ void draw_program_habits(Options& o, base::Random& random) {
 
 // Much has to happen while a session is suspended, so its holds are long and are taken by force.
 void draw_riding_out(Options& o, base::Random& random) {
+  if (o.programs == 0 || !random.chance(0.2)) return;
   o.ride_out_ms = draw_between(random, 100, 8'000);
   if (random.chance(0.5)) o.hold_on = 300;
   if (random.chance(0.5)) o.forced = 500;
@@ -268,8 +269,7 @@ Options draw_options(uint64_t seed) {
   };
   Options o;
   o.seed = seed;
-  const int64_t sizes[] = {1, 3, 3, 3, 5};
-  o.nodes = sizes[random.below(5)];
+  o.nodes = std::array{1, 3, 3, 3, 5}[random.below(5)];
   o.clients = random.chance(0.25) ? between(12, 40) : between(2, 12);
   o.locks = random.chance(0.7) ? between(1, 4) : between(4, 20);
   o.max_delay_us = of_every_size(200, 20'000);
@@ -334,7 +334,7 @@ Options draw_options(uint64_t seed) {
   if (random.below(6) == 0) draw_tenants(o, random);
   if (o.programs > 0) draw_program_habits(o, random);
   if (random.chance(0.6)) o.two_way = random.chance(0.7) ? kAllTwoWay : between(1, kAllTwoWay);
-  if (o.programs > 0 && random.chance(0.2)) draw_riding_out(o, random);
+  draw_riding_out(o, random);
   return o;
 }
 

@@ -109,7 +109,8 @@ class GuardProcess {
     is_pausing_ = false;
     if (is_due || must_end) begin_ending(reach, now);
     if (board_.ender == Ender::nobody) {
-      if (!board_.paused) anchors_.remove_all();
+      // lockctl pauses the tree a moment before it is due here.
+      board_.paused ? anchors_.add(tree_->group().id()) : anchors_.remove_all();
       rpc::arm_timerfd(timer_.get(), {term_at});
       tree_->note_adopted();
       return kGuardSlowLookMs;

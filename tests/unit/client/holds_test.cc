@@ -2,6 +2,7 @@
 #include <doctest/doctest.h>
 #include <holdfast/holdfast.h>
 
+#include <atomic>
 #include <chrono>
 #include <future>
 #include <optional>
@@ -150,6 +151,50 @@ TEST_CASE_FIXTURE(HoldsTest, "holds: the history is read in pages, by callback a
   REQUIRE(page->events.size() == 1);
   CHECK(page->events[0].type == "grant");
   CHECK(page->upto < page->revision);  // there is more
+}
+
+TEST_CASE_FIXTURE(HoldsTest, "holds: a suspended session resumes with its grant") {
+  std::promise<void> suspended, resumed;
+  Session riding = cell.open_session({.ttl = 2s, .renew_by_hand = true, .ride_out = 1min});
+  riding.on_suspended([&] { suspended.set_value(); });
+  riding.on_resumed([&] { resumed.set_value(); });
+  auto grant = riding.lock("a").acquire(5s);
+  REQUIRE(grant.has_value());
+  node.freeze();
+  suspended.get_future().wait();
+  CHECK(riding.suspended());
+  CHECK_FALSE(riding.over());
+  CHECK_FALSE(grant->held());
+  CHECK_FALSE(grant->over());
+  CHECK_FALSE(grant->wait_held(10ms));
+  std::promise<bool> held;
+  grant->wait_held_async(1min, [&](std::optional<bool> is_held, const Error*) {
+    held.set_value(is_held.value_or(false));
+  });
+  node.thaw();
+  riding.set_ttl(1min);
+  resumed.get_future().wait();
+  CHECK(held.get_future().get());
+  CHECK(cell.verify("a", grant->token()));
+  grant->release();
+  CHECK(grant->over());
+  CHECK_THROWS_AS(grant->wait_held(), Error);
+}
+
+TEST_CASE_FIXTURE(HoldsTest, "holds: a session renews as often as asked, and leaves its note") {
+  std::atomic<int> renewals = 0;
+  std::promise<void> often;
+  Session slow = cell.open_session({.ttl = 1h, .on_renewed = [&](Deadline) {
+                                      if (++renewals == 3) often.set_value();
+                                    }});
+  CHECK_THROWS_AS(slow.renew_every(0ms), Error);
+  slow.renew_every(10ms);
+  often.get_future().wait();
+  CHECK_THROWS_AS(slow.set_end_note(std::string(1025, 'x')), Error);
+  slow.set_end_note("all went well");
+  slow.lock("a").acquire(5s).value().release();
+  CHECK(cell.history({.name = "a"}).back().note == "all went well");
+  slow.close();
 }
 
 }  // namespace holdfast

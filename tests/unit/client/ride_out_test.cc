@@ -27,8 +27,8 @@ struct Riding : Script {
     while (count<RenewRequest>() == 0) wait_ms(50);
     return find<RenewRequest>().request;
   }
-  void renew(uint32_t holds, uint32_t losses) {
-    respond(next_renewal(), RenewResponse{{true}, 0, {holds}, {losses}});
+  void renew(uint32_t kept, uint32_t losses) {
+    respond(next_renewal(), RenewResponse{{true}, 0, {kept}, {losses}});
   }
 
   SessionId session = 0;
