@@ -11,6 +11,7 @@
 #include "daemon/http/reads.h"
 #include "daemon/http/sessions.h"
 #include "daemon/http/status.h"
+#include "daemon/services/caller.h"
 #include "rpc/json/reader.h"
 #include "rpc/wire/proof_convert.h"
 
@@ -76,6 +77,8 @@ std::optional<Answer> refuse_route(const Route* route, const Request& request) {
     return error_answer(404, "notFound", "there is no such route: /v1/openapi.json lists them");
   }
   if (route->method == (request.method == "HEAD" ? "GET" : request.method)) {
+    // Many clients send no type without a body. A browser's POST has an Origin, and is refused.
+    if (route->handler == post_renew && request.body.empty()) return std::nullopt;
     return refuse_type(request);
   }
   const std::string allowed(route->method == "GET" ? "GET, HEAD" : route->method);
@@ -90,6 +93,15 @@ Answer refuse_bytes(const Fault& fault, const Request&) {
                             fault.kind == Fault::Kind::kBodyTooLarge;
   return is_too_large ? error_answer(413, "tooLarge", fault.why)
                       : error_answer(400, "invalidArgument", fault.why);
+}
+
+// A connection keeps the certificate that it began with. A pool shows a renewed one only on a new
+// connection, so the old one ends in time.
+Answer closing_near_expiry(Answer answer, const rpc::Proof& proof) {
+  constexpr int64_t kCloseBeforeExpiryMs = 30'000;
+  const int64_t soon_ms = static_cast<int64_t>(wall_clock_ms()) + kCloseBeforeExpiryMs;
+  answer.ends_connection |= proof.expires_ms != 0 && soon_ms > proof.expires_ms;
+  return answer;
 }
 
 kj::Promise<Outcome> run_route(const Route& route, Exchange& exchange) {
@@ -107,9 +119,12 @@ kj::Promise<Outcome> run_route(const Route& route, Exchange& exchange) {
 kj::Promise<void> Api::serve(rpc::BufferedStream& stream,
                              const std::shared_ptr<rpc::ConnectionHandle>& connection) {
   const auto lane = std::make_shared<AnswerQueue::Lane>(AnswerQueue::Lane{connection});
-  return serve_connection(
-      timer_, stream,
-      {[this, lane](Request request) { return answer(lane, std::move(request)); }, refuse_bytes});
+  const auto respond = [this, lane](Request request) {
+    return answer(lane, std::move(request)).then([lane](Answer&& given) {
+      return closing_near_expiry(std::move(given), lane->connection->proof());
+    });
+  };
+  return serve_connection(timer_, stream, {respond, refuse_bytes});
 }
 
 // For each request, because a ban also reaches connections that are open.

@@ -1,7 +1,9 @@
 #include "daemon/http/connection.h"
 
+#include <fmt/chrono.h>
 #include <fmt/format.h>
 
+#include <ctime>
 #include <utility>
 
 #include "daemon/http/parser.h"
@@ -41,6 +43,7 @@ std::string_view reason_phrase(unsigned status) {
 
 std::string head_of(const Answer& answer) {
   std::string head = fmt::format("HTTP/1.1 {} {}\r\n", answer.status, reason_phrase(answer.status));
+  head += fmt::format("Date: {:%a, %d %b %Y %H:%M:%S} GMT\r\n", fmt::gmtime(std::time(nullptr)));
   if (answer.status != 204) {
     head +=
         fmt::format("Content-Type: {}\r\nContent-Length: {}\r\n", answer.type, answer.body.size());

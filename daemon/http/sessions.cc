@@ -36,7 +36,8 @@ constexpr uint64_t valid_for_ms(uint64_t ttl_ms) {
 rpc::JsonValue body_of(const Exchange& exchange) {
   const Query none(exchange.request().query, {});
   const std::string& body = exchange.request().body;
-  return rpc::parse_json(body.empty() ? std::string_view("{}") : body, "the body");
+  const bool is_empty = body.empty() || body == "[]";  // PHP and Lua write an empty object so
+  return rpc::parse_json(is_empty ? std::string_view("{}") : body, "the body");
 }
 
 SessionId session_of(const Exchange& exchange) {
@@ -48,6 +49,7 @@ SessionId session_of(const Exchange& exchange) {
 }
 
 // Ids of clients and leases begin anew in each cell, so they may be another program's here.
+// Clients tell this refusal from their own cell's by the first words (docs/http.md).
 Refusal refuse_other_cell(const Exchange& exchange, const SessionId& session) {
   const uint64_t cell = exchange.service().view().cell;
   if (cell == session.cell) return std::nullopt;
@@ -271,6 +273,14 @@ class SessionCall {
       return answer_fits(change_->command.body, *answer_) ? Refusal() : unfitting_answer();
     }
     if (error->code == ErrorCode::kUnknownClient) return of_another_name();  // its lease lives
+    if (error->code == ErrorCode::kWouldBlock || error->code == ErrorCode::kLockDelay ||
+        error->code == ErrorCode::kDeadlock) {
+      return base::Error{error->code,
+                         fmt::format("{}; a repeat of seq {} gets this same answer, so another try "
+                                     "needs a higher seq",
+                                     error->message, change_->seq),
+                         error->detail};
+    }
     if (error->code != ErrorCode::kCancelled) return *error;
     return base::Error{ErrorCode::kCancelled,
                        fmt::format("seq {} is settled by a cancel or a higher seq, so this request "
@@ -279,8 +289,20 @@ class SessionCall {
                        {}};
   }
 
+  // A 410 says that the session has ended. But a put may name another lease than the session's.
+  kj::Promise<Outcome> refuse_change(wire::Cell::Client& cell, const base::Error& refusal) {
+    if (refusal.code != ErrorCode::kLeaseNotFound || !body_as<locks::Txn>())
+      return Outcome(refusal);
+    return read_own_lease(cell, session_).then([refusal](LeaseResponse&& read) -> Outcome {
+      if (read.hasError()) return rpc::read_error(read.getError());
+      return base::Error{ErrorCode::kConflict,
+                         "a put names another lease than the session's, and " + refusal.message,
+                         refusal.detail};
+    });
+  }
+
   kj::Promise<Outcome> read_holds(wire::Cell::Client& cell) {
-    if (auto refusal = refusal_of_change()) return Outcome(*refusal);
+    if (auto refusal = refusal_of_change()) return refuse_change(cell, *refusal);
     return read_own_lease(cell, session_).then([this, &cell](LeaseResponse&& read) {
       const size_t bytes = read.totalSize().wordCount * sizeof(capnp::word) +
                            exchange_.request().body.size() +

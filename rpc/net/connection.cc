@@ -22,10 +22,11 @@ void set_client_patience(BufferedStream& stream) {
 }
 
 // A frame begins with a small number in four bytes, so its third byte is zero. A request of HTTP
-// begins with a method, which has at least three letters.
+// begins with a method, which has at least three letters, or with empty lines before it.
 constexpr size_t kTellingBytes = 4;
 bool begins_like_http(kj::ArrayPtr<const kj::byte> input) {
-  return std::all_of(input.begin(), input.begin() + 3, [](kj::byte c) { return std::isalpha(c); });
+  return std::all_of(input.begin(), input.begin() + 3,
+                     [](kj::byte c) { return std::isalpha(c) || c == '\r' || c == '\n'; });
 }
 
 }  // namespace

@@ -29,7 +29,7 @@ std::shared_ptr<SSL_CTX> new_openssl_context() {
   SSL_CTX* context = owner.get();
   // Some distributions put P-384 first, which is several times slower.
   if (context == nullptr || SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) != 1 ||
-      SSL_CTX_set1_groups_list(context, "X25519:P-256") != 1) {
+      SSL_CTX_set1_groups_list(context, "X25519:P-256:P-384:P-521") != 1) {
     throw TlsFileError("OpenSSL offers no TLS 1.3: " + take_openssl_error());
   }
   // No resumption: every connection shows its certificate, and the CAs of today judge it.

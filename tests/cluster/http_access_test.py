@@ -38,7 +38,7 @@ TABLE = {
 
 class Office:
     def __init__(self, cell, ca):
-        self.cell = cell
+        self.cell, self.ca = cell, ca
         self.address = cell.nodes[cell.follower()].address
         self.by = {name: Api(self.address, ca.client(name)) for name in (*CALLERS[1:], "leaver")}
         self.by["nobody"] = Api(self.address, holdfast.TLS(ca.file))
@@ -117,3 +117,16 @@ def test_a_holder_that_lost_its_right_may_release_and_a_banned_one_nothing(offic
     office.admin("acl", "set", "leaver", "", "none")
     assert session.post("renew").status == 403
     wait_for(lambda: office.by["leaver"].get("whoami").status == 403, "the follower knows the ban")
+
+
+def test_a_connection_ends_before_its_certificate_does(office):
+    for seconds, expected in (3600, None), (29, "close"):
+        answer = Api(office.address, office.ca.short_lived("reader", seconds)).get("whoami")
+        assert (answer.status, answer.headers["Connection"]) == (200, expected)
+
+
+@pytest.mark.parametrize("curve", ["secp384r1", "secp521r1"])
+def test_a_client_may_offer_only_a_large_curve(office, curve):
+    api = Api(office.address, holdfast.TLS(office.ca.file))
+    api.context.set_ecdh_curve(curve)
+    assert api.get("whoami").status == 200

@@ -2,6 +2,7 @@
 other client's problem."""
 
 import contextlib
+import email.utils
 import json
 import os
 import resource
@@ -70,7 +71,7 @@ def fixture_slow(api):
     ("release", {"seq": 1, "lock": "a", "token": "-1"}, "token must be"),
     ("txn", {"seq": 1, "then": [["put", "k", "v", ""]]}, "then[0][3]"),
     ("renew", {"ttlMs": 1}, '"ttlMs"'),
-    ("renew", [], "an object"),
+    ("renew", [1], "an object"),
     ("cancel", b'{"seq":1,"seq":2}', "twice"),
     ("cancel", b'{"seq":\n x}', "line 2"),
     ("cancel", b'{"seq":1}\0x', "byte 10"),
@@ -242,3 +243,19 @@ def test_the_api_can_be_turned_off():
         with pytest.raises(ConnectionError):
             Api(cell.nodes[1].address).once("GET", "/v1/whoami")
         assert cell.lockctl("ls").returncode == 0
+
+
+def test_a_renewal_needs_no_body(api, session):
+    for body, headers in (None, {}), (None, JSON), (b"[]", JSON), (b"", {"Content-Type": "a/b"}):
+        assert api.send("POST", session.path + "/renew", body, headers).status == 200
+    assert api.send("POST", session.path + "/renew", None, {"Origin": "null"}).status == 403
+    assert api.send("POST", "/v1/sessions", b"[]").status == 201
+
+
+def test_empty_lines_may_come_first_and_an_answer_has_the_date(api):
+    for before in b"\r\n", b"\r\n\r\n":
+        with open_socket(api.address) as connection:
+            began = int(time.time())
+            connection.sendall(before + WHOAMI)
+            date = email.utils.parsedate_to_datetime(read_answer(connection).headers["Date"])
+            assert began - 1 <= date.timestamp() <= time.time()

@@ -289,3 +289,21 @@ def test_the_unix_socket_speaks_it_too(tmp_path):
         cell.wait_leader(timeout=60)
         assert Api(local).get("whoami").ok()["via"] == "unix"
         assert Api(local).open().hold("a")
+
+
+def test_a_repeated_try_says_that_another_needs_a_higher_seq(api):
+    holder, poller = api.open(), api.open()
+    holder.hold("polled")
+    assert poller.acquire("polled", wait=False).code == (409, "wouldBlock")
+    holder.close()
+    assert "needs a higher seq" in poller.repeat().message
+    assert poller.acquire("polled", wait=False).status == 200
+
+
+def test_a_put_under_an_ended_lease_is_410_only_for_that_session(api):
+    ended, session = api.open(), api.open()
+    ended.close()
+    put = [["put", "attached", "", ended.lease]]
+    assert session.post("txn", then=put).code == (409, "conflict")
+    assert session.holds() == {}
+    assert ended.post("txn", then=put).code == (410, "leaseNotFound")
