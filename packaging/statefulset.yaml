@@ -2,6 +2,8 @@
 #
 # Programs in the same namespace reach it with
 #   HOLDFAST_ENDPOINTS=holdfast-0.holdfast:7420,holdfast-1.holdfast:7420,holdfast-2.holdfast:7420
+# Programs that use HTTP take the Service of ready pods, from any namespace:
+#   HOLDFAST_ENDPOINTS=holdfast-client.NAMESPACE.svc:7420
 # Changing `replicas` doesn't change the cell: see docs/grow.md.
 #
 # docs/install.md says how to update the pods, and how to bring back a pod that lost its volume.
@@ -17,7 +19,7 @@ spec:
   selector: {app.kubernetes.io/name: holdfast}
   ports:
     - {name: rpc, port: 7420}
-    - {name: http, port: 7430}
+    - {name: metrics, port: 7430}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -85,6 +87,21 @@ spec:
             - name: POD_NAME
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
+            - name: NAMESPACE
+              valueFrom:
+                fieldRef: {fieldPath: metadata.namespace}
+            # The names by which plain HTTP may ask. Change cluster.local if your domain differs.
+            - name: HOLDFASTD_HTTP_HOSTS
+              value: >-
+                holdfast.$(NAMESPACE),
+                holdfast.$(NAMESPACE).svc,
+                holdfast.$(NAMESPACE).svc.cluster.local,
+                holdfast-client.$(NAMESPACE),
+                holdfast-client.$(NAMESPACE).svc,
+                holdfast-client.$(NAMESPACE).svc.cluster.local,
+                $(POD_NAME).holdfast.$(NAMESPACE),
+                $(POD_NAME).holdfast.$(NAMESPACE).svc,
+                $(POD_NAME).holdfast.$(NAMESPACE).svc.cluster.local
             - name: HOLDFASTD_CLUSTER
               value: >-
                 1=holdfast-0.holdfast:7420,
@@ -96,18 +113,18 @@ spec:
             #tls - {name: HOLDFASTD_KEY, value: /tls/tls.key}
             #tls - {name: HOLDFASTD_KEY_MAY_BE_READABLE, value: "true"}
           ports:
-            - {name: rpc, containerPort: 7420}
-            - {name: http, containerPort: 7430}
+            - {name: rpc, containerPort: 7420}  # also the HTTP API
+            - {name: metrics, containerPort: 7430}
           # A start checks all of the databases before it listens.
           startupProbe:
-            httpGet: {path: /livez, port: http}
+            httpGet: {path: /livez, port: metrics}
             periodSeconds: 2
             failureThreshold: 300
           livenessProbe:
-            httpGet: {path: /livez, port: http}
+            httpGet: {path: /livez, port: metrics}
             timeoutSeconds: 5
           readinessProbe:
-            httpGet: {path: /readyz, port: http}
+            httpGet: {path: /readyz, port: metrics}
             periodSeconds: 2
           # No limit on the processor: a throttled leader misses its heartbeats.
           resources:
@@ -128,3 +145,13 @@ spec:
         accessModes: [ReadWriteOnce]
         resources:
           requests: {storage: 2Gi}
+---
+# For clients: only the pods that are ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: holdfast-client
+spec:
+  selector: {app.kubernetes.io/name: holdfast}
+  ports:
+    - {name: api, port: 7420}

@@ -2,6 +2,7 @@
 
 import contextlib
 import pathlib
+import re
 
 import pytest
 import yaml  # type: ignore[import]
@@ -46,9 +47,9 @@ def test_alone_it_serves_without_root_reaps_orphans_and_ends_by_its_signal(image
         assert container.stop() == 0
 
 
-def check_cell_of_three(image, directory, nodes, as_node_4=None):
+def check_cell_of_three(image, directory, nodes, as_node_4=None, http_hosts=()):
     """`nodes`: host name -> (command, environment). With the environment `as_node_4`, the second
-    one then comes back without its volume."""
+    one then comes back without its volume. The first one answers to `http_hosts`."""
     with Network("a", "b", "c") as network, contextlib.ExitStack() as stack:
         places = dict(zip(nodes, "abc", strict=True))
         hosts = "".join(f"{network.address(place)} {name}\n" for name, place in places.items())
@@ -58,6 +59,10 @@ def check_cell_of_three(image, directory, nodes, as_node_4=None):
             for name, place in places.items()]
         for container in (first, *others):
             container.check_main_job()
+        for host in http_hosts:
+            asked = first.exec("wget", "-qYoff", "-O-", "--header", f"Host: {host}:7420",
+                               "http://127.0.0.1:7420/v1/whoami")
+            assert asked.returncode == 0, host
         if as_node_4:
             name = list(nodes)[1]
             assert others[0].stop() == 0
@@ -83,8 +88,17 @@ def test_the_services_of_the_compose_file_are_a_cell(image, tmp_path):
                                           for name, service in services.items()})
 
 
+def environment_of(container, pod, namespace):
+    """As Kubernetes makes it: $(NAME) stands for an earlier variable."""
+    fields, made = {"metadata.name": pod, "metadata.namespace": namespace}, {}
+    for each in container["env"]:
+        value = each.get("value") or fields[each["valueFrom"]["fieldRef"]["fieldPath"]]
+        made[each["name"]] = re.sub(r"\$\((\w+)\)", lambda found: made[found[1]], value)
+    return made
+
+
 def test_the_pods_of_the_stateful_set_are_a_cell(image, tmp_path):
-    service, _, stateful_set = documents("statefulset.yaml")
+    service, _, stateful_set, for_clients = documents("statefulset.yaml")
     spec = stateful_set["spec"]
     pod = spec["template"]["spec"]
     (container,) = pod["containers"]
@@ -98,7 +112,10 @@ def test_the_pods_of_the_stateful_set_are_a_cell(image, tmp_path):
     assert [mount["mountPath"] for mount in container["volumeMounts"]] == [*image.config["Volumes"]]
     command = [argument.replace("$$", "$") for argument in container["args"]]
     names = [f"{stateful_set['metadata']['name']}-{n}" for n in range(spec["replicas"])]
+    assert "publishNotReadyAddresses" not in for_clients["spec"]
+    assert for_clients["spec"]["selector"] == spec["selector"]["matchLabels"]
+    hosts = [f"{name}.locks{domain}" for domain in ("", ".svc", ".svc.cluster.local")
+             for name in ("holdfast", for_clients["metadata"]["name"], "holdfast-0.holdfast")]
     check_cell_of_three(image, tmp_path, {
-        f"{name}.{spec['serviceName']}":
-            (command, {each["name"]: each.get("value", name) for each in container["env"]})
-        for name in names}, as_node_4={"ID_OF_POD_1": "4"})
+        f"{name}.{spec['serviceName']}": (command, environment_of(container, name, "locks"))
+        for name in names}, as_node_4={"ID_OF_POD_1": "4"}, http_hosts=hosts)
