@@ -1,5 +1,5 @@
-"""The one-file clients of bindings/http: they wait, renew, survive a failover, and know their
-deadline. All three run side by side, because that takes several TTLs."""
+"""The one-file clients that people copied from an earlier release still wait, renew, survive a
+failover, and know their deadline. All three run side by side, because that takes several TTLs."""
 
 import contextlib
 import os
@@ -12,20 +12,24 @@ import pytest
 from cell import ROOT, Cell, wait_for
 from http_api import Api, apis
 
-SOURCES = ROOT / "bindings/http"
+COPIED_FROM = "d46a1d6:bindings/http"
 TTL_S = 10  # of their examples
 
 
 @pytest.fixture(scope="module", name="commands")
 def fixture_commands(tmp_path_factory):
     built = tmp_path_factory.mktemp("clients")
-    for command in (["go", "vet", SOURCES / "holdfast.go"],
-                    ["go", "build", "-o", built / "holdfast", SOURCES / "holdfast.go"],
-                    ["javac", "-Xlint:all", "-Werror", "-d", built, SOURCES / "Holdfast.java"]):
-        subprocess.run(command, check=True, timeout=600,
-                       env={**os.environ, "GOCACHE": str(built / "cache"), "GOPROXY": "off"})
+    for name in "holdfast.go", "holdfast.mjs", "Holdfast.java":
+        shown = subprocess.run(["git", "-C", ROOT, "show", f"{COPIED_FROM}/{name}"],
+                               capture_output=True, check=False)
+        if shown.returncode != 0:
+            pytest.skip(f"needs a clone that has {COPIED_FROM}")
+        (built / name).write_bytes(shown.stdout)
+    for command in ["go", "build", "holdfast.go"], ["javac", "Holdfast.java"]:
+        subprocess.run(command, check=True, timeout=600, cwd=built,
+                       env={**os.environ, "GOPROXY": "off"})
     return {"go": [built / "holdfast"], "java": ["java", "-cp", built, "Holdfast"],
-            "node": ["node", SOURCES / "holdfast.mjs"]}
+            "node": ["node", built / "holdfast.mjs"]}
 
 
 @contextlib.contextmanager

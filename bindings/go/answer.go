@@ -1,0 +1,69 @@
+package holdfast
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+)
+
+type fields = map[string]any
+
+type hold struct {
+	Lock          string
+	Token         uint64 `json:",string"`
+	PermitNumbers []int
+}
+
+// answer has the fields of all the answers that this package reads.
+type answer struct {
+	Session        string
+	ValidForMs     int64
+	Granted, Holds []hold
+	HoldCount      int
+	Cell           string
+	Nodes          []struct{}
+	Error          *Error
+
+	sent time.Duration // when the try began that got this answer
+}
+
+func (a *answer) deadline() time.Duration {
+	return a.sent + time.Duration(a.ValidForMs)*time.Millisecond
+}
+
+func (a *answer) cellID() string {
+	id, _, _ := strings.Cut(a.Session, "-")
+	return id
+}
+
+// finalCodes are the cell's own refusals. A gateway may send the same statuses with other bodies.
+var finalCodes = map[string]int{
+	"invalidArgument": 400, "permissionDenied": 403, "unauthenticated": 403, "notFound": 404,
+	"wouldBlock": 409, "lockDelay": 409, "deadlock": 409, "notHeld": 409, "cancelled": 409,
+	"conflict": 409, "leaseNotFound": 410, "tooLarge": 413, "unknownHost": 421, "queued": 423,
+	"resourceExhausted": 429, "internal": 500, "unsupported": 501,
+}
+
+// readAnswer fails unless the body is the word of the session's own cell, and settles the request.
+func readAnswer(method string, status int, body []byte) (*answer, error) {
+	got := &answer{}
+	if method == http.MethodDelete && status == http.StatusNoContent {
+		return got, nil
+	}
+	switch err := json.Unmarshal(body, got); {
+	case err != nil:
+	case got.Error == nil:
+		if status/100 == 2 && (got.ValidForMs > 0 || method == http.MethodGet) {
+			return got, nil
+		}
+	case strings.HasPrefix(got.Error.Message, "the session belongs to cell "):
+		return nil, got.Error
+	case finalCodes[got.Error.Code] == status:
+		return got, nil
+	case got.Error.Code != "":
+		return nil, got.Error
+	}
+	return nil, fmt.Errorf("HTTP %d: %.200q", status, body)
+}

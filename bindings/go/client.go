@@ -1,0 +1,201 @@
+package holdfast
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+)
+
+// An idle session is kept for its TTL, and at most for so long.
+const longestIdle = 30 * time.Second
+
+// Client takes locks from one cell. All goroutines may share it. Each hold has a session to itself,
+// so two goroutines exclude each other as two machines do.
+type Client struct {
+	cell    *cell
+	ctx     context.Context // ends when Close begins
+	cancel  context.CancelFunc
+	pending sync.WaitGroup // calls of Lock, and sessions that aren't deleted yet
+
+	mutex sync.Mutex
+	idle  map[terms]map[*Session]*time.Timer
+	held  map[*Session]bool
+}
+
+// Connect checks the configuration. It sends nothing: the first lock does.
+func Connect(config Config) (*Client, error) {
+	cell, err := newCell(config)
+	if err != nil {
+		return nil, err
+	}
+	c := &Client{cell: cell, idle: map[terms]map[*Session]*time.Timer{}, held: map[*Session]bool{}}
+	c.ctx, c.cancel = context.WithCancel(context.Background())
+	return c, nil
+}
+
+// Lock waits for the lock. It returns as soon as ctx ends, and with [ErrUnavailable] if the cell
+// opens no session for 30 s. The grant doesn't depend on ctx.
+func (c *Client) Lock(ctx context.Context, name string, opts ...Option) (*Grant, error) {
+	return c.lock(ctx, name, true, opts)
+}
+
+// TryLock is Lock that returns [ErrLocked] instead of waiting for a holder.
+func (c *Client) TryLock(ctx context.Context, name string, opts ...Option) (*Grant, error) {
+	return c.lock(ctx, name, false, opts)
+}
+
+// Close ends all waits and holds. It gives the cell 10 s; what is left then expires by itself.
+func (c *Client) Close() error {
+	c.mutex.Lock()
+	c.cancel()
+	for s := range c.held {
+		s.lease.end(because(ErrLost, ErrClosed))
+		c.discard(s, false)
+	}
+	for _, sessions := range c.idle {
+		for s, timer := range sessions {
+			timer.Stop()
+			c.discard(s, false)
+		}
+	}
+	c.held, c.idle = nil, nil
+	c.mutex.Unlock()
+
+	defer c.cell.close()
+	impatience := time.AfterFunc(closeWithin, c.cell.cancel)
+	c.pending.Wait()
+	if !impatience.Stop() {
+		return because(ErrUnavailable, c.cell.lastFailure())
+	}
+	return nil
+}
+
+func (c *Client) lock(ctx context.Context, name string, wait bool, opts []Option) (*Grant, error) {
+	o, err := newOptions(name, opts)
+	if err != nil {
+		return nil, err
+	}
+	if !c.enter() {
+		return nil, ErrClosed
+	}
+	defer c.pending.Done()
+	ctx, cancel := untilEither(ctx, c.ctx)
+	defer cancel()
+	for {
+		g, err := c.attempt(ctx, o, wait)
+		switch {
+		case err != nil && c.ctx.Err() != nil:
+			return nil, ErrClosed
+		case !errors.Is(err, ErrLost): // a waiter that lost its session queues again
+			return g, err
+		}
+	}
+}
+
+func (c *Client) enter() bool {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	if c.ctx.Err() != nil {
+		return false
+	}
+	c.pending.Add(1)
+	return true
+}
+
+func (c *Client) attempt(ctx context.Context, o *options, wait bool) (*Grant, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	s, err := c.session(ctx, o.terms)
+	if err != nil {
+		return nil, err
+	}
+	granted, err := s.acquire(ctx, o.body(wait))
+	if hasCode(err, "wouldBlock") || hasCode(err, "lockDelay") {
+		c.keepIdle(s)
+		return nil, because(ErrLocked, err)
+	}
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	if err == nil && c.ctx.Err() == nil {
+		c.held[s] = true
+		return newGrant(c, s, granted), nil
+	}
+	s.lease.setHeld(granted, false)
+	c.discard(s, true)
+	if err == nil {
+		err = ErrClosed
+	}
+	return nil, err
+}
+
+func (c *Client) session(ctx context.Context, t terms) (*Session, error) {
+	c.mutex.Lock()
+	for s := range c.idle[t] {
+		c.takeIdle(s)
+		c.mutex.Unlock()
+		return s, nil
+	}
+	c.mutex.Unlock()
+	l, err := openLease(ctx, c.cell, t, true)
+	if err != nil {
+		return nil, err
+	}
+	c.pending.Add(1)
+	return newSession(l), nil
+}
+
+// keepIdle takes a session that surely holds nothing and waits for nothing.
+func (c *Client) keepIdle(s *Session) {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	t := s.lease.terms
+	if c.ctx.Err() != nil {
+		c.discard(s, false)
+		return
+	}
+	if c.idle[t] == nil {
+		c.idle[t] = map[*Session]*time.Timer{}
+	}
+	c.idle[t][s] = time.AfterFunc(shorter(t.ttl, longestIdle), func() {
+		c.mutex.Lock()
+		defer c.mutex.Unlock()
+		if c.idle[t][s] != nil {
+			c.takeIdle(s)
+			c.discard(s, false)
+		}
+	})
+}
+
+// takeIdle needs the mutex.
+func (c *Client) takeIdle(s *Session) {
+	t := s.lease.terms
+	c.idle[t][s].Stop()
+	if delete(c.idle[t], s); len(c.idle[t]) == 0 {
+		delete(c.idle, t)
+	}
+}
+
+// takeHeld is false if Close has taken the session first.
+func (c *Client) takeHeld(s *Session) bool {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	found := c.held[s]
+	delete(c.held, s)
+	return found
+}
+
+// discard ends a session in the background. mayHold says that an acquire's outcome is unknown.
+func (c *Client) discard(s *Session, mayHold bool) {
+	s.lease.end(ErrClosed)
+	go func() {
+		defer c.pending.Done()
+		ctx, cancel := context.WithTimeout(c.cell.ctx, s.lease.ttl) // then it has expired
+		defer cancel()
+		if mayHold && s.lease.minHold > 0 {
+			_ = s.withdraw(ctx) // a grant that nobody saw must not stay for the minimum hold
+		}
+		_ = s.delete(ctx)
+	}()
+}

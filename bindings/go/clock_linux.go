@@ -1,0 +1,20 @@
+package holdfast
+
+import (
+	"syscall"
+	"time"
+	"unsafe"
+)
+
+// now reads CLOCK_BOOTTIME. Go's own monotonic clock stands still while the machine sleeps, but
+// the cell's leases run on.
+func now() time.Duration {
+	const clockBoottime = 7
+	var reading syscall.Timespec
+	_, _, errno := syscall.RawSyscall(
+		syscall.SYS_CLOCK_GETTIME, clockBoottime, uintptr(unsafe.Pointer(&reading)), 0)
+	if errno != 0 {
+		panic("holdfast: can't read CLOCK_BOOTTIME: " + errno.Error())
+	}
+	return time.Duration(reading.Nano())
+}

@@ -1,0 +1,29 @@
+//go:build !linux
+
+package holdfast
+
+import (
+	"sync"
+	"time"
+)
+
+var clock = struct {
+	sync.Mutex
+	last    time.Time
+	elapsed time.Duration
+}{last: time.Now()}
+
+// now follows the faster of the monotonic clock and the wall clock. The former may stand still
+// while the machine sleeps, so a jump of the latter counts as sleep.
+func now() time.Duration {
+	clock.Lock()
+	defer clock.Unlock()
+	reading := time.Now()
+	step := reading.Sub(clock.last)
+	if wall := reading.Round(0).Sub(clock.last.Round(0)); wall > step+20*time.Millisecond {
+		step = wall
+	}
+	clock.last = reading
+	clock.elapsed += step
+	return clock.elapsed
+}

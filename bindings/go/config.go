@@ -1,0 +1,113 @@
+package holdfast
+
+import (
+	"bytes"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"sync"
+	"time"
+)
+
+const rereadFilesEvery = time.Second
+
+// Config says where the cell is. The environment fills the fields that are empty.
+type Config struct {
+	// Endpoints are HOST:PORT, URLs or unix:PATH, of nodes or of a load balancer. A name with
+	// several addresses means all of them. The default is HOLDFAST_ENDPOINTS.
+	Endpoints []string
+
+	// CACert, Cert and Key name PEM files, which are read again when they are renewed. The
+	// defaults are HOLDFAST_CACERT, HOLDFAST_CERT and HOLDFAST_KEY. With any of them, HOST:PORT
+	// means HTTPS.
+	CACert, Cert, Key string
+
+	// TLS is used instead of those files.
+	TLS *tls.Config
+}
+
+func (c Config) withEnvironment() Config {
+	if len(c.Endpoints) == 0 {
+		c.Endpoints = strings.Fields(strings.ReplaceAll(os.Getenv("HOLDFAST_ENDPOINTS"), ",", " "))
+	}
+	for name, file := range map[string]*string{"CACERT": &c.CACert, "CERT": &c.Cert, "KEY": &c.Key} {
+		if *file == "" {
+			*file = os.Getenv("HOLDFAST_" + name)
+		}
+	}
+	return c
+}
+
+// credentials keeps the TLS configuration in step with its files.
+type credentials struct {
+	files [3]string // the CA, the certificate and the key
+
+	mutex    sync.Mutex
+	contents [3][]byte
+	readAt   time.Duration
+	config   *tls.Config // nil: there is none
+}
+
+func newCredentials(config Config) (*credentials, error) {
+	if config.TLS != nil {
+		return &credentials{config: config.TLS}, nil
+	}
+	if (config.Cert == "") != (config.Key == "") {
+		return nil, errors.New("a certificate and its key come together: set both or neither")
+	}
+	c := &credentials{files: [3]string{config.CACert, config.Cert, config.Key}}
+	return c, c.read()
+}
+
+// current returns another pointer once the files have changed.
+func (c *credentials) current() *tls.Config {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	if now()-c.readAt >= rereadFilesEvery {
+		_ = c.read() // in the middle of a renewal the files don't fit, and the old ones serve on
+	}
+	return c.config
+}
+
+func (c *credentials) read() (err error) {
+	c.readAt = now()
+	var contents [3][]byte
+	changed := false
+	for i, file := range c.files {
+		if file == "" {
+			continue
+		}
+		if contents[i], err = os.ReadFile(file); err != nil {
+			return err
+		}
+		changed = changed || c.config == nil || !bytes.Equal(contents[i], c.contents[i])
+	}
+	if !changed {
+		return nil
+	}
+	config := &tls.Config{MinVersion: tls.VersionTLS12}
+	if c.files[0] != "" {
+		config.RootCAs = x509.NewCertPool()
+		if !config.RootCAs.AppendCertsFromPEM(contents[0]) {
+			return fmt.Errorf("%s has no PEM certificate", c.files[0])
+		}
+	}
+	if c.files[1] != "" {
+		pair, err := tls.X509KeyPair(contents[1], contents[2])
+		if err != nil {
+			return fmt.Errorf("%s and %s: %w", c.files[1], c.files[2], err)
+		}
+		config.Certificates = []tls.Certificate{pair}
+	}
+	c.contents, c.config = contents, config
+	return nil
+}
+
+// isTLSRefusal is true if one side has refused the other's certificate or protocol.
+func isTLSRefusal(err error) bool {
+	// Go 1.19 has no common type for these errors.
+	return strings.Contains(err.Error(), "x509: ") || strings.Contains(err.Error(), "tls: ")
+}

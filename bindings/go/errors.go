@@ -1,0 +1,39 @@
+package holdfast
+
+import "errors"
+
+// Test for these with [errors.Is]. The returned error also wraps its cause, if one is known.
+var (
+	// ErrLocked says that TryLock found the lock taken.
+	ErrLocked = errors.New("holdfast: the lock is taken")
+	// ErrLost says that a hold or a session has ended without a release.
+	ErrLost = errors.New("holdfast: the lock was lost")
+	// ErrUnavailable says that the cell didn't answer, or that the endpoints show two cells.
+	ErrUnavailable = errors.New("holdfast: the cell is unavailable")
+	// ErrClosed says that the client or the session is closed.
+	ErrClosed = errors.New("holdfast: closed")
+)
+
+// Error is a refusal by the cell. The codes are those of the HTTP API.
+type Error struct{ Code, Message string }
+
+func (e *Error) Error() string { return e.Code + ": " + e.Message }
+
+// causedError matches both its kind and its cause. Go 1.19's fmt.Errorf wraps only one error.
+type causedError struct{ kind, cause error }
+
+func because(kind, cause error) error {
+	if cause == nil {
+		return kind
+	}
+	return &causedError{kind, cause}
+}
+
+func (e *causedError) Error() string        { return e.kind.Error() + ": " + e.cause.Error() }
+func (e *causedError) Is(target error) bool { return errors.Is(e.kind, target) }
+func (e *causedError) Unwrap() error        { return e.cause }
+
+func hasCode(err error, code string) bool {
+	refusal, ok := err.(*Error)
+	return ok && refusal.Code == code
+}

@@ -1,0 +1,175 @@
+package holdfast
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strconv"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// An acquire's first request waits only briefly, so a silent node doesn't delay a free lock.
+	firstWait   = 100 * time.Millisecond
+	longestWait = 5 * time.Second
+	closeWithin = 10 * time.Second
+)
+
+// Session is a lease that renews itself, and the layer below [Client]. Any goroutine may use it,
+// but it makes its changes in turn: a Release waits for an Acquire that began before.
+type Session struct {
+	lease *lease
+	turn  chan struct{}
+	seq   atomic.Int64
+}
+
+// Open takes the endpoints of some nodes, or of a load balancer.
+func Open(nodes []string, ttl time.Duration) (*Session, error) {
+	t := terms{ttl: ttl}
+	if err := t.check(); err != nil {
+		return nil, err
+	}
+	c, err := newCell(Config{Endpoints: nodes})
+	if err != nil {
+		return nil, err
+	}
+	l, err := openLease(context.Background(), c, t, false)
+	if err != nil {
+		c.close()
+		return nil, err
+	}
+	return newSession(l), nil
+}
+
+func newSession(l *lease) *Session {
+	return &Session{lease: l, turn: make(chan struct{}, 1)}
+}
+
+// Acquire waits for the lock, and returns its token. It returns as soon as ctx ends.
+func (s *Session) Acquire(ctx context.Context, name string) (string, error) {
+	select {
+	case s.turn <- struct{}{}:
+	case <-ctx.Done():
+		return "", ctx.Err()
+	}
+	granted, err := s.acquire(ctx, fields{"locks": []fields{{"name": name}}})
+	if _, isRefused := err.(*Error); err != nil && !isRefused {
+		go func() {
+			if err := s.withdraw(s.lease.ctx); err != nil {
+				s.lease.end(because(ErrLost, err)) // else it might renew a hold that nobody knows
+			}
+			<-s.turn
+		}()
+		return "", err
+	}
+	<-s.turn
+	if err != nil {
+		return "", err
+	}
+	return strconv.FormatUint(granted[0].Token, 10), nil
+}
+
+// Holds is to be asked before each step of the work. Give the token to what you write to.
+func (s *Session) Holds(token string) bool {
+	number, err := strconv.ParseUint(token, 10, 64)
+	return err == nil && s.lease.holds(number)
+}
+
+// Release gives a lock back.
+func (s *Session) Release(name, token string) error {
+	number, err := strconv.ParseUint(token, 10, 64)
+	if err != nil {
+		return &Error{"invalidArgument", fmt.Sprintf("%q is no token", token)}
+	}
+	s.turn <- struct{}{}
+	defer func() { <-s.turn }()
+	return s.release(context.Background(), []hold{{Lock: name, Token: number}})
+}
+
+// Close ends the session. If no node answers within 10 s, the lease expires by itself.
+func (s *Session) Close() error {
+	if s.lease.cell.ctx.Err() != nil {
+		return nil
+	}
+	defer s.lease.cell.close()
+	s.lease.end(because(ErrLost, ErrClosed))
+	ctx, cancel := context.WithTimeout(s.lease.cell.ctx, shorter(closeWithin, s.lease.ttl))
+	defer cancel()
+	return s.delete(ctx)
+}
+
+// acquire repeats its request while that is queued. After an error other than the cell's refusal,
+// the outcome is unknown.
+func (s *Session) acquire(ctx context.Context, asked fields) ([]hold, error) {
+	seq := s.seq.Add(1)
+	for wait := firstWait; ; wait = shorter(s.lease.ttl/3, longestWait) {
+		body := fields{"seq": seq, "waitMs": wait.Milliseconds()}
+		for name, value := range asked {
+			body[name] = value
+		}
+		got, err := s.lease.post(ctx, "/acquire", body, wait)
+		if err != nil {
+			return nil, err
+		}
+		if len(got.Granted) != 0 {
+			s.lease.setHeld(got.Granted, true)
+			return got.Granted, nil
+		}
+	}
+}
+
+func (s *Session) release(ctx context.Context, holds []hold) error {
+	s.lease.setHeld(holds, false)
+	for _, h := range holds {
+		if _, err := s.lease.post(ctx, "/release", s.releaseBody(h), 0); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Session) releaseBody(h hold) fields {
+	return fields{"seq": s.seq.Add(1), "lock": h.Lock, "token": strconv.FormatUint(h.Token, 10)}
+}
+
+// withdraw ends the wait of an abandoned acquire, and gives back what that was granted meanwhile.
+// It also works after the lease's deadline.
+func (s *Session) withdraw(ctx context.Context) error {
+	l := s.lease
+	r := request{method: http.MethodPost, path: l.path + "/cancel", ttl: l.ttl,
+		body: fields{"seq": s.seq.Add(1)}}
+	got, err := l.cell.ask(ctx, r)
+	if err != nil {
+		return err
+	}
+	if got.Error != nil {
+		return got.Error
+	}
+	for _, h := range got.Holds {
+		if l.knows(h.Token) {
+			continue
+		}
+		r.path, r.body = l.path+"/release", s.releaseBody(h)
+		released, err := l.cell.ask(ctx, r)
+		if err != nil {
+			return err
+		}
+		if released.Error != nil && released.Error.Code != "notHeld" {
+			return released.Error
+		}
+	}
+	return nil
+}
+
+func (s *Session) delete(ctx context.Context) error {
+	l := s.lease
+	got, err := l.cell.askInTurn(ctx, request{method: http.MethodDelete, path: l.path, ttl: l.ttl})
+	if err != nil {
+		return because(ErrUnavailable, l.cell.lastFailure())
+	}
+	if got.Error != nil {
+		return got.Error
+	}
+	return nil
+}

@@ -1,0 +1,113 @@
+package holdfast
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"time"
+)
+
+// For so long a silent endpoint delays a client's first lock.
+const (
+	surveyWithin         = 3 * time.Second
+	surveyWithMembers    = time.Second            // the cell has a member for each address
+	surveyAfterAMajority = 250 * time.Millisecond // most addresses show this cell
+)
+
+// survey asks every address for its cell, before a client takes its first lock. Two cells would
+// grant the same locks, so a client that sees two uses neither.
+type survey struct {
+	done chan struct{}
+	err  error
+}
+
+func twoCells(one, other string) error {
+	return fmt.Errorf("the endpoints show two cells, %s and %s: stop the wrong one, or make a new "+
+		"client if the cell was replaced", one, other)
+}
+
+// checkID fails for another cell than the client's own.
+func (c *cell) checkID(id string) error {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	if c.id != "" && c.id != id {
+		return twoCells(c.id, id)
+	}
+	return nil
+}
+
+// confirm makes id the client's cell for life, unless the endpoints show another.
+func (c *cell) confirm(ctx context.Context, id string) error {
+	c.mutex.Lock()
+	if c.survey == nil {
+		c.survey = &survey{done: make(chan struct{})}
+		go c.runSurvey(c.survey, id) // it outlasts an impatient caller
+	}
+	s := c.survey
+	c.mutex.Unlock()
+	select {
+	case <-s.done:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	err := s.err
+	if err == nil {
+		err = c.checkID(id)
+	}
+	if err != nil {
+		return because(ErrUnavailable, err)
+	}
+	return nil
+}
+
+func (c *cell) runSurvey(s *survey, id string) {
+	s.err = c.findOtherCell(id)
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	if s.err == nil {
+		c.id = id
+	} else {
+		c.survey = nil
+	}
+	close(s.done)
+}
+
+func (c *cell) findOtherCell(id string) error {
+	lookups, cancel := context.WithTimeout(c.ctx, surveyWithin)
+	defer cancel()
+	for _, e := range c.endpoints {
+		select {
+		case <-e.resolved:
+		case <-lookups.Done():
+		}
+	}
+	targets := c.targets()
+	if len(targets) == 1 {
+		return nil
+	}
+	ctx, stop := context.WithTimeout(c.ctx, surveyWithin)
+	defer stop()
+	answers := make(chan *answer, len(targets))
+	for _, t := range targets {
+		go func(t target) {
+			got, _ := t.try(ctx, http.MethodGet, "/v1/status?stale=true", nil)
+			answers <- got
+		}(t)
+	}
+	agreeing := 0
+	for range targets {
+		got := <-answers
+		if got == nil || got.Cell == "" {
+			continue
+		}
+		if got.Cell != id {
+			return twoCells(id, got.Cell)
+		}
+		if agreeing++; 2*agreeing > len(targets) {
+			defer time.AfterFunc(surveyAfterAMajority, stop).Stop()
+		} else if len(got.Nodes) >= len(targets) {
+			defer time.AfterFunc(surveyWithMembers, stop).Stop()
+		}
+	}
+	return nil
+}

@@ -1,0 +1,97 @@
+package holdfast;
+
+import java.io.IOException;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.security.GeneralSecurityException;
+import java.security.KeyStore;
+import java.security.cert.Certificate;
+import java.util.List;
+import javax.net.ssl.KeyManager;
+import javax.net.ssl.KeyManagerFactory;
+import javax.net.ssl.SSLContext;
+import javax.net.ssl.TrustManager;
+import javax.net.ssl.TrustManagerFactory;
+
+/** The TLS context, kept in step with its PEM files. */
+final class Credentials {
+  private static final long REREAD_EVERY_MS = 1000;
+  private static final char[] PASSWORD = "in memory".toCharArray();
+
+  private final Config config;
+  private List<String> contents = List.of();
+  private long readAtMs;
+  private SSLContext context;
+
+  Credentials(Config config) {
+    this.config = config;
+    context = config.sslContext;
+    if (context == null && (config.cert == null) != (config.key == null)) {
+      throw new IllegalArgumentException(
+          "a certificate and its key come together: set both or neither");
+    }
+    try {
+      read();
+    } catch (IOException | GeneralSecurityException error) {
+      throw new IllegalArgumentException("the TLS files can't be used: " + error, error);
+    }
+  }
+
+  /** Gives another object once the files have changed, and null if there are none. */
+  SSLContext current() {
+    try {
+      if (Clock.nowMs() - readAtMs >= REREAD_EVERY_MS) {
+        read();
+      }
+    } catch (IOException | GeneralSecurityException | IllegalArgumentException error) {
+      // In the middle of a renewal the files don't fit, and the old ones serve on.
+    }
+    return context;
+  }
+
+  private void read() throws IOException, GeneralSecurityException {
+    readAtMs = Clock.nowMs();
+    if (config.sslContext != null || config.caCert == null && config.cert == null) {
+      return;
+    }
+    var read = List.of(textOf(config.caCert), textOf(config.cert), textOf(config.key));
+    if (!read.equals(contents)) {
+      var made = SSLContext.getInstance("TLS");
+      made.init(config.cert == null ? null : keys(read.get(1), read.get(2)),
+          config.caCert == null ? null : trust(read.get(0)), null);
+      context = made;
+      contents = read;
+    }
+  }
+
+  private static String textOf(Path file) throws IOException {
+    return file == null ? "" : Files.readString(file, StandardCharsets.ISO_8859_1);
+  }
+
+  private static KeyManager[] keys(String cert, String key)
+      throws IOException, GeneralSecurityException {
+    Certificate[] chain = Pem.certificates(cert);
+    KeyStore store = emptyStore();
+    store.setKeyEntry("client", Pem.privateKey(key, chain[0].getPublicKey()), PASSWORD, chain);
+    var factory = KeyManagerFactory.getInstance(KeyManagerFactory.getDefaultAlgorithm());
+    factory.init(store, PASSWORD);
+    return factory.getKeyManagers();
+  }
+
+  private static TrustManager[] trust(String pem) throws IOException, GeneralSecurityException {
+    KeyStore store = emptyStore();
+    for (Certificate ca : Pem.certificates(pem)) {
+      store.setCertificateEntry("ca" + store.size(), ca);
+    }
+    var factory = TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
+    factory.init(store);
+    return factory.getTrustManagers();
+  }
+
+  private static KeyStore emptyStore() throws IOException, GeneralSecurityException {
+    var store = KeyStore.getInstance("JKS"); // PKCS #12 would spend time on hashing the password
+    store.load(null, null);
+    return store;
+  }
+}

@@ -1,0 +1,132 @@
+package holdfast;
+
+import holdfast.Answer.Hold;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+import java.util.stream.Collectors;
+
+/** One hold of a lock, or of several that were taken together. Any thread may use it. */
+public final class Grant implements AutoCloseable {
+  private final Pool pool;
+  private final Session session;
+  private final Lease lease;
+  private final List<Hold> holds;
+  private final CompletableFuture<LockLostException> lost = new CompletableFuture<>();
+  private final Runnable unlink;
+  private volatile CompletableFuture<Void> released;
+
+  Grant(Pool pool, Session session, List<Hold> holds) {
+    this.pool = pool;
+    this.session = session;
+    this.holds = holds;
+    lease = session.lease;
+    unlink = lease.scope.onEnd(
+        () -> lost.completeAsync(() -> (LockLostException) lease.whyEnded(), Loop.BLOCKING));
+  }
+
+  /** The fencing token of the first name. Give it to what you write to. */
+  public long token() {
+    return Long.parseUnsignedLong(holds.get(0).token());
+  }
+
+  /** The token of each name. */
+  public Map<String, Long> tokens() {
+    return holds.stream().collect(
+        Collectors.toUnmodifiableMap(Hold::lock, hold -> Long.parseUnsignedLong(hold.token())));
+  }
+
+  /** Which permits of a semaphore this grant has. They count from 0. */
+  public List<Integer> permitNumbers() {
+    return holds.get(0).permitNumbers();
+  }
+
+  /** True while the lock is certainly held. It needs no network, and false is final. */
+  public boolean held() {
+    return lease.isAlive() && released == null;
+  }
+
+  /** Completes with the reason when the lock is lost, and never after a release. */
+  public CompletableFuture<LockLostException> lost() {
+    return lost.copy();
+  }
+
+  /**
+   * Gives the lock back. The future fails with {@link LockLostException} if the lock was lost
+   * before. It fails with the code unavailable if the cell doesn't answer within 10 s; the client
+   * then goes on trying. Further calls give the same.
+   */
+  public CompletableFuture<Void> releaseAsync() {
+    return release().whenCompleteAsync((done, error) -> { }, Loop.BLOCKING);
+  }
+
+  /**
+   * Gives the lock back, and waits for the cell unless the thread is interrupted. An unanswered
+   * release is no error, because the work ended under the lock.
+   *
+   * @throws LockLostException if the lock was lost before
+   */
+  @Override
+  public void close() throws LockLostException {
+    try {
+      Loop.await(release());
+    } catch (LockLostException loss) {
+      // A new one, since try-with-resources refuses the exception that its body has thrown.
+      throw new LockLostException(loss.getCause());
+    } catch (HoldfastException unanswered) {
+      // The client goes on trying, and the lease expires by itself.
+    } catch (InterruptedException interrupted) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  /** For a grant that the program never saw. */
+  void abandon() {
+    lease.tokens.clear();
+    pool.discard(session);
+  }
+
+  private synchronized CompletableFuture<Void> release() {
+    if (released == null && lease.isAlive()) {
+      var outcome = new CompletableFuture<Void>();
+      released = outcome; // held() is false before the cell can hear of it
+      Loop.start(this::giveBack).whenComplete((done, error) -> {
+        if (error == null) {
+          outcome.complete(null);
+        } else {
+          outcome.completeExceptionally(error);
+        }
+      });
+    } else if (released == null) {
+      released = CompletableFuture.failedFuture(lease.whyEnded());
+      Loop.MAIN.execute(() -> pool.discard(session));
+    }
+    return released;
+  }
+
+  private CompletableFuture<Void> giveBack() {
+    unlink.run();
+    Cell cell = lease.cell;
+    return cell.within(Cell.CLOSE_WITHIN_MS, cell.scope).run(this::send)
+        .exceptionallyCompose(error -> {
+          Throwable why = Loop.unwrap(error);
+          // The work ended while the lock was held, so a deadline that passes now is no loss.
+          if (lease.hasTimedOut() || HoldfastException.hasCode(why.getCause(), "closed")) {
+            why = HoldfastException.unavailable(cell.lastFailure);
+          } else if (HoldfastException.hasCode(why, "notHeld")) {
+            why = new LockLostException(why);
+          }
+          pool.discard(session);
+          return CompletableFuture.failedFuture(why);
+        });
+  }
+
+  private CompletableFuture<Void> send(Scope scope) {
+    if (lease.terms.minHoldMs() == 0) {
+      return session.release(holds, scope).thenRun(() -> pool.keepIdle(session));
+    }
+    // Only the end of its lease leaves a lock in its minimum hold. The renewal finds a loss.
+    return lease.post("/renew", Map.of(), scope)
+        .thenCompose(renewed -> scope.bound(pool.discard(session)).thenApply(deleted -> null));
+  }
+}

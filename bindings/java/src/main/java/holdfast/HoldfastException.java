@@ -1,0 +1,38 @@
+package holdfast;
+
+import java.io.IOException;
+import java.util.List;
+
+/** A refusal by the cell, or a failure to reach it. The cause says why, if that is known. */
+public class HoldfastException extends IOException {
+  private static final long serialVersionUID = 1;
+
+  /** One of leaseLost, unavailable and closed, or a code of the HTTP API. */
+  public final String code;
+
+  HoldfastException(String code, String message, Throwable cause) {
+    super(cause == null ? message : message + ": " + describe(cause), cause);
+    this.code = code;
+  }
+
+  HoldfastException(HoldfastException original) {
+    super(original.getMessage(), original.getCause());
+    code = original.code;
+  }
+
+  static HoldfastException unavailable(Throwable cause) {
+    return new HoldfastException("unavailable", "the cell is unavailable", cause);
+  }
+
+  static HoldfastException closed() {
+    return new HoldfastException("closed", "the client is closed", null);
+  }
+
+  static boolean hasCode(Throwable error, String... codes) {
+    return Loop.unwrap(error) instanceof HoldfastException e && List.of(codes).contains(e.code);
+  }
+
+  static String describe(Throwable error) {
+    return error.getMessage() == null ? error.toString() : error.getMessage();
+  }
+}

@@ -1,0 +1,10 @@
+package holdfast;
+
+/** The hold has ended without a release, so another program may have had the lock since. */
+public final class LockLostException extends HoldfastException {
+  private static final long serialVersionUID = 1;
+
+  LockLostException(Throwable cause) {
+    super("leaseLost", "the lock was lost", cause);
+  }
+}

@@ -1,0 +1,87 @@
+package holdfast;
+
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import java.util.function.Consumer;
+
+/** Says how a lock is to be held. Each method returns a changed copy. */
+public final class LockOptions {
+  private Lease.Terms terms = new Lease.Terms(10_000, 0);
+  private List<String> names = List.of();
+  private String mode = "exclusive";
+  private int capacity;
+  private int permits = 1;
+  private String reason = "";
+
+  private LockOptions() {}
+
+  /** An exclusive lock with a TTL of 10 s. */
+  public static LockOptions defaults() {
+    return new LockOptions();
+  }
+
+  /** Says how long the lock outlives a holder that dies: 500 ms to a day. */
+  public LockOptions withTtl(Duration ttl) {
+    return changed(copy -> copy.terms = new Lease.Terms(ttl.toMillis(), terms.minHoldMs()));
+  }
+
+  /** Holds the lock together with other shared holders. */
+  public LockOptions shared() {
+    return changed(copy -> copy.mode = "shared");
+  }
+
+  /** Takes further locks in the same request: all of them, or none. */
+  public LockOptions withNames(String... names) {
+    return changed(copy -> copy.names = List.of(names));
+  }
+
+  /** Makes the lock a semaphore with so many permits. */
+  public LockOptions withCapacity(int capacity) {
+    return changed(copy -> copy.capacity = capacity);
+  }
+
+  /** Takes so many permits of a semaphore, by default one. */
+  public LockOptions withPermits(int permits) {
+    return changed(copy -> copy.permits = permits);
+  }
+
+  /** Tells those who wait what the lock is held for. */
+  public LockOptions withReason(String reason) {
+    return changed(copy -> copy.reason = Objects.requireNonNull(reason));
+  }
+
+  /** Keeps the lock taken for so long after its grant, even after a release or a crash. */
+  public LockOptions withMinHold(Duration least) {
+    return changed(copy -> copy.terms = new Lease.Terms(terms.ttlMs(), least.toMillis()));
+  }
+
+  Lease.Terms terms() {
+    return terms;
+  }
+
+  Map<String, Object> body(String name, boolean wait) {
+    var all = new ArrayList<>(List.of(name));
+    all.addAll(names);
+    var body = new HashMap<String, Object>(Map.of("wait", wait, "reason", reason));
+    body.put("locks", all.stream()
+        .map(each -> Map.of("name", each, "mode", mode, "capacity", capacity, "permits", permits))
+        .toList());
+    return body;
+  }
+
+  private LockOptions changed(Consumer<LockOptions> change) {
+    var copy = new LockOptions();
+    copy.terms = terms;
+    copy.names = names;
+    copy.mode = mode;
+    copy.capacity = capacity;
+    copy.permits = permits;
+    copy.reason = reason;
+    change.accept(copy);
+    return copy;
+  }
+}

@@ -1,0 +1,78 @@
+package holdfast;
+
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Executor;
+import java.util.concurrent.Future;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.ScheduledThreadPoolExecutor;
+import java.util.concurrent.SynchronousQueue;
+import java.util.concurrent.ThreadFactory;
+import java.util.concurrent.ThreadPoolExecutor;
+import java.util.concurrent.TimeUnit;
+import java.util.function.Function;
+import java.util.function.Supplier;
+
+/** The package's threads. All clients share them, and they end when there is nothing to do. */
+final class Loop {
+  private static final long IDLE_MS = 1000;
+  private static final ScheduledThreadPoolExecutor TIMERS = timers();
+
+  /** The one thread that owns all state. Nothing blocks on it, and no user's code runs on it. */
+  static final Executor MAIN = TIMERS;
+
+  /** For what may block: DNS, and users' callbacks. One of those must not delay the next loss. */
+  static final Executor BLOCKING = new ThreadPoolExecutor(0, Integer.MAX_VALUE, IDLE_MS,
+      TimeUnit.MILLISECONDS, new SynchronousQueue<>(), daemons("holdfast-callback"));
+
+  /** For the work of the HTTP clients. */
+  static final Executor HTTP = endingWhenIdle(new ThreadPoolExecutor(
+      4, 4, IDLE_MS, TimeUnit.MILLISECONDS, new LinkedBlockingQueue<>(), daemons("holdfast-http")));
+
+  private Loop() {}
+
+  static Future<?> after(long ms, Runnable task) {
+    return TIMERS.schedule(task, ms, TimeUnit.MILLISECONDS);
+  }
+
+  /** Begins the work on the main thread. */
+  static <T> CompletableFuture<T> start(Supplier<CompletableFuture<T>> work) {
+    return CompletableFuture.supplyAsync(work, MAIN).thenCompose(Function.identity());
+  }
+
+  static <T> T await(CompletableFuture<T> future) throws HoldfastException, InterruptedException {
+    try {
+      return future.get();
+    } catch (ExecutionException failed) {
+      if (failed.getCause() instanceof HoldfastException cause) {
+        throw cause;
+      }
+      throw new IllegalStateException(failed.getCause());
+    }
+  }
+
+  static Throwable unwrap(Throwable error) {
+    return error instanceof CompletionException ? error.getCause() : error;
+  }
+
+  private static ScheduledThreadPoolExecutor timers() {
+    var timers = new ScheduledThreadPoolExecutor(1, daemons("holdfast"));
+    timers.setRemoveOnCancelPolicy(true);
+    timers.setKeepAliveTime(IDLE_MS, TimeUnit.MILLISECONDS);
+    return endingWhenIdle(timers);
+  }
+
+  private static <T extends ThreadPoolExecutor> T endingWhenIdle(T pool) {
+    pool.allowCoreThreadTimeOut(true);
+    return pool;
+  }
+
+  private static ThreadFactory daemons(String name) {
+    return task -> {
+      var thread = new Thread(task, name);
+      thread.setDaemon(true);
+      return thread;
+    };
+  }
+}

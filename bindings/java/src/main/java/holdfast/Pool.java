@@ -1,0 +1,76 @@
+package holdfast;
+
+import java.util.HashSet;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Future;
+
+/** The sessions of a client, from their opening to their deletion. */
+final class Pool {
+  // An idle session is kept for its TTL, and at most for so long.
+  private static final long LONGEST_IDLE_MS = 30_000;
+
+  private final Cell cell;
+  private final Set<Session> open = new HashSet<>(); // idle or not
+  private final Map<Session, Future<?>> idle = new LinkedHashMap<>();
+  private final Set<CompletableFuture<?>> deletions = new HashSet<>();
+
+  Pool(Cell cell) {
+    this.cell = cell;
+  }
+
+  CompletableFuture<Session> take(Lease.Terms terms, Scope scope) {
+    if (scope.reason() != null) {
+      return CompletableFuture.failedFuture(scope.reason());
+    }
+    for (Session session : idle.keySet()) {
+      if (session.lease.terms.equals(terms)) {
+        idle.remove(session).cancel(false);
+        return CompletableFuture.completedFuture(session);
+      }
+    }
+    return Lease.open(cell, terms, scope, true).thenApply(lease -> {
+      var session = new Session(lease);
+      open.add(session);
+      return session;
+    });
+  }
+
+  /** Takes a session that surely holds nothing and waits for nothing. */
+  void keepIdle(Session session) {
+    if (open.contains(session)) {
+      long idleMs = Math.min(session.lease.terms.ttlMs(), LONGEST_IDLE_MS);
+      idle.put(session, Loop.after(idleMs, () -> discard(session)));
+    }
+  }
+
+  /** Ends a session. The future says when the cell knows. */
+  CompletableFuture<?> discard(Session session) {
+    if (!open.remove(session)) {
+      return CompletableFuture.completedFuture(null);
+    }
+    if (idle.containsKey(session)) {
+      idle.remove(session).cancel(false);
+    }
+    Lease lease = session.lease;
+    lease.scope.end(new LockLostException(HoldfastException.closed()));
+    // A grant that nobody saw must not stay for the minimum hold. After the TTL all has expired.
+    boolean mayStay = lease.terms.minHoldMs() > 0 && lease.tokens.isEmpty();
+    CompletableFuture<?> deletion = cell.within(lease.terms.ttlMs(), cell.scope).run(scope ->
+        mayStay ? session.withdraw(scope).thenCompose(done -> session.delete(scope))
+            : session.delete(scope));
+    deletions.add(deletion);
+    deletion.whenComplete((done, error) -> deletions.remove(deletion));
+    return deletion;
+  }
+
+  CompletableFuture<Void> close() {
+    List.copyOf(open).forEach(this::discard);
+    var all = CompletableFuture.allOf(deletions.toArray(new CompletableFuture<?>[0]));
+    return cell.within(Cell.CLOSE_WITHIN_MS, cell.scope).run(scope -> scope.bound(all))
+        .exceptionally(expires -> null).thenRun(cell::close);
+  }
+}

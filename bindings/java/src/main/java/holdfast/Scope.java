@@ -1,0 +1,65 @@
+package holdfast;
+
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Set;
+import java.util.concurrent.CancellationException;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Future;
+import java.util.function.Function;
+import java.util.function.Supplier;
+
+/** Cancels work, which then fails with the scope's reason. It ends with any of its parents. */
+final class Scope {
+  private static final Throwable DONE = new CancellationException("the work has ended");
+
+  private final Set<Runnable> listeners = new LinkedHashSet<>();
+  private volatile Throwable reason;
+
+  Scope(Scope... parents) {
+    for (Scope parent : parents) {
+      onEnd(parent.onEnd(() -> end(parent.reason)));
+    }
+  }
+
+  /** Null until it ends. Any thread may ask. */
+  Throwable reason() {
+    return reason;
+  }
+
+  void end(Throwable why) {
+    if (reason == null) {
+      reason = why;
+      List.copyOf(listeners).forEach(Runnable::run);
+      listeners.clear();
+    }
+  }
+
+  Scope endAfter(long ms, Supplier<Throwable> why) {
+    Future<?> timer = Loop.after(ms, () -> end(why.get()));
+    onEnd(() -> timer.cancel(false));
+    return this;
+  }
+
+  /** Returns the action that removes the listener. */
+  Runnable onEnd(Runnable listener) {
+    if (reason == null) {
+      listeners.add(listener);
+    } else {
+      listener.run();
+    }
+    return () -> listeners.remove(listener);
+  }
+
+  /** Ends the scope when the work has ended. */
+  <T> CompletableFuture<T> run(Function<Scope, CompletableFuture<T>> work) {
+    return work.apply(this).whenComplete((result, error) -> end(DONE));
+  }
+
+  /** A copy of the future that fails as soon as the scope ends. */
+  <T> CompletableFuture<T> bound(CompletableFuture<T> future) {
+    CompletableFuture<T> copy = future.copy();
+    Runnable remove = onEnd(() -> copy.completeExceptionally(reason));
+    return copy.whenComplete((result, error) -> remove.run());
+  }
+}

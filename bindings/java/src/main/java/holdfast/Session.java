@@ -1,0 +1,111 @@
+package holdfast;
+
+import holdfast.Answer.Hold;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+
+/** The numbered changes of one lease. The caller makes one at a time. */
+final class Session {
+  // An acquire's first request waits only briefly, so a silent node doesn't delay a free lock.
+  private static final long FIRST_WAIT_MS = 100;
+  private static final long LONGEST_WAIT_MS = 5000;
+
+  /** What an acquire asks for, and until when. */
+  static final class Wish {
+    final Map<String, Object> body;
+    final long untilMs;
+    boolean wasQueued;
+
+    Wish(Map<String, Object> body, long timeoutMs) {
+      this.body = body;
+      untilMs = Clock.nowMs() + timeoutMs;
+    }
+  }
+
+  final Lease lease;
+  private long seq;
+
+  Session(Lease lease) {
+    this.lease = lease;
+  }
+
+  /**
+   * Repeats its request while that is queued. Gives no holds if it still is at the wish's end. The
+   * outcome is unknown then, and after any error but the cell's refusal.
+   */
+  CompletableFuture<List<Hold>> acquire(Wish wish, Scope scope) {
+    var body = new HashMap<>(wish.body);
+    body.put("seq", ++seq);
+    body.put("waitMs", FIRST_WAIT_MS);
+    var result = new CompletableFuture<List<Hold>>();
+    poll(wish, body, scope, result);
+    return result;
+  }
+
+  CompletableFuture<?> release(List<Hold> holds, Scope scope) {
+    holds.forEach(hold -> lease.tokens.remove(hold.token()));
+    CompletableFuture<?> all = CompletableFuture.completedFuture(null);
+    for (Hold hold : holds) {
+      all = all.thenCompose(done -> lease.post("/release", releaseBody(hold), scope));
+    }
+    return all;
+  }
+
+  /**
+   * Ends the wait of an abandoned acquire, and gives back what that was granted meanwhile. It also
+   * works after the lease's deadline.
+   */
+  CompletableFuture<Answer> withdraw(Scope scope) {
+    return change("/cancel", Map.of("seq", ++seq), scope).thenCompose(answer -> {
+      CompletableFuture<Answer> all = CompletableFuture.completedFuture(answer);
+      for (Hold hold : answer.holds("holds")) {
+        if (!lease.tokens.contains(hold.token())) {
+          all = all.thenCompose(done -> change("/release", releaseBody(hold), scope));
+        }
+      }
+      return all;
+    });
+  }
+
+  CompletableFuture<Answer> delete(Scope scope) {
+    var request = new Request("DELETE", lease.path, Map.of(), lease.terms.ttlMs());
+    return lease.cell.askInTurn(request, scope).thenCompose(Session::unlessRefused);
+  }
+
+  private void poll(
+      Wish wish, Map<String, Object> body, Scope scope, CompletableFuture<List<Hold>> result) {
+    lease.post("/acquire", body, scope).thenAccept(answer -> {
+      List<Hold> granted = answer.holds("granted");
+      long leftMs = wish.untilMs - Clock.nowMs();
+      wish.wasQueued |= granted.isEmpty();
+      if (granted.isEmpty() && leftMs > 0) {
+        long longestMs = Math.min(lease.terms.ttlMs() / 3, LONGEST_WAIT_MS);
+        body.put("waitMs", Math.max(FIRST_WAIT_MS, Math.min(leftMs, longestMs)));
+        poll(wish, body, scope, result);
+      } else {
+        granted.forEach(hold -> lease.tokens.add(hold.token()));
+        result.complete(granted);
+      }
+    }).exceptionally(error -> {
+      result.completeExceptionally(error);
+      return null;
+    });
+  }
+
+  private Map<String, Object> releaseBody(Hold hold) {
+    return Map.of("seq", ++seq, "lock", hold.lock(), "token", hold.token());
+  }
+
+  private CompletableFuture<Answer> change(String route, Map<String, ?> body, Scope scope) {
+    var request = new Request("POST", lease.path + route, body, lease.terms.ttlMs());
+    return lease.cell.ask(request, scope).thenCompose(Session::unlessRefused);
+  }
+
+  private static CompletableFuture<Answer> unlessRefused(Answer answer) {
+    return answer.error() == null || answer.error().code.equals("notHeld")
+        ? CompletableFuture.completedFuture(answer)
+        : CompletableFuture.failedFuture(answer.error());
+  }
+}

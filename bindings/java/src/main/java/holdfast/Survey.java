@@ -1,0 +1,69 @@
+package holdfast;
+
+import java.io.IOException;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CancellationException;
+import java.util.concurrent.CompletableFuture;
+
+/**
+ * Asks every address for its cell, before a client takes its first lock. Two cells would grant the
+ * same locks, so a client that sees two uses neither.
+ */
+final class Survey {
+  // For so long a silent endpoint delays the first lock.
+  private static final long WITHIN_MS = 3000;
+  private static final long WITH_MEMBERS_MS = 1000; // the cell has a member for each address
+  private static final long AFTER_A_MAJORITY_MS = 250; // most addresses show this cell
+  private static final Request STATUS = new Request("GET", "/v1/status?stale=true", Map.of(), 0);
+
+  private final String id;
+  private final List<Endpoint.Target> targets;
+  private int agreeing;
+
+  private Survey(String id, List<Endpoint.Target> targets) {
+    this.id = id;
+    this.targets = targets;
+  }
+
+  /** Fails if it finds another cell. */
+  static CompletableFuture<Void> run(Cell cell, String id) {
+    var lookups = CompletableFuture.allOf(
+        cell.endpoints.stream().map(each -> each.resolved).toArray(CompletableFuture<?>[]::new));
+    return cell.within(WITHIN_MS, cell.scope).run(scope -> scope.bound(lookups))
+        .exceptionally(slow -> null)
+        .thenCompose(
+            done -> cell.within(WITHIN_MS, cell.scope).run(new Survey(id, cell.targets())::askAll));
+  }
+
+  static String twoCells(String one, String other) {
+    return "the endpoints show two cells, " + one + " and " + other
+        + ": stop the wrong one, or make a new client if the cell was replaced";
+  }
+
+  private CompletableFuture<Void> askAll(Scope scope) {
+    if (targets.size() == 1) {
+      return CompletableFuture.completedFuture(null);
+    }
+    return CompletableFuture.allOf(targets.stream()
+        .map(target -> target.endpoint().send(target.address(), STATUS, scope)
+            .exceptionally(silent -> new Answer(Map.of(), 0))
+            .thenCompose(status -> judge(status, scope)))
+        .toArray(CompletableFuture<?>[]::new));
+  }
+
+  private CompletableFuture<Void> judge(Answer status, Scope scope) {
+    String shown = status.text("cell");
+    if (!shown.isEmpty() && !shown.equals(id)) {
+      var error = HoldfastException.unavailable(new IOException(twoCells(id, shown)));
+      scope.end(error);
+      return CompletableFuture.failedFuture(error);
+    }
+    if (!shown.isEmpty() && 2 * ++agreeing > targets.size()) {
+      scope.endAfter(AFTER_A_MAJORITY_MS, CancellationException::new);
+    } else if (status.list("nodes").size() >= targets.size()) {
+      scope.endAfter(WITH_MEMBERS_MS, CancellationException::new);
+    }
+    return CompletableFuture.completedFuture(null);
+  }
+}

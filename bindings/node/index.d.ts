@@ -1,0 +1,96 @@
+// The package's interface. README.md has examples.
+
+/** The environment fills the fields that are left out. */
+export interface Config {
+  /**
+   * HOST:PORT, URLs or unix:PATH, of nodes or of a load balancer. A name with several addresses
+   * means all of them. The default is HOLDFAST_ENDPOINTS.
+   */
+  endpoints?: string | readonly string[];
+  /**
+   * PEM, or the path of a PEM file, which is read again when it is renewed. The default is
+   * HOLDFAST_CACERT. With `ca` or `cert`, HOST:PORT means HTTPS.
+   */
+  ca?: string | Uint8Array;
+  /** As `ca`. The default is HOLDFAST_CERT. */
+  cert?: string | Uint8Array;
+  /** As `ca`. The default is HOLDFAST_KEY. */
+  key?: string | Uint8Array;
+}
+
+export interface LockOptions {
+  /** How long the lock outlives a holder that dies: 500 ms to a day, by default 10 s. */
+  ttlMs?: number;
+  /** Ends the wait at once, with the signal's reason. The grant doesn't depend on it. */
+  signal?: AbortSignal;
+  /** After so long `tryLock` gives null, and `lock` rejects with the code `timeout`. */
+  timeoutMs?: number;
+  /** Holds the lock together with other shared holders. */
+  shared?: boolean;
+  /** Further locks for the same request: it gets all of them, or none. */
+  names?: readonly string[];
+  /** Makes the lock a semaphore with so many permits. */
+  capacity?: number;
+  /** How many permits to take, by default one. */
+  permits?: number;
+  /** Tells those who wait what the lock is held for. */
+  reason?: string;
+  /** The lock stays taken for so long after its grant, even after a release or a crash. */
+  minHoldMs?: number;
+}
+
+/** One hold of a lock, or of several that were taken together. */
+export interface Grant {
+  /** The fencing token of the first name. Give it to what you write to. */
+  readonly token: bigint;
+  /** The token of each name. */
+  readonly tokens: ReadonlyMap<string, bigint>;
+  /** Which permits of a semaphore this grant has. They count from 0. */
+  readonly permitNumbers: readonly number[];
+  /** True while the lock is certainly held. It needs no network, and false is final. */
+  readonly held: boolean;
+  /** Aborts when the hold ends. Its reason has the code `leaseLost` or `released`. */
+  readonly signal: AbortSignal;
+  /**
+   * Rejects with `leaseLost` if the lock was lost before. Rejects with `unavailable` if the cell
+   * doesn't answer within 10 s; the client then goes on trying. Further calls give the same.
+   */
+  release(): Promise<void>;
+}
+
+/** Share one. Each hold has a session to itself, so tasks exclude each other as machines do. */
+export interface Client {
+  /** Waits for the lock. Rejects with `unavailable` if the cell opens no session for 30 s. */
+  lock(name: string, options?: LockOptions): Promise<Grant>;
+  /** Gives null if the lock is taken, or still is after `timeoutMs`. */
+  tryLock(name: string, options?: LockOptions): Promise<Grant | null>;
+  /** Runs `work` under the lock. Rejects if the lock was lost before `work` ended. */
+  withLock<T>(name: string, work: (grant: Grant) => T | PromiseLike<T>): Promise<T>;
+  withLock<T>(
+    name: string, options: LockOptions, work: (grant: Grant) => T | PromiseLike<T>): Promise<T>;
+  /** Ends all waits and holds. It gives the cell 10 s; what is left then expires by itself. */
+  close(): Promise<void>;
+}
+
+/** Checks the configuration. It sends nothing: the first lock does. */
+export function connect(config?: Config): Client;
+
+export class HoldfastError extends Error {
+  constructor(fields: { code: string; message: string; cause?: unknown });
+  /** `leaseLost`, `unavailable`, `timeout`, `closed`, `released`, or a code of the HTTP API. */
+  readonly code: string;
+  readonly cause?: unknown;
+}
+
+/** A lease that renews itself, and the layer below Client. It makes its changes in turn. */
+export class Session {
+  private constructor();
+  static open(nodes: readonly string[], ttlMs?: number): Promise<Session>;
+  /** Resolves to the token, or to null after `timeoutMs`. */
+  acquire(name: string, timeoutMs?: number): Promise<string | null>;
+  /** Ask before each step of the work, and give the token to what you write to. */
+  holds(token: string): boolean;
+  release(name: string, token: string): Promise<void>;
+  /** If no node answers within 10 s, the lease expires by itself. */
+  close(): Promise<void>;
+}

@@ -1,0 +1,76 @@
+// The numbered changes of one lease. The caller makes one at a time.
+import { now } from "./clock.js";
+import { hasCode } from "./errors.js";
+
+// An acquire's first request waits only briefly, so a silent node doesn't delay a free lock.
+const FIRST_WAIT_MS = 100;
+const LONGEST_WAIT_MS = 5000;
+
+/** @typedef {import("./answer.js").Hold} Hold */
+
+export class Changes {
+  /** @param {import("./lease.js").Lease} lease */
+  constructor(lease) {
+    this.lease = lease;
+    this._seq = 0;
+  }
+
+  /**
+   * Repeats its request while that is queued. Gives null if it still is at `until`. The outcome is
+   * unknown then, and after any error but the cell's refusal.
+   * @param {object} asked
+   * @param {number} until
+   * @param {AbortSignal} [signal]
+   * @param {() => void} [onQueued]
+   */
+  async acquire(asked, until, signal, onQueued) {
+    const seq = ++this._seq;
+    const longestMs = Math.min(this.lease.terms.ttlMs / 3, LONGEST_WAIT_MS);
+    for (let waitMs = FIRST_WAIT_MS; ;) {
+      const { granted } = await this.lease.post("/acquire", { ...asked, seq, waitMs }, signal);
+      if (granted) {
+        for (const { token } of granted) this.lease.tokens.add(token);
+        return granted;
+      }
+      if (onQueued) onQueued();
+      if (now() >= until) return null;
+      waitMs = Math.max(FIRST_WAIT_MS, Math.ceil(Math.min(until - now(), longestMs)));
+    }
+  }
+
+  /**
+   * @param {Hold[]} holds
+   * @param {AbortSignal} [signal]
+   */
+  async release(holds, signal) {
+    for (const { token } of holds) this.lease.tokens.delete(token);
+    for (const { lock, token } of holds) {
+      await this.lease.post("/release", { seq: ++this._seq, lock, token }, signal);
+    }
+  }
+
+  /**
+   * Ends the wait of an abandoned acquire, and gives back what that was granted meanwhile. It also
+   * works after the lease's deadline.
+   * @param {AbortSignal} signal
+   */
+  async withdraw(signal) {
+    const { cell, path, terms: { ttlMs }, tokens } = this.lease;
+    const change = async (/** @type {string} */ route, /** @type {object} */ fields) => {
+      const body = { seq: ++this._seq, ...fields };
+      const answer = await cell.ask({ method: "POST", path: path + route, body, ttlMs }, signal);
+      if (answer.error && !hasCode(answer.error, "notHeld")) throw answer.error;
+      return answer;
+    };
+    for (const { lock, token } of (await change("/cancel", {})).holds) {
+      if (!tokens.has(token)) await change("/release", { lock, token });
+    }
+  }
+
+  /** @param {AbortSignal} signal */
+  async delete(signal) {
+    const { cell, path, terms: { ttlMs } } = this.lease;
+    const { error } = await cell.askInTurn({ method: "DELETE", path, ttlMs }, signal);
+    if (error) throw error;
+  }
+}

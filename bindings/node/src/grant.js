@@ -1,0 +1,71 @@
+// One hold of a lock, or of several that were taken together.
+import { abortable, onAbort, scoped } from "./abort.js";
+import { CLOSE_WITHIN_MS } from "./cell.js";
+import { HoldfastError, hasCode, lost, unavailable } from "./errors.js";
+
+export class Grant {
+  /**
+   * @param {import("./pool.js").Pool} pool
+   * @param {import("./changes.js").Changes} session
+   * @param {import("./answer.js").Hold[]} holds
+   */
+  constructor(pool, session, holds) {
+    this.token = BigInt(holds[0].token);
+    this.tokens = new Map(holds.map(({ lock, token }) => [lock, BigInt(token)]));
+    this.permitNumbers = holds[0].permitNumbers || [];
+    this._pool = pool;
+    this._session = session;
+    this._holds = holds;
+    this._ending = new AbortController();
+    this.signal = this._ending.signal;
+    const { signal } = session.lease;
+    this._unlink = onAbort(signal, () => this._ending.abort(signal.reason));
+    /** @type {Promise<void> | undefined} */
+    this._released = undefined;
+  }
+
+  get held() {
+    return !this.signal.aborted && this._session.lease.isAlive();
+  }
+
+  release() {
+    this._released = this._released || this._giveBack();
+    return this._released;
+  }
+
+  async _giveBack() {
+    const session = this._session;
+    const { cell } = session.lease;
+    if (!this.held) {
+      this._pool.discard(session);
+      throw this.signal.reason;
+    }
+    this._unlink();
+    // A listener may call release(), which must find this call under way.
+    const released = scoped([], (signal) => this._send(signal), cell.within(CLOSE_WITHIN_MS))
+      .catch((error) => {
+        const { timedOut } = session.lease;
+        this._pool.discard(session);
+        // The work ended while the lock was held, so a deadline that passes now is no loss.
+        if (timedOut || hasCode(error.cause, "closed")) throw unavailable(cell.lastFailure);
+        throw hasCode(error, "notHeld") ? lost(error) : error;
+      });
+    this._released = released;
+    this._ending.abort(new HoldfastError({ code: "released", message: "the lock was released" }));
+    await released;
+  }
+
+  /** @param {AbortSignal} signal */
+  async _send(signal) {
+    const session = this._session;
+    if (session.lease.terms.minHoldMs === 0) {
+      await session.release(this._holds, signal);
+      this._pool.keepIdle(session);
+      return;
+    }
+    // Only the end of its lease leaves a lock in its minimum hold. The renewal finds a loss.
+    await session.lease.post("/renew", {}, signal);
+    const error = await abortable(this._pool.discard(session), signal);
+    if (error) throw error;
+  }
+}

@@ -1,0 +1,80 @@
+// The sessions of a client, from their opening to their deletion.
+import { scoped } from "./abort.js";
+import { CLOSE_WITHIN_MS } from "./cell.js";
+import { Changes } from "./changes.js";
+import { closed, lost } from "./errors.js";
+import { Lease } from "./lease.js";
+
+// An idle session is kept for its TTL, and at most for so long.
+const LONGEST_IDLE_MS = 30000;
+
+export class Pool {
+  /** @param {import("./cell.js").Cell} cell */
+  constructor(cell) {
+    this._cell = cell;
+    /** @type {Set<Changes>} idle or not */
+    this._open = new Set();
+    /** @type {Map<Changes, ReturnType<typeof setTimeout>>} */
+    this._idle = new Map();
+    /** @type {Set<Promise<unknown>>} */
+    this._deletions = new Set();
+  }
+
+  /**
+   * @param {import("./lease.js").Terms} terms
+   * @param {AbortSignal} signal
+   */
+  async take(terms, signal) {
+    for (const [session, timer] of this._idle) {
+      const { ttlMs, minHoldMs } = session.lease.terms;
+      if (ttlMs !== terms.ttlMs || minHoldMs !== terms.minHoldMs) continue;
+      clearTimeout(timer);
+      this._idle.delete(session);
+      return session;
+    }
+    const session = new Changes(await Lease.open(this._cell, terms, signal, true));
+    this._open.add(session);
+    return session;
+  }
+
+  /**
+   * Takes a session that surely holds nothing and waits for nothing.
+   * @param {Changes} session
+   */
+  keepIdle(session) {
+    if (!this._open.has(session)) return;
+    const idleMs = Math.min(session.lease.terms.ttlMs, LONGEST_IDLE_MS);
+    const timer = setTimeout(() => this.discard(session), idleMs);
+    timer.unref();
+    this._idle.set(session, timer);
+  }
+
+  /**
+   * Ends a session. The promise says when the cell knows, and never rejects.
+   * @param {Changes} session
+   * @returns {Promise<unknown>} an error, or undefined
+   */
+  discard(session) {
+    if (!this._open.delete(session)) return Promise.resolve();
+    clearTimeout(this._idle.get(session));
+    this._idle.delete(session);
+    const { lease } = session;
+    lease.end(lost(closed()));
+    const deletion = scoped([this._cell.signal], async (signal) => {
+      // A grant that nobody saw must not stay for the minimum hold.
+      if (lease.terms.minHoldMs > 0 && lease.tokens.size === 0) await session.withdraw(signal);
+      await session.delete(signal);
+    }, this._cell.within(lease.terms.ttlMs)) // then it has expired
+      .catch((error) => error).finally(() => this._deletions.delete(deletion));
+    this._deletions.add(deletion);
+    return deletion;
+  }
+
+  async close() {
+    for (const session of this._open) this.discard(session);
+    const impatience = setTimeout(() => this._cell.close(), CLOSE_WITHIN_MS);
+    while (this._deletions.size > 0) await Promise.all(this._deletions);
+    clearTimeout(impatience);
+    this._cell.close();
+  }
+}

@@ -1,0 +1,66 @@
+// The lower layer: one lease for any number of locks, whose changes take turns.
+import { scoped } from "./abort.js";
+import { CLOSE_WITHIN_MS, Cell } from "./cell.js";
+import { Changes } from "./changes.js";
+import { now } from "./clock.js";
+import { closed, lost } from "./errors.js";
+import { Lease } from "./lease.js";
+import { Turns } from "./turns.js";
+
+export class Session {
+  /**
+   * Call Session.open() instead.
+   * @param {Lease} lease
+   */
+  constructor(lease) {
+    this._lease = lease;
+    this._changes = new Changes(lease);
+    this._turn = new Turns(1);
+  }
+
+  /** @param {readonly string[]} nodes */
+  static async open(nodes, ttlMs = 10000) {
+    const cell = new Cell({ endpoints: nodes });
+    try {
+      return new Session(await Lease.open(cell, { ttlMs, minHoldMs: 0 }, cell.signal, false));
+    } catch (error) {
+      cell.close();
+      throw error;
+    }
+  }
+
+  /** @param {string} name */
+  async acquire(name, timeoutMs = Infinity) {
+    const until = now() + timeoutMs;
+    const { signal } = this._lease;
+    return this._turn.run(signal, async () => {
+      const granted = await this._changes.acquire({ locks: [{ name }] }, until);
+      if (granted) return granted[0].token;
+      // If that fails, the lease might go on renewing a hold that nobody knows.
+      await this._changes.withdraw(signal).catch((error) => this._lease.end(lost(error)));
+      signal.throwIfAborted();
+      return null;
+    });
+  }
+
+  /** @param {string} token */
+  holds(token) {
+    return this._lease.isAlive() && this._lease.tokens.has(token);
+  }
+
+  /**
+   * @param {string} name
+   * @param {string} token
+   */
+  async release(name, token) {
+    await this._turn.run(this._lease.signal, () => this._changes.release([{ lock: name, token }]));
+  }
+
+  async close() {
+    const { cell, terms } = this._lease;
+    this._lease.end(lost(closed()));
+    const limit = cell.within(Math.min(CLOSE_WITHIN_MS, terms.ttlMs));
+    await scoped([cell.signal], (signal) => this._changes.delete(signal), limit).catch(() => {});
+    cell.close();
+  }
+}

@@ -1,0 +1,45 @@
+// Asks every address for its cell, before a client takes its first lock. Two cells would grant the
+// same locks, so a client that sees two uses neither.
+import { abortable, scoped } from "./abort.js";
+
+// For so long a silent endpoint delays the first lock.
+const WITHIN_MS = 3000;
+const WITH_MEMBERS_MS = 1000; // the cell has a member for each address
+const AFTER_A_MAJORITY_MS = 250; // most addresses show this cell
+const STATUS = { method: "GET", path: "/v1/status?stale=true" };
+
+/**
+ * @param {string} one
+ * @param {string} other
+ */
+export function twoCells(one, other) {
+  return new Error(`the endpoints show two cells, ${one} and ${other}: stop the wrong one, or ` +
+    "make a new client if the cell was replaced");
+}
+
+/**
+ * Rejects if it finds another cell.
+ * @param {import("./cell.js").Cell} cell
+ * @param {string} id
+ */
+export async function survey(cell, id) {
+  const lookups = Promise.all(cell.endpoints.map((endpoint) => endpoint.resolved));
+  await scoped([cell.signal], (signal) => abortable(lookups, signal), cell.within(WITHIN_MS))
+    .catch(() => {});
+  const targets = cell.targets();
+  if (targets.length === 1) return;
+
+  const patience = new AbortController();
+  const endAfter = (/** @type {number} */ ms) => setTimeout(() => patience.abort(), ms).unref();
+  let agreeing = 0;
+  endAfter(WITHIN_MS);
+  await scoped([cell.signal, patience.signal], (signal) =>
+    Promise.all(targets.map(async ({ endpoint, address }) => {
+      const status = await endpoint.try(address, STATUS, signal).catch(() => undefined);
+      if (!status || !status.cell) return;
+      if (status.cell !== id) throw twoCells(id, status.cell);
+      agreeing += 1;
+      if (2 * agreeing > targets.length) endAfter(AFTER_A_MAJORITY_MS);
+      else if ((status.nodes || []).length >= targets.length) endAfter(WITH_MEMBERS_MS);
+    })));
+}

@@ -1,0 +1,54 @@
+// A semaphore for the tasks of this process: first come, first served.
+import { onAbort } from "./abort.js";
+
+export class Turns {
+  /** @param {number} count */
+  constructor(count) {
+    this._free = count;
+    /** @type {Set<() => void>} */
+    this._waiting = new Set();
+  }
+
+  /**
+   * @param {AbortSignal} signal
+   * @returns {Promise<void>}
+   */
+  take(signal) {
+    return new Promise((resolve, reject) => {
+      signal.throwIfAborted();
+      if (this._free > 0) {
+        this._free -= 1;
+        return resolve();
+      }
+      const admit = () => {
+        remove();
+        resolve();
+      };
+      const remove = onAbort(signal, () => {
+        this._waiting.delete(admit);
+        reject(signal.reason);
+      });
+      this._waiting.add(admit);
+    });
+  }
+
+  give() {
+    const [next] = this._waiting;
+    if (this._waiting.delete(next)) next();
+    else this._free += 1;
+  }
+
+  /**
+   * @template T
+   * @param {AbortSignal} signal
+   * @param {() => Promise<T>} work
+   */
+  async run(signal, work) {
+    await this.take(signal);
+    try {
+      return await work();
+    } finally {
+      this.give();
+    }
+  }
+}
