@@ -1,0 +1,54 @@
+"""nginx and haproxy in front of a cell, with the settings that docs/http.md shows."""
+
+import contextlib
+import itertools
+import re
+import shutil
+import socket
+import subprocess
+
+from cell import ROOT, own_address, wait_for
+
+_ports = itertools.count(7200)
+
+
+def documented(kind, cell, address):
+    text = (ROOT / "docs/http.md").read_text(encoding="utf-8")
+    settings = re.search(f"```{kind}\n(.*?)```", text, re.DOTALL)[1]
+    for i, node in cell.nodes.items():
+        settings = settings.replace(f"lock{i}:7420 check port 7430", f"lock{i}:7420 check port "
+                                    + cell.http_address(i).rpartition(":")[2])
+        settings = settings.replace(f"lock{i}:7420", node.address)
+    return settings.replace("*:7420", address)
+
+
+@contextlib.contextmanager
+def balancer(kind, cell, directory):
+    """Gives its address. `kind` is haproxy, nginx, or plain_nginx with nginx's own defaults."""
+    host, port = own_address(), next(_ports)
+    file = directory / f"{kind}.conf"
+    if kind == "haproxy":
+        file.write_text(documented(kind, cell, f"{host}:{port}"))
+        command = ["/usr/sbin/haproxy", "-db", "-f", file]
+    else:
+        servers = "".join(f"server {node.address};" for node in cell.nodes.values())
+        settings = documented(kind, cell, f"{host}:{port}") if kind == "nginx" else (
+            f"upstream cell {{ {servers} }} "
+            f"server {{ listen {host}:{port}; location / {{ proxy_pass http://cell; }} }}")
+        paths = "".join(f"{use}_temp_path {directory}/{kind}-{use};"
+                        for use in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
+        file.write_text(f"daemon off; master_process off; pid {file}.pid; "
+                        "worker_rlimit_nofile 16000; events { worker_connections 8000; } "
+                        f"http {{ access_log off; {paths} {settings} }}")
+        program = shutil.which("nginx", path=f"{ROOT}/build/tools/usr/sbin:/usr/sbin")
+        command = [program, "-e", f"{file}.log", "-c", file]
+
+    def listens():
+        with contextlib.suppress(OSError), socket.create_connection((host, port), 1):
+            return True
+    with subprocess.Popen(command) as process:
+        try:
+            wait_for(listens, f"{kind} listens")
+            yield f"{host}:{port}"
+        finally:
+            process.kill()

@@ -1,0 +1,111 @@
+import holdfast.Client;
+import holdfast.Grant;
+import holdfast.Holdfast;
+import holdfast.LockLostException;
+import holdfast.LockOptions;
+import java.io.BufferedReader;
+import java.io.InputStreamReader;
+import java.time.Duration;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
+
+/** The Java package behind the commands that driver.py describes. */
+public final class Driver {
+  private static final Client CLIENT = Client.connect();
+  private static final Map<String, Grant> GRANTS = new ConcurrentHashMap<>();
+  private static final Map<String, Thread> THREADS = new ConcurrentHashMap<>();
+  private static volatile Holdfast session;
+
+  private static Duration ms(String text) {
+    return Duration.ofMillis(Long.parseLong(text));
+  }
+
+  private static LockOptions options(Map<String, String> given) {
+    LockOptions options = LockOptions.defaults();
+    for (String name : given.keySet()) {
+      String value = given.get(name);
+      options = name.equals("ttl") ? options.withTtl(ms(value))
+          : name.equals("shared") ? options.shared()
+          : name.equals("also") ? options.withNames(value)
+          : name.equals("capacity") ? options.withCapacity(Integer.parseInt(value))
+          : name.equals("permits") ? options.withPermits(Integer.parseInt(value))
+          : name.equals("reason") ? options.withReason(value)
+          : name.equals("min_hold") ? options.withMinHold(ms(value)) : options;
+    }
+    return options;
+  }
+
+  private static String lock(String id, Map<String, String> given) throws Exception {
+    String name = given.get("name");
+    Grant grant = given.containsKey("timeout")
+        ? CLIENT.tryLock(name, ms(given.get("timeout")), options(given)).orElse(null)
+        : given.containsKey("async")
+        ? CLIENT.lockAsync(name, options(given)).get() : CLIENT.lock(name, options(given));
+    if (grant == null) {
+      return null;
+    }
+    GRANTS.put(id, grant);
+    grant.lost().thenRun(() -> System.out.println(id + "/lost ok"));
+    return grant.token() + " " + grant.permitNumbers().toString().replaceAll("[\\[\\],]", "");
+  }
+
+  private static Object run(String id, String verb, Map<String, String> given) throws Exception {
+    switch (verb) {
+      case "lock":
+        return lock(id, given);
+      case "held":
+        return GRANTS.get(given.get("of")).held();
+      case "release":
+        GRANTS.get(given.get("of")).close();
+        return "";
+      case "cancel":
+        THREADS.get(given.get("of")).interrupt();
+        return "";
+      case "close":
+        CLIENT.close();
+        return "";
+      case "threads":
+        return Thread.activeCount();
+      case "session_open":
+        session = new Holdfast(List.of(given.get("endpoint")), Duration.ofSeconds(10));
+        return "";
+      case "session_acquire":
+        return session.acquire(given.get("name"), ms(given.get("timeout"))).orElse(null);
+      case "session_holds":
+        return session.holds(given.get("token"));
+      case "session_release":
+        session.release(given.get("name"), given.get("token"));
+        return "";
+      default:
+        session.close();
+        return "";
+    }
+  }
+
+  private static String outcome(String[] words) {
+    var given = new HashMap<String, String>();
+    for (String word : List.of(words).subList(2, words.length)) {
+      given.put(word.split("=")[0], word.split("=")[1]);
+    }
+    try {
+      Object result = run(words[0], words[1], given);
+      return result == null ? "busy" : "ok " + result;
+    } catch (InterruptedException interrupted) {
+      return "cancelled";
+    } catch (Exception error) {
+      return (error instanceof LockLostException ? "lost " : "failed ") + error.getMessage();
+    }
+  }
+
+  /** Gives each command a thread. */
+  public static void main(String[] args) {
+    new BufferedReader(new InputStreamReader(System.in)).lines().forEach(line -> {
+      String[] words = line.split(" ");
+      var thread = new Thread(() -> System.out.println(words[0] + " " + outcome(words)));
+      THREADS.put(words[0], thread);
+      thread.start();
+    });
+  }
+}

@@ -1,0 +1,128 @@
+// The Go package behind the commands that driver.py describes.
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"runtime"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"holdfast"
+)
+
+var (
+	client          *holdfast.Client
+	session         *holdfast.Session
+	grants, cancels sync.Map
+)
+
+func options(given map[string]string) (all []holdfast.Option) {
+	for name, value := range given {
+		number, _ := strconv.Atoi(value)
+		ms := time.Duration(number) * time.Millisecond
+		if option, found := map[string]holdfast.Option{
+			"ttl": holdfast.WithTTL(ms), "shared": holdfast.WithShared(),
+			"also": holdfast.WithNames(value), "capacity": holdfast.WithCapacity(number),
+			"permits": holdfast.WithPermits(number), "reason": holdfast.WithReason(value),
+			"min_hold": holdfast.WithMinHold(ms),
+		}[name]; found {
+			all = append(all, option)
+		}
+	}
+	return all
+}
+
+func lock(ctx context.Context, id string, given map[string]string) (any, error) {
+	take := client.Lock
+	if ms, err := strconv.Atoi(given["timeout"]); err == nil && ms == 0 {
+		take = client.TryLock
+	} else if err == nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Duration(ms)*time.Millisecond)
+		defer cancel()
+	}
+	g, err := take(ctx, given["name"], options(given)...)
+	if err != nil {
+		return nil, err
+	}
+	grants.Store(id, g)
+	go func() {
+		<-g.Context().Done()
+		if _, isReleasing := grants.Load("releasing " + id); !isReleasing {
+			fmt.Println(id+"/lost", "ok")
+		}
+	}()
+	return fmt.Sprint(g.Token(), " ", strings.Trim(fmt.Sprint(g.PermitNumbers()), "[]")), nil
+}
+
+func run(ctx context.Context, id, verb string, given map[string]string) (result any, err error) {
+	found, _ := grants.Load(given["of"])
+	g, _ := found.(*holdfast.Grant)
+	switch verb {
+	case "lock":
+		return lock(ctx, id, given)
+	case "held":
+		return g.Held(), nil
+	case "release":
+		grants.Store("releasing "+given["of"], true)
+		return "", g.Release()
+	case "cancel":
+		cancel, _ := cancels.Load(given["of"])
+		cancel.(context.CancelFunc)()
+	case "close":
+		return "", client.Close()
+	case "threads":
+		return runtime.NumGoroutine(), nil
+	case "session_open":
+		session, err = holdfast.Open([]string{given["endpoint"]}, 10*time.Second)
+	case "session_acquire":
+		ms, _ := strconv.Atoi(given["timeout"])
+		ctx, cancel := context.WithTimeout(ctx, time.Duration(ms)*time.Millisecond)
+		defer cancel()
+		return session.Acquire(ctx, given["name"])
+	case "session_holds":
+		return session.Holds(given["token"]), nil
+	case "session_release":
+		err = session.Release(given["name"], given["token"])
+	case "session_close":
+		err = session.Close()
+	}
+	return "", err
+}
+
+func main() {
+	var err error
+	if client, err = holdfast.Connect(holdfast.Config{}); err != nil {
+		log.Fatal(err)
+	}
+	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+		words, given := strings.Fields(lines.Text()), map[string]string{}
+		for _, word := range words[2:] {
+			name, value, _ := strings.Cut(word, "=")
+			given[name] = value
+		}
+		ctx, cancel := context.WithCancel(context.Background())
+		cancels.Store(words[0], cancel)
+		go func() {
+			switch result, err := run(ctx, words[0], words[1], given); {
+			case errors.Is(err, holdfast.ErrLocked), errors.Is(err, context.DeadlineExceeded):
+				fmt.Println(words[0], "busy")
+			case errors.Is(err, context.Canceled):
+				fmt.Println(words[0], "cancelled")
+			case errors.Is(err, holdfast.ErrLost):
+				fmt.Println(words[0], "lost", err)
+			case err != nil:
+				fmt.Println(words[0], "failed", err)
+			default:
+				fmt.Println(words[0], "ok", result)
+			}
+		}()
+	}
+}

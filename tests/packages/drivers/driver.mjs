@@ -1,0 +1,53 @@
+// The Node package behind the commands that driver.py describes.
+import { readdirSync } from "node:fs";
+import { createInterface } from "node:readline";
+import { Session, connect } from "holdfast";
+
+const client = connect();
+const grants = new Map();
+const cancels = new Map();
+let session;
+
+const number = (text) => text && Number(text);
+
+const verbs = {
+  async lock(given, id) {
+    const options = {
+      signal: cancels.get(id).signal, ttlMs: number(given.ttl), timeoutMs: number(given.timeout),
+      shared: !!given.shared, names: given.also && [given.also], capacity: number(given.capacity),
+      permits: number(given.permits), reason: given.reason, minHoldMs: number(given.min_hold),
+    };
+    const grant = await client[given.timeout ? "tryLock" : "lock"](given.name, options);
+    if (!grant) return null;
+    grants.set(id, grant);
+    grant.signal.onabort = () => {
+      if (grant.signal.reason.code === "leaseLost") console.log(`${id}/lost ok`);
+    };
+    return [grant.token, ...grant.permitNumbers].join(" ");
+  },
+  with_lock: ({ name, ttl }) => client.withLock(name, { ttlMs: number(ttl) }, ({ signal }) =>
+    new Promise((resolve) => signal.addEventListener("abort", resolve))),
+  held: ({ of }) => grants.get(of).held,
+  release: ({ of }) => grants.get(of).release(),
+  cancel: ({ of }) => cancels.get(of).abort(),
+  close: () => client.close(),
+  threads: () => readdirSync("/proc/self/task").length,
+  session_open: ({ endpoint }) => Session.open([endpoint]).then((opened) => { session = opened; }),
+  session_acquire: ({ name, timeout }) => session.acquire(name, number(timeout)),
+  session_holds: ({ token }) => session.holds(token),
+  session_release: ({ name, token }) => session.release(name, token),
+  session_close: () => session.close(),
+};
+
+createInterface({ input: process.stdin }).on("line", async (line) => {
+  const [id, verb, ...words] = line.split(" ");
+  cancels.set(id, new AbortController());
+  try {
+    const result = await verbs[verb](Object.fromEntries(words.map((word) => word.split("="))), id);
+    console.log(result === null ? `${id} busy` : `${id} ok ${result}`);
+  } catch (error) {
+    const kind = error.name === "AbortError" ? "cancelled"
+      : error.code === "leaseLost" ? "lost" : "failed";
+    console.log(`${id} ${kind} ${error.message.replace(/\n/g, " ")}`);
+  }
+});

@@ -1,0 +1,59 @@
+"""An HTTP proxy whose test decides what becomes of each request."""
+
+import contextlib
+import http.client
+import http.server
+import threading
+
+from cell import own_address
+
+
+class Gateway(http.server.ThreadingHTTPServer):
+    """`rule(step, forward)` returns a status and a body, or None to hang up. The step is open,
+    DELETE or the end of the path. forward() gives the node's answer; it takes another node too."""
+
+    daemon_threads = True
+    request_queue_size = 1024
+
+    def __init__(self, node):
+        super().__init__((own_address(), 0), Handler)
+        self.node, self.address = node, "{}:{}".format(*self.server_address)
+        self.rule = lambda step, forward: forward()
+        self.steps = []
+        threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
+
+    def __exit__(self, *_):
+        self.shutdown()
+        self.server_close()
+
+    def handle_error(self, *_):
+        """Clients hang up on the tries that they need no more."""
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+
+    def answer(self):
+        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        last = self.path.rpartition("/")[2]
+        step = "DELETE" if self.command == "DELETE" else "open" if last == "sessions" else last
+        self.server.steps.append(step)
+
+        def forward(node=self.server.node):
+            with contextlib.closing(http.client.HTTPConnection(node, timeout=60)) as to:
+                to.request(self.command, self.path, body, {"Content-Type": "application/json"})
+                response = to.getresponse()
+                return response.status, response.read()
+        if (answer := self.server.rule(step, forward)) is None:
+            self.close_connection = True
+            return
+        self.send_response(answer[0])
+        self.send_header("Content-Length", str(len(answer[1])))
+        self.end_headers()
+        self.wfile.write(answer[1])
+
+    do_GET = do_POST = do_DELETE = answer
+
+    def log_message(self, *_):
+        pass

@@ -1,0 +1,120 @@
+"""All three packages, directly and behind each balancer, while nodes stop, die and restart. Holders
+must keep their locks. Contenders fight for one lock meanwhile, and torture's checker judges them.
+"""
+
+import concurrent.futures
+import io
+import itertools
+import os
+import random
+import resource
+import threading
+import time
+
+import pytest
+
+import history
+from balancers import balancer
+from cell import wait_for
+from driver import Driver
+from http_api import apis
+from recorder import Recorder, true_ns
+from watched_cell import WatchedCell
+
+IS_LONG = bool(os.environ.get("HOLDFAST_LONG"))
+HOLDERS = 67 if IS_LONG else 20  # of each language, on each way to the cell
+SILENCE_S = 40 if IS_LONG else 12
+TTL_S = 10
+
+
+def contend(client, recorder, stopping):
+    """The times are taken outside the driver, so a recorded hold lies within the true one."""
+    draw = random.Random(recorder.client)
+    has_held = False
+    while not stopping.wait(draw.uniform(0, 0.2)) or not has_held:
+        shared = {"shared": 1} if draw.random() < 0.3 else {}
+        what = {"lock": "contended", "mode": "shared" if shared else "exclusive", "lease": None}
+        start, call = true_ns(), client.lock("contended", **shared)
+        try:
+            call.reply(draw.choice([0, 0.005, 0.05, 3, 3, 3]))
+        except concurrent.futures.TimeoutError:
+            call.cancel()
+        if call.reply().kind == "cancelled":
+            recorder.unknown("acquire", start, "cancelled", **what)
+            continue
+        recorder.over("acquire", start, True, token=call.token, **what)
+        time.sleep(draw.uniform(0, 0.02))
+        has_held, last_held = True, true_ns()
+        assert call.held(), recorder.client
+        reply = call.release().reply()
+        assert reply.kind != "lost", reply
+        # Java's close() says nothing of a release that wasn't answered.
+        recorder.unknown("release", last_held, reply.kind, token=call.token, **what)
+
+
+def outages(cell):
+    for role in "follower", "leader":
+        leader = cell.wait_leader()
+        silent = leader if role == "leader" else next(i for i in cell.nodes if i != leader)
+        cell.pause(silent)
+        time.sleep(SILENCE_S)  # longer than a lease that nobody renews
+        cell.resume(silent)
+        wait_ready(cell)
+        yield f"a stopped {role}"
+    killed = cell.wait_leader()
+    cell.kill(killed)
+    time.sleep(SILENCE_S / 4)
+    cell.start(killed)
+    wait_ready(cell)
+    yield "a killed leader"
+    for i in cell.nodes:
+        assert cell.stop(i, timeout=60) == 0
+        cell.start(i)
+        wait_ready(cell)
+    time.sleep(TTL_S)
+    yield "a rolling restart"
+
+
+def wait_ready(cell):
+    for i in cell.nodes:
+        cell.wait_logged(i, "serving HTTP", 60)
+        wait_for(lambda i=i: cell.ask(i, "/readyz")[0] == 200, f"node {i} is ready", 60)
+
+
+# By default nginx takes a node out for 10 s after one error, so a rolling restart leaves it none.
+@pytest.mark.parametrize("kinds, outage_count", [(["plain_nginx"], 1),
+                                                 (["nginx", "haproxy", "direct"], None)])
+def test_no_healthy_holder_loses_its_lock(commands, stack, tmp_path, kinds, outage_count):
+    resource.setrlimit(resource.RLIMIT_NOFILE, [resource.getrlimit(resource.RLIMIT_NOFILE)[1]] * 2)
+    drivers = {language: commands(language)[0] for language in ("go", "node", "java")}
+    cell = stack.enter_context(WatchedCell(nodes=3))
+    wait_ready(cell)
+    ways = {kind: cell.endpoints if kind == "direct"
+            else stack.enter_context(balancer(kind, cell, tmp_path)) for kind in kinds}
+    clients, grants = {}, {}
+    for language, way in itertools.product(drivers, ways):
+        who = f"{language}/{way}"
+        clients[who] = stack.enter_context(Driver(drivers[language], ways[way]))
+        calls = {f"{who}/{n}": clients[who].lock(f"{who}/{n}") for n in range(HOLDERS)}
+        grants |= {name: call for name, call in calls.items() if call.token}
+
+    written, stopping = io.StringIO(), threading.Event()
+    with concurrent.futures.ThreadPoolExecutor(len(clients)) as pool:
+        contenders = [pool.submit(contend, client, Recorder(who, written), stopping)
+                      for who, client in clients.items()]
+        try:
+            for outage in itertools.islice(outages(cell), outage_count):
+                lost = [name for name, grant in grants.items() if grant.lost.done()]
+                assert not lost, (outage, len(lost), {name.rpartition("/")[0] for name in lost},
+                                  grants[lost[0]].release().reply())
+        finally:
+            stopping.set()
+    for contender in contenders:
+        contender.result()
+
+    api = apis(cell)[0]
+    for name, grant in grants.items():
+        assert grant.held() and api.get("verify", name=name, token=grant.token).status == 200, name
+    holds = history.check(history.read(written.getvalue().splitlines(keepends=True)))
+    assert {hold.client for hold in holds} == set(clients)
+    print(f"{len(grants)} holders kept their locks; contenders had {len(holds)} grants")
