@@ -101,7 +101,8 @@ class Clinic(WatchedCell):
         if finding["severity"] != "note" or "disk that is slow" not in checked.stdout:
             assert checked.returncode == (finding["severity"] != "note" or bool(also))
         with holdfast.connect(self.endpoints) as client:
-            assert (code, node or None) in [(f.code, f.node) for f in client.status().findings]
+            told = [(f.code, f.node, f.severity, f.advice) for f in client.status().findings]
+            assert (code, node or None, finding["severity"], finding["advice"]) in told
         wait_for(lambda: finding_in(by_http()), by_http)
         wait_for(lambda: self.value(by, "finding", code=code, severity=finding["severity"]) == 1,
                  "the gauge shows it")

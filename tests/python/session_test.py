@@ -334,3 +334,4 @@ def test_the_status_tells_of_all_nodes(cell, daemons):
     status = wait_for(settled, "one leads, and the others follow")
     assert [node.id for node in status.nodes] == [1, 2, 3]
     assert status.revision > 0 and len(status.cell) == 16
+    wait_for(lambda: cell.status().may_fail == 1, "one node may fail")
