@@ -46,6 +46,8 @@ class Exchange {
 
   // Runs work on so many bytes in AnswerQueue's turns, unless they are few.
   kj::Promise<Outcome> in_turn(size_t bytes, kj::Function<kj::Promise<Outcome>()> work);
+  // From now on that work goes before the lists of other callers.
+  void make_urgent() { lane_ = AnswerQueue::urgent_lane(lane_->connection); }
 
  private:
   kj::Promise<Outcome> repeat(Whom whom, kj::Duration pause);
@@ -54,7 +56,7 @@ class Exchange {
   kj::Timer& timer_;
   ClientService& service_;
   CellWays& ways_;
-  const std::shared_ptr<AnswerQueue::Lane> lane_;
+  std::shared_ptr<AnswerQueue::Lane> lane_;
   const Request request_;
   CellWays::Attempt attempt_;
   std::optional<kj::TimePoint> failing_since_;

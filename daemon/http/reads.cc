@@ -264,6 +264,7 @@ kj::Promise<Outcome> get_keys(Exchange& exchange) {
       exchange, {listing.stale, Whom::kThisNode},
       [listing](wire::Cell::Client& cell) { return listing.fill(cell.keysRequest()); },
       [](JsonWriter& out, const auto& results) {
+        out.large("revision", results.getRevision());
         return write_page(out, results.getKeys(), results.getMore(), key_in);
       });
 }

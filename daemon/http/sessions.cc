@@ -373,6 +373,7 @@ kj::Promise<Outcome> call_session(Exchange& exchange, const SessionId& session,
                                   std::optional<Change> change) {
   if (auto refusal = change ? locks::validate(change->command) : Refusal())
     return Outcome(*refusal);
+  exchange.make_urgent();  // each answer renews the session
   const auto call = std::make_shared<SessionCall>(exchange, session, std::move(change));
   return exchange.ask(Exchange::Whom::kLeader, call->wait_ms(),
                       [call](wire::Cell::Client& cell) { return call->attempt(cell); });

@@ -1,8 +1,16 @@
 #include "daemon/services/answer_queue.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace holdfast::daemon {
+
+std::shared_ptr<AnswerQueue::Lane> AnswerQueue::urgent_lane(
+    std::shared_ptr<rpc::ConnectionHandle> connection) {
+  auto lane = std::make_shared<Lane>(Lane{std::move(connection)});
+  lane->is_urgent = true;
+  return lane;
+}
 
 bool AnswerQueue::has_room(Lane& lane) const {
   if (std::exchange(lane.turn, turn_) != turn_) lane.built_bytes = 0;
@@ -21,22 +29,30 @@ void AnswerQueue::build(Lane& lane, const Build& answer) {
 }
 
 AnswerQueue::Ticket AnswerQueue::add(const std::shared_ptr<Lane>& lane, Build build) {
-  if (turn_ == 0 || (lanes_.empty() && has_room(*lane))) {
+  Lanes& lanes = lane->is_urgent ? urgent_ : lanes_;
+  if (turn_ == 0 || (lanes_.empty() && urgent_.empty() && has_room(*lane))) {
     this->build(*lane, build);
     return nullptr;
   }
   auto ticket = std::make_shared<Build>(std::move(build));
-  if (lane->waiting.empty()) lanes_.push_back(lane);
+  if (lane->waiting.empty()) lanes.push_back(lane);
   lane->waiting.push_back(ticket);
   return ticket;
 }
 
 bool AnswerQueue::run(uint64_t turn) {
   if (std::exchange(turn_, turn) != turn) spent_ = {};
+  const bool has_built = serve(urgent_, kUrgentBudget);
+  // However long those took, the other lanes don't starve.
+  if (has_built) spent_ = std::min(spent_, kUrgentBudget);
+  return serve(lanes_, kAnswerBudget) || has_built;
+}
+
+bool AnswerQueue::serve(Lanes& lanes, base::Duration budget) {
   bool has_built = false;
-  for (size_t passed = 0; passed < lanes_.size() && spent_ < kAnswerBudget;) {
-    const std::shared_ptr<Lane> lane = lanes_.front();
-    lanes_.splice(lanes_.end(), lanes_, lanes_.begin());
+  for (size_t passed = 0; passed < lanes.size() && spent_ < budget;) {
+    const std::shared_ptr<Lane> lane = lanes.front();
+    lanes.splice(lanes.end(), lanes, lanes.begin());
     const Ticket next = lane->waiting.front().lock();
     if (next != nullptr && !has_room(*lane)) {
       ++passed;
@@ -44,7 +60,7 @@ bool AnswerQueue::run(uint64_t turn) {
     }
     passed = 0;
     lane->waiting.pop_front();
-    if (lane->waiting.empty()) lanes_.pop_back();
+    if (lane->waiting.empty()) lanes.pop_back();
     if (next == nullptr) continue;
     build(*lane, *next);
     has_built = true;

@@ -60,11 +60,12 @@ class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
     return read(context, fill_waits, by_leader(context));
   }
   kj::Promise<void> lease(LeaseContext context) override {
-    // Every change over HTTP ends with this read. A small answer doesn't wait behind large ones.
+    // Every change over HTTP ends with this read. It must not wait behind others' lists.
     constexpr uint32_t kFewHolds = 16;
     const auto asked = context.getParams();
-    if (!asked.getStale() || access_.node().table().holds_of({asked.getId()}) > kFewHolds) {
-      return read(context, fill_lease, by_leader(context));
+    if (!asked.getStale()) return read(context, fill_lease, by_leader(context));
+    if (access_.node().table().holds_of({asked.getId()}) > kFewHolds) {
+      return read(context, fill_lease, ReadBy::kStaleState, urgent_lane_);
     }
     context.initResults(capnp::MessageSize{128, 0});
     fill_results(context, fill_lease);
@@ -158,8 +159,12 @@ class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
   }
   template <class Context, class Fill>
   kj::Promise<void> read(Context context, Fill* fill, ReadBy by = ReadBy::kLeader) {
+    return read(context, fill, by, lane_);
+  }
+  template <class Context, class Fill>
+  kj::Promise<void> read(Context context, Fill* fill, ReadBy by, const AnswerLane& lane) {
     const auto answer = [this, fill](Context& call) { fill_results(call, fill); };
-    return kj::newAdaptedPromise<void, ReadCall<Context>>(access_, lane_, context, answer, by);
+    return kj::newAdaptedPromise<void, ReadCall<Context>>(access_, lane, context, answer, by);
   }
 
   const Identity& identity_;
@@ -167,6 +172,7 @@ class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
   Relay relay_;
   const std::shared_ptr<ClientConnection> connection_;
   const AnswerLane lane_;
+  const AnswerLane urgent_lane_ = AnswerQueue::urgent_lane(lane_->connection);
 };
 
 // What operators ask of this node, whatever its role.

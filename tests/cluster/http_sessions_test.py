@@ -307,3 +307,12 @@ def test_a_put_under_an_ended_lease_is_410_only_for_that_session(api):
     assert session.post("txn", then=put).code == (409, "conflict")
     assert session.holds() == {}
     assert ended.post("txn", then=put).code == (410, "leaseNotFound")
+
+
+def test_events_follow_on_from_the_revision_of_a_list_of_keys(api):
+    session = api.open()
+    session.post("txn", then=[["put", "followed/before", ""]]).ok()
+    listed = api.get("keys", prefix="followed/").ok()
+    later = session.post("txn", then=[["put", "followed/after", ""]]).ok()
+    events = api.get("events", prefix="followed/", after=listed["revision"], waitMs=30_000).ok()
+    assert [event["revision"] for event in events["items"]] == [later["revision"]]

@@ -58,6 +58,14 @@ TEST_CASE_FIXTURE(TwoLanes, "answers: a turn has a budget, and connections take 
   CHECK(built == "12b34");
 }
 
+TEST_CASE_FIXTURE(TwoLanes, "answers: an urgent one passes those of other lanes") {
+  for (const char name : {'1', '2'}) ask(a, name);
+  ask(b, 'b');
+  ask(AnswerQueue::urgent_lane(of_a), 'u');
+  run_out();
+  CHECK(built == "1u2b");
+}
+
 TEST_CASE_FIXTURE(TwoLanes, "answers: none is built that nobody would take") {
   of_a->unsent = rpc::kWriteWatermarkBytes;
   ask(a, 'a');
