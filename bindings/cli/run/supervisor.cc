@@ -17,9 +17,8 @@ namespace {
 
 // A `tee` behind CMD's output needs a moment to finish, and `setsid daemon &` to leave the group.
 constexpr int64_t kSettleNs = 100'000'000;
-constexpr int kLookMs = 10;  // between looks whether the tree is gone
-constexpr int kSlowLookMs =
-    200;  // the same, when KILL has not helped for a second, or leftovers work
+constexpr int kLookMs = 10;       // between looks whether the tree is gone
+constexpr int kSlowLookMs = 200;  // the same, when that may take long
 constexpr int kMaxGuardsLost = 3;
 
 bool asks_to_end(int signal_number) {
