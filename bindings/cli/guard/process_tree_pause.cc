@@ -7,7 +7,6 @@
 #include <signal.h>
 
 #include <algorithm>
-#include <ranges>
 
 #include "bindings/cli/guard/process_tree.h"
 
@@ -73,7 +72,8 @@ bool ProcessTree::stands_still() const {
 
 void ProcessTree::resume() {
   look_closely();
-  for (const Process* process : by_age_ | std::views::reverse) {
+  std::ranges::reverse(by_age_);  // children first
+  for (const Process* process : by_age_) {
     if (process->is_below_run) continue;
     if (process->is_nested_run) {
       sigqueue(process->info.pid, SIGCONT, {});  // tells it that its tree is left to it
@@ -88,7 +88,8 @@ void ProcessTree::resume() {
 
 void ProcessTree::kill_paused() {
   pause();
-  for (const Process* process : by_age_ | std::views::reverse) {
+  std::ranges::reverse(by_age_);  // children first
+  for (const Process* process : by_age_) {
     const bool is_outside = process->role == Role::member && process->info.group != group_.id();
     if (is_outside) send_signal(process->info, SIGKILL);
   }
