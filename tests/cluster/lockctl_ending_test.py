@@ -43,7 +43,7 @@ def ending_of(shell, lock):
     f"exec > >({SLOW_READER}); (trap '' TERM; exec sleep 60) & echo data",
     f"exec > >(timeout 60 sh -c '{SLOW_READER}' $0); echo data",
     "exec > >(cat >$0.in; exec </dev/null; sleep 0.05; sleep 1; mv $0.in $0; touch $0.held);"
-    "echo data",
+    "sleep 60 & echo data",  # which keeps the pipe open until run has seen the reader
     f"mkfifo $0.fifo; ({SLOW_READER}) <$0.fifo & echo data >$0.fifo",
 ])
 def test_a_reader_of_the_jobs_pipe_finishes_under_the_lock(shell, tmp_path, script):
