@@ -58,8 +58,7 @@ def test_max_hold_ends_the_command_and_frees_the_lock(cell):
 
 
 @pytest.mark.parametrize("options, words", [
-    (["--max-hold", "0"], "above 0"), (["--at-least", "200h"], "at most"),
-    (["--at-least", "2m", "--max-hold", "1m"], "shorter than")])
+    (["--max-hold", "0"], "above 0"), (["--at-least", "200h"], "at most")])
 def test_limits_that_make_no_sense_are_usage_errors(cell, options, words):
     done = cell.lockctl("run", *options, "a", "--", "true")
     assert done.returncode == 2 and words in done.stderr

@@ -364,7 +364,7 @@ def test_show_tells_of_holders_and_queue(shell, lease):
     assert set(holder["owner"]) == OWNER == set(waiter["owner"])
     assert holder["owner"]["reason"] == "first"
     assert set(waiter) == {"lease", "holder", "mode", "permits", "position", "waitingSince",
-                           "owner", "estimatedWaitMs", "ageMs"}
+                           "owner", "estimatedWaitMs", "ageMs", "converts"}
     assert waiter["ageMs"] <= holder["ageMs"] < 60_000
     assert waiter["owner"]["reason"] == "second" and waiter["owner"]["pid"] == waiting.pid
     assert is_now(waiter["waitingSince"]) and isinstance(waiter["position"], int)

@@ -73,7 +73,7 @@ def test_up_and_down_and_up_again_under_load(cell):
                 break
             for said in adopt(cell), cell.lockctl("member", "upgrade").stderr:
                 assert "node 3 knows level 1" in said
-        assert levels(cell) == (1, [5, 5, 5])
+        assert levels(cell) == (1, [6, 6, 6])
         assert "lockctl member upgrade" in adopt(cell)
         assert "lockctl member upgrade" in cell.lockctl("status").stdout
         for i in (2, 3, 1):
@@ -113,7 +113,7 @@ def test_an_older_node_that_comes_late_is_refused_and_let_in_when_it_is_upgraded
     wait_for(lambda: cell.lockctl("member", "upgrade").returncode == 0, "the upgrade ends", 20)
     # One that wants to join, and one that was away when the level was raised.
     cell.join(4, OLDER)
-    cell.wait_logged(4, "node 4 knows feature level 1, and the cell uses 5")
+    cell.wait_logged(4, "node 4 knows feature level 1, and the cell uses 6")
     cell.stop(4)
     cell.nodes[4].program = NEWER
     cell.start(4)

@@ -208,8 +208,9 @@ async def test_a_session_gets_all_its_arguments(monkeypatch, cell):
 
     monkeypatch.setattr(holdfast.Cell.session, "__wrapped__", session)
     arguments = dict(ttl=1, lock_delay=2, reason=3, drop_on_disconnect=4, secret=5, lease=6,
-                     renew=7)
-    opened = await aio.Cell(cell).session(on_jeopardy=print, on_lost=print, **arguments)
+                     renew=7, ride_out=8)
+    opened = await aio.Cell(cell).session(on_jeopardy=print, on_lost=print, on_suspended=print,
+                                          on_resumed=print, **arguments)
     assert opened._inner == list(arguments.values())
 
 
