@@ -53,7 +53,7 @@ class Program {
     add_verbs("Administer locks", {add_release_force, add_drain, add_quota, add_semaphore});
     add_verbs("Operate the cell", {add_status, add_console, add_check, add_snapshot, add_members,
                                    add_member, add_leader});
-    add_verbs("Names and rights", {add_whoami, add_acl, add_cert});
+    add_verbs("Security", {add_whoami, add_acl, add_cert});
     add_verbs("Tools", {add_bench, add_torture, add_completion});
   }
 
@@ -138,7 +138,7 @@ class Program {
   const Inherited& inherited_;
   std::vector<std::string> typed_;
   GlobalFlags flags_;
-  CLI::App app_{"Locks in a Holdfast cell: hold one while a command runs, see who holds what"};
+  CLI::App app_{"Holdfast's client: run a command under a distributed lock, see who holds what"};
   Verbs verbs_;
 };
 

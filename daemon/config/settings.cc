@@ -47,7 +47,7 @@ void report_unknown_flags(const std::vector<std::string>& extras, std::vector<Pr
 
 CommandLine read_flags(int argc, const char* const* argv, std::vector<Problem>& problems) {
   CommandLine line;
-  CLI::App app("The Holdfast daemon: one node of a cell that grants fenced leases and locks.",
+  CLI::App app("One node of a Holdfast cell, a distributed lock manager replicated by Paxos.",
                "holdfastd");
   app.allow_extras();
   app.set_help_flag("-h,--help", "Print this and exit");

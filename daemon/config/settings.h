@@ -47,7 +47,7 @@ constexpr std::array<Setting, 24> kSettings{{
     {"tls", SettingKind::kText, "MODE",
      "off, optional (TLS and plain on one port) or required; a running cell takes each step on all "
      "nodes before the next (default off)"},
-    {"cacert", SettingKind::kText, "FILE", "The cell's CA certificate, or several"},
+    {"cacert", SettingKind::kText, "FILE", "The cell's CA certificate for mTLS, or several"},
     {"cert", SettingKind::kText, "FILE", "This node's certificate, from `lockctl cert node`"},
     {"key", SettingKind::kText, "FILE", "Its private key"},
     {"key-may-be-readable", SettingKind::kBoolean, "",
@@ -63,7 +63,7 @@ constexpr std::array<Setting, 24> kSettings{{
      "(default 100000)"},
     {"log-bytes", SettingKind::kNumber, "BYTES", "The same limit in bytes (default 67108864)"},
     {"scrub-interval", SettingKind::kDuration, "DURATION",
-     "The time between two checks of the databases for damage (default 6h)"},
+     "The time between two checks of the databases for corruption (default 6h)"},
     {"log-level", SettingKind::kText, "LEVEL", "trace, debug, info, warn or error (default info)"},
     {"log-format", SettingKind::kText, "FORMAT", "text or json (default text)"},
 }};

@@ -271,7 +271,7 @@ void add_disable(Verbs& verbs, CLI::App* group) {
 }  // namespace
 
 void add_acl(Verbs& verbs) {
-  CLI::App* group = verbs.add_group("acl", "Say who may read, use and administer what",
+  CLI::App* group = verbs.add_group("acl", "Authorization: who may read, use and administer what",
                                     "Example:\n  lockctl acl ls");
   for (auto add : {add_set, add_rm, add_list, add_test, add_enable, add_disable}) add(verbs, group);
 }

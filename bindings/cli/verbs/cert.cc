@@ -250,7 +250,7 @@ std::shared_ptr<CertOptions> add_maker(Verbs& verbs, CLI::App* app, Subject::Kin
 
 void add_cert(Verbs& verbs) {
   CLI::App* group =
-      verbs.add_group("cert", "Make and show the certificates of a cell",
+      verbs.add_group("cert", "Make and show certificates for mTLS",
                       "These need no cell. Any other CA works as well: see docs/tls.md.\n"
                       "\nExample:\n  lockctl cert ca\n  lockctl cert node node1.example.org\n"
                       "  lockctl cert client alice --group billing");

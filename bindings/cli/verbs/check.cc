@@ -172,7 +172,7 @@ void add_check(Verbs& verbs) {
   auto deep = std::make_shared<bool>(false);
   CLI::App* app =
       verbs.add("check", "Compare the state of all nodes at one slot",
-                "Exit 1 if a node that answers has another state than the others, or a damaged\n"
+                "Exit 1 if a node that answers has another state than the others, or a corrupt\n"
                 "database, or if the endpoints belong to more than one cell. The cell serves on\n"
                 "meanwhile.\n"
                 "\nExample:\n"

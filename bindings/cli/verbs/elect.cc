@@ -56,7 +56,7 @@ constexpr char kElectDetails[] =
     "Waits to be the one leader of NAME. With a CMD, runs it while leading, with all that `run`\n"
     "promises, and resigns when it ends; HOLDFAST_TOKEN is the term. Without a CMD, prints that it "
     "leads. It then resigns at a signal, or exits 76 if the lease is lost.\n"
-    "--value is what `lockctl observe` and `show` tell of the leader. While it stands by, it\n"
+    "--value is what `observe` and `show -o json` tell of the leader. While it stands by, it\n"
     "ignores SIGHUP, SIGUSR1 and SIGUSR2, and waits through outages of any length.\n"
     "\nExamples:\n"
     "  lockctl elect jobs/scheduler --value host-1:8080 -- ./scheduler\n"
@@ -68,7 +68,8 @@ void add_elect(Verbs& verbs) {
   auto options = std::make_shared<RunOptions>();
   options->verb = "elect";
   options->acquire.election = true;
-  CLI::App* app = verbs.add("elect", "Lead, as the only one, while a command runs", kElectDetails);
+  CLI::App* app =
+      verbs.add("elect", "Leader election: run a command on the one leader", kElectDetails);
   AcquireOptions& acquire = options->acquire;
   add_name(app, acquire.lock, "Name of the election, such as jobs/scheduler");
   add_text_or_empty(app, "--value", acquire.value, "The leader's value, such as its address");

@@ -139,7 +139,7 @@ void add_inspect(Verbs& verbs, CLI::App* group) {
   auto path = std::make_shared<std::string>();
   CLI::App* app = verbs.add_under(
       group, "inspect", "Check a backup, and show what it holds",
-      "Needs no cell. Exit 78 if the file is damaged or compressed: the message says which.\n"
+      "Needs no cell. Exit 78 if the file is corrupt or compressed: the message says which.\n"
       "The data directory of a stopped node can be looked at and restored in the same\n"
       "way, with its log applied. It is not changed.\n"
       "\nExample:\n"
@@ -249,7 +249,7 @@ int restore(Context& context, const RestoreOptions& options) {
 void add_restore(Verbs& verbs, CLI::App* group) {
   auto options = std::make_shared<RestoreOptions>();
   CLI::App* app = verbs.add_under(
-      group, "restore", "Found a new cell from a saved file",
+      group, "restore", "Restore a backup, as a new cell",
       "Needs no cell, and no node of the old one may run any more. Makes the data directories\n"
       "of a new cell: DIR itself for one node, DIR/ID for each of several. All leases are\n"
       "ended, and revisions jump so far that no token comes twice.\n"
@@ -272,7 +272,7 @@ void add_restore(Verbs& verbs, CLI::App* group) {
 }  // namespace
 
 void add_snapshot(Verbs& verbs) {
-  CLI::App* group = verbs.add_group("snapshot", "Back up a cell, and found a new one from a backup",
+  CLI::App* group = verbs.add_group("snapshot", "Back up a cell, and restore a backup",
                                     "Example:\n  lockctl snapshot save cell.hf");
   add_save(verbs, group);
   add_inspect(verbs, group);

@@ -214,7 +214,7 @@ void add_top(Verbs& verbs) {
       "top", "Show, live, what goes on: nodes, contended locks, longest waits, busiest owners",
       "On a terminal the view is renewed until q or Ctrl-C; elsewhere it is printed again each\n"
       "time. It waits through an outage.\n"
-      "What is shown is the leader's record, a moment old. With -o json, one object each time.\n"
+      "It shows the leader's database, a moment old. With -o json, one object each time.\n"
       "\nExamples:\n"
       "  lockctl top\n"
       "  lockctl top --times 1 -o json");
