@@ -33,6 +33,13 @@ def test_the_example_in_a_docstring_runs(documented, daemons, session, tmp_path,
     assert tried and not failed
 
 
+@pytest.mark.parametrize("name", holdfast.__all__)
+def test_help_describes_all_that_the_package_exports(name):
+    # A dataclass without a docstring gets its signature as one.
+    text = getattr(holdfast, name).__doc__
+    assert text and not text.startswith(name + "(")
+
+
 def blocks():
     for page in PAGES:
         found = re.findall(r"^```python\n(.*?)^```$", (DOCS / page).read_text(), re.M | re.S)

@@ -1,4 +1,4 @@
-"""Fenced, TTL-bound locks from a Holdfast cell.
+"""Distributed locks with fencing tokens, and leader election, from a Holdfast cell (a cluster).
 
     import holdfast
 

@@ -44,6 +44,8 @@ class Guarding(Protocol):
 
 @dataclass(frozen=True)
 class KeyValue:
+    """A key with its value and revisions."""
+
     key: str
     value: bytes
     create_revision: int  # when it came to be
@@ -63,6 +65,8 @@ class TxnResult:
 
 @dataclass(frozen=True)
 class Drain:
+    """A prefix under which the cell grants no locks; see Cell.drain()."""
+
     prefix: str
     reason: str
     by: str

@@ -33,6 +33,8 @@ class Owner:
 
 @dataclass(frozen=True)
 class Holder:
+    """One hold of a lock, with its token and its owner."""
+
     lease: str
     holder: int  # tells the holds of one lease apart
     mode: str
@@ -49,6 +51,8 @@ class Holder:
 
 @dataclass(frozen=True)
 class Waiter:
+    """One request in a lock's queue."""
+
     lease: str
     holder: int
     mode: str
@@ -103,6 +107,8 @@ class Event:
 
 @dataclass(frozen=True)
 class Leader:
+    """The leader of an election: the value that it published, and its token, the term."""
+
     value: bytes
     token: int
     owner: Owner
@@ -130,6 +136,8 @@ class Blocker:
 
 @dataclass(frozen=True)
 class Why:
+    """The answer of Cell.why(): the holders and waiters that block a lock."""
+
     name: str
     text: str  # all of it in words
     blockers: tuple[Blocker, ...]
@@ -138,12 +146,16 @@ class Why:
 
 @dataclass(frozen=True)
 class Hold:
+    """A lock that a lease holds, and the token of that hold."""
+
     lock: str
     token: int
 
 
 @dataclass(frozen=True)
 class LeaseInfo:
+    """A lease, as Cell.leases() lists it."""
+
     lease: str
     ttl: float
     remaining: float  # by the leader's clock
@@ -157,6 +169,8 @@ class LeaseInfo:
 
 @dataclass(frozen=True)
 class NodeStatus:
+    """The role, progress and health of one node."""
+
     id: int
     name: str
     address: str
@@ -214,6 +228,8 @@ class Finding:
 
 @dataclass(frozen=True)
 class CellStatus:
+    """The answer of Cell.status(): the cell's leader, nodes and findings."""
+
     cell: str
     leader: int | None  # a node's id
     revision: int
