@@ -31,11 +31,17 @@ def steps_of(page):
             for session in sessions for command, output in STEP.findall(session)]
 
 
+def blocks_of(page, language):
+    """The code blocks in one language."""
+    return re.findall(rf"^```{language}\n(.*?)^```$", (ROOT / page).read_text(encoding="utf-8"),
+                      re.MULTILINE | re.DOTALL)
+
+
 def shape(output):
     return [VARYING.sub("#", line).split() for line in output.strip().splitlines()]
 
 
-def check_steps(steps, folder, env):
+def check_steps(steps, folder, env, compared=shape):
     """Runs them in one shell, and ends what they leave behind."""
     script = "".join(f"{command}echo '{MARK}'\n" for command, _ in steps)
     with open(folder / "printed", "w+", encoding="utf-8") as printed:
@@ -50,4 +56,10 @@ def check_steps(steps, folder, env):
         *outputs, _ = printed.read().split(MARK + "\n")
     print(*outputs, sep="")
     for (command, shown), output in zip(steps, outputs, strict=True):
-        assert shape(output) == shape(shown), command
+        assert compared(output) == compared(shown), command
+
+
+def check_exactly(steps, folder, env):
+    """For a page whose output never varies: numbers count, and so does the standard error."""
+    assert steps
+    check_steps([("exec 2>&1\n", ""), *steps], folder, env, compared=str)
