@@ -269,6 +269,7 @@ void LibraryClient::on_session(const std::shared_ptr<UserSession>& session,
         session->alive(now)) {
       world_.fail("a session of " + user_->process->name() + " is suspended without a reason");
     }
+    check_warned(*session);
   } else if (std::holds_alternative<client::Resumed>(event.what)) {
     check_resumed(*session);
     session->suspended = false;
@@ -277,7 +278,7 @@ void LibraryClient::on_session(const std::shared_ptr<UserSession>& session,
       world_.fail(user_->process->name() + " is told twice that it lost a hold");
     }
   } else if (const auto* lost = std::get_if<client::Lost>(&event.what)) {
-    check_warned(*session);
+    if (!session->suspended) check_warned(*session);
     if (keeps_sessions_) {
       return world_.fail(user_->process->name() +
                          " lost a session when the leader died: " + lost->why.message);
