@@ -110,8 +110,13 @@ CallEnd::CallEnd(const CellState& cell) {
   cell.check_may_wait();
 }
 
+// A plain copy would share its text with the original, by a count that ThreadSanitizer can't see.
+std::exception_ptr for_another_thread(const Error& error) {
+  return std::make_exception_ptr(Error(error.code(), error.what(), error.detail()));
+}
+
 void CallEnd::tell(const Error* error) {
-  if (error != nullptr) return promise_.set_exception(std::make_exception_ptr(*error));
+  if (error != nullptr) return promise_.set_exception(for_another_thread(*error));
   promise_.set_value();
 }
 

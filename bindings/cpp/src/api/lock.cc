@@ -202,7 +202,7 @@ std::future<std::optional<Grant>> Lock::acquire_async(std::optional<nanoseconds>
   auto promise = std::make_shared<std::promise<std::optional<Grant>>>();
   auto future = promise->get_future();
   acquire_async(timeout, [promise](std::optional<Grant> grant, const Error* error) {
-    if (error != nullptr) return promise->set_exception(std::make_exception_ptr(*error));
+    if (error != nullptr) return promise->set_exception(detail::for_another_thread(*error));
     promise->set_value(std::move(grant));
   });
   return future;
