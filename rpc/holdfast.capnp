@@ -85,9 +85,10 @@ struct Caller {
 }
 
 interface Cell {
-  register @0 (ttlMs :UInt64) -> (answer :Cmd.Answer, client :ClientRecord);
+  register @0 (ttlMs :UInt64, takesTicket :Bool) -> (answer :Cmd.Answer, client :ClientRecord);
   # Makes a client record, which lives while it is used and for ttlMs after (0: the default). Calls
-  # on `client` may be sent at once, before this one returns.
+  # on `client` may be sent at once, before this one returns. `takesTicket`: the id may be that of
+  # a Ticket, which takes no commit.
 
   attach @1 (client :UInt64) -> (client :ClientRecord);
   # The same client, on this node. Never fails; an unknown id is refused by the first mutation.
@@ -118,12 +119,14 @@ interface Cell {
   leases @6 (after :UInt64, limit :UInt32, stale :Bool)
       -> (leases :List(LeaseInfo), more :Bool, error :Cmd.Error);
 
-  status @7 (verify :Bool, waitMs :UInt32, seenNews :UInt64) -> (status :NodeStatus);
+  status @7 (verify :Bool, waitMs :UInt32, seenNews :UInt64, wantsTicket :Bool)
+      -> (status :NodeStatus, ticket :Ticket);
   # Of the node asked, whatever its role. `verify`: it begins to look at every page and row of its
   # databases, if it doesn't already; `verifications` counts when that is done.
   # A client that seeks the leader needn't poll. With `waitMs` (its limit: 60 s) the node answers
   # when it knows a leader and its `leaderNews` differs from `seenNews`, or when the time is up. An
   # older node answers at once. So does a node where 16 such calls of this connection wait already.
+  # Only an active leader gives a `ticket`, from feature level 6 on.
 
   verify @8 (name :Text, token :UInt64) -> (valid :Bool, error :Cmd.Error);
   # Does this token hold this lock now? Linearizable.
@@ -200,6 +203,16 @@ interface Cell {
   # name. If nobody waits for that lock any more, the list begins anew.
 }
 
+struct Ticket {
+  # A client id without `register`: the first command under it registers it, in the same commit. It
+  # is good under the leader that gave it. Another one says that the client is unknown, with the
+  # detail "cellTimeMs". If that is not above keptUntilMs, no command under this id has had an
+  # effect or will have one, unless the client has sent `forget`.
+
+  client @0 :UInt64;
+  keptUntilMs @1 :UInt64;
+}
+
 struct MemberChange {
   node @0 :UInt64;
   union {
@@ -249,9 +262,11 @@ interface ClientRecord {
   # call that comes after this, and nobody else may believe in it before that is over. Renew it
   # meanwhile. A hold is taken up by acquiring it alone and as it is held, and gets a new token.
 
-  command @12 (command :Cmd.Command) -> (answer :Cmd.Answer);
+  command @12 (command :Cmd.Command, showLease :UInt64) -> (answer :Cmd.Answer, lease :LeaseInfo);
   # Any command that a client may send, as the log has it. Commands from feature level 4 on have no
   # method of their own. A node that lacks this method throws `unimplemented`.
+  # `lease`: what a stale Cell.lease of `showLease` would say right after the answer. Null if that
+  # is an error or has many holds, or if the node is older.
 }
 
 struct Told {

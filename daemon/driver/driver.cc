@@ -164,6 +164,10 @@ void Driver::renew(node::ClientRef ref, node::RenewRequest request) {
   node_.on_renew(ref, std::move(request), event(), fx_);
 }
 
+std::optional<node::Ticket> Driver::give_ticket(const base::Principal& caller, uint64_t ttl_ms) {
+  return node_.give_ticket(caller, ttl_ms, rpc::boottime_now());
+}
+
 void Driver::disconnected(uint64_t connection) {
   node_.on_disconnected(connection, event(), fx_);
 }

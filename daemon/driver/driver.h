@@ -59,6 +59,7 @@ class Driver final : public NodeAccess, private PeerHandler {
   node::ClientRef begin(Call& call) override { return calls_.add(call); }
   void command(node::ClientRef ref, locks::Command command) override;
   void renew(node::ClientRef ref, node::RenewRequest request) override;
+  std::optional<node::Ticket> give_ticket(const base::Principal& caller, uint64_t ttl_ms) override;
   void disconnected(uint64_t connection) override;
   void read(node::ClientRef ref) override;
   void read_here(node::ClientRef ref) override;

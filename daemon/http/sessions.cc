@@ -20,6 +20,7 @@ namespace {
 
 using base::ErrorCode;
 using locks::Refusal;
+using CommandResponse = capnp::Response<wire::ClientRecord::CommandResults>;
 using LeaseResponse = capnp::Response<wire::Cell::LeaseResults>;
 
 // Cap'n Proto would clear 8 KiB for every request.
@@ -71,13 +72,21 @@ base::Error unfitting_answer() {
 
 // -- single calls ---------------------------------------------------------------------------------
 
-kj::Promise<locks::Answer> send_command(wire::Cell::Client& cell, const locks::Command& command) {
+kj::Promise<CommandResponse> send_and_show(wire::Cell::Client& cell, const locks::Command& command,
+                                           base::LeaseId shown) {
   auto attach = cell.attachRequest(kSmallRequest);
   attach.setClient(command.op.client.value);
   const capnp::MessageSize size{locks::command_bytes(command) / sizeof(capnp::word), 0};
   auto request = attach.send().getClient().commandRequest(size);
   locks::codec::fill_command(command, request.initCommand());
-  return request.send().then([](auto&& results) { return rpc::read_answer(results.getAnswer()); });
+  request.setShowLease(shown.value);
+  return request.send();
+}
+
+kj::Promise<locks::Answer> send_command(wire::Cell::Client& cell, const locks::Command& command) {
+  return send_and_show(cell, command, {}).then([](CommandResponse&& results) {
+    return rpc::read_answer(results.getAnswer());
+  });
 }
 
 kj::Promise<Refusal> send_renewal(wire::Cell::Client& cell, const SessionId& session) {
@@ -118,15 +127,22 @@ struct Opening {
   Exchange& exchange;
   const locks::OpenLease open;
   base::ClientId client = {};  // a repeat keeps it, and so opens no second lease
+  bool takes_ticket = true;
 
   kj::Promise<Outcome> attempt(wire::Cell::Client& cell) {
     if (client) {
-      return send_command(cell, opening_command(client, open)).then([this](locks::Answer&& answer) {
-        return conclude(answer);
-      });
+      return send_command(cell, opening_command(client, open))
+          .then([this, &cell](locks::Answer&& answer) -> kj::Promise<Outcome> {
+            const auto* error = std::get_if<base::Error>(&answer);
+            const bool is_unknown = error != nullptr && error->code == ErrorCode::kUnknownClient;
+            if (!is_unknown || !std::exchange(takes_ticket, false)) return conclude(answer);
+            client = {};  // its ticket has ended with its leader
+            return attempt(cell);
+          });
     }
     auto request = cell.registerRequest(kSmallRequest);
     request.setTtlMs(kRecordTtlMs);
+    request.setTakesTicket(takes_ticket);
     return request.send().then([this, &cell](auto&& results) -> kj::Promise<Outcome> {
       const locks::Answer answer = rpc::read_answer(results.getAnswer());
       const auto* registered = std::get_if<locks::ClientRegistered>(&answer);
@@ -212,18 +228,19 @@ class SessionCall {
   kj::Promise<Outcome> attempt(wire::Cell::Client& cell) {
     if (auto refusal = refuse_other_cell(exchange_, session_)) return Outcome(*refusal);
     answer_.reset();
+    is_lease_shown_ = false;
     auto renewal = send_renewal(cell, session_);
     // Without rules a renewal fails only with its lease. A command that names the lease fails then
     // too, so it needn't wait for the renewal's answer.
-    std::optional<kj::Promise<locks::Answer>> sent;
+    std::optional<kj::Promise<CommandResponse>> sent;
     if (change_ && !body_as<locks::Txn>() && !exchange_.service().view().has_rules) {
-      sent = send_command(cell, change_->command);
+      sent = send_change(cell);
     }
     return renewal.then(
         [this, &cell, sent = kj::mv(sent)](Refusal&& refusal) mutable -> kj::Promise<Outcome> {
           if (refusal) return after_refused_renewal(cell, *refusal);
           if (!change_) return read_holds(cell);
-          return await(cell, sent ? kj::mv(*sent) : send_command(cell, change_->command));
+          return await(cell, sent ? kj::mv(*sent) : send_change(cell));
         });
   }
 
@@ -231,6 +248,10 @@ class SessionCall {
   template <class Body>
   const Body* body_as() const {
     return change_ ? std::get_if<Body>(&change_->command.body) : nullptr;
+  }
+
+  kj::Promise<CommandResponse> send_change(wire::Cell::Client& cell) const {
+    return send_and_show(cell, change_->command, session_.lease);
   }
 
   // A8: a hold that the rules have come to forbid stops renewals. Its holder may give it back.
@@ -249,8 +270,12 @@ class SessionCall {
         });
   }
 
-  kj::Promise<Outcome> await(wire::Cell::Client& cell, kj::Promise<locks::Answer> sent) {
-    auto settled = sent.then([this](locks::Answer&& answer) { answer_ = std::move(answer); });
+  kj::Promise<Outcome> await(wire::Cell::Client& cell, kj::Promise<CommandResponse> sent) {
+    auto settled = sent.then([this](CommandResponse&& results) {
+      answer_ = rpc::read_answer(results.getAnswer());
+      is_lease_shown_ = results.hasLease();
+      if (is_lease_shown_) lease_ = rpc::lease_info(results.getLease());
+    });
     if (wait_ms() != 0) settled = settled.exclusiveJoin(when_queued(cell, wait_until_));
     return settled.then([this, &cell] { return read_holds(cell); });
   }
@@ -303,10 +328,13 @@ class SessionCall {
 
   kj::Promise<Outcome> read_holds(wire::Cell::Client& cell) {
     if (auto refusal = refusal_of_change()) return refuse_change(cell, *refusal);
-    return read_own_lease(cell, session_).then([this, &cell](LeaseResponse&& read) {
-      const size_t bytes = read.totalSize().wordCount * sizeof(capnp::word) +
-                           exchange_.request().body.size() +
-                           (answer_ ? locks::answer_bytes(*answer_) : 0);
+    const size_t own_bytes =
+        exchange_.request().body.size() + (answer_ ? locks::answer_bytes(*answer_) : 0);
+    if (is_lease_shown_) {
+      return exchange_.in_turn(own_bytes, [this, &cell] { return check_grants(cell, 0); });
+    }
+    return read_own_lease(cell, session_).then([this, &cell, own_bytes](LeaseResponse&& read) {
+      const size_t bytes = own_bytes + read.totalSize().wordCount * sizeof(capnp::word);
       return exchange_.in_turn(bytes, [this, &cell, read = kj::mv(read)]() -> kj::Promise<Outcome> {
         if (read.hasError()) return Outcome(rpc::read_error(read.getError()));
         lease_ = rpc::lease_info(read.getLease());
@@ -367,6 +395,7 @@ class SessionCall {
   const kj::TimePoint wait_until_;
   std::optional<locks::Answer> answer_;  // to the change, in this attempt
   LeaseInfo lease_;
+  bool is_lease_shown_ = false;  // it came with the answer, which saves a follower a round trip
 };
 
 kj::Promise<Outcome> call_session(Exchange& exchange, const SessionId& session,

@@ -7,6 +7,7 @@
 #include <utility>
 #include <variant>
 
+#include "daemon/services/client_reads.h"
 #include "daemon/services/timed.h"
 #include "daemon/services/waiting_call.h"
 #include "daemon/system/random.h"
@@ -188,7 +189,14 @@ class ClientRecordServer final : public Timed<wire::ClientRecord, &CallStats::cl
     const auto read = [&context] {
       return codec::read_command(context.getParams().getCommand(), codec::From::kClient);
     };
-    return propose(scope_, context, read, kSmallAnswer, [](auto&, auto&) {});
+    const base::LeaseId shown{context.getParams().getShowLease()};
+    return propose(scope_, context, read, shown ? capnp::MessageSize{128, 0} : kSmallAnswer,
+                   [this, shown](const locks::Answer&, auto& results) {
+                     if (!shown) return;
+                     const node::Node& node = access_.node();
+                     const Reader reader(node.table(), *scope_.connection->caller);
+                     show_lease(node, reader, shown, results);
+                   });
   }
 
   // The methods of the first release, which took one kind of command each.
@@ -298,6 +306,10 @@ locks::Refusal complete(const ClientConnection& connection, locks::Command& comm
   return banned ? access.node_bans().admit(access, *banned, command.by) : std::nullopt;
 }
 
+std::optional<node::Ticket> ticket_for(const ClientConnection& connection, uint64_t ttl_ms) {
+  return connection.access.give_ticket(principal_of(connection), ttl_ms);
+}
+
 CommandEnd::CommandEnd(const ClientConnection& connection, const locks::Command& command)
     : banned_(NodeBans::banned_by(command.body)),
       ends_with_ca_(connection.caller->proof().ends_with_ca) {}
@@ -311,16 +323,22 @@ locks::Refusal CommandEnd::settle(NodeAccess& access, const locks::Answer& answe
 
 kj::Promise<void> answer_register(const std::shared_ptr<ClientConnection>& connection,
                                   RegisterContext context) {
-  const auto read = [&context] {
-    return locks::Command{{}, locks::RegisterClient{context.getParams().getTtlMs()}};
+  const uint64_t ttl_ms = context.getParams().getTtlMs();
+  const auto add_client = [connection](const locks::Answer& answer, auto& results) {
+    const auto* registered = std::get_if<locks::ClientRegistered>(&answer);
+    const auto client = registered == nullptr ? base::ClientId{} : registered->client;
+    results.setClient(new_client({connection, client, {}, refusal_in(answer)}));
   };
-  return propose(Scope{connection}, context, read, kAnswerWithCapability,
-                 [connection](const locks::Answer& answer, auto& results) {
-                   const auto* registered = std::get_if<locks::ClientRegistered>(&answer);
-                   const auto client =
-                       registered == nullptr ? base::ClientId{} : registered->client;
-                   results.setClient(new_client({connection, client, {}, refusal_in(answer)}));
-                 });
+  const bool takes_ticket = context.getParams().getTakesTicket();
+  if (const auto ticket = takes_ticket ? ticket_for(*connection, ttl_ms) : std::nullopt) {
+    const locks::Answer answer = locks::ClientRegistered{ticket->client};
+    auto results = context.getResults(kAnswerWithCapability);
+    rpc::fill_answer(answer, results.initAnswer());
+    add_client(answer, results);
+    return kj::READY_NOW;
+  }
+  const auto read = [ttl_ms] { return locks::Command{{}, locks::RegisterClient{ttl_ms}}; };
+  return propose(Scope{connection}, context, read, kAnswerWithCapability, add_client);
 }
 
 kj::Promise<void> answer_attach(const std::shared_ptr<ClientConnection>& connection,

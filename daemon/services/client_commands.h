@@ -36,6 +36,8 @@ struct ClientConnection {
 // Adds to a command what only the daemon knows, or refuses it.
 locks::Refusal complete(const ClientConnection& connection, locks::Command& command);
 
+std::optional<node::Ticket> ticket_for(const ClientConnection& connection, uint64_t ttl_ms);
+
 // What is left to do about a complete command when the node has answered it.
 class CommandEnd {
  public:

@@ -187,6 +187,13 @@ Refusal fill_lease(const node::Node& node, const Reader& reader,
   return std::nullopt;
 }
 
+void show_lease(const node::Node& node, const Reader& reader, base::LeaseId id,
+                wire::ClientRecord::CommandResults::Builder to) {
+  if (node.table().holds_of(id) > kFewHolds) return;
+  if (reader.rights().refuse_banned() || refuse_lease(node, reader, id)) return;
+  if (const auto row = lease_row(node, reader, id)) fill_row(node, *row, to.initLease());
+}
+
 Refusal fill_leases(const node::Node& node, const Reader& reader,
                     wire::Cell::LeasesParams::Reader asked, wire::Cell::LeasesResults::Builder to) {
   const size_t limit = page_limit(asked.getLimit());

@@ -25,6 +25,12 @@ FillRead<wire::Cell::RulesParams, wire::Cell::RulesResults> fill_rules;
 FillRead<wire::Cell::GetParams, wire::Cell::GetResults> fill_get;
 FillRead<wire::Cell::KeysParams, wire::Cell::KeysResults> fill_keys;
 
+// So many are listed at once. A longer list waits for its turn.
+constexpr uint32_t kFewHolds = 16;
+// Adds the lease to the results of a command, if it has few holds and the caller may see it.
+void show_lease(const node::Node& node, const Reader& reader, base::LeaseId id,
+                wire::ClientRecord::CommandResults::Builder to);
+
 // By so much at most the node's state lags behind the cell's.
 uint64_t state_age_ms(const node::Node& node);
 

@@ -60,8 +60,7 @@ class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
     return read(context, fill_waits, by_leader(context));
   }
   kj::Promise<void> lease(LeaseContext context) override {
-    // Every change over HTTP ends with this read. It must not wait behind others' lists.
-    constexpr uint32_t kFewHolds = 16;
+    // Every renewal over HTTP ends with this read. It must not wait behind others' lists.
     const auto asked = context.getParams();
     if (!asked.getStale()) return read(context, fill_lease, by_leader(context));
     if (access_.node().table().holds_of({asked.getId()}) > kFewHolds) {
@@ -134,8 +133,13 @@ class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
   void answer_status(StatusContext context) {
     const bool is_admin = !Reader(access_.node().table(), *caller_).refuse_unless_admin();
     if (is_admin && context.getParams().getVerify()) access_.verify();
-    fill_status(access_, identity_, is_admin,
-                context.getResults(capnp::MessageSize{192, 0}).initStatus());
+    auto results = context.getResults(capnp::MessageSize{192, 0});
+    fill_status(access_, identity_, is_admin, results.initStatus());
+    if (!context.getParams().getWantsTicket()) return;
+    if (const auto ticket = ticket_for(*connection_, /*ttl_ms=*/0)) {
+      results.initTicket().setClient(ticket->client.value);
+      results.getTicket().setKeptUntilMs(ticket->kept_until_ms);
+    }
   }
 
   static ReadBy by_any_node(bool stale) { return stale ? ReadBy::kStaleState : ReadBy::kAnyNode; }

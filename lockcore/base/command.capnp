@@ -56,6 +56,8 @@ enum LockKind {
 
 struct RegisterClient {
   ttlMs @0 :UInt64;            # 0: the cell's default
+  ticket @1 :UInt64;           # the leader writes these two; a node ignores them in a request
+  decided @2 :Ballot;
 }
 
 struct OpenLease {
@@ -93,6 +95,8 @@ struct Acquire {
   reason @5 :Text;
   value @6 :Data;              # what the holder says of itself from its grant on
   maxHoldMs @7 :UInt64;        # the client will release it after so long; shown to others
+  openedBy @8 :UInt64;         # instead of `lease`: the number of this client's OpenLease, which
+                               # may be unanswered. From feature level 6 on
 }
 
 struct Release {

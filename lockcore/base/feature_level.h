@@ -12,7 +12,8 @@
 //   5      permit numbers; rules for @tls:any, uri: and dns: names; the proven name of a forced
 //          release, a close and a Reconfigure; an expired certificate acts for its own name only;
 //          a minimum hold ends with the right to its lock
-//   6      Release with a note; the note of a close also reaches holds that end later
+//   6      Release with a note; the note of a close also reaches holds that end later;
+//          RegisterClient with a ticket; Acquire under a lease that is being opened
 //
 // A release that adds a command, or a field that changes what one does, adds a line here and raises
 // kFeatureLevel. Each command names its level in its traits (locks/command.h). Fields that older
@@ -37,6 +38,7 @@ constexpr FeatureLevel kBoundedWorkLevel{3};
 constexpr FeatureLevel kRulesLevel{4};
 constexpr FeatureLevel kPermitNumbersLevel{5};
 constexpr FeatureLevel kEndNotesLevel{6};
+constexpr FeatureLevel kShortWayLevel{6};
 constexpr FeatureLevel kFeatureLevel{6};  // of this build
 
 }  // namespace holdfast::base

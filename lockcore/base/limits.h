@@ -64,6 +64,9 @@ constexpr size_t kMaxAnswersPerClient = 1024;
 constexpr size_t kMaxAckRangesPerClient = 1024;
 constexpr uint64_t kClientTtlMs = 3600ull * 1000;
 constexpr size_t kMaxClients = 2'000'000;
+// Client ids from here on are tickets (node/tickets.h); the others are revisions. All fit SQLite.
+constexpr uint64_t kFirstTicket = uint64_t{1} << 62;
+constexpr size_t kMaxTickets = 16'384;     // that a leader remembers
 constexpr size_t kMaxAnswers = 8'000'000;  // of all clients together, pending ones included
 // Keys and values in answers to transactions.
 constexpr size_t kMaxAnswerBytesPerClient = 8 * 1024 * 1024;

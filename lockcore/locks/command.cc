@@ -91,6 +91,11 @@ size_t owner_bytes(const base::Owner& o) {
 
 // -- the longer checks and sizes of single commands -----------------------------------------------
 
+Refusal RegisterClient::check() const {
+  if (ticket && ticket.value / base::kFirstTicket != 1) return invalid("this id is no ticket");
+  return ttl_ms == 0 ? Refusal() : validate_ttl("client's TTL", ttl_ms);
+}
+
 Refusal OpenLease::check() const {
   return first_of(ttl_ms == 0 ? Refusal() : validate_ttl("lease's TTL", ttl_ms),
                   validate_range("lock-delay", lock_delay_ms, 0, base::kMaxLockDelayMs),
@@ -133,7 +138,8 @@ Refusal LockRequest::check() const {
 }
 
 Refusal Acquire::check() const {
-  if (auto error = validate_lease(lease)) return error;
+  if (lease && opened_by != 0) return invalid("an acquire names its lease twice: give one of them");
+  if (auto error = opened_by != 0 ? Refusal() : validate_lease(lease)) return error;
   if (locks.empty()) return invalid("an acquire must name a lock");
   if (agent == base::kNoAgent) return invalid("agent 2^64-1 means nobody: give another");
   if (locks.size() > base::kMaxLocksPerAcquire) {
@@ -154,7 +160,7 @@ Refusal Acquire::check() const {
 }
 
 size_t Acquire::bytes() const {
-  size_t size = 80 + text_bytes(reason) + text_bytes(value);
+  size_t size = 88 + text_bytes(reason) + text_bytes(value);
   for (const LockRequest& lock : locks) size += kLockOverhead + text_bytes(lock.name);
   return size;
 }

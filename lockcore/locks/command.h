@@ -47,11 +47,15 @@ struct OpId {
 
 struct RegisterClient {
   uint64_t ttl_ms = 0;  // 0: the default
+  // The id that the leader of this ballot has given out. In another ballot nothing happens (P13).
+  base::ClientId ticket = {};
+  base::Ballot decided = {};
 
   static constexpr Traits kTraits{kFirstLevel, Sender::kNewClient, Effect::kGivesBack,
                                   Needs::kOwnCheck};
-  Refusal check() const { return ttl_ms == 0 ? Refusal() : validate_ttl("client's TTL", ttl_ms); }
-  size_t bytes() const { return 0; }
+  Refusal check() const;
+  size_t bytes() const { return 32; }
+  FeatureLevel level() const { return ticket ? base::kShortWayLevel : kFirstLevel; }
 };
 
 // The client will send nothing more: its record may go. Late copies then meet an unknown client.
@@ -154,6 +158,7 @@ struct LockRequest {
   base::LockKind kind = base::LockKind::kLock;
 
   Refusal check() const;
+  bool operator==(const LockRequest&) const = default;
 };
 
 // All of the locks or none. While it waits it is queued for all and holds none of them.
@@ -168,10 +173,13 @@ struct Acquire {
   // The client ends the hold after this time, and the cell only shows it. The cell can't end it:
   // a client that waited doesn't know when its grant was made, and might believe in it for longer.
   uint64_t max_hold_ms = 0;
+  // Instead of `lease`: the number of this client's OpenLease. So the two can share a slot.
+  uint64_t opened_by = 0;
 
   static constexpr Traits kTraits{kFirstLevel, Sender::kClient, Effect::kAdds, Needs::kOwnCheck};
   Refusal check() const;
   size_t bytes() const;
+  FeatureLevel level() const { return opened_by != 0 ? base::kShortWayLevel : kFirstLevel; }
   FeatureLevel extras_level() const { return max_hold_ms == 0 ? kFirstLevel : kRulesLevel; }
   void leave_out() { max_hold_ms = 0; }
 };

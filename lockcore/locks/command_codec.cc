@@ -70,6 +70,7 @@ void fill(const Acquire& body, wire::Acquire::Builder out) {
   out.setAgent(body.agent.value);
   out.setWait(body.wait);
   out.setMaxHoldMs(body.max_hold_ms);
+  out.setOpenedBy(body.opened_by);
   if (!body.reason.empty()) out.setReason(text(body.reason));
   if (!body.value.empty()) out.setValue(data(body.value));
   auto locks = out.initLocks(static_cast<unsigned>(body.locks.size()));
@@ -162,7 +163,11 @@ void put_body(wire::Command::Builder out, const SetPolicy& body) {
   fill(body, out.initSetPolicy());
 }
 void put_body(wire::Command::Builder out, const RegisterClient& body) {
-  out.initRegisterClient().setTtlMs(body.ttl_ms);
+  auto to = out.initRegisterClient();
+  to.setTtlMs(body.ttl_ms);
+  if (!body.ticket) return;
+  to.setTicket(body.ticket.value);
+  fill_ballot(body.decided, to.initDecided());
 }
 void put_body(wire::Command::Builder out, const ForgetClient&) {
   out.setForgetClient();
@@ -382,7 +387,8 @@ Acquire read(wire::Acquire::Reader in, From from) {
                .wait = in.getWait(),
                .reason = get_text(in.getReason()),
                .value = get_data(in.getValue()),
-               .max_hold_ms = in.getMaxHoldMs()};
+               .max_hold_ms = in.getMaxHoldMs(),
+               .opened_by = in.getOpenedBy()};
   body.locks.reserve(locks.size());
   for (const auto& lock : locks) {
     body.locks.push_back({get_text(lock.getName()), get_mode(lock.getMode()), lock.getPermits(),
@@ -439,6 +445,11 @@ SetPolicy read(wire::SetPolicy::Reader in) {
 
 namespace {
 
+RegisterClient get_register(wire::RegisterClient::Reader in, From from) {
+  if (from != From::kLog) return {in.getTtlMs()};
+  return {in.getTtlMs(), {in.getTicket()}, get_ballot(in.getDecided())};
+}
+
 SetCapacity get_capacity(wire::SetCapacity::Reader in) {
   return {get_text(in.getLock()), in.getCapacity(), get_text(in.getReason()), get_text(in.getBy())};
 }
@@ -456,7 +467,7 @@ Body get_body(wire::Command::Reader in, From from) {
   using Wire = wire::Command;
   const bool of_log = from == From::kLog;
   switch (in.which()) {
-    case Wire::REGISTER_CLIENT: return RegisterClient{in.getRegisterClient().getTtlMs()};
+    case Wire::REGISTER_CLIENT: return get_register(in.getRegisterClient(), from);
     case Wire::FORGET_CLIENT: return ForgetClient{};
     case Wire::CANCEL_WAIT: return CancelWait{in.getCancelWait()};
     case Wire::OPEN_LEASE: return read(in.getOpenLease());

@@ -6,6 +6,7 @@
 #include "lockcore/locks/lock_table.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "lockcore/base/assert.h"
 #include "lockcore/base/limits.h"
@@ -126,7 +127,25 @@ void LockTable::State::apply(const Command& command, Applied& out) {
   }
   // Not recorded: the same number may be sent again.
   if (refused) return reply(op, std::move(*refused), out);
-  apply_new(*client, command, out);
+  const auto* acquire = std::get_if<Acquire>(&command.body);
+  if (acquire == nullptr || acquire->opened_by == 0) return apply_new(*client, command, out);
+  apply_behind_open(*client, command, out);
+}
+
+// The open may have failed, may come later, or its answer may be confirmed and gone. Then nothing
+// is recorded, so that a copy with the lease's id can take effect.
+void LockTable::State::apply_behind_open(Client& client, Command command, Applied& out) {
+  auto& acquire = std::get<Acquire>(command.body);
+  const Answer* answer = clients.kept_answer(client, std::exchange(acquire.opened_by, 0));
+  const auto* opened = answer != nullptr ? std::get_if<LeaseOpened>(answer) : nullptr;
+  if (opened == nullptr) {
+    const base::Error unknown{base::ErrorCode::kUnavailable,
+                              "that open has no lease now; send the acquire with the lease's id",
+                              {}};
+    return reply(command.op, unknown, out);
+  }
+  acquire.lease = opened->lease;
+  apply_new(client, command, out);
 }
 
 // An answer to a transaction may be large, and is kept until the client says that it has it.
@@ -178,11 +197,15 @@ void LockTable::State::apply_unnumbered(const Command& command, Applied& out) {
 // -- clients --------------------------------------------------------------------------------------
 
 std::optional<Answer> LockTable::State::execute(const OpId&, const RegisterClient& body, Applied&) {
+  if (body.ticket && (body.decided != meta.leader || clients.find(body.ticket) != nullptr)) {
+    return std::nullopt;
+  }
   clients.drop_idle(meta.cell_time_ms);
   if (clients.size() >= limits.clients) {
     return exhausted("clients", limits.clients, "the cell has no room for more clients");
   }
-  const base::ClientId id{advance().value};
+  const base::Revision revision = advance();
+  const base::ClientId id = body.ticket ? body.ticket : base::ClientId{revision.value};
   const uint64_t ttl_ms = body.ttl_ms == 0 ? base::kClientTtlMs : body.ttl_ms;
   clients.add({id, 1, {}, meta.cell_time_ms, ttl_ms});
   return ClientRegistered{id};

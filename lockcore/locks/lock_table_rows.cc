@@ -245,7 +245,10 @@ class Loader {
 
   void load_client(base::ClientRow row) {
     row_ = {"client {1}", {}, row.id.value};
-    if (!check_id({row.id.value}, last_client_)) return;
+    const bool is_sound = row.id.value >= base::kFirstTicket
+                              ? require(clients_.find(row.id) == nullptr, "is there twice")
+                              : check_id({row.id.value}, last_client_);
+    if (!is_sound) return;
     uint64_t above = row.lowest_unanswered;
     for (const auto& [first, last] : row.acked) {
       if (!require(first > above && first <= last, "has ranges that overlap")) return;

@@ -94,6 +94,7 @@ struct LockTable::State {
   // -- lock_table.cc -----------------------------------------------------------------------------
   std::optional<Answer> check_and_execute(const Command& command, Applied& out);
   void apply_unnumbered(const Command& command, Applied& out);
+  void apply_behind_open(Client& client, Command command, Applied& out);
   void apply_new(Client& client, const Command& command, Applied& out);
   Refusal refuse_answer(const Client& client) const;
   // The caller of the numbered command at hand.

@@ -15,6 +15,7 @@
 #include "lockcore/node/batcher.h"
 #include "lockcore/node/bound_leases.h"
 #include "lockcore/node/lease_clock.h"
+#include "lockcore/node/tickets.h"
 #include "lockcore/node/waiting.h"
 
 namespace holdfast::node {
@@ -31,6 +32,7 @@ struct ActiveLeader {
   // -- commands
   Batcher batcher;
   OperationWaits operations;
+  Tickets tickets;
   uint64_t time_proposed_ms = 0;  // an AdvanceTime to this cell time is queued, or was proposed
   bool slice_under_way = false;   // an AdvanceTime for LockTable::needs_slices()
   // The answer to a close, while the holds of its lease go in slices.

@@ -120,6 +120,7 @@ void Node::State::tell_applied(const locks::Batch* own, Instant now, Effects& fx
       leader->slice_under_way && std::ranges::none_of(own->commands, [](const auto& command) {
         return std::holds_alternative<locks::AdvanceTime>(command.body);
       });
+  finish_tickets(*own);
   finish_endings(*own);
   finish_checkpoints(*own);
   answer_held_renewals(fx);

@@ -211,6 +211,8 @@ void Node::State::take_command(ClientRef ref, locks::Command command, Effects& f
   if (table.refuse_stranger(key.client, command.by) && !HF_MUTANT(stranger_gets_the_answer)) {
     return look_up(ref, std::move(command), fx);
   }
+  const Tickets::Entry* ticket = leader->tickets.find(key.client);
+  if (ticket != nullptr && !ticket->is_for(command.by)) return look_up(ref, std::move(command), fx);
   if (leader->operations.contains(key)) {
     leader->operations.add(key, ref);  // a retry: the same answer goes to both
     return;
@@ -219,6 +221,8 @@ void Node::State::take_command(ClientRef ref, locks::Command command, Effects& f
     case OpState::kWaiting: leader->operations.add(key, ref); return;
     case OpState::kNew: propose_command(ref, std::move(command), fx); return;
     case OpState::kUnknownClient:
+      if (ticket != nullptr) return propose_command(ref, std::move(command), fx);
+      [[fallthrough]];
     case OpState::kAnswered:
     case OpState::kSettled: return look_up(ref, std::move(command), fx);
   }
@@ -279,6 +283,7 @@ void Node::State::propose_command(ClientRef ref, locks::Command command, Effects
     leader->closes.emplace(key, close->lease);
   }
   leader->operations.add(key, ref);
+  use_ticket(command);
   leader->batcher.add(std::move(command));
 }
 
@@ -411,12 +416,16 @@ void Node::State::answer_lookup(LookupCall& call, Effects& fx) {
     return fx.replies.push_back(CommandReply{call.ref, std::move(*stranger)});
   }
   switch (table.op_state(op.client, op.number)) {
-    case OpState::kUnknownClient:
-      fx.replies.push_back(
-          CommandReply{call.ref, Error{ErrorCode::kUnknownClient,
-                                       "this client is not registered, or was idle for too long",
-                                       {}}});
+    case OpState::kUnknownClient: {
+      Error unknown{
+          ErrorCode::kUnknownClient, "this client is not registered, or was idle for too long", {}};
+      // G7: nobody will register it any more. By the time, its client knows if anybody ever did.
+      if (op.client.value >= base::kFirstTicket && leader->tickets.find(op.client) == nullptr) {
+        unknown.detail = {{"cellTimeMs", std::to_string(table.meta().cell_time_ms)}};
+      }
+      fx.replies.push_back(CommandReply{call.ref, std::move(unknown)});
       return;
+    }
     case OpState::kSettled:
       fx.replies.push_back(
           CommandReply{call.ref, Error{ErrorCode::kCancelled,

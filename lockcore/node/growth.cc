@@ -53,7 +53,8 @@ void Node::State::drop_growth(locks::Batch& batch, Effects& fx) {
   std::erase_if(batch.commands, [&](const locks::Command& command) {
     const locks::OpId& op = command.op;
     // G7: an earlier copy may have taken effect meanwhile. Then this one adds nothing.
-    if (table.op_state(op.client, op.number) != locks::OpState::kNew) return false;
+    const bool is_new = table.op_state(op.client, op.number) == locks::OpState::kNew;
+    if (!is_new && leader->tickets.find(op.client) == nullptr) return false;
     const std::optional<base::Error> refusal = refuse_growth(command.body);
     if (refusal) tell({op.client, op.number, *refusal}, fx);
     return refusal.has_value();

@@ -11,6 +11,7 @@ node_sources = files(
   'lease_clock.cc',
   'member_changes.cc',
   'node.cc',
+  'tickets.cc',
   'waiting.cc',
 )
 node_lib = static_library('holdfast_node', node_sources,

@@ -47,6 +47,13 @@ struct CheckedSnapshot {
   locks::LockTable table;
 };
 
+// A client id that needs no commit (tickets.h).
+struct Ticket {
+  base::ClientId client;
+  // Cell time. Until then the cell doesn't forget the client for being idle.
+  uint64_t kept_until_ms = 0;
+};
+
 // What this node did since its process began, for people who watch.
 struct Counters {
   uint64_t renewals = 0;           // of leases
@@ -71,6 +78,9 @@ class Node {
   // -- clients ------------------------------------------------------------------------------------
   // A mutation. Answered exactly once by a CommandReply, unless dropped before.
   void on_command(ClientRef ref, locks::Command command, base::Instant now, Effects& fx);
+  // `ttl_ms` as in RegisterClient. Nothing: the caller has to register by a command.
+  std::optional<Ticket> give_ticket(const base::Principal& caller, uint64_t ttl_ms,
+                                    base::Instant now);
   // One RenewReply, in the order asked.
   void on_renew(ClientRef ref, RenewRequest request, base::Instant now, Effects& fx);
   // This connection has ended: so will, soon, the leases that were to, unless they are renewed.

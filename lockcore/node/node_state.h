@@ -52,6 +52,8 @@ struct Node::State {
 
   // -- clients.cc ---------------------------------------------------------------------------------
   void take_command(ClientRef ref, locks::Command command, Effects& fx);
+  void use_ticket(const locks::Command& first);    // tickets.cc
+  void finish_tickets(const locks::Batch& batch);  // likewise
   void take_renewal(ClientRef ref, RenewRequest request, base::Instant now, Effects& fx);
   void take_read(ClientRef ref, Effects& fx);
   void answer_reads(Effects& fx);

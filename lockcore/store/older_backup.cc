@@ -2,9 +2,13 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <map>
+#include <set>
 #include <utility>
+#include <vector>
 
 #include "lockcore/base/checksum.h"
+#include "lockcore/base/limits.h"
 #include "lockcore/store/data_dir.h"
 #include "lockcore/store/row_codec.h"
 #include "lockcore/store/space_reserve.h"
@@ -67,10 +71,47 @@ void lower_table(Connection& db, base::FeatureLevel level) {
   });
 }
 
+// Older releases expect that a client's id is no higher than the revision. Each registration took a
+// revision, so there are enough of those.
+void renumber_tickets(Connection& db) {
+  std::vector<base::ClientRow> clients;
+  for_each_row<base::ClientRow>(db, [&](base::ClientRow& row) { clients.push_back(row); });
+  std::set<base::ClientId> taken;
+  for (const base::ClientRow& row : clients) taken.insert(row.id);
+  std::map<base::ClientId, base::ClientId> renumbered;
+  RowWriter<base::ClientRow> client_writer(db);
+  base::ClientId free{1};
+  for (base::ClientRow& row : clients) {
+    if (row.id.value < base::kFirstTicket) continue;
+    while (!taken.insert(free).second) free = free.next();
+    client_writer.erase(row.id.value);
+    row.id = renumbered[row.id] = free;
+    client_writer.put(row);
+  }
+  const auto renumber = [&]<class Row>(auto client_of) {
+    std::vector<Row> rows;
+    for_each_row<Row>(db, [&](Row& row) {
+      if (renumbered.contains(client_of(row))) rows.push_back(row);
+    });
+    RowWriter<Row> writer(db);
+    for (Row& row : rows) {
+      if constexpr (std::is_same_v<Row, base::AnswerRow>) {
+        writer.erase(row.key.client.value, row.key.number);
+      }
+      client_of(row) = renumbered.at(client_of(row));
+      writer.put(row);
+    }
+  };
+  renumber.operator()<base::LeaseRow>([](auto& row) -> auto& { return row.client; });
+  renumber.operator()<base::WaiterRow>([](auto& row) -> auto& { return row.client; });
+  renumber.operator()<base::AnswerRow>([](auto& row) -> auto& { return row.key.client; });
+}
+
 // What goes here belongs to leases and clients, which end at a restore, or is a name or a
 // permit number in the history.
 void lower(Connection& db, StateMeta meta, base::FeatureLevel level) {
   db.exec("BEGIN");
+  if (level < base::kShortWayLevel) renumber_tickets(db);
   lower_table<base::LeaseRow>(db, level);
   lower_table<base::LockRow>(db, level);
   lower_table<base::HoldRow>(db, level);

@@ -45,6 +45,9 @@ struct NodeReport {
   uint64_t news = 0;  // changes with the leader that it knows; 0: an older node, which can't wait
   std::vector<uint64_t> heard = {};                       // members that answered it a moment ago
   std::optional<std::vector<NodeFinding>> findings = {};  // nullopt: an older node
+  // For a client that asked: see Ticket in the schema. 0: none.
+  uint64_t ticket = 0;
+  uint64_t ticket_kept_until_ms = 0;
 };
 
 // How the reports were gathered.

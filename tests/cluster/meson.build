@@ -66,6 +66,7 @@ cluster_tests = [
   ['daemon, where its data is', 'data_home_test.py', 300],
   ['daemon, named events in its log', 'log_events_test.py', 120],
   ['a client stays in its cell', 'own_cell_test.py', 180],
+  ['the short way, with lost answers', 'short_way_test.py', 120],
   ['a client behind a thin link', 'thin_client_test.py', 300],
   ['TLS on links that cut the stream', 'tls_links_test.py', 300],
   ['TLS with certificates of other CAs', 'tls_certificates_test.py', 300],

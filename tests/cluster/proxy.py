@@ -13,12 +13,14 @@ _ports = itertools.count(7300)
 
 class Proxy:
     """Listens at `address` and forwards to `target`, both HOST:PORT. A context manager.
-    `answers`: cut after so many pieces of what the target sent."""
+    `answers`: cut after so many pieces of what the target sent. `loses`: after so many the next one
+    is lost with its connection, and all else goes on."""
 
-    def __init__(self, target, answers=None):
+    def __init__(self, target, answers=None, loses=-1):
         self.address = f"{own_address()}:{next(_ports)}"
         self._target = self._pair(target)
         self._answers = answers
+        self._until_loss = loses
         self._far = set()  # the target's ends
         self._cut = threading.Event()
         self._wake, self._woken = socket.socketpair()
@@ -77,6 +79,9 @@ class Proxy:
             self._answers -= 1
         try:
             data = source.recv(65536)
+            if source in self._far:
+                data = data if self._until_loss != 0 else b""
+                self._until_loss -= 1
             to.sendall(data)
         except OSError:
             data = b""

@@ -94,6 +94,9 @@ class LeadingNode final : public daemon::NodeAccess {
   void renew(node::ClientRef ref, node::RenewRequest request) override {
     node_.on_renew(ref, std::move(request), now_, fx_);
   }
+  std::optional<node::Ticket> give_ticket(const base::Principal& caller, uint64_t ttl_ms) override {
+    return node_.give_ticket(caller, ttl_ms, now_);
+  }
   void disconnected(uint64_t connection) override { node_.on_disconnected(connection, now_, fx_); }
   void read(node::ClientRef ref) override { node_.on_read(ref, now_, fx_); }
   void read_here(node::ClientRef ref) override { node_.on_read_here(ref, now_, fx_); }

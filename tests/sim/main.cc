@@ -17,6 +17,7 @@
 #include "tests/sim/run.h"
 #include "tests/sim/seeds.h"
 #include "tests/sim/shrink.h"
+#include "tests/sim/trips.h"
 
 namespace {
 
@@ -27,7 +28,7 @@ struct Request {
   uint64_t seed = 0;
   std::string set, faults;
   bool set_faults = false;
-  bool trace = false, show = false, shrink = false, check = false, bench = false;
+  bool trace = false, show = false, shrink = false, check = false, bench = false, trips = false;
   std::string mutant, found, kept, base;
 };
 
@@ -157,6 +158,7 @@ int main(int argc, char** argv) {
   app.add_option("--kept", request.kept, "Before the seeds, the plans in this folder")
       ->check(CLI::ExistingDirectory);
   app.add_flag("--bench", request.bench, "How fast is the simulator?");
+  app.add_flag("--trips", request.trips, "Count the round trips of the library's steps");
   app.add_option("--mutant", request.mutant, "With this deliberate bug")
       ->check([](const std::string& name) {
         return find_mutant(name) != nullptr ? "" : "no such mutant; --check-mutants lists them";
@@ -171,6 +173,7 @@ int main(int argc, char** argv) {
   holdfast::base::active_mutant = request.mutant;
   request.set_faults = !faults->empty();
   if (request.bench) return bench();
+  if (request.trips) return count_trips() ? 0 : 1;
   if (!request.base.empty()) request.seeds.first = first_seed_of(request.base);
   if (*seconds && !*count) request.seeds.count = std::numeric_limits<uint64_t>::max();
   if (*one) {

@@ -61,6 +61,7 @@ holdfast_sim = executable('holdfast_sim', library_programs,
   'service.cc',
   'shrink.cc',
   'tenant.cc',
+  'trips.cc',
   'workload.cc',
   'world.cc',
   '../store/disk_image.cc',
@@ -77,6 +78,7 @@ if not sanitized
     args: ['--check-mutants', '--found', meson.current_source_dir() / 'mutants.found'],
     suite: 'sim', timeout: 900, env: sim_env)
 endif
+test('round trips of each step', holdfast_sim, args: ['--trips'], suite: 'sim', env: sim_env)
 test('what failed once', holdfast_sim,
   args: ['--kept', meson.current_source_dir() / 'kept', '--seeds', '0'], suite: 'sim', timeout: 300,
   env: sim_env)

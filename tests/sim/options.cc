@@ -95,6 +95,7 @@ constexpr std::array kOfTheWorkload = std::to_array<Field>({
     {"max_hold", &Options::max_hold},
     {"handed_over", &Options::handed_over},
     {"ride_out_ms", &Options::ride_out_ms},
+    {"short_way", &Options::short_way},
     {"crowd", &Options::crowd},
     {"tenants", &Options::tenants},
     {"last_crash", &Options::last_crash},
@@ -335,6 +336,7 @@ Options draw_options(uint64_t seed) {
   if (o.programs > 0) draw_program_habits(o, random);
   if (random.chance(0.6)) o.two_way = random.chance(0.7) ? kAllTwoWay : between(1, kAllTwoWay);
   draw_riding_out(o, random);
+  if (o.programs > 0 && random.chance(0.6)) o.short_way = 250 * between(1, 4);
   return o;
 }
 

@@ -121,6 +121,7 @@ struct Options {
   int64_t max_hold = 0;     // of the acquires: have a maximum hold
   int64_t handed_over = 0;  // of the grants: go to another agent
   int64_t ride_out_ms = 0;  // most sessions of programs ride out for so long
+  int64_t short_way = 0;    // of the opens: with a first acquire; 0: programs get no tickets either
   int64_t crowd = 0;        // a library keeps waits back beyond so many; 0: the real limit
   int64_t tenants = 0;      // clients with proven names, under rules that change (tenant.h)
   // 1: in the end, when all is calm, the leader dies, and sessions that do nothing outlive it.

@@ -26,6 +26,7 @@ client::StatusResponse status_of(base::NodeId id, const node::Node& node) {
   status.active = node.active();
   status.news = node::leader_news(node);
   status.leader = replica.leader().value;
+  status.cell_level = replica.config().level.value;
   status.config_version = replica.config().version.value;
   for (const base::Member& member : replica.config().members) {
     status.members.push_back({member.id.value, member.address, member.voter});
@@ -139,8 +140,15 @@ struct Server {
       return client::KeysPage{std::vector(count, pair)};
     });
   }
-  Ref operator()(const client::StatusRequest&) const {
-    answer(status_of(machine.id(), *machine.node()));
+  Ref operator()(const client::StatusRequest& request) const {
+    client::StatusResponse status = status_of(machine.id(), *machine.node());
+    if (request.wants_ticket && machine.options().short_way != 0) {
+      const auto ttl_ms = static_cast<uint64_t>(machine.options().client_ttl_ms);
+      const auto ticket = machine.node()->give_ticket({}, ttl_ms, machine.now());
+      status.ticket = ticket ? ticket->client.value : 0;
+      status.ticket_kept_until_ms = ticket ? ticket->kept_until_ms : 0;
+    }
+    answer(std::move(status));
     return std::nullopt;
   }
   template <class Other>

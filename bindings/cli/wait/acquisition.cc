@@ -167,7 +167,9 @@ void Acquisition::begin(const AcquireOptions& options, Guard* guard_process) {
                                                                 const Error* error) mutable {
     if (!outer) return state->settle({}, error);
     session_options.caller = std::move(*outer);
-    cell_.open_session_async(std::move(session_options), acquire);
+    const bool waits = state->options.timeout() != milliseconds(0);
+    cell_.open_session_for_async(std::move(session_options), state->options.wishes(), waits,
+                                 Agent::script(), acquire);
   });
 }
 
@@ -303,13 +305,17 @@ void Acquisition::release(milliseconds patience) {
     const std::scoped_lock guard(state_->mutex);
     grants.swap(state_->grants);
   }
+  std::vector<std::future<std::optional<Error>>> answers;
   for (Grant& grant : grants) {
-    // In a session that rides out, the release would wait for the end of an outage.
     const auto released = std::make_shared<std::promise<std::optional<Error>>>();
-    auto answer = released->get_future();
+    answers.push_back(released->get_future());
     grant.release_async([released](const Error* error) {
       released->set_value(error != nullptr ? std::optional(*error) : std::nullopt);
     });
+  }
+  session().close_async({});  // in the same commit
+  for (auto& answer : answers) {
+    // In a session that rides out, the release would wait for the end of an outage.
     const bool rides_out = state_->options.ride_out.count() != 0;
     if (rides_out && answer.wait_for(patience) == std::future_status::timeout) {
       throw Error(Code::unavailable, "no leader answered in time");

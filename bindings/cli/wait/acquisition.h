@@ -19,7 +19,7 @@ class Guard;
 class Acquisition {
  public:
   // Opens a session and acquires under it. `guard_process`, unless it is null, outlives this
-  // object, and learns the lease before the lock is asked for.
+  // object, and learns the lease as soon as it is open.
   Acquisition(const Cell& cell, const AcquireOptions& options, Guard* guard_process);
   // Gives back what is held, and closes the cell: the lease ends now.
   ~Acquisition();
@@ -62,8 +62,9 @@ class Acquisition {
 
   // How the work has ended, for the history.
   void set_end_note(const std::string& note);
-  // Gives the locks back, or with `at_least` leaves them to the cell. Throws what Grant::release()
-  // throws; `unavailable` if that would wait for longer than `patience`.
+  // Closes the lease. Gives the locks back first, or with `at_least` leaves them to the cell.
+  // Throws what Grant::release() throws; `unavailable` if that would wait for longer than
+  // `patience`.
   void release(std::chrono::milliseconds patience);
   // Leaves lock and lease to whoever has their names.
   OpenedLease detach();

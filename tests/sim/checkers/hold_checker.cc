@@ -83,6 +83,7 @@ void HoldChecker::on_command(const locks::Command& command) {
   }
   const auto* body = std::get_if<locks::Acquire>(&command.body);
   if (body == nullptr || body->reason.empty()) return;  // of a client without the library
+  if (!body->lease) return;                             // its open wasn't there
   Acquire acquire = 0;
   std::from_chars(body->reason.data(), body->reason.data() + body->reason.size(), acquire);
   Fate& fate = fates_[acquire];

@@ -21,6 +21,10 @@ uint64_t level_needed(const locks::Command& command) {
   };
   const auto* release = std::get_if<locks::Release>(&body);
   if (release != nullptr && !release->note.empty()) return 6;
+  const auto* acquire = std::get_if<locks::Acquire>(&body);
+  if (acquire != nullptr && acquire->opened_by != 0) return 6;
+  const auto* registration = std::get_if<locks::RegisterClient>(&body);
+  if (registration != nullptr && registration->ticket) return 6;
   const auto* rule = std::get_if<locks::SetRule>(&body);
   if (rule != nullptr && rule->key.who == "@tls:any") return 5;
   if (command.by.is_named() && std::holds_alternative<locks::Reconfigure>(body)) return 5;

@@ -187,10 +187,11 @@ bool ModelChecker::carry_out(base::Slot slot, const std::string& value) {
   model_.begin(*batch, base::limits.ends_per_batch);
   for (const locks::Command& command : batch->commands) {
     model_.apply(batch->cell_time_ms, command);
+    const std::optional<locks::Command> named = model_.with_lease_named(command);
     if (world_.tracing()) {
-      world_.trace("slot " + std::to_string(slot.value) + ": " + text_of(command));
+      world_.trace("slot " + std::to_string(slot.value) + ": " + text_of(named.value_or(command)));
     }
-    if (listener_ != nullptr) listener_->on_command(command);
+    if (listener_ != nullptr) listener_->on_command(named ? *named : command);
     // What is cancelled before it comes has an outcome, and is told it when it comes.
     if (const auto* cancel = std::get_if<locks::CancelWait>(&command.body)) {
       const base::AnswerKey target{command.op.client, cancel->target};

@@ -8,6 +8,8 @@ namespace holdfast::sim {
 
 using base::Duration;
 
+constexpr uint64_t kFirstAsker = 1'000'000;  // above the agents of all other threads
+
 LibraryClient::LibraryClient(World& world, Connections& connections, LeasePool& leases,
                              BeliefChecker& beliefs, HoldChecker& holds, ReadChecker& reads,
                              FenceChecker& fence, const Options& options, uint32_t host)
@@ -149,10 +151,20 @@ void LibraryClient::open_session() {
   ++opening_;
   const bool by_hand = options_.by_hand > 0 && chance_of(random_, options_.by_hand);
   const Duration ride_out = draw_ride_out();
+  std::shared_ptr<LibraryThread> asker;
+  std::optional<client::AcquireCall> first;
+  if (options_.short_way != 0 && chance_of(random_, options_.short_way)) {
+    asker = std::make_shared<LibraryThread>(user_, base::AgentId{kFirstAsker + threads_.size()});
+    threads_.push_back(asker);
+    first = asker->plan_first();
+  }
   const client::Ref ref = user_->process->expect(
-      [this, by_hand, ride_out](client::Outcome&& outcome) {
+      [this, by_hand, ride_out, asker](client::Outcome&& outcome) {
         --opening_;
+        const bool is_open = std::holds_alternative<client::Opened>(outcome);
         on_opened(std::move(outcome), false, by_hand, ride_out);
+        if (asker == nullptr) return;
+        asker->ask_first(is_open && random_.chance(0.8) ? user_->sessions.back() : nullptr);
       },
       Duration::from_ms(options_.request_timeout_ms));
   client::OpenCall call = plain_session();
@@ -160,7 +172,7 @@ void LibraryClient::open_session() {
   call.ride_out = ride_out;
   call.drop_on_disconnect = options_.drop > 0 && chance_of(random_, options_.drop);
   user_->process->with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
-    core.open(ref, call, now, fx);
+    core.open(ref, call, now, fx, first);
   });
 }
 

@@ -56,7 +56,7 @@ void LibraryThread::sleep(Duration time, Then then) {
 
 void LibraryThread::work() {
   LibraryUser& user = *user_;
-  if (user.draining) {
+  if (user.draining || first_ != nullptr) {
     idle_ = true;
     return;
   }
@@ -70,6 +70,23 @@ void LibraryThread::work() {
     if ((*hold)->token) return hold_on(*hold);
     sleep(user_->think(), [this] { work(); });
   });
+}
+
+client::AcquireCall LibraryThread::plan_first() {
+  first_ = std::make_shared<Hold>();
+  draw_lock(*first_);
+  return first_call_ = draw_call(*first_, false);
+}
+
+void LibraryThread::ask_first(std::shared_ptr<UserSession> session) {
+  if (session == nullptr) return work();
+  first_->session = std::move(session);
+  // It has changed its mind, perhaps to the same lock: that must not wait behind the first wish.
+  if (user_->random.chance(0.2)) {
+    draw_lock(*first_);
+    first_call_ = draw_call(*first_, false);
+  }
+  ask(first_, first_call_, [this] { first_->token ? hold_on(first_) : work(); });
 }
 
 // A try, a wait with a time limit (in microseconds now and then), or one without.
@@ -90,27 +107,42 @@ std::shared_ptr<LibraryThread::Hold> LibraryThread::acquire(bool bounded, Then t
   auto hold = std::make_shared<Hold>();
   hold->session = user.sessions[random.below(user.sessions.size())];
   user.check_told(*hold->session);
-  hold->lock = "lock/" + std::to_string(random.below(static_cast<uint64_t>(user.options.locks)));
-  if (user.options.forced != 0 && chance_of(random, user.options.forced)) {
-    hold->lock = "force/" + std::to_string(random.below(2));
-  }
-  hold->mode =
-      chance_of(random, user.options.shared) ? base::Mode::kShared : base::Mode::kExclusive;
+  draw_lock(*hold);
   if (behind != nullptr) {
     hold->session = behind->session;
     hold->lock = behind->lock;
     hold->behind = std::move(behind);
   }
-  hold->terms = draw_terms();
-  hold->acquire = user.holds.begin(hold->lock);
-  doing_ = "acquires " + hold->lock + " (" + std::to_string(hold->acquire) + ")";
+  ask(hold, draw_call(*hold, bounded), std::move(then));
+  return hold;
+}
+
+void LibraryThread::draw_lock(Hold& hold) {
+  base::Random& random = user_->random;
+  const Options& options = user_->options;
+  hold.lock = "lock/" + std::to_string(random.below(static_cast<uint64_t>(options.locks)));
+  if (options.forced != 0 && chance_of(random, options.forced)) {
+    hold.lock = "force/" + std::to_string(random.below(2));
+  }
+  hold.mode = chance_of(random, options.shared) ? base::Mode::kShared : base::Mode::kExclusive;
+}
+
+client::AcquireCall LibraryThread::draw_call(Hold& hold, bool bounded) {
+  hold.terms = draw_terms();
+  hold.acquire = user_->holds.begin(hold.lock);
+  doing_ = "acquires " + hold.lock + " (" + std::to_string(hold.acquire) + ")";
   client::AcquireCall call;
-  call.under.session = hold->session->id;
   call.agent = agent_;
-  call.locks = {locks::LockRequest{hold->lock, hold->mode}};
-  call.reason = std::to_string(hold->acquire);
-  call.terms = {hold->terms};
+  call.locks = {locks::LockRequest{hold.lock, hold.mode}};
+  call.reason = std::to_string(hold.acquire);
+  call.terms = {hold.terms};
   call.timeout = draw_timeout(bounded);
+  return call;
+}
+
+void LibraryThread::ask(const std::shared_ptr<Hold>& hold, client::AcquireCall call, Then then) {
+  LibraryUser& user = *user_;
+  call.under.session = hold->session->id;
   Duration within{base::kNever.ns};
   if (call.timeout) {
     const bool tries = call.timeout->ns == 0;
@@ -125,7 +157,7 @@ std::shared_ptr<LibraryThread::Hold> LibraryThread::acquire(bool bounded, Then t
         if (!user_->world.failed()) sleep({}, then);
       },
       within);
-  const bool cancels = chance_of(random, user.options.cancel);
+  const bool cancels = chance_of(user.random, user.options.cancel);
   user.process->with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
     hold->at_core = core.acquire(ref, call, now, fx);
   });
@@ -133,7 +165,6 @@ std::shared_ptr<LibraryThread::Hold> LibraryThread::acquire(bool bounded, Then t
         "acquire of " + hold->lock +
             (call.timeout ? ", for " + std::to_string(call.timeout->ns / 1000) + " us" : ""));
   if (cancels) cancel_later(hold);
-  return hold;
 }
 
 void LibraryThread::cancel_later(std::shared_ptr<Hold> hold) {

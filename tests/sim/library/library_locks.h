@@ -67,6 +67,10 @@ class LibraryThread : public std::enable_shared_from_this<LibraryThread> {
   LibraryThread(std::shared_ptr<LibraryUser> user, base::AgentId agent)
       : user_(std::move(user)), agent_(agent) {}
   void work();
+  // Instead of work(): one acquire that is named before its session is open. Then the thread ends.
+  client::AcquireCall plan_first();
+  // Null: the session wasn't opened, or the thread doesn't want the lock any more.
+  void ask_first(std::shared_ptr<UserSession> session);
   bool idle() const { return idle_; }
   std::string describe() const;
 
@@ -93,6 +97,9 @@ class LibraryThread : public std::enable_shared_from_this<LibraryThread> {
   void sleep(base::Duration time, Then then);
   std::optional<base::Duration> draw_timeout(bool bounded);
   std::shared_ptr<Hold> acquire(bool bounded, Then then, std::shared_ptr<Hold> behind = nullptr);
+  void draw_lock(Hold& hold);
+  client::AcquireCall draw_call(Hold& hold, bool bounded);
+  void ask(const std::shared_ptr<Hold>& hold, client::AcquireCall call, Then then);
   void on_acquired(Hold& hold, client::Outcome&& outcome);
   void on_failed(Hold& hold, const client::Failure& failure);
   void cancel_later(std::shared_ptr<Hold> hold);
@@ -127,6 +134,8 @@ class LibraryThread : public std::enable_shared_from_this<LibraryThread> {
   const std::shared_ptr<LibraryUser> user_;
   const base::AgentId agent_;
   bool idle_ = false;
+  std::shared_ptr<Hold> first_;  // of plan_first()
+  client::AcquireCall first_call_;
   std::string doing_;
 };
 

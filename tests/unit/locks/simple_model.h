@@ -40,13 +40,33 @@ class SimpleModel : public ModelAccess {
       if (known->second != "pending") reply(op, known->second);
       return;
     }
-    std::string outcome = refuse(command);
+    const std::optional<Command> named = with_lease_named(command);
+    const Command& meant = named ? *named : command;
+    const auto* acquire = std::get_if<Acquire>(&meant.body);
+    if (acquire != nullptr && acquire->opened_by != 0) return reply(op, "error unavailable");
+    std::string outcome = refuse(meant);
     if (outcome.empty()) {
-      outcome = std::visit([&](const auto& body) { return execute(op, body); }, command.body);
+      outcome = std::visit([&](const auto& body) { return execute(op, body); }, meant.body);
     }
     if (outcome != "pending") reply(op, outcome);
     if (!std::holds_alternative<ForgetClient>(command.body)) ops[op.number] = outcome;
     serve();
+  }
+
+  // An acquire behind an open that has opened a lease, as if it had that lease's id. Else nothing.
+  std::optional<Command> with_lease_named(const Command& command) const {
+    const auto* acquire = std::get_if<Acquire>(&command.body);
+    if (acquire == nullptr || acquire->opened_by == 0) return std::nullopt;
+    const auto client = clients_.find(command.op.client.value);
+    if (client == clients_.end()) return std::nullopt;
+    const auto open = client->second.ops.find(acquire->opened_by);
+    if (open == client->second.ops.end() || !open->second.starts_with("lease "))
+      return std::nullopt;
+    Command named = command;
+    std::get<Acquire>(named.body).opened_by = 0;
+    std::get<Acquire>(named.body).lease = {
+        std::stoull(open->second.substr(open->second.find(' ')))};
+    return named;
   }
 
   // So many holds and keys of ended leases go in the batch that begins.
@@ -136,11 +156,15 @@ class SimpleModel : public ModelAccess {
   void apply_unnumbered(const Command& command) {
     if (const auto* body = std::get_if<RegisterClient>(&command.body)) {
       if (auto refusal = refuse(command); !refusal.empty()) return reply(command.op, refusal);
+      if (body->ticket && (body->decided != leader_ || clients_.contains(body->ticket.value)))
+        return;
       drop_idle();
-      clients_[++revision_] = {body->ttl_ms == 0 ? 3'600'000 : body->ttl_ms, now_};
-      clients_[revision_].by = command.by;
-      clients_[revision_].by.expired = false;
-      reply(command.op, number("client", revision_));
+      ++revision_;
+      const uint64_t id = body->ticket ? body->ticket.value : revision_;
+      clients_[id] = {body->ttl_ms == 0 ? 3'600'000 : body->ttl_ms, now_};
+      clients_[id].by = command.by;
+      clients_[id].by.expired = false;
+      reply(command.op, number("client", id));
     } else if (const auto* leader = std::get_if<NewLeader>(&command.body)) {
       leader_ = leader->ballot;
     } else if (std::holds_alternative<AdvanceTime>(command.body)) {

@@ -11,6 +11,7 @@ test('node', executable('node_tests',
   'node_test.cc',
   'refused_test.cc',
   'stall_test.cc',
+  'tickets_test.cc',
   dependencies: [node_dep, doctest_main_dep], include_directories: root_inc,
   implicit_include_directories: false,
   override_options: quickly), suite: 'unit')

@@ -316,6 +316,11 @@ class HOLDFAST_API Cell {
   // Opens a lease and renews it on the cell's thread until the session is closed or lost.
   Session open_session(SessionOptions options = {});
   void open_session_async(SessionOptions options, Callback<Session> done);
+  // The same, and asks for these locks in the same commit, which saves two round trips. `done` gets
+  // them by calling Session::acquire_all_async() with the same wishes and agent; `waits`: with a
+  // timeout other than 0. If it doesn't, they are given back.
+  void open_session_for_async(SessionOptions options, const std::vector<LockWish>& wishes,
+                              bool waits, Agent agent, Callback<Session> done);
   // Renews all sessions now, in one call; of more than 10 000, the next 10 000 in turn. A lost
   // session reports that through its own callbacks.
   void renew_async(Finished done);

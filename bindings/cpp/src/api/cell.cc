@@ -145,9 +145,10 @@ client::AdoptCall adoption(const SessionOptions& options, base::Owner owner) {
           options.renew_by_hand, Duration::from_ms(options.ride_out.count())};
 }
 
-auto opening(client::OpenCall call) {
-  return [call = std::move(call)](Core& core, Ref ref, Instant now, Effects& fx) mutable {
-    core.open(ref, std::move(call), now, fx);
+auto opening(client::OpenCall call, std::optional<client::AcquireCall> first = {}) {
+  return [call = std::move(call), first = std::move(first)](Core& core, Ref ref, Instant now,
+                                                            Effects& fx) mutable {
+    core.open(ref, std::move(call), now, fx, std::move(first));
   };
 }
 
@@ -160,6 +161,11 @@ uint64_t ttl_ms(milliseconds ttl) {
 }  // namespace
 
 void Cell::open_session_async(SessionOptions options, Callback<Session> done) {
+  open_session_for_async(std::move(options), {}, false, Agent{}, std::move(done));
+}
+
+void Cell::open_session_for_async(SessionOptions options, const std::vector<LockWish>& wishes,
+                                  bool waits, Agent agent, Callback<Session> done) {
   if (options.lock_delay.count() < 0) {
     throw Error(Code::invalid_argument, "a lock-delay can't be negative");
   }
@@ -188,7 +194,10 @@ void Cell::open_session_async(SessionOptions options, Callback<Session> done) {
   call.renew_by_hand = options.renew_by_hand;
   call.ride_out = Duration::from_ms(options.ride_out.count());
   if (!options.caller.empty()) call.caller = detail::lease_named(options.caller);
-  state_->start(opening(std::move(call)), std::move(got_it));
+  std::optional<client::AcquireCall> first;
+  if (!wishes.empty()) first = detail::to_call(wishes, agent);
+  if (first && !waits) first->timeout = Duration{};
+  state_->start(opening(std::move(call), std::move(first)), std::move(got_it));
 }
 
 Session Cell::open_session(SessionOptions options) {

@@ -24,7 +24,8 @@ Failure closed_for_good() {
 
 }  // namespace
 
-void CellSessions::provide(uint64_t ttl_ms, const std::shared_ptr<Wait>& wait, Then then) {
+void CellSessions::provide(uint64_t ttl_ms, const std::shared_ptr<Wait>& wait, AcquireCall asks,
+                           Then then) {
   if (wait->is_cancelled || cell_.engine->stopping()) {
     const Failure failure = wait->is_cancelled ? wait_cancelled() : closed_for_good();
     return then(nullptr, &failure);
@@ -32,7 +33,7 @@ void CellSessions::provide(uint64_t ttl_ms, const std::shared_ptr<Wait>& wait, T
   Slot& slot = slots_[ttl_ms];
   if (const auto session = living(slot)) return then(session, nullptr);
   const base::Instant now = rpc::boottime_now();
-  slot.parked.push_back({wait, std::move(then), now});
+  slot.parked.push_back({wait, std::move(asks), std::move(then), now});
   if (!wait->tries && wait->until != base::kNever) {
     fail_at(std::max(wait->until, now + kLeastTimeToOpen), wait,
             {Code::unavailable, "no active leader was found in time to open a session"});
@@ -58,9 +59,9 @@ std::shared_ptr<SessionState> CellSessions::living(Slot& slot) {
 void CellSessions::open(uint64_t ttl_ms) {
   Slot& slot = slots_.at(ttl_ms);
   if (slot.parked.empty() || std::exchange(slot.is_opening, true)) return;
-  auto begin = [call = client::OpenCall{ttl_ms, cell_.owner({})}](Core& core, Ref ref,
-                                                                  base::Instant now, Effects& fx) {
-    core.open(ref, call, now, fx);
+  auto begin = [call = client::OpenCall{ttl_ms, cell_.owner({})}, first = slot.parked.front().asks](
+                   Core& core, Ref ref, base::Instant now, Effects& fx) {
+    core.open(ref, call, now, fx, first);
   };
   cell_.start(std::move(begin), [weak = cell_.weak_from_this(), ttl_ms](Outcome&& outcome) {
     const auto cell = weak.lock();
@@ -76,7 +77,9 @@ void CellSessions::open(uint64_t ttl_ms) {
 void CellSessions::on_opened(uint64_t ttl_ms, const client::Opened& opened) {
   has_opened_ = true;
   Slot before = std::exchange(slots_.at(ttl_ms), {opened, {}, false, {}});
-  for (Parked& each : before.parked) provide(ttl_ms, each.wait, std::move(each.then));
+  for (Parked& each : before.parked) {
+    provide(ttl_ms, each.wait, std::move(each.asks), std::move(each.then));
+  }
 }
 
 void CellSessions::on_failed(uint64_t ttl_ms, const Failure& failure) {

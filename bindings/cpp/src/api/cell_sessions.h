@@ -11,7 +11,7 @@
 #include <memory>
 #include <optional>
 
-#include "bindings/cpp/src/core/messages.h"
+#include "bindings/cpp/src/core/core.h"
 
 namespace holdfast::detail {
 
@@ -23,13 +23,16 @@ class CellSessions {
   CellSessions(CellState& cell, base::Duration request_timeout)
       : cell_(cell), request_timeout_(request_timeout) {}
 
-  // Calls `then` once: now, or when the session is open, or when the wait can't go on.
-  void provide(uint64_t ttl_ms, const std::shared_ptr<Wait>& wait, Then then);
+  // Calls `then` once: now, or when the session is open, or when the wait can't go on. `asks` is
+  // the acquire that it will make.
+  void provide(uint64_t ttl_ms, const std::shared_ptr<Wait>& wait, client::AcquireCall asks,
+               Then then);
   bool cancel(const Wait& wait);  // false: it doesn't wait for a session
 
  private:
   struct Parked {
     std::shared_ptr<Wait> wait;
+    client::AcquireCall asks;
     Then then;
     base::Instant since;
   };

@@ -146,7 +146,8 @@ static_assert(to_core(Mode::shared) == base::Mode::kShared);
 static_assert(to_core(Mode::exclusive) == base::Mode::kExclusive);
 client::HoldTerms to_terms(const LockOptions& options);  // throws invalid_argument
 locks::LockRequest to_request(std::string_view name, const LockOptions& options);
-void check_lock(std::string_view name, const LockOptions& options);  // throws invalid_argument
+AcquireCall to_call(const std::vector<LockWish>& wishes, Agent agent);  // throws as to_terms()
+void check_lock(std::string_view name, const LockOptions& options);     // throws invalid_argument
 LockOptions semaphore_options(uint32_t capacity, uint32_t permits, std::string reason);  // likewise
 
 struct LockState {

@@ -86,23 +86,29 @@ void end_acquire(const Acquiring& acquiring, const std::shared_ptr<SessionState>
   refuse_acquire(acquiring, failure);
 }
 
+// All but its session.
+AcquireCall call_of(const Acquiring& acquiring) {
+  const LockState& lock = *acquiring.lock;
+  AcquireCall call{.under = {},
+                   .agent = {acquiring.agent.id},
+                   .locks = {to_request(lock.name, lock.options)},
+                   .reason = lock.options.reason,
+                   .value = lock.options.value,
+                   .timeout = acquiring.wait->left(rpc::boottime_now()),
+                   .terms = {to_terms(lock.options)}};
+  call.terms[0].object = reinterpret_cast<uintptr_t>(&lock);  // its grants keep it alive
+  return call;
+}
+
 void acquire_under(const std::shared_ptr<SessionState>& session, Acquiring acquiring) {
-  const auto lock = acquiring.lock;
   const auto wait = acquiring.wait;
-  const Agent agent = acquiring.agent;
-  Engine& engine = *lock->cell->engine;
+  Engine& engine = *wait->cell->engine;
+  AcquireCall call = call_of(acquiring);
+  call.under = session->name();
   const Ref ref = engine.expect([session, acquiring = std::move(acquiring)](Outcome&& outcome) {
     end_acquire(acquiring, session, outcome);
   });
-  AcquireCall call{.under = session->name(),
-                   .agent = {agent.id},
-                   .locks = {to_request(lock->name, lock->options)},
-                   .reason = lock->options.reason,
-                   .value = lock->options.value,
-                   .terms = {to_terms(lock->options)}};
-  call.terms[0].object = reinterpret_cast<uintptr_t>(lock.get());  // its grants keep it alive
   engine.with_core([&](Core& core, Instant now, Effects& fx) {
-    call.timeout = wait->left(now);
     wait->call = core.acquire(ref, std::move(call), now, fx);
   });
 }
@@ -111,7 +117,7 @@ void begin_acquire(Acquiring acquiring) {
   LockState& lock = *acquiring.lock;
   if (lock.session != nullptr) return acquire_under(lock.session, std::move(acquiring));
   lock.cell->sessions.provide(
-      lock.ttl_ms, acquiring.wait,
+      lock.ttl_ms, acquiring.wait, call_of(acquiring),
       [acquiring](const std::shared_ptr<SessionState>& session, const Failure* failure) {
         if (failure != nullptr) return refuse_acquire(acquiring, failure);
         acquire_under(session, acquiring);

@@ -50,6 +50,18 @@ locks::LockRequest to_request(std::string_view name, const LockOptions& options)
   return request;
 }
 
+AcquireCall to_call(const std::vector<LockWish>& wishes, Agent agent) {
+  AcquireCall call;
+  call.agent = {agent.id};
+  for (const LockWish& wish : wishes) {
+    call.locks.push_back(to_request(wish.name, wish.options));
+    if (call.reason.empty()) call.reason = wish.options.reason;
+    if (call.value.empty()) call.value = wish.options.value;
+    call.terms.push_back(to_terms(wish.options));
+  }
+  return call;
+}
+
 void check_lock(std::string_view name, const LockOptions& options) {
   if (const auto error = to_request(name, options).check()) {
     throw to_error(client::to_failure(*error));
@@ -68,15 +80,8 @@ PendingAcquire Session::acquire_all_async(std::vector<LockWish> wishes,
                                           std::optional<nanoseconds> timeout, AllDone done,
                                           Agent agent) {
   auto wait = client::make_process_bound<detail::Wait>(state_->cell, state_, timeout);
-  client::AcquireCall call;
+  client::AcquireCall call = detail::to_call(wishes, agent);
   call.under = state_->name();
-  call.agent = {agent.id};
-  for (const LockWish& wish : wishes) {
-    call.locks.push_back(detail::to_request(wish.name, wish.options));
-    if (call.reason.empty()) call.reason = wish.options.reason;
-    if (call.value.empty()) call.value = wish.options.value;
-    call.terms.push_back(detail::to_terms(wish.options));
-  }
   auto finish = [session = state_, agent, asker = wait->asker, wishes = std::move(wishes),
                  done = std::move(done)](client::Outcome&& outcome) {
     if (const auto* granted = std::get_if<client::Granted>(&outcome)) {

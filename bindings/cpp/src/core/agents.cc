@@ -53,8 +53,8 @@ void Agents::remove(const Claimant& claimant) {
 }
 
 // Under a bare lease other processes acquire too, and none knows what the others have counted.
-base::HolderId Agents::next_holder(SessionId session) {
-  return {session != 0 ? ++last_holder_ : std::max<uint64_t>(random_.next(), 1)};
+base::HolderId Agents::next_holder(bool is_of_session) {
+  return {is_of_session ? ++last_holder_ : std::max<uint64_t>(random_.next(), 1)};
 }
 
 }  // namespace holdfast::client

@@ -35,7 +35,7 @@ class Agents {
   size_t claims() const { return by_owner_.size(); }
 
   // Each acquire names a holder of its own. Session 0: it is under a bare lease.
-  base::HolderId next_holder(SessionId session);
+  base::HolderId next_holder(bool is_of_session);
   // An adopted lease has holders that aren't ours, and new ones must not be taken for them.
   void skip_holders() { last_holder_ = std::max(last_holder_, random_.next() >> 2); }
 

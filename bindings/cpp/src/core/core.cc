@@ -46,8 +46,11 @@ void Core::end_event(Effects& fx) {
 
 // -- callers' calls -------------------------------------------------------------------------------
 
-void Core::open(Ref ref, OpenCall call, Instant now, Effects& fx) {
-  leasing::open(begin_event(now), ref, std::move(call));
+void Core::open(Ref ref, OpenCall call, Instant now, Effects& fx,
+                std::optional<AcquireCall> first) {
+  CoreState& s = begin_event(now);
+  Op& op = leasing::open(s, ref, std::move(call));
+  if (first) acquiring::ask_ahead(s, op, std::move(*first));
   end_event(fx);
 }
 

@@ -90,7 +90,11 @@ class Core {
   ~Core();
 
   // -- callers' calls. Each is completed once, if its ref isn't 0 ---------------------------------
-  void open(Ref ref, OpenCall call, base::Instant now, Effects& fx);  // Opened
+  // Opened. `first`: the session's first acquire, which can then share the open's commit. The
+  // caller still makes that call, as soon as it has the session. If it doesn't, the core gives the
+  // lock back.
+  void open(Ref ref, OpenCall call, base::Instant now, Effects& fx,
+            std::optional<AcquireCall> first = {});
   // A session for a living lease. Completed when its former owner can't believe in it any more:
   // within its ttl. Opened.
   void adopt(Ref ref, AdoptCall call, base::Instant now, Effects& fx);

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "bindings/cpp/src/core/messages.h"
+#include "bindings/cpp/src/core/numbers.h"
 #include "bindings/cpp/src/core/patience.h"
 
 namespace holdfast::client {
@@ -21,6 +22,7 @@ struct ShownCell {
   uint64_t config_version = 0;
   std::vector<Member> members;
   bool has_leader = false;
+  base::FeatureLevel level = {};
 
   bool lists(const std::string& address) const {
     return std::ranges::find(members, address, &Member::address) != members.end();
@@ -44,6 +46,7 @@ struct KnownNode {
   // As it said itself.
   uint64_t id = 0;  // 0: not yet known
   ShownCell cell;
+  Ticket ticket;             // that it gave as the leader, and that is still unused
   uint32_t names = kNoNode;  // as the leader, during this search
   bool claims_lead = false;  // of a cell that isn't the client's so far
   bool is_eligible = false;  // the client may use its cell (cell_choice.h)

@@ -1,6 +1,8 @@
 // Failures as callers know them, from errors as the cell says them.
 #include "bindings/cpp/src/core/messages.h"
 
+#include <charconv>
+
 #include "lockcore/base/error.h"
 
 namespace holdfast::client {
@@ -48,6 +50,14 @@ std::optional<std::string> detail_of(const base::Error& error, std::string_view 
     if (key == name) return value;
   }
   return std::nullopt;
+}
+
+std::optional<uint64_t> number_in(const base::Error& error, std::string_view name) {
+  const std::string text = detail_of(error, name).value_or("");
+  uint64_t number = 0;
+  const auto [end, failure] = std::from_chars(text.data(), text.data() + text.size(), number);
+  if (failure != std::errc{} || end != text.data() + text.size()) return std::nullopt;
+  return number;
 }
 
 }  // namespace holdfast::client

@@ -44,6 +44,7 @@ Failure to_failure(const base::Error& error);
 Failure lock_lost(const std::string& why);
 Failure cell_closed();
 std::optional<std::string> detail_of(const base::Error& error, std::string_view name);
+std::optional<uint64_t> number_in(const base::Error& error, std::string_view name);  // likewise
 
 // -- requests to a node --------------------------------------------------------------------------
 struct RegisterRequest {};
@@ -113,6 +114,7 @@ struct StatusRequest {
   // this.
   uint32_t wait_ms = 0;
   uint64_t seen_news = 0;
+  bool wants_ticket = false;
 };
 struct TransferRequest {
   uint64_t to = 0;

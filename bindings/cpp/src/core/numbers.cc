@@ -7,8 +7,9 @@
 
 namespace holdfast::client {
 
-void Numbers::set_client(base::ClientId client) {
+void Numbers::set_client(base::ClientId client, uint64_t kept_until_ms) {
   client_ = client;
+  kept_until_ms_ = kept_until_ms;
   to_tell_.clear();
 }
 

@@ -16,10 +16,17 @@ namespace holdfast::client {
 // Answered numbers that one command tells.
 constexpr size_t kMaxTold = 512;
 
+// A client id that the first command under it registers (lockcore/node/tickets.h).
+struct Ticket {
+  base::ClientId client;
+  uint64_t kept_until_ms = 0;  // cell time before which no record of it is dropped as idle
+};
+
 class Numbers {
  public:
   base::ClientId client() const { return client_; }  // 0: the cell has given none, or forgotten it
-  void set_client(base::ClientId client);
+  uint64_t kept_until_ms() const { return kept_until_ms_; }  // of a ticket; else 0
+  void set_client(base::ClientId client, uint64_t kept_until_ms = 0);
 
   void give(locks::OpId& id);
   // The client wants no answer to this number any more. `heard`: the cell has applied the command,
@@ -35,6 +42,7 @@ class Numbers {
 
  private:
   base::ClientId client_;
+  uint64_t kept_until_ms_ = 0;
   uint64_t last_ = 0;
   std::set<uint64_t> unanswered_;
   std::vector<uint64_t> to_tell_;  // answered, and not told yet

@@ -44,6 +44,13 @@ struct Opening {      // kOpen, and the kRenew that follows if its answer was la
   bool renew_by_hand = false;
   base::Duration ride_out = {};
   locks::LeaseOpened lease = {};  // once the cell has answered
+  CallId first = 0;               // the kAcquire that goes ahead with it
+};
+// A kAcquire that is sent behind the kOpen of its lease, before its caller can ask for it. It is
+// sent once, and its answers are ignored: the cell keeps them for the copy that the caller sends
+// (G7).
+struct Ahead {
+  CallId open = 0;
 };
 struct Adoption {  // each step of an adoption: kAdopt, kRead, kRenew and kAdopted
   locks::LeaseOpened lease;
@@ -86,7 +93,8 @@ struct Op {
   Ref ref = 0;
   SessionId session = 0;  // 0: of no session
   Request request;
-  std::variant<std::monostate, Opening, Adoption, GivenUp, Cancelling, Renewal, Check, Question>
+  std::variant<std::monostate, Opening, Ahead, Adoption, GivenUp, Cancelling, Renewal, Check,
+               Question>
       context;
   bool wait = false;                 // its answer may take for ever
   bool deadline_until_sent = false;  // the deadline falls away with the first sending
@@ -96,6 +104,7 @@ struct Op {
   bool queued = false;
   uint32_t attempts = 0;
   size_t bytes = 0;             // of a command in flight
+  uint64_t kept_until_ms = 0;   // of the ticket under which it is numbered
   ConnectionId connection = 0;  // in flight there; 0: not in flight
   RequestId in_flight = 0;
   base::Instant first_sent;

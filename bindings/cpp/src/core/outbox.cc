@@ -23,8 +23,10 @@ void Outbox::submit(Op& op) {
   enqueue(op).push_back(op.id);
 }
 
+// Behind older ones: a close must not overtake the release that was sent before it.
 void Outbox::resubmit(Op& op) {
-  enqueue(op).push_front(op.id);
+  Queue& queue = enqueue(op);
+  queue.insert(std::ranges::find_if(queue, [&](CallId other) { return other >= op.id; }), op.id);
 }
 
 void Outbox::resubmit_as_new(Op& op) {
@@ -61,10 +63,23 @@ void Outbox::send(Queue& queue, ConnectionId connection, Instant now, Effects& f
   for (; !queue.empty(); queue.pop_front()) {
     Op* op = calls_.find(queue.front());
     if (op == nullptr || !op->queued) continue;
+    if (op->find<Ahead>() != nullptr && !name_lease_by_open(*op, now)) {
+      withdraw(*op);
+      continue;
+    }
     if (!may_send(*op, now)) return;
     withdraw(*op);
     transmit(*op, connection, kPatience, now, fx);
   }
+}
+
+// False: the acquire can't go now, and is left to its caller.
+bool Outbox::name_lease_by_open(Op& acquire, Instant now) {
+  const Op* open = calls_.find(acquire.find<Ahead>()->open);
+  if (open == nullptr || open->in_flight == 0 || open->ref == 0) return false;
+  if (router_.cell_level() < base::kShortWayLevel || !may_send(acquire, now)) return false;
+  acquire.body<locks::Acquire>().opened_by = open->number();
+  return true;
 }
 
 bool Outbox::may_send(const Op& op, Instant now) {
@@ -93,6 +108,7 @@ void Outbox::transmit(Op& op, ConnectionId connection, base::Duration patience, 
   HF_ASSERT(op.in_flight == 0);
   if (op.is_mutation() && op.number() == 0) {
     numbers_.give(op.command().op);
+    op.kept_until_ms = numbers_.kept_until_ms();
     op.heard = false;
   }
   if (op.attempts++ == 0) op.first_sent = now;

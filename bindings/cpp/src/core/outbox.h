@@ -32,7 +32,7 @@ class Outbox {
       : calls_(calls), numbers_(numbers), router_(router), lifeline_(lifeline) {}
 
   void submit(Op& op);
-  void resubmit(Op& op);         // ahead of the others
+  void resubmit(Op& op);         // ahead of those that were made after it
   void resubmit_as_new(Op& op);  // the same, if the cell has no record of its number
   void pause(Op& op, base::Instant now) { calls_.set_resend(op, now + kRefusedPause); }
   void withdraw(Op& op);  // if it is queued
@@ -63,6 +63,7 @@ class Outbox {
 
   Queue& enqueue(Op& op);
   void send(Queue& queue, ConnectionId connection, base::Instant now, Effects& fx);
+  bool name_lease_by_open(Op& acquire, base::Instant now);
   bool may_send(const Op& op, base::Instant now);
 
   Calls& calls_;

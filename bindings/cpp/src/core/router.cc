@@ -14,19 +14,6 @@ using base::Duration;
 using base::Instant;
 using base::kNever;
 
-namespace {
-
-uint64_t number_of(std::string_view text) {
-  uint64_t value = 0;
-  for (char digit : text) {
-    if (digit < '0' || digit > '9') return 0;
-    value = value * 10 + static_cast<uint64_t>(digit - '0');
-  }
-  return value;
-}
-
-}  // namespace
-
 Router::Router(const std::vector<std::string>& endpoints, base::Random& random) : random_(random) {
   for (const std::string& address : endpoints) add_node(address);
   configured_ = nodes_.size();
@@ -258,8 +245,8 @@ void Router::on_not_leader(ConnectionId connection, const base::Error& error, In
   if (connection != presumed_leader()) return;  // a late word of one that isn't believed any more
   const std::optional<uint32_t> before = node_of(connection);
   lose_leader();
-  take_hint(number_of(detail_of(error, "leaderId").value_or("")),
-            detail_of(error, "leader").value_or(""), now, fx);
+  take_hint(number_in(error, "leaderId").value_or(0), detail_of(error, "leader").value_or(""), now,
+            fx);
   if (leader_ == before) lose_leader();
   if (leader_ != kNoNode && leader() == 0) ask_leader();  // for its cell
 }

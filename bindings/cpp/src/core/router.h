@@ -105,6 +105,7 @@ class Router {
   ConnectionId presumed_leader() const;
   ConnectionId anybody() const;  // to a node that is reached; 0: none is
   uint64_t config_version() const { return config_version_; }  // of the members that it knows
+  base::FeatureLevel cell_level() const { return cell_.level; }
   const std::vector<Node>& nodes() const { return nodes_; }
   // The node has answered on its present connection, and is of a cell that the client was given.
   bool counts(uint32_t node) const;
@@ -151,6 +152,8 @@ class Router {
   void on_config(uint64_t version);
   void on_timer(const Load& load, base::Instant now, Effects& fx);
   base::Instant next_timer() const;
+  // While there is a leader. Its client is 0 if that node gave none.
+  Ticket take_ticket() { return std::exchange(nodes_[leader_].ticket, {}); }
   // The nodes to be asked for their status; the core sends the questions.
   std::vector<Question> take_questions() { return std::exchange(questions_, {}); }
 

@@ -160,7 +160,9 @@ bool Router::admit(uint32_t index, const StatusResponse& status, Instant now, Ef
   node.id = status.node.id;
   node.seen_news = status.news;
   node.cell = {status.cell,           status.revision, status.ballot,
-               status.config_version, status.members,  status.active || status.leader != 0};
+               status.config_version, status.members,  status.active || status.leader != 0,
+               {status.cell_level}};
+  node.ticket = {{status.ticket}, status.ticket_kept_until_ms};
   const auto given = std::span(nodes_).first(configured_);
   if (counts(index)) {
     // A stray cell's node knows no way to the members of the client's cell.

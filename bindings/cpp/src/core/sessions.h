@@ -41,6 +41,7 @@ struct Session {
   base::Duration ride_out;
   bool is_suspended = false;
   std::string end_note;
+  CallId first = 0;  // the acquire that went ahead, until a caller takes it up or it is given up
   base::Instant claim_again_at;
 
   struct TtlChange {

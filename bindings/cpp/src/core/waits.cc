@@ -60,6 +60,7 @@ void Waits::admit(Op& op, Wait& wait, Line* line) {
 }
 
 void Waits::submit(Op& op) {
+  if (op.in_flight != 0) return;  // it went ahead
   if (op.kind == OpKind::kConvert || !may_hold_already(op.body<locks::Acquire>())) {
     return outbox_.submit(op);
   }

@@ -126,8 +126,11 @@ Response leases_page(wire::Cell::LeasesResults::Reader from) {
   return page;
 }
 
-Response status_of(wire::NodeStatus::Reader from) {
-  return rpc::node_report(from);
+Response status_of(wire::Cell::StatusResults::Reader from) {
+  StatusResponse status = rpc::node_report(from.getStatus());
+  status.ticket = from.getTicket().getClient();
+  status.ticket_kept_until_ms = from.getTicket().getKeptUntilMs();
+  return status;
 }
 
 Response transferred(wire::Cell::TransferLeaderResults::Reader from) {

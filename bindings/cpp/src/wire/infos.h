@@ -25,7 +25,7 @@ Response rules_page(wire::Cell::RulesResults::Reader from);
 Response events_page(wire::Cell::EventsResults::Reader from);
 Response sql_rows(wire::Cell::SqlResults::Reader from);
 Response why_told(wire::Cell::WhyResults::Reader from, std::string name);
-Response status_of(wire::NodeStatus::Reader from);
+Response status_of(wire::Cell::StatusResults::Reader from);
 Response transferred(wire::Cell::TransferLeaderResults::Reader from);
 Response member_changed(wire::Cell::ChangeMemberResults::Reader from);
 

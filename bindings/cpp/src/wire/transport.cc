@@ -51,6 +51,11 @@ std::optional<CallFailed> refuse_size(const Request& request) {
                         std::to_string(base::kMaxNameBytes)};
 }
 
+bool is_goodbye(const Request& request) {
+  const auto* command = std::get_if<locks::Command>(&request);
+  return command != nullptr && std::holds_alternative<locks::ForgetClient>(command->body);
+}
+
 void fill_renewal(const RenewRequest& renew, wire::Cell::RenewParams::Builder to) {
   to.setClient(renew.client.value);
   auto leases = to.initLeases(static_cast<unsigned>(renew.leases.size()));
@@ -90,8 +95,11 @@ void Transport::send(ConnectionId connection, RequestId id, const Request& body)
   if (auto refused = refuse_size(body)) return events_.push_back(Arrived{id, std::move(*refused)});
   if ((link->second.tells && std::holds_alternative<locks::Command>(body)) ||
       (link->second.tells_renewals && std::holds_alternative<RenewRequest>(body))) {
+    tell(link->second, id, &body);
+    // The node takes what was told, also if the connection ends next. So a goodbye needs no answer.
+    if (is_goodbye(body)) return events_.push_back(Arrived{id, locks::Answer(locks::Done{})});
     flight.told_on = connection;
-    return tell(link->second, id, &body);
+    return;
   }
   flight.promise =
       call(link->second, id, body).eagerlyEvaluate([this, connection, id](kj::Exception&& error) {
@@ -395,9 +403,10 @@ struct Transport::Call {
     request.setVerify(status.verify);
     request.setWaitMs(status.wait_ms);
     request.setSeenNews(status.seen_news);
+    request.setWantsTicket(status.wants_ticket);
     return then(request.send(), [&owner = transport, &asked = link](auto&& results) {
       asked.heard = ++owner.last_heard_;
-      return status_of(results.getStatus());
+      return status_of(results);
     });
   }
   kj::Promise<void> operator()(const WhoamiRequest&) {

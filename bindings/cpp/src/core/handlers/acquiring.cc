@@ -1,6 +1,7 @@
 #include "bindings/cpp/src/core/handlers/acquiring.h"
 
 #include <algorithm>
+#include <tuple>
 
 #include "bindings/cpp/src/core/handlers/leasing.h"
 #include "lockcore/base/mutant.h"
@@ -9,18 +10,53 @@ namespace holdfast::client::acquiring {
 
 namespace {
 
-Op& make_wait(CoreState& s, OpKind kind, Ref ref, SessionId session,
-              const std::optional<base::Duration>& timeout) {
-  Op& op = s.make(kind, ref, session, base::kNever);
-  op.wait = !timeout || timeout->ns > 0;
+bool waits(const std::optional<base::Duration>& timeout) {
+  return !timeout || timeout->ns > 0;
+}
+
+void set_timeout(CoreState& s, Op& op, const std::optional<base::Duration>& timeout) {
+  op.wait = waits(timeout);
   if (op.wait && timeout) {
     if (timeout->ns < base::kNever.ns - s.now.ns) s.calls.set_deadline(op, s.now + *timeout);
-  } else if (!op.wait || session == 0) {
+  } else if (!op.wait || op.session == 0) {
     // The end of a session bounds its waits. The core doesn't know the end of a bare lease.
     s.calls.set_deadline(op, s.timeout());
     op.deadline_until_sent = op.wait;
   }
-  return op;
+}
+
+// All but lease and holder. Waits may give the agent another number.
+locks::Acquire take_command(AcquireCall& call) {
+  locks::Acquire body{.lease = {},
+                      .holder = {},
+                      .agent = call.agent,
+                      .locks = std::move(call.locks),
+                      .wait = waits(call.timeout),
+                      .reason = std::move(call.reason),
+                      .value = std::move(call.value)};
+  // The cell shows one end for all of the locks: the last.
+  for (const HoldTerms& terms : call.terms) {
+    body.max_hold_ms = std::max(body.max_hold_ms, terms.max_hold_ms);
+  }
+  return body;
+}
+
+// The op that went ahead, if it asks for just this. Otherwise it is given up first, so that the new
+// one doesn't wait behind it.
+Op* take_up_first(CoreState& s, Session& session, const locks::Acquire& wanted, Effects& fx) {
+  Op* first = s.calls.find(session.first);
+  if (first == nullptr) return nullptr;
+  const auto asks = [](const locks::Acquire& it) {
+    return std::tie(it.agent, it.locks, it.wait, it.reason, it.value, it.max_hold_ms);
+  };
+  if (asks(first->body<locks::Acquire>()) != asks(wanted) && !HF_MUTANT(first_taken_by_another)) {
+    give_up_first(s, session, fx);
+    return nullptr;
+  }
+  session.first = 0;
+  first->context = {};
+  s.calls.set_deadline(*first, base::kNever);
+  return first;
 }
 
 Granted make_holds(CoreState& s, Op& op, locks::Granted& answer) {
@@ -68,7 +104,7 @@ void end_given_up(CoreState& s, Op& op, Effects& fx) {
 
 CallId acquire(CoreState& s, Ref ref, AcquireCall call, Effects& fx) {
   const SessionId id = call.under.session;
-  const Session* session = id == 0 ? nullptr : s.living(id, ref, fx);
+  Session* session = id == 0 ? nullptr : s.living(id, ref, fx);
   if (id != 0 && session == nullptr) return 0;
   if (!call.terms.empty() && s.holds.is_held_by(call.terms.front().object, call.agent)) {
     const std::string& name = call.locks.front().name;
@@ -76,20 +112,36 @@ CallId acquire(CoreState& s, Ref ref, AcquireCall call, Effects& fx) {
     fx.complete(ref, Failure{Code::already_held, why});
     return 0;
   }
-  Op& op = make_wait(s, OpKind::kAcquire, ref, id, call.timeout);
-  auto& body = op.command().body.emplace<locks::Acquire>();
-  body.lease = session != nullptr ? session->lease : call.under.lease;
-  body.holder = s.agents.next_holder(id);
-  body.locks = std::move(call.locks);
-  body.wait = op.wait;
-  body.reason = std::move(call.reason);
-  body.value = std::move(call.value);
-  // The cell shows one end for all of the locks: the last.
-  for (const HoldTerms& terms : call.terms) {
-    body.max_hold_ms = std::max(body.max_hold_ms, terms.max_hold_ms);
+  locks::Acquire body = take_command(call);
+  Op* op = session != nullptr ? take_up_first(s, *session, body, fx) : nullptr;
+  if (op == nullptr) {
+    body.lease = session != nullptr ? session->lease : call.under.lease;
+    body.holder = s.agents.next_holder(session != nullptr);
+    op = &s.make(OpKind::kAcquire, 0, id, base::kNever);
+    op->command().body = std::move(body);
   }
-  s.waits.begin_acquire(op, call.agent, std::move(call.terms));
-  return op.id;
+  op->ref = ref;
+  set_timeout(s, *op, call.timeout);
+  s.waits.begin_acquire(*op, call.agent, std::move(call.terms));
+  return op->id;
+}
+
+// If the open fails, closing the lease ends the acquire too. But a minimum hold would outlast that.
+void ask_ahead(CoreState& s, Op& open, AcquireCall call) {
+  if (open.body<locks::OpenLease>().min_hold_ms != 0) return;
+  locks::Acquire body = take_command(call);
+  body.holder = s.agents.next_holder(/*is_of_session=*/true);
+  Op& op = s.submit(OpKind::kAcquire, 0, 0, base::kNever, std::move(body));
+  op.wait = waits(call.timeout);
+  op.context = Ahead{open.id};
+  open.find<Opening>()->first = op.id;
+}
+
+void give_up_first(CoreState& s, Session& session, Effects& fx) {
+  Op& first = *s.calls.find(std::exchange(session.first, 0));
+  if (HF_MUTANT(first_acquire_left_behind)) return s.finish(first, fx);
+  s.calls.set_deadline(first, base::kNever);
+  give_up(s, first, {});
 }
 
 CallId convert(CoreState& s, Ref ref, ConvertCall call, Effects& fx) {
@@ -99,7 +151,8 @@ CallId convert(CoreState& s, Ref ref, ConvertCall call, Effects& fx) {
     return 0;
   }
   const Session& session = *s.sessions.find(hold.session());
-  Op& op = make_wait(s, OpKind::kConvert, ref, session.id, call.timeout);
+  Op& op = s.make(OpKind::kConvert, ref, session.id, base::kNever);
+  set_timeout(s, op, call.timeout);
   op.command().body =
       locks::Convert{session.lease, hold.facts.lock, hold.token(), call.mode, {}, op.wait};
   s.holds.begin_conversion(hold, op.id);

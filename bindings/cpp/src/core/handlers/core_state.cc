@@ -25,6 +25,7 @@ void CoreState::finish(Op& op, Effects& fx) {
   HF_ASSERT(op.ref == 0);
   // A cancel that was sent stays: its number needs an answer.
   if (Op* cancel = cancel_of(op); cancel != nullptr && cancel->attempts == 0) finish(*cancel, fx);
+  if (Op* first = first_of(op)) finish(*first, fx);
   outbox.recall(op, fx);
   outbox.withdraw(op);
   if (op.number() != 0) numbers.settle(op.command().op, op.heard);
@@ -41,6 +42,11 @@ void CoreState::conclude(Op& op, Outcome outcome, Effects& fx) {
 
 Op* CoreState::cancel_of(Op& op) {
   return op.may_queue() && op.is_given_up() ? calls.find(op.find<GivenUp>()->cancel) : nullptr;
+}
+
+Op* CoreState::first_of(Op& op) {
+  const Opening* opening = op.find<Opening>();
+  return opening != nullptr ? calls.find(opening->first) : nullptr;
 }
 
 // Under a bare lease the caller repeats a release itself, but not that of a grant it never saw.

@@ -63,6 +63,7 @@ struct CoreState {
   void finish(Op& op, Effects& fx);                     // forgets an op that has no caller
   void conclude(Op& op, Outcome outcome, Effects& fx);  // complete() and finish()
   Op* cancel_of(Op& op);  // the kCancelWait that is under way for this op, or null
+  Op* first_of(Op& op);   // the kAcquire that goes ahead with this opening, or null
 
   void check_invariants();
 };

@@ -55,6 +55,7 @@ void on_wait_over(CoreState& s, Op& op, Effects& fx) {
 void on_deadline(CoreState& s, Op& op, Effects& fx) {
   if (op.kind == OpKind::kAdopted) return adopting::on_usable(s, op, fx);
   if (op.kind == OpKind::kRenew && op.find<Opening>()) return leasing::give_up_opened(s, op, fx);
+  if (op.find<Ahead>()) return acquiring::give_up_first(s, *s.sessions.find(op.session), fx);
   if (op.may_queue()) return on_wait_over(s, op, fx);
   if (op.ref != 0 && is_owed(op)) {
     // The lease of a release is still being renewed, so its hold would stay for ever.

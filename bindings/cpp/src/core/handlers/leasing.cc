@@ -12,6 +12,7 @@ namespace {
 // of the session afterwards.
 template <class EndOp>
 void end_session(CoreState& s, Session& session, SessionEvent event, Effects& fx, EndOp end_op) {
+  if (Op* first = s.calls.find(session.first)) s.finish(*first, fx);
   const bool has_ops = session.users > 0;
   s.sessions.retain(session.id);
   s.sessions.end(session);
@@ -39,8 +40,20 @@ base::Duration ttl_counted_by(const Opening& opening) {
   return counted_ttl(opening.lease.ttl_ms, opening.keep && opening.lease.drop_on_disconnect);
 }
 
+// The session's caller takes it up in this turn, or its time is over.
+void pass_on_first(CoreState& s, Opening& opening, Session& session) {
+  Op* first = s.calls.find(opening.first);
+  if (first == nullptr || first->attempts == 0) return;  // it ends with the open
+  session.first = std::exchange(opening.first, 0);
+  first->session = session.id;
+  s.sessions.retain(session.id);
+  first->body<locks::Acquire>().lease = session.lease;
+  first->body<locks::Acquire>().opened_by = 0;
+  s.calls.set_deadline(*first, s.now);
+}
+
 void hand_out(CoreState& s, Op& op, base::Instant since, Effects& fx) {
-  const Opening& opening = *op.find<Opening>();
+  Opening& opening = *op.find<Opening>();
   const locks::LeaseOpened& lease = opening.lease;
   const base::Instant deadline = local_deadline(since, ttl_counted_by(opening));
   if (op.ref == 0 || deadline <= s.now) {
@@ -48,6 +61,7 @@ void hand_out(CoreState& s, Op& op, base::Instant since, Effects& fx) {
   } else if (opening.keep) {
     Session& session = s.sessions.add(lease, since, opening.renew_by_hand, s.now);
     session.ride_out = opening.ride_out;
+    pass_on_first(s, opening, session);
     s.conclude(op, session.opened(lease), fx);
   } else {
     s.conclude(op, Opened{0, lease.lease, lease.secret, lease.ttl_ms, deadline}, fx);
@@ -56,7 +70,7 @@ void hand_out(CoreState& s, Op& op, base::Instant since, Effects& fx) {
 
 }  // namespace
 
-void open(CoreState& s, Ref ref, OpenCall call) {
+Op& open(CoreState& s, Ref ref, OpenCall call) {
   Op& op = s.submit(OpKind::kOpen, ref, 0, s.timeout(),
                     locks::OpenLease{call.ttl_ms,
                                      call.lock_delay_ms,
@@ -66,6 +80,7 @@ void open(CoreState& s, Ref ref, OpenCall call) {
                                      call.caller,
                                      call.min_hold_ms});
   op.context = Opening{call.keep, call.renew_by_hand, call.ride_out};
+  return op;
 }
 
 void on_opened(CoreState& s, Op& op, const locks::LeaseOpened& lease, Effects& fx) {
@@ -78,7 +93,7 @@ void on_opened(CoreState& s, Op& op, const locks::LeaseOpened& lease, Effects& f
   // G4: slow disks have used up what the client may count on. A renewal needs no disk (L1).
   Op& renewal = s.submit(OpKind::kRenew, std::exchange(op.ref, 0), 0, op.deadline,
                          RenewRequest{{lease.lease}, s.numbers.client()});
-  renewal.context = opening;
+  renewal.context = std::exchange(opening, {});
   s.finish(op, fx);
 }
 

@@ -5,7 +5,7 @@
 
 namespace holdfast::client::leasing {
 
-void open(CoreState& s, Ref ref, OpenCall call);
+Op& open(CoreState& s, Ref ref, OpenCall call);
 void on_opened(CoreState& s, Op& op, const locks::LeaseOpened& lease, Effects& fx);
 // If a lease was opened late, its caller gets it after a renewal. Otherwise it is given up.
 void on_first_renewal(CoreState& s, Op& op, const RenewResponse& response, base::Instant sent,

@@ -109,14 +109,27 @@ void on_limit(CoreState& s, Op& op, const base::Error& error, Effects& fx) {
   on_final_error(s, op, error, fx);
 }
 
-// The cell has no record of this client: it expired, or the cell was restored. The numbers under
-// that id mean nothing any more, and the cell refuses late copies.
-void on_unknown_client(CoreState& s, Op& op, Effects& fx) {
+// G7: the op's ticket has ended with its leader, and it is too early for a record to have expired.
+bool was_never_registered(const Op& op, const base::Error& unknown_client) {
+  const std::optional<uint64_t> cell_time_ms = number_in(unknown_client, "cellTimeMs");
+  return cell_time_ms && (*cell_time_ms <= op.kept_until_ms || HF_MUTANT(expired_ticket_is_unused));
+}
+
+// The cell has no record of this client: it expired, the cell was restored, or its ticket is of no
+// use any more. The numbers under that id mean nothing now, and the cell refuses late copies.
+void on_unknown_client(CoreState& s, Op& op, const base::Error& error, Effects& fx) {
   if (op.command().op.client == s.numbers.client()) s.numbers.set_client({});
+  if (Op* first = s.first_of(op)) s.finish(*first, fx);
+  const bool is_unused = was_never_registered(op, error);
+  if (is_unused && op.may_queue() && op.is_given_up()) return;  // its cancel settles it
+  if (is_unused && op.kind == OpKind::kCancelWait) {
+    locks::Answer answer = locks::WaitCancelled{};
+    return acquiring::on_cancel_answer(s, op, answer, fx);
+  }
   // A first and only attempt surely had no effect. To release a token or close a lease twice is the
   // same as once.
   const bool is_harmless =
-      op.attempts == 1 || op.kind == OpKind::kRelease || op.kind == OpKind::kClose;
+      is_unused || op.attempts == 1 || op.kind == OpKind::kRelease || op.kind == OpKind::kClose;
   const bool needs_old_id = op.kind == OpKind::kCancelWait || op.kind == OpKind::kForget;
   if (is_harmless && !needs_old_id && op.is_wanted()) return s.outbox.resubmit_as_new(op);
   fail(s, op, {Code::unavailable, "the cell has forgotten this client; the outcome is unknown"},
@@ -133,7 +146,7 @@ void on_error(CoreState& s, Op& op, const base::Error& error, ConnectionId from,
     s.router.on_unavailable(from);
     sending::requeue(s, op, fx);
   } else if (error.code == ErrorCode::kUnknownClient && op.is_mutation()) {
-    on_unknown_client(s, op, fx);
+    on_unknown_client(s, op, error, fx);
   } else if (error.code == ErrorCode::kResourceExhausted) {
     on_limit(s, op, error, fx);
   } else {
@@ -245,6 +258,7 @@ void on_response(CoreState& s, Op& op, Response& response, Effects& fx) {
     s.router.on_answer(from, s.now - op.last_sent, s.now);
   }
 
+  if (op.find<Ahead>() != nullptr) return;
   if (error != nullptr) {
     on_error(s, op, *error, from, fx);
   } else if (answer != nullptr) {

@@ -39,6 +39,7 @@ void ask_at(CoreState& s, ConnectionId connection, Question question, StatusRequ
 void ask(CoreState& s, Question question, StatusRequest request, Effects& fx) {
   const Router::Node& node = s.router.nodes()[question.node];
   if (node.state != Router::Node::State::kUp) return;
+  request.wants_ticket = !s.numbers.client();
   s.router.on_asked({question.node, request}, s.now);
   ask_at(s, node.connection, question, request, fx);
 }
@@ -101,7 +102,9 @@ void send_queued(CoreState& s, Effects& fx) {
   s.outbox.send_to_anybody(s.now, fx);
   if (leader == 0) return;
   if (!s.numbers.client() && s.outbox.has_mutations() && s.calls.count(OpKind::kRegister) == 0) {
-    s.submit(OpKind::kRegister, 0, 0, base::kNever, RegisterRequest{});
+    const Ticket ticket = s.router.take_ticket();
+    s.numbers.set_client(ticket.client, ticket.kept_until_ms);
+    if (!ticket.client) s.submit(OpKind::kRegister, 0, 0, base::kNever, RegisterRequest{});
   }
   s.outbox.send_to_leader(s.now, fx);
 }
@@ -151,6 +154,7 @@ void requeue(CoreState& s, Op& op, Effects& fx) {
     return s.finish(op, fx);
   }
   if (op.may_queue() && op.is_given_up()) return;  // the answer to its cancel settles it
+  if (op.find<Ahead>() != nullptr) return;
   if (HF_MUTANT(retry_takes_new_number) && op.number() != 0) s.numbers.drop(op.command().op);
   s.outbox.resubmit(op);
 }

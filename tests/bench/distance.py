@@ -1,0 +1,136 @@
+"""`./dev bench --distance`: the round trips of each step, between hosts that are equally far apart.
+
+Each step is timed twice, without a delay and with one. The difference, in round trips, is the same
+on every machine.
+"""
+
+import contextlib
+import dataclasses
+import json
+import os
+import pathlib
+import subprocess
+import sys
+
+from builds import Build, Cell, CellOfBuild
+from fault_trials import EtcdCell
+from guardian import undone_by
+from network import Network, possible
+from report import grid
+
+HERE = pathlib.Path(__file__).parent
+ROUND_TRIP_S = 0.08
+# What each step is, and the most round trips that it may take without TLS.
+STEPS = {"run": ("lockctl run x -- true; etcdctl lock x true", 7),
+         "put": ("lockctl key put; etcdctl put", 4),
+         "get": ("lockctl key get; etcdctl get", 4),
+         "first": ("a new program's first cell.lock()", 4),
+         "pair": ("a pair in an open session", 4),
+         "http": ("HTTP: open, acquire, close", 6),
+         "http-pair": ("HTTP: a pair through the leader", 4),
+         "http-follower": ("HTTP: a pair through a follower", 6)}
+
+
+@dataclasses.dataclass(frozen=True)
+class Column:
+    title: str
+    build: Build | None  # None: etcd
+    is_leader_last: bool = False
+    has_rules: bool = False  # and so TLS
+
+
+def certificates(lockctl: str, directory: pathlib.Path, prefix: str, *whom: str) -> dict[str, str]:
+    """Makes a certificate of the CA in that directory, and returns the variables that name it."""
+    made = json.loads(subprocess.check_output(
+        [lockctl, "-o", "json", "cert", *whom, "--out", directory]))
+    return {f"{prefix}_CACERT": str(directory / "ca.crt"), f"{prefix}_CERT": made["file"],
+            f"{prefix}_KEY": made["keyFile"]}
+
+
+def start_cell(column: Column, network: Network, data: pathlib.Path,
+               stack: contextlib.ExitStack) -> tuple[Cell, dict[str, str]]:
+    """Returns the cell, and the environment of its client."""
+    build = column.build
+    cell = (CellOfBuild(build, data, network=network) if build else
+            EtcdCell(3, directory=data, start=False, network=network))
+    stack.callback(cell.close)
+    environment = (build or Build.own()).environment()
+    if build and column.has_rules:
+        certificates(build.lockctl, data, "", "ca")
+        hosts = [network.address(node) for node in cell.nodes]
+        cell.env |= certificates(build.lockctl, data, "HOLDFASTD", "node", *hosts)
+        environment |= certificates(build.lockctl, data, "HOLDFAST", "client", "admin")
+    cell.start()
+    leader = cell.wait_leader()
+    order = sorted(cell.nodes, key=lambda node: (node == leader) == column.is_leader_last)
+    if build:
+        environment["HOLDFAST_ENDPOINTS"] = ",".join(cell.nodes[node].address for node in order)
+    else:
+        environment["ETCDCTL_ENDPOINTS"] = cell.endpoints
+    if build and column.has_rules:
+        for words in (["set", "admin", "", "admin"], ["enable"]):
+            subprocess.run([*network.enter("client"), build.lockctl, "acl", *words],
+                           env=environment, check=True, stdout=subprocess.DEVNULL)
+    return cell, environment
+
+
+def count_trips(column: Column, directory: pathlib.Path) -> dict[str, float]:
+    with contextlib.ExitStack() as stack:
+        def start(host: str, script: str, *words: str,
+                  env: dict[str, str] | None = None) -> subprocess.Popen[str]:
+            process = subprocess.Popen(
+                [*network.enter(host), sys.executable, "-B", HERE / script, *words], env=env,
+                stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+            stack.callback(process.wait)
+            stack.callback(process.kill)
+            return process
+
+        def hear(process: subprocess.Popen[str]) -> str:
+            print(file=process.stdin, flush=True)
+            if line := process.stdout and process.stdout.readline():
+                return line
+            raise RuntimeError(f"{column.title}: a helper has ended")
+
+        data = directory / f"distance-{os.getpid()}"
+        stack.enter_context(undone_by(["rm", "-rf", data], do=["mkdir", "-p", data]))
+        network = stack.enter_context(Network(1, 2, 3, "client"))
+        cell, environment = start_cell(column, network, data, stack)
+        leader = cell.wait_leader()
+        addresses = [cell.nodes[node].address if column.build else f"{network.address(node)}:2379"
+                     for node in (leader, leader % 3 + 1)]
+        client = start("client", "distance_steps.py", "holdfast" if column.build else "etcd",
+                       (column.build or Build.own()).lockctl, *addresses, env=environment)
+        near = json.loads(hear(client))
+        # A packet is delayed once for its source, and once for its destination.
+        hear(start("router", "delay_line.py", "0.0.0.0/0",
+                   *(f"{network.address(host)}={ROUND_TRIP_S / 4}" for host in network.hosts)))
+        far = json.loads(hear(client))
+    return {step: round((far[step] - near[step]) / ROUND_TRIP_S, 1) for step in near}
+
+
+def measure_distance(directory: pathlib.Path, against: pathlib.Path | None, output: str) -> int:
+    """Prints the table, and returns the exit status."""
+    if not possible:
+        raise RuntimeError("--distance needs root and nft")
+    own = Build.own()
+    columns = [Column(own.title, own), Column("leader last", own, is_leader_last=True),
+               Column("TLS and rules", own, has_rules=True)]
+    if against:
+        other = Build.other(against.resolve())
+        columns.append(Column(other.title, other))
+    columns.append(Column("etcd", None))
+    trips = {}
+    for number, column in enumerate(columns, 1):
+        print(f"[{number}/{len(columns)}] {column.title}", file=sys.stderr)
+        trips[column.title] = count_trips(column, directory)
+    is_met = {step: round(trips[own.title][step]) <= aim for step, (_, aim) in STEPS.items()}
+    if output == "json":
+        print(json.dumps({"trips": trips, "met": is_met}, indent=2))
+    else:
+        lines = [["step", *trips, "aim", "verdict"]]
+        lines += ([what, *(str(each.get(step, "")) for each in trips.values()), str(aim),
+                   "PASS" if is_met[step] else "MISS"] for step, (what, aim) in STEPS.items())
+        print(*grid(lines, output, left=1), "",
+              f"Round trips of {ROUND_TRIP_S * 1000:.0f} ms between any two hosts. A commit is two: "
+              "to the leader, and from there to a follower.", sep="\n")
+    return 0 if all(is_met.values()) else 1

@@ -1,0 +1,75 @@
+"""A new client's commands share commits, and each acts once, whichever answer is lost (G7)."""
+
+import json
+import sys
+
+import pytest
+
+from cell import Cell, binary, wait_for
+from proxy import Proxy
+
+sys.path.insert(0, str(binary("bindings/python/holdfast/__init__.py").parents[1]))
+import holdfast  # noqa: E402
+
+# More than any of these clients gets. A piece is what the node writes in one turn.
+PIECES = range(6)
+
+
+@pytest.fixture(scope="module")
+def cell():
+    with Cell(nodes=1) as started:
+        started.wait_leader()
+        yield started
+
+
+def events_during(cell, act):
+    """The types of the events."""
+    before = cell.status()
+    act()
+    wait_for(lambda: int(cell.status()["nodes"][0]["leases"]) == 0, "its lease has ended")
+    query = f"SELECT type FROM events WHERE revision > {before['revision']} ORDER BY revision"
+    lines = cell.lockctl("-o", "json", "sql", query).stdout.splitlines()
+    return [json.loads(line)["type"] for line in lines]
+
+
+A_JOB = ["lease-open", "grant", "release", "lease-close"]
+
+
+@pytest.mark.parametrize("lost", PIECES)
+def test_a_job_runs_once_and_leaves_its_lock_free(cell, tmp_path, lost):
+    def run():
+        with Proxy(cell.endpoints, loses=lost) as proxy:
+            done = cell.lockctl("run", "-n", "x", "--", "sh", "-c", f"echo ran >>'{tmp_path}/job'",
+                                endpoints=proxy.address)
+        assert (done.returncode, done.stderr) == (0, "")
+        assert cell.lockctl("held", "x").returncode == 1
+
+    assert events_during(cell, run) == A_JOB
+    assert (tmp_path / "job").read_text() == "ran\n"
+
+
+@pytest.mark.parametrize("lost", PIECES)
+def test_a_first_lock_does_not_wait_behind_its_own_first_attempt(cell, lost):
+    def lock():
+        with Proxy(cell.endpoints, loses=lost) as proxy, holdfast.connect(proxy.address) as client:
+            with client.lock("x", ttl=60.0) as grant:
+                assert grant.held
+
+    assert events_during(cell, lock) == A_JOB
+
+
+@pytest.mark.parametrize("lost", PIECES)
+def test_a_put_is_made_once(cell, lost):
+    def put():
+        with Proxy(cell.endpoints, loses=lost) as proxy:
+            assert cell.lockctl("key", "put", "k", "v", endpoints=proxy.address).returncode == 0
+
+    assert events_during(cell, put) == ["put"]
+
+
+def test_a_first_lock_takes_one_commit():
+    with Cell(nodes=1) as cell, holdfast.connect(cell.endpoints) as client:
+        cell.wait_leader()
+        before = int(cell.node_status(1)["applied"])
+        with client.lock("x"):
+            assert int(cell.node_status(1)["applied"]) == before + 1
