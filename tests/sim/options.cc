@@ -245,6 +245,14 @@ void draw_riding_out(Options& o, base::Random& random) {
   if (random.chance(0.5)) o.forced = 500;
 }
 
+// A ticket is at risk only when its record expires before the client has heard anything.
+void draw_short_way(Options& o, base::Random& random) {
+  if (o.programs == 0 || !random.chance(0.6)) return;
+  o.short_way = 250 * draw_between(random, 1, 4);
+  if (o.client_ttl_ms == 0 || o.last_crash != 0 || !random.chance(0.5)) return;
+  o.client_ttl_ms = o.ttl_ms = base::kMinLeaseTtlMs;
+}
+
 }  // namespace
 
 void set_limits(const Options& options) {
@@ -336,7 +344,7 @@ Options draw_options(uint64_t seed) {
   if (o.programs > 0) draw_program_habits(o, random);
   if (random.chance(0.6)) o.two_way = random.chance(0.7) ? kAllTwoWay : between(1, kAllTwoWay);
   draw_riding_out(o, random);
-  if (o.programs > 0 && random.chance(0.6)) o.short_way = 250 * between(1, 4);
+  draw_short_way(o, random);
   return o;
 }
 

@@ -81,6 +81,15 @@ void HoldChecker::on_command(const locks::Command& command) {
   if (txn != nullptr && !txn->then.empty() && txn->then.front().value.starts_with("once/")) {
     transactions_[{command.op.client, command.op.number}] = txn->then.front().value;
   }
+  const auto* open = std::get_if<locks::OpenLease>(&command.body);
+  if (open != nullptr && open->owner.reason.starts_with("once/")) {
+    transactions_[{command.op.client, command.op.number}] = open->owner.reason;
+  }
+  const auto* registration = std::get_if<locks::RegisterClient>(&command.body);
+  if (registration != nullptr && registration->ticket &&
+      !tickets_.insert(registration->ticket).second) {
+    world_.fail("a ticket is registered a second time, so late copies could act");
+  }
   const auto* body = std::get_if<locks::Acquire>(&command.body);
   if (body == nullptr || body->reason.empty()) return;  // of a client without the library
   if (!body->lease) return;                             // its open wasn't there
@@ -103,7 +112,7 @@ void HoldChecker::on_outcome(const base::AnswerKey& key, const std::string& outc
   if (txn != transactions_.end() && !outcome.starts_with("error ")) {
     const base::AnswerKey& first = carried_out_.emplace(txn->second, key).first->second;
     if (first != key) {
-      world_.fail("the transaction that writes \"" + txn->second +
+      world_.fail("the command that writes \"" + txn->second +
                   "\" is carried out a second time: " + outcome);
     }
   }

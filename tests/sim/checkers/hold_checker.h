@@ -52,7 +52,8 @@ class HoldChecker final : public ModelChecker::Listener {
   // A hold of its caller's has another mode, and this token.
   void on_converted(base::Token token) { told_.insert(token); }
   // The name of one transaction: what it writes first begins with that. It is carried out once at
-  // most, also if its client is forgotten meanwhile and comes back with another id.
+  // most, also if its client is forgotten meanwhile and comes back with another id. So is an open with
+  // that reason.
   std::string begin_transaction() { return "once/" + std::to_string(++last_) + " "; }
 
   // As of the last chosen slot.
@@ -86,6 +87,7 @@ class HoldChecker final : public ModelChecker::Listener {
   std::map<base::AnswerKey, Acquire> by_number_;
   std::map<base::AnswerKey, std::string> transactions_;  // by what they write first
   std::map<std::string, base::AnswerKey> carried_out_;
+  std::unordered_set<base::ClientId> tickets_;  // whose registration was chosen
   std::unordered_set<base::Token> told_;
   std::map<base::AnswerKey, base::Token> forcing_;  // what admins asked to take away,
   std::unordered_set<base::Token> forced_;          // and what they took

@@ -168,6 +168,7 @@ void LibraryClient::open_session() {
       },
       Duration::from_ms(options_.request_timeout_ms));
   client::OpenCall call = plain_session();
+  if (options_.short_way != 0) call.owner.reason = holds_.begin_transaction();
   call.renew_by_hand = by_hand;
   call.ride_out = ride_out;
   call.drop_on_disconnect = options_.drop > 0 && chance_of(random_, options_.drop);
