@@ -84,12 +84,15 @@ Issued issue(const Subject& subject, const Issued* ca) {
   Issued made{OwnedX509(X509_new()), OwnedKey(EVP_EC_gen("P-256"))};
   X509* certificate = made.certificate.get();
   const Owned<BIGNUM, BN_free> serial(BN_new());
-  must(certificate != nullptr && made.key && serial);
+  const Owned<X509_NAME, X509_NAME_free> name(X509_NAME_new());
+  must(certificate != nullptr && made.key && serial && name);
   const Issued& signer = ca != nullptr ? *ca : made;
-  X509_NAME* name = X509_get_subject_name(certificate);
-  for (const std::string& group : subject.groups) add_field(name, NID_organizationName, group);
-  add_field(name, NID_commonName, subject.name);
+  for (const std::string& group : subject.groups) {
+    add_field(name.get(), NID_organizationName, group);
+  }
+  add_field(name.get(), NID_commonName, subject.name);
   must(X509_set_version(certificate, X509_VERSION_3) == 1 &&
+       X509_set_subject_name(certificate, name.get()) == 1 &&
        BN_rand(serial.get(), kSerialBits, BN_RAND_TOP_ONE, BN_RAND_BOTTOM_ANY) == 1 &&
        BN_to_ASN1_INTEGER(serial.get(), X509_get_serialNumber(certificate)) != nullptr &&
        X509_time_adj_ex(X509_getm_notBefore(certificate), -kBackdatedDays, 0, nullptr) != nullptr &&

@@ -17,13 +17,23 @@ void wait_for_openssl_users() {
   while (openssl_users > 0) std::this_thread::yield();
 }
 
+#if OPENSSL_VERSION_MAJOR >= 4
+// OpenSSL 4 has no exit handlers. It frees itself in its library's destructor, if the program has
+// asked for that. With this priority we run before it, and after this library's global objects.
+[[gnu::destructor(101)]] void leave_openssl() {
+  wait_for_openssl_users();
+}
+#endif
+
 void watch_openssl() {
   // If this is the first use in the process, there will be no cleanup at all.
   if (OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT, nullptr) != 1) {
     openssl_is_gone = true;
     return;
   }
+#if OPENSSL_VERSION_MAJOR < 4
   OPENSSL_atexit(wait_for_openssl_users);
+#endif
   // A child has none of the threads that were counted.
   pthread_atfork(nullptr, nullptr, [] { openssl_users = 0; });
 }
