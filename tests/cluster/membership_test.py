@@ -8,6 +8,7 @@ import pytest
 from cell import Cell, own_address, wait_for
 from load import Load
 from mending_test import PAGE, database, overwrite
+from stalls import unless_stalled
 
 
 @pytest.fixture(name="cell")
@@ -75,7 +76,7 @@ def test_a_leader_hands_over_and_clients_follow(cell):
 
 def test_a_leader_that_is_stopped_hands_over_first(cell):
     def hands_over():
-        """It doesn't wait for long, so a slow successor costs a try."""
+        """It doesn't wait for long, so a stall may cost a try."""
         load.wait_grants(20)
         leader = cell.wait_leader()
         assert cell.stop(leader) == 0
@@ -86,7 +87,7 @@ def test_a_leader_that_is_stopped_hands_over_first(cell):
 
     with Load(cell) as load:
         for _ in range(3):
-            wait_for(hands_over, "a leader hands over")
+            unless_stalled(hands_over, "a leader hands over", cell.directory)
         load.finish()
 
 

@@ -27,6 +27,7 @@ cluster_tests = [
   ['faults, partitions', 'partition_test.py', 1200],
   ['faults, one-way and thin links between nodes', 'links_test.py', 300],
   ['what the tests believe of a cell', 'cell_test.py', 60],
+  ['what the tests take for a stall', 'stalls_test.py', 60],
   ['faults, what a killed run leaves behind', 'guardian_test.py', 120],
   ['faults, the checker of histories', 'history_test.py', 60],
   ['faults, the search for an order', 'linearizable_test.py', 60],

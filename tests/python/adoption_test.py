@@ -9,6 +9,7 @@ import pytest
 
 import holdfast
 from cell import wait_for
+from stalls import unless_stalled
 
 # Holds a lock and tells under which lease. Asked, it tells if it lives. It waits to be killed.
 HOLDER = """
@@ -122,7 +123,8 @@ def test_a_crash_frees_at_once_what_ends_with_its_connection(daemons, cell, sess
             daemons.lockctl("lease", "close", lease)
         return grant
 
-    wait_for(is_freed, "a holder outlives the grace, and its crash frees the lock", 30).release()
+    unless_stalled(is_freed, "a holder outlives the grace, and its crash frees the lock",
+                   daemons.directory).release()
 
 
 def test_without_that_it_lasts_its_ttl(session, holder, name):
@@ -133,7 +135,7 @@ def test_without_that_it_lasts_its_ttl(session, holder, name):
 
 
 def test_it_survives_a_change_of_leaders(daemons, cell, name):
-    """A slow handover may cost a try: the client counts on only 1.5 s after each renewal."""
+    """A stall may cost a try: the client counts on only 1.5 s after each renewal."""
     def survives():
         with (contextlib.suppress(holdfast.LeaseLost, holdfast.LockLost, holdfast.Unavailable),
               cell.session(ttl=30, drop_on_disconnect=True) as session):
@@ -147,4 +149,5 @@ def test_it_survives_a_change_of_leaders(daemons, cell, name):
             return session.alive
         return False
 
-    wait_for(survives, "a session outlives a handover", 30)
+    for _ in range(3):
+        unless_stalled(survives, "a session outlives a handover", daemons.directory)
