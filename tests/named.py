@@ -237,8 +237,9 @@ def main(build, *names, only_targets=False):
         print("\n".join(targets))
         return 0
     if targets:
-        built = subprocess.run(["ninja", "-C", build, "--quiet", *targets], stdout=sys.stderr,
-                               check=False)
+        jobs = subprocess.check_output([ROOT / "packaging/jobs.sh"], text=True).strip()
+        built = subprocess.run(["ninja", "-C", build, "-j", jobs, "--quiet", *targets],
+                               stdout=sys.stderr, check=False)
         if built.returncode != 0:
             return built.returncode
     return run(build, tests, choices)

@@ -45,7 +45,7 @@ def build_sdist(sdist_directory: str, config_settings: Settings = None) -> str:
 def build_wheel(wheel_directory: str, config_settings: Settings = None,
                 metadata_directory: str | None = None) -> str:
     with _meson_python() as mesonpy, tempfile.TemporaryDirectory() as temporary:
-        name = str(mesonpy.build_wheel(temporary, _split(config_settings)))
+        name = str(mesonpy.build_wheel(temporary, _limit_jobs(_split(config_settings))))
         root = Path(temporary, "unpacked")
         shutil.unpack_archive(Path(temporary, name), root, "zip")
         _repair(root)
@@ -77,6 +77,13 @@ def _split(settings: Settings) -> Settings:
     """Debian's pip passes only the last value of a key, so one value may hold several arguments."""
     return {key: shlex.split(value) if key.endswith("-args") and isinstance(value, str) else value
             for key, value in (settings or {}).items()}
+
+
+def _limit_jobs(settings: Settings) -> Settings:
+    """As many compilers as the memory allows. The user's own -j comes later, and so it wins."""
+    settings = settings or {}
+    jobs = _output("sh", Path(__file__).parents[1] / "jobs.sh").strip()
+    return settings | {"compile-args": [f"-j{jobs}", *settings.get("compile-args", ())]}
 
 
 def _output(*command: str | Path) -> str:

@@ -14,6 +14,8 @@ foreach name, sources : {'paxos': paxos_sources, 'locks': locks_sources, 'node':
     override_options: together + across_files)
 endforeach
 subdir('library')
+# As one unit, it would hardly compile in 2 GB.
+in_halves = together.length() == 0 ? [] : ['unity=on', 'unity_size=32']
 holdfast_sim = executable('holdfast_sim', library_programs,
   'afterlife.cc',
   'apart.cc',
@@ -69,7 +71,7 @@ holdfast_sim = executable('holdfast_sim', library_programs,
   '../store/fault_vfs.cc',
   link_with: mutant_core, cpp_args: ['-DHOLDFAST_MUTANTS', '-fomit-frame-pointer'], dependencies: sim_deps,
   include_directories: [root_inc, client_inc], implicit_include_directories: false,
-  override_options: together + across_files)
+  override_options: in_halves + across_files)
 # Under the sanitizers, which look for other things than seeds do, each takes ten times as long.
 sim_env = ['MIMALLOC_LARGE_OS_PAGES=1']  # as in ./dev sim
 seeds = sanitized ? '40' : '100'

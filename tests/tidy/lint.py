@@ -171,7 +171,8 @@ class ClangTidy:
         print(f"clang-tidy: {sum(map(len, groups.values()))} of {len(files)} files are new to it",
               flush=True)
         errors = []
-        with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
+        jobs = min(os.cpu_count() or 1, int(subprocess.check_output([ROOT / "packaging/jobs.sh"])))
+        with concurrent.futures.ThreadPoolExecutor(jobs) as pool:
             looks = {pool.submit(self.look_at, sorted(set(group.values()))): group
                      for group in groups.values()}
             for look in concurrent.futures.as_completed(looks):
