@@ -38,6 +38,13 @@ def binary(path):
     return max(built, key=lambda p: p.stat().st_mtime)
 
 
+def preloading(path):
+    """The variables that preload this built library. LD_PRELOAD would split a path at a space."""
+    library = binary(path)
+    folders = filter(None, [str(library.parent), os.environ.get("LD_LIBRARY_PATH")])
+    return {"LD_PRELOAD": library.name, "LD_LIBRARY_PATH": ":".join(folders)}
+
+
 def wait_for(condition, what, timeout=20.0, interval=0.01):
     """Waits until condition() is true, and returns what it returned. The longer that takes, the
     more seldom it asks: a question often starts a process, and other tests need the processor."""

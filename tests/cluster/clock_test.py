@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from cell import Cell, binary, wait_for
+from cell import Cell, binary, preloading, wait_for
 from lockctl_loss_test import Drama
 from shell import Shell
 from watched_cell import WatchedCell
@@ -33,7 +33,7 @@ def cell():
 
 def clocks(**how):
     """The environment of a process whose clocks run as skewed_clock.cc says."""
-    return {"LD_PRELOAD": str(binary("tests/cluster/libskewed_clock.so")),
+    return {**preloading("tests/cluster/libskewed_clock.so"),
             **{name: str(value) for name, value in how.items()}}
 
 

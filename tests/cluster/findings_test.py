@@ -12,7 +12,7 @@ import urllib.request
 import pytest
 
 import network
-from cell import ROOT, Cell, binary, own_address, wait_for
+from cell import ROOT, Cell, binary, own_address, preloading, wait_for
 from clock_test import clocks
 from faults import fill, small_disk
 from mending_test import damage_record, overwrite_each
@@ -48,7 +48,7 @@ class Clinic(WatchedCell):
             manager.bind(str(self.directory / f"notify-{i}"))
             manager.setblocking(False)
             node.env = {"NOTIFY_SOCKET": manager.getsockname(),
-                        "LD_PRELOAD": str(binary("tests/cluster/libslow_disk.so")),
+                        **preloading("tests/cluster/libslow_disk.so"),
                         "SLOW_DISK": str(self.directory / f"sync-{i}")}
         self.told = dict.fromkeys(self.nodes, "")
 

@@ -131,7 +131,7 @@ def start_example(tmp_path):
     for name in [*PROGRAMS, "nightly"]:
         (tmp_path / name).write_text(f"#!/bin/sh\ntouch {tmp_path}/worked\n")
         (tmp_path / name).chmod(0o755)
-    (tmp_path / "lockctl").write_text(f'#!/bin/sh\nexec {LOCKCTL} --timeout "$PATIENCE" "$@"\n')
+    (tmp_path / "lockctl").write_text(f'#!/bin/sh\nexec "{LOCKCTL}" --timeout "$PATIENCE" "$@"\n')
     (tmp_path / "lockctl").chmod(0o755)
     started = []
 
@@ -271,7 +271,7 @@ def test_the_command_gets_the_files_of_client_toml_by_their_whole_names(tmp_path
             cell.wait_leader()
             (folder / "client.toml").write_text(f'endpoints = ["{cell.endpoints}"]\n'
                                                 'cacert = "ca.crt"\n')
-            inner = f"cd /; XDG_CONFIG_HOME=/nowhere {LOCKCTL} -o json whoami"
+            inner = f"cd /; XDG_CONFIG_HOME=/nowhere '{LOCKCTL}' -o json whoami"
             done = shell.run("--cert", "alice.crt", "--key", "alice.key", "--key-may-be-readable",
                              "run", "a", "--", "sh", "-c", inner, cwd=folder,
                              env={"XDG_CONFIG_HOME": str(tmp_path)})
@@ -296,7 +296,7 @@ def test_a_handler_of_watch_reaches_its_cell_and_its_failure_is_reported(cell, s
     revision = shell.object("key", "put", "handled", "7")["revision"]
     with Shell(NOBODY) as elsewhere:
         watch = elsewhere.start("--endpoints", cell.endpoints, "watch", "handled", "--from",
-                                revision, "--", "sh", "-c", f"exit $({LOCKCTL} key get handled)",
+                                revision, "--", "sh", "-c", f"exit $('{LOCKCTL}' key get handled)",
                                 stderr=subprocess.PIPE)
         assert watch.stderr.readline() == f"lockctl: sh ended with 7 at revision {revision}\n"
         assert watch.poll() is None

@@ -12,7 +12,7 @@ import pytest
 import yaml  # type: ignore[import]
 
 import guardian
-from cell import ROOT, binary, own_address, wait_for
+from cell import ROOT, own_address, preloading, wait_for
 from load import bench_load
 from shell import Shell
 from slow_disks_test import FOR_EVER, set_sync_ms
@@ -66,7 +66,7 @@ def scraped_cell(tmp_path_factory):
     folder = tmp_path_factory.mktemp("prometheus")
     with WatchedCell(start=False) as cell:
         for i, node in cell.nodes.items():
-            node.env = {"LD_PRELOAD": str(binary("tests/cluster/libslow_disk.so")),
+            node.env = {**preloading("tests/cluster/libslow_disk.so"),
                         "SLOW_DISK": str(cell.directory / f"sync-{i}")}
         cell.start()
         cell.wait_leader()

@@ -6,7 +6,7 @@ import pathlib
 import subprocess
 import sys
 
-from cell import binary, own_address, wait_for
+from cell import binary, own_address, preloading, wait_for
 from watched_cell import WatchedCell
 
 sys.path.insert(0, str(binary("bindings/python/holdfast/__init__.py").parents[1]))
@@ -23,7 +23,7 @@ def lockctl(*args, env=None, under=(), **how):
 
 def clock_ahead(seconds):
     """The environment of a process whose wall clock is so far ahead."""
-    return {"LD_PRELOAD": str(binary("tests/cluster/libskewed_clock.so")),
+    return {**preloading("tests/cluster/libskewed_clock.so"),
             "WALL_CLOCK_AHEAD": str(seconds)}
 
 

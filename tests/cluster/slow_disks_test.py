@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from cell import Cell, binary
+from cell import Cell, preloading
 from shell import Shell
 
 FOR_EVER = 10**9
@@ -15,7 +15,7 @@ RESIGNS = "its disk has not finished a write"
 def cell_with_disks(nodes, *args):
     with Cell(nodes=nodes, args=args, start=False) as cell:
         for i, node in cell.nodes.items():
-            node.env = {"LD_PRELOAD": str(binary("tests/cluster/libslow_disk.so")),
+            node.env = {**preloading("tests/cluster/libslow_disk.so"),
                         "SLOW_DISK": str(cell.directory / f"sync-{i}")}
         cell.start()
         with Shell(cell.endpoints) as shell:

@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from cell import Cell, binary, own_address, wait_for
+from cell import Cell, own_address, preloading, wait_for
 from gateway import Gateway
 from http_api import Api
 from locks_test import holders, leases_of
@@ -82,7 +82,7 @@ def test_a_machine_that_slept_knows_at_once(start, gateway, api, name, tmp_path)
     slept = tmp_path / "slept"
     slept.write_bytes(bytes(8))
     client = start(gateway.address, {
-        "LD_PRELOAD": str(binary("tests/packages/libsleeping_clock.so")), "SLEPT_FILE": str(slept)})
+        **preloading("tests/packages/libsleeping_clock.so"), "SLEPT_FILE": str(slept)})
     grant = client.hold(name, ttl=4000)
     client.process.send_signal(signal.SIGSTOP)
     os.waitpid(client.process.pid, os.WUNTRACED)

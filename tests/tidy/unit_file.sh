@@ -7,7 +7,7 @@
 set -eu
 directory=$(mktemp -d)
 trap 'rm -rf "$directory"' EXIT
-sed "s|^ExecStart=[^ ]*|ExecStart=$(realpath "$2")|" "$1" >"$directory/holdfastd.service"
+sed "s|^ExecStart=[^ ]*|ExecStart=\"$(realpath "$2")\"|" "$1" >"$directory/holdfastd.service"
 # An error may leave the exit status at 0; what it printed about our unit does not lie.
 SYSTEMD_LOG_LEVEL=warning systemd-analyze verify --man=no "$directory/holdfastd.service" \
   >"$directory/output" 2>&1 && status=0 || status=$?
