@@ -7,6 +7,12 @@ peer_capnp = custom_target('peer_capnp', input: 'peer.capnp',
 holdfast_capnp = custom_target('holdfast_capnp', input: 'holdfast.capnp',
   output: ['holdfast.capnp.c++', 'holdfast.capnp.h'], command: capnp_compile,
   depend_files: ['peer.capnp', '../lockcore/base/command.capnp'])
+# For clients in other languages. The schemas import each other by their paths in this tree.
+if with_clients
+  schema_dir = get_option('includedir') / 'holdfast/schemas'
+  install_data('holdfast.capnp', 'peer.capnp', install_dir: schema_dir / 'rpc')
+  install_data('../lockcore/base/command.capnp', install_dir: schema_dir / 'lockcore/base')
+endif
 # Generated code is not ours to warn about.
 rpc_wire_lib = static_library('holdfast_rpc_wire', peer_capnp, holdfast_capnp, command_capnp[1],
   dependencies: capnp_rpc_dep, include_directories: root_inc, implicit_include_directories: false,
