@@ -43,7 +43,6 @@ cluster_tests = [
   ['holding at least and at most, capacities', 'hold_limits_test.py', 180],
   ['finding the cell, and reaching it through one node', 'one_node_test.py', 300],
   ['rolling upgrade', 'upgrade_test.py', 300],
-  ['released commits', 'releases_test.py', 900],
   ['many leases', 'capacity_test.py', 300],
   ['metrics and health', 'metrics_test.py', 180],
   ['findings, in every display', 'findings_test.py', 900],
@@ -110,6 +109,18 @@ foreach t : [
   test(t[0], python, args: ['-B', '-m', 'pytest', '-q', '-p', 'no:cacheprovider', files(t[1])],
     env: ['HOLDFAST_BUILD=' + meson.project_build_root()], suite: 'large',
     depends: cluster_programs + python_package, timeout: t[2])
+endforeach
+
+# The promises of docs/compatibility.md. The first of these tests builds the previous release.
+foreach t : [
+  ['releases side by side', files('releases_test.py')],
+  ['previous release, Python', [files('previous_release_test.py'), '-k', 'test_python']],
+  ['previous release, lockctl', [files('previous_release_test.py'), '-k', 'test_lockctl']],
+  ['previous release, HTTP', [files('previous_release_test.py'), '-k', 'test_http']],
+]
+  test(t[0], python, args: ['-B', '-m', 'pytest', '-q', '-p', 'no:cacheprovider', t[1]],
+    env: ['HOLDFAST_BUILD=' + meson.project_build_root()], suite: 'releases',
+    depends: cluster_programs + python_programs + python_package, timeout: 2400, priority: 2400)
 endforeach
 
 # The other tests here are for a build without sanitizers, which ./dev test has in any case.

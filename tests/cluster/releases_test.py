@@ -1,20 +1,22 @@
 """This build beside the released commits, built from git: mixed cells, the way back, old clients.
 
-It needs those builds: ./dev test --long releases_test.py
+Releases before the previous one need ./dev test --long releases_test.py
 """
 
 import json
 import os
+import re
 import subprocess
 
 import pytest
 
 from cell import ROOT, Cell, binary, wait_for
 from load import Load
+from released import PREVIOUS, build_of
 from upgrade_test import install, levels
 
 NEWER = "daemon/holdfastd"
-LEVELS = {"e322ce8": 2, "cd66394": 4}
+LEVELS = {"e322ce8": 2, "cd66394": 4, "d46a1d6": 5}
 
 PROGRAM = """
 import sys, holdfast
@@ -28,12 +30,19 @@ with cell.session(ttl=30) as session, session.lock("python") as grant:
 @pytest.fixture(name="release", params=LEVELS)
 def released_build(request):
     """The commit's build directory."""
+    if request.param == PREVIOUS:
+        return build_of(PREVIOUS)
     folder = ROOT / "build/releases" / request.param
     if not os.environ.get("HOLDFAST_LONG"):
         pytest.skip("only with ./dev test --long")
     if not (folder / "built").exists():
-        pytest.skip("the released commits need git, and Cap'n Proto 0.9")
+        pytest.skip("this release needs the git history, and Cap'n Proto 0.9")
     return folder / "build"
+
+
+def newest_level():
+    table = (ROOT / "docs/compatibility.md").read_text(encoding="utf-8")
+    return max(map(int, re.findall(r"^\| (\d+) \|", table, re.MULTILINE)))
 
 
 def output(*command, **env):
@@ -65,6 +74,7 @@ def test_up_and_back_under_load_with_each_version_as_the_leader(release):
         cell.wait_leader()
         level = LEVELS[release.parent.name]
         with Load(cell) as load:
+            use_clients(this, cell)  # all nodes are old
             for program in NEWER, release / NEWER:
                 for i in (1, 2, 3):
                     install(cell, i, program)
@@ -98,12 +108,24 @@ def test_waits_are_listed_under_an_older_leader(release):
 
 def test_old_clients_use_a_new_cell_and_back_it_up(release, cell, tmp_path):
     cell.wait_leader()
+    wait_for(lambda: levels(cell)[0] == newest_level(), "the cell is at the newest level")
     use_clients(release, cell)
+    use_clients(binary(NEWER).parents[1], cell)  # they write what only this level has
     backup = tmp_path / "backup"
     output(release / "bindings/cli/lockctl", "--endpoints", cell.endpoints, "--timeout", "60s",
            "snapshot", "save", backup)
     for build in release, binary(NEWER).parents[1]:
-        output(build / "bindings/cli/lockctl", "snapshot", "inspect", backup)
+        lockctl = build / "bindings/cli/lockctl"
+        output(lockctl, "snapshot", "inspect", backup)
+        with Cell(nodes=1, start=False) as restored:
+            node = restored.nodes[1]
+            output(lockctl, "snapshot", "restore", backup, "--data-dir", node.data_dir,
+                   "--cluster", restored.founders)
+            node.program = build / NEWER
+            restored.start()
+            restored.wait_leader()
+            last = restored.lockctl("--timeout", "20s", "key", "get", "last").stdout
+            assert last == cell.lockctl("key", "get", "last").stdout != ""
 
 
 def test_an_upgraded_cell_keeps_its_holds_and_refuses_the_old_daemon(release):

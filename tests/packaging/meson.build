@@ -5,6 +5,7 @@ pytest = ['-B', '-m', 'pytest', '-q', '-p', 'no:cacheprovider']
 foreach t : [
   # name, seconds, whether others may run beside it
   ['debian', 300, true],
+  ['dev', 120, true],
   ['options', 600, true],
   ['wheel', 1200, true],
   ['image', 300, true],
@@ -13,6 +14,7 @@ foreach t : [
 ]
   test('packaging_' + t[0], python, args: pytest + files(t[0] + '_test.py'),
     env: ['HOLDFAST_BUILD=' + meson.project_build_root()], workdir: meson.current_build_dir(),
-    depends: [contender, holdfastd, lockctl] + python_package, suite: 'packaging', timeout: t[1],
+    depends: [contender, holdfastd, lockctl] + python_package,
+    suite: t[0] == 'wheel' ? 'large' : 'packaging', timeout: t[1],
     is_parallel: t[2], priority: t[2] ? t[1] : -1)
 endforeach

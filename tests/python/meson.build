@@ -3,6 +3,7 @@ host_program = executable('host', 'host.cc', dependencies: [holdfast_dep, thread
   override_options: unoptimized)
 old_source = static_library('aggregates', 'interface/aggregates.cc', dependencies: holdfast_dep,
   override_options: unoptimized)
+python_programs = [example_guarded_file, example_ledger, host_program, old_source]
 python_tests = [
   # name, seconds
   ['acquire', 120],
@@ -49,12 +50,12 @@ python_tests = [
   ['watch', 120],
   ['whose', 600],
 ]
-# The type checker runs with the linters.
+# The type checker runs with the linters, and Patroni with the large tests.
+other_suites = {'patroni': 'large', 'typing': 'lint'}
 foreach t : python_tests
   test('python_' + t[0], python,
     args: ['-B', '-m', 'pytest', '-q', '-p', 'no:cacheprovider', files(t[0] + '_test.py')],
     env: ['HOLDFAST_BUILD=' + meson.project_build_root()],
-    depends: [holdfastd, lockctl, example_guarded_file, example_ledger, host_program, old_source]
-      + python_package,
-    suite: t[0] == 'typing' ? 'lint' : 'python', timeout: t[1], priority: t[1])
+    depends: [holdfastd, lockctl] + python_programs + python_package,
+    suite: other_suites.get(t[0], 'python'), timeout: t[1], priority: t[1])
 endforeach
