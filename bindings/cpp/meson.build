@@ -21,4 +21,6 @@ install_headers(results_headers, 'include/holdfast/fence.h', 'include/holdfast/h
   'include/holdfast/sqlite_fence.h', 'include/holdfast/tls.h', subdir: 'holdfast')
 import('pkgconfig').generate(holdfast_lib, name: 'holdfast', filebase: 'holdfast',
   description: 'Client of the Holdfast lock manager: fenced, TTL-bound locks')
+configure_file(input: 'holdfast.pc.in', output: 'holdfast.pc',
+  configuration: {'version': meson.project_version()})
 subdir('examples')
