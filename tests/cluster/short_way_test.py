@@ -1,7 +1,11 @@
 """A new client's commands share commits, and each acts once, whichever answer is lost (G7)."""
 
 import json
+import signal
+import subprocess
 import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -73,3 +77,35 @@ def test_a_first_lock_takes_one_commit():
         before = int(cell.node_status(1)["applied"])
         with client.lock("x"):
             assert int(cell.node_status(1)["applied"]) == before + 1
+
+
+def test_an_interrupted_first_lock_is_free_when_its_caller_goes_on(cell):
+    def interrupt(*_):
+        threading.Timer(0.2, cell.resume, [1]).start()
+        raise KeyboardInterrupt
+
+    with holdfast.connect(cell.endpoints) as client:
+        client.put("k", b"v")
+        before = signal.signal(signal.SIGUSR1, interrupt)
+        cell.pause(1)
+        threading.Timer(0.2, signal.raise_signal, [signal.SIGUSR1]).start()
+        with pytest.raises(KeyboardInterrupt):
+            client.lock("x").acquire()
+        signal.signal(signal.SIGUSR1, before)
+        with ThreadPoolExecutor() as other_thread:
+            assert other_thread.submit(client.lock("x").acquire, blocking=False).result()
+
+
+def test_a_release_that_finds_no_cell_ends_with_its_lease():
+    with Cell(nodes=1) as cell:
+        cell.wait_leader()
+        command = [binary("bindings/cli/lockctl"), "--endpoints", cell.endpoints, "--timeout", "1h",
+                   "elect", "--ttl", "3s", "e"]
+        with subprocess.Popen(command, stdout=subprocess.PIPE) as leader:
+            try:
+                leader.stdout.readline()
+                cell.kill(1)
+                leader.terminate()
+                assert leader.wait(60) == 76
+            finally:
+                leader.kill()

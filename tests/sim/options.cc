@@ -293,8 +293,7 @@ Options draw_options(uint64_t seed) {
   o.close = 20 * between(0, 5);
   o.tell = random.chance(0.5) ? 1'000 : 500;
   o.stubborn = 300 * between(0, 3);
-  const int64_t percents[] = {20, 33, 33, 60, 85};
-  o.renew_percent = percents[random.below(5)];
+  o.renew_percent = std::array{20, 33, 33, 60, 85}[random.below(5)];
   if (random.chance(0.3)) {
     o.heartbeat_ms = 10;
     o.election_ms = between(60, 200);

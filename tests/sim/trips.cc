@@ -27,7 +27,8 @@ class Program {
         random_(world.stream("trips", static_cast<uint64_t>(world.now()))),
         clock_(random_),
         process_(std::make_shared<LibraryProcess>(world, life.workload().connections(),
-                                                  life.options(), kOperator, clock_, random_.next())) {}
+                                                  life.options(), kOperator, clock_,
+                                                  random_.next())) {}
   ~Program() { process_->die(false); }
   Program(const Program&) = delete;
   Program& operator=(const Program&) = delete;
@@ -64,7 +65,8 @@ class Program {
   }
   void put() {
     call<locks::TxnDone>([](Core& core, Ref ref, base::Instant now, Effects& fx) {
-      core.command(ref, locks::Txn{{}, {{locks::TxnOp::Kind::kPut, "key", "value", {}}}, {}}, now, fx);
+      core.command(ref, locks::Txn{{}, {{locks::TxnOp::Kind::kPut, "key", "value", {}}}, {}}, now,
+                   fx);
     });
   }
   void read() {
@@ -86,7 +88,8 @@ class Program {
   void call(const std::function<void(Core&, Ref, base::Instant, Effects&)>& begin) {
     std::optional<Outcome> got;
     const Ref ref = process_->expect([&got](Outcome&& outcome) { got = std::move(outcome); });
-    process_->with_core([&](Core& core, base::Instant now, Effects& fx) { begin(core, ref, now, fx); });
+    process_->with_core(
+        [&](Core& core, base::Instant now, Effects& fx) { begin(core, ref, now, fx); });
     while (!got && !world_.failed()) world_.run_until(world_.now() + kMs);
     if (!got || !std::holds_alternative<Expected>(*got)) return world_.fail("a step has failed");
     if (const auto* granted = std::get_if<client::Granted>(&*got)) hold_ = granted->holds.at(0);

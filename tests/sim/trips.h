@@ -1,4 +1,5 @@
-// Round trips: what each step of the library costs in a calm cell whose hosts are equally far apart.
+// Round trips: what each step of the library costs in a calm cell whose hosts are equally far
+// apart.
 #pragma once
 
 namespace holdfast::sim {

@@ -314,11 +314,14 @@ void Acquisition::release(milliseconds patience) {
     });
   }
   session().close_async({});  // in the same commit
+  // A closed session doesn't tell of its deadline. One that rides out has no end to wait for.
+  const bool rides_out = state_->options.ride_out.count() != 0;
+  const Deadline lease_ends = deadline();
   for (auto& answer : answers) {
-    // In a session that rides out, the release would wait for the end of an outage.
-    const bool rides_out = state_->options.ride_out.count() != 0;
-    if (rides_out && answer.wait_for(patience) == std::future_status::timeout) {
-      throw Error(Code::unavailable, "no leader answered in time");
+    if (answer.wait_for(rides_out ? patience : lease_ends.remaining()) !=
+        std::future_status::ready) {
+      if (rides_out) throw Error(Code::unavailable, "no leader answered in time");
+      throw Error(Code::lock_lost, "the lease was not renewed in time");
     }
     if (const auto error = answer.get()) throw Error(*error);
   }

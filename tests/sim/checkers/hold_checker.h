@@ -52,8 +52,8 @@ class HoldChecker final : public ModelChecker::Listener {
   // A hold of its caller's has another mode, and this token.
   void on_converted(base::Token token) { told_.insert(token); }
   // The name of one transaction: what it writes first begins with that. It is carried out once at
-  // most, also if its client is forgotten meanwhile and comes back with another id. So is an open with
-  // that reason.
+  // most, also if its client is forgotten meanwhile and comes back with another id. So is an open
+  // with that reason.
   std::string begin_transaction() { return "once/" + std::to_string(++last_) + " "; }
 
   // As of the last chosen slot.

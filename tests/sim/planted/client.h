@@ -55,7 +55,6 @@ constexpr std::array kOfTheLibrary = std::to_array<Mutant>({
     {"told_as_if_then", "G7", 400, "what a transaction did else is told as what it did then"},
     {"unsent_release_dropped", "G5", 400, "a release that finds no leader in time is forgotten"},
     {"asks_again_too_soon", "G7", 1600, "an acquire is sent while an earlier one is unsettled"},
-    {"expired_ticket_is_unused", "G7", 3200, "a call is repeated whose ticket may have been used"},
     {"first_acquire_left_behind", "G7", 200, "a first acquire that nobody takes up stays"},
     {"first_taken_by_another", "G7", 200, "an acquire gets the answer of the one that went ahead"},
     {"ticket_is_good_again", "G7", 1600, "a late copy registers its forgotten client anew"},

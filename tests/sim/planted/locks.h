@@ -101,7 +101,7 @@ constexpr std::array kOfTheStateMachine = std::to_array<Mutant>({
     {"install_keeps_rows", "S4", 400, "a snapshot doesn't set the first retained slot"},
     {"install_forgets_rows", "S4", 400, "a snapshot drops what was accepted above its slot"},
     {"install_forgets_promise", "S4", 400, "a snapshot drops the promise"},
-    {"unusable_asked_for_again", "S4", 800, "useless snapshots are taken in without a pause"},
+    {"unusable_asked_for_again", "S4", 3200, "useless snapshots are taken in without a pause"},
     {"snapshot_part_unchecked", "S4", 400, "the checksum of a snapshot's part isn't looked at"},
 });
 

@@ -99,6 +99,9 @@ class Script {
       status.active = address == leader;
       status.members = members;
       status.config_version = config_version;
+      if (status.active) status.ticket = std::exchange(ticket, 0);
+      status.cell_level = cell_level;
+      status.ticket_kept_until_ms = kTicketKeptUntilMs;
       respond(one.request, status);
     }
   }
@@ -215,6 +218,9 @@ class Script {
   uint64_t cell = 1;            // whose nodes answer
   std::vector<Member> members;  // what they say of the cell
   uint64_t config_version = 0;
+  uint64_t cell_level = 0;
+  uint64_t ticket = 0;  // the leader gives it once
+  static constexpr uint64_t kTicketKeptUntilMs = 60'000;
 
  private:
   template <class Body>

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -169,6 +170,22 @@ class ModelState : public ModelText, public ModelClaims {
       if (c.lock == lock) newest = std::max(newest, base::Token{c.token});
     }
     return newest;
+  }
+
+  // An acquire behind an open that has opened a lease, as if it had that lease's id. Else nothing.
+  std::optional<Command> with_lease_named(const Command& command) const {
+    const auto* acquire = std::get_if<Acquire>(&command.body);
+    if (acquire == nullptr || acquire->opened_by == 0) return std::nullopt;
+    const auto client = clients_.find(command.op.client.value);
+    if (client == clients_.end()) return std::nullopt;
+    const auto open = client->second.ops.find(acquire->opened_by);
+    if (open == client->second.ops.end() || !open->second.starts_with("lease "))
+      return std::nullopt;
+    Command named = command;
+    std::get<Acquire>(named.body).opened_by = 0;
+    std::get<Acquire>(named.body).lease = {
+        std::stoull(open->second.substr(open->second.find(' ')))};
+    return named;
   }
 
  protected:

@@ -98,8 +98,10 @@ TEST_CASE_FIXTURE(TicketTest, "tickets: another name can't use one, nor wait for
   CHECK(refusal_of(open(mallory)).code == base::ErrorCode::kUnknownClient);
   bench.disk_stalled.assign(3, true);
   const ClientRef own = bench.command(leader, open(alice));
+  const ClientRef foreign = bench.command(leader, open(mallory));
+  bench.pass_ms(100);
   // It isn't told that nothing will happen: it may be the same program under a new name.
-  CHECK(refusal_of(open(mallory)).detail.empty());
+  CHECK(std::get<base::Error>(bench.answers.commands.at(foreign)).detail.empty());
   bench.disk_stalled.assign(3, false);
   bench.settle();
   CHECK(std::holds_alternative<locks::LeaseOpened>(bench.answers.commands.at(own)));

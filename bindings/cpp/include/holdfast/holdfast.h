@@ -318,7 +318,7 @@ class HOLDFAST_API Cell {
   void open_session_async(SessionOptions options, Callback<Session> done);
   // The same, and asks for these locks in the same commit, which saves two round trips. `done` gets
   // them by calling Session::acquire_all_async() with the same wishes and agent; `waits`: with a
-  // timeout other than 0. If it doesn't, they are given back.
+  // timeout other than 0. If it doesn't, they are given back, unless it detaches the session.
   void open_session_for_async(SessionOptions options, const std::vector<LockWish>& wishes,
                               bool waits, Agent agent, Callback<Session> done);
   // Renews all sessions now, in one call; of more than 10 000, the next 10 000 in turn. A lost

@@ -42,7 +42,12 @@ void CellSessions::provide(uint64_t ttl_ms, const std::shared_ptr<Wait>& wait, A
 }
 
 bool CellSessions::cancel(const Wait& wait) {
-  return fail(wait, wait_cancelled());
+  const auto [slot, parked] = find(wait);
+  if (slot == nullptr) return false;
+  if (!cell_.engine->core().was_sent(wait.ahead)) return fail(wait, wait_cancelled());
+  // As after any cancel, the lock is back before the caller hears. That needs the session.
+  fail_at(rpc::boottime_now() + client::kCancelGrace, parked->wait, wait_cancelled());
+  return true;
 }
 
 std::shared_ptr<SessionState> CellSessions::living(Slot& slot) {
@@ -59,9 +64,10 @@ std::shared_ptr<SessionState> CellSessions::living(Slot& slot) {
 void CellSessions::open(uint64_t ttl_ms) {
   Slot& slot = slots_.at(ttl_ms);
   if (slot.parked.empty() || std::exchange(slot.is_opening, true)) return;
-  auto begin = [call = client::OpenCall{ttl_ms, cell_.owner({})}, first = slot.parked.front().asks](
-                   Core& core, Ref ref, base::Instant now, Effects& fx) {
-    core.open(ref, call, now, fx, first);
+  const Parked& first = slot.parked.front();
+  auto begin = [call = client::OpenCall{ttl_ms, cell_.owner({})}, asks = first.asks,
+                wait = first.wait](Core& core, Ref ref, base::Instant now, Effects& fx) {
+    wait->ahead = core.open(ref, call, now, fx, asks);
   };
   cell_.start(std::move(begin), [weak = cell_.weak_from_this(), ttl_ms](Outcome&& outcome) {
     const auto cell = weak.lock();
@@ -78,7 +84,9 @@ void CellSessions::on_opened(uint64_t ttl_ms, const client::Opened& opened) {
   has_opened_ = true;
   Slot before = std::exchange(slots_.at(ttl_ms), {opened, {}, false, {}});
   for (Parked& each : before.parked) {
+    const bool is_cancelled = std::exchange(each.wait->is_cancelled, false);
     provide(ttl_ms, each.wait, std::move(each.asks), std::move(each.then));
+    if (is_cancelled) each.wait->cancel();
   }
 }
 
@@ -91,7 +99,7 @@ void CellSessions::on_failed(uint64_t ttl_ms, const Failure& failure) {
     const bool is_patient = !each.wait->tries && (has_opened_ || each.wait->until != base::kNever);
     // A wait that joined this attempt late has the rest of its own time for the next one.
     const base::Instant end = is_patient ? base::kNever : each.since + request_timeout_;
-    const bool stays = is_outage && rpc::boottime_now() < end;
+    const bool stays = is_outage && !each.wait->is_cancelled && rpc::boottime_now() < end;
     if (stays && !is_patient) fail_at(end, each.wait, failure);
     (stays ? slot.parked : failed).push_back(std::move(each));
   }
@@ -99,7 +107,10 @@ void CellSessions::on_failed(uint64_t ttl_ms, const Failure& failure) {
                         [weak = cell_.weak_from_this(), ttl_ms] {
                           if (const auto cell = weak.lock()) cell->sessions.open(ttl_ms);
                         });
-  for (const Parked& each : failed) each.then(nullptr, &failure);
+  const Failure cancelled = wait_cancelled();
+  for (const Parked& each : failed) {
+    each.then(nullptr, each.wait->is_cancelled ? &cancelled : &failure);
+  }
 }
 
 void CellSessions::fail_at(base::Instant at, const std::shared_ptr<Wait>& wait,
@@ -110,16 +121,21 @@ void CellSessions::fail_at(base::Instant at, const std::shared_ptr<Wait>& wait,
 }
 
 bool CellSessions::fail(const Wait& wait, const Failure& failure) {
+  const auto [slot, parked] = find(wait);
+  if (slot == nullptr) return false;
+  const Parked ended = std::move(*parked);
+  slot->parked.erase(parked);
+  ended.then(nullptr, &failure);
+  return true;
+}
+
+CellSessions::Place CellSessions::find(const Wait& wait) {
   const auto is_it = [&](const Parked& each) { return each.wait.get() == &wait; };
   for (auto& [ttl_ms, slot] : slots_) {
     const auto found = std::ranges::find_if(slot.parked, is_it);
-    if (found == slot.parked.end()) continue;
-    const Parked ended = std::move(*found);
-    slot.parked.erase(found);
-    ended.then(nullptr, &failure);
-    return true;
+    if (found != slot.parked.end()) return {&slot, found};
   }
-  return false;
+  return {};
 }
 
 }  // namespace holdfast::detail

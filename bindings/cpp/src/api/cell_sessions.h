@@ -43,7 +43,12 @@ class CellSessions {
     bool is_opening = false;
     std::list<Parked> parked;  // the oldest first
   };
+  struct Place {
+    Slot* slot = nullptr;  // null: the wait isn't parked
+    std::list<Parked>::iterator parked;
+  };
 
+  Place find(const Wait& wait);
   std::shared_ptr<SessionState> living(Slot& slot);
   void open(uint64_t ttl_ms);
   void on_opened(uint64_t ttl_ms, const client::Opened& opened);

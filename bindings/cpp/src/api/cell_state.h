@@ -135,6 +135,7 @@ struct Wait {
   const Agent asker = Agent::this_thread();
   bool tries = false;
   client::CallId call = 0;    // engine
+  client::CallId ahead = 0;   // engine; its acquire, if that went with its session's open
   bool is_cancelled = false;  // engine
 };
 

@@ -46,12 +46,13 @@ void Core::end_event(Effects& fx) {
 
 // -- callers' calls -------------------------------------------------------------------------------
 
-void Core::open(Ref ref, OpenCall call, Instant now, Effects& fx,
-                std::optional<AcquireCall> first) {
+CallId Core::open(Ref ref, OpenCall call, Instant now, Effects& fx,
+                  std::optional<AcquireCall> first) {
   CoreState& s = begin_event(now);
   Op& op = leasing::open(s, ref, std::move(call));
-  if (first) acquiring::ask_ahead(s, op, std::move(*first));
+  const CallId ahead = first ? acquiring::ask_ahead(s, op, std::move(*first)) : 0;
   end_event(fx);
+  return ahead;
 }
 
 void Core::adopt(Ref ref, AdoptCall call, Instant now, Effects& fx) {
@@ -232,6 +233,11 @@ bool Core::owes() {
   bool found = false;
   state_->calls.for_each([&](const Op& op) { found |= is_owed(op); });
   return found;
+}
+
+bool Core::was_sent(CallId call) {
+  const Op* op = state_->calls.find(call);
+  return op != nullptr && op->attempts > 0;
 }
 
 const Session* Core::session(SessionId id) {

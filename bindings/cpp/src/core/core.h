@@ -92,9 +92,9 @@ class Core {
   // -- callers' calls. Each is completed once, if its ref isn't 0 ---------------------------------
   // Opened. `first`: the session's first acquire, which can then share the open's commit. The
   // caller still makes that call, as soon as it has the session. If it doesn't, the core gives the
-  // lock back.
-  void open(Ref ref, OpenCall call, base::Instant now, Effects& fx,
-            std::optional<AcquireCall> first = {});
+  // lock back. Returns that acquire, or 0 if it doesn't go ahead.
+  CallId open(Ref ref, OpenCall call, base::Instant now, Effects& fx,
+              std::optional<AcquireCall> first = {});
   // A session for a living lease. Completed when its former owner can't believe in it any more:
   // within its ttl. Opened.
   void adopt(Ref ref, AdoptCall call, base::Instant now, Effects& fx);
@@ -152,6 +152,7 @@ class Core {
 
   // -- what is known ------------------------------------------------------------------------------
   bool owes();  // the cell doesn't know yet of a lock or a lease that was given back
+  bool was_sent(CallId call);
   const Session* session(SessionId id);
   const Router& router() const;
   size_t under_way() const;

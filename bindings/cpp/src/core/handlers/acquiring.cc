@@ -10,6 +10,8 @@ namespace holdfast::client::acquiring {
 
 namespace {
 
+constexpr uint64_t kLongestAheadMs = 60'000;  // of TTL and lock-delay together
+
 bool waits(const std::optional<base::Duration>& timeout) {
   return !timeout || timeout->ns > 0;
 }
@@ -126,15 +128,19 @@ CallId acquire(CoreState& s, Ref ref, AcquireCall call, Effects& fx) {
   return op->id;
 }
 
-// If the open fails, closing the lease ends the acquire too. But a minimum hold would outlast that.
-void ask_ahead(CoreState& s, Op& open, AcquireCall call) {
-  if (open.body<locks::OpenLease>().min_hold_ms != 0) return;
+// If the open fails, closing the lease ends the acquire too. But a minimum hold would outlast that,
+// and a client that is gone before the answer leaves the lock taken until the lease is over.
+CallId ask_ahead(CoreState& s, Op& open, AcquireCall call) {
+  const auto& lease = open.body<locks::OpenLease>();
+  const bool is_long = lease.ttl_ms + lease.lock_delay_ms > kLongestAheadMs;
+  if (lease.min_hold_ms != 0 || is_long) return 0;
   locks::Acquire body = take_command(call);
   body.holder = s.agents.next_holder(/*is_of_session=*/true);
   Op& op = s.submit(OpKind::kAcquire, 0, 0, base::kNever, std::move(body));
   op.wait = waits(call.timeout);
   op.context = Ahead{open.id};
   open.find<Opening>()->first = op.id;
+  return op.id;
 }
 
 void give_up_first(CoreState& s, Session& session, Effects& fx) {

@@ -12,7 +12,7 @@ namespace holdfast::client::acquiring {
 CallId acquire(CoreState& s, Ref ref, AcquireCall call, Effects& fx);
 CallId convert(CoreState& s, Ref ref, ConvertCall call, Effects& fx);
 // Sends the first acquire of a session behind its open. acquire() takes it up.
-void ask_ahead(CoreState& s, Op& open, AcquireCall call);
+CallId ask_ahead(CoreState& s, Op& open, AcquireCall call);
 // Cancels that acquire, since nobody has taken it up.
 void give_up_first(CoreState& s, Session& session, Effects& fx);
 void on_granted(CoreState& s, Op& op, locks::Granted& answer, Effects& fx);

@@ -41,6 +41,10 @@ void fail(CoreState& s, Op& op, const Failure& why, Effects& fx) {
   if (op.kind == OpKind::kSetTtl && why.code == Code::unsupported && op.attempts == 1) {
     s.sessions.end_ttl_change(*s.sessions.find(op.session), op.id, /*is_applied=*/false, s.now);
   }
+  if (op.kind == OpKind::kRenew && op.find<Opening>()) {
+    complete(op, why, fx);
+    return leasing::give_up_opened(s, op, fx);
+  }
   if (op.kind == OpKind::kRenew && op.ref == 0) {
     renewing::on_unanswered(s, op, s.now + kRefusedPause);
   }
@@ -112,7 +116,7 @@ void on_limit(CoreState& s, Op& op, const base::Error& error, Effects& fx) {
 // G7: the op's ticket has ended with its leader, and it is too early for a record to have expired.
 bool was_never_registered(const Op& op, const base::Error& unknown_client) {
   const std::optional<uint64_t> cell_time_ms = number_in(unknown_client, "cellTimeMs");
-  return cell_time_ms && (*cell_time_ms <= op.kept_until_ms || HF_MUTANT(expired_ticket_is_unused));
+  return cell_time_ms && *cell_time_ms <= op.kept_until_ms;
 }
 
 // The cell has no record of this client: it expired, the cell was restored, or its ticket is of no

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "bindings/cpp/src/core/handlers/acquiring.h"
+#include "bindings/cpp/src/core/handlers/leasing.h"
 #include "bindings/cpp/src/core/handlers/sending.h"
 #include "lockcore/base/mutant.h"
 
@@ -18,7 +19,11 @@ std::vector<OpenSession> end_calls(CoreState& s, Effects& fx) {
     if (op.kind == OpKind::kAdopted) being_adopted.push_back(op.session);
     const bool waits_in_session = op.session != 0 && op.may_queue();
     complete(op, waits_in_session ? Failure{Code::lease_lost, closed.message} : closed, fx);
-    if (op.attempts == 0 || !op.is_mutation()) {
+    if (op.kind == OpKind::kRenew && op.find<Opening>()) {
+      leasing::give_up_opened(s, op, fx);
+    } else if (op.kind == OpKind::kClose && is_owed(op)) {
+      return;  // like the closes of the sessions that are still open
+    } else if (op.attempts == 0 || !op.is_mutation()) {
       s.finish(op, fx);
     } else if (op.kind == OpKind::kAcquire && op.session == 0 && !op.is_given_up()) {
       s.calls.set_deadline(op, base::kNever);
