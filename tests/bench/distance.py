@@ -131,6 +131,6 @@ def measure_distance(directory: pathlib.Path, against: pathlib.Path | None, outp
         lines += ([what, *(str(each.get(step, "")) for each in trips.values()), str(aim),
                    "PASS" if is_met[step] else "MISS"] for step, (what, aim) in STEPS.items())
         print(*grid(lines, output, left=1), "",
-              f"Round trips of {ROUND_TRIP_S * 1000:.0f} ms between any two hosts. A commit is two: "
-              "to the leader, and from there to a follower.", sep="\n")
+              f"Round trips of {ROUND_TRIP_S * 1000:.0f} ms between any two hosts. A commit is "
+              "two: to the leader, and from there to a follower.", sep="\n")
     return 0 if all(is_met.values()) else 1

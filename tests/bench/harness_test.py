@@ -20,7 +20,7 @@ ROW = {row.name: row for row in ROWS}
 plan = runpy.run_path(str(RUN))["plan"]
 
 
-def result(name, commit="cd66394", **samples):
+def result(name, commit="d46a1d6", **samples):
     made = Result(ROW[name], commit)
     made.samples.update(samples)
     return made
@@ -38,14 +38,14 @@ def test_two_builds_take_turns_and_a_peer_takes_its_rounds_between_them():
 
 
 @pytest.mark.parametrize("name, commit, ours, theirs, verdict", [
-    ("pairs-64", "cd66394", 161, 100, "PASS"),
-    ("pairs-64", "cd66394", 159, 100, "MISS cd66394"),
-    ("pairs-64", "e322ce8", 95, 100, "PASS"),  # the aims are against one commit only
-    ("run", "cd66394", 15, 32, "PASS"),  # less time is better
-    ("run", "cd66394", 64, 32, "MISS cd66394"),
-    ("renew-64", "cd66394", 85, 100, "MISS cd66394"),  # no aim, but worse than it was
-    ("memory-100000", "cd66394", 81, 100, "MISS limit"),
-    ("tail-1", "cd66394", 2.9, 2, "PASS"),
+    ("fleet-64", "d46a1d6", 131, 100, "PASS"),
+    ("fleet-64", "d46a1d6", 129, 100, "MISS d46a1d6"),
+    ("fleet-64", "e322ce8", 95, 100, "PASS"),  # the aims are against one commit only
+    ("run", "d46a1d6", 15, 32, "PASS"),  # less time is better
+    ("run", "d46a1d6", 64, 32, "MISS d46a1d6"),
+    ("pairs-64", "d46a1d6", 85, 100, "MISS d46a1d6"),  # no aim, but worse than it was
+    ("memory-100000", "d46a1d6", 81, 100, "MISS limit"),
+    ("tail-1", "d46a1d6", 2.9, 2, "PASS"),
 ])
 def test_a_row_is_judged_by_its_aim_and_its_limit(name, commit, ours, theirs, verdict):
     assert result(name, commit, holdfast=[ours], against=[theirs]).verdict_text() == verdict
@@ -54,7 +54,7 @@ def test_a_row_is_judged_by_its_aim_and_its_limit(name, commit, ours, theirs, ve
 def test_the_table_names_a_feature_that_the_other_commit_lacks():
     http = result("http-64", holdfast=[1000, 9000, 2000])
     http.lacking.add("against")
-    assert table([http], {"holdfast": "Holdfast", "against": "cd66394"}, "markdown")[2] == (
+    assert table([http], {"holdfast": "Holdfast", "against": "d46a1d6"}, "markdown")[2] == (
         "| http-64 | the same over HTTP | 2 000/s |  |  | lacks it |  |  |  |  |")
 
 
@@ -89,8 +89,8 @@ def test_the_other_build_runs_its_own_programs_and_a_failed_row_spares_the_rest(
     for name in ("daemon", "lockctl"):
         script = pathlib.Path(getattr(other, name))
         script.parent.mkdir(parents=True)
-        script.write_text(f'#!/bin/sh\necho {name} "$@" >>{tmp_path}/calls\n'
-                          f'exec {getattr(own, name)} "$@"\n', encoding="utf-8")
+        script.write_text(f'#!/bin/sh\necho {name} "$@" >>"{tmp_path}/calls"\n'
+                          f'exec "{getattr(own, name)}" "$@"\n', encoding="utf-8")
         script.chmod(0o755)
     done = subprocess.run(
         [sys.executable, RUN, "--against", other.directory, "--only", "run,python", "--rounds", "1",

@@ -43,7 +43,7 @@ class PeerService:
         self.peers("setup", self.name)
 
     def version(self):
-        packages = {"etcd": ("etcd-server",), "zk": ("zookeeper", "python3-kazoo")}[self.name]
+        packages = {"etcd": ("etcd-client",), "zk": ("zookeeper", "python3-kazoo")}[self.name]
         return ", ".join(subprocess.check_output(
             ["dpkg-query", "-W", "-f", "${Package} ${source:Upstream-Version}\n", *packages],
             text=True).splitlines())

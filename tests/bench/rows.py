@@ -6,7 +6,7 @@ limit of their own. Beside another commit, each row must be as good as it was th
 
 import dataclasses
 
-AIMS_ARE_AGAINST = "cd66394"  # the commit to which `times_before` refers
+AIMS_ARE_AGAINST = "d46a1d6"  # the commit to which `times_before` refers
 
 
 @dataclasses.dataclass(frozen=True)
@@ -57,7 +57,7 @@ def _watch(watchers, at_most):
                figure="p50Us", at_most=at_most)
 
 
-def _pairs(clients, times_etcd, times_zk, times_before):
+def _pairs(clients, times_etcd, times_zk, times_before=0):
     name = f"pairs-{clients}"
     return Row(name, f"acquire+release pairs, {clients} at once", "1/s",
                load=("--workload", "pairs", "--clients", clients, "--connections", 1), group=name,
@@ -74,28 +74,27 @@ def _with_tail(pairs):
 FLEET = ("--workload", "pairs", "--clients", 64, "--connections", 64)
 
 ROWS = (
-    *_with_tail(_pairs(1, 3, 1.5, 1.15)),
-    *_with_tail(_pairs(64, 6, 2, 1.6)),
-    _pairs(512, 5, 1.5, 2),
+    *_with_tail(_pairs(1, 3, 1.5, 1.2)),
+    *_with_tail(_pairs(64, 6, 2)),
+    _pairs(512, 5, 1.5),
     # A session of ZooKeeper always has its own connection.
     Row("fleet-64", "pairs, 64 clients with a connection each", "1/s", load=FLEET, group="fleet",
-        etcd="fleet-64", zk="pairs-64", metric="pairs_s", times_before=1.4),
+        etcd="fleet-64", zk="pairs-64", metric="pairs_s", times_before=1.3),
     Row("http-64", "the same over HTTP", "1/s", method="http_pairs", needs="--http-api",
         group="fleet", etcd="gateway", metric="pairs_s", times_etcd=3),
     Row("http-cost", "the rate by RPC: times that over HTTP", "x", method="http_cost",
         needs="--http-api", group="fleet", at_most=1 / 0.6),
     Row("handoff-100", "handoffs of one lock, 100 waiters", "1/s",
         load=("--workload", "handoff", "--clients", 100, "--connections", 1),
-        etcd="handoff-100", zk="handoff-100", metric="handoffs_s", times_etcd=8, times_zk=3,
-        times_before=1.3),
+        etcd="handoff-100", zk="handoff-100", metric="handoffs_s", times_etcd=8, times_zk=3),
     Row("run", "lockctl run x -- true; etcdctl lock x true", "ms", method="run_true",
-        etcd="etcdctl", metric="ms", times_before=2),
+        etcd="etcdctl", metric="ms", times_before=1.5),
     Row("python", "processor time of a Python client for a pair; kazoo's", "us",
-        method="python_pair", zk="kazoo", metric="us", times_before=2),
+        method="python_pair", zk="kazoo", metric="us"),
     # etcd's pipelined keepalive stream, ZooKeeper's pings: what they have.
     Row("renew-64", "renewals, a lease a call, 64 at once", "1/s",
         load=("--workload", "renew", "--clients", 64, "--connections", 1), group="renew",
-        etcd="renew-batch", zk="renew-batch", metric="renew_s", times_etcd=0.6),
+        etcd="renew-batch", zk="renew-batch", metric="renew_s", times_etcd=0.6, times_before=2),
     Row("renew-batch", "renewals, 1000 sessions of one process", "1/s",
         load=("--workload", "renew", "--batch", "--clients", 1000, "--connections", 1),
         group="renew", etcd="renew-batch", zk="renew-batch", metric="renew_s", times_etcd=5),
@@ -106,8 +105,8 @@ ROWS = (
     Row("memory-100000", "resident leader, 100 000 leases with locks", "MB",
         method="memory", group="100000", at_most=80),
     Row("restart-100000", "kill -9 of all with them to the next acquire", "s",
-        method="restart", group="100000", at_most=3, times_before=1 / 0.6),
-    _expiry(100_000, 1500, times_before=1 / 0.6),
+        method="restart", group="100000", at_most=3),
+    _expiry(100_000, 1500, times_before=1.5),
     _expiry(10_000, 200, slow=True),
     Row("expiry-p99", "acquire+release while 100 000 end, p99: times that without", "x",
         method="latency_beside_expiry", at_most=10, slow=True),

@@ -114,8 +114,11 @@ def test_the_advice_installs_all_that_is_missing(home, obstacle):
     assert as_a_user(home, home / "dev", "bench").returncode == 0
 
 
-def test_the_benchmark_unpacks_etcd(home):
-    done = as_a_user(home, home / "dev", "bench", "--peers")
+@pytest.mark.parametrize("flag", ["--peers", "--distance"])
+def test_the_benchmark_unpacks_etcd(home, flag):
+    done = as_a_user(home, home / "dev", "bench", flag)
+    assert not [line for line in calls(home).splitlines()
+                if " install " in line and "etcd-server" in line.split()]
     assert done.returncode == 0 and f":{home}/build/tools/usr/bin" in done.stdout, done.stdout
     assert f"dpkg-deb --extract {home}/build/tools/etcd-server_1_all.deb" in calls(home)
 

@@ -66,5 +66,5 @@ def test_the_extension_finds_the_library_and_shows_only_its_entry(root):
     environment = {name: value for name, value in os.environ.items() if name != "LD_LIBRARY_PATH"}
     found = subprocess.run(["ldd", str(built)], env=environment, capture_output=True, text=True,
                            check=True).stdout
-    (path,) = re.findall(r"libholdfast\.so\.1 => (\S+)", found)
+    (path,) = re.findall(r"libholdfast\.so\.1 => (.+) \(0x", found)
     assert os.path.samefile(path, BUILD / "bindings/cpp/libholdfast.so.1")
