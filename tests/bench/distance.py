@@ -59,6 +59,7 @@ def start_cell(column: Column, network: Network, data: pathlib.Path,
         certificates(build.lockctl, data, "", "ca")
         hosts = [network.address(node) for node in cell.nodes]
         cell.env |= certificates(build.lockctl, data, "HOLDFASTD", "node", *hosts)
+        cell.env["HOLDFASTD_TLS"] = "required"
         environment |= certificates(build.lockctl, data, "HOLDFAST", "client", "admin")
     cell.start()
     leader = cell.wait_leader()
