@@ -18,6 +18,7 @@ using client::Outcome;
 using client::Ref;
 
 constexpr int64_t kOneWayMs = 20;
+constexpr int64_t kCalm = 10'000 * kMs;
 
 // A new program. Each of its steps returns when the caller would go on.
 class Program {
@@ -103,16 +104,32 @@ class Program {
   std::shared_ptr<client::Hold> hold_;
 };
 
-bool count_at(base::FeatureLevel level, uint64_t seed) {
-  Options options{.seed = seed, .nodes = 3, .clients = 0, .run_ms = 2'000};
+// Restarts whoever else leads.
+void elect(World& world, Cluster& cluster, base::NodeId wanted) {
+  for (;;) {
+    world.run_until(world.now() + kCalm);
+    if (cluster.leader() == wanted || world.failed()) return;
+    Machine& leader = *cluster.machines().at(cluster.leader().value - 1);
+    leader.crash();
+    world.run_until(world.now() + kCalm);
+    leader.start();
+  }
+}
+
+bool count_at(base::FeatureLevel level, base::NodeId leader) {
+  const uint64_t seed = leader.value;
+  Options options{.seed = seed, .nodes = 3, .clients = 0};
   options.level = static_cast<int64_t>(level.value);
   options.min_delay_us = options.max_delay_us = kOneWayMs * 1'000;
   options.min_fsync_us = options.max_fsync_us = 50;
   options.short_way = 1'000;
+  // A read that meets a heartbeat's confirm round waits for the next one (P8). Few should.
+  options.heartbeat_ms = 2 * kOneWayMs * 10;
+  options.election_ms = 5 * options.heartbeat_ms;
   set_limits(options);
   World world(seed, false);
   Life life(world, options, {});
-  life.run();
+  elect(world, life.cluster(), leader);
   std::printf("feature level %d, node %d leads\n", static_cast<int>(level.value),
               static_cast<int>(life.cluster().leader().value));
   bool is_kept = true;
@@ -142,9 +159,8 @@ bool count_at(base::FeatureLevel level, uint64_t seed) {
 }  // namespace
 
 bool count_trips() {
-  bool is_kept = count_at(base::kPermitNumbersLevel, 1);
-  // The seeds differ in which endpoint is the leader's.
-  for (uint64_t seed = 1; seed <= 6; ++seed) is_kept &= count_at(base::kFeatureLevel, seed);
+  bool is_kept = count_at(base::kPermitNumbersLevel, {1});
+  for (uint32_t node = 1; node <= 3; ++node) is_kept &= count_at(base::kFeatureLevel, {node});
   return is_kept;
 }
 
