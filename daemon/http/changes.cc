@@ -130,7 +130,11 @@ std::optional<SessionId> SessionId::parse(std::string_view text) {
     if (part == 0) return std::nullopt;
   }
   const SessionId id{parts[0], {parts[1]}, {parts[2]}, parts[3]};
-  if (id.text() != text || locks::validate_ttl("TTL", id.ttl_ms)) return std::nullopt;
+  // The client may have as many digits as a ticket.
+  const bool is_exact =
+      text == id.text() ||
+      text == fmt::format("{:016x}-{:016x}-{:x}-{:x}", parts[0], parts[1], parts[2], parts[3]);
+  if (!is_exact || locks::validate_ttl("TTL", id.ttl_ms)) return std::nullopt;
   return id;
 }
 
