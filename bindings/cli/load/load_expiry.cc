@@ -13,7 +13,6 @@
 namespace holdfast::cli {
 namespace {
 
-// So long that none is due for a renewal again before all are left alone: 100 000 take some 2 s.
 constexpr std::chrono::milliseconds kTtl{10'000};
 constexpr std::chrono::seconds kPatience{60};
 // The cell keeps a record of each wait, and of so many a client at most (1024).
@@ -90,13 +89,8 @@ class Round {
       }
       wait_behind(heirs_.back(), i);
     }
-    renew_all();
-    const int64_t ttl_ns = std::chrono::nanoseconds(kTtl).count();
-    for (size_t i = 0; i < doomed_.size(); ++i) {
-      const int64_t certain = rpc::boottime_now().ns + doomed_[i].session->remaining().count();
-      doomed_[i].session->detach();
-      lateness_ns_[i] -= certain + ttl_ns * (100 - kCertain) / 100;
-    }
+    renew_and_leave();
+    if (left_error_) throw Error(*left_error_);
     if (!inherited_.wait()) return doomed_.size();
     return inherited_.errors();
   }
@@ -140,12 +134,29 @@ class Round {
   }
 
   // So that they all end at nearly one moment.
-  void renew_all() {
+  void renew_and_leave() {
     constexpr size_t kPerCall = 10'000;  // Cell::renew_async
     for (size_t done = 0; done < doomed_.size(); done += kPerCall) {
       Tally renewed(1);
-      dying_.renew_async([&renewed](const Error* error) { renewed.add(error == nullptr, error); });
+      dying_.renew_async([&](const Error* error) {
+        if (done + kPerCall >= doomed_.size()) leave_all();
+        renewed.add(error == nullptr, error);
+      });
       renewed.wait();
+    }
+  }
+  // On the cell's thread, so that no renewal comes between: its lease would seem to end late.
+  void leave_all() {
+    const int64_t ttl_ns = std::chrono::nanoseconds(kTtl).count();
+    for (size_t i = 0; i < doomed_.size(); ++i) {
+      Session& session = *doomed_[i].session;
+      const int64_t certain = rpc::boottime_now().ns + session.remaining().count();
+      lateness_ns_[i] -= certain + ttl_ns * (100 - kCertain) / 100;
+      try {
+        session.detach();
+      } catch (const Error& lost) {
+        left_error_ = lost;
+      }
     }
   }
 
@@ -157,6 +168,7 @@ class Round {
   const std::string prefix_;
   std::vector<Doomed> doomed_;
   std::vector<int64_t> lateness_ns_;
+  std::optional<Error> left_error_;  // of a session that was lost before it was left
 };
 
 }  // namespace
