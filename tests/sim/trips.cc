@@ -123,9 +123,8 @@ bool count_at(base::FeatureLevel level, base::NodeId leader) {
   options.min_delay_us = options.max_delay_us = kOneWayMs * 1'000;
   options.min_fsync_us = options.max_fsync_us = 50;
   options.short_way = 1'000;
-  // A read that meets a heartbeat's confirm round waits for the next one (P8). Few should.
-  options.heartbeat_ms = 2 * kOneWayMs * 10;
-  options.election_ms = 5 * options.heartbeat_ms;
+  options.heartbeat_ms = kOneWayMs;  // so each step meets a heartbeat, and must not wait for it
+  options.election_ms = 100 * kOneWayMs;
   set_limits(options);
   World world(seed, false);
   Life life(world, options, {});

@@ -41,10 +41,11 @@ ConfirmRounds::Round ConfirmRounds::start_round(base::Instant now) {
   const bool is_due = now >= heartbeat_at_;
   // Only one wanted round is under way at a time. Later requests join the next one, so any number
   // of renewals costs one message per round trip.
-  const bool is_wanted = wanted_ > broadcast_ && in_round_ <= confirmed_;
-  if (!is_due && !is_wanted) return Round::kNone;
+  const bool is_wanted = wanted_ > broadcast_;
+  if (!is_due && (!is_wanted || in_round_ > confirmed_)) return Round::kNone;
   start_broadcast();
-  in_round_ = broadcast_;
+  // Between distant nodes a heartbeat is mostly under way. It must not cost reads a round trip.
+  if (is_wanted) in_round_ = broadcast_;
   // A wanted round doesn't postpone the regular one, which tells all followers what is chosen.
   if (!is_due) return Round::kWanted;
   heartbeat_at_ = now + heartbeat_;

@@ -56,7 +56,7 @@ class ConfirmRounds {
   base::Confirm wanted_;     // by a request; <= drawn_
   base::Confirm sent_;       // in any message; <= drawn_
   base::Confirm broadcast_;  // sent to a quorum at once; <= sent_
-  base::Confirm in_round_;   // sent in heartbeats, not with accepts
+  base::Confirm in_round_;   // sent for a request in heartbeats, not with accepts
   base::Confirm confirmed_;  // echoed by a quorum; <= sent_
   base::Instant confirmed_at_;
   std::vector<uint64_t> echoed_;  // by voter

@@ -25,6 +25,7 @@ VoterSet voter_set(std::initializer_list<size_t> voters) {
 TEST_CASE_FIXTURE(PartBench, "confirm rounds: only an echo of a later message confirms") {
   using Round = ConfirmRounds::Round;
   ConfirmRounds rounds(options, members.electorate(), 0, now);
+  rounds.want();
   REQUIRE(rounds.start_round(now) == Round::kHeartbeat);
   const base::Confirm before = rounds.stamp();
   const base::Confirm wanted = rounds.want();
@@ -35,6 +36,14 @@ TEST_CASE_FIXTURE(PartBench, "confirm rounds: only an echo of a later message co
   REQUIRE(rounds.start_round(now) == Round::kWanted);
   rounds.on_echo(2, rounds.stamp(), now);
   CHECK(rounds.confirmed() == wanted);
+}
+
+TEST_CASE_FIXTURE(PartBench, "confirm rounds: a heartbeat that no request wanted holds none back") {
+  using Round = ConfirmRounds::Round;
+  ConfirmRounds rounds(options, members.electorate(), 0, now);
+  REQUIRE(rounds.start_round(now) == Round::kHeartbeat);
+  rounds.want();
+  CHECK(rounds.start_round(now) == Round::kWanted);
 }
 
 TEST_CASE_FIXTURE(PartBench, "fan-out: the fastest quorum is preferred until it is late") {
