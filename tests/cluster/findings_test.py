@@ -36,6 +36,16 @@ def blamed(status):
                   if each["severity"] != "note" and each["code"] != "disk_slow")
 
 
+def finding_in(status, code, node):
+    return next((each for each in status["findings"]
+                 if (each["code"], each.get("node", 0)) == (code, node)), None)
+
+
+def words_of(finding):
+    """A pattern for its message, without the figures and details, which change."""
+    return re.sub(r"\d+", r"\\d+", re.escape(re.split("[:(]", finding["message"])[0]))
+
+
 class Clinic(WatchedCell):
     """A cell with disks that can be slowed, and a service manager for each node."""
 
@@ -70,6 +80,10 @@ class Clinic(WatchedCell):
         """The status, also without a leader."""
         return json.loads(self.lockctl("-o", "json", "status").stdout)
 
+    def console(self, i):
+        """The status that the console of this node displays."""
+        return get(f"http://{self.nodes[i].address}/v1/status")
+
     def service_status(self, i):
         for each, manager in self.managers.items():
             with contextlib.suppress(BlockingIOError):
@@ -81,29 +95,33 @@ class Clinic(WatchedCell):
     def see(self, code, by, node=0, ready=True, for_clients=True, also=()):
         """Node `by` reports this finding about `node`, and only the findings `also` are beside it.
         Returns the status."""
-        def finding_in(status):
-            return next((each for each in status["findings"]
-                         if (each["code"], each.get("node", 0)) == (code, node)), None)
+        status = self.see_in_status(code, by, node, also)
+        self.see_on_node(finding_in(status, code, node), by, ready, for_clients)
+        return status
 
+    def see_in_status(self, code, by, node, also=()):
+        """The displays of the whole cell: lockctl, the library, and the console of node `by`."""
         def settled(status):
-            return finding_in(status) and set(blamed(status)) - {(code, node)} == set(also)
-
-        def by_http():
-            return get(f"http://{self.nodes[by].address}/v1/status")
+            return (finding_in(status, code, node)
+                    and set(blamed(status)) - {(code, node)} == set(also))
 
         status = wait_for(lambda: settled(now := self.shown()) and now, self.shown, 60)
-        finding = finding_in(status)
+        finding = finding_in(status, code, node)
         assert finding["advice"].endswith(".")
-        words = re.sub(r"\d+", r"\\d+", re.escape(re.split("[:(]", finding["message"])[0]))
         checked = self.lockctl("status", "--check")
-        assert re.search(f"^{finding['severity']}: {words}", checked.stdout, re.M)
+        assert re.search(f"^{finding['severity']}: {words_of(finding)}", checked.stdout, re.M)
         assert finding["advice"] in checked.stdout
         if finding["severity"] != "note" or "disk that is slow" not in checked.stdout:
             assert checked.returncode == (finding["severity"] != "note" or bool(also))
         with holdfast.connect(self.endpoints) as client:
             told = [(f.code, f.node, f.severity, f.advice) for f in client.status().findings]
             assert (code, node or None, finding["severity"], finding["advice"]) in told
-        wait_for(lambda: finding_in(by_http()), by_http)
+        wait_for(lambda: finding_in(self.console(by), code, node), lambda: self.console(by))
+        return status
+
+    def see_on_node(self, finding, by, ready=True, for_clients=True):
+        """The displays of node `by` alone: its gauge, service manager, log and probes."""
+        code, words = finding["code"], words_of(finding)
         wait_for(lambda: self.value(by, "finding", code=code, severity=finding["severity"]) == 1,
                  "the gauge shows it")
         wait_for(lambda: re.search(words, self.service_status(by)), lambda: self.told[by])
@@ -112,7 +130,6 @@ class Clinic(WatchedCell):
         answer, why = self.ask(by, "/readyz")
         assert (answer == 200) if ready else (answer == 503 and re.search(words, why)), why
         assert self.ask(by, "/readyz?for=clients")[0] == (200 if for_clients else 503)
-        return status
 
     def see_end(self, code, may_fail):
         def is_over():
@@ -133,7 +150,8 @@ def test_each_code_has_a_heading_and_a_test():
         "rpc/results/cell_status.cc", "rpc/results/older_findings.cc",
         pattern=r'"(\w+)",\s+severity::')
     assert codes == codes_in("docs/troubles.md", pattern=r"^### (\w+)$")
-    assert codes <= codes_in("tests/cluster/findings_test.py", pattern=r'"(\w+)"')
+    seen = codes_in("tests/cluster/findings_test.py", pattern=r'\.see(?:_in_status)?\("(\w+)"')
+    assert codes == seen | {code for code, _, _ in WRONG_TIMES} | set(BAD_CERTIFICATES)
 
 
 def test_a_healthy_cell_has_no_finding_and_says_how_many_may_fail():
@@ -165,8 +183,10 @@ def test_nodes_that_go_down_one_after_the_other():
     with Clinic() as cell:
         cell.serve()
         cell.pause(3)
-        wait_for(lambda: cell.value(1, "finding", code="link_down") == 1, "the witness misses it")
-        for status in cell.shown(), get(f"http://{cell.nodes[2].address}/v1/status"):
+        # Each witness knows only of its own link. Together they name the node.
+        cell.see_on_node({"code": "link_down", "severity": "warning",
+                          "message": "the link between node 1 and node 3 is down"}, 1)
+        for status in cell.see_in_status("node_unreachable", 1, 3), cell.console(2):
             assert blamed(status) == [("node_unreachable", 3)] and status["mayFail"] == 0
         assert cell.lockctl("status").returncode == 0
         cell.resume(3)
@@ -200,12 +220,10 @@ def test_a_second_cell_at_a_members_address(tmp_path):
             other.nodes[1].address = cell.nodes[3].address
             other.start()
             other.wait_leader()
-            wait_for(lambda: cell.value(1, "finding", code="two_cells") == 1, "node 1 meets it")
-            for status in cell.shown(), get(f"http://{cell.nodes[1].address}/v1/status"):
-                assert ("two_cells", 0) in blamed(status)
-            wait_for(lambda: "two cells" in cell.service_status(1), "the service manager is told")
-            for node in cell.nodes[1], other.nodes[1]:
-                wait_for(lambda node=node: node.logged("two_cells"), "both sides log it")
+            cell.see_on_node({"code": "two_cells", "severity": "critical",
+                              "message": "there are two cells, which grant the same locks"}, 1)
+            cell.see_in_status("two_cells", 1, 0, also=[("node_refused", 3)])
+            wait_for(lambda: other.nodes[1].logged("two_cells"), "the other side logs it too")
         cell.start(3)
         cell.see_end("two_cells", 1)
 
@@ -224,53 +242,51 @@ def test_an_unfinished_upgrade():
 
 @contextlib.contextmanager
 def cell_in_namespaces():
-    with network.Network(1, 2, 3, "client") as net, Clinic(network=net) as cell:
-        def curl(host, url):
-            return subprocess.run([*net.enter(host), "curl", "-s", "--noproxy", "*", url],
-                                  capture_output=True, text=True, timeout=20, check=False).stdout
+    with (network.Network(1, 2, 3, "client") as net, Clinic(network=net) as cell,
+          net.inside("client")):
         cell.serve()
-        yield net, cell, curl
+        yield net, cell
 
 
 @IN_NAMESPACES
 def test_a_broken_link_blames_neither_end_as_root():
-    with cell_in_namespaces() as (net, cell, curl):
+    with cell_in_namespaces() as (net, cell):
         net.isolate(2, 3)
-        wait_for(lambda: blamed(cell.shown()) == [("link_down", 0)], cell.shown)
-        for i, node in cell.nodes.items():
-            def by_http(node=node):
-                return json.loads(curl("client", f"{node.address}/v1/status"))
-            wait_for(lambda: blamed(by_http()) == [("link_down", 0)], by_http)
-            assert by_http()["mayFail"] == 0, f"without node 1 there is no majority, says {i}"
-        wait_for(lambda: "node 2 and node 3 is down" in cell.service_status(2), "systemd is told")
-        assert cell.nodes[2].logged("link_down")
+        for i in 2, 3:
+            cell.see("link_down", i)
+        for i in cell.nodes:
+            wait_for(lambda i=i: blamed(cell.console(i)) == [("link_down", 0)], f"node {i} says it")
+            assert cell.console(i)["mayFail"] == 0, f"without node 1 there is no majority, says {i}"
         net.heal()
-        wait_for(lambda: cell.shown()["mayFail"] == 1, cell.shown, 60)
+        cell.see_end("link_down", 1)
 
+
+@IN_NAMESPACES
+def test_a_node_that_was_not_dialled_is_not_ready_as_root():
+    with cell_in_namespaces() as (net, cell):
         cell.stop(3)
         net.block_dials(1, cell.nodes[3].address)
         cell.start(3)
-        wait_for(lambda: "not_dialled" in str(cell.shown()["findings"]), cell.shown)
+        cell.see("not_dialled", 3, 3, ready=False)
+        net.heal()
+        cell.see_end("not_dialled", 1)
 
 
 @IN_NAMESPACES
 def test_a_node_that_is_cut_off_speaks_for_itself_and_the_console_asks_another_as_root():
-    with cell_in_namespaces() as (net, cell, curl):
-        with subprocess.Popen([*net.enter("client"), binary("bindings/cli/lockctl"), "--endpoints",
-                               cell.endpoints, "console"], stdout=subprocess.PIPE,
-                              text=True) as console:
+    with cell_in_namespaces() as (net, cell):
+        with subprocess.Popen([binary("bindings/cli/lockctl"), "--endpoints", cell.endpoints,
+                               "console"], stdout=subprocess.PIPE, text=True) as console:
             try:
                 url = console.stdout.readline().strip() + "v1/status"
-                assert json.loads(curl("client", url))["answeredBy"] == 1
+                assert get(url)["answeredBy"] == 1
                 net.isolate(1, 2, 3)
                 cell.wait_leader(other_than=1)
-
-                def own():
-                    return json.loads(curl("client", f"{cell.nodes[1].address}/v1/status"))
-                wait_for(lambda: "may still serve" in own()["findings"][0]["message"], own)
-                assert blamed(own()) == [("no_leader", 1)]
-                wait_for(lambda: blamed(cell.shown()) == [("no_leader", 1)], cell.shown)
-                relayed = json.loads(curl("client", url))
+                wait_for(lambda: "may still serve" in str(cell.console(1)["findings"]),
+                         lambda: cell.console(1))
+                assert blamed(cell.console(1)) == [("no_leader", 1)]
+                cell.see("no_leader", 1, 1, ready=False, for_clients=False)
+                relayed = get(url)
                 assert relayed["answeredBy"] != 1 and relayed["leader"] in (2, 3)
             finally:
                 console.kill()
@@ -278,19 +294,21 @@ def test_a_node_that_is_cut_off_speaks_for_itself_and_the_console_asks_another_a
 
 @IN_NAMESPACES
 def test_a_node_that_fetches_is_not_ready_and_takes_clients_as_root():
-    with cell_in_namespaces() as (net, cell, curl):
+    with cell_in_namespaces() as (net, cell):
         cell.stop(3)
+        with holdfast.connect(cell.endpoints) as client:
+            for _ in range(100):  # four minutes of the thin link
+                client.put("large", bytes(60_000))
         behind = int(cell.node_status(1)["applied"]) + 1500
         while int(cell.node_status(1)["applied"]) < behind:
             cell.lockctl("bench", "--clients", "1", "--duration", "1s")
         net.narrow(3, "200kbit")
+        net.connect_directly("client", 3)
         cell.start(3)
-        probe = f"{cell.http_address(3)}/readyz"
-        wait_for(lambda: "node 3 lags by" in curl(3, probe), lambda: curl(3, probe))
-        assert curl(3, probe + "?for=clients") == "ok\n"
-        assert 'code="lagging"' in curl(3, f"{cell.http_address(3)}/metrics")
+        assert cell.see("lagging", 3, 3, ready=False)["mayFail"] == 0
         net.heal()
-        wait_for(lambda: curl(3, probe) == "ok\n", "it catches up", 60)
+        cell.see_end("lagging", 1)
+        assert cell.ask(3, "/readyz") == (200, "ok\n")
 
 
 # -- disks -----------------------------------------------------------------------------------------
@@ -335,9 +353,11 @@ def test_a_disk_that_fills_up_fails_no_probe_as_root(tmp_path):
 
 
 @pytest.mark.parametrize("nodes", [1, 3])
-def test_a_damaged_record(nodes):
+def test_a_damaged_record(nodes, tmp_path):
     with Clinic(nodes=nodes) as cell:
         cell.serve()
+        backup = tmp_path / "cell.hf"
+        assert cell.put() and cell.lockctl("snapshot", "save", backup).returncode == 0
         assert cell.lockctl("acquire", "a-lock-with-a-long-name", "--ttl", "1h").returncode == 0
         cell.wait_recorded()
         if nodes == 3:
@@ -351,7 +371,14 @@ def test_a_damaged_record(nodes):
         assert ("Don't restart it" in checked.stdout) == (nodes == 1)
         if nodes == 3:
             cell.start(2)
-            wait_for(lambda: blamed(cell.shown()) == [], cell.shown, 90)
+        else:
+            cell.stop(1)
+            cell.wipe(1)
+            assert cell.lockctl("snapshot", "restore", backup, "--data-dir", cell.nodes[1].data_dir,
+                                "--cluster", f"1={cell.nodes[1].address}").returncode == 0
+            cell.serve()
+        wait_for(lambda: blamed(cell.shown()) == [], cell.shown, 90)
+        assert cell.lockctl("key", "get", "a").stdout == "b\n"
 
 
 def test_a_node_that_mends():
@@ -389,11 +416,14 @@ def test_a_node_that_keeps_restarting():
         cell.see_end("restarting", 0)
 
 
-@pytest.mark.parametrize("code,node,how", [
+WRONG_TIMES = [
     ("clock_wrong", 3, {3: {"SKEWED_CLOCK_RATE": 1.2}}),
     ("clocks_differ", 0, {2: {"SKEWED_CLOCK_RATE": 1.2}, 3: {"SKEWED_CLOCK_RATE": 1.5}}),
     ("wall_clocks_differ", 0, {3: {"WALL_CLOCK_AHEAD": 3600}}),
-    ("timers_differ", 0, {3: {"HOLDFASTD_ELECTION": "2s"}})])
+    ("timers_differ", 0, {3: {"HOLDFASTD_ELECTION": "2s"}})]
+
+
+@pytest.mark.parametrize("code,node,how", WRONG_TIMES)
 def test_clocks_and_timers(code, node, how):
     with Clinic(args=[], env={"HOLDFASTD_ELECTION": "300ms"}) as cell:
         good = {i: dict(cell.nodes[i].env) for i in how}
@@ -413,8 +443,10 @@ def test_clocks_and_timers(code, node, how):
 # -- protection ------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("code", ["tls_files_faulty", "certificate_expiring",
-                                  "certificate_expired"])
+BAD_CERTIFICATES = ["tls_files_faulty", "certificate_expiring", "certificate_expired"]
+
+
+@pytest.mark.parametrize("code", BAD_CERTIFICATES)
 def test_certificates(tmp_path, code):
     ca = Ca(tmp_path)
     good = tmp_path / "good.pem"
@@ -438,11 +470,10 @@ def test_certificates(tmp_path, code):
 
 @IN_NAMESPACES
 def test_an_open_cell_is_only_a_note_as_root():
-    with cell_in_namespaces() as (_, cell, curl):
+    with cell_in_namespaces() as (_, cell):
         wait_for(lambda: cell.lockctl("status", "--check").returncode == 0, cell.shown, 90)
-        assert [each["node"] for each in cell.shown()["findings"]
-                if each["code"] == "open_cell"] == [1, 2, 3]
-        assert 'code="open_cell",severity="note"' in curl(1, f"{cell.http_address(1)}/metrics")
+        for i in cell.nodes:
+            cell.see("open_cell", i, i)
 
 
 # -- what goes with findings -----------------------------------------------------------------------

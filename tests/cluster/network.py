@@ -11,6 +11,7 @@ Namespaces carry the id of this process in their names, and go with it.
 """
 
 import contextlib
+import ctypes
 import os
 import shutil
 import subprocess
@@ -43,6 +44,12 @@ def ip(*args):
     return done.stdout
 
 
+def join(namespace):
+    """Moves the calling thread into the namespace that this open file stands for."""
+    if ctypes.CDLL(None, use_errno=True).setns(namespace.fileno(), 0) != 0:
+        raise OSError(ctypes.get_errno(), f"can't join {namespace.name}")
+
+
 class Network:
     def __init__(self, *hosts):
         self.hosts = {host: number for number, host in enumerate(hosts, 1)}
@@ -71,6 +78,26 @@ class Network:
     def enter(self, host):
         """What precedes a command that is to run there."""
         return ["ip", "netns", "exec", self.namespace(host)]
+
+    @contextlib.contextmanager
+    def inside(self, host):
+        """The sockets and threads that this thread makes meanwhile are that host's."""
+        with (open("/proc/thread-self/ns/net", "rb") as before,
+              open(f"/run/netns/{self.namespace(host)}", "rb") as there):
+            join(there)
+            try:
+                yield
+            finally:
+                join(before)
+
+    def connect_directly(self, one, other):
+        """Gives the two a link of their own, which no fault touches."""
+        ip("-n", self.namespace(one), "link", "add", "direct", "type", "veth",
+           "peer", "name", "direct", "netns", self.namespace(other))
+        for host, peer in (one, other), (other, one):
+            ip("-n", self.namespace(host), "link", "set", "direct", "up")
+            ip("-n", self.namespace(host), "route", "add", self.address(peer), "dev", "direct",
+               "src", self.address(host))
 
     # -- faults ------------------------------------------------------------------------------------
 
