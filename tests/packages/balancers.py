@@ -22,6 +22,12 @@ def documented(kind, cell, address):
     return settings.replace("*:7420", address)
 
 
+def unpacked(program):
+    found = shutil.which(program, path=f"{ROOT}/build/tools/usr/sbin:/usr/sbin")
+    assert found, f"there is no {program}: ./dev test --rest unpacks it"
+    return found
+
+
 @contextlib.contextmanager
 def balancer(kind, cell, directory):
     """Gives its address. `kind` is haproxy, nginx, or plain_nginx with nginx's own defaults."""
@@ -29,7 +35,7 @@ def balancer(kind, cell, directory):
     file = directory / f"{kind}.conf"
     if kind == "haproxy":
         file.write_text(documented(kind, cell, f"{host}:{port}"))
-        command = ["/usr/sbin/haproxy", "-db", "-f", file]
+        command = [unpacked("haproxy"), "-db", "-f", file]
     else:
         servers = "".join(f"server {node.address};" for node in cell.nodes.values())
         settings = documented(kind, cell, f"{host}:{port}") if kind == "nginx" else (
@@ -40,8 +46,7 @@ def balancer(kind, cell, directory):
         file.write_text(f"daemon off; master_process off; pid {file}.pid; "
                         "worker_rlimit_nofile 16000; events { worker_connections 8000; } "
                         f"http {{ access_log off; {paths} {settings} }}")
-        program = shutil.which("nginx", path=f"{ROOT}/build/tools/usr/sbin:/usr/sbin")
-        command = [program, "-e", f"{file}.log", "-c", file]
+        command = [unpacked("nginx"), "-e", f"{file}.log", "-c", file]
 
     def listens():
         with contextlib.suppress(OSError), socket.create_connection((host, port), 1):

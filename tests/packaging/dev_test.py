@@ -63,7 +63,9 @@ STAND_INS = {
                     *" download "*) touch "$3_1_all.deb" ;;
                   esac""",
     "dpkg-query": 'test -e "$HOME/installed" && echo installed',
-    "dpkg-deb": 'echo "dpkg-deb $*" >>"$HOME/calls"',
+    "dpkg-deb": """echo "dpkg-deb $*" >>"$HOME/calls"
+                   test $1 != --field || echo 'adduser, libneeded1 (>= 2) | libother1'
+                   rm -f "$HOME/installed" """,
     "meson": "true",
     "ninja": 'echo "ninja $*" >>"$HOME/calls"',
     "sudo": 'exec "$@"'}
@@ -121,6 +123,7 @@ def test_the_benchmark_unpacks_etcd(home, flag):
                 if " install " in line and "etcd-server" in line.split()]
     assert done.returncode == 0 and f":{home}/build/tools/usr/bin" in done.stdout, done.stdout
     assert f"dpkg-deb --extract {home}/build/tools/etcd-server_1_all.deb" in calls(home)
+    assert "--no-install-recommends libneeded1\n" in calls(home)
 
 
 def test_the_wheel_is_built_with_as_many_jobs(home):
