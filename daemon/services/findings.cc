@@ -106,12 +106,12 @@ void judge_leader(const Facts& facts, Verdicts& out) {
   } else if (!facts.has_leader) {
     out.of_node(kNoLeader, no_leader_text(facts),
                 "Ask the other nodes too, with `lockctl status`. Start those that are down, and "
-                "mend the network between them. Don't force a new cell while they may be up.");
+                "repair the network between them. Don't force a new cell while they may be up.");
   } else if (facts.uncommitted_for > std::max(facts.election * 2, kLeastTrouble)) {
     out.of_cell(kNoCommits,
                 fmt::format("the cell has committed nothing for {} s, and grants no locks",
                             whole_seconds(facts.uncommitted_for)),
-                "A majority of the voters can't write. Mend their disks, and stop no other node: "
+                "A majority of the voters can't write. Repair their disks, and stop no other node: "
                 "the leader still renews leases.");
   }
   if (facts.other_cell) {
@@ -160,12 +160,13 @@ void judge_links(const Facts& facts, Verdicts& out) {
       refused.peer = peer;
     } else if (is_down(facts, link)) {
       const std::string why = link.why_away.empty() ? "nothing arrives" : link.why_away;
-      out.of_cell(kLinkDown,
-                  fmt::format("the link between node {} and node {} is down: {}", facts.self.value,
-                              peer.value, why),
-                  fmt::format("If node {} is up, mend the network or the firewall between the two. "
-                              "Its address is {}.",
-                              peer.value, link.member.address))
+      out.of_cell(
+             kLinkDown,
+             fmt::format("the link between node {} and node {} is down: {}", facts.self.value,
+                         peer.value, why),
+             fmt::format("If node {} is up, repair the network or the firewall between the two. "
+                         "Its address is {}.",
+                         peer.value, link.member.address))
           .peer = peer;
     }
   }
@@ -219,7 +220,7 @@ void judge_disk(const Facts& facts, Verdicts& out) {
     out.of_node(kDiskStalled,
                 fmt::format("has a stalled disk: a write to the disk takes too long, {} s so far",
                             whole_seconds(std::max(disk.writing_for, disk.recording_for))),
-                "Mend that disk or its volume; the node then goes on by itself. Stop no other "
+                "Repair that disk or its volume; the node then goes on by itself. Stop no other "
                 "node meanwhile.");
   } else if (disk.usual_write >= kSlowWrite) {
     out.of_node(
@@ -252,12 +253,12 @@ void judge_damage(const Facts& facts, Verdicts& out) {
   const DiskFacts& disk = facts.disk;
   const std::string what = disk.damage.empty() ? "" : ": " + disk.damage;
   if (disk.state_is_damaged && !has_other_voters(facts)) {
-    out.of_node(kOnlyStateDamaged, "has a damaged state.db, and no other voter to mend it" + what,
+    out.of_node(kOnlyStateDamaged, "has a damaged state.db, and no other voter to repair it" + what,
                 "Don't restart it: it serves from memory, and won't start again. Let the jobs "
                 "end, then restore the last backup, as docs/backup.md says.");
   } else if (disk.state_is_damaged) {
     out.of_node(kStateDamaged, "has a damaged state.db" + what,
-                "It mends itself once the other voters are a majority without it, so keep them "
+                "It repairs itself once the other voters are a majority without it, so keep them "
                 "up. In a cell of two, restart the damaged node.");
   } else if (!disk.damage.empty()) {
     out.of_node(kLogDamaged, "has found damage in log.db" + what,
@@ -265,11 +266,12 @@ void judge_damage(const Facts& facts, Verdicts& out) {
                 "--deep`. If damage comes back, replace the disk.");
   }
   if (!facts.mends_through) return;
-  out.of_node(kMending,
-              fmt::format("has a damaged disk, and doesn't vote before the others have mended it, "
-                          "through slot {}",
-                          facts.mends_through->value),
-              "Start all other nodes, and stop none until this is over.");
+  out.of_node(
+      kMending,
+      fmt::format("has a damaged disk, and doesn't vote before the others have repaired it, "
+                  "through slot {}",
+                  facts.mends_through->value),
+      "Start all other nodes, and stop none until this is over.");
 }
 
 // -- the machine ----------------------------------------------------------------------------------
@@ -283,12 +285,12 @@ void judge_clocks(const Facts& facts, Verdicts& out) {
   const paxos::Replica::ClockView& clock = facts.clock;
   if (clock.verdict == paxos::ClockVerdict::kOdd) {
     out.of_node(kClockWrong, "doesn't lead, its clock is wrong: " + clock.trouble,
-                "Mend the clock source of its machine, or move the node to another one.");
+                "Repair the clock source of its machine, or move the node to another one.");
   } else if (clock.verdict == paxos::ClockVerdict::kDisputed) {
     out.of_cell(kClocksDiffer,
                 fmt::format("clock rates differ: by the clock of node {}, {}", facts.self.value,
                             clock.trouble),
-                "Compare each machine's clock with true time, and mend the wrong one's source.");
+                "Compare each machine's clock with true time, and repair the wrong one's source.");
   }
   if (!clock.wall_trouble.empty()) {
     out.of_cell(kWallClocksDiffer,
@@ -350,7 +352,7 @@ void judge_access(const Facts& facts, Verdicts& out) {
                             requires_tls                          ? "rules"
                             : tls.mode == rpc::TlsMode::kOptional ? "rules, and doesn't require TLS"
                                                                   : "TLS and rules"),
-                "Close the cell, as docs/close.md says.");
+                "Set up TLS and rules, as docs/close.md says.");
   } else if (tls.listens_beyond_loopback && !requires_tls) {
     out.of_node(kOpenCell, "listens beyond loopback and doesn't require TLS",
                 "Set tls = \"required\".");

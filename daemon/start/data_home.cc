@@ -50,7 +50,8 @@ void check_data_home(const Config& config) {
   const bool leads_nowhere = !std::filesystem::exists(std::filesystem::status(dir, error)) &&
                              error == std::errc::no_such_file_or_directory;
   if (leads_nowhere && !store::is_missing(dir)) {
-    refuse_home(dir + ": a link on the way to it leads nowhere. Mount its disk, or mend the link");
+    refuse_home(dir +
+                ": a link on the way to it leads nowhere. Mount its disk, or correct the link");
   }
   if (const auto home = noted_home(dir); home && !is_same_directory(*home, dir)) {
     refuse_home(fmt::format(

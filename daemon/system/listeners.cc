@@ -128,7 +128,7 @@ void Listeners::warn_of_own_name(const rpc::Address& name, const Sockets& loopba
   if (events_.others().empty() || std::ranges::none_of(loopback, is_own_name)) return;
   log_warn(
       fmt::format("{} means 127.0.1.1 on this machine, which other machines don't reach. For "
-                  "them, give --listen the machine's number, or mend /etc/hosts",
+                  "them, give --listen the machine's number, or correct /etc/hosts",
                   name.host));
 }
 

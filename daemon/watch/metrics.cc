@@ -322,14 +322,14 @@ void Metrics::add_trouble(MetricPage& page) const {
   const paxos::Replica& replica = driver_.node().replica();
   const Verification verification = driver_.verification();
   page.counter("damaged_rows_total",
-               "Damaged rows of the log, and damaged records, that were found.",
+               "Corrupt rows of the log, and corrupt databases, that were found.",
                number(verification.damaged));
   page.counter("verifications_total", "How often every page and row was looked at.",
                number(verification.finished));
   page.counter("log_lines_dropped_total",
                "Lines of the log that were dropped because nobody read them.",
                number(dropped_log_lines()));
-  page.gauge("mending", "1: this node doesn't vote until others have told it what damage cost it.",
+  page.gauge("mending", "1: this node doesn't vote until others have repaired its corrupt data.",
              replica.mending().has_value());
   page.gauge("disk_stalled", "1: a write has been under way for too long.",
              replica.disk_stalled(rpc::boottime_now()));

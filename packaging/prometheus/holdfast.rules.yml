@@ -88,7 +88,7 @@ groups:
           unless on (job) ALERTS{alertname=~"Holdfast(NoLeader|NoCommits)"}
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} found damaged data."
+          summary: "{{ $labels.instance }} found corrupt data."
           runbook_url: file:///usr/share/doc/holdfast/manual/troubles.md#damage_found
       - alert: HoldfastStillMending
         expr: |
@@ -97,7 +97,7 @@ groups:
         for: 10m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} still mends damage, and does not vote."
+          summary: "{{ $labels.instance }} is still being repaired, and does not vote."
           description: *reporters
           runbook_url: file:///usr/share/doc/holdfast/manual/troubles.md#mending
       - alert: HoldfastClockRunsWrong

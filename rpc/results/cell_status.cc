@@ -127,7 +127,7 @@ class FindingMerge {
     }
     if (is_leaderless && !cell_.cell.empty()) {
       add({"no_leader", severity::kCritical, 0, "the cell has no leader, and grants nothing",
-           "An election takes a moment. If this lasts, mend the other findings, and check that "
+           "An election takes a moment. If this lasts, repair the other findings, and check that "
            "the nodes reach each other."});
     }
     for (const auto& [node, each] : said_) {
@@ -196,7 +196,7 @@ class FindingMerge {
     add({"node_unreachable", severity::kWarning, node.id,
          node.away.empty() ? fmt::format("node {} doesn't answer at {}", node.id, node.address)
                            : fmt::format("node {} is away: {}", node.id, node.away),
-         "Start it, or mend the network on the way to it. If it has ended, its log says why. If "
+         "Start it, or repair the network on the way to it. If it has ended, its log says why. If "
          "it is gone for good, replace it as docs/grow.md says."});
   }
 

@@ -64,7 +64,7 @@ void add_older_progress(OlderFindings& out, const NodeReport& report) {
   }
   if (node.mends_through != 0) {
     out.of_node("mending", severity::kWarning,
-                " doesn't vote until the others have mended its damaged data")
+                " doesn't vote until the others have repaired its damaged data")
         .costs_vote = true;
   } else if (node.snapshot_from != 0) {
     out.of_node("lagging", severity::kWarning,
