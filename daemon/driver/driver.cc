@@ -20,6 +20,8 @@ namespace {
 
 // Nodes that refuse each other dial again every second.
 constexpr auto kOtherCellIsGone = base::Duration::from_ms(5'000);
+// A turn that comes so late shows that the process was stopped, or its machine paused.
+constexpr auto kStoodStill = base::Duration::from_ms(1'000);
 constexpr auto kLongWait = base::Duration::from_ms(1'000);
 
 node::Options node_options(const Config& config) {
@@ -340,6 +342,7 @@ void Driver::carry_out_snapshots() {
 
 bool Driver::end_turn() {
   base::Instant now = rpc::boottime_now();
+  awake_since_ = awake_since(now);
   // Last of all: after a stall, what lay in the sockets has been handled by now (L4).
   look_for_damage(now);
   for (const base::NodeId peer : peers_.slow_senders(now, heartbeat_)) {
@@ -365,7 +368,8 @@ bool Driver::end_turn() {
   answered |= statuses().run(loop_.port().polls(), node::leader_news(node_), now);
   const base::Instant due =
       std::min({node_.next_tick(), damage_.next_due(), statuses().next_due()});
-  timer_->arm(answers().is_behind() ? now : due, now);
+  turn_due_ = answers().is_behind() ? now : std::max(due, now);
+  timer_->arm(turn_due_, now);
   return answered;
 }
 
@@ -501,15 +505,22 @@ void Driver::time_commits(base::Instant now) {
   }
 }
 
+base::Instant Driver::awake_since(base::Instant now) const {
+  return now - kStoodStill > turn_due_ ? now : awake_since_;
+}
+
 void Driver::add_facts(Facts& facts, base::Instant now) const {
   facts.awaited_dialler = peers_.awaited_dialler(node_.replica().leader());
-  // A new link has had no question to answer yet.
+  // While this node stood still it asked and heard nothing, which is no fault of the others.
+  const base::Duration awake_for = now - awake_since(now);
   for (LinkFacts& link : facts.links) {
+    link.silent_for = std::min(link.silent_for, awake_for);
+    // A new link has had no question to answer yet.
     const auto linked = linked_at_.find(link.member.id);
     if (linked != linked_at_.end())
       link.silent_for = std::min(link.silent_for, now - linked->second);
   }
-  facts.uncommitted_for = now - uncommitted_since_.value_or(now);
+  facts.uncommitted_for = std::min(now - uncommitted_since_.value_or(now), awake_for);
   if (now - met_other_cell_at_ < kOtherCellIsGone) facts.other_cell = other_cell_;
   facts.disk.space = space_->space();
   facts.disk.usual_write = disk_.usual_write(now);

@@ -126,6 +126,7 @@ class Driver final : public NodeAccess, private PeerHandler {
   // -- what people are told -----------------------------------------------------------------------
   void note_cell(base::CellId met);
   void time_commits(base::Instant now);
+  base::Instant awake_since(base::Instant now) const;
   void follow_space();
 
   // Ends the process once everything handed to the writer is on the disk.
@@ -164,6 +165,8 @@ class Driver final : public NodeAccess, private PeerHandler {
 
   // For add_facts().
   std::vector<Start> starts_;
+  base::Instant turn_due_ = base::kNever;
+  base::Instant awake_since_;
   base::Slot chosen_;  // at the end of the last turn
   std::optional<base::Instant> uncommitted_since_;
   std::optional<base::Instant> recording_since_;

@@ -200,6 +200,16 @@ def test_nodes_that_go_down_one_after_the_other():
         cell.see_end("no_leader", 1)
 
 
+def test_a_node_that_stood_still_does_not_blame_its_links():
+    with Clinic() as cell:
+        cell.serve()
+        cell.pause(1)
+        wait_for(lambda: cell.nodes[2].logged("link_down"), "the others miss it")
+        cell.resume(1)
+        cell.see_end("link_down", 1)
+        assert not cell.nodes[1].logged("link_down")
+
+
 def test_a_wiped_node_is_refused():
     with Clinic() as cell:
         cell.serve()
