@@ -15,6 +15,7 @@ from load import Load, true_ns
 
 LONG = 10 if os.environ.get("HOLDFAST_LONG") else 1
 GOES_ON = 15  # seconds: many elections' worth, for a busy machine
+MOST_PATIENCE = 30  # seconds: docs/clients.md
 TTL_MS = 1000
 needs_network = pytest.mark.skipif(not network.possible,
                                    reason="needs root and nft: makes network namespaces")
@@ -55,9 +56,12 @@ def turns(cell):
 
 
 def wait_all_get_some(contenders):
+    """Each cut doubles a client's patience with a silent connection, unless it has a lease."""
     since = true_ns()
     for each in contenders:
-        wait_for(lambda each=each: each.done("acquire", since), "each gets some locks", GOES_ON)
+        wait_for(lambda each=each: each.done("acquire", since),
+                 lambda each=each: f"no lock since {since}, but {each.read()[-10:]}",
+                 GOES_ON + MOST_PATIENCE)
 
 
 def assert_told_nothing(contenders, since):
