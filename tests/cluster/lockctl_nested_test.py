@@ -33,7 +33,7 @@ def test_a_job_is_refused_the_lock_of_its_caller(shell, inner):
 
 def test_of_two_jobs_that_call_crosswise_the_second_is_refused(shell):
     def start(outer, inner):
-        job = shell.start("run", outer, "--", "sh", "-c", f"echo; read go; $0 run {inner} -- true",
+        job = shell.start("run", outer, "--", "sh", "-c", f'echo; read go; "$0" run {inner} -- true',
                           LOCKCTL, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         assert job.stdout.readline() == "\n"
         return job
@@ -46,13 +46,13 @@ def test_of_two_jobs_that_call_crosswise_the_second_is_refused(shell):
 
 
 def test_jobs_of_one_caller_take_turns_and_share_what_may_be_shared(shell):
-    script = "for i in 1 2 3; do $0 run b -- $0 run -s a -- echo $i & done; wait"
+    script = 'for i in 1 2 3; do "$0" run b -- "$0" run -s a -- echo $i & done; wait'
     done = shell.run("run", "-s", "a", "--", "sh", "-c", script, LOCKCTL)
     assert sorted(done.stdout.split()) == ["1", "2", "3"], done.stderr
 
 
 def test_a_job_in_a_session_of_its_own_may_wait_for_its_turn(shell):
-    job = shell.start("run", "a", "--", "sh", "-c", "setsid $0 run a -- echo later & read go",
+    job = shell.start("run", "a", "--", "sh", "-c", 'setsid "$0" run a -- echo later & read go',
                       LOCKCTL, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     shell.wait_waiters("a")
     print(file=job.stdin, flush=True)

@@ -2,6 +2,7 @@
 
 import json
 import os
+import shlex
 import signal
 import subprocess
 import sys
@@ -64,7 +65,7 @@ def test_several_locks_are_held_together_or_not_at_all(shell):
     script = ("lockctl held many/a && lockctl held many/b && lockctl held many/c && "
               "echo $HOLDFAST_LOCK $HOLDFAST_LOCK_2 $HOLDFAST_LOCK_3 && "
               "echo $HOLDFAST_TOKEN $HOLDFAST_TOKEN_2 $HOLDFAST_TOKEN_3")
-    script = script.replace("lockctl", shell.command()[0])
+    script = script.replace("lockctl", shlex.join(shell.command()))
     done = shell.run("run", "many/a", "-L", "many/b", "-L", "many/c", "--", "sh", "-c", script)
     names, tokens = done.stdout.splitlines()
     assert names.split() == ["many/a", "many/b", "many/c"]

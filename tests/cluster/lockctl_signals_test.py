@@ -3,6 +3,7 @@
 import os
 import pathlib
 import re
+import shlex
 import signal
 import subprocess
 import sys
@@ -118,7 +119,7 @@ def test_a_standby_survives_a_reload_and_ends_at_a_stop(shell):
 def test_a_standby_ends_with_its_terminal(shell):
     shell.start("elect", "hangup", stdout=subprocess.DEVNULL)
     shell.wait_held("hangup")
-    standby = " ".join(shell.command("elect", "hangup", "--ttl", "5m", "--", "true"))
+    standby = shlex.join(shell.command("elect", "hangup", "--ttl", "5m", "--", "true"))
     with Terminal(shell.env, "sh", "-c", f"{standby}; true"):
         shell.wait_waiters("hangup")
     shell.wait_waiters("hangup", 0)

@@ -301,7 +301,7 @@ def test_a_list_is_printed_if_there_is_no_pager(shell, setting):
 @pytest.mark.parametrize("typed, column", [("status", "LAG"), ("-q status -v", "RECORDED"),
                                            ("members", "VERSION")])
 def test_the_nodes_fit_into_80_columns(shell, typed, column):
-    script = f"stty cols 80; {shell.command()[0]} --color never {typed}; echo the end"
+    script = f"stty cols 80; {shlex.join(shell.command())} --color never {typed}; echo the end"
     with Terminal(shell.env, "sh", "-c", script) as terminal:
         shown = terminal.expect(r"(?s)(.*)the end")[1]
     assert column in shown and max(map(len, shown.splitlines())) <= 80
@@ -316,7 +316,7 @@ def test_a_pipe_gets_one_line_for_each_node(shell):
 def test_top_stays_through_an_outage_and_q_ends_it():
     with Cell(nodes=1) as alone, Shell(alone.endpoints) as shell:
         alone.wait_leader()
-        top = " ".join(shell.command("--timeout", "3s", "top", "--every", "200ms"))
+        top = shlex.join(shell.command("--timeout", "3s", "top", "--every", "200ms"))
         with Terminal(shell.env, "sh", "-c", f"{top}; echo status $?; stty -a") as terminal:
             terminal.expect("busiest owners")
             alone.kill(1)

@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import shlex
 import signal
 import subprocess
 import time
@@ -371,7 +372,7 @@ def test_a_reader_who_has_seen_enough_is_no_error(alone):
 def test_results_have_somewhere_to_go_or_fail(alone):
     """A descriptor 1 that is closed must not become the connection's."""
     with Shell(alone.endpoints) as shell:
-        line = " ".join(shell.command("ls")) + " >&-"
+        line = shlex.join(shell.command("ls")) + " >&-"
         done = subprocess.run(["sh", "-c", line], env=shell.env, capture_output=True, timeout=10,
                               check=False)
         assert done.returncode == IO_ERROR
