@@ -81,7 +81,8 @@ struct ActiveLeader {
   // They count as checkpointed (L5).
   struct CheckpointsUnderWay {
     uint32_t count = 0;
-    bool ends = false;  // the last one of them ends the checkpoint
+    bool ends = false;         // the last one of them ends the checkpoint
+    bool is_next_due = false;  // they have taken a whole step
   };
   std::unordered_map<base::LeaseId, CheckpointsUnderWay> checkpoints;
 };

@@ -122,7 +122,7 @@ void Node::State::tell_applied(const locks::Batch* own, Instant now, Effects& fx
       });
   finish_tickets(*own);
   finish_endings(*own);
-  finish_checkpoints(*own);
+  finish_checkpoints(*own, now);
   answer_held_renewals(fx);
 }
 
@@ -170,7 +170,7 @@ void Node::State::finish_endings(const locks::Batch& batch) {
   }
 }
 
-void Node::State::finish_checkpoints(const locks::Batch& batch) {
+void Node::State::finish_checkpoints(const locks::Batch& batch, Instant now) {
   if (leader->checkpoints.empty()) return;
   for (const locks::Command& command : batch.commands) {
     const auto* checkpoint = std::get_if<locks::CheckpointLeases>(&command.body);
@@ -178,7 +178,12 @@ void Node::State::finish_checkpoints(const locks::Batch& batch) {
     for (const auto& each : checkpoint->leases) {
       const auto under_way = leader->checkpoints.find(each.lease);
       HF_ASSERT(under_way != leader->checkpoints.end());
-      if (--under_way->second.count == 0) leader->checkpoints.erase(under_way);
+      if (--under_way->second.count != 0) continue;
+      // G11: a lease whose renewal has waited for the disks gets time to be renewed without them.
+      if (under_way->second.is_next_due && !under_way->second.ends) {
+        leader->clock.put_back_unrenewed(each.lease, now);
+      }
+      leader->checkpoints.erase(under_way);
     }
   }
 }

@@ -129,8 +129,13 @@ void Node::State::checkpoint(Instant now) {
   leader->clock.take_unrenewed(now, base::kMaxCheckpointsPerCommand, due);
   locks::CheckpointLeases body{leader->ballot, {}};
   for (const LeaseClock::Left& lease : due) {
-    // One that is under way, or the lease's end, says more than this would.
-    if (leader->ending.contains(lease.lease) || leader->checkpoints.contains(lease.lease)) continue;
+    if (leader->ending.contains(lease.lease)) continue;
+    // One at a time, so that a stalled disk fills no queue.
+    if (const auto before = leader->checkpoints.find(lease.lease);
+        before != leader->checkpoints.end()) {
+      before->second.is_next_due = true;
+      continue;
+    }
     if (HF_MUTANT(checkpointed_once) && table.lease(lease.lease)->left_ms != 0) continue;
     // Rounded up: a lease is never cut short. At least 1: 0 would end the checkpoint.
     body.leases.push_back({lease.lease, static_cast<uint64_t>(lease.left.ms_ceil())});
@@ -138,7 +143,7 @@ void Node::State::checkpoint(Instant now) {
   if (body.leases.empty()) return;
   std::sort(body.leases.begin(), body.leases.end(),
             [](const auto& a, const auto& b) { return a.lease < b.lease; });
-  for (const auto& each : body.leases) leader->checkpoints[each.lease] = {1, false};
+  for (const auto& each : body.leases) leader->checkpoints[each.lease] = {.count = 1};
   leader->batcher.add(locks::Command{{}, std::move(body)});
 }
 

@@ -76,6 +76,13 @@ void LeaseClock::take_unrenewed(Instant now, size_t limit, std::vector<Left>& du
   }
 }
 
+void LeaseClock::put_back_unrenewed(LeaseId lease, Instant now) {
+  Entry* const entry = leases_.find(lease);
+  if (entry == nullptr) return;
+  entry->noted = now - step_of(*entry);
+  file_unrenewed(lease, *entry);
+}
+
 Instant LeaseClock::next_unrenewed() const {
   return unrenewed_.empty() ? base::kNever : Instant{unrenewed_.begin()->first * kBucketNs};
 }

@@ -58,6 +58,8 @@ class LeaseClock {
     base::Duration left;
   };
   void take_unrenewed(base::Instant now, size_t limit, std::vector<Left>& due);
+  // It was taken, but not checkpointed: it is due again at once.
+  void put_back_unrenewed(base::LeaseId lease, base::Instant now);
   base::Instant next_unrenewed() const;  // none is taken before this moment
 
   // No lease is due before this moment; kNever without leases.

@@ -109,7 +109,7 @@ struct Node::State {
   void apply_entry(const base::Entry& entry, base::Instant now, Effects& fx);
   void tell_applied(const locks::Batch* own, base::Instant now, Effects& fx);
   void finish_endings(const locks::Batch& batch);
-  void finish_checkpoints(const locks::Batch& batch);
+  void finish_checkpoints(const locks::Batch& batch, base::Instant now);
   bool can_record() const;
   bool must_record_first(base::Instant now) const;
   void record(base::Instant now, Effects& fx);

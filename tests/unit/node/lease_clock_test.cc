@@ -134,6 +134,8 @@ TEST_CASE("lease clock: a long lease that goes unrenewed is to be checkpointed, 
   CHECK(unrenewed(31'000) == Found{});
   CHECK(unrenewed(44'010) == Found{{1, 44'990}});
   CHECK(unrenewed(60'010) == Found{{1, 28'990}, {3, 39'990}});
+  clock.put_back_unrenewed(LeaseId{3}, at_ms(61'000));
+  CHECK(unrenewed(61'010) == Found{{3, 38'990}});
   clock.remove(LeaseId{1});
   clock.remove(LeaseId{3});
   CHECK(unrenewed(200'000) == Found{});
