@@ -131,7 +131,7 @@ def test_under_systemd(root, debs):
         # Without a majority the node never becomes ready, and apt must not wait for that.
         root.run("systemctl stop job; systemctl stop node2 node3")
         root.run(f"{APT} install --reinstall {SERVICE}", timeout=300)
-        root.wait_until("systemctl status holdfastd | grep 'no leader: waiting for'")
+        root.wait_until("systemctl status holdfastd | grep 'no leader, and is waiting for'")
         check_removal(root)
 
 
@@ -195,7 +195,7 @@ def check_losing_the_majority(root):
 def check_booting_without_a_leader(root):
     root.run("systemctl stop node5 node6 holdfastd")
     root.run("systemctl stop multi-user.target; systemctl start multi-user.target", timeout=60)
-    root.wait_until("systemctl status holdfastd | grep 'no leader: waiting for'")
+    root.wait_until("systemctl status holdfastd | grep 'no leader, and is waiting for'")
 
 
 def check_restoring_onto_another_disk(root):
