@@ -33,8 +33,9 @@ def test_a_job_is_refused_the_lock_of_its_caller(shell, inner):
 
 def test_of_two_jobs_that_call_crosswise_the_second_is_refused(shell):
     def start(outer, inner):
-        job = shell.start("run", outer, "--", "sh", "-c", f'echo; read go; "$0" run {inner} -- true',
-                          LOCKCTL, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        script = f'echo; read go; "$0" run {inner} -- true'
+        job = shell.start("run", outer, "--", "sh", "-c", script, LOCKCTL,
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         assert job.stdout.readline() == "\n"
         return job
 
