@@ -46,8 +46,9 @@ def newest_level():
 
 
 def output(*command, **env):
-    done = subprocess.run(command, env={**os.environ, **env}, capture_output=True, text=True,
-                          timeout=120, check=False)
+    # Meson's library path would give each release's clients the library of this build.
+    done = subprocess.run(command, env={**os.environ, "LD_LIBRARY_PATH": "", **env},
+                          capture_output=True, text=True, timeout=120, check=False)
     assert done.returncode == 0, done.stderr
     return done.stdout
 
