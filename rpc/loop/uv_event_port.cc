@@ -207,6 +207,11 @@ EventLoop::EventLoop() : port_(uv_.loop), kj_loop_(port_), wait_scope_(kj_loop_)
   port_.attach(kj_loop_);
 }
 
-EventLoop::~EventLoop() noexcept(false) = default;
+// Cap'n Proto 0.9 detaches the calls under way, so they outlive their connections. KJ would destroy
+// them after the wait scope, where a destructor that makes a promise aborts, as an RPC client's
+// does.
+EventLoop::~EventLoop() noexcept(false) {
+  wait_scope_.cancelAllDetached();
+}
 
 }  // namespace holdfast::rpc

@@ -4,6 +4,7 @@ import json
 import os
 import shutil
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -67,6 +68,26 @@ def test_a_lease_drops_with_the_connection_to_the_node_in_between(cell):
         finally:
             holder.kill()
     assert cell.lockctl("run", "-w", "20s", "c", "--", "true").returncode == 0
+
+
+def test_the_node_in_between_stops_cleanly_while_a_call_waits_in_it(tmp_path):
+    """The call to the frozen node keeps the client's connection to the leader until the end."""
+    with SecuredCell(Ca(tmp_path)) as cell, ThreadPoolExecutor() as pool:
+        leader = cell.wait_leader()
+        relay, frozen = (node for node in cell.nodes.values() if node.id != leader)
+
+        def connections():
+            listed = subprocess.check_output(["ss", "-Htnp", "dst", frozen.address], text=True)
+            return listed.count(f"pid={relay.process.pid},")
+
+        with holdfast.connect(cell.socket(relay.id), timeout=30) as local:
+            local.put("k", "v")
+            cell.wait_caught_up()
+            cell.pause(frozen.id)
+            before, asked = connections(), pool.submit(local.status)
+            wait_for(lambda: connections() > before or asked.done(), "the frozen node is dialled")
+            assert cell.stop(relay.id) == 0
+        assert not relay.errors()
 
 
 @pytest.mark.skipif(not network.possible, reason="needs root and nft: makes network namespaces")

@@ -170,6 +170,21 @@ TEST_CASE("event port: work that posts work without end doesn't hold up timers o
   done = true;
 }
 
+// Cap'n Proto detaches the calls under way, and a call may own a connection to another node.
+TEST_CASE("event port: a detached promise may use the loop while both end") {
+  bool could_use_loop = false;
+  {
+    const EventLoop loop;
+    kj::Promise<void>(kj::NEVER_DONE)
+        .attach(kj::defer([&] {
+          const auto use = [] { kj::Promise<void>(kj::READY_NOW).detach([](kj::Exception&&) {}); };
+          could_use_loop = kj::runCatchingExceptions(use) == nullptr;
+        }))
+        .detach([](kj::Exception&&) {});
+  }
+  CHECK(could_use_loop);
+}
+
 // KJ's own cross-thread calls go through wake().
 TEST_CASE("event port: KJ's executor reaches the loop from another thread") {
   EventLoop loop;
