@@ -41,9 +41,8 @@ bool DamageWatch::take_due_mending(base::Instant now, bool may_discard_state) {
   mend_at_ = may_discard_state ? base::kNever : now + mend_after_;
   if (may_discard_state) return true;
   if (const auto held_back = unmended_.admit("record", now)) {
-    log_warn(
-        "the damaged record isn't mended yet: too few of the other nodes are up with a whole one",
-        {{"again", std::to_string(*held_back)}});
+    log_warn("state.db is corrupt, and its repair waits for more nodes with an intact copy",
+             {{"again", std::to_string(*held_back)}});
   }
   return false;
 }
