@@ -52,6 +52,9 @@ python_tests = [
 ]
 # The type checker runs with the linters, and Patroni with the large tests.
 other_suites = {'patroni': 'large', 'typing': 'lint'}
+foreach name : ['frameworks', 'ride_out', 'tooz']
+  other_suites += {name: ['python', 'slow']}
+endforeach
 foreach t : python_tests
   test('python_' + t[0], python,
     args: ['-B', '-m', 'pytest', '-q', '-p', 'no:cacheprovider', files(t[0] + '_test.py')],

@@ -27,4 +27,4 @@ library_tests = executable('library_tests', 'cell_locks_test.cc', 'fence_test.cc
   dependencies: [holdfast_dep, daemon_dep, doctest_main_dep, sqlite_dep, threads_dep],
   include_directories: root_inc, implicit_include_directories: false,
   override_options: quickly)
-test('library', library_tests, suite: ['unit', 'threads'], timeout: 300)
+test('library', library_tests, suite: ['unit', 'threads'], timeout: 300, priority: 1)

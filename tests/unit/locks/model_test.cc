@@ -1,5 +1,7 @@
 // Random commands, against a model that is too simple to be wrong in the same way; with restarts
 // and with state.db's rows checked on the way.
+#include <deque>
+
 #include "lockcore/base/random.h"
 #include "lockcore/locks/digest.h"
 #include "tests/unit/locks/shadow_rows.h"
@@ -33,7 +35,7 @@ class Workload {
     Client& client = clients_[random_.below(clients_.size())];
     Command command{next_op(client), random_body(client, first)};
     sent_.push_back(command);
-    if (sent_.size() > 200) sent_.erase(sent_.begin());
+    if (sent_.size() > 200) sent_.pop_front();
     return command;
   }
 
@@ -279,7 +281,7 @@ class Workload {
   std::vector<Client> clients_;
   std::vector<LeaseId> leases_;
   std::vector<Token> tokens_;
-  std::vector<Command> sent_;
+  std::deque<Command> sent_;
   const LockTable& table_;
 };
 
