@@ -69,8 +69,9 @@ def test_its_programs_and_these_make_one_cell(root, tmp_path):
         assert cell.lockctl("check").returncode == 0
 
 
-def test_the_suites(root):
-    said = root.run("cd holdfast; ./dev test", timeout=HOURS)
+@pytest.mark.parametrize("suites", ["", "slow fuzz"])
+def test_the_suites(root, suites):
+    said = root.run(f"cd holdfast; ./dev test {suites}", timeout=HOURS)
     assert " passed, 0 failed" in said.splitlines()[-1]
 
 
