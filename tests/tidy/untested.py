@@ -12,6 +12,7 @@ the list anew.
 """
 
 import ast
+import glob
 import pathlib
 import re
 import subprocess
@@ -140,7 +141,9 @@ def metrics(_build, tests):
 def rpc_methods(build, _tests):
     """Those that something calls that tests run: the library, the daemon or a test itself."""
     def stubs(which, pattern):
-        objects = [path for path in build.rglob("*.o") if re.search(pattern, str(path))]
+        # Not rglob(): it fails if another test removes its folder in the build meanwhile.
+        objects = [path for path in glob.glob(f"{glob.escape(str(build))}/**/*.o", recursive=True)
+                   if re.search(pattern, path)]
         return {".".join(stub) for stub in STUB.findall(text_of("nm", which, *objects))}
 
     called = stubs("--undefined-only", "/(bindings/cpp|daemon|rpc|tests/unit)/")
