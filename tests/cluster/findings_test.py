@@ -262,6 +262,9 @@ def cell_in_namespaces():
 def test_a_broken_link_blames_neither_end_as_root():
     with cell_in_namespaces() as (net, cell):
         net.isolate(2, 3)
+        # The status quotes one end's advice, and may change ends until both have noticed.
+        wait_for(lambda: all(cell.value(i, "finding", code="link_down", severity="warning") == 1
+                             for i in (2, 3)), "both ends report it", 60)
         for i in 2, 3:
             cell.see("link_down", i)
         for i in cell.nodes:
