@@ -24,4 +24,5 @@ def build_of(commit: str) -> pathlib.Path:
     """Its build directory, which lies in its sources. The first call builds it."""
     if not files_of(commit):
         pytest.skip(NO_HISTORY)
-    return pathlib.Path(subprocess.check_output([ROOT / "dev", "release", commit], text=True)[:-1])
+    said = subprocess.check_output([ROOT / "dev", "release", "--quick", commit], text=True)
+    return pathlib.Path(said[:-1])
