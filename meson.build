@@ -34,6 +34,11 @@ with_tests = get_option('tests').require(with_daemon and with_clients and with_p
   error_message: 'the tests need the daemon, the clients and the Python package')
 # Of these trees ./dev builds only what their tests need. A sanitizer brings its own allocator.
 sanitized = get_option('b_sanitize') != 'none'
+# The simulator needs the core with its deliberate bugs, which only it can switch on. Under the
+# sanitizers a second copy of the core takes minutes to compile, so all programs share that one.
+if sanitized
+  add_project_arguments('-DHOLDFAST_MUTANTS', language: 'cpp')
+endif
 
 threads_dep = dependency('threads')
 # Each least version is that of Debian 12, the oldest system that is tested.

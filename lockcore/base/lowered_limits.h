@@ -1,5 +1,5 @@
 // Limits that no simulated run would reach in their real size: the simulator sets them, lower, for
-// a seed. Everywhere else they are constants.
+// a seed. In builds without its deliberate bugs (mutant.h) they are constants.
 #pragma once
 
 #include <cstddef>

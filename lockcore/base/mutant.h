@@ -1,7 +1,7 @@
 // Deliberate bugs, by which the simulator's oracles are checked: tests/sim/planted says what
 // each of them is and who finds it. HF_MUTANT(name) stands where the bug would be.
 //
-// Only the simulator compiles them in. Everywhere else it is the constant false.
+// Only the simulator and builds with sanitizers compile them in. Elsewhere it is a constant false.
 #pragma once
 
 #ifdef HOLDFAST_MUTANTS

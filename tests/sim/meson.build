@@ -4,15 +4,19 @@ across_files = sanitized ? [] : ['b_lto=true']
 sim_deps = [allocator_dep, base_dep, store_dep, cli11_dep]
 # The core with its deliberate bugs compiled in, all of them off until one is named. Not for a
 # library: so the compiler may inline what others could replace there.
-mutant_core = []
-foreach name, sources : {'paxos': paxos_sources, 'locks': locks_sources, 'node': node_sources,
-    'client': client_core_sources, 'new_cell': new_cell_sources}
-  mutant_core += static_library('holdfast_mutant_' + name, sources,
-    dependencies: [base_dep, fmt_dep, sqlite_dep],
-    include_directories: [root_inc, client_inc], implicit_include_directories: false,
-    cpp_args: ['-DHOLDFAST_MUTANTS', '-fomit-frame-pointer'], pic: false,
-    override_options: together + across_files)
-endforeach
+if sanitized
+  mutant_core = [node_lib, client_core_lib]  # there, the only core has them
+else
+  mutant_core = []
+  foreach name, sources : {'paxos': paxos_sources, 'locks': locks_sources, 'node': node_sources,
+      'client': client_core_sources, 'new_cell': new_cell_sources}
+    mutant_core += static_library('holdfast_mutant_' + name, sources,
+      dependencies: [base_dep, fmt_dep, sqlite_dep],
+      include_directories: [root_inc, client_inc], implicit_include_directories: false,
+      cpp_args: ['-DHOLDFAST_MUTANTS', '-fomit-frame-pointer'], pic: false,
+      override_options: together + across_files)
+  endforeach
+endif
 subdir('library')
 # As one unit, it would hardly compile in 2 GB.
 in_halves = together.length() == 0 ? [] : ['unity=on', 'unity_size=32']
