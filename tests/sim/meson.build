@@ -86,8 +86,8 @@ if not sanitized
 endif
 test('round trips of each step', holdfast_sim, args: ['--trips'], suite: 'sim', env: sim_env)
 test('what failed once', holdfast_sim,
-  args: ['--kept', meson.current_source_dir() / 'kept', '--seeds', '0'], suite: 'sim', timeout: 300,
-  env: sim_env)
+  args: ['--kept', meson.current_source_dir() / 'kept', '--seeds', '0'],
+  suite: sanitized ? 'long' : 'sim', timeout: sanitized ? 900 : 300, env: sim_env)
 test(seeds + ' seeds', find_program('commit_seeds.sh'), args: [holdfast_sim, seeds], suite: 'sim',
   timeout: 900, env: sim_env)
 if not sanitized
