@@ -62,8 +62,8 @@ def doctest_cases(path, command):
     found = [re.sub(r'\\(.)', r"\1", "".join(re.findall(r'"((?:[^"\\]|\\.)*)"', quoted)))
              for quoted in DOCTEST_CASE.findall(text)]
     for option in command[1:]:
-        kind, _, pattern = option.partition("=")
-        begins = pattern.rstrip("*")
+        kind, _, patterns = option.partition("=")
+        begins = tuple(pattern.rstrip("*") for pattern in patterns.split(","))
         if kind == "--test-case":
             found = [name for name in found if name.startswith(begins)]
         elif kind == "--test-case-exclude":

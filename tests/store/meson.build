@@ -37,11 +37,13 @@ store_tests = executable('store_tests',
   dependencies: [scripted_disk, doctest_main_dep], include_directories: root_inc,
   cpp_args: '-DHOLDFAST_TEST_DATA="@0@"'.format(meson.project_source_root() / 'tests' / 'data'),
   implicit_include_directories: false, override_options: quickly)
+# The cases that try a fault at every operation, or in every page.
+exhaustive = 'under fire:*,flipped bits:*'
 # They begin first, so that neither is left to run alone at the end.
-test('store under fire', store_tests, args: '--test-case=under fire:*', suite: ['store', 'slow'],
-  timeout: 1800, priority: 1)
-test('store', store_tests, args: '--test-case-exclude=under fire:*', suite: 'store', timeout: 1800,
-  priority: 1)
+test('store under fire', store_tests, args: '--test-case=' + exhaustive, suite: ['store', 'slow'],
+  timeout: 1800, priority: 1800)
+test('store', store_tests, args: '--test-case-exclude=' + exhaustive, suite: 'store', timeout: 1800,
+  priority: 1800)
 if get_option('b_sanitize') == 'thread'
   test('store threads', store_tests, suite: 'threads',
     args: ['--source-file=*state_reader_test.cc,*writer_thread_test.cc',

@@ -30,7 +30,9 @@ def chosen(name):
     ("../../tests/cluster/backup_test.py", [("backups and lost majorities", [])]),
     ("quorum_test", [("paxos", ["--source-file=*tests/unit/paxos/quorum_test.cc"])]),
     ("tests/unit/paxos", [("paxos", [])]),
-    ("tests/store/under_fire_test.cc", [("store under fire", [])]),
+    ("tests/store/under_fire_test.cc",
+     [("store under fire", ["--source-file=*tests/store/under_fire_test.cc"])]),
+    ("flip_test.cc", [("store under fire", ["--source-file=*tests/store/flip_test.cc"])]),
     ("tally_test.py", [("checkers", ["-k", "tally_test.py"])]),
     ("leader re-proposes", [("paxos", [
         "--test-case=paxos: a new leader re-proposes the value of the highest ballot"])]),
