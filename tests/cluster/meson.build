@@ -135,7 +135,8 @@ if sanitized
     depends: [contender, holdfastd], timeout: 600)
 endif
 
-# By itself: it judges how soon a dead client's lease is gone. A minute, or ten with HOLDFAST_LONG.
+# Beside no other test, though a build of the lowest priority may run: it judges how soon a dead
+# client's lease is gone. A minute, or ten with HOLDFAST_LONG.
 test('faults, torture', find_program('torture'), env: ['HOLDFAST_BUILD=' + meson.project_build_root()],
   depends: cluster_programs + python_package, suite: ['cluster', 'slow'], timeout: 1200,
   is_parallel: false, priority: -1)

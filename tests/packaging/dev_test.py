@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from cell import ROOT
+from cell import ROOT, wait_for
 from tools import PYTHON, attempt, packages_of, run
 
 GIB = 1 << 30
@@ -137,3 +137,41 @@ def test_the_wheel_is_built_with_as_many_jobs(home):
         cwd=home / "packaging/wheel", env={"PATH": str(home / "bin")}, capture_output=True,
         text=True, check=False)
     assert done.stderr == "{'compile-args': ['-j7', '-v', '-j2']}\n"
+
+
+# -- the build that runs while the tests' packages are installed -----------------------------------
+
+
+def with_a_build_that_waits(home, install):
+    """Only fish is missing. The first ninja meets its installation at a pipe, and later goes on
+    when `tail` is called to follow it. The second ninja fails, which ends ./dev test."""
+    os.mkfifo(home / "begun")
+    os.mkfifo(home / "followed")
+    for tool in "nice", "sed":
+        (home / "bin" / tool).symlink_to(shutil.which(tool))
+    (home / "bin/tail").unlink()
+    scripts = {
+        "dpkg-query": 'test "$4" != fish && echo installed',
+        "apt-get": f'test "$2" = install || exit 0; read -r _ <begun; {install}',
+        "tail": f'test "$1" != --pid || echo >followed; exec {shutil.which("tail")} "$@"',
+        "ninja": """test ! -e pid || { echo "second build" >>calls; echo "a.cc: error"; exit 1; }
+                    echo $$ >pid; echo >begun; read -r _ <followed
+                    echo "first build" >>calls; echo "a.cc: error"; exit 1"""}
+    for name, text in scripts.items():
+        write(home, {f"bin/{name}": f"#!/bin/sh\ncd\n{text}"})
+        (home / "bin" / name).chmod(0o755)
+    write(home, {"tests/named.py": "print('target')"})
+    return as_a_user(home, home / "dev", "test")
+
+
+def test_the_build_runs_beside_apt_and_its_error_is_told_once(home):
+    done = with_a_build_that_waits(home, install="echo installed >>calls")
+    assert calls(home) == "installed\nfirst build\nsecond build\n"
+    assert done.returncode == 1 and done.stdout.count("a.cc: error") == 1, done.stdout
+
+
+def test_a_failed_installation_leaves_no_build_behind(home):
+    done = with_a_build_that_waits(home, install="exit 100")
+    assert done.returncode == 1 and done.stdout.endswith(" fish\n"), done.stdout
+    pid = (home / "pid").read_text(encoding="ascii").strip()
+    wait_for(lambda: not os.path.exists(f"/proc/{pid}/cwd"), "the end of ninja")
