@@ -27,12 +27,17 @@ with cell.session(ttl=30) as session, session.lock("python") as grant:
 """
 
 
-@pytest.fixture(name="release", params=LEVELS)
-def released_build(request):
+@pytest.fixture(name="commit", params=LEVELS)
+def released_commit(request):
+    return request.param
+
+
+@pytest.fixture(name="release")
+def released_build(commit):
     """The commit's build directory."""
-    if request.param == PREVIOUS:
+    if commit == PREVIOUS:
         return build_of(PREVIOUS)
-    folder = ROOT / "build/releases" / request.param
+    folder = ROOT / "build/releases" / commit
     if not os.environ.get("HOLDFAST_LONG"):
         pytest.skip("only with ./dev test --long")
     if not (folder / "built").exists():
@@ -66,14 +71,14 @@ def use_clients(build, cell):
     assert int(later) > int(token) and holders == "1"
 
 
-def test_up_and_back_under_load_with_each_version_as_the_leader(release):
+def test_up_and_back_under_load_with_each_version_as_the_leader(commit, release):
     this = binary(NEWER).parents[1]
     with Cell(start=False) as cell:
         for node in cell.nodes.values():
             node.program = release / NEWER
         cell.start()
         cell.wait_leader()
-        level = LEVELS[release.parent.name]
+        level = LEVELS[commit]
         with Load(cell) as load:
             use_clients(this, cell)  # all nodes are old
             for program in NEWER, release / NEWER:
