@@ -17,14 +17,14 @@ namespace {
 constexpr int kMaxSlots = 200;  // of one input: it must not take long
 
 // Small enough to be reached by an input.
-constexpr locks::TableLimits kLimits{.leases = 5,
-                                     .holds = 12,
-                                     .holds_per_lease = 4,
-                                     .waiters_per_lock = 3,
-                                     .clients = 4,
-                                     .answers = 40,
-                                     .keys = 6,
-                                     .key_bytes = 200};
+const locks::TableLimits kLimits{.leases = 5,
+                                 .holds = 12,
+                                 .holds_per_lease = 4,
+                                 .waiters_per_lock = 3,
+                                 .clients = 4,
+                                 .answers = 40,
+                                 .keys = 6,
+                                 .key_bytes = 200};
 
 // The keys of the rows that state.db would have.
 template <class Row, class Key>
