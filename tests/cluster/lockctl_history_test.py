@@ -246,7 +246,7 @@ def test_a_handler_and_all_that_it_started_end_with_the_watch(shell, handling, n
     arguments, pids = handling
     watch = shell.start(*arguments("sh", "-c", FAMILY))
     family = pids(3)
-    guard = wait_for(lambda: guard_of(watch), "the handler has its guard")
+    guard = wait_for(lambda: guard_of(watch, "holdfast-watch"), "the handler has its guard")
     watch.send_signal(signal.Signals[name])
     assert watch.wait(timeout=20) == -signal.Signals[name]
     if name == "SIGKILL":

@@ -43,7 +43,7 @@ class Job:
     def __init__(self, shell, directory, *options, inner=(), ride_out="2m"):
         self.file, self.told = directory / "work", directory / "told"
         riding = ["--ride-out", ride_out] if ride_out else []
-        nested = [*shell.command("run", *inner), "--"] if inner else []
+        nested = [*shell.command(*inner), "--"] if inner else []
         self.lockctl = shell.start(
             "run", "job", "--ttl", f"{TTL}s", *riding, *options,
             "--on-jeopardy", f"echo $HOLDFAST_EVENT >>{self.told}", "--",
@@ -190,11 +190,21 @@ def test_a_job_that_another_process_continues_is_paused_again(cell, start):
 
 @pytest.mark.parametrize("inner", [("--ttl", "1m"), ("--ttl", f"{TTL}s", "--ride-out", "2m")])
 def test_a_nested_job_goes_on(cell, start, inner):
-    job = start(inner=("inner", *inner))
+    job = start(inner=("run", "inner", *inner))
     cell.pause(1)
     job.wait_paused()
     time.sleep(TTL)  # the fault's length
     job.check_still()
+    cell.resume(1)
+    job.check_goes_on()
+
+
+def test_the_handler_of_a_watch_goes_on(cell, shell, start):
+    """A watch has a guard as a nested run has, but no lease by which to continue its command."""
+    revision = shell.object("key", "put", "news", "x")["revision"]
+    job = start(inner=("watch", "news", "--from", revision))
+    cell.pause(1)
+    job.wait_paused()
     cell.resume(1)
     job.check_goes_on()
 
@@ -277,7 +287,7 @@ def test_max_hold_ends_a_running_job_as_ever(start):
 
 
 def test_an_inner_run_that_does_not_ride_out_never_wakes_its_job(cell, start):
-    job = start(inner=("inner", "--ttl", f"{TTL + 2}s"))
+    job = start(inner=("run", "inner", "--ttl", f"{TTL + 2}s"))
     cell.pause(1)
     job.wait_paused()
     time.sleep(TTL)  # the fault's length
@@ -287,7 +297,7 @@ def test_an_inner_run_that_does_not_ride_out_never_wakes_its_job(cell, start):
 
 def test_an_outer_run_that_does_not_ride_out_never_wakes_a_paused_job(cell, start):
     job = start("--ttl", "8s", ride_out=None,
-                inner=("inner", "--ttl", f"{TTL}s", "--ride-out", "2m"))
+                inner=("run", "inner", "--ttl", f"{TTL}s", "--ride-out", "2m"))
     cell.pause(1)
     job.wait_paused()
     job.check_killed()

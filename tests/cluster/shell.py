@@ -98,9 +98,9 @@ def children(process):
     return {int(pid): name for pid, state, name in rows if not state.startswith("Z")}
 
 
-def guard_of(process):
-    """The pid of the guard of a lockctl run; None while there is none."""
-    found = [pid for pid, name in children(process).items() if name == "holdfast-guard"]
+def guard_of(process, called="holdfast-guard"):
+    """The pid of the guard of a lockctl; None while there is none."""
+    found = [pid for pid, name in children(process).items() if name == called]
     return found[0] if found else None
 
 

@@ -12,6 +12,7 @@
 namespace holdfast::cli {
 
 inline constexpr std::string_view kGuardName = "holdfast-guard";
+inline constexpr std::string_view kWatchGuardName = "holdfast-watch";
 
 // In place of a process group: a new session, or a new group in lockctl's session.
 inline constexpr pid_t kOwnSession = -1;

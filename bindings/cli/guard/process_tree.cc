@@ -83,7 +83,7 @@ void ProcessTree::look() {
     }
     const bool in_group = group_exists && info->group == group_.id();
     const bool adopted = adopter_ != 0 && info->parent == adopter_;
-    if (info->name() == kGuardName) process.role = Role::guard;
+    if (info->name() == kGuardName || info->name() == kWatchGuardName) process.role = Role::guard;
     if (process.role == Role::stranger && (in_group || adopted)) process.role = Role::member;
     processes_.push_back(process);
   }
@@ -127,10 +127,9 @@ void ProcessTree::find_nested_runs() {
       Process* parent = find(processes_, process.info.parent);
       if (parent == nullptr || parent->role != Role::member) continue;
       const bool is_guard = process.role == Role::guard;
-      if (is_guard) {
-        process.is_nested_guard = true;
-        grew |= !std::exchange(parent->is_nested_run, true);
-      }
+      process.is_nested_guard |= is_guard;
+      // A watch has a guard too, but no lease by which it would continue its handler.
+      if (process.info.name() == kGuardName) grew |= !std::exchange(parent->is_nested_run, true);
       if (parent->is_below_run || (parent->is_nested_run && !is_guard)) {
         grew |= !std::exchange(process.is_below_run, true);
       }

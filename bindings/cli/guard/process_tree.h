@@ -9,8 +9,8 @@
 //  - it was a member at an earlier look.
 // A guard process is never a member: the guard of a nested run has its own lock to give back.
 //
-// A nested run, which is a member with a guard, decides by its own lease whether its command may
-// run. So the processes below it are stopped and killed with the others, but never continued.
+// A nested run, which is a member with a run's guard, decides by its own lease whether its command
+// may run. So the processes below it are stopped and killed with the others, but never continued.
 //
 // Without a usable /proc the tree is CMD's process group. Only the constructor and running()
 // allocate; the rest is async-signal-safe, since the guard process uses it too.

@@ -170,7 +170,7 @@ int run_handler(Context& context, const std::string& input) {
   feed_handler(writes, unwritten);
   std::optional<HelperProcess> guard;
   try {
-    guard.emplace(context.inherited, kGuardName, 0,
+    guard.emplace(context.inherited, kWatchGuardName, kOwnGroup,
                   [&handler](int socket) { handler.end_when_lockctl_is_gone(socket); });
   } catch (const Failure& failure) {
     context.verbose(std::string("the command has no guard: ") + failure.what());
