@@ -235,18 +235,37 @@ def handling(shell, tmp_path):
             os.kill(pid, signal.SIGKILL)
 
 
-# The handler, a child without an environment, and an orphan in a session of its own.
-FAMILY = """env -i sleep 60 & echo $! >>"$0"
+# A child without an environment, an orphan in a session of its own, an orphan without an
+# environment, and the handler. They ignore the hangup that follows the end of a terminal's session.
+FAMILY = """trap '' HUP
+env -i sleep 60 & echo $! >>"$0"
 (setsid sleep 60 & echo $! >>"$0")
+(env -i sleep 60 & echo $! >>"$0")
 echo $$ >>"$0"; wait"""
+
+
+def wait_for_a_look(guard):
+    """The guard looks for orphans whenever it wakes up."""
+    naps = set()
+
+    def sleeps_again():
+        with open(f"/proc/{guard}/status", encoding="utf-8") as file:
+            status = dict(line.split(":\t", 1) for line in file)
+        if status["State"][0] == "S":
+            naps.add(status["voluntary_ctxt_switches"])
+        return len(naps) > 2  # it may fall asleep while the two fields are read
+
+    wait_for(sleeps_again, "the guard has looked")
 
 
 @pytest.mark.parametrize("name", ["SIGTERM", "SIGINT", "SIGHUP", "SIGUSR1", "SIGKILL"])
 def test_a_handler_and_all_that_it_started_end_with_the_watch(shell, handling, name):
     arguments, pids = handling
     watch = shell.start(*arguments("sh", "-c", FAMILY))
-    family = pids(3)
+    family = pids(4)
     guard = wait_for(lambda: guard_of(watch, "holdfast-watch"), "the handler has its guard")
+    if name == "SIGKILL":
+        wait_for_a_look(guard)
     watch.send_signal(signal.Signals[name])
     assert watch.wait(timeout=20) == -signal.Signals[name]
     if name == "SIGKILL":
@@ -264,28 +283,57 @@ def test_a_handler_gets_sigterm_first_and_is_killed_if_it_stays(shell, handling)
     assert pids() == [handler, handler] and not running(handler)
 
 
+def test_a_handler_that_cleans_up_sees_the_end_of_its_orphan(shell, handling):
+    arguments, pids = handling
+    script = """orphan=$(sleep 60 >/dev/null & echo $!)
+                trap 'while kill -0 $orphan; do sleep 0.01; done; echo $$ >>"$0"; exit' TERM
+                echo $orphan >>"$0"; while :; do sleep 0.05; done"""
+    watch = shell.start(*arguments("sh", "-c", script))
+    pids(1)
+    watch.terminate()
+    assert watch.wait(timeout=20) == -signal.SIGTERM
+    assert len(pids()) == 2
+
+
 def test_a_handler_has_the_terminal_and_ctrl_c_ends_its_children_too(shell, handling):
     arguments, pids = handling
     command = shell.command(*arguments("sh", "-c", "read line </dev/tty\n" + FAMILY))
     with Terminal(shell.env, *command) as terminal:
         terminal.type("go\n")
-        family = pids(3)
+        family = pids(4)
         terminal.type("\x03")
         assert terminal.wait() == -signal.SIGINT
         assert not [*filter(running, family)]
 
 
 def test_what_a_finished_handler_has_left_outlives_the_watch(shell, handling):
+    """Also an orphan that it makes while the next handler runs."""
     arguments, pids = handling
     script = """if [ -s "$0" ]; then echo $$ >>"$0"; exec sleep 60; fi
-                sleep 60 </dev/null & echo $! >>"$0" """
-    typed = arguments("sh", "-c", script)
+                (until [ $(wc -l <"$0") = 2 ]; do sleep 0.02; done
+                 orphan=$(sleep 60 >/dev/null & echo $!); echo $orphan >>"$0"; exec sleep 60) &
+                echo $! >>"$0" """
+    typed = arguments("env", "-i", "sh", "-c", script)
     watch = shell.start(*typed)
     shell.run("key", "del", typed[1])
-    server, handler = pids(2)
+    server, handler, orphan = pids(3)
     watch.terminate()
     watch.wait(timeout=20)
-    assert running(server) and not running(handler)
+    assert running(server) and running(orphan) and not running(handler)
+
+
+@pytest.mark.parametrize("then", ["exit", "exec sleep 60"])
+def test_a_watch_keeps_no_zombies(shell, handling, then):
+    """To `kill -0` a zombie looks alive, so a script that stops a server would wait for ever."""
+    arguments, pids = handling
+    script = f"""echo $(sleep 60 >/dev/null & echo $!) $$ | tr ' ' '\\n' >>"$0"; {then}"""
+    watch = shell.start(*arguments("sh", "-c", script))
+    server, handler = pids(2)
+    if then == "exit":
+        wait_for(lambda: not os.path.exists(f"/proc/{handler}"), "the handler is over")
+    assert server in children(watch)
+    os.kill(server, signal.SIGKILL)
+    wait_for(lambda: not os.path.exists(f"/proc/{server}"), "the server is reaped")
 
 
 def test_a_command_that_is_not_there_ends_the_watch(shell):

@@ -83,8 +83,11 @@ void ProcessTree::look() {
     }
     const bool in_group = group_exists && info->group == group_.id();
     const bool adopted = adopter_ != 0 && info->parent == adopter_;
+    const bool is_command = *pid == group_.id() && info->started == started_;
     if (info->name() == kGuardName || info->name() == kWatchGuardName) process.role = Role::guard;
-    if (process.role == Role::stranger && (in_group || adopted)) process.role = Role::member;
+    if (process.role == Role::stranger && (is_command || in_group || adopted)) {
+      process.role = Role::member;
+    }
     processes_.push_back(process);
   }
   add_relatives();
@@ -145,11 +148,7 @@ void ProcessTree::note_adopted() {
   const size_t hash = std::hash<std::string_view>{}(*children);
   if (std::exchange(children_hash_, hash) == hash) return;
   // Most jobs leave no orphan, and a look reads a file for each process of the machine.
-  if (started_ == 0 || !processes_.empty() || !lists_only(*children, getpid(), group_.id())) {
-    return look();
-  }
-  const auto command = read_process(group_.id());
-  if (command && command->started == started_) processes_.push_back({*command, Role::member});
+  if (!lists_only(*children, getpid(), group_.id())) look();
 }
 
 ProcessTree::Census ProcessTree::count(Reach reach) {

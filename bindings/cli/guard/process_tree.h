@@ -2,7 +2,7 @@
 //
 // CMD's process group is not enough: `timeout`, `script`, `set -m` and daemons make groups of their
 // own. So the tree is read from /proc. A process that is no older than CMD is a member if
-//  - it is in CMD's process group;
+//  - it is CMD, or in CMD's process group;
 //  - lockctl has adopted it: lockctl is a subreaper, so CMD's orphans become its children;
 //  - its environment has the mark of this run; that finds the orphans when lockctl is gone;
 //  - its parent, or the leader of its group or session, is a member; or

@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <spawn.h>
+#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -27,6 +28,7 @@ namespace {
 
 constexpr int64_t kHandlerGraceMs = 2000;
 constexpr int kHandlerLookEveryMs = 10;
+constexpr int kOrphanLookEveryMs = 500;
 
 // Returns when `is_done()`, or after the grace.
 template <class Condition>
@@ -35,16 +37,42 @@ void wait_for_grace(const Condition& is_done) {
   while (!is_done() && rpc::boottime_now() < end) poll(nullptr, 0, kHandlerLookEveryMs);
 }
 
+// While it exists, orphans below lockctl become its children. Ctrl-C may end a handler before
+// lockctl has looked, and then nothing else leads to a child that has dropped its environment.
+class Subreaper {
+ public:
+  Subreaper() {
+    signal(SIGCHLD, SIG_DFL);
+    prctl(PR_SET_CHILD_SUBREAPER, 1);
+  }
+  // Between handlers nobody waits for those that were adopted, so the kernel reaps them.
+  ~Subreaper() {
+    prctl(PR_SET_CHILD_SUBREAPER, 0);
+    signal(SIGCHLD, SIG_IGN);
+    while (waitpid(-1, nullptr, WNOHANG) > 0) {
+    }
+  }
+  Subreaper(const Subreaper&) = delete;
+  Subreaper& operator=(const Subreaper&) = delete;
+};
+
 // A running handler and the processes that it has started.
 class Handler {
  public:
-  Handler(Context& context, int input_fd) { spawn(context, input_fd); }
+  Handler(Context& context, int input_fd) {
+    spawn(context, input_fd);
+    tree_.begin(pid_, started_);
+  }
 
-  // It stays a zombie until reap(), so its pid is not given to another process.
+  // It stays a zombie until reap(), so its pid is not given to another process. Other children are
+  // reaped on the way.
   bool has_exited() const {
-    siginfo_t info{};
-    return waitid(P_PID, static_cast<id_t>(pid_), &info, WEXITED | WNOHANG | WNOWAIT) != 0 ||
-           info.si_pid != 0;
+    for (;;) {
+      siginfo_t info{};
+      if (waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT) != 0) return true;
+      if (info.si_pid == 0 || info.si_pid == pid_) return info.si_pid == pid_;
+      waitpid(info.si_pid, nullptr, 0);
+    }
   }
 
   int reap() const {
@@ -55,7 +83,6 @@ class Handler {
 
   // A terminal sends its signal to the handler too. The handler then gets time to obey that one.
   void end(bool has_the_signal) {
-    track();
     if (has_the_signal) wait_for_grace([this] { return has_exited(); });
     if (started_ != 0) return end_tree();
     // Without /proc only the handler itself is known.
@@ -66,34 +93,31 @@ class Handler {
 
   // The duty of the guard process.
   void end_when_lockctl_is_gone(int socket) {
-    track();
     pollfd closed{socket, POLLIN, 0};
-    while (!other_end_is_gone(socket)) poll(&closed, 1, -1);
+    while (!other_end_is_gone(socket)) {
+      tree_.note_adopted();
+      poll(&closed, 1, kOrphanLookEveryMs);
+    }
+    tree_.forget_adopter();
     end_tree();
   }
 
  private:
   void spawn(Context& context, int input_fd);
 
-  // The handler is known as lockctl's child. Its orphans are known by their mark, since lockctl is
-  // no subreaper here: it would also adopt what earlier handlers have left.
-  void track() {
-    tree_.begin(pid_, started_);
-    tree_.note_adopted();
-    tree_.forget_adopter();
-  }
-
   void end_tree() {
     const auto is_gone = [this] { return tree_.count(Reach::all).running == 0; };
     tree_.terminate(Reach::all);
-    wait_for_grace(is_gone);
+    // The handler may wait for the end of an orphan, and to it a zombie looks alive.
+    wait_for_grace([&] { return has_exited() && is_gone(); });
     wait_for_grace([&] {
       tree_.kill(Reach::all);
       return is_gone();
     });
   }
 
-  ProcessTree tree_;
+  Subreaper subreaper_;
+  ProcessTree tree_;  // if earlier handlers have left children, it knows orphans only by the mark
   pid_t pid_ = -1;
   uint64_t started_ = 0;  // 0: /proc is of no use
 };
@@ -177,7 +201,7 @@ int run_handler(Context& context, const std::string& input) {
   }
   for (;;) {
     // Signals come second: a handler that died of Ctrl-C may have left children.
-    const bool is_over = writes.get() < 0 && handler.has_exited();
+    const bool is_over = handler.has_exited() && writes.get() < 0;
     while (const auto number = signals.next()) {
       if (*number == SIGTSTP) signals.stop_self(false);
       if (!Signals::ends(*number)) continue;
@@ -186,7 +210,7 @@ int run_handler(Context& context, const std::string& input) {
     }
     if (is_over) return handler.reap();
     // The loop above may have taken the SIGCHLD.
-    if (writes.get() < 0 && handler.has_exited()) continue;
+    if (handler.has_exited() && writes.get() < 0) continue;
     std::array<pollfd, 2> events = {{{signals.fd(), POLLIN, 0}, {writes.get(), POLLOUT, 0}}};
     poll(events.data(), events.size(), -1);
     feed_handler(writes, unwritten);
