@@ -157,8 +157,11 @@ void Links::answer(const std::shared_ptr<Dialling>& dialling,
                    if (refusal) {
                      paxos::Refusal said = *refusal;
                      said.hello = std::make_shared<const paxos::Hello>(hello);
+                     // An earlier answer of this turn may have ended it, and was judged then.
+                     const bool was_superseded = fx.paxos.fatal_event != nullptr;
                      node.on_refused(to.id(), said, now, fx);
-                     return check_heir(*dialling, hello, fx);
+                     if (!was_superseded) check_heir(*dialling, hello, fx);
+                     return;
                    }
                    if (const auto ours = node.on_hello(hello, now, fx)) {
                      check_refusal(node, hello, *ours, fx);
