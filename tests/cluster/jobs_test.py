@@ -59,9 +59,11 @@ def test_the_migration_page_prints_what_it_shows_and_many_hosts_migrate_once(env
     follow("docs/migration.md", tmp_path, env)
     (line,) = pages.blocks_of("docs/migration.md", "sh")
     done = shell(f"""./sql "DELETE FROM applied; UPDATE price SET amount = 5"
-                     for host in a b c; do ({line.strip()} && ./sql "SELECT amount FROM price") &
+                     for host in a b c; do
+                       ({line.strip()} && ./sql "SELECT amount FROM price") >$host.out &
                      done; wait""", tmp_path, env)
-    assert done.stdout.split() == ["500"] * 3, done.stderr
+    # A file for each host: Python may write a line in pieces, which mix in a shared pipe.
+    assert [(tmp_path / f"{host}.out").read_text() for host in "abc"] == ["500\n"] * 3, done.stderr
 
 
 def test_the_gpu_page_prints_what_it_shows_and_holds_back_one_number(cell, env, tmp_path):
