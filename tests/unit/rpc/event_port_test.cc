@@ -1,6 +1,8 @@
 // UvEventPort: turns, timers, work from other threads.
 #include <doctest/doctest.h>
+#include <sys/socket.h>
 
+#include <atomic>
 #include <thread>
 #include <vector>
 
@@ -183,6 +185,20 @@ TEST_CASE("event port: a detached promise may use the loop while both end") {
         .detach([](kj::Exception&&) {});
   }
   CHECK(could_use_loop);
+}
+
+// Nothing orders the two threads, so ThreadSanitizer must have seen each descriptor being closed.
+TEST_CASE("event port: another thread may use the descriptors of a loop that has ended") {
+  { const EventLoop first; }  // libuv keeps some descriptors from its first loop on
+  std::atomic<int> epoll{-1};
+  std::thread other([&] {
+    const int used = uv_backend_fd(&EventLoop().uv());
+    epoll.store(used, std::memory_order_relaxed);
+  });
+  while (epoll.load(std::memory_order_relaxed) < 0) std::this_thread::yield();
+  const kj::AutoCloseFd next(socket(AF_UNIX, SOCK_STREAM, 0));
+  CHECK(next.get() == epoll);
+  other.join();
 }
 
 // KJ's own cross-thread calls go through wake().
