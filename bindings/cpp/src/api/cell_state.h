@@ -33,7 +33,7 @@ using client::Outcome;
 using client::Ref;
 
 Error to_error(const Failure& failure);
-std::exception_ptr for_another_thread(const Error& error);
+Error for_another_thread(const Error& error);
 // For programs, which look at CLOCK_BOOTTIME: the further off it is, the earlier. So it is computed
 // once for each renewal, and deadline() says the same until the next one.
 Deadline to_deadline(base::Instant end);
@@ -219,6 +219,7 @@ class CallEnd {
  private:
   std::promise<void> promise_;
   std::future<void> future_ = promise_.get_future();
+  std::optional<Error> error_;  // not in the promise: no exception is shared between threads
 };
 
 // Waits for what start(done) begins; throws what is an error.

@@ -111,17 +111,18 @@ CallEnd::CallEnd(const CellState& cell) {
 }
 
 // A plain copy would share its text with the original, by a count that ThreadSanitizer can't see.
-std::exception_ptr for_another_thread(const Error& error) {
-  return std::make_exception_ptr(Error(error.code(), error.what(), error.detail()));
+Error for_another_thread(const Error& error) {
+  return {error.code(), error.what(), error.detail()};
 }
 
 void CallEnd::tell(const Error* error) {
-  if (error != nullptr) return promise_.set_exception(for_another_thread(*error));
+  if (error != nullptr) error_ = for_another_thread(*error);
   promise_.set_value();
 }
 
 void CallEnd::wait() {
   future_.get();
+  if (error_) throw Error(*error_);
 }
 
 }  // namespace detail

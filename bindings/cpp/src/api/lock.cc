@@ -208,8 +208,10 @@ std::future<std::optional<Grant>> Lock::acquire_async(std::optional<nanoseconds>
   auto promise = std::make_shared<std::promise<std::optional<Grant>>>();
   auto future = promise->get_future();
   acquire_async(timeout, [promise](std::optional<Grant> grant, const Error* error) {
-    if (error != nullptr) return promise->set_exception(detail::for_another_thread(*error));
-    promise->set_value(std::move(grant));
+    if (error == nullptr) return promise->set_value(std::move(grant));
+    // A statement of its own, so that no copy of the error outlives the handover.
+    std::exception_ptr thrown = std::make_exception_ptr(detail::for_another_thread(*error));
+    promise->set_exception(std::move(thrown));
   });
   return future;
 }

@@ -184,7 +184,7 @@ void WatchState::fail(const Error& why) {
     feed.reset();
     over = true;
     // A cell that was closed here is no surprise to who closed it.
-    if (why.code() != Code::cancelled) error = why;
+    if (why.code() != Code::cancelled) error = for_another_thread(why);
   }
   wake();
   if (on_end) on_end(why);
@@ -200,7 +200,7 @@ std::optional<Event> WatchState::next(std::optional<nanoseconds> timeout) {
     return std::nullopt;
   }
   if (queue.empty()) {
-    if (error) throw Error(*error);
+    if (error) throw for_another_thread(*error);
     return std::nullopt;
   }
   Event event = std::move(queue.front());
