@@ -22,6 +22,9 @@ DOCTEST = re.compile(r"\[doctest\] test cases:\s*\d+ \|\s*(\d+) passed \|\s*(\d+
 PYTEST_LAST_LINE = re.compile(
     r"^(?:=+ )?((?:\d+ \w+(?:, )?)+|no tests ran) in [\d.]+s", re.MULTILINE)
 SKIPPED = re.compile(r"^skipped: (.+)", re.MULTILINE)
+CAUSE = re.compile(
+    r"^(?:TEST CASE: |.*:\d+: (?:FATAL )?ERROR: |FAILED |ERROR |SUMMARY: ).*", re.MULTILINE)
+MAX_CAUSES = 6
 COLOUR = re.compile(r"\x1b\[[0-9;]*m")
 
 
@@ -55,6 +58,12 @@ def count(entry):
     if passed == failed == len(skips) == 0:
         return 0, 1, skips, "no case was selected"
     return passed, failed, skips, "cases failed, but its exit status is 0" if failed else ""
+
+
+def causes(entry: dict[str, str]) -> list[str]:
+    """What doctest, pytest and the sanitizers say went wrong. CI may keep only a log's end."""
+    output = COLOUR.sub("", f"{entry.get('stdout') or ''}\n{entry.get('stderr') or ''}")
+    return list(dict.fromkeys(CAUSE.findall(output)))[:MAX_CAUSES]
 
 
 def read(path):
@@ -94,7 +103,8 @@ def main(paths):
             p, f, skips, why = count(entry)
             passed, failed, skipped = passed + p, failed + f, skipped + skips
             if why:
-                failures.append(f"{entry['name']} ({tree_of(path)}): {why}")
+                headline = f"{entry['name']} ({tree_of(path)}): {why}"
+                failures.append("\n    ".join([headline, *causes(entry)]))
     for line in skipped:
         print("skipped:", line)
     for line in failures:

@@ -37,6 +37,23 @@ def test_a_program_that_fails_counts_at_least_once(tmp_path):
     assert lines[2] == "failed: holdfast:a / b (release): timeout"
 
 
+def test_what_failed_in_a_program_is_repeated_below_its_name(tmp_path):
+    doctest = ("TEST CASE:  holds: one is lost\n\na.cc:7: ERROR: CHECK( held ) is NOT correct!\n"
+               "[doctest] test cases: 5 | 4 passed | 1 failed | 0 skipped\n")
+    race = "  #0 socket\nSUMMARY: ThreadSanitizer: data race fork.cc:101\n"
+    pytest = "E  assert 1 == 2\nFAILED x_test.py::test_a - assert 1 == 2\n1 failed in 0.21s\n"
+    lines, _ = tally(tmp_path, {"result": "FAIL", "stdout": doctest, "stderr": race * 2},
+                     {"result": "FAIL", "stdout": pytest})
+    assert lines == [
+        "failed: holdfast:a / b (release): fail",
+        "    TEST CASE:  holds: one is lost",
+        "    a.cc:7: ERROR: CHECK( held ) is NOT correct!",
+        "    SUMMARY: ThreadSanitizer: data race fork.cc:101",
+        "failed: holdfast:a / b (release): fail",
+        "    FAILED x_test.py::test_a - assert 1 == 2",
+        "4 passed, 2 failed"]
+
+
 def test_a_log_without_tests_is_a_failure(tmp_path):
     lines, status = tally(tmp_path)
     assert (lines[-1], status) == ("0 passed, 1 failed", 1)
