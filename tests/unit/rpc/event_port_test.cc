@@ -2,6 +2,7 @@
 #include <doctest/doctest.h>
 #include <sys/socket.h>
 
+#include <algorithm>
 #include <atomic>
 #include <thread>
 #include <vector>
@@ -194,10 +195,14 @@ TEST_CASE("event port: another thread may use the descriptors of a loop that has
   std::thread other([&] {
     const int used = uv_backend_fd(&EventLoop().uv());
     epoll.store(used, std::memory_order_relaxed);
+    // It stays, because UndefinedBehaviorSanitizer opens a pipe when a thread ends.
+    while (epoll.load(std::memory_order_relaxed) >= 0) std::this_thread::yield();
   });
   while (epoll.load(std::memory_order_relaxed) < 0) std::this_thread::yield();
-  const kj::AutoCloseFd next(socket(AF_UNIX, SOCK_STREAM, 0));
-  CHECK(next.get() == epoll);
+  std::vector<kj::AutoCloseFd> next;
+  for (int i = 0; i <= epoll; ++i) next.emplace_back(socket(AF_UNIX, SOCK_STREAM, 0));
+  CHECK(std::ranges::any_of(next, [&](const auto& fd) { return fd.get() == epoll; }));
+  epoll = -1;
   other.join();
 }
 
