@@ -8,7 +8,6 @@ import contextlib
 import dataclasses
 import itertools
 import json
-import multiprocessing
 import os
 import pathlib
 import shutil
@@ -25,6 +24,7 @@ from guardian import undone_by
 from network import Network, possible
 from peer_service import PeerService
 from report import grid, hardware
+from workers import answers
 
 CLIENTS = pathlib.Path(__file__).with_name("fault_clients.py")
 HOLDERS = 5
@@ -130,12 +130,11 @@ class Trial:
         return summarize(list(said), began, healed)
 
     def run(self) -> dict:
-        result = {"fault": self.fault, "service": self.title}
         try:
             with contextlib.ExitStack() as stack:
-                result |= self.measure(stack)
+                result = self.measure(stack)
         except (RuntimeError, AssertionError, OSError, subprocess.SubprocessError) as error:
-            result["failed"] = str(error)
+            result = {"failed": str(error)}
         return result
 
 
@@ -186,11 +185,12 @@ def measure_faults(directory: pathlib.Path, names: Iterable[str], against: pathl
               if build or (with_etcd and not FAULTS[name].disk)]
     results: list[dict] = []
     try:
-        with multiprocessing.get_context("fork").Pool(AT_ONCE, maxtasksperchild=1) as pool:
-            for result in pool.imap(Trial.run, trials):
-                results.append(result)
-                print(f"[{len(results)}/{len(trials)}] {result['fault']}, {result['service']}:",
-                      in_words(result), result.get("failed", ""), file=sys.stderr)
+        for trial, answer in zip(trials, answers(Trial.run, trials, AT_ONCE), strict=True):
+            result = {"fault": trial.fault, "service": trial.title,
+                      **(answer or {"failed": "its process has died"})}
+            results.append(result)
+            print(f"[{len(results)}/{len(trials)}] {trial.fault}, {trial.title}:",
+                  in_words(result), result.get("failed", ""), file=sys.stderr)
     finally:
         print_results(results, versions, seconds, output)
     return int(any("failed" in result or (result["service"] == builds[0].title and result["lost"])

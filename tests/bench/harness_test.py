@@ -1,10 +1,13 @@
 """The benchmark must measure each build with its own programs, in turns, and judge as it says."""
 
 import json
+import os
 import pathlib
 import runpy
+import signal
 import subprocess
 import sys
+import threading
 
 import pytest
 
@@ -14,6 +17,7 @@ from fault_trials import summarize
 from network import possible
 from report import Result, table
 from rows import ROWS
+from workers import answers
 
 RUN = pathlib.Path(__file__).with_name("run")
 ROW = {row.name: row for row in ROWS}
@@ -71,6 +75,21 @@ def test_a_gap_in_grants_ends_with_the_fault_but_a_later_loss_counts():
             (32, "lost"), (34, "grant")]
     assert summarize(said, 10, 30) == {"lost": 1, "gapSeconds": 17, "keys": 7}
     assert summarize([], 10, 30)["gapSeconds"] == 20
+
+
+def worker_that(does):
+    if does == "dies":
+        signal.raise_signal(signal.SIGKILL)
+    if does == "misses SIGTERM":
+        signal.signal(signal.SIGTERM, signal.SIG_IGN)
+        threading.Thread(target=threading.Event().wait).start()
+    return does, os.getpid()
+
+
+def test_trials_end_though_a_worker_dies_or_misses_sigterm():
+    deaf, dead, last = answers(worker_that, ["misses SIGTERM", "dies", "answers"], at_once=2)
+    assert (deaf[0], dead, last[0]) == ("misses SIGTERM", None, "answers")
+    assert deaf[1] != last[1] and not os.path.exists(f"/proc/{deaf[1]}")
 
 
 @pytest.mark.skipif(not possible or not pathlib.Path("/dev/net/tun").exists(),

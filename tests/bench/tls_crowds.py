@@ -1,7 +1,6 @@
 """Crowds at a cell that requires TLS: idle clients, rude ones, and all of them after a failover."""
 
 import contextlib
-import multiprocessing
 import os
 import pathlib
 import resource
@@ -12,6 +11,7 @@ import time
 
 from holdfast_service import resident_mb
 from timing import p99, seconds
+from workers import running
 
 IDLE, RUDE, RETURNING = 10_000, 1000, 5000
 PROCESSES = 10  # of the returning clients: each client has a thread and several descriptors
@@ -19,8 +19,6 @@ RETURNING_TTL = 30
 CALLS = 3000
 # The shortest first message of Cap'n Proto RPC, Bootstrap: a node closes a silent connection.
 BOOTSTRAP = struct.pack("<IIQQQQQ", 0, 5, 0x0001_0001_0000_0000, 8, 0x0001_0001_0000_0000, 0, 0)
-
-spawn = multiprocessing.get_context("spawn")
 
 
 def connect(endpoints, tls):
@@ -47,20 +45,6 @@ def dial(address):
 
 def dial_tls(address, context):
     return context.wrap_socket(dial(address), server_hostname=address.split(":")[0])
-
-
-@contextlib.contextmanager
-def running(work, *args):
-    """A process that runs work(pipe, *args), and our end of that pipe."""
-    ours, theirs = spawn.Pipe()
-    process = spawn.Process(target=work, args=(theirs, *args), daemon=True)
-    process.start()
-    theirs.close()
-    try:
-        yield ours
-    finally:
-        process.kill()
-        process.join()
 
 
 # -- idle and rude connections ---------------------------------------------------------------------
