@@ -23,7 +23,8 @@ PYTEST_LAST_LINE = re.compile(
     r"^(?:=+ )?((?:\d+ \w+(?:, )?)+|no tests ran) in [\d.]+s", re.MULTILINE)
 SKIPPED = re.compile(r"^skipped: (.+)", re.MULTILINE)
 CAUSE = re.compile(
-    r"^(?:TEST CASE: |.*:\d+: (?:FATAL )?ERROR: |FAILED |ERROR |SUMMARY: ).*", re.MULTILINE)
+    r"^(?:TEST CASE: |.*:\d+: (?:FATAL )?ERROR: |FAILED |ERROR |SUMMARY: "
+    r'|  File ".*_test\.py", line \d+ in ).*', re.MULTILINE)
 MAX_CAUSES = 6
 COLOUR = re.compile(r"\x1b\[[0-9;]*m")
 
@@ -61,7 +62,8 @@ def count(entry):
 
 
 def causes(entry: dict[str, str]) -> list[str]:
-    """What doctest, pytest and the sanitizers say went wrong. CI may keep only a log's end."""
+    """What doctest, pytest and the sanitizers say went wrong, and where a test hung. CI may keep
+    only a log's end."""
     output = COLOUR.sub("", f"{entry.get('stdout') or ''}\n{entry.get('stderr') or ''}")
     return list(dict.fromkeys(CAUSE.findall(output)))[:MAX_CAUSES]
 

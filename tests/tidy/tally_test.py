@@ -104,6 +104,19 @@ def test_pytest_names_what_it_skips_in_the_words_that_the_tally_looks_for(tmp_pa
         "1 passed, 0 failed, 3 skipped"], 0)
 
 
+def test_a_case_that_hangs_is_named_with_its_line(tmp_path):
+    (tmp_path / "conftest.py").write_bytes((TESTS / "conftest.py").read_bytes())
+    (tmp_path / "x_test.py").write_text(
+        "import signal\n"
+        "def test_a(): pass\n"
+        "def test_b(): signal.raise_signal(signal.SIGTERM)\n", encoding="utf-8")
+    ran = subprocess.run([sys.executable, "-B", "-m", "pytest", "-q", "-p", "no:cacheprovider"],
+                         cwd=tmp_path, capture_output=True, text=True, check=False)
+    lines, _ = tally(tmp_path, {"result": "TIMEOUT", "stdout": ran.stdout, "stderr": ran.stderr})
+    assert lines == ["failed: holdfast:a / b (release): timeout",
+                     f'      File "{tmp_path}/x_test.py", line 3 in test_b', "0 passed, 1 failed"]
+
+
 def test_the_minutes_of_each_phase_and_the_ten_slowest_tests_come_first(tmp_path):
     (tmp_path / "seconds").write_text("90\tbuild release\n30\ttest asan\n", encoding="utf-8")
     log = tmp_path / "asan-unit.json"
