@@ -27,8 +27,10 @@ def fixture_get(session, name, kind):
 
 
 def again(get):
+    """A slow cell can outlast the timeout. Only a try says whether the lock is taken."""
+    lock = get()
     try:
-        return "enters" if get().acquire(timeout=0.05) else "waits"
+        return "enters" if lock.acquire(timeout=0.05) or lock.try_acquire() else "waits"
     except holdfast.LockError as error:
         return type(error).__name__
 
