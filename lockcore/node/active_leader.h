@@ -44,7 +44,7 @@ struct ActiveLeader {
   std::vector<HeldClose> held_closes;
   // The membership change that is decided; proposed at `slot`, unless that is 0.
   struct PendingChange {
-    ClientRef ref = 0;
+    AdminCallers callers;
     locks::Reconfigure body;
     base::Slot slot;
     base::Principal by;

@@ -72,7 +72,8 @@ void Node::State::redirect_calls_of(ActiveLeader& former) {
   for (const ReadCall& read : former.confirmed_reads) to_redirect.reads.push_back(read.ref);
   if (HF_MUTANT(held_renewals_forgotten)) former.held_renewals.clear();
   for (const RenewCall& call : former.held_renewals) to_redirect.renewals.push_back(call.ref);
-  if (former.change) to_redirect.admin.push_back(former.change->ref);
+  if (!former.change) return;
+  for (const ClientRef ref : former.change->callers) to_redirect.admin.push_back(ref);
 }
 
 void Node::State::redirect_when_due(Instant now, Effects& fx) {

@@ -304,6 +304,20 @@ AdminProof proof_in(const AdminRequest& request) {
   return std::visit(proof_of, request);
 }
 
+// False: there is no room.
+bool attach(AdminCallers& callers, ClientRef ref) {
+  if (callers.size() == kMaxAdminCallers) return false;
+  callers.push_back(ref);
+  return true;
+}
+
+void answer_all(const AdminCallers& callers, AdminReply reply, Effects& fx) {
+  for (const ClientRef ref : callers) {
+    reply.ref = ref;
+    fx.admin.push_back(reply);
+  }
+}
+
 }  // namespace
 
 // A deposed leader may say so for a moment after the cell was raised: asking again helps.
@@ -339,6 +353,8 @@ void Node::on_admin(ClientRef ref, AdminRequest request, Instant now, Effects& f
 
 void Node::State::begin_transfer(ClientRef ref, NodeId to, bool leaves, Instant now, Effects& fx) {
   answer_transfer(now, fx);  // one that has come to nothing in this very turn
+  const bool is_same = transfer && transfer->leaves == leaves && (!to || to == transfer->to);
+  if (is_same && attach(transfer->callers, ref)) return;
   std::optional<Error> error;
   if (leader->change) {
     error = refuse(ErrorCode::kConflict, "a membership change is under way; try again in a moment");
@@ -350,13 +366,13 @@ void Node::State::begin_transfer(ClientRef ref, NodeId to, bool leaves, Instant 
     return;
   }
   transfer =
-      PendingTransfer{ref, *replica.handing_over(), leaves, now + options.paxos.election * 3};
+      PendingTransfer{{ref}, *replica.handing_over(), leaves, now + options.paxos.election * 3};
 }
 
 // A transfer is over when another leader is heard, or when this one leads on.
 void Node::State::answer_transfer(Instant now, Effects& fx) {
   if (!transfer) return;
-  AdminReply reply{transfer->ref, std::nullopt, replica.leader(), replica.config()};
+  AdminReply reply{0, std::nullopt, replica.leader(), replica.config()};
   const bool led_on = is_active() && !replica.handing_over();
   if (led_on || (!is_active() && now >= transfer->until)) {
     reply.error = refuse(led_on ? ErrorCode::kConflict : ErrorCode::kUnavailable,
@@ -368,7 +384,7 @@ void Node::State::answer_transfer(Instant now, Effects& fx) {
   } else if (transfer->leaves && !HF_MUTANT(leaver_counts_as_removed)) {
     reply.error = not_leader();  // who now leads is to be asked
   }
-  fx.admin.push_back(std::move(reply));
+  answer_all(transfer->callers, std::move(reply), fx);
   transfer.reset();
 }
 
@@ -397,6 +413,13 @@ void Node::State::decide_change(const AdminCall& call, Instant now, Effects& fx)
     fx.admin.push_back(AdminReply{call.ref, std::nullopt, replica.leader(), config});
     return;
   }
+  const auto* removal = std::get_if<RemoveMember>(&call.request);
+  if (removal != nullptr && removal->id == options.paxos.self) {
+    return begin_transfer(call.ref, {}, true, now, fx);  // P9: it hands over first
+  }
+  decided.next.version = config.version.next();
+  const bool is_same = leader->change && leader->change->body.config == decided.next;
+  if (is_same && attach(leader->change->callers, call.ref)) return;
   if (leader->change || transfer) {
     fx.admin.push_back(AdminReply{
         call.ref,
@@ -409,14 +432,9 @@ void Node::State::decide_change(const AdminCall& call, Instant now, Effects& fx)
         {}});
     return;
   }
-  const auto* removal = std::get_if<RemoveMember>(&call.request);
-  if (removal != nullptr && removal->id == options.paxos.self) {
-    return begin_transfer(call.ref, {}, true, now, fx);  // P9: it hands over first
-  }
-  decided.next.version = config.version.next();
   const AdminProof proof = proof_in(call.request);
   if (!proof.certificate.empty()) decided.note += " (" + proof.certificate + ")";
-  leader->change = {call.ref, {std::move(decided.next), std::move(decided.note)}, {}, proof.by};
+  leader->change = {{call.ref}, {std::move(decided.next), std::move(decided.note)}, {}, proof.by};
 }
 
 void Node::State::propose_change(Instant now, WallClock wall, Effects& fx) {
@@ -426,7 +444,7 @@ void Node::State::propose_change(Instant now, WallClock wall, Effects& fx) {
     // It may have been decided a while ago: the log had no room, or the process stood still.
     const View view{replica, options.paxos.self, options.paxos.level, now};
     if (auto error = view.refuse_lost_majority(next)) {
-      fx.admin.push_back(AdminReply{leader->change->ref, std::move(*error), {}, {}});
+      answer_all(leader->change->callers, {0, std::move(*error), {}, {}}, fx);
       leader->change.reset();
       return;
     }
@@ -447,12 +465,12 @@ void Node::State::on_reconfigured(base::Slot slot, Instant now, Effects& fx) {
   const bool as_founded = !table.config().version;
   const Config config = as_founded ? replica.config() : table.config();
   if (leader && leader->change && leader->change->slot == slot) {
-    AdminReply reply{leader->change->ref, std::nullopt, options.paxos.self, config};
+    AdminReply reply{0, std::nullopt, options.paxos.self, config};
     reply.config.cell = replica.config().cell;
     if (config.version != leader->change->body.config.version) {
       reply.error = refuse(ErrorCode::kConflict, "another membership change came first");
     }
-    fx.admin.push_back(std::move(reply));
+    answer_all(leader->change->callers, std::move(reply), fx);
     leader->change.reset();
   }
   replica.on_reconfigured(slot, table.config(), now, fx.paxos);

@@ -1,7 +1,7 @@
 // What an operator asks of the leader: to hand over, to change who belongs to the cell.
 //
 // All of it says how things are to be, so it may be asked again whenever its outcome is unknown:
-// what is so already is answered with "done".
+// what is so already is answered with "done", and what is under way when that is over.
 #pragma once
 
 #include <optional>

@@ -148,7 +148,7 @@ struct Node::State {
 
   // Not the active leader's: the transfer is over when another one leads.
   struct PendingTransfer {
-    ClientRef ref = 0;
+    AdminCallers callers;
     base::NodeId to;
     bool leaves = false;  // so that this node can be removed: the next leader is to be asked
     base::Instant until;

@@ -65,6 +65,10 @@ struct AdminCall {
   ClientRef ref = 0;
   AdminRequest request;
 };
+// Who waits for the change or the transfer that is under way: retries attach here too. Calls that
+// were dropped stay in it, so further ones are refused as if they asked for something else.
+using AdminCallers = std::vector<ClientRef>;
+constexpr size_t kMaxAdminCallers = 64;
 // The counter of a call whose round has not been asked for yet. No echo reaches it.
 constexpr base::Confirm kUndrawn{~uint64_t{0}};
 struct ConfirmWait {

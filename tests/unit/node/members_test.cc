@@ -1,8 +1,11 @@
 // Who may come and go, and what is known of the members when a record is lost.
 #include <doctest/doctest.h>
 
+#include <algorithm>
+
 #include "lockcore/locks/command.h"
 #include "lockcore/node/known_chosen.h"
+#include "lockcore/node/waiting.h"
 #include "tests/unit/node/bench.h"
 
 using namespace holdfast;
@@ -18,6 +21,24 @@ std::string refusal(Bench& bench, uint32_t leader, AdminRequest request) {
   REQUIRE(bench.answers.admin.contains(ref));
   const AdminReply& reply = bench.answers.admin.at(ref);
   return reply.error ? reply.error->message : "";
+}
+
+// All are asked before the first is answered. For each its refusal, or nothing.
+std::vector<std::string> refusals(Bench& bench, uint32_t leader,
+                                  const std::vector<AdminRequest>& requests) {
+  std::vector<ClientRef> refs;
+  refs.reserve(requests.size());
+  for (const AdminRequest& request : requests) refs.push_back(bench.admin(leader, request));
+  bench.pass_ms(100);
+  std::vector<std::string> told;
+  for (const ClientRef ref : refs) {
+    REQUIRE(bench.answers.admin.contains(ref));
+    const std::optional<base::Error>& error = bench.answers.admin.at(ref).error;
+    told.push_back(!error                                       ? ""
+                   : error->code == base::ErrorCode::kNotLeader ? "ask the leader"
+                                                                : error->message);
+  }
+  return told;
 }
 
 base::Entry change_to(uint64_t slot, uint64_t version) {
@@ -62,6 +83,41 @@ TEST_CASE("node: whoever comes to another member's address is told how to take i
   CHECK(refusal(bench, leader, UpdateMember{NodeId{3}, "n2:1"}) ==
         "n2:1 is the address of node 2 already; if node 3 has moved there, start it with "
         "--advertise n2:1 first");
+}
+
+TEST_CASE("node: a request that comes again while it is under way gets the same answer") {
+  // Why: a client that loses its connection asks again. It was told that its own change was
+  // another one, and lockctl failed although the change was made.
+  Bench bench(3);
+  const uint32_t leader = bench.elect();
+  const NodeId self{leader + 1}, next{(leader + 1) % 3 + 1}, third{(leader + 2) % 3 + 1};
+  SUBCASE("a change") {
+    const UpdateMember move{next, "there:1"};
+    const auto told = refusals(bench, leader, {move, UpdateMember{next, "elsewhere:1"}, move});
+    CHECK(told[0] == "");
+    CHECK(told[1].starts_with("another membership change is under way"));
+    CHECK(told[2] == "");
+    CHECK(bench.node(leader).replica().config().find(next)->address == "there:1");
+  }
+  SUBCASE("a transfer") {
+    const auto told = refusals(bench, leader,
+                               {TransferLeader{next}, TransferLeader{third}, RemoveMember{self},
+                                TransferLeader{next}, TransferLeader{}});
+    CHECK(told[0] == "");
+    CHECK(told[1].find("is handing over") != std::string::npos);
+    CHECK(told[2] != "");
+    CHECK(told[3] == "");
+    CHECK(told[4] == "");
+    CHECK(bench.node((leader + 1) % 3).active());
+  }
+  SUBCASE("the leader's removal") {
+    const auto told = refusals(bench, leader, {RemoveMember{self}, RemoveMember{self}});
+    CHECK(told == std::vector<std::string>(2, "ask the leader"));
+  }
+  SUBCASE("but not without end") {
+    const std::vector<AdminRequest> copies(kMaxAdminCallers + 1, UpdateMember{next, "there:1"});
+    CHECK(std::ranges::count(refusals(bench, leader, copies), "") == kMaxAdminCallers);
+  }
 }
 
 TEST_CASE("node: without its record a node knows what was chosen up to the newest membership") {
