@@ -340,8 +340,8 @@ def small_disk(path, size=DISK_SIZE):
 
 
 def fill(path, leave=0):
-    """Writes to this file until nothing fits any more, or only so many bytes."""
-    with contextlib.suppress(OSError), open(path, "wb", buffering=0) as file:
+    """Adds to this file until nothing fits any more, or only so many bytes."""
+    with contextlib.suppress(OSError), open(path, "ab", buffering=0) as file:
         while leave == 0 or shutil.disk_usage(path.parent).free > leave:
             file.write(b"\0" * 4096)
 

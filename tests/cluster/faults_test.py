@@ -205,8 +205,10 @@ def test_a_full_disk_ends_one_node_as_root(tmp_path, role):
             cell.start(leader)
         with Load(cell) as load:
             load.wait_grants(50)
-            faults.fill(tmp_path / "1" / "filler")
-            assert cell.wait_exit(1, timeout=60) == IO_ERROR
+            # The node frees its reserve, which a slow load would take minutes to use up.
+            wait_for(lambda: faults.fill(tmp_path / "1" / "filler") or not cell.nodes[1].running,
+                     "node 1 ends", timeout=60)
+            assert cell.wait_exit(1) == IO_ERROR
             assert "full" in str(cell.nodes[1].log()[-1])
             load.wait_grants(100)
             cell.start(1)
