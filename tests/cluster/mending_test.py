@@ -65,16 +65,36 @@ def damage_record(node, first_page=False):
     overwrite(node.data_dir / name, (page - 1) * PAGE, b"rubbish " * (PAGE // 8))
 
 
-def damage_last_row(node):
-    """Flips bytes of the newest row of a stopped node's log, which isn't recorded, and of those
-    that end as it does. Its slot.
+def kill_amid_writes(cell, victim, *others):
+    """Until the victim's newest row isn't recorded, as it is after a pause of the load. Returns
+    that row's slot and value."""
+    node = cell.nodes[victim]
+
+    def unrecorded():
+        cell.start()
+        with bench_load(cell):
+            wait_slots(cell, victim, 100)
+            for i in (victim, *others):
+                cell.kill(i)
+        with database(node, "log.db") as db:
+            slot, value = db.execute("SELECT slot, value FROM log ORDER BY slot DESC").fetchone()
+            name = db.execute("SELECT state_file FROM meta").fetchone()[0]
+        with database(node, name) as db:
+            return slot > db.execute("SELECT applied FROM meta").fetchone()[0] and (slot, value)
+
+    return wait_for(unrecorded, "a kill that leaves a row unrecorded", 120)
+
+
+def damage_last_row(cell, victim, *others):
+    """Kills these nodes, and flips bytes of the victim's newest row, which isn't recorded, and of
+    those that end as it does. Its slot.
     """
-    with database(node, "log.db") as db:
-        slot, value = db.execute("SELECT slot, value FROM log ORDER BY slot DESC").fetchone()
-        name = db.execute("SELECT state_file FROM meta").fetchone()[0]
-    with database(node, name) as db:
-        applied = db.execute("SELECT applied FROM meta").fetchone()[0]
-    assert slot > applied, "that it isn't recorded is what this is about"
+    slot, value = kill_amid_writes(cell, victim, *others)
+    node = cell.nodes[victim]
+    # A checkpoint may just have copied that page last. Damage there looks like a lost WAL, and is
+    # refused (docs/storage.md, The mark). Without this row the node doesn't compare the page.
+    with database(node, "log.db") as db, db:
+        db.execute("DELETE FROM wal")
     assert overwrite_each([node.data_dir / "log.db"], value[-16:], b"rubbish, rubbish") > 0
     return slot
 
@@ -100,12 +120,8 @@ def followers(cell):
 
 def test_a_row_of_the_log_that_was_damaged_while_the_node_was_down_is_mended(cell):
     away = followers(cell)[0]
-    node = cell.nodes[away]
+    slot = damage_last_row(cell, away)
     with bench_load(cell):
-        wait_slots(cell, away, 300)
-        cell.kill(away)  # of its last 200 ms nothing is recorded
-        slot = damage_last_row(node)
-        node.clear_log()
         cell.start(away)
         said = cell.wait_logged(away, "neither promises nor accepts")[-1]
         assert said["level"] == "error" and "the row of slot" in said["message"]
@@ -121,12 +137,7 @@ def test_a_row_of_the_log_that_was_damaged_while_the_node_was_down_is_mended(cel
 def test_a_row_of_an_idle_cell_is_mended_too(cell):
     """Nothing is chosen any more: the leader has to see to it."""
     away, other = followers(cell)
-    with bench_load(cell):
-        wait_slots(cell, away, 100)
-        for i in cell.nodes:
-            cell.kill(i)
-    node = cell.nodes[away]
-    slot = damage_last_row(node)
+    slot = damage_last_row(cell, away, *(cell.nodes.keys() - {away}))
     cell.start(away)
     cell.wait_logged(away, f"was chosen, through slot {slot}")
     cell.start(other)
@@ -142,12 +153,7 @@ def test_the_last_node_of_a_lost_majority_goes_on_without_a_damaged_row(cell):
     """Nobody is left to mend it; all that is recorded goes on."""
     last = followers(cell)[0]
     node = cell.nodes[last]
-    with bench_load(cell):
-        wait_slots(cell, last, 100)
-        for i in cell.nodes:
-            cell.kill(i)
-    damage_last_row(node)
-    node.clear_log()
+    damage_last_row(cell, last, *(cell.nodes.keys() - {last}))
     cell.start(last, args=["--force-new-cell"])
     said = cell.wait_logged(last, "nobody is left to mend it")[-1]
     assert said["level"] == "error" and "the row of slot" in said["reason"]
