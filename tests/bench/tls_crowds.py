@@ -123,6 +123,7 @@ def hold_and_return(pipe, endpoints, tls):
     pipe.send("ready")
     pipe.recv()
     pipe.send(len(lost))
+    pipe.recv()  # until it is killed: a return would free each session, with a warning
 
 
 def after_failover(cell):
