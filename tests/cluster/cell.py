@@ -320,12 +320,16 @@ class Cell:
                  lambda: f"node {i} never joined: {self.members()}")
 
     def wait_caught_up(self, timeout=20):
-        """Waits until all nodes answer and have applied the same: for when all is quiet."""
-        def same():
+        """Waits until all nodes answer, and then until each has applied what the foremost had.
+        Under load they may never be at the same slot: a deferred follower is always behind."""
+        def slots():
             nodes = (self.status() or {"nodes": []})["nodes"]
-            applied = [n.get("applied") for n in nodes if n["role"] != "unreachable"]
-            return len(applied) == len(self.nodes) and len(set(applied)) == 1
-        wait_for(same, lambda: f"they differ: {self.status()}", timeout)
+            applied = [int(n["applied"]) for n in nodes if n["role"] != "unreachable"]
+            return applied if len(applied) == len(self.nodes) else []
+        first = wait_for(slots, lambda: f"not all answer: {self.status()}", timeout)
+        if min(first) < max(first):
+            wait_for(lambda: min(slots(), default=0) >= max(first),
+                     lambda: f"not all have slot {max(first)}: {self.status()}", timeout)
 
     def wait_recorded(self, timeout=60):
         """Waits until all nodes have recorded everything: nothing is going on any more."""
