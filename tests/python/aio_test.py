@@ -9,6 +9,7 @@ import pickle
 import threading
 import types
 import weakref
+from unittest import mock
 
 import pytest
 
@@ -16,7 +17,7 @@ import holdfast
 from cell import wait_for
 from holdfast import aio
 from holdfast._aio import callbacks
-from holdfast._aio.steps import _waiters
+from holdfast._aio.steps import _until, _waiters
 
 STRIDE = 1 if os.environ.get("HOLDFAST_LONG") else 3  # a quick run samples the recipes' awaits
 
@@ -225,9 +226,18 @@ def test_a_lock_or_recipe_gets_all_its_arguments(method):
 # -- cancellation ----------------------------------------------------------------------------------
 
 
+async def cancelled_at(coroutine, moment, how):
+    """Runs it in this task, which is cancelled at its n-th wait. False: it has fewer."""
+    async def suspends(wait):
+        """Also for an answer that is there already, or the count would depend on the scheduler."""
+        await (asyncio.sleep(0) if wait.pending.done else _until(wait))
+
+    with mock.patch("holdfast._aio.steps._until", suspends):
+        return await step_through(coroutine, moment, how)
+
+
 @types.coroutine
-def cancelled_at(coroutine, moment, how):
-    """Runs it in this task, which is cancelled at its n-th await. False: it has fewer."""
+def step_through(coroutine, moment, how):
     task, steps = asyncio.current_task(), coroutine.__await__()
     raised = None
     for count in itertools.count(1):
@@ -270,8 +280,8 @@ async def test_a_task_that_is_cancelled_at_any_await_leaves_nothing(daemons, cel
 
     moments = 0
     async with aio.connect(daemons.endpoints) as own, own.session(ttl=600) as session:
-        while await asyncio.create_task(as_coroutine(
-                cancelled_at(use_everything(own, session, name), moments := moments + 1, how))):
+        while await asyncio.create_task(
+                cancelled_at(use_everything(own, session, name), moments := moments + 1, how)):
             wait_for(lambda: not left(), lambda: f"await {moments} has left {left()}")
     assert moments > 1
 
@@ -295,14 +305,10 @@ async def test_a_recipe_that_is_cancelled_at_any_await_leaves_nothing(daemons, c
         cancelled = True
         while cancelled:
             await session.queue(name).put(b"entry")
-            cancelled = await asyncio.create_task(as_coroutine(
-                cancelled_at(use_recipes(session, name), moments := moments + STRIDE, how)))
+            cancelled = await asyncio.create_task(
+                cancelled_at(use_recipes(session, name), moments := moments + STRIDE, how))
             wait_for(lambda: not left(), lambda: f"await {moments} has left {left()}")
     assert moments > 10
-
-
-async def as_coroutine(awaitable):
-    return await awaitable
 
 
 @in_loop

@@ -6,7 +6,7 @@ import itertools
 import pytest
 
 import holdfast
-from aio_test import as_coroutine, cancelled_at, in_loop
+from aio_test import cancelled_at, in_loop
 from cell import wait_for
 from holdfast import aio
 from holdfast._runtime.steps import steps_of
@@ -39,7 +39,7 @@ async def test_a_get_that_is_cancelled_at_any_await_leaves_the_entry(session, no
     for moment in itertools.count(1):
         await queue.put(b"first")
         await queue.put(b"second")
-        if not await asyncio.create_task(as_coroutine(cancelled_at(queue.get(), moment, how))):
+        if not await asyncio.create_task(cancelled_at(queue.get(), moment, how)):
             break
         nothing_leased()
         assert [await queue.get(0) for _ in range(3)] == [b"first", b"second", None]
