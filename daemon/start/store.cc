@@ -93,6 +93,10 @@ OpenedStore open_store(const Config& config) {
                                               base::Incarnation{random_number()}, boot_id());
   base::StateRows rows = load_state(config, opened);
   opened.recovered = opened.log->recover(rows.meta.applied);
+  if (const base::Slot slot = opened.log->dropped_through()) {
+    log_error("a recorded row of the log is corrupt: the log now begins behind it",
+              {{"event", "damage_found"}, {"slot", std::to_string(slot.value)}});
+  }
   refuse_lost_disk(opened.recovered);
   refuse_unless_mendable(config, rows, opened.recovered);
   if (auto contradiction = opened.table.restore(std::move(rows))) {

@@ -472,6 +472,7 @@ struct LogDb::Impl {
     base::LogWrite trim;
     trim.first_retained = recorded_damage.next();
     write({&trim, 1});
+    dropped_through_ = recorded_damage;
   }
 
   // As long as a slot is in doubt nothing is written but what is chosen, so that rows that stand
@@ -818,7 +819,8 @@ struct LogDb::Impl {
   Connection db_;
   bool lost_rows_ = false;   // it is to be left behind, and isn't used
   base::Slot lost_through_;  // as last recovered
-  Meta meta_;                // as in the database, or as the transaction under way will leave it
+  base::Slot dropped_through_;
+  Meta meta_;  // as in the database, or as the transaction under way will leave it
   Statement begin_{db_, "BEGIN IMMEDIATE"};
   Statement commit_{db_, "COMMIT"};
   Statement put_log_{db_, "INSERT OR REPLACE INTO log VALUES (?,?,?,?,?,?,?)"};
@@ -846,6 +848,10 @@ LogDb::~LogDb() = default;
 
 base::RecoveredLog LogDb::recover(base::Slot applied) {
   return impl_->recover(applied);
+}
+
+base::Slot LogDb::dropped_through() const {
+  return impl_->dropped_through_;
 }
 
 base::Incarnation LogDb::incarnation() const {

@@ -39,6 +39,8 @@ class LogDb {
   // as is a log that begins further above: others may mend that (P11), and whoever can't wait for
   // them must not go on. Throws if it isn't even certain what is damaged.
   base::RecoveredLog recover(base::Slot applied);
+  // The last recorded slot whose row recover() found damaged, or none. The log begins behind it.
+  base::Slot dropped_through() const;
   base::Incarnation incarnation() const;
   std::string state_file() const;  // name of the current state database, in the same directory
 

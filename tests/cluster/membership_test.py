@@ -7,7 +7,7 @@ import pytest
 
 from cell import Cell, own_address, wait_for
 from load import Load
-from mending_test import PAGE, database, overwrite
+from mending_test import lose_rows
 from stalls import unless_stalled
 
 
@@ -44,13 +44,6 @@ def add_voter(cell, i):
     cell.join(i)
     wait_learnt(cell, i)
     cell.change("member", "promote", i)
-
-
-def lose_rows(node):
-    """Rubbish over a page of a stopped node's log: nobody can say which rows it had."""
-    with database(node, "log.db") as db:
-        page = db.execute("SELECT rootpage FROM sqlite_schema WHERE name = 'log'").fetchone()[0]
-    overwrite(node.data_dir / "log.db", (page - 1) * PAGE, b"rubbish " * (PAGE // 8))
 
 
 def voters(cell):

@@ -65,9 +65,16 @@ def damage_record(node, first_page=False):
     overwrite(node.data_dir / name, (page - 1) * PAGE, b"rubbish " * (PAGE // 8))
 
 
+def lose_rows(node):
+    """Rubbish over a page of a stopped node's log: nobody can say which rows it had."""
+    with database(node, "log.db") as db:
+        page = db.execute("SELECT rootpage FROM sqlite_schema WHERE name = 'log'").fetchone()[0]
+    overwrite(node.data_dir / "log.db", (page - 1) * PAGE, b"rubbish " * (PAGE // 8))
+
+
 def kill_amid_writes(cell, victim, *others):
-    """Until the victim's newest row isn't recorded, as it is after a pause of the load. Returns
-    that row's slot and value."""
+    """Kills these nodes under load, and returns the slot and value of the victim's newest row.
+    If the load had paused, that row is recorded already, and it tries again."""
     node = cell.nodes[victim]
 
     def unrecorded():
@@ -134,6 +141,24 @@ def test_a_row_of_the_log_that_was_damaged_while_the_node_was_down_is_mended(cel
     assert status == 0 and result["complete"] and result["agrees"], result
 
 
+def test_a_recorded_row_that_was_damaged_while_the_node_was_down_is_named_once(cell):
+    """The node can do without it, but people must hear that the disk rots."""
+    away = followers(cell)[0]
+    node = cell.nodes[away]
+    assert cell.lockctl("key", "put", "k", "a value that is whole").returncode == 0
+    cell.wait_recorded()
+    cell.stop(away)
+    with database(node, "log.db") as db:
+        (slot,) = db.execute("SELECT slot FROM log WHERE instr(value, ?)", [b"is whole"]).fetchone()
+    assert overwrite_each([node.data_dir / "log.db"], b"is whole", b"is wrong") > 0
+    for _ in range(2):
+        cell.start(away)
+        cell.wait_caught_up()
+        assert cell.stop(away) == 0
+    (said,) = node.errors()
+    assert (said["event"], int(said["slot"])) == ("damage_found", slot)
+
+
 def test_a_row_of_an_idle_cell_is_mended_too(cell):
     """Nothing is chosen any more: the leader has to see to it."""
     away, other = followers(cell)
@@ -165,13 +190,12 @@ def test_rubbish_over_a_page_of_the_log_is_mended(cell):
     """Nobody can say which rows it had: all are lost, and the cell is idle."""
     away = followers(cell)[0]
     node = cell.nodes[away]
-    with bench_load(cell):
-        wait_slots(cell, away, 300)
+    # Not by a load: that may end just at the log's limit, and then no slot is in doubt.
+    for i in range(10):
+        assert cell.lockctl("key", "put", f"k{i}", "v" * (PAGE // 2)).returncode == 0
     cell.wait_recorded()
     cell.stop(away)
-    with database(node, "log.db") as db:
-        page = db.execute("SELECT rootpage FROM sqlite_schema WHERE name = 'log'").fetchone()[0]
-    overwrite(node.data_dir / "log.db", (page - 1) * PAGE, b"rubbish " * (PAGE // 8))
+    lose_rows(node)
     node.clear_log()
     cell.start(away)
     said = cell.wait_logged(away, "neither promises nor accepts")[-1]

@@ -65,6 +65,20 @@ size_t live_frames(const std::string& wal) {
   return frames;
 }
 
+void add_second_voter(const std::string& dir) {
+  base::LogWrite cell;
+  cell.config = base::Config{{5}, {1}, {{{1}, {77}, "a:1", true}, {{2}, {78}, "b:1", true}}};
+  cell.peers = {{{2}, 4, 9, {8, {2}}, {17}}};
+  write_one(*open_log(dir), cell);
+}
+
+void destroy_page_of_rows(const std::string& dir) {
+  empty_wals(dir);
+  const std::string path = dir + "/log.db";
+  const size_t page = read_file(path).find("value-of-slot-100;") / 4096 * 4096;
+  write_file(path, read_file(path).replace(page, 4096, 4096, '!'));
+}
+
 }  // namespace
 
 TEST_CASE("log.db: a flipped bit in a row is found at start, and the row's slot is named") {
@@ -105,17 +119,8 @@ TEST_CASE("log.db: a damaged row of which not even the slot is certain is refuse
 TEST_CASE("log.db: rubbish over a page of rows costs them all, and others mend that") {
   TempDir dir;
   make_used_directory(dir.data(), 200, 150);
-  {
-    const auto log = open_log(dir.data());
-    base::LogWrite cell;
-    cell.config = base::Config{{5}, {1}, {{{1}, {77}, "a:1", true}, {{2}, {78}, "b:1", true}}};
-    cell.peers = {{{2}, 4, 9, {8, {2}}, {17}}};
-    write_one(*log, cell);
-  }
-  empty_wals(dir.data());
-  const std::string path = dir.data() + "/log.db";
-  const size_t page = read_file(path).find("value-of-slot-100;") / 4096 * 4096;
-  write_file(path, read_file(path).replace(page, 4096, 4096, '!'));
+  add_second_voter(dir.data());
+  destroy_page_of_rows(dir.data());
   // Slots 201 to 256 may have been accepted as well: the limit is raised 256 at a time.
   const base::RecoveredLog lost = open_log(dir.data())->recover({150});
   CHECK(lost.damaged == std::vector<base::Slot>{{256}});
@@ -142,13 +147,21 @@ TEST_CASE("log.db: rubbish over a page of rows costs them all, and others mend t
   CHECK(log->recover({}).damaged.empty());
 }
 
+TEST_CASE("log.db: lost rows are told of, also if all through the limit are recorded") {
+  TempDir dir;
+  make_used_directory(dir.data(), 256, 256);
+  add_second_voter(dir.data());
+  destroy_page_of_rows(dir.data());
+  const auto log = open_log(dir.data());
+  CHECK(log->recover({256}).damaged.empty());
+  CHECK(log->dropped_through() == base::Slot{256});
+}
+
 TEST_CASE("log.db: in a cell of one, rubbish over a page of rows is refused, again and again") {
   TempDir dir;
   make_used_directory(dir.data(), 200, 150);
-  empty_wals(dir.data());
+  destroy_page_of_rows(dir.data());
   const std::string path = dir.data() + "/log.db";
-  const size_t page = read_file(path).find("value-of-slot-100;") / 4096 * 4096;
-  write_file(path, read_file(path).replace(page, 4096, 4096, '!'));
   const std::string before = read_file(path);
   for (int attempt = 1; attempt <= 2; ++attempt) {
     const Refused refused = recovering(dir.data());
@@ -189,6 +202,7 @@ TEST_CASE("log.db: a damaged row that is recorded is mended at start: the log be
   const auto log = open_log(dir.data());
   const base::RecoveredLog recovered = log->recover({15});
   CHECK(recovered.first_retained == base::Slot{8});
+  CHECK(log->dropped_through() == base::Slot{7});
   CHECK(recovered.entries.size() == 5);
   CHECK(log->read({1}, {20}, 1'000'000).size() == 13);
 }
