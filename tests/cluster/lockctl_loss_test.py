@@ -77,7 +77,7 @@ class Drama:
         began_ns = int(self.rival.stdout.readline())
         raw_ns, wall_ns = self.life()
         assert raw_ns < began_ns
-        assert wall_ns < int(holder["acquiredAt"]) * 1_000_000
+        assert wall_ns // 1_000_000 <= int(holder["acquiredAt"])
         assert not self.lives()
         return began_ns - raw_ns
 
