@@ -113,6 +113,19 @@ class Receiver:
         jobs.put(types.SimpleNamespace(grant=grant))
         threading.Thread(target=lambda: (self.wait(), jobs.get().grant.release())).start()
 
+    def job_for_a_late_thread(self, grant, lock):
+        """The thread hasn't entered its function yet, so the grant lies deeper."""
+        jobs = queue.Queue()
+        jobs.put(types.SimpleNamespace(grant=grant))
+        wait = self.wait
+
+        class Late(threading.Thread):
+            def run(self):
+                wait()
+                super().run()
+
+        Late(target=lambda: jobs.get().grant.release()).start()
+
     def pool(self, grant, lock):
         pool = ThreadPoolExecutor(1)
         pool.submit(self.finish, grant)
@@ -126,7 +139,7 @@ class Receiver:
 @pytest.mark.parametrize("same_object", [True, False], ids=["same", "second"])
 @pytest.mark.parametrize("way", [Receiver.argument, Receiver.closure, Receiver.method,
                                  Receiver.method_of_the_lock, Receiver.job_in_a_queue,
-                                 Receiver.pool, Receiver.announced])
+                                 Receiver.job_for_a_late_thread, Receiver.pool, Receiver.announced])
 def test_a_thread_that_has_passed_its_grant_on_waits_for_it(session, waits_for, name, way,
                                                             same_object):
     lock, receiver = session.lock(name), Receiver(waits_for, name)

@@ -22,8 +22,9 @@ from holdfast._runtime import green
 from holdfast._runtime.agent import this_task
 from holdfast._runtime.process import ProcessBound
 
-# Enough for a grant in an object in a queue. The search must stay short in a large program.
-_MAX_DEPTH = 8
+# Enough for a grant in an object in a queue, in the closure of a thread that has yet to call it.
+# The search must stay short in a large program.
+_MAX_DEPTH = 10
 _MAX_OBJECTS = 50_000
 # Another thread may take the grant out of a queue behind the search's back, so it looks again.
 _SEARCHES = 3
