@@ -90,10 +90,11 @@ def test_a_loop_keeps_one_bell_until_it_is_closed(daemons, name):
 
     async def work():
         async with aio.connect(daemons.endpoints) as cell, cell.session() as session:
-            for _ in range(3):
-                async with session.lock(name):
-                    waiters = _waiters.get(id(asyncio.get_running_loop()))
-                    bells.update([weakref.ref(waiters)] if waiters else [])
+            await session.lock(name).acquire()
+            async with cell.session() as rival:
+                for _ in range(3):
+                    assert not await rival.lock(name).acquire(timeout=0.05)  # no early answer
+                    bells.add(weakref.ref(_waiters[id(asyncio.get_running_loop())]))
 
     asyncio.run(work())
     assert [bell() for bell in bells] == [None]

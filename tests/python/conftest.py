@@ -32,6 +32,7 @@ def fixture_daemons():
     """Three daemons, shared by the tests that do them no harm."""
     with Cell(nodes=3) as running:
         running.wait_leader()
+        running.wait_caught_up()
         yield running
 
 
