@@ -25,8 +25,10 @@ kj::Promise<void> report_readiness(kj::Timer& timer, NodeAccess& access, const L
   // A message may quote a peer, and another line would be another order to the service manager.
   std::ranges::replace(status, '\n', ' ');
   if (status != told) {
-    notify_service_manager("STATUS=" + status);
-    if (serves && !told.starts_with("serving")) notify_service_manager("READY=1");
+    const bool is_newly_ready = serves && !told.starts_with("serving");
+    const bool has_arrived = notify_service_manager("STATUS=" + status) &&
+                             (!is_newly_ready || notify_service_manager("READY=1"));
+    if (!has_arrived) status.clear();  // so the next look tells it again
   }
   return timer.afterDelay((serves ? 1'000 : 20) * kj::MILLISECONDS).then([&, status] {
     return report_readiness(timer, access, listeners, status);

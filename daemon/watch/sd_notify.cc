@@ -4,6 +4,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include <cerrno>
 #include <cstddef>
 #include <cstdlib>
 #include <cstring>
@@ -12,15 +13,15 @@
 
 namespace holdfast::daemon {
 
-void notify_service_manager(std::string_view state) {
+bool notify_service_manager(std::string_view state) {
   const char* path = std::getenv("NOTIFY_SOCKET");
-  if (path == nullptr || path[0] == '\0') return;
+  if (path == nullptr || path[0] == '\0') return true;
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
   size_t length = std::strlen(path);
   if (length >= sizeof(address.sun_path)) {
     log_warn("NOTIFY_SOCKET is too long for a socket's path", {{"path", path}});
-    return;
+    return true;
   }
   std::memcpy(address.sun_path, path, length);
   if (path[0] == '@') address.sun_path[0] = '\0';  // a socket in the abstract name space
@@ -29,10 +30,12 @@ void notify_service_manager(std::string_view state) {
   ssize_t sent = fd < 0 ? -1
                         : sendto(fd, state.data(), state.size(), MSG_NOSIGNAL,
                                  reinterpret_cast<const sockaddr*>(&address), size);
-  if (sent < 0) {
+  const bool is_full = sent < 0 && errno == EAGAIN;
+  if (sent < 0 && !is_full) {
     log_warn("can't notify the service manager", {{"path", path}, {"error", std::strerror(errno)}});
   }
   if (fd >= 0) ::close(fd);
+  return !is_full;
 }
 
 }  // namespace holdfast::daemon

@@ -7,6 +7,7 @@ namespace holdfast::daemon {
 
 // "READY=1", "STOPPING=1", "STATUS=...", one per line. Without a NOTIFY_SOCKET it does nothing; a
 // manager that doesn't listen is no reason to stop serving, so failures are only logged.
-void notify_service_manager(std::string_view state);
+// False: the manager's queue is full, and it may listen later.
+bool notify_service_manager(std::string_view state);
 
 }  // namespace holdfast::daemon

@@ -190,6 +190,23 @@ def test_the_service_manager_is_told(tmp_path, abstract):
             assert cell.wait_exit(1) == 0
 
 
+def test_a_service_manager_that_was_too_busy_to_listen_is_told_later(tmp_path):
+    """Its queue is full. Without READY=1 it would end a node that serves."""
+    name = str(tmp_path / "notify")
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+        manager.bind(name)
+        manager.settimeout(20)
+        with contextlib.suppress(BlockingIOError):
+            while True:
+                with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as another:
+                    another.sendto(b"STATUS=of another service", socket.MSG_DONTWAIT, name)
+        with Cell(nodes=1, env={"NOTIFY_SOCKET": name}) as cell:
+            cell.wait_leader()
+            cell.wait_recorded()
+            said = list(iter(lambda: manager.recv(4096), b"READY=1"))
+            assert said[-1].startswith(b"STATUS=serving")
+
+
 def test_it_is_ready_only_once_its_cell_serves_and_says_whom_it_waits_for(tmp_path):
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager, Cell(start=False) as cell:
         manager.bind(str(tmp_path / "notify"))
