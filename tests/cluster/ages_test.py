@@ -2,6 +2,7 @@
 show, and over changes of leaders, restarts among them."""
 
 import json
+import re
 import subprocess
 
 import pytest
@@ -110,18 +111,25 @@ def test_a_cell_of_one_goes_on_counting_after_a_restart(stop):
         queue.check()
 
 
+def an_hour_off(said):
+    """The nodes of which it says so. A message's delay is taken off the difference."""
+    found = re.findall(r"node (\d)'s is ([\d.]+)", said)
+    return {int(node) for node, seconds in found if abs(float(seconds) - HOUR) < 5}
+
+
 def test_wall_clocks_that_differ_are_reported():
     with Cell(nodes=3, start=False) as cell:
         cell.nodes[2].env = clocks(WALL_CLOCK_AHEAD=HOUR)
         cell.start()
         for i, other in (1, 2), (2, 1), (2, 3), (3, 2):
             cell.wait_logged(i, "wall clocks differ", 20)
-            cell.wait_logged(i, f"node {other}'s is 3600")
+            said = cell.wait_logged(i, f"node {other}'s is ")[-1]
+            assert other in an_hour_off(" ".join(said.values()))
         assert cell.nodes[2].logged("s behind")
         told = wait_for(lambda: [n["clock"]["wallTrouble"] for n in cell.status()["nodes"]],
                         "status tells", 20)
-        assert "node 2's is 3600" in told[0] and "s ahead" in told[0] and "node 3" not in told[0]
-        assert "node 1's is 3600" in told[1] and "node 3's is 3600" in told[1]
+        assert an_hour_off(told[0]) == {2} and "s ahead" in told[0] and "node 3" not in told[0]
+        assert an_hour_off(told[1]) == {1, 3}
         assert "wall clocks differ: by that of node" in cell.lockctl("status").stdout
 
 

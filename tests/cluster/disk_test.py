@@ -60,6 +60,7 @@ def test_a_directory_that_is_replaced_under_a_daemon_ends_it_within_a_second(cel
     """What it acknowledged from then on would be gone with its next start."""
     leader = cell.wait_leader()
     node = cell.nodes[leader]
+    wait_for((node.data_dir / "reserve").exists, "it makes the last of its files")
     act(node.data_dir)
     begun = time.monotonic()
     assert cell.wait_exit(leader) == WRONG_DIRECTORY
@@ -237,14 +238,12 @@ def test_three_equal_disks_that_fill_up_don_t_end_a_cell_as_root(tmp_path):
             held = json.loads(cell.lockctl("-o", "json", "acquire", "held", "--ttl", "1h").stdout)
             # As many at a time as a busy cell has.
             command = "for i in $(seq 400); do head -c 60000 /dev/zero | tr '\\0' x | " \
-                      '"$@" key put "filler/$0/$i" || exit 0; done'
+                      '"$@" key put "filler/$0/$i" || exit; done'
             lockctl = [str(binary("bindings/cli/lockctl")), "--endpoints", cell.endpoints]
             writers = [subprocess.Popen(["sh", "-c", command, str(n), *lockctl],
                                         stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
                        for n in range(8)]
-            for writer in writers:
-                writer.wait(120)
-            assert put(cell, "k").returncode == LIMIT
+            assert [writer.wait(120) for writer in writers] == [LIMIT] * 8
             time.sleep(2)  # what was accepted comes to state.db
             assert [node.running for node in cell.nodes.values()] == [True] * 3
             assert cell.lockctl("lease", "renew", held["lease"]).returncode == 0
