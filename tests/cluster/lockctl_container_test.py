@@ -76,6 +76,17 @@ def test_as_process_1_it_obeys_sigterm(shell, typed):
     assert shell.code("held", "first") == 1
 
 
+def test_a_reader_finishes_also_when_the_pids_wrap_around_behind_it(shell, tmp_path):
+    """The reader gets the namespace's highest pid. It is older than the leftover all the same."""
+    unshare = need(["unshare", "--pid", "--kill-child", "--mount-proc"], "a pid namespace")
+    need([*unshare, "sh", "-c", "echo 2 >/proc/sys/kernel/ns_last_pid"], "a choice of pids")
+    script = ("echo $(($(cat /proc/sys/kernel/pid_max) - 2)) >/proc/sys/kernel/ns_last_pid; "
+              "exec > >(sleep 1; cat >$0); sleep 60 & echo data")
+    command = shell.command("run", "wrap", "--", "bash", "-ec", script, tmp_path / "out")
+    subprocess.run([*unshare, *command], env=shell.env, timeout=30, check=True)
+    assert (tmp_path / "out").read_text() == "data\n"
+
+
 def test_with_the_proc_of_another_namespace_the_group_is_still_ended(shell):
     unshare = need(["unshare", "--pid", "--kill-child"], "a pid namespace")
     script = '"$@" -- sh -c \'sleep 600 & echo $!\' | { read pid; cat; ! kill -0 $pid; }'

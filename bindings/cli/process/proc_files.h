@@ -6,6 +6,7 @@
 
 #include <array>
 #include <cstdint>
+#include <cstdlib>
 #include <optional>
 #include <span>
 #include <string_view>
@@ -30,7 +31,10 @@ struct ProcessInfo {
     return pid == other.pid && started == other.started;
   }
   bool is_older_than(const ProcessInfo& other) const {
-    return started != other.started ? started < other.started : pid < other.pid;
+    if (started != other.started) return started < other.started;
+    // The pids of one tick are close together, unless they wrapped around: at 32768 or above.
+    constexpr pid_t kFarApart = 16'384;
+    return std::abs(pid - other.pid) > kFarApart ? pid > other.pid : pid < other.pid;
   }
 };
 
