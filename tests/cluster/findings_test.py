@@ -15,8 +15,10 @@ import network
 from cell import ROOT, Cell, binary, own_address, preloading, wait_for
 from clock_test import clocks
 from faults import fill, small_disk
+from load import bench_load
 from mending_test import damage_record, overwrite_each
 from secured import DAY, Ca, holdfast, put_in_place
+from snapshot_test import wait_trimmed
 from watched_cell import WatchedCell
 
 AS_ROOT = pytest.mark.skipif(os.geteuid() != 0, reason="needs root: mounts a small disk")
@@ -397,8 +399,8 @@ def test_a_damaged_record(nodes, tmp_path):
 def test_a_node_that_mends():
     with Clinic(args=["--log-slots", "1000"]) as cell:
         cell.serve()
-        while int(cell.node_status(3)["applied"]) < 2500:
-            cell.lockctl("bench", "--clients", "1", "--duration", "1s")
+        with bench_load(cell):
+            wait_trimmed(cell, 3)
         cell.wait_recorded()
         for i in cell.nodes:
             cell.stop(i)

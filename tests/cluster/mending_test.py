@@ -10,17 +10,11 @@ import pytest
 
 from cell import Cell, wait_for
 from load import bench_load
+from snapshot_test import wait_slots, wait_trimmed
 from watched_cell import WatchedCell
 
 REFUSED = 78
 PAGE = 4096
-
-
-def wait_slots(cell, i, more):
-    """Until node i has applied so many slots more than now."""
-    wanted = wait_for(lambda: int(cell.node_status(i).get("applied", 0)), "it says nothing") + more
-    wait_for(lambda: int(cell.node_status(i).get("applied", 0)) >= wanted,
-             f"node {i} doesn't get to slot {wanted}", 300, interval=0.1)
 
 
 @contextlib.contextmanager
@@ -216,7 +210,9 @@ def test_a_page_of_the_record_that_was_damaged_while_the_node_was_down_is_mended
         node = cell.nodes[away]
         assert cell.lockctl("acquire", "kept", "--ttl", "1h").returncode == 0
         with bench_load(cell):
-            wait_slots(cell, away, 2500 if log_slots == "1000" else 200)
+            wait_slots(cell, away, 200)
+            if log_slots == "1000":
+                wait_trimmed(cell, away)
         cell.wait_recorded()
         cell.stop(away)
         damage_record(node, first_page=log_slots != "1000")
