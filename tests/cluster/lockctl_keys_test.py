@@ -38,7 +38,8 @@ def test_a_key_is_put_got_listed_and_deleted(shell):
     put = shell.words("key", "put", "k/a", "hello world")
     assert put["key"] == "k/a" and put["revision"].isdecimal()
     assert shell.run("key", "get", "k/a").stdout == "hello world\n"
-    assert shell.run("key", "get", "k/a", "--stale").stdout == "hello world\n"
+    wait_for(lambda: shell.run("key", "get", "k/a", "--stale").stdout == "hello world\n",
+             "a follower has it")
     shell.run("key", "put", "k/b", "second")
     listing = shell.run("key", "ls", "k/").stdout.splitlines()
     assert listing[0].split() == ["KEY", "VALUE", "REVISION", "VERSION", "LEASE"]

@@ -54,15 +54,15 @@ def test_the_command_is_in_the_foreground_and_gives_it_back(bash, shell):
 
 
 def test_ctrl_c_reaches_the_command_once(bash):
-    bash.type("lockctl run tty -- sh -c 'trap \"echo caught\" INT; echo up; read x; read y; "
-              "exit 3'\n")
+    bash.type("lockctl run tty -- sh -c 'trap \"echo caught\" INT; echo up; "
+              "until read x; do :; done; exit 3'\n")
     bash.expect("up\r\n")
     bash.type("\x03")
     bash.expect("caught\r\n")
-    bash.type("1\n2\n")
+    bash.type("1\n")
     assert "caught" not in bash.expect(f"(?s)(.*){PROMPT}")[1]
     bash.type("echo status $?\n")
-    bash.expect("status [13]")
+    bash.expect("status 3\r\n")
     bash.expect(PROMPT)
     bash.type("lockctl run tty -- sleep 60\n")
     # Nobody earlier: a Ctrl-C that hits bash's own child, just before it becomes lockctl, is lost.
@@ -243,7 +243,7 @@ def test_it_may_be_a_part_of_a_pipeline(bash, shell):
 
 def test_ctrl_z_while_it_waits(bash, shell):
     held = shell.object("acquire", "tty", "--ttl", "1m")
-    bash.type("lockctl run tty -- echo mine\n")
+    bash.type("lockctl run tty -- echo mi''ne\n")  # only its output has the word
     shell.wait_waiters("tty")
     bash.type("\x1a")
     bash.expect("Stopped")

@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import fcntl
+import itertools
 import os
 import signal
 import subprocess
@@ -146,8 +147,10 @@ def test_a_log_that_nobody_reads_loses_lines_and_stops_nothing(tmp_path):
         wait_for(drops, "lines are dropped", PATIENCE)
         assert cell.lockctl("--timeout", "20s", "run", "x", "--", "true").returncode == 0
 
+        # It says so with a later line, once its queue is half empty: so read more than it adds.
+        adds_one = itertools.cycle([True, False])
         while b"lines of the log were dropped" not in (line := reader.readline()):
             assert line
-            if b"xxx" in line:
+            if b"xxx" in line and next(adds_one):
                 node.process.send_signal(signal.SIGHUP)
         assert cell.stop(1) == 0

@@ -34,11 +34,12 @@ def test_a_closed_cell_works_through_relays_that_hand_on_few_bytes(tmp_path):
     with contextlib.ExitStack() as stack:
         taps = [stack.enter_context(Wiretap(node.address, pieces=(1, 3, 97, 5, 211, 2, 160)))
                 for node in cell.nodes.values()]
-        for node, tap in zip(cell.nodes.values(), taps):
+        spare = [socket.create_server(("127.0.0.1", 0)) for _ in taps]  # at once, so all differ
+        for node, tap, unused in zip(cell.nodes.values(), taps, spare):
             node.listed = tap.address
             # A node that also listens at a name doesn't think that it has moved. Else it would tell
             # the others the way around the relay.
-            with socket.create_server(("127.0.0.1", 0)) as unused:
+            with unused:
                 cell.more_args[node.id] = ["--listen", f"localhost:{unused.getsockname()[1]}"]
         stack.enter_context(cell)
 
