@@ -10,10 +10,11 @@ def test_daemons_and_a_client_program_are_clean():
         cell.wait_leader(timeout=60)
         with Load(cell, processes=1, ttl_ms=10_000) as load:
             load.wait_grants(100, timeout=60)
-            leader = cell.leader()
+            leader = cell.wait_leader(timeout=60)
             assert cell.stop(leader, timeout=60) == 0
             load.wait_grants(100, timeout=60)
             cell.start(leader)
+            cell.wait_logged(leader, "the link to a node is up", timeout=60)
             load.wait_grants(100, timeout=60)
             load.finish()
         for i in cell.nodes:
