@@ -76,6 +76,9 @@ class Driver final : public NodeAccess, private PeerHandler {
   Verification verification() const override { return damage_.found(); }
   const node::Node& node() const override { return node_; }
   rpc::PeerServer& peer_server() override { return peers_.server(); }
+  bool has_link(base::NodeId member) const override {
+    return member == id_ || peers_.has_link(member);
+  }
   std::string why_away(base::NodeId member) const override;
   std::vector<base::NodeId> members_without_required_tls() const override;
   Gate* gate() const override { return gate_.get(); }

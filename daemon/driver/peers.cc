@@ -207,6 +207,10 @@ void Peers::send(base::NodeId to, paxos::Message message) {
   if (channel != nullptr) channel->send(std::move(message));
 }
 
+bool Peers::has_link(base::NodeId id) const {
+  return dialled_channel(id) != nullptr || server_->channel(id) != nullptr;
+}
+
 std::string Peers::trouble_with(base::NodeId id) const {
   const auto found = peers_.find(id);
   if (found == peers_.end() || !found->second.link || server_->channel(id) != nullptr) return {};

@@ -60,7 +60,8 @@ class Peers {
   std::vector<base::NodeId> slow_senders(base::Instant now, base::Duration interval);
   // A peer that should dial this node before the next one is restarted; 0: none.
   base::NodeId awaited_dialler(base::NodeId leader) const;
-  std::string trouble_with(base::NodeId id) const;  // why nothing can be sent to it; empty: it can
+  bool has_link(base::NodeId id) const;             // dialled by either node
+  std::string trouble_with(base::NodeId id) const;  // without a link: why the last dial failed
   rpc::TlsMode tls_of(base::NodeId id) const;       // unknown without a proven link
   // The accepting end, to which the RPC server hands Holdfast.peer().
   rpc::PeerServer& server() { return *server_; }

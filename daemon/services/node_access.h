@@ -102,7 +102,8 @@ class NodeAccess : public NodeView {
   virtual void forget_record(uint64_t name) = 0;
   // Those who wait for events.
   virtual EventPolls& event_polls() = 0;
-  // Why there is no link with this member; empty: there is one.
+  virtual bool has_link(base::NodeId) const { return true; }  // also true of this node itself
+  // Why there is no link with this member; empty: there is one, or no dial has failed yet.
   virtual std::string why_away(base::NodeId) const { return {}; }
   // The members, this node included, that are not known to run with tls = required just now.
   virtual std::vector<base::NodeId> members_without_required_tls() const {

@@ -70,7 +70,7 @@ locks::Refusal NodeBans::admit(const NodeAccess& access, const std::string& bann
     if (!member.voter) continue;
     const base::Principal shown = access.gate()->principal_of(member.id);
     if (!after.is_cut_off(access, shown)) {
-      left += access.why_away(member.id).empty() ? 1 : 0;
+      left += access.has_link(member.id) && access.why_away(member.id).empty() ? 1 : 0;
     } else if (!is_cut_off(access, shown)) {
       newly_cut_off.push_back(member.id.value);
     }

@@ -3,6 +3,7 @@
 import base64
 import json
 import pathlib
+import socket
 import ssl
 import subprocess
 import time
@@ -89,9 +90,11 @@ def test_a_minority_is_banned_by_the_certificates_that_it_has_now(ca, tmp_path):
         renewed = {i: fingerprint(own_files(ca, tmp_path / str(i))) for i in (stolen, other)}
         for certificate in renewed.values():
             cell.wait_logged(leader, certificate)
+        host, port = cell.nodes[stolen].address.rsplit(":", 1)
         cell.kill(stolen)
-        cell.wait_logged(leader, f"no link to node {stolen}")
-        assert "no majority" in ban(cell, renewed[other]).stderr
+        with socket.create_server((host, int(port))):  # a dial hangs, as at a machine that is gone
+            cell.wait_logged(leader, "the link to a node is down")
+            assert "no majority" in ban(cell, renewed[other]).stderr
         assert ban(cell, renewed[stolen]).returncode == 0
         cell.start(stolen)
         cell.wait_logged(leader, "is banned")
