@@ -35,7 +35,10 @@ void LastWait::acquire(const std::shared_ptr<LibraryProcess>& program, client::O
   granted_ = false;
   const client::Ref opening = program->expect([this, program](client::Outcome&& outcome) {
     const auto* opened = std::get_if<client::Opened>(&outcome);
-    if (opened == nullptr) return world_.fail("all is calm, and nobody can open a session");
+    if (opened == nullptr) {
+      return world_.fail("all is calm, and nobody can open a session: " +
+                         std::get<client::Failure>(outcome).message);
+    }
     client::AcquireCall call;
     call.under.session = opened->session;
     call.agent = {1};

@@ -65,10 +65,15 @@ CellChoice::Verdict CellChoice::judge(const KnownNode& candidate, base::Instant 
   };
   const bool has_most = most_endpoints(belongs);
   if (const KnownNode* rival = find_rival(*this, cell, has_most)) {
+    // The answers that are still to come may show that the rival is only left over.
+    const auto may_belong = [&](const KnownNode& node) {
+      return belongs(node) || (!node.is_shown() && !node.is_absent);
+    };
+    const bool is_certain = find_rival(*this, cell, most_endpoints(may_belong)) != nullptr;
     return {
         "the endpoints show two cells, which would grant the same locks: " + shown_text(candidate) +
             ", and " + shown_text(*rival) + "; stop the wrong one, or take it out of the endpoints",
-        /*is_conflict=*/true};
+        /*is_conflict=*/is_certain};
   }
   if (HF_MUTANT(first_cell_is_taken)) return {};
 
