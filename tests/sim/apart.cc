@@ -1,5 +1,6 @@
 #include "tests/sim/apart.h"
 
+#include <sched.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -17,6 +18,14 @@ struct Child {
   size_t task;
   int output;  // a file in memory: never full, and there when the process isn't any more
 };
+
+size_t count_cpus() {
+  cpu_set_t cpus;
+  if (sched_getaffinity(0, sizeof cpus, &cpus) == 0) return CPU_COUNT(&cpus);
+  return std::max(1u, std::thread::hardware_concurrency());  // more than the set can hold
+}
+
+size_t jobs_at_once = count_cpus();
 
 int checked(int result) {
   if (result >= 0) return result;
@@ -41,12 +50,15 @@ std::string read_all(int from) {
 
 }  // namespace
 
+void set_jobs(size_t jobs) {
+  jobs_at_once = jobs;
+}
+
 void run_apart(size_t tasks, const std::function<int(size_t task)>& work,
                const std::function<bool(const Ended&)>& ended) {
-  const size_t at_once = std::max(1u, std::thread::hardware_concurrency());
   std::map<pid_t, Child> running;
   for (size_t next = 0; next < tasks || !running.empty();) {
-    if (next < tasks && running.size() < at_once) {
+    if (next < tasks && running.size() < jobs_at_once) {
       const Child child{next++, checked(memfd_create("said", MFD_CLOEXEC))};
       std::fflush(stdout);
       const pid_t pid = checked(fork());

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "lockcore/base/mutant.h"
+#include "tests/sim/apart.h"
 #include "tests/sim/mutant_check.h"
 #include "tests/sim/mutants.h"
 #include "tests/sim/run.h"
@@ -157,6 +158,9 @@ int main(int argc, char** argv) {
   app.add_option("--base", request.base, "The first seed follows from this text, a commit's id");
   app.add_option("--kept", request.kept, "Before the seeds, the plans in this folder")
       ->check(CLI::ExistingDirectory);
+  app.add_option_function<size_t>("--jobs", set_jobs, "How many processes at once (one for a CPU)")
+      ->envname("HOLDFAST_JOBS")
+      ->check(CLI::Range(1, 4096));
   app.add_flag("--bench", request.bench, "How fast is the simulator?");
   app.add_flag("--trips", request.trips, "Count the round trips of the library's steps");
   app.add_option("--mutant", request.mutant, "With this deliberate bug")
