@@ -152,7 +152,8 @@ void Afterlife::run(Totals& totals) {
   for (int64_t left = options_.afterlives; left > 0 && !world_.failed(); --left) {
     keep(*newest_);
     world_.begin_anew();
-    world_.run_until(world_.now() + (between(1'000, 2'000) << random_.below(10)) * kMs);
+    const int64_t least_ms = between(1'000, 2'000);
+    world_.run_until(world_.now() + (least_ms << random_.below(10)) * kMs);
     const Legacy* legacy = choose_legacy();
     if (legacy == nullptr) return;
     std::unique_ptr<Life> heir = make_heir(*legacy);

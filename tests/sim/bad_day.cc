@@ -110,7 +110,10 @@ class BadDay {
     begin(three_or_five(), 15'000);
     o_.most_gap_ms = 1'500;
     add(FaultKind::kStall, node(0));
-    if (o_.nodes == 5) add(FaultKind::kSlow, node(between(1, 4)), sync_ms());
+    if (o_.nodes == 5) {
+      const int64_t ms = sync_ms();
+      add(FaultKind::kSlow, node(between(1, 4)), ms);
+    }
   }
 
   // Only the followers know whether they could do without the leader.
@@ -127,7 +130,8 @@ class BadDay {
     begin(three_or_five(), 20'000);
     slow_down(node(1), between(500, 1'000));
     if (o_.nodes == 5 && random_.chance(0.7)) add(FaultKind::kCrash, node(2));
-    add(random_.chance(0.7) ? FaultKind::kCrash : FaultKind::kPause, node(0), 0, between(0, 4'000));
+    const int64_t after_ms = between(0, 4'000);
+    add(random_.chance(0.7) ? FaultKind::kCrash : FaultKind::kPause, node(0), 0, after_ms);
   }
 
   // A follower returns just before the leader dies, and would need longer than a TTL to catch up.
@@ -202,8 +206,8 @@ class BadDay {
     if (!is_hidden && random_.chance(0.5)) o_.remote_writes = between(1, 6);
     if (o_.remote_writes == 0 || random_.chance(0.3)) o_.remote_reads = between(2, 3);
     if (is_hidden || random_.chance(0.3)) return;
-    add(random_.chance(0.25) ? FaultKind::kCrash : FaultKind::kPause, node(0), 0,
-        between(8'000, 20'000));
+    const int64_t after_ms = between(8'000, 20'000);
+    add(random_.chance(0.25) ? FaultKind::kCrash : FaultKind::kPause, node(0), 0, after_ms);
   }
 
   // The answer to the open may come after the whole TTL.

@@ -184,7 +184,8 @@ void RealStore::go_on_alone(const store::NewCell& cell) {
 void RealStore::fail_soon(base::Random& random) {
   constexpr FaultDisk::Fault kKinds[] = {FaultDisk::Fault::kForever, FaultDisk::Fault::kTorn,
                                          FaultDisk::Fault::kFull};
-  disk_->fail_at(1 + random.below(12), kKinds[random.below(3)]);
+  const FaultDisk::Fault kind = kKinds[random.below(3)];
+  disk_->fail_at(1 + random.below(12), kind);
 }
 
 void RealStore::end(base::Random& random) {

@@ -119,7 +119,8 @@ void Drawing::draw_weather() {
     if (!often(likelihood)) return;
     const int64_t at = kCalmStartMs + (often(0.5) ? 0 : between(0, options_.run_ms / 2));
     const int64_t rest = kCalmStartMs + options_.run_ms - at;
-    add(kind, at, often(0.5) ? rest : between(1, rest), 0, 0, between(1, most));
+    const int64_t how = between(1, most);
+    add(kind, at, often(0.5) ? rest : between(1, rest), 0, 0, how);
   };
   weather(0.6, FaultKind::kLoss, 150);
   weather(0.4, FaultKind::kTwice, 100);
@@ -132,18 +133,24 @@ void Drawing::draw_processes() {
     add(FaultKind::kCrash, at, between(1, 3'000), who);
   });
   sometimes(0.3, [this](int64_t at) {
-    add(FaultKind::kCrashWithin, at, between(1, 2'000), leader_or_any(), 0, between(0, 6));
+    const int64_t how = between(0, 6);
+    const Targets who = leader_or_any();
+    add(FaultKind::kCrashWithin, at, between(1, 2'000), who, 0, how);
   });
   sometimes(0.3, [this](int64_t at) {
-    add(FaultKind::kCrashInstalling, at, up_to(8'000), some_nodes());
+    const Targets who = some_nodes();
+    add(FaultKind::kCrashInstalling, at, up_to(8'000), who);
   });
   if (often(0.1)) {
-    add(FaultKind::kStorm, kCalmStartMs + between(0, options_.run_ms), between(1'000, 8'000),
-        some_nodes(), 0, between(50, 1'500));
+    const int64_t how = between(50, 1'500);
+    const Targets who = some_nodes();
+    const int64_t for_ms = between(1'000, 8'000);
+    add(FaultKind::kStorm, kCalmStartMs + between(0, options_.run_ms), for_ms, who, 0, how);
   }
   sometimes(0.4, [this](int64_t at) {
     const FaultKind kind = often(0.7) ? FaultKind::kPause : FaultKind::kSuspend;
-    add(kind, at, up_to(3 * options_.ttl_ms), leader_or_any());
+    const Targets who = leader_or_any();
+    add(kind, at, up_to(3 * options_.ttl_ms), who);
   });
 }
 
@@ -158,62 +165,88 @@ void Drawing::draw_short_pauses() {
 void Drawing::draw_partitions() {
   const auto length = [this] { return up_to(6'000); };
   sometimes(0.5, [&](int64_t at) {
-    add(FaultKind::kPartition, at, length(), leader_or_any(), some_nodes());
+    const Targets whom = some_nodes();
+    const Targets who = leader_or_any();
+    add(FaultKind::kPartition, at, length(), who, whom);
   });
   sometimes(0.4, [&](int64_t at) {
     const bool out = often(0.6);
     const Targets who = leader_or_any();
-    add(FaultKind::kDeaf, at, length(), out ? who : some_nodes(), out ? some_nodes() : who);
+    const Targets others = some_nodes();
+    add(FaultKind::kDeaf, at, length(), out ? who : others, out ? others : who);
   });
   sometimes(0.2, [&](int64_t at) {
-    add(FaultKind::kLarge, at, length(), leader_or_any(), some_nodes(), between(41, 600));
+    const int64_t how = between(41, 600);
+    const Targets whom = some_nodes();
+    const Targets who = leader_or_any();
+    add(FaultKind::kLarge, at, length(), who, whom, how);
   });
   sometimes(0.5, [&](int64_t at) {
-    add(FaultKind::kCut, at, 0, leader_or_any(), some_nodes(), often(0.5) ? 1 : 0);
+    const int64_t how = often(0.5) ? 1 : 0;
+    const Targets whom = some_nodes();
+    add(FaultKind::kCut, at, 0, leader_or_any(), whom, how);
   });
   if (options_.two_way == 0) return;
   sometimes(0.5, [&](int64_t at) {
-    add(FaultKind::kNoDial, at, length() * 3, some_nodes(), some_nodes());
+    const Targets whom = some_nodes();
+    const Targets who = some_nodes();
+    add(FaultKind::kNoDial, at, length() * 3, who, whom);
   });
 }
 
 void Drawing::draw_disks() {
-  sometimes(0.4, [this](int64_t at) { add(FaultKind::kStall, at, up_to(4'000), leader_or_any()); });
-  sometimes(0.2, [this](int64_t at) {
-    add(FaultKind::kSlow, at, up_to(8'000), leader_or_any(), 0, between(1, 60));
+  sometimes(0.4, [this](int64_t at) {
+    const Targets who = leader_or_any();
+    add(FaultKind::kStall, at, up_to(4'000), who);
   });
-  sometimes(0.15,
-            [this](int64_t at) { add(FaultKind::kFull, at, between(1, 2'000), leader_or_any()); });
+  sometimes(0.2, [this](int64_t at) {
+    const int64_t how = between(1, 60);
+    const Targets who = leader_or_any();
+    add(FaultKind::kSlow, at, up_to(8'000), who, 0, how);
+  });
+  sometimes(0.15, [this](int64_t at) {
+    const Targets who = leader_or_any();
+    add(FaultKind::kFull, at, between(1, 2'000), who);
+  });
 }
 
 // Rates beyond ε end what the belief oracle may say, and so are rare.
 void Drawing::draw_clocks() {
   sometimes(0.2, [this](int64_t at) {
-    add(FaultKind::kWall, at, 0, any_node(), 0, between(-7'200'000, 7'200'000));
+    const int64_t how = between(-7'200'000, 7'200'000);
+    add(FaultKind::kWall, at, 0, any_node(), 0, how);
   });
   if (!often(0.12)) return;
   sometimes(0.7, [this](int64_t at) {
-    add(FaultKind::kFreeze, at, up_to(3 * options_.ttl_ms), leader_or_any());
+    const Targets who = leader_or_any();
+    add(FaultKind::kFreeze, at, up_to(3 * options_.ttl_ms), who);
   });
   sometimes(0.7, [this](int64_t at) {
-    add(FaultKind::kRate, at, up_to(8'000), leader_or_any(), 0, between(200, 3'000));
+    const int64_t how = between(200, 3'000);
+    const Targets who = leader_or_any();
+    add(FaultKind::kRate, at, up_to(8'000), who, 0, how);
   });
 }
 
 void Drawing::draw_clients() {
   sometimes(0.3, [this](int64_t at) {
-    add(FaultKind::kClientPause, at, up_to(3 * options_.ttl_ms), any_client());
+    const Targets who = any_client();
+    add(FaultKind::kClientPause, at, up_to(3 * options_.ttl_ms), who);
   });
   sometimes(0.4, [this](int64_t at) {
     const Targets nodes = often(0.5) ? kLeader : some_nodes();
-    add(FaultKind::kClientLost, at, up_to(3 * options_.ttl_ms), any_client(), nodes);
+    const Targets who = any_client();
+    add(FaultKind::kClientLost, at, up_to(3 * options_.ttl_ms), who, nodes);
   });
   if (!often(0.15)) return;
   sometimes(0.7, [this](int64_t at) {
-    add(FaultKind::kClientFreeze, at, up_to(3 * options_.ttl_ms), any_client());
+    const Targets who = any_client();
+    add(FaultKind::kClientFreeze, at, up_to(3 * options_.ttl_ms), who);
   });
   sometimes(0.7, [this](int64_t at) {
-    add(FaultKind::kClientRate, at, up_to(8'000), any_client(), 0, between(200, 3'000));
+    const int64_t how = between(200, 3'000);
+    const Targets who = any_client();
+    add(FaultKind::kClientRate, at, up_to(8'000), who, 0, how);
   });
 }
 
@@ -230,8 +263,9 @@ void Drawing::draw_usurpers() {
       add(FaultKind::kDeaf, at, alone + 50, kLeader, kEverybody);
     }
     if (often(0.6)) {
-      add(FaultKind::kClientLost, at - between(0, options_.ttl_ms), alone + options_.ttl_ms,
-          some(0, last_client()), kLeader);
+      const Targets who = some(0, last_client());
+      add(FaultKind::kClientLost, at - between(0, options_.ttl_ms), alone + options_.ttl_ms, who,
+          kLeader);
     }
     // Slow disks put much of what happens in the short reign into few slots.
     if (often(0.5)) {
@@ -265,21 +299,28 @@ void Drawing::draw_lost_disks() {
 void Drawing::draw_programs() {
   if (options_.programs == 0) return;
   sometimes(0.4, [this](int64_t at) {
-    add(FaultKind::kClientKill, at, between(1, 3'000), any_program(), 0, often(0.5) ? 1 : 0);
+    const int64_t how = often(0.5) ? 1 : 0;
+    const Targets who = any_program();
+    add(FaultKind::kClientKill, at, between(1, 3'000), who, 0, how);
   });
   sometimes(0.5, [this](int64_t at) {
     const Targets nodes = often(0.5) ? kLeader : some_nodes();
-    add(FaultKind::kClientCut, at, 0, any_program(), nodes, often(0.2) ? 1 : 0);
+    const int64_t how = often(0.2) ? 1 : 0;
+    add(FaultKind::kClientCut, at, 0, any_program(), nodes, how);
   });
   sometimes(0.4, [this](int64_t at) {
     const Targets nodes = often(0.5) ? kLeader : some_nodes();
-    add(FaultKind::kClientDeaf, at, up_to(3 * options_.ttl_ms), any_program(), nodes);
+    const Targets who = any_program();
+    add(FaultKind::kClientDeaf, at, up_to(3 * options_.ttl_ms), who, nodes);
   });
   sometimes(0.4, [this](int64_t at) {
-    add(FaultKind::kClientLost, at, up_to(3 * options_.ttl_ms), any_program(), some_nodes());
+    const Targets whom = some_nodes();
+    const Targets who = any_program();
+    add(FaultKind::kClientLost, at, up_to(3 * options_.ttl_ms), who, whom);
   });
   sometimes(0.4, [this](int64_t at) {
-    add(FaultKind::kClientPause, at, up_to(3 * options_.ttl_ms), any_program());
+    const Targets who = any_program();
+    add(FaultKind::kClientPause, at, up_to(3 * options_.ttl_ms), who);
   });
   if (often(0.2)) {
     add(FaultKind::kRefuse, kCalmStartMs, options_.run_ms, 0, 0, between(1, 100));
@@ -300,17 +341,20 @@ void Drawing::draw_members() {
   });
   for (int64_t spare = options_.nodes + 1; spare <= last; ++spare) {
     const Targets who = Targets{1} << spare;
-    add(FaultKind::kAdd, kCalmStartMs + between(0, end / 2), between(1'000, end), who);
+    const int64_t for_ms = between(1'000, end);
+    add(FaultKind::kAdd, kCalmStartMs + between(0, end / 2), for_ms, who);
     sometimes(0.3, [&](int64_t at) { add(FaultKind::kCrash, at, between(1, 3'000), who); });
     sometimes(0.2,
               [&](int64_t at) { add(FaultKind::kPause, at, up_to(3 * options_.ttl_ms), who); });
   }
   for (int64_t left = between(0, last - 1); left > 0; --left) {
     const Targets who = often(0.4) ? kLeader : Targets{1} << between(1, last);
-    add(FaultKind::kRemove, kCalmStartMs + between(0, end), between(1'000, end), who);
+    const int64_t for_ms = between(1'000, end);
+    add(FaultKind::kRemove, kCalmStartMs + between(0, end), for_ms, who);
   }
   sometimes(0.3, [&](int64_t at) {
-    add(FaultKind::kMove, at, between(500, 5'000), Targets{1} << between(1, last));
+    const Targets who = Targets{1} << between(1, last);
+    add(FaultKind::kMove, at, between(500, 5'000), who);
   });
 }
 
@@ -356,9 +400,14 @@ bool Drawing::needs_the_others() const {
 void Drawing::draw_rot() {
   if (options_.nodes < 3 || options_.spares != 0 || needs_the_others()) return;
   sometimes(0.6, [this](int64_t at) {
-    if (often(0.2)) return add(FaultKind::kRotAlive, at, up_to(8'000), some_nodes(), 0, 1);
+    if (often(0.2)) {
+      const Targets who = some_nodes();
+      return add(FaultKind::kRotAlive, at, up_to(8'000), who, 0, 1);
+    }
     if (often(0.3)) return add(FaultKind::kRotAlive, at, 0, leader_or_any());
-    add(FaultKind::kRot, at, up_to(3'000), leader_or_any(), 0, often(0.5) ? between(1, 2) : 0);
+    const int64_t how = often(0.5) ? between(1, 2) : 0;
+    const Targets who = leader_or_any();
+    add(FaultKind::kRot, at, up_to(3'000), who, 0, how);
   });
 }
 
@@ -403,18 +452,26 @@ void Drawing::draw_founding() {
     const Targets who = any_node();
     const int64_t at = between(0, 20), stalled_ms = between(10, 200);
     add(FaultKind::kStall, at, stalled_ms, who);
-    if (often(0.5)) add(FaultKind::kCrash, at + between(1, stalled_ms), between(1, 300), who);
+    if (often(0.5)) {
+      const int64_t for_ms = between(1, 300);
+      add(FaultKind::kCrash, at + between(1, stalled_ms), for_ms, who);
+    }
   }
-  if (often(0.5)) add(FaultKind::kLoss, 0, between(10, 400), 0, 0, between(100, 700));
+  if (often(0.5)) {
+    const int64_t how = between(100, 700);
+    add(FaultKind::kLoss, 0, between(10, 400), 0, 0, how);
+  }
   if (often(0.5)) {  // who misses this one learns from any other message that the cell is founded
     const auto commit = kind_of(paxos::FoundCommit{});
-    add(FaultKind::kNoneOf, 0, between(100, kCalmStartMs), kEverybody, some_nodes(), commit);
+    const Targets whom = some_nodes();
+    add(FaultKind::kNoneOf, 0, between(100, kCalmStartMs), kEverybody, whom, commit);
   }
   for (int64_t left = between(1, 4); left > 0; --left) {
     const int64_t at = between(0, often(0.7) ? 40 : 400);
     const bool within = often(0.7);
-    add(within ? FaultKind::kCrashWithin : FaultKind::kCrash, at, between(1, 300), any_node(), 0,
-        within ? between(0, 6) : 0);
+    const int64_t how = within ? between(0, 6) : 0;
+    const Targets who = any_node();
+    add(within ? FaultKind::kCrashWithin : FaultKind::kCrash, at, between(1, 300), who, 0, how);
   }
 }
 
@@ -427,7 +484,8 @@ void Drawing::draw_gone() {
   const int64_t end = kCalmStartMs + options_.run_ms;
   if (options_.spares == 0 && often(0.2)) return draw_outage(end);
   const Targets who = often(0.8) ? kLeader : any_node();
-  add(FaultKind::kGone, end - between(1, 2'000), 0, who, 0, often(0.3) ? 1 : 0);
+  const int64_t how = often(0.3) ? 1 : 0;
+  add(FaultKind::kGone, end - between(1, 2'000), 0, who, 0, how);
 }
 
 // All die at once. One comes back when the others have a leader already, who may not have had an
@@ -441,7 +499,8 @@ void Drawing::draw_outage(int64_t end) {
   add(FaultKind::kCrash, at, late_ms, late_one);
   const auto accept = kind_of(paxos::Accept{});
   if (often(0.7)) add(FaultKind::kNoneOf, at, late_ms, kEverybody, lost_one, accept);
-  add(FaultKind::kGone, at + late_ms - between(0, 50), 0, lost_one, 0, often(0.5) ? 1 : 0);
+  const int64_t how = often(0.5) ? 1 : 0;
+  add(FaultKind::kGone, at + late_ms - between(0, 50), 0, lost_one, 0, how);
 }
 
 // Two sides that don't hear each other, but for one node of each. That link breaks now and then,
@@ -470,7 +529,9 @@ void Drawing::draw_kinds() {
     const int64_t which = between(0, kKinds - 1);
     const FaultKind kind = often(0.6) ? FaultKind::kLateOf : FaultKind::kNoneOf;
     sometimes(0.2, [&](int64_t at) {
-      add(kind, at, up_to(6'000), often(0.5) ? leader_or_any() : some_nodes(), some_nodes(), which);
+      const Targets whom = some_nodes();
+      const Targets who = often(0.5) ? leader_or_any() : some_nodes();
+      add(kind, at, up_to(6'000), who, whom, which);
     });
   }
 }
@@ -480,7 +541,11 @@ void Drawing::draw_records() {
   if (options_.nodes < 3 || options_.spares != 0 || needs_the_others()) return;
   sometimes(0.2, [this](int64_t at) {
     add(FaultKind::kRotAlive, at, 0, leader_or_any(), 0, 2);
-    if (often(0.5)) add(FaultKind::kCrash, at - between(0, 1'500), up_to(8'000), any_node());
+    if (often(0.5)) {
+      const Targets who = any_node();
+      const int64_t for_ms = up_to(8'000);
+      add(FaultKind::kCrash, at - between(0, 1'500), for_ms, who);
+    }
   });
   if (!often(0.1)) return;
   // To the end, and beyond it; somebody else has to catch up then.
@@ -508,7 +573,8 @@ void Drawing::draw_heirs() {
   if (options_.programs < 3 || options_.adopt == 0) return;
   sometimes(0.5, [this](int64_t at) {
     add(FaultKind::kClientLost, at, options_.ttl_ms, any_program(), kEverybody);
-    add(FaultKind::kClientKill, at, up_to(options_.ttl_ms), any_program());
+    const Targets who = any_program();
+    add(FaultKind::kClientKill, at, up_to(options_.ttl_ms), who);
   });
 }
 
