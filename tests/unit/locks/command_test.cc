@@ -141,7 +141,8 @@ TEST_CASE("command: random bytes and flipped bits never do more than be refused"
       for (char& c : bytes) c = static_cast<char>(random.next());
     } else {
       for (uint64_t flips = random.between(1, 8); flips > 0; --flips) {
-        bytes[random.below(bytes.size())] ^= static_cast<char>(1u << random.below(8));
+        const auto bit = static_cast<char>(1u << random.below(8));
+        bytes[random.below(bytes.size())] ^= bit;
       }
     }
     if (round % 5 == 0) bytes.resize(8 * random.below(bytes.size() / 8 + 1));
