@@ -28,7 +28,7 @@ struct Request {
   Seeds seeds;
   uint64_t seed = 0;
   std::string set, faults;
-  bool set_faults = false;
+  bool set_faults = false, find = false;
   bool trace = false, show = false, shrink = false, check = false, bench = false, trips = false;
   std::string mutant, found, kept, base;
 };
@@ -169,11 +169,17 @@ int main(int argc, char** argv) {
       });
   CLI::Option* check = app.add_flag("--check-mutants", request.check,
                                     "Show that every deliberate bug (or --mutant) is found");
-  app.add_option("--found", request.found, "For that, the seeds in this file are tried first")
-      ->check(CLI::ExistingFile)
-      ->needs(check);
+  CLI::Option* found =
+      app.add_option("--found", request.found, "For that, the seeds in this file are tried first")
+          ->take_last();  // ./dev sim passes one
+
+  app.add_flag("--find-mutants", request.find,
+               "Rewrite that file (or the line of --mutant) with seeds that find the bugs")
+      ->needs(found)
+      ->excludes(check);
   CLI11_PARSE(app, argc, argv);
-  if (request.check) return check_mutants(request.mutant, request.found) == 0 ? 0 : 1;
+  if (request.check) return check_mutants(request.mutant, request.found) ? 0 : 1;
+  if (request.find) return find_mutants(request.mutant, request.found) ? 0 : 1;
   holdfast::base::active_mutant = request.mutant;
   request.set_faults = !faults->empty();
   if (request.bench) return bench();

@@ -10,7 +10,7 @@ namespace holdfast::sim {
 struct Mutant {
   std::string_view name;   // as in HF_MUTANT(name)
   std::string_view rule;   // its name in the docs: P8, G4
-  uint64_t seeds;          // found by one of the seeds 1..seeds
+  uint64_t seeds;          // if its recorded seed fails to find it, the check tries 1..seeds
   std::string_view story;  // what is wrong with it
 };
 
