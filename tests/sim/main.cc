@@ -152,7 +152,8 @@ int main(int argc, char** argv) {
   app.add_option("--set", request.set, "Other options than the seed's: 'clients=2 run_ms=5000'");
   CLI::Option* faults = app.add_option("--faults", request.faults,
                                        "Other faults than the seed's (tests/sim/fault.h)");
-  app.add_flag("--trace", request.trace, "Tell what happens, on stderr");
+  app.add_flag("--trace", request.trace,
+               "Tell what happens, on stderr; with --seeds 0, in the kept plans");
   app.add_flag("--show", request.show, "Don't run, tell what would be run");
   app.add_flag("--shrink", request.shrink, "Of the first seed that fails, find what of it matters");
   app.add_option("--base", request.base, "The first seed follows from this text, a commit's id");
@@ -192,7 +193,7 @@ int main(int argc, char** argv) {
   }
   if (request.show) return show_seeds(request);
   if (request.shrink) return shrink_seeds(request);
-  if (request.trace) return trace_seeds(request);
+  if (request.trace && request.seeds.count != 0) return trace_seeds(request);
   const bool kept_good = *one || request.kept.empty() || run_kept(request);
   const bool good = run_seeds(request.seeds, [&](uint64_t seed) { return plan_of(seed, request); });
   return good && kept_good ? 0 : 1;
