@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "bindings/cpp/src/core/handlers/leasing.h"
+#include "lockcore/base/mutant.h"
 
 namespace holdfast::client::renewing {
 
