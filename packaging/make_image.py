@@ -120,7 +120,8 @@ def find(installed: Path, pattern: str) -> Path:
 
 def libraries_of(programs: list[Path], own_directory: Path) -> Iterator[tuple[str, Path]]:
     """(path in the image, file) of the loader and of every library that it loads for them."""
-    loaded = output("ldd", *programs, LD_LIBRARY_PATH=str(own_directory))
+    # ldd fails for a static program, such as that of busybox-static, but lists the others.
+    loaded = output("ldd", *programs, check=False, LD_LIBRARY_PATH=str(own_directory))
     if missing := re.findall(r"(\S+) => not found", loaded):
         sys.exit(f"make_image.py: this machine lacks {', '.join(sorted(set(missing)))}")
     for soname, file in set(re.findall(r"^\t(?:(\S+) => )?(/.*) \(0x", loaded, re.MULTILINE)):
