@@ -20,9 +20,10 @@ add_project_arguments(
   cpp.get_supported_arguments('-ffile-prefix-map=' + meson.project_build_root() + '=.'),
   language: 'cpp')
 # The files of a library are compiled as one: their headers, and the templates in those, take longer
-# than what they say. A build without optimization is for quick turns, and compiles only the file
-# that changed.
-together = get_option('optimization') == '0' ? [] : ['unity=on', 'unity_size=200']
+# than what they say. The quick tree and a build without optimization are for quick turns, and
+# compile only the file that changed.
+is_quick = get_option('quick') or get_option('optimization') == '0'
+together = is_quick ? [] : ['unity=on', 'unity_size=200']
 # For code whose speed nobody would notice. Full optimization doubles the time to compile it.
 seldom_run = get_option('optimization') in ['2', '3'] ? ['optimization=g'] : []
 

@@ -1,16 +1,69 @@
-# Unit tests are not optimized, since it is the code under test that takes their time.
-unoptimized = sanitized ? [] : ['optimization=0']
+fs = import('fs')
+# Unit tests are not optimized, since it is the code under test that takes their time. The quick
+# tree runs them far more often than it compiles them.
+unoptimized = sanitized or is_quick ? [] : ['optimization=0']
 # Files of tests are compiled eight at once: they change one at a time, and repeat their local names.
 in_eights = together.length() == 0 ? [] : ['unity=on', 'unity_size=8']
 quickly = in_eights + unoptimized
+# Property tests compute much themselves.
+for_many_seeds = in_eights + (sanitized ? [] : ['optimization=1'])
 
+# Each folder adds its programs here, as PATH: {'run': [PROGRAM, ARGUMENTS], 'depends': [...]}.
+all_tests = {}
 subdir('sim')  # first, since it takes longest to build
 subdir('unit')
-subdir('store')
 subdir('fuzz')
 subdir('bench')
-subdir('python')
-subdir('cluster')
-subdir('packages')
-subdir('packaging')
+subdir('harness')
+subdir('system/python')
+subdir('faults')
+subdir('ecosystem')
 subdir('tidy')
+
+# Every *_test.py is a test. ./dev test configures anew when one has come or gone.
+if run_command(python, '-c', 'import pytest', check: false).returncode() != 0
+  warning(python.full_path(), 'has no pytest, which most tests need. Install it, or name another',
+    'Python with -Dpython_interpreter.')
+endif
+needed_in = {'packages': sleeping_clock, 'python': python_programs, 'releases': python_programs,
+  'sim': holdfast_sim}
+foreach file : run_command('find', '.', '-name', '[a-z]*_test.py', '-printf', '%P ',
+    check: true).stdout().split()
+  all_tests += {'tests' / file: {
+    'run': [python, ['-B', '-m', 'pytest', '-q', '-p', 'no:cacheprovider', files(file)]],
+    'depends': [harness_programs, needed_in.get(fs.name(fs.parent(file)), [])]}}
+endforeach
+
+# A test is in the suite of each folder on its path. These are left out of their folder's suite,
+# which runs every day.
+suite_instead = {
+  'tests/sim/compilers_test.py': 'long',
+  'tests/sim/seeds.cc, fresh ones': 'long',
+  'tests/sim/seeds.cc, more': 'rest',
+  'tests/tidy/lint.py': 'lint',
+  'tests/tidy/lint.py, clang-tidy': 'lint',
+  'tests/tidy/lint_test.py': 'lint',
+  'tests/tidy/typing_test.py': 'lint',
+}
+# Torture judges how soon a dead client's lease is gone. The others build with all the free memory.
+alone = ['torture', 'compilers_test.py', 'debian13_test.py', 'fresh_root_test.py']
+seldom = ['bench', 'ecosystem', 'faults', 'fuzz', 'lint', 'long', 'rest']
+add_test_setup('everyday', exclude_suites: seldom, is_default: true)
+add_test_setup('all')
+
+foreach name, each : all_tests
+  path = meson.project_source_root() / name.split(',')[0]
+  folders = (fs.is_dir(path) ? name : fs.parent(name)).substring(6).split('/')
+  suites = name in suite_instead ? [suite_instead[name]] : folders
+  # The long tests begin first, so that none is left to run alone at the end: whole programs, and
+  # then pytest's files by their size.
+  priority = name.endswith('_test.py') ? fs.size(path) : 1000000
+  is_alone = fs.name(name) in alone
+  # Not at the top of the build tree: `meson setup`, which some tests call, replaces Ninja's log in
+  # the directory where it is called.
+  test(name, each['run'][0], args: each['run'].get(1, []), depends: each.get('depends', []),
+    suite: suites, workdir: meson.current_build_dir(),
+    env: ['HOLDFAST_BUILD=' + meson.project_build_root(), 'LC_ALL=C.UTF-8'] + each.get('env', []),
+    timeout: suites[0] in seldom ? 3600 : 1200, priority: is_alone ? -1 : priority,
+    is_parallel: not is_alone)
+endforeach

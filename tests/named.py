@@ -1,11 +1,9 @@
-"""`./dev test NAME...`: finds the tests that are meant, builds what they need and runs them.
+"""`./dev test NAME...`: finds the tests that are meant.
 
-Usage: named.py [--targets] BUILD-DIRECTORY NAME...   (--targets: only say what they need built)
-
-A name is the first of these that there is: a suite; a test of Meson's; a file or folder of tests,
-also with `::test_case` behind it, as pytest prints it; words in the names of Meson's tests; a case;
-the beginnings of words in the names of cases, in this order or else in any. Meson's description of
-the build says what there is, and the sources say which cases.
+A name is the first of these that there is: a path of the tree; a suite; a test of Meson's; the end
+of a test file's path, also with `::test_case` behind it, as pytest prints it; words in the names of
+Meson's tests; a case; the beginnings of words in the names of cases, in this order or else in any.
+Meson's description of the build says what there is, and the sources say which cases.
 """
 
 import dataclasses
@@ -14,11 +12,8 @@ import json
 import os
 import pathlib
 import re
-import shlex
-import subprocess
-import sys
 
-import tally
+import sources
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 SHOWN = 8  # near names
@@ -56,19 +51,10 @@ def words(text):
     return " " + re.sub(r"[\W_]+", " ", text.lower()).strip()
 
 
-def doctest_cases(path, command):
-    """Those of a file that this command runs, which may leave some to another test."""
+def doctest_cases(path):
     text = (ROOT / path).read_text(encoding="utf-8")
-    found = [re.sub(r'\\(.)', r"\1", "".join(re.findall(r'"((?:[^"\\]|\\.)*)"', quoted)))
-             for quoted in DOCTEST_CASE.findall(text)]
-    for option in command[1:]:
-        kind, _, patterns = option.partition("=")
-        begins = tuple(pattern.rstrip("*") for pattern in patterns.split(","))
-        if kind == "--test-case":
-            found = [name for name in found if name.startswith(begins)]
-        elif kind == "--test-case-exclude":
-            found = [name for name in found if not name.startswith(begins)]
-    return found
+    return [re.sub(r'\\(.)', r"\1", "".join(re.findall(r'"((?:[^"\\]|\\.)*)"', quoted)))
+            for quoted in DOCTEST_CASE.findall(text)]
 
 
 def sources_of(target):
@@ -92,7 +78,7 @@ def files_of(command, program):
     files = {file: [] for file in named if file.startswith("tests/")}
     if program:
         folder = below_root(os.path.dirname(program["defined_in"]))
-        files |= {source: doctest_cases(source, command) for source in sources_of(program)
+        files |= {source: doctest_cases(source) for source in sources_of(program)
                   if source.startswith(folder + "/")}
     return files, "doctest" if any(files.values()) else ""
 
@@ -114,13 +100,32 @@ def read_tests(build):
     return tests
 
 
+def path_of(name: str) -> str:
+    """The file or folder of the tree that a name is, as seen from here or from the root; or ""."""
+    there = (below_root(path) for path in (name, ROOT / name) if name and os.path.exists(path))
+    return next((path for path in there if not path.startswith(("..", "build"))), "")
+
+
+def at_path(tests: list[Test], path: str) -> list[Choice]:
+    """The tests of a source, or those in a file or folder of tests. A helper stands for the tests
+    beside it."""
+    if others := sources.tests_of(path):
+        return [choice for other in others for choice in at_path(tests, other)]
+    inside = [test for test in tests if f"{test.name.partition(',')[0]}/".startswith(path + "/")]
+    # The linters and the further seeds lie in everyday folders, but not in their suites.
+    usual = [test for test in inside if test.suites[0] in test.name.split("/")]
+    found = ([Choice(test.name) for test in usual or inside]
+             or [Choice(test.name, path) for test in tests if test.files.get(path)])
+    return found or (at_path(tests, os.path.dirname(path)) if path.count("/") > 1 else [])
+
+
 def in_files(tests, name):
-    """Choices for a file, a folder, or FILE::CASE."""
+    """Choices for the end of a file's or a folder's path, or for FILE::CASE."""
     path, _, case = name.partition("::")
     # As seen from here, or from the root; pytest prints paths as seen from the build directory.
     paths = {below_root(path), re.sub(r"^(\.\.?/)+", "", path).rstrip("/")}
     endings = tuple(f"/{path}{suffix}" for path in paths for suffix in ("", ".py", ".cc"))
-    folders = tuple(path + "/" for path in paths)
+    folders = tuple(f"tests/{path}/" for path in paths)
     chosen = []
     for test in tests:
         for file, cases in test.files.items():
@@ -129,12 +134,14 @@ def in_files(tests, name):
             if case and case.partition("[")[0] in cases:
                 chosen.append(Choice(test.name, file, case))
             elif not case and (cases or not test.framework):
-                chosen.append(Choice(test.name, file))
+                chosen += at_path(tests, file)
     return chosen
 
 
 def find(tests, name):
     """What is meant by a name; nothing if it is unknown."""
+    if path := path_of(name):
+        return at_path(tests, path)
     lower, wanted = name.lower(), words(name)
     if not wanted.strip():
         return []
@@ -196,55 +203,3 @@ def arguments(test, choices):
     escaped = [case.replace("\\", r"\\").replace(",", r"\,") for case in sorted(cases)]
     return ([["--source-file=" + ",".join("*" + file for file in files)]] if files else []) + (
         [["--test-case=" + ",".join(escaped)]] if cases else [])
-
-
-def run(build, tests, choices):
-    """Runs what was chosen; tally.py then says how it went."""
-    whole, parts = [], []
-    for test in tests:
-        mine = {choice for choice in choices if choice.test == test.name}
-        if mine:
-            for extra in arguments(test, mine):
-                (parts if extra else whole).append((test.name, extra))
-    calls = [([f"holdfast:{name}" for name, _ in whole], [])] if whole else []
-    calls += [([f"holdfast:{name}"], extra) for name, extra in parts]
-    logs = []
-    for number, (names, extra) in enumerate(calls, 1):
-        logs.append(build / "meson-logs" / f"named-{number}.json")
-        logs[-1].unlink(missing_ok=True)
-        subprocess.run(["meson", "test", "-C", build, "--no-rebuild", "--print-errorlogs",
-                        "--logbase", logs[-1].stem, *(["--verbose"] if len(names) == 1 else []),
-                        "--test-args", shlex.join(extra), *names], check=False)
-    return tally.main(logs)
-
-
-def main(build, *names, only_targets=False):
-    build = pathlib.Path(build).resolve()
-    subprocess.run(["ninja", "-C", build, "build.ninja"], check=True, stdout=subprocess.DEVNULL)
-    tests = read_tests(build)
-    choices = set()
-    for name in names:
-        found = find(tests, name)
-        if not found:
-            print(f"dev: no suite, test, file or case is named '{name}'. Near it:\n  "
-                  + "\n  ".join(near(tests, name) or sorted({s for t in tests for s in t.suites})),
-                  file=sys.stderr)
-            return 2
-        choices.update(found)
-    chosen = {choice.test for choice in choices}
-    targets = sorted({target for test in tests if test.name in chosen for target in test.targets})
-    if only_targets:
-        print("\n".join(targets))
-        return 0
-    if targets:
-        jobs = subprocess.check_output([ROOT / "packaging/jobs.sh"], text=True).strip()
-        built = subprocess.run(["ninja", "-C", build, "-j", jobs, "--quiet", *targets],
-                               stdout=sys.stderr, check=False)
-        if built.returncode != 0:
-            return built.returncode
-    return run(build, tests, choices)
-
-
-if __name__ == "__main__":
-    sys.exit(main(*(word for word in sys.argv[1:] if word != "--targets"),
-                  only_targets="--targets" in sys.argv))

@@ -1,22 +1,25 @@
 """Adds up what `meson test` ran, and names what failed or was skipped. The last line of ./dev test
 is its last line: `N passed, N failed[, N skipped]`.
 
-Usage: tally.py [--phases FILE] TESTLOG.json...   (Meson's logs, one JSON object a line)
+Usage: tally.py [--slowest] TESTLOG.json...   (Meson's logs, one JSON object a line)
 
-With --phases it begins with the minutes of each line `SECONDS<tab>NAME` of that file, and with the
-ten slowest tests.
+With --slowest it begins with the ten slowest tests.
 
 doctest and pytest say how many cases they ran; any other program counts as one. A program that
 fails without naming a failed case (a crash, a timeout, a sanitizer's report) adds one failure.
 A log that is missing or empty is a failure too, and so is a program that selected no case: nothing
 ran. A case that can't run here prints a line `skipped: CASE: REASON`; tests/conftest.py does so for
-pytest, tests/skip.h for doctest.
+pytest, tests/harness/skip.h for doctest. In CI with all of root's rights, a case that "needs root"
+and was skipped is a failure.
 """
 
 import json
+import os
 import pathlib
 import re
 import sys
+
+from harness import abilities
 
 DOCTEST = re.compile(r"\[doctest\] test cases:\s*\d+ \|\s*(\d+) passed \|\s*(\d+) failed")
 PYTEST_LAST_LINE = re.compile(
@@ -78,10 +81,7 @@ def read(path):
     return entries or [{"name": f"{path}: nothing ran", "result": "ERROR"}]
 
 
-def print_times(phases: str, paths: list[str]) -> None:
-    for line in pathlib.Path(phases).read_text(encoding="utf-8").splitlines():
-        seconds, name = line.split("\t")
-        print(f"{int(seconds) / 60:5.1f} min  {name}")
+def print_slowest(paths: list[str]) -> None:
     timed = [(entry.get("duration", 0), f"{entry['name']} ({tree_of(path)})")
              for path in paths for entry in read(path)]
     print("the slowest tests:")
@@ -90,15 +90,15 @@ def print_times(phases: str, paths: list[str]) -> None:
 
 
 def tree_of(path: str) -> str:
-    """./dev names a log TREE-SUITE.json; Meson keeps its own in TREE/meson-logs."""
+    """run.py names a log TREE-N.json; Meson keeps its own in TREE/meson-logs."""
     log = pathlib.Path(path)
     return log.parent.parent.name if log.name == "testlog.json" else log.name.partition("-")[0]
 
 
 def main(paths):
-    if paths[:1] == ["--phases"]:
-        _, phases, *paths = paths
-        print_times(phases, paths)
+    if paths[:1] == ["--slowest"]:
+        paths = paths[1:]
+        print_slowest(paths)
     passed, failed, failures, skipped = 0, 0, [], []
     for path in paths:
         for entry in read(path):
@@ -107,6 +107,10 @@ def main(paths):
             if why:
                 headline = f"{entry['name']} ({tree_of(path)}): {why}"
                 failures.append("\n    ".join([headline, *causes(entry)]))
+    if os.environ.get("HOLDFAST_CI") and abilities.is_privileged():
+        needless = [line for line in skipped if abilities.DENIED in line]
+        failures += [f"skipped, although this process has the rights: {line}" for line in needless]
+        failed += len(needless)
     for line in skipped:
         print("skipped:", line)
     for line in failures:

@@ -13,9 +13,10 @@ import subprocess
 import sys
 
 from builds import Build, Cell, CellOfBuild
+from abilities import why_not
 from fault_trials import EtcdCell
 from guardian import undone_by
-from network import Network, possible
+from network import Network
 from report import grid
 
 HERE = pathlib.Path(__file__).parent
@@ -111,8 +112,8 @@ def count_trips(column: Column, directory: pathlib.Path) -> dict[str, float]:
 
 def measure_distance(directory: pathlib.Path, against: pathlib.Path | None, output: str) -> int:
     """Prints the table, and returns the exit status."""
-    if not possible:
-        raise RuntimeError("--distance needs root and nft")
+    if reason := why_not("networks"):
+        raise RuntimeError(f"--distance {reason}")
     own = Build.own()
     columns = [Column(own.title, own), Column("leader last", own, is_leader_last=True),
                Column("TLS and rules", own, has_rules=True)]

@@ -10,7 +10,6 @@ import itertools
 import json
 import os
 import pathlib
-import shutil
 import subprocess
 import sys
 import threading
@@ -18,10 +17,11 @@ import time
 from collections.abc import Iterable, Sequence
 
 from builds import Build, Cell, CellOfBuild
+from abilities import why_not
 from cell import wait_for
 from fault_rows import FAULTS, Scene
 from guardian import undone_by
-from network import Network, possible
+from network import Network
 from peer_service import PeerService
 from report import grid, hardware
 from workers import answers
@@ -173,8 +173,8 @@ def print_results(results: list[dict], versions: dict[str, str], seconds: float,
 def measure_faults(directory: pathlib.Path, names: Iterable[str], against: pathlib.Path | None,
                    with_etcd: bool, seconds: float, output: str) -> int:
     """Says each result on stderr as it comes, prints the table, and returns the exit status."""
-    if not possible or not shutil.which("strace"):
-        raise RuntimeError("--faults needs root, nft and strace")
+    if reason := why_not("networks") or why_not("tracing"):
+        raise RuntimeError(f"--faults {reason}")
     builds = [Build.own(), *([Build.other(against.resolve())] if against else [])]
     versions = {build.title: build.version() for build in builds}
     if with_etcd:

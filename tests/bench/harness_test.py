@@ -14,7 +14,6 @@ import pytest
 from builds import Build
 from crowds import judge
 from fault_trials import summarize
-from network import possible
 from report import Result, table
 from rows import ROWS
 from workers import answers
@@ -92,8 +91,7 @@ def test_trials_end_though_a_worker_dies_or_misses_sigterm():
     assert deaf[1] != last[1] and not os.path.exists(f"/proc/{deaf[1]}")
 
 
-@pytest.mark.skipif(not possible or not pathlib.Path("/dev/net/tun").exists(),
-                    reason="needs root, nft and TUN devices")
+@pytest.mark.needs("networks", "TUN devices", "tracing")
 def test_the_faults_reach_the_disks_and_the_links(tmp_path):
     done = subprocess.run([sys.executable, RUN, "--faults", "--only", "stall-all,far", "--seconds",
                            "2", "--directory", tmp_path, "-o", "json"],

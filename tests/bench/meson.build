@@ -9,8 +9,3 @@ executable('http_pairs', 'http_pairs.cc', dependencies: fmt_dep,
   implicit_include_directories: false)
 fill_leases = executable('fill_leases', 'fill_leases.cc', dependencies: bench_deps,
   include_directories: root_inc, implicit_include_directories: false)
-
-test('the benchmark, its plan and its verdicts', python,
-  args: ['-B', '-m', 'pytest', '-q', '-p', 'no:cacheprovider', files('harness_test.py')],
-  env: ['HOLDFAST_BUILD=' + meson.project_build_root()], suite: 'cluster',
-  depends: [holdfastd, lockctl] + python_package, timeout: 120)

@@ -13,7 +13,7 @@ import tarfile
 import tempfile
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / "cluster"))
+sys.path.insert(0, str(HERE.parent / "harness"))
 
 from cell import Cell, binary, wait_for  # noqa: E402
 

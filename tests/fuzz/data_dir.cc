@@ -6,7 +6,7 @@
 
 #include "lockcore/base/assert.h"
 #include "tests/fuzz/input.h"
-#include "tests/store/left_disk.h"
+#include "tests/unit/lockcore/store/left_disk.h"
 
 namespace holdfast::fuzz {
 namespace {

@@ -9,7 +9,7 @@
 #include "daemon/http/query.h"
 #include "lockcore/base/assert.h"
 #include "rpc/json/writer.h"
-#include "tests/unit/http/cut_requests.h"
+#include "tests/unit/daemon/http/cut_requests.h"
 
 namespace holdfast::daemon::http {
 namespace {

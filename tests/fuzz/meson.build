@@ -1,6 +1,5 @@
 # One fuzz target a file. With the option `fuzz` (clang; `./dev fuzz`) they are libFuzzer's; else a
 # small main runs each over its corpus, as a test.
-fs = import('fs')
 fuzz_targets = {
   'command_bytes.cc': locks_dep,
   'config.cc': daemon_dep,
@@ -27,9 +26,10 @@ foreach source, deps : fuzz_targets
       dependencies: deps, link_args: '-fsanitize=fuzzer', include_directories: root_inc,
       implicit_include_directories: false)
   else
-    test(name, executable('fuzz_' + name, source, dependencies: deps, link_whole: replay_main,
-        include_directories: root_inc, implicit_include_directories: false,
-        override_options: unoptimized),
-      args: meson.current_source_dir() / 'corpus' / name, suite: 'fuzz')
+    replay = executable('fuzz_' + name, source, dependencies: deps, link_whole: replay_main,
+      include_directories: root_inc, implicit_include_directories: false,
+      override_options: unoptimized)
+    all_tests += {'tests/fuzz' / source:
+      {'run': [replay, meson.current_source_dir() / 'corpus' / name]}}
   endif
 endforeach

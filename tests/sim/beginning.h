@@ -11,7 +11,7 @@
 #include "tests/sim/checkers/fence_checker.h"
 #include "tests/sim/disk.h"
 #include "tests/sim/survivor.h"
-#include "tests/unit/locks/simple_model.h"
+#include "tests/unit/lockcore/locks/simple_model.h"
 
 namespace holdfast::sim {
 

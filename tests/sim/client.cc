@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "lockcore/base/limits.h"
-#include "tests/unit/locks/simple_model.h"
+#include "tests/unit/lockcore/locks/simple_model.h"
 
 namespace holdfast::sim {
 

@@ -8,6 +8,7 @@
 #include <fstream>
 #include <iterator>
 #include <limits>
+#include <random>
 #include <string>
 #include <vector>
 
@@ -156,7 +157,10 @@ int main(int argc, char** argv) {
                "Tell what happens, on stderr; with --seeds 0, in the kept plans");
   app.add_flag("--show", request.show, "Don't run, tell what would be run");
   app.add_flag("--shrink", request.shrink, "Of the first seed that fails, find what of it matters");
-  app.add_option("--base", request.base, "The first seed follows from this text, a commit's id");
+  app.add_option("--base", request.base, "The first seed follows from this text");
+  app.add_flag_callback(
+      "--fresh", [&] { request.base = std::to_string(std::random_device()()); },
+      "Begin at a random seed");
   app.add_option("--kept", request.kept, "Before the seeds, the plans in this folder")
       ->check(CLI::ExistingDirectory);
   app.add_option_function<size_t>("--jobs", set_jobs, "How many processes at once (one for a CPU)")

@@ -70,27 +70,27 @@ holdfast_sim = executable('holdfast_sim', library_programs,
   'trips.cc',
   'workload.cc',
   'world.cc',
-  '../store/disk_image.cc',
-  '../store/fault_disk.cc',
-  '../store/fault_vfs.cc',
+  '../unit/lockcore/store/disk_image.cc',
+  '../unit/lockcore/store/fault_disk.cc',
+  '../unit/lockcore/store/fault_vfs.cc',
   link_with: mutant_core, cpp_args: ['-DHOLDFAST_MUTANTS', '-fomit-frame-pointer'], dependencies: sim_deps,
   include_directories: [root_inc, client_inc], implicit_include_directories: false,
   override_options: in_halves + across_files)
+
 # Under the sanitizers, which look for other things than seeds do, each takes ten times as long.
-sim_env = ['MIMALLOC_LARGE_OS_PAGES=1']  # as in ./dev sim
-seeds = sanitized ? '40' : '100'
+sim_tests = {
+  'kept': ['--kept', meson.current_source_dir() / 'kept', '--seeds', '0'],
+  'seeds.cc': ['--seeds', sanitized ? '40' : '100', '--base', 'everyday'],
+  'trips.cc': ['--trips'],
+}
 if not sanitized
-  test('every deliberate bug is found', holdfast_sim,
-    args: ['--check-mutants', '--found', meson.current_source_dir() / 'mutants.found'],
-    suite: 'sim', timeout: 900, env: sim_env)
+  sim_tests += {
+    'planted': ['--check-mutants', '--found', meson.current_source_dir() / 'mutants.found'],
+    'seeds.cc, more': ['--seeds', '200', '--base', 'more'],
+    'seeds.cc, fresh ones': ['--fresh', '--seconds', '600'],
+  }
 endif
-test('round trips of each step', holdfast_sim, args: ['--trips'], suite: 'sim', env: sim_env)
-test('what failed once', holdfast_sim,
-  args: ['--kept', meson.current_source_dir() / 'kept', '--seeds', '0'],
-  suite: sanitized ? 'long' : 'sim', timeout: sanitized ? 900 : 300, env: sim_env)
-test(seeds + ' seeds', find_program('commit_seeds.sh'), args: [holdfast_sim, seeds], suite: 'sim',
-  timeout: 900, env: sim_env)
-if not sanitized
-  test('200 more seeds', find_program('commit_seeds.sh'), args: [holdfast_sim, '200', 'more'],
-    suite: 'large', timeout: 900, env: sim_env)
-endif
+foreach name, arguments : sim_tests
+  all_tests += {'tests/sim' / name: {'run': [holdfast_sim, arguments],
+    'env': ['MIMALLOC_LARGE_OS_PAGES=1']}}  # as in ./dev sim
+endforeach

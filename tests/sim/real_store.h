@@ -22,7 +22,7 @@
 #include "lockcore/store/new_cell.h"
 #include "lockcore/store/state_keeper.h"
 #include "lockcore/store/state_reader.h"
-#include "tests/store/fault_disk.h"
+#include "tests/unit/lockcore/store/fault_disk.h"
 
 namespace holdfast::sim {
 

@@ -39,7 +39,7 @@ HASH_COMMENT = re.compile(r"(?:^|(?<=\s))#.*", re.MULTILINE)
 PLANTED_BUGS = "tests/sim/planted/"
 OWN_TEST = "tests/tidy/citations_test.py"  # full of bad examples
 HASH_COMMENTED = (".capnp", ".sh", ".plan", ".toml", ".service", "meson.build")
-SCRIPTS = ("dev", ".ci/run", "tests/cluster/torture")
+SCRIPTS = ("dev", ".ci/run", "tests/faults/torture")
 
 
 def matches(pattern: re.Pattern[str], text: str, first_line: int = 1) -> Iterator[Passage]:

@@ -1,16 +1,15 @@
 #!/usr/bin/python3
 """Linters over all sources: clang-format, shellcheck, eslint, flake8, mypy; and clang-tidy.
 
-Usage: lint.py [--clang-tidy BUILD-DIRECTORY] [--write | --note-passed] [FILE...]
+Usage: lint.py [--clang-tidy BUILD-DIRECTORY] [--write] [FILE...]
 
 What older files had when this began is in lint.txt and clang_tidy.txt, as `PATH CODE COUNT`, or
 `PATH` alone where nothing is looked at: that much may stay, and nothing may come. So the answer
 needs no history, and is the same in a shallow clone. --write takes what is there now for allowed.
 
-What clang-tidy said of a file is remembered by the file's content, as ccache does it with objects:
-a run looks only at what has changed since the last one on this machine. A fresh machine would need
-a quarter of an hour, so clang_tidy.passed has the digests of files that had no complaint.
---note-passed renews it. Out of date, it is merely slower.
+clang-tidy is slow. So it looks only at the files that have changed since the previous release; at
+all of them in a tree without that history. What it said of a file is remembered by the file's
+content, as ccache does it with objects.
 """
 
 import argparse
@@ -24,17 +23,17 @@ import re
 import shlex
 import subprocess
 import sys
+from collections.abc import Iterator
 
 import tidy
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME", pathlib.Path.home() / ".cache")) / (
     "holdfast-lint")
-PASSED = pathlib.Path(__file__).with_name("clang_tidy.passed")
 COMPLAINT = re.compile(r"^([^\s:][^:\n]*):(\d+):(?:\d+:)? (?!note)(.*)$", re.MULTILINE)
 SCRIPT = re.compile(r"#!.*\b(python3|bash|sh)\b")
-KINDS = {".cc": "cpp", ".h": "cpp", ".py": "python3", ".js": "js", ".mjs": "js"}
-PYTHON_PATH = ("tests", "tests/cluster", "tests/python", "tests/tidy", "bindings/python")
+KINDS = {".cc": "cpp", ".h": "cpp", ".py": "python3", ".js": "js", ".mjs": "js", ".sh": "sh"}
+PYTHON_PATH = ("tests", "tests/harness", "tests/tidy", "bindings/python")
 
 Complaint = collections.namedtuple("Complaint", "path line code text")
 
@@ -104,6 +103,17 @@ def quick(files):
 # -- clang-tidy ------------------------------------------------------------------------------------
 
 
+def changed_since_release(files: list[str]) -> list[str]:
+    """Those of the files whose content the previous release doesn't have, under any name."""
+    commit = (ROOT / "tests/data/releases.txt").read_text(encoding="utf-8").split()[-2]
+    released = set(re.findall(r"blob (\w+)", run("git", "ls-tree", "-r", commit)))
+    if not released:
+        return files
+    settings, *contents = run("git", "hash-object", ".clang-tidy", *files).split()
+    return [file for file, content in zip(files, contents, strict=True)
+            if not {settings, content} <= released]
+
+
 class ClangTidy:
     """Looks at files as the build compiles them, several at once where it does so."""
 
@@ -148,6 +158,13 @@ class ClangTidy:
         return [found for found in complaints_in(output, self.build)
                 if found.path != os.path.relpath(program, ROOT)]
 
+    def compile_alone(self, files: list[str]) -> Iterator[Complaint]:
+        """Compiled together, a file may lean on another one's includes. In build/quick it can't."""
+        for path in sorted({re.sub(r"\.h$", ".cc", file) for file in files} & self.commands.keys()):
+            output = run("env", "-C", self.build, "c++", "-fsyntax-only", "-w",
+                         *self.commands[path][0], ROOT / path)
+            yield from complaints_in(output, self.build)
+
     def remember(self, paths, found):
         """What was found about these files; but for those that could not be compiled."""
         if not any(each.code == "clang-diagnostic-error" for each in found):
@@ -159,10 +176,7 @@ class ClangTidy:
         """All about these files, from memory where they have not changed."""
         CACHE.mkdir(parents=True, exist_ok=True)
         groups = collections.defaultdict(dict)  # file -> the program by which it is looked at
-        passed = set(PASSED.read_text(encoding="ascii").split())
         for path in files:
-            if self.remembered(path).name in passed:
-                self.remember([path], [])
             if self.remembered(path).exists():
                 continue
             program = path if path in self.commands else self.program_with(path)
@@ -171,7 +185,7 @@ class ClangTidy:
         print(f"clang-tidy: {sum(map(len, groups.values()))} of {len(files)} files are new to it",
               flush=True)
         errors = []
-        jobs = min(os.cpu_count() or 1, int(subprocess.check_output([ROOT / "packaging/jobs.sh"])))
+        jobs = int(run(ROOT / "packaging/jobs.sh", "--per-cpu", "1"))
         with concurrent.futures.ThreadPoolExecutor(jobs) as pool:
             looks = {pool.submit(self.look_at, sorted(set(group.values()))): group
                      for group in groups.values()}
@@ -183,11 +197,6 @@ class ClangTidy:
             if self.remembered(path).exists():
                 known = json.loads(self.remembered(path).read_text(encoding="utf-8"))
                 yield from map(Complaint._make, known)
-
-    def note_passed(self, files):
-        known = [self.remembered(path) for path in files if self.remembered(path).exists()]
-        clean = sorted(file.name for file in known if not json.loads(file.read_text("utf-8")))
-        PASSED.write_text("".join(f"{digest}\n" for digest in clean), encoding="ascii")
 
 
 # -- what is allowed -------------------------------------------------------------------------------
@@ -213,18 +222,18 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("--clang-tidy", metavar="BUILD-DIRECTORY")
     parser.add_argument("--write", action="store_true")
-    parser.add_argument("--note-passed", action="store_true")
     parser.add_argument("files", nargs="*", help="for clang-tidy, whatever is allowed there")
     options = parser.parse_args()
     path = pathlib.Path(__file__).with_name("clang_tidy.txt" if options.clang_tidy else "lint.txt")
     allowed = {} if options.files else read_allowed(path)
     if options.clang_tidy:
         os.nice(19)  # other tests, which look at the time, may run beside it
-        files = options.files or [file for file in sources()["cpp"] if (file, "") not in allowed]
+        files = options.files or sources()["cpp"]
+        changed = options.files or changed_since_release(files)
         clang_tidy = ClangTidy(options.clang_tidy)
-        found = list(clang_tidy.complaints(files))
-        if options.note_passed:
-            clang_tidy.note_passed(files)
+        found = list(clang_tidy.complaints([file for file in (files if options.write else changed)
+                                            if (file, "") not in allowed]))
+        found += clang_tidy.compile_alone([file for file in changed if file[:6] != "tests/"])
     else:
         found = list(quick(sources()))
     if options.write:

@@ -37,11 +37,26 @@ def test_what_is_allowed_is_a_kind_of_complaint_or_a_whole_file(tmp_path):
 
 def test_scripts_without_a_suffix_are_found_by_their_first_line():
     found = lint.sources()
-    assert "dev" in found["bash"] and "tests/cluster/torture" in found["python3"]
-    assert "tests/tidy/unit_file.sh" in found["sh"] and "tests/skip.h" in found["cpp"]
+    assert "dev" in found["bash"] and "tests/faults/torture" in found["python3"]
+    assert "packaging/jobs.sh" in found["sh"] and "tests/harness/skip.h" in found["cpp"]
 
 
 def test_eslint_runs_and_complains(tmp_path):
     (tmp_path / "a.js").write_text("missing();\n", encoding="utf-8")
     (found,) = lint.eslint([tmp_path / "a.js"])
     assert "'missing' is not defined" in found.text
+
+
+def test_clang_tidy_looks_at_what_the_previous_release_does_not_have(tmp_path, monkeypatch):
+    monkeypatch.setattr(lint, "ROOT", tmp_path)
+    (tmp_path / "tests/data").mkdir(parents=True)
+    (tmp_path / "tests/data/releases.txt").write_text("older 1\nHEAD 2\n")
+    for name in ".clang-tidy", "same.cc", "edited.cc", "old.cc":
+        (tmp_path / name).write_text(name)
+    files = ["same.cc", "edited.cc", "moved.cc", "new.cc"]
+    assert lint.changed_since_release(files) == files  # without a history
+    lint.run("sh", "-ec", "git init; git add .; git -c user.name=a -c user.email=a@b commit -m a; "
+                          "echo 1 >edited.cc; echo 2 >new.cc; mv old.cc moved.cc")
+    assert lint.changed_since_release(files) == ["edited.cc", "new.cc"]
+    (tmp_path / ".clang-tidy").write_text("other checks")
+    assert lint.changed_since_release(files) == files

@@ -1,17 +1,12 @@
 """The manual pages and --help tell of the same options, verbs and settings."""
 
 import os
-import pathlib
 import re
 import subprocess
-import sys
 
 import pytest
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "tests" / "cluster"))
-
-from cell import binary  # noqa: E402
+from cell import ROOT, binary
 
 LONG_OPTION = re.compile(r"(?<![\w-])--([a-z][a-z-]+)")
 def text_of(*command):

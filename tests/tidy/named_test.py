@@ -2,18 +2,21 @@
 
 import os
 import pathlib
-import sys
+import re
+import subprocess
 
 import pytest
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "tests"))
-
-import named  # noqa: E402
+import named
+import run
+import sources
+import tidy
+from cell import ROOT
 
 if "HOLDFAST_BUILD" not in os.environ:
     pytest.skip("HOLDFAST_BUILD names no build directory", allow_module_level=True)
 TESTS = named.read_tests(pathlib.Path(os.environ["HOLDFAST_BUILD"]))
+PAXOS, STORE = "tests/unit/lockcore/paxos", "tests/unit/lockcore/store"
 
 
 def chosen(name):
@@ -24,25 +27,29 @@ def chosen(name):
 
 
 @pytest.mark.parametrize("name, expected", [
-    ("store", [("store under fire", []), ("store", [])]),  # the suite, not the test of that name
-    ("paxos", [("paxos", [])]),
-    ("torture", [("faults, torture", [])]),
-    ("../../tests/cluster/backup_test.py", [("backups and lost majorities", [])]),
-    ("quorum_test", [("paxos", ["--source-file=*tests/unit/paxos/quorum_test.cc"])]),
-    ("tests/unit/paxos", [("paxos", [])]),
-    ("tests/store/under_fire_test.cc",
-     [("store under fire", ["--source-file=*tests/store/under_fire_test.cc"])]),
-    ("flip_test.cc", [("store under fire", ["--source-file=*tests/store/flip_test.cc"])]),
-    ("tally_test.py", [("checkers", ["-k", "tally_test.py"])]),
-    ("leader re-proposes", [("paxos", [
+    ("store", [(STORE, []), ("tests/faults/store", [])]),
+    ("paxos", [(PAXOS, [])]),
+    ("torture", [("tests/faults/torture", [])]),
+    ("../../tests/system/daemon/backup_test.py", [("tests/system/daemon/backup_test.py", [])]),
+    ("quorum_test", [(PAXOS, [f"--source-file=*{PAXOS}/quorum_test.cc"])]),
+    (PAXOS, [(PAXOS, [])]),
+    (f"{PAXOS}/witness.h", [(PAXOS, [])]),
+    ("lockcore/paxos/", [(PAXOS, [])]),
+    ("lockcore/paxos/log/log.cc", [(PAXOS, [])]),
+    ("daemon/config/config.cc", [("tests/system/daemon/daemon_config_test.py", [])]),
+    ("tests/faults/store/under_fire_test.cc",
+     [("tests/faults/store", ["--source-file=*tests/faults/store/under_fire_test.cc"])]),
+    ("flip_test.cc", [("tests/faults/store", ["--source-file=*tests/faults/store/flip_test.cc"])]),
+    ("tally_test.py", [("tests/tidy/tally_test.py", [])]),
+    ("leader re-proposes", [(PAXOS, [
         "--test-case=paxos: a new leader re-proposes the value of the highest ballot"])]),
-    ("highest ballot new leader re-proposes", [("paxos", [
+    ("highest ballot new leader re-proposes", [(PAXOS, [
         "--test-case=paxos: a new leader re-proposes the value of the highest ballot"])]),
     ("tally_test.py::test_a_log_without_tests_is_a_failure",
-     [("checkers", ["-k", "test_a_log_without_tests_is_a_failure"])]),
+     [("tests/tidy/tally_test.py", ["-k", "test_a_log_without_tests_is_a_failure"])]),
 ])
 def test_a_name_stands_for(name, expected):
-    assert chosen(name) == expected
+    assert sorted(chosen(name)) == sorted(expected)
 
 
 def test_a_case_is_run_without_others_whose_names_begin_with_its_own():
@@ -67,4 +74,50 @@ def test_near_names_are_listed_for_one_that_matches_nothing(name, near):
 def test_all_cases_in_the_sources_are_known():
     for path in ROOT.glob("tests/**/*_test.cc"):
         text = path.read_text(encoding="utf-8")
-        assert len(named.doctest_cases(path, [])) == text.count("\nTEST_CASE"), path
+        assert len(named.doctest_cases(path)) == text.count("\nTEST_CASE"), path
+
+
+def test_each_source_has_tests_and_no_row_is_stale():
+    for beginning, patterns in sources.TESTS.items():
+        assert [*ROOT.glob(beginning + "*")], beginning
+        assert all([*ROOT.glob("tests/" + pattern)] for pattern in patterns.split()), beginning
+    for folder in {os.path.dirname(path) for path in tidy.list_files(ROOT)} - {""}:
+        assert named.find(TESTS, folder), folder
+
+
+@pytest.fixture(name="planned")
+def fixture_planned(monkeypatch):
+    """planned(argument...): the names of the tests that ./dev test would run, by tree."""
+    monkeypatch.setattr(run, "tests_in", lambda tree: TESTS)
+    return lambda *words: {tree: {choice.test for choice in choices}
+                           for tree, choices in run.make_plan(run.parse([*words])).items()}
+
+
+def test_each_test_runs_every_day_or_in_the_rest_or_is_long(planned):
+    everyday, rest = planned()["release"], planned("--rest")["release"]
+    long = {test.name for test in TESTS if test.suites == ["long"]}
+    assert sorted([*everyday, *rest, *long]) == sorted(test.name for test in TESTS)
+    assert planned("--long")["release"] == everyday | rest | long
+    assert list(planned("--all")) == ["release", "asan"]
+
+
+def test_a_plain_meson_test_runs_the_everyday_tests(planned):
+    listed = subprocess.check_output(["meson", "test", "--no-rebuild", "--list"], text=True,
+                                     cwd=os.environ["HOLDFAST_BUILD"])
+    assert set(re.findall("tests/.*", listed)) == planned()["release"]
+
+
+def test_the_unit_tests_of_a_path_run_in_the_quick_tree(planned):
+    assert planned("lockcore/paxos") == {"quick": {PAXOS}}
+    assert planned("paxos") == {"release": {PAXOS}}
+    assert planned("lockcore/paxos", "--asan") == {"asan": {PAXOS}}
+
+
+def test_a_run_fails_if_meson_ends_half_way(planned, monkeypatch, tmp_path):
+    log = tmp_path / "build/release/meson-logs/testlog-all.json"
+    log.parent.mkdir(parents=True)
+    (tmp_path / "packaging").symlink_to(ROOT / "packaging")
+    monkeypatch.setattr(run, "ROOT", tmp_path)
+    monkeypatch.setattr(subprocess, "call", lambda *_, env: log.write_text('{"result": "OK"}\n'))
+    with pytest.raises(SystemExit, match="after 1 of 2 tests"):
+        list(run.run("release", {named.Choice(PAXOS), named.Choice(STORE)}))

@@ -1,18 +1,13 @@
 """README's examples work: its sh, python and cpp blocks run against a cell of this test's own."""
 
-import pathlib
 import re
 import shutil
 import subprocess
-import sys
 
 import pytest
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "tests" / "cluster"))
-
-import pages  # noqa: E402
-from cell import Cell  # noqa: E402
+import pages
+from cell import ROOT, Cell
 
 BLOCK = re.compile(r"^```(sh|python|cpp)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 

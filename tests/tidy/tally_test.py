@@ -6,6 +6,10 @@ import pathlib
 import subprocess
 import sys
 
+import pytest
+
+import abilities
+
 TESTS = pathlib.Path(__file__).resolve().parents[1]
 NOTHING = "[doctest] test cases: 0 | 0 passed | 0 failed | 12 skipped\n"
 
@@ -95,13 +99,20 @@ def test_pytest_names_what_it_skips_in_the_words_that_the_tally_looks_for(tmp_pa
         "def test_c(): pass\n", encoding="utf-8")
     pytest = [sys.executable, "-B", "-m", "pytest", "-q", "-p", "no:cacheprovider", "."]
     ran = subprocess.run(pytest, cwd=tmp_path, capture_output=True, text=True, check=False,
-                         env={**os.environ, "COLUMNS": "40"})
+                         env={**os.environ, "COLUMNS": "40", "PYTHONPATH": TESTS / "harness"})
     lines, status = tally(tmp_path, {"result": "OK", "stdout": ran.stdout})
     assert (lines, status) == ([
         "skipped: x_test.py::test_a[leader]: needs root",
         "skipped: x_test.py::test_a[follower]: needs root",
         "skipped: x_test.py::test_b: no loop device",
         "1 passed, 0 failed, 3 skipped"], 0)
+
+
+@pytest.mark.parametrize("reason", ["needs root's rights, for mounts", "needs PostgreSQL"])
+def test_ci_fails_if_a_right_that_it_has_was_the_reason_to_skip(tmp_path, monkeypatch, reason):
+    monkeypatch.setenv("HOLDFAST_CI", "1")
+    _, status = tally(tmp_path, {"result": "SKIP", "stdout": reason})
+    assert status == ("root" in reason and abilities.is_privileged())
 
 
 def test_a_case_that_hangs_is_named_with_its_line(tmp_path):
@@ -111,19 +122,19 @@ def test_a_case_that_hangs_is_named_with_its_line(tmp_path):
         "def test_a(): pass\n"
         "def test_b(): signal.raise_signal(signal.SIGTERM)\n", encoding="utf-8")
     ran = subprocess.run([sys.executable, "-B", "-m", "pytest", "-q", "-p", "no:cacheprovider"],
-                         cwd=tmp_path, capture_output=True, text=True, check=False)
+                         cwd=tmp_path, capture_output=True, text=True, check=False,
+                         env={**os.environ, "PYTHONPATH": TESTS / "harness"})
     lines, _ = tally(tmp_path, {"result": "TIMEOUT", "stdout": ran.stdout, "stderr": ran.stderr})
     assert lines == ["failed: holdfast:a / b (release): timeout",
-                     f'      File "{tmp_path}/x_test.py", line 3 in test_b', "0 passed, 1 failed"]
+                     f'      File "{tmp_path}/x_test.py", line 3 in test_b', "1 passed, 1 failed"]
 
 
-def test_the_minutes_of_each_phase_and_the_ten_slowest_tests_come_first(tmp_path):
-    (tmp_path / "seconds").write_text("90\tbuild release\n30\ttest asan\n", encoding="utf-8")
+def test_the_ten_slowest_tests_come_first(tmp_path):
     log = tmp_path / "asan-unit.json"
     log.write_text("".join(json.dumps({"name": f"t{n}", "result": "OK", "duration": n}) + "\n"
                            for n in range(12)), encoding="utf-8")
-    said = subprocess.run([sys.executable, TESTS / "tally.py", "--phases", tmp_path / "seconds",
-                           log], capture_output=True, text=True, check=True).stdout
+    said = subprocess.run([sys.executable, TESTS / "tally.py", "--slowest", log],
+                          capture_output=True, text=True, check=True).stdout
     assert [" ".join(line.split()) for line in said.splitlines()] == [
-        "1.5 min build release", "0.5 min test asan", "the slowest tests:",
+        "the slowest tests:",
         *(f"{n} s t{n} (asan)" for n in range(11, 1, -1)), "12 passed, 0 failed"]

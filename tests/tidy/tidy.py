@@ -150,9 +150,6 @@ class Tidy:
         for path in self.text:
             if path.endswith(".cc") and not self.named_in_build(path):
                 self.complain(path, 1, "dead: no meson.build names it")
-            if path.startswith("tests/cluster/") and path.endswith("_test.py") and (
-                    not self.named_in_build(path)):
-                self.complain(path, 1, "never run: no meson.build names it")
             if path.endswith(".h") and not any(path == i or path.endswith("/" + i)
                                                for i in included):
                 self.complain(path, 1, "dead: nothing includes it")

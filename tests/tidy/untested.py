@@ -20,6 +20,9 @@ import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 KEPT = pathlib.Path(__file__).with_name("untested.txt")
+PYTHON_TESTS = ("tests/harness", "tests/system", "tests/faults", "tests/ecosystem/browser",
+                "tests/ecosystem/python", "tests/ecosystem/prometheus", "tests/ecosystem/releases",
+                "bindings/python/examples")
 OPTION = re.compile(r"^  ((?:-\w,)?--[\w-]+)", re.MULTILINE)
 STUB = re.compile(r"_ZN8holdfast4wire\d+([A-Z]\w*?)6Client\d+(\w+)RequestE")
 
@@ -78,8 +81,8 @@ class Tests:
 
     @classmethod
     def read(cls):
-        paths = [*ROOT.glob("tests/cluster/*.py"), ROOT / "tests/cluster/torture",
-                 *ROOT.glob("tests/python/*.py"), *ROOT.glob("bindings/python/examples/*.py")]
+        paths = [path for folder in PYTHON_TESTS for path in (ROOT / folder).rglob("*.py")]
+        paths.append(ROOT / "tests/faults/torture")
         trees = [ast.parse(path.read_text(encoding="utf-8")) for path in paths]
         trees += [ast.parse(body if language == "python" else repr(body)) for language, body in
                   re.findall(r"^```(sh|python)\n(.*?)^```$", source("README.md"), re.M | re.S)]
@@ -160,8 +163,8 @@ def cpp_functions(build, _tests):
     called = set()
     # lockctl itself may have the library inside.
     for pattern in ("bindings/cli/lockctl.p/*.o", "bindings/python/holdfast/*.so",
-                    "bindings/cpp/examples/*", "tests/unit/client/library_tests",
-                    "tests/cluster/contender"):
+                    "bindings/cpp/examples/*", "tests/unit/bindings/library/library_tests",
+                    "tests/harness/contender"):
         for path in build.glob(pattern):
             if path.is_file():
                 called |= symbols("--undefined-only", path)

@@ -8,7 +8,7 @@
 
 #include "tests/sim/disk.h"
 #include "tests/sim/world.h"
-#include "tests/unit/locks/simple_model.h"
+#include "tests/unit/lockcore/locks/simple_model.h"
 
 namespace holdfast::sim {
 

@@ -20,7 +20,7 @@
 #include "lockcore/store/state_reader.h"
 #include "tests/sim/checkers/fence_checker.h"
 #include "tests/sim/world.h"
-#include "tests/unit/locks/simple_model.h"
+#include "tests/unit/lockcore/locks/simple_model.h"
 
 namespace holdfast::sim {
 

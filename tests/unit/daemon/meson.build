@@ -11,4 +11,3 @@ daemon_tests = executable('daemon_tests',
   dependencies: [daemon_dep, dependency('capnp-json'), doctest_main_dep],
   include_directories: root_inc, implicit_include_directories: false,
   override_options: quickly)
-test('daemon', daemon_tests, suite: ['unit', 'threads'], timeout: 300)

@@ -1,4 +1,4 @@
-test('rpc', executable('rpc_tests', results_sources,
+rpc_tests = executable('rpc_tests', results_sources,
   'boottime_test.cc',
   'buffered_stream_test.cc',
   'connection_test.cc',
@@ -9,4 +9,4 @@ test('rpc', executable('rpc_tests', results_sources,
   'send_window_test.cc',
   dependencies: [rpc_dep, locks_dep, doctest_main_dep, threads_dep, allocator_dep],
   include_directories: root_inc, implicit_include_directories: false,
-  override_options: quickly), suite: ['unit', 'threads'], timeout: 300)
+  override_options: quickly)

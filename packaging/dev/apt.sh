@@ -1,0 +1,83 @@
+# Part of ./dev: installs Debian's packages. It removes none, and installs no service.
+# shellcheck shell=bash disable=SC2154  # ./dev sets the variables that its parts share
+
+tools="$root/build/tools"    # servers, unpacked: their packages would start them as services
+
+# apt_as_root ARGUMENT...: shows a line of apt-get's output now and then.
+apt_as_root() {
+  local log sudo=() status=0
+  [[ $EUID -eq 0 ]] || sudo=(sudo)
+  log="$(mktemp)"
+  logged "$log" "${sudo[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -q "$@" || status=1
+  rm -f "$log"
+  return "$status"
+}
+
+may_be_root() { [[ $EUID -eq 0 ]] || command -v sudo >/dev/null; }
+
+# One dead source fails the update, although the lists of all others have arrived.
+update_lists() {
+  [[ -z ${is_updated-} ]] || return 0
+  is_updated=1
+  apt_as_root update || say "apt-get update failed; going on with the package lists that there are"
+}
+
+# Prints the packages of the groups given.
+packages_of() {
+  awk -v wanted=" $* " '
+    { sub(/#.*/, ""); gsub(/[ \t]/, "") }
+    /^\[/ { on = index(wanted, " " substr($0, 2, length($0) - 2) " "); next }
+    on && NF' "$root/packaging/debian-packages.txt"
+}
+
+install_packages() {
+  if ! command -v apt-get >/dev/null; then
+    command -v meson >/dev/null && command -v ninja >/dev/null && return
+    die "there is no apt-get: install meson, ninja, g++ and the libraries in docs/install.md"
+  fi
+  # shellcheck disable=SC2046  # a package's name has no space
+  install_missing $(packages_of "$@")
+}
+
+# install_missing PACKAGE...: one that provides it will do, as busybox-static does for busybox.
+install_missing() {
+  local package present missing=()
+  present="$(dpkg-query -W -f '${db:Status-Status} ${Package}, ${Provides},\n' |
+    awk '$1 == "installed"')"
+  for package; do
+    [[ $present == *" $package"[,\ ]* ]] || missing+=("$package")
+  done
+  [[ ${#missing[@]} -gt 0 ]] || return 0
+  local install=(install -y --no-remove --no-install-recommends "${missing[@]}")
+  local why="not root and no sudo"
+  if may_be_root; then
+    say "installing ${missing[*]}"
+    update_lists
+    apt_as_root "${install[@]}" && return
+    why="apt-get failed"
+  fi
+  die "$why; run this as root, and then try again:
+  apt-get update; apt-get ${install[*]}"
+}
+
+# unpack PACKAGE...: puts their files into build/tools, and installs only the libraries they need.
+unpack() {
+  command -v apt-get >/dev/null || return 0
+  local package
+  mkdir -p "$tools"
+  for package; do
+    [[ ! -e $tools/$package.unpacked ]] || continue
+    # The lists may be missing, or name a version that the mirror has replaced.
+    download "$package" || { may_be_root && update_lists && download "$package"; } ||
+      die "can't download $package; run this as root, and then try again: apt-get update"
+    say "unpacking $package into build/tools"
+    # shellcheck disable=SC2046  # a package's name has no space
+    install_missing $(dpkg-deb --field "$tools/$package"_*.deb Depends |
+      awk -v RS=, '$1 ~ /^(lib|python3-)/ { print $1 }')
+    dpkg-deb --extract "$tools/$package"_*.deb "$tools"
+    rm "$tools/$package"_*.deb
+    touch "$tools/$package.unpacked"
+  done
+}
+
+download() { env -C "$tools" apt-get -q download "$1" >/dev/null; }

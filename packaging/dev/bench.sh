@@ -1,0 +1,32 @@
+# Part of ./dev: prepares the benchmarks, which tests/bench/run runs.
+# shellcheck shell=bash disable=SC2154  # ./dev sets the variables that its parts share
+
+cmd_bench() {
+  if [[ ${1-} == --limits ]]; then
+    build_release tests/bench/micro/limits_bench
+    exec "$release/tests/bench/micro/limits_bench"
+  fi
+  local arguments=() other
+  local programs=(tests/bench/{crowd,failover_probe,fill_leases,http_pairs,long_queue})
+  while [[ $# -gt 0 ]]; do
+    [[ $1 != --against=* ]] || set -- --against "${1#*=}" "${@:2}"
+    [[ $1 != --peers ]] || install_packages peers
+    [[ $1 != --faults && $1 != --distance ]] || install_packages faults
+    if [[ $1 == --peers || $1 == --distance ]]; then
+      install_packages etcd
+      unpack etcd-server
+      PATH+=":$tools/usr/bin"
+    fi
+    [[ $1 != --micro ]] ||
+      programs=(tests/bench/micro/{lock_table,network,store}_bench)
+    arguments+=("$1")
+    if [[ $1 == --against && $# -ge 2 && ! -d $2 ]]; then
+      other="$(build_released "$2")"
+      arguments+=("$other")
+      shift
+    fi
+    shift
+  done
+  build_release daemon/holdfastd bindings/cli/lockctl python_package "${programs[@]}"
+  HOLDFAST_BUILD="$release" exec "$root/tests/bench/run" "${arguments[@]}"
+}

@@ -1,0 +1,103 @@
+# Part of ./dev: configures and builds the trees under build.
+# shellcheck shell=bash disable=SC2154  # ./dev sets the variables that its parts share
+
+# Warnings are errors with CI's compiler, Debian 12's. A newer one must not stop a first build.
+werror=false
+[[ -n ${CXX-} ]] || ! grep -qs '^12\.' /etc/debian_version || werror=true
+release_options=(-Doptimization=2 -Ddebug=false -Dwerror="$werror")
+
+# Without `locale`, a wheel would compile everything anew where none is set: Python then sets one.
+export CCACHE_BASEDIR="$root" CCACHE_NOHASHDIR=1 CCACHE_SLOPPINESS=locale,pch_defines,time_macros
+
+# Prints how many compilers may run at once now.
+count_jobs() { "$root/packaging/jobs.sh"; }
+
+# configure DIR MESON-OPTION...: not for Meson's own Python, which may be conda's.
+configure() {
+  local dir=$1 options=("${@:2}" -Dpython_interpreter="$python") again=()
+  if [[ -f $dir/build.ninja ]]; then
+    ! grep -qsxFe "${options[*]}" "$dir/options" || return 0
+    again=(--reconfigure)
+  fi
+  say "configuring ${dir#"$root"/}"
+  mkdir -p "$dir"
+  meson setup "${again[@]}" "$dir" "$root" "${options[@]}" >"$dir/setup.log" 2>&1 ||
+    { cat "$dir/setup.log" >&2; die "meson setup failed"; }
+  echo "${options[*]}" >"$dir/options"
+}
+
+# build DIR TARGET...
+build() {
+  local dir=$1 jobs
+  shift
+  jobs="$(count_jobs)"
+  say "building ${dir#"$root"/}, $jobs at a time"
+  if [[ -t 2 ]]; then
+    ninja -C "$dir" -j "$jobs" "$@" >&2
+  else
+    NINJA_STATUS='[%f/%t] ' ninja -C "$dir" -j "$jobs" "$@" | progress '^\[[0-9]+/[0-9]+\] '
+  fi
+}
+
+configure_release() {
+  install_packages build
+  # Each build links lockctl anew if a library's archive was updated.
+  configure "$release" "${release_options[@]}" -Dstatic_lockctl=auto
+}
+
+build_release() {
+  configure_release
+  build "$release" "$@"
+}
+
+# One file compiles about as fast with -O1 as with -O0, and its tests run several times as fast.
+configure_quick() { configure "$root/build/quick" -Dquick=true -Doptimization=1 -Ddebug=false; }
+
+# configure_sanitized TREE SANITIZERS ARGUMENT...
+configure_sanitized() {
+  # Line numbers are all that a report needs. Full debug information, and checks that can go on
+  # after a failure, made a cold build take three times as long. In code with sanitizers gcc takes
+  # what is initialized (in std::regex, say) for uninitialized.
+  configure "$root/build/$1" -Doptimization=g -Ddebug=false -Dwerror="$werror" -Db_sanitize="$2" \
+    -Db_lundef=false "-Dcpp_args=-g1 ${*:3} -Wno-maybe-uninitialized"
+}
+
+configure_asan() { configure_sanitized asan address,undefined -fno-sanitize-recover=all; }
+configure_tsan() { configure_sanitized tsan thread; }
+
+# build_released [--quick] COMMIT: that commit's programs and Python package, in build/releases.
+build_released() {
+  local commit optimization=2 suffix='' interpreter='' releases="$root/build/releases"
+  if [[ $1 == --quick ]]; then
+    optimization=g suffix=-quick
+    shift
+  fi
+  commit="$(git -C "$root" rev-parse --short=7 --verify --quiet "$1^{commit}")" ||
+    die "this clone has no commit '$1'; a shallow one gets it by git fetch --unshallow"
+  local dir="$releases/$commit$suffix"
+  mkdir -p "$releases"
+  exec 9>"$releases/lock"    # several tests may ask at once
+  flock 9
+  if [[ ! -e $dir/built ]]; then
+    install_packages build
+    ! git -C "$root" grep -q microhttpd "$commit" -- meson.build || install_packages releases
+    say "building commit $commit (log: ${dir#"$root"/}/build.log)"
+    rm -rf "$dir"
+    mkdir -p "$dir"
+    git -C "$root" archive "$commit" | tar -C "$dir" -xf -
+    ! grep -qs python_interpreter "$dir/meson_options.txt" ||
+      interpreter=-Dpython_interpreter=$python
+    { HOLDFAST_COMMIT=$commit logged "$dir/build.log" env -C "$dir" CCACHE_BASEDIR="$dir" sh -ec "
+        meson setup build -Doptimization=$optimization -Ddebug=false $interpreter
+        ninja -C build -j $(count_jobs) daemon/holdfastd bindings/cli/lockctl python_package"
+    } || die "commit $commit can't be built here"
+    touch "$dir/built"
+  fi
+  exec 9>&-
+  echo "$dir/build"
+}
+
+cmd_release() {
+  [[ $# -eq 1 && $1 != -* || $# -eq 2 && $1 == --quick ]] || { usage >&2; exit 2; }
+  build_released "$@"
+}

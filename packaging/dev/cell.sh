@@ -1,0 +1,179 @@
+# Part of ./dev: the demonstration cell, and the variables by which a shell finds it.
+# shellcheck shell=bash disable=SC2154  # ./dev sets the variables that its parts share
+
+cell="$root/build/cell"    # data, logs, pid files
+ports=([1]=7421 [2]=7422 [3]=7423)
+http_ports=([1]=7431 [2]=7432 [3]=7433)
+endpoints=127.0.0.1:7421,127.0.0.1:7422,127.0.0.1:7423
+founders=1=127.0.0.1:7421,2=127.0.0.1:7422,3=127.0.0.1:7423
+
+lockctl() { "$release/bindings/cli/lockctl" --endpoints "$endpoints" "$@"; }
+
+# Prints the pid of daemon ID if it runs. A pid file may be stale and its number another process's
+# by now: the data directory on the command line tells.
+pid_of() {
+  local pid
+  pid="$(cat "$cell/$1.pid" 2>/dev/null)" && [[ -n $pid ]] || return 1
+  { tr '\0' '\n' <"/proc/$pid/cmdline"; } 2>/dev/null | grep -qxF -- "$cell/$1" || return 1
+  echo "$pid"
+}
+
+count_running() {
+  local id count=0
+  for id in "${!ports[@]}"; do
+    if pid_of "$id" >/dev/null; then count=$((count + 1)); fi
+  done
+  echo "$count"
+}
+
+# check_port ID PORT: fails if anyone but our own daemon ID listens there.
+check_port() {
+  local id=$1 port=$2 own listener holder
+  command -v ss >/dev/null || return 0    # then the daemon says that its port is taken
+  own="$(pid_of "$id" || true)"
+  listener="$(ss -H -ltnp "sport = :$port" |
+    awk -v p=":$port" '$4 == "127.0.0.1" p || $4 == "0.0.0.0" p || $4 == "*" p || $4 == "[::]" p')"
+  [[ -n $listener ]] || return 0
+  [[ -z $own || $listener != *"pid=$own,"* ]] || return 0
+  holder="$(sed -nE 's/.*users:\(\("([^"]*)",pid=([0-9]+).*/pid \2 (\1)/p' <<<"$listener" |
+    head -1)"
+  die "port $port is taken by ${holder:-a process of another user}; end it, then try again"
+}
+
+start_daemon() {
+  local id=$1
+  mkdir -p "$cell/$id"
+  # Its own session and no inherited input: it outlives this shell.
+  setsid "$release/daemon/holdfastd" --id "$id" --listen "127.0.0.1:${ports[$id]}" \
+    --cluster "$founders" --data-dir "$cell/$id" --http "127.0.0.1:${http_ports[$id]}" \
+    </dev/null >>"$cell/$id.log" 2>&1 &
+  echo $! >"$cell/$id.pid"
+}
+
+show_log() {
+  printf -- '--- the end of %s\n' "build/cell/$1.log" >&2
+  tail -n 20 "$cell/$1.log" >&2
+}
+
+# Waits until the cell names a leader; a daemon that ends meanwhile is told with its last words.
+await_leader() {
+  local id deadline=$((SECONDS + 30))
+  until lockctl --timeout 1s -o json status 2>/dev/null | grep -q '"leader" *: *"\?[1-9]'; do
+    for id in "${!ports[@]}"; do
+      kill -0 "$(cat "$cell/$id.pid")" 2>/dev/null ||
+        { show_log "$id"; die "daemon $id has ended"; }
+    done
+    [[ $SECONDS -lt $deadline ]] || { show_log 1; die "no leader within 30 s"; }
+    sleep 0.1
+  done
+}
+
+stop_cell() {
+  local id pid deadline stopped=0
+  for id in "${!ports[@]}"; do
+    if pid="$(pid_of "$id")"; then kill -TERM "$pid" 2>/dev/null || true; fi
+  done
+  for id in "${!ports[@]}"; do
+    deadline=$((SECONDS + 10))
+    if pid_of "$id" >/dev/null; then stopped=$((stopped + 1)); fi
+    while pid="$(pid_of "$id")"; do
+      if [[ $SECONDS -ge $deadline ]]; then
+        say "daemon $id (pid $pid) did not end within 10 s of SIGTERM: killing it"
+        kill -KILL "$pid" 2>/dev/null || true
+        deadline=$((SECONDS + 10))
+      fi
+      sleep 0.05
+    done
+    rm -f "$cell/$id.pid"
+  done
+}
+
+cmd_up() {
+  [[ $# -eq 0 ]] || { usage >&2; exit 2; }
+  install_packages build run
+  build_release daemon/holdfastd bindings/cli/lockctl
+  local id stamp
+  mkdir -p "$cell"
+  stamp="$(sha256sum <"$release/daemon/holdfastd")"
+  if [[ $(count_running) -eq ${#ports[@]} && $(cat "$cell/stamp" 2>/dev/null) == "$stamp" ]]; then
+    say "the cell runs already, from this build"
+  else
+    for id in "${!ports[@]}"; do
+      check_port "$id" "${ports[$id]}"
+      check_port "$id" "${http_ports[$id]}"
+    done
+    if [[ $(count_running) -gt 0 ]]; then
+      say "stopping what runs of it, to start it from this build"
+      stop_cell
+    fi
+    say "starting three daemons, data in build/cell"
+    for id in "${!ports[@]}"; do start_daemon "$id"; done
+    echo "$stamp" >"$cell/stamp"
+    say "waiting for a leader"
+    await_leader
+  fi
+  say "running a command under a lock: lockctl run demo/hello -- ..."
+  # shellcheck disable=SC2016  # the command under the lock expands it
+  lockctl run demo/hello -- sh -c 'echo "hello: I hold $HOLDFAST_LOCK with token $HOLDFAST_TOKEN"'
+  say "the cell serves, and lockctl works in another shell; the Python package is built last"
+  build "$release" python_package
+  cat <<TEXT
+
+A cell of three daemons serves on $endpoints (logs: build/cell/*.log).
+The console is at http://127.0.0.1:${ports[1]}/
+Their metrics are at http://127.0.0.1:${http_ports[1]}/metrics, and on ports \
+${http_ports[2]} and ${http_ports[3]}.
+Go on with
+
+  eval "\$(./dev env)"                        # lockctl and the Python package on the paths
+  lockctl status
+  lockctl run billing/ledger -- sleep 60 &   # hold a lock ...
+  lockctl show billing/ledger                # ... and look at it
+  lockctl run -n billing/ledger -- true      # taken: exits 1
+  $python -c 'import holdfast; print(holdfast.connect().lock("demo").acquire())'
+
+and stop it with ./dev down
+TEXT
+}
+
+cmd_down() {
+  local running
+  running="$(count_running)"
+  stop_cell
+  if [[ $running -eq 0 ]]; then echo "no daemon of this tree runs"; else
+    echo "stopped $running daemons; their data stays in build/cell"
+  fi
+}
+
+# Prints "export NAME=DIR:...:$NAME"; a path that was unset stays free of empty parts.
+export_path() {
+  local name=$1 dirs
+  shift
+  dirs="$(IFS=:; printf '%q' "$*")"
+  echo "export $name=$dirs\${$name:+:\$$name}"
+}
+
+link_manual() {
+  local page
+  for page in "$root"/man/*.[1-8]; do
+    mkdir -p "$root/build/man/man${page##*.}"
+    ln -sf "$page" "$root/build/man/man${page##*.}/"
+  done
+}
+
+cmd_env() {
+  link_manual
+  export_path PATH "$release/bindings/cli" "$release/daemon"
+  export_path PYTHONPATH "$release/bindings/python"
+  if [[ $root == *' '* ]]; then    # see bindings/cpp/holdfast.pc.in
+    export_path PKG_CONFIG_PATH "$release/bindings/cpp"
+    export_path CPLUS_INCLUDE_PATH "$root/bindings/cpp/include"
+    export_path LIBRARY_PATH "$release/bindings/cpp"
+  else
+    export_path PKG_CONFIG_PATH "$release/meson-uninstalled"
+  fi
+  export_path LD_LIBRARY_PATH "$release/bindings/cpp"
+  # A trailing colon keeps man's own search path.
+  printf 'export MANPATH=%q:\n' "$root/build/man"
+  echo "export HOLDFAST_ENDPOINTS=$endpoints"
+}

@@ -1,0 +1,83 @@
+# Part of ./dev: makes the Debian packages, the wheel and the image.
+# shellcheck shell=bash disable=SC2154  # ./dev sets the variables that its parts share
+
+debs="$root/build/deb"    # the packages, and the copy of the tree that made them
+
+# Prints the names of the tree's files, each ended by a zero byte. An sdist has no git to ask.
+source_files() {
+  local file
+  if [[ -e $root/.git ]]; then
+    git -C "$root" ls-files -z --cached --others --exclude-standard
+  else
+    find "$root" -path "$root/build" -prune -o -type f -printf '%P\0'
+  fi | sort -z | while IFS= read -rd '' file; do
+    [[ ! -f $root/$file ]] || printf '%s\0' "$file"
+  done
+}
+
+# Prints what is added to the version of a commit that is no release, so that apt sees an upgrade.
+snapshot_suffix() {
+  [[ -e $root/.git && -z $(git -C "$root" tag --points-at HEAD --list 'v*') ]] || return 0
+  TZ=UTC git -C "$root" log -1 --date=format-local:%Y%m%d%H%M%S --format='+git%cd.%h'
+}
+
+# Builds the packages, unless they are of these sources already. It works on a copy, because
+# debhelper's cleaning deletes files such as *.orig and *.bak.
+build_debs() {
+  install_packages build deb
+  local stamp source="$debs/source"
+  stamp="$(cd "$root" && { source_files | xargs -0 sha256sum; snapshot_suffix
+                           env | grep -E '^(DEB_|CXX=)' | sort || true; } | sha256sum)"
+  if [[ $(cat "$debs/stamp" 2>/dev/null) == "$stamp" ]]; then
+    say "the packages in build/deb are up to date"
+    return
+  fi
+  say "building Debian packages (log: build/deb/build.log)"
+  rm -rf "$debs"
+  mkdir -p "$source"
+  source_files | tar -C "$root" --null -T - -cf - | tar -C "$source" -xf -
+  sed -i "1s/)/$(snapshot_suffix))/" "$source/debian/changelog"
+  # Without debug information, which a plain dpkg-buildpackage puts into packages of its own.
+  # debhelper gives the build a new home directory, and ccache would begin anew there each time.
+  logged "$debs/build.log" env -C "$source" DEB_CXXFLAGS_STRIP=-g \
+    HOLDFAST_COMMIT="$("$root/packaging/commit.sh" || true)" \
+    CCACHE_DIR="$(ccache --get-config cache_dir)" \
+    DEB_BUILD_OPTIONS="noautodbgsym ${DEB_BUILD_OPTIONS-}" dpkg-buildpackage -b -uc -us ||
+    die "dpkg-buildpackage failed"
+  echo "$stamp" >"$debs/stamp"
+}
+
+cmd_deb() {
+  [[ $# -eq 0 ]] || { usage >&2; exit 2; }
+  build_debs
+  say "checking them with lintian"
+  lintian --allow-root --fail-on error "$debs"/*.changes >&2 || die "lintian found errors"
+  printf '%s\n' "$debs"/*.deb
+}
+
+cmd_wheel() {
+  [[ $# -eq 0 ]] || { usage >&2; exit 2; }
+  install_packages build wheel
+  say "building a wheel (log: build/dist/build.log)"
+  rm -rf "$root/build/dist" "$root/build/wheel"
+  mkdir -p "$root/build/dist"
+  # With the options of build/release, and as deep in the tree, ccache knows every object.
+  logged "$root/build/dist/build.log" env -C "$root" "$python" -B -m pip wheel --verbose \
+    --no-index --no-deps --wheel-dir build/dist --config-settings builddir=build/wheel \
+    --config-settings setup-args="${release_options[*]}" . || die "pip wheel failed"
+  printf '%s\n' "$root"/build/dist/*.whl
+}
+
+cmd_image() {
+  [[ $# -eq 0 ]] || { usage >&2; exit 2; }
+  install_packages build deb image
+  build_debs
+  say "making the image"
+  local package image="$root/build/image"
+  rm -rf "$image"
+  mkdir -p "$image"
+  for package in "$debs"/*.deb; do dpkg-deb --extract "$package" "$image/installed"; done
+  "$python" -B "$root/packaging/make_image.py" "$image/installed" "$image/holdfast.tar"
+  rm -rf "$image/installed"
+  echo "$image/holdfast.tar"
+}

@@ -1,0 +1,87 @@
+# Part of ./dev: the static checks, and what tests/run.py needs before it runs the tests.
+# shellcheck shell=bash disable=SC2154  # ./dev sets the variables that its parts share
+
+# A clone may be shallow, and an sdist has no history. The tests that need it are then skipped.
+has_commit() { [[ -e $root/.git ]] && git -C "$root" cat-file -e "$1^{commit}" 2>/dev/null; }
+
+# The releases before 0.2.0 need Cap'n Proto 0.9. Elsewhere their tests are skipped, and say so.
+prepare_releases() {
+  local released commit
+  mapfile -t released < <(awk '!/^#/ { print $1 }' "$root/tests/data/releases.txt")
+  ! has_commit "${released[-1]}" || build_released --quick "${released[-1]}" >/dev/null
+  [[ -n ${HOLDFAST_LONG-} && $(capnp --version) == *" 0.9."* ]] || return 0
+  unset 'released[-1]'
+  for commit in "${released[@]}"; do
+    ! has_commit "$commit" || build_released "$commit" >/dev/null
+  done
+}
+
+# prepare NEED: a tree, a suite or a test, as `tests/run.py --needs` prints them.
+prepare() {
+  case ${1#tests/} in
+    quick | asan | tsan) "configure_$1" ;;
+    lint) install_packages lint ;;
+    sim/compilers_test.py) install_packages fuzz ;;    # for clang
+    ecosystem/browser/*) install_packages browser ;;
+    ecosystem/packages/* | */http_clients_test.py)
+      install_packages languages
+      command -v npm >/dev/null || install_packages npm
+      unpack haproxy nginx ;;
+    */dev_test.py) ;;
+    ecosystem/packaging/*) install_packages wheel image shipped ${HOLDFAST_LONG:+fresh-root} ;;
+    ecosystem/prometheus/*)
+      install_packages shipped
+      unpack prometheus
+      # Debian 13 has it in a package of its own.
+      [[ -x $tools/usr/bin/promtool ]] || unpack promtool ;;
+    */patroni_test.py) unpack patroni ;;
+    ecosystem/python/*) install_packages frameworks ;;
+    */previous_release_test.py)
+      install_packages frameworks lint ${HOLDFAST_LONG:+browser languages}
+      unpack patroni
+      prepare_releases ;;
+    */releases_test.py) prepare_releases ;;
+  esac
+}
+
+cmd_test() {
+  local run=("$python" -B "$root/tests/run.py") word needs
+  for word; do
+    case $word in
+      --long) export HOLDFAST_LONG=1 ;;
+      --all | --rest | --asan | --tsan) ;;
+      -*) usage >&2; exit 2 ;;
+    esac
+  done
+  install_packages build run test
+  configure_release    # its description says which tests there are
+  needs="$("${run[@]}" --needs "$@")"
+  for word in $needs; do prepare "$word"; done
+  exec "${run[@]}" "$@"
+}
+
+cmd_fmt() {
+  install_packages lint
+  local mode=(-i)
+  case ${1-} in
+    --check) mode=(--dry-run -Werror) ;;
+    '') ;;
+    *) usage >&2; exit 2 ;;
+  esac
+  cd "$root" || exit
+  git ls-files -z '*.cc' '*.h' | xargs -0 -r clang-format "${mode[@]}"
+}
+
+cmd_lint() {
+  install_packages build run test lint
+  build_release daemon/holdfastd bindings/cli/lockctl    # clang-tidy reads generated headers
+  local lint="$root/tests/tidy/lint.py"
+  cd "$root" || exit
+  if [[ $# -gt 0 ]]; then exec "$python" -B "$lint" --clang-tidy "$release" "$@"; fi
+  local status=0
+  tests/tidy/manual_pages.sh man/*.[1-8] || status=1
+  "$python" -B tests/tidy/tidy.py "$root" || status=1
+  "$python" -B "$lint" || status=1
+  "$python" -B "$lint" --clang-tidy "$release" || status=1
+  exit "$status"
+}

@@ -1,0 +1,252 @@
+"""The console in a real browser: what it shows of a cell that is well, stuck, broken or closed."""
+
+import contextlib
+import http.client
+import json
+import re
+import subprocess
+import urllib.parse
+
+import pytest
+
+import pages
+from browser import Browser, is_installed, worker
+from cell import ROOT, binary, wait_for
+from cell_fixtures import cell_fixture
+from secured import Ca, SecuredCell, flags
+from shell import Shell
+from slow_disks import FOR_EVER, cell_with_disks, set_sync_ms
+
+pytestmark = pytest.mark.skipif(not is_installed(), reason="needs Chromium: ./dev test --all")
+
+SOURCE = ROOT / "daemon/http/console"
+MARKUP = "<img src=x onerror=document.title=1>"
+SHELL_WORDS = "-it's \"$(touch ran)\" `touch ran` a/../b?c#d&e+f"
+
+well = cell_fixture(nodes=3, scope="module")
+
+
+@pytest.fixture(name="browser", scope="module")
+def fixture_browser():
+    with Browser() as browser:
+        yield browser
+
+
+@pytest.fixture(autouse=True)
+def blank_page(browser):
+    """The page of the test before asks a cell that is gone."""
+    browser.driver.get("about:blank")
+    browser.errors()
+    browser.show_as()
+
+
+def codes(browser):
+    """Of the findings on the page, without the notes."""
+    return sorted(browser.texts(".health b:not(.quiet) + code"))
+
+
+def run_in_shell(line, cell, folder):
+    return subprocess.run(line, shell=True, cwd=folder, capture_output=True, text=True, timeout=60,
+                          env=pages.environment(HOLDFAST_ENDPOINTS=cell.endpoints), check=False)
+
+
+def run_every_command(browser, cell, folder):
+    """Returns the verbs. Forced releases come last, so that the others still find their lock."""
+    lines = sorted(set(browser.texts(".command")), key=lambda line: "release-force" in line)
+    for line in lines:
+        assert (done := run_in_shell(line, cell, folder)).returncode == 0, (line, done.stderr)
+    return {line.split()[1] for line in lines}
+
+
+def test_it_leads_from_the_longest_wait_to_the_holder_and_what_that_waits_for(browser, well):
+    with (worker(well, "migration", "schema") as migration,
+          worker(well, "closing", "ledger", "schema") as closing,
+          worker(well, "invoices", "ledger")):
+        browser.open(well.nodes[1].address)
+        browser.wait_text("The cell is well.", "Node 1 answered", "lockctl waits", "invoices")
+        assert browser.texts("h1") == [
+            f"The cell is well. Cell {well.status()['cell']}: 1 more node may fail."]
+        assert browser.texts("section:nth-child(3) a") == ["schema", "ledger"]
+        browser.driver.find_element("link text", "ledger").send_keys("\n")
+        browser.wait_text("Who waits for whom", "lockctl why ledger", "Timeline")
+        boxes = browser.texts(".picture title")
+        assert [boxes[1], boxes[3]] == ["ledger", "schema"]
+        assert boxes[2].endswith(f":{closing.pid}") and boxes[4].endswith(f":{migration.pid}")
+        browser.wait_text("This holder waits for schema. Look there first.")
+        assert len(browser.texts(".bars .held")) == len(browser.texts(".bars .waited")) == 1
+
+        browser.check_readable()
+        browser.show_as(width=360, scheme="dark")
+        assert browser.ask("document.documentElement.scrollWidth") <= 360
+        assert browser.ask("getComputedStyle(document.body).backgroundColor") == "rgb(16, 21, 28)"
+        asked = browser.ask("performance.getEntriesByType('resource').map((each) => each.name)")
+        assert {urllib.parse.urlsplit(url).netloc for url in asked} == {well.nodes[1].address}
+        assert browser.errors() == []
+
+
+@pytest.mark.parametrize("name", [MARKUP, SHELL_WORDS])
+def test_names_stay_text_and_the_command_frees_the_lock(browser, well, name, tmp_path):
+    with worker(well, MARKUP, name) as holder, worker(well, "next", name):
+        browser.open(well.nodes[2].address, prefix=name[:4])
+        browser.wait_text(name, MARKUP)
+        browser.driver.find_element("css selector", "main a").click()
+        browser.wait_text("If it is stuck", name, MARKUP)
+        assert browser.texts("main img") == [] and browser.errors() == []
+        run_every_command(browser, well, tmp_path)
+        assert f'"pid":{holder.pid},' not in well.lockctl("-o", "json", "show", "--", name).stdout
+        assert list(tmp_path.iterdir()) == []
+        browser.wait_text("forced")
+
+
+def test_every_command_on_every_page_runs(browser, cell, tmp_path):
+    cell.wait_leader()
+    for change in (("acquire", "gpus", "--capacity", "4", "--permits", "2", "--ttl", "1h"),
+                   ("semaphore", "set", "gpus", "--capacity", "6", "--reason", "two more"),
+                   ("drain", "old/", "--reason", "moving"),
+                   ("quota", "set", "--prefix", "ci/", "--locks", "9", "--reason", "shared")):
+        assert (done := cell.lockctl(*change)).returncode == 0, done.stderr
+    verbs = set()
+    for query, words in (({}, "two more"), ({"prefix": ""}, "gpus (capacity 6)"),
+                         ({"prefix": "-g"}, "none that you may see"),
+                         ({"lock": "gpus"}, "A semaphore with a capacity of 6.")):
+        browser.open(cell.nodes[1].address, **query)
+        browser.wait_text(words)
+        verbs |= run_every_command(browser, cell, tmp_path)
+    source = "".join(file.read_text("utf-8") for file in SOURCE.glob("*.js"))
+    assert verbs == set(re.findall(r'(?:"lockctl |lockctl\(")([\w-]+)', source))
+
+
+def test_the_remedy_names_its_holder_and_spares_the_successor(browser, well, tmp_path):
+    def offered():
+        return [line for line in browser.texts(".command") if "release-force" in line]
+
+    with worker(well, "hangs", "books") as stuck, worker(well, "healthy", "books") as successor:
+        browser.open(well.nodes[1].address, lock="books")
+        browser.wait_text("If it is stuck", "Queue")
+        (force,) = offered()
+        assert force.endswith(f":{stuck.pid}'")
+        browser.driver.find_element("css selector", ".offer .command").click()
+        (holder,) = json.loads(well.lockctl("-o", "json", "show", "books").stdout)["holders"]
+        well.change("lease", "close", holder["lease"], "--reason", MARKUP)
+        assert "Queue" not in browser.wait_text("This hold has ended.", "has a new holder")
+        assert offered() == [force] == [browser.ask("getSelection().toString()")]
+        assert run_in_shell(force, well, tmp_path).returncode == 1
+        assert f'"pid":{successor.pid},' in well.lockctl("-o", "json", "show", "books").stdout
+
+        browser.driver.find_element("link text", "Load the page again").click()
+        wait_for(lambda: "".join(offered()).endswith(f":{successor.pid}'"), "the next command")
+        browser.wait_text(f"released: {MARKUP}")
+        assert browser.texts("main img") == []
+
+
+def test_events_have_their_date_and_their_note(browser, well):
+    lease = json.loads(well.lockctl("-o", "json", "lease", "open").stdout)["lease"]
+    well.change("lease", "close", lease, "--reason", "exit 3")
+    browser.open(well.nodes[1].address)
+    assert re.search(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\slease-close\s.*exit 3",
+                     browser.wait_text("exit 3"), re.DOTALL)
+
+
+@pytest.mark.needs("namespaces")
+def test_a_phone_shows_the_whole_chain_behind_a_long_queue(browser, well):
+    domain = ".billing.production.eu-west-1.compute.internal"
+    with (worker(well, "migration", "tables", host="migration" + domain),
+          worker(well, "closing", "accounts", "tables", host="closing" + domain),
+          Shell(well.endpoints) as shell):
+        for _ in range(21):
+            shell.start("run", "accounts", "--", "true")
+        browser.show_as(width=360)
+        browser.open(well.nodes[1].address, lock="accounts")
+        browser.wait_text("20 more")
+        drawn = "".join(browser.texts(".picture text"))
+        assert re.search(f"accounts.*closing{domain}.*tables.*migration{domain}", drawn)
+        assert browser.ask("""[...document.querySelectorAll("main *")].filter((each) => (
+            each.getBoundingClientRect().right > 360)).map((each) => each.outerHTML)""") == []
+        assert browser.ask("document.querySelector('.picture text').getBoundingClientRect().height"
+                           ) >= 12, "the picture is not shrunk"
+
+
+def test_of_100_000_locks_it_fetches_a_hundred_and_finds_an_old_hold(browser, cell):
+    cell.wait_leader()
+    assert cell.lockctl("run", "long-ago", "--", "true").returncode == 0
+    subprocess.run([binary("tests/bench/fill_leases"), cell.endpoints, "100", "1000"], check=True)
+    with worker(cell, "holder", "wanted"), worker(cell, "waiter", "wanted"):
+        for query, words in (({}, "wanted"), ({"prefix": ""}, "These are the first 100.")):
+            browser.open(cell.nodes[1].address, **query)
+            browser.wait_text(words)
+            sizes = browser.ask(
+                "performance.getEntriesByType('resource').map((each) => each.decodedBodySize)")
+            assert len(browser.texts("tbody tr")) <= 100 and max(sizes) < 300_000
+        browser.open(cell.nodes[1].address, lock="long-ago")
+        browser.wait_text("The lock has no holder.", "released")
+        assert browser.errors() == []
+
+
+def test_it_names_a_node_that_is_gone_and_works_without_a_leader(browser, cell):
+    leader = cell.wait_leader()
+    gone, left = (i for i in cell.nodes if i != leader)
+    with worker(cell, "holder", "ledger"), worker(cell, "waiter", "ledger"):
+        cell.wait_caught_up()
+        cell.kill(gone)
+        browser.open(cell.nodes[left].address)
+        browser.wait_text("needs attention", "no more nodes may fail", "node_unreachable",
+                          f"Node {gone} ")
+        assert browser.texts("tbody td")[0].endswith(str(gone)), "the troubled node comes first"
+        assert browser.errors() == []
+        cell.kill(leader)
+        browser.wait_text(f"Node {left} reaches no leader", "old, and may be out of date", "ledger")
+        assert codes(browser) == ["no_leader"]
+        assert "the other nodes may still serve" in browser.texts("h1")[0]
+        assert len(browser.texts("td .bad, td .warn")) == 1, "it blames no other node"
+        browser.errors()  # a read was under way when the leader died
+        browser.open(cell.nodes[left].address, lock="ledger")
+        browser.wait_text("reaches no leader", "Who waits for whom", "waiter")
+        assert browser.texts("main.old") and browser.errors() == []
+        browser.check_readable()
+        cell.kill(left)
+        browser.wait_text("This node does not answer.", "waiter")
+
+
+def test_it_displays_the_findings_of_hung_disks(browser, tmp_path):
+    with cell_with_disks(3) as (cell, shell, leader):
+        followers = [i for i in cell.nodes if i != leader]
+        set_sync_ms(cell, followers, FOR_EVER)
+        shell.start("--timeout", "60s", "key", "put", "written", "now")
+        browser.open(cell.nodes[leader].address)
+        wait_for(lambda: codes(browser) == ["disk_stalled", "disk_stalled", "no_commits"],
+                 lambda: browser.texts(".health"), 60, 0.2)
+        assert "grants no locks" in browser.texts("h1")[0]
+        assert browser.texts("td:has(.bad)") == [f"● {i}" for i in followers]
+        browser.check_readable()
+        set_sync_ms(cell, followers, 0)
+        run_every_command(browser, cell, tmp_path)
+
+
+def status_of(url, method, path):
+    with contextlib.closing(http.client.HTTPConnection(url.netloc, timeout=30)) as connection:
+        connection.request(method, path)
+        return connection.getresponse().status
+
+
+def test_lockctl_serves_a_closed_cell_with_its_users_rights(browser, tmp_path):
+    ca = Ca(tmp_path)
+    with SecuredCell(ca) as cell, Shell(cell.endpoints) as shell:
+        for change in (("acquire", "open/door", "--ttl", "1h"),
+                       ("acquire", "secret/safe", "--ttl", "1h"),
+                       ("acl", "set", "admin", "", "admin"), ("acl", "set", "ann", "open/", "read"),
+                       ("acl", "enable")):
+            assert (done := cell.lockctl(*change)).returncode == 0, done.stderr
+        relay = shell.start(*flags(ca.client("ann")), "console", stdout=subprocess.PIPE)
+        address = relay.stdout.readline().strip()
+        browser.open(address)
+        assert "secret" not in browser.wait_text("The cell is well.", "answered ann", "open/door")
+        browser.open(address, prefix="secret/")
+        browser.wait_text("none that you may see")
+        assert browser.errors() == []
+
+        url = urllib.parse.urlsplit(address)
+        assert url.hostname == "127.0.0.1"
+        assert status_of(url, "GET", "/v1/status") == 404
+        assert status_of(url, "POST", url.path + "v1/sessions") == 404
+        cell.kill(1)
+        wait_for(lambda: status_of(url, "GET", url.path + "v1/whoami") == 200, "another node")

@@ -1,0 +1,57 @@
+"""Fixtures: the installed packages, a cell that the tests share, and drivers."""
+
+import contextlib
+import functools
+
+import pytest
+
+import installed
+from cell import Cell
+from driver import Driver
+from http_api import apis
+
+
+@pytest.fixture(scope="session", name="commands")
+def fixture_commands(tmp_path_factory):
+    """commands(language): those of its driver and of its README's example."""
+    return functools.cache(
+        lambda language: getattr(installed, language)(tmp_path_factory.mktemp(language)))
+
+
+@pytest.fixture(name="language", params=["go", "node", "java"])
+def fixture_language(request):
+    return request.param
+
+
+@pytest.fixture(scope="module", name="cell")
+def fixture_cell():
+    """For the tests that do it no harm."""
+    with Cell(nodes=3, args=["--election", "3s"]) as cell:
+        yield cell
+
+
+@pytest.fixture(name="api")
+def fixture_api(cell):
+    return apis(cell)[0]
+
+
+@pytest.fixture(name="name")
+def fixture_name(request):
+    """Of a lock that no other test uses, with characters that JSON escapes."""
+    return request.node.name.replace(" ", "_") + '/"\\ü'
+
+
+@pytest.fixture(name="stack")
+def fixture_stack():
+    with contextlib.ExitStack() as stack:
+        yield stack
+
+
+@pytest.fixture(name="start")
+def fixture_start(commands, language, stack):
+    """start(endpoints): a driver that is ready."""
+    def start(endpoints, env=None, under=()):
+        driver = stack.enter_context(Driver([*under, *commands(language)[0]], endpoints, env))
+        driver.call("threads").ok()
+        return driver
+    return start

@@ -1,0 +1,76 @@
+"""Builds each package, and installs it with its driver in a folder outside the checkout."""
+
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+
+from cell import ROOT
+
+DRIVERS = ROOT / "tests/ecosystem/packages/drivers"
+MAVEN_REPO = pathlib.Path("/usr/share/maven-repo")
+OFFLINE = {"GOPROXY": "off", "GOFLAGS": "-buildvcs=false", "CGO_ENABLED": "0",
+           "npm_config_offline": "true", "npm_config_audit": "false", "npm_config_fund": "false",
+           "npm_config_update_notifier": "false",
+           "NODE_PATH": "/usr/share/nodejs"}  # only Debian's own Node finds Debian's modules
+
+
+def run(*command, cwd, **env):
+    done = subprocess.run(command, cwd=cwd, env={**os.environ, **OFFLINE, **env}, text=True,
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=600,
+                          check=False)
+    assert done.returncode == 0, done.stdout
+    return done.stdout
+
+
+def readme_block(language, kind):
+    text = (ROOT / "bindings" / language / "README.md").read_text(encoding="utf-8")
+    return re.search(f"```{kind}\n(.*?)```", text, re.DOTALL)[1]
+
+
+def copy_package(language, folder):
+    """Nothing may reach back into the checkout, or build in it."""
+    return shutil.copytree(ROOT / "bindings" / language, folder / "checkout/bindings" / language)
+
+
+def install_by_readme(language, folder):
+    copy_package(language, folder)
+    run("sh", "-ec", readme_block(language, "sh"), cwd=folder, CHECKOUT=str(folder / "checkout"))
+
+
+def go(folder):
+    """Each of these returns the commands that run the driver and the README's example."""
+    run("go", "mod", "init", "user", cwd=folder)
+    install_by_readme("go", folder)
+    shutil.copy(DRIVERS / "driver.go", folder)
+    (folder / "first.go").write_text(readme_block("go", "go"), encoding="utf-8")
+    for name in "driver", "first":
+        run("go", "build", f"{name}.go", cwd=folder)
+    return [folder / "driver"], [folder / "first"]
+
+
+def node(folder):
+    (folder / "package.json").write_text("{}", encoding="utf-8")
+    install_by_readme("node", folder)
+    shutil.rmtree(folder / "checkout")
+    shutil.copy(DRIVERS / "driver.mjs", folder)
+    (folder / "first.mjs").write_text(readme_block("node", "js"), encoding="utf-8")
+    return ["node", folder / "driver.mjs"], ["node", folder / "first.mjs"]
+
+
+def newest_plugin(name):
+    versions = (MAVEN_REPO / f"org/apache/maven/plugins/maven-{name}-plugin").glob("[0-9]*")
+    return max((each.name for each in versions), key=lambda text: [*map(int, text.split("."))])
+
+
+def java(folder):
+    source = copy_package("java", folder)
+    run("mvn", "--offline", "--batch-mode", f"-Dmaven.repo.local={MAVEN_REPO}",
+        *(f"-D{name}.version={newest_plugin(name)}" for name in ("compiler", "jar")),
+        "compiler:compile", "jar:jar", cwd=source)
+    (jar,) = source.glob("target/*.jar")
+    (folder / "First.java").write_text(readme_block("java", "java"), encoding="utf-8")
+    run("javac", "-cp", jar, "-d", ".", DRIVERS / "Driver.java", "First.java", cwd=folder)
+    command = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", f"{jar}:{folder}"]
+    return [*command, "Driver"], [*command, "First"]

@@ -1,0 +1,181 @@
+"""./dev on other people's machines: little memory, a dead apt source, no sudo."""
+
+import os
+import shutil
+import subprocess
+
+import pytest
+
+from cell import ROOT
+from tools import PYTHON, attempt, packages_of, run
+
+GIB = 1 << 30
+
+
+def write(root, files):
+    for name, text in files.items():
+        (root / name).parent.mkdir(parents=True, exist_ok=True)
+        (root / name).write_text(f"{text}\n", encoding="utf-8")
+
+
+# -- memory and processors -------------------------------------------------------------------------
+
+
+def version2(folder, limit, used=0, cached=0, high="max"):
+    return {f"sys/fs/cgroup{folder}/memory.{name}": text for name, text in {
+        "max": limit, "high": high, "current": used,
+        "stat": f"anon 1\nactive_file {cached // 2}\ninactive_file {cached // 2}"}.items()}
+
+
+def version1(folder, limit, used=0, cached=0):
+    return {f"sys/fs/cgroup/memory{folder}/memory.{name}": text for name, text in {
+        "limit_in_bytes": limit, "usage_in_bytes": used,
+        "stat": f"active_file {cached}\ntotal_active_file {cached}"}.items()}
+
+
+@pytest.mark.parametrize("free_gib, cgroup, files, jobs", [
+    (64, "0::/", {}, 10),
+    (5, "0::/", {}, 3),
+    (1, "0::/", {}, 1),
+    (64, "0::/", version2("", 2 * GIB), 1),
+    (64, "0::/", version2("", "max", high=4 * GIB), 2),
+    (64, "0::/", version2("", 8 * GIB, used=9 * GIB), 1),
+    (64, "0::/", version2("", 8 * GIB, used=7 * GIB, cached=4 * GIB), 3),
+    (64, "0::/a b/c", version2("/a b", 4 * GIB) | version2("/a b/c", "max"), 2),
+    (64, "5:cpu:/x\n4:memory:/docker/unseen\n0::/", version1("", 2 * GIB), 1),
+    (64, "4:memory:/a", version1("/a", 8 * GIB, used=7 * GIB, cached=4 * GIB), 3),
+    (64, "4:memory:/", version1("", 9223372036854771712), 10)])
+def test_jobs_fit_into_the_free_memory(tmp_path, free_gib, cgroup, files, jobs):
+    write(tmp_path, {"proc/meminfo": f"MemTotal: 99999999 kB\nMemAvailable: {free_gib << 20} kB",
+                     "proc/self/cgroup": cgroup, **files})
+    eight_processors = {**os.environ, "OMP_NUM_THREADS": "8"}  # nproc obeys it
+    assert run(ROOT / "packaging/jobs.sh", "", tmp_path, env=eight_processors) == f"{jobs}\n"
+
+
+@pytest.mark.parametrize("cgroup, files, cpus", [
+    ("0::/", {"cpu.max": "max 100000"}, 8),
+    ("0::/", {"cpu.max": "200000 100000"}, 2),
+    ("0::/", {"cpu.max": "50000 100000"}, 1),
+    ("0::/", {"cpu.max": "6400000 100000"}, 8),
+    ("0::/a b/c", {"a b/cpu.max": "250000 100000", "a b/c/cpu.max": "max 100000"}, 3),
+    ("3:cpu,cpuacct:/unseen", {"cpu/cpu.cfs_quota_us": 20000, "cpu/cpu.cfs_period_us": 10000}, 2),
+    ("3:cpu:/", {"cpu/cpu.cfs_quota_us": -1, "cpu/cpu.cfs_period_us": 10000}, 8)])
+def test_jobs_fit_into_the_quota_of_cpu_time(tmp_path, cgroup, files, cpus):
+    write(tmp_path, {"proc/self/cgroup": cgroup})
+    write(tmp_path / "sys/fs/cgroup", files)
+    for options, jobs in ([], cpus + 2), (["--per-cpu", "3"], 3 * cpus):
+        assert run(ROOT / "packaging/jobs.sh", *options, "", tmp_path,
+                   env={**os.environ, "OMP_NUM_THREADS": "8"}) == f"{jobs}\n"
+
+
+# -- a copy of ./dev, with stand-ins for what would change the machine -----------------------------
+
+# A source is dead, so the update fails. Only `install` makes a package known to dpkg-query.
+STAND_INS = {
+    "apt-get": """echo "apt-get $*" >>"$HOME/calls"
+                  case " $* " in
+                    *" update "*) echo "E: The repository has no Release file."; exit 100 ;;
+                    *" install "*) test ! -e "$HOME/broken" &&
+                                   printf 'installed %s, ,\\n' "$@" >>"$HOME/present" ;;
+                    *" download "*) touch "$3_1_all.deb" ;;
+                  esac""",
+    "dpkg-query": 'test ! -e "$HOME/present" || grep . "$HOME/present"',
+    "dpkg-deb": """echo "dpkg-deb $*" >>"$HOME/calls"
+                   test $1 != --field || echo 'adduser, libneeded1 (>= 2) | libother1' """,
+    "meson": 'echo "meson $*" >>"$HOME/calls"',
+    "ninja": 'echo "ninja $*" >>"$HOME/calls"',
+    "sudo": 'exec "$@"'}
+TOOLS = "awk bash dirname env grep mkdir mktemp rm sh tail tee touch"
+
+
+@pytest.fixture(name="home")
+def fixture_home(tmp_path):
+    home = tmp_path / "a clone"
+    write(home, {**{f"bin/{name}": f"#!/bin/sh\n{text}" for name, text in STAND_INS.items()},
+                 "packaging/jobs.sh": "#!/bin/sh\necho 7",
+                 "tests/bench/run": '#!/bin/sh\necho "PATH=$PATH"'})
+    for script in home.rglob("*"):
+        script.chmod(0o755)
+    for tool in TOOLS.split():
+        (home / "bin" / tool).symlink_to(shutil.which(tool))
+    for name in "dev", "packaging/debian-packages.txt":
+        shutil.copy(ROOT / name, home / name)
+    shutil.copytree(ROOT / "packaging/dev", home / "packaging/dev")
+    return home
+
+
+def as_a_user(home, *command):
+    """Bash takes EUID from the environment."""
+    return attempt(*command, env={"PATH": str(home / "bin"), "HOME": str(home), "EUID": "1000"})
+
+
+def calls(home):
+    return (home / "calls").read_text(encoding="utf-8")
+
+
+def test_a_dead_apt_source_does_not_end_the_build(home):
+    done = as_a_user(home, home / "dev", "bench")
+    assert done.returncode == 0 and "no Release file" in done.stdout, done.stdout
+    assert " -j 7 " in calls(home).partition("ninja")[2]
+
+
+@pytest.mark.parametrize("obstacle", ["no sudo", "sudo refuses", "apt-get fails"])
+def test_the_advice_installs_all_that_is_missing(home, obstacle):
+    if obstacle == "no sudo":
+        (home / "bin/sudo").unlink()
+    else:
+        write(home, {"bin/sudo": "#!/bin/sh\nexit 1"} if "sudo" in obstacle else {"broken": ""})
+    done = as_a_user(home, home / "dev", "up")
+    advice = done.stdout.splitlines()[-1]
+    assert done.returncode == 1 and set(advice.split()) >= packages_of("build", "run")
+    (home / "broken").unlink(missing_ok=True)
+    assert as_a_user(home, "sh", "-c", advice).returncode == 0
+    assert as_a_user(home, home / "dev", "bench").returncode == 0
+
+
+@pytest.mark.parametrize("flag", ["--peers", "--distance"])
+def test_the_benchmark_unpacks_etcd(home, flag):
+    done = as_a_user(home, home / "dev", "bench", flag)
+    assert not [line for line in calls(home).splitlines()
+                if " install " in line and "etcd-server" in line.split()]
+    assert done.returncode == 0 and f":{home}/build/tools/usr/bin" in done.stdout, done.stdout
+    assert f"dpkg-deb --extract {home}/build/tools/etcd-server_1_all.deb" in calls(home)
+    assert "--no-install-recommends libneeded1\n" in calls(home)
+
+
+def test_the_wheel_is_built_with_as_many_jobs(home):
+    shutil.copytree(ROOT / "packaging/wheel", home / "packaging/wheel")
+    write(home / "packaging/wheel", {"mesonpy.py": "def build_wheel(_, it): raise SystemExit(it)"})
+    for tool in "patchelf", "pkg-config", "c++":
+        (home / "bin" / tool).symlink_to(shutil.which("true"))
+    done = subprocess.run(
+        [PYTHON, "-B", "-c", "import holdfast_backend as b; b.build_wheel('.', "
+                             "{'compile-args': '-v -j2'})"],
+        cwd=home / "packaging/wheel", env={"PATH": str(home / "bin")}, capture_output=True,
+        text=True, check=False)
+    assert done.stderr == "{'compile-args': ['-j7', '-v', '-j2']}\n"
+
+
+def test_no_package_is_removed_and_one_that_provides_another_will_do(home):
+    write(home, {"present": "installed busybox-static, busybox (= 1), other,\n"
+                            "installed tini-doc, ,\nconfig-files lintian, ,", "broken": ""})
+    as_a_user(home, home / "dev", "image")
+    install = calls(home).splitlines()[-1].split()
+    assert {"--no-remove", "tini", "lintian"} <= set(install) and "busybox" not in install
+
+
+@pytest.mark.parametrize("needs", ["system", "tests/ecosystem/python/patroni_test.py"])
+def test_patroni_is_only_unpacked_and_only_for_its_test(home, needs):
+    write(home, {"tests/run.py": f"print({needs!r})"})
+    done = as_a_user(home, home / "dev", "test")
+    assert done.returncode == 0, done.stdout
+    assert "patroni," not in (home / "present").read_text(encoding="utf-8")
+    assert (home / "build/tools/patroni.unpacked").exists() == ("ecosystem" in needs)
+
+
+def test_a_tree_is_for_debians_python_also_if_it_was_configured_for_another(home):
+    write(home, {"build/release/build.ninja": ""})
+    for _ in range(2):
+        as_a_user(home, home / "dev", "bench")
+    (setup,) = [line.split() for line in calls(home).splitlines() if line.startswith("meson ")]
+    assert {"--reconfigure", f"-Dpython_interpreter={PYTHON}"} <= set(setup)

@@ -1,0 +1,21 @@
+"""Every difference that the previous release's tests may see in this build, with its reason.
+
+An entry edits only the lines that see the difference, so the rest of each case still runs. A change
+that breaks a working program doesn't belong here: repair the product. A release empties the list.
+"""
+
+from typing import NamedTuple
+
+
+class Edit(NamedTuple):
+    file: str  # below that release's folder `tests`
+    was: str   # must occur exactly once
+    now: str
+
+
+DIFFERENCES: dict[str, list[Edit]] = {
+    # -- what is not promised ----------------------------------------------------------------------
+    "--version names the commit of this build, which has a history. The release's copy has none.": [
+        Edit("cluster/lockctl_usage_test.py", '[0-9a-f]{7,}\\)" if commit else "")',
+             '[0-9a-f]{7,}\\)")')],
+}

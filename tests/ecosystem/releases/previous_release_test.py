@@ -1,0 +1,120 @@
+"""The previous release's own black-box tests of Python, lockctl and HTTP, run against this build.
+
+differences.py lists what they may see differently. To run one file:
+./dev test "previous_release_test.py::test_python[aio_test.py]"
+"""
+
+import fnmatch
+import os
+import shutil
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from xml.etree import ElementTree
+
+import pytest
+
+from cell import UNPACKED, binary
+from differences import DIFFERENCES
+from environment import IS_LONG
+from released import NO_HISTORY, PREVIOUS, build_of, files_of
+
+# A break fails every time. A released test that depends on timing can't be repaired any more, and
+# its successor in this tree runs without a second try, so a race in the product isn't hidden.
+TRIES = 3
+
+# That release's tests take uid 0 for these abilities.
+pytestmark = pytest.mark.needs(*(["mounts", "networks"] if os.geteuid() == 0 else []))
+
+
+def each_file(*patterns, is_long=False):
+    if is_long and not IS_LONG:
+        return pytest.mark.skip(reason="only with ./dev test --long")
+    paths = [path for pattern in patterns for path in fnmatch.filter(files_of(PREVIOUS), pattern)]
+    skipped = pytest.param("", marks=pytest.mark.skip(reason=NO_HISTORY), id="all")
+    assert paths or not files_of(PREVIOUS), patterns
+    return pytest.mark.parametrize("path", paths or [skipped], ids=os.path.basename)
+
+
+@pytest.fixture(name="tree", scope="module")
+def edited_copy_of_the_release(tmp_path_factory):
+    """Both builds are linked into it, since its tests can't bear a space in their paths."""
+    build = build_of(PREVIOUS)
+    tree = tmp_path_factory.mktemp("release") / "holdfast"
+    shutil.copytree(build.parent, tree, ignore=shutil.ignore_patterns("build", "corpus"))
+    (tree / "build").symlink_to(build)
+    (tree / "tested").symlink_to(binary("daemon/holdfastd").resolve().parents[1])
+    for edits in DIFFERENCES.values():
+        for edit in edits:
+            file = tree / "tests" / edit.file
+            text = file.read_text(encoding="utf-8")
+            assert text.count(edit.was) == 1, edit
+            file.write_text(text.replace(edit.was, edit.now), encoding="utf-8")
+    return tree
+
+
+def run_file(tree, path, folder):
+    """(the last run of pytest, the cases that ran again, the skipped ones with their reasons)"""
+    report = folder / "cases.xml"
+    env = {**os.environ, "HOLDFAST_BUILD": str(tree / "tested"), "PYTHONPATH": str(UNPACKED)}
+
+    def run(*options):
+        return subprocess.run(
+            [sys.executable, "-B", "-m", "pytest", "-q", "--tb=short", "--rootdir", tree,
+             "-o", f"cache_dir={folder}/cache", f"--junitxml={report}", *options, path],
+            cwd=tree, env=env, text=True, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT, check=False)
+
+    def cases_with(*outcomes):
+        return {case.get("name"): outcome.get("message")
+                for case in ElementTree.parse(report).iter("testcase")
+                for outcome in case if outcome.tag in outcomes}
+
+    done, again = run(), []
+    skipped = cases_with("skipped")
+    for _ in range(TRIES - 1):
+        if done.returncode == pytest.ExitCode.TESTS_FAILED:
+            again += cases_with("failure", "error")
+            done = run("--last-failed")
+    return done, again, skipped
+
+
+@pytest.fixture(name="runs", scope="module")
+def fixture_runs(request, tree, tmp_path_factory):
+    """A future for each chosen file. They mostly wait, so several run at once."""
+    paths = [item.callspec.params["path"] for item in request.session.items
+             if item.module is request.module and not item.get_closest_marker("skip")]
+    pool = ThreadPoolExecutor(int(os.environ.get("HOLDFAST_JOBS", 1)) + 1)
+    yield {path: pool.submit(run_file, tree, path, tmp_path_factory.mktemp("run"))
+           for path in paths}
+    pool.shutdown(cancel_futures=True)
+
+
+@pytest.fixture(name="check")
+def fixture_check(runs, measured):
+    def check(path):
+        done, again, skipped = runs[path].result()
+        if again:
+            measured(f"failed, and run again: {again}")
+        if done.returncode != 0:
+            # Indented, so that tally.py doesn't count these lines.
+            pytest.fail(done.stdout[-20_000:].replace("\n", "\n  "), pytrace=False)
+        if skipped:
+            pytest.skip(f"no case failed, but the release skips these here: {skipped}")
+    return check
+
+
+@each_file("tests/python/*_test.py")
+def test_python(check, path):
+    check(path)
+
+
+@each_file("tests/cluster/lockctl_*_test.py", "tests/cluster/json_test.py",
+           "tests/cluster/hold_limits_test.py")
+def test_lockctl(check, path):
+    check(path)
+
+
+@each_file("tests/cluster/http_*_test.py", "tests/cluster/metrics_test.py", is_long=True)
+def test_http(check, path):
+    check(path)

@@ -1,0 +1,31 @@
+"""Releases that ./dev builds from git, for the tests of docs/compatibility.md's promises."""
+
+import pathlib
+import subprocess
+
+import pytest
+
+from cell import ROOT
+
+_ROWS = (ROOT / "tests/data/releases.txt").read_text(encoding="utf-8").splitlines()[1:]
+LEVELS = {commit: int(level) for commit, level in map(str.split, _ROWS)}
+PREVIOUS = list(LEVELS)[-1]
+NO_HISTORY = "needs the git history; a shallow clone gets it by git fetch --unshallow"
+
+
+def files_of(commit: str) -> list[str]:
+    """The paths of that commit's files. Empty if this tree has no history."""
+    if not (ROOT / ".git").exists():
+        return []
+    listed = subprocess.run(["git", "-C", ROOT, "ls-tree", "-r", "--name-only", commit],
+                            capture_output=True, text=True, check=False)
+    return listed.stdout.splitlines()
+
+
+def build_of(commit: str) -> pathlib.Path:
+    """Its build directory, which lies in its sources. ./dev test builds it before the tests."""
+    if not files_of(commit):
+        pytest.skip(NO_HISTORY)
+    folder = ROOT / f"build/releases/{commit}-quick"
+    assert (folder / "built").exists(), f"first run ./dev release --quick {commit}"
+    return folder / "build"

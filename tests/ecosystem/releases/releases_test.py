@@ -1,0 +1,156 @@
+"""This build beside the released commits, built from git: mixed cells, the way back, old clients.
+
+Releases before the previous one need ./dev test --long releases_test.py
+"""
+
+import json
+import os
+import re
+import subprocess
+
+import pytest
+
+from cell import ROOT, Cell, binary, wait_for
+from load import Load
+from released import LEVELS, PREVIOUS, build_of
+from upgrades import install, levels
+
+NEWER = "daemon/holdfastd"
+
+PROGRAM = """
+import sys, holdfast
+cell = holdfast.connect(sys.argv[1])
+with cell.session(ttl=30) as session, session.lock("python") as grant:
+    with session.semaphore("pool", capacity=2):
+        print(grant.token, len(cell.describe("python").holders))
+"""
+
+
+@pytest.fixture(name="commit", params=LEVELS)
+def released_commit(request):
+    return request.param
+
+
+@pytest.fixture(name="release")
+def released_build(commit):
+    """The commit's build directory."""
+    if commit == PREVIOUS:
+        return build_of(PREVIOUS)
+    folder = ROOT / "build/releases" / commit
+    if not os.environ.get("HOLDFAST_LONG"):
+        pytest.skip("only with ./dev test --long")
+    if not (folder / "built").exists():
+        pytest.skip("this release needs the git history, and Cap'n Proto 0.9")
+    return folder / "build"
+
+
+def newest_level():
+    table = (ROOT / "docs/compatibility.md").read_text(encoding="utf-8")
+    return max(map(int, re.findall(r"^\| (\d+) \|", table, re.MULTILINE)))
+
+
+def output(*command, **env):
+    # Meson's library path would give each release's clients the library of this build.
+    done = subprocess.run(command, env={**os.environ, "LD_LIBRARY_PATH": "", **env},
+                          capture_output=True, text=True, timeout=120, check=False)
+    assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
+def use_clients(build, cell):
+    """That build's lockctl and Python package take locks, write keys and read the history."""
+    lockctl = [build / "bindings/cli/lockctl", "--endpoints", cell.endpoints, "--timeout", "60s"]
+    token = output(*lockctl, "run", "shell", "--", "printenv", "HOLDFAST_TOKEN").strip()
+    output(*lockctl, "key", "put", "last", token)
+    assert output(*lockctl, "key", "get", "last").strip() == token
+    assert f'"{token}"' in output(*lockctl, "-o", "json", "history", "shell")
+    assert len(json.loads(output(*lockctl, "-o", "json", "status"))["nodes"]) == 3
+    later, holders = output("/usr/bin/python3", "-B", "-c", PROGRAM, cell.endpoints,
+                            PYTHONPATH=str(build / "bindings/python")).split()
+    assert int(later) > int(token) and holders == "1"
+
+
+def test_up_and_back_under_load_with_each_version_as_the_leader(commit, release):
+    this = binary(NEWER).parents[1]
+    with Cell(start=False) as cell:
+        for node in cell.nodes.values():
+            node.program = release / NEWER
+        cell.start()
+        cell.wait_leader()
+        level = LEVELS[commit]
+        with Load(cell) as load:
+            use_clients(this, cell)  # all nodes are old
+            for program in NEWER, release / NEWER:
+                for i in (1, 2, 3):
+                    install(cell, i, program)
+                    for leader in (1, 3):
+                        cell.change("leader", "transfer", leader)
+                        load.wait_grants(20)
+                        use_clients(release, cell)
+                        use_clients(this, cell)
+                assert levels(cell)[0] == level
+            load.finish()
+        cell.wait_caught_up()
+        assert cell.lockctl("check").returncode == 0
+
+
+def test_waits_are_listed_under_an_older_leader(release):
+    with Cell(start=False) as cell:
+        for node in cell.nodes.values():
+            node.program = release / NEWER
+        cell.start()
+        cell.wait_leader()
+        lockctl = [binary("bindings/cli/lockctl"), "--endpoints", cell.endpoints, "-o", "json"]
+        for name in "idle", "wanted":
+            output(*lockctl, "acquire", name, "--ttl", "10m")
+        with subprocess.Popen([*lockctl, "acquire", "wanted"]) as waiter:
+            try:
+                shown = wait_for(lambda: output(*lockctl, "waits"), "the wait is listed")
+            finally:
+                waiter.terminate()
+        assert json.loads(shown)["name"] == "wanted"
+
+
+def test_old_clients_use_a_new_cell_and_back_it_up(release, cell, tmp_path):
+    cell.wait_leader()
+    wait_for(lambda: levels(cell)[0] == newest_level(), "the cell is at the newest level")
+    use_clients(release, cell)
+    use_clients(binary(NEWER).parents[1], cell)  # they write what only this level has
+    backup = tmp_path / "backup"
+    output(release / "bindings/cli/lockctl", "--endpoints", cell.endpoints, "--timeout", "60s",
+           "snapshot", "save", backup)
+    for build in release, binary(NEWER).parents[1]:
+        lockctl = build / "bindings/cli/lockctl"
+        output(lockctl, "snapshot", "inspect", backup)
+        with Cell(nodes=1, start=False) as restored:
+            node = restored.nodes[1]
+            output(lockctl, "snapshot", "restore", backup, "--data-dir", node.data_dir,
+                   "--cluster", restored.founders)
+            node.program = build / NEWER
+            restored.start()
+            restored.wait_leader()
+            last = restored.lockctl("--timeout", "20s", "key", "get", "last").stdout
+            assert last == cell.lockctl("key", "get", "last").stdout != ""
+
+
+def test_an_upgraded_cell_keeps_its_holds_and_refuses_the_old_daemon(release):
+    with Cell(start=False) as cell:
+        for node in cell.nodes.values():
+            node.program = release / NEWER
+        cell.start()
+        cell.wait_leader()
+        held = json.loads(output(release / "bindings/cli/lockctl", "--endpoints", cell.endpoints,
+                                 "-o", "json", "acquire", "kept", "--capacity", "2", "--ttl", "1h"))
+        for i in (1, 2, 3):
+            install(cell, i, NEWER)
+        wait_for(lambda: cell.lockctl("member", "upgrade").returncode == 0, "the upgrade ends", 60)
+        assert cell.lockctl("verify", "kept", held["token"]).returncode == 0
+        cell.wait_recorded()
+        cell.stop(2)
+        cell.nodes[2].program = release / NEWER
+        cell.start(2)
+        assert cell.wait_exit(2) != 0
+        cell.nodes[2].program = NEWER
+        cell.start(2)
+        cell.wait_caught_up()
+        assert cell.lockctl("check").returncode == 0

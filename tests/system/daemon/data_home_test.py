@@ -1,0 +1,178 @@
+"""A packaged node serves from its configured directory or not at all, and root may help it."""
+
+import contextlib
+import json
+import os
+import re
+import shutil
+import subprocess
+
+import pytest
+
+from cell import Cell, binary, wait_for
+
+pytestmark = pytest.mark.needs("mounts", "other users")
+
+REFUSED = 78
+NOBODY = 65534
+AS_NOBODY = ["setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups"]
+# $0 has the machine's own /var/lib, and what its /etc has in addition.
+MOUNTS = """
+mount --bind "$0/lib" /var/lib
+mount -t overlay overlay -o "lowerdir=$0/etc:/etc" /etc
+exec "$@"
+"""
+
+
+class Machine:
+    """One node, with a /var/lib/holdfast and an /etc/holdfast of its own."""
+
+    def __init__(self, cell):
+        self.cell = cell
+        self.node = cell.nodes[1]
+        self.root = cell.directory
+        self.root.chmod(0o755)
+        self.default = self.root / "lib/holdfast"
+        self.etc = self.root / "etc/holdfast"
+        self.disk = self.root / "disk/holdfast"
+        self.default.mkdir(parents=True)
+        self.etc.mkdir(parents=True)
+        self.enter = ["unshare", "-m", "sh", "-ec", MOUNTS, str(self.root)]
+        # The build may lie where only root can look.
+        self.daemon = shutil.copy(binary("daemon/holdfastd"), self.root)
+        self.configure()
+
+    def configure(self, data_dir=None):
+        text = f'listen = "{self.node.address}"\nlog-format = "json"\n'
+        text += f'data-dir = "{data_dir}"\n' if data_dir else ""
+        (self.etc / "holdfastd.toml").write_text(text)
+
+    def spawn(self, *args, user=(), as_service=True):
+        env = {**os.environ, **({"STATE_DIRECTORY": "/var/lib/holdfast"} if as_service else {})}
+        self.node.spawn([*self.enter, *user, self.daemon, *args], env)
+
+    @contextlib.contextmanager
+    def serving(self, *args, **how):
+        self.spawn(*args, **how)
+        self.cell.wait_logged(1, "leading")
+        yield
+        assert self.cell.stop(1) == 0
+
+    def refusal(self, *args, **how):
+        self.spawn(*args, **how)
+        assert self.cell.wait_exit(1) == REFUSED
+        last = self.node.log()[-1]
+        return last.get("reason", last["message"])
+
+    def follow(self, advice, words):
+        """Runs the command that the advice has for one case."""
+        command = re.search(words + r".*?, run: (.*?)(?: \. |$)", advice)[1]
+        subprocess.run([*self.enter, "sh", "-ec", command], check=True)
+
+    def lockctl(self, *args):
+        done = self.cell.lockctl(*args)
+        assert done.returncode == 0, done.stderr
+        return done.stdout
+
+    def token(self):
+        return int(self.lockctl("run", "x", "--", "sh", "-c", "echo $HOLDFAST_TOKEN"))
+
+
+@pytest.fixture(name="machine")
+def fixture_machine():
+    with Cell(nodes=1, start=False) as cell:
+        yield Machine(cell)
+
+
+def test_an_unused_cell_gives_way_and_a_missing_disk_founds_none(machine):
+    with machine.serving():
+        before = machine.token()
+        # lockctl waits only a second for its close, and a lease is a use of the cell.
+        wait_for(lambda: not machine.lockctl("-o", "json", "lease", "ls"), "its lease is closed")
+    machine.configure(machine.disk)
+    with machine.serving():
+        assert machine.token() > before
+        held = json.loads(machine.lockctl("-o", "json", "acquire", "held", "--ttl", "1h"))
+    assert (machine.disk / "log.db").exists() and not (machine.default / "log.db").exists()
+
+    machine.disk.rename(machine.root / "unmounted")
+    for as_service in (True, False):
+        assert "Mount the disk" in machine.refusal(as_service=as_service)
+    assert "has no data" in machine.refusal("--give-up-cell")
+    assert "has no data" in machine.refusal("--force-new-cell")
+    assert not machine.disk.exists()
+    machine.configure()
+    assert f'Set data-dir = "{machine.disk}"' in machine.refusal()
+
+    (machine.root / "unmounted").rename(machine.disk)
+    machine.configure(machine.disk)
+    with machine.serving():
+        machine.lockctl("verify", "held", held["token"])
+
+    shutil.rmtree(machine.disk)
+    machine.follow(machine.refusal(), "To begin without")
+    with machine.serving():
+        assert machine.cell.lockctl("held", "held").returncode == 1
+
+
+@pytest.mark.parametrize("choice, is_kept", [("To go on", True), ("To begin without", False)])
+def test_a_used_cell_is_left_behind_only_as_the_operator_says(machine, choice, is_kept):
+    with machine.serving():
+        machine.lockctl("key", "put", "k", "v")
+    machine.configure(machine.disk)
+    advice = machine.refusal()
+    assert "holds a cell with 1 key" in advice
+    machine.follow(advice, choice)
+    with machine.serving():
+        assert machine.cell.lockctl("key", "get", "k").returncode == (0 if is_kept else 1)
+
+
+def test_what_can_t_be_seen_is_not_taken_for_missing(machine):
+    machine.etc.chmod(0o700)
+    assert "holdfastd.toml: can't be read: Permission" in machine.refusal(user=AS_NOBODY)
+    (machine.root / "link").symlink_to(machine.root / "nowhere")
+    machine.configure(machine.root / "link/holdfast")
+    assert "leads nowhere" in machine.refusal()
+    (machine.etc / "holdfastd.toml").unlink()
+    (machine.etc / "holdfastd.toml").symlink_to("nowhere")
+    assert "leads nowhere" in machine.refusal()
+    shutil.rmtree(machine.etc)
+    machine.etc.symlink_to("nowhere")
+    assert "leads nowhere" in machine.refusal()
+
+
+def test_what_root_does_by_hand_leaves_files_that_the_service_can_open(machine):
+    def check_service():
+        assert {path.stat().st_uid for path in machine.default.rglob("*")} == {NOBODY}
+        with machine.serving(user=AS_NOBODY):
+            machine.token()
+
+    os.chown(machine.default, NOBODY, NOBODY)
+    with machine.serving(user=AS_NOBODY, as_service=False):  # its user means its directory
+        machine.token()
+    machine.spawn("--give-up-cell", as_service=False)
+    assert machine.cell.wait_exit(1) == 0
+    check_service()
+
+    with machine.serving(user=AS_NOBODY):
+        machine.cell.join(2)
+        machine.cell.wait_learner(2)
+        machine.cell.kill(2)
+    machine.spawn("--force-new-cell", as_service=False)
+    wait_for(lambda: machine.cell.leader() == 1, "the forced node doesn't lead")
+    machine.cell.kill(1)
+    check_service()
+    assert len(list(machine.default.glob("state*.db"))) == 1
+
+
+def test_a_relative_directory_of_an_earlier_release_is_not_left_behind(tmp_path):
+    """It began where the daemon was started, and now begins at the file."""
+    (tmp_path / "etc").mkdir()
+    (tmp_path / "etc/holdfastd.toml").write_text('data-dir = "1"\n')
+    with Cell(nodes=1, directory=tmp_path) as cell:
+        cell.wait_leader()
+        assert cell.lockctl("key", "put", "k", "v").returncode == 0
+    done = subprocess.run([binary("daemon/holdfastd"), "--config", "etc/holdfastd.toml", "--listen",
+                           cell.nodes[1].address], cwd=tmp_path, capture_output=True, text=True,
+                          timeout=60, check=False)
+    assert done.returncode == REFUSED and f"{tmp_path}/1 holds a cell" in done.stderr

@@ -1,0 +1,166 @@
+"""lockctl run at both ends of a job: it starts no work that it must kill, it kills no work that is
+about to finish, and the history tells how each job ended."""
+
+import signal
+import subprocess
+import time
+
+import pytest
+
+from cell import Cell, wait_for
+from cell_fixtures import cell_fixture
+from shell import Shell, running
+
+UNREACHABLE, USAGE, LOST = 69, 2, 76
+SLOW_READER = "sleep 1; cat >$0; lockctl held job && touch $0.held"
+
+cell = cell_fixture(nodes=1, scope="module")
+
+
+@pytest.fixture
+def shell(shell):
+    shell.env["PATH"] = shell.command()[0].rpartition("/")[0] + ":" + shell.env["PATH"]
+    return shell
+
+
+def ending_of(shell, lock):
+    return shell.objects("history", lock)[-1]
+
+
+# -- leftovers -------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("script", [
+    f"echo data | tee >({SLOW_READER}) >/dev/null",
+    f"exec > >({SLOW_READER}); echo data",
+    f"exec > >(cat | ({SLOW_READER})); echo data",
+    f"exec > >({SLOW_READER}); sleep 60 & echo data",
+    f"exec > >({SLOW_READER}); (trap '' TERM; exec sleep 60) & echo data",
+    f"exec > >(timeout 60 sh -c '{SLOW_READER}' $0); echo data",
+    "exec > >(cat >$0.in; exec </dev/null; sleep 0.05; sleep 1; mv $0.in $0; touch $0.held);"
+    "sleep 60 & echo data",  # which keeps the pipe open until run has seen the reader
+    f"mkfifo $0.fifo; ({SLOW_READER}) <$0.fifo & echo data >$0.fifo",
+])
+def test_a_reader_of_the_jobs_pipe_finishes_under_the_lock(shell, tmp_path, script):
+    done = shell.run("run", "job", "--kill-grace", "300ms", "--", "bash", "-c", script,
+                     tmp_path / "out")
+    assert done.returncode == 0
+    assert (tmp_path / "out").read_text() == "data\n" and (tmp_path / "out.held").exists()
+    assert "keeping the lock for" in done.stderr and "(pid " in done.stderr
+
+
+@pytest.mark.parametrize("script", ["sleep 60 &", "sleep 60 | sleep 60 &", "sleep 60 <&0 &"])
+def test_a_process_in_the_background_is_ended(shell, script):
+    done = shell.run("run", "job", "--", "bash", "-c", script + " echo $!", input="")
+    assert done.returncode == 0 and not running(int(done.stdout))
+    assert "ended what the command left running" in done.stderr
+    assert ending_of(shell, "job")["note"].startswith("exit status 0; leftovers were ended: ")
+
+
+def test_a_reader_whose_pipe_a_daemon_keeps_is_not_awaited(shell, tmp_path):
+    script = "exec > >(cat); setsid sh -c 'until [ -e $0 ]; do sleep 0.1; done' $0 2>&1 &"
+    try:
+        assert shell.code("run", "job", "--", "bash", "-c", script, tmp_path / "end") == 0
+    finally:
+        (tmp_path / "end").touch()
+
+
+def test_wait_keeps_the_lock_for_the_whole_tree(shell, tmp_path):
+    script = "setsid sh -c 'sleep 1; lockctl held job && touch $0' $0 & exit 3"
+    done = shell.run("run", "job", "--end-leftovers", "wait", "--", "sh", "-c", script,
+                     tmp_path / "held")
+    assert done.returncode == 3 and (tmp_path / "held").exists()
+
+
+@pytest.mark.parametrize("how", ["signal", "max-hold"])
+def test_leftovers_that_are_killed_during_the_wait_are_no_success(shell, how):
+    limit = ["--max-hold", "2s"] if how == "max-hold" else []
+    job = shell.start("run", "job", *limit, "--", "bash", "-c", "exec > >(sleep 60)",
+                      stderr=subprocess.PIPE)
+    assert "keeping the lock for" in job.stderr.readline()
+    if how == "signal":
+        job.terminate()
+    assert job.wait(30) == (LOST if limit else 128 + signal.SIGTERM)
+
+
+# -- the start -------------------------------------------------------------------------------------
+
+
+def test_an_inner_semaphore_has_its_own_numbers(shell):
+    tell = ["--", "sh", "-c", "echo $HOLDFAST_PERMIT_NUMBERS"]
+    outer = ["run", "--capacity", "4", "--permits", "2", "gpus", "--", "lockctl", "run"]
+    assert shell.run(*outer, "--capacity", "2", "rigs", *tell).stdout == "0\n"
+
+
+@pytest.mark.parametrize("stopped_s", [6.2, 9])
+def test_a_waiter_that_was_stopped_runs_its_command(shell, stopped_s):
+    """With most of its lease gone, or all of it."""
+    holder = shell.start("run", "late", "--", "cat", stdin=subprocess.PIPE)
+    shell.wait_held("late")
+    waiter = shell.start("run", "late", "--ttl", "8s", "--", "sleep", "0.5")
+    shell.wait_waiters("late")
+    waiter.send_signal(signal.SIGSTOP)
+    holder.stdin.close()
+    time.sleep(stopped_s)  # the fault's length
+    waiter.send_signal(signal.SIGCONT)
+    assert waiter.wait(30) == 0
+
+
+def test_an_explicit_wait_covers_a_cell_that_is_away_at_the_start():
+    with Cell(nodes=1, start=False) as cell, Shell(cell.endpoints) as shell:
+        patient = shell.start("--timeout", "300ms", "run", "-w", "5m", "job", "--", "true")
+        began = time.monotonic()
+        brief = shell.run("--timeout", "300ms", "run", "-w", "2s", "job", "--", "true")
+        assert brief.returncode == UNREACHABLE
+        assert time.monotonic() - began >= 2
+        assert shell.code("--timeout", "300ms", "run", "job", "--", "true") == UNREACHABLE
+        cell.start()
+        assert patient.wait(60) == 0
+
+
+# -- the history -----------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("options, script, note", [
+    ([], "true", "exit status 0"),
+    ([], "exit 3", "exit status 3"),
+    ([], "kill -9 $$", "killed by signal 9 (SIGKILL)"),
+    (["--max-hold", "200ms"], "sleep 60", "ended by lockctl: the lock was held for --max-hold"),
+    (["-L", "second"], "exit 4", "exit status 4"),
+])
+def test_the_release_tells_how_the_job_ended(shell, options, script, note):
+    shell.run("run", "told", *options, "--", "sh", "-c", script)
+    ending = ending_of(shell, "told")
+    assert (ending["type"], ending["cause"], ending["note"]) == ("release", "released", note)
+    assert note in shell.run("history", "told").stdout.splitlines()[-1]
+
+
+def test_a_minimum_hold_keeps_the_note_over_a_restart():
+    with Cell(nodes=1) as cell, Shell(cell.endpoints) as shell:
+        cell.wait_leader()
+        assert shell.code("run", "--at-least", "3s", "--max-hold", "100ms", "cron", "--",
+                          "sleep", "60") == LOST
+        assert shell.holders("cron")[0]["kept"]
+        assert cell.stop(1) == 0
+        cell.start()
+        shell.wait_free("cron")
+        assert "--max-hold" in ending_of(shell, "cron")["note"]
+
+
+def test_the_history_tells_of_a_lease_that_could_not_be_renewed():
+    with Cell(nodes=1) as cell, Shell(cell.endpoints) as shell:
+        cell.wait_leader()
+        job = shell.start("run", "cut", "--ttl", "6s", "--kill-grace", "3s", "--", "sleep", "60",
+                          stderr=subprocess.PIPE)
+        shell.wait_held("cut")
+        cell.pause(1)
+        job.stderr.readline()
+        cell.resume(1)
+        assert job.wait(30) == LOST
+        wait_for(lambda: not shell.holders("cut"), "the lock is free")
+        assert "could not be renewed" in ending_of(shell, "cut")["note"]
+
+
+def test_the_limit_of_max_hold_is_named(shell):
+    done = shell.run("run", "--max-hold", "365d", "job", "--", "true")
+    assert done.returncode == USAGE and "365d" in done.stderr

@@ -1,0 +1,153 @@
+// The given endpoints show two cells (S5).
+#include "tests/unit/bindings/client/stage.h"
+
+namespace holdfast::client {
+
+namespace {
+
+constexpr uint64_t kStray = 0xb'0000'0001;
+constexpr uint64_t kKin = Stage::kCell + 2;
+
+// The machine comes back as a cell of one.
+void set_up_anew(Stage& s, char name, uint64_t cell = kStray) {
+  s.kill(name);
+  s.nodes[name] = {{.node = {.id = 1},
+                    .cell = cell,
+                    .revision = 1000,
+                    .ballot = {1, {1}},
+                    .active = true,
+                    .leader = 1,
+                    .members = {{1, name + std::string(":1")}}}};
+}
+
+void check_names_both(const Stage& s, Ref ref, uint64_t other = kStray) {
+  REQUIRE(s.failure(ref) == Code::unavailable);
+  const std::string& message = std::get<Failure>(s.outcome(ref)).message;
+  CHECK(message.find(cell_text(Stage::kCell)) != std::string::npos);
+  CHECK(message.find(cell_text(other)) != std::string::npos);
+}
+
+}  // namespace
+
+TEST_CASE_FIXTURE(Stage, "two cells: a new client hears the others first, and refuses") {
+  set_up_anew(*this, 'c');
+  nodes['a'].round_trip_ms = nodes['b'].round_trip_ms = 2000;
+  SUBCASE("while the true cell serves") {}
+  SUBCASE("while it elects") {
+    elect(0);
+  }
+  list(1);
+  list(2, /*stale=*/true);
+  run(1900);
+  CHECK(count<KeysRequest>() == 0);
+  run(100);
+  check_names_both(*this, 1);
+  check_names_both(*this, 2);
+  kill('c');
+  elect(1);
+  list(3);
+  CHECK(address_of(await<KeysRequest>().connection) == "a:1");
+}
+
+TEST_CASE_FIXTURE(Stage, "two cells: a stopped majority doesn't leave a new client to the stray") {
+  set_up_anew(*this, 'c');
+  nodes['a'].is_stopped = nodes['b'].is_stopped = true;
+  list(1);
+  run(60'000);
+  CHECK(failure(1) == Code::unavailable);
+  CHECK(leader().empty());
+}
+
+TEST_CASE_FIXTURE(Stage, "two cells: a holder stays in its cell through a failover") {
+  begin_session();
+  set_up_anew(*this, 'c');
+  elect(0);
+  kill('a');
+  SUBCASE("while a node shows it") {}
+  SUBCASE("while all its nodes restart") {
+    kill('b');
+  }
+  run(5000);
+  CHECK(leader().empty());
+  nodes['b'].is_down = false;
+  elect(2);
+  CHECK(address_of(await<RenewRequest>().connection) == "b:1");
+  CHECK(events_of<Lost>() == 0);
+}
+
+TEST_CASE_FIXTURE(Stage, "two cells: without leases a client leaves only a cell that is gone") {
+  list(1);
+  respond(await<KeysRequest>().request, KeysPage{});
+  set_up_anew(*this, 'c');
+  elect(0);
+  kill('a');
+  SUBCASE("not one without a majority") {}
+  SUBCASE("not one that is stopped") {
+    nodes['b'].is_stopped = true;
+  }
+  list(2);
+  run(60'000);
+  check_names_both(*this, 2);
+  kill('b');
+  list(3);
+  CHECK(address_of(await<KeysRequest>().connection) == "c:1");
+}
+
+TEST_CASE_FIXTURE(Stage, "two cells: the heir is followed, though an old node answers") {
+  size_t sessions = 0;
+  SUBCASE("by a holder") {
+    sessions = begin_session() != 0;
+  }
+  SUBCASE("by a new client") {}
+  elect(0);
+  kill('a');
+  set_up_anew(*this, 'c', kKin);
+  list(2);
+  CHECK(address_of(await<KeysRequest>().connection) == "c:1");
+  CHECK(events_of<Lost>() == sessions);
+}
+
+TEST_CASE("two cells: a test restore at another address is no heir") {
+  Stage s({"a:1", "d:1"});
+  set_up_anew(s, 'd', kKin);
+  s.list(1);
+  s.run(100);
+  check_names_both(s, 1, kKin);
+}
+
+TEST_CASE("two cells: a silent endpoint delays a client only as far as it may disagree") {
+  const auto delay_ms = [](std::vector<std::string> given) {
+    Stage s(std::move(given));
+    for (const char name : {'c', 'd', 'e'}) s.nodes[name].is_stopped = true;
+    s.list(1);
+    return s.run_until([&] { return !s.leader().empty(); });
+  };
+  CHECK(delay_ms({"a:1", "c:1"}) <= 10);
+  CHECK(delay_ms({"a-alias:1", "b-alias:1", "c-alias:1"}) <= 10);
+  CHECK(delay_ms({"a:1", "b:1", "c:1", "d:1"}) == kHearMinority.ms_floor());
+  CHECK(delay_ms({"a:1", "d:1"}) == kHearAlias.ms_floor());
+  CHECK(delay_ms({"a:1", "b:1", "d:1", "e:1"}) == kDeadConnection.ms_floor());
+}
+
+TEST_CASE("two cells: dead machines that may have been members leave a call most of its time") {
+  Script s({"a:1", "b:1", "c:1"}, 400);
+  StatusResponse alone{.cell = 1, .active = true, .members = {{1, "a:1"}}, .config_version = 1};
+  size_t sent = 1;
+  SUBCASE("the cell has shrunk") {
+    alone.config_version = 3;
+  }
+  SUBCASE("it was forced") {
+    alone.revision = uint64_t{1} << 60;
+  }
+  SUBCASE("but not if it never had other members") {
+    sent = 0;
+  }
+  s.with([&](Effects& fx) { s.core.read(1, DescribeRequest{"l"}, s.now, fx); });
+  s.connecting.resize(1);
+  s.accept_all();
+  s.respond(s.find<StatusRequest>().request, alone);
+  s.advance(100);
+  CHECK(s.count<DescribeRequest>() == sent);
+}
+
+}  // namespace holdfast::client

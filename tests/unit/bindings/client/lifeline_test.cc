@@ -1,0 +1,127 @@
+// Renewals don't wait behind a client's own bulk (G11).
+#include "tests/unit/bindings/client/stage.h"
+
+namespace holdfast::client {
+
+namespace {
+
+struct Holding : Stage {
+  // Answers the next renewal, and returns where it went.
+  std::string renew() {
+    const Sent renewal = await<RenewRequest>();
+    std::string address = address_of(renewal.connection);
+    respond(renewal.request, RenewResponse{{true}});
+    return address;
+  }
+  bool renews_at(const std::string& address) const {
+    return std::ranges::any_of(sent, [&](const Sent& one) {
+      return std::holds_alternative<RenewRequest>(one.body) &&
+             address_of(one.connection) == address;
+    });
+  }
+
+  const SessionId session = begin_session();
+};
+
+}  // namespace
+
+TEST_CASE_FIXTURE(Holding, "lifeline: it is there during bulk, and only then") {
+  put(2, 100);
+  list(3);
+  CHECK(renew() == "a:1");
+  SUBCASE("of writes") {
+    put(4, 60'000);
+  }
+  SUBCASE("of reads") {
+    download(100);
+  }
+  jammed = 0;
+  CHECK(renew() == "a:1+");
+  for (int i = 0; i < 10; ++i) renew();
+  CHECK(!open.contains("a:1+"));
+  CHECK(nodes['a'].dialled == 2);
+}
+
+TEST_CASE_FIXTURE(Stage, "lifeline: a client without leases has none") {
+  list(1);
+  await<KeysRequest>();
+  download(1000);
+  CHECK(nodes['a'].dialled == 1);
+}
+
+TEST_CASE_FIXTURE(Holding, "lifeline: a renewal that is stuck behind unseen answers is repeated") {
+  SUBCASE("the core's") {}
+  SUBCASE("the program's") {
+    with([&](Effects& fx) { core.renew(3, {session, {}}, now, fx); });
+  }
+  await<RenewRequest>();
+  list(2);
+  CHECK(run_until([&] { return renews_at("a:1+"); }) <= 650);
+}
+
+TEST_CASE_FIXTURE(Holding, "lifeline: it works while the first connection is silent") {
+  put(2, 1'000'000);
+  jammed = open.at("a:1");
+  for (int i = 0; i < 4; ++i) CHECK(renew() == "a:1+");
+  CHECK(find<locks::Txn>().connection == jammed);
+}
+
+TEST_CASE_FIXTURE(Holding, "lifeline: if it fails, renewals take the first connection") {
+  put(2, 60'000);
+  run(10);
+  nodes['a'].is_down = true;  // as at its limit of connections
+  SUBCASE("with a word") {
+    cut("a:1+");
+  }
+  SUBCASE("in silence") {}
+  CHECK(run_until([&] { return renews_at("a:1"); }) <= 5000);
+  CHECK(nodes['a'].dialled < 15);
+}
+
+TEST_CASE_FIXTURE(Holding, "lifeline: another node at the leader's address gets no renewal") {
+  put(2, 60'000);
+  accept_all();
+  StatusResponse status = nodes['a'].status;
+  SUBCASE("behind a balancer") {
+    status.node.id = 2;
+  }
+  SUBCASE("of another cell") {
+    ++status.cell;
+  }
+  respond(find<StatusRequest>().request, status);
+  CHECK(!open.contains("a:1+"));
+  CHECK(detours.contains(await<RenewRequest>().connection));
+}
+
+TEST_CASE_FIXTURE(Holding, "lifeline: the last bytes of a stopped leader don't hide the next one") {
+  list(2);
+  download(100);
+  nodes['a'].is_stopped = true;
+  elect(2);
+  download(3900);
+  CHECK(renews_at("b:1"));
+  CHECK(!open.contains("a:1+"));
+}
+
+TEST_CASE_FIXTURE(Holding, "lifeline: a new leader gets the renewal before the bulk") {
+  put(2, 60'000);
+  respond(await<RenewRequest>().request, not_leader("b:1"));
+  CHECK(renews_at("b:1"));
+  CHECK(address_of(find<locks::Txn>().connection) == "b:1");
+  CHECK(find<RenewRequest>().request < find<locks::Txn>().request);
+}
+
+TEST_CASE_FIXTURE(Holding,
+                  "outbox: writes wait for room in bytes, and keep their order with locks") {
+  hold(session, 900);
+  for (Ref ref = 10; ref < 16; ++ref) put(ref, kMaxBytesUnderWay / 4);
+  release(2, session, 900);
+  acquire(3, session, std::nullopt);
+  CHECK(count<locks::Txn>() == 4);
+  CHECK(count<locks::Release>() + count<locks::Acquire>() == 0);
+  CHECK(renew() == "a:1+");
+  for (int i = 0; i < 2; ++i) respond(find<locks::Txn>().request, locks::Answer(locks::TxnDone{}));
+  CHECK(find<locks::Release>().request < find<locks::Acquire>().request);
+}
+
+}  // namespace holdfast::client

@@ -1,0 +1,153 @@
+// Who may come and go, and what is known of the members when a record is lost.
+#include <doctest/doctest.h>
+
+#include <algorithm>
+
+#include "lockcore/locks/command.h"
+#include "lockcore/node/known_chosen.h"
+#include "lockcore/node/waiting.h"
+#include "tests/unit/lockcore/node/bench.h"
+
+using namespace holdfast;
+using namespace holdfast::node;
+using namespace holdfast::node::test;
+using base::NodeId;
+
+namespace {
+
+std::string refusal(Bench& bench, uint32_t leader, AdminRequest request) {
+  const ClientRef ref = bench.admin(leader, std::move(request));
+  bench.settle();
+  REQUIRE(bench.answers.admin.contains(ref));
+  const AdminReply& reply = bench.answers.admin.at(ref);
+  return reply.error ? reply.error->message : "";
+}
+
+// All are asked before the first is answered. For each its refusal, or nothing.
+std::vector<std::string> refusals(Bench& bench, uint32_t leader,
+                                  const std::vector<AdminRequest>& requests) {
+  std::vector<ClientRef> refs;
+  refs.reserve(requests.size());
+  for (const AdminRequest& request : requests) refs.push_back(bench.admin(leader, request));
+  bench.pass_ms(100);
+  std::vector<std::string> told;
+  for (const ClientRef ref : refs) {
+    REQUIRE(bench.answers.admin.contains(ref));
+    const std::optional<base::Error>& error = bench.answers.admin.at(ref).error;
+    told.push_back(!error                                       ? ""
+                   : error->code == base::ErrorCode::kNotLeader ? "ask the leader"
+                                                                : error->message);
+  }
+  return told;
+}
+
+base::Entry change_to(uint64_t slot, uint64_t version) {
+  base::Config config{{}, {version}, {{NodeId{1}, {1000}, "n1:1", true}}, {}};
+  locks::Batch batch{0, 0, {}};
+  batch.commands.push_back(locks::Command{{}, locks::Reconfigure{config, "a change"}});
+  return {{slot},
+          {1, NodeId{1}},
+          base::EntryKind::kReconfigure,
+          std::make_shared<const std::string>(locks::encode_batch(batch))};
+}
+
+base::Entry nothing(uint64_t slot) {
+  return {{slot}, {1, NodeId{1}}, base::EntryKind::kNoOp, std::make_shared<const std::string>()};
+}
+
+}  // namespace
+
+TEST_CASE("node: a voter that mends is none of those without whom the cell would stop") {
+  // Why: it answers heartbeats. Of two voters one would have been removed, and nobody could commit.
+  Bench bench(3);
+  const uint32_t leader = bench.elect();
+  const uint32_t whole = (leader + 1) % 3, mends = (leader + 2) % 3;
+  const paxos::Replica& replica = bench.node(leader).replica();
+  bench.lost = [mends, leader](uint32_t from, uint32_t to, const paxos::Message&) {
+    return from == mends && to == leader;
+  };
+  Effects ignored;
+  bench.node(leader).on_message(NodeId{mends + 1},
+                                paxos::HeartbeatReply{replica.ballot(), {}, {}, {}, {}, true},
+                                bench.now(), ignored);
+  const std::string why = refusal(bench, leader, RemoveMember{NodeId{whole + 1}});
+  CHECK(why.find("the cell would stop") != std::string::npos);
+  CHECK(why.find("node " + std::to_string(mends + 1) + " mends damage") != std::string::npos);
+}
+
+TEST_CASE("node: whoever comes to another member's address is told how to take its place") {
+  Bench bench(3);
+  const uint32_t leader = bench.elect();
+  const std::string why = refusal(bench, leader, AddMember{NodeId{4}, "n2:1", {}, {}});
+  CHECK(why.find("`lockctl member replace 2 4=n2:1`") != std::string::npos);
+  CHECK(refusal(bench, leader, UpdateMember{NodeId{3}, "n2:1"}) ==
+        "n2:1 is the address of node 2 already; if node 3 has moved there, start it with "
+        "--advertise n2:1 first");
+}
+
+TEST_CASE("node: a request that comes again while it is under way gets the same answer") {
+  // Why: a client that loses its connection asks again. It was told that its own change was
+  // another one, and lockctl failed although the change was made.
+  Bench bench(3);
+  const uint32_t leader = bench.elect();
+  const NodeId self{leader + 1}, next{(leader + 1) % 3 + 1}, third{(leader + 2) % 3 + 1};
+  SUBCASE("a change") {
+    const UpdateMember move{next, "there:1"};
+    const auto told = refusals(bench, leader, {move, UpdateMember{next, "elsewhere:1"}, move});
+    CHECK(told[0] == "");
+    CHECK(told[1].starts_with("another membership change is under way"));
+    CHECK(told[2] == "");
+    CHECK(bench.node(leader).replica().config().find(next)->address == "there:1");
+  }
+  SUBCASE("a transfer") {
+    const auto told = refusals(bench, leader,
+                               {TransferLeader{next}, TransferLeader{third}, RemoveMember{self},
+                                TransferLeader{next}, TransferLeader{}});
+    CHECK(told[0] == "");
+    CHECK(told[1].find("is handing over") != std::string::npos);
+    CHECK(told[2] != "");
+    CHECK(told[3] == "");
+    CHECK(told[4] == "");
+    CHECK(bench.node((leader + 1) % 3).active());
+  }
+  SUBCASE("the leader's removal") {
+    const auto told = refusals(bench, leader, {RemoveMember{self}, RemoveMember{self}});
+    CHECK(told == std::vector<std::string>(2, "ask the leader"));
+  }
+  SUBCASE("but not without end") {
+    const std::vector<AdminRequest> copies(kMaxAdminCallers + 1, UpdateMember{next, "there:1"});
+    CHECK(std::ranges::count(refusals(bench, leader, copies), "") == kMaxAdminCallers);
+  }
+}
+
+TEST_CASE("node: without its record a node knows what was chosen up to the newest membership") {
+  base::RecoveredLog log;
+  log.config.version = {3};
+  log.entries = {nothing(1), change_to(2, 2), nothing(3), change_to(4, 3), nothing(5)};
+  const locks::LockTable empty;
+  CHECK(with_known_chosen(log, empty).chosen_upto == base::Slot{4});
+  // Behind a gap a row may be what only this node accepted.
+  base::RecoveredLog torn = log;
+  torn.entries.erase(torn.entries.begin() + 2);
+  CHECK(with_known_chosen(torn, empty).chosen_upto == base::Slot{});
+  // Nothing is lost: what stands above the record is only accepted.
+  log.config.version = {1};
+  CHECK(with_known_chosen(log, empty).chosen_upto == base::Slot{});
+}
+
+TEST_CASE("node: the history of a change names its caller, from feature level 5 on") {
+  for (const base::FeatureLevel level : {base::kRulesLevel, base::kPermitNumbersLevel}) {
+    Bench bench(3, {level, level, level});
+    const uint32_t leader = bench.elect();
+    const AdminProof proof{{.name = "carol"}, "cert:1"};
+    REQUIRE(refusal(bench, leader, AddMember{NodeId{4}, "n4:1", {}, {}, proof}).empty());
+    base::EventRow change;
+    bench.node(leader).table().visit_events({}, [&](const base::EventRow& event) {
+      change = event;
+      return true;
+    });
+    CHECK(change.note == "node 4 at n4:1 is a learner (cert:1)");
+    const std::string name = change.owner == nullptr ? "" : change.owner->proven.name;
+    CHECK(name == (level == base::kRulesLevel ? "" : "carol"));
+  }
+}

@@ -1,0 +1,100 @@
+// A leader whose disk stalls: when it stays and renews leases, and when it resigns (L4, G11). And
+// one that stalls as a whole.
+#include <doctest/doctest.h>
+
+#include "tests/unit/lockcore/node/bench.h"
+
+namespace holdfast::node::test {
+namespace {
+
+struct StalledLeader {
+  StalledLeader() { bench.disk_stalled[leader] = true; }
+
+  void write() { bench.command(leader, make(client, 9, acquire(lease, "a"))); }
+  void separate(uint32_t a, uint32_t b) {
+    bench.lost = [a, b](uint32_t from, uint32_t to, const paxos::Message&) {
+      return (from == a && to == b) || (from == b && to == a);
+    };
+  }
+  bool renews(std::vector<base::LeaseId> leases) {
+    const ClientRef call = bench.renew(leader, std::move(leases));
+    bench.pass_ms(100);
+    const auto reply = bench.answers.renewals.find(call);
+    return reply != bench.answers.renewals.end() && !reply->second.error &&
+           reply->second.leases[0] == Renewal::kAlive;
+  }
+  bool renews_for(int seconds) {
+    for (; seconds > 0 && renews({lease}); --seconds) bench.pass_ms(900);
+    return seconds == 0;
+  }
+  bool is_replaced_within(int64_t ms) {
+    bench.pass_ms(ms);
+    return bench.active().value_or(leader) != leader;
+  }
+
+  Bench bench{3};
+  const uint32_t leader = bench.elect(), second = (leader + 1) % 3, third = (leader + 2) % 3;
+  const base::ClientId client = bench.register_client(leader);
+  const base::LeaseId lease = bench.open_lease(leader, client, 1, 10'000);
+  const base::LeaseId other_lease = bench.open_lease(leader, client, 2, 50'000);
+};
+
+}  // namespace
+
+TEST_CASE_FIXTURE(StalledLeader, "stall: the leader resigns for followers that write at once") {
+  // etcd #15247: it went on answering renewals while it could commit nothing.
+  write();
+  CHECK_FALSE(is_replaced_within(480));
+  CHECK(is_replaced_within(200));
+}
+
+TEST_CASE_FIXTURE(StalledLeader, "stall: the leader stays until a majority can write without it") {
+  bench.disk_stalled[second] = bench.disk_stalled[third] = true;
+  write();
+  CHECK(renews_for(70));
+  bench.disk_stalled[second] = false;
+  CHECK(renews_for(10));
+  bench.disk_stalled[third] = false;
+  CHECK(is_replaced_within(700));
+}
+
+TEST_CASE_FIXTURE(StalledLeader, "stall: votes from before the stall prove nothing") {
+  write();
+  bench.pass_ms(100);
+  bench.disk_stalled[second] = bench.disk_stalled[third] = true;
+  CHECK(renews_for(15));
+}
+
+TEST_CASE_FIXTURE(StalledLeader, "stall: followers that don't hear each other can't do better") {
+  separate(second, third);
+  bench.pass_ms(3'000);
+  write();
+  CHECK(renews_for(15));
+}
+
+TEST_CASE_FIXTURE(StalledLeader, "stall: a voter that only the other follower hears counts") {
+  separate(leader, third);
+  write();
+  CHECK(is_replaced_within(4'500));
+}
+
+TEST_CASE_FIXTURE(StalledLeader, "stall: the close of one lease holds back no other's renewal") {
+  bench.disk_stalled[second] = bench.disk_stalled[third] = true;
+  bench.command(leader, make(client, 3, locks::CloseLease{other_lease, {}}));
+  CHECK(renews({lease, other_lease}));
+  CHECK_FALSE(renews({other_lease}));
+}
+
+TEST_CASE("stall: the time in which the leader stood still counts against no lease") {
+  Bench bench(1);
+  const uint32_t leader = bench.elect();
+  const base::LeaseId lease = bench.open_lease(leader, bench.register_client(leader), 1, 10'000);
+  bench.pass_ms(4'000);
+  bench.jump_ms(120'000);
+  bench.pass_ms(5'900);
+  CHECK(bench.node(leader).table().lease(lease) != nullptr);
+  bench.pass_ms(300);  // and it gives no new TTL
+  CHECK(bench.node(leader).table().lease(lease) == nullptr);
+}
+
+}  // namespace holdfast::node::test
