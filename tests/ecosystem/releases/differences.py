@@ -14,6 +14,13 @@ class Edit(NamedTuple):
 
 
 DIFFERENCES: dict[str, list[Edit]] = {
+    # -- corrected wrong results -------------------------------------------------------------------
+    "A thread or task waited for its own suspended generator. It is one holder, as in 0.2.0.": [
+        Edit("python/doubt_test.py", '(leave_it(), again(get)) == ("waits", "enters")',
+             'leave_it() in CERTAIN.values() and again(get) == "enters"'),
+        Edit("python/doubt_test.py", "assert not lock.try_acquire()", "assert lock.try_acquire()"),
+        Edit("python/doubt_test.py", "assert not await lock", "assert await lock")],
+
     # -- what is not promised ----------------------------------------------------------------------
     "--version names the commit of this build, which has a history. The release's copy has none.": [
         Edit("cluster/lockctl_usage_test.py", '[0-9a-f]{7,}\\)" if commit else "")',

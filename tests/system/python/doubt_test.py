@@ -1,8 +1,11 @@
-"""Re-entry, AlreadyHeld and Deadlock need certainty that the grant is the caller's."""
+"""Re-entry, AlreadyHeld and Deadlock are for the same agent in the same context."""
 
 import asyncio
 import contextlib
+import contextvars
 import functools
+import queue
+import random
 
 import pytest
 
@@ -91,7 +94,7 @@ def test_a_caller_that_surely_holds_the_lock_does_not_wait(get, kind, pool, way,
 
 
 @pytest.mark.parametrize("way", ["generator", "context manager", "stack", "method", "same job"])
-def test_the_next_job_of_any_pool_waits(get, pool, way):
+def test_the_next_job_of_a_thread_pool_waits(get, pool, way):
     kept = []
 
     def job():
@@ -105,24 +108,16 @@ def test_the_next_job_of_any_pool_waits(get, pool, way):
     assert pool.apply(job) == "waits"
 
 
-def test_a_thread_waits_for_its_suspended_generator_which_ends_with_its_last_reference(get):
+def test_a_thread_holds_by_its_suspended_generator_which_ends_with_its_last_reference(get, kind):
     def leave_it():
         cursor = holding(get)
         next(cursor)
         return again(get)
 
-    assert (leave_it(), again(get)) == ("waits", "enters")
+    assert (leave_it(), again(get)) == (CERTAIN[kind], "enters")
 
 
-def test_a_generator_that_outlasts_the_outer_body_has_the_lock_alone(session, name):
-    lock = session.lock(name, reentrant=True)
-    cursor = holding(lambda: lock)
-    with lock:
-        next(cursor)
-    assert not lock.try_acquire()
-
-
-def test_a_task_enters_again_under_a_context_manager_and_not_beside_a_generator(session, name):
+def test_a_task_enters_again_under_a_context_manager_and_beside_a_generator(session, name):
     lock = aio.Session(session).lock(name, reentrant=True, timeout=LONG)
 
     async def rows():
@@ -132,8 +127,8 @@ def test_a_task_enters_again_under_a_context_manager_and_not_beside_a_generator(
     async def main():
         async with contextlib.asynccontextmanager(rows)() as outer, lock as inner:
             assert inner is outer
-        async for _ in rows():
-            assert not await lock.try_acquire()
+        async for grant in rows():
+            assert await lock.try_acquire() is grant
 
     asyncio.run(main())
 
@@ -147,6 +142,55 @@ def test_two_jobs_of_one_thread_close_no_cycle_for_a_third_party(session, pool, 
         waits_for(two.name)
         assert again(lambda: one) == "waits"
     assert second.get(LONG)
+
+
+@pytest.mark.parametrize("thread", ["main", "other"])
+def test_generators_in_contexts_of_their_own_stay_apart(get, kind, threads, thread):
+    def serve():
+        first, second = contextvars.copy_context(), contextvars.copy_context()
+        first.run(next, request := holding(get))
+        with contextlib.closing(request):
+            return second.run(again, get), first.copy().run(again, get)
+
+    found = serve() if thread == "main" else threads(serve).result(LONG)
+    assert found == ("waits", CERTAIN[kind])
+
+
+def test_the_main_thread_holds_what_it_acquired_in_any_context(get, kind):
+    grant = contextvars.copy_context().run(get().acquire)
+    assert again(get) == CERTAIN[kind] and grant.held
+
+
+def test_a_context_has_its_own_grants_and_those_from_before_it_was_copied(session, threads, name):
+    def serve():
+        dice, contexts, locks = random.Random(1), [(contextvars.Context(), set())], []
+        for step in range(120):
+            context, own = dice.choice(contexts)
+            if dice.random() < 0.15:
+                contexts.append((context.copy(), set(own)))
+            elif dice.random() < 0.3 and locks:
+                locks.pop(dice.randrange(len(locks)))[1].release()
+            else:
+                lock = session.lock(f"{name}/{step}")
+                locks.append((lock, context.run(lock.acquire)))
+                own.add(lock.name)
+            for lock, _ in locks:
+                assert context.run(getattr, lock, "owned") == (lock.name in own)
+
+    threads(serve).result(LONG)
+
+
+def test_threads_that_take_their_calls_from_a_queue_are_told_of_a_deadlock(session, threads,
+                                                                           waits_for, name):
+    one, two, calls = session.lock(name + "/1"), session.lock(name + "/2"), queue.Queue()
+    for call in lambda: one.acquire(), lambda: two.acquire(), None:
+        calls.put(call)
+    with two:
+        worker = threads(lambda: [call() for call in iter(calls.get, None)])
+        waits_for(two.name)
+        with pytest.raises(holdfast.Deadlock):
+            one.acquire(timeout=20)
+    assert all(worker.result(LONG))
 
 
 def test_requests_of_fastapi_take_turns(get):

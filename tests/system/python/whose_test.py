@@ -455,7 +455,6 @@ def fixture_loop():
 
 @pytest.fixture(name="pool")
 def fixture_pool():
-    """One thread of a pool that the library doesn't know."""
     with ThreadPool(1) as pool:
         yield pool
 

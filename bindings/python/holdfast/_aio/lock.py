@@ -117,8 +117,8 @@ class Lock(Facade[holdfast.Lock]):
     def mode(self) -> Mode:
         return self._inner.mode
 
-    def _asked_by(self, asker: Agent) -> Lock:
-        return Lock(self._inner._asked_by(asker))
+    def _asked_by(self, asker: Agent, is_acquire: bool) -> Lock:
+        return Lock(self._inner._asked_by(asker, is_acquire))
 
     @noting_asker
     async def acquire(self, blocking: bool = True,
@@ -137,7 +137,8 @@ class Lock(Facade[holdfast.Lock]):
         return Done()
 
     async def __aenter__(self) -> Grant:
-        attempt: Attempt[holdfast.Grant] = Attempt(self._inner._holdings, awaiting_agent())
+        attempt: Attempt[holdfast.Grant] = Attempt(self._inner._holdings, awaiting_agent(),
+                                                   for_body=True)
         entering = self._inner._enter_body(attempt, this_site())
         return facade_of(await drive(attempt.or_nothing(entering)))
 
@@ -158,6 +159,10 @@ class Lock(Facade[holdfast.Lock]):
     @property
     def held(self) -> bool:
         return self._inner.held
+
+    @property
+    def owned(self) -> bool:
+        return self._inner.owned
 
     @property
     def token(self) -> int:

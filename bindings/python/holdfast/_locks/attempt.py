@@ -7,7 +7,6 @@ from typing import Any, Generic, Protocol, TypeVar
 
 from holdfast import _holdfast
 from holdfast._locks.holdings import Holdings
-from holdfast._locks.origin import Origin
 from holdfast._locks.whose import settle_doubts
 from holdfast._runtime.agent import Agent
 from holdfast._runtime.errors import Deadlock, failures_about
@@ -30,7 +29,7 @@ class Attempt(Generic[G]):
         self.holdings = holdings
         self.agent = agent
         self.asker = None if asker is None or asker.owner == agent.owner else asker
-        self.origin = Origin(for_body)
+        self.for_body = for_body
         self.turn = object()  # names this acquire in its grants; a reentrant one has several
         self.request = _holdfast.new_request()
         self.grants: list[G] = []  # each is here before it has the turn

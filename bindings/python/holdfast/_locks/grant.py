@@ -36,10 +36,11 @@ class Grant(Claim):
         self._conversion: Attempt[Grant] | None = None  # the newest
         self._losses: dict[None, Loss] = {}  # at most one
         attempt.grants.append(self)
-        self._add_turn(attempt.turn, attempt.origin, attempt.agent)
+        origin = Origin(attempt.for_body)
+        self._add_turn(attempt.turn, origin, attempt.agent)
         self._holdings._keep(self)
         if through is not None:
-            through.on_granted(self, attempt.agent, attempt.asker, attempt.origin)
+            through.on_granted(self, attempt.agent, attempt.asker, origin)
 
     @property
     def lock(self) -> str:
@@ -185,10 +186,9 @@ class Grant(Claim):
             raise self._why_over()
         if not self.held:
             raise LockLost(f"{self._lock!r} was lost", lock=self._lock, token=self._native.token)
-        if not self._is_surely_of(agent):
+        if not self._is_callers(agent):
             self._give_to(agent)
-        self._add_turn(turn, Origin(for_body=True), agent)
-        self._in_body = True
+        self._add_turn(turn, Origin(in_body=True), agent)
 
     # -- converting --------------------------------------------------------------------------------
 

@@ -67,7 +67,7 @@ class Holdings(ProcessBound):
         self._holds.pop(native, None)
 
     def _has_passed_on(self, cycle: Sequence[CycleStep], agent: Agent) -> bool:
-        """True: the cycle may be no deadlock. It ends at a grant that isn't surely the agent's."""
+        """True: the cycle may be no deadlock. It ends at a grant that isn't the caller's."""
         if not cycle or cycle[-1].token == 0:
             return False
         for native, hold in self._holds.copy().items():

@@ -11,6 +11,7 @@ from holdfast._locks.attempt import Attempt
 from holdfast._locks.grant import Grant, Leaving
 from holdfast._locks.holdings import Holdings
 from holdfast._locks.modes import Mode, check_mode
+from holdfast._locks.origin import Origin
 from holdfast._locks.sites import this_site
 from holdfast._locks.whose import Claims, Use, noting_asker, unclear
 from holdfast._runtime.agent import Agent, this_agent
@@ -43,7 +44,7 @@ class Lock(ProcessBound):
     Each of them has its own place in the cell's queue, and its own grant. A `with` ends the hold
     that it began. release(), held, token and the like mean the caller's grant. A caller whose
     acquire has failed has none. For other callers they mean the only grant, and raise LockError
-    where a guess could do harm: use the grant's own methods there.
+    where a guess could do harm: use the grant's own methods there. In a cleanup, ask `owned`.
     """
 
     def __init__(self, holdings: Holdings, start: Start, wish: _holdfast.Wish,
@@ -63,8 +64,10 @@ class Lock(ProcessBound):
         self._claims: Claims[Grant] = Claims(self._name)
         self._bodies: dict[Attempt[Grant], object] = {}  # each open `with`, and its site
 
-    def _asked_by(self, asker: Agent) -> Lock:
+    def _asked_by(self, asker: Agent, is_acquire: bool) -> Lock:
         """For noting_asker(): another handle of the same state."""
+        if is_acquire:
+            self._claims.on_waiting(asker)
         handle = object.__new__(type(self))
         vars(handle).update(vars(self), _asker=self._asker or asker)
         return handle
@@ -105,28 +108,28 @@ class Lock(ProcessBound):
 
     def _acquire(self, blocking: bool, timeout: float | None, agent: Agent) -> Steps[Grant | None]:
         self._check_process()
-        if blocking:
-            limit = wait_ns(self._timeout if timeout is None else timeout)
-        elif timeout is None:
-            limit = 0
-        else:
-            raise InvalidArgument("a timeout means waiting, which blocking=False excludes")
         attempt: Attempt[Grant] = Attempt(self._holdings, agent, self._asker)
-        return attempt.or_nothing(self._obtain(attempt, limit))
+        return attempt.or_nothing(self._obtain(attempt, blocking, timeout))
 
-    def _obtain(self, attempt: Attempt[Grant], limit_ns: int | None) -> Steps[Grant | None]:
-        grant = None
+    def _obtain(self, attempt: Attempt[Grant], blocking: bool = True,
+                timeout: float | None = None) -> Steps[Grant | None]:
         try:
+            if not blocking and timeout is not None:
+                raise InvalidArgument("a timeout means waiting, which blocking=False excludes")
+            limit_ns = wait_ns(self._timeout if timeout is None else timeout) if blocking else 0
             grant = self._reenter(attempt)
             if grant is None:
                 grant = yield from self._ask(attempt, limit_ns)
             elif not (yield from grant._wait_held(limit_ns)):  # its session is suspended
                 grant._leave(attempt.turn)
                 grant = None
-            return grant
-        finally:
             if grant is None:
-                self._claims.on_refused(attempt.agent, attempt.asker)
+                self._claims.on_failed(attempt.agent, attempt.asker, was_refused=True)
+            return grant
+        except BaseException:
+            attempt.undo()  # first, or its grant would count as an earlier one
+            self._claims.on_failed(attempt.agent, attempt.asker, was_refused=False)
+            raise
 
     def _reenter(self, attempt: Attempt[Grant]) -> Grant | None:
         own = self._claims.own(attempt.agent)
@@ -138,7 +141,7 @@ class Lock(ProcessBound):
         if own is not None and not own._native.over:
             if self._reentrant:
                 attempt.grants.append(own)
-                own._add_turn(attempt.turn, attempt.origin, attempt.agent)
+                own._add_turn(attempt.turn, Origin(attempt.for_body), attempt.agent)
                 if not own._native.over:  # else another thread has just released it
                     return own
                 own._leave(attempt.turn)
@@ -159,11 +162,10 @@ class Lock(ProcessBound):
     def _enter_body(self, attempt: Attempt[Grant], site: object) -> Steps[Grant]:
         self._check_process()
         try:
-            grant = yield from self._obtain(attempt, wait_ns(self._timeout))
+            grant = yield from self._obtain(attempt)
             if grant is None:
                 raise LockTimeout(f"{self._name!r} was not acquired within {self._timeout} s",
                                   lock=self._name)
-            grant._in_body = True
             self._bodies[attempt] = site
             return grant
         except BaseException:
@@ -203,8 +205,8 @@ class Lock(ProcessBound):
             return here[-1]
         # The program calls __exit__() itself, and not where it called __enter__().
         agent = this_agent()
-        if own := [body for body in bodies
-                   if body.agent.owner == agent.owner and body.origin.is_same_job()]:
+        if own := [body for body in bodies if body.agent.owner == agent.owner
+                   and not body.grants[-1]._is_of_other_context()]:
             return own[-1]
         others = [body for body in bodies if not body.grants[-1]._foreign]
         if not others or self._claims.own(agent) is not None:
@@ -221,7 +223,10 @@ class Lock(ProcessBound):
     @noting_asker
     @blocking
     def release(self, missing_ok: bool = False) -> Steps[None]:
-        """Gives back this object's hold. NotHeld: there is none. LockLost: it was lost."""
+        """Gives back this object's hold. LockLost: it was lost.
+
+        NotHeld: there is none, or it is in another caller's `with`.
+        """
         try:
             # Two callers may choose the same one of several equal grants.
             grant = self._meant(Use.RELEASE)
@@ -251,6 +256,11 @@ class Lock(ProcessBound):
         """This object has a grant that is certainly good now."""
         grant = self._claims.meant(Use.HELD)
         return grant is not None and grant.held
+
+    @property
+    def owned(self) -> bool:
+        """The caller itself has a grant to release, which may be suspended or lost."""
+        return self._claims.is_owned()
 
     @property
     def token(self) -> int:

@@ -1,6 +1,6 @@
-"""Whose grant it is. docs/clients.md has this rule as a table.
+"""Whose grant it is. docs/clients.md has the rule, and a table.
 
-Claim._is_surely_of() decides on re-entry, AlreadyHeld and Deadlock: in doubt the caller waits.
+Claim._is_callers() is that rule, and decides on re-entry, AlreadyHeld and Deadlock.
 Claims.meant() decides which grant a lock object's `held`, `token` and release() mean.
 
 No mutex guards this state, because a signal's handler may release a grant. Each change is one
@@ -12,23 +12,29 @@ from __future__ import annotations
 
 import enum
 import functools
+import sys
+import warnings
 import weakref
 from collections.abc import Callable
-from types import MethodType
+from types import CodeType, MethodType
 from typing import Any, Generic, NamedTuple, TypeVar, cast
 
 from holdfast import _holdfast
 from holdfast._locks.handed import is_with_another
-from holdfast._locks.origin import Origin, generators_of_caller
+from holdfast._locks.origin import Mark, Origin, generators_of_caller, is_in_context
 from holdfast._runtime.agent import Agent, this_agent
-from holdfast._runtime.errors import Error, InvalidArgument, LockError, failures_about
+from holdfast._runtime.errors import Error, InvalidArgument, LockError, NotHeld, failures_about
 from holdfast._runtime.process import ProcessBound
 
 # A lock object remembers so many lost grants whose holders it doesn't know.
 _MAX_STRAYS = 64
-# Before a wait, the library looks at so many of the agent's newest grants that can be in doubt.
+# And so many generators whose last acquire has failed.
+_MAX_FAILED = 1024
+# Before a wait, the library looks at so many of the agent's newest grants that have a context.
 _MAX_DOUBTFUL = 16
 _DOUBTFUL = "_holdfast_doubtful"  # the attribute of a runner that lists them
+_ADVICE = ("In a cleanup, write `if lock.owned: lock.release()`. To pass a grant on, write "
+           "`lock.acquire().hand_over()`")
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -47,16 +53,20 @@ class Claim(ProcessBound):
         self._giver: Agent | None = None  # has handed it over
         self._waiter: int | None = agent.waiter  # as whose the cell counts it
         self._turns: dict[object, Origin] = {}  # the acquires that it counts; none: released
-        self._in_body = False  # a `with` statement of its owner will release it
         self._is_numbered = False  # the program has read its permit numbers
         self._lost_reason: Error | None = None  # as the release told it
+
+    @property
+    def _in_body(self) -> bool:
+        """A `with` statement of its owner will release it."""
+        return any([origin.in_body for origin in list(self._turns.values())])
 
     def _claims(self) -> Claims[Any] | None:
         return None if self._through is None else self._through()
 
     def _add_turn(self, turn: object, origin: Origin, agent: Agent) -> None:
         self._turns[turn] = origin
-        if origin.can_be_left:
+        if origin.mark is not None:
             others = [each for each in _doubtful(agent) if each is not self]
             setattr(agent.runner(), _DOUBTFUL,
                     [weakref.ref(each) for each in (*others, self)[-_MAX_DOUBTFUL:]])
@@ -68,14 +78,15 @@ class Claim(ProcessBound):
         return self._owner is not None and any([
             origin.encloses_caller() for origin in list(self._turns.values())])
 
-    def _is_of_job(self, agent: Agent) -> bool:
-        return self._is_of(agent) and any([
-            origin.is_same_job() for origin in list(self._turns.values())])
+    def _is_callers(self, agent: Agent) -> bool:
+        """The same agent has acquired it, in this context or in one that this was copied from
+        afterwards. Or the caller runs inside the generator that has."""
+        is_own = bool(self._turns) and self._is_of(agent) and not self._is_of_other_context()
+        return is_own or self._encloses_caller()
 
-    def _is_surely_of(self, agent: Agent) -> bool:
-        return self._encloses_caller() or self._is_of(agent) and any([
-            not origin.is_kept_by_generator and origin.is_same_job()
-            for origin in list(self._turns.values())])
+    def _is_of_other_context(self) -> bool:
+        marks = [origin.mark for origin in list(self._turns.values())]
+        return bool(marks) and not any([is_in_context(mark) for mark in marks])
 
     def _is_loose(self) -> bool:
         """No agent that the library knows of will release it."""
@@ -86,8 +97,8 @@ class Claim(ProcessBound):
         """Its holder has ended. A job or a task, unlike a thread, may have returned the grant."""
         if self._owner is None or not self._is_loose():
             return False
-        in_generator = any([origin.is_kept_by_generator for origin in list(self._turns.values())])
-        return not in_generator and (self._asker is not None or self._owner.is_thread)
+        in_generator = any([origin.generators for origin in list(self._turns.values())])
+        return not in_generator and (self._asker is not None or self._owner.has_thread_ended())
 
     def _count_for(self, waiter: int | None) -> None:
         if waiter != self._waiter:
@@ -98,12 +109,14 @@ class Claim(ProcessBound):
     def _give_to(self, owner: Agent | None) -> None:
         self._count_for(None if owner is None else owner.waiter)
         self._giver = (self._asker or self._owner or self._giver) if owner is None else None
-        self._owner, self._asker, self._in_body = owner, None, False
+        self._owner, self._asker = owner, None
+        for origin in list(self._turns.values()):
+            origin.in_body = False
 
     def _is_in_way_of(self, agent: Agent) -> bool:
         """True: a wait for this grant would never end. Else the cell is told so."""
         owner = self._owner
-        if self._is_surely_of(agent):
+        if self._is_callers(agent):
             is_passed_on = not self._in_body and is_with_another(self, self._claims())
             if is_passed_on and self._owner is owner:
                 self._give_to(None)
@@ -114,10 +127,10 @@ class Claim(ProcessBound):
 
 
 def settle_doubts(agent: Agent) -> None:
-    """Before a wait: the cell's search for deadlocks must count only what is surely the agent's."""
+    """Before a wait: the cell's search for deadlocks must not count other contexts' grants."""
     for claim in _doubtful(agent):
         if claim._is_of(agent):
-            claim._count_for(agent.waiter if claim._is_surely_of(agent) else None)
+            claim._count_for(agent.waiter if claim._is_callers(agent) else None)
 
 
 def _doubtful(agent: Agent) -> list[Claim]:
@@ -137,7 +150,8 @@ class _NotingAsker:
     def __get__(self, lock: Any, kind: object = None) -> Any:
         if lock is None:
             return self._method
-        return MethodType(self._method, lock._asked_by(this_agent()))
+        is_acquire = self._method.__name__ != "release"
+        return MethodType(self._method, lock._asked_by(this_agent(), is_acquire))
 
 
 def noting_asker(method: F) -> F:
@@ -159,7 +173,7 @@ class _Past(NamedTuple):
     """How an agent's last use of a lock object ended."""
 
     claim: Any  # the grant that it acquired or released; None: its acquire failed
-    origin: Origin | None = None  # the job that this is true of; None: every job
+    mark: Mark | None = None  # the contexts that this is true of
     has_released: bool = False
 
 
@@ -172,43 +186,52 @@ class Claims(Generic[C]):
     def __init__(self, name: str) -> None:
         self._name = name
         self._claims: dict[C, None] = {}  # until they are released, or lost and forgotten
-        # By thread, job, task, greenlet or generator.
+        # By thread, job, task or greenlet.
         self._pasts: weakref.WeakKeyDictionary[object, _Past] = weakref.WeakKeyDictionary()
+        # Generators, by the address of their frame, which takes no weak reference. A later one of
+        # the same function may get that address. It then merely can't release a stranger's grant.
+        self._failed: dict[int, CodeType] = {}
 
     def unreleased(self) -> list[C]:
         """The oldest first."""
         return [claim for claim in list(self._claims) if claim._turns and not claim._foreign]
 
     def own(self, agent: Agent) -> C | None:
-        """The grant that is surely the caller's. A generator's goes before its present agent's."""
-        own = [claim for claim in self.unreleased() if claim._is_surely_of(agent)]
+        """The grant that is the caller's. A generator's goes before its present agent's."""
+        own = [claim for claim in self.unreleased() if claim._is_callers(agent)]
         inner = [claim for claim in own if claim._encloses_caller()]
         return (inner or own)[-1] if own else None
 
     # -- what happens ------------------------------------------------------------------------------
 
     def on_waiting(self, asker: Agent | None) -> None:
-        """A task may give up on a thread that goes on waiting for it."""
+        """A task may give up on a helper that goes on waiting for it, or that never begins."""
         if asker is not None and asker.is_task and not self._asked_by(asker):
             self._note(asker, _Past(None))
 
     def on_granted(self, claim: C, agent: Agent, asker: Agent | None, origin: Origin) -> None:
         self._forget_lost(agent, asker)
         self._claims[claim] = None
-        self._note(agent, _Past(claim, origin))
+        self._note(agent, _Past(claim, origin.mark))
+        for frame in origin.generators:
+            self._failed.pop(id(frame), None)
         if asker is not None and not self._has_lost_own(asker):
             self._note(asker, _Past(claim))
 
-    def on_refused(self, agent: Agent, asker: Agent | None) -> None:
-        origin = Origin()
-        self._note(agent, _Past(None, origin))
-        if (generator := origin.generator) is not None:
-            self._pasts[generator] = _Past(None)
+    def on_failed(self, agent: Agent, asker: Agent | None, was_refused: bool) -> None:
+        """`was_refused`: the lock was taken. Else the acquire has raised for another reason."""
+        if was_refused or not self._asked_by(agent):
+            origin = Origin()
+            self._note(agent, _Past(None, origin.mark))
+            for frame in origin.generators[:1]:
+                self._failed[id(frame)] = frame.f_code
+                for oldest in list(self._failed)[:-_MAX_FAILED]:
+                    self._failed.pop(oldest, None)
         if asker is not None and not self._asked_by(asker):
             self._note(asker, _Past(None))
 
     def on_releasing(self, claim: C) -> None:
-        self._note(this_agent(), _Past(claim, Origin() if claim._native.over else None, True))
+        self._note(this_agent(), _Past(claim, Origin().mark if claim._native.over else None, True))
 
     def on_released(self, claim: C) -> None:
         self._claims.pop(claim, None)
@@ -221,7 +244,7 @@ class Claims(Generic[C]):
         """A new grant takes the place of its holder's lost one."""
         strays = []
         for claim in _lost(self.unreleased()):
-            if (claim._is_surely_of(agent) or _is_same(claim._asker, asker or agent)
+            if (claim._is_callers(agent) or _is_same(claim._asker, asker or agent)
                     or (asker is not None and asker.is_task and claim._is_of(asker)
                         and not claim._in_body)
                     or claim._is_abandoned()):
@@ -233,33 +256,41 @@ class Claims(Generic[C]):
 
     # -- which one is meant ------------------------------------------------------------------------
 
+    def is_owned(self) -> bool:
+        """The caller itself has a grant to release."""
+        return bool(self._look_up(Use.RELEASE, None)[0])
+
     def meant(self, use: Use, asker: Agent | None = None) -> C | None:
         """The grant that the caller means; it may be over. LockError: that could be another's."""
+        own, agent, past = self._look_up(use, asker)
+        if own:
+            return self._one_of(own, use)
+        if past is not None and past.claim is None:
+            return None
+        return self._anothers(agent, past, use)
+
+    def _look_up(self, use: Use, asker: Agent | None) -> tuple[list[C], Agent, _Past | None]:
+        """The caller's own grants; the agent for which it calls; and that agent's past."""
         agent = this_agent()
-        if (own := self.own(agent)) is not None:
-            return own
+        if (claim := self.own(agent)) is not None:
+            return [claim], agent, None
         if asker is not None and asker.owner != agent.owner:  # the caller is its helper
             agent, past = asker, self._past_of(asker)
-            if of_job := self._for_helper_of(asker):
-                return self._one_of(of_job, use)
+            if own := self._for_helper_of(asker):
+                return own, agent, past
         else:
             past = self._past_of_caller(agent)
-            of_job = [claim for claim in self.unreleased() if claim._is_of_job(agent)]
             # A lost grant stays its owner's, also after this object has forgotten it.
-            if not of_job and past is not None and past.claim and past.claim._is_of_job(agent):
-                of_job = [past.claim]
+            own = [past.claim] if past and past.claim and past.claim._is_callers(agent) else []
         asked = self._asked_by(agent)
         are_alike = not _lost(asked) and not any([claim._is_numbered for claim in asked])
         if are_alike and use is not Use.CHANGE:
             asked = asked[-1:]  # all are the caller's, and nothing tells them apart
-        # A thread may start others for their own sake, so its own failure counts for more.
-        if asked and agent.is_task:
-            return self._one_of(asked, use)
-        if past is not None and past.claim is None:
-            return None
-        if of_job or (asked and not self._has_lost_own(agent)):
-            return self._one_of(of_job or asked, use)
-        return self._anothers(agent, past, use)
+        if agent.is_task:
+            return asked or own, agent, past
+        # A thread may start others for their own sake, so its own refusal or loss counts for more.
+        has_none = (past is not None and past.claim is None) or self._has_lost_own(agent)
+        return own or ([] if has_none else asked), agent, past
 
     def _for_helper_of(self, asker: Agent) -> list[C]:
         """The asker may have acquired again since it gave release() away with a grant."""
@@ -287,7 +318,21 @@ class Claims(Generic[C]):
             is_second_release = use is Use.RELEASE and was_own and past.has_released
             if is_second_release and len(claims) > 1 and not any([c._is_loose() for c in claims]):
                 return last
+        if use is Use.RELEASE and claims:
+            return self._for_stranger(claims)
         return self._one_of(claims, use) if claims else None
+
+    def _for_stranger(self, claims: list[C]) -> C | None:
+        """The grant that a caller releases which has none of its own."""
+        if all([claim._in_body for claim in claims]):
+            what = "the grant" if len(claims) == 1 else "more than one grant"
+            raise NotHeld(f"{what} of {self._name!r} is in another caller's `with`, which will "
+                          f"release it. {_ADVICE}", lock=self._name)
+        claim = self._one_of(claims, Use.RELEASE)
+        if claim is not None and not claim._is_loose():
+            _warn(f"release() ends a grant of {self._name!r} that another thread, task or request "
+                  f"may still use. {_ADVICE}")
+        return claim
 
     def _one_of(self, claims: list[C], use: Use) -> C | None:
         if len(claims) == 1:
@@ -315,11 +360,11 @@ class Claims(Generic[C]):
         return None if past is None or (past.claim and past.claim._foreign) else past
 
     def _past_of_caller(self, agent: Agent) -> _Past | None:
-        for generator in generators_of_caller():
-            if generator in self._pasts:
-                return self._pasts[generator]
+        for frame in generators_of_caller() if self._failed else ():
+            if self._failed.get(id(frame)) is frame.f_code:
+                return _Past(None)
         past = self._past_of(agent)
-        return past if past is None or past.origin is None or past.origin.is_same_job() else None
+        return past if past is None or is_in_context(past.mark) else None
 
     def _has_lost_own(self, agent: Agent) -> bool:
         past = self._past_of(agent)
@@ -334,6 +379,14 @@ class Claims(Generic[C]):
 
 def _lost(claims: list[C]) -> list[C]:
     return [claim for claim in claims if claim._native.over and claim._turns]
+
+
+def _warn(message: str) -> None:
+    """At the program's own line."""
+    frame, level = sys._getframe(), 1
+    while frame.f_back and frame.f_globals.get("__name__", "").startswith("holdfast."):
+        frame, level = frame.f_back, level + 1
+    warnings.warn(message, RuntimeWarning, level)
 
 
 def unclear(name: str) -> LockError:

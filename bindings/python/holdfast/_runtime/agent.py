@@ -10,12 +10,14 @@ from __future__ import annotations
 import sys
 import threading
 import weakref
+from types import FrameType
 from typing import Any, NamedTuple
 
 from holdfast import _holdfast
 from holdfast._runtime import green
 
 _AGENT = "_holdfast_agent"
+_JOB = "_holdfast_job"
 
 
 class Agent(NamedTuple):
@@ -26,7 +28,7 @@ class Agent(NamedTuple):
     waiter: int  # for the cell's search for deadlocks
     runner: weakref.ref[Any]  # the owner's thread, job, greenlet or task
     is_task: bool = False
-    is_thread: bool = False
+    thread: weakref.ref[threading.Thread] | None = None  # of a thread, or of a ThreadPool's job
 
     def has_ended(self) -> bool:
         runner: Any = self.runner()
@@ -34,6 +36,9 @@ class Agent(NamedTuple):
             return not runner.is_alive()
         work = getattr(runner, "future", runner)  # a job has one
         return runner is None or bool(work.done() if hasattr(work, "done") else work.dead)
+
+    def has_thread_ended(self) -> bool:
+        return self.thread is not None and not ((thread := self.thread()) and thread.is_alive())
 
 
 def this_agent() -> Agent:
@@ -45,8 +50,10 @@ def this_agent() -> Agent:
     task = this_task()
     if task is not None:
         return Agent(_number_of(task), waiter, weakref.ref(task), is_task=True)
-    own = threading.current_thread() if runner is None else runner
-    return Agent(waiter, waiter, weakref.ref(own), is_thread=runner is None)
+    if runner is None or isinstance(runner, _PoolJob):
+        thread = threading.current_thread()
+        return Agent(waiter, waiter, weakref.ref(runner or thread), thread=weakref.ref(thread))
+    return Agent(waiter, waiter, weakref.ref(runner))
 
 
 def awaiting_agent() -> Agent:
@@ -81,15 +88,45 @@ def _this_greenlet() -> object | None:
 
 
 def _this_job() -> object | None:
-    """What the ThreadPoolExecutor that this thread belongs to has it do now."""
-    pools = sys.modules.get("concurrent.futures.thread")
-    if pools is None:
-        return None
-    run = getattr(getattr(pools, "_WorkItem", None), "run", None)
-    code = getattr(run, "__code__", None)
-    frame = sys._getframe(1) if code is not None else None
+    """What the ThreadPoolExecutor or ThreadPool that this thread belongs to has it do now."""
+    item = getattr(sys.modules.get("concurrent.futures.thread"), "_WorkItem", None)
+    run = getattr(getattr(item, "run", None), "__code__", None)
+    work = getattr(getattr(sys.modules.get("multiprocessing.pool"), "worker", None), "__code__",
+                   None)
+    frame = sys._getframe(1) if run or work else None
     while frame is not None:
-        if frame.f_code is code:
+        if frame.f_code is run:
             return frame.f_locals.get("self")
+        if frame.f_code is work:
+            return _job_of(frame)
         frame = frame.f_back
     return None
+
+
+class _PoolJob:
+    """A ThreadPool has no object for a job. But each of its workers counts them."""
+
+    def __init__(self, worker: FrameType, number: int) -> None:
+        self._worker, self.number = worker, number
+
+    def done(self) -> bool:
+        return _running_job(self._worker) != self.number
+
+
+def _job_of(worker: FrameType) -> _PoolJob | None:
+    thread = threading.current_thread()
+    # A pool of processes runs the same function, and each of its processes is one agent.
+    if thread is threading.main_thread() or (number := _running_job(worker)) is None:
+        return None
+    job: _PoolJob | None = getattr(thread, _JOB, None)
+    if job is None or job.number != number:
+        setattr(thread, _JOB, job := _PoolJob(worker, number))
+    return job
+
+
+def _running_job(worker: FrameType) -> int | None:
+    variables = worker.f_locals
+    number = None if variables.get("result") else variables.get("completed")
+    if isinstance(variables, dict):  # before Python 3.13: a copy, which would keep these alive
+        variables.update(task=None, func=None, args=None, kwds=None, result=None)
+    return number
