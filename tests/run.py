@@ -27,6 +27,7 @@ THREADS = ["tests/unit/bindings/library", "tests/unit/daemon", "tests/unit/rpc",
            "tests/unit/lockcore/store/writer_thread_test.cc", SANITIZED_CELL]
 LOCKCTL_RUN = [f"tests/system/lockctl/lockctl_{name}_test.py"
                for name in ("run", "ending", "signals", "tree")]
+PYTHON = ("tests/system/python/", "tests/faults/python/")
 # Tree -> suites and paths. Each is added to the one before.
 EVERYDAY = {"release": ["unit", "sim", "system", "tidy"]}
 REST = {"release": ["faults", "ecosystem", "fuzz", "bench", "lint", "rest"],
@@ -81,6 +82,12 @@ def make_plan(options: argparse.Namespace) -> Plan:
     for part in [] if options.names else options.parts:
         for tree, names in part.items():
             plan.setdefault(tree, set()).update(*map(find, names))
+    if LONG in options.parts and (python := {each for each in plan.get("release", ())
+                                             if each.test.startswith(PYTHON)}):
+        if os.environ.get("HOLDFAST_SECOND_PYTHON"):
+            plan["second"] = python
+        elif not options.needs:
+            print("dev: set HOLDFAST_SECOND_PYTHON to test a second Python too", file=sys.stderr)
     return plan
 
 

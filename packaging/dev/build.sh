@@ -53,6 +53,14 @@ build_release() {
 # One file compiles about as fast with -O1 as with -O0, and its tests run several times as fast.
 configure_quick() { configure "$root/build/quick" -Dquick=true -Doptimization=1 -Ddebug=false; }
 
+# For the Python of HOLDFAST_SECOND_PYTHON. A new one needs a newer pybind11 than Debian's: its own.
+configure_second() {
+  local python=$HOLDFAST_SECOND_PYTHON pybind11
+  pybind11="$("$python" -c 'import pybind11, pytest; print(pybind11.get_pkgconfig_dir())')" ||
+    die "HOLDFAST_SECOND_PYTHON must be the path of a Python that has pybind11 and pytest"
+  configure "$root/build/second" "${release_options[@]}" -Dpkg_config_path="$pybind11"
+}
+
 # configure_sanitized TREE SANITIZERS ARGUMENT...
 configure_sanitized() {
   # Line numbers are all that a report needs. Full debug information, and checks that can go on

@@ -19,7 +19,7 @@ prepare_releases() {
 # prepare NEED: a tree, a suite or a test, as `tests/run.py --needs` prints them.
 prepare() {
   case ${1#tests/} in
-    quick | asan | tsan) "configure_$1" ;;
+    quick | second | asan | tsan) "configure_$1" ;;
     lint) install_packages lint ;;
     sim/compilers_test.py) install_packages fuzz ;;    # for clang
     ecosystem/browser/*) install_packages browser ;;

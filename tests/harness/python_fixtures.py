@@ -93,13 +93,13 @@ def fixture_waits_for(cell):
 
 @pytest.fixture(name="python")
 def fixture_python(daemons):
-    """python(program) starts Debian's Python on it, with the package and the cell at hand."""
+    """python(program) starts this Python on it, with the package and the cell at hand."""
     started = []
 
     def start(program, **options):
         options = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True, **options}
         env = {**os.environ, "PYTHONPATH": str(PACKAGE), "HOLDFAST_ENDPOINTS": daemons.endpoints}
-        process = subprocess.Popen(["/usr/bin/python3", "-B", "-c", program], env=env, **options)
+        process = subprocess.Popen([sys.executable, "-B", "-c", program], env=env, **options)
         started.append(process)
         return process
 

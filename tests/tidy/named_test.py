@@ -121,3 +121,9 @@ def test_a_run_fails_if_meson_ends_half_way(planned, monkeypatch, tmp_path):
     monkeypatch.setattr(subprocess, "call", lambda *_, env: log.write_text('{"result": "OK"}\n'))
     with pytest.raises(SystemExit, match="after 1 of 2 tests"):
         list(run.run("release", {named.Choice(PAXOS), named.Choice(STORE)}))
+
+
+def test_a_long_run_repeats_the_python_tests_on_a_second_interpreter(planned, monkeypatch):
+    monkeypatch.setenv("HOLDFAST_SECOND_PYTHON", "python3.14")
+    assert planned("--long")["second"] >= planned("tests/system/python")["release"]
+    assert "second" not in planned("--all")

@@ -5,6 +5,7 @@ import os
 import pkgutil
 import re
 import subprocess
+import sys
 
 import pytest
 
@@ -51,7 +52,7 @@ def test_the_example_on_a_page_runs(block, daemons, tmp_path):
     (tmp_path / "example.py").write_text(block)
     runner = ["-m", "pytest"] if "def test_" in block else []
     done = subprocess.run(
-        ["/usr/bin/python3", "-B", *runner, "example.py"], cwd=tmp_path, capture_output=True,
+        [sys.executable, "-B", *runner, "example.py"], cwd=tmp_path, capture_output=True,
         env={**os.environ, "PYTHONPATH": str(PACKAGE), "HOLDFAST_ENDPOINTS": daemons.endpoints},
         text=True, timeout=100, check=False)
     assert (done.returncode, done.stderr) == (0, ""), done.stdout

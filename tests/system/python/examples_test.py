@@ -8,13 +8,14 @@ import pathlib
 import signal
 import sqlite3
 import subprocess
+import sys
 
 import pytest
 
 import holdfast
 from cell import ROOT, binary, wait_for
 
-PYTHON = "/usr/bin/python3"
+PYTHON = sys.executable
 PACKAGE = binary("bindings/python/holdfast/__init__.py").parents[1]
 
 

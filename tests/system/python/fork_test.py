@@ -3,6 +3,7 @@
 import os
 import socket
 import subprocess
+import sys
 import urllib.request
 
 import pytest
@@ -181,8 +182,8 @@ def test_a_worker_of_multiprocessing_gives_its_locks_back_at_its_end(python, tmp
                                                                      method):
     script = tmp_path / "workers.py"
     script.write_text(WORKERS, encoding="utf-8")
-    command = ["/usr/bin/python3", "-B", str(script), name, kind, method]
-    out = output_of(python(f"import os; os.execv('/usr/bin/python3', {command!r})"))
+    command = [sys.executable, "-B", str(script), name, kind, method]
+    out = output_of(python(f"import os; os.execv({sys.executable!r}, {command!r})"))
     assert out == ("True\n" if kind == "thread" else "") + "['grant', 'release'] True\n"
 
 
@@ -213,7 +214,7 @@ def test_a_worker_of_gunicorn_gives_its_locks_back_and_leaves_the_masters(daemon
     with socket.create_server((own_address(), 0)) as listener:
         url = "http://%s:%d/" % listener.getsockname()
         master = subprocess.Popen(
-            ["/usr/bin/python3", "-B", "-m", "gunicorn", f"--bind=fd://{listener.fileno()}",
+            [sys.executable, "-B", "-m", "gunicorn", f"--bind=fd://{listener.fileno()}",
              *options, "site_under_test"], env=env, pass_fds=[listener.fileno()],
             stderr=subprocess.PIPE, text=True)
     try:

@@ -4,13 +4,14 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 
 import pytest
 
 from cell import ROOT, binary
 
 BUILD = binary("bindings/python/holdfast/__init__.py").parents[3]
-PYTHON = "/usr/bin/python3"
+PYTHON = sys.executable
 
 
 def run(*command, **env):

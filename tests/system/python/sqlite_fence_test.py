@@ -4,6 +4,7 @@ import contextlib
 import re
 import sqlite3
 import subprocess
+import sys
 
 import pytest
 
@@ -131,7 +132,7 @@ def test_the_end_of_the_journal_is_synced_before_admit_returns(tmp_path):
     """Otherwise a power failure brings the journal back, and SQLite undoes the mark."""
     program = "import holdfast; holdfast.SqliteFence('marks.db').admit('a', 5)"
     trace = subprocess.run(
-        ["strace", "-e", "trace=/unlink|sync", "/usr/bin/python3", "-B", "-c", program],
+        ["strace", "-e", "trace=/unlink|sync", sys.executable, "-B", "-c", program],
         env={"PYTHONPATH": str(PACKAGE), "PATH": "/usr/bin"}, cwd=tmp_path, capture_output=True,
         text=True, timeout=60, check=True).stderr
     assert re.findall(r"(unlink|sync)\w*\(", trace)[-2:] == ["unlink", "sync"]

@@ -6,6 +6,7 @@ import pathlib
 import signal
 import socket
 import subprocess
+import sys
 
 import pytest
 
@@ -193,7 +194,7 @@ def fixture_environment(request, tmp_path):
 
 def test_pytest_finds_the_fixtures_by_the_packages_metadata(environment, tmp_path):
     (tmp_path / "test_users.py").write_text(USERS_TEST)
-    done = subprocess.run(["/usr/bin/python3", "-B", "-m", "pytest", "-q", "test_users.py"],
+    done = subprocess.run([sys.executable, "-B", "-m", "pytest", "-q", "test_users.py"],
                           cwd=tmp_path, env=environment, capture_output=True, text=True,
                           timeout=200, check=False)
     assert "3 passed" in done.stdout, done
