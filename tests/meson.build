@@ -25,12 +25,15 @@ if run_command(python, '-c', 'import pytest', check: false).returncode() != 0
   warning(python.full_path(), 'has no pytest, which most tests need. Install it, or name another',
     'Python with -Dpython_interpreter.')
 endif
+pytest = ['-B', '-m', 'pytest', '-q', '-p', 'no:cacheprovider']
 needed_in = {'packages': sleeping_clock, 'python': python_programs, 'releases': python_programs,
   'sim': holdfast_sim}
-foreach file : run_command('find', '.', '-name', '[a-z]*_test.py', '-printf', '%P ',
+foreach file : run_command('sh', '-c', 'find * -name "[a-z]*_test.py" | LC_ALL=C sort',
     check: true).stdout().split()
-  all_tests += {'tests' / file: {
-    'run': [python, ['-B', '-m', 'pytest', '-q', '-p', 'no:cacheprovider', files(file)]],
+  # One run has all files of the packages, so each package is built once.
+  name = 'tests' / (fs.parent(file) == 'ecosystem/packages' ? fs.parent(file) : file)
+  arguments = name in all_tests ? all_tests[name]['run'][1] : pytest
+  all_tests += {name: {'run': [python, arguments + files(file)],
     'depends': [harness_programs, needed_in.get(fs.name(fs.parent(file)), [])]}}
 endforeach
 
@@ -55,9 +58,9 @@ foreach name, each : all_tests
   path = meson.project_source_root() / name.split(',')[0]
   folders = (fs.is_dir(path) ? name : fs.parent(name)).substring(6).split('/')
   suites = name in suite_instead ? [suite_instead[name]] : folders
-  # The long tests begin first, so that none is left to run alone at the end: whole programs, and
-  # then pytest's files by their size.
-  priority = name.endswith('_test.py') ? fs.size(path) : 1000000
+  # The long tests begin first, so that none is left to run alone at the end: whole programs and
+  # releases, and then pytest's files by their size.
+  priority = name.endswith('_test.py') and 'releases' not in suites ? fs.size(path) : 1000000
   is_alone = fs.name(name) in alone
   # Not at the top of the build tree: `meson setup`, which some tests call, replaces Ninja's log in
   # the directory where it is called.

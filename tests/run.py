@@ -36,7 +36,6 @@ LONG = {"release": ["long"], "asan": ["sim"], "tsan": THREADS, "quick": ["unit"]
 ALIASES = {"threads": THREADS, "cluster": ["system"]}
 
 LOGS = ROOT / "build/test-logs"
-TESTS_PER_CPU = 4  # most tests with real processes only wait
 TEST_MIB = 450
 
 
@@ -58,7 +57,7 @@ def tests_in(tree: str) -> list[Test]:
 
     tests = after("build.ninja")
     files = {named.below_root(path) for path in ROOT.glob("tests/**/[a-z]*_test.py")}
-    known = {test.name for test in tests if test.framework == "pytest"}
+    known = {file for test in tests if test.framework == "pytest" for file in test.files}
     return tests if files == known else after("reconfigure")
 
 
@@ -116,8 +115,9 @@ def run(tree: str, choices: set[Choice]) -> Iterator[pathlib.Path]:
     log = folder / "meson-logs/testlog-all.json"
     env = {"HOLDFAST_JOBS": count_jobs("--per-cpu", "1", str(TEST_MIB)),
            "TSAN_OPTIONS": f"suppressions='{ROOT}/tests/tsan.txt'", **os.environ}
-    # Under a sanitizer, tests compute more than they wait.
-    per_cpu = 2 if tree.endswith("san") else TESTS_PER_CPU
+    # Most tests of `system` only wait. Others run loads, a browser or a sanitizer.
+    suites = {test.suites[0] for test in chosen_in(tree, choices)}
+    per_cpu = 4 if suites <= {*EVERYDAY["release"]} and not tree.endswith("san") else 2
     for arguments, names in calls.items():
         if not names:
             continue

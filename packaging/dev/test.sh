@@ -23,7 +23,7 @@ prepare() {
     lint) install_packages lint ;;
     sim/compilers_test.py) install_packages fuzz ;;    # for clang
     ecosystem/browser/*) install_packages browser ;;
-    ecosystem/packages/* | */http_clients_test.py)
+    ecosystem/packages | */http_clients_test.py)
       install_packages languages
       command -v npm >/dev/null || install_packages npm
       unpack haproxy nginx ;;

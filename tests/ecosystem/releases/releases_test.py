@@ -133,7 +133,7 @@ def test_old_clients_use_a_new_cell_and_back_it_up(release, cell, tmp_path):
             assert last == cell.lockctl("key", "get", "last").stdout != ""
 
 
-def test_an_upgraded_cell_keeps_its_holds_and_refuses_the_old_daemon(release):
+def test_an_upgraded_cell_keeps_its_holds_and_refuses_the_old_daemon(commit, release):
     with Cell(start=False) as cell:
         for node in cell.nodes.values():
             node.program = release / NEWER
@@ -149,8 +149,9 @@ def test_an_upgraded_cell_keeps_its_holds_and_refuses_the_old_daemon(release):
         cell.stop(2)
         cell.nodes[2].program = release / NEWER
         cell.start(2)
-        assert cell.wait_exit(2) != 0
-        cell.nodes[2].program = NEWER
-        cell.start(2)
+        if LEVELS[commit] < newest_level():  # else the old daemon may go on
+            assert cell.wait_exit(2) != 0
+            cell.nodes[2].program = NEWER
+            cell.start(2)
         cell.wait_caught_up()
         assert cell.lockctl("check").returncode == 0
