@@ -8,6 +8,7 @@ import threading
 import pytest
 
 import holdfast
+from cell import Cell, wait_for
 from holdfast import aio
 from whose_test import (
     LONG,
@@ -117,6 +118,47 @@ def test_a_generator_owns_its_grant_on_any_thread(lock, threads):
     steps = dependency()
     grant = threads(next, steps).result(LONG)
     assert not lock.owned and next(steps) and not grant.held
+
+
+def test_a_generator_keeps_its_grant_if_its_first_thread_waits(session, threads, waits_for, name):
+    lock = session.lock(name)
+
+    def rows():
+        grant = lock.acquire()
+        yield
+        waits_for(name)
+        yield lock.owned, grant.release()
+
+    def begun():
+        next(steps := rows())
+        return steps
+
+    moved = threads(next, begun())
+    assert lock.acquire(timeout=LONG) and moved.result(LONG)[0]
+
+
+def test_a_generator_owns_what_its_helper_acquired_also_in_another_task(lock):
+    async def stream():
+        yield await asyncio.create_task(aio.Lock(lock).acquire())
+        yield lock.owned and await aio.Lock(lock).release() is None
+
+    async def main():
+        grant = await anext(steps := stream())
+        return await asyncio.ensure_future(anext(steps)) and not grant.held
+
+    assert asyncio.run(main())
+
+
+def test_a_suspended_grant_is_owned(name):
+    with Cell(nodes=1) as local, holdfast.connect(local.endpoints, timeout=LONG) as cell:
+        lock = cell.session(ttl=2, ride_out=600).lock(name)
+        grant = lock.acquire()
+        local.pause(1)
+        try:
+            wait_for(lambda: repr(grant).endswith("suspended>"), "the session is suspended")
+            assert lock.owned and not lock.held
+        finally:
+            local.resume(1)
 
 
 def test_a_release_behind_a_living_holders_back_works_with_a_warning(lock, threads):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from types import FrameType
 from typing import Any, Generic, Protocol, TypeVar
 
 from holdfast import _holdfast
@@ -25,11 +26,12 @@ G = TypeVar("G", bound=_Leavable)
 
 class Attempt(Generic[G]):
     def __init__(self, holdings: Holdings, agent: Agent, asker: Agent | None = None,
-                 for_body: bool = False) -> None:
+                 for_body: bool = False, asked_in: FrameType | None = None) -> None:
         self.holdings = holdings
         self.agent = agent
         self.asker = None if asker is None or asker.owner == agent.owner else asker
         self.for_body = for_body
+        self.asked_in = None if self.asker is None else asked_in
         self.turn = object()  # names this acquire in its grants; a reentrant one has several
         self.request = _holdfast.new_request()
         self.grants: list[G] = []  # each is here before it has the turn

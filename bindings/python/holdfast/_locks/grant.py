@@ -36,7 +36,7 @@ class Grant(Claim):
         self._conversion: Attempt[Grant] | None = None  # the newest
         self._losses: dict[None, Loss] = {}  # at most one
         attempt.grants.append(self)
-        origin = Origin(attempt.for_body)
+        origin = Origin(attempt.for_body, attempt.asked_in)
         self._add_turn(attempt.turn, origin, attempt.agent)
         self._holdings._keep(self)
         if through is not None:

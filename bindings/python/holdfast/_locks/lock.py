@@ -11,7 +11,7 @@ from holdfast._locks.attempt import Attempt
 from holdfast._locks.grant import Grant, Leaving
 from holdfast._locks.holdings import Holdings
 from holdfast._locks.modes import Mode, check_mode
-from holdfast._locks.origin import Origin
+from holdfast._locks.origin import Origin, generators_of_caller
 from holdfast._locks.sites import this_site
 from holdfast._locks.whose import Claims, Use, noting_asker, unclear
 from holdfast._runtime.agent import Agent, this_agent
@@ -30,7 +30,7 @@ from holdfast._runtime.steps import Steps, answer, blocking, run
 from holdfast._runtime.values import LockInfo, lock_info
 
 if TYPE_CHECKING:
-    from types import TracebackType
+    from types import FrameType, TracebackType
 
 __all__ = ["Grant", "Lock", "Mode", "check_mode"]
 
@@ -59,6 +59,7 @@ class Lock(ProcessBound):
         self._timeout = timeout
         self._reentrant = reentrant
         self._asker: Agent | None = None
+        self._asked_in: FrameType | None = None
         # As in Grant, no mutex guards these. The dicts keep their order.
         self._waits: set[_holdfast.Request] = set()
         self._claims: Claims[Grant] = Claims(self._name)
@@ -66,10 +67,11 @@ class Lock(ProcessBound):
 
     def _asked_by(self, asker: Agent, is_acquire: bool) -> Lock:
         """For noting_asker(): another handle of the same state."""
-        if is_acquire:
-            self._claims.on_waiting(asker)
         handle = object.__new__(type(self))
         vars(handle).update(vars(self), _asker=self._asker or asker)
+        if is_acquire and asker.is_task and self._asker is None:
+            self._claims.on_waiting(asker)
+            handle._asked_in = next(iter(generators_of_caller()), None)
         return handle
 
     def _check_process(self) -> None:
@@ -108,7 +110,8 @@ class Lock(ProcessBound):
 
     def _acquire(self, blocking: bool, timeout: float | None, agent: Agent) -> Steps[Grant | None]:
         self._check_process()
-        attempt: Attempt[Grant] = Attempt(self._holdings, agent, self._asker)
+        attempt: Attempt[Grant] = Attempt(self._holdings, agent, self._asker,
+                                          asked_in=self._asked_in)
         return attempt.or_nothing(self._obtain(attempt, blocking, timeout))
 
     def _obtain(self, attempt: Attempt[Grant], blocking: bool = True,

@@ -52,8 +52,9 @@ def is_in_context(mark: Mark | None) -> bool:
 class Origin:
     """Where the program calls the library now. `in_body`: a `with` statement will release."""
 
-    def __init__(self, in_body: bool = False) -> None:
+    def __init__(self, in_body: bool = False, asked_in: FrameType | None = None) -> None:
         self.in_body = in_body
+        self.asked_in = asked_in  # the generator in which a task gave acquire() to this helper
         # The innermost one, and those that use it as a context manager. No others: a frame keeps
         # its variables alive, and so a generator whose end would free the lock.
         self.generators: list[FrameType] = []

@@ -88,6 +88,14 @@ class Claim(ProcessBound):
         marks = [origin.mark for origin in list(self._turns.values())]
         return bool(marks) and not any([is_in_context(mark) for mark in marks])
 
+    def _was_asked_by(self, agent: Agent) -> bool:
+        return _is_same(self._asker, agent) or self._asker is not None and any([
+            origin.asked_in and origin.asked_in in generators_of_caller()
+            for origin in list(self._turns.values())])
+
+    def _is_in_generator(self) -> bool:
+        return any([origin.generators for origin in list(self._turns.values())])
+
     def _is_loose(self) -> bool:
         """No agent that the library knows of will release it."""
         return not self._in_body and all([
@@ -97,8 +105,8 @@ class Claim(ProcessBound):
         """Its holder has ended. A job or a task, unlike a thread, may have returned the grant."""
         if self._owner is None or not self._is_loose():
             return False
-        in_generator = any([origin.generators for origin in list(self._turns.values())])
-        return not in_generator and (self._asker is not None or self._owner.has_thread_ended())
+        return not self._is_in_generator() and (self._asker is not None
+                                                or self._owner.has_thread_ended())
 
     def _count_for(self, waiter: int | None) -> None:
         if waiter != self._waiter:
@@ -118,6 +126,9 @@ class Claim(ProcessBound):
         owner = self._owner
         if self._is_callers(agent):
             is_passed_on = not self._in_body and is_with_another(self, self._claims())
+            if is_passed_on and self._is_in_generator() and not self._encloses_caller():
+                self._count_for(None)  # the generator has moved, and keeps its grant
+                return False
             if is_passed_on and self._owner is owner:
                 self._give_to(None)
             return self._owner is owner and bool(self._turns)
@@ -352,7 +363,7 @@ class Claims(Generic[C]):
         return free[0] if are_equal else self._unclear(use)
 
     def _asked_by(self, agent: Agent) -> list[C]:
-        return [claim for claim in self.unreleased() if _is_same(claim._asker, agent)]
+        return [claim for claim in self.unreleased() if claim._was_asked_by(agent)]
 
     def _past_of(self, agent: Agent) -> _Past | None:
         runner = agent.runner()
