@@ -9,6 +9,7 @@ on: every process inherits a variable, by which it is known.
 """
 
 import contextlib
+import ctypes
 import itertools
 import json
 import os
@@ -20,6 +21,7 @@ import time
 
 MARK = "STARTED_BY_TEST_RUN"  # not HOLDFAST_...: tests remove those from environments
 PATIENCE_S = 20
+SYS_PIDFD_OPEN = 434
 
 _numbers = itertools.count()
 _watcher = None
@@ -32,7 +34,8 @@ def start():
         return
     os.environ.pop(MARK, None)  # of a run in which this one is a test
     mark = f"{os.getpid()}-{time.time_ns()}"
-    myself = os.pidfd_open(os.getpid())  # so that no later process is taken for this one
+    # So that no later process is taken for this one. conda-forge's Python has no os.pidfd_open().
+    myself = ctypes.CDLL(None).syscall(SYS_PIDFD_OPEN, os.getpid(), 0)
     _watcher = subprocess.Popen([sys.executable, "-B", __file__, str(myself), mark],
                                 stdin=subprocess.PIPE, stdout=subprocess.DEVNULL,
                                 stderr=subprocess.DEVNULL, start_new_session=True,

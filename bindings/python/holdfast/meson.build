@@ -21,7 +21,8 @@ subdir('_locks')
 subdir('_aio')
 
 python_package += python.extension_module('_holdfast', extension_sources,
-  dependencies: [holdfast_dep, pybind11_dep, python_dep.as_system('system'), threads_dep],
+  dependencies: [holdfast_dep, pybind11_dep.as_system('system'), python_dep.as_system('system'),
+    threads_dep],
   include_directories: root_inc, implicit_include_directories: false,
   link_args: '-Wl,--version-script=' + (meson.current_source_dir() / 'exports.map'),
   link_depends: 'exports.map', gnu_symbol_visibility: 'hidden',
