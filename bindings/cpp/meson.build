@@ -21,6 +21,9 @@ install_headers(results_headers, 'include/holdfast/fence.h', 'include/holdfast/h
   'include/holdfast/sqlite_fence.h', 'include/holdfast/tls.h', subdir: 'holdfast')
 import('pkgconfig').generate(holdfast_lib, name: 'holdfast', filebase: 'holdfast',
   description: 'Client of the Holdfast lock manager: fenced, TTL-bound locks')
-configure_file(input: 'holdfast.pc.in', output: 'holdfast.pc',
-  configuration: {'version': meson.project_version()})
+has_space = meson.current_source_dir().contains(' ')
+configure_file(input: 'holdfast.pc.in', output: 'holdfast.pc', configuration: {
+  'version': meson.project_version(),
+  'headers': has_space ? '' : '-I' + meson.current_source_dir() / 'include',
+  'libraries': has_space ? '' : '-L' + meson.current_build_dir()})
 subdir('examples')

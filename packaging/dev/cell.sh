@@ -165,12 +165,10 @@ cmd_env() {
   link_manual
   export_path PATH "$release/bindings/cli" "$release/daemon"
   export_path PYTHONPATH "$release/bindings/python"
+  export_path PKG_CONFIG_PATH "$release/bindings/cpp"
   if [[ $root == *' '* ]]; then    # see bindings/cpp/holdfast.pc.in
-    export_path PKG_CONFIG_PATH "$release/bindings/cpp"
     export_path CPLUS_INCLUDE_PATH "$root/bindings/cpp/include"
     export_path LIBRARY_PATH "$release/bindings/cpp"
-  else
-    export_path PKG_CONFIG_PATH "$release/meson-uninstalled"
   fi
   export_path LD_LIBRARY_PATH "$release/bindings/cpp"
   # A trailing colon keeps man's own search path.

@@ -18,12 +18,12 @@ def environment(**more):
     """What `eval "$(./dev env)"` gives, but for the build under test."""
     build = binary("daemon/holdfastd").parents[1]
     if " " in str(ROOT):
-        more = {"PKG_CONFIG_PATH": f"{build}/bindings/cpp", "LIBRARY_PATH": f"{build}/bindings/cpp",
+        more = {"LIBRARY_PATH": f"{build}/bindings/cpp",
                 "CPLUS_INCLUDE_PATH": f"{ROOT}/bindings/cpp/include", **more}
     return {**os.environ, "TZ": "UTC",
             "PATH": f"{build}/bindings/cli:{build}/daemon:{os.environ['PATH']}",
             "PYTHONPATH": f"{build}/bindings/python",
-            "PKG_CONFIG_PATH": f"{build}/meson-uninstalled",
+            "PKG_CONFIG_PATH": f"{build}/bindings/cpp",
             "LD_LIBRARY_PATH": f"{build}/bindings/cpp", **more}
 
 

@@ -66,6 +66,21 @@ def test_the_cpp_example_compiles_with_pkg_config_alone_and_runs(environment, tm
             assert held.returncode == 1
 
 
+@pytest.mark.skipif(not shutil.which("cmake"), reason="needs cmake")
+def test_the_cpp_example_builds_with_the_cmake_lines_of_the_docs(environment, tmp_path):
+    (lines,) = pages.blocks_of("docs/clients.md", "cmake")
+    (tmp_path / "first.cc").write_text(blocks("cpp")[0], encoding="utf-8")
+    (tmp_path / "CMakeLists.txt").write_text(
+        "cmake_minimum_required(VERSION 3.20)\nproject(first CXX)\nset(CMAKE_CXX_STANDARD 20)\n"
+        f"add_executable(first first.cc)\n{lines}", encoding="utf-8")
+    run(["sh", "-c", "cmake -G Ninja -B build && ninja -C build"], environment, tmp_path)
+
+
+def test_pkg_config_names_only_folders_that_exist_as_cmake_demands(environment, tmp_path):
+    for flag in run(["pkg-config", "--cflags-only-I", "holdfast"], environment, tmp_path).split():
+        assert (tmp_path / flag.removeprefix("-I")).is_dir()
+
+
 def test_the_commands_of_the_first_screen_exist():
     assert shutil.which(str(ROOT / "dev"))
     readme = (ROOT / "README.md").read_text(encoding="utf-8")
