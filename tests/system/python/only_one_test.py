@@ -119,6 +119,21 @@ def test_a_cell_that_is_down_is_an_error_and_not_a_taken_lock():
             holdfast.only_one("job", cell=cell)(pytest.fail)("it ran")
 
 
+@pytest.mark.parametrize("is_async", [False, True])
+def test_a_short_wait_leaves_the_cell_the_connections_timeout(local, name, is_async):
+    async def awaited():
+        return "ran"
+
+    with holdfast.connect(local.endpoints, timeout=60) as cell:
+        job = holdfast.only_one(name, 0.1, cell)(awaited if is_async else lambda: "ran")
+        local.pause(1)
+        (silence := threading.Timer(1.5, local.resume, (1,))).start()
+        try:
+            assert (asyncio.run(job()) if is_async else job()) == "ran"
+        finally:
+            silence.join()
+
+
 def test_a_function_that_has_run_gives_its_result_also_if_the_release_fails():
     with LocalCell(1) as local, holdfast.connect(local.endpoints, timeout=0.5) as cell:
         assert holdfast.only_one("job", 60, cell)(lambda: local.kill(1) or "ran")() == "ran"

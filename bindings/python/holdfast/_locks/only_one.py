@@ -84,7 +84,7 @@ def _guard(function: Callable[..., Any], name: str, wait: float | None,
             own = cell or _connection(stack, this_agent(), stack.push)
             lock = own.lock(name, reason=title)
             stack.callback(_release_quietly, lock)  # a signal may come before `with grant` begins
-            grant = lock.acquire(timeout=wait)
+            grant = (_is_short(wait, own) and lock.try_acquire()) or lock.acquire(timeout=wait)
             if not grant:
                 return None
             with _result() as result, grant:
@@ -105,7 +105,9 @@ def _guard_awaited(function: Callable[..., Any], name: str, wait: float | None,
         async with contextlib.AsyncExitStack() as stack:
             own = cell or _connection(stack, awaiting_agent(),
                                       lambda new: stack.push_async_exit(aio.Cell(new)))
-            grant = await aio.Cell(own).lock(name, reason=title).acquire(timeout=wait)
+            lock = aio.Cell(own).lock(name, reason=title)
+            grant = ((_is_short(wait, own) and await lock.try_acquire())
+                     or await lock.acquire(timeout=wait))
             if not grant:
                 return None
             with _result() as result:
@@ -114,6 +116,12 @@ def _guard_awaited(function: Callable[..., Any], name: str, wait: float | None,
         return result[0]
 
     return locked
+
+
+def _is_short(wait: float | None, cell: Cell) -> bool:
+    """Then a call tries first, because a try gives a silent cell the connection's whole timeout."""
+    _, timeout_ms, *_ = cell._settings
+    return wait is not None and 0 < wait * 1e3 < timeout_ms
 
 
 def _connection(stack: contextlib.ExitStack | contextlib.AsyncExitStack, agent: Agent,
