@@ -71,6 +71,33 @@ def test_a_cell_takes_a_sessions_arguments_and_a_ttl(method):
     assert getattr(aio.Cell(blocking), method)(**dict(zip(names, names)))._inner == names
 
 
+@pytest.mark.parametrize("method, more", [("lock", ()), ("shared_lock", ()), ("semaphore", (2,))])
+def test_the_lease_has_the_locks_ttl(cell, name, method, more):
+    with getattr(cell, method)(name, *more, ttl=37):
+        (holder,) = cell.describe(name).holders
+        assert [each.ttl for each in cell.leases() if each.lease == holder.lease] == [37]
+
+
+def test_a_connection_that_no_variable_names_ends_with_its_last_hold(daemons, cell, name):
+    with holdfast.connect(daemons.endpoints).lock(name, ttl=600):
+        (holder,) = cell.describe(name).holders
+    gc.collect()
+    wait_for(lambda: holder.lease not in [each.lease for each in cell.leases()], "it is closed")
+
+
+def test_a_forked_worker_hears_of_its_loss(python, name):
+    process = python(f"""
+import holdfast, os
+lock = holdfast.connect().lock({name!r}, max_hold=0.2)
+lock.acquire().lost.result()
+if os.fork():
+    os.wait()
+else:
+    print(type(lock.acquire().lost.result({LONG / 3})).__name__)
+""")
+    assert process.communicate(timeout=LONG) == ("LockLost\n", "")
+
+
 def test_a_hold_that_no_variable_names_lasts_until_the_process_ends(python, cell, name):
     process = python(f"""
 import gc, holdfast
