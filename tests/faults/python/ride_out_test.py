@@ -1,7 +1,11 @@
 """Sessions that ride out an outage: suspended, resumed or lost."""
 
 import asyncio
+import contextlib
 import queue
+import signal
+import threading
+import time
 
 import pytest
 
@@ -11,6 +15,7 @@ from cell_fixtures import cell_fixture
 from holdfast import aio
 
 TTL, LONG = 2.0, 60.0
+OUTAGE = 15.0  # seconds that a program which stops must not wait
 
 node = cell_fixture(nodes=1)
 
@@ -105,6 +110,88 @@ def test_ctrl_c_does_not_wait_for_the_outcome(node, connection):
         raise KeyboardInterrupt
     node.resume(1)
     wait_for(lambda: not connection.describe("x").holders, "the release goes on")
+
+
+@contextlib.contextmanager
+def released_in_finally(lock):
+    lock.acquire()
+    try:
+        yield
+    finally:
+        lock.release()
+
+
+@contextlib.contextmanager
+def sooner_than(seconds):
+    began = time.monotonic()
+    yield
+    assert time.monotonic() - began < seconds
+
+
+@pytest.mark.parametrize("form", ["with", "finally", "session"])
+def test_an_exit_does_not_wait_for_an_outage_that_has_just_begun(node, form):
+    with holdfast.connect(node.endpoints, timeout=OUTAGE) as connection:
+        session = connection.session(LONG / 2, ride_out=1.0)
+        lock = session.lock("x")
+        block = {"with": lock, "finally": released_in_finally(lock), "session": session}[form]
+        with sooner_than(OUTAGE), pytest.raises(SystemExit), block:
+            node.pause(1)
+            raise SystemExit
+        node.resume(1)
+        wait_for(lambda: not connection.describe("x").holders, "the release goes on")
+
+
+def test_ctrl_c_does_not_wait_in_the_release_of_a_reentry(node, connection):
+    session = connection.session(TTL, ride_out=OUTAGE)
+    lock = session.lock("x", reentrant=True)
+    with pytest.raises((KeyboardInterrupt, holdfast.LockLost)), lock, released_in_finally(lock):
+        suspend(node, session)
+        raise KeyboardInterrupt
+    assert session.suspended
+    node.resume(1)
+
+
+def test_ctrl_c_ends_the_wait_at_the_start_of_with_grant(node, connection):
+    session = connection.session(TTL, ride_out=OUTAGE)
+    grant = session.lock("x").acquire()
+    suspend(node, session)
+    before = signal.signal(signal.SIGUSR1, signal.default_int_handler)
+    with pytest.raises(KeyboardInterrupt):
+        threading.Timer(0.5, signal.pthread_kill, (threading.get_ident(), signal.SIGUSR1)).start()
+        with grant:
+            pytest.fail("it ran")
+    signal.signal(signal.SIGUSR1, before)
+    assert session.suspended
+    node.resume(1)
+
+
+def test_a_cancellation_does_not_wait_for_an_outage_that_has_just_begun(node, connection):
+    async def main():
+        session = await aio.Cell(connection).session(LONG / 2, ride_out=1.0)
+        async with session.lock("x"):
+            grant = await session.lock("y").acquire()
+            try:
+                node.pause(1)
+                asyncio.current_task().cancel()
+                await asyncio.sleep(LONG)
+            finally:
+                await grant.release()
+
+    with sooner_than(OUTAGE), pytest.raises(asyncio.CancelledError):
+        asyncio.run(main())
+    node.resume(1)
+
+
+def test_a_reentry_waits_until_the_grant_is_held(node, connection):
+    session = connection.session(TTL, ride_out=OUTAGE)
+    lock = session.lock("x", timeout=LONG, reentrant=True)
+    with lock as grant:
+        suspend(node, session)
+        assert not lock.acquire(timeout=0.1)
+        threading.Timer(0.3, node.resume, (1,)).start()
+        with lock:
+            assert grant.held
+    assert not lock.locked()
 
 
 def test_waits_keep_their_places(node, connection, threads):

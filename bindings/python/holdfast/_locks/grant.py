@@ -18,7 +18,16 @@ from holdfast._runtime.agent import Agent, this_agent
 from holdfast._runtime.durations import wait_ns
 from holdfast._runtime.errors import Error, LockLost, NotHeld, failures_about
 from holdfast._runtime.events import Loss
-from holdfast._runtime.steps import Steps, answer, blocking, confirmed, run
+from holdfast._runtime.steps import (
+    Steps,
+    answer,
+    blocking,
+    confirmed,
+    confirmed_soon,
+    is_stop,
+    is_stopping,
+    run,
+)
 
 if TYPE_CHECKING:
     from concurrent.futures import Future
@@ -260,17 +269,19 @@ class Grant(Claim):
         return NotHeld(f"{self._lock!r} was released already", lock=self._lock,
                        token=self._native.token)
 
-    def _confirm(self) -> Steps[None]:
-        """After _leave(): raises what the release has come to."""
+    def _confirm(self, stops: bool | None = None) -> Steps[None]:
+        """After _leave(): raises what the release has come to. `stops`: see is_stop()."""
+        stops = is_stopping() if stops is None else stops
         if self._turns:
-            yield from self._outlast_suspension()
+            if not stops:
+                yield from self._outlast_suspension()
             if self._native.over:
                 raise LockLost(f"{self._lock!r} was lost", lock=self._lock,
                                token=self._native.token)
             return
         try:
             with failures_about(self._lock, self._native.token):
-                yield from confirmed(self._released)
+                yield from confirmed_soon(self._released) if stops else confirmed(self._released)
         except LockLost as lost:
             # Perhaps the hold alone was, of which nobody has told us; the session may live.
             self._lost_reason = lost
@@ -306,7 +317,7 @@ class Leaving:
         self._body = body
         self._is_awaited = False
 
-    def steps(self, raised: BaseException | None) -> Steps[None]:
+    def steps(self, raised: BaseException | None, is_interrupted: bool = False) -> Steps[None]:
         """`raised`: what the body ended with. It matters more than a failed release."""
         self._bodies.pop(self._body, None)
         if self._grant is None or self._turn is None:
@@ -317,10 +328,11 @@ class Leaving:
         if self._is_awaited:
             return
         self._is_awaited = True
-        if is_suspended and not isinstance(raised, Exception | None):
-            return  # Ctrl-C and a cancellation don't wait for the end of an outage
+        stops = is_interrupted or is_stop(raised)
+        if stops and is_suspended:
+            return
         try:
-            yield from self._grant._confirm()
+            yield from self._grant._confirm(stops)
         except Error as error:
             # NotHeld: the body closed the session.
             if raised is None and type(error) is not NotHeld:
@@ -328,4 +340,4 @@ class Leaving:
 
     def finish_quietly(self) -> None:
         with contextlib.suppress(Error):
-            run(self.steps(None))
+            run(self.steps(None, is_interrupted=True))

@@ -26,7 +26,16 @@ from holdfast._runtime.durations import milliseconds, wait_ns
 from holdfast._runtime.errors import Error, InvalidArgument, LeaseLost, failures_about
 from holdfast._runtime.events import tell_from_finalizer
 from holdfast._runtime.keys import Bytes
-from holdfast._runtime.steps import Steps, answer, blocking, confirmed, run
+from holdfast._runtime.steps import (
+    Steps,
+    answer,
+    blocking,
+    confirmed,
+    confirmed_soon,
+    is_stop,
+    is_stopping,
+    run,
+)
 
 if TYPE_CHECKING:
     from types import TracebackType
@@ -204,14 +213,15 @@ class Session(Holdings):
     @blocking
     def close(self) -> Steps[None]:
         """Ends the lease and with it every hold and wait. Twice is fine."""
-        yield from self._close()
+        yield from self._close(is_stopping())
 
-    def _close(self) -> Steps[None]:
+    def _close(self, stops: bool) -> Steps[None]:
         self._check_process()
         lost = self._is_over  # then the loss is told, if it isn't yet
         try:
             with failures_about():
-                yield from confirmed(self._native.close())
+                closed = self._native.close()
+                yield from confirmed_soon(closed) if stops else confirmed(closed)
         finally:
             if not lost:
                 self._settle_all(None)
@@ -230,7 +240,7 @@ class Session(Holdings):
         if self._foreign:
             return
         try:
-            yield from self._close()
+            yield from self._close(is_stop(raised))
         except Error:
             if raised is None:  # else what the body raised matters more
                 raise
@@ -241,7 +251,7 @@ class Session(Holdings):
 
     def _exit_anyway(self, note: list[object]) -> None:
         with contextlib.suppress(Error):
-            self.close()
+            run(self._close(stops=True))
 
     __exit__ = _holdfast.guarded(_exit, _exit_anyway)
 

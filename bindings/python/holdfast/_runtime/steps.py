@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import functools
 import inspect
+import sys
 from collections.abc import Callable, Generator
 from typing import TYPE_CHECKING, Any, NamedTuple, ParamSpec, TypeVar, cast
 
@@ -53,6 +54,23 @@ def confirmed(pending: Pending[T]) -> Steps[T]:
         yield from cleanup(pending, raised)
         raise
     return pending.result()
+
+
+def is_stop(raised: BaseException | None) -> bool:
+    """Ctrl-C, sys.exit(), a cancellation and the like. They don't wait for the end of an outage."""
+    return not isinstance(raised, Exception | None)
+
+
+def is_stopping() -> bool:
+    """The caller runs in the `finally` or `except` of a stop."""
+    return is_stop(sys.exception())
+
+
+def confirmed_soon(pending: Pending[None]) -> Steps[None]:
+    """As confirmed(), for a caller that stops. After a while, the work goes on without it."""
+    yield Wait(pending, _CLEANUP_NS)
+    if pending.done:
+        pending.result()
 
 
 def cleanup(pending: Pending[Any], raised: BaseException | None) -> Steps[None]:
