@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "bindings/cpp/src/api/cell_state.h"
+#include "bindings/cpp/src/core/router.h"
 
 namespace holdfast::detail {
 
@@ -13,6 +14,7 @@ namespace {
 constexpr base::Duration kLeastTimeToOpen = base::Duration::from_ms(1000);
 // Between two attempts to open one. An attempt may fail at once, as when two cells answer.
 constexpr base::Duration kPauseBeforeOpening = base::Duration::from_ms(100);
+constexpr base::Duration kPauseBeforeClosing = base::Duration::from_ms(100);  // likewise
 
 Failure wait_cancelled() {
   return {Code::cancelled, "the wait was cancelled"};
@@ -55,10 +57,49 @@ std::shared_ptr<SessionState> CellSessions::living(Slot& slot) {
   auto state = slot.state.lock();
   if (state != nullptr) return state;
   slot.opened->deadline = slot.opened->certainty->until();
-  state = SessionState::watching(cell_.shared_from_this(), {}, *slot.opened);
+  state = client::make_process_bound<SessionState>(cell_.shared_from_this(), SessionOptions{},
+                                                   *slot.opened);
+  watch(state->id, state);
   state->stays_open = true;
   slot.state = state;
   return state;
+}
+
+// A session can be lost while it has no state.
+void CellSessions::watch(client::SessionId session, std::weak_ptr<SessionState> state) {
+  auto on_event = [weak = cell_.weak_from_this(),
+                   state = std::move(state)](const client::SessionEvent& event) {
+    if (const auto told = state.lock()) told->on_event(event);
+    if (!std::holds_alternative<client::Lost>(event.what)) return;
+    if (const auto cell = weak.lock()) cell->sessions.let_go(event.session);
+  };
+  cell_.engine->watch_session(session, std::move(on_event));
+}
+
+void CellSessions::retain(client::SessionId session) {
+  if (const auto found = leases_.find(session); found != leases_.end()) ++found->second.users;
+}
+
+void CellSessions::let_go(client::SessionId session) {
+  const auto found = leases_.find(session);
+  if (found == leases_.end() || --found->second.users > 0) return;
+  close(leases_.extract(found).mapped());
+}
+
+// Until the cell answers. If the core changes its cell meanwhile, it ends the call unsent.
+void CellSessions::close(const Lease& lease) {
+  if (cell_.engine->core().router().cell_id() != lease.cell) return;
+  auto begin = [id = lease.id](Core& core, Ref ref, base::Instant now, Effects& fx) {
+    core.close(ref, {0, id}, now, fx);
+  };
+  cell_.start(begin, [weak = cell_.weak_from_this(), lease](Outcome&& outcome) {
+    const auto* failure = std::get_if<Failure>(&outcome);
+    const auto cell = weak.lock();
+    if (cell == nullptr || failure == nullptr || failure->code != Code::unavailable) return;
+    cell->engine->call_at(rpc::boottime_now() + kPauseBeforeClosing, [weak, lease] {
+      if (const auto later = weak.lock()) later->sessions.close(lease);
+    });
+  });
 }
 
 void CellSessions::open(uint64_t ttl_ms) {
@@ -82,6 +123,10 @@ void CellSessions::open(uint64_t ttl_ms) {
 
 void CellSessions::on_opened(uint64_t ttl_ms, const client::Opened& opened) {
   has_opened_ = true;
+  if (!opened.certainty->has_ended()) {
+    leases_[opened.session] = {opened.lease, cell_.engine->core().router().cell_id()};
+    watch(opened.session, {});
+  }
   Slot before = std::exchange(slots_.at(ttl_ms), {opened, {}, false, {}});
   for (Parked& each : before.parked) {
     const bool is_cancelled = std::exchange(each.wait->is_cancelled, false);

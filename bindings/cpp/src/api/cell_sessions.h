@@ -3,6 +3,11 @@
 // A session is opened only while a wait needs it, and stays open until it is lost or the cell is
 // closed. Nothing here decides who holds a lock: a grant lives and dies with the session that got
 // it. Everything runs on the engine's thread.
+//
+// A lost lease is closed once the program has released all of its grants. After an outage, its
+// holds and waits would otherwise be in everybody's way for one more TTL. The core can't do that
+// for any session (see leasing::lose), but these have no lock-delay, no minimum hold, and no secret
+// that the program knows.
 #pragma once
 
 #include <functional>
@@ -28,6 +33,9 @@ class CellSessions {
   void provide(uint64_t ttl_ms, const std::shared_ptr<Wait>& wait, client::AcquireCall asks,
                Then then);
   bool cancel(const Wait& wait);  // false: it doesn't wait for a session
+  // Count the grants that the program has. They ignore a session that the program has opened.
+  void retain(client::SessionId session);
+  void let_go(client::SessionId session);
 
  private:
   struct Parked {
@@ -43,6 +51,11 @@ class CellSessions {
     bool is_opening = false;
     std::list<Parked> parked;  // the oldest first
   };
+  struct Lease {
+    base::LeaseId id;
+    uint64_t cell = 0;  // in another cell, that id is somebody else's
+    size_t users = 1;   // the session until it is lost, and each grant until it is released
+  };
   struct Place {
     Slot* slot = nullptr;  // null: the wait isn't parked
     std::list<Parked>::iterator parked;
@@ -50,6 +63,8 @@ class CellSessions {
 
   Place find(const Wait& wait);
   std::shared_ptr<SessionState> living(Slot& slot);
+  void watch(client::SessionId session, std::weak_ptr<SessionState> state);
+  void close(const Lease& lease);
   void open(uint64_t ttl_ms);
   void on_opened(uint64_t ttl_ms, const client::Opened& opened);
   void on_failed(uint64_t ttl_ms, const client::Failure& failure);
@@ -59,6 +74,7 @@ class CellSessions {
   CellState& cell_;
   const base::Duration request_timeout_;
   std::map<uint64_t, Slot> slots_;  // by TTL
+  std::map<client::SessionId, Lease> leases_;
   bool has_opened_ = false;
 };
 

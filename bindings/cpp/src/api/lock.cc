@@ -44,6 +44,7 @@ void LockState::add_loser(Agent asker) {
 
 Grant LockState::make_grant(std::shared_ptr<LockState> lock, std::shared_ptr<SessionState> session,
                             std::shared_ptr<client::Hold> hold, Agent owner, Agent asker) {
+  lock->cell->sessions.retain(session->id);
   const std::lock_guard guard(lock->mutex);
   lock->holds[hold->facts.id] = {owner, asker, hold};
   lock->losers.erase(asker);
@@ -156,6 +157,7 @@ void release_grant(const std::shared_ptr<GrantState>& grant, Finished done) {
     engine.with_core([&](Core& core, Instant now, Effects& fx) {
       core.release(ref, *grant->hold, asked_at, now, fx);
     });
+    grant->cell().sessions.let_go(grant->session->id);
     grant->session->wake_waiters();
   };
   if (!engine.run(std::move(release), done))

@@ -105,6 +105,7 @@ class Router {
   ConnectionId presumed_leader() const;
   ConnectionId anybody() const;  // to a node that is reached; 0: none is
   uint64_t config_version() const { return config_version_; }  // of the members that it knows
+  uint64_t cell_id() const { return cell_.id; }
   base::FeatureLevel cell_level() const { return cell_.level; }
   const std::vector<Node>& nodes() const { return nodes_; }
   // The node has answered on its present connection, and is of a cell that the client was given.
