@@ -111,7 +111,17 @@ def _repair(root: Path) -> None:
         _output("patchelf", "--set-rpath", f"$ORIGIN/{way}", binary)
     (package / "lib/needs.txt").write_text("".join(_needs(binaries, soname)), encoding="utf-8")
     shutil.copy(Path(__file__).with_name("holdfast_wheel.py"), root)
+    _drop_launchers_without_program(root)
     _check_libraries_first(package / "__init__.py")
+
+
+def _drop_launchers_without_program(root: Path) -> None:
+    """They would fail, and hide the system's lockctl or holdfastd."""
+    (file,) = root.glob("*.dist-info/entry_points.txt")
+    text = re.sub(r"(?m)^\S+ *= *holdfast_wheel:(\w+)\n",
+                  lambda line: line[0] if (root / "holdfast/bin" / line[1]).exists() else "",
+                  file.read_text(encoding="utf-8"))
+    file.write_text(text, encoding="utf-8")
 
 
 def _needs(binaries: list[Path], own: str) -> Iterator[str]:

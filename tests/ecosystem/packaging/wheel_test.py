@@ -67,6 +67,28 @@ def test_a_missing_library_is_named_by_its_debian_package(venv, tmp_path):
         assert done.stdout.endswith(("apt install libuv1\n", "apt install libuv1t64\n"))
 
 
+@pytest.mark.parametrize("programs", [[], ["lockctl"]])
+def test_only_the_programs_in_the_wheel_get_launchers(tmp_path, programs):
+    # What meson-python leaves. A real build with other options would take minutes.
+    for folder in "holdfast", "holdfast.dist-info", "h.dist-info", "h.data/scripts":
+        (tmp_path / folder).mkdir(parents=True)
+    (libraries := tmp_path / ".h.mesonpy.libs").mkdir()
+    shutil.copy(build_under_test() / "bindings/cpp/libholdfast.so.1", libraries)
+    shutil.copy(ROOT / "bindings/python/holdfast/__init__.py", tmp_path / "holdfast")
+    for program in programs:
+        shutil.copy("/bin/true", tmp_path / "h.data/scripts" / program)
+
+    def entries(names):
+        return "[pytest11]\nholdfast = pytest_holdfast\n\n[console_scripts]\n" + "".join(
+            f"{name} = holdfast_wheel:{name}\n" for name in names)
+
+    file = tmp_path / "h.dist-info/entry_points.txt"
+    file.write_text(entries(["holdfastd", "lockctl"]), "utf-8")
+    run(PYTHON, "-B", "-c", "import holdfast_backend as b; b._repair(b.Path.cwd())", cwd=tmp_path,
+        env=BACKEND)
+    assert file.read_text("utf-8") == entries(programs)
+
+
 def test_missing_tools_are_named_by_their_debian_packages(tmp_path):
     done = attempt(PYTHON, "-B", "-c", "import holdfast_backend as b; b.build_wheel('.')",
                    cwd=tmp_path, env={"PATH": str(tmp_path), "PYTHONPATH": BACKEND["PYTHONPATH"]})
