@@ -22,6 +22,13 @@ DIFFERENCES: dict[str, list[Edit]] = {
         Edit("python/doubt_test.py", "assert not await lock", "assert await lock")],
 
     # -- what is not promised ----------------------------------------------------------------------
+    "The tests' own programs are built in other folders.": [
+        Edit("cluster/cell.py", '["HOLDFAST_BUILD"]) / path',
+             '["HOLDFAST_BUILD"]) / str(path).replace("tests/cluster/", "tests/harness/")'
+             '.replace("tests/python/", "tests/system/python/")')],
+    "The package has another private module.": [
+        Edit("python/install_test.py", "files(package) == files(source)",
+             "files(package) >= files(source)")],
     "--version names the commit of this build, which has a history. The release's copy has none.": [
         Edit("cluster/lockctl_usage_test.py", '[0-9a-f]{7,}\\)" if commit else "")',
              '[0-9a-f]{7,}\\)")')],
