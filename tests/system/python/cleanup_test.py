@@ -149,7 +149,7 @@ def test_a_generator_owns_what_its_helper_acquired_also_in_another_task(lock):
     assert asyncio.run(main())
 
 
-def test_a_suspended_grant_is_owned(name):
+def test_a_suspended_grant_is_owned_until_its_with_is_cancelled(name):
     with Cell(nodes=1) as local, holdfast.connect(local.endpoints, timeout=LONG) as cell:
         lock = cell.session(ttl=2, ride_out=600).lock(name)
         grant = lock.acquire()
@@ -157,6 +157,9 @@ def test_a_suspended_grant_is_owned(name):
         try:
             wait_for(lambda: repr(grant).endswith("suspended>"), "the session is suspended")
             assert lock.owned and not lock.held
+            with pytest.raises(TimeoutError):
+                asyncio.run(asyncio.wait_for(aio.Grant(grant).__aenter__(), 0.01))
+            assert not lock.owned
         finally:
             local.resume(1)
 

@@ -14,7 +14,7 @@ from holdfast._locks.modes import Mode
 from holdfast._locks.sites import this_site
 from holdfast._locks.whose import Use, noting_asker
 from holdfast._runtime.agent import Agent, awaiting_agent
-from holdfast._runtime.errors import NotHeld, Unavailable
+from holdfast._runtime.errors import Unavailable
 from holdfast._runtime.events import Loss
 
 if TYPE_CHECKING:
@@ -86,11 +86,11 @@ class Grant(Facade[holdfast.Grant]):
         await self.convert("shared")
 
     async def __aenter__(self) -> Grant:
-        await drive(self._inner._outlast_suspension())
         try:
+            await drive(self._inner._outlast_suspension())
             self._inner._enter_body(awaiting_agent())
-        except NotHeld as over:
-            await drive(Leaving(self._inner).steps(over))
+        except BaseException as raised:
+            await drive(Leaving(self._inner).steps(raised))
             raise
         return self
 
