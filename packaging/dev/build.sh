@@ -58,7 +58,8 @@ configure_second() {
   local python=$HOLDFAST_SECOND_PYTHON pybind11
   pybind11="$("$python" -c 'import pybind11, pytest; print(pybind11.get_pkgconfig_dir())')" ||
     die "HOLDFAST_SECOND_PYTHON must be the path of a Python that has pybind11 and pytest"
-  configure "$root/build/second" "${release_options[@]}" -Dpkg_config_path="$pybind11"
+  configure "$root/build/second" "${release_options[@]}" -Dpkg_config_path="$pybind11" \
+    --prefix="$("$python" -c 'import sys; print(sys.prefix)')"
 }
 
 # configure_sanitized TREE SANITIZERS ARGUMENT...

@@ -16,6 +16,7 @@ from holdfast._locks.origin import Origin
 from holdfast._locks.whose import Claim, Claims
 from holdfast._runtime.agent import Agent, this_agent
 from holdfast._runtime.durations import wait_ns
+from holdfast._runtime.entering import entering
 from holdfast._runtime.errors import Error, LockLost, NotHeld, failures_about
 from holdfast._runtime.events import Loss
 from holdfast._runtime.steps import (
@@ -168,7 +169,7 @@ class Grant(Claim):
             note.append(Leaving(self))
         return note[0]
 
-    __enter__ = _holdfast.guarded(_enter, _exit_anyway)
+    __enter__ = entering(_enter, _exit_anyway)
     __exit__ = _holdfast.guarded(_exit, _exit_anyway)
 
     def __repr__(self) -> str:

@@ -16,6 +16,7 @@ from holdfast._locks.sites import this_site
 from holdfast._locks.whose import Claims, Use, noting_asker, unclear
 from holdfast._runtime.agent import Agent, this_agent
 from holdfast._runtime.durations import wait_ns
+from holdfast._runtime.entering import entering
 from holdfast._runtime.errors import (
     AlreadyHeld,
     InvalidArgument,
@@ -218,7 +219,7 @@ class Lock(ProcessBound):
             raise unclear(self._name)
         return others[-1]
 
-    __enter__ = _holdfast.guarded(_enter, _undo_enter)
+    __enter__ = entering(_enter, _undo_enter)
     __exit__ = _holdfast.guarded(_exit, _exit_anyway)
 
     # -- holding -----------------------------------------------------------------------------------

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from holdfast import _holdfast
 from holdfast._recipes.base import Recipe, exists, insist, unchanged, undo, unique
 from holdfast._recipes.host import Session
+from holdfast._runtime.entering import entering
 from holdfast._runtime.keys import Bytes, as_bytes
 from holdfast._runtime.steps import Steps, blocking, run, steps_of
 
@@ -102,5 +103,5 @@ class Party(Recipe):
         self._membership.is_over = True
         self._membership.removal.start()
 
-    __enter__ = _holdfast.guarded(_enter, _leave_anyway)
+    __enter__ = entering(_enter, _leave_anyway)
     __exit__ = _holdfast.guarded(_exit, _leave_anyway)

@@ -16,6 +16,7 @@ from holdfast import _holdfast
 from holdfast._recipes.base import Recipe, exists, insist, unchanged, undo, unique
 from holdfast._recipes.turn import Turn
 from holdfast._runtime.durations import Deadline
+from holdfast._runtime.entering import entering
 from holdfast._runtime.errors import ResourceExhausted
 from holdfast._runtime.keys import Bytes, Compare, KeyValue, Operation, as_bytes
 from holdfast._runtime.steps import Steps, blocking, run
@@ -227,5 +228,5 @@ class Take:
         if self._end is not None:
             self._end.start()
 
-    __enter__ = _holdfast.guarded(_enter, _end_anyway)
+    __enter__ = entering(_enter, _end_anyway)
     __exit__ = _holdfast.guarded(_exit, _end_anyway)

@@ -4,6 +4,7 @@ folder_files = files(
   'bell.py',
   'connection.py',
   'durations.py',
+  'entering.py',
   'errors.py',
   'events.py',
   'exit.py',
