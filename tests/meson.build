@@ -51,6 +51,7 @@ suite_instead = {
 # Torture judges how soon a dead client's lease is gone. The others build with all the free memory.
 alone = ['torture', 'compilers_test.py', 'debian13_test.py', 'fresh_root_test.py']
 seldom = ['bench', 'ecosystem', 'faults', 'fuzz', 'lint', 'long', 'rest']
+usual_timeout = get_option('quick') ? 240 : 1200
 add_test_setup('everyday', exclude_suites: seldom, is_default: true)
 add_test_setup('all')
 
@@ -67,6 +68,6 @@ foreach name, each : all_tests
   test(name, each['run'][0], args: each['run'].get(1, []), depends: each.get('depends', []),
     suite: suites, workdir: meson.current_build_dir(),
     env: ['HOLDFAST_BUILD=' + meson.project_build_root(), 'LC_ALL=C.UTF-8'] + each.get('env', []),
-    timeout: suites[0] in seldom ? 3600 : 1200, priority: is_alone ? -1 : priority,
+    timeout: suites[0] in seldom ? 3600 : usual_timeout, priority: is_alone ? -1 : priority,
     is_parallel: not is_alone)
 endforeach

@@ -71,10 +71,11 @@ def sources_of(target):
 def files_of(command, program):
     """What a test runs: file -> names of cases; and the framework, which a plain program has not.
     `program` is the target that makes it, if it is built."""
-    named = [below_root(word) for word in command if os.path.isfile(word)]
     if "pytest" in command:
-        return {file: PYTEST_CASE.findall((ROOT / file).read_text(encoding="utf-8"))
-                for file in named if file.endswith(".py")}, "pytest"
+        paths = [pathlib.Path(word) for word in command if word.endswith(".py")]  # also gone ones
+        return {below_root(path): PYTEST_CASE.findall(path.read_text("utf-8")) if path.exists()
+                else [] for path in paths}, "pytest"
+    named = [below_root(word) for word in command if os.path.isfile(word)]
     files = {file: [] for file in named if file.startswith("tests/")}
     if program:
         folder = below_root(os.path.dirname(program["defined_in"]))

@@ -50,7 +50,7 @@ cmd_test() {
     case $word in
       --long) export HOLDFAST_LONG=1 ;;
       --all | --rest | --asan | --tsan) ;;
-      -*) usage >&2; exit 2 ;;
+      -*) usage >&2; echo "dev: test has no option $word" >&2; exit 2 ;;
     esac
   done
   install_packages build run test

@@ -127,3 +127,8 @@ def test_a_long_run_repeats_the_python_tests_on_a_second_interpreter(planned, mo
     monkeypatch.setenv("HOLDFAST_SECOND_PYTHON", "python3.14")
     assert planned("--long")["second"] >= planned("tests/system/python")["release"]
     assert "second" not in planned("--all")
+
+
+def test_a_removed_file_is_still_listed_so_that_the_tree_is_configured_anew():
+    files, _ = named.files_of(["pytest", f"{ROOT}/tests/gone_test.py"], None)
+    assert files == {"tests/gone_test.py": []}
