@@ -210,7 +210,7 @@ class Lock(ProcessBound):
         # The program calls __exit__() itself, and not where it called __enter__().
         agent = this_agent()
         if own := [body for body in bodies if body.agent.owner == agent.owner
-                   and not body.grants[-1]._is_of_other_context()]:
+                   and (body.grants[-1]._is_callers(agent) or not body.grants[-1]._in_body)]:
             return own[-1]
         others = [body for body in bodies if not body.grants[-1]._foreign]
         if not others or self._claims.own(agent) is not None:

@@ -81,12 +81,9 @@ class Claim(ProcessBound):
     def _is_callers(self, agent: Agent) -> bool:
         """The same agent has acquired it, in this context or in one that this was copied from
         afterwards. Or the caller runs inside the generator that has."""
-        is_own = bool(self._turns) and self._is_of(agent) and not self._is_of_other_context()
-        return is_own or self._encloses_caller()
-
-    def _is_of_other_context(self) -> bool:
         marks = [origin.mark for origin in list(self._turns.values())]
-        return bool(marks) and not any([is_in_context(mark) for mark in marks])
+        is_own = self._is_of(agent) and any([is_in_context(mark) for mark in marks])
+        return is_own or self._encloses_caller()
 
     def _was_asked_by(self, agent: Agent) -> bool:
         return _is_same(self._asker, agent) or self._asker is not None and any([
