@@ -9,6 +9,7 @@
 #include "daemon/http/openapi_text.h"
 #include "daemon/http/query.h"
 #include "daemon/http/reads.h"
+#include "daemon/http/renewals.h"
 #include "daemon/http/sessions.h"
 #include "daemon/http/status.h"
 #include "daemon/services/caller.h"
@@ -42,6 +43,7 @@ constexpr Route kRoutes[] = {
     {"POST", "/v1/sessions/{session}/renew", post_renew},
     {"POST", "/v1/sessions/{session}/cancel", post_cancel},
     {"POST", "/v1/sessions/{session}/txn", post_txn},
+    {"POST", "/v1/renew", post_renewals},
     {"POST", "/v1/sessions", post_session},
     {"DELETE", "/v1/sessions/{session}", delete_session},
     {"GET", "/v1/events", get_events},
@@ -150,6 +152,7 @@ kj::Promise<Answer> Api::answer(const std::shared_ptr<AnswerQueue::Lane>& lane, 
   if (auto refusal = refuse_route(route, request)) return std::move(*refusal);
   const size_t bytes = request.body.size();
   auto exchange = kj::heap<Exchange>(timer_, service_, ways_, lane, std::move(request));
+  if (route->handler == post_renewals) exchange->make_urgent();  // also the reading of its body
   auto outcome =
       exchange->in_turn(bytes, [route, &called = *exchange] { return run_route(*route, called); });
   return outcome

@@ -41,8 +41,11 @@ class Exchange {
   kj::Promise<Outcome> ask(Whom whom, int64_t wait_ms, CellWays::Attempt attempt);
   // As CellWays::call().
   kj::Promise<Outcome> ask_once(base::NodeId member, const CellWays::Attempt& attempt) {
-    return ways_.call(*lane_->connection, member, request_.body.size(), attempt);
+    const size_t bytes = request_.body.size() + further_calls_ * kBytesPerCall;
+    return ways_.call(*lane_->connection, member, bytes, attempt);
   }
+  // An attempt may have so many further calls open at once.
+  void expect_calls(size_t count) { further_calls_ = count; }
 
   // Runs work on so many bytes in AnswerQueue's turns, unless they are few.
   kj::Promise<Outcome> in_turn(size_t bytes, kj::Function<kj::Promise<Outcome>()> work);
@@ -59,6 +62,7 @@ class Exchange {
   std::shared_ptr<AnswerQueue::Lane> lane_;
   const Request request_;
   CellWays::Attempt attempt_;
+  size_t further_calls_ = 0;
   std::optional<kj::TimePoint> failing_since_;
   std::string last_failure_ = "the cell didn't answer in time";
 };

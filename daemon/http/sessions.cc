@@ -21,7 +21,6 @@ namespace {
 using base::ErrorCode;
 using locks::Refusal;
 using CommandResponse = capnp::Response<wire::ClientRecord::CommandResults>;
-using LeaseResponse = capnp::Response<wire::Cell::LeaseResults>;
 
 // Cap'n Proto would clear 8 KiB for every request.
 constexpr capnp::MessageSize kSmallRequest{16, 0};
@@ -34,31 +33,12 @@ constexpr uint64_t valid_for_ms(uint64_t ttl_ms) {
   return ttl_ms * (1000 - 2 * base::kDriftPerMille - rpc::kMaxSlewPerMille) / 1000;
 }
 
-rpc::JsonValue body_of(const Exchange& exchange) {
-  const Query none(exchange.request().query, {});
-  const std::string& body = exchange.request().body;
-  const bool is_empty = body.empty() || body == "[]";  // PHP and Lua write an empty object so
-  return rpc::parse_json(is_empty ? std::string_view("{}") : body, "the body");
-}
-
 SessionId session_of(const Exchange& exchange) {
   const std::string_view rest =
       std::string_view(exchange.request().path).substr(kSessionsPath.size());
   const std::optional<SessionId> id = SessionId::parse(rest.substr(0, rest.find('/')));
   if (!id) throw BadQuery("the path has no valid session id: POST /v1/sessions gives one");
   return *id;
-}
-
-// Ids of clients and leases begin anew in each cell, so they may be another program's here.
-// Clients tell this refusal from their own cell's by the first words (docs/http.md).
-Refusal refuse_other_cell(const Exchange& exchange, const SessionId& session) {
-  const uint64_t cell = exchange.service().view().cell;
-  if (cell == session.cell) return std::nullopt;
-  if (cell == 0) return unavailable("this node belongs to no cell yet");
-  return base::Error{ErrorCode::kLeaseNotFound,
-                     fmt::format("the session belongs to cell {:016x}, and this is cell {:016x}",
-                                 session.cell, cell),
-                     {}};
 }
 
 // A7: the cell doesn't know a client record for any other name than its own.
@@ -99,15 +79,6 @@ kj::Promise<Refusal> send_renewal(wire::Cell::Client& cell, const SessionId& ses
     if (results.getAlive().size() == 1 && results.getAlive()[0]) return std::nullopt;
     return locks::lease_not_found(lease);
   });
-}
-
-// Only after this node has answered the same request as the leader. It has applied the change by
-// then, so a stale read is new enough, and saves a confirm round.
-kj::Promise<LeaseResponse> read_own_lease(wire::Cell::Client& cell, const SessionId& session) {
-  auto request = cell.leaseRequest(kSmallRequest);
-  request.setId(session.lease.value);
-  request.setStale(true);
-  return request.send();
 }
 
 // -- opening --------------------------------------------------------------------------------------
@@ -382,10 +353,7 @@ class SessionCall {
     } else if (const auto* txn = body_as<locks::Txn>()) {
       rpc::write_fields(out, txn_result(*txn, std::get<locks::TxnDone>(*answer_)));
     }
-    // The id is the client's word, so the lease's own TTL counts if it is shorter.
-    const auto ttl_ms = std::min(session_.ttl_ms, static_cast<uint64_t>(lease_.ttl.count()));
-    rpc::write_holds(out.count("validForMs", valid_for_ms(ttl_ms)), lease_.holds);
-    if (lease_.holds.size() < lease_.hold_count) out.count("holdCount", lease_.hold_count);
+    write_renewal(out, session_, lease_);
     return json_answer(out, is_queued ? 423 : 200);
   }
 
@@ -436,6 +404,39 @@ kj::Promise<Outcome> attempt_close(wire::Cell::Client& cell, const SessionId& se
 }
 
 }  // namespace
+
+rpc::JsonValue body_of(const Exchange& exchange) {
+  const Query none(exchange.request().query, {});
+  const std::string& body = exchange.request().body;
+  const bool is_empty = body.empty() || body == "[]";  // PHP and Lua write an empty object so
+  return rpc::parse_json(is_empty ? std::string_view("{}") : body, "the body");
+}
+
+// Ids of clients and leases begin anew in each cell, so they may be another program's here.
+// Clients tell this refusal from their own cell's by the first words (docs/http.md).
+Refusal refuse_other_cell(const Exchange& exchange, const SessionId& session) {
+  const uint64_t cell = exchange.service().view().cell;
+  if (cell == session.cell) return std::nullopt;
+  if (cell == 0) return unavailable("this node belongs to no cell yet");
+  return base::Error{ErrorCode::kLeaseNotFound,
+                     fmt::format("the session belongs to cell {:016x}, and this is cell {:016x}",
+                                 session.cell, cell),
+                     {}};
+}
+
+kj::Promise<LeaseResponse> read_own_lease(wire::Cell::Client& cell, const SessionId& session) {
+  auto request = cell.leaseRequest(kSmallRequest);
+  request.setId(session.lease.value);
+  request.setStale(true);
+  return request.send();
+}
+
+void write_renewal(rpc::JsonWriter& out, const SessionId& session, const LeaseInfo& lease) {
+  // The id is the client's word, so the lease's own TTL counts if it is shorter.
+  const auto ttl_ms = std::min(session.ttl_ms, static_cast<uint64_t>(lease.ttl.count()));
+  rpc::write_holds(out.count("validForMs", valid_for_ms(ttl_ms)), lease.holds);
+  if (lease.holds.size() < lease.hold_count) out.count("holdCount", lease.hold_count);
+}
 
 kj::Promise<Outcome> post_session(Exchange& exchange) {
   const auto opening = std::make_shared<Opening>(

@@ -137,6 +137,10 @@ class Api:
         assert answer.status == 201, answer
         return Session(self, answer.body)
 
+    def renew(self, *ids):
+        """The result for each of these sessions."""
+        return self.send("POST", "/v1/renew", {"sessions": ids}).ok()["results"]
+
     def wait_waiters(self, name, count=1):
         wait_for(lambda: self.get("lock", name=name).ok()["waiterCount"] == count,
                  f"{count} wait for {name}")
@@ -145,8 +149,8 @@ class Api:
 class Session:
     def __init__(self, api, opened):
         self.api, self.opened = api, opened
-        self.lease = opened["lease"]
-        self.path = "/v1/sessions/" + opened["session"]
+        self.id, self.lease = opened["session"], opened["lease"]
+        self.path = "/v1/sessions/" + self.id
         self._numbers = itertools.count(1)
         self._last = None
 

@@ -15,6 +15,7 @@ SESSION = "/v1/sessions/{session}"
 TABLE = {
     ("POST", "/v1/sessions"): ("nnyy", {}, ""),
     ("POST", SESSION + "/renew"): ("nnyn", {}, ""),
+    ("POST", "/v1/renew"): ("hhyh", {"sessions": ["SESSION"]}, "validForMs"),
     ("POST", SESSION + "/acquire"): ("nnyn", {"seq": 2, "locks": [{"name": "a/y"}]}, ""),
     ("POST", SESSION + "/release"): ("nnyn", {"seq": 2, "lock": "a/x", "token": "TOKEN"}, ""),
     ("POST", SESSION + "/cancel"): ("nnyn", {"seq": 2}, ""),
@@ -76,7 +77,7 @@ def test_each_route_does_for_each_caller_what_the_table_says(office, method, pat
     session = office.by["user"].open()
     token = session.hold("a/x")
     path = path.replace(SESSION, session.path)
-    given = json.loads(json.dumps(given).replace("TOKEN", token))
+    given = json.loads(json.dumps(given).replace("TOKEN", token).replace("SESSION", session.id))
     requests = [(method, path, given) if method == "POST" else (method, f"{path}?{given}")]
     if method == "GET" and path not in ("/v1/verify", "/v1/openapi.json"):
         requests.append((method, f"{path}?{given}&stale=true"))
@@ -89,6 +90,15 @@ def test_each_route_does_for_each_caller_what_the_table_says(office, method, pat
             outcomes[name] = "n" if answer.status == 403 else "hy"[shows in str(answer.body)]
         assert "".join(outcomes[name] for name in CALLERS) == expected, request
     session.close()
+
+
+def test_among_many_sessions_each_has_its_own_refusal(office):
+    api = office.by["user"]
+    foreign, closed, own = office.by["other"].open(), api.open(), api.open()
+    closed.close().ok()
+    alone = [each.post("renew", via=api) for each in (foreign, closed, own)]
+    assert [each.status for each in alone] == [403, 410, 200]
+    assert api.renew(foreign.id, closed.id, own.id) == [each.body for each in alone]
 
 
 def test_the_leader_sees_the_callers_name_and_no_header_gives_one(office):
