@@ -17,6 +17,10 @@ cmd_bench() {
       unpack etcd-server
       PATH+=":$tools/usr/bin"
     fi
+    if [[ $1 == *-holds* || ($1 == --crowds && ${2--} == -*) ]]; then
+      install_packages test languages
+      command -v npm >/dev/null || install_packages npm
+    fi
     [[ $1 != --micro ]] ||
       programs=(tests/bench/micro/{lock_table,network,store}_bench)
     arguments+=("$1")

@@ -8,6 +8,7 @@ import collections
 import contextlib
 import ctypes
 import dataclasses
+import functools
 import json
 import os
 import pathlib
@@ -21,9 +22,11 @@ from collections.abc import Callable, Iterator, Sequence
 from builds import binary
 from cell import wait_for
 from holdfast_service import HoldfastService, resident_mb
+from package_crowds import LANGUAGES, through_failovers
 from report import figure, grid, hardware
 
 MOST_TIMES = 11
+FEW_CONNECTIONS = 50  # a package dials fewer in a failover, however many locks it holds
 MOST_CLIENTS = 20_000  # each has a thread, and Linux often has only 32 768 ids for all
 SPARE_DESCRIPTORS = 250  # of a node: for its files, its peers, and lockctl
 DESCRIPTORS_OF_A_CLIENT = 12  # eight for its loop, and a connection to each node
@@ -37,7 +40,8 @@ RENEWAL_PERIOD_S = 10 / 3  # of the usual TTL
 class Figure:
     what: str
     unit: str
-    rule: str = "grows"  # with the size, by MOST_TIMES at most; "zero": it must be; "": none
+    # "grows" with the size, by MOST_TIMES at most; "zero"; "few": under FEW_CONNECTIONS; "": none
+    rule: str = "grows"
 
 
 Figures = Iterator[tuple[Figure, float]]
@@ -190,24 +194,32 @@ def waiters(service: HoldfastService, count: int) -> Figures:
         yield from leader.times("each gets it")
 
 
+def holds(language: str, service: HoldfastService, count: int) -> Figures:
+    for fault, lost, dialled in through_failovers(language, service, count):
+        yield Figure(f"mTLS, {fault} of the leader: holds lost", "", rule="zero"), lost
+        yield Figure(f"mTLS, {fault} of the leader: new connections", "", rule="few"), dialled
+
+
 CROWDS: dict[str, tuple[Callable[[HoldfastService, int], Figures], int]] = {
     "clients": (clients, min(MOST_CLIENTS, descriptors() - SPARE_DESCRIPTORS) // 10 * 10),
     "leases": (leases, 100_000),
     "locks": (locks, 1_000_000),
     "waiters": (waiters, 50_000),
+    **{f"{each}-holds": (functools.partial(holds, each), 5000) for each in LANGUAGES},
 }
 
 
 # -- the table -------------------------------------------------------------------------------------
 
 def judge(rule: str, tenth: Sequence[float], whole: Sequence[float]) -> dict:
-    """A lost lease counts in any round. Of the other figures the median counts."""
+    """A lost lease or a storm counts in any round. Of the other figures the median counts."""
     def pick(samples: Sequence[float]) -> float:
-        return max(samples) if rule == "zero" else statistics.median(samples)
+        return max(samples) if rule in ("zero", "few") else statistics.median(samples)
 
     small, large = (pick(samples) if samples else None for samples in (tenth, whole))
     times = large / small if rule == "grows" and small and large else None
-    passed = {"zero": small == large == 0, "grows": times is not None and times <= MOST_TIMES}
+    passed = {"zero": small == large == 0, "grows": times is not None and times <= MOST_TIMES,
+              "few": all(each is not None and each < FEW_CONNECTIONS for each in (small, large))}
     return {"tenth": small, "all": large, "times": times, "pass": passed.get(rule)}
 
 
@@ -223,6 +235,7 @@ def print_rows(rows: Sequence[dict], output: str, version: str) -> None:
     print(*grid(lines, output), "",
           f"Memory and processor time are the leader's. They may grow {MOST_TIMES} times.",
           "Each of the clients is a real Cell, with its own thread and connections.",
+          f"One process has all holds of a language. It must dial under {FEW_CONNECTIONS} times.",
           f"All nodes and clients share {hardware()}; {version}.", sep="\n")
 
 
@@ -241,7 +254,7 @@ def measure_crowds(directory: pathlib.Path, sizes: dict[str, int], rounds: int, 
                         samples[name, found][side].append(value)
                         print(f"{count} {name}, {found.what}: {figure(value, found.unit)}",
                               file=sys.stderr)
-                except (RuntimeError, AssertionError) as error:
+                except (RuntimeError, AssertionError, TimeoutError) as error:
                     has_failed = True
                     print(f"{count} {name}: FAILED: {error}", file=sys.stderr)
                 finally:
