@@ -16,6 +16,14 @@ type hold struct {
 	PermitNumbers []int
 }
 
+type holder struct {
+	Token uint64 `json:",string"`
+	Owner struct {
+		Owner
+		Reason string
+	}
+}
+
 // answer has the fields of all the answers that this package reads.
 type answer struct {
 	Session        string
@@ -24,6 +32,9 @@ type answer struct {
 	HoldCount      int
 	Cell           string
 	Nodes          []struct{}
+	Name           string
+	Holders        []holder
+	WaiterCount    int
 	Error          *Error
 
 	sent time.Duration // when the try began that got this answer

@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	firstPause = 10 * time.Millisecond
+	giveUpAfter = 30 * time.Second
+	firstPause  = 10 * time.Millisecond
 	// So many sessions open or close at once. A larger burst would slow the answers down, and each
 	// slow answer brings further tries.
 	maxOpenings = 64
@@ -21,6 +22,8 @@ type cell struct {
 	ctx       context.Context // ends with the client, and with it all requests
 	cancel    context.CancelFunc
 	openings  chan struct{}
+	log       *logger
+	owner     fields
 
 	mutex     sync.Mutex
 	preferred target // gave the last answer
@@ -35,6 +38,7 @@ type request struct {
 	ttl          time.Duration
 	wait         time.Duration       // for so long the node may keep the request on purpose
 	check        func(*answer) error // an answer that fails it counts as none
+	givesUp      bool                // when every address refuses TLS
 	// Only for a request that opens a session. It gets the answers that don't count.
 	unused func(*answer)
 }
@@ -54,11 +58,14 @@ func newCell(config Config) (*cell, error) {
 	if err != nil {
 		return nil, fmt.Errorf("holdfast: %w", err)
 	}
-	c := &cell{openings: make(chan struct{}, maxOpenings)}
+	c := &cell{openings: make(chan struct{}, maxOpenings), log: newLogger(config), owner: thisProcess()}
 	for _, text := range config.Endpoints {
 		e, err := newEndpoint(text, credentials)
 		if err != nil {
 			return nil, fmt.Errorf("holdfast: %w", err)
+		}
+		if e.url.Scheme == "http" && e.socket == "" && credentials.current() != nil {
+			c.log.write(e.url.Redacted() + " is used without TLS, although TLS is configured: write https://")
 		}
 		c.endpoints = append(c.endpoints, e)
 	}
@@ -128,7 +135,7 @@ func (c *cell) ask(ctx context.Context, r request) (*answer, error) {
 				return got.answer, nil
 			}
 			failures[got.target] = got.err
-			if refusal := c.refusedEverywhere(failures); refusal != nil && r.unused != nil {
+			if refusal := c.refusedEverywhere(failures); refusal != nil && r.givesUp {
 				return nil, because(ErrUnavailable, refusal)
 			}
 			due, pause = shorter(due, now()+pause), shorter(2*pause, every)
@@ -142,7 +149,7 @@ func (c *cell) try(ctx context.Context, t target, r request, outcomes chan<- out
 	own := ctx
 	if r.unused != nil { // it outlasts the request, so that its lease can be closed
 		var cancel context.CancelFunc
-		own, cancel = context.WithTimeout(c.ctx, openWithin)
+		own, cancel = context.WithTimeout(c.ctx, giveUpAfter)
 		defer cancel()
 	}
 	got, err := t.try(own, r.method, r.path, r.body)
@@ -195,6 +202,23 @@ func (c *cell) askInTurn(ctx context.Context, r request) (*answer, error) {
 	case <-ctx.Done():
 		return nil, because(ctx.Err(), c.lastFailure())
 	}
+}
+
+// askOrGiveUp is askInTurn for a request that no lease limits. A refusal is an error too.
+func (c *cell) askOrGiveUp(ctx context.Context, r request) (*answer, error) {
+	patient, cancel := context.WithTimeout(ctx, giveUpAfter)
+	defer cancel()
+	r.givesUp = true
+	got, err := c.askInTurn(patient, r)
+	switch {
+	case err != nil && ctx.Err() == nil && patient.Err() != nil:
+		return nil, because(ErrUnavailable, c.lastFailure())
+	case err != nil:
+		return nil, err
+	case got.Error != nil:
+		return nil, got.Error
+	}
+	return got, nil
 }
 
 func shorter(a, b time.Duration) time.Duration {

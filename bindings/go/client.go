@@ -35,7 +35,7 @@ func Connect(config Config) (*Client, error) {
 }
 
 // Lock waits for the lock. It returns as soon as ctx ends, and with [ErrUnavailable] if the cell
-// opens no session for 30 s. The grant doesn't depend on ctx.
+// opens no session for 30 s. The grant keeps the values of ctx, but doesn't end with it.
 func (c *Client) Lock(ctx context.Context, name string, opts ...Option) (*Grant, error) {
 	return c.lock(ctx, name, true, opts)
 }
@@ -62,6 +62,7 @@ func (c *Client) Close() error {
 	c.held, c.idle = nil, nil
 	c.mutex.Unlock()
 
+	defer c.cell.log.flush()
 	defer c.cell.close()
 	impatience := time.AfterFunc(closeWithin, c.cell.cancel)
 	c.pending.Wait()
@@ -120,7 +121,7 @@ func (c *Client) attempt(ctx context.Context, o *options, wait bool) (*Grant, er
 	defer c.mutex.Unlock()
 	if err == nil && c.ctx.Err() == nil {
 		c.held[s] = true
-		return newGrant(c, s, granted), nil
+		return newGrant(ctx, c, s, granted, o.maxHold), nil
 	}
 	s.lease.setHeld(granted, false)
 	c.discard(s, true)

@@ -92,7 +92,7 @@ func (e *endpoint) resolve(ctx context.Context) {
 	sort.Strings(addresses)
 	e.mutex.Lock()
 	defer e.mutex.Unlock()
-	if err == nil {
+	if err == nil && len(addresses) > 0 { // under "hosts: files", Go 1.19 may give neither
 		e.addresses = addresses
 	}
 	if e.resolveAt == 0 {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 )
 
 // Grant is one hold of a lock, or of several that were taken together. Any goroutine may use it.
@@ -13,15 +14,30 @@ type Grant struct {
 	holds   []hold
 	ctx     context.Context
 	cancel  context.CancelFunc
+	caller  context.Context // only for its values
 
 	release  sync.Once
 	released error
 }
 
-func newGrant(c *Client, s *Session, holds []hold) *Grant {
-	g := &Grant{client: c, session: s, holds: holds}
+func newGrant(
+	caller context.Context, c *Client, s *Session, holds []hold, maxHold time.Duration,
+) *Grant {
+	g := &Grant{client: c, session: s, holds: holds, caller: caller}
 	g.ctx, g.cancel = context.WithCancel(s.lease.ctx)
+	s.lease.attach(maxHold, func(why error) {
+		g.logIfLost(why)
+		if errors.Is(why, errMaxHold) {
+			go g.Release()
+		}
+	})
 	return g
+}
+
+func (g *Grant) logIfLost(err error) {
+	if errors.Is(err, ErrLost) && !errors.Is(err, ErrClosed) {
+		g.client.cell.log.lost(g.holds[0], errors.Unwrap(err))
+	}
 }
 
 // Token is the fencing token of the first name. Give it to what you write to.
@@ -42,7 +58,8 @@ func (g *Grant) PermitNumbers() []int { return append([]int(nil), g.holds[0].Per
 // Held is true while the lock is certainly held. It needs no network, and false is final.
 func (g *Grant) Held() bool { return g.session.lease.err() == nil && g.ctx.Err() == nil }
 
-// Context ends when the lock is lost or released. Release then says why it was lost.
+// Context ends when the lock is lost or released. Release then says why it was lost. It has the
+// values of the context that the lock was taken with.
 func (g *Grant) Context() context.Context { return grantContext{g.ctx, g} }
 
 // grantContext looks at the clock when it is asked: after a pause, the timer may not have run yet.
@@ -56,6 +73,14 @@ func (c grantContext) Err() error {
 	return c.Context.Err()
 }
 
+// Value asks the grant's own context first: package context finds a parent's cancellation by a key.
+func (c grantContext) Value(key any) any {
+	if own := c.Context.Value(key); own != nil {
+		return own
+	}
+	return c.grant.caller.Value(key)
+}
+
 // Release gives the lock back. It returns [ErrLost] if the lock was lost before. It returns
 // [ErrUnavailable] if the cell doesn't answer within 10 s; the client then goes on trying in the
 // background. Further calls return the same.
@@ -66,7 +91,7 @@ func (g *Grant) Release() error {
 
 func (g *Grant) giveBack() error {
 	c, s := g.client, g.session
-	lost := s.lease.err()
+	lost := s.lease.detach()
 	g.cancel()
 	if !c.takeHeld(s) {
 		return s.lease.err()
@@ -75,6 +100,13 @@ func (g *Grant) giveBack() error {
 		c.discard(s, false)
 		return lost
 	}
+	err := g.sendRelease()
+	g.logIfLost(err)
+	return err
+}
+
+func (g *Grant) sendRelease() error {
+	c, s := g.client, g.session
 	ctx, cancel := context.WithTimeout(c.cell.ctx, closeWithin)
 	defer cancel()
 	var err error

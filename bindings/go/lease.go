@@ -5,19 +5,19 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
-	"path/filepath"
 	"sync"
 	"time"
 )
 
 const (
-	openWithin = 30 * time.Second
 	// Timers stand still while the machine sleeps, so a lease looks at the clock this often.
 	watchEvery = 250 * time.Millisecond
 )
 
-var errDeadline = errors.New("no renewal was answered before the deadline")
+var (
+	errDeadline = errors.New("no renewal was answered before the deadline")
+	errMaxHold  = errors.New("the maximum hold is over")
+)
 
 // terms are what a lease is opened with. Only holds with the same terms can use it in turn.
 type terms struct{ ttl, minHold time.Duration }
@@ -31,35 +31,27 @@ type lease struct {
 	ctx        context.Context // ends with the lease
 	cancel     context.CancelFunc
 
-	mutex    sync.Mutex
-	ended    error
-	deadline time.Duration
-	renewAt  time.Duration
-	renewing bool
-	timer    *time.Timer
-	tokens   map[uint64]bool
+	mutex     sync.Mutex
+	ended     error
+	deadline  time.Duration
+	renewAt   time.Duration
+	renewing  bool
+	timer     *time.Timer
+	tokens    map[uint64]bool
+	holdUntil time.Duration   // the end of the grant's maximum hold; 0: none
+	onEnd     func(why error) // of the grant; it runs under the mutex
 }
 
 func openLease(ctx context.Context, c *cell, t terms, forOneHold bool) (*lease, error) {
-	host, _ := os.Hostname()
-	owner := fields{"host": host, "pid": os.Getpid(), "program": filepath.Base(os.Args[0])}
-	patient, cancel := context.WithTimeout(ctx, openWithin)
-	defer cancel()
-	got, err := c.askInTurn(patient, request{
+	got, err := c.askOrGiveUp(ctx, request{
 		method: http.MethodPost, path: "/v1/sessions", ttl: t.ttl,
 		body: fields{
-			"ttlMs": t.ttl.Milliseconds(), "minHoldMs": t.minHold.Milliseconds(), "owner": owner},
+			"ttlMs": t.ttl.Milliseconds(), "minHoldMs": t.minHold.Milliseconds(), "owner": c.owner},
 		check:  func(got *answer) error { return checkOpening(c, got) },
 		unused: func(got *answer) { deleteUnused(c, got, t.ttl) },
 	})
-	if err != nil && ctx.Err() == nil && patient.Err() != nil {
-		return nil, because(ErrUnavailable, c.lastFailure())
-	}
 	if err != nil {
 		return nil, err
-	}
-	if got.Error != nil {
-		return nil, got.Error
 	}
 	l := &lease{terms: t, cell: c, path: "/v1/sessions/" + got.Session, forOneHold: forOneHold,
 		tokens: map[uint64]bool{}}
@@ -105,6 +97,9 @@ func (l *lease) err() error {
 }
 
 func (l *lease) errLocked() error {
+	if l.ended == nil && l.holdUntil != 0 && now() >= l.holdUntil {
+		l.endLocked(because(ErrLost, errMaxHold))
+	}
 	if l.ended == nil && now() >= l.deadline {
 		l.endLocked(because(ErrLost, because(errDeadline, l.cell.lastFailure())))
 	}
@@ -123,7 +118,30 @@ func (l *lease) endLocked(why error) {
 		l.ended = why
 		l.timer.Stop()
 		l.cancel()
+		if l.onEnd != nil {
+			l.onEnd(why)
+		}
 	}
+}
+
+// attach ties a grant to the lease. The lease then also ends at the grant's maximum hold.
+func (l *lease) attach(maxHold time.Duration, onEnd func(why error)) {
+	l.mutex.Lock()
+	defer l.mutex.Unlock()
+	if l.onEnd = onEnd; l.ended != nil {
+		onEnd(l.ended)
+	} else if maxHold > 0 {
+		l.holdUntil = now() + maxHold
+	}
+}
+
+// detach undoes attach. It fails if the grant was lost before.
+func (l *lease) detach() error {
+	l.mutex.Lock()
+	defer l.mutex.Unlock()
+	err := l.errLocked()
+	l.holdUntil, l.onEnd = 0, nil
+	return err
 }
 
 func (l *lease) holds(token uint64) bool {
@@ -169,6 +187,8 @@ func (l *lease) watch() {
 }
 
 func (l *lease) renew() {
+	warn := func() { l.cell.log.overdue(l.cell.lastFailure()) }
+	defer time.AfterFunc(shorter(l.ttl/10, time.Second), warn).Stop()
 	_, _ = l.post(l.ctx, "/renew", fields{}, 0) // if it fails, the lease has ended
 	l.mutex.Lock()
 	defer l.mutex.Unlock()

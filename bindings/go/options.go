@@ -6,6 +6,11 @@ import (
 	"unicode/utf8"
 )
 
+const (
+	defaultTTL     = 10 * time.Second
+	longestMaxHold = 365 * 24 * time.Hour
+)
+
 // An Option changes what [Client.Lock] and [Client.TryLock] ask for.
 type Option func(*options)
 
@@ -15,12 +20,13 @@ type options struct {
 	shared            bool
 	capacity, permits int
 	reason            string
+	maxHold           time.Duration
 }
 
 // WithTTL says how long the lock outlives a holder that dies: 500 ms to a day, by default 10 s.
 func WithTTL(ttl time.Duration) Option { return func(o *options) { o.ttl = ttl } }
 
-// WithShared takes the lock together with other shared holders.
+// WithShared takes every name together with other shared holders.
 func WithShared() Option { return func(o *options) { o.shared = true } }
 
 // WithNames takes further locks in the same request: all of them, or none.
@@ -28,7 +34,7 @@ func WithNames(names ...string) Option {
 	return func(o *options) { o.names = append(o.names, names...) }
 }
 
-// WithCapacity makes the lock a semaphore with so many permits.
+// WithCapacity makes the first name a semaphore with so many permits. Further names stay locks.
 func WithCapacity(capacity int) Option { return func(o *options) { o.capacity = capacity } }
 
 // WithPermits takes so many permits of a semaphore, by default one.
@@ -40,17 +46,32 @@ func WithReason(reason string) Option { return func(o *options) { o.reason = rea
 // WithMinHold keeps the lock taken for so long after its grant, even after a release or a crash.
 func WithMinHold(least time.Duration) Option { return func(o *options) { o.minHold = least } }
 
+// WithMaxHold ends the hold so long after its grant: the grant is lost, and then the client releases
+// the lock, without waiting for the work to stop. It is at most 365 days; 0 means no limit.
+func WithMaxHold(most time.Duration) Option { return func(o *options) { o.maxHold = most } }
+
 func newOptions(name string, given []Option) (*options, error) {
-	o := &options{terms: terms{ttl: 10 * time.Second}, names: []string{name}, permits: 1}
+	o := &options{terms: terms{ttl: defaultTTL}, names: []string{name}, permits: 1}
 	for _, apply := range given {
 		apply(o)
 	}
 	for _, each := range o.names {
-		if !utf8.ValidString(each) { // JSON would turn it into another name
-			return nil, &Error{"invalidArgument", fmt.Sprintf("the name %q must be UTF-8", each)}
+		if err := checkName(each); err != nil {
+			return nil, err
 		}
 	}
+	if o.maxHold < 0 || o.maxHold > longestMaxHold {
+		return nil, &Error{"invalidArgument",
+			fmt.Sprintf("the maximum hold is %v, and must be 0 (no limit) to 365 days", o.maxHold)}
+	}
 	return o, o.check()
+}
+
+func checkName(name string) error {
+	if !utf8.ValidString(name) { // JSON would turn it into another name
+		return &Error{"invalidArgument", fmt.Sprintf("the name %q must be UTF-8", name)}
+	}
+	return nil
 }
 
 // check leaves the rest to the cell. The TTL paces the tries, so it must be sane before the first.
@@ -63,8 +84,11 @@ func (t terms) check() error {
 
 func (o *options) body(wait bool) fields {
 	var locks []fields
-	for _, name := range o.names {
-		lock := fields{"name": name, "capacity": o.capacity, "permits": o.permits}
+	for i, name := range o.names {
+		lock := fields{"name": name}
+		if i == 0 {
+			lock["capacity"], lock["permits"] = o.capacity, o.permits
+		}
 		if o.shared {
 			lock["mode"] = "shared"
 		}

@@ -30,7 +30,7 @@ func Open(nodes []string, ttl time.Duration) (*Session, error) {
 	if err := t.check(); err != nil {
 		return nil, err
 	}
-	c, err := newCell(Config{Endpoints: nodes})
+	c, err := newCell(Config{Endpoints: nodes, Logf: func(string, ...any) {}})
 	if err != nil {
 		return nil, err
 	}

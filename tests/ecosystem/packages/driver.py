@@ -3,6 +3,9 @@
 A command is a line `ID VERB NAME=VALUE...`, and all commands run at the same time. Its answer is
 `ID KIND TEXT`, with the kind ok, busy, cancelled, lost or failed. A grant that is lost says
 `ID/lost ok`. Times are in ms.
+
+With DRIVER_LOGGER, the client's logger says `log ok TEXT`. The variable's value is what the logger
+does: prints, throws or hangs.
 """
 
 import collections
@@ -56,6 +59,7 @@ class Driver:
         self.process = subprocess.Popen(
             command, encoding="utf-8", stdin=subprocess.PIPE, stdout=subprocess.PIPE,
             env={**os.environ, "LC_ALL": "C.UTF-8", "HOLDFAST_ENDPOINTS": endpoints, **(env or {})})
+        self.logged = []
         self._numbers = itertools.count(1)
         self._futures = collections.defaultdict(concurrent.futures.Future)
         self._mutex, self._writing = threading.Lock(), threading.Lock()
@@ -90,4 +94,7 @@ class Driver:
     def _read(self):
         for line in self.process.stdout:
             key, kind, text = (line.rstrip("\n").split(" ", 2) + [""])[:3]
-            self.future(key).set_result(Reply(kind, text))
+            if key == "log":
+                self.logged.append(text)
+            else:
+                self.future(key).set_result(Reply(kind, text))

@@ -1,6 +1,9 @@
 """What each package offers, against a healthy cell."""
 
+import os
+import pwd
 import socket
+import time
 
 import pytest
 
@@ -59,6 +62,82 @@ def test_shared_locks_several_names_and_semaphores(start, cell, api, name):
     assert client.lock(name + "3", capacity=3, timeout=0).reply().kind == "busy"
 
 
+def test_further_names_of_a_semaphore_are_locks(start, cell, api, name):
+    client, both = start(cell.endpoints), {"capacity": 4, "permits": 2, "also": name}
+    first = client.hold(name + "gpus", **both)
+    assert first.permit_numbers == [0, 1] and api.get("lock", name=name).ok()["kind"] == "lock"
+    assert client.lock(name + "gpus", timeout=0, **both).reply().kind == "busy"
+    assert "semaphore" in client.lock(name, capacity=4).reply().text
+    first.release().ok()
+    for _ in range(2):
+        client.hold(name + "gpus", shared=1, **both)
+    assert [holder["mode"] for holder in holders(api, name)] == ["shared"] * 2
+
+
+def test_describe_names_the_holders_and_counts_the_waiters(start, cell, api, name):
+    name += "/../a+b&c=%41#?"
+    client = start(cell.endpoints)
+    assert client.call("describe", name=name).ok() == "0" and not leases_of(api, client)
+    grants = {reason: client.hold(name, shared=1, reason=reason) for reason in ("audit", "report")}
+    client.lock(name)
+    api.wait_waiters(name)
+    owner = holders(api, name)[0]["owner"]
+    assert "driver" in owner["program"].lower()
+    who = f"{owner['host']},{client.process.pid},{owner['program']},{pwd.getpwuid(os.getuid())[0]}"
+    assert client.call("describe", name=name).ok().split() == [
+        "1", *(f"{grant.token},{who},{reason}" for reason, grant in grants.items())]
+    assert "512" in client.call("describe", name="n" * 513).reply().text
+    client.call("close").ok()
+    assert "closed" in client.call("describe", name=name).reply().text
+
+
+def test_describe_believes_only_the_cell(start, api, name, stack):
+    gateway = stack.enter_context(Gateway(api.address))
+    client = start(gateway.address)
+    grant = client.hold(name, ttl=600_000)
+    strange = iter([(200, b"{}"), (404, b"<h1>Not Found</h1>")])
+    gateway.rule = lambda step, forward: next(strange, None) or forward()
+    assert client.call("describe", name=name).ok().startswith(f"0 {grant.token},")
+
+
+def test_a_maximum_hold_counts_from_the_grant_and_frees_every_name(start, cell, api, name):
+    client = start(cell.endpoints)
+    began = time.monotonic()
+    first = client.hold(name, ttl=600_000, max_hold=700)
+    second = client.hold(name, also=name + "2", ttl=600_000, max_hold=700)
+    assert not first.held()
+    second.lost.result(60)
+    assert time.monotonic() - began >= 1.4
+    wait_for(lambda: not holders(api, name) and not holders(api, name + "2"), "both are free", 60)
+    reply = second.release().reply()
+    assert reply.kind == "lost" and "maximum hold" in reply.text
+
+
+def test_a_maximum_hold_ends_with_its_grant(start, cell, name):
+    client = start(cell.endpoints)
+    year = client.hold(name + "2", max_hold=365 * 86_400_000)
+    client.hold(name, max_hold=1000).release().reply()
+    same_session = client.hold(name)
+    client.hold(name + "3", max_hold=1100).lost.result(60)
+    assert same_session.held() and year.held()
+
+
+def test_a_minimum_hold_outlasts_the_maximum_hold(start, cell, api, name):
+    grant = start(cell.endpoints).hold(name, ttl=600_000, min_hold=600_000, max_hold=100)
+    grant.lost.result(60)
+    wait_for(lambda: holders(api, name)[0].get("kept"), "only the minimum hold keeps it", 60)
+
+
+@pytest.mark.parametrize("language", ["go"])
+def test_a_grant_has_the_values_of_the_callers_context_but_not_its_end(start, cell, name):
+    client = start(cell.endpoints)
+    grant = client.hold(name, timeout=60_000)
+    grant.cancel()
+    assert client.call("context", of=grant.id).ok() == f"{grant.id} false <nil>"
+    grant.release().ok()
+    assert client.call("context", of=grant.id).ok() == f"{grant.id} false context canceled"
+
+
 def test_a_minimum_hold_outlasts_the_release(start, cell, name):
     client = start(cell.endpoints)
     client.hold(name, min_hold=600_000).release().ok()
@@ -69,6 +148,8 @@ def test_bad_input_says_what_is_right(start, cell, name):
     client = start(cell.endpoints)
     assert "500" in client.lock(name, ttl=10).reply().text
     assert "permits" in client.lock(name, capacity=1, permits=2).reply().text
+    for max_hold in -1, 366 * 86_400_000:
+        assert "maximum hold" in client.lock(name, max_hold=max_hold).reply().text
     assert client.hold(name).held()
 
 
@@ -160,3 +241,12 @@ def test_a_name_means_all_of_its_addresses(start, api, name, stack, tmp_path):
     under = ["unshare", "-m", "sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"',
              tmp_path / "hosts"]
     assert start(f"locks:{port}", under=under).hold(name, ttl=3_600_000).held()
+
+
+@pytest.mark.needs("mounts")
+def test_an_unknown_host_is_a_failed_try(start, name, tmp_path):
+    (tmp_path / "nsswitch.conf").write_text("hosts: files\n")
+    under = ["unshare", "-m", "sh", "-c", 'mount --bind "$0" /etc/nsswitch.conf && exec "$@"',
+             tmp_path / "nsswitch.conf"]
+    reply = start("unknown.test:7420", under=under).lock(name, timeout=500).reply()
+    assert reply.kind in ("busy", "failed")

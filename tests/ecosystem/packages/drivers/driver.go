@@ -23,6 +23,8 @@ var (
 	grants, cancels sync.Map
 )
 
+type callKey struct{}
+
 func options(given map[string]string) (all []holdfast.Option) {
 	for name, value := range given {
 		number, _ := strconv.Atoi(value)
@@ -31,7 +33,7 @@ func options(given map[string]string) (all []holdfast.Option) {
 			"ttl": holdfast.WithTTL(ms), "shared": holdfast.WithShared(),
 			"also": holdfast.WithNames(value), "capacity": holdfast.WithCapacity(number),
 			"permits": holdfast.WithPermits(number), "reason": holdfast.WithReason(value),
-			"min_hold": holdfast.WithMinHold(ms),
+			"min_hold": holdfast.WithMinHold(ms), "max_hold": holdfast.WithMaxHold(ms),
 		}[name]; found {
 			all = append(all, option)
 		}
@@ -48,7 +50,7 @@ func lock(ctx context.Context, id string, given map[string]string) (any, error) 
 		ctx, cancel = context.WithTimeout(ctx, time.Duration(ms)*time.Millisecond)
 		defer cancel()
 	}
-	g, err := take(ctx, given["name"], options(given)...)
+	g, err := take(context.WithValue(ctx, callKey{}, id), given["name"], options(given)...)
 	if err != nil {
 		return nil, err
 	}
@@ -62,12 +64,39 @@ func lock(ctx context.Context, id string, given map[string]string) (any, error) 
 	return fmt.Sprint(g.Token(), " ", strings.Trim(fmt.Sprint(g.PermitNumbers()), "[]")), nil
 }
 
+func describe(ctx context.Context, name string) (any, error) {
+	info, err := client.Describe(ctx, name)
+	text := fmt.Sprint(info.Waiters)
+	for _, h := range info.Holders {
+		o := h.Owner
+		text += fmt.Sprintf(" %d,%s,%d,%s,%s,%s", h.Token, o.Host, o.PID, o.Program, o.User, h.Reason)
+	}
+	return text, err
+}
+
+func logf(format string, args ...any) {
+	fmt.Println("log ok", fmt.Sprintf(format, args...))
+	switch os.Getenv("DRIVER_LOGGER") {
+	case "throws":
+		panic("the logger is broken")
+	case "hangs":
+		select {}
+	}
+}
+
 func run(ctx context.Context, id, verb string, given map[string]string) (result any, err error) {
 	found, _ := grants.Load(given["of"])
 	g, _ := found.(*holdfast.Grant)
 	switch verb {
 	case "lock":
 		return lock(ctx, id, given)
+	case "describe":
+		return describe(ctx, given["name"])
+	case "context":
+		child, cancel := context.WithCancel(g.Context())
+		defer cancel()
+		_, hasDeadline := child.Deadline()
+		return fmt.Sprint(child.Value(callKey{}), " ", hasDeadline, child.Err()), nil
 	case "held":
 		return g.Held(), nil
 	case "release":
@@ -98,8 +127,12 @@ func run(ctx context.Context, id, verb string, given map[string]string) (result 
 }
 
 func main() {
+	var config holdfast.Config
+	if os.Getenv("DRIVER_LOGGER") != "" {
+		config.Logf = logf
+	}
 	var err error
-	if client, err = holdfast.Connect(holdfast.Config{}); err != nil {
+	if client, err = holdfast.Connect(config); err != nil {
 		log.Fatal(err)
 	}
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {

@@ -1,0 +1,112 @@
+package holdfast
+
+import (
+	"fmt"
+	"log"
+	"sync"
+	"time"
+)
+
+const (
+	logWindow       = 10 * time.Second
+	lossesPerWindow = 10
+	maxQueuedLines  = 64
+	flushWithin     = time.Second
+)
+
+// logger limits the rate of a client's lines. The program's function runs in another goroutine,
+// so it can't delay a renewal or the notice of a loss.
+type logger struct {
+	logf func(format string, args ...any)
+
+	mutex         sync.Mutex
+	queue         []string
+	written       chan struct{} // closes when the queue is written; nil while nothing is queued
+	nextOverdueAt time.Duration
+	losses        int // in this window
+}
+
+func newLogger(config Config) *logger {
+	if config.Logf == nil {
+		return &logger{logf: log.Printf}
+	}
+	return &logger{logf: config.Logf}
+}
+
+func (l *logger) overdue(cause error) {
+	l.mutex.Lock()
+	defer l.mutex.Unlock()
+	if now() < l.nextOverdueAt {
+		return
+	}
+	l.nextOverdueAt = now() + logWindow
+	if cause == nil {
+		l.enqueue("a renewal is overdue: no answer")
+	} else {
+		l.enqueue("a renewal is overdue: " + cause.Error())
+	}
+}
+
+func (l *logger) lost(h hold, cause error) {
+	l.mutex.Lock()
+	defer l.mutex.Unlock()
+	if l.losses++; l.losses == 1 {
+		time.AfterFunc(logWindow, l.endWindow)
+	}
+	if l.losses <= lossesPerWindow {
+		l.enqueue(fmt.Sprintf("lost the lock %q (token %d): %v", h.Lock, h.Token, cause))
+	}
+}
+
+func (l *logger) endWindow() {
+	l.mutex.Lock()
+	defer l.mutex.Unlock()
+	if l.losses > lossesPerWindow {
+		l.enqueue(fmt.Sprintf("lost %d more locks", l.losses-lossesPerWindow))
+	}
+	l.losses = 0
+}
+
+// flush lets the last lines out before the program exits.
+func (l *logger) flush() {
+	l.endWindow()
+	l.mutex.Lock()
+	written := l.written
+	l.mutex.Unlock()
+	if written != nil {
+		select {
+		case <-written:
+		case <-time.After(flushWithin):
+		}
+	}
+}
+
+// enqueue needs the mutex.
+func (l *logger) enqueue(line string) {
+	if len(l.queue) < maxQueuedLines {
+		l.queue = append(l.queue, line)
+	}
+	if l.written == nil {
+		l.written = make(chan struct{})
+		go l.writeQueue()
+	}
+}
+
+func (l *logger) writeQueue() {
+	l.mutex.Lock()
+	for len(l.queue) > 0 {
+		line := l.queue[0]
+		l.queue = l.queue[1:]
+		l.mutex.Unlock()
+		l.write(line)
+		l.mutex.Lock()
+	}
+	close(l.written)
+	l.written = nil
+	l.mutex.Unlock()
+}
+
+func (l *logger) write(line string) {
+	defer func() { _ = recover() }() // a panic would end the program, and so all of its holds
+	l.logf("holdfast: %s", line)
+}
