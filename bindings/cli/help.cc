@@ -14,6 +14,7 @@ namespace {
 
 constexpr size_t kOptionColumn = 28;  // where the description of an option begins
 constexpr size_t kVerbColumn = 18;
+constexpr char kPositionals[] = "Positionals";
 
 // "-w,--wait DUR"
 std::string label_of(const CLI::Option& option) {
@@ -31,11 +32,12 @@ class HelpPage {
   explicit HelpPage(const CLI::App& app) : app_(app) {
     add_prose(app.get_description());
     add_usage();
-    add_arguments("Positionals:", true);
-    add_arguments("Options:", false);
+    const bool is_root = app.get_parent() == nullptr;
+    if (!is_root) add_arguments();
     add_verbs();
     add_details();
-    if (app.get_parent() != nullptr) text_ += "\nGlobal flags: lockctl --help\n";
+    if (is_root) add_arguments();  // a reader looks for a verb first
+    if (!is_root) text_ += "\nGlobal flags: lockctl --help\n";
   }
   const std::string& text() const { return text_; }
 
@@ -69,11 +71,16 @@ class HelpPage {
     add_prose(usage);
   }
 
-  void add_arguments(const std::string& heading, bool positional) {
+  void add_arguments() {
+    add_group(kPositionals);
+    for (const std::string& heading : app_.get_groups()) add_group(heading);
+  }
+
+  void add_group(const std::string& heading) {
     bool is_first = true;
     for (const CLI::Option* option : app_.get_options()) {
-      if (option->get_positional() != positional) continue;
-      if (std::exchange(is_first, false)) text_ += "\n" + heading + "\n";
+      if ((option->get_positional() ? kPositionals : option->get_group()) != heading) continue;
+      if (std::exchange(is_first, false)) text_ += "\n" + heading + ":\n";
       add_entry(label_of(*option), option->get_description(), kOptionColumn);
     }
   }

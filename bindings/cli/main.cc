@@ -39,7 +39,9 @@ class Program {
       : inherited_(inherited), typed_(argv + 1, argv + argc), verbs_(app_) {
     app_.name("lockctl");
     app_.require_subcommand(1);
+    app_.footer("Example:\n  lockctl run billing/ledger -- ./close-the-month");
     flags_.add_to(app_);
+    group_options(&app_, "TLS", {"--cacert", "--cert", "--key", "--key-may-be-readable"});
     // Declaring all verbs takes a tenth of a short job's time, and `run` needs no other.
     if (!typed_.empty() && typed_.front() == "run") {
       add_run(verbs_);

@@ -341,6 +341,10 @@ std::string unshielded(const std::string& argument) {
   return plain;
 }
 
+void group_options(CLI::App* app, const char* heading, std::initializer_list<const char*> names) {
+  for (const char* name : names) app->get_option(name)->group(heading);
+}
+
 void shield_values(std::vector<std::string>& arguments) {
   for (std::string& argument : arguments) {
     const size_t start = start_of_value(argument);

@@ -131,6 +131,9 @@ Argument add_prefix(CLI::App* app, std::string& target, const char* help);
 Argument add_prefix(CLI::App* app, std::optional<std::string>& target, const char* help);
 Argument add_reason(CLI::App* app, std::string& target, const char* help);
 
+// --help shows these options of `app` below the heading.
+void group_options(CLI::App* app, const char* heading, std::initializer_list<const char*> names);
+
 // CLI11 interprets some values: it pulls "[a,b]" apart, and for "--reason=" it takes the next word.
 // A mark in front, which the functions above take off again, keeps each value as it is.
 void shield_values(std::vector<std::string>& arguments);
