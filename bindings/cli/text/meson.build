@@ -5,6 +5,7 @@ lockctl_sources += files(
   'names.cc',
   'node_text.cc',
   'output.cc',
+  'queued_stderr.cc',
   'stdin_text.cc',
   'text.cc',
   'unicode.cc',

@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "bindings/cli/exit_codes.h"
+#include "bindings/cli/text/queued_stderr.h"
 #include "bindings/cli/text/text.h"
 
 namespace holdfast::cli {
@@ -164,9 +165,7 @@ void say(const std::string& message) {
 }
 
 void write_line(const std::string& line) {
-  // One write, so that lines of several processes don't mix. Nobody is left to tell if it fails.
-  const std::string text = line + "\n";
-  [[maybe_unused]] const ssize_t written = write(STDERR_FILENO, text.data(), text.size());
+  QueuedStderr::write(line + "\n");
 }
 
 }  // namespace holdfast::cli

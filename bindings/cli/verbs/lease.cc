@@ -9,6 +9,7 @@
 #include "bindings/cli/text/json.h"
 #include "bindings/cli/text/names.h"
 #include "bindings/cli/text/people.h"
+#include "bindings/cli/text/queued_stderr.h"
 #include "bindings/cli/text/text.h"
 #include "bindings/cli/verb.h"
 
@@ -82,6 +83,7 @@ int renew(Context& context, const RenewOptions& options) {
     renew_once(context, cell, options);
     return kExitDone;
   }
+  QueuedStderr remarks;
   while (!caller.has_ended()) {
     const Deadline started = Deadline::now();
     try {

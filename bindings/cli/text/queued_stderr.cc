@@ -1,0 +1,101 @@
+#include "bindings/cli/text/queued_stderr.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <csignal>
+#include <string_view>
+#include <system_error>
+#include <utility>
+
+namespace holdfast::cli {
+namespace {
+
+constexpr std::chrono::milliseconds kStuckAfter{100};
+
+// One write if possible, so that lines of several processes don't mix. There is no place to report
+// a failure.
+void write_to_stderr(std::string_view text) {
+  while (!text.empty()) {
+    const ssize_t written = write(STDERR_FILENO, text.data(), text.size());
+    if (written > 0) {
+      text.remove_prefix(static_cast<size_t>(written));
+    } else if (written < 0 && (errno == EAGAIN || errno == EINTR)) {
+      pollfd room{STDERR_FILENO, POLLOUT, 0};  // the command may have set O_NONBLOCK
+      poll(&room, 1, -1);
+    } else {
+      return;
+    }
+  }
+}
+
+// A caller may read the pipe only after our exit. With more room, neither waits for the other.
+void widen_stderr_pipe() {
+  const int size = fcntl(STDERR_FILENO, F_GETPIPE_SZ);
+  if (size > 0) fcntl(STDERR_FILENO, F_SETPIPE_SZ, size + 1);  // rounds up to twice the size
+}
+
+}  // namespace
+
+QueuedStderr::QueuedStderr() {
+  current_ = this;
+}
+
+QueuedStderr::~QueuedStderr() {
+  current_ = nullptr;
+  if (!flush_within(kStuckAfter)) widen_stderr_pipe();
+  {
+    const std::scoped_lock guard(mutex_);
+    is_closed_ = true;
+  }
+  changed_.notify_all();
+  writer_.joinable() ? writer_.join() : write_until_closed();
+}
+
+void QueuedStderr::write(std::string line) {
+  current_ != nullptr ? current_->push(std::move(line)) : write_to_stderr(line);
+}
+
+bool QueuedStderr::flush_within(std::chrono::nanoseconds patience) {
+  std::unique_lock guard(mutex_);
+  return changed_.wait_for(guard, patience, [this] { return lines_.empty() && !is_writing_; });
+}
+
+void QueuedStderr::push(std::string line) {
+  const std::scoped_lock guard(mutex_);
+  if (lines_.size() == kMaxLines) lines_.pop_front();
+  lines_.push_back(std::move(line));
+  changed_.notify_all();
+  if (writer_.joinable()) return;
+  // The thread inherits the mask. It must not take a signal that is meant for the main thread.
+  sigset_t all;
+  sigset_t before;
+  sigfillset(&all);
+  pthread_sigmask(SIG_SETMASK, &all, &before);
+  try {
+    writer_ = std::thread([this] { write_until_closed(); });
+  } catch (const std::system_error&) {
+    // At the limit of processes. The next line tries again, or the destructor writes them all.
+  }
+  pthread_sigmask(SIG_SETMASK, &before, nullptr);
+}
+
+void QueuedStderr::write_until_closed() {
+  std::unique_lock guard(mutex_);
+  for (;;) {
+    changed_.wait(guard, [this] { return !lines_.empty() || is_closed_; });
+    if (lines_.empty()) return;
+    const std::string line = std::move(lines_.front());
+    lines_.pop_front();
+    is_writing_ = true;
+    guard.unlock();
+    write_to_stderr(line);
+    guard.lock();
+    is_writing_ = false;
+    changed_.notify_all();
+  }
+}
+
+}  // namespace holdfast::cli
