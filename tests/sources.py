@@ -14,6 +14,7 @@ TESTS = {
     "bindings/cli/console/": "ecosystem/browser/console_test.py",
     "bindings/cli/guard/": JOBS,
     "bindings/cli/run/": JOBS,
+    "bindings/cli/run/leftover_fate.": "unit/bindings/cli",
     "bindings/cpp/": "unit/bindings/library",
     "bindings/cpp/examples/": "system/python/examples_test.py",
     "bindings/cpp/src/core/": "unit/bindings/client",

@@ -34,7 +34,7 @@ MAY_INCLUDE = {
     # Backups are looked at and restored without a cell. Of rpc lockctl needs the clock of leases.
     "bindings/cli": CORE + ("lockcore/store", "rpc", "bindings"),
     "bindings": ("lockcore/base", "lockcore/locks", "rpc"),
-    "tests": CORE + ("lockcore/store", "rpc", "daemon", "bindings"),
+    "tests": CORE + ("lockcore/store", "rpc", "daemon", "bindings", "bindings/cli"),
 }
 
 # Folder -> its floors, the lowest first. A file includes only its own floor and lower ones. A floor

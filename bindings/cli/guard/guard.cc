@@ -156,7 +156,7 @@ class GuardProcess {
       const int pause_ms = act();
       const ProcessTree::Census census = tree_->count(board_.reach);
       const int64_t now = rpc::boottime_now().ns;
-      if (census.running + census.untouchable == 0) {
+      if (census.is_empty()) {
         // To `kill -0` a zombie looks alive. Init gets a moment to reap it; there may be no init.
         dead_since = std::min(dead_since, now);
         if (census.zombies == 0 || now - dead_since >= kSecondNs) break;

@@ -155,7 +155,7 @@ ProcessTree::Census ProcessTree::count(Reach reach) {
   if (reach == Reach::none) return {};
   const Census census = count_once(reach);
   // A look takes time. It misses a member that forks and ends meanwhile, and its child too.
-  return census.running > 0 ? census : count_once(reach);
+  return census.running + census.untouchable > 0 ? census : count_once(reach);
 }
 
 ProcessTree::Census ProcessTree::count_once(Reach reach) {
@@ -175,15 +175,16 @@ ProcessTree::Census ProcessTree::count_once(Reach reach) {
       ++census.running;
     }
   }
-  if (!group_seen && group_.alive()) ++census.untouchable;
+  census.has_invisible = !group_seen && group_.alive();
   return census;
 }
 
-std::vector<ProcessInfo> ProcessTree::running() {
+std::vector<ProcessInfo> ProcessTree::running(Reach reach) {
   look();
   look_for_marks();
   std::vector<ProcessInfo> found;
   for (const Process& process : processes_) {
+    if (reach == Reach::group && process.info.group != group_.id()) continue;
     if (process.role == Role::member && process.info.running) found.push_back(process.info);
   }
   return found;

@@ -12,8 +12,8 @@
 // A nested run, which is a member with a run's guard, decides by its own lease whether its command
 // may run. So the processes below it are stopped and killed with the others, but never continued.
 //
-// Without a usable /proc the tree is CMD's process group. Only the constructor and running()
-// allocate; the rest is async-signal-safe, since the guard process uses it too.
+// Without a usable /proc the tree is CMD's process group. Only the constructor, running() and
+// resume() allocate; the rest is async-signal-safe, since the guard process uses it too.
 #pragma once
 
 #include <sys/types.h>
@@ -49,12 +49,15 @@ class ProcessTree {
 
   struct Census {
     size_t running = 0;
-    size_t untouchable = 0;  // running too, but another user's or invisible: signals may not help
+    size_t untouchable = 0;  // running too, but another user's: signals don't help
     size_t zombies = 0;
+    bool has_invisible = false;  // the group exists, but /proc shows none of it
+
+    bool is_empty() const { return running + untouchable == 0 && !has_invisible; }
   };
   Census count(Reach reach);
   // The members that run now.
-  std::vector<ProcessInfo> running();
+  std::vector<ProcessInfo> running(Reach reach = Reach::all);
 
   // TERM, and CONT for those that are stopped and would not notice.
   void terminate(Reach reach);
@@ -66,7 +69,8 @@ class ProcessTree {
   bool pause();
   // After pause(), and without a look at all processes: no member runs.
   bool stands_still() const;
-  void resume();
+  // Returns the members that it has continued, children first.
+  std::vector<ProcessInfo> resume();
   // As kill(Reach::all), and no stopped member runs again before its end.
   void kill_paused();
   // After pause(): calls `visit` with the group of each member that is a child of `parent`.

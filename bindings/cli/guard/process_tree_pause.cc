@@ -70,11 +70,13 @@ bool ProcessTree::stands_still() const {
          });
 }
 
-void ProcessTree::resume() {
+std::vector<ProcessInfo> ProcessTree::resume() {
+  std::vector<ProcessInfo> resumed;
   look_closely();
   std::ranges::reverse(by_age_);  // children first
   for (const Process* process : by_age_) {
     if (process->is_below_run) continue;
+    if (!process->is_nested_guard) resumed.push_back(process->info);
     if (process->is_nested_run) {
       sigqueue(process->info.pid, SIGCONT, {});  // tells it that its tree is left to it
     } else {
@@ -84,6 +86,7 @@ void ProcessTree::resume() {
   group_.signal(SIGCONT);
   // A daemon may outlive the nested run that started it.
   for (Process& process : processes_) process.is_below_run = false;
+  return resumed;
 }
 
 void ProcessTree::kill_paused() {

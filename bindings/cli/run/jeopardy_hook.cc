@@ -1,6 +1,8 @@
 #include "bindings/cli/run/jeopardy_hook.h"
 
+#include <errno.h>
 #include <string.h>
+#include <unistd.h>
 
 #include <array>
 #include <chrono>
@@ -28,11 +30,9 @@ void JeopardyHook::run(const char* event, Deadline deadline) {
   environment.emplace_back("HOLDFAST_LEFT_MS", std::to_string(left));
   // The command comes first: what goes wrong here must not end it.
   try {
-    Child child({"/bin/sh", "-c", command_}, environment, context_.inherited);
-    child.start();
-    const int error = child.exec_error();
-    if (error == 0) return;
-    context_.complain("internal", std::string("cannot run --on-jeopardy: ") + strerror(error));
+    // Asked beforehand, since waiting for the child's exec could block.
+    if (access("/bin/sh", X_OK) != 0) throw Failure(kExitCannotRun, "internal", strerror(errno));
+    Child({"/bin/sh", "-c", command_}, environment, context_.inherited).start();
   } catch (const Failure& failure) {
     context_.complain(failure.code(), std::string("cannot run --on-jeopardy: ") + failure.what());
   }

@@ -4,92 +4,182 @@
 
 #include <algorithm>
 #include <string>
+#include <utility>
+
+#include <fmt/format.h>
 
 namespace holdfast::cli {
 namespace {
 
 constexpr size_t kMaxNamed = 5;
+constexpr size_t kMaxNamedOverdue = 100;  // each may have lost data
 
 // "nginx (pid 12), sleep (pid 13) and 4 more"
-std::string named(const std::vector<ProcessInfo>& processes) {
+std::string named(const std::vector<ProcessInfo>& processes, size_t most = kMaxNamed) {
   std::string text;
-  for (size_t i = 0; i < std::min(processes.size(), kMaxNamed); ++i) {
-    text += (i == 0 ? "" : ", ") + std::string(processes[i].name()) + " (pid " +
-            std::to_string(processes[i].pid) + ")";
+  for (size_t i = 0; i < std::min(processes.size(), most); ++i) {
+    text += fmt::format("{}{} (pid {})", i == 0 ? "" : ", ", processes[i].name(), processes[i].pid);
   }
-  if (processes.size() <= kMaxNamed) return text;
-  return text + " and " + std::to_string(processes.size() - kMaxNamed) + " more";
+  if (processes.size() <= most) return text;
+  return fmt::format("{} and {} more", text, processes.size() - most);
+}
+
+std::string wait_text(std::chrono::nanoseconds waited) {
+  return format_duration(std::chrono::duration_cast<std::chrono::milliseconds>(waited));
 }
 
 }  // namespace
 
-void Leftovers::find_readers() {
-  if (wish_.empty()) readers_.find(tree_.running(), tree_.group().id());
+// -- the wait -------------------------------------------------------------------------------------
+
+bool Leftovers::begin(JobEnd job) {
+  job_ = job;
+  return !judge().awaited.empty();
 }
 
-bool Leftovers::are_awaited(int64_t now, int64_t grace_ns) {
-  if (is_cut_short_ || (!wish_.empty() && wish_ != "wait")) return false;
-  std::vector<ProcessInfo> members, awaited;
-  // A look misses a process that forks and ends meanwhile, and its child too.
-  for (int looks = 0; looks < 2 && awaited.empty(); ++looks) {
-    members = tree_.running();
-    awaited = wish_.empty() ? readers_.find(members, tree_.group().id()) : members;
-  }
-  // Without /proc, only the group is known.
-  if (awaited.empty()) return !wish_.empty() && !proc_is_usable() && tree_.group().alive();
-  if (!kill_at_) {
-    note_unless_quiet(context_, "the command has ended; keeping the lock for " + named(awaited));
-    kill_at_ = now + grace_ns;
-    for (const ProcessInfo& process : members) {
-      if (process.group != tree_.group().id() || contains(awaited, process)) continue;
-      send_signal(process, SIGTERM);
-      send_signal(process, SIGCONT);
-      ended_.push_back(process);
-    }
-  }
-  if (now < *kill_at_ || ended_.empty()) return true;
+Leftovers::Verdict Leftovers::judge() {
+  Processes members = tree_.running();
+  std::ranges::sort(members, &ProcessInfo::is_older_than);
+  const Processes readers = readers_.find(members, tree_.group().id());
+  const Processes opaque = find_opaque(members);
+  Verdict verdict;
   for (const ProcessInfo& process : members) {
-    if (process.group == tree_.group().id() && !contains(awaited, process)) {
-      send_signal(process, SIGKILL);
-    }
+    const LeftoverFacts facts{.is_in_group = process.group == tree_.group().id(),
+                              .is_reader = contains(readers, process),
+                              .is_opaque = contains(opaque, process)};
+    const bool had_term = contains(terminated_, process);
+    const Fate fate = had_term ? Fate::end : fate_of(facts, policy_, job_, waited_);
+    if (fate == Fate::await) verdict.awaited.push_back(process);
+    if (fate != Fate::end) continue;
+    verdict.to_end.push_back(process);
+    // The processes that a handler of TERM starts to clean up must not get a TERM.
+    const bool is_cleanup = kill_at_ && !overdue_.empty();
+    if (had_term || is_cleanup || fate_of(facts, policy_, job_, {}) != Fate::await) continue;
+    verdict.overdue.push_back(process);
+    verdict.has_overdue_opaque |= !facts.is_reader;
   }
+  return verdict;
+}
+
+bool Leftovers::are_awaited(std::chrono::nanoseconds waited) {
+  if (is_cut_short()) return false;
+  waited_ = waited;
+  // Without /proc, only the group is known.
+  if (!proc_is_usable()) return policy_.option == EndLeftovers::wait && tree_.group().alive();
+  Verdict verdict = judge();
+  // A look misses a process that forks and ends meanwhile, and its child too.
+  if (verdict.awaited.empty()) verdict = judge();
+
+  if (verdict.to_end.empty()) kill_at_.reset();
+  if (kill_at_ && waited_ >= *kill_at_ && verdict.overdue.empty()) {
+    for (const ProcessInfo& process : verdict.to_end) send_signal(process, SIGKILL);
+    if (waited_ > *kill_at_ + std::chrono::seconds(1)) report_survivors(verdict.to_end, true);
+  }
+  if (!verdict.overdue.empty()) {
+    report_overdue(verdict);
+    terminate(verdict.to_end);
+  }
+  if (verdict.awaited.empty()) return kill_at_.has_value();
+  report_wait(verdict.awaited);
+  // The rest of the group may keep the readers' pipes open.
+  if (!std::exchange(has_waited_, true)) terminate(verdict.to_end);
   return true;
 }
 
-Reach Leftovers::reach() const {
-  if (is_cut_short_ || wish_ == "all" || wish_ == "wait") return Reach::all;
-  return wish_ == "none" ? Reach::none : Reach::group;
+void Leftovers::terminate(const Processes& processes) {
+  for (const ProcessInfo& process : processes) {
+    if (contains(terminated_, process)) continue;
+    note_ended(process);
+    send_signal(process, SIGTERM);
+    send_signal(process, SIGCONT);
+    terminated_.push_back(process);
+    kill_at_ = waited_ + grace_;
+  }
 }
 
 Reach Leftovers::take_stock() {
+  // No process is awaited any more. One that turns up now is ended.
+  const auto is_ended = [this](bool is_in_group) {
+    return fate_of({.is_in_group = is_in_group}, policy_, job_, waited_) != Fate::leave;
+  };
   for (const ProcessInfo& process : tree_.running()) {
     const bool in_group = process.group == tree_.group().id();
     // It is no news that a signal to a process group ends the group.
-    if ((is_cut_short_ && in_group) || contains(ended_, process)) continue;
-    const bool is_ended = reach() == Reach::all || (reach() == Reach::group && in_group);
-    (is_ended ? ended_ : kept_).push_back(process);
+    if ((is_cut_short() && in_group) || contains(terminated_, process)) continue;
+    is_ended(in_group) ? note_ended(process) : kept_.push_back(process);
   }
-  return reach();
+  if (is_ended(false)) return Reach::all;
+  return is_ended(true) ? Reach::group : Reach::none;
 }
 
-std::string Leftovers::ended_text() const {
-  return named(ended_);
+// -- the reports ----------------------------------------------------------------------------------
+
+void Leftovers::note_ended(const ProcessInfo& process) {
+  const bool may_signal = send_signal(process, 0);
+  if (may_signal && !contains(overdue_, process)) ended_.push_back(process);
+}
+
+void Leftovers::report_wait(const Processes& awaited) {
+  if (!has_waited_) {
+    note_unless_quiet(context_, "the command has ended; keeping the lock for " + named(awaited));
+  }
+  if (waited_ <= kLeftoverPatience || !long_awaited_.empty()) return;
+  long_awaited_ = awaited;
+  note(context_, fmt::format("the command ended a minute ago; still keeping the lock for {}; "
+                             "--end-leftovers group doesn't wait, and run's --max-hold limits it",
+                             named(awaited)));
+}
+
+void Leftovers::report_overdue(const Verdict& verdict) {
+  overdue_.insert(overdue_.end(), verdict.overdue.begin(), verdict.overdue.end());
+  note(context_,
+       fmt::format("the command {} {} ago; ending {}; {}",
+                   job_ == JobEnd::success ? "ended" : "failed", wait_text(waited_),
+                   named(verdict.overdue, kMaxNamedOverdue),
+                   verdict.has_overdue_opaque
+                       ? "await processes whose pipes lockctl can't see with --end-leftovers wait"
+                       : "await the readers of its pipes with --end-leftovers readers"));
+}
+
+void Leftovers::report_survivors(const Processes& survivors, bool keeps_lock) {
+  if (survivors.empty() || (keeps_lock && !survivors_.empty())) return;
+  survivors_ = survivors;
+  note(context_,
+       fmt::format("can't end {}: another user's, or stuck in the kernel; {}", named(survivors),
+                   keeps_lock ? "waiting, and keeping the lock while it can be renewed"
+                              : "it goes on without the lock"));
 }
 
 void Leftovers::report() const {
+  const bool has_chosen = policy_.option != EndLeftovers::unset;
   if (!ended_.empty()) {
     const char* advice =
         "; start a service with systemctl or systemd-run, or keep such processes "
         "with --end-leftovers none, or wait for them with --end-leftovers wait";
+    const bool is_by_signal = is_cut_short() || job_ == JobEnd::hangup;
     note(context_, "ended what the command left running: " + named(ended_) +
-                       (is_cut_short_ || !wish_.empty() ? "" : advice));
+                       (is_by_signal || has_chosen ? "" : advice));
   }
   if (kept_.empty()) return;
-  if (!wish_.empty()) return context_.verbose("going on without the lock: " + named(kept_));
+  if (has_chosen) return context_.verbose("going on without the lock: " + named(kept_));
   note_unless_quiet(
       context_,
       "going on without the lock, outside of the command's process group: " + named(kept_) +
           "; start a service with systemctl or systemd-run, or choose with --end-leftovers");
+}
+
+std::string Leftovers::history_text() const {
+  std::string text;
+  const auto add = [&text](const std::string& words, const Processes& processes) {
+    if (!processes.empty()) text += fmt::format("; {}: {}", words, named(processes));
+  };
+  Processes ended_late = overdue_;
+  std::erase_if(ended_late, [this](const ProcessInfo& each) { return contains(survivors_, each); });
+  add("leftovers were ended", ended_);
+  add("leftovers were ended at the bound of the wait", ended_late);
+  add("waited " + wait_text(waited_) + " for leftovers", long_awaited_);
+  add("lockctl could not end", survivors_);
+  return text;
 }
 
 }  // namespace holdfast::cli

@@ -1,15 +1,14 @@
-// The processes that are still there when CMD has ended: which of them are awaited, which are
-// ended, and the words for that.
+// The processes that are still there when CMD has ended: gathers the facts about them, carries out
+// their fates (leftover_fate.h) while some are awaited, and reports what became of them.
 #pragma once
 
-#include <sys/types.h>
-
-#include <cstdint>
+#include <chrono>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "bindings/cli/guard/process_tree.h"
+#include "bindings/cli/run/leftover_fate.h"
 #include "bindings/cli/run/pipe_readers.h"
 #include "bindings/cli/verb.h"
 
@@ -17,36 +16,58 @@ namespace holdfast::cli {
 
 class Leftovers {
  public:
-  // `wish` is the value of --end-leftovers, or empty.
-  Leftovers(const Context& context, ProcessTree& tree, std::string wish)
-      : context_(context), tree_(tree), wish_(std::move(wish)) {}
+  Leftovers(const Context& context, ProcessTree& tree, LeftoverPolicy policy,
+            std::chrono::nanoseconds grace)
+      : context_(context), tree_(tree), policy_(policy), grace_(grace) {}
 
-  // A signal ended CMD, or the wait for its leftovers. Then all of them are ended.
-  void cut_short() { is_cut_short_ = true; }
-  bool is_cut_short() const { return is_cut_short_; }
-  // Call it when CMD has just ended: a reader may close its input soon.
-  void find_readers();
-  // True while processes finish under the lock. It names them once. The rest of CMD's group may
-  // keep their pipes open, so it gets TERM at the first such call, and KILL after the grace.
-  bool are_awaited(int64_t now, int64_t grace_ns);
+  // Call it when CMD has just ended: a reader may close its input soon. True: some are awaited.
+  bool begin(JobEnd job);
+  void cut_short() { job_ = JobEnd::cut_short; }
+  bool is_cut_short() const { return job_ == JobEnd::cut_short; }
+  // True while processes finish under the lock. `waited` is as for fate_of().
+  bool are_awaited(std::chrono::nanoseconds waited);
   // Afterwards: notes the processes that are left, and returns which of them are to be ended.
   Reach take_stock();
+  // Names the processes that have outlived their KILL: once while the lock is kept for them, and
+  // once if it can't be.
+  void report_survivors(const std::vector<ProcessInfo>& survivors, bool keeps_lock);
 
-  std::string ended_text() const;  // names the processes that were ended; empty: none was
-  // Names them on stderr, and those that go on without the lock.
+  // Names the processes that were ended, and those that go on without the lock.
   void report() const;
+  std::string history_text() const;  // empty, or clauses that each begin with "; "
 
  private:
-  Reach reach() const;
+  using Processes = std::vector<ProcessInfo>;
+  struct Verdict {
+    Processes awaited;
+    Processes to_end;
+    Processes overdue;  // those of to_end whose wait has just reached its bound
+    bool has_overdue_opaque = false;
+  };
+
+  Verdict judge();
+  void report_wait(const Processes& awaited);
+  void report_overdue(const Verdict& verdict);
+  void terminate(const Processes& processes);
+  void note_ended(const ProcessInfo& process);
 
   const Context& context_;
   ProcessTree& tree_;
-  const std::string wish_;
+  const LeftoverPolicy policy_;
+  const std::chrono::nanoseconds grace_;
   PipeReaders readers_;
-  bool is_cut_short_ = false;
-  std::optional<int64_t> kill_at_;  // from the beginning of the wait
-  std::vector<ProcessInfo> ended_;
-  std::vector<ProcessInfo> kept_;
+  JobEnd job_ = JobEnd::success;
+  std::chrono::nanoseconds waited_{0};
+  std::optional<std::chrono::nanoseconds> kill_at_;  // while processes that had their TERM run
+  bool has_waited_ = false;
+  Processes terminated_;  // during the wait
+
+  // For the reports.
+  Processes long_awaited_;
+  Processes overdue_;
+  Processes ended_;  // without the overdue ones
+  Processes kept_;
+  Processes survivors_;
 };
 
 }  // namespace holdfast::cli

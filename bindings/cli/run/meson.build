@@ -2,6 +2,7 @@ lockctl_sources += files(
   'child.cc',
   'interrupt_witness.cc',
   'jeopardy_hook.cc',
+  'late_stops.cc',
   'leftovers.cc',
   'pipe_readers.cc',
   'run.cc',

@@ -1,6 +1,8 @@
 #include "bindings/cli/run/pipe_readers.h"
 
+#include <fcntl.h>
 #include <sys/stat.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -19,10 +21,13 @@ std::filesystem::path descriptors_of(pid_t pid) {
   return "/proc/" + std::to_string(pid) + "/fd";
 }
 
+// A plain stat() would ask the server of a network file system, and block while that is away.
 std::optional<PipeId> pipe_at(const std::filesystem::path& descriptor) {
-  struct stat file {};
-  if (stat(descriptor.c_str(), &file) != 0 || !S_ISFIFO(file.st_mode)) return std::nullopt;
-  return PipeId{file.st_dev, file.st_ino};
+  struct statx file {};
+  const int result =
+      statx(AT_FDCWD, descriptor.c_str(), AT_STATX_DONT_SYNC, STATX_TYPE | STATX_INO, &file);
+  if (result != 0 || !S_ISFIFO(file.stx_mode)) return std::nullopt;
+  return PipeId{makedev(file.stx_dev_major, file.stx_dev_minor), file.stx_ino};
 }
 
 // The permissions of a descriptor's link say whether it is open to read (S_IRUSR) or to write.
@@ -45,8 +50,22 @@ bool contains(const std::vector<ProcessInfo>& processes, const ProcessInfo& proc
                              [&](const auto& each) { return each.same_process(process); });
 }
 
-std::vector<ProcessInfo> PipeReaders::find(std::vector<ProcessInfo> members, pid_t group) {
-  std::ranges::sort(members, &ProcessInfo::is_older_than);
+std::vector<ProcessInfo> find_opaque(const std::vector<ProcessInfo>& members) {
+  std::vector<ProcessInfo> opaque;
+  for (const ProcessInfo& process : members) {
+    // This link needs the same right as those of the descriptors, and can't be closed.
+    std::error_code error;
+    const bool is_denied =
+        std::filesystem::read_symlink(descriptors_of(process.pid) / "../exe", error).empty() &&
+        error == std::errc::permission_denied;
+    if (is_denied || std::ranges::count(opaque, process.parent, &ProcessInfo::pid) > 0) {
+      opaque.push_back(process);
+    }
+  }
+  return opaque;
+}
+
+std::vector<ProcessInfo> PipeReaders::find(const std::vector<ProcessInfo>& members, pid_t group) {
   std::erase_if(known_, [&](const ProcessInfo& each) { return !contains(members, each); });
   std::set<PipeId> endless = pipes_of(getpid(), S_IRUSR | S_IWUSR);
   std::vector<ProcessInfo> readers, others;

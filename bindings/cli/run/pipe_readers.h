@@ -16,12 +16,15 @@ namespace holdfast::cli {
 
 class PipeReaders {
  public:
-  // The readers among the running members of the tree, the oldest first. `group` is CMD's.
-  std::vector<ProcessInfo> find(std::vector<ProcessInfo> members, pid_t group);
+  // `members` are those of the tree that run, the oldest first. `group` is CMD's.
+  std::vector<ProcessInfo> find(const std::vector<ProcessInfo>& members, pid_t group);
 
  private:
   std::vector<ProcessInfo> known_;  // a reader may close its input before it has finished
 };
+
+// The members whose descriptors this process may not read, and what they have started.
+std::vector<ProcessInfo> find_opaque(const std::vector<ProcessInfo>& members);
 
 bool contains(const std::vector<ProcessInfo>& processes, const ProcessInfo& process);
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <map>
 #include <memory>
 
 #include "bindings/cli/exit_codes.h"
@@ -9,6 +10,7 @@
 #include "bindings/cli/process/signals.h"
 #include "bindings/cli/run/supervisor.h"
 #include "bindings/cli/text/names.h"
+#include "bindings/cli/text/queued_stderr.h"
 #include "bindings/cli/text/text.h"
 #include "bindings/cli/verb.h"
 #include "bindings/cli/wait/acquisition.h"
@@ -23,6 +25,10 @@ using std::chrono::nanoseconds;
 
 constexpr milliseconds kDefaultGrace{2000};
 constexpr milliseconds kMaxMargin{250};
+constexpr size_t kShownProgramBytes = 200;
+constexpr size_t kEndNoteBytes = 1000;
+constexpr char kWaitHeading[] = "When it is taken";
+constexpr char kEndHeading[] = "How the job ends";
 constexpr char kPermitNumbers[] = "HOLDFAST_PERMIT_NUMBERS";
 
 // A waiter renews at a third of the TTL, so its grant may be that old. TERM must come well after
@@ -39,6 +45,16 @@ Graces graces(const RunOptions& options) {
   }
   return {nanoseconds(grace).count(), nanoseconds(std::min(kMaxMargin, ttl / 20)).count(),
           nanoseconds(ride_out).count()};
+}
+
+// A standby waits for a failed service, so `elect` has little patience.
+LeftoverPolicy leftover_policy(const RunOptions& options, const Graces& times) {
+  using enum EndLeftovers;
+  const std::map<std::string, EndLeftovers> values = {{"", unset},          {"group", group},
+                                                      {"all", all},         {"none", none},
+                                                      {"readers", readers}, {"wait", wait}};
+  return {values.at(options.end_leftovers),
+          options.acquire.election ? nanoseconds(times.grace_ns) : kLeftoverPatience};
 }
 
 // CMD gets its TERM at --max-hold. The hold itself lasts until the KILL has had its effect.
@@ -118,22 +134,23 @@ int release(Context& context, Acquisition& acquisition, int status) {
 }
 
 // Of any bytes, the fit ones: the cell takes short UTF-8 as an owner's program, or as a note.
-std::string short_text(const std::string& text) {
-  constexpr size_t kMaxBytes = 200;
+std::string short_text(const std::string& text, size_t max_bytes) {
   // Escapes make it longer, and the cut may leave half a character.
-  return printable(printable(text).substr(0, kMaxBytes));
+  return printable(printable(text).substr(0, max_bytes));
 }
 
 Outcome hold_and_run(Context& context, const RunOptions& options) {
   const Graces times = graces(options);
   const AcquireOptions wanted = what_to_acquire(options, times);
   wanted.lock_options();  // what doesn't go together is an error before anything is done
+  QueuedStderr remarks;   // first, so that it outlives the lock
   Signals signals(context.inherited);
   ProcessTree tree;
   Guard guard(context, options.acquire.lease_ttl(), &tree, times.grace_ns, times.ride_out_ns != 0);
 
   CellOptions cell_options = context.cell_options();
-  cell_options.program = "lockctl " + options.verb + " " + short_text(context.command[0]);
+  cell_options.program =
+      "lockctl " + options.verb + " " + short_text(context.command[0], kShownProgramBytes);
   Variables variables = context.cell_variables();  // now: the wait may be long
   Cell cell = Cell::connect(cell_options);
   Acquisition acquisition(cell, wanted, &guard);
@@ -144,6 +161,7 @@ Outcome hold_and_run(Context& context, const RunOptions& options) {
   }
   context.verbose("acquired " + shown_name(options.acquire.lock) + ", token " +
                   std::to_string(acquisition.token()) + ", lease " + acquisition.lease());
+  remarks.flush_within(nanoseconds(times.margin_ns));  // before CMD's own output, if possible
 
   acquisition.rethrow();
   acquisition.renew_often();
@@ -151,10 +169,10 @@ Outcome hold_and_run(Context& context, const RunOptions& options) {
   std::ranges::copy(lock_variables(options, acquisition), std::back_inserter(variables));
   Supervisor supervisor(context, signals, acquisition, times, tree, guard,
                         JeopardyHook(context, options.on_jeopardy, variables),
-                        options.end_leftovers,
+                        leftover_policy(options, times),
                         options.signal_to == "group" ? SignalTo::group : SignalTo::command);
   Outcome outcome = supervisor.run(context.command, variables);
-  acquisition.set_end_note(short_text(outcome.note));
+  acquisition.set_end_note(short_text(outcome.note, kEndNoteBytes));
   if (!outcome.ended_early) outcome.status = release(context, acquisition, outcome.status);
   return outcome;
 }
@@ -172,40 +190,30 @@ int run_under_lock(Context& context, const RunOptions& options) {
 void add_run_options(CLI::App* app, RunOptions& options) {
   add_duration(app, "--kill-grace", options.kill_grace,
                "From SIGTERM to SIGKILL (a quarter of the TTL, at most 2s)");
+  add_choice(app, "--end-leftovers", options.end_leftovers,
+             {"group", "all", "none", "readers", "wait"},
+             "Which processes to end after CMD, or to await: the readers of its pipes, "
+             "or all, as flock does");
+  add_choice(app, "--signal-to", options.signal_to, {"group", "command"},
+             "Who gets a SIGTERM, SIGINT or SIGQUIT that lockctl gets (group)");
+  group_options(app, kEndHeading, {"--kill-grace", "--end-leftovers", "--signal-to"});
   add_duration(app, "--ride-out", options.ride_out,
-               "Pause CMD while its lock is uncertain, for at most so long, and don't end it",
+               "Pause CMD for up to so long, and don't end it. Unsafe with docker run and "
+               "ssh -tt: their work isn't paused. For a batch job, try a long --ttl first",
                "of at most 7d");
   add_text_or_empty(app, "--on-jeopardy", options.on_jeopardy,
                     "Run by /bin/sh when the renewal is overdue, CMD paused, all safe, or lost")
       .type_name("CMD");
-  add_choice(app, "--end-leftovers", options.end_leftovers, {"group", "all", "none", "wait"},
-             "Which processes are ended when CMD has ended by itself; wait: as flock does");
-  add_choice(app, "--signal-to", options.signal_to, {"group", "command"},
-             "Who gets a SIGTERM, SIGINT or SIGQUIT that lockctl gets (group)");
+  group_options(app, "When the cell is away", {"--ttl", "--ride-out", "--on-jeopardy"});
+  group_options(app, kWaitHeading, {"--no-wait", "--wait"});
 }
 
 namespace {
 
 constexpr char kDetails[] =
-    "Waits for the lock, runs CMD with it, gives it back, and exits with CMD's status (128+N:\n"
-    "ended by signal N). CMD finds HOLDFAST_LOCK, HOLDFAST_TOKEN (the fencing token: give it to\n"
-    "what CMD writes to), HOLDFAST_LEASE and HOLDFAST_DEADLINE (unix ms) in its environment. "
-    "Everything after the first -- reaches CMD unchanged. With -L it gets several locks at once, "
-    "all or\n"
-    "none: the second is HOLDFAST_LOCK_2 with HOLDFAST_TOKEN_2, and so on. A lockctl or library\n"
-    "within CMD uses the same cell and certificate. SIGHUP, SIGUSR1 and SIGUSR2 go to CMD alone.\n"
-    "\n"
-    "With --capacity, each permit has a number from 0 that no other holder has. CMD finds its\n"
-    "own in HOLDFAST_PERMIT_NUMBERS: 0, or 1,3 for two permits.\n"
-    "\n"
-    "CMD has a process group of its own. If the lease is lost or can't be renewed in time, CMD\n"
-    "and all that it started get SIGTERM and, after --kill-grace, SIGKILL, before the lock can\n"
-    "pass to another, and lockctl exits 76. They are ended too if a signal ends CMD, or if\n"
-    "lockctl is killed or stays stopped. With --ride-out they are stopped during an outage, and\n"
-    "go on with the same token if the cell has kept the lock; if not, they never run again.\n"
-    "When CMD ends by itself, readers of its pipes finish under the lock, the rest of its group\n"
-    "is ended, and other processes go on; all are named, and --end-leftovers chooses.\n"
-    "`lockctl history LOCK` tells how each command ended.\n"
+    "Waits for the lock, runs CMD, and releases the lock. CMD finds its fencing token in\n"
+    "HOLDFAST_TOKEN. If the lock can't be kept, CMD and all that it started are ended before the\n"
+    "lock can pass on. `man lockctl-run` has the variables, the signals and the limits.\n"
     "\n"
     "Exit: CMD's status; 1 not acquired (-E); 69 cell unreachable; 76 lock lost; 126 CMD can't be\n"
     "run; 127 CMD not found.\n"
@@ -234,6 +242,10 @@ void add_run(Verbs& verbs) {
                "of at most 7d");
   add_duration(app, "--max-hold", options->max_hold, "End CMD after so long, and exit 76");
   add_run_options(app, *options);
+  group_options(app, "What to hold",
+                {"--shared", "--mode", "--permits", "--capacity", "--reason", "--with"});
+  group_options(app, kWaitHeading, {"--not-acquired"});
+  group_options(app, kEndHeading, {"--at-least", "--max-hold"});
   verbs.on(app, [options](Context& context) {
     if (context.command.empty()) {
       throw UsageError("what to run is missing: lockctl run LOCK -- CMD");

@@ -16,7 +16,7 @@ struct RunOptions {
   std::optional<std::chrono::milliseconds> kill_grace;
   std::optional<std::chrono::milliseconds> at_least, max_hold, ride_out;
   std::string on_jeopardy;          // for /bin/sh; empty: nothing
-  std::string end_leftovers;        // group, all, none or wait; empty: the user has not chosen
+  std::string end_leftovers;        // as typed; empty: the user has not chosen
   std::string signal_to = "group";  // or command
   uint64_t not_acquired = kExitNo;  // exit code
 };

@@ -56,7 +56,7 @@ EndTimes Graces::times(base::Instant certain_until) const {
 
 Supervisor::Supervisor(Context& context, Signals& signals, Acquisition& acquisition, Graces graces,
                        ProcessTree& tree, Guard& guard, JeopardyHook hook,
-                       std::string end_leftovers, SignalTo stops_to)
+                       LeftoverPolicy leftover_policy, SignalTo stops_to)
     : context_(context),
       signals_(signals),
       acquisition_(acquisition),
@@ -66,7 +66,7 @@ Supervisor::Supervisor(Context& context, Signals& signals, Acquisition& acquisit
       hook_(std::move(hook)),
       relay_(tree.group(), guard, stops_to),
       timer_(timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK)),
-      leftovers_(context, tree, std::move(end_leftovers)) {
+      leftovers_(context, tree, leftover_policy, nanoseconds(graces.grace_ns)) {
   if (timer_.get() < 0) throw_system_error("timerfd_create");
   // The hook is our child too, and its orphans will be. From then on only the mark tells them
   // from CMD's.
@@ -100,11 +100,12 @@ Outcome Supervisor::run(const std::vector<std::string>& command,
     outcome_.status = error == ENOENT ? kExitNotFound : kExitCannotRun;
     outcome_.note = "exit status " + std::to_string(outcome_.status) + ": " + strerror(error);
   }
-  if (outcome_.ended_early) return outcome_;
-  leftovers_.report();
-  if (const std::string ended = leftovers_.ended_text(); !ended.empty()) {
-    outcome_.note += "; leftovers were ended: " + ended;
+  if (const int64_t paused_ns = time_paused(rpc::boottime_now().ns); paused_ns > 0) {
+    outcome_.note +=
+        "; paused for " + format_duration(std::chrono::ceil<milliseconds>(nanoseconds(paused_ns)));
   }
+  outcome_.note += leftovers_.history_text();
+  if (!outcome_.ended_early) leftovers_.report();
   return outcome_;
 }
 
@@ -130,12 +131,15 @@ void Supervisor::wait() {
                      {guard_.fd(), POLLIN, 0},
                      {timer_.get(), POLLIN, 0}};
   // Once KILL is due, the timer has nothing more to say.
-  const int64_t since_kill = terminated_ ? rpc::boottime_now().ns - kill_at_ : -1;
-  // Members that are not our children end without a SIGCHLD.
-  const bool takes_long =
-      terminated_ ? since_kill > kSecondNs : awaits_leftovers_ || knows_of_pause_;
-  const int look_ms = takes_long ? kSlowLookMs : kLookMs;
-  poll(events, since_kill >= 0 ? 3 : 4, leader_ended_ || terminated_ ? look_ms : -1);
+  const int64_t now = rpc::boottime_now().ns;
+  const int64_t since_kill = terminated_ ? now - kill_at_ : -1;
+  // Members that are not our children end, and stop, without a SIGCHLD.
+  const bool must_look = leader_ended_ || terminated_ || late_stops_.is_watching();
+  const bool is_brief = terminated_
+                            ? since_kill <= kSecondNs
+                            : leader_ended_ && !knows_of_pause_ && time_since_end(now) < kSettleNs;
+  const int look_ms = is_brief ? kLookMs : kSlowLookMs;
+  poll(events, since_kill >= 0 ? 3 : 4, must_look ? look_ms : -1);
 }
 
 void Supervisor::step() {
@@ -145,8 +149,9 @@ void Supervisor::step() {
   relay_.step(now);
   watch_guard(now);  // it says so before it ends anybody: after a death, its word is there
   if (terminated_ && now >= kill_at_) kill_tree();
-  if (leader_ended_) clear_up(now);
+  if (leader_ended_ || terminated_) clear_up(now);
   if (!finished_) watch_lease(now);  // else a loss comes too late to matter
+  undo_late_stops();
 }
 
 // -- CMD ------------------------------------------------------------------------------------------
@@ -169,7 +174,11 @@ void Supervisor::take_signals() {
 
 void Supervisor::forward(int number) {
   if (guard_.is_paused() && on_signal_in_pause(number)) return;
-  told_to_end_ = told_to_end_ || asks_to_end(number);
+  if (number == SIGHUP) {
+    hangup_at_ = rpc::boottime_now().ns;  // it may as well be a reload
+  } else if (asks_to_end(number)) {
+    stop_signal_ = number;
+  }
   // The job's last processes are a part of its work, so that is no success any more.
   if (awaits_leftovers_ && asks_to_end(number) && !leftovers_.is_cut_short()) {
     leftovers_.cut_short();
@@ -203,10 +212,15 @@ void Supervisor::on_ended(int wait_status) {
   terminal_.take_back(leader_);
   const int status =
       WIFEXITED(wait_status) ? WEXITSTATUS(wait_status) : kExitSignalBase + WTERMSIG(wait_status);
+  const int64_t now = rpc::boottime_now().ns;
+  const bool is_hangup = status != 0 && hangup_at_ && now - *hangup_at_ <= graces_.grace_ns;
   if (!outcome_.ended_early) {
     outcome_.status = status;
     outcome_.note = WIFEXITED(wait_status) ? "exit status " + std::to_string(status)
                                            : "killed by " + signal_text(WTERMSIG(wait_status));
+    if (WIFEXITED(wait_status) && (stop_signal_ != 0 || is_hangup)) {
+      outcome_.note += " after " + signal_text(stop_signal_ != 0 ? stop_signal_ : SIGHUP);
+    }
   }
   if (!outcome_.ended_early && status == kExitSignalBase + SIGINT) {
     outcome_.caller_missed_interrupt = witness_ && witness_->saw_interrupt();
@@ -214,15 +228,21 @@ void Supervisor::on_ended(int wait_status) {
         WIFSIGNALED(wait_status) && (got_ctrl_c_ || outcome_.caller_missed_interrupt);
   }
   witness_.reset();
-  if (told_to_end_ || ended_by_signal(wait_status)) return leftovers_.cut_short();
-  settled_at_ = rpc::boottime_now().ns + kSettleNs;
-  if (!has_only_the_guard()) leftovers_.find_readers();
+  ended_at_ = now - time_paused(now);
+  if (stop_signal_ != 0 || ended_by_signal(wait_status)) return leftovers_.cut_short();
+  if (terminated_ || has_only_the_guard()) return;
+  const JobEnd failure = is_hangup ? JobEnd::hangup : JobEnd::failure;
+  awaits_leftovers_ = leftovers_.begin(status == 0 ? JobEnd::success : failure);
 }
 
 // CMD stopped. On a terminal we stop too, so that the shell takes over; elsewhere nobody would
 // continue us, and the lease would be lost for a stop that may last a moment.
 void Supervisor::on_stopped(int number) {
   if (!terminal_ || terminated_ || guard_.is_paused()) return;
+  if (late_stops_.is_watching() && number == SIGSTOP) {
+    undo_late_stops();
+    if (const auto info = read_process(leader_); info && !info->stopped) return;
+  }
   const bool wants_terminal = number == SIGTTIN || number == SIGTTOU;
   if (wants_terminal && terminal_.ours()) {
     // It ran beside the other parts of a pipeline and now needs the terminal itself.
@@ -278,7 +298,7 @@ bool Supervisor::has_only_the_guard() const {
   return proc_is_usable() && read_children(getpid(), buffer) == std::to_string(guard_.pid()) + " ";
 }
 
-// CMD has ended. Ends what it left behind, and finds out when that is gone.
+// CMD has ended, or is being ended. Ends what it left behind, and finds out when that is gone.
 void Supervisor::clear_up(int64_t now) {
   if (has_only_the_guard()) {
     finished_ = true;
@@ -289,20 +309,35 @@ void Supervisor::clear_up(int64_t now) {
     return;
   }
   if (terminated_) {
-    // A process that is stuck in the kernel may write yet, so we wait for it however long it takes.
-    const ProcessTree::Census census = tree_.count(reach_);
-    finished_ = census.running == 0 && (census.untouchable == 0 || now > kill_at_ + kSecondNs);
+    finished_ = is_done_ending(now);
     return;
   }
-  if (now < settled_at_ || relay_.next_step()) return;
+  if (relay_.next_step()) return;
   // Ending a leftover lets it run, for its TERM.
-  if ((guard_.is_paused() || now >= times_.term_at) && !leftovers_.is_cut_short()) return;
-  awaits_leftovers_ = leftovers_.are_awaited(now, graces_.grace_ns);
+  const bool is_uncertain = guard_.is_paused() || now >= times_.term_at;
+  if ((is_uncertain || time_since_end(now) < kSettleNs) && !leftovers_.is_cut_short()) return;
+  awaits_leftovers_ = leftovers_.are_awaited(nanoseconds(time_since_end(now)));
   if (awaits_leftovers_) return;
   set_reach(leftovers_.take_stock());
-  const ProcessTree::Census census = tree_.count(reach_);
-  finished_ = census.running + census.untouchable == 0;
+  finished_ = tree_.count(reach_).is_empty();
   if (!finished_) begin_ending(now, !relay_.all_had_term());
+}
+
+// A process that has outlived its KILL may write yet. Only another user's process outside of CMD's
+// group is given up, and only when there is no lock left to keep for it.
+bool Supervisor::is_done_ending(int64_t now) {
+  const ProcessTree::Census census = tree_.count(reach_);
+  if (census.is_empty() || now <= kill_at_ + kSecondNs) return leader_ended_ && census.is_empty();
+  const bool waits =
+      !leader_ended_ || census.running > 0 || (census.untouchable > 0 && may_keep_a_lock(now));
+  leftovers_.report_survivors(tree_.running(reach_), waits);
+  return !waits;
+}
+
+bool Supervisor::may_keep_a_lock(int64_t now) const {
+  const bool is_certain = now < acquisition_.certain_until().ns;
+  if (acquisition_.lost()) return is_certain && acquisition_.tokens().size() > 1;
+  return is_certain || !acquisition_.ends_by_max_hold();  // it may be riding out an outage
 }
 
 void Supervisor::begin_ending(int64_t now, bool with_term) {
@@ -391,7 +426,7 @@ void Supervisor::end_early(int exit, const std::string& code, const std::string&
               .ended_early = true,
               .note = "ended by lockctl: " + why.substr(0, why.rfind(';'))};
   set_reach(Reach::all);
-  if (!terminated_) begin_ending(now);  // first: stderr may block
+  if (!terminated_) begin_ending(now);
   context_.complain(code, why);
   if (exit == kExitLost) hook_.tell(JeopardyHook::State::lost, acquisition_.deadline());
 }

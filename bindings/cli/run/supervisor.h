@@ -1,13 +1,14 @@
 // Runs CMD under a lock that is held: passes signals on, shares the terminal, and ends CMD's
 // processes (process_tree.h) before the lock can be another's. They get TERM and, after the grace,
 // KILL:
-//  - CMD ended by itself: the rest of its process group, or what --end-leftovers says, once the
-//    readers of its pipes have finished (leftovers.h);
+//  - CMD ended by itself: the leftovers that leftover_fate.h says;
 //  - a signal ended CMD: the whole tree;
 //  - the lease is lost, or its local deadline is near: the whole tree, with KILL before that
 //    deadline;
 //  - lockctl itself is stopped or killed: the guard ends the whole tree (guard.h).
 // With --ride-out a near deadline pauses the tree instead (supervisor_pause.cc).
+//
+// It must never block: the guard would hear of no renewal, and end a healthy job.
 #pragma once
 
 #include <optional>
@@ -21,6 +22,7 @@
 #include "bindings/cli/run/child.h"
 #include "bindings/cli/run/interrupt_witness.h"
 #include "bindings/cli/run/jeopardy_hook.h"
+#include "bindings/cli/run/late_stops.h"
 #include "bindings/cli/run/leftovers.h"
 #include "bindings/cli/run/signal_relay.h"
 #include "bindings/cli/verb.h"
@@ -50,9 +52,9 @@ struct Outcome {
 
 class Supervisor {
  public:
-  // `guard` was made with `tree`. `end_leftovers`: what the user chose, if anything.
+  // `guard` was made with `tree`.
   Supervisor(Context& context, Signals& signals, Acquisition& acquisition, Graces graces,
-             ProcessTree& tree, Guard& guard, JeopardyHook hook, std::string end_leftovers,
+             ProcessTree& tree, Guard& guard, JeopardyHook hook, LeftoverPolicy leftover_policy,
              SignalTo stops_to);
   // After an exception it kills the tree: the lock is about to be given back.
   ~Supervisor();
@@ -80,7 +82,10 @@ class Supervisor {
   void set_reach(Reach reach);
   bool has_only_the_guard() const;
   void kill_tree();
+  int64_t time_since_end(int64_t now) const { return now - time_paused(now) - ended_at_; }
   void clear_up(int64_t now);
+  bool is_done_ending(int64_t now);
+  bool may_keep_a_lock(int64_t now) const;
   void begin_ending(int64_t now, bool with_term = true);
 
   void watch_guard(int64_t now);
@@ -94,6 +99,8 @@ class Supervisor {
   bool ride_out(int64_t now);
   bool pause();
   bool on_signal_in_pause(int signal_number);
+  void undo_late_stops();
+  int64_t time_paused(int64_t now) const;
 
   Context& context_;
   Signals& signals_;
@@ -109,13 +116,14 @@ class Supervisor {
   UniqueFd timer_;
 
   pid_t leader_ = -1;
-  bool leader_ended_ = false;  // and reaped
-  bool told_to_end_ = false;   // lockctl has passed on a signal that asks for that
-  bool got_ctrl_c_ = false;    // lockctl itself has
+  bool leader_ended_ = false;         // and reaped
+  int stop_signal_ = 0;               // the last SIGINT, SIGQUIT or SIGTERM that lockctl has got
+  std::optional<int64_t> hangup_at_;  // its last SIGHUP
+  bool got_ctrl_c_ = false;           // lockctl itself has
   Outcome outcome_;
 
   Leftovers leftovers_;
-  int64_t settled_at_ = 0;     // CMD's leftovers may end by themselves until then
+  int64_t ended_at_ = 0;       // CMD's end, on a clock that stands still during a pause
   Reach reach_ = Reach::none;  // none also before CMD starts, and when all is over
   bool awaits_leftovers_ = false;
   bool finished_ = false;
@@ -124,6 +132,10 @@ class Supervisor {
   bool terminated_ = false;      // the tree had its TERM, by us or by the guard: never twice
   bool knows_of_pause_ = false;  // the guard, or a surrounding run, may have paused the tree first
   int64_t kill_at_ = 0;          // then it gets KILL; at most times_.kill_at
+
+  int64_t paused_at_ = 0;  // while knows_of_pause_
+  int64_t earlier_pauses_ns_ = 0;
+  LateStops late_stops_;
 };
 
 }  // namespace holdfast::cli

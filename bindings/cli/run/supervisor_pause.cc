@@ -15,7 +15,8 @@ bool Supervisor::ride_out(int64_t now) {
   if (is_uncertain && !guard_.is_paused() && !pause()) return false;
   if (!guard_.is_paused()) return false;
   if (!std::exchange(knows_of_pause_, true)) {
-    terminal_.take_back(leader_);  // so that Ctrl-C reaches us
+    paused_at_ = std::min(now, times_.term_at);  // the guard may have been first
+    terminal_.take_back(leader_);                // so that Ctrl-C reaches us
     if (is_uncertain) {
       hook_.tell(JeopardyHook::State::suspended, acquisition_.deadline());
       const auto most = std::chrono::nanoseconds(graces_.ride_out_ns);
@@ -24,17 +25,27 @@ bool Supervisor::ride_out(int64_t now) {
                             format_duration(std::chrono::duration_cast<milliseconds>(most)));
     }
   }
-  // The clock anew: stderr may have blocked.
+  // The clock anew: pausing takes time.
   if (rpc::boottime_now().ns >= graces_.times(acquisition_.confirmed_until()).term_at) {
     if (!is_uncertain) acquisition_.confirm();
     return true;
   }
+  earlier_pauses_ns_ = time_paused(now);
   knows_of_pause_ = false;
   guard_.set_paused(false);
   if (!leader_ended_ && terminal_.ours() && terminal_.interactive()) give_terminal();
-  tree_.resume();
+  late_stops_.watch(tree_.resume(), now);
   note_unless_quiet(context_, "the lock is still held; the command goes on");
   return false;
+}
+
+int64_t Supervisor::time_paused(int64_t now) const {
+  return earlier_pauses_ns_ + (knows_of_pause_ ? now - paused_at_ : 0);
+}
+
+void Supervisor::undo_late_stops() {
+  const int64_t now = rpc::boottime_now().ns;
+  if (!guard_.is_paused() && now < times_.term_at) late_stops_.undo(now);
 }
 
 // False: a process of the tree can't be stopped. Then TERM is the only way, as sudo passes it on.

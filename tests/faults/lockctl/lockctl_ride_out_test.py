@@ -9,6 +9,7 @@ import os
 import pathlib
 import signal
 import subprocess
+import sys
 import time
 
 import pytest
@@ -199,6 +200,34 @@ def test_the_handler_of_a_watch_goes_on(cell, shell, start):
     job.check_goes_on()
 
 
+# As script(1) does, but it reads its SIGCHLD only when it gets a line.
+LATE_WRAPPER = """
+import os, signal, subprocess
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGCHLD])
+child = subprocess.Popen(["sleep", "600"])
+input("up\\n")
+assert signal.sigwaitinfo([signal.SIGCHLD]).si_code == os.CLD_STOPPED
+os.kill(os.getpid(), signal.SIGSTOP)
+child.kill()
+"""
+
+
+@pytest.mark.parametrize("wrapper, late_s", [
+    (["script", "-qec", "echo up; read line", "/dev/null"], 0),
+    ([sys.executable, "-c", LATE_WRAPPER], 4)], ids=["script", "later"])
+def test_a_wrapper_that_stops_itself_after_the_pause_goes_on(cell, shell, wrapper, late_s):
+    job = shell.start("run", "job", "--ttl", f"{TTL}s", "--ride-out", "2m", "--", *wrapper,
+                      stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+    assert job.stdout.readline() == "up\n"
+    cell.pause(1)
+    assert "is paused" in job.stderr.readline()
+    cell.resume(1)
+    assert "goes on" in job.stderr.readline()
+    time.sleep(late_s)  # the fault's length
+    job.communicate("line\n", timeout=20)
+    assert shell.objects("history", "job")[-1]["note"].startswith("exit status 0; paused for ")
+
+
 def test_by_default_a_job_is_renewed_often_enough_for_six_seconds_of_silence(shell):
     shell.start("run", "often", "--", "sleep", "60")
     lease = shell.wait_held("often")["lease"]
@@ -322,9 +351,10 @@ def test_a_restored_cell_has_no_lease_for_it(cell, shell, start, tmp_path):
 # -- the rest --------------------------------------------------------------------------------------
 
 
-def test_a_job_on_a_terminal_gets_it_back(cell, shell):
-    run = shell.command("run", "tty", "--ttl", f"{TTL}s", "--ride-out", "2m", "--", "sh", "-c",
-                        "echo up; read line; echo got $line")
+@pytest.mark.parametrize("wrapper", ["sh -c", "script /dev/null -qec"])
+def test_a_job_on_a_terminal_gets_it_back(cell, shell, wrapper):
+    run = shell.command("run", "tty", "--ttl", f"{TTL}s", "--ride-out", "2m", "--",
+                        *wrapper.split(), "echo up; read line; echo got $line")
     with Terminal(shell.env, "bash", "-mc", '"$@"; echo status $?', "bash", *run) as terminal:
         terminal.expect("up\r\n")
         cell.pause(1)

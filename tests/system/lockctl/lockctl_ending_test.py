@@ -13,6 +13,7 @@ from shell import Shell, running
 
 UNREACHABLE, USAGE, LOST = 69, 2, 76
 SLOW_READER = "sleep 1; cat >$0; lockctl held job && touch $0.held"
+UNTIL_SIGNAL = "until [ $got ]; do sleep 0.05; done"
 
 cell = cell_fixture(nodes=1, scope="module")
 
@@ -83,6 +84,38 @@ def test_leftovers_that_are_killed_during_the_wait_are_no_success(shell, how):
     assert job.wait(30) == (LOST if limit else 128 + signal.SIGTERM)
 
 
+@pytest.mark.parametrize("helper", [
+    "exec sleep 600", "trap '' TERM; exec sleep 600", "exec timeout 600 sleep 600"])
+def test_a_crashed_service_resigns_although_its_helper_reads_a_pipe(shell, helper):
+    done = shell.run("-q", "elect", "job", "--kill-grace", "300ms", "--", "bash", "-c",
+                     f"exec 3> >({helper}); echo $!; exit 3")
+    pid = int(done.stdout)
+    assert done.returncode == 3 and not running(pid)
+    assert f"(pid {pid})" in done.stderr and "--end-leftovers readers" in done.stderr
+    assert f"(pid {pid})" in ending_of(shell, "job")["note"]
+
+
+@pytest.mark.parametrize("typed, status", [
+    ("run", 3), ("elect", 0), ("elect --end-leftovers readers", 3)])
+def test_a_reader_may_take_longer_than_the_grace(shell, tmp_path, typed, status):
+    done = shell.run("-q", *typed.split(), "job", "--kill-grace", "200ms", "--", "bash", "-c",
+                     f"exec > >({SLOW_READER}); exit {status}", tmp_path / "out")
+    assert (done.returncode, done.stderr) == (status, "") and (tmp_path / "out.held").exists()
+
+
+def test_a_hangup_that_the_job_survived_does_not_change_its_end(shell, tmp_path):
+    script = f"exec > >({SLOW_READER}); trap got=1 HUP; kill -HUP $PPID; {UNTIL_SIGNAL}"
+    assert shell.code("run", "job", "--", "bash", "-c", script, tmp_path / "out") == 0
+    assert (tmp_path / "out.held").exists() and ending_of(shell, "job")["note"] == "exit status 0"
+
+
+def test_a_job_that_fails_at_a_hangup_leaves_no_work_behind(shell):
+    script = "set -m; sleep 600 & echo $!; trap 'exit 1' HUP; kill -HUP $PPID; wait"
+    done = shell.run("run", "job", "--kill-grace", "5s", "--", "bash", "-c", script)
+    assert done.returncode == 1 and not running(int(done.stdout))
+    assert "SIGHUP" in ending_of(shell, "job")["note"]
+
+
 # -- the start -------------------------------------------------------------------------------------
 
 
@@ -125,6 +158,8 @@ def test_an_explicit_wait_covers_a_cell_that_is_away_at_the_start():
     ([], "true", "exit status 0"),
     ([], "exit 3", "exit status 3"),
     ([], "kill -9 $$", "killed by signal 9 (SIGKILL)"),
+    ([], f"trap got=1 TERM; kill $PPID; {UNTIL_SIGNAL}; true",
+     "exit status 0 after signal 15 (SIGTERM)"),
     (["--max-hold", "200ms"], "sleep 60", "ended by lockctl: the lock was held for --max-hold"),
     (["-L", "second"], "exit 4", "exit status 4"),
 ])

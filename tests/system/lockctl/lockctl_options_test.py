@@ -80,3 +80,10 @@ def test_the_daemon_keeps_as_many_bytes_of_its_log_as_it_is_told(tmp_path):
                            "33554432", "--check-config"], capture_output=True, text=True,
                           check=True)
     assert "log-bytes = 33554432" in done.stdout
+
+
+def test_help_has_the_verbs_first_and_the_options_of_run_in_groups(shell):
+    text = shell.run("--help").stdout
+    assert text.index("\n  completion") < text.index("--cacert")
+    groups = shell.run("run", "--help").stdout.split("\n\n")
+    assert max(group.count("\n  -") for group in groups) <= 6

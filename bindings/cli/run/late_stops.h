@@ -1,0 +1,28 @@
+// Continues the wrappers that stop themselves after a pause is over.
+//
+// script(1), su(1) and runuser(1) stop when they learn that their child has stopped. They may learn
+// of the pause only after its SIGCONT. So for a while, a parent that is stopped gets another
+// SIGCONT, unless one of its children is stopped too, as after Ctrl-Z.
+#pragma once
+
+#include <cstdint>
+#include <vector>
+
+#include "bindings/cli/process/proc_files.h"
+
+namespace holdfast::cli {
+
+class LateStops {
+ public:
+  // `resumed` has children before their parents.
+  void watch(std::vector<ProcessInfo> resumed, int64_t now);
+  bool is_watching() const { return !resumed_.empty(); }
+  // Call it only while the lock is certain.
+  void undo(int64_t now);
+
+ private:
+  std::vector<ProcessInfo> resumed_;
+  int64_t until_ = 0;
+};
+
+}  // namespace holdfast::cli

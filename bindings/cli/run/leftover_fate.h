@@ -1,0 +1,55 @@
+// The rules for a process that is still there when CMD has ended: await it, end it, or leave it.
+//
+// A slow reader of the job's output and a server look the same, so CMD's status decides. After a
+// success, ending a reader could lose data. After a failure, awaiting a server would keep the next
+// holder out for ever.
+#pragma once
+
+#include <algorithm>
+#include <chrono>
+
+namespace holdfast::cli {
+
+inline constexpr std::chrono::nanoseconds kLeftoverPatience = std::chrono::minutes(1);
+
+enum class EndLeftovers { unset, readers, group, all, none, wait };  // --end-leftovers
+
+struct LeftoverPolicy {
+  EndLeftovers option = EndLeftovers::unset;
+  std::chrono::nanoseconds patience_after_failure = kLeftoverPatience;
+};
+
+enum class JobEnd {
+  success,
+  failure,
+  hangup,     // a failure just after a SIGHUP: CMD may have left its work running
+  cut_short,  // a signal has ended CMD, or the wait for its leftovers
+};
+
+struct LeftoverFacts {
+  bool is_in_group = false;  // CMD's process group
+  bool is_reader = false;    // of one of the job's pipes (pipe_readers.h)
+  bool is_opaque = false;    // its descriptors can't be read, so it may be a reader
+};
+
+enum class Fate { await, end, leave };
+
+// `waited` is the time for which the leftovers have run since CMD's end.
+constexpr Fate fate_of(const LeftoverFacts& process, const LeftoverPolicy& policy, JobEnd job,
+                       std::chrono::nanoseconds waited) {
+  using enum EndLeftovers;
+  if (job == JobEnd::cut_short || policy.option == all) return Fate::end;
+  if (policy.option == wait) return Fate::await;
+  if (policy.option == unset || policy.option == readers) {
+    const bool is_bounded = job != JobEnd::success && policy.option == unset;
+    const auto bound = is_bounded ? policy.patience_after_failure : std::chrono::nanoseconds::max();
+    if (process.is_reader) return waited < bound ? Fate::await : Fate::end;
+    if (process.is_opaque && process.is_in_group) {
+      return waited < std::min(bound, kLeftoverPatience) ? Fate::await : Fate::end;
+    }
+  }
+  if (job == JobEnd::hangup) return Fate::end;
+  return process.is_in_group && policy.option != none ? Fate::end : Fate::leave;
+}
+
+}  // namespace holdfast::cli

@@ -1,0 +1,131 @@
+"""lockctl run beside things that don't move: a leftover that never ends, a process that it may not
+see into or signal, a reader of stderr that takes no bytes."""
+
+import contextlib
+import os
+import pty
+import signal
+import socket
+import subprocess
+import termios
+
+import pytest
+
+from cell import wait_for
+from cell_fixtures import cell_fixture
+from shell import running
+
+LOST = 76
+OTHER_USER = "setpriv --reuid 65534 --regid 65534 --clear-groups"
+
+cell = cell_fixture(nodes=1, scope="module")
+
+
+@pytest.fixture
+def start(shell):
+    """Runs a script under -q. Its `cat <&3` ends when the test closes the job's input."""
+    with contextlib.ExitStack() as stack:
+        def begin(lock, script, *options, without=None, user=""):
+            weak = ["setpriv", f"--bounding-set=-{without}", "--inh-caps=-all"] if without else []
+            run = shell.command("-q", "run", lock, *options, "--", *user.split(), "bash", "-c",
+                                "exec 3<&0; " + script)
+            job = stack.enter_context(subprocess.Popen(
+                [*weak, *run], env=shell.env, text=True, cwd="/", stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE, stderr=subprocess.PIPE))
+            stack.callback(job.kill)
+            return job
+        yield begin
+
+
+def note_of(shell, lock):
+    return shell.objects("history", lock)[-1]["note"]
+
+
+def outlast(shell, lock, ms):
+    """Fails if the lock's lease ends within that time."""
+    lease = shell.wait_held(lock)["lease"]
+    until = shell.object("lease", "show", lease)["ageMs"] + ms
+    wait_for(lambda: shell.object("lease", "show", lease)["ageMs"] > until, "it lasts",
+             interval=0.25)
+
+
+def test_after_a_minute_a_wait_is_reported_and_that_of_a_failed_job_ends(shell, start):
+    tunnel = "exec 4> >(exec sleep 90); echo $!; exit "
+    good, failed = start("good", tunnel + "0"), start("failed", tunnel + "3")
+    pids = [int(job.stdout.readline()) for job in (good, failed)]
+    assert "--end-leftovers group" in good.stderr.readline()
+    assert "--end-leftovers readers" in failed.stderr.readline()
+    assert failed.wait(30) == 3 and [running(pid) for pid in pids] == [True, False]
+    os.kill(pids[0], signal.SIGTERM)
+    assert good.wait(30) == 0
+    assert "waited 1m" in note_of(shell, "good") and f"(pid {pids[1]})" in note_of(shell, "failed")
+
+
+@pytest.mark.needs("other users", "capabilities")
+def test_a_reader_whose_descriptors_are_hidden_finishes(start):
+    job = start("hidden", "exec > >(sleep 1; cat); echo data", without="sys_ptrace",
+                user=OTHER_USER)
+    assert job.communicate(timeout=30) == ("data\n", "") and job.returncode == 0
+
+
+@pytest.mark.needs("other users", "capabilities")
+@pytest.mark.parametrize("is_lost", [False, True])
+def test_the_lock_outlasts_a_step_that_lockctl_can_not_end(shell, start, is_lost):
+    job = start("sudo", f"timeout 99 {OTHER_USER} sh -c 'echo $$; exec cat <&3'; true",
+                "--kill-grace", "100ms", without="kill")
+    step = f"cat (pid {int(job.stdout.readline())})"
+    job.terminate()
+    assert f"can't end {step}" in job.stderr.readline()
+    outlast(shell, "sudo", 1000)
+    if is_lost:
+        assert shell.code("lease", "close", shell.wait_held("sudo")["lease"]) == 0
+        assert job.wait(30) == LOST
+        assert "without the lock" in job.communicate(timeout=30)[1]
+    else:
+        assert step not in job.communicate(timeout=30)[1]
+        assert note_of(shell, "sudo").endswith(f"could not end: {step}")
+
+
+@pytest.fixture(params=["pipe", "socket", "terminal"])
+def clogged(request):
+    """A descriptor that takes no bytes, and a function that reads it up to a text."""
+    ours, theirs = {"pipe": os.pipe, "terminal": pty.openpty,
+                    "socket": lambda: [end.detach() for end in socket.socketpair()]
+                    }[request.param]()
+    if os.isatty(theirs):
+        termios.tcflow(theirs, termios.TCOOFF)
+    os.set_blocking(theirs, False)
+    with contextlib.suppress(BlockingIOError):
+        while True:
+            os.write(theirs, bytes(4096))
+    os.set_blocking(theirs, True)
+
+    def read_until(text):
+        if os.isatty(theirs):
+            termios.tcflow(theirs, termios.TCOON)
+        seen = b""
+        while text not in seen:
+            seen += os.read(ours, 65536)
+
+    yield theirs, read_until
+    os.close(ours)
+    os.close(theirs)
+
+
+def test_remarks_that_are_not_read_neither_cost_the_lock_nor_keep_it(shell, clogged, tmp_path):
+    stderr, read_until = clogged
+    job = shell.start("-v", "run", "pager", "--ttl", "4s", "--", "bash", "-c",
+                      "exec > >(sleep 5; touch $0)", tmp_path / "done", stderr=stderr)
+    wait_for((tmp_path / "done").exists, "the reader finishes", timeout=30)
+    shell.wait_free("pager")
+    read_until(b"keeping the lock")
+    assert job.wait(30) == 0
+
+
+@pytest.mark.parametrize("clogged", ["pipe"], indirect=True)
+def test_a_full_pipe_delays_neither_the_exit_nor_a_scripts_renewals(shell, clogged):
+    stderr, _ = clogged
+    lease = shell.words("acquire", "script", "--ttl", "4s")["lease"]
+    shell.start("-v", "lease", "renew", lease, "--every", "200ms", stderr=stderr)
+    outlast(shell, "script", 5000)
+    assert shell.start("-v", "run", "exits", "--", "true", stderr=stderr).wait(30) == 0

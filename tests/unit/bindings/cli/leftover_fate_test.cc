@@ -1,0 +1,85 @@
+// The rules for a job's leftovers, as a table.
+#include "bindings/cli/run/leftover_fate.h"
+
+#include <array>
+#include <string>
+#include <vector>
+
+#include <doctest/doctest.h>
+
+namespace holdfast::cli {
+namespace {
+
+using std::chrono::seconds;
+using enum EndLeftovers;
+using enum JobEnd;
+
+constexpr seconds kRun{60};
+constexpr seconds kElect{2};
+constexpr int kDay = 86'400;
+
+struct Row {
+  EndLeftovers option;
+  seconds patience_after_failure;
+  JobEnd job;
+  int waited_s;
+  // Await, End or Leave: a plain process, a reader, an opaque one; in the group, then outside of
+  // it.
+  std::string fates;
+};
+
+std::string fates_in(const Row& row) {
+  std::string fates;
+  for (const bool in_group : {true, false}) {
+    for (const LeftoverFacts facts : {LeftoverFacts{in_group, false, false},
+                                      {in_group, true, false},
+                                      {in_group, false, true}}) {
+      const Fate fate =
+          fate_of(facts, {row.option, row.patience_after_failure}, row.job, seconds(row.waited_s));
+      fates += std::array{'A', 'E', 'L'}.at(static_cast<size_t>(fate));
+    }
+    if (in_group) fates += ' ';
+  }
+  return fates;
+}
+
+}  // namespace
+
+TEST_CASE("leftovers: the option, the command's status and the time decide each fate") {
+  const std::vector<Row> rows = {
+      // After a success, only an opaque process has a bound.
+      {unset, kRun, success, 59, "EAA LAL"},
+      {unset, kRun, success, 60, "EAE LAL"},
+      {unset, kRun, success, kDay, "EAE LAL"},
+      {unset, kElect, success, 59, "EAA LAL"},
+      {unset, kElect, success, kDay, "EAE LAL"},
+      // After a failure, all have.
+      {unset, kRun, failure, 59, "EAA LAL"},
+      {unset, kRun, failure, 60, "EEE LEL"},
+      {unset, kElect, failure, 1, "EAA LAL"},
+      {unset, kElect, failure, 2, "EEE LEL"},
+      {unset, seconds(90), failure, 60, "EAE LAL"},
+      // The options don't look at the status.
+      {readers, kElect, failure, 59, "EAA LAL"},
+      {readers, kElect, failure, kDay, "EAE LAL"},
+      {readers, kRun, success, kDay, "EAE LAL"},
+      {group, kRun, success, 0, "EEE LLL"},
+      {group, kRun, failure, 0, "EEE LLL"},
+      {all, kRun, success, 0, "EEE EEE"},
+      {none, kRun, failure, kDay, "LLL LLL"},
+      {EndLeftovers::wait, kElect, failure, kDay, "AAA AAA"},
+      // A signal leaves no process behind.
+      {unset, kRun, hangup, 0, "EAA EAE"},
+      {none, kRun, hangup, 0, "EEE EEE"},
+      {unset, kRun, cut_short, 0, "EEE EEE"},
+      {none, kRun, cut_short, 0, "EEE EEE"},
+      {readers, kRun, cut_short, 0, "EEE EEE"},
+      {EndLeftovers::wait, kRun, cut_short, 0, "EEE EEE"},
+  };
+  for (size_t i = 0; i < rows.size(); ++i) {
+    CAPTURE(i);
+    CHECK(fates_in(rows[i]) == rows[i].fates);
+  }
+}
+
+}  // namespace holdfast::cli
