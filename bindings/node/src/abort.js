@@ -1,4 +1,5 @@
 // What Node 18's AbortSignal lacks: many listeners, several parents, and a timeout that can end.
+"use strict";
 
 const LONGEST_TIMER_MS = 2 ** 31 - 1;
 
@@ -11,7 +12,7 @@ const listeners = new WeakMap();
  * @param {() => void} listener
  * @returns {() => void} removes the listener
  */
-export function onAbort(signal, listener) {
+function onAbort(signal, listener) {
   const all = listeners.get(signal) || new Set();
   if (!listeners.has(signal)) {
     listeners.set(signal, all);
@@ -29,7 +30,7 @@ export function onAbort(signal, listener) {
  * @param {(signal: AbortSignal) => Promise<T>} work
  * @param {{ms: number, error: () => unknown}} [limit]
  */
-export async function scoped(parents, work, limit) {
+async function scoped(parents, work, limit) {
   const scope = new AbortController();
   const removers = parents.map((each) => each && onAbort(each, () => scope.abort(each.reason)));
   const timer = limit && limit.ms <= LONGEST_TIMER_MS
@@ -50,9 +51,11 @@ export async function scoped(parents, work, limit) {
  * @param {AbortSignal} signal
  * @returns {Promise<T>}
  */
-export function abortable(promise, signal) {
+function abortable(promise, signal) {
   return new Promise((resolve, reject) => {
     const remove = onAbort(signal, () => reject(signal.reason));
     promise.then(resolve, reject).finally(remove);
   });
 }
+
+module.exports = { abortable, onAbort, scoped };

@@ -1,5 +1,7 @@
 // Tells the cell's own answers from those of gateways and of other cells.
-import { HoldfastError } from "./errors.js";
+"use strict";
+
+const { HoldfastError } = require("./errors.js");
 
 /**
  * @typedef {{lock: string, token: string, permitNumbers?: number[]}} Hold
@@ -25,7 +27,7 @@ const FINAL_CODES = new Map(Object.entries({
 }));
 
 /** The failure of a try that has reached an HTTP server. */
-export class BadAnswer extends Error {}
+class BadAnswer extends Error {}
 
 /** @param {string} text */
 function objectIn(text) {
@@ -44,7 +46,7 @@ function objectIn(text) {
  * @param {number} sent
  * @returns {Answer}
  */
-export function readAnswer(method, status, text, sent) {
+function readAnswer(method, status, text, sent) {
   const answer = { validForMs: 0, holds: [], ...objectIn(text), sent };
   if (answer.error) {
     const { code, message } = answer.error;
@@ -58,3 +60,5 @@ export function readAnswer(method, status, text, sent) {
   }
   throw new BadAnswer(`HTTP ${status}: ${text.slice(0, 300).replace(/[^ -~]+/g, " ").trim()}`);
 }
+
+module.exports = { BadAnswer, readAnswer };

@@ -1,15 +1,17 @@
 // Sends requests to the endpoints, and knows which cell they belong to.
-import { abortable, onAbort, scoped } from "./abort.js";
-import { BadAnswer } from "./answer.js";
-import { now } from "./clock.js";
-import { Credentials } from "./credentials.js";
-import { Endpoint } from "./endpoint.js";
-import { closed, invalid, unavailable } from "./errors.js";
-import { survey, twoCells } from "./survey.js";
-import { Turns } from "./turns.js";
+"use strict";
 
-export const OPEN_WITHIN_MS = 30000;
-export const CLOSE_WITHIN_MS = 10000;
+const { abortable, onAbort, scoped } = require("./abort.js");
+const { BadAnswer } = require("./answer.js");
+const { now } = require("./clock.js");
+const { Credentials } = require("./credentials.js");
+const { Endpoint } = require("./endpoint.js");
+const { closed, invalid, unavailable } = require("./errors.js");
+const { survey, twoCells } = require("./survey.js");
+const { Turns } = require("./turns.js");
+
+const OPEN_WITHIN_MS = 30000;
+const CLOSE_WITHIN_MS = 10000;
 const FIRST_PAUSE_MS = 10;
 // So many sessions open or close at once. A larger burst would slow the answers down, and each slow
 // answer brings further tries.
@@ -31,7 +33,7 @@ const TLS_REFUSAL = /^ERR_(SSL|TLS)_|CERT|SIGNATURE|^EPROTO$/;
  *   the answers that don't count.
  */
 
-export class Cell {
+class Cell {
   /** @param {import("../index").Config} config */
   constructor({ endpoints, ca, cert, key }) {
     const { env } = process;
@@ -198,3 +200,5 @@ export class Cell {
     return all.find((error) => error && TLS_REFUSAL.test(String(error.code)));
   }
 }
+
+module.exports = { CLOSE_WITHIN_MS, Cell, OPEN_WITHIN_MS };

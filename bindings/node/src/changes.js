@@ -1,6 +1,8 @@
 // The numbered changes of one lease. The caller makes one at a time.
-import { now } from "./clock.js";
-import { hasCode } from "./errors.js";
+"use strict";
+
+const { now } = require("./clock.js");
+const { hasCode } = require("./errors.js");
 
 // An acquire's first request waits only briefly, so a silent node doesn't delay a free lock.
 const FIRST_WAIT_MS = 100;
@@ -8,7 +10,7 @@ const LONGEST_WAIT_MS = 5000;
 
 /** @typedef {import("./answer.js").Hold} Hold */
 
-export class Changes {
+class Changes {
   /** @param {import("./lease.js").Lease} lease */
   constructor(lease) {
     this.lease = lease;
@@ -74,3 +76,5 @@ export class Changes {
     if (error) throw error;
   }
 }
+
+module.exports = { Changes };

@@ -1,10 +1,12 @@
 // The shared client. It gives each hold a session to itself.
-import { scoped } from "./abort.js";
-import { Cell } from "./cell.js";
-import { now } from "./clock.js";
-import { HoldfastError, closed, hasCode, invalid } from "./errors.js";
-import { Grant } from "./grant.js";
-import { Pool } from "./pool.js";
+"use strict";
+
+const { scoped } = require("./abort.js");
+const { Cell } = require("./cell.js");
+const { now } = require("./clock.js");
+const { HoldfastError, closed, hasCode, invalid } = require("./errors.js");
+const { Grant } = require("./grant.js");
+const { Pool } = require("./pool.js");
 
 // The cell itself ends a wait at its timeout. A silent cell gets this much longer.
 const TIMEOUT_GRACE_MS = 500;
@@ -31,7 +33,7 @@ function readOptions(name, options) {
   return { terms: { ttlMs, minHoldMs }, asked, timeoutMs, signal };
 }
 
-export class Client {
+class Client {
   /** @param {import("../index").Config} config */
   constructor(config) {
     this._cell = new Cell(config);
@@ -121,3 +123,5 @@ export class Client {
     }, limit);
   }
 }
+
+module.exports = { Client };

@@ -1,5 +1,7 @@
 // A monotonic clock that goes on while the machine sleeps, as the cell's leases do.
-import { uptime } from "node:os";
+"use strict";
+
+const { uptime } = require("node:os");
 
 const NOISE_MS = 20;
 
@@ -8,7 +10,7 @@ let wallOffsetMs = Date.now() - performance.now();
 let sleptMs = 0;
 
 /** In milliseconds. */
-export function now() {
+function now() {
   const awakeMs = performance.now();
   const offsetMs = Date.now() - awakeMs;
   // The wall clock has jumped: the machine slept, or somebody set it. The uptime tells which.
@@ -18,3 +20,5 @@ export function now() {
   }
   return awakeMs + sleptMs;
 }
+
+module.exports = { now };

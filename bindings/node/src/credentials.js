@@ -1,9 +1,11 @@
 // The TLS context, kept in step with its PEM files.
-import { X509Certificate } from "node:crypto";
-import { readFileSync } from "node:fs";
-import { createSecureContext } from "node:tls";
-import { now } from "./clock.js";
-import { invalid } from "./errors.js";
+"use strict";
+
+const { X509Certificate } = require("node:crypto");
+const { readFileSync } = require("node:fs");
+const { createSecureContext } = require("node:tls");
+const { now } = require("./clock.js");
+const { invalid } = require("./errors.js");
 
 const REREAD_EVERY_MS = 1000;
 
@@ -14,7 +16,7 @@ function pemOf(source) {
   return source.includes("-----BEGIN") ? source : String(readFileSync(source, "utf8"));
 }
 
-export class Credentials {
+class Credentials {
   /** @param {(string | Uint8Array | undefined)[]} sources the CA, the certificate and the key */
   constructor(sources) {
     if (!sources[1] !== !sources[2]) {
@@ -55,3 +57,5 @@ export class Credentials {
     this._contents = contents;
   }
 }
+
+module.exports = { Credentials };

@@ -1,12 +1,14 @@
 // One entry of the endpoints, with its addresses and its connections.
-import { lookup } from "node:dns/promises";
-import http from "node:http";
-import https from "node:https";
-import { isIP } from "node:net";
-import { onAbort } from "./abort.js";
-import { BadAnswer, readAnswer } from "./answer.js";
-import { now } from "./clock.js";
-import { invalid } from "./errors.js";
+"use strict";
+
+const { lookup } = require("node:dns/promises");
+const http = require("node:http");
+const https = require("node:https");
+const { isIP } = require("node:net");
+const { onAbort } = require("./abort.js");
+const { BadAnswer, readAnswer } = require("./answer.js");
+const { now } = require("./clock.js");
+const { invalid } = require("./errors.js");
 
 const DEFAULT_PORT = "7420";
 const RESOLVE_EVERY_MS = 2000;
@@ -33,7 +35,7 @@ function urlOf(text, hasTls) {
   throw invalid(`the endpoint ${JSON.stringify(text)} must be HOST:PORT, a URL or unix:PATH`);
 }
 
-export class Endpoint {
+class Endpoint {
   /**
    * @param {string} text
    * @param {import("./credentials.js").Credentials} credentials
@@ -140,3 +142,5 @@ export class Endpoint {
     });
   }
 }
+
+module.exports = { Endpoint };

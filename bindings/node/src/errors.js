@@ -1,6 +1,7 @@
 // The package's one class of errors.
+"use strict";
 
-export class HoldfastError extends Error {
+class HoldfastError extends Error {
   /** @param {{code: string, message: string, cause?: unknown}} fields */
   constructor({ code, message, cause }) {
     if (cause instanceof Error) super(`${message}: ${cause.message}`, { cause });
@@ -14,22 +15,24 @@ export class HoldfastError extends Error {
  * @param {string} message
  * @param {unknown} [cause]
  */
-export const invalid = (message, cause) =>
+const invalid = (message, cause) =>
   new HoldfastError({ code: "invalidArgument", message, cause });
 
 /** @param {unknown} cause */
-export const lost = (cause) =>
+const lost = (cause) =>
   new HoldfastError({ code: "leaseLost", message: "the lock was lost", cause });
 
 /** @param {unknown} cause */
-export const unavailable = (cause) =>
+const unavailable = (cause) =>
   new HoldfastError({ code: "unavailable", message: "the cell is unavailable", cause });
 
-export const closed = () => new HoldfastError({ code: "closed", message: "the client is closed" });
+const closed = () => new HoldfastError({ code: "closed", message: "the client is closed" });
 
 /**
  * @param {unknown} error
  * @param {...string} codes
  */
-export const hasCode = (error, ...codes) =>
+const hasCode = (error, ...codes) =>
   error instanceof HoldfastError && codes.includes(error.code);
+
+module.exports = { HoldfastError, closed, hasCode, invalid, lost, unavailable };

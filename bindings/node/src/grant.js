@@ -1,9 +1,11 @@
 // One hold of a lock, or of several that were taken together.
-import { abortable, onAbort, scoped } from "./abort.js";
-import { CLOSE_WITHIN_MS } from "./cell.js";
-import { HoldfastError, hasCode, lost, unavailable } from "./errors.js";
+"use strict";
 
-export class Grant {
+const { abortable, onAbort, scoped } = require("./abort.js");
+const { CLOSE_WITHIN_MS } = require("./cell.js");
+const { HoldfastError, hasCode, lost, unavailable } = require("./errors.js");
+
+class Grant {
   /**
    * @param {import("./pool.js").Pool} pool
    * @param {import("./changes.js").Changes} session
@@ -69,3 +71,5 @@ export class Grant {
     if (error) throw error;
   }
 }
+
+module.exports = { Grant };

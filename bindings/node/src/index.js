@@ -3,12 +3,15 @@
 // The layers, from the top: a Client gives each hold a Session of its own. A Session makes the
 // changes of one Lease, which keeps the deadline. A Cell sends overlapping tries of a request until
 // one is answered. An Endpoint makes one try.
-import { Client } from "./client.js";
+"use strict";
 
-export { HoldfastError } from "./errors.js";
-export { Session } from "./session.js";
+const { Client } = require("./client.js");
+const { HoldfastError } = require("./errors.js");
+const { Session } = require("./session.js");
 
 /** @type {typeof import("../index").connect} */
-export function connect(config = {}) {
+function connect(config = {}) {
   return new Client(config);
 }
+
+module.exports = { HoldfastError, Session, connect };

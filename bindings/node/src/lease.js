@@ -1,10 +1,12 @@
 // A lease that renews itself, and knows until when its holds are certain.
-import { hostname } from "node:os";
-import { basename } from "node:path";
-import { scoped } from "./abort.js";
-import { CLOSE_WITHIN_MS, OPEN_WITHIN_MS } from "./cell.js";
-import { now } from "./clock.js";
-import { closed, hasCode, invalid, lost } from "./errors.js";
+"use strict";
+
+const { hostname } = require("node:os");
+const { basename } = require("node:path");
+const { scoped } = require("./abort.js");
+const { CLOSE_WITHIN_MS, OPEN_WITHIN_MS } = require("./cell.js");
+const { now } = require("./clock.js");
+const { closed, hasCode, invalid, lost } = require("./errors.js");
 
 // Timers stand still while the machine sleeps, so a lease looks at the clock this often.
 const WATCH_EVERY_MS = 250;
@@ -49,7 +51,7 @@ function deleteUnused(cell, opened, ttlMs) {
     .catch(() => {});
 }
 
-export class Lease {
+class Lease {
   /**
    * @param {Cell} cell
    * @param {Terms} terms
@@ -191,3 +193,5 @@ export class Lease {
     }
   }
 }
+
+module.exports = { Lease };

@@ -1,14 +1,16 @@
 // The sessions of a client, from their opening to their deletion.
-import { scoped } from "./abort.js";
-import { CLOSE_WITHIN_MS } from "./cell.js";
-import { Changes } from "./changes.js";
-import { closed, lost } from "./errors.js";
-import { Lease } from "./lease.js";
+"use strict";
+
+const { scoped } = require("./abort.js");
+const { CLOSE_WITHIN_MS } = require("./cell.js");
+const { Changes } = require("./changes.js");
+const { closed, lost } = require("./errors.js");
+const { Lease } = require("./lease.js");
 
 // An idle session is kept for its TTL, and at most for so long.
 const LONGEST_IDLE_MS = 30000;
 
-export class Pool {
+class Pool {
   /** @param {import("./cell.js").Cell} cell */
   constructor(cell) {
     this._cell = cell;
@@ -78,3 +80,5 @@ export class Pool {
     this._cell.close();
   }
 }
+
+module.exports = { Pool };

@@ -1,13 +1,15 @@
 // The lower layer: one lease for any number of locks, whose changes take turns.
-import { scoped } from "./abort.js";
-import { CLOSE_WITHIN_MS, Cell } from "./cell.js";
-import { Changes } from "./changes.js";
-import { now } from "./clock.js";
-import { closed, lost } from "./errors.js";
-import { Lease } from "./lease.js";
-import { Turns } from "./turns.js";
+"use strict";
 
-export class Session {
+const { scoped } = require("./abort.js");
+const { CLOSE_WITHIN_MS, Cell } = require("./cell.js");
+const { Changes } = require("./changes.js");
+const { now } = require("./clock.js");
+const { closed, lost } = require("./errors.js");
+const { Lease } = require("./lease.js");
+const { Turns } = require("./turns.js");
+
+class Session {
   /**
    * Call Session.open() instead.
    * @param {Lease} lease
@@ -64,3 +66,5 @@ export class Session {
     cell.close();
   }
 }
+
+module.exports = { Session };

@@ -1,6 +1,8 @@
 // Asks every address for its cell, before a client takes its first lock. Two cells would grant the
 // same locks, so a client that sees two uses neither.
-import { abortable, scoped } from "./abort.js";
+"use strict";
+
+const { abortable, scoped } = require("./abort.js");
 
 // For so long a silent endpoint delays the first lock.
 const WITHIN_MS = 3000;
@@ -12,7 +14,7 @@ const STATUS = { method: "GET", path: "/v1/status?stale=true" };
  * @param {string} one
  * @param {string} other
  */
-export function twoCells(one, other) {
+function twoCells(one, other) {
   return new Error(`the endpoints show two cells, ${one} and ${other}: stop the wrong one, or ` +
     "make a new client if the cell was replaced");
 }
@@ -22,7 +24,7 @@ export function twoCells(one, other) {
  * @param {import("./cell.js").Cell} cell
  * @param {string} id
  */
-export async function survey(cell, id) {
+async function survey(cell, id) {
   const lookups = Promise.all(cell.endpoints.map((endpoint) => endpoint.resolved));
   await scoped([cell.signal], (signal) => abortable(lookups, signal), cell.within(WITHIN_MS))
     .catch(() => {});
@@ -43,3 +45,5 @@ export async function survey(cell, id) {
       else if ((status.nodes || []).length >= targets.length) endAfter(WITH_MEMBERS_MS);
     })));
 }
+
+module.exports = { survey, twoCells };

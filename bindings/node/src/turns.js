@@ -1,7 +1,9 @@
 // A semaphore for the tasks of this process: first come, first served.
-import { onAbort } from "./abort.js";
+"use strict";
 
-export class Turns {
+const { onAbort } = require("./abort.js");
+
+class Turns {
   /** @param {number} count */
   constructor(count) {
     this._free = count;
@@ -52,3 +54,5 @@ export class Turns {
     }
   }
 }
+
+module.exports = { Turns };
