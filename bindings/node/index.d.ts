@@ -1,21 +1,33 @@
 // The package's interface. README.md has examples.
 
-/** The environment fills the fields that are left out. */
+/**
+ * HOST:PORT, URLs or unix:PATH, of nodes or of a load balancer. A name with several addresses means
+ * all of them.
+ */
+export type Endpoints = string | readonly string[];
+
+/** Such as `console`, or a logger of pino or winston. */
+export type Logger = { warn(message: string): unknown } | ((message: string) => unknown);
+
+/** The environment fills the fields that are left out. An unknown field gets a warning. */
 export interface Config {
-  /**
-   * HOST:PORT, URLs or unix:PATH, of nodes or of a load balancer. A name with several addresses
-   * means all of them. The default is HOLDFAST_ENDPOINTS.
-   */
-  endpoints?: string | readonly string[];
+  /** The default is HOLDFAST_ENDPOINTS. */
+  endpoints?: Endpoints;
+  /** Another name for `endpoints`. */
+  endpoint?: Endpoints;
   /**
    * PEM, or the path of a PEM file, which is read again when it is renewed. The default is
    * HOLDFAST_CACERT. With `ca` or `cert`, HOST:PORT means HTTPS.
    */
   ca?: string | Uint8Array;
+  /** Another name for `ca`. */
+  cacert?: string | Uint8Array;
   /** As `ca`. The default is HOLDFAST_CERT. */
   cert?: string | Uint8Array;
   /** As `ca`. The default is HOLDFAST_KEY. */
   key?: string | Uint8Array;
+  /** Gets overdue renewals, losses and warnings. The default is `console`. */
+  logger?: Logger;
 }
 
 export interface LockOptions {
@@ -25,11 +37,11 @@ export interface LockOptions {
   signal?: AbortSignal;
   /** After so long `tryLock` gives null, and `lock` rejects with the code `timeout`. */
   timeoutMs?: number;
-  /** Holds the lock together with other shared holders. */
+  /** Holds every name together with other shared holders. */
   shared?: boolean;
   /** Further locks for the same request: it gets all of them, or none. */
   names?: readonly string[];
-  /** Makes the lock a semaphore with so many permits. */
+  /** Makes the first name a semaphore with so many permits. Further names stay locks. */
   capacity?: number;
   /** How many permits to take, by default one. */
   permits?: number;
@@ -37,6 +49,31 @@ export interface LockOptions {
   reason?: string;
   /** The lock stays taken for so long after its grant, even after a release or a crash. */
   minHoldMs?: number;
+  /** So long after its grant the lock is lost, and the client releases it. 0 is no limit. */
+  maxHoldMs?: number;
+}
+
+/** A process, as it describes itself. */
+export interface Owner {
+  readonly host: string;
+  readonly pid: number;
+  readonly program: string;
+  readonly user: string;
+  /** The name that a certificate or a unix user has proven, or "". */
+  readonly name: string;
+}
+
+export interface Holder {
+  readonly token: bigint;
+  readonly owner: Owner;
+  readonly reason: string;
+}
+
+export interface LockInfo {
+  /** Empty if nobody holds the lock. */
+  readonly holders: readonly Holder[];
+  /** How many wait for it. */
+  readonly waiters: number;
 }
 
 /** One hold of a lock, or of several that were taken together. */
@@ -68,12 +105,14 @@ export interface Client {
   withLock<T>(name: string, work: (grant: Grant) => T | PromiseLike<T>): Promise<T>;
   withLock<T>(
     name: string, options: LockOptions, work: (grant: Grant) => T | PromiseLike<T>): Promise<T>;
+  /** Tells who holds the lock. Rejects with `unavailable` if the cell is silent for 30 s. */
+  describe(name: string, options?: { signal?: AbortSignal }): Promise<LockInfo>;
   /** Ends all waits and holds. It gives the cell 10 s; what is left then expires by itself. */
   close(): Promise<void>;
 }
 
 /** Checks the configuration. It sends nothing: the first lock does. */
-export function connect(config?: Config): Client;
+export function connect(config?: Config | Endpoints): Client;
 
 export class HoldfastError extends Error {
   constructor(fields: { code: string; message: string; cause?: unknown });

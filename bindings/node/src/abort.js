@@ -58,4 +58,14 @@ function abortable(promise, signal) {
   });
 }
 
-module.exports = { abortable, onAbort, scoped };
+/**
+ * Resolves after that time, or as soon as a signal aborts.
+ * @param {number} ms
+ * @param {(AbortSignal | undefined)[]} signals
+ */
+function sleep(ms, signals) {
+  return scoped(signals, (scope) => new Promise((resolve) => onAbort(scope, () => resolve(null))),
+    { ms, error: () => null });
+}
+
+module.exports = { abortable, onAbort, scoped, sleep };

@@ -5,6 +5,8 @@ const { HoldfastError } = require("./errors.js");
 
 /**
  * @typedef {{lock: string, token: string, permitNumbers?: number[]}} Hold
+ * @typedef {{token: string, owner: import("../index").Owner & {reason: string}}} Holder
+ * @typedef {import("./connections.js").Response} Response
  *
  * @typedef {object} Answer The fields of all the answers that this package reads.
  * @property {number} sent when the try began that got this answer
@@ -15,7 +17,10 @@ const { HoldfastError } = require("./errors.js");
  * @property {string} [session]
  * @property {string} [cell]
  * @property {unknown[]} [nodes]
- * @property {HoldfastError} [error]
+ * @property {string} [name]
+ * @property {Holder[]} [holders]
+ * @property {number} [waiterCount]
+ * @property {Error} [error]
  */
 
 /** The cell's own refusals. A gateway may send the same statuses with other bodies. */
@@ -25,9 +30,14 @@ const FINAL_CODES = new Map(Object.entries({
   leaseNotFound: 410, tooLarge: 413, unknownHost: 421, queued: 423, resourceExhausted: 429,
   internal: 500, unsupported: 501,
 }));
+/** These statuses don't say whether the server knows the route. */
+const TRANSIENT_STATUSES = [408, 429, 500, 502, 503, 504];
 
 /** The failure of a try that has reached an HTTP server. */
 class BadAnswer extends Error {}
+
+/** The status says that the request has failed, but not that the cell is unavailable. */
+class BadStatus extends BadAnswer {}
 
 /** @param {string} text */
 function objectIn(text) {
@@ -38,27 +48,70 @@ function objectIn(text) {
   }
 }
 
+/** @param {string} text */
+const excerpt = (text) => text.slice(0, 300).replace(/[^ -~]+/g, " ").trim();
+
+/** @param {{message: unknown}} error */
+const isOtherCell = ({ message }) => String(message).startsWith("the session belongs to cell ");
+
 /**
- * Throws unless the text is the word of the session's own cell, and settles the request.
- * @param {string} method
- * @param {number} status
+ * Gives the code of an error that a node has written.
  * @param {string} text
- * @param {number} sent
+ */
+function codeIn(text) {
+  const { code } = Object(objectIn(text).error);
+  return code === "unavailable" || FINAL_CODES.has(code) ? code : undefined;
+}
+
+/** @param {Response} response */
+function badAnswer({ status, text }) {
+  const Kind = status === 503 && codeIn(text) ? BadAnswer : BadStatus;
+  return new Kind(`HTTP ${status}: ${excerpt(text)}`);
+}
+
+/**
+ * Throws unless the response comes from the session's own cell, and settles the request.
+ * @param {string} method
+ * @param {Response} response
  * @returns {Answer}
  */
-function readAnswer(method, status, text, sent) {
+function readAnswer(method, response) {
+  const { status, text, sent } = response;
   const answer = { validForMs: 0, holds: [], ...objectIn(text), sent };
   if (answer.error) {
     const { code, message } = answer.error;
-    const isOtherCell = String(message).startsWith("the session belongs to cell ");
-    if (FINAL_CODES.get(code) === status && !isOtherCell) {
+    if (FINAL_CODES.get(code) === status && !isOtherCell(answer.error)) {
       return { ...answer, error: new HoldfastError({ code, message }) };
     }
   } else if (method === "DELETE" ? status === 204
     : status < 300 && (answer.validForMs > 0 || method === "GET")) {
     return answer;
   }
-  throw new BadAnswer(`HTTP ${status}: ${text.slice(0, 300).replace(/[^ -~]+/g, " ").trim()}`);
+  throw badAnswer(response);
 }
 
-module.exports = { BadAnswer, readAnswer };
+/**
+ * Gives a result for each session of POST /v1/renew, or null if the server refuses that route.
+ * @param {Response} response
+ * @param {number} count
+ * @returns {Answer[] | null}
+ */
+function readBatch(response, count) {
+  const { status, text, sent } = response;
+  const refusesCaller = [403, 421].includes(status) && codeIn(text);
+  if (refusesCaller || TRANSIENT_STATUSES.includes(status)) throw badAnswer(response);
+  const { results } = objectIn(text);
+  if (status !== 200 || !Array.isArray(results) || results.length !== count) return null;
+  return results.map((result) => {
+    const answer = { ...result, sent };
+    const { error, validForMs, holds } = answer;
+    if (error && FINAL_CODES.has(error.code) && !isOtherCell(error)) {
+      answer.error = new HoldfastError(error);
+    } else if (error || !Number.isFinite(validForMs) || validForMs <= 0 || !Array.isArray(holds)) {
+      answer.error = new BadAnswer(excerpt(JSON.stringify(result)));
+    }
+    return answer;
+  });
+}
+
+module.exports = { BadAnswer, BadStatus, readAnswer, readBatch };

@@ -1,12 +1,15 @@
 // The numbered changes of one lease. The caller makes one at a time.
 "use strict";
 
+const { sleep } = require("./abort.js");
 const { now } = require("./clock.js");
 const { hasCode } = require("./errors.js");
+const { SHORT_WAIT_MS, jitter } = require("./pace.js");
 
-// An acquire's first request waits only briefly, so a silent node doesn't delay a free lock.
-const FIRST_WAIT_MS = 100;
 const LONGEST_WAIT_MS = 5000;
+// While descriptors are short, only the oldest waiters keep a connection. The others poll.
+const MAX_CONNECTED_WAITERS = 8;
+const POLL_EVERY_MS = 1000;
 
 /** @typedef {import("./answer.js").Hold} Hold */
 
@@ -27,16 +30,20 @@ class Changes {
    */
   async acquire(asked, until, signal, onQueued) {
     const seq = ++this._seq;
-    const longestMs = Math.min(this.lease.terms.ttlMs / 3, LONGEST_WAIT_MS);
-    for (let waitMs = FIRST_WAIT_MS; ;) {
-      const { granted } = await this.lease.post("/acquire", { ...asked, seq, waitMs }, signal);
-      if (granted) {
-        for (const { token } of granted) this.lease.tokens.add(token);
-        return granted;
+    const { waiters } = this.lease.cell;
+    waiters.add(this);
+    try {
+      for (let waitMs = SHORT_WAIT_MS; ; waitMs = await this._nextWaitMs(until, signal)) {
+        const { granted } = await this.lease.post("/acquire", { ...asked, seq, waitMs }, signal);
+        if (granted) {
+          for (const { token } of granted) this.lease.tokens.add(token);
+          return granted;
+        }
+        if (onQueued) onQueued();
+        if (now() >= until) return null;
       }
-      if (onQueued) onQueued();
-      if (now() >= until) return null;
-      waitMs = Math.max(FIRST_WAIT_MS, Math.ceil(Math.min(until - now(), longestMs)));
+    } finally {
+      waiters.delete(this);
     }
   }
 
@@ -74,6 +81,21 @@ class Changes {
     const { cell, path, terms: { ttlMs } } = this.lease;
     const { error } = await cell.askInTurn({ method: "DELETE", path, ttlMs }, signal);
     if (error) throw error;
+  }
+
+  /**
+   * Gives the wait of an acquire's next request, once that may be sent.
+   * @param {number} until
+   * @param {AbortSignal} [signal]
+   */
+  async _nextWaitMs(until, signal) {
+    const { cell: { router, waiters }, terms: { ttlMs } } = this.lease;
+    const leftMs = Math.max(until - now(), 0);
+    if (router.isShortOfDescriptors() && [...waiters].indexOf(this) >= MAX_CONNECTED_WAITERS) {
+      await sleep(Math.min(jitter(POLL_EVERY_MS), leftMs), [signal, this.lease.signal]);
+      return SHORT_WAIT_MS;
+    }
+    return Math.max(SHORT_WAIT_MS, Math.ceil(Math.min(leftMs, ttlMs / 3, LONGEST_WAIT_MS)));
   }
 }
 

@@ -4,8 +4,10 @@
 const { scoped } = require("./abort.js");
 const { Cell } = require("./cell.js");
 const { now } = require("./clock.js");
+const { describe } = require("./describe.js");
 const { HoldfastError, closed, hasCode, invalid } = require("./errors.js");
 const { Grant } = require("./grant.js");
+const { readConfig, readLockOptions } = require("./options.js");
 const { Pool } = require("./pool.js");
 
 // The cell itself ends a wait at its timeout. A silent cell gets this much longer.
@@ -14,29 +16,10 @@ const SHORTEST_PATIENCE_MS = 2000;
 
 /** @typedef {import("../index").LockOptions} LockOptions */
 
-/**
- * @param {string} name
- * @param {LockOptions} options
- */
-function readOptions(name, options) {
-  const {
-    ttlMs = 10000, minHoldMs = 0, timeoutMs = Infinity, names = [], shared, capacity, permits,
-    reason, signal, ...unknown
-  } = options;
-  const [stray] = Object.keys(unknown);
-  if (stray) throw invalid(`there is no option ${JSON.stringify(stray)}: index.d.ts lists them`);
-  if (!(timeoutMs >= 0)) throw invalid(`timeoutMs is ${timeoutMs}, and must be 0 or more`);
-  if (!Array.isArray(names)) throw invalid("names must be an array");
-  const mode = shared ? "shared" : undefined;
-  const locks = [name, ...names].map((each) => ({ name: each, mode, capacity, permits }));
-  const asked = { locks, reason, wait: timeoutMs > 0 };
-  return { terms: { ttlMs, minHoldMs }, asked, timeoutMs, signal };
-}
-
 class Client {
-  /** @param {import("../index").Config} config */
+  /** @param {import("../index").Config | import("../index").Endpoints} config */
   constructor(config) {
-    this._cell = new Cell(config);
+    this._cell = new Cell(readConfig(config));
     this._pool = new Pool(this._cell);
     this._closing = new AbortController();
   }
@@ -46,9 +29,10 @@ class Client {
    * @param {LockOptions} options
    */
   async lock(name, options = {}) {
-    const grant = await this._lock(name, options);
+    const call = readLockOptions(name, options, Infinity);
+    const grant = await this._lock(call);
     if (grant) return grant;
-    const message = `the lock ${JSON.stringify(name)} is still taken after ${options.timeoutMs} ms`;
+    const message = `the lock ${JSON.stringify(name)} is still taken after ${call.timeoutMs} ms`;
     throw new HoldfastError({ code: "timeout", message });
   }
 
@@ -57,8 +41,7 @@ class Client {
    * @param {LockOptions} options
    */
   async tryLock(name, options = {}) {
-    const { timeoutMs = 0 } = options;
-    return this._lock(name, { ...options, timeoutMs });
+    return this._lock(readLockOptions(name, options, 0));
   }
 
   /**
@@ -83,17 +66,21 @@ class Client {
     }
   }
 
+  /**
+   * @param {string} name
+   * @param {{signal?: AbortSignal}} options
+   */
+  async describe(name, { signal } = {}) {
+    return describe(this._cell, name, [signal, this._closing.signal]);
+  }
+
   async close() {
     this._closing.abort(closed());
     await this._pool.close();
   }
 
-  /**
-   * @param {string} name
-   * @param {LockOptions} options
-   */
-  async _lock(name, options) {
-    const { terms, asked, timeoutMs, signal } = readOptions(name, options);
+  /** @param {ReturnType<typeof readLockOptions>} call */
+  async _lock({ terms, asked, timeoutMs, maxHoldMs, signal }) {
     const until = now() + timeoutMs;
     const limit = asked.wait
       ? this._cell.within(Math.max(timeoutMs + TIMEOUT_GRACE_MS, SHORTEST_PATIENCE_MS)) : undefined;
@@ -106,7 +93,7 @@ class Client {
           const holds = await session.acquire(asked, until, scope, () => { wasQueued = true; });
           if (scope.aborted) session.lease.tokens.clear(); // the program never sees this grant
           scope.throwIfAborted();
-          if (holds) return new Grant(this._pool, session, holds);
+          if (holds) return new Grant(this._pool, session, holds, maxHoldMs);
           this._pool.discard(session);
           return null;
         } catch (error) {

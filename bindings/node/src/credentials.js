@@ -1,6 +1,7 @@
 // The TLS context, kept in step with its PEM files.
 "use strict";
 
+const { Buffer } = require("node:buffer");
 const { X509Certificate } = require("node:crypto");
 const { readFileSync } = require("node:fs");
 const { createSecureContext } = require("node:tls");
@@ -8,12 +9,60 @@ const { now } = require("./clock.js");
 const { invalid } = require("./errors.js");
 
 const REREAD_EVERY_MS = 1000;
+const ROLES = ["CA", "certificate", "key"];
+const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g;
+// OpenSSL's trust settings in DER, as `openssl x509 -addtrust serverAuth` appends them.
+const TRUSTED_FOR_SERVERS = Buffer.from("300c300a06082b06010505070301", "hex");
 
-/** @param {string | Uint8Array | undefined} source */
-function pemOf(source) {
+/**
+ * @param {string} path
+ * @param {string} role
+ * @returns {string}
+ */
+function readFile(path, role) {
+  try {
+    return readFileSync(path, "utf8");
+  } catch (error) {
+    // Node's error quotes the path, which may be a key's text by mistake. Base64 has no dots.
+    const shown = /^.{0,200}\.\w{1,8}$/.test(path) ? ` ${path}` : "";
+    throw new Error(`the ${role}${shown} is no PEM and no readable file: ${Object(error).code}`);
+  }
+}
+
+/**
+ * @param {string | Uint8Array | undefined} source
+ * @param {string} role
+ */
+function pemOf(source, role) {
   if (!source) return undefined;
-  if (typeof source !== "string") return new TextDecoder().decode(source);
-  return source.includes("-----BEGIN") ? source : String(readFileSync(source, "utf8"));
+  const text = typeof source !== "string" ? new TextDecoder().decode(source)
+    : source.includes("-----BEGIN") ? source : readFile(source, role);
+  return text.replace(/\uFEFF/g, "");
+}
+
+/** @param {string} pem */
+function intermediateIn(pem) {
+  try {
+    const { subject, issuer, raw } = new X509Certificate(pem);
+    return subject === issuer ? undefined : raw;
+  } catch {
+    return undefined; // the certificates before a damaged one still count
+  }
+}
+
+/**
+ * OpenSSL ends a chain only at a root, or at a certificate that is marked as trusted. Node 18 has
+ * no `allowPartialTrustChain`.
+ * @param {string} ca
+ */
+function trustIntermediates(ca) {
+  return ca.replace(CERTIFICATE, (pem) => {
+    const der = intermediateIn(pem);
+    if (!der) return pem;
+    const marked = Buffer.concat([der, TRUSTED_FOR_SERVERS]);
+    const lines = marked.toString("base64").replace(/.{1,64}/g, "$&\n");
+    return `-----BEGIN TRUSTED CERTIFICATE-----\n${lines}-----END TRUSTED CERTIFICATE-----`;
+  });
 }
 
 class Credentials {
@@ -47,13 +96,13 @@ class Credentials {
   _read() {
     this._readAt = now();
     if (!this._sources.some(Boolean)) return;
-    const [ca, cert, key] = this._sources.map(pemOf);
+    const [ca, cert, key] = this._sources.map((source, i) => pemOf(source, ROLES[i]));
     const contents = [ca, cert, key].join();
     if (contents === this._contents) return;
     // createSecureContext() takes an empty file for none, and any text for a CA.
     if (ca !== undefined) new X509Certificate(ca);
     if (cert === "" || key === "") throw new Error("the certificate or its key is empty");
-    this._context = createSecureContext({ ca, cert, key });
+    this._context = createSecureContext({ ca: ca && trustIntermediates(ca), cert, key });
     this._contents = contents;
   }
 }

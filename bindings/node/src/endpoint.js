@@ -1,34 +1,44 @@
-// One entry of the endpoints, with its addresses and its connections.
+// One entry of the endpoints, with its addresses.
 "use strict";
 
 const { lookup } = require("node:dns/promises");
-const http = require("node:http");
-const https = require("node:https");
 const { isIP } = require("node:net");
-const { onAbort } = require("./abort.js");
-const { BadAnswer, readAnswer } = require("./answer.js");
 const { now } = require("./clock.js");
 const { invalid } = require("./errors.js");
 
 const DEFAULT_PORT = "7420";
+const ENDPOINT = /^(https?:\/\/)?(?:[^/]*@)?(\[.*?\]|[^:/;'"]+)(?::(\d+))?([/?#].*)?$/i;
 const RESOLVE_EVERY_MS = 2000;
-const MAX_ANSWER_LENGTH = 4 << 20;
-const POOL = { keepAlive: true, maxFreeSockets: 64, timeout: 60000 };
 
-/**
- * @typedef {{endpoint: Endpoint, address: string}} Target One address of an endpoint.
- * @typedef {{method: string, path: string, body?: object}} Message
- */
+/** One address of an endpoint. */
+class Target {
+  /**
+   * @param {Endpoint} endpoint
+   * @param {string} address
+   */
+  constructor(endpoint, address) {
+    this.endpoint = endpoint;
+    this.address = address;
+    /** False for a node without POST /v1/renew, and for a proxy that refuses it. */
+    this.takesBatches = true;
+    this.probedAt = -Infinity;
+    /** How often in a row a batch has failed, and a single renewal right after it has not. */
+    this.strikes = 0;
+  }
+}
 
 /**
  * @param {string} text
  * @param {boolean} hasTls
  */
 function urlOf(text, hasTls) {
-  const port = /:\d+$/.test(text) ? "" : `:${DEFAULT_PORT}`;
-  const full = text.includes("://") ? text : `${hasTls ? "https" : "http"}://${text}${port}`;
+  const [, scheme, host, port, path = ""] = ENDPOINT.exec(text) || [];
   try {
-    if (/^https?:/.test(full)) return new URL(full);
+    // URL would take a port alone for an IPv4 address.
+    if (host && !/^\d+$/.test(host) && Number(port) !== 0) {
+      if (scheme) return new URL(text);
+      return new URL(`${hasTls ? "https" : "http"}://${host}:${port || DEFAULT_PORT}${path}`);
+    }
   } catch {
     // The message below says more.
   }
@@ -38,18 +48,16 @@ function urlOf(text, hasTls) {
 class Endpoint {
   /**
    * @param {string} text
-   * @param {import("./credentials.js").Credentials} credentials
+   * @param {boolean} hasTls then HOST:PORT means HTTPS
    */
-  constructor(text, credentials) {
-    this._credentials = credentials;
+  constructor(text, hasTls) {
     this._socketPath = text.startsWith("unix:") ? text.slice("unix:".length) : undefined;
-    this._url = urlOf(this._socketPath ? "http://localhost" : text, !!credentials.current());
+    this._url = urlOf(this._socketPath ? "http://localhost" : text, hasTls);
     this._host = this._url.hostname.replace(/^\[|\]$/g, "");
-    this._protocol = this._url.protocol === "https:" ? https : http;
-    this._context = credentials.current();
-    this._agent = this._newAgent();
+    this.hasTls = this._url.protocol === "https:";
+    this.isPlainTcp = !this.hasTls && !this._socketPath;
     /** @type {Target[]} */
-    this._targets = [{ endpoint: this, address: this._host }];
+    this._targets = [new Target(this, this._host)];
     this._resolveAt = this._socketPath || isIP(this._host) ? Infinity : -Infinity;
     /** Settles when the latest look-up has ended. */
     this.resolved = Promise.resolve();
@@ -62,19 +70,18 @@ class Endpoint {
   }
 
   /**
-   * Sends a request once.
    * @param {string} address
-   * @param {Message} message
-   * @param {AbortSignal} signal
+   * @param {string} path
    */
-  async try(address, message, signal) {
-    const sent = now();
-    const { status, text } = await this._exchange(address, message, signal);
-    return readAnswer(message.method, status, text, sent);
-  }
-
-  close() {
-    this._agent.destroy();
+  requestOptions(address, path) {
+    return {
+      host: address,
+      port: this._url.port,
+      socketPath: this._socketPath,
+      servername: isIP(this._host) ? "" : this._host,
+      path: this._url.pathname.replace(/\/$/, "") + path,
+      headers: { Host: this._url.host, "Content-Type": "application/json" },
+    };
   }
 
   async _resolve() {
@@ -83,64 +90,12 @@ class Endpoint {
       /** @type {{address: string}[]} */
       const found = await lookup(this._host, { all: true });
       this._targets = found.map(({ address }) => address).sort().map((address) =>
-        this._targets.find((known) => known.address === address) || { endpoint: this, address });
+        this._targets.find((known) => known.address === address) || new Target(this, address));
     } catch {
       // The old addresses stay. If there are none, the try reports the name.
     }
     this._resolveAt = now() + RESOLVE_EVERY_MS;
   }
-
-  _newAgent() {
-    return new this._protocol.Agent({ ...POOL, secureContext: this._context });
-  }
-
-  /** A connection keeps its first certificates, so renewed ones need a new pool. */
-  _currentAgent() {
-    if (this._context !== this._credentials.current()) {
-      this._agent.maxFreeSockets = 0;
-      for (const socket of Object.values(this._agent.freeSockets).flat()) socket.destroy();
-      this._context = this._credentials.current();
-      this._agent = this._newAgent();
-    }
-    return this._agent;
-  }
-
-  /**
-   * @param {string} address
-   * @param {Message} message
-   * @param {AbortSignal} signal
-   * @returns {Promise<{status: number, text: string}>}
-   */
-  _exchange(address, { method, path, body }, signal) {
-    return new Promise((resolve, reject) => {
-      signal.throwIfAborted();
-      const request = this._protocol.request({
-        method,
-        host: address,
-        port: this._url.port,
-        socketPath: this._socketPath,
-        servername: isIP(this._host) ? "" : this._host,
-        path: this._url.pathname.replace(/\/$/, "") + path,
-        headers: { Host: this._url.host, "Content-Type": "application/json" },
-        agent: this._currentAgent(),
-      });
-      const remove = onAbort(signal, () => request.destroy(new Error("the try was ended")));
-      request.on("close", remove).on("error", reject);
-      request.on("response", (/** @type {import("node:http").IncomingMessage} */ response) => {
-        let text = "";
-        response.setEncoding("utf8").on("error", reject);
-        response.on("data", (/** @type {string} */ piece) => {
-          text += piece;
-          if (text.length > MAX_ANSWER_LENGTH) request.destroy(new BadAnswer("it is too long"));
-        });
-        response.on("end", () => {
-          remove();
-          resolve({ status: Number(response.statusCode), text });
-        });
-      });
-      request.end(body && JSON.stringify(body));
-    });
-  }
 }
 
-module.exports = { Endpoint };
+module.exports = { Endpoint, Target };

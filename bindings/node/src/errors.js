@@ -1,10 +1,17 @@
 // The package's one class of errors.
 "use strict";
 
+/**
+ * Under Jest, Node's own errors come from another realm, and fail `instanceof`.
+ * @param {unknown} value
+ * @returns {value is Error}
+ */
+const isError = (value) => typeof Object(value).message === "string";
+
 class HoldfastError extends Error {
   /** @param {{code: string, message: string, cause?: unknown}} fields */
   constructor({ code, message, cause }) {
-    if (cause instanceof Error) super(`${message}: ${cause.message}`, { cause });
+    if (isError(cause)) super(`${message}: ${cause.message}`, { cause });
     else super(message);
     this.name = "HoldfastError";
     this.code = code;

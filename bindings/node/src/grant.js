@@ -3,6 +3,7 @@
 
 const { abortable, onAbort, scoped } = require("./abort.js");
 const { CLOSE_WITHIN_MS } = require("./cell.js");
+const { now } = require("./clock.js");
 const { HoldfastError, hasCode, lost, unavailable } = require("./errors.js");
 
 class Grant {
@@ -10,8 +11,9 @@ class Grant {
    * @param {import("./pool.js").Pool} pool
    * @param {import("./changes.js").Changes} session
    * @param {import("./answer.js").Hold[]} holds
+   * @param {number} maxHoldMs 0 is no limit
    */
-  constructor(pool, session, holds) {
+  constructor(pool, session, holds, maxHoldMs) {
     this.token = BigInt(holds[0].token);
     this.tokens = new Map(holds.map(({ lock, token }) => [lock, BigInt(token)]));
     this.permitNumbers = holds[0].permitNumbers || [];
@@ -20,8 +22,16 @@ class Grant {
     this._holds = holds;
     this._ending = new AbortController();
     this.signal = this._ending.signal;
-    const { signal } = session.lease;
-    this._unlink = onAbort(signal, () => this._ending.abort(signal.reason));
+    const { lease } = session;
+    if (maxHoldMs) {
+      lease.endsAt = now() + maxHoldMs;
+      lease.cell.renewer.wakeBy(lease.endsAt);
+    }
+    this._unlink = onAbort(lease.signal, () => {
+      this._ending.abort(lease.signal.reason);
+      this._logLoss(lease.signal.reason);
+      if (now() >= lease.endsAt) pool.discard(session);
+    });
     /** @type {Promise<void> | undefined} */
     this._released = undefined;
   }
@@ -43,18 +53,27 @@ class Grant {
       throw this.signal.reason;
     }
     this._unlink();
+    session.lease.endsAt = Infinity; // the session's next grant must not inherit it
     // A listener may call release(), which must find this call under way.
     const released = scoped([], (signal) => this._send(signal), cell.within(CLOSE_WITHIN_MS))
       .catch((error) => {
         const { timedOut } = session.lease;
         this._pool.discard(session);
         // The work ended while the lock was held, so a deadline that passes now is no loss.
-        if (timedOut || hasCode(error.cause, "closed")) throw unavailable(cell.lastFailure);
-        throw hasCode(error, "notHeld") ? lost(error) : error;
+        if (timedOut || hasCode(error.cause, "closed")) throw unavailable(cell.router.lastFailure);
+        const outcome = hasCode(error, "notHeld") ? lost(error) : error;
+        this._logLoss(outcome);
+        throw outcome;
       });
     this._released = released;
     this._ending.abort(new HoldfastError({ code: "released", message: "the lock was released" }));
     await released;
+  }
+
+  /** @param {Error & {cause: Error}} error */
+  _logLoss(error) {
+    if (!hasCode(error, "leaseLost") || hasCode(error.cause, "closed")) return;
+    this._session.lease.cell.log.lost(this._holds[0], error.cause);
   }
 
   /** @param {AbortSignal} signal */

@@ -1,8 +1,8 @@
 // Locks from a Holdfast cell, over its HTTP API. index.d.ts describes the interface.
 //
 // The layers, from the top: a Client gives each hold a Session of its own. A Session makes the
-// changes of one Lease, which keeps the deadline. A Cell sends overlapping tries of a request until
-// one is answered. An Endpoint makes one try.
+// changes of one Lease, which keeps the deadline. A Cell runs a Race of tries for each change, and
+// has one Renewer for all leases. Both ask the Router for an address, and send over Connections.
 "use strict";
 
 const { Client } = require("./client.js");
@@ -14,4 +14,5 @@ function connect(config = {}) {
   return new Client(config);
 }
 
+// CommonJS serves `import` too: Node finds the names in this literal.
 module.exports = { HoldfastError, Session, connect };

@@ -1,15 +1,12 @@
-// A lease that renews itself, and knows until when its holds are certain.
+// A lease, which knows until when its holds are certain. The renewer keeps it alive.
 "use strict";
 
-const { hostname } = require("node:os");
-const { basename } = require("node:path");
 const { scoped } = require("./abort.js");
 const { CLOSE_WITHIN_MS, OPEN_WITHIN_MS } = require("./cell.js");
 const { now } = require("./clock.js");
 const { closed, hasCode, invalid, lost } = require("./errors.js");
-
-// Timers stand still while the machine sleeps, so a lease looks at the clock this often.
-const WATCH_EVERY_MS = 250;
+const { owner } = require("./owner.js");
+const { beatMs } = require("./pace.js");
 
 /**
  * @typedef {import("./answer.js").Answer} Answer
@@ -64,17 +61,18 @@ class Lease {
     if (!Number.isInteger(ttlMs) || ttlMs < 500 || ttlMs > 86400000) {
       throw invalid(`ttlMs is ${ttlMs}, and must be a whole number from 500 to 86400000`);
     }
-    const program = basename(process.argv[1] || "node");
     const opened = await scoped([signal], (patient) => cell.askInTurn({
       method: "POST",
       path: "/v1/sessions",
-      body: { ...terms, owner: { host: hostname(), pid: process.pid, program } },
+      body: { ...terms, owner: owner() },
       ttlMs,
+      failsOnTls: true,
       check: (answer) => checkOpening(cell, answer),
       unused: (answer) => deleteUnused(cell, answer, ttlMs),
     }, patient), cell.within(OPEN_WITHIN_MS));
     if (opened.error) throw opened.error;
     const lease = new Lease(cell, terms, opened, forOneHold);
+    cell.renewer.add(lease);
     try {
       await cell.confirm(cellIdOf(opened), signal);
     } catch (error) {
@@ -94,6 +92,8 @@ class Lease {
   constructor(cell, terms, opened, forOneHold) {
     this.cell = cell;
     this.terms = terms;
+    this.id = opened.session;
+    this.beat = beatMs(terms.ttlMs);
     this.path = `/v1/sessions/${opened.session}`;
     /** @type {Set<string>} of the holds that the program was given */
     this.tokens = new Set();
@@ -103,18 +103,25 @@ class Lease {
     /** True if it has ended because no renewal was answered. */
     this.timedOut = false;
     this._forOneHold = forOneHold;
-    this._deadline = -Infinity;
-    this._renewAt = -Infinity;
-    this._isRenewing = false;
-    /** @type {ReturnType<typeof setTimeout> | undefined} */
-    this._timer = undefined;
+    /** When the try was sent that last extended the lease. */
+    this.sent = -Infinity;
+    this.deadline = -Infinity;
+    this.renewAt = -Infinity;
+    /** The end of its grant's maximum hold. */
+    this.endsAt = Infinity;
+    /** How many tries the renewer has sent since the last extension. */
+    this.misses = 0;
+    /** @type {import("./renewer.js").Renewal | undefined} the latest of them */
+    this.renewal = undefined;
     this._extend(opened);
-    this._watch();
   }
 
-  isAlive() {
-    if (!this.signal.aborted && now() >= this._deadline) {
-      const cause = this.cell.lastFailure;
+  isAlive(at = now()) {
+    if (this.signal.aborted) return false;
+    if (this.endsAt <= Math.min(at, this.deadline)) {
+      this.end(lost(new Error("the maximum hold is over")));
+    } else if (at >= this.deadline) {
+      const cause = this.cell.router.lastFailure;
       const why = `no renewal was answered before the deadline${cause ? `: ${cause.message}` : ""}`;
       this.timedOut = true;
       this.end(lost(new Error(why, { cause })));
@@ -127,7 +134,6 @@ class Lease {
    * @param {Error} reason
    */
   end(reason) {
-    clearTimeout(this._timer);
     this._ending.abort(reason);
   }
 
@@ -138,45 +144,39 @@ class Lease {
    * @param {AbortSignal} [signal]
    */
   async post(route, body, signal) {
-    const known = [...this.tokens]; // an answer can't know of a grant that came after its request
+    const known = [...this.tokens];
     const request = {
-      method: "POST", path: this.path + route, body, ttlMs: this.terms.ttlMs, waitMs: body.waitMs,
+      method: "POST", path: this.path + route, body, ttlMs: this.terms.ttlMs,
       check: route === "/renew" ? checkRenewal : undefined,
     };
     const answer = await scoped([this.signal, signal], (scope) => this.cell.ask(request, scope));
-    if (!this.isAlive()) throw this.signal.reason; // a late answer revives nothing
-    if (hasCode(answer.error, "leaseNotFound")) {
-      this.end(lost(answer.error));
-    } else if (answer.error && answer.error.code !== "queued") {
-      throw answer.error;
-    } else {
-      this._extend(answer);
-      this._dropMissing(known, answer);
-    }
-    this.signal.throwIfAborted();
+    const isRefusal = answer.error && !hasCode(answer.error, "queued", "leaseNotFound");
+    if (!isRefusal) this.onAnswer(answer, known);
+    if (!this.isAlive()) throw this.signal.reason;
+    if (isRefusal) throw answer.error;
     return answer;
   }
 
-  _watch() {
-    if (!this.isAlive()) return;
-    if (!this._isRenewing && now() >= this._renewAt) {
-      this._isRenewing = true;
-      // If it fails, the lease has ended.
-      this.post("/renew", {}).then(() => { this._isRenewing = false; }, () => {});
-    }
-    const dueMs = (this._isRenewing ? this._deadline : this._renewAt) - now();
-    const wakeMs = Math.min(dueMs, WATCH_EVERY_MS, this.terms.ttlMs / 20);
-    this._timer = setTimeout(() => this._watch(), Math.max(wakeMs, 1));
-    this._timer.unref();
+  /**
+   * @param {Answer} answer
+   * @param {string[]} known the tokens from before its request; it can't know of a later grant
+   */
+  onAnswer(answer, known) {
+    if (!this.isAlive()) return; // a late answer revives nothing
+    if (hasCode(answer.error, "leaseNotFound")) return this.end(lost(answer.error));
+    this._extend(answer);
+    this._dropMissing(known, answer);
   }
 
   /** @param {Answer} answer */
   _extend({ sent, validForMs }) {
-    if (sent + validForMs <= this._deadline) return;
+    if (sent + validForMs <= this.deadline) return;
     const { ttlMs } = this.terms;
-    this._deadline = sent + validForMs;
+    [this.sent, this.misses, this.renewal] = [sent, 0, undefined];
+    this.deadline = sent + validForMs;
     // G11: with a long TTL, a later renewal would need the cell's disks.
-    this._renewAt = sent + (ttlMs < 60000 ? ttlMs / 3 : Math.min(ttlMs / 5, 48000));
+    this.renewAt = sent + (ttlMs < 60000 ? ttlMs / 3 : Math.min(ttlMs / 5, 48000));
+    this.cell.renewer.wakeBy(this.renewAt);
   }
 
   /**

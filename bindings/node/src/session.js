@@ -7,6 +7,7 @@ const { Changes } = require("./changes.js");
 const { now } = require("./clock.js");
 const { closed, lost } = require("./errors.js");
 const { Lease } = require("./lease.js");
+const { DEFAULT_TTL_MS, numberIn, readConfig } = require("./options.js");
 const { Turns } = require("./turns.js");
 
 class Session {
@@ -21,10 +22,11 @@ class Session {
   }
 
   /** @param {readonly string[]} nodes */
-  static async open(nodes, ttlMs = 10000) {
-    const cell = new Cell({ endpoints: nodes });
+  static async open(nodes, ttlMs = DEFAULT_TTL_MS) {
+    const cell = new Cell(readConfig({ endpoints: nodes, logger: () => {} }));
+    const terms = { ttlMs: numberIn(ttlMs), minHoldMs: 0 };
     try {
-      return new Session(await Lease.open(cell, { ttlMs, minHoldMs: 0 }, cell.signal, false));
+      return new Session(await Lease.open(cell, terms, cell.signal, false));
     } catch (error) {
       cell.close();
       throw error;
@@ -33,7 +35,7 @@ class Session {
 
   /** @param {string} name */
   async acquire(name, timeoutMs = Infinity) {
-    const until = now() + timeoutMs;
+    const until = now() + numberIn(timeoutMs);
     const { signal } = this._lease;
     return this._turn.run(signal, async () => {
       const granted = await this._changes.acquire({ locks: [{ name }] }, until);

@@ -2,7 +2,8 @@
 // same locks, so a client that sees two uses neither.
 "use strict";
 
-const { abortable, scoped } = require("./abort.js");
+const { abortable, onAbort, scoped } = require("./abort.js");
+const { readAnswer } = require("./answer.js");
 
 // For so long a silent endpoint delays the first lock.
 const WITHIN_MS = 3000;
@@ -25,10 +26,10 @@ function twoCells(one, other) {
  * @param {string} id
  */
 async function survey(cell, id) {
-  const lookups = Promise.all(cell.endpoints.map((endpoint) => endpoint.resolved));
+  const lookups = Promise.all(cell.router.endpoints.map((endpoint) => endpoint.resolved));
   await scoped([cell.signal], (signal) => abortable(lookups, signal), cell.within(WITHIN_MS))
     .catch(() => {});
-  const targets = cell.targets();
+  const targets = cell.router.targets();
   if (targets.length === 1) return;
 
   const patience = new AbortController();
@@ -36,8 +37,10 @@ async function survey(cell, id) {
   let agreeing = 0;
   endAfter(WITHIN_MS);
   await scoped([cell.signal, patience.signal], (signal) =>
-    Promise.all(targets.map(async ({ endpoint, address }) => {
-      const status = await endpoint.try(address, STATUS, signal).catch(() => undefined);
+    Promise.all(targets.map(async (target) => {
+      const { response, hangUp } = cell.router.connections.send(target, STATUS);
+      onAbort(signal, hangUp);
+      const status = await response.then((got) => readAnswer("GET", got)).catch(() => undefined);
       if (!status || !status.cell) return;
       if (status.cell !== id) throw twoCells(id, status.cell);
       agreeing += 1;

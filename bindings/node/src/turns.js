@@ -44,13 +44,21 @@ class Turns {
    * @template T
    * @param {AbortSignal} signal
    * @param {() => Promise<T>} work
+   * @param {number} [longestMs] after so long, the work goes on without its turn
    */
-  async run(signal, work) {
+  async run(signal, work, longestMs) {
     await this.take(signal);
+    let hasTurn = true;
+    const end = () => {
+      if (hasTurn) this.give();
+      hasTurn = false;
+    };
+    const timer = longestMs ? setTimeout(end, longestMs) : undefined;
     try {
       return await work();
     } finally {
-      this.give();
+      clearTimeout(timer);
+      end();
     }
   }
 }

@@ -7,10 +7,13 @@ import threading
 
 from cell import own_address
 
+BATCH = "/v1/renew"
+
 
 class Gateway(http.server.ThreadingHTTPServer):
     """`rule(step, forward)` returns a status and a body, or None to hang up. The step is open,
-    DELETE or the end of the path. forward() gives the node's answer; it takes another node too."""
+    DELETE or the end of the path. forward() gives the node's answer; it takes another node too.
+    `batch_rule`, if it is set, decides in its place for POST /v1/renew."""
 
     daemon_threads = True
     request_queue_size = 1024
@@ -19,7 +22,8 @@ class Gateway(http.server.ThreadingHTTPServer):
         super().__init__((own_address(), 0), Handler)
         self.node, self.address = node, "{}:{}".format(*self.server_address)
         self.rule = lambda step, forward: forward()
-        self.steps = []
+        self.batch_rule = None
+        self.steps, self.paths = [], []
         threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
 
     def __exit__(self, *_):
@@ -39,13 +43,15 @@ class Handler(http.server.BaseHTTPRequestHandler):
         last = self.path.rpartition("/")[2]
         step = "DELETE" if self.command == "DELETE" else "open" if last == "sessions" else last
         self.server.steps.append(step)
+        self.server.paths.append(self.path)
+        rule = (self.path == BATCH and self.server.batch_rule) or self.server.rule
 
         def forward(node=self.server.node):
             with contextlib.closing(http.client.HTTPConnection(node, timeout=60)) as to:
                 to.request(self.command, self.path, body, {"Content-Type": "application/json"})
                 response = to.getresponse()
                 return response.status, response.read()
-        if (answer := self.server.rule(step, forward)) is None:
+        if (answer := rule(step, forward)) is None:
             self.close_connection = True
             return
         self.send_response(answer[0])

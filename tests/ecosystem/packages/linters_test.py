@@ -13,7 +13,7 @@ declare module "node:tls" {
   type SecureContext = object; function createSecureContext(options: object): object;
 }
 declare module "node:http" {
-  type IncomingMessage = any; const http: any; export default http; export { IncomingMessage };
+  type IncomingMessage = any; type ClientRequest = any; const Agent: any, request: any;
 }
 declare const process: any;
 interface Number { unref(): void } // the timers of the DOM's types are numbers

@@ -3,7 +3,19 @@ import { readdirSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { Session, connect } from "holdfast";
 
-const client = connect();
+const behaviours = {
+  prints() {},
+  throws() { throw new Error("the logger is broken"); },
+  hangs: () => new Promise(() => {}),
+};
+const logger = process.env.DRIVER_LOGGER && {
+  behave: behaviours[process.env.DRIVER_LOGGER],
+  warn(text) {
+    console.log(`log ok ${text}`);
+    return this.behave();
+  },
+};
+const client = connect({ logger });
 const grants = new Map();
 const cancels = new Map();
 let session;
@@ -16,6 +28,7 @@ const verbs = {
       signal: cancels.get(id).signal, ttlMs: number(given.ttl), timeoutMs: number(given.timeout),
       shared: !!given.shared, names: given.also && [given.also], capacity: number(given.capacity),
       permits: number(given.permits), reason: given.reason, minHoldMs: number(given.min_hold),
+      maxHoldMs: number(given.max_hold),
     };
     const grant = await client[given.timeout ? "tryLock" : "lock"](given.name, options);
     if (!grant) return null;
@@ -27,6 +40,11 @@ const verbs = {
   },
   with_lock: ({ name, ttl }) => client.withLock(name, { ttlMs: number(ttl) }, ({ signal }) =>
     new Promise((resolve) => signal.addEventListener("abort", resolve))),
+  async describe({ name }, id) {
+    const { holders, waiters } = await client.describe(name, { signal: cancels.get(id).signal });
+    return [waiters, ...holders.map(({ token, owner: { host, pid, program, user }, reason }) =>
+      [token, host, pid, program, user, reason])].join(" ");
+  },
   held: ({ of }) => grants.get(of).held,
   release: ({ of }) => grants.get(of).release(),
   cancel: ({ of }) => cancels.get(of).abort(),
@@ -43,7 +61,8 @@ createInterface({ input: process.stdin }).on("line", async (line) => {
   const [id, verb, ...words] = line.split(" ");
   cancels.set(id, new AbortController());
   try {
-    const result = await verbs[verb](Object.fromEntries(words.map((word) => word.split("="))), id);
+    const given = Object.fromEntries(words.map((word) => word.split(/=(.*)/)));
+    const result = await verbs[verb](given, id);
     console.log(result === null ? `${id} busy` : `${id} ok ${result}`);
   } catch (error) {
     const kind = error.name === "AbortError" ? "cancelled"

@@ -1,0 +1,37 @@
+// Asks who holds a lock. That needs no session.
+"use strict";
+
+const { scoped } = require("./abort.js");
+const { OPEN_WITHIN_MS } = require("./cell.js");
+const { invalid } = require("./errors.js");
+const { DEFAULT_TTL_MS } = require("./options.js");
+
+/**
+ * @param {import("./cell.js").Cell} cell
+ * @param {string} name
+ * @param {(AbortSignal | undefined)[]} signals
+ * @returns {Promise<import("../index").LockInfo>}
+ */
+async function describe(cell, name, signals) {
+  if (typeof name !== "string" || /\p{Cs}/u.test(name)) {
+    throw invalid("a lock's name must be a string of valid Unicode");
+  }
+  const found = await scoped(signals, (signal) => cell.ask({
+    method: "GET",
+    path: `/v1/lock?name=${encodeURIComponent(name)}`,
+    ttlMs: DEFAULT_TTL_MS,
+    failsOnTls: true,
+    // A gateway's empty answer must not pass for a free lock.
+    check: (answer) =>
+      (answer.error || answer.name === name ? undefined : new Error("the answer names no lock")),
+  }, signal), cell.within(OPEN_WITHIN_MS));
+  const { error, holders = [], waiterCount = 0 } = found;
+  if (error) throw error;
+  return {
+    holders: holders.map(({ token, owner: { host, pid, program, user, name = "", reason } }) =>
+      ({ token: BigInt(token), owner: { host, pid, program, user, name }, reason })),
+    waiters: waiterCount,
+  };
+}
+
+module.exports = { describe };

@@ -1,0 +1,57 @@
+// The client's warnings. One outage may cost thousands of locks, so their rate is limited.
+"use strict";
+
+const { now } = require("./clock.js");
+
+const WINDOW_MS = 10000;
+const MAX_LOSSES = 10;
+
+class Log {
+  /** @param {import("../index").Logger} logger */
+  constructor(logger) {
+    this._logger = logger;
+    this._overdueAt = -Infinity;
+    this._losses = 0;
+    /** @type {ReturnType<typeof setTimeout> | undefined} */
+    this._window = undefined;
+  }
+
+  /** @param {string} text */
+  async warn(text) {
+    const [logger, line] = [this._logger, `holdfast: ${text}`];
+    try {
+      await ("warn" in logger ? logger.warn(line) : logger(line));
+    } catch {
+      // A broken logger must not cost a lock.
+    }
+  }
+
+  /** @param {Error} [cause] */
+  overdue(cause) {
+    if (now() < this._overdueAt + WINDOW_MS) return;
+    this._overdueAt = now();
+    this.warn(`a renewal is overdue: ${cause ? cause.message : "no answer"}`);
+  }
+
+  /**
+   * @param {import("./answer.js").Hold} hold
+   * @param {Error} cause
+   */
+  lost({ lock, token }, cause) {
+    if (this._losses === 0) {
+      this._window = setTimeout(() => this.flush(), WINDOW_MS);
+      this._window.unref();
+    }
+    if (++this._losses > MAX_LOSSES) return;
+    this.warn(`lost the lock ${JSON.stringify(lock)} (token ${token}): ${cause.message}`);
+  }
+
+  flush() {
+    const further = this._losses - MAX_LOSSES;
+    this._losses = 0;
+    clearTimeout(this._window);
+    if (further > 0) this.warn(`lost ${further} more locks`);
+  }
+}
+
+module.exports = { Log };

@@ -1,0 +1,79 @@
+// Reads the arguments of connect() and lock(), also as plain JavaScript may spell them.
+"use strict";
+
+const { invalid } = require("./errors.js");
+const { Log } = require("./log.js");
+
+const DEFAULT_TTL_MS = 10000;
+const LONGEST_HOLD_MS = 365 * 86400000;
+const CONFIG_KEYS = ["endpoints", "endpoint", "ca", "cacert", "cert", "key", "logger"];
+const NUMBER_KEYS = ["ttlMs", "timeoutMs", "minHoldMs", "maxHoldMs", "capacity", "permits"];
+const LOCK_KEYS = [...NUMBER_KEYS, "names", "shared", "reason", "signal"];
+
+/**
+ * Takes the keys in any letter case. The exact spelling wins.
+ * @param {Record<string, any>} given
+ * @param {string[]} keys
+ */
+function readKeys(given, keys) {
+  const known = Object.fromEntries(keys.map((key) => [key, given[key]]));
+  const unknown = [];
+  for (const spelled of Object.keys(given)) {
+    const key = keys.find((each) => each.toLowerCase() === spelled.toLowerCase());
+    if (!key) unknown.push(`there is no option ${JSON.stringify(spelled)}: index.d.ts lists them`);
+    else if (known[key] === undefined) known[key] = given[spelled];
+  }
+  return { known, unknown };
+}
+
+/**
+ * A number from the environment is text. Any other value stays, for its check to refuse.
+ * @param {any} value
+ */
+const numberIn = (value) =>
+  (typeof value === "string" && value.trim() && !isNaN(Number(value)) ? Number(value) : value);
+
+/** @param {import("../index").Config | import("../index").Endpoints} given */
+function readConfig(given) {
+  const isEndpoints = typeof given !== "object" || Array.isArray(given) || given instanceof URL;
+  const { known, unknown } = readKeys(isEndpoints ? { endpoints: given } : given, CONFIG_KEYS);
+  const { endpoints, endpoint, ca, cacert, cert, key, logger } = known;
+  const isLogger = logger && [logger, logger.warn].some((each) => typeof each === "function");
+  const log = new Log(isLogger ? logger : console);
+  if (logger && !isLogger) log.warn("the logger must be a function, or have the method warn");
+  for (const complaint of unknown) log.warn(complaint);
+  const { env } = process;
+  const list = String(endpoints || "") || String(endpoint || "") || env.HOLDFAST_ENDPOINTS || "";
+  /** @type {string[] | null} */
+  const texts = list.match(/[^,\s]+/g);
+  if (!texts) throw invalid("no endpoints: pass some, or set HOLDFAST_ENDPOINTS");
+  const pems = [
+    ca || cacert || env.HOLDFAST_CACERT, cert || env.HOLDFAST_CERT, key || env.HOLDFAST_KEY];
+  return { endpoints: texts, pems, log };
+}
+
+/**
+ * @param {string} name
+ * @param {import("../index").LockOptions} options
+ * @param {number} defaultTimeoutMs
+ */
+function readLockOptions(name, options, defaultTimeoutMs) {
+  const { known, unknown } = readKeys(options, LOCK_KEYS);
+  if (unknown.length > 0) throw invalid(unknown[0]);
+  for (const key of NUMBER_KEYS) known[key] = numberIn(known[key]);
+  const {
+    ttlMs = DEFAULT_TTL_MS, timeoutMs = defaultTimeoutMs, minHoldMs = 0, maxHoldMs = 0, names = [],
+    shared, capacity, permits, reason, signal,
+  } = known;
+  if (!(timeoutMs >= 0)) throw invalid(`timeoutMs is ${timeoutMs}, and must be 0 or more`);
+  if (typeof (maxHoldMs || 0) !== "number" || !(maxHoldMs >= 0 && maxHoldMs <= LONGEST_HOLD_MS)) {
+    throw invalid(`maxHoldMs is ${maxHoldMs}, and a maximum hold must be from 0 to 365 days`);
+  }
+  if (!Array.isArray(names)) throw invalid("names must be an array");
+  const mode = shared && !/^(false|0)$/i.test(shared) ? "shared" : undefined;
+  const locks = [{ name, mode, capacity, permits }, ...names.map((each) => ({ name: each, mode }))];
+  const asked = { locks, reason, wait: timeoutMs > 0 };
+  return { terms: { ttlMs, minHoldMs }, asked, timeoutMs, maxHoldMs, signal };
+}
+
+module.exports = { DEFAULT_TTL_MS, numberIn, readConfig, readLockOptions };

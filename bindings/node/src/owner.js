@@ -1,0 +1,30 @@
+// How the cell names this process to those who wait for its locks.
+"use strict";
+
+const { hostname, userInfo } = require("node:os");
+const { basename } = require("node:path");
+
+const MAX_CHARACTERS = 64; // the cell takes 256 bytes
+
+/** @type {string | undefined} kept, since the look-up may block on a directory server */
+let user;
+
+/** @param {string} text */
+const fit = (text) => [...text.replace(/[\p{Cc}\p{Cs}]/gu, "?")].slice(0, MAX_CHARACTERS).join("");
+
+/** @returns {string} */
+function userName() {
+  try {
+    return userInfo().username;
+  } catch {
+    return process.getuid ? String(process.getuid()) : ""; // a container may have no such entry
+  }
+}
+
+function owner() {
+  user = user || userName();
+  const program = basename(process.argv[1] || "node");
+  return { host: fit(hostname()), pid: process.pid, program: fit(program), user: fit(user) };
+}
+
+module.exports = { owner };

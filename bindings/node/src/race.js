@@ -1,0 +1,150 @@
+// The overlapping tries of one request. The first answer counts.
+"use strict";
+
+const { onAbort } = require("./abort.js");
+const { BadAnswer, readAnswer } = require("./answer.js");
+const { now } = require("./clock.js");
+const { unavailable } = require("./errors.js");
+const { SHORT_WAIT_MS, beatMs, jitter, pauseMs } = require("./pace.js");
+
+// A caller that leaves sooner than this says nothing about the node.
+const SHORTEST_PATIENCE_MS = 20;
+const TLS_REFUSAL = /^ERR_(SSL|TLS)_|CERT|SIGNATURE|^EPROTO$/;
+
+/**
+ * @typedef {import("./answer.js").Answer} Answer
+ * @typedef {import("./connections.js").Try} Try
+ *
+ * @typedef {object} Request
+ * @property {string} method
+ * @property {string} path
+ * @property {{waitMs?: number, [field: string]: unknown}} [body]
+ * @property {number} ttlMs
+ * @property {boolean} [failsOnTls] it fails at once if TLS is refused everywhere
+ * @property {(answer: Answer) => Error | undefined} [check] an answer that fails it counts as none
+ * @property {(answer: Answer) => void} [unused] only for a request that opens a session. It gets
+ *   the answers that don't count.
+ */
+
+class Race {
+  /**
+   * @param {import("./router.js").Router} router
+   * @param {Request} request
+   * @param {(answer: Answer) => void} resolve
+   * @param {(error: unknown) => void} reject
+   */
+  constructor(router, request, resolve, reject) {
+    this._router = router;
+    this._request = request;
+    this._resolve = resolve;
+    this._reject = reject;
+    this._beatMs = beatMs(request.ttlMs);
+    this._waitMs = (request.body && request.body.waitMs) || 0;
+    /** @type {Set<Try>} */
+    this._underWay = new Set();
+    /** @type {Try | undefined} */
+    this._latest = undefined;
+    /** @type {Map<import("./endpoint.js").Target, Error & {code?: string}>} */
+    this._failures = new Map();
+    this._pauses = 0;
+    this._isOver = false;
+    /** @type {ReturnType<typeof setTimeout> | undefined} */
+    this._timer = undefined;
+  }
+
+  /** @param {AbortSignal} signal */
+  run(signal) {
+    onAbort(signal, () => {
+      if (this._isOver) return;
+      // Else callers with short deadlines would all begin at the same silent node.
+      const { sent = Infinity } = this._latest || {};
+      const isLate = now() > sent + this._waitMs + SHORTEST_PATIENCE_MS;
+      if (isLate && this._router.answeredAt <= sent) this._reportOverdue();
+      this._end();
+      this._reject(signal.reason);
+    });
+    if (!this._isOver) this._begin();
+  }
+
+  _begin() {
+    const [router, previous] = [this._router, this._latest];
+    this._reportOverdue();
+    if (!router.admits(!!previous)) return this._beginAfter(jitter(this._beatMs));
+    // A quick answer pays for the next waiter's retry.
+    if (previous) this._waitMs = Math.min(this._waitMs, SHORT_WAIT_MS);
+    const { method, path, body } = this._request;
+    const attempt = router.connections.send(router.choose(previous && previous.target),
+      { method, path, body: this._waitMs ? { ...body, waitMs: this._waitMs } : body });
+    attempt.isLongWait = this._waitMs > SHORT_WAIT_MS;
+    this._underWay.add(this._latest = attempt);
+    this._beginAfter(this._waitMs + (previous ? jitter(this._beatMs) : this._beatMs));
+    attempt.response.then((response) => this._onAnswer(attempt, readAnswer(method, response)))
+      .catch((error) => this._onFailure(attempt, error));
+  }
+
+  /** @param {number} ms */
+  _beginAfter(ms) {
+    clearTimeout(this._timer);
+    this._timer = setTimeout(() => this._begin(), ms);
+  }
+
+  _reportOverdue() {
+    const attempt = this._latest;
+    if (attempt && this._underWay.has(attempt) && !attempt.hasMissed) {
+      this._router.onOverdue(attempt, this._router.connections);
+    }
+  }
+
+  /**
+   * @param {Try} attempt
+   * @param {Answer} answer
+   */
+  _onAnswer(attempt, answer) {
+    const { check, unused } = this._request;
+    const flaw = check && check(answer);
+    if ((flaw || this._isOver) && unused) unused(answer);
+    if (flaw) throw new BadAnswer(flaw.message, { cause: flaw });
+    if (this._isOver) return;
+    this._underWay.delete(attempt);
+    this._router.onAnswer(attempt, answer.validForMs > 0);
+    this._end();
+    this._resolve(answer);
+  }
+
+  /**
+   * @param {Try} attempt
+   * @param {Error} error
+   */
+  _onFailure(attempt, error) {
+    if (this._isOver) return;
+    this._underWay.delete(attempt);
+    this._router.onFailure(attempt, error);
+    this._failures.set(attempt.target, error);
+    const refusal = this._request.failsOnTls && this._refusedEverywhere();
+    if (refusal) {
+      this._end();
+      this._reject(unavailable(refusal));
+    } else if (attempt === this._latest) {
+      this._beginAfter(pauseMs(this._pauses++, this._beatMs));
+    }
+  }
+
+  _end() {
+    this._isOver = true;
+    clearTimeout(this._timer);
+    for (const attempt of this._underWay) {
+      // An opening goes on, so that its lease can be closed.
+      if (this._request.unused) this._router.keepOrphan(attempt);
+      else attempt.hangUp();
+    }
+  }
+
+  /** Gives a TLS error if no target can be reached, since waiting won't mend that. */
+  _refusedEverywhere() {
+    const all = this._router.targets().map((target) => this._failures.get(target));
+    if (all.some((error) => !error || error instanceof BadAnswer)) return undefined;
+    return all.find((error) => error && TLS_REFUSAL.test(String(error.code)));
+  }
+}
+
+module.exports = { Race };

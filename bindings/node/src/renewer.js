@@ -1,0 +1,310 @@
+// Renews all leases of a client, with one timer and a few connections of its own.
+//
+// A renewal is one try for some leases. It is current for one beat. After that it is overdue: it
+// goes on, but its leases are due again. Only current renewals are limited in number, because
+// behind a balancer the tries that hang at a silent node would fill any limit.
+"use strict";
+
+const { BadStatus, readAnswer, readBatch } = require("./answer.js");
+const { now } = require("./clock.js");
+const { Connections, HungUp, lacksDescriptors } = require("./connections.js");
+const { hasCode } = require("./errors.js");
+const { jitter, pauseMs } = require("./pace.js");
+
+const MAX_BATCH = 1000;
+const MAX_BEAT_RATIO = 4; // within a batch: a large one may take longer than a short lease's beat
+// So many renewals may be current. While nothing is answered, more would only add handshakes.
+const WIDTH = { batches: 4, singles: 64 };
+const SILENT_WIDTH = { batches: 1, singles: 4 };
+// Timers stand still while the machine sleeps, so the renewer looks at the clock this often.
+const LONGEST_SLEEP_MS = 250;
+const SHORTEST_SLEEP_MS = 5; // each tick reads all leases
+// After a stall of this process, timers fire before the answers that came meanwhile are read.
+const STALL_MS = 50;
+const CATCH_UP_MS = 20;
+const PROBE_EVERY_MS = 10000;
+const MAX_STRIKES = 3;
+const WARN_AFTER_BEATS = 2;
+const YIELD_DESCRIPTOR_AFTER_BEATS = 4;
+
+/**
+ * @typedef {import("./endpoint.js").Target} Target
+ * @typedef {import("./lease.js").Lease} Lease
+ *
+ * @typedef {object} Renewal
+ * @property {import("./connections.js").Try} attempt
+ * @property {Lease[]} leases
+ * @property {string[][]} tokens of each lease, when the try was sent
+ * @property {boolean} isBatch
+ * @property {boolean} isProbe it is never current, and only finds out what a target takes
+ * @property {boolean} [isAnswered] then its pause delays only its own leases
+ * @property {number} beat
+ * @property {number} misses earlier tries for its first lease
+ * @property {number} until when it is overdue, or the pause after its failure ends
+ */
+
+/**
+ * Each try moves a lease back, so that slow or refused leases don't keep the others waiting.
+ * @param {Lease} lease
+ */
+const placeOf = ({ deadline, misses, beat }) => deadline + misses * beat;
+
+/**
+ * Moves leases from the end of the queue to the batch.
+ * @param {Lease[]} batch
+ * @param {Lease[]} queue
+ */
+function fill(batch, queue) {
+  for (let i = queue.length - 1; i >= 0 && batch.length < MAX_BATCH; i--) {
+    if (queue[i].beat <= MAX_BEAT_RATIO * batch[0].beat) batch.push(...queue.splice(i, 1));
+  }
+}
+
+class Renewer {
+  /**
+   * @param {import("./router.js").Router} router
+   * @param {import("./credentials.js").Credentials} credentials
+   * @param {import("./log.js").Log} log
+   */
+  constructor(router, credentials, log) {
+    this._router = router;
+    this._log = log;
+    this._connections = new Connections(credentials, { keepsProcessAlive: false });
+    /** @type {Set<Lease>} */
+    this._leases = new Set();
+    /** @type {Lease[]} the most urgent is last */
+    this._due = [];
+    /** @type {Lease[]} they fill a batch up, and so fall into step with its leases */
+    this._nearlyDue = [];
+    /** @type {Set<Renewal>} */
+    this._current = new Set();
+    /** @type {Set<Renewal>} */
+    this._underWay = new Set();
+    this._answeredAt = -Infinity;
+    this._isSilent = false;
+    this._isCatchingUp = false;
+    this._isClosed = false;
+    this._wakeAt = Infinity;
+    /** @type {ReturnType<typeof setTimeout> | undefined} */
+    this._timer = undefined;
+  }
+
+  /**
+   * Renews the lease until it ends.
+   * @param {Lease} lease
+   */
+  add(lease) {
+    if (this._isClosed) return;
+    this._leases.add(lease);
+    // Later, the program may have no descriptor left for a connection.
+    if (this._connections.isEmpty()) {
+      this._send(this._router.choose(), [lease], { isBatch: true, isProbe: true });
+    }
+    this.wakeBy(lease.renewAt);
+  }
+
+  /** @param {number} time */
+  wakeBy(time) {
+    const at = now();
+    const ms = Math.min(Math.max(time - at, SHORTEST_SLEEP_MS), LONGEST_SLEEP_MS);
+    if (at + ms >= this._wakeAt || this._isClosed) return;
+    this._wakeAt = at + ms;
+    clearTimeout(this._timer);
+    this._timer = setTimeout(() => this._tick(), ms);
+    this._timer.unref();
+  }
+
+  close() {
+    this._isClosed = true;
+    this._due = [];
+    clearTimeout(this._timer);
+    this._connections.close();
+  }
+
+  _tick() {
+    const at = now();
+    this._isCatchingUp = !this._isCatchingUp && at > this._wakeAt + STALL_MS;
+    this._wakeAt = Infinity;
+    const next = Math.min(
+      this._isCatchingUp ? at + CATCH_UP_MS : this._reviewRenewals(at), this._reviewLeases(at));
+    this._startRenewals();
+    if (this._leases.size + this._underWay.size + this._current.size > 0) this.wakeBy(next);
+  }
+
+  /**
+   * Gives the time of the next review.
+   * @param {number} at
+   */
+  _reviewRenewals(at) {
+    for (const renewal of this._current) {
+      if (at < renewal.until) continue;
+      this._current.delete(renewal);
+      if (!this._underWay.has(renewal)) continue;
+      this._router.onOverdue(renewal.attempt, this._connections);
+      this._noteMiss(renewal);
+    }
+    for (const { attempt, leases, until, isProbe } of this._underWay) {
+      const needs = (/** @type {Lease} */ lease) =>
+        lease.isAlive(at) && (isProbe ? this._answeredAt : lease.sent) <= attempt.sent;
+      if (at >= until && !leases.some(needs)) attempt.hangUp();
+    }
+    return Math.min(...[...this._current].map(({ until }) => until));
+  }
+
+  /**
+   * Gives the time of the next review.
+   * @param {number} at
+   */
+  _reviewLeases(at) {
+    let [next, isLate] = [Infinity, false];
+    [this._due, this._nearlyDue] = [[], []];
+    for (const lease of this._leases) {
+      if (!lease.isAlive(at)) {
+        this._leases.delete(lease);
+        continue;
+      }
+      const { sent, renewAt, renewal, beat } = lease;
+      next = Math.min(next, lease.deadline, lease.endsAt, at < renewAt ? renewAt : at + beat / 2);
+      if (lease.misses > 0 && at >= renewAt + WARN_AFTER_BEATS * beat) isLate = true;
+      if (renewal && this._current.has(renewal)) continue;
+      if (at >= renewAt) this._due.push(lease);
+      else if (at >= (sent + renewAt) / 2) this._nearlyDue.push(lease);
+    }
+    this._due.sort((one, other) => placeOf(other) - placeOf(one));
+    if (isLate) this._log.overdue(this._router.lastFailure);
+    return next;
+  }
+
+  _startRenewals() {
+    while (this._due.length > 0 && !this._isClosed) {
+      const [first, at] = [this._due[this._due.length - 1], now()];
+      if (at < first.renewAt || first.signal.aborted) {
+        this._due.pop();
+        continue;
+      }
+      const target = this._router.choose(first.renewal && first.renewal.attempt.target);
+      const width = this._isSilent ? SILENT_WIDTH : WIDTH;
+      // A short lease can't wait for the beat of a long one.
+      const young = [...this._current]
+        .filter(({ attempt, isAnswered }) => !isAnswered && at < attempt.sent + first.beat);
+      if (young.length >= (target.takesBatches ? width.batches : width.singles)) return;
+      this._start(target);
+    }
+  }
+
+  /** @param {Target} target */
+  _start(target) {
+    const isBatch = target.takesBatches;
+    const leases = this._due.splice(-1);
+    if (isBatch) for (const queue of [this._due, this._nearlyDue]) fill(leases, queue);
+    const renewal = this._send(target, leases, { isBatch, isProbe: false });
+    this._current.add(renewal);
+    for (const lease of leases) {
+      lease.renewal = renewal;
+      lease.misses += 1;
+    }
+    this.wakeBy(renewal.until);
+    if (!isBatch && now() >= target.probedAt + PROBE_EVERY_MS) {
+      target.probedAt = now(); // the node may have been upgraded
+      this._send(target, leases, { isBatch: true, isProbe: true });
+    }
+  }
+
+  /**
+   * @param {Target} target
+   * @param {Lease[]} leases
+   * @param {{isBatch: boolean, isProbe: boolean}} kind
+   */
+  _send(target, leases, kind) {
+    const [{ path, misses }] = leases;
+    const attempt = this._connections.send(target, kind.isBatch
+      ? { method: "POST", path: "/v1/renew", body: { sessions: leases.map(({ id }) => id) } }
+      : { method: "POST", path: `${path}/renew`, body: {} });
+    const beat = Math.min(...leases.map((lease) => lease.beat));
+    const until = attempt.sent + (misses > 0 ? jitter(beat) : beat);
+    const tokens = leases.map((lease) => [...lease.tokens]);
+    const renewal = { ...kind, attempt, leases, tokens, beat, misses, until };
+    this._underWay.add(renewal);
+    attempt.response.then((response) => this._onResponse(renewal, response))
+      .catch((error) => this._onFailure(renewal, error))
+      .then(() => {
+        this._underWay.delete(renewal);
+        this._startRenewals();
+      });
+    return renewal;
+  }
+
+  /**
+   * Throws if the response settles none of the leases.
+   * @param {Renewal} renewal
+   * @param {import("./connections.js").Response} response
+   */
+  _onResponse(renewal, response) {
+    const { attempt, attempt: { target }, leases, tokens, isBatch, isProbe } = renewal;
+    const results = isBatch ? readBatch(response, leases.length) : [readAnswer("POST", response)];
+    if (!results) {
+      this._current.delete(renewal);
+      for (const lease of leases) if (lease.renewal === renewal) lease.renewal = undefined;
+      return this._useSingles(target);
+    }
+    if (isBatch) [target.takesBatches, target.strikes] = [true, 0];
+    // After any other refusal, another node or a renewed certificate may do better.
+    const refused = results.filter((result, i) => {
+      const settles = !result.error || hasCode(result.error, "leaseNotFound");
+      if (settles) leases[i].onAnswer(result, tokens[i]);
+      return !settles;
+    });
+    const settlesAny = refused.length < results.length;
+    renewal.isAnswered = settlesAny || hasCode(refused[0].error, "permissionDenied");
+    if (!settlesAny) throw refused[0].error;
+    [this._answeredAt, this._isSilent] = [now(), false];
+    this._router.onAnswer(attempt, true);
+    if (isProbe && !isBatch && ++target.strikes >= MAX_STRIKES) this._useSingles(target);
+    if (refused.length > 0) this._pause(renewal);
+    else this._current.delete(renewal);
+  }
+
+  /**
+   * @param {Renewal} renewal
+   * @param {Error & {code?: string}} error
+   */
+  _onFailure(renewal, error) {
+    const { attempt, leases, isBatch, isProbe } = renewal;
+    if (isProbe || error instanceof HungUp || this._isClosed) return;
+    this._router.onFailure(attempt, error);
+    this._noteMiss(renewal);
+    this._pause(renewal);
+    if (lacksDescriptors(error)) {
+      this._connections.closeIdle(attempt.sent);
+      for (const { attempt: old, beat } of this._underWay) {
+        if (now() >= old.sent + YIELD_DESCRIPTOR_AFTER_BEATS * beat) old.hangUp();
+      }
+    }
+    // A proxy may treat a path that it doesn't know like an outage. A single tells them apart.
+    if (isBatch && (error.code === "ECONNRESET" || error instanceof BadStatus)) {
+      this._send(attempt.target, [leases[0]], { isBatch: false, isProbe: true });
+    }
+  }
+
+  /** @param {Renewal} renewal */
+  _noteMiss({ attempt, isAnswered }) {
+    if (!isAnswered && this._answeredAt <= attempt.sent) this._isSilent = true;
+  }
+
+  /**
+   * The renewal stays current for the pause, so failures can't follow each other without a limit.
+   * @param {Renewal} renewal
+   */
+  _pause(renewal) {
+    renewal.until = now() + pauseMs(renewal.misses, renewal.beat);
+    this.wakeBy(renewal.until);
+  }
+
+  /** @param {Target} target */
+  _useSingles(target) {
+    [target.takesBatches, target.probedAt] = [false, now()];
+    this.wakeBy(now());
+  }
+}
+
+module.exports = { Renewer };

@@ -1,0 +1,120 @@
+// Chooses the address of each try, and learns from the outcome of all tries.
+"use strict";
+
+const { now } = require("./clock.js");
+const { Connections, HungUp, lacksDescriptors } = require("./connections.js");
+const { RetryBudget } = require("./pace.js");
+
+const SHORTAGE_LASTS_MS = 60000;
+const MAX_ORPHANS = 64;
+
+/**
+ * @typedef {import("./connections.js").Try} Try
+ * @typedef {import("./endpoint.js").Target} Target
+ */
+
+class Router {
+  /**
+   * @param {import("./endpoint.js").Endpoint[]} endpoints
+   * @param {import("./credentials.js").Credentials} credentials
+   */
+  constructor(endpoints, credentials) {
+    this.endpoints = endpoints;
+    /** For all requests but the renewer's. */
+    this.connections = new Connections(credentials, { keepsProcessAlive: true });
+    /** @type {Error | undefined} of the last try, unless an answer has come since */
+    this.lastFailure = undefined;
+    this.answeredAt = -Infinity;
+    /** @type {Target | undefined} */
+    this._preferred = undefined;
+    this._budget = new RetryBudget();
+    this._isSilent = false;
+    this._shortageEndsAt = -Infinity;
+    /** @type {Try[]} */
+    this._orphans = [];
+  }
+
+  targets() {
+    return this.endpoints.flatMap((endpoint) => endpoint.targets());
+  }
+
+  /**
+   * Gives the preferred target, or the next one if that is `avoided`.
+   * @param {Target} [avoided]
+   */
+  choose(avoided) {
+    const all = this.targets();
+    const at = Math.max(all.findIndex((each) => each === this._preferred), 0);
+    return all[all[at] === avoided ? (at + 1) % all.length : at];
+  }
+
+  /** @param {boolean} isRetry */
+  admits(isRetry) {
+    return !(isRetry || this._isSilent) || this._budget.spend();
+  }
+
+  isShortOfDescriptors() {
+    return now() < this._shortageEndsAt;
+  }
+
+  /**
+   * @param {Try} attempt
+   * @param {boolean} hasRenewed a read or a refusal may come from a node that renews nothing
+   */
+  onAnswer({ target }, hasRenewed) {
+    if (hasRenewed) this._preferred = target;
+    this._isSilent = false;
+    this._budget.earn();
+    this.answeredAt = now();
+    this.lastFailure = undefined;
+  }
+
+  /**
+   * The try goes on, since a slow answer may be the only one.
+   * @param {Try} attempt
+   * @param {Connections} connections its pool
+   */
+  onOverdue(attempt, connections) {
+    // A firewall that has forgotten this connection has forgotten the idle ones too.
+    connections.closeIdle(attempt.sent);
+    if (this.answeredAt <= attempt.sent) this._isSilent = true;
+    this._moveOn(attempt);
+  }
+
+  /**
+   * @param {Try} attempt
+   * @param {Error} error
+   */
+  onFailure(attempt, error) {
+    if (error instanceof HungUp) return;
+    this.lastFailure = error;
+    if (lacksDescriptors(error)) this._freeDescriptors();
+    else this._moveOn(attempt);
+  }
+
+  /**
+   * Lets a try outlast its request.
+   * @param {Try} attempt
+   */
+  keepOrphan(attempt) {
+    this._orphans = [attempt, ...this._orphans].filter((each) => this.connections.tries.has(each));
+    for (const oldest of this._orphans.splice(MAX_ORPHANS)) oldest.hangUp();
+  }
+
+  /** @param {Try} attempt */
+  _moveOn(attempt) {
+    if (!attempt.hasMissed) this._preferred = this.choose(attempt.target);
+    attempt.hasMissed = true;
+  }
+
+  /** A waiter keeps its place in the queue without a connection. */
+  _freeDescriptors() {
+    this._shortageEndsAt = now() + SHORTAGE_LASTS_MS;
+    this.connections.closeIdle();
+    for (const attempt of this.connections.tries) {
+      if (attempt.hasMissed || attempt.isLongWait) attempt.hangUp();
+    }
+  }
+}
+
+module.exports = { Router };
