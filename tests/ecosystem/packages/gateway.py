@@ -24,11 +24,27 @@ class Gateway(http.server.ThreadingHTTPServer):
         self.rule = lambda step, forward: forward()
         self.batch_rule = None
         self.steps, self.paths = [], []
+        self.connections = []  # all that it has accepted
+        self.forgotten = set()
+        self.closed = threading.Event()
         threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
 
     def __exit__(self, *_):
+        self.closed.set()
         self.shutdown()
         self.server_close()
+
+    def hang(self, *_):
+        """A rule that never answers."""
+        self.closed.wait()
+
+    def forget_connections(self):
+        """The open connections go silent, as after a firewall's failover. New ones work."""
+        self.forgotten = set(self.connections)
+
+    def verify_request(self, request, _):
+        self.connections.append(request)
+        return True
 
     def handle_error(self, *_):
         """Clients hang up on the tries that they need no more."""
@@ -45,6 +61,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.server.steps.append(step)
         self.server.paths.append(self.path)
         rule = (self.path == BATCH and self.server.batch_rule) or self.server.rule
+        if self.connection in self.server.forgotten:
+            rule = self.server.hang
 
         def forward(node=self.server.node):
             with contextlib.closing(http.client.HTTPConnection(node, timeout=60)) as to:

@@ -1,0 +1,59 @@
+"""What only the Node package has: two kinds of modules, untyped arguments, and one event loop."""
+
+import pytest
+
+import installed
+from cell import own_address
+from secured import Ca
+
+PRELUDE = 'const assert = require("node:assert/strict"), { connect } = require("holdfast");'
+
+
+@pytest.fixture(name="run")
+def fixture_run(commands, cell):
+    """Runs the body of an async function. HOLDFAST_ENDPOINTS leads nowhere; CELL names the cell."""
+    def run(body, **env):
+        return installed.run(
+            "node", "-e", f"{PRELUDE} (async ({{ CELL, CA }}) => {{ {body} }})(process.env)",
+            cwd=commands("node")[0][1].parent, HOLDFAST_ENDPOINTS=f"{own_address()}:7299",
+            CELL=cell.endpoints, **env)
+    return run
+
+
+def test_require_and_import_give_the_same_classes(run):
+    run("""const [required, imported] = [require("holdfast"), await import("holdfast")];
+        assert(!require("node:util").types.isModuleNamespaceObject(required));
+        for (const name of ["connect", "HoldfastError", "Session"]) {
+          assert(imported[name] && imported[name] === required[name]);
+        }""")
+
+
+def test_connect_understands_other_spellings_and_warns_of_unknown_keys(run, tmp_path):
+    said = run("""const url = new URL("http://" + CELL.split(",")[0]);
+        for (const given of [CELL, CELL.split(","), url, { endpoint: CELL }, { EndPoints: CELL }]) {
+          await connect(given).withLock("spellings", () => {});
+        }
+        await assert.rejects(connect({ endpoints: CELL, caCert: CA }).lock("a", { timeoutMs: 1 }));
+        connect({ password: "secret" });
+        process.exit();""", CA=str(Ca(tmp_path).file))
+    assert 'no option "password"' in said and said.count("no option") == 1 and "secret" not in said
+
+
+def test_lock_understands_text_and_refuses_unknown_keys(run):
+    run("""const client = connect(CELL);
+        await client.lock("text", { TTLms: "60000", shared: "false" });
+        const began = performance.now();
+        assert.equal(await client.tryLock("text", { timeoutMS: "2000", shared: true }), null);
+        assert(performance.now() - began >= 1990);
+        for (const wrong of [{ ttl: 5000 }, { timeoutMs: "5s" }, { maxHoldMs: "5s" }]) {
+          await assert.rejects(client.lock("free", wrong), { code: "invalidArgument" });
+        }""")
+
+
+def test_a_loop_may_be_blocked_as_long_as_the_readme_says(run):
+    run("""await connect(CELL).withLock("steps", async () => {
+          for (let step = 0; step < 10; step++) {
+            Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1000);
+            await require("node:fs/promises").stat(".");
+          }
+        });""")
