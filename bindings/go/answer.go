@@ -2,6 +2,7 @@ package holdfast
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -35,6 +36,7 @@ type answer struct {
 	Name           string
 	Holders        []holder
 	WaiterCount    int
+	Results        []answer
 	Error          *Error
 
 	sent time.Duration // when the try began that got this answer
@@ -57,19 +59,21 @@ var finalCodes = map[string]int{
 	"resourceExhausted": 429, "internal": 500, "unsupported": 501,
 }
 
+var temporaryStatuses = map[int]bool{429: true, 500: true, 502: true, 503: true, 504: true}
+
 // readAnswer fails unless the body is the word of the session's own cell, and settles the request.
-func readAnswer(method string, status int, body []byte) (*answer, error) {
+func readAnswer(r request, status int, body []byte) (*answer, error) {
 	got := &answer{}
-	if method == http.MethodDelete && status == http.StatusNoContent {
+	if r.method == http.MethodDelete && status == http.StatusNoContent {
 		return got, nil
 	}
 	switch err := json.Unmarshal(body, got); {
 	case err != nil:
 	case got.Error == nil:
-		if status/100 == 2 && (got.ValidForMs > 0 || method == http.MethodGet) {
+		if status/100 == 2 && (got.ValidForMs > 0 || r.method == http.MethodGet || r.path == batchPath) {
 			return got, nil
 		}
-	case strings.HasPrefix(got.Error.Message, "the session belongs to cell "):
+	case got.Error.isFromAnotherCell():
 		return nil, got.Error
 	case finalCodes[got.Error.Code] == status:
 		return got, nil
@@ -77,4 +81,29 @@ func readAnswer(method string, status int, body []byte) (*answer, error) {
 		return nil, got.Error
 	}
 	return nil, fmt.Errorf("HTTP %d: %.200q", status, body)
+}
+
+func (e *Error) isFromAnotherCell() bool {
+	return strings.HasPrefix(e.Message, "the session belongs to cell ")
+}
+
+// checkRenewal fails for a refusal: another node, or a renewed certificate, may do better.
+func checkRenewal(got *answer) error {
+	if got.Error != nil && (got.Error.Code != "leaseNotFound" || got.Error.isFromAnotherCell()) {
+		return got.Error
+	}
+	if got.Error == nil && got.ValidForMs <= 0 {
+		return errors.New("the result of a renewal has no validForMs")
+	}
+	return nil
+}
+
+func checkBatch(got *answer, sessions int) error {
+	if got.Error != nil {
+		return got.Error
+	}
+	if len(got.Results) != sessions {
+		return fmt.Errorf("%d sessions got %d results", sessions, len(got.Results))
+	}
+	return nil
 }

@@ -10,23 +10,29 @@ import (
 
 const (
 	giveUpAfter = 30 * time.Second
-	firstPause  = 10 * time.Millisecond
 	// So many sessions open or close at once. A larger burst would slow the answers down, and each
 	// slow answer brings further tries.
 	maxOpenings = 64
+	// So many other requests start at once, long polls aside. Each may need a new connection.
+	maxStarts = 128
 )
 
 // cell sends requests to the endpoints, and knows which cell they belong to.
 type cell struct {
-	endpoints []*endpoint
-	ctx       context.Context // ends with the client, and with it all requests
-	cancel    context.CancelFunc
-	openings  chan struct{}
-	log       *logger
-	owner     fields
+	endpoints   []*endpoint
+	ctx         context.Context // ends with the client, and with it all requests
+	cancel      context.CancelFunc
+	openings    chan struct{}
+	starts      chan struct{}
+	pool        pool // for all requests but the renewer's
+	budget      retryBudget
+	descriptors descriptors
+	renewer     *renewer
+	log         *logger
+	owner       fields
 
 	mutex     sync.Mutex
-	preferred target // gave the last answer
+	preferred target // gets the first try of a request
 	failure   error  // of the last try, unless an answer has come since
 	id        string // empty until a survey has confirmed it
 	survey    *survey
@@ -43,12 +49,6 @@ type request struct {
 	unused func(*answer)
 }
 
-type outcome struct {
-	target
-	answer *answer
-	err    error
-}
-
 func newCell(config Config) (*cell, error) {
 	config = config.withEnvironment()
 	if len(config.Endpoints) == 0 {
@@ -58,13 +58,16 @@ func newCell(config Config) (*cell, error) {
 	if err != nil {
 		return nil, fmt.Errorf("holdfast: %w", err)
 	}
-	c := &cell{openings: make(chan struct{}, maxOpenings), log: newLogger(config), owner: thisProcess()}
+	c := &cell{openings: make(chan struct{}, maxOpenings), starts: make(chan struct{}, maxStarts),
+		pool: pool{credentials: credentials}, log: newLogger(config), owner: thisProcess()}
+	c.renewer = newRenewer(c, credentials)
+	hasTLS := credentials.current() != nil
 	for _, text := range config.Endpoints {
-		e, err := newEndpoint(text, credentials)
+		e, err := newEndpoint(text, hasTLS)
 		if err != nil {
 			return nil, fmt.Errorf("holdfast: %w", err)
 		}
-		if e.url.Scheme == "http" && e.socket == "" && credentials.current() != nil {
+		if e.url.Scheme == "http" && e.socket == "" && hasTLS {
 			c.log.write(e.url.Redacted() + " is used without TLS, although TLS is configured: write https://")
 		}
 		c.endpoints = append(c.endpoints, e)
@@ -75,9 +78,8 @@ func newCell(config Config) (*cell, error) {
 
 func (c *cell) close() {
 	c.cancel()
-	for _, e := range c.endpoints {
-		e.connections().CloseIdleConnections()
-	}
+	c.pool.closeIdle()
+	c.renewer.pool.closeIdle()
 }
 
 func (c *cell) targets() (all []target) {
@@ -93,104 +95,81 @@ func (c *cell) lastFailure() error {
 	return c.failure
 }
 
-// next gives the target after the last one of a request, or the preferred one for its first try.
-func (c *cell) next(last target) target {
-	step := 1
-	if last.endpoint == nil {
-		c.mutex.Lock()
-		last, step = c.preferred, 0
-		c.mutex.Unlock()
-	}
+// preferredAndNext needs the mutex.
+func (c *cell) preferredAndNext() (target, target) {
 	all := c.targets()
 	for i, each := range all {
-		if each == last {
-			return all[(i+step)%len(all)]
+		if each == c.preferred {
+			return each, all[(i+1)%len(all)]
 		}
 	}
-	return all[0]
+	return all[0], all[1%len(all)]
 }
 
-// ask sends overlapping tries until the cell answers one, or ctx ends. It gives no try up before
-// that: a slow answer may be the only one.
-func (c *cell) ask(ctx context.Context, r request) (*answer, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	outcomes := make(chan outcome)
-	failures := map[target]error{}
-	every, pause := shorter(r.ttl/20, time.Second), firstPause
-	var last target
-	for due := now(); ctx.Err() == nil; {
-		if now() >= due {
-			last, due = c.next(last), now()+r.wait+every
-			go c.try(ctx, last, r, outcomes)
-		}
-		timer := time.NewTimer(due - now())
-		select {
-		case <-ctx.Done():
-		case <-timer.C:
-		case got := <-outcomes:
-			timer.Stop()
-			c.note(got)
-			if got.err == nil {
-				return got.answer, nil
-			}
-			failures[got.target] = got.err
-			if refusal := c.refusedEverywhere(failures); refusal != nil && r.givesUp {
-				return nil, because(ErrUnavailable, refusal)
-			}
-			due, pause = shorter(due, now()+pause), shorter(2*pause, every)
-		}
-		timer.Stop()
-	}
-	return nil, because(ctx.Err(), c.lastFailure())
-}
-
-func (c *cell) try(ctx context.Context, t target, r request, outcomes chan<- outcome) {
-	own := ctx
-	if r.unused != nil { // it outlasts the request, so that its lease can be closed
-		var cancel context.CancelFunc
-		own, cancel = context.WithTimeout(c.ctx, giveUpAfter)
-		defer cancel()
-	}
-	got, err := t.try(own, r.method, r.path, r.body)
-	if err == nil && r.check != nil {
-		if err = r.check(got); err != nil {
-			err = &answerError{t.url.Host, err}
-		}
-	}
-	counts := false
-	if ctx.Err() == nil {
-		select {
-		case outcomes <- outcome{t, got, err}:
-			counts = err == nil
-		case <-ctx.Done():
-		}
-	}
-	if !counts && got != nil && r.unused != nil {
-		r.unused(got)
-	}
-}
-
-func (c *cell) note(got outcome) {
+// choose gives the preferred target, unless the last try has missed there.
+func (c *cell) choose(missed target) target {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
-	if c.failure = got.err; got.err == nil {
-		c.preferred = got.target
+	preferred, next := c.preferredAndNext()
+	if preferred == missed {
+		return next
+	}
+	return preferred
+}
+
+func (c *cell) moveOnFrom(t target) {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	if preferred, next := c.preferredAndNext(); preferred == t {
+		c.preferred = next
 	}
 }
 
-// refusedEverywhere gives a TLS error if no target can be reached, since waiting won't mend that.
-func (c *cell) refusedEverywhere(failures map[target]error) (refusal error) {
-	for _, t := range c.targets() {
-		var answered *answerError
-		if failures[t] == nil || errors.As(failures[t], &answered) {
-			return nil
-		}
-		if isTLSRefusal(failures[t]) {
-			refusal = failures[t]
-		}
+// noteAnswer prefers only a target that renews. A read or a refusal may come from one that can't.
+func (c *cell) noteAnswer(t target, hasRenewed bool) {
+	c.budget.noteAnswer()
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	if c.failure = nil; hasRenewed {
+		c.preferred = t
 	}
-	return refusal
+}
+
+func (c *cell) noteOverdue(p *pool, t target, sent time.Duration) {
+	c.budget.noteOverdue(sent)
+	p.noteOverdue(sent)
+	c.moveOnFrom(t)
+}
+
+func (c *cell) noteFailure(t target, err error, movesOn bool) {
+	if isOutOfDescriptors(err) {
+		c.descriptors.beginShortage()
+		c.pool.closeIdle()
+	} else if movesOn {
+		c.moveOnFrom(t)
+	}
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	c.failure = err
+}
+
+// ask repeats a request until the cell answers it, or ctx ends.
+func (c *cell) ask(ctx context.Context, r request) (*answer, error) {
+	if r.wait > shortWait {
+		return c.race(ctx, r)
+	}
+	select {
+	case c.starts <- struct{}{}:
+	case <-ctx.Done():
+		return nil, because(ctx.Err(), c.lastFailure())
+	}
+	overdue := time.AfterFunc(beat(r.ttl), func() { <-c.starts })
+	defer func() {
+		if overdue.Stop() {
+			<-c.starts
+		}
+	}()
+	return c.race(ctx, r)
 }
 
 // askInTurn is ask for the requests that open and close sessions.
@@ -198,7 +177,7 @@ func (c *cell) askInTurn(ctx context.Context, r request) (*answer, error) {
 	select {
 	case c.openings <- struct{}{}:
 		defer func() { <-c.openings }()
-		return c.ask(ctx, r)
+		return c.race(ctx, r)
 	case <-ctx.Done():
 		return nil, because(ctx.Err(), c.lastFailure())
 	}
@@ -219,11 +198,4 @@ func (c *cell) askOrGiveUp(ctx context.Context, r request) (*answer, error) {
 		return nil, got.Error
 	}
 	return got, nil
-}
-
-func shorter(a, b time.Duration) time.Duration {
-	if a < b {
-		return a
-	}
-	return b
 }

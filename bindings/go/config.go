@@ -7,12 +7,19 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 	"sync"
 	"time"
 )
 
 const rereadFilesEvery = time.Second
+
+var (
+	fileSettings = [3]string{"CACert (HOLDFAST_CACERT)", "Cert (HOLDFAST_CERT)", "Key (HOLDFAST_KEY)"}
+	// PEM, or the base64 of PEM or DER.
+	mayBeAKey = regexp.MustCompile(`\n|-----|(M[C-I]|LS0t)[\w+/=-]{58}|[\w+/=]{150}`)
+)
 
 // Config says where the cell is. The environment fills the fields that are empty.
 type Config struct {
@@ -34,8 +41,16 @@ type Config struct {
 }
 
 func (c Config) withEnvironment() Config {
-	if len(c.Endpoints) == 0 {
-		c.Endpoints = strings.Fields(strings.ReplaceAll(os.Getenv("HOLDFAST_ENDPOINTS"), ",", " "))
+	given := c.Endpoints
+	if c.Endpoints = nil; len(given) == 0 {
+		c.Endpoints = splitEndpoints(os.Getenv("HOLDFAST_ENDPOINTS"))
+	}
+	for _, each := range given {
+		if strings.HasPrefix(each, "unix:") && !strings.Contains(each[len("unix:"):], ":") {
+			c.Endpoints = append(c.Endpoints, each) // a path may have spaces and commas
+		} else {
+			c.Endpoints = append(c.Endpoints, splitEndpoints(each)...)
+		}
 	}
 	for name, file := range map[string]*string{"CACERT": &c.CACert, "CERT": &c.Cert, "KEY": &c.Key} {
 		if *file == "" {
@@ -43,6 +58,10 @@ func (c Config) withEnvironment() Config {
 		}
 	}
 	return c
+}
+
+func splitEndpoints(text string) []string {
+	return strings.Fields(strings.ReplaceAll(text, ",", " "))
 }
 
 // credentials keeps the TLS configuration in step with its files.
@@ -84,7 +103,7 @@ func (c *credentials) read() (err error) {
 		if file == "" {
 			continue
 		}
-		if contents[i], err = os.ReadFile(file); err != nil {
+		if contents[i], err = readPEM(fileSettings[i], file); err != nil {
 			return err
 		}
 		changed = changed || c.config == nil || !bytes.Equal(contents[i], c.contents[i])
@@ -108,6 +127,16 @@ func (c *credentials) read() (err error) {
 	}
 	c.contents, c.config = contents, config
 	return nil
+}
+
+func readPEM(setting, file string) ([]byte, error) {
+	text, err := os.ReadFile(file)
+	if err != nil && mayBeAKey.MatchString(file) { // the error quotes the name, and ends up in a log
+		return nil, fmt.Errorf("%s must name a PEM file, not have its text: %w",
+			setting, errors.Unwrap(err))
+	}
+	// A block must begin a line, but a BOM may be in the way, or a file without its last newline.
+	return bytes.ReplaceAll(text, []byte("-----BEGIN"), []byte("\n-----BEGIN")), err
 }
 
 // isTLSRefusal is true if one side has refused the other's certificate or protocol.

@@ -11,6 +11,7 @@
 //	return write(g.Context(), g.Token())
 //
 // The layers, from the top: a Client gives each hold a [Session] of its own. A Session keeps one
-// lease and its deadline. A cell sends overlapping tries of a request until one is answered. An
-// endpoint makes one try.
+// lease and its deadline. One renewer renews all leases, in batches and on its own connections.
+// Every other request is a race of overlapping tries. A pool makes one try, and the cell knows which
+// address to prefer.
 package holdfast

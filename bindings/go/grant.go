@@ -31,6 +31,9 @@ func newGrant(
 			go g.Release()
 		}
 	})
+	if maxHold > 0 {
+		c.cell.renewer.scanBy(now() + maxHold)
+	}
 	return g
 }
 

@@ -9,11 +9,6 @@ import (
 	"time"
 )
 
-const (
-	// Timers stand still while the machine sleeps, so a lease looks at the clock this often.
-	watchEvery = 250 * time.Millisecond
-)
-
 var (
 	errDeadline = errors.New("no renewal was answered before the deadline")
 	errMaxHold  = errors.New("the maximum hold is over")
@@ -22,25 +17,30 @@ var (
 // terms are what a lease is opened with. Only holds with the same terms can use it in turn.
 type terms struct{ ttl, minHold time.Duration }
 
-// lease renews itself, and knows until when its holds are certain.
+// schedule has the times of a lease, by now().
+type schedule struct {
+	sent              time.Duration // of the try that last extended the lease
+	renewAt, deadline time.Duration
+	holdUntil         time.Duration // the end of the grant's maximum hold; 0: none
+}
+
+// lease knows until when its holds are certain. The renewer extends it, and so does each request.
 type lease struct {
 	terms
 	cell       *cell
-	path       string
+	id         string
 	forOneHold bool            // then it ends when one of its locks is taken away
 	ctx        context.Context // ends with the lease
 	cancel     context.CancelFunc
 
-	mutex     sync.Mutex
-	ended     error
-	deadline  time.Duration
-	renewAt   time.Duration
-	renewing  bool
-	timer     *time.Timer
-	tokens    map[uint64]bool
-	holdUntil time.Duration   // the end of the grant's maximum hold; 0: none
-	onEnd     func(why error) // of the grant; it runs under the mutex
+	mutex sync.Mutex
+	ended error
+	schedule
+	tokens map[uint64]bool
+	onEnd  func(why error) // of the grant; it runs under the mutex
 }
+
+func sessionPath(id string) string { return "/v1/sessions/" + id }
 
 func openLease(ctx context.Context, c *cell, t terms, forOneHold bool) (*lease, error) {
 	got, err := c.askOrGiveUp(ctx, request{
@@ -53,13 +53,10 @@ func openLease(ctx context.Context, c *cell, t terms, forOneHold bool) (*lease, 
 	if err != nil {
 		return nil, err
 	}
-	l := &lease{terms: t, cell: c, path: "/v1/sessions/" + got.Session, forOneHold: forOneHold,
-		tokens: map[uint64]bool{}}
+	l := &lease{terms: t, cell: c, id: got.Session, forOneHold: forOneHold, tokens: map[uint64]bool{}}
 	l.ctx, l.cancel = context.WithCancel(c.ctx)
-	l.mutex.Lock()
 	l.extend(got)
-	l.timer = time.AfterFunc(0, l.watch)
-	l.mutex.Unlock()
+	c.renewer.add(l)
 	if err := c.confirm(ctx, got.cellID()); err != nil {
 		l.end(ErrClosed)
 		go deleteUnused(c, got, t.ttl)
@@ -86,21 +83,28 @@ func deleteUnused(c *cell, opened *answer, ttl time.Duration) {
 	ctx, cancel := context.WithTimeout(c.ctx, closeWithin)
 	defer cancel()
 	_, _ = c.askInTurn(ctx,
-		request{method: http.MethodDelete, path: "/v1/sessions/" + opened.Session, ttl: ttl})
+		request{method: http.MethodDelete, path: sessionPath(opened.Session), ttl: ttl})
 }
 
 // err is nil while the lease is certain.
 func (l *lease) err() error {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
-	return l.errLocked()
+	return l.errLocked(now())
 }
 
-func (l *lease) errLocked() error {
-	if l.ended == nil && l.holdUntil != 0 && now() >= l.holdUntil {
+// scheduleAt ends the lease if its time is over.
+func (l *lease) scheduleAt(at time.Duration) (_ schedule, isAlive bool) {
+	l.mutex.Lock()
+	defer l.mutex.Unlock()
+	return l.schedule, l.errLocked(at) == nil
+}
+
+func (l *lease) errLocked(at time.Duration) error {
+	if l.ended == nil && l.holdUntil != 0 && at >= l.holdUntil {
 		l.endLocked(because(ErrLost, errMaxHold))
 	}
-	if l.ended == nil && now() >= l.deadline {
+	if l.ended == nil && at >= l.deadline {
 		l.endLocked(because(ErrLost, because(errDeadline, l.cell.lastFailure())))
 	}
 	return l.ended
@@ -116,7 +120,6 @@ func (l *lease) end(why error) {
 func (l *lease) endLocked(why error) {
 	if l.ended == nil {
 		l.ended = why
-		l.timer.Stop()
 		l.cancel()
 		if l.onEnd != nil {
 			l.onEnd(why)
@@ -139,7 +142,7 @@ func (l *lease) attach(maxHold time.Duration, onEnd func(why error)) {
 func (l *lease) detach() error {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
-	err := l.errLocked()
+	err := l.errLocked(now())
 	l.holdUntil, l.onEnd = 0, nil
 	return err
 }
@@ -147,7 +150,7 @@ func (l *lease) detach() error {
 func (l *lease) holds(token uint64) bool {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
-	return l.errLocked() == nil && l.tokens[token]
+	return l.errLocked(now()) == nil && l.tokens[token]
 }
 
 // knows is true if the program was given the token, even if the lease has ended since.
@@ -169,82 +172,60 @@ func (l *lease) setHeld(holds []hold, held bool) {
 	}
 }
 
-func (l *lease) watch() {
+// knownTokens is read before a request: its answer can't know of a grant that came later.
+func (l *lease) knownTokens() (known []uint64) {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
-	if l.errLocked() != nil {
-		return
+	for token := range l.tokens {
+		known = append(known, token)
 	}
-	if !l.renewing && now() >= l.renewAt {
-		l.renewing = true
-		go l.renew()
-	}
-	wake := shorter(l.deadline-now(), shorter(watchEvery, l.ttl/20))
-	if !l.renewing {
-		wake = shorter(wake, l.renewAt-now())
-	}
-	l.timer.Reset(wake)
-}
-
-func (l *lease) renew() {
-	warn := func() { l.cell.log.overdue(l.cell.lastFailure()) }
-	defer time.AfterFunc(shorter(l.ttl/10, time.Second), warn).Stop()
-	_, _ = l.post(l.ctx, "/renew", fields{}, 0) // if it fails, the lease has ended
-	l.mutex.Lock()
-	defer l.mutex.Unlock()
-	l.renewing = false
-}
-
-// checkRenewal goes on after a refusal: another node, or a renewed certificate, may do better.
-func checkRenewal(got *answer) error {
-	if got.Error != nil && got.Error.Code != "leaseNotFound" {
-		return got.Error
-	}
-	return nil
+	return known
 }
 
 // post sends a request, which also renews the lease. "queued" is an answer, not an error.
 func (l *lease) post(
 	ctx context.Context, route string, body fields, wait time.Duration,
 ) (*answer, error) {
-	// An answer can't know of a grant that came after its request.
-	var known []uint64
-	l.mutex.Lock()
-	for token := range l.tokens {
-		known = append(known, token)
-	}
-	l.mutex.Unlock()
-
-	r := request{method: http.MethodPost, path: l.path + route, body: body, ttl: l.ttl, wait: wait}
+	known := l.knownTokens()
+	r := request{method: http.MethodPost, path: sessionPath(l.id) + route, body: body,
+		ttl: l.ttl, wait: wait}
 	if route == "/renew" {
 		r.check = checkRenewal
 	}
 	ctx, cancel := untilEither(ctx, l.ctx)
 	defer cancel()
 	got, err := l.cell.ask(ctx, r)
+	if err == nil {
+		return got, l.apply(known, got)
+	}
+	if ended := l.err(); ended != nil {
+		return nil, ended
+	}
+	return nil, err
+}
 
+// apply takes the cell's answer. It fails for a refusal, and if the lease has ended.
+func (l *lease) apply(known []uint64, got *answer) error {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
 	switch {
-	case l.errLocked() != nil: // a late answer revives nothing
-	case err != nil:
-		return nil, err
+	case l.errLocked(now()) != nil: // a late answer revives nothing
 	case got.Error == nil || got.Error.Code == "queued":
 		l.extend(got)
 		l.dropMissing(known, got)
 	case got.Error.Code == "leaseNotFound":
 		l.endLocked(because(ErrLost, got.Error))
 	default:
-		return nil, got.Error
+		return got.Error
 	}
-	return got, l.ended
+	return l.ended
 }
 
 func (l *lease) extend(got *answer) {
 	if got.deadline() <= l.deadline {
 		return
 	}
-	l.deadline, l.renewAt = got.deadline(), got.sent+l.ttl/3
+	l.sent, l.deadline, l.renewAt = got.sent, got.deadline(), got.sent+l.ttl/3
 	if l.ttl >= time.Minute { // G11: a later renewal would need the cell's disks
 		l.renewAt = got.sent + shorter(l.ttl/5, 48*time.Second)
 	}

@@ -11,8 +11,9 @@ import (
 
 const (
 	// An acquire's first request waits only briefly, so a silent node doesn't delay a free lock.
-	firstWait   = 100 * time.Millisecond
+	shortWait   = 100 * time.Millisecond
 	longestWait = 5 * time.Second
+	pollEvery   = time.Second // for a waiter that may not keep a connection
 	closeWithin = 10 * time.Second
 )
 
@@ -102,13 +103,11 @@ func (s *Session) Close() error {
 // acquire repeats its request while that is queued. After an error other than the cell's refusal,
 // the outcome is unknown.
 func (s *Session) acquire(ctx context.Context, asked fields) ([]hold, error) {
-	seq := s.seq.Add(1)
-	for wait := firstWait; ; wait = shorter(s.lease.ttl/3, longestWait) {
-		body := fields{"seq": seq, "waitMs": wait.Milliseconds()}
-		for name, value := range asked {
-			body[name] = value
-		}
-		got, err := s.lease.post(ctx, "/acquire", body, wait)
+	asked["seq"] = s.seq.Add(1)
+	d := &s.lease.cell.descriptors
+	defer d.enter(&d.waiters, s)()
+	for wait := shortWait; ; wait = s.nextWait(ctx) {
+		got, err := s.lease.post(ctx, "/acquire", asked, wait)
 		if err != nil {
 			return nil, err
 		}
@@ -117,6 +116,19 @@ func (s *Session) acquire(ctx context.Context, asked fields) ([]hold, error) {
 			return got.Granted, nil
 		}
 	}
+}
+
+// nextWait says how long the node may keep the next request. While descriptors are short, most
+// waiters sleep here instead.
+func (s *Session) nextWait(ctx context.Context) time.Duration {
+	if s.lease.cell.descriptors.mayPollLong(s) {
+		return shorter(s.lease.ttl/3, longestWait)
+	}
+	select {
+	case <-time.After(jitter(pollEvery)):
+	case <-ctx.Done():
+	}
+	return shortWait
 }
 
 func (s *Session) release(ctx context.Context, holds []hold) error {
@@ -137,7 +149,7 @@ func (s *Session) releaseBody(h hold) fields {
 // It also works after the lease's deadline.
 func (s *Session) withdraw(ctx context.Context) error {
 	l := s.lease
-	r := request{method: http.MethodPost, path: l.path + "/cancel", ttl: l.ttl,
+	r := request{method: http.MethodPost, path: sessionPath(l.id) + "/cancel", ttl: l.ttl,
 		body: fields{"seq": s.seq.Add(1)}}
 	got, err := l.cell.ask(ctx, r)
 	if err != nil {
@@ -150,7 +162,7 @@ func (s *Session) withdraw(ctx context.Context) error {
 		if l.knows(h.Token) {
 			continue
 		}
-		r.path, r.body = l.path+"/release", s.releaseBody(h)
+		r.path, r.body = sessionPath(l.id)+"/release", s.releaseBody(h)
 		released, err := l.cell.ask(ctx, r)
 		if err != nil {
 			return err
@@ -164,7 +176,8 @@ func (s *Session) withdraw(ctx context.Context) error {
 
 func (s *Session) delete(ctx context.Context) error {
 	l := s.lease
-	got, err := l.cell.askInTurn(ctx, request{method: http.MethodDelete, path: l.path, ttl: l.ttl})
+	got, err := l.cell.askInTurn(ctx,
+		request{method: http.MethodDelete, path: sessionPath(l.id), ttl: l.ttl})
 	if err != nil {
 		return because(ErrUnavailable, l.cell.lastFailure())
 	}

@@ -90,7 +90,7 @@ func (c *cell) findOtherCell(id string) error {
 	answers := make(chan *answer, len(targets))
 	for _, t := range targets {
 		go func(t target) {
-			got, _ := t.try(ctx, http.MethodGet, "/v1/status?stale=true", nil)
+			got, _ := c.pool.try(ctx, t, request{method: http.MethodGet, path: "/v1/status?stale=true"})
 			answers <- got
 		}(t)
 	}

@@ -1,0 +1,75 @@
+package holdfast
+
+import (
+	"container/list"
+	"errors"
+	"sync"
+	"syscall"
+	"time"
+)
+
+const (
+	shortageLasts        = time.Minute
+	longPollsInAShortage = 8
+	maxOrphans           = 64
+)
+
+// descriptors knows the connections that a client can do without.
+type descriptors struct {
+	mutex      sync.Mutex
+	tries      list.List // of *raceTry, under way
+	orphans    []*raceTry
+	waiters    list.List // the oldest first
+	shortUntil time.Duration
+}
+
+func isOutOfDescriptors(err error) bool {
+	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
+}
+
+func (d *descriptors) enter(into *list.List, value any) (leave func()) {
+	d.mutex.Lock()
+	defer d.mutex.Unlock()
+	place := into.PushBack(value)
+	return func() {
+		d.mutex.Lock()
+		defer d.mutex.Unlock()
+		into.Remove(place)
+	}
+}
+
+// addOrphan lets a try go on after its race, and hangs up the oldest such try.
+func (d *descriptors) addOrphan(t *raceTry) {
+	d.mutex.Lock()
+	defer d.mutex.Unlock()
+	if d.orphans = append(d.orphans, t); len(d.orphans) > maxOrphans {
+		d.orphans[0].hangUp()
+		d.orphans = d.orphans[1:]
+	}
+}
+
+// beginShortage hangs up the long polls and the overdue tries. A waiter keeps its place.
+func (d *descriptors) beginShortage() {
+	d.mutex.Lock()
+	defer d.mutex.Unlock()
+	at := now()
+	d.shortUntil = at + shortageLasts
+	for each := d.tries.Front(); each != nil; each = each.Next() {
+		if t := each.Value.(*raceTry); t.wait > shortWait || at >= t.overdueAt {
+			t.hangUp()
+		}
+	}
+}
+
+// mayPollLong is true if the waiter may occupy a connection while it waits.
+func (d *descriptors) mayPollLong(waiter *Session) bool {
+	d.mutex.Lock()
+	defer d.mutex.Unlock()
+	each := d.waiters.Front()
+	for i := 0; i < longPollsInAShortage && each != nil; i, each = i+1, each.Next() {
+		if each.Value == waiter {
+			return true
+		}
+	}
+	return now() >= d.shortUntil
+}

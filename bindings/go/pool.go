@@ -1,0 +1,133 @@
+package holdfast
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	tryWithin      = 30 * time.Second
+	idleTimeout    = time.Minute
+	maxIdle        = 64 // for each address
+	maxAnswerBytes = 8 << 20
+)
+
+// pool makes single tries, and keeps their connections. The renewer has a pool to itself.
+type pool struct {
+	credentials *credentials
+	answeredAt  atomic.Int64
+
+	mutex      sync.Mutex
+	tls        *tls.Config // of the transports
+	transports map[*endpoint]*http.Transport
+}
+
+// answerError is the failure of a try that has reached an HTTP server.
+type answerError struct {
+	host   string
+	status int
+	cause  error
+}
+
+func (e *answerError) Error() string { return e.host + ": " + e.cause.Error() }
+func (e *answerError) Unwrap() error { return e.cause }
+
+// try sends a request once. An answer that fails the request's check comes with an error.
+func (p *pool) try(ctx context.Context, t target, r request) (*answer, error) {
+	ctx, cancel := context.WithTimeout(ctx, tryWithin)
+	defer cancel()
+	sent := now()
+	status, text, err := p.exchange(ctx, t, r)
+	if err != nil && ctx.Err() != nil { // it must not look like the end of the caller's context
+		return nil, fmt.Errorf("%s: no answer", t.url.Host)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", t.url.Host, err)
+	}
+	got, err := readAnswer(r, status, text)
+	if err == nil {
+		if got.sent = sent; r.check != nil {
+			err = r.check(got)
+		}
+	}
+	if err != nil {
+		return got, &answerError{t.url.Host, status, err}
+	}
+	p.answeredAt.Store(int64(now()))
+	return got, nil
+}
+
+func (p *pool) exchange(ctx context.Context, t target, r request) (int, []byte, error) {
+	var text []byte
+	if r.body != nil {
+		text, _ = json.Marshal(r.body) // it has only strings, numbers and lists
+	}
+	where := *t.url
+	where.Host = net.JoinHostPort(t.address, t.port)
+	call, err := http.NewRequestWithContext(
+		ctx, r.method, where.String()+r.path, bytes.NewReader(text))
+	if err != nil {
+		return 0, nil, err
+	}
+	call.Host = t.url.Host
+	call.Header.Set("Content-Type", "application/json")
+	response, err := p.transport(t.endpoint).RoundTrip(call)
+	if err != nil {
+		return 0, nil, err
+	}
+	defer response.Body.Close()
+	text, err = io.ReadAll(io.LimitReader(response.Body, maxAnswerBytes))
+	return response.StatusCode, text, err
+}
+
+// transport begins anew when the certificates change: a connection keeps its first ones.
+func (p *pool) transport(e *endpoint) *http.Transport {
+	config := p.credentials.current()
+	p.mutex.Lock()
+	defer p.mutex.Unlock()
+	if p.transports == nil || p.tls != config {
+		for _, old := range p.transports {
+			old.CloseIdleConnections()
+		}
+		p.tls, p.transports = config, map[*endpoint]*http.Transport{}
+	}
+	if p.transports[e] == nil {
+		own := &tls.Config{MinVersion: tls.VersionTLS12}
+		if config != nil {
+			own = config.Clone()
+		}
+		if own.ServerName == "" {
+			own.ServerName = e.url.Hostname()
+		}
+		p.transports[e] = &http.Transport{
+			DialContext: e.dial, TLSClientConfig: own, TLSHandshakeTimeout: tryWithin,
+			MaxIdleConnsPerHost: maxIdle, IdleConnTimeout: idleTimeout,
+		}
+	}
+	return p.transports[e]
+}
+
+// noteOverdue makes the next try dial, unless some connection has worked since this one was sent.
+// A firewall that fails over silences all open connections, and each would cost a try.
+func (p *pool) noteOverdue(sent time.Duration) {
+	if time.Duration(p.answeredAt.Load()) < sent {
+		p.closeIdle()
+	}
+}
+
+func (p *pool) closeIdle() {
+	p.mutex.Lock()
+	defer p.mutex.Unlock()
+	for _, each := range p.transports {
+		each.CloseIdleConnections()
+	}
+}

@@ -1,0 +1,156 @@
+package holdfast
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// If a caller gives up sooner than this, that says nothing about the node.
+const shortestSilence = 20 * time.Millisecond
+
+// race sends overlapping tries of one request. An overdue try goes on: a slow answer may be the
+// only one.
+type race struct {
+	request
+	cell     *cell
+	ctx      context.Context
+	outcomes chan outcome
+	failures map[target]error
+	underWay map[*raceTry]bool
+	count    int
+	last     target
+	current  *raceTry // the last try, until it fails or is overdue
+	nextAt   time.Duration
+}
+
+type raceTry struct {
+	target
+	sent, wait, overdueAt time.Duration
+	hangUp                context.CancelFunc
+}
+
+type outcome struct {
+	try    *raceTry
+	answer *answer
+	err    error
+	hungUp bool
+}
+
+// race returns the first answer, or fails when ctx ends.
+func (c *cell) race(ctx context.Context, asked request) (*answer, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	r := &race{request: asked, cell: c, ctx: ctx, outcomes: make(chan outcome),
+		failures: map[target]error{}, underWay: map[*raceTry]bool{}}
+	defer r.leaveOrphans()
+	for ctx.Err() == nil {
+		if now() >= r.nextAt {
+			r.tryNext()
+		}
+		timer := time.NewTimer(r.nextAt - now())
+		select {
+		case <-ctx.Done():
+			timer.Stop()
+		case <-timer.C:
+		case got := <-r.outcomes:
+			timer.Stop()
+			if delete(r.underWay, got.try); got.err == nil {
+				c.noteAnswer(got.try.target, got.answer.ValidForMs > 0)
+				return got.answer, nil
+			}
+			r.noteFailure(got)
+			if refusal := r.refusedEverywhere(); refusal != nil && r.givesUp {
+				return nil, because(ErrUnavailable, refusal)
+			}
+		}
+	}
+	// Else calls with short deadlines would all begin and end at the same silent node.
+	t := r.current
+	if t != nil && now() > t.sent+t.wait+shortestSilence && c.budget.noteOverdue(t.sent) {
+		c.noteOverdue(&c.pool, t.target, t.sent)
+	}
+	return nil, because(ctx.Err(), c.lastFailure())
+}
+
+func (r *race) tryNext() {
+	c := r.cell
+	if r.current != nil {
+		c.noteOverdue(&c.pool, r.current.target, r.current.sent)
+		r.current = nil
+	}
+	if !c.budget.take(r.count == 0) {
+		r.nextAt = now() + jitter(beat(r.ttl))
+		return
+	}
+	t, patience := &raceTry{target: c.choose(r.last), sent: now(), wait: r.wait}, beat(r.ttl)
+	if r.count > 0 {
+		t.wait, patience = shorter(r.wait, shortWait), jitter(patience)
+	}
+	t.overdueAt = t.sent + t.wait + patience
+	ctx := r.ctx
+	if r.unused != nil { // it outlasts the race, so that its lease can be closed
+		ctx = c.ctx
+	}
+	ctx, t.hangUp = context.WithCancel(ctx)
+	r.count, r.last, r.current, r.nextAt = r.count+1, t.target, t, t.overdueAt
+	r.underWay[t] = true
+	go r.send(ctx, t)
+}
+
+func (r *race) send(ctx context.Context, t *raceTry) {
+	defer t.hangUp()
+	c, asked := r.cell, r.request
+	if t.wait > 0 {
+		asked.body = fields{"waitMs": t.wait.Milliseconds()}
+		for name, value := range r.body {
+			asked.body[name] = value
+		}
+	}
+	leave := c.descriptors.enter(&c.descriptors.tries, t)
+	got, err := c.pool.try(ctx, t.target, asked)
+	leave()
+	counts := false
+	if r.ctx.Err() == nil {
+		select {
+		case r.outcomes <- outcome{t, got, err, ctx.Err() != nil}:
+			counts = err == nil
+		case <-r.ctx.Done():
+		}
+	}
+	if !counts && got != nil && r.unused != nil {
+		r.unused(got)
+	}
+}
+
+func (r *race) noteFailure(got outcome) {
+	if !got.hungUp {
+		r.failures[got.try.target] = got.err
+		r.cell.noteFailure(got.try.target, got.err, got.try == r.current)
+	}
+	if got.try == r.current {
+		r.current, r.nextAt = nil, now()+pause(r.count-1, r.ttl)
+	}
+}
+
+// refusedEverywhere gives a TLS error if no target can be reached, since waiting won't mend that.
+func (r *race) refusedEverywhere() (refusal error) {
+	for _, t := range r.cell.targets() {
+		var answered *answerError
+		if r.failures[t] == nil || errors.As(r.failures[t], &answered) {
+			return nil
+		}
+		if isTLSRefusal(r.failures[t]) {
+			refusal = r.failures[t]
+		}
+	}
+	return refusal
+}
+
+func (r *race) leaveOrphans() {
+	if r.unused != nil {
+		for t := range r.underWay {
+			r.cell.descriptors.addOrphan(t)
+		}
+	}
+}

@@ -1,0 +1,192 @@
+package holdfast
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"time"
+)
+
+const (
+	batchPath  = "/v1/renew"
+	probeEvery = 10 * time.Second
+	maxStrikes = 3
+)
+
+// renewal is one try of the renewer: a batch, or a single request for one lease.
+type renewal struct {
+	target
+	entries []*entry
+	isBatch bool
+	isProbe bool // an extra try: its answer counts, but nothing waits for it
+
+	sent, beat   time.Duration
+	currentUntil time.Duration // then it is overdue, or the pause after its failure is over
+	isOverdue    bool
+	hasEnded     bool
+	hangUp       context.CancelFunc
+}
+
+// route says how an address takes renewals. Nodes before 0.4.0 and some gateways take no batches.
+type route struct {
+	singles  bool
+	probedAt time.Duration
+	strikes  int // so often a single request was answered after a batch had failed
+}
+
+func (r *renewer) probe(to target, e *entry, isBatch bool) {
+	r.start(&renewal{target: to, entries: []*entry{e}, isBatch: isBatch, isProbe: true})
+}
+
+// probeForBatches notices an upgrade.
+func (r *renewer) probeForBatches(single *renewal) {
+	if now()-r.routes[single.target].probedAt >= probeEvery {
+		r.routes[single.target] = route{singles: true, probedAt: now()}
+		r.probe(single.target, single.entries[0], true)
+	}
+}
+
+func (r *renewer) start(t *renewal) {
+	t.sent, t.beat = now(), beat(t.entries[0].lease.ttl)
+	for _, e := range t.entries {
+		t.beat = shorter(t.beat, beat(e.lease.ttl))
+	}
+	if t.currentUntil = t.sent + t.beat; t.entries[0].tries > 0 {
+		t.currentUntil = t.sent + jitter(t.beat)
+	}
+	if !t.isProbe {
+		for _, e := range t.entries {
+			e.tries, e.last, e.notBefore = e.tries+1, t, t.currentUntil
+		}
+	}
+	var ctx context.Context
+	ctx, t.hangUp = context.WithCancel(r.cell.ctx)
+	r.tries[t], r.sentAt = true, t.sent
+	r.scanByLocked(t.currentUntil)
+	go func() {
+		defer t.hangUp()
+		unsettled, err := t.send(ctx, &r.pool)
+		r.mutex.Lock()
+		defer r.mutex.Unlock()
+		if delete(r.tries, t); ctx.Err() == nil {
+			r.finish(t, unsettled, err)
+			r.startDue()
+		}
+	}()
+}
+
+// send gives each lease its result. It returns those that are neither renewed nor lost, and why.
+func (t *renewal) send(ctx context.Context, p *pool) (unsettled []*entry, err error) {
+	ids, known := make([]string, len(t.entries)), make([][]uint64, len(t.entries))
+	for i, e := range t.entries {
+		ids[i], known[i] = e.lease.id, e.lease.knownTokens()
+	}
+	asked := request{method: http.MethodPost, path: sessionPath(ids[0]) + "/renew", body: fields{},
+		check: checkRenewal}
+	if t.isBatch {
+		asked.path, asked.body = batchPath, fields{"sessions": ids}
+		asked.check = func(got *answer) error { return checkBatch(got, len(ids)) }
+	}
+	got, err := p.try(ctx, t.target, asked)
+	if err != nil {
+		return t.entries, err
+	}
+	for i, e := range t.entries {
+		result := got
+		if t.isBatch {
+			result = &got.Results[i]
+			result.sent = got.sent
+		}
+		if flaw := checkRenewal(result); flaw != nil {
+			unsettled, err = append(unsettled, e), flaw
+		} else {
+			_ = e.lease.apply(known[i], result)
+		}
+	}
+	return unsettled, err
+}
+
+func (r *renewer) finish(t *renewal, unsettled []*entry, err error) {
+	t.hasEnded = true
+	isAnswered := len(unsettled) < len(t.entries)
+	if isAnswered {
+		r.answeredAt, r.silent = now(), false
+		r.cell.noteAnswer(t.target, true)
+	}
+	needsSingles := r.learnRoute(t, err)
+	if err == nil || t.isProbe {
+		return
+	}
+	againAt := now()
+	if !needsSingles {
+		r.cell.noteFailure(t.target, err, !isAnswered && !t.isOverdue)
+		againAt += shorter(t.beat, pause(unsettled[0].tries-1, unsettled[0].lease.ttl))
+	}
+	if isOutOfDescriptors(err) {
+		r.hangUpOldTries()
+	}
+	if t.isOverdue {
+		return // later tries have its leases
+	}
+	for _, e := range unsettled {
+		e.notBefore = againAt
+	}
+	r.scanByLocked(againAt)
+	// A rule may refuse some leases for good. They must not take the room of the healthy ones.
+	var refusal *Error
+	isDenied := errors.As(err, &refusal) && refusal.Code == "permissionDenied"
+	if !isAnswered && !needsSingles && !isDenied {
+		r.tries[t], t.currentUntil = true, againAt
+		r.silent = r.silent || r.answeredAt < t.sent
+	}
+}
+
+// learnRoute is true if the try has failed only because it was a batch.
+func (r *renewer) learnRoute(t *renewal, err error) bool {
+	var response *answerError
+	var refusal *Error
+	var network *net.OpError
+	switch hasResponse := errors.As(err, &response); {
+	case !t.isBatch:
+		if known := r.routes[t.target]; t.isProbe && err == nil && !known.singles {
+			r.routes[t.target] = route{known.strikes+1 >= maxStrikes, now(), known.strikes + 1}
+		}
+	case hasResponse && !temporaryStatuses[response.status]:
+		r.routes[t.target] = route{singles: true, probedAt: now()}
+		return true
+	case err == nil:
+		delete(r.routes, t.target)
+	case t.isProbe, errors.As(err, &refusal), errors.As(err, &network) && network.Op == "dial":
+	default: // haproxy answers 503 for a path that it doesn't route, and others hang up
+		r.probe(t.target, t.entries[0], false)
+	}
+	return false
+}
+
+// retire is for a try that is no longer current. It goes on while its answer could extend a lease.
+func (r *renewer) retire(t *renewal, at time.Duration) {
+	if t.hasEnded {
+		delete(r.tries, t)
+		return
+	}
+	if !t.isOverdue && !t.isProbe {
+		r.silent = r.silent || r.answeredAt < t.sent
+		r.cell.noteOverdue(&r.pool, t.target, t.sent)
+	}
+	t.isOverdue = true
+	for _, e := range t.entries {
+		if e.refresh(at) && e.sent <= t.sent {
+			return
+		}
+	}
+	t.hangUp()
+}
+
+func (r *renewer) hangUpOldTries() {
+	for t := range r.tries {
+		if now() > t.sent+4*t.beat {
+			t.hangUp()
+		}
+	}
+}

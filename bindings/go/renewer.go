@@ -1,0 +1,199 @@
+package holdfast
+
+import (
+	"sort"
+	"sync"
+	"time"
+)
+
+const (
+	// Timers stand still while the machine sleeps, so the renewer looks at the clock this often.
+	scanAtLeastEvery = 250 * time.Millisecond
+	scanAtMostEvery  = 5 * time.Millisecond
+	maxBatch         = 1000
+)
+
+// renewer renews all leases of a client, and ends each at its deadline. This file decides when a
+// try starts, and with which leases; renewal.go sends it.
+type renewer struct {
+	cell *cell
+	pool pool
+
+	mutex      sync.Mutex
+	entries    []*entry
+	due        []*entry // as of the last scan, the earliest deadline first
+	nearlyDue  []*entry // a batch takes these along, so that leases come to be renewed together
+	tries      map[*renewal]bool
+	routes     map[target]route
+	timer      *time.Timer
+	scannedAt  time.Duration
+	scanAt     time.Duration // 0: the timer is off
+	sentAt     time.Duration
+	answeredAt time.Duration
+	silent     bool // a try failed or is overdue, and no answer has come since it was sent
+}
+
+// entry is the renewer's view of a lease.
+type entry struct {
+	lease *lease
+	schedule
+	tries     int      // since the lease was last extended
+	last      *renewal // of those
+	notBefore time.Duration
+}
+
+func newRenewer(c *cell, credentials *credentials) *renewer {
+	r := &renewer{cell: c, pool: pool{credentials: credentials},
+		tries: map[*renewal]bool{}, routes: map[target]route{}}
+	r.timer = time.AfterFunc(time.Hour, r.scan)
+	r.timer.Stop()
+	return r
+}
+
+// refresh is false once the lease has ended.
+func (e *entry) refresh(at time.Duration) bool {
+	fresh, isAlive := e.lease.scheduleAt(at)
+	if fresh.sent != e.sent {
+		e.tries, e.last = 0, nil
+	}
+	e.schedule = fresh
+	return isAlive
+}
+
+func (e *entry) isNearlyDue(at time.Duration) bool {
+	return at >= e.notBefore && at >= (e.sent+e.renewAt)/2
+}
+
+func (r *renewer) add(l *lease) {
+	r.mutex.Lock()
+	defer r.mutex.Unlock()
+	e := &entry{lease: l}
+	e.refresh(now())
+	r.entries = append(r.entries, e)
+	if r.sentAt == 0 || now()-r.sentAt > idleTimeout {
+		r.probe(r.cell.choose(target{}), e, true) // it connects while there are descriptors
+	}
+	r.scanByLocked(e.renewAt)
+}
+
+func (r *renewer) scanBy(at time.Duration) {
+	r.mutex.Lock()
+	defer r.mutex.Unlock()
+	r.scanByLocked(at)
+}
+
+func (r *renewer) scanByLocked(at time.Duration) {
+	if at = shorter(at, now()+scanAtLeastEvery); at < r.scannedAt+scanAtMostEvery {
+		at = r.scannedAt + scanAtMostEvery
+	}
+	if r.scanAt == 0 || at < r.scanAt {
+		r.scanAt = at
+		r.timer.Reset(at - now())
+	}
+}
+
+func (r *renewer) scan() {
+	r.mutex.Lock()
+	defer r.mutex.Unlock()
+	at := now()
+	r.scannedAt, r.scanAt = at, 0
+	next := at + scanAtLeastEvery
+	wakeAt := func(then time.Duration) {
+		if then > at {
+			next = shorter(next, then)
+		}
+	}
+	for t := range r.tries {
+		if wakeAt(t.currentUntil); at >= t.currentUntil {
+			r.retire(t, at)
+		}
+	}
+	alive, isOverdue := r.entries[:0], false
+	r.due, r.nearlyDue = nil, r.nearlyDue[:0]
+	for i, e := range r.entries {
+		if r.entries[i] = nil; !e.refresh(at) {
+			continue
+		}
+		alive = append(alive, e)
+		wakeAt(e.deadline)
+		wakeAt(e.holdUntil)
+		wakeAt(e.renewAt)
+		wakeAt(e.notBefore)
+		isOverdue = isOverdue || at >= e.renewAt+2*beat(e.lease.ttl)
+		if at >= e.renewAt && at >= e.notBefore {
+			r.due = append(r.due, e)
+		} else if e.isNearlyDue(at) {
+			r.nearlyDue = append(r.nearlyDue, e)
+		}
+	}
+	if isOverdue {
+		r.cell.log.overdue(r.cell.lastFailure())
+	}
+	if r.entries = alive; len(r.entries) > 0 || len(r.tries) > 0 {
+		r.scanByLocked(next)
+	}
+	sort.Slice(r.due, func(i, j int) bool { return r.due[i].deadline < r.due[j].deadline })
+	r.startDue()
+}
+
+func (r *renewer) startDue() {
+	for at := now(); len(r.due) > 0; {
+		first := r.due[0]
+		if !first.refresh(at) || at < first.renewAt || at < first.notBefore {
+			r.due = r.due[1:]
+			continue
+		}
+		var missed target
+		if first.last != nil {
+			missed = first.last.target
+		}
+		t := &renewal{target: r.cell.choose(missed), entries: []*entry{first}}
+		if t.isBatch = !r.routes[t.target].singles; !r.hasRoom(t, at) {
+			return
+		}
+		if r.due = r.due[1:]; t.isBatch {
+			t.takeAlong(r.due, at)
+			t.takeAlong(r.nearlyDue, at)
+		} else {
+			r.probeForBatches(t)
+		}
+		r.start(t)
+	}
+}
+
+// hasRoom limits the current tries, and so the dials. Overdue tries don't count: behind a balancer,
+// those that hang at one silent node would soon take all the room.
+func (r *renewer) hasRoom(next *renewal, at time.Duration) bool {
+	room := 4
+	if next.isBatch && r.silent {
+		room = 1
+	} else if !next.isBatch && !r.silent {
+		room = maxIdle
+	}
+	freeAt := at + scanAtLeastEvery
+	for t := range r.tries {
+		// A short lease can't wait for the beat of a long one.
+		until := shorter(t.currentUntil, t.sent+beat(next.entries[0].lease.ttl))
+		if !t.isProbe && at < until {
+			room, freeAt = room-1, shorter(freeAt, until)
+		}
+	}
+	if room <= 0 {
+		r.scanByLocked(freeAt)
+	}
+	return room > 0
+}
+
+// takeAlong leaves out very different TTLs: a large batch may take longer than a short lease has.
+func (t *renewal) takeAlong(entries []*entry, at time.Duration) {
+	first := beat(t.entries[0].lease.ttl)
+	for _, e := range entries {
+		if len(t.entries) == maxBatch {
+			return
+		}
+		own := beat(e.lease.ttl)
+		if own <= 4*first && first <= 4*own && e.refresh(at) && e.isNearlyDue(at) {
+			t.entries = append(t.entries, e)
+		}
+	}
+}
