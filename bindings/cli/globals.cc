@@ -32,7 +32,7 @@ bool means_json(const std::string& typed) {
 
 void GlobalFlags::add_to(CLI::App& app) {
   add_text(&app, "--endpoints", endpoints_,
-           "HOST:PORT or unix:PATH, separated by commas (env HOLDFAST_ENDPOINTS; else "
+           "HOST[:PORT], URL or unix:PATH, separated by commas (env HOLDFAST_ENDPOINTS; else "
            "client.toml, the local socket, 127.0.0.1:7420)")
       .type_name("LIST");
   add_flag(&app, "--local", globals_.local,

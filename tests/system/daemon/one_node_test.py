@@ -142,7 +142,8 @@ def test_a_file_says_where_the_cell_is_and_who_one_is(cell, tmp_path, monkeypatc
 @pytest.mark.parametrize("text, words", [
     ('endpoint = "a:1"', "client.toml:1: unknown key 'endpoint': did you mean 'endpoints'?"),
     ("\nendpoints = []", "client.toml:2: endpoints: write"), ("endpoints = [", "not valid TOML"),
-    ('endpoints = ["no-port"]', "endpoints:"), ("cacert = 1", 'write cacert = "FILE"')])
+    ('endpoints = ["a", 1]', "endpoints: write"), ('endpoints = "https://a"', "the cell's CA"),
+    ('endpoints = ["no:port"]', "endpoints:"), ("cacert = 1", 'write cacert = "FILE"')])
 def test_a_bad_file_is_an_error_and_no_reason_to_use_the_local_cell(cell, tmp_path, text, words):
     env = write_client_file(tmp_path, text)
     done = lockctl("ls", env=env)

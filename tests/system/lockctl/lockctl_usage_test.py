@@ -53,7 +53,7 @@ NONSENSE = [
     (["--", "run"], "a verb is missing"),
     (["--local", "--endpoints", "a:1", "ls"], "--local"),
     (["--endpoint", "x", "ls"], "did you mean '--endpoints'?"),
-    (["--endpoints", "here", "ls"], "'here'"),
+    (["--endpoints", "7420", "ls"], "'7420'"),
     (["--endpoints", "a:b", "ls"], "'a:b'"),
     (["--endpoints", "a:0", "ls"], "'a:0'"),
     (["--endpoints", "a:99999", "ls"], "'a:99999'"),
@@ -209,8 +209,8 @@ def test_what_is_not_there_yet_is_unknown(nobody, verb):
 def test_a_bad_environment_is_told_with_its_name(nobody):
     done = nobody.run("ls", env={"HOLDFAST_OUTPUT": "xml"})
     assert done.returncode == USAGE and "HOLDFAST_OUTPUT: 'xml'" in done.stderr
-    done = nobody.run("ls", env={"HOLDFAST_ENDPOINTS": "here"})
-    assert done.returncode == USAGE and "'here'" in done.stderr
+    done = nobody.run("ls", env={"HOLDFAST_ENDPOINTS": "here:"})
+    assert done.returncode == USAGE and "'here:'" in done.stderr
 
 
 def test_errors_reach_a_terminal_without_control_characters(nobody):

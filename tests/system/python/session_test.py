@@ -41,7 +41,7 @@ def test_without_endpoints_the_environment_tells(python):
     assert python(program).communicate(timeout=20) == ("3\n", "")
 
 
-@pytest.mark.parametrize("endpoints", ["", [], " , ", "nonsense", "host:port"])
+@pytest.mark.parametrize("endpoints", ["", [], " , ", "7420", "host:port"])
 def test_endpoints_that_are_none_are_an_invalid_argument(endpoints):
     with pytest.raises(holdfast.InvalidArgument):
         holdfast.connect(endpoints)

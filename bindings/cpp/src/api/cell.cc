@@ -11,7 +11,6 @@
 #include "lockcore/base/lease_text.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/locks/validate.h"
-#include "rpc/address.h"
 
 namespace holdfast {
 namespace detail {
@@ -88,14 +87,6 @@ using client::Ref;
 client::Options core_options(const CellOptions& options, const Location& location) {
   client::Options to;
   to.endpoints = location.endpoints;
-  for (const std::string& endpoint : to.endpoints) {
-    std::string why;
-    const auto address = rpc::parse_address(endpoint, why);
-    if (address && address->kind == rpc::Address::Kind::kTcp && address->port == 0) {
-      why = "nobody can be reached at port 0";
-    }
-    if (!why.empty()) throw Error(Code::invalid_argument, "endpoint '" + endpoint + "': " + why);
-  }
   if (options.request_timeout.count() <= 0) {
     throw Error(Code::invalid_argument, "the request timeout must be above 0");
   }

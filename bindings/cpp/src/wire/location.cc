@@ -16,9 +16,9 @@
 #include <fmt/format.h>
 #include <toml++/toml.h>
 
+#include "bindings/cpp/src/wire/endpoints.h"
 #include "bindings/cpp/src/wire/tls_files.h"
 #include "lockcore/base/nearest.h"
-#include "rpc/address.h"
 
 namespace holdfast {
 namespace {
@@ -33,12 +33,6 @@ std::string variable(const char* name) {
   return value != nullptr ? value : "";
 }
 
-std::vector<std::string> endpoints_in(const std::string& list) {
-  std::vector<std::string> endpoints = rpc::split_list(list);
-  std::erase(endpoints, "");
-  return endpoints;
-}
-
 bool variable_is_true(const char* name) {
   const std::string value = variable(name);
   if (value == "true" || value == "1") return true;
@@ -51,13 +45,13 @@ bool variable_is_true(const char* name) {
 // `place` is "FILE:LINE".
 std::vector<std::string> read_endpoints(const toml::node& value, const std::string& place) {
   std::string list = value.value_or(std::string());
-  if (const toml::array* items = value.as_array()) {
-    for (const toml::node& item : *items) list += item.value_or(std::string("?")) + ",";
+  if (const toml::array* items = value.as_array(); items && items->is_homogeneous<std::string>()) {
+    for (const toml::node& item : *items) list += item.value_or(std::string()) + ",";
   }
-  std::vector<std::string> endpoints = endpoints_in(list);
+  std::vector<std::string> endpoints = client::split_endpoints(list);
   std::string why = endpoints.empty() ? "write endpoints = [\"HOST:PORT\", ...]" : "";
   for (const std::string& endpoint : endpoints) {
-    if (why.empty()) rpc::parse_address(endpoint, why);
+    if (why.empty()) client::parse_endpoint(endpoint, why);
   }
   if (!why.empty()) throw client::bad_setup(fmt::format("{}: endpoints: {}", place, why));
   return endpoints;
@@ -201,6 +195,32 @@ void complete(Location& found, const Location& place) {
   found.source = place.source;
 }
 
+// The CA alone decides whether the client uses TLS. So a scheme must agree with it.
+std::string address_to_dial(const std::string& endpoint, bool has_ca) {
+  using Scheme = client::GivenEndpoint::Scheme;
+  std::string why;
+  const auto given = client::parse_endpoint(endpoint, why);
+  if (!given) throw Error(Code::invalid_argument, why);
+  if (given->scheme != (has_ca ? Scheme::kHttp : Scheme::kHttps)) return given->address;
+  why = has_ca ? "http:// means no TLS, but a CA is given: write https://" + given->address
+               : "https:// needs the cell's CA: give cacert, or set HOLDFAST_CACERT";
+  throw Error(Code::invalid_argument, fmt::format("endpoint '{}': {}", endpoint, why));
+}
+
+std::vector<std::string> addresses_to_dial(const Location& found) {
+  std::vector<std::string> addresses;
+  for (const std::string& list : found.endpoints) {
+    const std::vector<std::string> endpoints = client::split_endpoints(list);
+    if (endpoints.empty()) {
+      throw Error(Code::invalid_argument, "an endpoint is empty: write HOST:PORT or unix:PATH");
+    }
+    for (const std::string& endpoint : endpoints) {
+      addresses.push_back(address_to_dial(endpoint, !found.tls.cacert.empty()));
+    }
+  }
+  return addresses;
+}
+
 // A3: a client is its unix user on a socket, and its certificate's name on TCP. Leases belong to
 // one name, so a change of leader must not change the way. With a certificate the client uses TCP.
 void keep_one_name(Location& found) {
@@ -221,16 +241,23 @@ Location locate(const CellOptions& options) {
   found.key_may_be_readable =
       options.key_may_be_readable || variable_is_true("HOLDFAST_KEY_MAY_BE_READABLE");
   const std::string listed = variable("HOLDFAST_ENDPOINTS");
-  if (found.endpoints.empty() && !listed.empty() && endpoints_in(listed).empty()) {
+  if (found.endpoints.empty() && !listed.empty() && client::split_endpoints(listed).empty()) {
     throw client::bad_setup("HOLDFAST_ENDPOINTS names no address: write HOST:PORT or unix:PATH");
   }
   complete(found,
-           {endpoints_in(listed),
+           {client::split_endpoints(listed),
             {variable("HOLDFAST_CACERT"), variable("HOLDFAST_CERT"), variable("HOLDFAST_KEY")},
             "HOLDFAST_ENDPOINTS"});
   // A file's credentials are for the file's cell, never for endpoints that were named before it.
+  const bool is_named = !found.endpoints.empty();
   for (const std::string& path : client_files()) {
     if (found.endpoints.empty()) complete(found, read_client_file(path));
+  }
+  try {
+    found.endpoints = addresses_to_dial(found);
+  } catch (const Error& wrong) {
+    if (is_named) throw;
+    throw client::bad_setup(fmt::format("{}: {}", found.source, wrong.what()));
   }
   keep_one_name(found);
   if (!found.endpoints.empty()) return found;

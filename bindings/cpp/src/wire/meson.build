@@ -1,4 +1,5 @@
 library_sources += results_sources + files(
+  'endpoints.cc',
   'history_infos.cc',
   'identity.cc',
   'infos.cc',

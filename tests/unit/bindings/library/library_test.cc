@@ -372,7 +372,7 @@ TEST_CASE("library: arguments that make no sense are told as such") {
   CHECK(failure([&] { cell.open_session({.ttl = -1ms}); }) == Code::invalid_argument);
   CHECK(failure([&] { cell.lease("no hex"); }) == Code::invalid_argument);
   CHECK(failure([&] { cell.lease("ffff"); }) == Code::lease_not_found);
-  CHECK(failure([&] { Cell::connect({.endpoints = {"nonsense"}}); }) == Code::invalid_argument);
+  CHECK(failure([&] { Cell::connect({.endpoints = {"no:port"}}); }) == Code::invalid_argument);
   CHECK(failure([&] { Cell::connect({.endpoints = {"a:1"}, .request_timeout = 0ms}); }) ==
         Code::invalid_argument);
   // As long as there is time at all, one may wait that long.

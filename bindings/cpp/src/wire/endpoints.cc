@@ -1,0 +1,90 @@
+#include "bindings/cpp/src/wire/endpoints.h"
+
+#include <strings.h>
+
+#include <fmt/format.h>
+
+#include "rpc/address.h"
+
+namespace holdfast::client {
+namespace {
+
+bool is_digits(std::string_view text) {
+  return !text.empty() && text.find_first_not_of("0123456789") == text.npos;
+}
+
+bool has_scheme_or_port(std::string_view word) {
+  if (word.starts_with("unix:") || word.find("://") != word.npos) return true;
+  const size_t colon = word.rfind(':');
+  return colon != word.npos && word.find('/') == word.npos && is_digits(word.substr(colon + 1));
+}
+
+bool remove_scheme(std::string_view& text, std::string_view scheme) {
+  if (text.size() < scheme.size() || strncasecmp(text.data(), scheme.data(), scheme.size()) != 0) {
+    return false;
+  }
+  text.remove_prefix(scheme.size());
+  return true;
+}
+
+}  // namespace
+
+std::vector<std::string> split_endpoints(std::string_view list) {
+  constexpr std::string_view kSpace = " \t\r\n";
+  std::vector<std::string> endpoints;
+  for (const std::string& item : rpc::split_list(list)) {
+    for (size_t done = 0; done < item.size();) {
+      const size_t begin = item.find_first_not_of(kSpace, done);
+      const size_t end = item.find_first_of(kSpace, begin);
+      const std::string word = item.substr(begin, end - begin);
+      if (done != 0 && endpoints.back().starts_with("unix:") && !has_scheme_or_port(word)) {
+        endpoints.back() += item.substr(done, end - done);
+      } else {
+        endpoints.push_back(word);
+      }
+      done = end;
+    }
+  }
+  return endpoints;
+}
+
+std::optional<GivenEndpoint> parse_endpoint(std::string_view text, std::string& why) {
+  const auto refuse = [&why, text](std::string_view reason) {
+    why = fmt::format("endpoint '{}': {}", text, reason);
+    return std::nullopt;
+  };
+  GivenEndpoint given;
+  if (text.starts_with("unix:")) {
+    if (!rpc::parse_address(text, why)) return refuse(why);
+    given.address = text;
+    return given;
+  }
+  if (text.find('@') != text.npos) {
+    why = "an endpoint has no user or password before an @: a certificate proves a client's name";
+    return std::nullopt;
+  }
+  uint16_t default_port = 7420;
+  if (remove_scheme(text, "http://")) {
+    given.scheme = GivenEndpoint::Scheme::kHttp;
+    default_port = 80;
+  } else if (remove_scheme(text, "https://")) {
+    given.scheme = GivenEndpoint::Scheme::kHttps;
+    default_port = 443;
+  } else if (text.find("://") != text.npos) {
+    return refuse("write HOST:PORT, http://HOST:PORT, https://HOST:PORT or unix:PATH");
+  }
+  if (text.ends_with('/')) text.remove_suffix(1);
+  // A proxy may choose the cell by the path, so leaving it out could lead to another cell.
+  if (text.find_first_of("/?#") != text.npos) {
+    return refuse("this client takes no path: write HOST:PORT, or unix:PATH for a socket");
+  }
+  const std::optional<rpc::Address> address = rpc::parse_address(text, why, default_port);
+  if (!address) return refuse(why);
+  if (address->port == 0) return refuse("nobody can be reached at port 0");
+  if (is_digits(text)) return refuse("the host is missing: write HOST:PORT");
+  if (address->host == "unix") return refuse("write unix:PATH");
+  given.address = address->text();
+  return given;
+}
+
+}  // namespace holdfast::client
