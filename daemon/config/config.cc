@@ -222,7 +222,10 @@ std::vector<std::string> Builder::names(std::string_view key, std::vector<std::s
 std::string Builder::tls_file(std::string_view key, rpc::TlsMode mode) {
   const Given* given = find(key);
   if (given == nullptr) return "";
-  if (!rpc::looks_like_key_text(given->values.front())) return path_as_meant(*given, text(key, ""));
+  const std::string& value = given->values.front();
+  if (!rpc::looks_like_key_text(value) || access(path_as_meant(*given, value).c_str(), F_OK) == 0) {
+    return path_as_meant(*given, text(key, ""));
+  }
   const std::string why =
       "looks like the text of a key or a certificate, so it isn't shown: write the text to a file, "
       "and name that file";

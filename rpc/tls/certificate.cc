@@ -314,14 +314,15 @@ bool looks_like_key_text(std::string_view value) {
   for (const std::string_view sign : {"-----BEGIN", "PRIVATE KEY", "LS0tLS1CRUdJT", "\n"}) {
     if (value.find(sign) != value.npos) return true;
   }
-  // The body alone: base64 of a DER sequence, which is at least one whole line of PEM.
+  // A whole line of PEM in base64: of a DER sequence, or of a file with dashes anywhere in it.
   constexpr size_t kPemLineBytes = 64;
-  const size_t begin =
-      value.find_last_not_of("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/= ");
-  const std::string_view body = value.substr(begin + 1);
-  for (const std::string_view start : {"MI", "MH", "MC4C", "MEcC"}) {
-    const size_t at = body.find(start);
-    if (at != body.npos && body.size() - at >= kPemLineBytes) return true;
+  constexpr std::string_view kBase64 =
+      "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/= ";
+  for (const std::string_view start : {"MI", "MH", "MC4C", "MEcC", "LS0t"}) {
+    for (size_t at = value.find(start); at != value.npos; at = value.find(start, at + 1)) {
+      const std::string_view line = value.substr(at, kPemLineBytes);
+      if (line.size() == kPemLineBytes && line.find_first_not_of(kBase64) == line.npos) return true;
+    }
   }
   return false;
 }

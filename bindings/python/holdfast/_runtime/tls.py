@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 import os
+import re
 from dataclasses import dataclass
 
 from holdfast import _holdfast
 from holdfast._runtime.values import make
+
+# PEM, its body alone, or all of it in base64.
+_KEY_TEXT = r"PRIVATE KEY|(?=MI|MH|MC4C|MEcC|LS0t)[A-Za-z0-9+/=\s]{64}"
 
 
 @dataclass(frozen=True)
@@ -24,7 +28,7 @@ class TLS:
 
     def __repr__(self) -> str:
         # A key's text, given in place of its file, must not end up in a log.
-        cacert, cert, key = ("(the text of a key)" if "PRIVATE KEY" in str(each) else each
+        cacert, cert, key = ("(the text of a key)" if re.search(_KEY_TEXT, str(each)) else each
                              for each in (self.cacert, self.cert, self.key))
         return (f"TLS(cacert={cacert!r}, cert={cert!r}, key={key!r}, "
                 f"key_may_be_readable={self.key_may_be_readable})")
