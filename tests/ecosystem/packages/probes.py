@@ -1,0 +1,40 @@
+"""Builds the probe of each of the six clients. A probe tries many settings in one process.
+
+Each trial has six arguments: LOCK PATIENCE_MS ENDPOINTS CACERT CERT KEY. An empty one is left to
+the environment. The probe connects, takes the lock, and prints one line: `ok`, or `refused` (by
+connect) or `failed` (later), with all that the error shows.
+"""
+
+import shutil
+import sys
+
+from cell import ROOT, binary
+from installed import DRIVERS, run
+
+NATIVE = ("lockctl", "cpp", "python")
+PACKAGES = ("go", "node", "java")
+
+
+def native(client, folder):
+    """Returns the probe's command, as of_package() does."""
+    bindings = binary("bindings/cli/lockctl").parents[1]
+    if client == "lockctl":
+        return ["sh", DRIVERS / "probe.sh", bindings / "cli/lockctl"]
+    if client == "python":
+        return ["env", f"PYTHONPATH={bindings}/python", sys.executable, "-B", DRIVERS / "probe.py"]
+    run("c++", "-std=c++20", f"-I{ROOT}/bindings/cpp/include", f"-I{ROOT}", DRIVERS / "probe.cc",
+        f"-L{bindings}/cpp", f"-Wl,-rpath,{bindings}/cpp", "-lholdfast", "-o", "probe", cwd=folder)
+    return [folder / "probe"]
+
+
+def of_package(language, driver):
+    """It is built beside the driver, whose command is given."""
+    *runner, program = driver
+    if language == "java":
+        classes = runner[runner.index("-cp") + 1]
+        run("javac", "-cp", classes, "-d", ".", DRIVERS / "Probe.java", cwd=classes.split(":")[-1])
+        return [*runner, "Probe"]
+    if language == "node":
+        return [*runner, shutil.copy(DRIVERS / "probe.mjs", program.parent)]
+    run("go", "build", shutil.copy(DRIVERS / "probe.go", program.parent), cwd=program.parent)
+    return [program.parent / "probe"]

@@ -1,0 +1,218 @@
+"""One table of endpoints and PEM files, which mean the same in all six clients."""
+
+import base64
+import collections
+import contextlib
+import itertools
+import os
+import pathlib
+import socket
+import subprocess
+
+import pytest
+
+import probes
+from cell import Cell, own_address, wait_for
+from installed import run
+from probes import NATIVE, PACKAGES
+from secured import SecuredCell, by_openssl, holdfast
+
+OK, REFUSED, FAILED = "ok", "refused", "failed"
+# The files are given by their contents. `expected` may be a dict by client, which has no entry for
+# a client that may do as it likes.
+Row = collections.namedtuple("Row", "expected endpoints cacert cert key", defaults=["", "", ""])
+
+
+def apart(native, packages):
+    return dict.fromkeys(NATIVE, native) | dict.fromkeys(PACKAGES, packages)
+
+
+def with_files(expected, cacert="{ca}", cert="{cert}", key="{key}", endpoints="{tls}"):
+    return Row(expected, endpoints, cacert, cert, key)
+
+
+# The cell at {plain} has no TLS. The one at {tls} requires it, and gives locks only to alice.
+ENDPOINTS = [
+    *(Row(OK, text) for text in [
+        "{plain}", "{plain}/", "http://{plain}", "http://{plain}/", "HTTP://{plain}",
+        "{at_7420}", "{at_7420}/", "http://{at_80}", "{ipv6}", "http://{ipv6}/",
+        "localhost:{local_port}", "http://LocalHost:{local_port}",
+        " {plain} ", "{plain}\r\n", "{plain},", ",{plain}", "{dead},,{plain}", "{dead}, {plain}",
+        "{dead} {plain}", "{dead}\t{plain}", "{dead}\n{plain}\n", "http://{dead} {at_7420}",
+        "unix:{socket},{plain}", "{plain} unix:{socket}"]),
+    *(Row(apart(OK, OK) | {"java": REFUSED}, text)
+      for text in ["unix:{socket}", "unix://{socket}"]),
+    Row(dict.fromkeys([*NATIVE, "go"], OK), "unix:{socket} with spaces"),
+    *(Row(REFUSED, text) for text in [
+        "ftp://{plain}", "tcp://{plain}", "http://", ":{local_port}", "{digits}", "{host} {digits}",
+        "{host}:0", "{host}:65536", "{host}:port", "::ffff:{host}", "{dead};{plain}", '"{plain}"',
+        "unix:", "{plain},{host}:port"]),
+    Row(apart(REFUSED, FAILED), "http://{plain}/path/of/a/proxy"),
+    *(with_files(OK, endpoints=text) for text in [
+        "{tls}", "https://{tls}", "HTTPS://{tls}/", "https://{at_443}", "{dead} https://{tls}"]),
+    # What asks for TLS never goes plain.
+    Row(apart(REFUSED, FAILED), "https://{plain}"),
+    with_files(FAILED, endpoints="https://{plain}"),
+    with_files(FAILED, endpoints="{plain}"),
+    with_files(apart(REFUSED, OK), endpoints="http://{plain}"),
+]
+
+# {ca} is an intermediate one below {root}.
+FILES = [
+    *(with_files(OK, *(form.replace("PEM", name) for name in ("ca", "cert", "key"))) for form in [
+        "\ufeff{PEM}", "{PEM:crlf}", "\ufeff{PEM:crlf}", "{PEM:stripped}", "{PEM:blanks}",
+        "\n\n{PEM}\n\n", "Bag Attributes\n    friendlyName: Zoë\n{PEM}# the end\n"]),
+    *(with_files(OK, cert=both, key=both) for both in [
+        "{cert}{key}", "{key}{cert}", "{cert}{ca}{key}", "\ufeff{cert}\ufeff{key}",
+        "\ufeff{key}\ufeff{cert}"]),
+    *(with_files(OK, cacert=text) for text in [
+        "{root}", "{root}{ca}", "{other}{ca}", "\ufeff{other}\ufeff{ca}", "{other_key}{ca}"]),
+    with_files(OK, key="{sec1}"),
+    with_files(OK, key="{parameters}{sec1}"),
+    with_files(OK, cert="{rsa}", key="{pkcs1}"),
+    with_files(OK, cert="{ed25519}", key="{ed25519_key}"),
+    *(with_files(REFUSED, key=text) for text in ["{encrypted}", "{other_key}", "{cert}", "\n"]),
+    *(with_files(REFUSED, cacert=text) for text in ["{key}", "\n"]),
+    with_files(REFUSED, cert="{key}"),
+    with_files(FAILED, cacert="{other}"),
+    with_files(FAILED, cert="", key=""),
+]
+NUMBERS = itertools.count()
+
+
+class Pem(str):
+    def __format__(self, form):
+        return {"": self[:], "crlf": self.replace("\n", "\r\n"), "stripped": self.strip(),
+                "blanks": self.replace("\n", " \n")}[form]
+
+
+@pytest.fixture(scope="module", name="folder")
+def fixture_folder(tmp_path_factory):
+    return tmp_path_factory.mktemp("settings")
+
+
+@pytest.fixture(scope="module", name="pems")
+def fixture_pems(folder):
+    p256, leaf = ("ec", "-pkeyopt", "ec_paramgen_curve:P-256"), "basicConstraints=CA:false"
+    made = {name: by_openssl(folder, name, f"/CN={name}", key=p256) for name in ("root", "other")}
+    ca = made["ca"] = by_openssl(folder, "ca", "/CN=cell", signer=made["root"], key=p256)
+    made["node"] = by_openssl(folder, "node", "/CN=holdfast-node", leaf,
+                              f"subjectAltName=IP:{own_address()}", signer=ca, key=p256)
+    for name, key in ("cert", p256), ("rsa", ["rsa:2048"]), ("ed25519", ["ed25519"]):
+        made[name] = by_openssl(folder, name, "/CN=alice", leaf, signer=ca, key=key)
+    texts = {name + end: file.read_text()
+             for name, files in made.items() for end, file in zip(("", "_key"), files)}
+    for name, words in {"key": "pkey -in cert.key", "sec1": "pkey -traditional -in cert.key",
+                        "pkcs1": "pkey -traditional -in rsa.key",
+                        "encrypted": "pkey -aes128 -passout pass:secret -in cert.key",
+                        "parameters": "ecparam -name prime256v1"}.items():
+        texts[name] = run("openssl", *words.split(), cwd=folder)
+    return {name: Pem(text) for name, text in texts.items()}
+
+
+@pytest.fixture(scope="module", name="file_of")
+def fixture_file_of(folder, pems):
+    def file_of(contents):
+        file = folder / f"{next(NUMBERS)}.pem"
+        file.touch(0o600)
+        file.write_bytes(contents.format(**pems).encode())
+        return str(file)
+    return file_of
+
+
+def free_port(host, port=0):
+    """None if this machine lets the test have none."""
+    family = socket.AF_INET6 if ":" in host else socket.AF_INET
+    with contextlib.suppress(OSError), socket.create_server((host, port), family=family) as server:
+        return server.getsockname()[1]
+    return None
+
+
+@pytest.fixture(scope="module", name="places")
+def fixture_places(file_of):
+    """What the rows' endpoints name. A place at which no node can listen here is None."""
+    host = own_address()
+    files = holdfast.TLS(*map(file_of, ["{ca}", "{node}{ca}", "{node_key}"]))
+    places = {f"at_{port}": free_port(host, port) and host for port in (80, 443, 7420)}
+    # A port without its host is an IPv4 address to a resolver. This one is the test's own.
+    places["digits"] = int.from_bytes(socket.inet_aton(host), "big")
+    tls = SecuredCell(None, nodes=1, files=files,
+                      args=[f"--listen={host}:443"] if places["at_443"] else [])
+    tls.admin = holdfast.TLS(*map(file_of, ["{ca}", "{cert}", "{key}"]))
+    with tls, Cell(nodes=1, start=False) as plain:
+        path = plain.directory / "s"
+        local_port, ipv6_port = free_port("127.0.0.1"), free_port("::1")
+        places.update(host=host, dead=f"{host}:7299", plain=plain.endpoints, tls=tls.endpoints,
+                      socket=path, local_port=local_port, ipv6=ipv6_port and f"[::1]:{ipv6_port}")
+        listened = [plain.endpoints, f"unix:{path}", f"127.0.0.1:{local_port}", places["ipv6"],
+                    *(f"{host}:{port}" for port in (80, 7420) if places[f"at_{port}"])]
+        plain.start(args=[f"--listen={each}" for each in listened if each])
+        plain.wait_leader()
+        pathlib.Path(f"{path} with spaces").symlink_to(path)
+        tls.change("acl", "set", "alice", "", "admin")
+        wait_for(lambda: tls.lockctl("acl", "enable").returncode == 0, "the rules are enabled")
+        yield places
+
+
+@pytest.fixture(scope="module", name="client", params=NATIVE + PACKAGES)
+def fixture_client(request):
+    return request.param
+
+
+@pytest.fixture(scope="module", name="probe")
+def fixture_probe(client, commands, folder):
+    """probe(rows, **variables): a line for each row, and stderr. These rows name their files."""
+    command = (probes.native(client, folder) if client in NATIVE else
+               probes.of_package(client, commands(client)[0]))
+
+    def probe(rows, **variables):
+        args = [word for expected, *settings in rows for word in
+                (f"lock{next(NUMBERS)}", "20000" if expected == OK else "500", *settings)]
+        done = subprocess.run([*command, *args], capture_output=True, text=True, timeout=600,
+                              env={**os.environ, **variables}, check=False)
+        lines = done.stdout.splitlines()
+        assert done.returncode == 0 and len(lines) == len(rows), done.stdout + done.stderr
+        return lines, done.stderr
+    return probe
+
+
+@pytest.mark.parametrize("table", [ENDPOINTS, FILES], ids=["endpoints", "files"])
+def test_each_row_has_its_outcome(client, probe, places, file_of, table):
+    trials = {}
+    for expected, endpoints, *files in table:
+        own = expected.get(client) if isinstance(expected, dict) else expected
+        if own and all(place or f"{{{name}}}" not in endpoints for name, place in places.items()):
+            trials[Row(own, endpoints, *files)] = Row(
+                own, endpoints.format(**places), *(text and file_of(text) for text in files))
+    lines, _ = probe(trials.values())
+    wrong = [f"{row}: {line[:200]}" for row, line in zip(trials, lines)
+             if line.split()[0] != row.expected]
+    assert not wrong, "\n".join(wrong)
+
+
+def test_the_variables_are_read_in_the_same_way(probe, places, file_of):
+    endpoints = "unix:{socket}.gone HTTPS://{tls}/,\t{dead}\r\n".format(**places)
+    both = file_of("\ufeff{cert}{key}")
+    (line,), _ = probe([Row(OK, "")], HOLDFAST_ENDPOINTS=endpoints, HOLDFAST_CERT=both,
+                       HOLDFAST_KEY=both, HOLDFAST_CACERT=file_of("{ca}"))
+    assert line.split()[0] == OK, line
+
+
+def test_http_beside_a_ca_is_never_passed_over_in_silence(probe, places, file_of):
+    (line,), stderr = probe([Row(OK, "http://" + places["plain"], file_of("{ca}"))])
+    assert "http://" in line + stderr
+
+
+def test_no_error_shows_a_key_that_was_given_in_place_of_its_file(probe, places, pems, file_of):
+    texts = []
+    for pem in pems["key"], pems["sec1"], pems["pkcs1"], pems["ed25519_key"]:
+        body = pem.splitlines()[1:-1]
+        texts += [pem, pem.replace("\n", " "), pem.replace("\n", "\\n"), "".join(body),
+                  '"' + "\\n".join(body) + '"',
+                  *(base64.b64encode((before + pem).encode()).decode() for before in ("", "#\n"))]
+    good = Row(REFUSED, places["tls"], *map(file_of, ["{ca}", "{cert}", "{key}"]))
+    trials = list(itertools.product(["cacert", "cert", "key"], texts))
+    lines, stderr = probe([good._replace(**{setting: text}) for setting, text in trials])
+    for (setting, text), line in zip(trials, lines):
+        # A path's slashes may come back changed.
+        assert text[40:62].replace("/", "") not in (line + stderr).replace("/", ""), setting
