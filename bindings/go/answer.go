@@ -59,8 +59,6 @@ var finalCodes = map[string]int{
 	"resourceExhausted": 429, "internal": 500, "unsupported": 501,
 }
 
-var temporaryStatuses = map[int]bool{429: true, 500: true, 502: true, 503: true, 504: true}
-
 // readAnswer fails unless the body is the word of the session's own cell, and settles the request.
 func readAnswer(r request, status int, body []byte) (*answer, error) {
 	got := &answer{}

@@ -57,7 +57,7 @@ func (r *renewer) start(t *renewal) {
 	}
 	if !t.isProbe {
 		for _, e := range t.entries {
-			e.tries, e.last, e.notBefore = e.tries+1, t, t.currentUntil
+			e.tries, e.last, e.notBefore = e.tries+1, t.target, t.currentUntil
 		}
 	}
 	var ctx context.Context
@@ -124,13 +124,15 @@ func (r *renewer) finish(t *renewal, unsettled []*entry, err error) {
 		againAt += shorter(t.beat, pause(unsettled[0].tries-1, unsettled[0].lease.ttl))
 	}
 	if isOutOfDescriptors(err) {
-		r.hangUpOldTries()
+		r.freeDescriptors()
 	}
 	if t.isOverdue {
 		return // later tries have its leases
 	}
 	for _, e := range unsettled {
-		e.notBefore = againAt
+		if e.notBefore = againAt; needsSingles {
+			e.last = target{}
+		}
 	}
 	r.scanByLocked(againAt)
 	// A rule may refuse some leases for good. They must not take the room of the healthy ones.
@@ -147,21 +149,33 @@ func (r *renewer) learnRoute(t *renewal, err error) bool {
 	var response *answerError
 	var refusal *Error
 	var network *net.OpError
-	switch hasResponse := errors.As(err, &response); {
+	hasResponse, isFromCell := errors.As(err, &response), errors.As(err, &refusal)
+	switch {
 	case !t.isBatch:
 		if known := r.routes[t.target]; t.isProbe && err == nil && !known.singles {
 			r.routes[t.target] = route{known.strikes+1 >= maxStrikes, now(), known.strikes + 1}
 		}
-	case hasResponse && !temporaryStatuses[response.status]:
+	case hasResponse && refusesBatches(response.status, isFromCell):
 		r.routes[t.target] = route{singles: true, probedAt: now()}
 		return true
 	case err == nil:
 		delete(r.routes, t.target)
-	case t.isProbe, errors.As(err, &refusal), errors.As(err, &network) && network.Op == "dial":
+	case isFromCell && (!hasResponse || response.status == http.StatusServiceUnavailable):
+	case t.isProbe, errors.As(err, &network) && network.Op == "dial":
 	default: // haproxy answers 503 for a path that it doesn't route, and others hang up
 		r.probe(t.target, t.entries[0], false)
 	}
 	return false
+}
+
+func refusesBatches(status int, isFromCell bool) bool {
+	switch status {
+	case 408, 429, 500, 502, 503, 504:
+		return false
+	case 403, 421:
+		return !isFromCell
+	}
+	return true
 }
 
 // retire is for a try that is no longer current. It goes on while its answer could extend a lease.
@@ -175,15 +189,17 @@ func (r *renewer) retire(t *renewal, at time.Duration) {
 		r.cell.noteOverdue(&r.pool, t.target, t.sent)
 	}
 	t.isOverdue = true
+	isFirstConnection := t.isProbe && r.answeredAt < t.sent
 	for _, e := range t.entries {
-		if e.refresh(at) && e.sent <= t.sent {
+		if e.refresh(at) && (e.sent <= t.sent || isFirstConnection) {
 			return
 		}
 	}
 	t.hangUp()
 }
 
-func (r *renewer) hangUpOldTries() {
+func (r *renewer) freeDescriptors() {
+	r.pool.closeIdle()
 	for t := range r.tries {
 		if now() > t.sent+4*t.beat {
 			t.hangUp()

@@ -10,7 +10,10 @@ const (
 	// Timers stand still while the machine sleeps, so the renewer looks at the clock this often.
 	scanAtLeastEvery = 250 * time.Millisecond
 	scanAtMostEvery  = 5 * time.Millisecond
-	maxBatch         = 1000
+	// A scan that is so late means that this process stood still. Answers may be waiting unread.
+	stall             = 50 * time.Millisecond
+	catchUpAfterStall = 20 * time.Millisecond
+	maxBatch          = 1000
 )
 
 // renewer renews all leases of a client, and ends each at its deadline. This file decides when a
@@ -21,13 +24,14 @@ type renewer struct {
 
 	mutex      sync.Mutex
 	entries    []*entry
-	due        []*entry // as of the last scan, the earliest deadline first
+	due        []*entry // as of the last scan, by rank
 	nearlyDue  []*entry // a batch takes these along, so that leases come to be renewed together
 	tries      map[*renewal]bool
 	routes     map[target]route
 	timer      *time.Timer
 	scannedAt  time.Duration
 	scanAt     time.Duration // 0: the timer is off
+	hasStalled bool          // before the last scan
 	sentAt     time.Duration
 	answeredAt time.Duration
 	silent     bool // a try failed or is overdue, and no answer has come since it was sent
@@ -37,8 +41,8 @@ type renewer struct {
 type entry struct {
 	lease *lease
 	schedule
-	tries     int      // since the lease was last extended
-	last      *renewal // of those
+	tries     int    // since the lease was last extended
+	last      target // of those tries
 	notBefore time.Duration
 }
 
@@ -54,7 +58,7 @@ func newRenewer(c *cell, credentials *credentials) *renewer {
 func (e *entry) refresh(at time.Duration) bool {
 	fresh, isAlive := e.lease.scheduleAt(at)
 	if fresh.sent != e.sent {
-		e.tries, e.last = 0, nil
+		e.tries, e.last = 0, target{}
 	}
 	e.schedule = fresh
 	return isAlive
@@ -62,6 +66,11 @@ func (e *entry) refresh(at time.Duration) bool {
 
 func (e *entry) isNearlyDue(at time.Duration) bool {
 	return at >= e.notBefore && at >= (e.sent+e.renewAt)/2
+}
+
+// rank puts early deadlines first, but a lease that keeps failing lets others pass.
+func (e *entry) rank() time.Duration {
+	return e.deadline + time.Duration(e.tries)*beat(e.lease.ttl)
 }
 
 func (r *renewer) add(l *lease) {
@@ -96,7 +105,11 @@ func (r *renewer) scan() {
 	r.mutex.Lock()
 	defer r.mutex.Unlock()
 	at := now()
-	r.scannedAt, r.scanAt = at, 0
+	r.hasStalled = !r.hasStalled && len(r.tries) > 0 && at > r.scanAt+stall
+	if r.scannedAt, r.scanAt = at, 0; r.hasStalled {
+		r.scanByLocked(at + catchUpAfterStall)
+		return
+	}
 	next := at + scanAtLeastEvery
 	wakeAt := func(then time.Duration) {
 		if then > at {
@@ -132,7 +145,7 @@ func (r *renewer) scan() {
 	if r.entries = alive; len(r.entries) > 0 || len(r.tries) > 0 {
 		r.scanByLocked(next)
 	}
-	sort.Slice(r.due, func(i, j int) bool { return r.due[i].deadline < r.due[j].deadline })
+	sort.Slice(r.due, func(i, j int) bool { return r.due[i].rank() < r.due[j].rank() })
 	r.startDue()
 }
 
@@ -143,11 +156,7 @@ func (r *renewer) startDue() {
 			r.due = r.due[1:]
 			continue
 		}
-		var missed target
-		if first.last != nil {
-			missed = first.last.target
-		}
-		t := &renewal{target: r.cell.choose(missed), entries: []*entry{first}}
+		t := &renewal{target: r.cell.choose(first.last), entries: []*entry{first}}
 		if t.isBatch = !r.routes[t.target].singles; !r.hasRoom(t, at) {
 			return
 		}
