@@ -10,13 +10,48 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ForkJoinPool;
+import java.util.concurrent.locks.LockSupport;
+import java.util.logging.Logger;
 
 /** The Java package behind the commands that driver.py describes. */
 public final class Driver {
+  private static final Logger LOGGER = logger(System.getenv("DRIVER_LOGGER"));
   private static final Client CLIENT = Client.connect();
   private static final Map<String, Grant> GRANTS = new ConcurrentHashMap<>();
   private static final Map<String, Thread> THREADS = new ConcurrentHashMap<>();
   private static volatile Holdfast session;
+
+  private static Logger logger(String kind) {
+    Logger logger = Logger.getLogger("holdfast");
+    logger.setFilter(kind == null ? null : line -> {
+      System.out.println("log ok " + line.getMessage());
+      if (kind.equals("throws")) {
+        throw new IllegalStateException("the logger is broken");
+      } else if (kind.equals("hangs")) {
+        sleepForGood();
+      }
+      return false;
+    });
+    return logger;
+  }
+
+  private static void sleepForGood() {
+    while (true) {
+      LockSupport.park();
+    }
+  }
+
+  private static String describe(String name) throws Exception {
+    var lock = CLIENT.describe(name);
+    var text = new StringBuilder().append(lock.waiters());
+    for (var holder : lock.holders()) {
+      var owner = holder.owner();
+      text.append(" %d,%s,%d,%s,%s,%s".formatted(holder.token(), owner.host(), owner.pid(),
+          owner.program(), owner.user(), holder.reason()));
+    }
+    return text.toString();
+  }
 
   private static Duration ms(String text) {
     return Duration.ofMillis(Long.parseLong(text));
@@ -32,6 +67,7 @@ public final class Driver {
           : name.equals("capacity") ? options.withCapacity(Integer.parseInt(value))
           : name.equals("permits") ? options.withPermits(Integer.parseInt(value))
           : name.equals("reason") ? options.withReason(value)
+          : name.equals("max_hold") ? options.withMaxHold(ms(value))
           : name.equals("min_hold") ? options.withMinHold(ms(value)) : options;
     }
     return options;
@@ -55,6 +91,13 @@ public final class Driver {
     switch (verb) {
       case "lock":
         return lock(id, given);
+      case "describe":
+        return describe(given.get("name"));
+      case "hog":
+        for (int i = 0; i < 1000; i++) {
+          ForkJoinPool.commonPool().execute(Driver::sleepForGood);
+        }
+        return "";
       case "held":
         return GRANTS.get(given.get("of")).held();
       case "release":
@@ -87,7 +130,7 @@ public final class Driver {
   private static String outcome(String[] words) {
     var given = new HashMap<String, String>();
     for (String word : List.of(words).subList(2, words.length)) {
-      given.put(word.split("=")[0], word.split("=")[1]);
+      given.put(word.split("=")[0], word.split("=", 2)[1]);
     }
     try {
       Object result = run(words[0], words[1], given);

@@ -27,29 +27,41 @@ record Answer(Map<?, ?> fields, long sentMs) {
   static final class Unusable extends IOException {
     private static final long serialVersionUID = 1;
 
+    /** The HTTP status. It is 0 if a node has understood the request. */
+    final int status;
+
     Unusable(String message) {
+      this(message, 0);
+    }
+
+    Unusable(String message, int status) {
       super(message);
+      this.status = status;
     }
   }
 
   /** Throws unless the text is the word of the session's own cell, and settles the request. */
-  static Answer read(String method, int status, String text, long sentMs) throws Unusable {
+  static Answer read(Request request, int status, String text, long sentMs) throws Unusable {
     var answer = new Answer(Json.readObject(text), sentMs);
     HoldfastException error = answer.error();
     boolean counts;
     if (error != null) {
       counts = FINAL_CODES.getOrDefault(status, List.of()).contains(error.code)
-          && !error.getMessage().contains(": the session belongs to cell ");
-    } else if (method.equals("DELETE")) {
+          && !answer.isOfAnotherCell();
+    } else if (request.method.equals("DELETE")) {
       counts = status == 204;
+    } else if (request.body.get("sessions") instanceof List<?> sessions) {
+      counts = status == 200 && answer.list("results").size() == sessions.size();
     } else {
-      counts = status / 100 == 2 && (answer.number("validForMs") > 0 || method.equals("GET"));
+      counts = status / 100 == 2 && (answer.renews() || request.method.equals("GET"));
     }
     if (counts) {
       return answer;
     }
     String start = text.substring(0, Math.min(text.length(), 300));
-    throw new Unusable("HTTP " + status + ": " + start.replaceAll("[^ -~]+", " ").trim());
+    boolean isOutage = HoldfastException.hasCode(error, "unavailable", "resourceExhausted");
+    throw new Unusable(
+        "HTTP " + status + ": " + start.replaceAll("[^ -~]+", " ").trim(), isOutage ? 0 : status);
   }
 
   /** Null if there is none. */
@@ -59,6 +71,15 @@ record Answer(Map<?, ?> fields, long sentMs) {
       return new HoldfastException(code, code + ": " + error.get("message"), null);
     }
     return null;
+  }
+
+  boolean renews() {
+    return number("validForMs") > 0;
+  }
+
+  /** After any other refusal, another node or a renewed certificate may do better. */
+  boolean settlesRenewal() {
+    return error() == null ? renews() : error().code.equals("leaseNotFound") && !isOfAnotherCell();
   }
 
   long deadlineMs() {
@@ -81,11 +102,27 @@ record Answer(Map<?, ?> fields, long sentMs) {
     return fields.get(name) instanceof List<?> list ? list : List.of();
   }
 
+  /** Anything but an object reads as an empty one. */
+  Answer object(String name) {
+    return part(fields.get(name));
+  }
+
+  List<Answer> objects(String name) {
+    return list(name).stream().map(this::part).toList();
+  }
+
   List<Hold> holds(String name) {
-    return list(name).stream()
-        .map(each -> new Answer((Map<?, ?>) each, sentMs))
+    return objects(name).stream()
         .map(hold -> new Hold(hold.text("lock"), hold.text("token"),
             hold.list("permitNumbers").stream().map(n -> ((Double) n).intValue()).toList()))
         .toList();
+  }
+
+  private Answer part(Object value) {
+    return new Answer(value instanceof Map<?, ?> object ? object : Map.of(), sentMs);
+  }
+
+  private boolean isOfAnotherCell() {
+    return error().getMessage().contains(": the session belongs to cell ");
   }
 }

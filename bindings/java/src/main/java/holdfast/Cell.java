@@ -11,51 +11,55 @@ final class Cell {
   // So many sessions open or close at once. A larger burst would slow the answers down, and each
   // slow answer brings further tries.
   private static final int MAX_OPENINGS = 64;
+  private static final int MAX_BRIEF_REQUESTS = 128; // 5000 releases must not dial 5000 times
 
-  final List<Endpoint> endpoints;
+  static {
+    // Loading a class from a folder needs a free descriptor, and the JVM tries only once.
+    List.of(Answer.class, BatchSupport.class, Grant.class, HoldfastException.class, Json.class,
+        Lease.class, LockInfo.class, LockLostException.class, Pace.class, Race.class, Renewal.class,
+        Request.class, Session.class, Survey.class, Transport.class, Try.class)
+        .forEach(Class::getNestMembers);
+  }
+
+  final Router router;
+  final Renewer renewer;
+  final Log log;
 
   /** Ends with the client, and with it all requests. */
   final Scope scope = new Scope();
 
-  /** The target that gave the last answer. */
-  Endpoint.Target preferred;
-
-  /** The failure of the last try, unless an answer has come since. */
-  volatile Throwable lastFailure;
-
   private final Turns openings = new Turns(MAX_OPENINGS);
+  private final Turns briefRequests = new Turns(MAX_BRIEF_REQUESTS);
   private CompletableFuture<Void> survey;
   private String id;
 
-  Cell(Config config) {
-    if (config.endpoints.isEmpty()) {
-      throw new IllegalArgumentException("no endpoints: pass some, or set HOLDFAST_ENDPOINTS");
-    }
+  Cell(Config config, Log log) {
+    this.log = log;
     var credentials = new Credentials(config);
-    endpoints = config.endpoints.stream().map(text -> new Endpoint(text, credentials)).toList();
+    List<Endpoint> endpoints = Endpoint.parse(config.endpoints, credentials.current() != null, log);
+    router = new Router(endpoints, credentials);
+    renewer = new Renewer(router, credentials, log);
   }
 
   void close() {
     scope.end(HoldfastException.closed());
-    endpoints.forEach(Endpoint::close);
-  }
-
-  List<Endpoint.Target> targets() {
-    return endpoints.stream().flatMap(endpoint -> endpoint.targets().stream()).toList();
+    renewer.close();
+    router.connections.close();
   }
 
   /** A scope after whose time the cell counts as unavailable. */
   Scope within(long ms, Scope parent) {
-    return new Scope(parent).endAfter(ms, () -> HoldfastException.unavailable(lastFailure));
+    return new Scope(parent).endAfter(ms, () -> HoldfastException.unavailable(router.lastFailure));
   }
 
   CompletableFuture<Answer> ask(Request request, Scope caller) {
-    return new Scope(caller, scope).run(own -> new Race(this, request, own).start());
+    return request.isLongWait() ? race(request, caller)
+        : briefRequests.run(caller, Pace.beatMs(request.ttlMs), () -> race(request, caller));
   }
 
   /** For the requests that open and close sessions. */
   CompletableFuture<Answer> askInTurn(Request request, Scope caller) {
-    return openings.run(caller, () -> ask(request, caller));
+    return openings.run(caller, () -> race(request, caller));
   }
 
   /** Says what is wrong with another cell than the client's own, or gives null. */
@@ -72,5 +76,9 @@ final class Cell {
         ? CompletableFuture.completedFuture(null)
         : CompletableFuture.failedFuture(
             HoldfastException.unavailable(new IOException(checkId(found)))));
+  }
+
+  private CompletableFuture<Answer> race(Request request, Scope caller) {
+    return new Scope(caller, scope).run(new Race(router, request)::run);
   }
 }

@@ -4,8 +4,11 @@ import static holdfast.HoldfastException.hasCode;
 import static java.util.concurrent.CompletableFuture.completedFuture;
 import static java.util.concurrent.CompletableFuture.failedFuture;
 
+import java.net.URLEncoder;
+import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executor;
@@ -29,7 +32,7 @@ public final class Client implements AutoCloseable {
   private final Scope scope = new Scope();
 
   private Client(Config config) {
-    cell = new Cell(config);
+    cell = new Cell(config, Log.toSystemLogger());
     pool = new Pool(cell);
   }
 
@@ -85,12 +88,35 @@ public final class Client implements AutoCloseable {
     return start(name, options, FOR_EVER_MS, Loop.BLOCKING);
   }
 
+  /** Says who holds the lock, and how many wait. It needs no session, and gives the cell 30 s. */
+  public LockInfo describe(String name) throws HoldfastException, InterruptedException {
+    if (!StandardCharsets.UTF_8.newEncoder().canEncode(name)) {
+      throw new HoldfastException("invalidArgument", "the name must be valid Unicode", null);
+    }
+    String query = URLEncoder.encode(name, StandardCharsets.UTF_8).replace("+", "%20");
+    var request = new Request("GET", "/v1/lock?name=" + query, Map.of(), LockOptions.USUAL_TTL_MS);
+    request.failsOnTls = true;
+    request.check = answer -> answer.error() != null || answer.text("name").equals(name)
+        ? null : "the answer doesn't describe the lock";
+    var call = new Scope();
+    try {
+      Answer answer = Loop.await(Loop.start(() -> cell
+          .within(Cell.OPEN_WITHIN_MS, new Scope(scope, call)).run(own -> cell.ask(request, own))));
+      if (answer.error() != null) {
+        throw answer.error();
+      }
+      return LockInfo.of(answer);
+    } finally {
+      Loop.MAIN.execute(() -> call.end(HoldfastException.closed()));
+    }
+  }
+
   /** Ends all waits and holds. It gives the cell 10 s; what is left then expires by itself. */
   @Override
   public void close() {
     Loop.start(() -> {
       scope.end(HoldfastException.closed());
-      return pool.close();
+      return pool.close().thenCompose(done -> cell.log.flush());
     }).join();
   }
 
@@ -123,7 +149,7 @@ public final class Client implements AutoCloseable {
       Scope call = timeoutMs == 0 || timeoutMs == FOR_EVER_MS ? new Scope(scope)
           : cell.within(Math.max(timeoutMs + TIMEOUT_GRACE_MS, SHORTEST_PATIENCE_MS), scope);
       result.whenCompleteAsync((grant, error) -> call.end(HoldfastException.closed()), Loop.MAIN);
-      return attempt(wish, options.terms(), call);
+      return attempt(wish, options, call);
     }).whenComplete((grant, error) -> completing.execute(() -> {
       if (error != null) {
         result.completeExceptionally(Loop.unwrap(error));
@@ -134,14 +160,14 @@ public final class Client implements AutoCloseable {
     return result;
   }
 
-  private CompletableFuture<Grant> attempt(Session.Wish wish, Lease.Terms terms, Scope call) {
-    return pool.take(terms, call).thenCompose(session -> session.acquire(wish, call)
+  private CompletableFuture<Grant> attempt(Session.Wish wish, LockOptions options, Scope call) {
+    return pool.take(options.terms(), call).thenCompose(session -> session.acquire(wish, call)
         .thenApply(holds -> {
           if (holds.isEmpty()) {
             pool.discard(session);
             return null;
           }
-          return new Grant(pool, session, holds);
+          return new Grant(pool, session, holds, options.maxHoldMs());
         })
         .exceptionallyCompose(error -> {
           if (hasCode(error, "wouldBlock", "lockDelay")) {
@@ -154,7 +180,7 @@ public final class Client implements AutoCloseable {
           }
           // A waiter that lost its session queues again.
           return hasCode(error, "leaseLost")
-              ? Loop.start(() -> attempt(wish, terms, call)) : failedFuture(error);
+              ? Loop.start(() -> attempt(wish, options, call)) : failedFuture(error);
         }));
   }
 

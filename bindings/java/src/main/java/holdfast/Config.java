@@ -1,9 +1,9 @@
 package holdfast;
 
+import java.nio.file.InvalidPathException;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Objects;
-import java.util.stream.Stream;
 import javax.net.ssl.SSLContext;
 
 /** Says where the cell is. Each method returns a changed copy. */
@@ -24,14 +24,14 @@ public final class Config {
 
   /** Reads HOLDFAST_ENDPOINTS, HOLDFAST_CACERT, HOLDFAST_CERT and HOLDFAST_KEY. */
   public static Config fromEnvironment() {
-    String[] endpoints = System.getenv().getOrDefault("HOLDFAST_ENDPOINTS", "").split("[,\\s]+");
-    return new Config(Stream.of(endpoints).filter(each -> !each.isEmpty()).toList(),
+    return new Config(List.of(System.getenv().getOrDefault("HOLDFAST_ENDPOINTS", "")),
         pathIn("HOLDFAST_CACERT"), pathIn("HOLDFAST_CERT"), pathIn("HOLDFAST_KEY"), null);
   }
 
   /**
    * Takes HOST:PORT or URLs, of nodes or of a load balancer. A name with several addresses means
-   * all of them. With a CA or a certificate, HOST:PORT means HTTPS.
+   * all of them. With a CA or a certificate, HOST:PORT means HTTPS. A string may list several
+   * endpoints, and unix sockets among them are skipped.
    */
   public Config withEndpoints(List<String> endpoints) {
     return new Config(List.copyOf(endpoints), caCert, cert, key, sslContext);
@@ -55,6 +55,10 @@ public final class Config {
 
   private static Path pathIn(String variable) {
     String value = System.getenv().getOrDefault(variable, "");
-    return value.isEmpty() ? null : Path.of(value);
+    try {
+      return value.isEmpty() ? null : Path.of(value);
+    } catch (InvalidPathException quotesTheValue) {
+      throw new IllegalArgumentException(variable + " must name a PEM file");
+    }
   }
 }

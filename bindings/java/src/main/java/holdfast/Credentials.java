@@ -8,6 +8,7 @@ import java.security.GeneralSecurityException;
 import java.security.KeyStore;
 import java.security.cert.Certificate;
 import java.util.List;
+import java.util.regex.Pattern;
 import javax.net.ssl.KeyManager;
 import javax.net.ssl.KeyManagerFactory;
 import javax.net.ssl.SSLContext;
@@ -18,6 +19,9 @@ import javax.net.ssl.TrustManagerFactory;
 final class Credentials {
   private static final long REREAD_EVERY_MS = 1000;
   private static final char[] PASSWORD = "in memory".toCharArray();
+  // PEM, or base64 of PEM or DER. A Path has dropped double slashes, so a line may be short.
+  private static final Pattern MAY_BE_A_KEY =
+      Pattern.compile("\\n|-----|(MI|MH|MC4C|MEcC|LS0t)[\\w+/]{40}|[A-Za-z0-9+]{70}");
 
   private final Config config;
   private List<String> contents = List.of();
@@ -55,7 +59,9 @@ final class Credentials {
     if (config.sslContext != null || config.caCert == null && config.cert == null) {
       return;
     }
-    var read = List.of(textOf(config.caCert), textOf(config.cert), textOf(config.key));
+    var read = List.of(textOf(config.caCert, "the CA (HOLDFAST_CACERT)"),
+        textOf(config.cert, "the certificate (HOLDFAST_CERT)"),
+        textOf(config.key, "the key (HOLDFAST_KEY)"));
     if (!read.equals(contents)) {
       var made = SSLContext.getInstance("TLS");
       made.init(config.cert == null ? null : keys(read.get(1), read.get(2)),
@@ -65,8 +71,14 @@ final class Credentials {
     }
   }
 
-  private static String textOf(Path file) throws IOException {
-    return file == null ? "" : Files.readString(file, StandardCharsets.ISO_8859_1);
+  private static String textOf(Path file, String what) throws IOException {
+    try {
+      return file == null ? "" : Files.readString(file, StandardCharsets.ISO_8859_1);
+    } catch (IOException error) {
+      // The error quotes the name, so it must not even be the cause.
+      throw MAY_BE_A_KEY.matcher(file.toString()).find()
+          ? new IOException(what + " must be the name of a PEM file, not its text") : error;
+    }
   }
 
   private static KeyManager[] keys(String cert, String key)

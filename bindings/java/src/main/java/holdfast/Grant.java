@@ -16,13 +16,15 @@ public final class Grant implements AutoCloseable {
   private final Runnable unlink;
   private volatile CompletableFuture<Void> released;
 
-  Grant(Pool pool, Session session, List<Hold> holds) {
+  Grant(Pool pool, Session session, List<Hold> holds, long maxHoldMs) {
     this.pool = pool;
     this.session = session;
     this.holds = holds;
     lease = session.lease;
-    unlink = lease.scope.onEnd(
-        () -> lost.completeAsync(() -> (LockLostException) lease.whyEnded(), Loop.BLOCKING));
+    unlink = lease.scope.onEnd(this::onLoss);
+    if (maxHoldMs > 0) {
+      lease.limitHold(maxHoldMs);
+    }
   }
 
   /** The fencing token of the first name. Give it to what you write to. */
@@ -86,8 +88,28 @@ public final class Grant implements AutoCloseable {
     pool.discard(session);
   }
 
+  private void onLoss() {
+    if (released != null && !released.isDone()) {
+      return; // the release began in time, and reports what becomes of it
+    }
+    var loss = (LockLostException) lease.whyEnded();
+    logIfLost(loss);
+    lost.completeAsync(() -> {
+      if (loss.getCause() == Lease.HELD_TOO_LONG) {
+        Loop.MAIN.execute(() -> pool.discard(session)); // it doesn't wait for the callbacks
+      }
+      return loss;
+    }, Loop.BLOCKING);
+  }
+
+  private void logIfLost(Throwable why) {
+    if (why instanceof LockLostException && !HoldfastException.hasCode(why.getCause(), "closed")) {
+      lease.cell.log.lost(holds.get(0), why.getCause());
+    }
+  }
+
   private synchronized CompletableFuture<Void> release() {
-    if (released == null && lease.isAlive()) {
+    if (released == null && lease.endHold()) {
       var outcome = new CompletableFuture<Void>();
       released = outcome; // held() is false before the cell can hear of it
       Loop.start(this::giveBack).whenComplete((done, error) -> {
@@ -112,10 +134,11 @@ public final class Grant implements AutoCloseable {
           Throwable why = Loop.unwrap(error);
           // The work ended while the lock was held, so a deadline that passes now is no loss.
           if (lease.hasTimedOut() || HoldfastException.hasCode(why.getCause(), "closed")) {
-            why = HoldfastException.unavailable(cell.lastFailure);
+            why = HoldfastException.unavailable(cell.router.lastFailure);
           } else if (HoldfastException.hasCode(why, "notHeld")) {
             why = new LockLostException(why);
           }
+          logIfLost(why);
           pool.discard(session);
           return CompletableFuture.failedFuture(why);
         });

@@ -39,10 +39,13 @@ final class Json {
       return String.valueOf(value);
     }
     var out = new StringBuilder("\"");
-    for (char c : value.toString().toCharArray()) {
-      boolean isPlain = c >= ' ' && c <= '~' && c != '"' && c != '\\';
-      out.append(isPlain ? String.valueOf(c) : String.format("\\u%04x", (int) c));
-    }
+    value.toString().codePoints().forEach(c -> {
+      if (Character.isISOControl(c) || Character.getType(c) == Character.SURROGATE) {
+        out.append(String.format("\\u%04x", c));
+      } else {
+        out.append(c == '"' || c == '\\' ? "\\" : "").appendCodePoint(c);
+      }
+    });
     return out.append('"').toString();
   }
 

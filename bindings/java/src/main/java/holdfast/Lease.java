@@ -1,21 +1,16 @@
 package holdfast;
 
 import java.io.IOException;
-import java.nio.file.Files;
-import java.nio.file.Path;
 import java.util.HashSet;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.Future;
 
-/** A lease that renews itself, and knows until when its holds are certain. */
+/** A lease, and the time until which its holds are certain. The Renewer keeps it alive. */
 final class Lease {
-  // Timers stand still while the machine sleeps, so a lease looks at the clock this often.
-  private static final long WATCH_EVERY_MS = 250;
-  private static final Map<String, Object> OWNER =
-      Map.of("host", hostName(), "pid", ProcessHandle.current().pid());
+  /** The cause of a loss at the maximum hold. */
+  static final Throwable HELD_TOO_LONG = new IOException("the maximum hold is over");
 
   /** What a lease is opened with. Only holds with the same terms can use it in turn. */
   record Terms(long ttlMs, long minHoldMs) {
@@ -29,7 +24,9 @@ final class Lease {
 
   final Cell cell;
   final Terms terms;
+  final String id;
   final String path;
+  final long beatMs;
 
   /** The tokens of the holds that the program was given. */
   final Set<String> tokens = ConcurrentHashMap.newKeySet();
@@ -37,28 +34,39 @@ final class Lease {
   /** Ends with the lease. That stops the renewals for good, and sends nothing. */
   final Scope scope = new Scope();
 
+  /** When the request was sent that last extended the lease. */
+  long sentMs;
+
+  long renewAtMs;
+  long deadlineMs = Long.MIN_VALUE; // the loop writes it under this object's monitor
+
+  /** The renewer's tries since the lease was last extended. */
+  int misses;
+
+  /** The latest of those tries, or null. */
+  Renewal renewal;
+
   private final boolean forOneHold;
-  private long deadlineMs = Long.MIN_VALUE; // under this object's monitor, as is the next
-  private boolean timedOut;
-  private long renewAtMs;
-  private boolean isRenewing;
-  private Future<?> timer;
+  private long holdUntilMs = Long.MAX_VALUE; // under the monitor, as is the next
+  private LockLostException timeout;
 
   private Lease(Cell cell, Terms terms, Answer opened, boolean forOneHold) {
     this.cell = cell;
     this.terms = terms;
     this.forOneHold = forOneHold;
-    path = "/v1/sessions/" + opened.text("session");
+    id = opened.text("session");
+    path = "/v1/sessions/" + id;
+    beatMs = Pace.beatMs(terms.ttlMs());
     extend(opened);
-    timer = Loop.after(0, this::watch);
-    scope.onEnd(() -> timer.cancel(false));
   }
 
   /** A lease that is for one hold ends when one of its locks is taken away. */
   static CompletableFuture<Lease> open(Cell cell, Terms terms, Scope caller, boolean forOneHold) {
-    var body = Map.of("ttlMs", terms.ttlMs(), "minHoldMs", terms.minHoldMs(), "owner", OWNER);
+    var body = Map.of(
+        "ttlMs", terms.ttlMs(), "minHoldMs", terms.minHoldMs(), "owner", ThisProcess.OWNER);
     var request = new Request("POST", "/v1/sessions", body, terms.ttlMs());
     request.check = answer -> checkOpening(cell, answer);
+    request.failsOnTls = true;
     request.unused = answer -> deleteUnused(cell, answer, terms);
     return cell.within(Cell.OPEN_WITHIN_MS, caller).run(scope -> cell.askInTurn(request, scope))
         .thenCompose(opened -> {
@@ -66,6 +74,7 @@ final class Lease {
             return CompletableFuture.failedFuture(opened.error());
           }
           var lease = new Lease(cell, terms, opened, forOneHold);
+          cell.renewer.add(lease);
           return cell.confirm(opened.cellId(), caller).whenComplete((done, error) -> {
             if (error != null) {
               lease.scope.end(error);
@@ -77,45 +86,68 @@ final class Lease {
 
   /** Any thread may ask. False is final. */
   synchronized boolean isAlive() {
-    if (scope.reason() == null && !timedOut && Clock.nowMs() >= deadlineMs) {
-      timedOut = true;
+    return isAliveAt(Clock.nowMs());
+  }
+
+  synchronized boolean isAliveAt(long nowMs) {
+    if (whyEnded() == null && nowMs >= endMs()) {
+      timeout = new LockLostException(holdUntilMs <= deadlineMs ? HELD_TOO_LONG
+          : new HoldfastException("unavailable", "no renewal was answered before the deadline",
+              cell.router.lastFailure));
       Loop.MAIN.execute(() -> scope.end(whyEnded()));
     }
-    return scope.reason() == null && !timedOut;
+    return whyEnded() == null;
+  }
+
+  synchronized long endMs() {
+    return Math.min(deadlineMs, holdUntilMs);
   }
 
   synchronized boolean hasTimedOut() {
-    return timedOut;
+    return timeout != null;
   }
 
-  /** Only once isAlive() is false. */
-  Throwable whyEnded() {
-    return scope.reason() != null ? scope.reason() : new LockLostException(new HoldfastException(
-        "unavailable", "no renewal was answered before the deadline", cell.lastFailure));
+  /** Null until isAlive() is false. */
+  synchronized Throwable whyEnded() {
+    return timeout != null ? timeout : scope.reason();
+  }
+
+  /** Ends the lease after so long, unless endHold() comes first. */
+  synchronized void limitHold(long ms) {
+    holdUntilMs = Clock.nowMs() + ms;
+    cell.renewer.wakeBy(holdUntilMs);
+  }
+
+  /** Lifts the limit, which the next hold must not inherit. False if the hold was lost before. */
+  synchronized boolean endHold() {
+    boolean isInTime = isAlive();
+    holdUntilMs = Long.MAX_VALUE;
+    return isInTime;
   }
 
   /** Sends a request, which also renews the lease. "queued" is an answer, not an error. */
   CompletableFuture<Answer> post(String route, Map<String, ?> body, Scope caller) {
-    var known = new HashSet<>(tokens); // an answer can't know of a grant after its request
+    Set<String> known = Set.copyOf(tokens);
     var request = new Request("POST", path + route, body, terms.ttlMs());
     if (route.equals("/renew")) {
-      request.check = Lease::checkRenewal;
+      request.check = answer -> answer.settlesRenewal() ? null : answer.error().getMessage();
     }
     return new Scope(scope, caller).run(own -> cell.ask(request, own)).thenCompose(answer -> {
       HoldfastException error = answer.error();
-      if (error == null || error.code.equals("queued")) {
-        learn(known, answer);
-      } else if (error.code.equals("leaseNotFound")) {
-        scope.end(new LockLostException(error));
-      } else {
+      if (error != null && !HoldfastException.hasCode(error, "queued", "leaseNotFound")) {
         return CompletableFuture.failedFuture(error);
       }
+      learn(known, answer);
       return isAlive()
           ? CompletableFuture.completedFuture(answer) : CompletableFuture.failedFuture(whyEnded());
     });
   }
 
-  private void learn(Set<String> known, Answer answer) {
+  /** Takes the tokens that were known at the request: an answer can't know of a later grant. */
+  void learn(Set<String> known, Answer answer) {
+    if (HoldfastException.hasCode(answer.error(), "leaseNotFound")) {
+      scope.end(new LockLostException(answer.error()));
+    }
     if (!isAlive()) {
       return; // a late answer revives nothing
     }
@@ -123,8 +155,9 @@ final class Lease {
     if (answer.number("holdCount") > answer.list("holds").size()) {
       return; // the list is cut
     }
-    answer.holds("holds").forEach(hold -> known.remove(hold.token()));
-    for (String token : known) {
+    var missing = new HashSet<>(known);
+    answer.objects("holds").forEach(hold -> missing.remove(hold.text("token")));
+    for (String token : missing) {
       if (tokens.remove(token) && forOneHold) {
         scope.end(new LockLostException(new IOException("the cell has taken token " + token)));
       }
@@ -135,27 +168,12 @@ final class Lease {
     if (answer.deadlineMs() > deadlineMs) {
       long ttlMs = terms.ttlMs();
       deadlineMs = answer.deadlineMs();
+      sentMs = answer.sentMs();
+      misses = 0;
+      renewal = null;
       // G11: with a long TTL, a later renewal would need the cell's disks.
-      renewAtMs = answer.sentMs() + (ttlMs < 60_000 ? ttlMs / 3 : Math.min(ttlMs / 5, 48_000));
+      renewAtMs = sentMs + (ttlMs < 60_000 ? ttlMs / 3 : Math.min(ttlMs / 5, 48_000));
     }
-  }
-
-  private void watch() {
-    if (!isAlive()) {
-      return;
-    }
-    if (!isRenewing && Clock.nowMs() >= renewAtMs) {
-      isRenewing = true;
-      post("/renew", Map.of(), scope).thenRun(() -> isRenewing = false); // or the lease has ended
-    }
-    long dueMs = (isRenewing ? deadlineMs : renewAtMs) - Clock.nowMs();
-    timer = Loop.after(Math.min(dueMs, Math.min(WATCH_EVERY_MS, terms.ttlMs() / 20)), this::watch);
-  }
-
-  /** A renewal goes on after a refusal: another node, or a renewed certificate, may do better. */
-  private static String checkRenewal(Answer answer) {
-    HoldfastException error = answer.error();
-    return error == null || error.code.equals("leaseNotFound") ? null : error.getMessage();
   }
 
   private static String checkOpening(Cell cell, Answer answer) {
@@ -172,15 +190,6 @@ final class Lease {
       String path = "/v1/sessions/" + opened.text("session");
       var request = new Request("DELETE", path, Map.of(), terms.ttlMs());
       cell.within(Cell.CLOSE_WITHIN_MS, cell.scope).run(scope -> cell.askInTurn(request, scope));
-    }
-  }
-
-  /** InetAddress would ask DNS for it. */
-  private static String hostName() {
-    try {
-      return Files.readString(Path.of("/proc/sys/kernel/hostname")).trim();
-    } catch (IOException notLinux) {
-      return System.getenv().getOrDefault("HOSTNAME", "unknown");
     }
   }
 }

@@ -2,7 +2,6 @@ package holdfast;
 
 import java.time.Duration;
 import java.util.ArrayList;
-import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
@@ -10,12 +9,15 @@ import java.util.function.Consumer;
 
 /** Says how a lock is to be held. Each method returns a changed copy. */
 public final class LockOptions {
-  private Lease.Terms terms = new Lease.Terms(10_000, 0);
+  static final long USUAL_TTL_MS = 10_000;
+
+  private Lease.Terms terms = new Lease.Terms(USUAL_TTL_MS, 0);
   private List<String> names = List.of();
   private String mode = "exclusive";
   private int capacity;
   private int permits = 1;
   private String reason = "";
+  private long maxHoldMs;
 
   private LockOptions() {}
 
@@ -29,7 +31,7 @@ public final class LockOptions {
     return changed(copy -> copy.terms = new Lease.Terms(ttl.toMillis(), terms.minHoldMs()));
   }
 
-  /** Holds the lock together with other shared holders. */
+  /** Holds every name together with other shared holders. */
   public LockOptions shared() {
     return changed(copy -> copy.mode = "shared");
   }
@@ -39,7 +41,7 @@ public final class LockOptions {
     return changed(copy -> copy.names = List.of(names));
   }
 
-  /** Makes the lock a semaphore with so many permits. */
+  /** Makes the first name a semaphore with so many permits. Further names stay locks. */
   public LockOptions withCapacity(int capacity) {
     return changed(copy -> copy.capacity = capacity);
   }
@@ -59,18 +61,30 @@ public final class LockOptions {
     return changed(copy -> copy.terms = new Lease.Terms(terms.ttlMs(), least.toMillis()));
   }
 
+  /**
+   * Ends the hold so long after its grant; zero is no limit. The client then reports a loss and
+   * releases the lock, without waiting for the work to stop.
+   */
+  public LockOptions withMaxHold(Duration most) {
+    if (most.isNegative() || most.compareTo(Duration.ofDays(365)) > 0) {
+      throw new IllegalArgumentException("the maximum hold is " + most + ": give 0 to 365 days");
+    }
+    return changed(copy -> copy.maxHoldMs = most.isZero() ? 0 : Math.max(most.toMillis(), 1));
+  }
+
+  long maxHoldMs() {
+    return maxHoldMs;
+  }
+
   Lease.Terms terms() {
     return terms;
   }
 
   Map<String, Object> body(String name, boolean wait) {
-    var all = new ArrayList<>(List.of(name));
-    all.addAll(names);
-    var body = new HashMap<String, Object>(Map.of("wait", wait, "reason", reason));
-    body.put("locks", all.stream()
-        .map(each -> Map.of("name", each, "mode", mode, "capacity", capacity, "permits", permits))
-        .toList());
-    return body;
+    var locks = new ArrayList<Object>();
+    locks.add(Map.of("name", name, "mode", mode, "capacity", capacity, "permits", permits));
+    names.forEach(each -> locks.add(Map.of("name", each, "mode", mode)));
+    return Map.of("locks", locks, "wait", wait, "reason", reason);
   }
 
   private LockOptions changed(Consumer<LockOptions> change) {
@@ -81,6 +95,7 @@ public final class LockOptions {
     copy.capacity = capacity;
     copy.permits = permits;
     copy.reason = reason;
+    copy.maxHoldMs = maxHoldMs;
     change.accept(copy);
     return copy;
   }

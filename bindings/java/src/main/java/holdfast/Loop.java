@@ -22,13 +22,15 @@ final class Loop {
   /** The one thread that owns all state. Nothing blocks on it, and no user's code runs on it. */
   static final Executor MAIN = TIMERS;
 
-  /** For what may block: DNS, and users' callbacks. One of those must not delay the next loss. */
+  /** For what may block: requests, DNS, and users' code. None of them waits for another. */
   static final Executor BLOCKING = new ThreadPoolExecutor(0, Integer.MAX_VALUE, IDLE_MS,
-      TimeUnit.MILLISECONDS, new SynchronousQueue<>(), daemons("holdfast-callback"));
+      TimeUnit.MILLISECONDS, new SynchronousQueue<>(), daemons("holdfast-blocking"));
 
   /** For the work of the HTTP clients. */
-  static final Executor HTTP = endingWhenIdle(new ThreadPoolExecutor(
-      4, 4, IDLE_MS, TimeUnit.MILLISECONDS, new LinkedBlockingQueue<>(), daemons("holdfast-http")));
+  static final Executor HTTP = fixed(4, "holdfast-http");
+
+  /** The same for renewals, which must not queue behind the handshakes of other requests. */
+  static final Executor RENEWALS = fixed(2, "holdfast-renew");
 
   private Loop() {}
 
@@ -61,6 +63,11 @@ final class Loop {
     timers.setRemoveOnCancelPolicy(true);
     timers.setKeepAliveTime(IDLE_MS, TimeUnit.MILLISECONDS);
     return endingWhenIdle(timers);
+  }
+
+  private static Executor fixed(int threads, String name) {
+    return endingWhenIdle(new ThreadPoolExecutor(threads, threads, IDLE_MS, TimeUnit.MILLISECONDS,
+        new LinkedBlockingQueue<>(), daemons(name)));
   }
 
   private static <T extends ThreadPoolExecutor> T endingWhenIdle(T pool) {

@@ -9,8 +9,10 @@ import java.security.PrivateKey;
 import java.security.PublicKey;
 import java.security.Signature;
 import java.security.cert.Certificate;
+import java.security.cert.CertificateException;
 import java.security.cert.CertificateFactory;
 import java.security.spec.PKCS8EncodedKeySpec;
+import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Base64;
 import java.util.Map;
@@ -21,6 +23,8 @@ import java.util.regex.Pattern;
 final class Pem {
   private static final Pattern KEY =
       Pattern.compile("-----BEGIN (RSA |EC )?PRIVATE KEY-----([A-Za-z0-9+/=\\s]+)-----END");
+  private static final Pattern CERTIFICATE =
+      Pattern.compile("-----BEGIN (?:X509 |TRUSTED )?CERTIFICATE-----([^-]+)");
   private static final Map<String, String> SIGNATURES =
       Map.of("RSA", "SHA256withRSA", "EC", "SHA256withECDSA");
   private static final int OCTET_STRING = 0x04;
@@ -28,9 +32,22 @@ final class Pem {
 
   private Pem() {}
 
+  /** Ignores all around the certificates, such as a BOM or a key. */
   static Certificate[] certificates(String pem) throws GeneralSecurityException {
-    var bytes = new ByteArrayInputStream(pem.getBytes(StandardCharsets.ISO_8859_1));
-    var found = CertificateFactory.getInstance("X.509").generateCertificates(bytes);
+    var factory = CertificateFactory.getInstance("X.509");
+    var found = new ArrayList<Certificate>();
+    for (Matcher block = CERTIFICATE.matcher(pem); block.find(); ) {
+      byte[] der = Base64.getMimeDecoder().decode(block.group(1));
+      found.add(factory.generateCertificate(new ByteArrayInputStream(der)));
+    }
+    if (found.isEmpty()) { // the JDK also reads DER and PKCS #7
+      byte[] bytes = pem.getBytes(StandardCharsets.ISO_8859_1);
+      try {
+        found.addAll(factory.generateCertificates(new ByteArrayInputStream(bytes)));
+      } catch (CertificateException none) {
+        // Its message may quote the file, which may be a key.
+      }
+    }
     if (found.isEmpty()) {
       throw new GeneralSecurityException("a file has no PEM certificate");
     }

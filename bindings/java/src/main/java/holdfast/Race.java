@@ -3,40 +3,48 @@ package holdfast;
 import holdfast.Endpoint.Target;
 import java.security.cert.CertificateException;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 import javax.net.ssl.SSLException;
 
 /**
- * Sends overlapping tries of a request until the cell answers one, or the scope ends. It gives no
- * try up before that: a slow answer may be the only one.
+ * Sends overlapping tries of a request until the cell answers one, or the scope ends. An overdue
+ * try goes on: a slow answer may be the only one.
  */
 final class Race {
-  private static final long FIRST_PAUSE_MS = 10;
+  // A caller that leaves sooner than this says nothing about the node.
+  private static final long SHORTEST_PATIENCE_MS = 20;
 
-  private final Cell cell;
+  private final Router router;
   private final Request request;
-  private final Scope scope;
-  private final long everyMs;
+  private final long beatMs;
   private final CompletableFuture<Answer> result = new CompletableFuture<>();
   private final Map<Target, Throwable> failures = new HashMap<>();
-  private Target last;
-  private long dueMs;
-  private long pauseMs = FIRST_PAUSE_MS;
+  private final Set<Try> underWay = new HashSet<>();
+  private Try latest;
+  private int pauses;
   private Future<?> timer = CompletableFuture.completedFuture(null);
 
-  Race(Cell cell, Request request, Scope scope) {
-    this.cell = cell;
+  Race(Router router, Request request) {
+    this.router = router;
     this.request = request;
-    this.scope = scope;
-    everyMs = Math.min(request.ttlMs / 20, 1000);
+    beatMs = Pace.beatMs(request.ttlMs);
   }
 
-  CompletableFuture<Answer> start() {
+  /** The caller ends the scope, at the latest when it has the result. */
+  CompletableFuture<Answer> run(Scope scope) {
     scope.onEnd(() -> {
       timer.cancel(false);
+      // Else callers with short deadlines would all begin at the same silent node.
+      if (!result.isDone() && latest != null && !router.hasAnswerSince(latest)
+          && Clock.nowMs() > latest.sentMs + latest.request.waitMs + SHORTEST_PATIENCE_MS) {
+        reportOverdue();
+      }
+      underWay.forEach(request.unused == null ? Try::hangUp : router::keepOrphan);
       result.completeExceptionally(scope.reason());
     });
     if (!result.isDone()) {
@@ -46,63 +54,68 @@ final class Race {
   }
 
   private void begin() {
-    List<Target> all = cell.targets();
-    int at = last != null ? all.indexOf(last) + 1
-        : cell.preferred != null ? Math.max(all.indexOf(cell.preferred), 0) : 0;
-    Target target = all.get(at % all.size());
-    last = target;
-    dueMs = Long.MAX_VALUE;
-    beginWithin(request.waitMs + everyMs);
-    // An opening outlasts the race, so that its lease can be closed.
-    Scope own =
-        request.unused == null ? new Scope(scope) : cell.within(Cell.OPEN_WITHIN_MS, cell.scope);
-    own.run(bound -> target.endpoint().send(target.address(), request, bound))
-        .whenComplete((answer, error) -> {
-          if (error == null) {
-            onAnswer(target, answer);
-          } else {
-            onFailure(target, Loop.unwrap(error));
-          }
-        });
+    reportOverdue();
+    boolean isRetry = latest != null;
+    if (!router.admits(isRetry)) {
+      beginAfter(Pace.jitter(beatMs));
+      return;
+    }
+    // A retry waits only briefly, because its answer pays for the next waiter's retry.
+    Try attempt = router.connections.send(
+        router.choose(latest), isRetry ? request.withShortWait() : request);
+    latest = attempt;
+    underWay.add(attempt);
+    beginAfter(attempt.request.waitMs + (isRetry ? Pace.jitter(beatMs) : beatMs));
+    attempt.answer.whenComplete((answer, error) -> {
+      underWay.remove(attempt);
+      if (error == null) {
+        onAnswer(attempt, answer);
+      } else {
+        onFailure(attempt, error);
+      }
+    });
   }
 
-  private void beginWithin(long ms) {
-    if (!result.isDone() && Clock.nowMs() + ms < dueMs) {
-      dueMs = Clock.nowMs() + ms;
-      timer.cancel(false);
-      timer = Loop.after(ms, this::begin);
+  private void beginAfter(long ms) {
+    timer.cancel(false);
+    timer = Loop.after(ms, this::begin);
+  }
+
+  private void reportOverdue() {
+    if (latest != null && latest.isUnderWay() && !latest.hasMissed) {
+      router.onOverdue(latest, router.connections);
     }
   }
 
-  private void onAnswer(Target target, Answer answer) {
+  private void onAnswer(Try attempt, Answer answer) {
     String flaw = request.check.apply(answer);
     if ((flaw != null || result.isDone()) && request.unused != null) {
       request.unused.accept(answer);
     }
     if (flaw != null) {
-      onFailure(target, new Answer.Unusable(flaw));
+      onFailure(attempt, new Answer.Unusable(flaw));
     } else if (!result.isDone()) {
-      cell.preferred = target;
-      cell.lastFailure = null;
+      router.onAnswer(attempt, answer.renews());
       result.complete(answer);
     }
   }
 
-  private void onFailure(Target target, Throwable error) {
+  private void onFailure(Try attempt, Throwable error) {
     if (result.isDone()) {
       return;
     }
-    cell.lastFailure = error;
-    failures.put(target, error);
+    router.onFailure(attempt, error);
+    failures.put(attempt.target, error);
+    if (attempt == latest) {
+      beginAfter(Pace.pauseMs(pauses++, beatMs));
+    }
     // If TLS is refused and no target can be reached, waiting won't help.
-    List<Throwable> all = cell.targets().stream().map(failures::get).toList();
-    if (request.unused != null
+    List<Throwable> all = router.targets().stream().map(failures::get).toList();
+    if (request.failsOnTls
         && all.stream().noneMatch(each -> each == null || each instanceof Answer.Unusable)) {
       all.stream().filter(Race::isTlsRefusal).findFirst()
           .ifPresent(why -> result.completeExceptionally(HoldfastException.unavailable(why)));
     }
-    beginWithin(pauseMs);
-    pauseMs = Math.min(2 * pauseMs, everyMs);
   }
 
   /** A handshake that merely broke off is none. The JDK tells them apart only by their words. */

@@ -4,13 +4,13 @@ import holdfast.Answer.Hold;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 
 /** The numbered changes of one lease. The caller makes one at a time. */
 final class Session {
-  // An acquire's first request waits only briefly, so a silent node doesn't delay a free lock.
-  private static final long FIRST_WAIT_MS = 100;
   private static final long LONGEST_WAIT_MS = 5000;
+  private static final long POLL_EVERY_MS = 1000; // for a waiter that may keep no connection
 
   /** What an acquire asks for, and until when. */
   static final class Wish {
@@ -25,10 +25,12 @@ final class Session {
   }
 
   final Lease lease;
+  private final Router router;
   private long seq;
 
   Session(Lease lease) {
     this.lease = lease;
+    router = lease.cell.router;
   }
 
   /**
@@ -38,10 +40,10 @@ final class Session {
   CompletableFuture<List<Hold>> acquire(Wish wish, Scope scope) {
     var body = new HashMap<>(wish.body);
     body.put("seq", ++seq);
-    body.put("waitMs", FIRST_WAIT_MS);
     var result = new CompletableFuture<List<Hold>>();
-    poll(wish, body, scope, result);
-    return result;
+    router.waiters.add(wish);
+    poll(wish, body, 0, scope, result); // briefly, so that a silent node doesn't delay a free lock
+    return result.whenComplete((holds, error) -> router.waiters.remove(wish));
   }
 
   CompletableFuture<?> release(List<Hold> holds, Scope scope) {
@@ -74,19 +76,23 @@ final class Session {
     return lease.cell.askInTurn(request, scope).thenCompose(Session::unlessRefused);
   }
 
-  private void poll(
-      Wish wish, Map<String, Object> body, Scope scope, CompletableFuture<List<Hold>> result) {
+  private void poll(Wish wish, Map<String, Object> body, long waitMs, Scope scope,
+      CompletableFuture<List<Hold>> result) {
+    body.put("waitMs", Math.max(Pace.SHORT_WAIT_MS, waitMs));
     lease.post("/acquire", body, scope).thenAccept(answer -> {
       List<Hold> granted = answer.holds("granted");
       long leftMs = wish.untilMs - Clock.nowMs();
       wish.wasQueued |= granted.isEmpty();
-      if (granted.isEmpty() && leftMs > 0) {
-        long longestMs = Math.min(lease.terms.ttlMs() / 3, LONGEST_WAIT_MS);
-        body.put("waitMs", Math.max(FIRST_WAIT_MS, Math.min(leftMs, longestMs)));
-        poll(wish, body, scope, result);
-      } else {
+      if (!granted.isEmpty() || leftMs <= 0) {
         granted.forEach(hold -> lease.tokens.add(hold.token()));
         result.complete(granted);
+      } else if (router.mayWaitLong(wish)) {
+        long longestMs = Math.min(lease.terms.ttlMs() / 3, LONGEST_WAIT_MS);
+        poll(wish, body, Math.min(leftMs, longestMs), scope, result);
+      } else {
+        new Scope(scope, lease.scope)
+            .endAfter(Math.min(leftMs, Pace.jitter(POLL_EVERY_MS)), CancellationException::new)
+            .onEnd(() -> poll(wish, body, 0, scope, result));
       }
     }).exceptionally(error -> {
       result.completeExceptionally(error);

@@ -18,22 +18,24 @@ final class Survey {
   private static final Request STATUS = new Request("GET", "/v1/status?stale=true", Map.of(), 0);
 
   private final String id;
+  private final Connections connections;
   private final List<Endpoint.Target> targets;
   private int agreeing;
 
-  private Survey(String id, List<Endpoint.Target> targets) {
+  private Survey(String id, Router router) {
     this.id = id;
-    this.targets = targets;
+    connections = router.connections;
+    targets = router.targets();
   }
 
   /** Fails if it finds another cell. */
   static CompletableFuture<Void> run(Cell cell, String id) {
-    var lookups = CompletableFuture.allOf(
-        cell.endpoints.stream().map(each -> each.resolved).toArray(CompletableFuture<?>[]::new));
+    var lookups = CompletableFuture.allOf(cell.router.endpoints.stream()
+        .map(each -> each.resolved).toArray(CompletableFuture<?>[]::new));
     return cell.within(WITHIN_MS, cell.scope).run(scope -> scope.bound(lookups))
         .exceptionally(slow -> null)
         .thenCompose(
-            done -> cell.within(WITHIN_MS, cell.scope).run(new Survey(id, cell.targets())::askAll));
+            done -> cell.within(WITHIN_MS, cell.scope).run(new Survey(id, cell.router)::askAll));
   }
 
   static String twoCells(String one, String other) {
@@ -46,10 +48,14 @@ final class Survey {
       return CompletableFuture.completedFuture(null);
     }
     return CompletableFuture.allOf(targets.stream()
-        .map(target -> target.endpoint().send(target.address(), STATUS, scope)
-            .exceptionally(silent -> new Answer(Map.of(), 0))
-            .thenCompose(status -> judge(status, scope)))
+        .map(target -> ask(target, scope).thenCompose(status -> judge(status, scope)))
         .toArray(CompletableFuture<?>[]::new));
+  }
+
+  private CompletableFuture<Answer> ask(Endpoint.Target target, Scope scope) {
+    Try attempt = connections.send(target, STATUS);
+    scope.onEnd(attempt::hangUp);
+    return attempt.answer.exceptionally(silent -> new Answer(Map.of(), 0));
   }
 
   private CompletableFuture<Void> judge(Answer status, Scope scope) {

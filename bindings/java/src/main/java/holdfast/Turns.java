@@ -2,6 +2,7 @@ package holdfast;
 
 import java.util.ArrayDeque;
 import java.util.Queue;
+import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Supplier;
 
@@ -15,6 +16,11 @@ final class Turns {
   }
 
   <T> CompletableFuture<T> run(Scope scope, Supplier<CompletableFuture<T>> work) {
+    return run(scope, 0, work);
+  }
+
+  /** Work that takes longer goes on without its turn. 0 is no limit. */
+  <T> CompletableFuture<T> run(Scope scope, long longestMs, Supplier<CompletableFuture<T>> work) {
     var turn = new CompletableFuture<Void>();
     if (free > 0) {
       free--;
@@ -27,9 +33,15 @@ final class Turns {
       });
       turn.thenRun(remove);
     }
-    // Not at once: a long queue of work that fails at once would overflow the stack.
-    return turn.thenCompose(
-        taken -> work.get().whenComplete((result, error) -> Loop.MAIN.execute(this::give)));
+    return turn.thenCompose(taken -> {
+      var held = new Scope();
+      if (longestMs > 0) {
+        held.endAfter(longestMs, CancellationException::new);
+      }
+      // Not at once: a long queue of work that fails at once would overflow the stack.
+      held.onEnd(() -> Loop.MAIN.execute(this::give));
+      return held.run(own -> work.get());
+    });
   }
 
   private void give() {

@@ -1,0 +1,60 @@
+package holdfast;
+
+import java.net.ConnectException;
+import java.util.Set;
+import javax.net.ssl.SSLHandshakeException;
+
+/** Whether one address takes POST /v1/renew. An older node doesn't, and a proxy may not pass it. */
+final class BatchSupport {
+  private static final Set<Integer> TRANSIENT_STATUSES = Set.of(408, 429, 500, 502, 503, 504);
+  private static final long PROBE_EVERY_MS = 10_000;
+  private static final int MAX_STRIKES = 3;
+
+  private boolean takesBatches = true;
+  private long probeAtMs;
+  private int strikes;
+
+  /** True if a batch has failed because the route is unknown. */
+  static boolean isRefusal(Throwable error) {
+    return HoldfastException.hasCode(
+            error, "notFound", "invalidArgument", "tooLarge", "unsupported", "leaseNotFound")
+        || error instanceof Answer.Unusable got && got.status != 0
+            && !TRANSIENT_STATUSES.contains(got.status);
+  }
+
+  /** A proxy may treat an unknown route like an outage. A single renewal tells them apart. */
+  static boolean mayBeRefusal(Throwable error) {
+    if (error instanceof Answer.Unusable got) {
+      return got.status != 0;
+    }
+    return !(error.getCause() instanceof ConnectException
+        || error.getCause() instanceof SSLHandshakeException);
+  }
+
+  boolean takesBatches() {
+    return takesBatches;
+  }
+
+  void onBatchAnswered() {
+    takesBatches = true;
+    strikes = 0;
+  }
+
+  void onBatchRefused() {
+    takesBatches = false;
+    probeAtMs = Clock.nowMs() + PROBE_EVERY_MS;
+  }
+
+  void onOnlySingleAnswered() {
+    if (++strikes >= MAX_STRIKES) {
+      onBatchRefused();
+    }
+  }
+
+  /** True now and then, because the node may have been upgraded. */
+  boolean takeProbe() {
+    boolean isDue = !takesBatches && Clock.nowMs() >= probeAtMs;
+    probeAtMs = isDue ? Clock.nowMs() + PROBE_EVERY_MS : probeAtMs;
+    return isDue;
+  }
+}

@@ -1,0 +1,95 @@
+package holdfast;
+
+import holdfast.Endpoint.Target;
+import java.io.IOException;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.Executor;
+import java.util.function.Predicate;
+import javax.net.ssl.SSLContext;
+
+/** A pool of connections to all addresses, and the tries that are under way on it. */
+final class Connections {
+  private static final long LONGEST_TRY_MS = 30_000;
+
+  private final Credentials credentials;
+  private final Executor executor;
+  private final Map<String, Transport> transports = new HashMap<>(); // by the name for TLS
+  private final Set<Try> underWay = new HashSet<>();
+  private long respondedAtMs = Long.MIN_VALUE;
+  private boolean isClosed;
+
+  Connections(Credentials credentials, Endpoint first, Executor executor) {
+    this.credentials = credentials;
+    this.executor = executor;
+    transportFor(first); // the first one takes long to build, and would hold up the loop
+  }
+
+  Try send(Target target, Request request) {
+    var attempt = new Try(target, request);
+    Scope scope = attempt.scope.endAfter(LONGEST_TRY_MS, () -> Try.HUNG_UP);
+    underWay.add(attempt);
+    if (isClosed) {
+      attempt.hangUp();
+    }
+    var response = target.endpoint().message(target.address(), request, scope).thenCompose(
+        message -> transportFor(target.endpoint()).send(message, request.isLongWait(), scope));
+    scope.onEnd(() -> response.completeExceptionally(scope.reason()));
+    response.whenCompleteAsync((got, error) -> finish(attempt, got, Loop.unwrap(error)), Loop.MAIN);
+    return attempt;
+  }
+
+  /** The idle connections may be as dead as the try's, unless one has worked since. */
+  void dialAnewAfter(Try overdue) {
+    if (respondedAtMs <= overdue.sentMs) {
+      closeIdle();
+    }
+  }
+
+  void closeIdle() {
+    retire(Transport::mayHaveIdleConnections);
+  }
+
+  void hangUp(Predicate<Try> which) {
+    underWay.stream().filter(which).toList().forEach(Try::hangUp);
+  }
+
+  void close() {
+    isClosed = true;
+    hangUp(each -> true);
+    retire(each -> true);
+  }
+
+  private void finish(Try attempt, Transport.Response response, Throwable error) {
+    underWay.remove(attempt);
+    attempt.hangUp();
+    if (error != null) {
+      attempt.answer.completeExceptionally(error == Try.HUNG_UP ? error
+          : new IOException(attempt.target + ": " + HoldfastException.describe(error), error));
+      return;
+    }
+    respondedAtMs = Clock.nowMs();
+    try {
+      attempt.answer.complete(
+          Answer.read(attempt.request, response.status(), response.body(), attempt.sentMs));
+    } catch (Answer.Unusable unusable) {
+      attempt.answer.completeExceptionally(unusable);
+    }
+  }
+
+  private Transport transportFor(Endpoint endpoint) {
+    SSLContext context = credentials.current();
+    retire(each -> each.context != context); // a connection keeps its first certificates
+    return transports.computeIfAbsent(
+        endpoint.tlsName, name -> new Transport(context, name, executor));
+  }
+
+  private void retire(Predicate<Transport> which) {
+    List<Transport> retired = transports.values().stream().filter(which).toList();
+    transports.values().removeAll(retired);
+    retired.forEach(Transport::retire);
+  }
+}

@@ -1,0 +1,24 @@
+package holdfast;
+
+import java.util.List;
+
+/** Who held a lock when the cell answered, and how many waited. A free lock has no holders. */
+public record LockInfo(List<Holder> holders, int waiters) {
+  /** One hold of the lock. The reason is empty if its holder gave none. */
+  public record Holder(long token, Owner owner, String reason) {}
+
+  /** What a holder says about itself. Only the name is proven, and it is empty without a proof. */
+  public record Owner(String host, long pid, String program, String user, String name) {}
+
+  static LockInfo of(Answer lock) {
+    return new LockInfo(lock.objects("holders").stream().map(LockInfo::holderOf).toList(),
+        (int) lock.number("waiterCount"));
+  }
+
+  private static Holder holderOf(Answer hold) {
+    Answer said = hold.object("owner");
+    var owner = new Owner(said.text("host"), said.number("pid"), said.text("program"),
+        said.text("user"), said.text("name"));
+    return new Holder(Long.parseUnsignedLong(hold.text("token")), owner, said.text("reason"));
+  }
+}

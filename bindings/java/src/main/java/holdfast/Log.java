@@ -1,0 +1,81 @@
+package holdfast;
+
+import java.time.ZoneId;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Future;
+import java.util.function.Consumer;
+
+/** Warns of overdue renewals and lost locks. An outage can't flood the logger, nor wait for it. */
+final class Log {
+  private static final long WINDOW_MS = 10_000;
+  private static final int LOSSES_IN_A_WINDOW = 10;
+  private static final int MAX_QUEUED = 64;
+  private static final long FLUSH_WITHIN_MS = 1000;
+
+  private final Consumer<String> logger;
+  private CompletableFuture<Void> written = CompletableFuture.completedFuture(null);
+  private int queued;
+  private long overdueAtMs = -WINDOW_MS;
+  private int losses;
+  private Future<?> window = CompletableFuture.completedFuture(null);
+
+  Log(Consumer<String> logger) {
+    this.logger = logger;
+  }
+
+  static Log toSystemLogger() {
+    // The first line would read the time zones. Without a free descriptor that fails for good.
+    ZoneId.systemDefault().getRules();
+    System.Logger logger = System.getLogger("holdfast");
+    return new Log(line -> logger.log(System.Logger.Level.WARNING, line));
+  }
+
+  /** Calls the logger on this thread, which must not be the loop's. */
+  void warn(String text) {
+    try {
+      logger.accept("holdfast: " + text);
+    } catch (RuntimeException broken) {
+      // There is no other place to report it.
+    }
+  }
+
+  void overdue(Throwable cause) {
+    if (Clock.nowMs() - overdueAtMs >= WINDOW_MS) {
+      overdueAtMs = Clock.nowMs();
+      enqueue("a renewal is overdue: "
+          + (cause == null ? "no answer" : HoldfastException.describe(cause)));
+    }
+  }
+
+  void lost(Answer.Hold hold, Throwable cause) {
+    if (losses++ == 0) {
+      window = Loop.after(WINDOW_MS, this::endWindow);
+    }
+    if (losses <= LOSSES_IN_A_WINDOW) {
+      enqueue("lost the lock " + Json.write(hold.lock()) + " (token " + hold.token() + "): "
+          + HoldfastException.describe(cause));
+    }
+  }
+
+  CompletableFuture<Void> flush() {
+    endWindow();
+    return new Scope().endAfter(FLUSH_WITHIN_MS, HoldfastException::closed)
+        .run(scope -> scope.bound(written)).exceptionally(hangs -> null);
+  }
+
+  private void endWindow() {
+    window.cancel(false);
+    if (losses > LOSSES_IN_A_WINDOW) {
+      enqueue("lost " + (losses - LOSSES_IN_A_WINDOW) + " more locks");
+    }
+    losses = 0;
+  }
+
+  private void enqueue(String text) {
+    if (queued < MAX_QUEUED) {
+      queued++;
+      written = written.thenRunAsync(() -> warn(text), Loop.BLOCKING)
+          .exceptionally(error -> null).thenRunAsync(() -> queued--, Loop.MAIN);
+    }
+  }
+}

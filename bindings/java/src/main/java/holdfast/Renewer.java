@@ -1,0 +1,283 @@
+package holdfast;
+
+import holdfast.Endpoint.Target;
+import java.util.ArrayList;
+import java.util.Comparator;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Future;
+
+/**
+ * Renews all leases of a client, with one timer and a few connections of its own.
+ *
+ * <p>A renewal is current for one beat. After that it is overdue: it goes on, but its leases are
+ * due again. Only current renewals are limited in number, because behind a balancer the tries that
+ * hang at a silent node would fill any limit.
+ */
+final class Renewer {
+  private static final int MAX_BATCH = 1000;
+  private static final int MAX_BEAT_RATIO = 4; // a large batch may outlast a short lease's beat
+  // So many renewals may be current. While nothing is answered, more would only add handshakes.
+  private static final Width USUAL_WIDTH = new Width(4, 64);
+  private static final Width SILENT_WIDTH = new Width(1, 4);
+  // Timers stand still while the machine sleeps, so the renewer looks at the clock this often.
+  private static final long LONGEST_SLEEP_MS = 250;
+  private static final long SHORTEST_SLEEP_MS = 5; // each tick reads all leases
+  // After a stall of this process, timers fire before the answers that came meanwhile are read.
+  private static final long STALL_MS = 50;
+  private static final long CATCH_UP_MS = 20;
+  private static final long KEEP_ALIVE_MS = 30_000; // newer JDKs then close an idle connection
+  private static final int WARN_AFTER_BEATS = 2;
+  private static final int YIELD_DESCRIPTOR_AFTER_BEATS = 4;
+
+  private record Width(int batches, int singles) {}
+
+  private final Router router;
+  private final Log log;
+  private final Connections connections;
+  private final Set<Lease> leases = new LinkedHashSet<>();
+  private final List<Lease> due = new ArrayList<>(); // the most urgent is last
+  private final List<Lease> nearlyDue = new ArrayList<>(); // they fill a batch up
+  private final Set<Renewal> current = new HashSet<>();
+  private final Set<Renewal> underWay = new HashSet<>();
+  private final Map<Target, BatchSupport> support = new HashMap<>();
+  private Width width = USUAL_WIDTH;
+  private long sentAtMs = Long.MIN_VALUE;
+  private long answeredAtMs = Long.MIN_VALUE;
+  private long wakeAtMs = Long.MAX_VALUE;
+  private Future<?> timer = CompletableFuture.completedFuture(null);
+  private boolean isCatchingUp;
+  private boolean isClosed;
+
+  Renewer(Router router, Credentials credentials, Log log) {
+    this.router = router;
+    this.log = log;
+    connections = new Connections(credentials, router.endpoints.get(0), Loop.RENEWALS);
+  }
+
+  /** Renews the lease until it ends. */
+  void add(Lease lease) {
+    leases.add(lease);
+    // Later, the program may have no descriptor left for a connection.
+    if (Clock.nowMs() >= sentAtMs + KEEP_ALIVE_MS) {
+      probe(router.choose(null), lease, true);
+    }
+    wakeBy(lease.renewAtMs);
+  }
+
+  void wakeBy(long atMs) {
+    long nowMs = Clock.nowMs();
+    long ms = Math.min(Math.max(atMs - nowMs, SHORTEST_SLEEP_MS), LONGEST_SLEEP_MS);
+    if (nowMs + ms < wakeAtMs && !isClosed) {
+      wakeAtMs = nowMs + ms;
+      timer.cancel(false);
+      timer = Loop.after(ms, this::tick);
+    }
+  }
+
+  void close() {
+    isClosed = true;
+    due.clear();
+    timer.cancel(false);
+    connections.close();
+  }
+
+  private void tick() {
+    long nowMs = Clock.nowMs();
+    isCatchingUp = !isCatchingUp && nowMs > wakeAtMs + STALL_MS;
+    wakeAtMs = Long.MAX_VALUE;
+    if (leases.isEmpty() && underWay.isEmpty() && current.isEmpty()) {
+      return;
+    }
+    wakeBy(Long.MAX_VALUE); // first, so that a passing OutOfMemoryError doesn't end all renewals
+    wakeBy(isCatchingUp ? nowMs + CATCH_UP_MS : reviewRenewals(nowMs));
+    wakeBy(reviewLeases(nowMs));
+    startRenewals();
+  }
+
+  /** Gives the time of the next review. */
+  private long reviewRenewals(long nowMs) {
+    for (Renewal renewal : List.copyOf(current)) {
+      if (nowMs >= renewal.untilMs && current.remove(renewal) && underWay.contains(renewal)) {
+        router.onOverdue(renewal.attempt, connections);
+        noteMiss(renewal);
+      }
+    }
+    for (Renewal renewal : underWay) {
+      if (nowMs >= renewal.untilMs && !isNeeded(renewal, nowMs)) {
+        renewal.attempt.hangUp();
+      }
+    }
+    return current.stream().mapToLong(renewal -> renewal.untilMs).min().orElse(Long.MAX_VALUE);
+  }
+
+  private boolean isNeeded(Renewal renewal, long nowMs) {
+    return renewal.leases.stream().anyMatch(lease -> lease.isAliveAt(nowMs)
+        && (renewal.isProbe ? answeredAtMs : lease.sentMs) <= renewal.attempt.sentMs);
+  }
+
+  /** Gives the time of the next review. */
+  private long reviewLeases(long nowMs) {
+    leases.removeIf(lease -> !lease.isAliveAt(nowMs));
+    due.clear();
+    nearlyDue.clear();
+    long nextMs = Long.MAX_VALUE;
+    boolean isLate = false;
+    for (Lease lease : leases) {
+      boolean isDue = nowMs >= lease.renewAtMs;
+      nextMs = Math.min(nextMs,
+          Math.min(lease.endMs(), isDue ? nowMs + lease.beatMs / 2 : lease.renewAtMs));
+      isLate |= lease.misses > 0 && nowMs >= lease.renewAtMs + WARN_AFTER_BEATS * lease.beatMs;
+      if (nowMs >= (lease.sentMs + lease.renewAtMs) / 2 && !current.contains(lease.renewal)) {
+        (isDue ? due : nearlyDue).add(lease);
+      }
+    }
+    // Each try moves a lease back, so that slow or refused leases don't keep the others waiting.
+    due.sort(Comparator.comparingLong(lease -> -lease.deadlineMs - lease.misses * lease.beatMs));
+    if (isLate) {
+      log.overdue(router.lastFailure);
+    }
+    return nextMs;
+  }
+
+  private void startRenewals() {
+    while (!due.isEmpty()) {
+      Lease first = due.get(due.size() - 1);
+      long nowMs = Clock.nowMs();
+      Target target = router.choose(first.renewal == null ? null : first.renewal.attempt);
+      boolean isBatch = supportOf(target).takesBatches();
+      // A short lease can't wait for the beat of a long one.
+      long young = current.stream()
+          .filter(each -> !each.isAnswered && nowMs < each.attempt.sentMs + first.beatMs).count();
+      if (young >= (isBatch ? width.batches : width.singles)) {
+        return;
+      }
+      due.remove(due.size() - 1);
+      if (nowMs >= first.renewAtMs && first.isAliveAt(nowMs)) {
+        start(target, first, isBatch);
+      }
+    }
+  }
+
+  private void start(Target target, Lease first, boolean isBatch) {
+    var taken = new ArrayList<>(List.of(first));
+    if (isBatch) {
+      fill(taken, due);
+      fill(taken, nearlyDue);
+    }
+    Renewal renewal = send(target, taken, isBatch);
+    current.add(renewal);
+    for (Lease lease : taken) {
+      lease.renewal = renewal;
+      lease.misses++;
+    }
+    wakeBy(renewal.untilMs);
+    if (supportOf(target).takeProbe()) {
+      probe(target, first, true);
+    }
+  }
+
+  private static void fill(List<Lease> batch, List<Lease> queue) {
+    for (int i = queue.size() - 1; i >= 0 && batch.size() < MAX_BATCH; i--) {
+      if (queue.get(i).beatMs <= MAX_BEAT_RATIO * batch.get(0).beatMs) {
+        batch.add(queue.remove(i));
+      }
+    }
+  }
+
+  private void probe(Target target, Lease lease, boolean isBatch) {
+    send(target, List.of(lease), isBatch).isProbe = true;
+  }
+
+  private Renewal send(Target target, List<Lease> taken, boolean isBatch) {
+    var renewal = new Renewal(connections, target, taken, isBatch);
+    sentAtMs = renewal.attempt.sentMs;
+    underWay.add(renewal);
+    renewal.attempt.answer.whenComplete((answer, error) -> {
+      underWay.remove(renewal);
+      if (error == null && (!isBatch || answer.error() == null)) {
+        onAnswer(renewal, answer);
+      } else {
+        onFailure(renewal, error == null ? answer.error() : error);
+      }
+      startRenewals();
+    });
+    return renewal;
+  }
+
+  private void onAnswer(Renewal renewal, Answer answer) {
+    BatchSupport address = supportOf(renewal.attempt.target);
+    if (renewal.isBatch) {
+      address.onBatchAnswered();
+    }
+    List<Answer> refused = renewal.apply(answer);
+    if (refused.size() == renewal.leases.size()) {
+      HoldfastException why = refused.get(0).error();
+      renewal.isAnswered = HoldfastException.hasCode(why, "permissionDenied");
+      onFailure(renewal, new Answer.Unusable(why == null ? "no result" : why.getMessage()));
+      return;
+    }
+    renewal.isAnswered = true;
+    answeredAtMs = Clock.nowMs();
+    width = USUAL_WIDTH;
+    router.onAnswer(renewal.attempt, true);
+    if (renewal.isProbe && !renewal.isBatch) {
+      address.onOnlySingleAnswered();
+    }
+    if (refused.isEmpty()) {
+      current.remove(renewal);
+    } else {
+      pause(renewal);
+    }
+  }
+
+  private void onFailure(Renewal renewal, Throwable error) {
+    Try attempt = renewal.attempt;
+    if (renewal.isBatch && BatchSupport.isRefusal(error)) {
+      supportOf(attempt.target).onBatchRefused();
+      current.remove(renewal);
+      renewal.leases.stream().filter(lease -> lease.renewal == renewal)
+          .forEach(lease -> lease.renewal = null);
+      wakeBy(0);
+    } else if (!renewal.isProbe && error != Try.HUNG_UP) {
+      router.onFailure(attempt, error);
+      noteMiss(renewal);
+      pause(renewal);
+      if (Transport.lacksDescriptors(error)) {
+        yieldDescriptors(attempt);
+      } else if (renewal.isBatch && BatchSupport.mayBeRefusal(error)) {
+        probe(attempt.target, renewal.leases.get(0), false);
+      }
+    }
+  }
+
+  private void yieldDescriptors(Try failed) {
+    connections.dialAnewAfter(failed);
+    for (Renewal old : underWay) {
+      if (failed.sentMs >= old.attempt.sentMs + YIELD_DESCRIPTOR_AFTER_BEATS * old.beatMs) {
+        old.attempt.hangUp();
+      }
+    }
+  }
+
+  private void noteMiss(Renewal renewal) {
+    if (!renewal.isAnswered && answeredAtMs <= renewal.attempt.sentMs) {
+      width = SILENT_WIDTH;
+    }
+  }
+
+  /** The renewal stays current for the pause, so failures can't spin. */
+  private void pause(Renewal renewal) {
+    renewal.untilMs = Clock.nowMs() + Pace.pauseMs(renewal.misses, renewal.beatMs);
+    wakeBy(renewal.untilMs);
+  }
+
+  private BatchSupport supportOf(Target target) {
+    return support.computeIfAbsent(target, unknown -> new BatchSupport());
+  }
+}

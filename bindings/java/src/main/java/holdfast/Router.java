@@ -1,0 +1,126 @@
+package holdfast;
+
+import holdfast.Endpoint.Target;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Set;
+
+/** Learns from all tries of a client where the next one should go, and whether it may start. */
+final class Router {
+  // The retry budget. Each retry may need a handshake, and many of those delay the answers further.
+  private static final int MAX_RETRIES = 32;
+  private static final double RETRIES_PER_MS = 0.01;
+  private static final int MAX_ORPHANS = 64;
+  private static final long SHORTAGE_MS = 60_000;
+  private static final int LONG_WAITS_IN_A_SHORTAGE = 8;
+
+  final List<Endpoint> endpoints;
+
+  /** For all requests but the renewer's. */
+  final Connections connections;
+
+  /** The acquires that are under way, the oldest first. */
+  final Set<Object> waiters = new LinkedHashSet<>();
+
+  /** The failure of the last try, unless an answer has come since. */
+  volatile Throwable lastFailure;
+
+  private final Set<Try> orphans = new LinkedHashSet<>();
+  private Target preferred;
+  private long answeredAtMs = Long.MIN_VALUE;
+  private boolean isSilent;
+  private double retries = MAX_RETRIES;
+  private long refilledAtMs;
+  private long shortageUntilMs;
+
+  Router(List<Endpoint> endpoints, Credentials credentials) {
+    this.endpoints = endpoints;
+    connections = new Connections(credentials, endpoints.get(0), Loop.HTTP);
+  }
+
+  List<Target> targets() {
+    return endpoints.stream().flatMap(endpoint -> endpoint.targets().stream()).toList();
+  }
+
+  /** The preferred target, or the next one if the previous try, which may be null, went there. */
+  Target choose(Try previous) {
+    List<Target> all = targets();
+    int at = preferred == null ? 0 : Math.max(indexOf(preferred, all), 0);
+    boolean movesOn = previous != null && indexOf(previous.target, all) == at;
+    return all.get((movesOn ? at + 1 : at) % all.size());
+  }
+
+  /** Charges the budget for a retry, and for every try while the cell is silent. */
+  boolean admits(boolean isRetry) {
+    long nowMs = Clock.nowMs();
+    retries = Math.min(retries + (nowMs - refilledAtMs) * RETRIES_PER_MS, MAX_RETRIES);
+    refilledAtMs = nowMs;
+    int cost = isRetry || isSilent ? 1 : 0;
+    if (retries < cost) {
+      return false;
+    }
+    retries -= cost;
+    return true;
+  }
+
+  /** While descriptors are short, only the oldest waiters keep a connection each. */
+  boolean mayWaitLong(Object waiter) {
+    return Clock.nowMs() >= shortageUntilMs
+        || waiters.stream().limit(LONG_WAITS_IN_A_SHORTAGE).anyMatch(waiter::equals);
+  }
+
+  boolean hasAnswerSince(Try attempt) {
+    return answeredAtMs > attempt.sentMs;
+  }
+
+  /** A node that refuses, or that only answers a read, may be of no use for renewals. */
+  void onAnswer(Try attempt, boolean hasRenewed) {
+    preferred = hasRenewed ? attempt.target : preferred;
+    answeredAtMs = Clock.nowMs();
+    isSilent = false;
+    lastFailure = null;
+    retries++;
+  }
+
+  void onOverdue(Try attempt, Connections pool) {
+    isSilent |= !hasAnswerSince(attempt);
+    pool.dialAnewAfter(attempt);
+    moveOn(attempt);
+  }
+
+  void onFailure(Try attempt, Throwable error) {
+    if (error == Try.HUNG_UP) {
+      return;
+    }
+    lastFailure = error;
+    if (Transport.lacksDescriptors(error)) {
+      // Waiters give way to renewals. They keep their places in the cell's queues.
+      shortageUntilMs = Clock.nowMs() + SHORTAGE_MS;
+      connections.hangUp(each -> each.hasMissed || each.request.isLongWait());
+      connections.closeIdle();
+    } else {
+      moveOn(attempt);
+    }
+  }
+
+  /** Lets an opening outlast its request, so that its lease can be closed. */
+  void keepOrphan(Try attempt) {
+    orphans.add(attempt);
+    attempt.scope.onEnd(() -> orphans.remove(attempt));
+    if (orphans.size() > MAX_ORPHANS) {
+      orphans.iterator().next().hangUp();
+    }
+  }
+
+  private void moveOn(Try attempt) {
+    if (!attempt.hasMissed) {
+      attempt.hasMissed = true;
+      preferred = choose(attempt);
+    }
+  }
+
+  /** A try that began before its name was resolved went to the first address. */
+  private static int indexOf(Target target, List<Target> all) {
+    return all.indexOf(target.address().isEmpty() ? target.endpoint().targets().get(0) : target);
+  }
+}

@@ -1,0 +1,160 @@
+package holdfast;
+
+import java.io.UncheckedIOException;
+import java.net.http.HttpClient;
+import java.net.http.HttpRequest;
+import java.net.http.HttpResponse.BodyHandler;
+import java.net.http.HttpResponse.BodyHandlers;
+import java.security.NoSuchAlgorithmException;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Executor;
+import java.util.concurrent.Future;
+import java.util.concurrent.FutureTask;
+import javax.net.ssl.SNIHostName;
+import javax.net.ssl.SSLContext;
+import javax.net.ssl.SSLParameters;
+
+/**
+ * One HTTP client of the JDK, used without the common pool, which the program may keep busy.
+ *
+ * <p>The future of sendAsync() completes in that pool, whatever executor the client has. So a
+ * request has a thread, and calls send(). Long waits and large bursts can't have a thread each.
+ * They take the response from their body handler, and only a failure passes the common pool. Until
+ * then the failure looks like silence, which the caller handles anyway.
+ */
+final class Transport {
+  private static final int MAX_THREADS = 16;
+
+  record Response(int status, String body) {}
+
+  final SSLContext context;
+
+  private final HttpClient http;
+  private final Thread selector;
+  private final Map<String, Integer> idle = new HashMap<>(); // by address; some may be closed
+  private int underWay;
+  private int threads;
+  private boolean isRetired;
+
+  /** Checks certificates against the name, or against the address if the name is empty. */
+  Transport(SSLContext context, String name, Executor executor) {
+    this.context = context;
+    var builder = HttpClient.newBuilder()
+        .version(HttpClient.Version.HTTP_1_1).proxy(HttpClient.Builder.NO_PROXY).executor(executor);
+    if (!name.isEmpty()) {
+      var parameters = new SSLParameters();
+      parameters.setServerNames(List.of(new SNIHostName(name)));
+      builder.sslParameters(parameters).sslContext(NamedContext.of(orDefault(context), name));
+    } else if (context != null) {
+      builder.sslContext(context);
+    }
+    http = builder.build();
+    selector = http instanceof AutoCloseable ? null : selectorOf(http);
+  }
+
+  /** The JDK throws these two if it can't open a socket or a selector. Its words are translated. */
+  static boolean lacksDescriptors(Throwable error) {
+    return error != null && (error instanceof InternalError || error instanceof UncheckedIOException
+        || lacksDescriptors(error.getCause()));
+  }
+
+  /** The end of the scope hangs up. The future completes on any thread. */
+  CompletableFuture<Response> send(HttpRequest message, boolean isLongWait, Scope scope) {
+    var response = new CompletableFuture<Response>();
+    boolean hasThread = !isLongWait && threads < MAX_THREADS;
+    final Future<?> call = hasThread ? onThread(message, response) : noThread(message, response);
+    String address = message.uri().getAuthority();
+    idle.computeIfPresent(address, (key, count) -> count > 1 ? count - 1 : null);
+    underWay++;
+    threads += hasThread ? 1 : 0;
+    scope.onEnd(() -> {
+      if (!response.isDone()) {
+        call.cancel(true);
+      } else if (!response.isCompletedExceptionally()) {
+        idle.merge(address, 1, Integer::sum);
+      }
+      underWay--;
+      threads -= hasThread ? 1 : 0;
+      closeIfDone();
+    });
+    return response;
+  }
+
+  boolean mayHaveIdleConnections() {
+    return !idle.isEmpty();
+  }
+
+  /** Closes the client once its requests have ended. The JDK can't close single connections. */
+  void retire() {
+    isRetired = true;
+    closeIfDone();
+  }
+
+  private Future<?> onThread(HttpRequest message, CompletableFuture<Response> response) {
+    var call = new FutureTask<>(() -> {
+      try {
+        var got = http.send(message, BodyHandlers.ofString());
+        return response.complete(new Response(got.statusCode(), got.body()));
+      } catch (Exception | InternalError error) {
+        return response.completeExceptionally(error);
+      }
+    });
+    Loop.BLOCKING.execute(call);
+    return call;
+  }
+
+  private Future<?> noThread(HttpRequest message, CompletableFuture<Response> response) {
+    BodyHandler<String> handler = head -> {
+      var body = BodyHandlers.ofString().apply(head);
+      body.getBody().thenAccept(text -> response.complete(new Response(head.statusCode(), text)));
+      return body;
+    };
+    var call = http.sendAsync(message, handler);
+    call.handle((got, error) -> error != null && response.completeExceptionally(error));
+    return call;
+  }
+
+  private void closeIfDone() {
+    if (!isRetired || underWay > 0) {
+      return;
+    }
+    if (http instanceof AutoCloseable closeable) {
+      Loop.BLOCKING.execute(() -> {
+        try {
+          Thread.currentThread().interrupt(); // then close() doesn't wait for cancelled requests
+          closeable.close();
+        } catch (Exception error) {
+          // The collector ends it then.
+        }
+      });
+    } else if (selector != null) {
+      selector.interrupt();
+    }
+  }
+
+  /**
+   * Before Java 21 a client has no close(), but an interrupt of its thread does the same. If that
+   * thread isn't found, the client keeps its descriptors until it is collected.
+   */
+  private static Thread selectorOf(HttpClient http) {
+    String name = http.toString().replaceFirst(".*\\((\\d+)\\)$", "HttpClient-$1-SelectorManager");
+    var all = new Thread[2 * Thread.activeCount()];
+    for (int i = Thread.enumerate(all) - 1; i >= 0; i--) {
+      if (all[i].getName().equals(name)) {
+        return all[i];
+      }
+    }
+    return null;
+  }
+
+  private static SSLContext orDefault(SSLContext context) {
+    try {
+      return context == null ? SSLContext.getDefault() : context;
+    } catch (NoSuchAlgorithmException error) {
+      throw new IllegalArgumentException("the JVM's TLS settings can't be used", error);
+    }
+  }
+}
