@@ -166,7 +166,7 @@ final class Lease {
 
   private synchronized void extend(Answer answer) {
     if (answer.deadlineMs() > deadlineMs) {
-      long ttlMs = terms.ttlMs();
+      final long ttlMs = terms.ttlMs();
       deadlineMs = answer.deadlineMs();
       sentMs = answer.sentMs();
       misses = 0;

@@ -1,0 +1,81 @@
+"""What the Java package must work around in the JDK's HTTP client."""
+
+import os
+import socket
+import threading
+
+import pytest
+
+from cell import own_address, wait_for
+from gateway import Gateway
+from locks_test import holders
+
+
+@pytest.fixture(name="language")
+def fixture_language():
+    return "java"
+
+
+def descriptors_of(client):
+    return len(os.listdir(f"/proc/{client.process.pid}/fd"))
+
+
+def test_no_call_and_no_loss_waits_for_the_common_pool(start, cell, api, name):
+    client = start(f"{own_address()}:7299,{cell.endpoints}",
+                   {"JAVA_TOOL_OPTIONS": "-XX:ActiveProcessorCount=4", "DRIVER_LOGGER": "prints"})
+    client.call("hog").ok()
+    healthy = client.hold(name, ttl=5000)
+    burst = [client.lock(f"{name}{n}", ttl=600_000, **{"async": 1}) for n in range(40)]
+    assert all(call.token for call in burst)
+    overlong = client.hold(name + "x", max_hold=5000)
+    client.hold(name + "x").release().ok()
+    overlong.lost.result(60)
+    assert healthy.held() and healthy.token in client.call("describe", name=name).ok()
+    client.call("close").ok()
+    assert not holders(api, name) and any("maximum hold" in line for line in client.logged)
+
+
+def test_dialling_anew_leaves_no_descriptors_to_the_collector(start, api, name, stack):
+    gateway = stack.enter_context(Gateway(api.address))
+    client = start(gateway.address, {"JAVA_TOOL_OPTIONS": "-Xmn500m"})
+    before = descriptors_of(client)
+    for _ in range(3):
+        together, retried = threading.Barrier(8), threading.Barrier(2)
+        for barrier, count in (together, 8), (retried, 1):  # idle connections, then an overdue try
+            def rule(_, forward, barrier=barrier):
+                try:
+                    barrier.wait(60)
+                    barrier.abort()
+                except threading.BrokenBarrierError:
+                    pass
+                return forward()
+            gateway.rule = rule
+            for call in [client.call("describe", name=name) for _ in range(count)]:
+                call.ok()
+    wait_for(lambda: descriptors_of(client) < before + 8, "the old connections are closed", 20)
+
+
+def test_a_handshake_that_is_given_up_leaves_no_connection(start, name, stack):
+    silent = stack.enter_context(socket.create_server((own_address(), 0), backlog=256))
+    silent.settimeout(60)
+    client = start("https://{}:{}".format(*silent.getsockname()))
+    calls = [client.call("describe", name=name) for _ in range(30)]
+    accepted = [stack.enter_context(silent.accept()[0]) for _ in calls]
+    for call in calls:
+        call.cancel()
+    for connection in accepted:
+        connection.settimeout(20)
+        while connection.recv(4096):
+            pass
+
+
+def test_a_holder_outlasts_the_name_in_its_url(start, api, name, tmp_path):
+    host, port = api.address.split(":")
+    hosts = tmp_path / "hosts"
+    hosts.write_text(f"{host} locks\n")
+    client = start(f"http://locks:{port}", {
+        "JAVA_TOOL_OPTIONS": f'"-Djdk.net.hosts.file={hosts}" -Dsun.net.inetaddr.ttl=0'})
+    grant = client.hold(name, ttl=6000)
+    hosts.write_text("")
+    with pytest.raises(TimeoutError):
+        grant.lost.result(6)
