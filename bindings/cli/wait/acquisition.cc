@@ -226,6 +226,11 @@ std::optional<Error> Acquisition::lost() const {
   return state_->lost;
 }
 
+bool Acquisition::has_lease() const {
+  const std::scoped_lock guard(state_->mutex);
+  return state_->session && !state_->session->over();
+}
+
 bool Acquisition::in_jeopardy() const {
   const std::scoped_lock guard(state_->mutex);
   return state_->in_jeopardy;

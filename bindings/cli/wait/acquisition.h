@@ -42,6 +42,7 @@ class Acquisition {
   std::optional<Error> failure() const;
   void rethrow() const;
   std::optional<Error> lost() const;    // the lease or the lock is not certainly ours any more
+  bool has_lease() const;               // it is renewed or suspended, even if a lock is lost
   bool in_jeopardy() const;             // the renewal is overdue
   Deadline deadline() const;            // of the newest renewal, for people and other programs
   base::Instant certain_until() const;  // the same, exactly, by rpc::boottime_now()
