@@ -10,6 +10,7 @@
 #include "bindings/cli/text/node_text.h"
 #include "bindings/cli/text/text.h"
 #include "bindings/cli/verb.h"
+#include "rpc/tls/certificate.h"
 
 namespace holdfast::cli {
 namespace {
@@ -67,9 +68,12 @@ void tell_location(const Context& context) {
                               : globals.endpoints.empty() ? location.source
                                                           : "--endpoints"));
   if (location.tls.cacert.empty()) return;
+  const auto shown = [](const FileName& file) -> std::string {
+    return rpc::looks_like_key_text(file.string()) ? "(the text of a key)" : file.string();
+  };
   context.verbose(
-      fmt::format("TLS with the CA {} and {}", location.tls.cacert.string(),
-                  location.tls.cert.empty() ? "no certificate" : location.tls.cert.string()));
+      fmt::format("TLS with the CA {} and {}", shown(location.tls.cacert),
+                  location.tls.cert.empty() ? "no certificate" : shown(location.tls.cert)));
 }
 
 }  // namespace

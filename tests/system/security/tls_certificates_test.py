@@ -183,7 +183,7 @@ def test_the_text_of_a_key_is_never_printed(ruled):
     body = "".join(text.splitlines()[1:-1])
     for given in text, text.replace("\n", " "), body, base64.b64encode(text.encode()).decode():
         for name in "HOLDFAST_KEY", "HOLDFAST_CERT":
-            done = lockctl("--endpoints", ruled.endpoints, "whoami",
+            done = lockctl("--endpoints", ruled.endpoints, "status", "-v",
                            env={**variables(ruled.admin), name: given})
             assert done.returncode == CONFIG and "names of files" in done.stderr
             assert given[60:80] not in done.stdout + done.stderr
