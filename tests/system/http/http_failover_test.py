@@ -19,6 +19,7 @@ def test_a_waiting_call_follows_the_leader(cell, fault):
         one.wait_waiters("a")
         lost = cell.wait_leader()
         getattr(cell, fault)(lost)
+        assert one.renew(holder.id)[0]["holds"] == [{"lock": "a", "token": token}]
         assert holder.repeat(other).ok()["granted"] == [{"lock": "a", "token": token}]
         holder.post("release", lock="a", token=token).ok()
         # A call that stayed with the frozen leader would end after its wait of 25 s.

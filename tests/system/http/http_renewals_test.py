@@ -1,11 +1,14 @@
 """POST /v1/renew: each session gets what it would get alone, whatever the others are."""
 
 import concurrent.futures
+import time
 
 import pytest
 
+from cell import wait_for
 from cell_fixtures import cell_fixture
 from http_api import apis
+from slow_disks import FOR_EVER, cell_with_disks, set_sync_ms
 
 cell = cell_fixture(scope="module", args=["--election", "3s"])
 
@@ -51,3 +54,18 @@ def test_an_answer_is_bounded_and_says_which_sessions_it_leaves_out(api):
     results = api.renew(*[session.id] * 1000)
     assert len(results[200]["holds"]) == 32 and results[300]["error"]["code"] == "unavailable"
     session.close().ok()
+
+
+def test_a_session_that_waits_for_the_disks_holds_up_no_other():
+    with cell_with_disks(3, "--election", "3s") as (stalled, _, _):
+        leader, follower, _ = apis(stalled)
+        healthy, expiring = leader.open(), leader.open(ttlMs=3000)
+        set_sync_ms(stalled, stalled.nodes, FOR_EVER)
+
+        def is_expiring():
+            time.sleep(4)  # longer than the TTL, since each look renews
+            return "error" in leader.renew(expiring.id, healthy.id)[0]
+        wait_for(is_expiring, "the leader decides on an expiry that it can't write", 60)
+        for api in leader, follower:
+            open_one, renewed = api.renew(expiring.id, healthy.id)
+            assert open_one["error"]["code"] == "unavailable" and renewed["holds"] == []
