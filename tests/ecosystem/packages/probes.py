@@ -8,23 +8,21 @@ connect) or `failed` (later), with all that the error shows.
 import shutil
 import sys
 
-from cell import ROOT, binary
+from cell import binary
 from installed import DRIVERS, run
 
 NATIVE = ("lockctl", "cpp", "python")
 PACKAGES = ("go", "node", "java")
 
 
-def native(client, folder):
+def native(client):
     """Returns the probe's command, as of_package() does."""
     bindings = binary("bindings/cli/lockctl").parents[1]
     if client == "lockctl":
         return ["sh", DRIVERS / "probe.sh", bindings / "cli/lockctl"]
     if client == "python":
         return ["env", f"PYTHONPATH={bindings}/python", sys.executable, "-B", DRIVERS / "probe.py"]
-    run("c++", "-std=c++20", f"-I{ROOT}/bindings/cpp/include", f"-I{ROOT}", DRIVERS / "probe.cc",
-        f"-L{bindings}/cpp", f"-Wl,-rpath,{bindings}/cpp", "-lholdfast", "-o", "probe", cwd=folder)
-    return [folder / "probe"]
+    return [binary("tests/ecosystem/probe")]
 
 
 def of_package(language, driver):

@@ -160,9 +160,9 @@ def fixture_client(request):
 
 
 @pytest.fixture(scope="module", name="probe")
-def fixture_probe(client, commands, folder):
+def fixture_probe(client, commands):
     """probe(rows, **variables): a line for each row, and stderr. These rows name their files."""
-    command = (probes.native(client, folder) if client in NATIVE else
+    command = (probes.native(client) if client in NATIVE else
                probes.of_package(client, commands(client)[0]))
 
     def probe(rows, **variables):
