@@ -20,6 +20,7 @@ const POOL = { keepAlive: true, maxFreeSockets: 64, timeout: 60000 };
  * @property {number} sent
  * @property {Promise<Response>} response
  * @property {() => void} hangUp
+ * @property {() => void} unref lets the process exit without the response
  * @property {boolean} hasMissed it was overdue, or has failed
  * @property {boolean} isLongWait the node keeps it on purpose
  */
@@ -31,15 +32,11 @@ class HungUp extends Error {}
 const lacksDescriptors = ({ code }) => code === "EMFILE" || code === "ENFILE";
 
 class Connections {
-  /**
-   * @param {import("./credentials.js").Credentials} credentials
-   * @param {{keepsProcessAlive: boolean}} options
-   */
-  constructor(credentials, { keepsProcessAlive }) {
+  /** @param {import("./credentials.js").Credentials} credentials */
+  constructor(credentials) {
     /** @type {Set<Try>} */
     this.tries = new Set();
     this._credentials = credentials;
-    this._keepsProcessAlive = keepsProcessAlive;
     this._context = credentials.current();
     this._plain = new http.Agent(POOL);
     this._secure = new https.Agent({ ...POOL, secureContext: this._context });
@@ -63,7 +60,10 @@ class Connections {
       method,
       agent: endpoint.hasTls ? this._secureAgent() : this._plain,
     });
-    if (!this._keepsProcessAlive) request.on("socket", () => request.socket.unref());
+    const unref = () => {
+      if (request.socket) request.socket.unref();
+      else request.once("socket", unref);
+    };
     const hangUp = () => {
       if (this.tries.delete(attempt)) request.destroy(new HungUp("no answer"));
     };
@@ -74,7 +74,7 @@ class Connections {
       this.tries.delete(attempt);
     });
     /** @type {Try} */
-    const attempt = { target, sent, response, hangUp, hasMissed: false, isLongWait: false };
+    const attempt = { target, sent, response, hangUp, unref, hasMissed: false, isLongWait: false };
     this.tries.add(attempt);
     request.end(body && JSON.stringify(body));
     return attempt;

@@ -100,6 +100,7 @@ class Lease {
     this._ending = new AbortController();
     /** Aborts when the lease ends. */
     this.signal = this._ending.signal;
+    this._hasEnded = false; // signal.aborted is too slow for a scan of thousands of leases
     /** True if it has ended because no renewal was answered. */
     this.timedOut = false;
     this._forOneHold = forOneHold;
@@ -117,7 +118,7 @@ class Lease {
   }
 
   isAlive(at = now()) {
-    if (this.signal.aborted) return false;
+    if (this._hasEnded) return false;
     if (this.endsAt <= Math.min(at, this.deadline)) {
       this.end(lost(new Error("the maximum hold is over")));
     } else if (at >= this.deadline) {
@@ -126,7 +127,7 @@ class Lease {
       this.timedOut = true;
       this.end(lost(new Error(why, { cause })));
     }
-    return !this.signal.aborted;
+    return !this._hasEnded;
   }
 
   /**
@@ -134,6 +135,7 @@ class Lease {
    * @param {Error} reason
    */
   end(reason) {
+    this._hasEnded = true;
     this._ending.abort(reason);
   }
 

@@ -30,8 +30,8 @@ const pauseMs = (earlierTries, beat) =>
   jitter(Math.min(FIRST_PAUSE_MS * 2 ** earlierTries, beat));
 
 /**
- * A retry may need a handshake, and thousands of those would delay the renewals. Each answer pays
- * for one retry, so the budget hardly slows a client of which only some tries hang.
+ * A retry may need a handshake, and thousands of those would delay the renewals. Each timely
+ * answer pays for one retry, so the budget hardly slows a client of which only some tries hang.
  */
 class RetryBudget {
   constructor() {

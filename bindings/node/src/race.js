@@ -133,9 +133,8 @@ class Race {
     this._isOver = true;
     clearTimeout(this._timer);
     for (const attempt of this._underWay) {
-      // An opening goes on, so that its lease can be closed.
-      if (this._request.unused) this._router.keepOrphan(attempt);
-      else attempt.hangUp();
+      if (attempt.isLongWait) attempt.hangUp();
+      else this._router.keepOrphan(attempt);
     }
   }
 

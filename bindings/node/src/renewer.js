@@ -69,7 +69,7 @@ class Renewer {
   constructor(router, credentials, log) {
     this._router = router;
     this._log = log;
-    this._connections = new Connections(credentials, { keepsProcessAlive: false });
+    this._connections = new Connections(credentials);
     /** @type {Set<Lease>} */
     this._leases = new Set();
     /** @type {Lease[]} the most urgent is last */
@@ -220,6 +220,7 @@ class Renewer {
     const attempt = this._connections.send(target, kind.isBatch
       ? { method: "POST", path: "/v1/renew", body: { sessions: leases.map(({ id }) => id) } }
       : { method: "POST", path: `${path}/renew`, body: {} });
+    attempt.unref();
     const beat = Math.min(...leases.map((lease) => lease.beat));
     const until = attempt.sent + (misses > 0 ? jitter(beat) : beat);
     const tokens = leases.map((lease) => [...lease.tokens]);

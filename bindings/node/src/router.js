@@ -21,7 +21,7 @@ class Router {
   constructor(endpoints, credentials) {
     this.endpoints = endpoints;
     /** For all requests but the renewer's. */
-    this.connections = new Connections(credentials, { keepsProcessAlive: true });
+    this.connections = new Connections(credentials);
     /** @type {Error | undefined} of the last try, unless an answer has come since */
     this.lastFailure = undefined;
     this.answeredAt = -Infinity;
@@ -61,10 +61,10 @@ class Router {
    * @param {Try} attempt
    * @param {boolean} hasRenewed a read or a refusal may come from a node that renews nothing
    */
-  onAnswer({ target }, hasRenewed) {
+  onAnswer({ target, hasMissed }, hasRenewed) {
     if (hasRenewed) this._preferred = target;
     this._isSilent = false;
-    this._budget.earn();
+    if (!hasMissed) this._budget.earn(); // more tries would make slow answers slower
     this.answeredAt = now();
     this.lastFailure = undefined;
   }
@@ -93,10 +93,11 @@ class Router {
   }
 
   /**
-   * Lets a try outlast its request.
+   * Lets a try outlast its request. That saves its connection, and a spare lease can be closed.
    * @param {Try} attempt
    */
   keepOrphan(attempt) {
+    attempt.unref();
     this._orphans = [attempt, ...this._orphans].filter((each) => this.connections.tries.has(each));
     for (const oldest of this._orphans.splice(MAX_ORPHANS)) oldest.hangUp();
   }
