@@ -2,8 +2,7 @@
 import { inspect } from "node:util";
 import { connect } from "holdfast";
 
-for (const args = process.argv.slice(2); args.length > 0;) {
-  const [name, ms, endpoints, ca, cert, key] = args.splice(0, 6).map((each) => each || undefined);
+async function attempt([name, ms, endpoints, ca, cert, key]) {
   let client;
   try {
     client = connect({ endpoints, ca, cert, key });
@@ -14,3 +13,9 @@ for (const args = process.argv.slice(2); args.length > 0;) {
   }
   if (client) await client.close();
 }
+
+async function main(args) {
+  while (args.length > 0) await attempt(args.splice(0, 6).map((each) => each || undefined));
+}
+
+main(process.argv.slice(2));
