@@ -28,6 +28,7 @@ struct ActiveLeader {
   const base::Ballot ballot;
   const base::Instant since;
   const uint64_t since_cell_ms;  // the same moment
+  bool is_dormant = false;       // P14: it has sent its callers away, and may resume
 
   // -- commands
   Batcher batcher;

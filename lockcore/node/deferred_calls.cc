@@ -56,6 +56,7 @@ void Node::State::let_in(Instant now, Effects& fx) {
   }
 }
 
+// Its commands stay under way, for a dormant leader may resume (P14).
 void Node::State::redirect_calls_of(ActiveLeader& former) {
   former.operations.take_all([&](ClientRef ref) { to_redirect.commands.push_back(ref); });
   for (const ConfirmWait& wait : former.confirms) {
@@ -72,8 +73,15 @@ void Node::State::redirect_calls_of(ActiveLeader& former) {
   for (const ReadCall& read : former.confirmed_reads) to_redirect.reads.push_back(read.ref);
   if (HF_MUTANT(held_renewals_forgotten)) former.held_renewals.clear();
   for (const RenewCall& call : former.held_renewals) to_redirect.renewals.push_back(call.ref);
+  former.confirms.clear();
+  former.confirmed_reads.clear();
+  former.held_renewals.clear();
+  former.beyond_limit.clear();
+  former.renewing_leases = 0;
   if (!former.change) return;
   for (const ClientRef ref : former.change->callers) to_redirect.admin.push_back(ref);
+  former.change->callers.clear();
+  if (!former.change->slot) former.change.reset();  // P9: it counted on voters that are silent now
 }
 
 void Node::State::redirect_when_due(Instant now, Effects& fx) {

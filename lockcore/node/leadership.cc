@@ -25,8 +25,17 @@ bool Node::State::is_active() const {
 
 void Node::State::follow_role(Effects& fx) {
   if (!led) return;
-  if (replica.role() == paxos::Role::kLeader && replica.ballot() == led) return;
-  step_down(fx);
+  const bool is_dormant = replica.is_dormant();
+  const bool has_ballot = is_dormant || replica.role() == paxos::Role::kLeader;
+  if (!has_ballot || replica.ballot() != led) return step_down(fx);
+  if (!leader || std::exchange(leader->is_dormant, is_dormant) == is_dormant) return;
+  (is_dormant ? fx.stepped_down : fx.became_active) = true;
+  if (!is_dormant) return;
+  // P14: another node may lead by now, so the callers must look for it.
+  redirect_calls_of(*leader);
+  redirect_now(fx);
+  // G12: the outage began an election timeout ago. forgive_pause() gives all of it back.
+  leader->last_turn = leader->last_turn - options.paxos.election;
 }
 
 // The first proposal of a ballot is its NewLeader (P3). When it is applied, everything that an
@@ -77,8 +86,8 @@ void Node::State::step_down(Effects& fx) {
   led_slot = {};
   if (leader) {
     redirect_calls_of(*leader);
+    fx.stepped_down |= !leader->is_dormant;
     leader.reset();
-    fx.stepped_down = true;
   }
   if (!replica.expects_leader()) redirect_now(fx);
 }

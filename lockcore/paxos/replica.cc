@@ -184,7 +184,7 @@ void Replica::on_tick(base::Instant now, Effects& fx) {
 
 void Replica::on_written(base::WriteId id, base::Instant now, Effects& fx) {
   ReplicaState& s = *state_;
-  if (!begin_event(s, now) || !s.gate.written(id, fx)) return;
+  if (!begin_event(s, now) || !s.gate.written(id, s.now, fx)) return;
   s.log.advance_durable();
   if (s.is_founded()) {
     if (Leader* leader = s.roles.leading()) leader->on_written(s.now);
@@ -410,6 +410,10 @@ base::Ballot Replica::promised() const {
 
 base::NodeId Replica::leader() const {
   return state_->roles.leader();
+}
+
+bool Replica::is_dormant() const {
+  return state_->roles.is_dormant();
 }
 
 bool Replica::expects_leader() const {

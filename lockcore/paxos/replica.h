@@ -154,6 +154,8 @@ class Replica {
   base::Ballot ballot() const;  // this node's own, or its leader's, or else the promise
   base::Ballot promised() const;
   base::NodeId leader() const;  // 0: unknown
+  // This node has lost its quorum, and probes whether it can lead on in the same ballot (P14).
+  bool is_dormant() const;
   // No leader is known, but this node or one that has its promise is about to lead.
   bool expects_leader() const;
   // When this node last heard its leader, or, as the leader, a quorum. It knew of every chosen slot

@@ -400,7 +400,9 @@ void Machine::carry_out() {
       world_.trace(name() + " is active, round " + std::to_string(node_->replica().ballot().round));
     }
   }
-  if (fx_->became_active) check_remainders();
+  // A leader that resumes (P14) has its own deadlines, and was no leader in its last turn.
+  const bool resumes = !leads_in_ && node_->replica().config().voters() > 1;
+  if (fx_->became_active && !resumes) check_remainders();
   tell_peers_and_disk();
   if (dying_) return;
   node::Effects& fx = *fx_;

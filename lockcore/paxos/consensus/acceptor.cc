@@ -16,6 +16,7 @@ Acceptor::Acceptor(const Options& options, const base::RecoveredLog& recovered, 
       gate_(gate),
       message_bytes_(options.message_bytes),
       promised_(recovered.promised),
+      written_(promised_),
       highest_round_(promised_.round) {
   for (const base::Entry& entry : recovered.entries) {
     if (entry.slot > log.applied()) note_ballot(entry.ballot);
@@ -38,7 +39,13 @@ void Acceptor::promise(const base::Ballot& ballot) {
   HF_ASSERT(ballot > promised_);
   promised_ = ballot;
   note_ballot(ballot);
-  gate_.open().promised = ballot;
+  written_ = std::max(written_, ballot);
+  gate_.open().promised = written_;
+}
+
+void Acceptor::withdraw_to(const base::Ballot& earlier) {
+  HF_ASSERT(earlier < promised_);
+  promised_ = checked_promised_ = earlier;
 }
 
 void Acceptor::answer_prepare(base::NodeId from, const Prepare& message, Effects& fx) {
@@ -118,8 +125,9 @@ void Acceptor::on_snapshot_installed() {
 }
 
 void Acceptor::check_invariants() const {
-  HF_ASSERT(gate_.facts().promised <= promised_);
-  HF_ASSERT(promised_.round <= highest_round_);
+  HF_ASSERT(gate_.facts().promised <= written_);
+  HF_ASSERT(promised_ <= written_);
+  HF_ASSERT(written_.round <= highest_round_);
   HF_ASSERT(promised_ >= checked_promised_);
   checked_promised_ = promised_;
 }

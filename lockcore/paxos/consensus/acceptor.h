@@ -27,6 +27,9 @@ class Acceptor {
   bool admit(base::NodeId from, const base::Ballot& ballot, Effects& fx);
   // Promises a ballot above the present promise, in this turn's write.
   void promise(const base::Ballot& ballot);
+  // P14: takes back the promise of this node's own ballot, for which it has sent no Prepare, and
+  // never will. The disk keeps the higher promise, which is always safe.
+  void withdraw_to(const base::Ballot& earlier);
   // Phase 1b: reports the accepted rows. The message's ballot is promised already.
   void answer_prepare(base::NodeId from, const Prepare& message, Effects& fx);
   // Phase 2b, for an admitted ballot. If the log has another value than an entry, and both must be
@@ -45,6 +48,7 @@ class Acceptor {
   WriteGate& gate_;
   size_t message_bytes_;
   base::Ballot promised_;
+  base::Ballot written_;  // the promise that went to the disk; >= promised_
   uint64_t highest_round_;
   mutable base::Ballot checked_promised_;  // at the last check_invariants()
 };

@@ -43,6 +43,7 @@ class ElectionTimer {
   void on_ballot_timed_out();
   void on_outbid();  // after restart()
   void on_election_won(base::Instant now);
+  void on_resumed(base::Instant now) { first_round_until_ = now + election_ * 2; }  // P14
   void on_leader_found();
 
   // A candidate that has much to fetch makes way for a voter that has it. It does so once for each

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "lockcore/base/assert.h"
@@ -36,11 +37,14 @@ void Roles::become_probing(base::Instant now) {
 // P1: the ballot is above every ballot seen, and durable before it is used. It is never used again,
 // because the promise that a restart finds in log.db is at least this high.
 void Roles::become_candidate(base::Instant now, Effects& fx) {
-  HF_ASSERT(!is(Role::kLeader));
+  HF_ASSERT(!leading_);
   const uint64_t step = HF_MUTANT(ballot_used_again) ? 0 : 1;
+  // A leader that hands over goes on with its heartbeats. They are no reason to withdraw.
+  const bool may_withdraw = is(Role::kProbing) && has_support();
   role_ = Role::kCandidate;
   own_ballot_ = {acceptor_.highest_round() + step, members_.self()};
   leader_ballot_ = {};
+  earlier_promise_ = may_withdraw ? acceptor_.promised() : own_ballot_;
   acceptor_.promise(own_ballot_);
   phase1_.emplace(options_, own_ballot_, log_.chosen_upto(), gate_.last());
   timer_.on_ballot_started(now);
@@ -52,6 +56,7 @@ void Roles::become_leader(const EntriesBySlot& reported, base::Instant now, Effe
   role_ = Role::kLeader;
   leader_ballot_ = own_ballot_;
   phase1_.reset();
+  confirmed_at_loss_ = {};
   timer_.on_election_won(now);
   for (Peer& peer : members_.peers()) peer.heard_at = base::kNever;
   leading_.emplace(options_, members_, acceptor_, gate_, log_, reported, now);
@@ -131,18 +136,81 @@ bool Roles::has_permit(base::Instant now) const {
   return permit_ && acceptor_.promised() <= permit_ && now < permit_until_;
 }
 
+void Roles::on_quorum_lost(base::Instant now, Effects& fx) {
+  constexpr std::string_view kWhy = "no quorum answered for an election timeout";
+  const base::Slot new_leader = leading_->proposer().new_leader_slot();
+  const base::Confirm confirmed = leading_->rounds().confirmed();
+  // If only its probes get through, it must not resume again and again.
+  const bool has_served =
+      new_leader && log_.applied() >= new_leader && confirmed > confirmed_at_loss_;
+  if (!has_served || leading_->transfers_to() || HF_MUTANT(blip_ends_ballot)) {
+    return step_down(kWhy, now, fx);
+  }
+  fx.warn(fmt::format("leads no more in ballot {}: {}", base::ballot_text(own_ballot_), kWhy));
+  followed_at_ = followed_at(now);
+  role_ = Role::kProbing;
+  leader_ballot_ = {};
+  supporters_.clear();
+  supporters_.add(members_.own_index());
+  confirmed_at_loss_ = confirmed;
+  dormant_until_ = now + options_.election * kDormantElections;
+  declines_until_ = base::kNever;
+  timer_.forget_leader();
+  timer_.set_deadline(now);
+}
+
+bool Roles::declines_probe(base::Instant now) {
+  if (!is_dormant()) return false;
+  declines_until_ = std::min(declines_until_, now + options_.election);
+  return now < declines_until_;
+}
+
+// To the other nodes, this is a leader whose messages were lost for a while. So safety doesn't
+// depend on the probe: the leader still answers nothing without a confirm round (P8).
+void Roles::resume(base::Instant now, Effects& fx) {
+  HF_ASSERT(is_dormant());
+  HF_ASSERT(acceptor_.promised() == own_ballot_);
+  role_ = Role::kLeader;
+  leader_ballot_ = own_ballot_;
+  timer_.on_resumed(now);
+  leading_->on_written(now);
+  fx.info(
+      fmt::format("leads on in ballot {}: a quorum answers again", base::ballot_text(own_ballot_)));
+}
+
+bool Roles::may_leader_resume(base::Instant now) const {
+  const Peer* leader = members_.find(last_followed_.node);
+  return leader != nullptr && leader->connected && acceptor_.promised() <= last_followed_ &&
+         now - followed_at_ < options_.election * kDormantElections;
+}
+
+// Once a Prepare is out, other nodes may have promised the ballot, and the old leader is lost.
+const base::Ballot& Roles::binding_promise() const {
+  const bool may_withdraw =
+      phase1_ && !phase1_->has_sent_prepares() && !HF_MUTANT(unwritten_ballot_deposes);
+  return may_withdraw ? earlier_promise_ : acceptor_.promised();
+}
+
+void Roles::withdraw_for(const base::Ballot& ballot, base::Instant now, Effects& fx) {
+  if (ballot >= acceptor_.promised() || ballot < binding_promise()) return;
+  fx.info(fmt::format("withdraws ballot {}: node {} leads", base::ballot_text(own_ballot_),
+                      ballot.node.value));
+  step_down("", now, fx);
+  acceptor_.withdraw_to(earlier_promise_);
+}
+
 void Roles::check_invariants() const {
   HF_ASSERT(is(Role::kFounding) || is(Role::kFollower) || members_.self_votes());
   HF_ASSERT(phase1_.has_value() == is(Role::kCandidate));
-  HF_ASSERT(leading_.has_value() == is(Role::kLeader));
+  HF_ASSERT(leading_.has_value() == is(Role::kLeader) || is_dormant());
   if (is(Role::kFollower)) HF_ASSERT(!own_ballot_);
-  if (has_own_ballot()) {
+  if (has_own_ballot() || is_dormant()) {
     HF_ASSERT(acceptor_.promised() == own_ballot_);  // P1, P2: a higher promise ends the role
     HF_ASSERT(own_ballot_.node == members_.self());
   }
   if (phase1_) phase1_->check_invariants(gate_);
   if (leading_) {
-    HF_ASSERT(leader_ballot_ == own_ballot_);
+    HF_ASSERT(leader_ballot_ == own_ballot_ || is_dormant());
     leading_->check_invariants();
   }
 }

@@ -6,6 +6,9 @@
 //
 // Each role has its own state, which exists only while the node has that role: the answers to the
 // probe, a Phase1, or a Leader. handlers/election.h decides when a role changes.
+//
+// One exception (P14): a leader that loses its quorum becomes dormant. It has the role of a probing
+// node, but keeps its ballot and its Leader, and resumes if a quorum has promised nothing higher.
 #pragma once
 
 #include <cstddef>
@@ -21,6 +24,9 @@
 #include "lockcore/paxos/status.h"
 
 namespace holdfast::paxos {
+
+// A leader stays dormant for at most so many election timeouts.
+constexpr int64_t kDormantElections = 20;
 
 class Roles {
  public:
@@ -53,10 +59,10 @@ class Roles {
   // nullptr in every other role. A change of role invalidates the pointer.
   Phase1* candidate() { return phase1_ ? &*phase1_ : nullptr; }
   const Phase1* candidate() const { return phase1_ ? &*phase1_ : nullptr; }
-  Leader* leading() { return leading_ ? &*leading_ : nullptr; }
-  const Leader* leading() const { return leading_ ? &*leading_ : nullptr; }
+  Leader* leading() { return is(Role::kLeader) ? &*leading_ : nullptr; }
+  const Leader* leading() const { return is(Role::kLeader) ? &*leading_ : nullptr; }
   bool has_own_ballot() const { return is(Role::kCandidate) || is(Role::kLeader); }
-  // 0 for a follower. While probing, it is only a guess at the next ballot.
+  // 0 for a follower. While probing and not dormant, it is only a guess at the next ballot.
   const base::Ballot& own_ballot() const { return own_ballot_; }
   const base::Ballot& leader_ballot() const { return leader_ballot_; }  // 0: no leader is known
   base::NodeId leader() const { return leader_ballot_.node; }
@@ -77,6 +83,22 @@ class Roles {
   bool has_permit(base::Instant now) const;
   void use_permit() { permit_ = {}; }
 
+  // -- a short outage of the network (P14)
+  // The leader becomes dormant, or steps down if its ballot is not worth keeping.
+  void on_quorum_lost(base::Instant now, Effects& fx);
+  bool is_dormant() const { return is(Role::kProbing) && leading_; }
+  base::Instant dormant_until() const { return dormant_until_; }
+  // Another node's probe has come. True: this dormant leader says no, because the network may be
+  // back. It does so for one election timeout, since the other node may need its vote.
+  bool declines_probe(base::Instant now);
+  void resume(base::Instant now, Effects& fx);
+  // The leader that this node followed last is silent, but may be dormant.
+  bool may_leader_resume(base::Instant now) const;
+  // The promise that binds this node. A candidate can withdraw its own ballot while it writes it.
+  const base::Ballot& binding_promise() const;
+  // Does so, if that lets this node follow the leader of `ballot`.
+  void withdraw_for(const base::Ballot& ballot, base::Instant now, Effects& fx);
+
   void check_invariants() const;
 
  private:
@@ -93,7 +115,10 @@ class Roles {
   base::Ballot last_followed_;     // the highest leader_ballot_ of another node so far
   VoterSet supporters_;            // kProbing: the voters that would promise
   std::optional<Phase1> phase1_;   // kCandidate
-  std::optional<Leader> leading_;  // kLeader
+  std::optional<Leader> leading_;  // kLeader, or dormant
+  base::Ballot earlier_promise_;   // kCandidate: the promise to which it may withdraw
+  base::Instant dormant_until_, declines_until_;
+  base::Confirm confirmed_at_loss_;  // the last round before this leader became dormant
   base::Instant followed_at_;
   base::Ballot permit_;
   base::Instant permit_until_;

@@ -36,7 +36,7 @@ bool StallWatch::is_much_faster(const Peer& voter, base::Instant now) const {
   // A leader that can't make a test write has only the votes for its last proposal to go by.
   const bool can_test = proposer_.can_propose() && log_.applied() >= proposer_.new_leader_slot() &&
                         !HF_MUTANT(votes_before_stall_count);
-  const bool is_recent = timing.asked_at >= gate_.stalls_at() ||
+  const bool is_recent = timing.asked_at >= gate_.hangs_at() ||
                          (!can_test && voter.accepted >= proposer_.proposed_upto());
   if (!is_recent) return false;
   if (HF_MUTANT(resigns_for_slow_voters)) return true;
@@ -71,8 +71,8 @@ const Peer* StallWatch::find_with_quorum(base::Instant now, IsFit is_fit) const 
 }
 
 bool StallWatch::wants_test_write(base::Instant now) const {
-  if (!gate_.is_stalled(now) || proposer_.has_unsent() || HF_MUTANT(no_test_write)) return false;
-  if (last_sent_at_ >= gate_.stalls_at() && now - last_sent_at_ < election_) return false;
+  if (!gate_.hangs(now) || proposer_.has_unsent() || HF_MUTANT(no_test_write)) return false;
+  if (last_sent_at_ >= gate_.hangs_at() && now - last_sent_at_ < election_) return false;
   // A voter that is still writing needs no test, which would only make its queue longer.
   const auto is_idle = [this](const Peer& voter) {
     return std::max(voter.accepted, log_.chosen_upto()) >= proposer_.proposed_upto();
@@ -81,7 +81,7 @@ bool StallWatch::wants_test_write(base::Instant now) const {
 }
 
 const Peer* StallWatch::successor(base::Instant now) const {
-  if (!gate_.is_stalled(now)) return nullptr;
+  if (!gate_.hangs(now)) return nullptr;
   return find_with_quorum(now, [&](const Peer& voter) { return is_much_faster(voter, now); });
 }
 

@@ -3,11 +3,12 @@
 //
 // Renewals need no disk, but an election needs three writes in a row, and no lease is renewed
 // meanwhile. So the leader resigns only for a quorum of other voters that write much faster than
-// it does. It times their votes to find out.
+// it does. It times their votes to find out. It sits out a hiccup: each new leader gives every
+// lease its full TTL (L1), so frequent elections would keep a dead holder's lock for ever.
 //
-// Only votes for proposals made during the stall count. Counter-example: shared storage stops just
-// after the followers have written a slot, and before the leader has. They seem fast, but none of
-// them could write a promise. So an idle leader proposes an empty batch, as a test write.
+// Only votes for proposals made while the disk hangs count. Counter-example: shared storage stops
+// just after the followers have written a slot, and before the leader has. They seem fast, but none
+// of them could write a promise. So an idle leader proposes an empty batch, as a test write.
 #pragma once
 
 #include <map>

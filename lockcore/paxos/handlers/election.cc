@@ -35,23 +35,35 @@ base::Duration quorum_round_trip(const ReplicaState& s) {
 }
 
 void run_if_supported(ReplicaState& s, Effects& fx) {
+  if (!s.roles.has_support()) return;
+  if (s.roles.is_dormant()) return s.roles.resume(s.now, fx);
   // P9: if a Reconfigure waits to be applied, the node probes again afterwards.
-  if (s.roles.has_support() && s.members.is_current(s.log)) s.roles.become_candidate(s.now, fx);
+  if (s.members.is_current(s.log)) s.roles.become_candidate(s.now, fx);
 }
 
-void probe(ReplicaState& s, Effects& fx) {
-  s.roles.become_probing(s.now);
+void send_probes(const ReplicaState& s, Effects& fx) {
   for (const Peer& peer : s.members.peers()) {
     if (peer.connected && s.members.is_voter(peer.id)) {
       fx.send(peer.id, Probe{s.roles.own_ballot()});
     }
   }
+}
+
+void probe(ReplicaState& s, Effects& fx) {
+  s.roles.become_probing(s.now);
+  send_probes(s, fx);
   run_if_supported(s, fx);  // a single voter needs no answer
   if (HF_MUTANT(no_probe)) s.roles.become_candidate(s.now, fx);
 }
 
 void on_timeout(ReplicaState& s, Effects& fx) {
   if (!s.members.self_votes()) return s.roles.forget_leader(s.now);
+  if (s.roles.is_dormant()) {
+    if (s.now >= s.roles.dormant_until()) return s.roles.step_down("", s.now, fx);
+    // P14: heartbeats would keep the others from replacing a leader that only can't hear.
+    send_probes(s, fx);
+    return s.timer.set_deadline(s.now + s.options.heartbeat);
+  }
   if (const Phase1* phase1 = s.roles.candidate()) {
     // Its own disk is still writing the ballot, and would take as long for the next one.
     if (!phase1->has_sent_prepares() && !HF_MUTANT(slow_ballot_given_up)) {
@@ -99,14 +111,22 @@ void on_probe(ReplicaState& s, const Peer& from, const Probe& message, Effects& 
   const bool has_leader = s.roles.has_own_ballot() || s.timer.hears_leader(s.now);
   // The asker would wait in vain for a promise that waits for a dead disk or for mending (P11).
   const bool can_promise = !s.gate.is_dead(s.now) && s.mending.may_accept(s.members, s.log);
-  const bool yes = (!has_leader && can_promise) || HF_MUTANT(probe_always_yes);
-  fx.send(from.id, ProbeReply{message.ballot, yes, s.acceptor.promised()});
+  // P14: the old leader needs no write to resume, and a new one would wait for this disk.
+  const bool awaits_leader =
+      s.roles.declines_probe(s.now) || (s.gate.hangs(s.now) && s.roles.may_leader_resume(s.now));
+  const bool yes = (!has_leader && !awaits_leader && can_promise) || HF_MUTANT(probe_always_yes);
+  fx.send(from.id, ProbeReply{message.ballot, yes, s.roles.binding_promise()});
 }
 
 void on_probe_reply(ReplicaState& s, const Peer& from, const ProbeReply& message, Effects& fx) {
   if (message.promised.round >= kMaxCounter) return;
   s.acceptor.note_ballot(message.promised);
-  if (!s.roles.is(Role::kProbing) || message.ballot != s.roles.own_ballot() || !message.yes) return;
+  if (!s.roles.is(Role::kProbing) || message.ballot != s.roles.own_ballot()) return;
+  if (s.roles.is_dormant()) {
+    if (message.promised > message.ballot) return s.roles.step_down("", s.now, fx);
+  } else if (!message.yes) {
+    return;
+  }
   const std::optional<size_t> voter = s.members.electorate().index_of(from.id);
   if (!voter) return;
   s.roles.add_supporter(*voter);

@@ -25,6 +25,11 @@ HeartbeatReply heartbeat_reply(const ReplicaState& s, const base::Ballot& ballot
   return {ballot, echo, s.log.chosen_upto(), s.log.applied(), s.log.recorded(), s.mends()};
 }
 
+bool admit_leader(ReplicaState& s, const Peer& from, const base::Ballot& ballot, Effects& fx) {
+  if (is_ballot_of(from.id, ballot)) s.roles.withdraw_for(ballot, s.now, fx);  // P14
+  return s.acceptor.admit(from.id, ballot, fx);
+}
+
 }  // namespace
 
 void on_prepare(ReplicaState& s, const Peer& from, const Prepare& message, Effects& fx) {
@@ -59,7 +64,7 @@ void on_accept(ReplicaState& s, const Peer& from, Accept message, Effects& fx) {
   if (!s.mending.may_accept(s.members, s.log) && !HF_MUTANT(accepts_while_mending)) {
     return on_heartbeat(s, from, {ballot, chosen_upto, message.confirm}, fx);
   }
-  if (!s.acceptor.admit(from.id, ballot, fx)) return;
+  if (!admit_leader(s, from, ballot, fx)) return;
   s.roles.follow(from, ballot, s.now, fx);
   if (const auto diverged = s.acceptor.accept(from.id, std::move(message), s.mends(), fx)) {
     return s.fail(fmt::format("slot {} holds another value here than ballot {} proposes: the logs "
@@ -74,7 +79,7 @@ void on_heartbeat(ReplicaState& s, const Peer& from, const Heartbeat& message, E
   if (HF_MUTANT(deposed_leader_confirmed) && message.ballot < s.acceptor.promised()) {
     return fx.send(from.id, heartbeat_reply(s, message.ballot, message.confirm));
   }
-  if (!s.acceptor.admit(from.id, message.ballot, fx)) return;
+  if (!admit_leader(s, from, message.ballot, fx)) return;
   s.roles.follow(from, message.ballot, s.now, fx);
   learn_chosen(s, message.ballot, message.chosen_upto);
   fx.send(from.id, heartbeat_reply(s, message.ballot, message.confirm));

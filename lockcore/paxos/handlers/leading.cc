@@ -29,7 +29,7 @@ void on_tick(ReplicaState& s, Effects& fx) {
   if (leader == nullptr) return;
   if (s.now >= leader->quorum_deadline(s.timer.patient_until()) &&
       !HF_MUTANT(leads_without_quorum)) {
-    return s.roles.step_down("no quorum answered for an election timeout", s.now, fx);
+    return s.roles.on_quorum_lost(s.now, fx);
   }
   if (HF_MUTANT(shared_stall_deposes) && s.disk_stalled()) return s.roles.step_down("", s.now, fx);
   if (const Peer* successor = leader->stalls().successor(s.now)) {

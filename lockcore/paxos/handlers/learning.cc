@@ -30,6 +30,7 @@ CatchUp::Position position(const ReplicaState& s) {
 // Counter-example to leading on: we proposed x at that slot in ballot 2, and others chose y in
 // ballot 3. If we now said "chosen through here" in ballot 2, a follower would apply its x (P5).
 bool deposes_us(const ReplicaState& s, const base::Entry& entry) {
+  if (s.roles.is_dormant()) return true;
   if (s.roles.has_own_ballot() && entry.ballot > s.roles.own_ballot()) return true;
   const Leader* leader = s.roles.leading();
   return leader != nullptr && entry.slot >= leader->proposer().next_slot();

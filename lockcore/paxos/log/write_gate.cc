@@ -46,6 +46,7 @@ void WriteGate::seal(base::Instant now, Effects& fx) {
     const base::Slot below{open_->first_retained->value - 1};  // log.db had it, or a snapshot has
     facts_.highest_accepted = std::max(facts_.highest_accepted, below);
   }
+  if (idle() && now - written_at_ > stall_timeout_) slow_since_ = now;
   sealed_.push_back({open_->id, now, facts_, added_bytes_});
   fx.writes.push_back(std::move(*open_));
   open_.reset();
@@ -59,11 +60,13 @@ void WriteGate::hold(Outgoing out, Effects& fx) {
   }
 }
 
-bool WriteGate::written(base::WriteId id, Effects& fx) {
+bool WriteGate::written(base::WriteId id, base::Instant now, Effects& fx) {
   if (id <= durable_) return false;
   HF_ASSERT(id <= last_);
   HF_ASSERT(!open_ || id < open_->id);
   durable_ = id;
+  if (now - std::max(sealed_.front().at, written_at_) <= stall_timeout_) slow_since_ = now;
+  written_at_ = now;
   while (!sealed_.empty() && sealed_.front().id <= id) {
     durable_facts_ = sealed_.front().facts;
     durable_bytes_ = sealed_.front().added_bytes;
@@ -87,6 +90,12 @@ bool WriteGate::is_stalled(base::Instant now) const {
 
 base::Instant WriteGate::stalls_at() const {
   return idle() ? base::kNever : sealed_.front().at + stall_timeout_ + base::Duration{1};
+}
+
+base::Instant WriteGate::hangs_at() const {
+  if (idle() || HF_MUTANT(resigns_for_a_hiccup)) return stalls_at();
+  const base::Instant began_at = std::max(sealed_.front().at, written_at_);
+  return std::max(stalls_at(), std::min(began_at + kLongestHiccup, slow_since_ + kLongestSlowRun));
 }
 
 void WriteGate::forgive(base::Instant until) {

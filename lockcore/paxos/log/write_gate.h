@@ -23,6 +23,10 @@ struct DurableFacts {
 
 // Other nodes wait so long for a write. After that they take the disk for dead, not for slow.
 constexpr auto kLongestWrite = base::Duration::from_ms(60'000);
+// A shorter stall is a hiccup, which is not worth an election (L4).
+constexpr auto kLongestHiccup = base::Duration::from_ms(3'000);
+// A disk is slow for good when one write after the other has stalled for so long.
+constexpr auto kLongestSlowRun = base::Duration::from_ms(10'000);
 
 class WriteGate {
  public:
@@ -41,7 +45,7 @@ class WriteGate {
   // if it all is.
   void hold(Outgoing out, Effects& fx);
   // Everything through `id` is durable: its messages go. False: that was known before.
-  bool written(base::WriteId id, Effects& fx);
+  bool written(base::WriteId id, base::Instant now, Effects& fx);
 
   base::WriteId last() const { return last_; }  // the newest one, opened or handed over
   bool is_durable(base::WriteId id) const { return id <= durable_; }
@@ -53,6 +57,9 @@ class WriteGate {
   bool is_stalled(base::Instant now) const;
   bool is_dead(base::Instant now) const { return now - oldest().value_or(now) > kLongestWrite; }
   base::Instant stalls_at() const;  // if no write ends before; kNever: none is under way
+  // The disk stalls, and that is more than a hiccup.
+  bool hangs(base::Instant now) const { return is_stalled(now) && now >= hangs_at(); }
+  base::Instant hangs_at() const;
   // The whole process was paused, so the writer's answer may still be unread. No write that is
   // under way counts as stalled before `until`.
   void forgive(base::Instant until);
@@ -75,6 +82,8 @@ class WriteGate {
   std::optional<base::LogWrite> open_;
   std::deque<Sealed> sealed_;  // by id, all above durable_
   std::deque<Held> held_;      // by `after`, all above durable_
+  base::Instant written_at_;
+  base::Instant slow_since_;  // since then, no write was quick and the disk was hardly idle
   base::WriteId last_;
   base::WriteId durable_;                         // <= last_
   uint64_t added_bytes_ = 0, durable_bytes_ = 0;  // of rows, since the start

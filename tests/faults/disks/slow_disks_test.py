@@ -3,6 +3,7 @@ import time
 
 import pytest
 
+from cell import wait_for
 from slow_disks import FOR_EVER, cell_with_disks, set_sync_ms
 
 RESIGNS = "its disk has not finished a write"
@@ -44,6 +45,20 @@ def test_a_job_outlasts_a_stall_of_all_disks_that_is_longer_than_its_ttl():
         assert waiting.wait(70) == 0
 
 
+def test_a_leader_that_lost_its_quorum_resumes_without_a_write():
+    with cell_with_disks(3) as (cell, shell, leader):
+        job = start_job(shell)
+        followers = [i for i in cell.nodes if i != leader]
+        set_sync_ms(cell, cell.nodes, FOR_EVER)
+        for i in followers:
+            cell.pause(i)
+        wait_for(lambda: cell.nodes[leader].logged("no quorum answered"), "the leader notices")
+        for i in followers:
+            cell.resume(i)
+        shell.wait_held("job")  # only an active leader says so
+        assert job.poll() is None
+
+
 def test_a_failover_beside_a_slow_follower_keeps_its_first_leader():
     with cell_with_disks(3) as (cell, shell, leader):
         slow = leader % 3 + 1
@@ -51,6 +66,13 @@ def test_a_failover_beside_a_slow_follower_keeps_its_first_leader():
         cell.kill(leader)
         assert put(shell).wait(70) == 0
         assert not cell.nodes[slow].logged(RESIGNS)
+
+
+def test_a_leader_whose_syncs_stay_slow_makes_way():
+    with cell_with_disks(3) as (cell, shell, leader):
+        set_sync_ms(cell, [leader], 1200)
+        wait_for(lambda: put(shell).wait(70) == 0 and cell.wait_leader() != leader,
+                 "another leader", 70)
 
 
 def test_an_idle_leader_whose_disk_hangs_makes_way():

@@ -75,18 +75,19 @@ void EndingChecker::on_renewed(const node::Node& node, const node::RenewRequest&
 }
 
 void EndingChecker::on_disconnected(const node::Node& node, uint64_t via, base::Instant now) {
-  if (!node.active()) return;
+  if (!node.active() && !node.replica().is_dormant()) return;
   begin_reign(node, now);
   for (auto& [id, lease] : leases_) {
     const base::LeaseRow* row = node.table().lease(id);
     if (row == nullptr || !row->drop_on_disconnect) continue;
     const uint64_t grace_ms = cell_ms(node, now) + base::kDisconnectGraceMs;
     lease.until_ms = std::min(lease.until_ms, grace_ms);
-    if (lease.via == via) lease.due_ms = std::min(lease.due_ms, grace_ms);
+    if (lease.via == via && node.active()) lease.due_ms = std::min(lease.due_ms, grace_ms);
   }
 }
 
 void EndingChecker::on_turn(const node::Node& node, base::Instant now) {
+  if (std::exchange(was_active_, node.active()) && !node.active()) note_dormancy();
   if (!node.active()) return;
   begin_reign(node, now);
   const uint64_t now_ms = cell_ms(node, now);
@@ -144,6 +145,18 @@ void EndingChecker::on_turn(const node::Node& node, base::Instant now) {
     }
     if (applied_ms <= std::max(lease.due_ms, resumed_ms_) + patience_ms) continue;
     return fail(id, lease.due_ms, applied_ms);
+  }
+}
+
+// P14: if the leader resumes, it gives back the election timeout in which it heard no quorum. It
+// also gives back a dormancy that is too short for note_pause().
+void EndingChecker::note_dormancy() {
+  unanswered_.clear();
+  overtaken_.clear();
+  resumes_ = true;
+  for (auto& [id, lease] : leases_) {
+    lease.due_ms += 2 * election_ms_;
+    lease.renewed_ms += 2 * election_ms_;
   }
 }
 

@@ -52,6 +52,7 @@ class EndingChecker {
     bool was_retimed = false;
   };
   void begin_reign(const node::Node& node, base::Instant now);
+  void note_dormancy();
   void note_pause(const locks::LockTable& table, uint64_t now_ms);
   void check_not_early(const locks::LockTable& table);
   void check_renewals_go_on(const node::Node& node);
@@ -76,6 +77,7 @@ class EndingChecker {
   uint64_t look_at_ms_ = 0;
   uint64_t resumed_ms_ = 0;
   bool resumes_ = false;
+  bool was_active_ = false;
 };
 
 }  // namespace holdfast::sim

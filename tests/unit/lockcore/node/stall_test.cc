@@ -1,5 +1,5 @@
 // A leader whose disk stalls: when it stays and renews leases, and when it resigns (L4, G11). And
-// one that stalls as a whole.
+// one that stalls as a whole, or loses the network for a moment (P14).
 #include <doctest/doctest.h>
 
 #include "tests/unit/lockcore/node/bench.h"
@@ -15,6 +15,15 @@ struct StalledLeader {
     bench.lost = [a, b](uint32_t from, uint32_t to, const paxos::Message&) {
       return (from == a && to == b) || (from == b && to == a);
     };
+  }
+  void cut_off_leader() {
+    bench.lost = [this](uint32_t from, uint32_t to, const paxos::Message&) {
+      return from == leader || to == leader;
+    };
+  }
+  void heal() {
+    bench.lost = [](uint32_t, uint32_t, const paxos::Message&) { return false; };
+    bench.pass_ms(100);
   }
   bool renews(std::vector<base::LeaseId> leases) {
     const ClientRef call = bench.renew(leader, std::move(leases));
@@ -44,7 +53,7 @@ struct StalledLeader {
 TEST_CASE_FIXTURE(StalledLeader, "stall: the leader resigns for followers that write at once") {
   // etcd #15247: it went on answering renewals while it could commit nothing.
   write();
-  CHECK_FALSE(is_replaced_within(480));
+  CHECK_FALSE(is_replaced_within(2'980));
   CHECK(is_replaced_within(200));
 }
 
@@ -83,6 +92,45 @@ TEST_CASE_FIXTURE(StalledLeader, "stall: the close of one lease holds back no ot
   bench.command(leader, make(client, 3, locks::CloseLease{other_lease, {}}));
   CHECK(renews({lease, other_lease}));
   CHECK_FALSE(renews({other_lease}));
+}
+
+TEST_CASE_FIXTURE(StalledLeader, "stall: a leader resumes after a blip, and candidates withdraw") {
+  bench.disk_stalled[second] = bench.disk_stalled[third] = true;
+  const base::Ballot ballot = bench.node(leader).replica().ballot();
+  cut_off_leader();
+  write();
+  bench.pass_ms(2'000);
+  CHECK_FALSE(bench.active());
+  CHECK(std::max(bench.node(second).replica().promised(), bench.node(third).replica().promised()) >
+        ballot);
+  heal();
+  CHECK(renews_for(12));
+  for (const uint32_t node : {leader, second, third}) bench.disk_stalled[node] = false;
+  CHECK(renews_for(2));
+  CHECK(bench.node(leader).replica().ballot() == ballot);
+  CHECK(bench.node(leader).table().describe("a").holders.size() == 1);
+}
+
+TEST_CASE_FIXTURE(StalledLeader, "stall: a voter whose disk hangs waits for its leader to resume") {
+  bench.disk_stalled[second] = true;
+  write();
+  CHECK(renews_for(3));
+  cut_off_leader();
+  bench.pass_ms(3'000);
+  heal();
+  CHECK(renews_for(12));
+}
+
+TEST_CASE_FIXTURE(StalledLeader, "stall: a blip neither shortens a lease nor gives it a new TTL") {
+  bench.disk_stalled[leader] = false;
+  bench.pass_ms(8'000);
+  bench.lost = [](uint32_t, uint32_t, const paxos::Message&) { return true; };
+  bench.pass_ms(5'000);
+  separate(second, third);
+  bench.pass_ms(1'800);
+  CHECK(bench.node(leader).table().lease(lease) != nullptr);
+  bench.pass_ms(600);
+  CHECK(bench.node(leader).table().lease(lease) == nullptr);
 }
 
 TEST_CASE("stall: the time in which the leader stood still counts against no lease") {

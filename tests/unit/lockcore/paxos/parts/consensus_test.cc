@@ -123,7 +123,7 @@ TEST_CASE_FIXTURE(PartBench, "founding: each step is durable before the node act
   Founding founding(second, empty, listed, gate);
   const auto sync = [&] {
     gate.seal(now, fx);
-    gate.written(gate.last(), fx);
+    gate.written(gate.last(), {}, fx);
     return founding.on_written(now, fx);
   };
   founding.on_propose(kNode3, {config, {}}, now, fx);  // node 1 is the proposer

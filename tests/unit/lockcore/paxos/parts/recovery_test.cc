@@ -141,7 +141,7 @@ TEST_CASE_FIXTURE(PartBench, "mending: no vote until a chosen value is durable a
   REQUIRE(log.learn(chosen_entry(1)));
   CHECK_FALSE(mending.may_accept(members, log));
   gate.seal(now, fx);
-  gate.written(gate.last(), fx);
+  gate.written(gate.last(), {}, fx);
   log.advance_durable();
   CHECK(mending.may_accept(members, log));
 }
