@@ -1,6 +1,9 @@
 #include "tests/sim/bad_day.h"
 
 #include <algorithm>
+#include <array>
+
+#include "tests/sim/promises.h"
 
 namespace holdfast::sim {
 namespace {
@@ -11,36 +14,26 @@ class BadDay {
       : o_(plan.options), faults_(plan.faults), random_(random) {}
 
   void draw() {
-    switch (random_.below(16)) {
-      case 0:
-      case 1: return random_.chance(0.7) ? slow_disks() : failover_beside_laggard();
-      case 2: return needed_disk_is_slow();
-      case 3: return storage_stalls();
-      case 4: return leaders_disk_hangs();
-      case 5: return failover_beside_slow_disk();
-      case 6: return election_on_slow_disks();
-      case 7: return thin_links();
-      case 8: return long_round_trips();
-      case 10:
-      case 11:
-      case 12: return remote_client();
-      case 13: return session_opens_on_slow_disks();
-      case 14: return stray_cell();
-      case 15: return failover_with_one_connection();
-      default: return hung_disk_and_broken_link();
+    // These scenes need programs of their own, or an exact order of events.
+    switch (random_.below(24)) {
+      case 0: return failover_beside_laggard();
+      case 1:
+      case 2:
+      case 3:
+      case 4: return remote_client();
+      case 5: return session_opens_on_slow_disks();
+      case 6: return stray_cell();
+      default: return free_draw();
     }
   }
 
  private:
   static constexpr int64_t kBeginsMs = kCalmStartMs + kHoldersReadyMs;
-  // A command waits for the batch before it, for its own, and for the leader's record (S1). Each
-  // write may wait for the sync before it.
-  static constexpr int64_t kSyncsPerAnswer = 6;
+  static constexpr int64_t kForGoodMs = 1'000'000;
 
   int64_t between(int64_t low, int64_t high) { return draw_between(random_, low, high); }
   int64_t three_or_five() { return random_.chance(0.6) ? 3 : 5; }
   int64_t any_size() { return random_.chance(0.25) ? 1 : three_or_five(); }
-  int64_t sync_ms() { return between(100, random_.chance(0.5) ? 1'500 : 10'000); }
   // 0 is the leader, and the others are its followers.
   Targets node(int64_t rank) const { return Targets{1} << ((leader_ + rank) % o_.nodes + 1); }
 
@@ -61,78 +54,157 @@ class BadDay {
     }
   }
 
-  // It lasts until the end.
-  void add(FaultKind kind, Targets who, int64_t how = 0, int64_t after_ms = 0, Targets whom = 0) {
+  // Without `for_ms` it lasts until the end. The injector can't nest two faults of one disk or
+  // process, so such nodes are left out.
+  void add(FaultKind kind, Targets who, int64_t how = 0, int64_t after_ms = 0, Targets whom = 0,
+           int64_t for_ms = kForGoodMs) {
+    const auto group = [](FaultKind of) {
+      return of == FaultKind::kPause ? FaultKind::kCrash : of;
+    };
     const int64_t at = kBeginsMs + after_ms;
-    faults_.push_back({kind, at, kCalmStartMs + o_.run_ms - at, who, whom, how});
+    for (const Fault& other : faults_) {
+      const bool overlaps = other.at_ms <= at + for_ms && at <= other.at_ms + other.for_ms;
+      if (!overlaps || whom != 0 || group(other.kind) != group(kind)) continue;
+      who &= ~other.who;
+      if (who == 0) return;
+    }
+    faults_.push_back({kind, at, for_ms, who, whom, how});
   }
 
-  void slow_down(Targets who, int64_t ms) {
-    add(FaultKind::kSlow, who, ms);
-    o_.most_gap_ms += kSyncsPerAnswer * std::max<int64_t>(0, ms - slowest_ms_);
-    slowest_ms_ = std::max(slowest_ms_, ms);
+  // -- the free draw
+
+  void free_draw() {
+    using Draw = void (BadDay::*)();
+    constexpr std::array<Draw, 7> kOfDisks{
+        &BadDay::slow_disks,    &BadDay::slow_disks, &BadDay::slow_disks, &BadDay::stalled_disks,
+        &BadDay::stalled_disks, &BadDay::hung_disk,  &BadDay::hiccups};
+    constexpr std::array<Draw, 13> kOthers{&BadDay::blips,          &BadDay::blips,
+                                           &BadDay::blips,          &BadDay::node_away,
+                                           &BadDay::node_away,      &BadDay::node_away,
+                                           &BadDay::broken_link,    &BadDay::broken_link,
+                                           &BadDay::one_way_dials,  &BadDay::long_round_trips,
+                                           &BadDay::thin_links,     &BadDay::clients_cut_off,
+                                           &BadDay::clients_cut_off};
+    begin(random_.chance(0.05) ? 1 : three_or_five(), 30'000);
+    o_.dead_holder = 1;
+    o_.quiet_ms += base::kMinCheckpointTtlMs;  // the long lease may be lost, and must then expire
+    // In an idle cell, no node knows that its disk is slow.
+    if (random_.chance(0.25)) {
+      o_.most_gap_ms = 0;
+      o_.think_ms = 5'000;
+    }
+    const int64_t count = between(2, 3);
+    for (int64_t i = 0; i < count; ++i) {
+      const bool is_of_disks = o_.nodes == 1 || random_.chance(i == 0 ? 0.7 : 0.15);
+      const size_t which = random_.below(is_of_disks ? kOfDisks.size() : kOthers.size());
+      (this->*(is_of_disks ? kOfDisks[which] : kOthers[which]))();
+      after_ms_ = between(0, 5'000);
+    }
   }
 
-  // Leaves a bare majority, with the leader in it.
-  void crash_minority() {
-    for (int64_t rank = 1; rank <= o_.nodes / 2; ++rank) add(FaultKind::kCrash, node(rank));
+  Targets one_node() { return node(random_.chance(0.5) ? 0 : between(0, o_.nodes - 1)); }
+  Targets some_nodes(double chance_of_each) {
+    Targets nodes = one_node();
+    for (int64_t rank = 0; rank < o_.nodes; ++rank) {
+      if (random_.chance(chance_of_each)) nodes |= node(rank);
+    }
+    return nodes;
+  }
+  Targets some_disks() { return some_nodes(random_.chance(0.6) ? 1 : 0.3); }
+  void last_at_least(int64_t ms) {
+    o_.run_ms = std::max(o_.run_ms, kHoldersReadyMs + after_ms_ + ms);
   }
 
   void slow_disks() {
-    const int64_t most_ms = sync_ms();
-    begin(any_size(), 20'000 + 7 * most_ms);
+    const int64_t most_ms = between(100, random_.chance(0.3) ? 1'500 : 10'000);
+    const int64_t least_ms = random_.chance(0.6) ? most_ms : 100;
+    const Targets who = some_disks();
     for (int64_t rank = 0; rank < o_.nodes; ++rank) {
-      if (random_.chance(0.7)) slow_down(node(rank), between(100, most_ms));
+      if ((who & node(rank)) == 0) continue;
+      add(FaultKind::kSlow, node(rank), between(least_ms, most_ms), after_ms_);
     }
-  }
-
-  void needed_disk_is_slow() {
-    const int64_t ms = sync_ms();
-    begin(any_size(), 20'000 + 7 * ms);
-    o_.outlasts_stalls = 1;
-    crash_minority();
-    slow_down(node(0), ms);
+    last_at_least(10'000 + 16 * most_ms);  // for an election and a grant
   }
 
   // The leader's disk may stop a moment before the others.
-  void storage_stalls() {
-    const int64_t ms = between(5'000, 90'000);
-    begin(any_size(), ms + 3'000);
-    o_.outlasts_stalls = 1;
-    o_.most_gap_ms = random_.chance(0.5) ? 0 : o_.most_gap_ms + ms;
+  void stalled_disks() {
+    const int64_t ms = between(5'000, random_.chance(0.5) ? 20'000 : 90'000);
+    const int64_t lag_ms = between(0, 2'500);
+    const Targets who = some_disks();
     for (int64_t rank = 0; rank < o_.nodes; ++rank) {
-      faults_.push_back(
-          {FaultKind::kStall, kBeginsMs + (rank == 0 ? 0 : between(0, 400)), ms, node(rank)});
+      if ((who & node(rank)) == 0) continue;
+      add(FaultKind::kStall, node(rank), 0, after_ms_ + (rank == 0 ? 0 : lag_ms), 0, ms);
+    }
+    last_at_least(ms + 8'000);
+  }
+
+  void hung_disk() { add(FaultKind::kStall, one_node(), 0, after_ms_); }
+
+  // One disk after the other.
+  void hiccups() {
+    const int64_t ms = between(600, 2'900);
+    const int64_t every_ms = ms + between(200, 2'000);
+    for (int64_t i = 0; after_ms_ + i * every_ms < o_.run_ms; ++i) {
+      add(FaultKind::kStall, node(i), 0, after_ms_ + i * every_ms, 0, ms);
     }
   }
 
-  void leaders_disk_hangs() {
-    begin(three_or_five(), 15'000);
-    o_.most_gap_ms = 1'500;
-    add(FaultKind::kStall, node(0));
-    if (o_.nodes == 5) {
-      const int64_t ms = sync_ms();
-      add(FaultKind::kSlow, node(between(1, 4)), ms);
+  // Of the whole network or of one node's port, once or again and again.
+  void blips() {
+    const Targets who = random_.chance(0.5) ? kEverybody : one_node();
+    const bool hits_clients = random_.chance(0.5);
+    const int64_t ms = between(300, 3'000);
+    const int64_t every_ms = random_.chance(0.5) ? kForGoodMs : ms + between(2'000, 8'000);
+    for (int64_t at = after_ms_; at < o_.run_ms; at += every_ms) {
+      add(FaultKind::kPartition, who, 0, at, kEverybody, ms);
+      if (hits_clients) add(FaultKind::kClientLost, kEverybody, 0, at, who, ms);
     }
   }
 
-  // Only the followers know whether they could do without the leader.
-  void hung_disk_and_broken_link() {
-    begin(3, 20'000);
-    const bool are_followers_apart = random_.chance(0.5);
-    add(FaultKind::kPartition, node(are_followers_apart ? 2 : 0), 0, 0, node(1));
-    add(FaultKind::kStall, node(0), 0, 3'000);
-    o_.outlasts_stalls = are_followers_apart ? 1 : 0;
-    o_.most_gap_ms = are_followers_apart ? 0 : 5'000;
+  void node_away() {
+    const FaultKind kind = random_.chance(0.7) ? FaultKind::kCrash : FaultKind::kPause;
+    const int64_t ms = random_.chance(0.5) ? kForGoodMs : between(50, 8'000);
+    add(kind, one_node(), 0, after_ms_, 0, ms);
   }
 
-  void failover_beside_slow_disk() {
-    begin(three_or_five(), 20'000);
-    slow_down(node(1), between(500, 1'000));
-    if (o_.nodes == 5 && random_.chance(0.7)) add(FaultKind::kCrash, node(2));
-    const int64_t after_ms = between(0, 4'000);
-    add(random_.chance(0.7) ? FaultKind::kCrash : FaultKind::kPause, node(0), 0, after_ms);
+  // Among five nodes, one may lose two links.
+  void broken_link() {
+    const int64_t rank = random_.chance(0.3) ? 0 : between(0, o_.nodes - 1);
+    Targets others = 0;
+    for (int64_t i = 0; i < o_.nodes / 2; ++i) others |= node(rank + between(1, o_.nodes - 1));
+    add(FaultKind::kPartition, node(rank), 0, after_ms_, others);
   }
+
+  // Of each two nodes, only one can dial the other.
+  void one_way_dials() {
+    if (std::ranges::count(faults_, FaultKind::kNoDial, &Fault::kind) != 0) return;
+    for (int64_t one = 0; one < o_.nodes; ++one) {
+      for (int64_t other = 0; other < one; ++other) {
+        const bool is_up = random_.chance(0.5);
+        add(FaultKind::kNoDial, node(is_up ? other : one), 0, after_ms_, node(is_up ? one : other));
+      }
+    }
+  }
+
+  void long_round_trips() { add(FaultKind::kFar, 0, between(150, 500), after_ms_); }
+
+  // 1 to 2 Mbit/s, and a client that writes more than that. The links are thin before it begins.
+  void thin_links() {
+    o_.bulk_writes = between(20, 40);
+    add(FaultKind::kNarrow, 0, between(125, 250));
+    last_at_least(40'000);
+  }
+
+  // The cut may run through the cell too, so that some followers are on the clients' side.
+  void clients_cut_off() {
+    const Targets lost = some_nodes(0.1);
+    add(FaultKind::kClientLost, kEverybody, 0, after_ms_, lost);
+    if (random_.chance(0.5)) {
+      add(FaultKind::kPartition, node(between(1, o_.nodes - 1)), 0, after_ms_, lost);
+    }
+  }
+
+  // -- the scenes
 
   // A follower returns just before the leader dies, and would need longer than a TTL to catch up.
   void failover_beside_laggard() {
@@ -143,54 +215,6 @@ class BadDay {
     add(FaultKind::kNarrow, 0, 250);
     faults_.push_back({FaultKind::kCrash, kBeginsMs, 15'000, node(1)});
     add(FaultKind::kCrash, node(0), 0, 15'000 + between(200, 1'000));
-  }
-
-  // The election outlasts every short lease, but it must end.
-  void election_on_slow_disks() {
-    const bool are_alike = random_.chance(0.5);
-    const int64_t most_ms = between(are_alike ? 7'000 : 1'500, 10'000);
-    begin(three_or_five(), 10'000 + 14 * most_ms);
-    o_.holders = 0;
-    if (are_alike) slow_down(kEverybody, most_ms);
-    for (int64_t rank = 0; rank < o_.nodes && !are_alike; ++rank) {
-      if (random_.chance(0.7)) slow_down(node(rank), between(most_ms / 2, most_ms));
-    }
-    o_.most_gap_ms *= 2;
-    const int64_t down_ms = random_.chance(0.7) ? between(50, 2 * most_ms) : o_.run_ms;
-    faults_.push_back({FaultKind::kCrash, kBeginsMs + between(0, 2'000), down_ms, node(0)});
-  }
-
-  // 1 to 2 Mbit/s, and a client that writes more than that.
-  void thin_links() {
-    begin(three_or_five(), 40'000);
-    o_.bulk_writes = between(20, 40);
-    o_.most_gap_ms = 20'000;  // twice kMaxBytesInFlight may be ahead of a command
-    add(FaultKind::kNarrow, 0, between(125, 250));
-    if (random_.chance(0.3)) crash_minority();
-    if (random_.chance(0.4)) slow_down(kEverybody, between(100, 4'000));
-  }
-
-  // Of each two nodes, only one can dial the other.
-  void failover_with_one_connection() {
-    begin(three_or_five(), 20'000);
-    for (int64_t one = 0; one < o_.nodes; ++one) {
-      for (int64_t other = 0; other < one; ++other) {
-        const bool is_up = random_.chance(0.5);
-        add(FaultKind::kNoDial, node(is_up ? other : one), 0, between(0, 2'000),
-            node(is_up ? one : other));
-      }
-    }
-    faults_.push_back({FaultKind::kCrash, kBeginsMs + 2'000, between(1, 1'000), node(1)});
-    if (o_.nodes == 5) add(FaultKind::kCrash, node(2));
-    add(random_.chance(0.7) ? FaultKind::kCrash : FaultKind::kPause, node(0), 0, 5'000);
-  }
-
-  void long_round_trips() {
-    begin(three_or_five(), 30'000);
-    const int64_t one_way_ms = between(150, 500);
-    o_.most_gap_ms += 10 * one_way_ms;
-    add(FaultKind::kFar, 0, one_way_ms);
-    if (random_.chance(0.5)) add(FaultKind::kCrash, kLeader, 0, between(12'000, 16'000));
   }
 
   // 1 to 2 Mbit/s between one program and the cell, and round trips of up to 1 s.
@@ -216,15 +240,14 @@ class BadDay {
     begin(any_size(), 5'000 + 3 * kSyncsPerAnswer * ms);
     o_.holders = 0;
     o_.late_holders = 1;
-    crash_minority();
-    slow_down(node(0), ms);
+    for (int64_t rank = 1; rank <= o_.nodes / 2; ++rank) add(FaultKind::kCrash, node(rank));
+    add(FaultKind::kSlow, node(0), ms);
   }
 
   // A follower's machine is set up anew as a cell of one. Then the leader is away for a moment.
   void stray_cell() {
     begin(three_or_five(), 12'000);
     o_.stray = (leader_ + 1) % o_.nodes + 1;
-    o_.most_gap_ms += 2'000;
     add(FaultKind::kCrash, node(1));
     faults_.push_back({random_.chance(0.7) ? FaultKind::kCrash : FaultKind::kPause,
                        kBeginsMs + between(1'000, 5'000), between(50, 2'000), node(0)});
@@ -234,13 +257,16 @@ class BadDay {
   Faults& faults_;
   base::Random& random_;
   int64_t leader_ = 0;
-  int64_t slowest_ms_ = 0;
+  int64_t after_ms_ = 0;  // when the next fault of the free draw begins
 };
 
 }  // namespace
 
 void draw_bad_day(Plan& plan, base::Random& random) {
   BadDay(plan, random).draw();
+  const int64_t end_ms = kCalmStartMs + plan.options.run_ms;
+  std::erase_if(plan.faults, [end_ms](const Fault& fault) { return fault.at_ms >= end_ms; });
+  for (Fault& fault : plan.faults) fault.for_ms = std::min(fault.for_ms, end_ms - fault.at_ms);
 }
 
 }  // namespace holdfast::sim

@@ -1,5 +1,5 @@
-// A bad day: faults that last, through which healthy holders must keep their locks (holders.h).
-// Each plan stays within the bounds of G11, and says how slow the cell may become.
+// A bad day: a cell with the default settings gets two or three faults at once, freely drawn. The
+// plan doesn't say what the cell must achieve: promises.h derives that from the faults.
 #pragma once
 
 #include "tests/sim/plan.h"

@@ -5,20 +5,23 @@
 namespace holdfast::sim {
 namespace {
 
-// Longer than any run: the busy program tests progress, not timeouts.
+// Longer than any run.
 constexpr int64_t kEndlessMs = 600'000;
 constexpr auto kBusyPause = base::Duration::from_ms(100);
 constexpr size_t kBulkValueBytes = 60'000;
 
 }  // namespace
 
-Holders::Holders(World& world, Connections& connections, const Options& options)
+Holders::Holders(World& world, Cluster& cluster, Connections& connections, const Options& options,
+                 const Faults& faults)
     : world_(world),
       connections_(connections),
       options_(options),
+      patient_(options),
+      promises_(world, cluster, options, faults),
       random_(world.stream("holders")),
       clock_(random_) {
-  options_.request_timeout_ms = kEndlessMs;
+  patient_.request_timeout_ms = kEndlessMs;
 }
 
 Holders::~Holders() {
@@ -26,9 +29,9 @@ Holders::~Holders() {
 }
 
 // They are numbered after the workload's clients.
-LibraryProcess& Holders::begin_program() {
+LibraryProcess& Holders::begin_program(const Options& options) {
   const auto host = static_cast<uint32_t>(options_.clients + options_.programs + programs_.size());
-  return *programs_.emplace_back(std::make_shared<LibraryProcess>(world_, connections_, options_,
+  return *programs_.emplace_back(std::make_shared<LibraryProcess>(world_, connections_, options,
                                                                   host, clock_, random_.next()));
 }
 
@@ -45,9 +48,9 @@ client::Ref Holders::expect(LibraryProcess& program, Then then) {
 
 void Holders::open(LibraryProcess& program, int64_t ttl_ms,
                    std::function<void(client::SessionId)> then) {
-  const auto on_event = [this, &program](const client::SessionEvent& event) {
+  const auto on_event = [this, &program, ttl_ms](const client::SessionEvent& event) {
     if (stopped_ || !std::holds_alternative<client::Lost>(event.what)) return;
-    world_.fail(program.name() + " is healthy, and loses its lease (G11)");
+    promises_.on_lease_lost(program.name(), ttl_ms);
   };
   const client::Ref ref = expect<client::Opened>(
       program, [&program, on_event, then = std::move(then)](const client::Opened& opened) {
@@ -59,14 +62,14 @@ void Holders::open(LibraryProcess& program, int64_t ttl_ms,
   });
 }
 
-void Holders::acquire(LibraryProcess& program, client::SessionId session,
+void Holders::acquire(LibraryProcess& program, client::SessionId session, const std::string& lock,
                       std::function<void(client::Hold&)> then) {
   const client::Ref ref = expect<client::Granted>(
       program, [then = std::move(then)](const client::Granted& grant) { then(*grant.holds[0]); });
   client::AcquireCall call;
   call.under.session = session;
   call.agent = {1};
-  call.locks = {locks::LockRequest{"held by " + program.name()}};
+  call.locks = {locks::LockRequest{lock}};
   program.with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
     core.acquire(ref, call, now, fx);
   });
@@ -74,10 +77,12 @@ void Holders::acquire(LibraryProcess& program, client::SessionId session,
 
 void Holders::keep_busy(LibraryProcess& program, client::SessionId session) {
   if (stopped_) return;
-  acquire(program, session, [this, &program, session](client::Hold& hold) {
-    answered_at_ = world_.now();
-    const client::Ref ref = expect<client::Done>(program, [this, &program, session](client::Done) {
-      answered_at_ = world_.now();
+  // A release may time out, so each lock is a new one. An acquire waits until it is granted.
+  const std::string lock = "busy " + std::to_string(++busy_locks_);
+  acquire(program, session, lock, [this, &program, session](client::Hold& hold) {
+    promises_.on_answered();
+    const client::Ref ref = program.expect([this, &program, session](client::Outcome&&) {
+      promises_.on_answered();
       program.after(kBusyPause, [this, &program, session] { keep_busy(program, session); });
     });
     program.with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
@@ -90,7 +95,8 @@ void Holders::hold(LibraryProcess& program, int64_t ttl_ms, int64_t after_ms) {
   ++without_lock_;
   program.after(base::Duration::from_ms(after_ms), [this, &program, ttl_ms] {
     open(program, ttl_ms, [this, &program](client::SessionId session) {
-      acquire(program, session, [this](client::Hold&) { --without_lock_; });
+      acquire(program, session, "held by " + program.name(),
+              [this](client::Hold&) { --without_lock_; });
     });
   });
 }
@@ -124,7 +130,7 @@ void Holders::keep_reading(LibraryProcess& program) {
 }
 
 void Holders::start_remote() {
-  LibraryProcess& program = begin_program();
+  LibraryProcess& program = begin_program(patient_);
   connections_.link_of(program.host()) = {options_.remote_width, options_.remote_ms,
                                           options_.remote_hidden != 0};
   if (options_.remote_holds != 0) hold(program, base::kDefaultLeaseTtlMs, 0);
@@ -141,7 +147,7 @@ void Holders::start_newcomers() {
   constexpr int64_t kNewcomers = 8;
   connections_.set_stray({static_cast<uint64_t>(options_.stray)});
   for (int64_t i = 0; i < kNewcomers; ++i) {
-    LibraryProcess& program = begin_program();
+    LibraryProcess& program = begin_program(options_);
     const int64_t at_ms = draw_between(random_, kHoldersReadyMs, options_.run_ms - 1'000);
     program.after(base::Duration::from_ms(at_ms), [&program] {
       const client::Ref ref = program.expect([](client::Outcome&&) {});
@@ -152,17 +158,24 @@ void Holders::start_newcomers() {
   }
 }
 
-void Holders::watch_progress() {
-  if (stopped_) return;
-  const int64_t left = answered_at_ + options_.most_gap_ms * kMs - world_.now();
-  if (left > 0) return world_.after(left, [this] { watch_progress(); });
-  world_.fail("the cell grants nothing for " + std::to_string(options_.most_gap_ms) +
-              " ms, although a majority can write (G11)");
+void Holders::start_dead_holder() {
+  LibraryProcess& holder = begin_program(options_);
+  LibraryProcess& waiter = begin_program(options_);
+  const std::string lock = "held by " + holder.name();
+  hold(holder, base::kDefaultLeaseTtlMs, 0);
+  open(waiter, kEndlessMs, [this, &holder, &waiter, lock](client::SessionId session) {
+    waiter.after(base::Duration::from_ms(kHoldersReadyMs - 500), [=, this, &holder, &waiter] {
+      holder.die(true);
+      dead_holder_ = &holder;
+      promises_.on_holder_died(base::kDefaultLeaseTtlMs);
+      acquire(waiter, session, lock, [this](client::Hold&) { promises_.on_lock_passed_on(); });
+    });
+  });
 }
 
 void Holders::start() {
   for (int64_t i = 0; i < options_.holders; ++i) {
-    LibraryProcess& program = begin_program();
+    LibraryProcess& program = begin_program(options_);
     // The first one's lease is long enough for checkpoints (L5).
     const auto ttl_ms =
         static_cast<int64_t>(i == 0 ? base::kMinCheckpointTtlMs : base::kDefaultLeaseTtlMs);
@@ -170,32 +183,34 @@ void Holders::start() {
     hold(program, ttl_ms, i * 900);
   }
   for (int64_t i = 0; i < options_.late_holders; ++i) {
-    hold(begin_program(), base::kDefaultLeaseTtlMs, kHoldersReadyMs + 1'000);
+    hold(begin_program(patient_), base::kDefaultLeaseTtlMs, kHoldersReadyMs + 1'000);
   }
   if (options_.remote_width != 0) start_remote();
+  if (options_.dead_holder != 0) start_dead_holder();
   if (options_.stray != 0) start_newcomers();
   if (options_.most_gap_ms != 0) {
-    LibraryProcess& program = begin_program();
+    LibraryProcess& program = begin_program(options_);
     open(program, kEndlessMs, [this, &program](client::SessionId id) { keep_busy(program, id); });
-    answered_at_ = world_.now();
-    watch_progress();
   }
   if (options_.bulk_writes != 0) {
-    LibraryProcess& program = begin_program();
+    LibraryProcess& program = begin_program(patient_);
     program.after(base::Duration::from_ms(kHoldersReadyMs + 200), [this, &program] {
       for (int64_t i = 0; i < options_.bulk_writes; ++i) keep_writing(program);
     });
   }
+  if (!programs_.empty()) promises_.start();
 }
 
 void Holders::stop() {
   stopped_ = true;
+  promises_.stop();
   if (world_.failed()) return;
   if (without_lock_ != 0) return world_.fail("a holder never got its lock");
   if (options_.remote_width != 0 && transfers_ == 0) {
     return world_.fail("nothing large ever gets through a client's thin link (G11)");
   }
   for (const auto& program : programs_) {
+    if (program.get() == dead_holder_) continue;
     connections_.link_of(program->host()) = {};
     program->with_core([](client::Core& core, base::Instant now, client::Effects& fx) {
       core.shut_down(now, fx);

@@ -156,6 +156,14 @@ void Injector::on_network(const Fault& fault, bool on) {
     case FaultKind::kRefuse: return network.refuse(share, on);
     case FaultKind::kNarrow: return network.set_width(on ? fault.how : 0);
     case FaultKind::kFar: return network.set_distance(on ? fault.how : 0);
+    case FaultKind::kClientLost:  // also of the holders, which are no part of the workload
+      for (uint32_t client = 0; client < kOperator; ++client) {
+        for (auto& machine : cluster_.machines()) {
+          const bool meant = (fault.who >> client & fault.whom >> machine->id().value & 1) != 0;
+          if (meant) network.block_client(client, machine->id(), on);
+        }
+      }
+      return;
     case FaultKind::kCut:
       return for_each_pair(fault, [&](Machine& from, Machine& to) {
         if (from.up()) cluster_.links().cut(from, to, fault.how == 1);
@@ -394,12 +402,6 @@ void Injector::on_client(const Fault& fault, uint32_t client, bool on) {
       return workload_.stand_still(client, on);
     case FaultKind::kClientRate:
       return workload_.set_clock_factor(client, on ? static_cast<double>(fault.how) / 1e3 : 1);
-    case FaultKind::kClientLost:
-      for (auto& machine : cluster_.machines()) {
-        if ((fault.whom >> machine->id().value & 1) == 0) continue;
-        cluster_.network().block_client(client, machine->id(), on);
-      }
-      return;
     case FaultKind::kClientDeaf:
       for (auto& machine : cluster_.machines()) {
         if ((fault.whom >> machine->id().value & 1) == 0) continue;

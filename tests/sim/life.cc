@@ -22,7 +22,7 @@ Life::Life(World& world, const Options& options, Faults faults, Beginning* begin
       cluster_(world, options_, beginning),
       workload_(world, cluster_, options_,
                 beginning ? std::move(beginning->survivors) : std::vector<Survivor>()),
-      holders_(world, workload_.connections(), options_),
+      holders_(world, cluster_, workload_.connections(), options_, faults),
       injector_(world, cluster_, workload_, std::move(faults)) {}
 
 void Life::run() {

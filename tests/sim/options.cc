@@ -115,6 +115,7 @@ constexpr std::array kOfTheWorkload = std::to_array<Field>({
     {"many_records", &Options::many_records},
     {"holders", &Options::holders},
     {"most_gap_ms", &Options::most_gap_ms},
+    {"dead_holder", &Options::dead_holder},
     {"bulk_writes", &Options::bulk_writes},
     {"remote_width", &Options::remote_width},
     {"remote_ms", &Options::remote_ms},

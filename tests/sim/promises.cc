@@ -1,0 +1,245 @@
+#include "tests/sim/promises.h"
+
+#include <algorithm>
+#include <bit>
+#include <utility>
+
+namespace holdfast::sim {
+namespace {
+
+constexpr int64_t kStepMs = 25;
+constexpr int64_t kNeverMs = 1'000'000'000;
+constexpr bool kClientsTakeDetours = false;
+
+// The figures of docs/guarantees.md, with the default settings.
+constexpr int64_t kInTimePercent = 64;  // of a TTL
+constexpr int64_t kHiccupMs = 3'000;
+constexpr int64_t kDormantMs = 10'000;
+constexpr int64_t kDeadDiskMs = 60'000;
+constexpr int64_t kTimesFaster = 32;
+constexpr int64_t kNoticeMs = 1'000;  // two election timeouts
+// A client needs so long to find a leader that serves again.
+constexpr int64_t kFindMs = 1'000, kFindByDetourMs = 4'000;
+
+Targets bit_of(int64_t node) {
+  return Targets{1} << node;
+}
+
+double share_of_step(int64_t allowed_ms) {
+  return static_cast<double>(kStepMs) / static_cast<double>(allowed_ms);
+}
+
+}  // namespace
+
+// -- the faults at one moment ---------------------------------------------------------------------
+
+Conditions::Conditions(const Faults& faults, int64_t size, int64_t at_ms) : count(size) {
+  for (int64_t id = 1; id <= count; ++id) nodes[id].hears = bit_of(count + 1) - 2;
+  for (const Fault& fault : faults) {
+    if (at_ms < fault.at_ms || at_ms > fault.at_ms + fault.for_ms) continue;
+    if (fault.kind == FaultKind::kFar) round_trip_ms = 2 * fault.how;
+    if (fault.kind == FaultKind::kNarrow) width = fault.how;
+    for (int64_t id = 1; id <= count; ++id) {
+      Node& node = nodes[id];
+      const bool is_who = (fault.who & bit_of(id)) != 0, is_whom = (fault.whom & bit_of(id)) != 0;
+      switch (fault.kind) {
+        case FaultKind::kCrash: node.is_down |= is_who; [[fallthrough]];
+        case FaultKind::kPause: node.hears &= is_who ? 0 : ~fault.who; break;
+        case FaultKind::kPartition:
+          node.hears &= ~((is_who ? fault.whom : 0) | (is_whom ? fault.who : 0)) | bit_of(id);
+          break;
+        case FaultKind::kClientLost: node.serves_clients &= !is_whom; break;
+        case FaultKind::kSlow: slow_ms[id] += is_who ? fault.how : 0; break;
+        case FaultKind::kStall: stalled_for_ms[id] += is_who ? at_ms - fault.at_ms + 1 : 0; break;
+        default: break;  // it excuses nothing
+      }
+      node.write_ms = stalled_for_ms[id] != 0 ? kNeverMs : slow_ms[id];
+    }
+  }
+}
+
+bool Conditions::is_majority(Targets voters) const {
+  return std::popcount(voters) > count / 2;
+}
+
+int64_t Conditions::majority_write_ms(Targets among) const {
+  std::array<int64_t, kMaxNodes> times{};
+  for (int64_t id = 1; id <= count; ++id) {
+    times[id - 1] = (among & bit_of(id)) != 0 ? nodes[id].write_ms : kNeverMs;
+  }
+  std::nth_element(times.begin(), times.begin() + count / 2, times.begin() + count);
+  return times[count / 2];
+}
+
+int64_t Conditions::best_write_ms() const {
+  int64_t best = kNeverMs;
+  for (int64_t id = 1; id <= count; ++id) {
+    best = std::min(best, std::max(nodes[id].write_ms, majority_write_ms(nodes[id].hears)));
+  }
+  return best;
+}
+
+bool Conditions::clients_reach(int64_t leader) const {
+  for (int64_t id = 1; id <= count; ++id) {
+    if (!kClientsTakeDetours && id != leader) continue;
+    if (nodes[id].serves_clients && hears(id, leader)) return true;
+  }
+  return false;
+}
+
+// -- what they allow ------------------------------------------------------------------------------
+
+// L4: a follower hears a majority without the leader, whose votes take less than `within_ms`.
+// Voters out of the leader's reach count as fast.
+bool Promises::could_do_better(int64_t within_ms) const {
+  Targets fast = 0;
+  for (int64_t id = 1; id <= now_.count; ++id) {
+    const bool is_fast = now_.nodes[id].write_ms + now_.round_trip_ms <= within_ms;
+    if (id != leader_ && (is_fast || !now_.hears(leader_, id))) fast |= bit_of(id);
+  }
+  for (int64_t id = 1; id <= now_.count; ++id) {
+    const bool is_fit = (fast & now_.nodes[leader_].hears & bit_of(id)) != 0;
+    if (is_fit && now_.is_majority(fast & now_.nodes[id].hears)) return true;
+  }
+  return false;
+}
+
+// A write may wait for the one before it, on the leader or on a follower. So there is a range in
+// which the leader may resign, but need not.
+bool Promises::may_resign() const {
+  const int64_t ms = now_.stalled_for_ms[leader_] + 2 * now_.slow_ms[leader_] + kStepMs;
+  const bool hangs = ms >= kHiccupMs || now_.slow_ms[leader_] + kStepMs >= kNoticeMs / 2;
+  return hangs && could_do_better(std::max(ms / kTimesFaster, ms - kDeadDiskMs));
+}
+
+bool Promises::must_resign() const {
+  const int64_t ms = now_.stalled_for_ms[leader_] - kHiccupMs - kNoticeMs;
+  return ms > 0 && could_do_better(ms / (2 * kTimesFaster) - bulk_ms());
+}
+
+// Twice kMaxBytesInFlight may be ahead of a command.
+int64_t Promises::bulk_ms() const {
+  const int64_t bytes =
+      std::min<int64_t>(options_.bulk_writes * base::kMaxValueBytes, 2 * base::kMaxBytesInFlight);
+  return now_.width == 0 ? 0 : bytes / now_.width;
+}
+
+// The candidate writes once, and a majority twice. Each write may wait for the one before it.
+int64_t Promises::election_ms() const {
+  int64_t fastest_ms = kNeverMs;
+  for (int64_t id = 1; id <= now_.count; ++id) {
+    const Conditions::Node& node = now_.nodes[id];
+    if (now_.is_majority(node.hears)) fastest_ms = std::min(fastest_ms, node.write_ms);
+  }
+  return kNoticeMs + 3 * now_.round_trip_ms + 2 * fastest_ms + 4 * now_.best_write_ms() +
+         2 * bulk_ms();
+}
+
+// S1: the leader needs its own disk too, for it applies nothing while its record is overdue.
+int64_t Promises::answer_ms() const {
+  const int64_t write_ms = election_used_ || must_resign()
+                               ? now_.best_write_ms()
+                               : std::max(now_.nodes[leader_].write_ms,
+                                          now_.majority_write_ms(now_.nodes[leader_].hears));
+  return std::max(options_.most_gap_ms, 3 * kNoticeMs) + kSyncsPerAnswer * write_ms +
+         5 * now_.round_trip_ms + bulk_ms();
+}
+
+// -- the course of the day ------------------------------------------------------------------------
+
+Promises::Promises(World& world, Cluster& cluster, const Options& options, Faults faults)
+    : world_(world),
+      cluster_(cluster),
+      options_(options),
+      faults_(std::move(faults)),
+      begins_at_(world.now()) {}
+
+void Promises::step() {
+  if (stopped_) return;
+  world_.after(kStepMs * kMs, [this] { step(); });
+  now_ms_ = (world_.now() - begins_at_) / kMs;
+  const Conditions before = std::exchange(now_, Conditions(faults_, options_.nodes, now_ms_));
+  note_causes(before);
+  bool is_active = false, is_new = false;
+  for (const auto& machine : cluster_.machines()) {
+    if (!machine->up() || !machine->node()->active()) continue;
+    const base::Ballot ballot = machine->node()->replica().ballot();
+    is_active |= ballot >= ballot_;
+    is_new |= ballot > ballot_;
+    ballot_ = std::max(ballot_, ballot);
+  }
+  if (ballot_) leader_ = static_cast<int64_t>(ballot_.node.value);
+  if (now_ms_ < kCalmStartMs + kHoldersReadyMs) return;
+  if ((is_new || !is_active) && may_elect_until_ms_ == 0 && cut_until_ms_ == 0) {
+    return world_.fail("the leader steps down, although no other node could do better (G11)");
+  }
+  const bool has_leader = is_active && !is_new && now_.is_majority(now_.nodes[leader_].hears);
+  if (is_outage(has_leader, now_.nodes != before.nodes)) note_outage();
+  if (dead_ && is_new && election_used_) dead_ = {dead_->ttl_ms};  // L1
+  if (now_ms_ > outage_until_ms_) check_progress();
+}
+
+// Notes until when the faults explain the start of an election.
+void Promises::note_causes(const Conditions& before) {
+  const int64_t noticed_ms = now_ms_ + kNoticeMs + 2 * now_.round_trip_ms;
+  // When round trips grow at once, nothing arrives for a moment.
+  if (!now_.is_majority(now_.nodes[leader_].hears) || now_.round_trip_ms > before.round_trip_ms) {
+    if (now_ms_ > cut_until_ms_) cut_since_ms_ = now_ms_;
+    cut_until_ms_ = noticed_ms;
+  }
+  bool has_cause = now_.nodes[leader_].is_down || may_resign();
+  // P14: the leader resumes, unless another node has had the time to write a ballot.
+  for (int64_t id = 1; id <= now_.count && now_ms_ <= cut_until_ms_; ++id) {
+    const bool can_run = id != leader_ && now_.is_majority(now_.nodes[id].hears);
+    has_cause |= now_ms_ - cut_since_ms_ >=
+                 std::min(can_run ? now_.nodes[id].write_ms : kNeverMs, kDormantMs);
+  }
+  if (has_cause) may_elect_until_ms_ = noticed_ms;
+}
+
+bool Promises::is_outage(bool has_leader, bool has_changed) {
+  if (has_leader) {
+    election_used_.reset();
+    // The change may have broken the clients' detour.
+    return !now_.clients_reach(leader_) || (has_changed && !now_.nodes[leader_].serves_clients);
+  }
+  if (!election_used_ && now_ms_ > may_elect_until_ms_) return now_ms_ <= cut_until_ms_;
+  // A further fault may hit the candidate.
+  if (!election_used_ || has_changed) election_used_ = 0;
+  *election_used_ += share_of_step(election_ms());
+  return *election_used_ < 1;
+}
+
+void Promises::note_outage() {
+  if (now_ms_ > outage_until_ms_) {
+    world_.trace("PROMISES: the faults excuse an outage from here");
+    outage_since_ms_ = now_ms_;
+  }
+  const int64_t find_ms = now_.nodes[leader_].serves_clients ? kFindMs : kFindByDetourMs;
+  outage_until_ms_ = std::max(outage_until_ms_, now_ms_ + find_ms + now_.round_trip_ms);
+  longest_outage_ms_ = std::max(longest_outage_ms_, outage_until_ms_ - outage_since_ms_);
+  answer_used_ = 0;
+}
+
+void Promises::check_progress() {
+  const double share = share_of_step(answer_ms());
+  answer_used_ += share;
+  if (options_.most_gap_ms != 0 && answer_used_ > 1) {
+    return world_.fail("the cell grants nothing, although a majority can write (G5)");
+  }
+  if (!dead_) return;
+  dead_->counted_ms += kStepMs;
+  if (dead_->counted_ms > dead_->ttl_ms) dead_->answer_used += share;
+  if (dead_->answer_used > 1) world_.fail("a dead holder keeps its lock (G5)");
+}
+
+void Promises::on_lease_lost(const std::string& holder, int64_t ttl_ms) {
+  // L5: a long lease is renewed after a fifth of its TTL, and needs the disks after a quarter.
+  const bool is_long = std::cmp_greater_equal(ttl_ms, base::kMinCheckpointTtlMs);
+  const int64_t outlasts_ms = is_long ? ttl_ms / 4 - ttl_ms / 5 : ttl_ms * kInTimePercent / 100;
+  if (longest_outage_ms_ > outlasts_ms) return world_.trace(holder + " may lose its lease");
+  world_.fail(holder + " is healthy, and loses its lease; the faults excuse an outage of " +
+              std::to_string(longest_outage_ms_) + " ms (G11)");
+}
+
+}  // namespace holdfast::sim
