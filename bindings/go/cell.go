@@ -127,7 +127,6 @@ func (c *cell) moveOnFrom(t target) {
 
 // noteAnswer prefers only a target that renews. A read or a refusal may come from one that can't.
 func (c *cell) noteAnswer(t target, hasRenewed bool) {
-	c.budget.noteAnswer()
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
 	if c.failure = nil; hasRenewed {

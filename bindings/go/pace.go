@@ -38,7 +38,8 @@ func shorter(a, b time.Duration) time.Duration {
 }
 
 // retryBudget limits the tries of all races, and so their handshakes, while the cell is silent.
-// Each answer earns a retry, so one silent node behind a balancer doesn't exhaust it.
+// Each timely answer earns a retry, so one silent node behind a balancer doesn't exhaust it. A late
+// answer earns none: retries would slow an overloaded cell down further.
 type retryBudget struct {
 	mutex      sync.Mutex
 	fullAt     time.Duration // each retry that is spent moves it by retryEvery
@@ -61,10 +62,12 @@ func (b *retryBudget) take(isFirstTry bool) bool {
 	return true
 }
 
-func (b *retryBudget) noteAnswer() {
+func (b *retryBudget) noteAnswer(isTimely bool) {
 	b.mutex.Lock()
 	defer b.mutex.Unlock()
-	b.fullAt, b.answeredAt, b.silent = b.fullAt-retryEvery, now(), false
+	if b.answeredAt, b.silent = now(), false; isTimely {
+		b.fullAt -= retryEvery
+	}
 }
 
 // noteOverdue is true if no answer at all has come since the try was sent.

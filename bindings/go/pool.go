@@ -17,7 +17,7 @@ import (
 const (
 	tryWithin      = 30 * time.Second
 	idleTimeout    = time.Minute
-	maxIdle        = 64 // for each address
+	maxIdle        = maxOpenings + maxStarts
 	maxAnswerBytes = 8 << 20
 )
 
@@ -26,9 +26,16 @@ type pool struct {
 	credentials *credentials
 	answeredAt  atomic.Int64
 
-	mutex      sync.Mutex
-	tls        *tls.Config // of the transports
-	transports map[*endpoint]*http.Transport
+	mutex sync.Mutex
+	idle  []connection // the most recently used one is last
+}
+
+// connection has a Transport to itself. A shared one gives a dialling request the next connection
+// that comes free. That one's user then dials too, and so slow handshakes multiply.
+type connection struct {
+	*http.Transport
+	to  target
+	tls *tls.Config
 }
 
 // answerError is the failure of a try that has reached an HTTP server.
@@ -80,40 +87,51 @@ func (p *pool) exchange(ctx context.Context, t target, r request) (int, []byte, 
 	}
 	call.Host = t.url.Host
 	call.Header.Set("Content-Type", "application/json")
-	response, err := p.transport(t.endpoint).RoundTrip(call)
+	conn := p.take(t)
+	response, err := conn.RoundTrip(call)
+	if err == nil {
+		text, err = io.ReadAll(io.LimitReader(response.Body, maxAnswerBytes))
+		response.Body.Close()
+	}
 	if err != nil {
+		conn.CloseIdleConnections() // from Go 1.23 on, a dial outlasts its request
 		return 0, nil, err
 	}
-	defer response.Body.Close()
-	text, err = io.ReadAll(io.LimitReader(response.Body, maxAnswerBytes))
-	return response.StatusCode, text, err
+	p.giveBack(ctx, conn)
+	return response.StatusCode, text, nil
 }
 
-// transport begins anew when the certificates change: a connection keeps its first ones.
-func (p *pool) transport(e *endpoint) *http.Transport {
+// take passes over the connections that began with other certificates.
+func (p *pool) take(t target) connection {
 	config := p.credentials.current()
 	p.mutex.Lock()
 	defer p.mutex.Unlock()
-	if p.transports == nil || p.tls != config {
-		for _, old := range p.transports {
-			old.CloseIdleConnections()
-		}
-		p.tls, p.transports = config, map[*endpoint]*http.Transport{}
-	}
-	if p.transports[e] == nil {
-		own := &tls.Config{MinVersion: tls.VersionTLS12}
-		if config != nil {
-			own = config.Clone()
-		}
-		if own.ServerName == "" {
-			own.ServerName = e.url.Hostname()
-		}
-		p.transports[e] = &http.Transport{
-			DialContext: e.dial, TLSClientConfig: own, TLSHandshakeTimeout: tryWithin,
-			MaxIdleConnsPerHost: maxIdle, IdleConnTimeout: idleTimeout,
+	for i := len(p.idle) - 1; i >= 0; i-- {
+		if conn := p.idle[i]; conn.to == t && conn.tls == config {
+			p.idle = append(p.idle[:i], p.idle[i+1:]...)
+			return conn
 		}
 	}
-	return p.transports[e]
+	own := &tls.Config{MinVersion: tls.VersionTLS12}
+	if config != nil {
+		own = config.Clone()
+	}
+	if own.ServerName == "" {
+		own.ServerName = t.url.Hostname()
+	}
+	return connection{&http.Transport{DialContext: t.dial, TLSClientConfig: own,
+		TLSHandshakeTimeout: tryWithin, IdleConnTimeout: idleTimeout}, t, config}
+}
+
+func (p *pool) giveBack(ctx context.Context, conn connection) {
+	p.mutex.Lock()
+	defer p.mutex.Unlock()
+	if ctx.Err() != nil { // the client may be closed
+		conn.CloseIdleConnections()
+	} else if p.idle = append(p.idle, conn); len(p.idle) > maxIdle {
+		p.idle[0].CloseIdleConnections()
+		p.idle = p.idle[1:]
+	}
 }
 
 // noteOverdue makes the next try dial, unless some connection has worked since this one was sent.
@@ -127,7 +145,8 @@ func (p *pool) noteOverdue(sent time.Duration) {
 func (p *pool) closeIdle() {
 	p.mutex.Lock()
 	defer p.mutex.Unlock()
-	for _, each := range p.transports {
+	for _, each := range p.idle {
 		each.CloseIdleConnections()
 	}
+	p.idle = nil
 }

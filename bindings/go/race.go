@@ -56,6 +56,7 @@ func (c *cell) race(ctx context.Context, asked request) (*answer, error) {
 		case got := <-r.outcomes:
 			timer.Stop()
 			if delete(r.underWay, got.try); got.err == nil {
+				c.budget.noteAnswer(got.try == r.current)
 				c.noteAnswer(got.try.target, got.answer.ValidForMs > 0)
 				return got.answer, nil
 			}
@@ -88,11 +89,8 @@ func (r *race) tryNext() {
 		t.wait, patience = shorter(r.wait, shortWait), jitter(patience)
 	}
 	t.overdueAt = t.sent + t.wait + patience
-	ctx := r.ctx
-	if r.unused != nil { // it outlasts the race, so that its lease can be closed
-		ctx = c.ctx
-	}
-	ctx, t.hangUp = context.WithCancel(ctx)
+	var ctx context.Context
+	ctx, t.hangUp = context.WithCancel(c.ctx)
 	r.count, r.last, r.current, r.nextAt = r.count+1, t.target, t, t.overdueAt
 	r.underWay[t] = true
 	go r.send(ctx, t)
@@ -147,9 +145,13 @@ func (r *race) refusedEverywhere() (refusal error) {
 	return refusal
 }
 
+// leaveOrphans lets short tries finish. A hang-up would cost the next request a handshake, and the
+// lease of an opening must be closed.
 func (r *race) leaveOrphans() {
-	if r.unused != nil {
-		for t := range r.underWay {
+	for t := range r.underWay {
+		if t.wait > shortWait {
+			t.hangUp()
+		} else {
 			r.cell.descriptors.addOrphan(t)
 		}
 	}

@@ -112,6 +112,7 @@ func (r *renewer) finish(t *renewal, unsettled []*entry, err error) {
 	isAnswered := len(unsettled) < len(t.entries)
 	if isAnswered {
 		r.answeredAt, r.silent = now(), false
+		r.cell.budget.noteAnswer(!t.isOverdue)
 		r.cell.noteAnswer(t.target, true)
 	}
 	needsSingles := r.learnRoute(t, err)

@@ -13,7 +13,11 @@ const (
 	// A scan that is so late means that this process stood still. Answers may be waiting unread.
 	stall             = 50 * time.Millisecond
 	catchUpAfterStall = 20 * time.Millisecond
-	maxBatch          = 1000
+
+	maxBatch         = 1000
+	batchesAtOnce    = 4
+	singlesAtOnce    = 64
+	singlesInSilence = 4
 )
 
 // renewer renews all leases of a client, and ends each at its deadline. This file decides when a
@@ -173,11 +177,14 @@ func (r *renewer) startDue() {
 // hasRoom limits the current tries, and so the dials. Overdue tries don't count: behind a balancer,
 // those that hang at one silent node would soon take all the room.
 func (r *renewer) hasRoom(next *renewal, at time.Duration) bool {
-	room := 4
-	if next.isBatch && r.silent {
+	room := singlesAtOnce
+	switch {
+	case next.isBatch && r.silent:
 		room = 1
-	} else if !next.isBatch && !r.silent {
-		room = maxIdle
+	case next.isBatch:
+		room = batchesAtOnce
+	case r.silent:
+		room = singlesInSilence
 	}
 	freeAt := at + scanAtLeastEvery
 	for t := range r.tries {
