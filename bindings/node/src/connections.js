@@ -3,12 +3,17 @@
 
 const http = require("node:http");
 const https = require("node:https");
+const { setImmediate } = require("node:timers");
 const { BadAnswer } = require("./answer.js");
 const { now } = require("./clock.js");
 
 const LONGEST_TRY_MS = 30000;
 const MAX_ANSWER_LENGTH = 8 << 20;
-const POOL = { keepAlive: true, maxFreeSockets: 64, timeout: 60000 };
+// A handshake takes milliseconds of the event loop. Hundreds in one turn would make all tries
+// overdue, whose retries would bring more handshakes.
+const HANDSHAKES_PER_TURN = 2;
+// It keeps the connections of a whole burst (cell.js), which would else dial again and again.
+const POOL = { keepAlive: true, maxFreeSockets: 192, timeout: 60000 };
 
 /**
  * @typedef {import("./endpoint.js").Target} Target
@@ -40,12 +45,27 @@ class Connections {
     this._context = credentials.current();
     this._plain = new http.Agent(POOL);
     this._secure = new https.Agent({ ...POOL, secureContext: this._context });
-    /** @type {WeakMap<object, number>} */
-    this._idleSince = new WeakMap();
+    this.respondedAt = -Infinity;
+    this._handshakes = 0;
+    /** @type {Set<() => void>} */
+    this._deferred = new Set();
+  }
+
+  isReady() {
+    return this._handshakes < HANDSHAKES_PER_TURN;
   }
 
   isEmpty() {
     return this.tries.size === 0 && this._idle().length === 0;
+  }
+
+  /**
+   * Calls `send` now, or in a later turn of the event loop if this one has had its handshakes.
+   * @param {() => void} send
+   */
+  whenReady(send) {
+    if (this.isReady()) send();
+    else this._deferred.add(send);
   }
 
   /**
@@ -60,6 +80,9 @@ class Connections {
       method,
       agent: endpoint.hasTls ? this._secureAgent() : this._plain,
     });
+    if (endpoint.hasTls && !request.reusedSocket && this._handshakes++ === 0) {
+      setImmediate(() => this._beginTurn());
+    }
     const unref = () => {
       if (request.socket) request.socket.unref();
       else request.once("socket", unref);
@@ -80,17 +103,23 @@ class Connections {
     return attempt;
   }
 
-  /** Closes the connections that have been idle since before that time. */
-  closeIdle(before = Infinity) {
-    for (const socket of this._idle()) {
-      if ((this._idleSince.get(socket) || 0) <= before) socket.destroy();
-    }
+  closeIdle() {
+    for (const socket of this._idle()) socket.destroy();
   }
 
   close() {
     for (const attempt of this.tries) attempt.hangUp();
     this._plain.destroy();
     this._secure.destroy();
+  }
+
+  _beginTurn() {
+    this._handshakes = 0;
+    for (const send of this._deferred) {
+      if (!this.isReady()) return;
+      this._deferred.delete(send);
+      send();
+    }
   }
 
   _idle() {
@@ -117,7 +146,6 @@ class Connections {
     return new Promise((resolve, reject) => {
       request.on("error", reject);
       request.on("response", (/** @type {import("node:http").IncomingMessage} */ response) => {
-        const { socket, statusCode } = response;
         let text = "";
         response.setEncoding("utf8").on("error", reject);
         response.on("data", (/** @type {string} */ piece) => {
@@ -125,8 +153,8 @@ class Connections {
           if (text.length > MAX_ANSWER_LENGTH) request.destroy(new BadAnswer("it is too long"));
         });
         response.on("end", () => {
-          this._idleSince.set(socket, now());
-          resolve({ status: Number(statusCode), text, sent });
+          this.respondedAt = now();
+          resolve({ status: Number(response.statusCode), text, sent });
         });
       });
     });

@@ -19,6 +19,8 @@ class Target {
   constructor(endpoint, address) {
     this.endpoint = endpoint;
     this.address = address;
+    /** When it last extended a lease. */
+    this.renewedAt = -Infinity;
     /** False for a node without POST /v1/renew, and for a proxy that refuses it. */
     this.takesBatches = true;
     this.probedAt = -Infinity;

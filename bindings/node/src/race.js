@@ -1,6 +1,7 @@
 // The overlapping tries of one request. The first answer counts.
 "use strict";
 
+const { setImmediate } = require("node:timers");
 const { onAbort } = require("./abort.js");
 const { BadAnswer, readAnswer } = require("./answer.js");
 const { now } = require("./clock.js");
@@ -63,13 +64,25 @@ class Race {
       this._end();
       this._reject(signal.reason);
     });
-    if (!this._isOver) this._begin();
+    this._begin();
   }
 
   _begin() {
-    const [router, previous] = [this._router, this._latest];
+    if (this._isOver) return;
     this._reportOverdue();
-    if (!router.admits(!!previous)) return this._beginAfter(jitter(this._beatMs));
+    if (!this._router.admits(!!this._latest)) return this._beginAfter(jitter(this._beatMs));
+    this._router.connections.whenReady(() => {
+      try {
+        if (!this._isOver) this._send();
+      } catch (error) {
+        this._end(); // such as a body that JSON can't write
+        this._reject(error);
+      }
+    });
+  }
+
+  _send() {
+    const [router, previous] = [this._router, this._latest];
     // A quick answer pays for the next waiter's retry.
     if (previous) this._waitMs = Math.min(this._waitMs, SHORT_WAIT_MS);
     const { method, path, body } = this._request;
@@ -85,7 +98,10 @@ class Race {
   /** @param {number} ms */
   _beginAfter(ms) {
     clearTimeout(this._timer);
-    this._timer = setTimeout(() => this._begin(), ms);
+    this._timer = setTimeout(() => {
+      this._timer = undefined;
+      setImmediate(() => this._begin()); // the event loop first reads the answers that have come
+    }, ms);
   }
 
   _reportOverdue() {
@@ -124,7 +140,7 @@ class Race {
     if (refusal) {
       this._end();
       this._reject(unavailable(refusal));
-    } else if (attempt === this._latest) {
+    } else if (attempt === this._latest && this._timer) {
       this._beginAfter(pauseMs(this._pauses++, this._beatMs));
     }
   }

@@ -80,6 +80,8 @@ class Renewer {
     this._current = new Set();
     /** @type {Set<Renewal>} */
     this._underWay = new Set();
+    /** @type {Target | undefined} gave the last answer, so a connection to it is open */
+    this._home = undefined;
     this._answeredAt = -Infinity;
     this._isSilent = false;
     this._isCatchingUp = false;
@@ -182,12 +184,15 @@ class Renewer {
         this._due.pop();
         continue;
       }
-      const target = this._router.choose(first.renewal && first.renewal.attempt.target);
+      const avoided = first.renewal && first.renewal.attempt.target;
+      const target =
+        this._home && this._home !== avoided ? this._home : this._router.choose(avoided);
       const width = this._isSilent ? SILENT_WIDTH : WIDTH;
       // A short lease can't wait for the beat of a long one.
       const young = [...this._current]
         .filter(({ attempt, isAnswered }) => !isAnswered && at < attempt.sent + first.beat);
       if (young.length >= (target.takesBatches ? width.batches : width.singles)) return;
+      if (!this._connections.isReady()) return this.wakeBy(at);
       this._start(target);
     }
   }
@@ -258,7 +263,7 @@ class Renewer {
     const settlesAny = refused.length < results.length;
     renewal.isAnswered = settlesAny || hasCode(refused[0].error, "permissionDenied");
     if (!settlesAny) throw refused[0].error;
-    [this._answeredAt, this._isSilent] = [now(), false];
+    [this._answeredAt, this._isSilent, this._home] = [now(), false, target];
     this._router.onAnswer(attempt, true);
     if (isProbe && !isBatch && ++target.strikes >= MAX_STRIKES) this._useSingles(target);
     if (refused.length > 0) this._pause(renewal);
@@ -276,7 +281,7 @@ class Renewer {
     this._noteMiss(renewal);
     this._pause(renewal);
     if (lacksDescriptors(error)) {
-      this._connections.closeIdle(attempt.sent);
+      this._connections.closeIdle();
       for (const { attempt: old, beat } of this._underWay) {
         if (now() >= old.sent + YIELD_DESCRIPTOR_AFTER_BEATS * beat) old.hangUp();
       }
@@ -289,6 +294,7 @@ class Renewer {
 
   /** @param {Renewal} renewal */
   _noteMiss({ attempt, isAnswered }) {
+    if (this._home === attempt.target) this._home = undefined;
     if (!isAnswered && this._answeredAt <= attempt.sent) this._isSilent = true;
   }
 

@@ -62,7 +62,7 @@ class Router {
    * @param {boolean} hasRenewed a read or a refusal may come from a node that renews nothing
    */
   onAnswer({ target, hasMissed }, hasRenewed) {
-    if (hasRenewed) this._preferred = target;
+    if (hasRenewed) [this._preferred, target.renewedAt] = [target, now()];
     this._isSilent = false;
     if (!hasMissed) this._budget.earn(); // more tries would make slow answers slower
     this.answeredAt = now();
@@ -76,9 +76,11 @@ class Router {
    */
   onOverdue(attempt, connections) {
     // A firewall that has forgotten this connection has forgotten the idle ones too.
-    connections.closeIdle(attempt.sent);
+    if (connections.respondedAt <= attempt.sent) connections.closeIdle();
     if (this.answeredAt <= attempt.sent) this._isSilent = true;
-    this._moveOn(attempt);
+    // A node that answers other tries is only busy, and the next one would need new connections.
+    if (attempt.target.renewedAt <= attempt.sent) this._moveOn(attempt);
+    attempt.hasMissed = true;
   }
 
   /**

@@ -50,6 +50,20 @@ def test_lock_understands_text_and_refuses_unknown_keys(run):
         }""")
 
 
+def test_a_burst_of_handshakes_is_spread_over_turns_of_the_loop(run):
+    """In one turn they would delay the renewals, in a process that is short of CPU time."""
+    run("""const tls = require("node:tls"), dial = tls.connect;
+        let dials = 0;
+        tls.connect = (...given) => { dials += 1; return dial(...given); };
+        const client = connect("https://" + CELL.split(",")[0]);
+        for (let n = 0; n < 50; n++) client.lock("burst").catch(() => {});
+        for (let turn = 1; dials < 50; turn++) {
+          await new Promise(setImmediate);
+          assert(dials <= 4 * turn && turn < 100);
+        }
+        await client.close();""")
+
+
 def test_a_loop_may_be_blocked_as_long_as_the_readme_says(run):
     run("""await connect(CELL).withLock("steps", async () => {
           for (let step = 0; step < 10; step++) {
