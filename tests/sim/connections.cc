@@ -14,6 +14,7 @@ constexpr double kSilentEnd = 0.2;  // of the processes of nodes: their machine 
 constexpr int64_t kPieceBytes = 4'096;
 constexpr size_t kFrameBytes = 200;  // of any message
 constexpr int64_t kLookForNews = 15 * kMs;
+constexpr int64_t kSilentDial = 250 * kMs;  // as in wire/transport_links.cc
 constexpr uint64_t kStrayCell = 0x5712'a700'0000'0001;
 
 size_t payload_of(const client::Response& response) {
@@ -31,20 +32,102 @@ size_t payload_of(const client::Response& response) {
 bool Connection::is_blocked(const Pipe& pipe) const {
   const Network& network = network_.cluster_.network();
   if (machine_.deaf()) return true;
+  if (relay_ != nullptr) {
+    return relay_->is_blocked(&pipe == &to_node_ ? relay_->to_node_ : relay_->to_client_) ||
+           relay_->is_cut_off_from(machine_);
+  }
   return &pipe == &to_node_ ? !network.client_reaches(host_, node())
                             : !network.client_hears(host_, node());
+}
+
+bool Connection::is_cut_off_from(const Machine& other) const {
+  const Network& network = network_.cluster_.network();
+  return machine_.stands_still() || other.deaf() || !network.reaches(node(), other.id()) ||
+         !network.reaches(other.id(), node());
+}
+
+void Connection::begin() {
+  const int64_t wait = way_ == Way::kDetour ? 0 : kSilentDial;
+  network_.world_.after(wait, [self = shared_from_this()] { self->need_relay(); });
+  if (way_ == Way::kDetour) return;
+  ++attempts_;
+  dial();
+}
+
+void Connection::begin_beside(const Connection& other) {
+  may_ask_relay_ = false;
+  way_ = other.way_;
+  ++attempts_;
+  other.relay_ != nullptr ? dial_through(other.relay_) : dial();
+}
+
+void Connection::need_relay() {
+  if (!is_connecting() || !std::exchange(may_ask_relay_, false)) return;
+  awaits_relay_ = true;
+  client_.lock()->on_needs_relay(id_);
+}
+
+void Connection::ask_relay(const std::shared_ptr<Connection>& relay) {
+  awaits_relay_ = false;
+  ++attempts_;
+  if (relay == nullptr) return end_attempt();
+  if (relay->way_ == Way::kOtherCell || relay->relay_ != nullptr) {
+    return network_.world_.fail("client " + std::to_string(host_) +
+                                " takes a relay of an unrelated cell, or one behind a relay");
+  }
+  dial_through(relay);
+}
+
+// A relay that is cut off may refuse in truth. Its silence is the harder case.
+void Connection::dial_through(const std::shared_ptr<Connection>& relay) {
+  const int64_t distance = network_.link_of(host_).distance_ms * kMs;
+  network_.world_.after(network_.delay() + distance, [this, relay, self = shared_from_this()] {
+    if (!is_connecting()) return;
+    if (relay->client_.expired() || relay->way_ == Way::kStray) return end_attempt();
+    if (relay->broken_ || relay->is_blocked(relay->to_node_) || relay->is_cut_off_from(machine_)) {
+      return network_.world_.after(kRetransmit, [self, relay] { self->dial_through(relay); });
+    }
+    const bool can_dial = network_.cluster_.network().can_dial(relay->node(), node());
+    if (!can_dial || !machine_.up() || !network_.is_there(address_, node())) return end_attempt();
+    way_ = Way::kDetour;
+    relay_ = relay;
+    std::erase_if(relay->riders_, [](const auto& rider) { return rider.expired(); });
+    relay->riders_.push_back(self);
+    accept();
+  });
+}
+
+void Connection::end_attempt() {
+  need_relay();
+  if (--attempts_ > 0 || awaits_relay_ || !is_connecting()) return;
+  broken_ = true;
+  tell_disconnected("refused", network_.delay());
+}
+
+void Connection::accept() {
+  is_accepted_ = true;
+  if (way_ != Way::kStray) {
+    process_ = machine_.process();
+    name_ = ++network_.last_name_;
+  }
+  transfer(to_client_, [this] {
+    if (const auto client = client_.lock()) client->on_connected(id_, relay_ != nullptr);
+  });
+}
+
+void Connection::end_riders(bool silently) {
+  for (const auto& each : std::exchange(riders_, {})) {
+    if (const auto rider = each.lock()) rider->cut("the relay is gone", silently);
+  }
 }
 
 void Connection::dial() {
   const int64_t distance = network_.link_of(host_).distance_ms * kMs;
   network_.world_.after(network_.delay() + distance, [this, self = shared_from_this()] {
-    if (broken_ || client_.expired()) return;
-    const auto connected = [this] {
-      if (const auto client = client_.lock()) client->on_connected(id_);
-    };
+    if (!is_connecting()) return;
     if (way_ == Way::kDirect && network_.stray_ == node() && !machine_.up()) {
       way_ = Way::kStray;
-      return transfer(to_client_, connected);
+      return accept();
     }
     // A machine that is down doesn't even refuse.
     const bool silent = !machine_.up() && network_.random_.chance(kSilentEnd);
@@ -52,13 +135,7 @@ void Connection::dial() {
       network_.world_.after(network_.draw_ns(200 * kMs, 1'000 * kMs), [self] { self->dial(); });
       return;
     }
-    if (way_ == Way::kNone || !machine_.up() || !network_.is_there(address_, node())) {
-      broken_ = true;
-      return tell_disconnected("refused", network_.delay());
-    }
-    process_ = machine_.process();
-    name_ = ++network_.last_name_;
-    transfer(to_client_, connected);
+    machine_.up() && network_.is_there(address_, node()) ? accept() : end_attempt();
   });
 }
 
@@ -111,12 +188,6 @@ void Connection::arrive(Pipe& pipe) {
   const auto what = std::move(pipe.in_flight.front());
   pipe.in_flight.pop_front();
   what();
-}
-
-void Connection::trust() {
-  is_trusted_ = true;
-  if (way_ != Way::kOtherCell) return;
-  network_.world_.fail("client " + std::to_string(host_) + " trusts a node of an unrelated cell");
 }
 
 void Connection::send(client::RequestId request, const client::Request& body) {
@@ -231,6 +302,7 @@ void Connection::close() {
     network_.world_.fail("client " + std::to_string(host_) +
                          " hangs up on a leader while their bytes are moving (G11)");
   }
+  end_riders(/*silently=*/false);
   client_.reset();
   transfer(to_node_, [this] {
     broken_ = true;
@@ -248,6 +320,7 @@ void Connection::vanish() {
 void Connection::cut(const std::string& why, bool silently) {
   if (broken_) return;
   broken_ = true;
+  end_riders(silently);
   unheard_ = silently && to_node_.in_flight.empty();
   if (!unheard_) tell_disconnected(why, network_.until_noticed(silently));
   network_.world_.after(network_.until_noticed(silently),
@@ -281,7 +354,6 @@ std::shared_ptr<Connection> Connections::open(std::weak_ptr<ConnectionEvents> cl
       std::make_shared<Connection>(*this, std::move(client), host, id, machine, address, way);
   std::erase_if(connections_, [](const auto& other) { return other.expired(); });
   connections_.push_back(connection);
-  connection->dial();
   return connection;
 }
 

@@ -32,8 +32,7 @@ enum class Way : uint8_t {
   // Oracle: a client sends it nothing but status questions, and has it pass no calls on.
   kOtherCell,
   kStray,   // the same, but a cell of one that has the address of a node that is down
-  kDetour,  // to the member, through another node
-  kNone,    // there is no node to go through
+  kDetour,  // only through a relay
 };
 
 // The link between one client's machine and all nodes. Its connections take turns, piece by piece.
@@ -50,7 +49,8 @@ struct ClientLink {
 // The end at the client. Nothing comes any more after on_disconnected(), or after its close().
 class ConnectionEvents {
  public:
-  virtual void on_connected(client::ConnectionId connection) = 0;
+  virtual void on_connected(client::ConnectionId connection, bool is_relayed) = 0;
+  virtual void on_needs_relay(client::ConnectionId connection) = 0;
   virtual void on_progress(client::ConnectionId connection) = 0;
   virtual void on_disconnected(client::ConnectionId connection, const std::string& why) = 0;
   virtual void on_response(client::RequestId request, const client::Response& response) = 0;
@@ -70,11 +70,12 @@ class Connection : public std::enable_shared_from_this<Connection> {
         machine_(machine),
         address_(std::move(address)),
         way_(way) {}
-  void dial();
+  // As the library's transport: the dial races with the relays that the core names.
+  void begin();
+  void begin_beside(const Connection& other);                // a lifeline takes the other one's way
+  void ask_relay(const std::shared_ptr<Connection>& relay);  // null: there is none
   void send(client::RequestId request, const client::Request& body);
   void drop(client::RequestId request);
-  void trust();
-  bool may_carry() const { return is_trusted_ && way_ == Way::kDirect && !broken_; }
   // The node hears of it after all that was sent before.
   void close();
   // The client's machine is gone, and says nothing about it.
@@ -96,6 +97,14 @@ class Connection : public std::enable_shared_from_this<Connection> {
     int64_t last_at = 0;
     std::deque<std::function<void()>> in_flight;
   };
+  bool is_connecting() const { return !broken_ && !is_accepted_ && !client_.expired(); }
+  void dial();
+  void dial_through(const std::shared_ptr<Connection>& relay);
+  void need_relay();
+  void accept();
+  void end_attempt();
+  bool is_cut_off_from(const Machine& other) const;
+  void end_riders(bool silently);
   bool is_blocked(const Pipe& pipe) const;
   void transfer(Pipe& pipe, std::function<void()> what, size_t bytes = 0);
   void send_piece(Pipe& pipe);
@@ -115,10 +124,15 @@ class Connection : public std::enable_shared_from_this<Connection> {
   Machine& machine_;
   const std::string address_;
   Way way_;
-  bool is_trusted_ = false;
-  uint64_t process_ = 0;  // of the machine; 0: not connected yet
-  uint64_t name_ = 0;     // as the node knows it
-  bool broken_ = false;   // nothing arrives any more at either end
+  int attempts_ = 0;  // to connect, that are under way
+  bool may_ask_relay_ = true;
+  bool awaits_relay_ = false;
+  bool is_accepted_ = false;
+  std::shared_ptr<Connection> relay_;              // its node passes this connection's calls on
+  std::vector<std::weak_ptr<Connection>> riders_;  // the reverse
+  uint64_t process_ = 0;                           // of the machine; 0: not connected yet
+  uint64_t name_ = 0;                              // as the node knows it
+  bool broken_ = false;                            // nothing arrives any more at either end
   bool unheard_ = false;  // and the client hears of that only if it sends something
   Pipe to_node_, to_client_;
   std::map<client::RequestId, node::ClientRef> calls_;  // at the node, not answered yet

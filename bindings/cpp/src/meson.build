@@ -20,6 +20,7 @@ core_sources = files(
   'core/numbers.cc',
   'core/outbox.cc',
   'core/router.cc',
+  'core/router_relays.cc',
   'core/router_search.cc',
   'core/sessions.cc',
   'core/surveys.cc',

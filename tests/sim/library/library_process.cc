@@ -74,11 +74,19 @@ base::Instant LibraryProcess::looked_at() const {
 
 // -- what comes -----------------------------------------------------------------------------------
 
-void LibraryProcess::on_connected(client::ConnectionId connection) {
+void LibraryProcess::on_needs_relay(client::ConnectionId connection) {
   handle([this, connection] {
+    with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
+      core.on_needs_relay(connection, /*only_local=*/false, now, fx);
+    });
+  });
+}
+
+void LibraryProcess::on_connected(client::ConnectionId connection, bool is_relayed) {
+  handle([this, connection, is_relayed] {
     if (!open_.contains(connection)) return;
     with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
-      core.on_connected(connection, now, fx);
+      core.on_connected(connection, now, fx, is_relayed);
     });
   });
 }
@@ -135,22 +143,23 @@ void LibraryProcess::on_timer() {
 // -- what it does ---------------------------------------------------------------------------------
 
 Way LibraryProcess::way_to(const client::Effects::Connect& connect) const {
-  if (!connect.through_others) {
-    return has_lookalike_ && !connect.address.starts_with(kTunnel) ? Way::kOtherCell : Way::kDirect;
-  }
-  const auto carries = [](const auto& each) { return each.second->may_carry(); };
-  return std::ranges::any_of(open_, carries) ? Way::kDetour : Way::kNone;
+  if (connect.through_others) return Way::kDetour;
+  return has_lookalike_ && !connect.address.starts_with(kTunnel) ? Way::kOtherCell : Way::kDirect;
 }
 
 void LibraryProcess::carry_out() {
   client::Effects& fx = effects_;
   if (++events_ % kInvariantsEvery == 0) core_.check_invariants();
-  for (const client::ConnectionId trusted : fx.trusted) {
-    if (open_.contains(trusted)) open_.at(trusted)->trust();
-  }
   for (const auto& connect : fx.connects) {
-    open_[connect.connection] = connections_->open(weak_from_this(), host_, connect.connection,
-                                                   connect.address, way_to(connect));
+    const auto opened = connections_->open(weak_from_this(), host_, connect.connection,
+                                           connect.address, way_to(connect));
+    open_[connect.connection] = opened;
+    open_.contains(connect.beside) ? opened->begin_beside(*open_.at(connect.beside))
+                                   : opened->begin();
+  }
+  for (const auto& [connection, via] : fx.relays) {
+    if (!open_.contains(connection)) continue;
+    open_.at(connection)->ask_relay(open_.contains(via) ? open_.at(via) : nullptr);
   }
   for (const auto& send : fx.sends) {
     const bool is_question = std::holds_alternative<client::StatusRequest>(*send.body);

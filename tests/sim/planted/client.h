@@ -46,6 +46,7 @@ constexpr std::array kOfTheLibrary = std::to_array<Mutant>({
     {"renewals_behind_bulk", "G11", 1600, "renewals have no connection of their own"},
     {"last_bytes_hide_failover", "G11", 3200, "a stopped leader counts while its bytes arrive"},
     {"late_open_is_not_renewed", "G11", 1600, "a lease that slow disks open late is given up"},
+    {"detour_sticks", "G11", 3200, "the same relay is asked again, though it is cut off too"},
     // -- what it tells, and sees through
     {"wait_left_behind", "G7", 50, "a wait isn't cancelled before its caller is told no"},
     {"unknown_told_as_no", "G7", 400, "a cancelling that isn't answered is told as no"},

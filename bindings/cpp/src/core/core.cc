@@ -171,8 +171,13 @@ void Core::shut_down(Instant now, Effects& fx) {
 
 // -- events ---------------------------------------------------------------------------------------
 
-void Core::on_connected(ConnectionId connection, Instant now, Effects& fx) {
-  sending::on_connected(begin_event(now), connection, fx);
+void Core::on_connected(ConnectionId connection, Instant now, Effects& fx, bool is_relayed) {
+  sending::on_connected(begin_event(now), connection, is_relayed, fx);
+  end_event(fx);
+}
+
+void Core::on_needs_relay(ConnectionId connection, bool only_local, Instant now, Effects& fx) {
+  begin_event(now).router.on_needs_relay(connection, only_local, now, fx);
   end_event(fx);
 }
 

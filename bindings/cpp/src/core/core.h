@@ -137,7 +137,11 @@ class Core {
   void shut_down(base::Instant now, Effects& fx);
 
   // -- events -------------------------------------------------------------------------------------
-  void on_connected(ConnectionId connection, base::Instant now, Effects& fx);
+  void on_connected(ConnectionId connection, base::Instant now, Effects& fx,
+                    bool is_relayed = false);
+  // The dial has failed, is slow, or isn't allowed. At most once for a connection. The answer is an
+  // Effects::Relay, and more may follow. `only_local`: only a unix socket's node may be one (A3).
+  void on_needs_relay(ConnectionId connection, bool only_local, base::Instant now, Effects& fx);
   // A part of a large answer has arrived. Before on_connected(): the TLS handshake begins.
   void on_progress(ConnectionId connection, base::Instant now, Effects& fx);
   // Also: connecting failed. What was in flight there gets no response any more.

@@ -59,6 +59,15 @@ struct KnownNode {
   bool is_mid_answer = false;   // the last that came was a part of a large answer
   Patience patience;
 
+  // The nodes that pass calls on to this one, by their indexes.
+  struct Relaying {  // of the present connection
+    std::vector<uint32_t> asked;
+    base::Instant next_at = base::kNever;  // one more is asked then; kNever: none is needed
+    bool only_local = false;               // see Core::on_needs_relay
+    bool is_used = false;                  // the connection goes through one of them
+  } relaying = {};
+  std::vector<uint32_t> failed_relays = {};  // since this node last answered; the newest last
+
   // Status questions on it.
   bool asked = false;                       // one that doesn't wait for news is under way
   base::Instant asked_at;                   // the oldest of them

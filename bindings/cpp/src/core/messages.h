@@ -276,11 +276,16 @@ struct Effects {
   struct Connect {
     ConnectionId connection = 0;
     std::string address;
-    // Another cell answers at this address here: a trusted connection's node passes the calls on.
+    // Another cell answers at this address here: the driver asks for a relay at once.
     bool through_others = false;
     // Not 0: a socket of its own, to where this connection's goes, with the same certificate. With
     // `through_others`, the node that answers there passes the calls on to its leader.
     ConnectionId beside = 0;
+  };
+  // Asks the node of `via` to pass the calls of `connection` on. The first way that works wins.
+  struct Relay {
+    ConnectionId connection = 0;
+    ConnectionId via = 0;  // 0: no node is reached that could
   };
   struct Send {
     ConnectionId connection = 0;
@@ -291,8 +296,8 @@ struct Effects {
     ConnectionId connection = 0;
     RequestId request = 0;
   };
-  std::vector<ConnectionId> trusted;  // their nodes are of the client's cell, and may pass calls on
   std::vector<Connect> connects;
+  std::vector<Relay> relays;
   std::vector<Send> sends;
   std::vector<Drop> drops;
   std::vector<ConnectionId> closes;
@@ -304,8 +309,8 @@ struct Effects {
     if (ref != 0) completions.push_back({ref, std::move(outcome)});
   }
   void clear() {
-    trusted.clear();
     connects.clear();
+    relays.clear();
     sends.clear();
     drops.clear();
     closes.clear();

@@ -185,6 +185,7 @@ void Router::fail(Node& node, const std::string& why, Instant now) {
   node.is_absent = !node.answered;
   node.failed_at = now;
   node.last_error = why;
+  note_failed_relays(node);
   node.refusal.reset();
   // Growing waits are for a cell that is gone altogether. While others answer, this one is as
   // likely to be the next leader as any.
@@ -213,11 +214,12 @@ void Router::close_all(Effects& fx) {
   seeking_ = false;
 }
 
-void Router::on_connected(ConnectionId connection, Instant now) {
+void Router::on_connected(ConnectionId connection, Instant now, bool is_relayed) {
   std::optional<uint32_t> index = node_of(connection);
   if (!index) return;
   Node& node = nodes_[*index];
   node.state = Node::State::kUp;
+  node.relaying.is_used = is_relayed;
   node.backoff = {};
   node.last_error.clear();
   node.patience.on_heard(now);

@@ -105,6 +105,7 @@ class Router {
   ConnectionId presumed_leader() const;
   ConnectionId anybody() const;  // to a node that is reached; 0: none is
   uint64_t config_version() const { return config_version_; }  // of the members that it knows
+  const ShownCell& cell() const { return cell_; }
   uint64_t cell_id() const { return cell_.id; }
   base::FeatureLevel cell_level() const { return cell_.level; }
   const std::vector<Node>& nodes() const { return nodes_; }
@@ -128,7 +129,8 @@ class Router {
   // Nobody needs a leader any more.
   void rest() { seeking_ = false; }
   void set_needs(const Needs& needs) { needs_ = needs; }
-  void on_connected(ConnectionId connection, base::Instant now);
+  void on_connected(ConnectionId connection, base::Instant now, bool is_relayed = false);
+  void on_needs_relay(ConnectionId connection, bool only_local, base::Instant now, Effects& fx);
   void on_disconnected(ConnectionId connection, const std::string& why, base::Instant now);
   void on_turned_away(ConnectionId connection, const Failure& why, base::Instant now);
   void on_asked(const Question& question, base::Instant now);
@@ -184,6 +186,12 @@ class Router {
   bool admit(uint32_t node, const StatusResponse& status, base::Instant now, Effects& fx);
   void note_named(uint32_t by, const StatusResponse& status, base::Instant now, Effects& fx);
   void accept_leader(uint32_t node, const Load& load, base::Instant now);
+
+  // router_relays.cc
+  uint32_t choose_relay(uint32_t target) const;
+  void ask_relay(uint32_t target, base::Instant now, Effects& fx);
+  base::Instant next_relay_at(uint32_t target) const;
+  static void note_failed_relays(Node& target);
 
   // router.cc
   uint32_t find_and_keep(uint64_t id, const std::string& address, uint64_t cell);

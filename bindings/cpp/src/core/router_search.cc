@@ -42,6 +42,8 @@ void Router::round(Instant now, Effects& fx) {
       hang_up(node, is_up ? "does not answer" : "connecting timed out", now, fx);
       node.was_silent = true;
       node.was_mute = is_up;
+    } else if (node.state == Node::State::kConnecting) {
+      ask_relay(i, now, fx);
     } else if (node.seen_news == 0 || node.is_waiting()) {
       questions_.push_back({i});
     } else {
@@ -65,7 +67,10 @@ Instant Router::next_round() const {
 Instant Router::due_at(uint32_t index) const {
   const Node& node = nodes_[index];
   if (node.connection == 0) return node.keep ? redial_at(index) : kNever;
-  if (node.state == Node::State::kConnecting || node.asked) return hang_up_at(index);
+  if (node.state == Node::State::kConnecting) {
+    return std::min(hang_up_at(index), next_relay_at(index));
+  }
+  if (node.asked) return hang_up_at(index);
   return node.is_waiting() ? std::min(node.ping_at, hang_up_at(index)) : seeking_since_;
 }
 
@@ -170,7 +175,8 @@ bool Router::admit(uint32_t index, const StatusResponse& status, Instant now, Ef
                           std::ranges::any_of(given, [this](const Node& each) {
                             return each.is_shown() && each.cell.id == cell_.id;
                           });
-    if (!is_stray && !std::exchange(node.is_trusted, true)) fx.trusted.push_back(node.connection);
+    node.is_trusted |= !is_stray;
+    node.failed_relays.clear();
     if (!node.is_detour) node.stranger.clear();
     return true;
   }

@@ -236,7 +236,11 @@ void Engine::take_events() {
       });
     } else if (auto* connected = std::get_if<Transport::Connected>(&event)) {
       with_core([&](Core& core, Instant now, Effects& fx) {
-        core.on_connected(connected->connection, now, fx);
+        core.on_connected(connected->connection, now, fx, connected->is_relayed);
+      });
+    } else if (auto* need = std::get_if<Transport::NeedsRelay>(&event)) {
+      with_core([&](Core& core, Instant now, Effects& fx) {
+        core.on_needs_relay(need->connection, need->only_local, now, fx);
       });
     } else if (auto* progress = std::get_if<Transport::Progress>(&event)) {
       with_core([&](Core& core, Instant now, Effects& fx) {
@@ -274,8 +278,8 @@ void Engine::call_at(Instant at, std::function<void()> alarm) {
 }
 
 void Engine::carry_out() {
-  for (ConnectionId connection : effects_.trusted) outside_->transport.trust(connection);
   for (const Effects::Connect& effect : effects_.connects) outside_->transport.connect(effect);
+  for (const Effects::Relay& effect : effects_.relays) outside_->transport.relay(effect);
   for (const Effects::Send& effect : effects_.sends) {
     outside_->transport.send(effect.connection, effect.request, *effect.body);
   }

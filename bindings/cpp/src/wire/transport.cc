@@ -404,10 +404,7 @@ struct Transport::Call {
     request.setWaitMs(status.wait_ms);
     request.setSeenNews(status.seen_news);
     request.setWantsTicket(status.wants_ticket);
-    return then(request.send(), [&owner = transport, &asked = link](auto&& results) {
-      asked.heard = ++owner.last_heard_;
-      return status_of(results);
-    });
+    return then(request.send(), [](auto&& results) { return status_of(results); });
   }
   kj::Promise<void> operator()(const WhoamiRequest&) {
     return then(link.cell.whoamiRequest().send(),

@@ -28,6 +28,11 @@ class Transport {
  public:
   struct Connected {
     ConnectionId connection = 0;
+    bool is_relayed = false;
+  };
+  struct NeedsRelay {  // see Core::on_needs_relay
+    ConnectionId connection = 0;
+    bool only_local = false;
   };
   struct Disconnected {
     ConnectionId connection = 0;
@@ -41,13 +46,12 @@ class Transport {
   struct Progress {  // see Core::on_progress
     ConnectionId connection = 0;
   };
-  using Event = std::variant<Arrived, Connected, Disconnected, Progress>;
+  using Event = std::variant<Arrived, Connected, Disconnected, NeedsRelay, Progress>;
 
   Transport(rpc::UvEventPort& port, LinkSetup setup) : port_(port), setup_(std::move(setup)) {}
 
   void connect(const Effects::Connect& wanted);
-  // The node of this link has shown the client's cell: it may pass calls on for other links.
-  void trust(ConnectionId connection);
+  void relay(const Effects::Relay& chosen);
   void close(ConnectionId connection);
   void send(ConnectionId connection, RequestId request, const Request& body);
   void drop(RequestId request);
@@ -59,6 +63,24 @@ class Transport {
   bool has_events() const { return !events_.empty(); }
 
  private:
+  // A connection of its own, or capabilities that came over another link.
+  struct Way {
+    kj::Own<rpc::BufferedStream> stream;
+    ConnectionId carrier = 0;
+    wire::Cell::Client cell = nullptr;
+    wire::Operator::Client operated = nullptr;
+  };
+  // The dial and the relays of a link that isn't up yet. The first way wins.
+  struct Race {
+    enum class Relays : uint8_t { kUnneeded, kAwaited, kAsked };
+
+    std::string address;
+    kj::Own<kj::PromiseFulfiller<Way>> winner;
+    Relays relays = Relays::kUnneeded;
+    size_t running = 0;
+    std::optional<kj::Exception> why = {};  // if all fail
+    std::vector<kj::Promise<void>> tasks = {};
+  };
   struct Link {
     bool is_up() const { return client.get() != nullptr || carrier != 0; }
 
@@ -68,19 +90,19 @@ class Transport {
     ConnectionId carrier = 0;  // the link whose node passes this one's calls on
     bool is_local = false;     // to a unix socket
     bool is_reached = false;   // by dialling
-    bool is_trusted = false;   // see trust()
     bool tells = false;        // known before the core sends its first command
     bool tells_renewals = false;
-    bool is_relayed = false;                    // a node in between passes its calls on
-    size_t partial_bytes = 0;                   // of an incomplete message, at the last look
-    rpc::TlsMode tls = rpc::TlsMode::kUnknown;  // of its node
-    rpc::Address address;                       // that was dialled
-    rpc::TlsContext files;                      // with which it was dialled, if with TLS
-    uint64_t heard = 0;  // greater if its node has answered later; 0: not yet, or it has ended
+    bool is_relayed = false;                     // a node in between passes its calls on
+    size_t partial_bytes = 0;                    // of an incomplete message, at the last look
+    rpc::TlsMode tls = rpc::TlsMode::kUnknown;   // of its node
+    rpc::Address address;                        // that was dialled
+    rpc::TlsContext files;                       // with which it was dialled, if with TLS
+    bool is_heard = false;                       // its node has answered, and it hasn't ended
     kj::Own<kj::PromiseFulfiller<void>> broken;  // ends the task
     wire::Cell::Client cell = nullptr;
     std::unordered_map<uint64_t, wire::ClientRecord::Client> records;  // by client id
     std::optional<wire::Operator::Client> operated;                    // made when first needed
+    std::optional<Race> race;
     kj::Promise<void> task = nullptr;  // connecting, then watching for the end
   };
   // One per op slot of the core, which has at most one request under way per slot.
@@ -90,18 +112,19 @@ class Transport {
     kj::Promise<void> promise = nullptr;  // of a call
   };
   struct Call;
-  struct Way;
 
   // transport_links.cc
   bool stays_on_socket() const;
-  kj::Promise<Way> find_way(Link& link, const std::string& address);
+  kj::Promise<Way> find_way(Link& link, const Effects::Connect& wanted);
+  void enter_race(Link& link, kj::Promise<Way> way, bool is_direct);
+  void need_relay(Link& link);
   kj::Promise<Way> dial_beside(Link& link, ConnectionId beside, bool through_others);
   kj::Promise<Way> dial(Link& link, const rpc::Address& address);
   kj::Promise<kj::Own<rpc::BufferedStream>> secure(kj::Own<rpc::BufferedStream> stream,
                                                    const rpc::TlsContext& files,
                                                    const std::string& host);
   kj::Promise<void> until_files_are_renewed(const Link& link, kj::Duration pause);
-  kj::Promise<Way> pass_through(const std::string& address);
+  kj::Promise<Way> pass_through(ConnectionId carrier, const std::string& address);
   kj::Promise<void> ride(ConnectionId id, Link& link, Way way);
   kj::Promise<void> serve(ConnectionId id, Link& link, kj::Own<rpc::BufferedStream> stream);
 
@@ -122,7 +145,6 @@ class Transport {
   rpc::UvEventPort& port_;
   const LinkSetup setup_;
   bool must_stay_on_socket_ = false;
-  uint64_t last_heard_ = 0;
   std::unordered_map<ConnectionId, Link> links_;
   std::vector<Flight> flights_;
   std::vector<Event> events_;

@@ -1,5 +1,5 @@
 // Transport: making connections. A node that can't be dialled is reached through one that is
-// connected already, which passes the calls on (Cell.leader). The core doesn't see the difference.
+// connected already, which passes the calls on (Cell.leader). The core chooses that relay.
 #include <algorithm>
 #include <chrono>
 #include <memory>
@@ -48,14 +48,6 @@ kj::Promise<void> run_step_here(const std::function<void()>& step) {
 
 }  // namespace
 
-// A connection of its own, or capabilities that came over another link.
-struct Transport::Way {
-  kj::Own<rpc::BufferedStream> stream;
-  ConnectionId carrier = 0;
-  wire::Cell::Client cell = nullptr;
-  wire::Operator::Client operated = nullptr;
-};
-
 void Transport::connect(const Effects::Connect& wanted) {
   const ConnectionId id = wanted.connection;
   Link& link = links_[id];
@@ -66,23 +58,24 @@ void Transport::connect(const Effects::Connect& wanted) {
   // The node of a socket tells whether this client may dial others itself, so it is heard first.
   const auto awaits_socket = [this, &link] {
     return !link.is_local && std::ranges::any_of(links_, [](const auto& each) {
-      return each.second.is_local && each.second.heard == 0;
+      return each.second.is_local && !each.second.is_heard;
     });
   };
   link.task = while_true(port_.timer(), awaits_socket, kTryOtherWayAfter)
                   .then([this, &link, wanted] {
                     if (wanted.beside != 0)
                       return dial_beside(link, wanted.beside, wanted.through_others);
-                    return wanted.through_others ? pass_through(wanted.address)
-                                                 : find_way(link, wanted.address);
+                    return find_way(link, wanted);
                   })
                   .then([this, id, &link](Way&& way) {
+                    link.race.reset();
                     return way.carrier != 0 ? ride(id, link, kj::mv(way))
                                             : serve(id, link, kj::mv(way.stream));
                   })
                   .exclusiveJoin(kj::mv(broken.promise))
                   .eagerlyEvaluate([this, id, &link](kj::Exception&& error) {
-                    link.heard = 0;
+                    link.is_heard = false;
+                    link.race.reset();
                     Disconnected gone{id, error.getDescription().cStr()};
                     if (const auto refused = rpc::read_refused_entry(error)) {
                       gone.refusal = to_failure(*refused);
@@ -91,8 +84,14 @@ void Transport::connect(const Effects::Connect& wanted) {
                   });
 }
 
-void Transport::trust(ConnectionId id) {
-  if (const auto link = links_.find(id); link != links_.end()) link->second.is_trusted = true;
+void Transport::relay(const Effects::Relay& chosen) {
+  const auto found = links_.find(chosen.connection);
+  if (found == links_.end() || !found->second.race) return;
+  Link& link = found->second;
+  const bool is_further =
+      std::exchange(link.race->relays, Race::Relays::kAsked) == Race::Relays::kAsked;
+  if (is_further && link.is_reached) return;  // only the handshake is slow
+  enter_race(link, pass_through(chosen.via, link.race->address), /*is_direct=*/false);
 }
 
 void Transport::close(ConnectionId id) {
@@ -116,44 +115,51 @@ bool Transport::stays_on_socket() const {
          });
 }
 
-kj::Promise<Transport::Way> Transport::find_way(Link& link, const std::string& text) {
+kj::Promise<Transport::Way> Transport::find_way(Link& link, const Effects::Connect& wanted) {
   std::string why;
-  const std::optional<rpc::Address> address = rpc::parse_address(text, why);
+  const std::optional<rpc::Address> address = rpc::parse_address(wanted.address, why);
   if (!address) return KJ_EXCEPTION(FAILED, "not an address", why.c_str());
-  if (link.is_local) return dial(link, *address);
-  if (stays_on_socket()) return pass_through(text);
+  if (link.is_local && !wanted.through_others) return dial(link, *address);
 
-  // The first way that comes about wins. If none does, the reason is that of the direct one, unless
-  // only the other way has reached the node and was refused.
-  auto failed = kj::newPromiseAndFulfiller<kj::Exception>();
-  auto failure = failed.promise.fork();
-  auto direct = dial(link, *address)
-                    .catch_([told = kj::mv(failed.fulfiller)](
-                                kj::Exception&& error) mutable -> kj::Promise<Way> {
-                      told->fulfill(kj::mv(error));
-                      return kj::NEVER_DONE;
-                    });
-  auto silent = port_.timer().afterDelay(kTryOtherWayAfter).then([&link]() -> kj::Promise<void> {
-    if (link.is_reached) return kj::NEVER_DONE;
-    return kj::READY_NOW;
-  });
-  // A node that hangs up in a handshake has too many of them: a second way would add to that.
-  const auto unless_busy = [&link](kj::Exception&& error) -> kj::Promise<void> {
-    if (link.is_reached && !rpc::read_refused_entry(error)) return kj::mv(error);
-    return kj::READY_NOW;
+  auto won = kj::newPromiseAndFulfiller<Way>();
+  link.race.emplace(Race{wanted.address, kj::mv(won.fulfiller)});
+  if (wanted.through_others || stays_on_socket()) {
+    need_relay(link);
+  } else {
+    enter_race(link, dial(link, *address), /*is_direct=*/true);
+    auto silent = port_.timer().afterDelay(kTryOtherWayAfter).then([this, &link] {
+      if (!link.is_reached) need_relay(link);
+    });
+    link.race->tasks.push_back(silent.eagerlyEvaluate(nullptr));
+  }
+  return kj::mv(won.promise);
+}
+
+// If all ways fail, the reason is that of the direct one, unless only a relay has reached the node
+// and was refused.
+void Transport::enter_race(Link& link, kj::Promise<Way> way, bool is_direct) {
+  Race& race = *link.race;
+  auto win = [&race](Way&& found) { race.winner->fulfill(kj::mv(found)); };
+  auto lose = [this, &link, &race, is_direct](kj::Exception&& error) {
+    const bool is_refusal = rpc::read_refused_entry(error).has_value();
+    const bool has_refusal = race.why && rpc::read_refused_entry(*race.why);
+    if (!race.why || (is_refusal == has_refusal ? is_direct : is_refusal)) {
+      race.why.emplace(kj::mv(error));
+    }
+    // A node that hangs up in a handshake has too many of them: a second way would add to that.
+    if (!link.is_reached || is_refusal) need_relay(link);
+    if (--race.running == 0 && race.relays != Race::Relays::kAwaited) {
+      race.winner->reject(kj::cp(*race.why));
+    }
   };
-  auto other = failure.addBranch()
-                   .then(kj::cp(unless_busy))
-                   .exclusiveJoin(kj::mv(silent))
-                   .then([this, text] { return pass_through(text); })
-                   .catch_([of_direct = failure.addBranch()](kj::Exception&& passed) mutable {
-                     return of_direct.then([passed](kj::Exception&& error) -> kj::Promise<Way> {
-                       const bool says_more =
-                           rpc::read_refused_entry(passed) && !rpc::read_refused_entry(error);
-                       return says_more ? kj::cp(passed) : kj::mv(error);
-                     });
-                   });
-  return direct.exclusiveJoin(kj::mv(other));
+  ++race.running;
+  race.tasks.push_back(way.then(kj::mv(win)).eagerlyEvaluate(kj::mv(lose)));
+}
+
+void Transport::need_relay(Link& link) {
+  if (link.race->relays != Race::Relays::kUnneeded) return;
+  link.race->relays = Race::Relays::kAwaited;
+  events_.push_back(NeedsRelay{link.id, stays_on_socket()});
 }
 
 // A7: it shows the certificate of the other link, since the files may bear another name by now.
@@ -228,20 +234,16 @@ kj::Promise<void> Transport::until_files_are_renewed(const Link& link, kj::Durat
   });
 }
 
-kj::Promise<Transport::Way> Transport::pass_through(const std::string& address) {
-  // The node that answered last is the least likely to stand still.
-  const bool only_local = stays_on_socket();
-  const auto rank = [only_local](const auto& each) {
-    const Link& link = each.second;
-    return link.is_trusted && link.carrier == 0 && (link.is_local || !only_local) ? link.heard : 0;
-  };
-  const auto best = std::ranges::max_element(links_, {}, rank);
-  if (rank(*best) == 0)
-    return link_ended(only_local ? "the local node, which passes calls on, isn't reached"
-                                 : "no node is reached that could pass calls on");
-  auto request = best->second.cell.leaderRequest();
+kj::Promise<Transport::Way> Transport::pass_through(ConnectionId carrier,
+                                                    const std::string& address) {
+  const auto found = links_.find(carrier);
+  if (found == links_.end()) {
+    return link_ended(stays_on_socket() ? "the local node, which passes calls on, isn't reached"
+                                        : "no node is reached that could pass calls on");
+  }
+  auto request = found->second.cell.leaderRequest();
   request.setAddress(address);
-  return request.send().then([this, carrier = best->first](auto&& results) -> kj::Promise<Way> {
+  return request.send().then([this, carrier](auto&& results) -> kj::Promise<Way> {
     if (!links_.contains(carrier)) return link_ended("the node in between is gone");
     if (!results.hasError()) return Way{{}, carrier, results.getCell(), results.getNode()};
     const base::Error error = rpc::read_error(results.getError());
@@ -256,7 +258,7 @@ kj::Promise<void> Transport::ride(ConnectionId id, Link& link, Way way) {
   link.is_relayed = true;
   link.cell = kj::mv(way.cell);
   link.operated = kj::mv(way.operated);
-  events_.push_back(Connected{id});
+  events_.push_back(Connected{id, /*is_relayed=*/true});
   return kj::NEVER_DONE;
 }
 
@@ -274,7 +276,7 @@ kj::Promise<void> Transport::serve(ConnectionId id, Link& link,
   events_.push_back(Connected{id});
   auto refused = entered.then([this, &link](auto&& results) -> kj::Promise<void> {
     if (results.getProtocol() < 1) return KJ_EXCEPTION(FAILED, "speaks no common protocol");
-    link.heard = ++last_heard_;
+    link.is_heard = true;
     link.tells = results.getTells();
     link.tells_renewals = link.tells && results.getTellsRenewals();
     link.tls = rpc::read_tls_mode(results.getTls());

@@ -18,7 +18,6 @@ struct Lookalike {
       const bool is_own = address == "tunnel:1" || s.detours.contains(one.connection);
       const auto* question = std::get_if<StatusRequest>(&one.body);
       CHECK((is_own || (question != nullptr && !question->verify)));
-      CHECK((is_own || !s.trusted.contains(one.connection)));
       if (question == nullptr) continue;
       verified += question->verify;
       StatusResponse status;

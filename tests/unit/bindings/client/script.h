@@ -213,7 +213,8 @@ class Script {
   std::map<Ref, Outcome> outcomes;
   std::vector<SessionEvent> events;
   std::map<uint64_t, std::shared_ptr<Hold>> holds;  // by their first tokens
-  std::set<ConnectionId> trusted, detours;
+  std::set<ConnectionId> detours;
+  std::vector<std::string> relays;  // that were asked, in order; empty: there was none
   bool shut_down = false;
   uint64_t cell = 1;            // whose nodes answer
   std::vector<Member> members;  // what they say of the cell
@@ -234,7 +235,7 @@ class Script {
   }
   void take(Effects& fx) {
     core.check_invariants();
-    trusted.insert(fx.trusted.begin(), fx.trusted.end());
+    for (auto& effect : fx.relays) relays.push_back(address_of(effect.via));
     for (auto& effect : fx.connects) {
       connecting.emplace_back(effect.connection, effect.address + (effect.beside != 0 ? "+" : ""));
       if (effect.through_others) detours.insert(effect.connection);

@@ -131,8 +131,8 @@ void ask_nodes(CoreState& s, Effects& fx) {
   }
 }
 
-void on_connected(CoreState& s, ConnectionId connection, Effects& fx) {
-  if (!s.lifeline.is(connection)) return s.router.on_connected(connection, s.now);
+void on_connected(CoreState& s, ConnectionId connection, bool is_relayed, Effects& fx) {
+  if (!s.lifeline.is(connection)) return s.router.on_connected(connection, s.now, is_relayed);
   s.lifeline.on_connected(s.now);
   ask_at(s, connection, {kNoNode}, {}, fx);
 }

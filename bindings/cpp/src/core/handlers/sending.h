@@ -12,7 +12,7 @@ void choose_cell(CoreState& s, Effects& fx);
 void send_queued(CoreState& s, Effects& fx);
 // Seeks a leader if one is needed, and sends the status questions of the router and the surveys.
 void ask_nodes(CoreState& s, Effects& fx);
-void on_connected(CoreState& s, ConnectionId connection, Effects& fx);
+void on_connected(CoreState& s, ConnectionId connection, bool is_relayed, Effects& fx);
 // Repeats the renewals that are in flight, since they may be stuck behind bulk.
 void on_lifeline_ready(CoreState& s, Effects& fx);
 

@@ -1,0 +1,68 @@
+// Router: the choice of a relay, a node that passes calls on to a node that can't be dialled.
+#include <algorithm>
+#include <tuple>
+#include <vector>
+
+#include "bindings/cpp/src/core/router.h"
+#include "lockcore/base/mutant.h"
+
+namespace holdfast::client {
+
+void Router::on_needs_relay(ConnectionId connection, bool only_local, base::Instant now,
+                            Effects& fx) {
+  const std::optional<uint32_t> target = node_of(connection);
+  if (!target || nodes_[*target].state != Node::State::kConnecting) return;
+  nodes_[*target].relaying.only_local = only_local;
+  ask_relay(*target, now, fx);
+}
+
+// G11: the fault that cuts the client off from the leader may cut off a follower too. So a relay
+// that has failed goes last, and one that names the leader first. Of equals, the one that answered
+// last is the least likely to stand still.
+uint32_t Router::choose_relay(uint32_t target) const {
+  const Node::Relaying& relaying = nodes_[target].relaying;
+  const std::vector<uint32_t>& failed = nodes_[target].failed_relays;
+  const auto rank = [&](uint32_t index) {
+    const Node& node = nodes_[index];
+    const auto failures_ago = std::find(failed.rbegin(), failed.rend(), index) - failed.rbegin();
+    return std::tuple(failures_ago, node.names == target, node.cell.has_leader,
+                      node.patience.heard_at());
+  };
+  uint32_t best = kNoNode;
+  for (uint32_t i = 0; i < nodes_.size(); ++i) {
+    const Node& node = nodes_[i];
+    if (node.state != Node::State::kUp || !node.is_trusted || node.relaying.is_used) continue;
+    if (relaying.only_local && !node.address.starts_with("unix:")) continue;
+    if (HF_MUTANT(detour_sticks)) return i;
+    if (std::ranges::count(relaying.asked, i) > 0) continue;
+    if (best == kNoNode || rank(i) > rank(best)) best = i;
+  }
+  return best;
+}
+
+void Router::ask_relay(uint32_t target, base::Instant now, Effects& fx) {
+  Node& node = nodes_[target];
+  const uint32_t relay = choose_relay(target);
+  fx.relays.push_back({node.connection, relay != kNoNode ? nodes_[relay].connection : 0});
+  node.relaying.next_at = now;
+  if (relay == kNoNode) return;
+  node.relaying.asked.push_back(relay);
+  node.relaying.next_at = now + kPatience + nodes_[relay].patience.round_trip();
+}
+
+// A follower that was cut off a moment ago still names the leader, and then stays silent. A lease
+// can't wait for that attempt to time out, so the next relay is asked beside it.
+base::Instant Router::next_relay_at(uint32_t target) const {
+  const bool is_useful = is_named(target) && choose_relay(target) != kNoNode;
+  return is_useful ? nodes_[target].relaying.next_at : base::kNever;
+}
+
+void Router::note_failed_relays(Node& target) {
+  for (const uint32_t relay : target.relaying.asked) {
+    std::erase(target.failed_relays, relay);
+    target.failed_relays.push_back(relay);
+  }
+  target.relaying = {};
+}
+
+}  // namespace holdfast::client
