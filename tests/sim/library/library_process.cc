@@ -265,10 +265,14 @@ void LibraryProcess::on_clock_changed(bool beyond) {
 }
 
 bool LibraryProcess::knows_founders(const Options& options) const {
+  const client::ShownCell& own = core_.router().cell();
+  bool is_successor = own.id == 0;
   for (uint32_t node = 1; node <= options.machines(); ++node) {
-    if (options.founds({node}) && !options_.founds({node})) return false;
+    if (!options.founds({node})) continue;
+    if (!options_.founds({node})) return false;
+    is_successor |= own.lists(first_address({node}));
   }
-  return true;
+  return is_successor;
 }
 
 void LibraryProcess::outlive_cell(Connections& connections, const SkewedClock& clock) {

@@ -56,7 +56,7 @@ class LibraryProcess final : public ConnectionEvents,
   // It is given tunnels to the founders, and an unrelated cell has the members' addresses.
   bool has_lookalike() const { return has_lookalike_; }
   bool shut_down() const { return shut_down_; }
-  // Whether it knows the addresses at which that cell begins.
+  // Whether it knows the addresses at which that cell begins, and one as a member's (S5).
   bool knows_founders(const Options& options) const;
   // By this process's clock: it must have looked at what was due by then.
   base::Instant looked_at() const;

@@ -21,6 +21,19 @@ bool is_heir(const ShownCell& cell, const ShownCell& old) {
   return descends_from(cell, old) && std::ranges::any_of(cell.members, took_place);
 }
 
+bool lists_all(const ShownCell& cell, const ShownCell& old) {
+  return std::ranges::all_of(old.members,
+                             [&cell](const Member& it) { return cell.lists(it.address); });
+}
+
+// Whether a node of the client's own cell keeps it from moving. That cell may be restarting,
+// stopped or cut off, with all its locks: a refused connection proves nothing. `may_disagree`: the
+// node is an endpoint that isn't outvoted.
+bool keeps_client(const CellChoice& choice, const ShownCell& cell, bool may_disagree) {
+  if (choice.has_leases) return true;
+  return !lists_all(cell, choice.own) && (may_disagree || !descends_from(cell, choice.own));
+}
+
 // A cell that has changed its members, or that was made from another one (S5), may have left dead
 // machines among the endpoints. A cell that was just set up has not.
 bool may_be_former_member(const KnownNode& node, const ShownCell& cell) {
@@ -37,7 +50,8 @@ const KnownNode* find_rival(const CellChoice& choice, const ShownCell& cell, boo
   for (size_t i = 0; i < choice.nodes.size(); ++i) {
     const KnownNode& node = choice.nodes[i];
     if (!node.is_shown() || node.cell.id == 0 || node.cell.id == cell.id) continue;
-    const bool matters = i < choice.given || (choice.has_leases && node.cell.id == choice.own.id);
+    const bool matters = i < choice.given || (node.cell.id == choice.own.id &&
+                                              keeps_client(choice, cell, /*may_disagree=*/false));
     // An old node that has come back may know the members by addresses of long ago.
     const bool is_left_over = has_most && !node.cell.has_leader && descends_from(cell, node.cell);
     if (matters && !is_left_over && !is_heir(cell, node.cell)) return &node;
@@ -86,9 +100,9 @@ CellChoice::Verdict CellChoice::judge(const KnownNode& candidate, base::Instant 
     if (!node.keep || node.is_shown() || belongs(node)) continue;
     const bool may_disagree = i < given && !(has_most && has_room);
     const bool is_absent = node.is_absent && now < node.failed_at + kAbsence;
-    // The own cell may be restarting, stopped or cut off, with all its locks.
     const bool was_own = own.id != 0 && (node.cell.id == own.id || own.lists(node.address));
-    if (was_own && (has_leases || (may_disagree && (!is_absent || node.was_silent)))) {
+    const bool seems_gone = HF_MUTANT(refusal_means_gone) && is_absent && !has_leases;
+    if (was_own && keeps_client(*this, cell, may_disagree) && !seems_gone) {
       return {"this client stays in cell " + cell_text(own.id) + ", which may still be at " +
               node.address + ", and doesn't use " + shown_text(candidate)};
     }

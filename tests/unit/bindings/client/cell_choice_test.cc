@@ -75,7 +75,7 @@ TEST_CASE_FIXTURE(Stage, "two cells: a holder stays in its cell through a failov
   CHECK(events_of<Lost>() == 0);
 }
 
-TEST_CASE_FIXTURE(Stage, "two cells: without leases a client leaves only a cell that is gone") {
+TEST_CASE_FIXTURE(Stage, "two cells: without leases a client leaves only a replaced cell") {
   list(1);
   respond(await<KeysRequest>().request, KeysPage{});
   set_up_anew(*this, 'c');
@@ -85,12 +85,35 @@ TEST_CASE_FIXTURE(Stage, "two cells: without leases a client leaves only a cell 
   SUBCASE("not one that is stopped") {
     nodes['b'].is_stopped = true;
   }
+  SUBCASE("not one that refuses connections") {
+    kill('b');
+  }
   list(2);
   run(60'000);
   check_names_both(*this, 2);
   kill('b');
+  nodes['c'].status.members = members;
   list(3);
   CHECK(address_of(await<KeysRequest>().connection) == "c:1");
+}
+
+TEST_CASE("two cells: a client with one endpoint stays with the members that it has learnt") {
+  Stage s({"a:1"});
+  s.list(1);
+  s.respond(s.await<KeysRequest>().request, KeysPage{});
+  s.elect(0);
+  set_up_anew(s, 'a');
+  SUBCASE("while they elect") {}
+  SUBCASE("while they restart") {
+    s.kill('b');
+    s.kill('c');
+  }
+  s.list(2);
+  s.run(20'000);
+  CHECK(s.leader().empty());
+  s.nodes['b'].is_down = false;
+  s.elect(2);
+  CHECK(s.address_of(s.await<KeysRequest>().connection) == "b:1");
 }
 
 TEST_CASE_FIXTURE(Stage, "two cells: the heir is followed, though an old node answers") {
