@@ -1,5 +1,6 @@
 // Applying chosen slots, recording what they changed (S6), and going on from a snapshot instead.
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "lockcore/base/assert.h"
@@ -120,6 +121,7 @@ void Node::State::tell_applied(const locks::Batch* own, Instant now, Effects& fx
       leader->slice_under_way && std::ranges::none_of(own->commands, [](const auto& command) {
         return std::holds_alternative<locks::AdvanceTime>(command.body);
       });
+  end_cancelled_opens(*own, now);
   finish_tickets(*own);
   finish_endings(*own);
   finish_checkpoints(*own, now);
@@ -130,6 +132,24 @@ void Node::State::tell(const locks::Reply& reply, Effects& fx) {
   leader->operations.take(base::AnswerKey{reply.client, reply.number}, [&](ClientRef ref) {
     fx.replies.push_back(CommandReply{ref, reply.answer});
   });
+}
+
+// G5: a client that has given its open up doesn't know the lease, and can't close it. An acquire
+// behind that open may hold a lock by now. Nobody counts on the lease, so it expires at once.
+void Node::State::end_cancelled_opens(const locks::Batch& batch, Instant now) {
+  std::set<base::AnswerKey> cancels;
+  for (const locks::Command& command : batch.commands) {
+    if (!std::holds_alternative<locks::CancelWait>(command.body)) continue;
+    cancels.insert({command.op.client, command.op.number});
+  }
+  if (cancels.empty() || HF_MUTANT(cancelled_open_lives_on)) return;
+  for (const locks::Reply& reply : applied_scratch.replies) {
+    const auto* opened = std::get_if<locks::LeaseOpened>(&reply.answer);
+    if (opened == nullptr || !cancels.contains({reply.client, reply.number})) continue;
+    // G4: an adopted lease has, or had, another owner who may count on it.
+    const base::LeaseRow* row = table.lease(opened->lease);
+    if (row != nullptr && row->adopted == 0) leader->clock.shorten(opened->lease, now);
+  }
 }
 
 // A program that has closed its lease expects its locks to be free. It isn't kept waiting for so

@@ -38,6 +38,7 @@ struct Node::State {
   void expire(base::Instant now);
   void advance_time(base::Instant now);
   void propose_slice(base::Instant now, Effects& fx);
+  void end_cancelled_opens(const locks::Batch& batch, base::Instant now);
   void hold_back_closes(const locks::Batch& batch, base::Instant now);
   void tell(const locks::Reply& reply, Effects& fx);
   void checkpoint(base::Instant now);

@@ -24,7 +24,7 @@ Machine::Machine(World& world, const Options& options, Oracles& oracles, Network
       images_(std::move(images)),
       level_(options.level_of(id)),
       disk_(new_voters_disk()),
-      endings_(world, options, id) {
+      endings_(world, options, oracles.model.cancelled_leases(), id) {
   oracles_.clocks.on_rate(id_, clock_.rate());
 }
 

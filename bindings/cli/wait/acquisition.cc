@@ -16,6 +16,14 @@ namespace {
 constexpr int kRenewalsPerTtl = 20;
 constexpr milliseconds kShortestInterval{100};
 
+// What is left of -w. The cell gets a second to grant a free lock, however long the open took.
+std::optional<nanoseconds> wait_left(const AcquireOptions& options, base::Instant ends) {
+  const std::optional<nanoseconds> whole = options.timeout();
+  if (!whole) return std::nullopt;
+  return std::max(nanoseconds((ends - rpc::boottime_now()).ns),
+                  std::min<nanoseconds>(*whole, std::chrono::seconds(1)));
+}
+
 }  // namespace
 
 struct Acquisition::State : std::enable_shared_from_this<State> {
@@ -139,9 +147,8 @@ void Acquisition::begin(const AcquireOptions& options, Guard* guard_process) {
   session_options.on_renewed = [state](Deadline renewed) { state->note_renewal(renewed); };
   session_options.on_jeopardy = [state](std::chrono::nanoseconds) { state->note_jeopardy(); };
   session_options.on_lost = [state](const Error& why) { state->note_loss(why); };
-  const Callback<Session> acquire = [state, wishes = options.wishes(), timeout = options.timeout(),
-                                     ends = is_repeated_ ? wait_ends_ : base::kNever](
-                                        std::optional<Session> session, const Error* error) {
+  const Callback<Session> acquire = [state, ends = wait_ends_](std::optional<Session> session,
+                                                               const Error* error) {
     if (!session) return state->settle({}, error);
     {
       const std::scoped_lock guard(state->mutex);
@@ -157,19 +164,16 @@ void Acquisition::begin(const AcquireOptions& options, Guard* guard_process) {
       }
       state->settle(std::move(*grants), failure);
     };
-    std::optional<nanoseconds> left = timeout;
-    if (ends != base::kNever)
-      left = nanoseconds(std::max<int64_t>((ends - rpc::boottime_now()).ns, 0));
-    session->acquire_all_async(wishes, left, keep, Agent::script());
+    session->acquire_all_async(state->options.wishes(), wait_left(state->options, ends), keep,
+                               Agent::script());
   };
   // The destructor closes the cell, which waits for this callback.
   find_outer_run(cell_, [this, state, session_options, acquire](std::optional<std::string> outer,
                                                                 const Error* error) mutable {
     if (!outer) return state->settle({}, error);
     session_options.caller = std::move(*outer);
-    const bool waits = state->options.timeout() != milliseconds(0);
-    cell_.open_session_for_async(std::move(session_options), state->options.wishes(), waits,
-                                 Agent::script(), acquire);
+    cell_.open_session_for_async(std::move(session_options), state->options.wishes(),
+                                 Agent::script(), wait_left(state->options, wait_ends_), acquire);
   });
 }
 

@@ -182,7 +182,8 @@ void EndingChecker::note_pause(const locks::LockTable& table, uint64_t now_ms) {
 void EndingChecker::check_not_early(const locks::LockTable& table) {
   if (table.meta().revision == looked_at_) return;
   table.visit_events(looked_at_, [this](const base::EventRow& event) {
-    if (event.type != base::EventType::kLeaseExpire) return true;
+    if (event.type != base::EventType::kLeaseExpire || cancelled_.contains(event.lease))
+      return true;
     const auto lease = leases_.find(event.lease);
     if (lease == leases_.end() || event.at_cell_ms + kRoundingMs >= lease->second.until_ms) {
       return true;

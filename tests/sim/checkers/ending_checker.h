@@ -28,8 +28,12 @@ inline constexpr std::string_view kBystander = "bystander";
 // Of one node.
 class EndingChecker {
  public:
-  EndingChecker(World& world, const Options& options, base::NodeId node)
-      : world_(world), options_(options), election_ms_(options.election_ms_of(node)) {}
+  EndingChecker(World& world, const Options& options, const std::set<base::LeaseId>& cancelled,
+                base::NodeId node)
+      : world_(world),
+        options_(options),
+        cancelled_(cancelled),
+        election_ms_(options.election_ms_of(node)) {}
   // A renewal has come to it; a connection on which some came has ended.
   void on_renewal(const node::Node& node, const node::RenewRequest& request, base::Instant arrived,
                   base::Instant now);
@@ -61,6 +65,7 @@ class EndingChecker {
 
   World& world_;
   const Options& options_;
+  const std::set<base::LeaseId>& cancelled_;  // these may end early
   const uint64_t election_ms_;
   // As long as it leads in one ballot.
   base::Ballot ballot_;

@@ -197,6 +197,9 @@ bool ModelChecker::carry_out(base::Slot slot, const std::string& value) {
       const base::AnswerKey target{command.op.client, cancel->target};
       const std::string outcome = model_.told_again(target.client, target.number);
       if (!outcome.empty()) note_outcome(target, outcome);
+      if (outcome.starts_with("lease ")) {
+        cancelled_leases_.insert(base::LeaseId{std::stoull(outcome.substr(outcome.find(' ')))});
+      }
     }
   }
   for (const std::string& reply : model_.replies) {

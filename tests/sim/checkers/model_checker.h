@@ -8,6 +8,7 @@
 #pragma once
 
 #include <deque>
+#include <set>
 #include <string>
 #include <unordered_map>
 #include <utility>
@@ -84,6 +85,8 @@ class ModelChecker {
   void set_listener(Listener* listener) { listener_ = listener; }
   // As of the last chosen slot.
   const locks::SimpleModel& model() const { return model_; }
+  // Their clients have cancelled their opens.
+  const std::set<base::LeaseId>& cancelled_leases() const { return cancelled_leases_; }
 
  private:
   struct AtSlot {
@@ -124,6 +127,7 @@ class ModelChecker {
     }
   };
   std::unordered_map<base::AnswerKey, std::vector<std::string>, HashKey> outcomes_;
+  std::set<base::LeaseId> cancelled_leases_;
   std::vector<base::Entry> chosen_;  // by slot, from 1
   std::deque<AtSlot> slots_;         // the newest
   std::vector<locks::SimpleModel::Event> history_;

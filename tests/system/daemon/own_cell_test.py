@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 from cell import Cell, wait_for
 from secured import holdfast
 
@@ -82,3 +84,22 @@ def test_a_machine_that_was_set_up_anew_gets_neither_holders_nor_new_clients(cel
         client.put("balance", b"1", guard=grant)
         assert grant.held
         assert stray.lockctl("-o", "json", "history").stdout.count("lease") == 0
+
+
+@pytest.mark.parametrize("given", [(1, 2, 3), (1,)], ids=["all endpoints", "one endpoint"])
+def test_a_client_without_sessions_waits_for_its_restarting_cell(cell, given):
+    cell.wait_leader()
+    endpoints = ",".join(cell.nodes[i].address for i in given)
+    with holdfast.connect(endpoints, timeout=3) as client, Cell(nodes=1, start=False) as stray:
+        client.put("balance", b"1")
+        for i in cell.nodes:
+            cell.kill(i)
+        stray.nodes[1].address = cell.nodes[1].address
+        stray.start()
+        stray.wait_leader()
+        with pytest.raises(holdfast.Unavailable, match="stays in cell"):
+            client.get("balance")
+        cell.start(2, 3)
+        assert cell.lockctl("--endpoints", cell.nodes[2].address, "--timeout", "30s",
+                            "key", "get", "balance").returncode == 0
+        assert client.get("balance").value == b"1"

@@ -321,6 +321,11 @@ class HOLDFAST_API Cell {
   // timeout other than 0. If it doesn't, they are given back, unless it detaches the session.
   void open_session_for_async(SessionOptions options, const std::vector<LockWish>& wishes,
                               bool waits, Agent agent, Callback<Session> done);
+  // The same with the timeout of that acquire; nullopt: none. A leader that commits slowly gets so
+  // long to open the session, if request_timeout is shorter.
+  void open_session_for_async(SessionOptions options, const std::vector<LockWish>& wishes,
+                              Agent agent, std::optional<nanoseconds> timeout,
+                              Callback<Session> done);
   // Renews all sessions now, in one call; of more than 10 000, the next 10 000 in turn. A lost
   // session reports that through its own callbacks.
   void renew_async(Finished done);

@@ -157,6 +157,17 @@ void Cell::open_session_async(SessionOptions options, Callback<Session> done) {
 
 void Cell::open_session_for_async(SessionOptions options, const std::vector<LockWish>& wishes,
                                   bool waits, Agent agent, Callback<Session> done) {
+  // The shortest wait leaves the open its request_timeout.
+  open_session_for_async(std::move(options), wishes, agent, nanoseconds(waits ? 1 : 0),
+                         std::move(done));
+}
+
+void Cell::open_session_for_async(SessionOptions options, const std::vector<LockWish>& wishes,
+                                  Agent agent, std::optional<nanoseconds> timeout,
+                                  Callback<Session> done) {
+  if (timeout && timeout->count() < 0) {
+    throw Error(Code::invalid_argument, "a timeout can't be negative");
+  }
   if (options.lock_delay.count() < 0) {
     throw Error(Code::invalid_argument, "a lock-delay can't be negative");
   }
@@ -185,9 +196,10 @@ void Cell::open_session_for_async(SessionOptions options, const std::vector<Lock
   call.renew_by_hand = options.renew_by_hand;
   call.ride_out = Duration::from_ms(options.ride_out.count());
   if (!options.caller.empty()) call.caller = detail::lease_named(options.caller);
+  call.wait = timeout ? std::optional(Duration{timeout->count()}) : std::nullopt;
   std::optional<client::AcquireCall> first;
   if (!wishes.empty()) first = detail::to_call(wishes, agent);
-  if (first && !waits) first->timeout = Duration{};
+  if (first) first->timeout = call.wait;
   state_->start(opening(std::move(call), std::move(first)), std::move(got_it));
 }
 

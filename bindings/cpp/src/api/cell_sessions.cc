@@ -12,9 +12,8 @@ namespace {
 
 // A wait with a shorter timeout gives the cell this long to open its session.
 constexpr base::Duration kLeastTimeToOpen = base::Duration::from_ms(1000);
-// Between two attempts to open one. An attempt may fail at once, as when two cells answer.
-constexpr base::Duration kPauseBeforeOpening = base::Duration::from_ms(100);
-constexpr base::Duration kPauseBeforeClosing = base::Duration::from_ms(100);  // likewise
+// Between two attempts to open or close one. An attempt may fail at once, as when two cells answer.
+constexpr base::Duration kRetryPause = base::Duration::from_ms(100);
 
 Failure wait_cancelled() {
   return {Code::cancelled, "the wait was cancelled"};
@@ -36,10 +35,10 @@ void CellSessions::provide(uint64_t ttl_ms, const std::shared_ptr<Wait>& wait, A
   if (const auto session = living(slot)) return then(session, nullptr);
   const base::Instant now = rpc::boottime_now();
   slot.parked.push_back({wait, std::move(asks), std::move(then), now});
-  if (!wait->tries && wait->until != base::kNever) {
-    fail_at(std::max(wait->until, now + kLeastTimeToOpen), wait,
-            {Code::unavailable, "no active leader was found in time to open a session"});
-  }
+  // A try ends a moment after its open would fail, since that failure says more.
+  const base::Duration least = wait->tries ? request_timeout_ + kRetryPause : kLeastTimeToOpen;
+  fail_at(std::max(wait->until, now + least), wait,
+          {Code::unavailable, "no active leader answered in time to open a session"});
   open(ttl_ms);
 }
 
@@ -96,7 +95,7 @@ void CellSessions::close(const Lease& lease) {
     const auto* failure = std::get_if<Failure>(&outcome);
     const auto cell = weak.lock();
     if (cell == nullptr || failure == nullptr || failure->code != Code::unavailable) return;
-    cell->engine->call_at(rpc::boottime_now() + kPauseBeforeClosing, [weak, lease] {
+    cell->engine->call_at(rpc::boottime_now() + kRetryPause, [weak, lease] {
       if (const auto later = weak.lock()) later->sessions.close(lease);
     });
   });
@@ -106,9 +105,11 @@ void CellSessions::open(uint64_t ttl_ms) {
   Slot& slot = slots_.at(ttl_ms);
   if (slot.parked.empty() || std::exchange(slot.is_opening, true)) return;
   const Parked& first = slot.parked.front();
-  auto begin = [call = client::OpenCall{ttl_ms, cell_.owner({})}, asks = first.asks,
-                wait = first.wait](Core& core, Ref ref, base::Instant now, Effects& fx) {
-    wait->ahead = core.open(ref, call, now, fx, asks);
+  // Waits come and go, and each has its own timer. The last one to go cancels the open.
+  const client::OpenCall call{.ttl_ms = ttl_ms, .owner = cell_.owner({}), .wait = std::nullopt};
+  auto begin = [&slot, call, asks = first.asks, wait = first.wait](Core& core, Ref ref,
+                                                                   base::Instant now, Effects& fx) {
+    slot.ahead = wait->ahead = core.open(ref, call, now, fx, asks);
   };
   cell_.start(std::move(begin), [weak = cell_.weak_from_this(), ttl_ms](Outcome&& outcome) {
     const auto cell = weak.lock();
@@ -138,28 +139,23 @@ void CellSessions::on_opened(uint64_t ttl_ms, const client::Opened& opened) {
 void CellSessions::on_failed(uint64_t ttl_ms, const Failure& failure) {
   const bool is_outage = failure.code == Code::unavailable || failure.code == Code::timeout;
   Slot& slot = slots_.at(ttl_ms);
+  for (const Parked& each : std::list(slot.parked)) {
+    if (!is_outage || each.wait->is_cancelled) {
+      fail(*each.wait, failure);
+    } else if (each.wait->tries || (!has_opened_ && each.wait->until == base::kNever)) {
+      // A wait that joined this attempt late has the rest of its own time for the next one.
+      fail_at(each.since + request_timeout_, each.wait, failure);
+    }
+  }
   slot.is_opening = false;
-  std::list<Parked> failed;
-  for (Parked& each : std::exchange(slot.parked, {})) {
-    const bool is_patient = !each.wait->tries && (has_opened_ || each.wait->until != base::kNever);
-    // A wait that joined this attempt late has the rest of its own time for the next one.
-    const base::Instant end = is_patient ? base::kNever : each.since + request_timeout_;
-    const bool stays = is_outage && !each.wait->is_cancelled && rpc::boottime_now() < end;
-    if (stays && !is_patient) fail_at(end, each.wait, failure);
-    (stays ? slot.parked : failed).push_back(std::move(each));
-  }
-  cell_.engine->call_at(rpc::boottime_now() + kPauseBeforeOpening,
-                        [weak = cell_.weak_from_this(), ttl_ms] {
-                          if (const auto cell = weak.lock()) cell->sessions.open(ttl_ms);
-                        });
-  const Failure cancelled = wait_cancelled();
-  for (const Parked& each : failed) {
-    each.then(nullptr, each.wait->is_cancelled ? &cancelled : &failure);
-  }
+  cell_.engine->call_at(rpc::boottime_now() + kRetryPause, [weak = cell_.weak_from_this(), ttl_ms] {
+    if (const auto cell = weak.lock()) cell->sessions.open(ttl_ms);
+  });
 }
 
 void CellSessions::fail_at(base::Instant at, const std::shared_ptr<Wait>& wait,
                            const Failure& failure) {
+  if (at == base::kNever) return;
   cell_.engine->call_at(at, [weak = std::weak_ptr(wait), failure] {
     if (const auto late = weak.lock()) late->cell->sessions.fail(*late, failure);
   });
@@ -170,7 +166,13 @@ bool CellSessions::fail(const Wait& wait, const Failure& failure) {
   if (slot == nullptr) return false;
   const Parked ended = std::move(*parked);
   slot->parked.erase(parked);
-  ended.then(nullptr, &failure);
+  const Failure why = wait.is_cancelled ? wait_cancelled() : failure;
+  if (slot->parked.empty() && slot->is_opening) {
+    cell_.engine->with_core([ahead = slot->ahead](Core& core, base::Instant now, Effects& fx) {
+      core.cancel(ahead, now, fx);
+    });
+  }
+  ended.then(nullptr, &why);
   return true;
 }
 

@@ -50,6 +50,7 @@ class CellSessions {
     std::weak_ptr<SessionState> state;
     bool is_opening = false;
     std::list<Parked> parked;  // the oldest first
+    client::CallId ahead = 0;  // the acquire that went with the open
   };
   struct Lease {
     base::LeaseId id;

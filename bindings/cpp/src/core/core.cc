@@ -106,7 +106,9 @@ void Core::set_end_note(SessionId id, std::string note) {
 void Core::cancel(CallId call, Instant now, Effects& fx) {
   CoreState& s = begin_event(now);
   Op* op = s.calls.find(call);
-  if (op != nullptr && op->ref != 0 && (op->may_queue() || op->kind == OpKind::kRead)) {
+  if (op != nullptr && op->find<Ahead>() != nullptr) {
+    acquiring::cancel_ahead(s, *op, fx);
+  } else if (op != nullptr && op->ref != 0 && (op->may_queue() || op->kind == OpKind::kRead)) {
     acquiring::cancel(s, *op, fx);
   }
   end_event(fx);

@@ -44,6 +44,9 @@ struct OpenCall {
   uint64_t min_hold_ms = 0;
   bool renew_by_hand = false;
   base::Duration ride_out = {};  // for so long past its deadline the session is only suspended
+  // G11: a leader that is there, but commits slowly, gets this long if the call's timeout is
+  // shorter. nullopt: for ever.
+  std::optional<base::Duration> wait = base::Duration{};
 };
 struct AdoptCall {
   base::LeaseId lease;
@@ -113,7 +116,8 @@ class Core {
   void renew_every(SessionId session, base::Duration interval);
   // The note that the session's later releases and its close leave in the history.
   void set_end_note(SessionId session, std::string note);
-  // Ends an acquire, convert or read with `cancelled`; does nothing if it is over.
+  // Ends an acquire, convert or read with `cancelled`; does nothing if it is over. An acquire that
+  // went ahead takes its open with it, which ends with `unavailable`.
   void cancel(CallId call, base::Instant now, Effects& fx);
   void hand_over(Hold& hold, base::AgentId owner);
   // Once for each hold. `asked_at`: when the program said so. Done.

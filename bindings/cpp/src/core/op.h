@@ -43,6 +43,8 @@ struct Opening {      // kOpen, and the kRenew that follows if its answer was la
   bool keep = false;  // the lease becomes a session
   bool renew_by_hand = false;
   base::Duration ride_out = {};
+  base::Instant wait_ends = {};   // see OpenCall::wait
+  bool had_leader = false;        // when the call's timeout last ran out
   locks::LeaseOpened lease = {};  // once the cell has answered
   CallId first = 0;               // the kAcquire that goes ahead with it
 };
@@ -66,7 +68,7 @@ struct GivenUp {
   CallId cancel = 0;               // its kCancelWait
 };
 struct Cancelling {  // kCancelWait
-  CallId wait = 0;
+  CallId wait = 0;   // 0: it cancels an open
 };
 struct Renewal {                    // a kRenew of sessions
   std::vector<SessionId> sessions;  // parallel to the leases of the request

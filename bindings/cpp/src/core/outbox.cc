@@ -76,7 +76,8 @@ void Outbox::send(Queue& queue, ConnectionId connection, Instant now, Effects& f
 // False: the acquire can't go now, and is left to its caller.
 bool Outbox::name_lease_by_open(Op& acquire, Instant now) {
   const Op* open = calls_.find(acquire.find<Ahead>()->open);
-  if (open == nullptr || open->in_flight == 0 || open->ref == 0) return false;
+  if (open == nullptr || open->number() == 0 || open->in_flight == 0 || open->ref == 0)
+    return false;
   if (router_.cell_level() < base::kShortWayLevel || !may_send(acquire, now)) return false;
   acquire.body<locks::Acquire>().opened_by = open->number();
   return true;

@@ -29,7 +29,7 @@ void shut_down(Script& s) {
 }  // namespace
 
 TEST_CASE("client: an acquire goes ahead only under a lease that would soon free its lock") {
-  // Why: a client that is gone before the open's answer can't close the lease.
+  // Why: a client that is cut off before the open's answer can't close the lease.
   const auto goes_ahead = [](const OpenCall& call) {
     Script s;
     open_and_ask(s, call);
@@ -40,6 +40,39 @@ TEST_CASE("client: an acquire goes ahead only under a lease that would soon free
   CHECK_FALSE(goes_ahead({.ttl_ms = 60'001, .owner = {}}));
   CHECK_FALSE(goes_ahead({.ttl_ms = 10'000, .owner = {}, .lock_delay_ms = 60'000}));
   CHECK_FALSE(goes_ahead({.ttl_ms = 10'000, .owner = {}, .min_hold_ms = 1}));
+}
+
+TEST_CASE("client: an open that is given up is cancelled behind its acquire") {
+  Script s;
+  open_and_ask(s, {.ttl_ms = 4000, .owner = {}});
+  const uint64_t open = Script::op(s.find<locks::OpenLease>()).number;
+  SUBCASE("its time is up") {
+    s.advance_with("a:1", 5000);
+  }
+  SUBCASE("the client ends") {
+    shut_down(s);
+  }
+  CHECK(s.completed(1));
+  const Script::Sent cancel = s.find<locks::CancelWait>();
+  CHECK(Script::body<locks::CancelWait>(cancel).target == open);
+  CHECK(Script::op(cancel).lowest_unanswered == open);
+}
+
+TEST_CASE("client: an open lasts as long as its wait, but only while the cell has leaders") {
+  const auto lasts_ms = [](int64_t wait_ms, int64_t away_from_ms, int64_t away_until_ms) {
+    Script s;
+    open_and_ask(s, {.ttl_ms = 4000, .owner = {}, .wait = base::Duration::from_ms(wait_ms)});
+    int64_t ms = 0;
+    for (; !s.completed(1); ms += 50) {
+      s.advance_with(ms >= away_from_ms && ms < away_until_ms ? "" : "a:1", 50);
+    }
+    return ms;
+  };
+  CHECK(lasts_ms(1000, 0, 0) == 5000);
+  CHECK(lasts_ms(33'000, 0, 0) == 33'000);
+  CHECK(lasts_ms(33'000, 8000, 12'000) == 33'000);
+  CHECK(lasts_ms(33'000, 1000, 60'000) == 5000);
+  CHECK(lasts_ms(33'000, 8000, 60'000) == 15'000);
 }
 
 TEST_CASE("client: a lease that is opened late is closed if its first renewal comes to nothing") {

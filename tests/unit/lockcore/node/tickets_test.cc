@@ -54,6 +54,19 @@ TEST_CASE_FIXTURE(TicketTest, "tickets: an acquire that overtakes its open can b
   CHECK(std::holds_alternative<locks::Granted>(answer));
 }
 
+TEST_CASE_FIXTURE(TicketTest, "tickets: a cancel of an unconfirmed open frees its lock") {
+  bench.run(leader, open());
+  bench.run(leader, acquire_behind_open());
+  uint64_t lowest_unanswered = 1;
+  SUBCASE("the client has given up") {}
+  SUBCASE("the client has the lease, as in each cancel over HTTP") {
+    lowest_unanswered = 3;
+  }
+  bench.run(leader, {{ticket.client, 3, lowest_unanswered, {}}, locks::CancelWait{1}});
+  bench.pass_ms(200);
+  CHECK(table().describe("x").holders.empty() == (lowest_unanswered == 1));
+}
+
 TEST_CASE_FIXTURE(TicketTest, "tickets: a copy that comes after the goodbye does nothing") {
   bench.run(leader, open());
   bench.run(leader, {{ticket.client, 2, 2, {}}, locks::ForgetClient{}});

@@ -129,7 +129,7 @@ CallId acquire(CoreState& s, Ref ref, AcquireCall call, Effects& fx) {
 }
 
 // If the open fails, closing the lease ends the acquire too. But a minimum hold would outlast that,
-// and a client that is gone before the answer leaves the lock taken until the lease is over.
+// and a client whose cancel doesn't arrive leaves the lock taken until the lease is over.
 CallId ask_ahead(CoreState& s, Op& open, AcquireCall call) {
   const auto& lease = open.body<locks::OpenLease>();
   const bool is_long = lease.ttl_ms + lease.lock_delay_ms > kLongestAheadMs;
@@ -141,6 +141,13 @@ CallId ask_ahead(CoreState& s, Op& open, AcquireCall call) {
   op.context = Ahead{open.id};
   open.find<Opening>()->first = op.id;
   return op.id;
+}
+
+void cancel_ahead(CoreState& s, Op& first, Effects& fx) {
+  Op* open = s.calls.find(first.find<Ahead>()->open);
+  if (open == nullptr || open->ref == 0) return;
+  if (first.attempts == 0) return s.finish(first, fx);  // the session may serve a later wait
+  leasing::give_up_open(s, *open, {Code::unavailable, "the session was not opened in time"}, fx);
 }
 
 void give_up_first(CoreState& s, Session& session, Effects& fx) {

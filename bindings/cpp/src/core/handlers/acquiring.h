@@ -13,6 +13,7 @@ CallId acquire(CoreState& s, Ref ref, AcquireCall call, Effects& fx);
 CallId convert(CoreState& s, Ref ref, ConvertCall call, Effects& fx);
 // Sends the first acquire of a session behind its open. acquire() takes it up.
 CallId ask_ahead(CoreState& s, Op& open, AcquireCall call);
+void cancel_ahead(CoreState& s, Op& first, Effects& fx);
 // Cancels that acquire, since nobody has taken it up.
 void give_up_first(CoreState& s, Session& session, Effects& fx);
 void on_granted(CoreState& s, Op& op, locks::Granted& answer, Effects& fx);

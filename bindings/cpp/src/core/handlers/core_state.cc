@@ -52,6 +52,7 @@ Op* CoreState::first_of(Op& op) {
 // Under a bare lease the caller repeats a release itself, but not that of a grant it never saw.
 bool is_owed(const Op& op) {
   if (HF_MUTANT(unsent_release_dropped)) return false;
+  if (const auto* cancel = std::get_if<Cancelling>(&op.context)) return cancel->wait == 0;
   if (op.kind == OpKind::kRelease) return op.session != 0 || op.is_given_up();
   return op.kind == OpKind::kClose && op.session != 0;
 }

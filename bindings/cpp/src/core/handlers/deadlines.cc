@@ -54,18 +54,17 @@ void on_wait_over(CoreState& s, Op& op, Effects& fx) {
 
 void on_deadline(CoreState& s, Op& op, Effects& fx) {
   if (op.kind == OpKind::kAdopted) return adopting::on_usable(s, op, fx);
-  if (op.kind == OpKind::kRenew && op.find<Opening>()) return leasing::give_up_opened(s, op, fx);
+  if (op.ref != 0 && op.find<Opening>()) {
+    if (leasing::prolong_open(s, op)) return;
+    if (op.kind == OpKind::kRenew) return leasing::give_up_opened(s, op, fx);
+    return leasing::give_up_open(s, op, out_of_time(s, op), fx);
+  }
   if (op.find<Ahead>()) return acquiring::give_up_first(s, *s.sessions.find(op.session), fx);
   if (op.may_queue()) return on_wait_over(s, op, fx);
   if (op.ref != 0 && is_owed(op)) {
     // The lease of a release is still being renewed, so its hold would stay for ever.
     if (op.kind == OpKind::kRelease) return go_on_alone(s, op, base::kNever, fx);
     return go_on_alone(s, op, leasing::surely_over(s, s.sessions.find(op.session)->ttl), fx);
-  }
-  if (op.ref != 0 && op.kind == OpKind::kOpen && op.attempts > 0) {
-    // If the cell has opened the lease, the core closes it.
-    const base::Duration ttl = ttl_of(op.body<locks::OpenLease>().ttl_ms);
-    return go_on_alone(s, op, leasing::surely_over(s, ttl), fx);
   }
   s.conclude(op, out_of_time(s, op), fx);
 }

@@ -79,8 +79,35 @@ Op& open(CoreState& s, Ref ref, OpenCall call) {
                                      call.drop_on_disconnect,
                                      call.caller,
                                      call.min_hold_ms});
-  op.context = Opening{call.keep, call.renew_by_hand, call.ride_out};
+  const bool ends = call.wait && call.wait->ns < base::kNever.ns - s.now.ns;
+  op.context = Opening{call.keep, call.renew_by_hand, call.ride_out,
+                       ends ? s.now + *call.wait : base::kNever};
   return op;
+}
+
+// G11: a new open would be as slow as this one. The first timeout needs a leader, so a cell without
+// one fails as soon as in any other call. After that, the open outlasts a failover.
+bool prolong_open(CoreState& s, Op& op) {
+  Opening& opening = *op.find<Opening>();
+  const bool has_leader = s.router.leader() != 0;
+  const bool had_leader = std::exchange(opening.had_leader, has_leader);
+  if (opening.wait_ends <= s.now || HF_MUTANT(slow_open_abandoned)) return false;
+  if (!has_leader && !had_leader) return false;
+  s.calls.set_deadline(op, std::min(s.timeout(), opening.wait_ends));
+  return true;
+}
+
+// If the answer still comes, the core closes the lease. But the program may have ended by then, and
+// an acquire that went ahead would keep its lock for a TTL. So a cancel follows at once.
+void give_up_open(CoreState& s, Op& op, Failure why, Effects& fx) {
+  complete(op, std::move(why), fx);
+  if (op.kind == OpKind::kRenew) return give_up_opened(s, op, fx);
+  if (op.attempts == 0) return s.finish(op, fx);
+  const base::Instant until = surely_over(s, ttl_of(op.body<locks::OpenLease>().ttl_ms));
+  s.calls.set_deadline(op, until);
+  const Op* first = s.first_of(op);
+  if (first == nullptr || first->attempts == 0 || HF_MUTANT(open_not_cancelled)) return;
+  s.submit(OpKind::kCancelWait, 0, 0, until, locks::CancelWait{op.number()}).context = Cancelling{};
 }
 
 void on_opened(CoreState& s, Op& op, const locks::LeaseOpened& lease, Effects& fx) {
@@ -93,6 +120,7 @@ void on_opened(CoreState& s, Op& op, const locks::LeaseOpened& lease, Effects& f
   // G4: slow disks have used up what the client may count on. A renewal needs no disk (L1).
   Op& renewal = s.submit(OpKind::kRenew, std::exchange(op.ref, 0), 0, op.deadline,
                          RenewRequest{{lease.lease}, s.numbers.client()});
+  if (Op* first = s.first_of(op)) first->context = Ahead{renewal.id};
   renewal.context = std::exchange(opening, {});
   s.finish(op, fx);
 }

@@ -11,6 +11,9 @@ void on_opened(CoreState& s, Op& op, const locks::LeaseOpened& lease, Effects& f
 void on_first_renewal(CoreState& s, Op& op, const RenewResponse& response, base::Instant sent,
                       Effects& fx);
 void give_up_opened(CoreState& s, Op& op, Effects& fx);
+// These two are for an op with an Opening and a caller. True: the op has got more time.
+bool prolong_open(CoreState& s, Op& op);
+void give_up_open(CoreState& s, Op& op, Failure why, Effects& fx);
 void close(CoreState& s, Ref ref, const LeaseName& name, std::string note, Effects& fx);
 void detach(CoreState& s, SessionId id, Effects& fx);
 // Does nothing if the session has ended, or if `id` is 0.

@@ -16,12 +16,11 @@ std::vector<OpenSession> end_calls(CoreState& s, Effects& fx) {
   std::vector<SessionId> being_adopted;
   s.calls.for_each([&](Op& op) {
     if (op.ref == 0) return;
+    if (op.find<Opening>()) return leasing::give_up_open(s, op, closed, fx);
     if (op.kind == OpKind::kAdopted) being_adopted.push_back(op.session);
     const bool waits_in_session = op.session != 0 && op.may_queue();
     complete(op, waits_in_session ? Failure{Code::lease_lost, closed.message} : closed, fx);
-    if (op.kind == OpKind::kRenew && op.find<Opening>()) {
-      leasing::give_up_opened(s, op, fx);
-    } else if (op.kind == OpKind::kClose && is_owed(op)) {
+    if (op.kind == OpKind::kClose && is_owed(op)) {
       return;  // like the closes of the sessions that are still open
     } else if (op.attempts == 0 || !op.is_mutation()) {
       s.finish(op, fx);
