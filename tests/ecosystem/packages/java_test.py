@@ -2,6 +2,7 @@
 
 import os
 import socket
+import ssl
 import threading
 
 import pytest
@@ -9,6 +10,7 @@ import pytest
 from cell import own_address, wait_for
 from gateway import Gateway
 from locks_test import holders
+from secured import Ca
 
 
 @pytest.fixture(name="language")
@@ -67,6 +69,27 @@ def test_a_handshake_that_is_given_up_leaves_no_connection(start, name, stack):
         connection.settimeout(20)
         while connection.recv(4096):
             pass
+
+
+def test_a_client_that_is_named_like_the_host_does_not_pass_for_a_node(
+        start, api, name, stack, tmp_path):
+    ca = Ca(tmp_path / "ca")
+    files = ca.signed_by_openssl("/CN=locks", "basicConstraints=CA:false")
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(files.cert, files.key)
+    gateway = stack.enter_context(Gateway(api.address))
+    accept = gateway.get_request
+
+    def accept_tls():
+        connection, peer = accept()
+        return context.wrap_socket(connection, server_side=True), peer
+    gateway.get_request = accept_tls
+    host, port = gateway.address.split(":")
+    (tmp_path / "hosts").write_text(f"{host} locks\n")
+    client = start(f"locks:{port}", {
+        "HOLDFAST_CACERT": ca.file,
+        "JAVA_TOOL_OPTIONS": f'"-Djdk.net.hosts.file={tmp_path}/hosts"'})
+    assert "certificate isn't for locks" in client.lock(name).reply().text
 
 
 def test_a_holder_outlasts_the_name_in_its_url(start, api, name, tmp_path):

@@ -17,7 +17,7 @@ final class Cell {
     // Loading a class from a folder needs a free descriptor, and the JVM tries only once.
     List.of(Answer.class, BatchSupport.class, Grant.class, HoldfastException.class, Json.class,
         Lease.class, LockInfo.class, LockLostException.class, Pace.class, Race.class, Renewal.class,
-        Request.class, Session.class, Survey.class, Transport.class, Try.class)
+        Request.class, Session.class, Survey.class, ThisProcess.class, Transport.class, Try.class)
         .forEach(Class::getNestMembers);
   }
 

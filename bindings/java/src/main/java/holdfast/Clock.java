@@ -27,7 +27,7 @@ final class Clock {
     return awakeMs() + sleptMs;
   }
 
-  private static long awakeMs() {
+  static long awakeMs() {
     return (System.nanoTime() - ORIGIN) / 1_000_000;
   }
 

@@ -82,7 +82,7 @@ final class Connections {
 
   private Transport transportFor(Endpoint endpoint) {
     SSLContext context = credentials.current();
-    retire(each -> each.context != context); // a connection keeps its first certificates
+    retire(each -> each.isOutdated(context));
     return transports.computeIfAbsent(
         endpoint.tlsName, name -> new Transport(context, name, executor));
   }

@@ -28,7 +28,7 @@ public final class Holdfast implements AutoCloseable {
   /** Takes the endpoints of some nodes, or of a load balancer. */
   public Holdfast(List<String> nodes, Duration ttl) throws Refused, InterruptedException {
     var terms = new Lease.Terms(ttl.toMillis(), 0);
-    var cell = new Cell(Config.fromEnvironment().withEndpoints(nodes), new Log(line -> { }));
+    var cell = new Cell(Config.fromEnvironment().withEndpoints(nodes), new Log(null));
     var opening = Loop.start(() -> Lease.open(cell, terms, cell.scope, false));
     try {
       lease = await(opening);

@@ -3,7 +3,6 @@ package holdfast;
 import java.time.ZoneId;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
-import java.util.function.Consumer;
 
 /** Warns of overdue renewals and lost locks. An outage can't flood the logger, nor wait for it. */
 final class Log {
@@ -12,28 +11,30 @@ final class Log {
   private static final int MAX_QUEUED = 64;
   private static final long FLUSH_WITHIN_MS = 1000;
 
-  private final Consumer<String> logger;
+  private final System.Logger logger;
   private CompletableFuture<Void> written = CompletableFuture.completedFuture(null);
   private int queued;
   private long overdueAtMs = -WINDOW_MS;
   private int losses;
   private Future<?> window = CompletableFuture.completedFuture(null);
 
-  Log(Consumer<String> logger) {
+  /** Without a logger it is silent. */
+  Log(System.Logger logger) {
     this.logger = logger;
   }
 
   static Log toSystemLogger() {
     // The first line would read the time zones. Without a free descriptor that fails for good.
     ZoneId.systemDefault().getRules();
-    System.Logger logger = System.getLogger("holdfast");
-    return new Log(line -> logger.log(System.Logger.Level.WARNING, line));
+    return new Log(System.getLogger("holdfast"));
   }
 
   /** Calls the logger on this thread, which must not be the loop's. */
   void warn(String text) {
     try {
-      logger.accept("holdfast: " + text);
+      if (logger != null) {
+        logger.log(System.Logger.Level.WARNING, "holdfast: " + text);
+      }
     } catch (RuntimeException broken) {
       // There is no other place to report it.
     }

@@ -27,10 +27,10 @@ final class Loop {
       TimeUnit.MILLISECONDS, new SynchronousQueue<>(), daemons("holdfast-blocking"));
 
   /** For the work of the HTTP clients. */
-  static final Executor HTTP = fixed(4, "holdfast-http");
+  static final Workers HTTP = new Workers(fixed(4, "holdfast-http"));
 
   /** The same for renewals, which must not queue behind the handshakes of other requests. */
-  static final Executor RENEWALS = fixed(2, "holdfast-renew");
+  static final Workers RENEWALS = new Workers(fixed(2, "holdfast-renew"));
 
   private Loop() {}
 

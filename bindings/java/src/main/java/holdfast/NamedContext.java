@@ -1,10 +1,16 @@
 package holdfast;
 
 import java.security.SecureRandom;
+import java.security.cert.CertificateException;
+import java.security.cert.X509Certificate;
+import java.util.Collections;
+import java.util.Set;
+import java.util.WeakHashMap;
 import javax.net.ssl.KeyManager;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.SSLContextSpi;
 import javax.net.ssl.SSLEngine;
+import javax.net.ssl.SSLPeerUnverifiedException;
 import javax.net.ssl.SSLServerSocketFactory;
 import javax.net.ssl.SSLSessionContext;
 import javax.net.ssl.SSLSocketFactory;
@@ -15,27 +21,59 @@ import javax.net.ssl.TrustManager;
  * certificate for the dialled address, which DNS has chosen.
  */
 final class NamedContext extends SSLContextSpi {
+  private static final int DNS_NAME = 2; // among a certificate's alternative names
+
   private final SSLContext context;
   private final String name;
+  private final Set<SSLEngine> unchecked = Collections.newSetFromMap(new WeakHashMap<>());
+  private CertificateException refusal;
 
-  private NamedContext(SSLContext context, String name) {
+  NamedContext(SSLContext context, String name) {
     this.context = context;
     this.name = name;
   }
 
-  static SSLContext of(SSLContext context, String name) {
-    return new SSLContext(
-        new NamedContext(context, name), context.getProvider(), context.getProtocol()) {};
+  SSLContext asContext() {
+    return new SSLContext(this, context.getProvider(), context.getProtocol()) {};
+  }
+
+  /**
+   * Null unless some handshake has accepted a certificate for its common name alone, as the JDK
+   * does. That may be a client's certificate. A body handler can't see which connection is its own.
+   */
+  synchronized CertificateException refusal() {
+    unchecked.removeIf(this::check);
+    return refusal;
+  }
+
+  /** False while the handshake is under way. */
+  private boolean check(SSLEngine engine) {
+    try {
+      var certificate = (X509Certificate) engine.getSession().getPeerCertificates()[0];
+      var names = certificate.getSubjectAlternativeNames();
+      if (names == null || names.stream().noneMatch(each -> each.get(0).equals(DNS_NAME))) {
+        refusal = new CertificateException("the certificate isn't for " + name);
+      }
+    } catch (CertificateException malformed) {
+      refusal = malformed;
+    } catch (SSLPeerUnverifiedException notYet) {
+      return false;
+    }
+    return true;
   }
 
   @Override
-  protected SSLEngine engineCreateSSLEngine(String address, int port) {
-    return context.createSSLEngine(name, port);
+  protected synchronized SSLEngine engineCreateSSLEngine(String host, int port) {
+    SSLEngine engine = context.createSSLEngine(name, port);
+    if (!host.equalsIgnoreCase(name)) { // a URL that keeps its name has the JDK's own rules
+      unchecked.add(engine);
+    }
+    return engine;
   }
 
   @Override
   protected SSLEngine engineCreateSSLEngine() {
-    return context.createSSLEngine(name, -1);
+    return engineCreateSSLEngine("", -1);
   }
 
   @Override

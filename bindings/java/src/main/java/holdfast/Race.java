@@ -18,6 +18,8 @@ import javax.net.ssl.SSLException;
 final class Race {
   // A caller that leaves sooner than this says nothing about the node.
   private static final long SHORTEST_PATIENCE_MS = 20;
+  private static final int MAX_BEATS_BEHIND = 10;
+  private static final long LINGER_MS = 5000; // a try also keeps a retired Transport open
 
   private final Router router;
   private final Request request;
@@ -44,7 +46,7 @@ final class Race {
           && Clock.nowMs() > latest.sentMs + latest.request.waitMs + SHORTEST_PATIENCE_MS) {
         reportOverdue();
       }
-      underWay.forEach(request.unused == null ? Try::hangUp : router::keepOrphan);
+      underWay.forEach(this::leave);
       result.completeExceptionally(scope.reason());
     });
     if (!result.isDone()) {
@@ -54,6 +56,10 @@ final class Race {
   }
 
   private void begin() {
+    if (isDelayedHere()) {
+      beginAfter(Workers.SLOW_MS);
+      return;
+    }
     reportOverdue();
     boolean isRetry = latest != null;
     if (!router.admits(isRetry)) {
@@ -76,9 +82,26 @@ final class Race {
     });
   }
 
+  /** Then the node is not at fault, and another try would only add work. */
+  private boolean isDelayedHere() {
+    return latest != null && latest.isUnderWay() && Loop.HTTP.isBehind()
+        && Clock.nowMs() < latest.sentMs + latest.request.waitMs + MAX_BEATS_BEHIND * beatMs;
+  }
+
   private void beginAfter(long ms) {
     timer.cancel(false);
     timer = Loop.after(ms, this::begin);
+  }
+
+  private void leave(Try attempt) {
+    if (request.unused != null) {
+      router.keepOrphan(attempt); // so that its lease can be closed
+    } else if (result.isDone() && !attempt.request.isLongWait()) {
+      router.keepOrphan(attempt); // so that its connection returns to the pool
+      attempt.scope.endAfter(LINGER_MS, () -> Try.HUNG_UP);
+    } else {
+      attempt.hangUp();
+    }
   }
 
   private void reportOverdue() {

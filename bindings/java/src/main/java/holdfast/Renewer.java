@@ -32,6 +32,7 @@ final class Renewer {
   private static final long STALL_MS = 50;
   private static final long CATCH_UP_MS = 20;
   private static final long KEEP_ALIVE_MS = 30_000; // newer JDKs then close an idle connection
+  private static final int MAX_BEATS_BEHIND = 4; // a renewal has about ten
   private static final int WARN_AFTER_BEATS = 2;
   private static final int YIELD_DESCRIPTOR_AFTER_BEATS = 4;
 
@@ -103,7 +104,13 @@ final class Renewer {
   /** Gives the time of the next review. */
   private long reviewRenewals(long nowMs) {
     for (Renewal renewal : List.copyOf(current)) {
-      if (nowMs >= renewal.untilMs && current.remove(renewal) && underWay.contains(renewal)) {
+      if (nowMs < renewal.untilMs) {
+        continue;
+      }
+      if (underWay.contains(renewal) && Loop.RENEWALS.isBehind()
+          && nowMs < renewal.attempt.sentMs + MAX_BEATS_BEHIND * renewal.beatMs) {
+        renewal.untilMs = nowMs + renewal.beatMs / 4;
+      } else if (current.remove(renewal) && underWay.contains(renewal)) {
         router.onOverdue(renewal.attempt, connections);
         noteMiss(renewal);
       }

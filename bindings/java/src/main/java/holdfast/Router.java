@@ -79,7 +79,7 @@ final class Router {
     answeredAtMs = Clock.nowMs();
     isSilent = false;
     lastFailure = null;
-    retries++;
+    retries += attempt.hasMissed ? 0 : 1; // else slow answers would each bring a handshake
   }
 
   void onOverdue(Try attempt, Connections pool) {
@@ -103,7 +103,7 @@ final class Router {
     }
   }
 
-  /** Lets an opening outlast its request, so that its lease can be closed. */
+  /** Lets a try outlast its request. */
   void keepOrphan(Try attempt) {
     orphans.add(attempt);
     attempt.scope.onEnd(() -> orphans.remove(attempt));

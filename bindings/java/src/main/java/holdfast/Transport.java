@@ -20,18 +20,18 @@ import javax.net.ssl.SSLParameters;
 /**
  * One HTTP client of the JDK, used without the common pool, which the program may keep busy.
  *
- * <p>The future of sendAsync() completes in that pool, whatever executor the client has. So a
- * request has a thread, and calls send(). Long waits and large bursts can't have a thread each.
- * They take the response from their body handler, and only a failure passes the common pool. Until
- * then the failure looks like silence, which the caller handles anyway.
+ * <p>The future of sendAsync() completes in that pool, whatever executor the client has. So the
+ * response comes from the body handler, and a failure from a thread that calls send(). Long waits
+ * and large bursts can't have a thread each, so their failures do pass the common pool. Until then
+ * such a failure looks like silence, which the caller handles anyway.
  */
 final class Transport {
   private static final int MAX_THREADS = 16;
 
   record Response(int status, String body) {}
 
-  final SSLContext context;
-
+  private final SSLContext context;
+  private final NamedContext named; // or null
   private final HttpClient http;
   private final Thread selector;
   private final Map<String, Integer> idle = new HashMap<>(); // by address; some may be closed
@@ -44,10 +44,11 @@ final class Transport {
     this.context = context;
     var builder = HttpClient.newBuilder()
         .version(HttpClient.Version.HTTP_1_1).proxy(HttpClient.Builder.NO_PROXY).executor(executor);
-    if (!name.isEmpty()) {
+    named = name.isEmpty() ? null : new NamedContext(orDefault(context), name);
+    if (named != null) {
       var parameters = new SSLParameters();
       parameters.setServerNames(List.of(new SNIHostName(name)));
-      builder.sslParameters(parameters).sslContext(NamedContext.of(orDefault(context), name));
+      builder.sslParameters(parameters).sslContext(named.asContext());
     } else if (context != null) {
       builder.sslContext(context);
     }
@@ -83,6 +84,11 @@ final class Transport {
     return response;
   }
 
+  /** A connection keeps the certificates that it began with, on both sides. */
+  boolean isOutdated(SSLContext current) {
+    return context != current || named != null && named.refusal() != null;
+  }
+
   boolean mayHaveIdleConnections() {
     return !idle.isEmpty();
   }
@@ -94,27 +100,32 @@ final class Transport {
   }
 
   private Future<?> onThread(HttpRequest message, CompletableFuture<Response> response) {
-    var call = new FutureTask<>(() -> {
+    var call = new FutureTask<Void>(() -> {
       try {
-        var got = http.send(message, BodyHandlers.ofString());
-        return response.complete(new Response(got.statusCode(), got.body()));
+        http.send(message, handlerFor(response));
       } catch (Exception | InternalError error) {
-        return response.completeExceptionally(error);
+        response.completeExceptionally(error);
       }
-    });
+    }, null);
     Loop.BLOCKING.execute(call);
     return call;
   }
 
   private Future<?> noThread(HttpRequest message, CompletableFuture<Response> response) {
-    BodyHandler<String> handler = head -> {
+    var call = http.sendAsync(message, handlerFor(response));
+    call.handle((got, error) -> error != null && response.completeExceptionally(error));
+    return call;
+  }
+
+  private BodyHandler<String> handlerFor(CompletableFuture<Response> response) {
+    return head -> {
+      if (named != null && named.refusal() != null) {
+        response.completeExceptionally(named.refusal());
+      }
       var body = BodyHandlers.ofString().apply(head);
       body.getBody().thenAccept(text -> response.complete(new Response(head.statusCode(), text)));
       return body;
     };
-    var call = http.sendAsync(message, handler);
-    call.handle((got, error) -> error != null && response.completeExceptionally(error));
-    return call;
   }
 
   private void closeIfDone() {

@@ -1,0 +1,44 @@
+package holdfast;
+
+import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Executor;
+
+/**
+ * Threads for HTTP clients, which know when they are behind. A cold JVM with little CPU needs
+ * seconds for a handshake. Retries would add more handshakes, until none ends in time.
+ */
+final class Workers implements Executor {
+  /** A task that takes longer is slow. */
+  static final long SLOW_MS = 100;
+
+  private final Executor threads;
+  private final Map<Object, Long> pendingSinceMs = new ConcurrentHashMap<>();
+  private volatile long behindUntilMs;
+
+  Workers(Executor threads) {
+    this.threads = threads;
+  }
+
+  @Override
+  public void execute(Runnable task) {
+    var key = new Object();
+    pendingSinceMs.put(key, Clock.awakeMs());
+    threads.execute(() -> {
+      try {
+        task.run();
+      } finally {
+        long nowMs = Clock.awakeMs();
+        if (nowMs > pendingSinceMs.remove(key) + SLOW_MS) {
+          behindUntilMs = nowMs + 2 * SLOW_MS; // until the next task can prove slow too
+        }
+      }
+    });
+  }
+
+  boolean isBehind() {
+    long nowMs = Clock.awakeMs();
+    return nowMs < behindUntilMs
+        || pendingSinceMs.values().stream().anyMatch(sinceMs -> nowMs > sinceMs + SLOW_MS);
+  }
+}
