@@ -88,6 +88,11 @@ def through_failovers(language: str, service: HoldfastService,
             for first in range(0, count, AT_ONCE):
                 calls = [client.lock(f"bench/{n}") for n in range(count)[first:first + AT_ONCE]]
                 grants += [call for call in calls if call.token]
+            if lost := sum(grant.lost.done() for grant in grants):
+                leaders = sum(line["message"] == "leading"
+                              for node in cell.nodes.values() for line in node.log())
+                raise RuntimeError(f"{lost} holds were lost before the fault, with {leaders - 1} "
+                                   "changes of leader: is the machine busy?")
             before = sum(relay.count for relay in relays)
             (cell.pause if fault == "SIGSTOP" else cell.kill)(cell.wait_leader())
             time.sleep(WATCH_S)
