@@ -35,8 +35,10 @@ class Service:
         return self.client.lock(next(self._names), **options)
 
     def hold(self, count, **options):
-        calls = [self.lock(**options) for _ in range(count)]
-        self.grants += [call for call in calls if call.token]
+        """Ten at a time: on a busy machine, the gateway needs seconds to accept a hundred."""
+        for taken in range(0, count, 10):
+            calls = [self.lock(**options) for _ in range(min(10, count - taken))]
+            self.grants += [call for call in calls if call.token]
 
     def keeps_all(self, seconds=TTL_S):
         concurrent.futures.wait([grant.lost for grant in self.grants], seconds,
