@@ -180,7 +180,7 @@ Outcome serve_until_ended(rpc::EventLoop& loop, const Config& config, OpenedStor
   const auto others = [&] { return other_nodes(config, driver.node().replica().config()); };
   Listeners listeners(loop.port(), "listening", config.listen,
                       {serve_rpc, log_notices(throttle), fail, others});
-  const Metrics metrics(driver, server, config.data_dir);
+  const Metrics metrics(driver, server);
   HttpServer pages(loop.port(),
                    [&](const HttpRequest& request) { return answer(request, driver, metrics); });
   const auto serve_http = [&](kj::AutoCloseFd socket, const std::string&) {

@@ -100,6 +100,7 @@ Driver::Driver(rpc::EventLoop& loop, const Config& config, OpenedStore store,
     : loop_(loop),
       id_(config.id),
       data_dir_(config.data_dir),
+      backup_at_(noted_backup(data_dir_)),
       heartbeat_(config.heartbeat),
       node_(make_node(config, store)),
       timer_(new Timer(loop.uv())),
@@ -112,8 +113,9 @@ Driver::Driver(rpc::EventLoop& loop, const Config& config, OpenedStore store,
   auto wake = [this] { loop_.post([this] { drain_writer(); }); };
   writer_ = std::make_unique<store::WriterThreads>(config.data_dir, std::move(store.log),
                                                    std::move(store.state), std::move(wake), space_);
-  questions_ = std::make_unique<RecordQuestions>(loop_, config.data_dir + "/" + record,
-                                                 [this] { writer_->await_checkpoint(); });
+  questions_ = std::make_unique<RecordQuestions>(
+      loop_, config.data_dir + "/" + record, [this] { writer_->await_checkpoint(); },
+      [this] { on_backup(); });
   space_->on_change([this] { loop_.post([this] { follow_space(); }); });
   follow_space();
   watch_ = std::make_unique<DiskWatch>(config.data_dir, record, space_, [this](std::string what) {
@@ -254,12 +256,15 @@ void Driver::drain_writer() {
   disk_.wrote(finished.last_fsync_us, now);
 }
 
+void Driver::on_backup() {
+  backup_at_ = std::chrono::file_clock::now();
+  writer_->run_after_record([dir = data_dir_] { note_backup(dir); });
+}
+
 void Driver::drain_snapshots(store::Finished& finished, base::Instant now) {
   for (store::SnapshotReadResult& read : finished.snapshot_reads) {
     if (!read.peer) {
-      if (read.part.id != 0 && read.part.end() == read.part.total_bytes) {
-        writer_->run_after_record([dir = data_dir_] { note_backup(dir); });
-      }
+      if (read.part.id != 0 && read.part.end() == read.part.total_bytes) on_backup();
       backups_.on_part(std::move(read.part));
       continue;
     }

@@ -8,6 +8,7 @@
 
 #include <uv.h>
 
+#include <filesystem>
 #include <functional>
 #include <map>
 #include <memory>
@@ -90,6 +91,7 @@ class Driver final : public NodeAccess, private PeerHandler {
   const store::WriterThreads& writer() const { return *writer_; }
   const Peers& peers() const { return peers_; }
   store::SpaceReserve::Space disk_space() const { return space_->space(); }
+  std::optional<std::filesystem::file_time_type> backup_at() const { return backup_at_; }
   const EventPolls& event_polls() const { return event_polls_; }
   const rpc::UvEventPort& port() const { return loop_.port(); }
   uint64_t leader_changes() const { return news_.leader_changes(); }
@@ -117,6 +119,7 @@ class Driver final : public NodeAccess, private PeerHandler {
   // Returns whether anybody was answered.
   bool answer_calls();
   void drain_writer();
+  void on_backup();
   void drain_snapshots(store::Finished& finished, base::Instant now);
   void carry_out_snapshots();
   void carry_out_comparison();
@@ -142,6 +145,7 @@ class Driver final : public NodeAccess, private PeerHandler {
   rpc::EventLoop& loop_;
   const base::NodeId id_;
   const std::string data_dir_;
+  std::optional<std::filesystem::file_time_type> backup_at_;
   const base::Duration heartbeat_;
   CallTable calls_;
   node::Node node_;

@@ -1,16 +1,15 @@
 #include "daemon/driver/record_questions.h"
 
-#include <filesystem>
 #include <utility>
 
-#include "daemon/services/backup_note.h"
 #include "daemon/services/node_access.h"
 
 namespace holdfast::daemon {
 
 RecordQuestions::RecordQuestions(rpc::EventLoop& loop, const std::string& path,
-                                 std::function<void()> await_checkpoint)
-    : data_dir_(std::filesystem::path(path).parent_path()),
+                                 std::function<void()> await_checkpoint,
+                                 std::function<void()> on_backup)
+    : on_backup_(std::move(on_backup)),
       events_(path, [this, &loop] { loop.post([this] { drain(events_); }); }),
       sql_(
           path, [this, &loop] { loop.post([this] { drain(sql_); }); },
@@ -58,7 +57,7 @@ void RecordQuestions::use(const std::string& path) {
 void RecordQuestions::drain(store::ReaderThread& reader) {
   for (store::ReaderThread::Answered& answered : reader.drain()) {
     const auto* part = std::get_if<base::SnapshotPart>(&answered.answer);
-    if (part != nullptr && part->id != 0 && part->is_last()) note_backup(data_dir_);
+    if (part != nullptr && part->id != 0 && part->is_last()) on_backup_();
     auto waiting = asked_.extract(answered.id);
     if (!waiting.empty()) waiting.mapped()(std::move(answered.answer));
   }

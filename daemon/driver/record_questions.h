@@ -18,7 +18,7 @@ class RecordQuestions {
 
   // The SQL thread calls `await_checkpoint` before a question, so that the WAL stays bounded.
   RecordQuestions(rpc::EventLoop& loop, const std::string& path,
-                  std::function<void()> await_checkpoint);
+                  std::function<void()> await_checkpoint, std::function<void()> on_backup);
 
   // Both return the question's name, or 0 if too many are under way. `answered` is called once, on
   // the loop, unless the question is forgotten before.
@@ -42,8 +42,8 @@ class RecordQuestions {
   std::unordered_map<uint64_t, Answered> asked_;
   uint64_t last_name_ = 0;
   std::vector<Waiting> waiting_;
-  const std::string data_dir_;
-  store::ReaderThread events_, sql_;  // two, so that watchers don't wait for SQL
+  const std::function<void()> on_backup_;  // one was read to its end
+  store::ReaderThread events_, sql_;       // two, so that watchers don't wait for SQL
 };
 
 }  // namespace holdfast::daemon

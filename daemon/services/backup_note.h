@@ -2,7 +2,6 @@
 // directory, so that a restart doesn't forget it. Nothing but a metric goes by it.
 #pragma once
 
-#include <chrono>
 #include <filesystem>
 #include <fstream>
 #include <optional>
@@ -16,11 +15,11 @@ inline void note_backup(const std::string& data_dir) {
   const std::ofstream emptied(data_dir + kBackupNote);
 }
 
-inline std::optional<double> seconds_since_backup(const std::string& data_dir) {
+inline std::optional<std::filesystem::file_time_type> noted_backup(const std::string& data_dir) {
   std::error_code error;
   const auto at = std::filesystem::last_write_time(data_dir + kBackupNote, error);
   if (error) return std::nullopt;
-  return std::chrono::duration<double>(std::chrono::file_clock::now() - at).count();
+  return at;
 }
 
 }  // namespace holdfast::daemon

@@ -1,9 +1,9 @@
 #include "daemon/watch/metrics.h"
 
 #include <capnp/schema.h>
-#include <sys/statvfs.h>
 
 #include <algorithm>
+#include <chrono>
 #include <limits>
 #include <map>
 #include <set>
@@ -13,7 +13,6 @@
 #include <fmt/format.h>
 
 #include "daemon/gate/gate.h"
-#include "daemon/services/backup_note.h"
 #include "daemon/system/log_writer.h"
 #include "daemon/watch/process_metrics.h"
 #include "lockcore/base/limits.h"
@@ -101,8 +100,8 @@ void add_findings(MetricPage& page, const std::vector<Verdict>& found) {
 
 }  // namespace
 
-Metrics::Metrics(const Driver& driver, const rpc::Server& server, std::string data_dir)
-    : driver_(driver), server_(server), data_dir_(std::move(data_dir)) {}
+Metrics::Metrics(const Driver& driver, const rpc::Server& server)
+    : driver_(driver), server_(server) {}
 
 std::string Metrics::text() const {
   MetricPage page;
@@ -277,19 +276,20 @@ void Metrics::add_storage(MetricPage& page) const {
   page.gauge("record_backlog_ratio",
              "What is applied and not in state.db yet; at 1 this node waits for its disk.",
              driver_.node().table().unrecorded_percent() / 100.0);
+  const store::SpaceReserve::Space disk = driver_.disk_space();
   page.gauge("disk_space_low", "1: a snapshot might not find room any more.",
-             driver_.disk_space().is_low || driver_.disk_space().is_short);
+             disk.is_low || disk.is_short);
   page.gauge("disk_space_short",
              "1: the disk is nearly full, and nothing can be added until there is room again.",
-             driver_.disk_space().is_short);
+             disk.is_short);
+  std::chrono::duration<double> backup_age(std::numeric_limits<double>::infinity());
+  if (const auto at = driver_.backup_at()) backup_age = std::chrono::file_clock::now() - *at;
   page.gauge("last_backup_age_seconds", "Since a backup was last read from this node; +Inf: never.",
-             seconds_since_backup(data_dir_).value_or(std::numeric_limits<double>::infinity()));
-  struct statvfs disk {};
-  if (statvfs(data_dir_.c_str(), &disk) != 0) return;
-  const uint64_t free = uint64_t{disk.f_bavail} * disk.f_frsize;
-  page.gauge("disk_free_bytes", "Free where the data directory is.", number(free));
+             backup_age.count());
+  if (disk.size == 0) return;
+  page.gauge("disk_free_bytes", "Free where the data directory is.", number(disk.available));
   page.gauge("disk_size_bytes", "Size of the file system where the data directory is.",
-             number(uint64_t{disk.f_blocks} * disk.f_frsize));
+             number(disk.size));
 }
 
 void Metrics::add_tls(MetricPage& page, const TlsFacts& tls,

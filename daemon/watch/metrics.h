@@ -15,7 +15,7 @@ class Metrics {
   static constexpr const char* kType = "text/plain; version=0.0.4; charset=utf-8";
 
   // Both must outlive it.
-  Metrics(const Driver& driver, const rpc::Server& server, std::string data_dir);
+  Metrics(const Driver& driver, const rpc::Server& server);
 
   std::string text() const;
 
@@ -31,7 +31,6 @@ class Metrics {
 
   const Driver& driver_;
   const rpc::Server& server_;
-  const std::string data_dir_;
 };
 
 }  // namespace holdfast::daemon

@@ -48,6 +48,7 @@ SpaceReserve::SpaceReserve(std::string dir, FileSystem& files, Clock clock)
       pending_{.copies = kFirstCopies},
       kept_(files.bytes(path_)) {
   if (!judge(files_.room(dir_))) give_up();
+  shown_ = space_;
 }
 
 // Each row is written twice: into the WAL, and from there into the main file.
@@ -70,6 +71,7 @@ bool SpaceReserve::judge(const Room& room) {
   const uint64_t reserve = reserve_bytes(room.size);
   const Pending now = pending();
   space_.size = room.size;
+  space_.available = room.free;
   space_.free = room.free + kept_;
   // What is little for a start isn't enough to end it: else it would come and go.
   const uint64_t little = std::max({kLow * reserve, std::min(room.size / kLowPart, kLowBytes),
@@ -85,8 +87,8 @@ bool SpaceReserve::judge(const Room& room) {
 }
 
 SpaceReserve::Space SpaceReserve::space() const {
-  const std::lock_guard lock(mutex_);
-  return space_;
+  const std::lock_guard lock(pending_mutex_);
+  return shown_;
 }
 
 void SpaceReserve::on_change(std::function<void()> call) {
@@ -143,6 +145,10 @@ SpaceReserve::Space SpaceReserve::look_locked() {
     give_up();
   } else if (kept_ == 0) {
     keep_back(reserve_bytes(space_.size));
+  }
+  {
+    const std::lock_guard lock(pending_mutex_);
+    shown_ = space_;
   }
   const bool has_changed = space_.is_low != before.is_low || space_.is_short != before.is_short;
   if (has_changed && on_change_) on_change_();

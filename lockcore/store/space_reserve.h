@@ -46,13 +46,14 @@ class SpaceReserve {
                         Clock clock = std::chrono::steady_clock::now);
 
   struct Space {
-    uint64_t size = 0;      // of the disk; 0: not known
-    uint64_t free = 0;      // with what is kept back
-    bool is_low = false;    // it is time to make room: a snapshot might not fit
-    bool is_short = false;  // the reserve is given up
+    uint64_t size = 0;       // of the disk; 0: not known
+    uint64_t free = 0;       // with what is kept back
+    bool is_low = false;     // it is time to make room: a snapshot might not fit
+    bool is_short = false;   // the reserve is given up
+    uint64_t available = 0;  // without what is kept back
     bool operator==(const Space&) const = default;
   };
-  Space space() const;
+  Space space() const;  // as of the last look; never waits for the disk
   // Called by whichever thread finds that is_low or is_short has changed.
   void on_change(std::function<void()> call);
 
@@ -87,7 +88,8 @@ class SpaceReserve {
   const std::string path_;
   FileSystem& files_;
   const Clock clock_;
-  mutable std::mutex pending_mutex_;  // for the next two; never held while the disk is asked
+  mutable std::mutex pending_mutex_;  // for the next three; never held while the disk is asked
+  Space shown_;
   Pending pending_;
   std::deque<std::pair<base::Slot, uint64_t>> accepted_;
   mutable std::mutex mutex_;

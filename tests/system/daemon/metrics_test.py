@@ -11,7 +11,7 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 import faults
-from cell import Cell, wait_for
+from cell import Cell, preloading, wait_for
 from cell_fixtures import cell_fixture
 from shell import Shell
 from watched_cell import WatchedCell
@@ -198,6 +198,22 @@ def test_the_cell_the_oldest_wait_and_the_last_backup_are_shown(tmp_path):
         assert cell.value(1, "last_backup_age_seconds") == float("inf")
         assert shell.code("snapshot", "save", tmp_path / "backup") == 0
         wait_for(lambda: cell.value(1, "last_backup_age_seconds") < 60, "the backup is noted")
+
+
+def test_a_node_answers_while_its_file_system_does_not(tmp_path):
+    delay_ms = tmp_path / "delay"
+    with WatchedCell(nodes=1, start=False) as cell:
+        cell.nodes[1].env = {**preloading("tests/harness/libslow_disk.so"),
+                             "SLOW_STATVFS": str(delay_ms)}
+        cell.start()
+        cell.wait_leader()
+        delay_ms.write_text("60000")
+        try:
+            for _ in range(5):  # meanwhile the disk watch begins to hang
+                time.sleep(0.1)
+                assert cell.value(1, "disk_size_bytes") >= cell.value(1, "disk_free_bytes") > 0
+        finally:
+            delay_ms.unlink()
 
 
 def test_a_node_is_ready_as_long_as_a_majority_is_up():
