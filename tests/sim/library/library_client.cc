@@ -136,6 +136,7 @@ client::OpenCall LibraryClient::plain_session() const {
   client::OpenCall call;
   call.ttl_ms = static_cast<uint64_t>(options_.ttl_ms);
   call.owner.user = user_name();
+  if (options_.forced != 0 && host_ % 3 == 0) call.lock_delay_ms = call.ttl_ms;
   return call;
 }
 
@@ -234,6 +235,8 @@ void LibraryClient::on_opened(client::Outcome&& outcome, bool adopted, bool by_h
   session->id = opened.session;
   session->lease = opened.lease;
   session->adopted = adopted;
+  session->is_shielded = !adopted && plain_session().lock_delay_ms != 0 &&
+                         options_.founding_level() >= base::kBoundedWorkLevel;
   session->ride_out = ride_out;
   session->may_be_renewed = !by_hand;
   session->ttl = Duration::from_ms(static_cast<int64_t>(opened.ttl_ms));

@@ -198,7 +198,7 @@ void LibraryThread::on_acquired(Hold& hold, client::Outcome&& outcome) {
 }
 
 void LibraryThread::begin_belief(const Hold& hold) {
-  if (may_be_forced(hold.lock)) return;
+  if (may_be_forced(hold.lock) && !hold.session->is_shielded) return;
   user_->beliefs.begin_belief(
       user_->client, hold.lock, hold.mode, hold.token,
       [session = hold.session, grant = hold.grant, process = user_->process] {
@@ -220,6 +220,9 @@ void LibraryThread::on_failed(Hold& hold, const client::Failure& failure) {
     case Code::deadlock:
       if (hold.behind != nullptr && is_held(*hold.behind)) break;
       user.holds.on_deadlock(hold.acquire);
+      return user.holds.on_refused(hold.acquire);
+    case Code::lock_lost:
+      if (!may_be_forced(hold.lock)) break;
       return user.holds.on_refused(hold.acquire);
     case Code::resource_exhausted: return user.holds.on_refused(hold.acquire);
     // It is held since before the adoption, in another mode.

@@ -31,6 +31,7 @@ struct UserSession {
   bool suspended = false;                                   // as it was told
   std::vector<std::weak_ptr<const client::Hold>> forcible;  // its grants that an admin may take
   bool adopted = false;
+  bool is_shielded = false;    // its lock-delay outlasts its belief in a hold that is forced away
   bool may_be_renewed = true;  // it renews itself, or its program has asked for that
   bool over = false;           // lost, closed or detached
   bool closed = false;         // on purpose

@@ -32,7 +32,8 @@ Hold::Hold(Facts own_facts, base::Token token, base::Mode mode, const Claimant& 
       token_(token.value),
       mode_(mode),
       certainty_(HF_MUTANT(max_hold_ends_by_timer) ? kNever : facts.ends),
-      claimant_(claimant) {}
+      claimant_(claimant),
+      losses_checked_(facts.losses) {}
 
 Duration Hold::left(Instant now) const {
   if (HF_MUTANT(hold_outlives_session)) return certainty_.left(now);
@@ -203,12 +204,12 @@ std::vector<Doubt> Holds::doubts(SessionId session, const HoldCounts& counts, In
   if (counts.losses == 0 && !counts_fewer_than(kept->second.size())) return {};
   std::vector<Doubt> found;
   for (const auto& [id, hold] : kept->second) {
-    if (hold->facts.since < sent && !hold->certainty_.has_ended()) {
+    if ((counts.losses != 0 || hold->facts.since < sent) && !hold->certainty_.has_ended()) {
       found.push_back({hold, hold->token(), counts.losses});
     }
   }
   if (counts.losses != 0 || !counts_fewer_than(found.size())) {
-    std::erase_if(found, [](const Doubt& it) { return it.hold->losses_checked_ == it.losses; });
+    std::erase_if(found, [](const Doubt& it) { return it.hold->losses_checked_ >= it.losses; });
   }
   return found;
 }
@@ -219,7 +220,7 @@ bool Holds::all_stand(SessionId session, const HoldCounts& counts) const {
   size_t believed = 0;
   for (const auto& [id, hold] : kept->second) {
     if (hold->certainty_.has_ended()) continue;
-    if (hold->losses_checked_ != counts.losses) return false;
+    if (hold->losses_checked_ < counts.losses) return false;
     ++believed;
   }
   return counts.holds.value_or(0) >= believed;

@@ -43,6 +43,7 @@ class Hold {
     base::Instant ends = base::kNever;  // by its max_hold
     HoldTerms terms;
     std::shared_ptr<const Certainty> session;
+    uint32_t losses = 0;  // so many losses of its lease are known to be of other holds
   };
   Hold(Facts own_facts, base::Token token, base::Mode mode, const Claimant& claimant);
 

@@ -47,6 +47,8 @@ struct Opening {      // kOpen, and the kRenew that follows if its answer was la
   bool had_leader = false;        // when the call's timeout last ran out
   locks::LeaseOpened lease = {};  // once the cell has answered
   CallId first = 0;               // the kAcquire that goes ahead with it
+  bool has_lock_delay = false;
+  uint32_t losses = 0;  // as the kRenew was told
 };
 // A kAcquire that is sent behind the kOpen of its lease, before its caller can ask for it. It is
 // sent once, and its answers are ignored: the cell keeps them for the copy that the caller sends
@@ -75,6 +77,13 @@ struct Renewal {                    // a kRenew of sessions
 };
 struct Check {  // kCheck
   std::vector<Doubt> doubts;
+  std::optional<base::Instant> renewal = {};  // sent then; it counts once the doubts are settled
+};
+struct GrantCheck {  // a kCheck of a grant that its caller hasn't got yet
+  CallId acquire = 0;
+  std::vector<base::Token> tokens;
+  uint32_t losses = 0;  // of the session, when the check began
+  size_t index = 0;     // of the token in question
 };
 struct Question {       // kQuestion
   uint32_t node = 0;    // kNoNode: at the end of the lifeline
@@ -96,11 +105,13 @@ struct Op {
   SessionId session = 0;  // 0: of no session
   Request request;
   std::variant<std::monostate, Opening, Ahead, Adoption, GivenUp, Cancelling, Renewal, Check,
-               Question>
+               GrantCheck, Question>
       context;
   bool wait = false;                 // its answer may take for ever
   bool deadline_until_sent = false;  // the deadline falls away with the first sending
   bool heard = false;                // the cell has applied the command, and read its OpId
+  uint32_t losses = 0;  // kAcquire: so many losses of its session are known to be of other grants
+  CallId check = 0;     // kAcquire: its last GrantCheck
 
   // Outbox keeps these.
   bool queued = false;

@@ -40,6 +40,8 @@ struct Session {
   base::Duration longest_interval = ttl_of(base::kMaxLeaseTtlMs);  // between two renewals
   base::Duration ride_out;
   bool is_suspended = false;
+  bool may_have_lock_delay = true;  // an adopter doesn't know
+  uint32_t losses = 0;              // the highest HoldCounts::losses of its renewals
   std::string end_note;
   CallId first = 0;  // the acquire that went ahead, until a caller takes it up or it is given up
   base::Instant claim_again_at;

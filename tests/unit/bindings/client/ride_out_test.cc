@@ -117,6 +117,26 @@ TEST_CASE_FIXTURE(Riding, "ride-out: a wait keeps its number, and gets its grant
   CHECK(holds.at(950)->left(now).ns > 0);
 }
 
+TEST_CASE_FIXTURE(Riding, "ride-out: after a loss, a grant is checked before its caller gets it") {
+  acquire(2, session, std::nullopt, "other");
+  renew(1, 1);
+  grant(950);
+  REQUIRE_FALSE(completed(2));
+  SUBCASE("another hold was lost") {
+    respond(find<VerifyRequest>().request, Verified{true});
+    wait_ms(200);
+    grant(950);
+    CHECK(holds.at(950)->left(now).ns > 0);
+  }
+  SUBCASE("this grant was forced away") {
+    respond(find<VerifyRequest>().request, Verified{false});
+    respond(find<locks::CancelWait>().request, locks::Answer(locks::Granted{{{950}}}));
+    respond(find<locks::Release>().request,
+            locks::Answer(base::Error{base::ErrorCode::kNotHeld, "not held", {}}));
+    CHECK(failure(2) == Code::lock_lost);
+  }
+}
+
 TEST_CASE_FIXTURE(Riding, "ride-out: a release waits for the outcome") {
   wait_ms(10'000);
   release(2, session, 900);

@@ -72,7 +72,8 @@ Granted make_holds(CoreState& s, Op& op, locks::Granted& answer) {
                       .permit_numbers = granted.numbers_of(i),
                       .since = s.now,
                       .terms = i < wait.terms.size() ? wait.terms[i] : HoldTerms{},
-                      .session = session->certainty};
+                      .session = session->certainty,
+                      .losses = op.losses};
     const base::Mode mode = asked[i].capacity != 0 ? base::Mode::kShared : asked[i].mode;
     granted.holds.push_back(s.holds.add(std::move(facts), granted.tokens[i], mode, wait.claimant));
   }
@@ -93,6 +94,14 @@ void return_late_grant(CoreState& s, Op& op, const std::vector<base::Token>& tok
     s.waits.begin_giving_up(release,
                             {.lease = body.lease, .agent = body.agent, .locks = {body.locks[i]}});
   }
+}
+
+void check_grant(CoreState& s, Op& acquire, GrantCheck check) {
+  const std::string& lock = acquire.body<locks::Acquire>().locks[check.index].name;
+  Op& op =
+      s.submit(OpKind::kCheck, 0, 0, s.timeout(), VerifyRequest{lock, check.tokens[check.index]});
+  op.context = std::move(check);
+  acquire.check = op.id;
 }
 
 // The op holds nothing, now or later.
@@ -121,6 +130,7 @@ CallId acquire(CoreState& s, Ref ref, AcquireCall call, Effects& fx) {
     body.holder = s.agents.next_holder(session != nullptr);
     op = &s.make(OpKind::kAcquire, 0, id, base::kNever);
     op->command().body = std::move(body);
+    if (session != nullptr) op->losses = session->losses;
   }
   op->ref = ref;
   set_timeout(s, *op, call.timeout);
@@ -181,8 +191,14 @@ void on_granted(CoreState& s, Op& op, locks::Granted& answer, Effects& fx) {
   }
   if (op.is_wanted() && op.ref != 0) {
     const Session* session = s.sessions.find(op.session);
-    if (session == nullptr || !session->is_suspended || HF_MUTANT(granted_while_suspended)) {
-      return s.conclude(op, make_holds(s, op, answer), fx);
+    const bool is_suspended =
+        session != nullptr && session->is_suspended && !HF_MUTANT(granted_while_suspended);
+    // A renewal has told of a loss since the acquire began, and it may be the loss of this grant.
+    const bool is_in_doubt =
+        session != nullptr && op.losses < session->losses && !HF_MUTANT(forced_grant_handed_out);
+    if (!is_suspended && !is_in_doubt) return s.conclude(op, make_holds(s, op, answer), fx);
+    if (is_in_doubt && s.calls.find(op.check) == nullptr) {
+      check_grant(s, op, {op.id, answer.tokens, session->losses});
     }
     // G12: the caller would begin its work with a grant that isn't held. The cell keeps the answer
     // for a later copy (G7).
@@ -191,6 +207,23 @@ void on_granted(CoreState& s, Op& op, locks::Granted& answer, Effects& fx) {
   if (HF_MUTANT(late_grant_kept)) return end_given_up(s, op, fx);
   return_late_grant(s, op, answer.tokens);
   s.conclude(op, Done{}, fx);
+}
+
+void on_grant_checked(CoreState& s, Op& op, const Response& response, Effects& fx) {
+  GrantCheck check = std::move(*op.find<GrantCheck>());
+  s.finish(op, fx);
+  Op* acquire = s.calls.find(check.acquire);
+  const auto* verified = std::get_if<Verified>(&response);
+  if (verified == nullptr || acquire == nullptr || acquire->is_given_up()) return;
+  if (!verified->valid) {
+    const std::string& lock = acquire->body<locks::Acquire>().locks[check.index].name;
+    const Failure why{Code::lock_lost, "'" + lock + "' was granted, and then taken away by force"};
+    if (acquire->ref != 0) give_up(s, *acquire, {why});  // that gives its other locks back
+  } else if (++check.index < check.tokens.size()) {
+    check_grant(s, *acquire, std::move(check));
+  } else {
+    acquire->losses = check.losses;
+  }
 }
 
 void on_error(CoreState& s, Op& op, const base::Error& error, Effects& fx) {

@@ -17,6 +17,7 @@ void cancel_ahead(CoreState& s, Op& first, Effects& fx);
 // Cancels that acquire, since nobody has taken it up.
 void give_up_first(CoreState& s, Session& session, Effects& fx);
 void on_granted(CoreState& s, Op& op, locks::Granted& answer, Effects& fx);
+void on_grant_checked(CoreState& s, Op& op, const Response& response, Effects& fx);
 void on_error(CoreState& s, Op& op, const base::Error& error, Effects& fx);
 
 // Also ends a read, which needs no word from the cell.

@@ -61,6 +61,8 @@ void hand_out(CoreState& s, Op& op, base::Instant since, Effects& fx) {
   } else if (opening.keep) {
     Session& session = s.sessions.add(lease, since, opening.renew_by_hand, s.now);
     session.ride_out = opening.ride_out;
+    session.may_have_lock_delay = opening.has_lock_delay;
+    session.losses = opening.losses;
     pass_on_first(s, opening, session);
     s.conclude(op, session.opened(lease), fx);
   } else {
@@ -82,6 +84,7 @@ Op& open(CoreState& s, Ref ref, OpenCall call) {
   const bool ends = call.wait && call.wait->ns < base::kNever.ns - s.now.ns;
   op.context = Opening{call.keep, call.renew_by_hand, call.ride_out,
                        ends ? s.now + *call.wait : base::kNever};
+  op.find<Opening>()->has_lock_delay = call.lock_delay_ms != 0;
   return op;
 }
 
@@ -127,6 +130,7 @@ void on_opened(CoreState& s, Op& op, const locks::LeaseOpened& lease, Effects& f
 
 void on_first_renewal(CoreState& s, Op& op, const RenewResponse& response, base::Instant sent,
                       Effects& fx) {
+  if (!response.losses.empty()) op.find<Opening>()->losses = response.losses.front();
   if (response.has_one_alive()) return hand_out(s, op, sent, fx);
   if (response.refusal) complete(op, to_failure(*response.refusal), fx);
   give_up_opened(s, op, fx);

@@ -19,10 +19,10 @@ void renew_session(CoreState& s, Ref ref, const Session& session, base::Instant 
   op.context = Renewal{{session.id}};
 }
 
-void check_holds(CoreState& s, Request question, std::vector<Doubt> doubts) {
-  if (doubts.empty()) return;
+void check_holds(CoreState& s, Request question, Check check) {
+  if (check.doubts.empty()) return;
   Op& op = s.submit(OpKind::kCheck, 0, 0, s.timeout(), std::move(question));
-  op.context = Check{std::move(doubts)};
+  op.context = std::move(check);
 }
 
 // The response says that the session's lease, its entry `i`, is alive.
@@ -31,13 +31,19 @@ void extend(CoreState& s, Session& session, const RenewResponse& response, size_
   HoldCounts counts;
   if (i < response.holds.size()) counts.holds = response.holds[i];
   if (i < response.losses.size()) counts.losses = response.losses[i];
-  const auto check = [&] {
-    check_holds(s, LeaseRequest{session.lease}, s.holds.doubts(session.id, counts, sent));
-  };
+  session.losses = std::max(session.losses, counts.losses);
+  Check open{s.holds.doubts(session.id, counts, sent)};
+  const auto check = [&] { check_holds(s, LeaseRequest{session.lease}, std::move(open)); };
   // G12: a hold may have been taken by force long ago, and have another holder. It must not count
   // again for the round trip that finds that out. So a later renewal resumes the session.
   const bool was_suspended = session.is_suspended;
   if (was_suspended && !s.holds.all_stand(session.id, counts) && !HF_MUTANT(resumed_unchecked)) {
+    return check();
+  }
+  // L7: the lock-delay runs already, and the check's answer may never come.
+  if (!was_suspended && session.may_have_lock_delay && !open.doubts.empty() &&
+      !HF_MUTANT(doubted_hold_renewed)) {
+    open.renewal = sent;
     return check();
   }
   if (!s.sessions.on_renewed(session, sent, s.now)) return;
@@ -50,6 +56,18 @@ void extend(CoreState& s, Session& session, const RenewResponse& response, size_
   fx.session_events.push_back({session.id, DeadlineMoved{session.deadline}});
   if (was_suspended) fx.session_events.push_back({session.id, Resumed{}});
   check();
+}
+
+// The lease's list of holds has come. If it is cut, asking about each other hold could take longer
+// than the lease has.
+void extend_checked(CoreState& s, const Check& check, const LeaseInfo& lease, Effects& fx) {
+  const Doubt& first = check.doubts.front();
+  Session* session = s.sessions.find_alive(first.hold->session());
+  if (!check.renewal || session == nullptr || session->is_suspended) return;
+  const bool is_cut = lease.holds.size() < lease.hold_count;
+  if (!is_cut && !s.holds.doubts(session->id, {{}, first.losses}, *check.renewal).empty()) return;
+  if (!s.sessions.on_renewed(*session, *check.renewal, s.now)) return;
+  fx.session_events.push_back({session->id, DeadlineMoved{session->deadline}});
 }
 
 }  // namespace
@@ -127,8 +145,9 @@ void on_checked(CoreState& s, Op& op, const Response& response, Effects& fx) {
     s.holds.settle(doubts.front(), verified->valid, fx);
   } else if (const auto* lease = std::get_if<LeaseInfo>(&response)) {
     for (const Doubt& doubt : s.holds.compare(doubts, *lease, fx)) {
-      check_holds(s, VerifyRequest{doubt.hold->facts.lock, doubt.token}, {doubt});
+      check_holds(s, VerifyRequest{doubt.hold->facts.lock, doubt.token}, {.doubts = {doubt}});
     }
+    extend_checked(s, *op.find<Check>(), *lease, fx);
   }
   Session* session = s.sessions.find_alive(doubts.front().hold->session());
   if (session != nullptr && session->is_suspended) {

@@ -273,6 +273,8 @@ void on_response(CoreState& s, Op& op, Response& response, Effects& fx) {
     on_status(s, op, *status, fx);
   } else if (const auto* renewed = std::get_if<RenewResponse>(&response)) {
     on_renewed(s, op, *renewed, fx);
+  } else if (op.find<GrantCheck>() != nullptr) {
+    acquiring::on_grant_checked(s, op, response, fx);
   } else if (op.kind == OpKind::kCheck) {
     renewing::on_checked(s, op, response, fx);
   } else if (const auto* lease = std::get_if<LeaseInfo>(&response); lease && op.find<Adoption>()) {
