@@ -40,6 +40,7 @@ endforeach
 # A test is in the suite of each folder on its path. These are left out of their folder's suite,
 # which runs every day.
 suite_instead = {
+  'tests/model/leases_test.py': 'long',
   'tests/sim/compilers_test.py': 'long',
   'tests/sim/seeds.cc, fresh ones': 'long',
   'tests/sim/seeds.cc, more': 'rest',

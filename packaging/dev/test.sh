@@ -21,6 +21,7 @@ prepare() {
   case ${1#tests/} in
     quick | second | asan | tsan) "configure_$1" ;;
     lint) install_packages lint ;;
+    model/*) install_packages model ;;
     sim/compilers_test.py) install_packages fuzz ;;    # for clang
     ecosystem/browser/*) install_packages browser ;;
     ecosystem/packages | */http_clients_test.py)
