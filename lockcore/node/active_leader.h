@@ -21,14 +21,20 @@
 namespace holdfast::node {
 
 struct ActiveLeader {
-  ActiveLeader(base::Ballot led, base::Instant now, uint64_t cell_ms,
+  ActiveLeader(base::Ballot led, base::Instant now, uint64_t now_ms,
                const LeaseClock::Checkpoints& steps)
-      : ballot(led), since(now), since_cell_ms(cell_ms), clock(steps), last_turn(now) {}
+      : ballot(led), since(now), since_cell_ms(now_ms), clock(steps), last_turn(now) {}
 
   const base::Ballot ballot;
-  const base::Instant since;
-  const uint64_t since_cell_ms;  // the same moment
-  bool is_dormant = false;       // P14: it has sent its callers away, and may resume
+  bool is_dormant = false;  // P14: it has sent its callers away, and may resume
+
+  // -- cell time
+  base::Instant since;
+  uint64_t since_cell_ms;  // the same moment
+  uint64_t cell_ms(base::Instant now) const {
+    return since_cell_ms + static_cast<uint64_t>((now - since).ms_floor());
+  }
+  std::optional<uint64_t> force_sealed_ms;  // of the batch under way with a forced release (L7)
 
   // -- commands
   Batcher batcher;

@@ -78,9 +78,11 @@ void Node::State::apply_entry(const base::Entry& entry, Instant now, Effects& fx
     batch.reset();
   }
   applied_scratch.clear();
+  const base::Revision before = table.meta().revision;
   table.apply(entry.slot, batch ? &*batch : nullptr, applied_scratch);
   if (batch) {
     cell_clock.set(table.meta().cell_time_ms, now);
+    follow_forces(*batch, before, now);
     waits_applied += static_cast<size_t>(std::ranges::count_if(batch->commands, may_wait));
   }
 
@@ -247,6 +249,7 @@ void Node::State::adopt_snapshot(Instant now, Effects& fx) {
   HF_ASSERT(table.meta().applied < slot);
   table = std::move(snapshot->table);
   cell_clock.set(table.meta().cell_time_ms, now);
+  assume_force();
   recorded = slot;
   barrier = {};
   record_due = base::kNever;

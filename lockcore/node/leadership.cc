@@ -45,7 +45,8 @@ void Node::State::propose_new_leader(Instant now, WallClock wall, Effects& fx) {
   led = replica.ballot();
   // What isn't applied yet may have been sealed by a leader whose time was behind this node's: then
   // a lock-delay in it would end too early.
-  const bool knows_all = replica.next_slot() == table.meta().applied.next();
+  const bool knows_all =
+      replica.next_slot() == table.meta().applied.next() && !may_force_be_untold();
   const uint64_t cell_ms = knows_all ? known_cell_time_ms(now) : table.meta().cell_time_ms;
   locks::Batch batch{.cell_time_ms = cell_ms, .wall_ms = wall.ms, .commands = {}};
   batch.commands.push_back(locks::Command{{}, locks::NewLeader{led}});
@@ -178,7 +179,7 @@ std::optional<uint64_t> Node::State::next_time_to_propose_ms() const {
 
 Instant Node::State::next_time_to_propose() const {
   const std::optional<uint64_t> due_ms = next_time_to_propose_ms();
-  if (!due_ms) return base::kNever;
+  if (!due_ms || leader->force_sealed_ms) return base::kNever;
   const uint64_t after_ms = *due_ms - std::min(*due_ms, leader->since_cell_ms);
   return leader->since + base::Duration::from_ms(static_cast<int64_t>(after_ms));
 }
@@ -206,9 +207,11 @@ void Node::State::seal_batches(Instant now, WallClock wall, Effects& fx) {
                   replica.slots_to_fill() > 0;
   leader->batcher.hold_back_large(table.unrecorded_percent() >= kBulkPercent);
   while (leader->batcher.ready() && replica.can_propose() && (may_seal || leader->batcher.full())) {
+    if (leader->force_sealed_ms) return;  // L7: its outcome decides what time it is
     locks::Batch batch = leader->batcher.seal(cell_time_ms(now), wall.ms);
     drop_growth(batch, fx);
     if (batch.commands.empty()) continue;
+    if (has_force(batch)) leader->force_sealed_ms = batch.cell_time_ms;
     batch.level = replica.config().level;
     std::string value = locks::encode_batch(batch);
     const size_t bytes = value.size();
@@ -231,7 +234,7 @@ void Node::State::fill_slots(Instant now, WallClock wall, Effects& fx) {
 uint64_t Node::State::cell_time_ms(Instant now) const {
   HF_ASSERT(leader.has_value());
   if (HF_MUTANT(cell_time_from_own_clock)) return static_cast<uint64_t>(now.ns) / 1'000'000;
-  return leader->since_cell_ms + static_cast<uint64_t>((now - leader->since).ms_floor());
+  return leader->force_sealed_ms.value_or(leader->cell_ms(now));
 }
 
 Error Node::State::not_leader() const {

@@ -4,6 +4,7 @@ node_sources = files(
   'bound_leases.cc',
   'clients.cc',
   'deferred_calls.cc',
+  'forced_delays.cc',
   'growth.cc',
   'known_chosen.cc',
   'last_state.cc',

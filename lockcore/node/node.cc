@@ -47,6 +47,7 @@ Node::State::State(Options opts, base::RecoveredLog log, locks::LockTable recove
       random(options.paxos.random_seed ^ 0x5DEECE66DULL),
       recorded(table.meta().applied) {
   cell_clock.set(std::max(table.meta().cell_time_ms, options.cell_time_ms), now);
+  assume_force();
 }
 
 Node::Node(Options options, base::RecoveredLog log, locks::LockTable table, Instant now)
@@ -277,7 +278,8 @@ const Counters& Node::counters() const {
 }
 
 uint64_t Node::State::known_cell_time_ms(Instant now) const {
-  return is_active() ? cell_time_ms(now) : cell_clock.ms(now);
+  if (!is_active()) return cell_clock.ms(now);
+  return leader->force_sealed_ms ? leader->cell_ms(now) : cell_time_ms(now);
 }
 
 uint64_t Node::delay_remaining_ms(uint64_t until_ms, Instant now) const {

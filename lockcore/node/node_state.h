@@ -23,6 +23,8 @@
 
 namespace holdfast::node {
 
+bool has_force(const locks::Batch& batch);
+
 struct Node::State {
   State(Options options, base::RecoveredLog log, locks::LockTable table, base::Instant now);
 
@@ -46,10 +48,16 @@ struct Node::State {
   base::Instant next_time_to_propose() const;               // the same; kNever: none
   void seal_batches(base::Instant now, WallClock wall, Effects& fx);
   void fill_slots(base::Instant now, WallClock wall, Effects& fx);
-  uint64_t cell_time_ms(base::Instant now) const;
-  // The same; of a node that doesn't lead, as far as it knows.
+  uint64_t cell_time_ms(base::Instant now) const;  // for a batch
+  // For ages; of a node that doesn't lead, as far as it knows.
   uint64_t known_cell_time_ms(base::Instant now) const;
   base::Error not_leader() const;
+
+  // -- forced_delays.cc ---------------------------------------------------------------------------
+  // The batch is applied. `before`: the revision before it.
+  void follow_forces(const locks::Batch& batch, base::Revision before, base::Instant now);
+  void assume_force();  // the table was read from a record
+  bool may_force_be_untold() const;
 
   // -- clients.cc ---------------------------------------------------------------------------------
   void take_command(ClientRef ref, locks::Command command, Effects& fx);
@@ -128,6 +136,10 @@ struct Node::State {
   bool applies_later = false;              // a follower's last turn left it to the next one
   bool halted = false;  // met a value that it can't read: applies nothing any more
   CellClock cell_clock;
+  struct {
+    base::Ballot leader;
+    uint64_t cell_ms = 0;
+  } last_force;  // the last forced release that began a lock-delay
 
   // -- recording. recorded <= table.meta().applied; recorded <= replica.durable_upto().
   base::Slot recorded;

@@ -6,7 +6,6 @@
 namespace holdfast::sim {
 namespace {
 
-constexpr const char* kLock = "last";
 // Of the one who waits: so long that nothing is written of its lease meanwhile.
 constexpr uint64_t kPatientTtlMs = 600'000;
 
@@ -18,7 +17,8 @@ LastWait::LastWait(World& world, Cluster& cluster, Connections& connections, con
       connections_(connections),
       options_(options),
       random_(world.stream("last wait")),
-      clock_(random_) {}
+      clock_(random_),
+      beliefs_(world) {}
 
 LastWait::~LastWait() {
   for (const auto& program : {holder_, waiter_}) {
@@ -33,6 +33,7 @@ std::shared_ptr<LibraryProcess> LastWait::begin_program() {
 
 void LastWait::acquire(const std::shared_ptr<LibraryProcess>& program, client::OpenCall open) {
   granted_ = false;
+  session_ = 0;
   const client::Ref opening = program->expect([this, program](client::Outcome&& outcome) {
     const auto* opened = std::get_if<client::Opened>(&outcome);
     if (opened == nullptr) {
@@ -40,12 +41,17 @@ void LastWait::acquire(const std::shared_ptr<LibraryProcess>& program, client::O
                          std::get<client::Failure>(outcome).message);
     }
     client::AcquireCall call;
-    call.under.session = opened->session;
+    call.under.session = session_ = opened->session;
     call.agent = {1};
-    call.locks = {locks::LockRequest{kLock}};
-    const client::Ref acquiring = program->expect([this](client::Outcome&& answer) {
+    call.locks = {locks::LockRequest{lock_}};
+    const client::Ref acquiring = program->expect([this, program](client::Outcome&& answer) {
       granted_ = std::holds_alternative<client::Granted>(answer);
-      if (!granted_) world_.fail("the last one who waits for a lock is refused");
+      if (!granted_ && program == holder_) return;
+      if (!granted_) return world_.fail("the last one who waits for a lock is refused");
+      const auto hold = std::get<client::Granted>(answer).holds.at(0);
+      token_ = hold->token();
+      beliefs_.begin_belief(program == waiter_, lock_, hold->mode(), token_,
+                            [hold, program] { return hold->left(program->now()).ns > 0; });
     });
     program->with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
       core.acquire(acquiring, call, now, fx);
@@ -94,6 +100,12 @@ void LastWait::change_leaders() {
 }
 
 void LastWait::run() {
+  wait_out_expiry();
+  if (!world_.failed() && options_.outlasts_stalls == 0) wait_out_force();
+  if (!world_.failed() && cluster_.config().level >= base::kBoundedWorkLevel) force_unheard_grant();
+}
+
+void LastWait::wait_out_expiry() {
   world_.trace("the last wait begins");
   const auto is_granted = [this] { return granted_; };
   const auto is_delayed = [this] {
@@ -118,6 +130,94 @@ void LastWait::run() {
   change_leaders();
   if (!run_until(is_granted, options_.quiet_ms)) {
     world_.fail("a lock stays free although somebody waits for it");
+  }
+}
+
+void LastWait::force(base::Token token) {
+  const client::Ref ref = waiter_->expect([](client::Outcome&&) {});
+  waiter_->with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
+    core.command(ref, locks::ForceRelease{lock_, token, "stuck", "an admin"}, now, fx);
+  });
+}
+
+void LastWait::wait_out_force() {
+  world_.trace("the last force begins");
+  const auto is_granted = [this] { return granted_; };
+  const auto ttl_ms = static_cast<uint64_t>(options_.ttl_ms);
+  lock_ = "last/forced";
+  holder_ = begin_program();
+  acquire(holder_, {.ttl_ms = ttl_ms, .lock_delay_ms = ttl_ms});
+  if (!run_until(is_granted, options_.quiet_ms)) return world_.fail("nobody gets a free lock");
+  const base::Token token = token_;
+  const auto is_taken = [this, token] {
+    const auto active = cluster_.active_node();
+    return active && !cluster_.table(*active)->is_current(lock_, token);
+  };
+  // The holder stands still as soon as it could learn of the force, or with its next renewal.
+  holder_->watch(session_, [this, is_taken](const client::SessionEvent&) {
+    if (is_taken()) holder_->stop();
+  });
+  if (random_.chance(0.7)) {
+    holder_->with_core([&](client::Core& core, base::Instant, client::Effects&) {
+      core.renew_every(session_, base::Duration::from_ms(options_.ttl_ms / 20));
+    });
+  }
+  acquire(waiter_, {.ttl_ms = kPatientTtlMs});
+  run_until([this] { return session_ != 0; }, options_.quiet_ms);
+  run_until(is_granted, static_cast<int64_t>(random_.below(ttl_ms)));
+
+  const bool stalls_all = random_.chance(0.3);
+  const int64_t stall_ms = options_.record_ms + static_cast<int64_t>(random_.below(2 * ttl_ms));
+  const int64_t stall_end = world_.now() + stall_ms * kMs;
+  for (const auto& machine : cluster_.machines()) {
+    if (stalls_all || machine->id() == cluster_.leader()) machine->stall_disk(stall_end);
+  }
+  if (!stalls_all) {
+    // A leader applies nothing more once it has to record a slot that its own log lacks.
+    force({1});
+    run_until(is_granted, options_.record_ms + options_.heartbeat_ms);
+  }
+  force(token);
+  run_until(is_taken, stall_ms + options_.quiet_ms);
+  if (random_.chance(0.5)) run_until(is_granted, options_.ttl_ms / 2);
+  holder_->stop();
+  if (!run_until(is_granted, stall_ms + 2 * options_.ttl_ms + options_.quiet_ms)) {
+    world_.fail("the lock-delay of a forced release never ends");
+  }
+  run_until([&] { return world_.now() > stall_end; }, stall_ms);
+}
+
+void LastWait::force_unheard_grant() {
+  world_.trace("a grant is forced away before its caller hears of it");
+  const auto is_granted = [this] { return granted_; };
+  lock_ = "last/unheard";
+  holder_->die(true);
+  holder_ = begin_program();
+  acquire(holder_, {.ttl_ms = static_cast<uint64_t>(options_.ttl_ms),
+                    .ride_out = base::Duration::from_ms(options_.quiet_ms)});
+  run_until([this] { return session_ != 0; }, options_.quiet_ms);
+  holder_->stop();
+  const auto is_held = [this] {
+    const auto active = cluster_.active_node();
+    return active && cluster_.table(*active)->is_held(lock_);
+  };
+  if (granted_ || !run_until(is_held, options_.ttl_ms)) return;
+  const locks::HolderInfo unheard =
+      cluster_.table(*cluster_.active_node())->describe(lock_).holders.at(0);
+  force(unheard.token);
+  acquire(waiter_, {.ttl_ms = kPatientTtlMs});
+  // The lease outlives its session's deadline, as it would in an outage.
+  for (int quarter = 0; quarter < 5; ++quarter) {
+    const client::Ref ref = waiter_->expect([](client::Outcome&&) {});
+    waiter_->with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
+      core.renew(ref, {.lease = unheard.lease}, now, fx);
+    });
+    run_until([] { return false; }, options_.ttl_ms / 4);
+  }
+  if (!run_until(is_granted, options_.quiet_ms)) return world_.fail("nobody gets a forced lock");
+  holder_->go_on();
+  if (!run_until([this] { return holder_->calls() == 0; }, options_.quiet_ms)) {
+    world_.fail("the acquire of a grant that was forced away never ends");
   }
 }
 

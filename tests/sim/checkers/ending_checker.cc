@@ -25,12 +25,13 @@ bool may_renew(const node::Node& node, const base::LeaseRow& lease,
 }  // namespace
 
 void EndingChecker::begin_reign(const node::Node& node, base::Instant now) {
-  if (node.replica().ballot() == ballot_) return;
+  if (node.replica().ballot() == ballot_) return follow_cell_time(node, now);
   ballot_ = node.replica().ballot();
   leases_.clear();
   unanswered_.clear();
   overtaken_.clear();
   looked_at_ = node.table().meta().revision;
+  turn_at_ = now;
   turn_ms_ = looked_ms_ = cell_ms(node, now);
   look_at_ms_ = resumed_ms_ = 0;
 }
@@ -91,6 +92,7 @@ void EndingChecker::on_turn(const node::Node& node, base::Instant now) {
   if (!node.active()) return;
   begin_reign(node, now);
   const uint64_t now_ms = cell_ms(node, now);
+  turn_at_ = now;
   note_pause(node.table(), now_ms);
   check_not_early(node.table());
   check_renewals_go_on(node);
@@ -133,12 +135,14 @@ void EndingChecker::on_turn(const node::Node& node, base::Instant now) {
     const bool is_kept = row.left_ms != 0;
     const uint64_t end_ms = is_kept ? lease.due_ms : lease.renewed_ms + row.ttl_ms;
     const uint64_t kept_ms = end_ms + row.ttl_ms / base::kCheckpointStepsPerTtl;
+    // G11: if the end of a checkpoint has waited for the disks, the next one isn't made up for.
+    const uint64_t rest_ms = is_kept ? 0 : row.ttl_ms / base::kCheckpointStepsPerTtl;
     const bool was_cut_short = is_kept && row.drop_on_disconnect;  // maybe, by a disconnect
     const bool is_long =
         row.ttl_ms >= static_cast<uint64_t>(options_.ttl_ms);  // as machine.cc says
     if (options_.checkpoints != 0 && is_long && !was_cut_short && row.adopted == 0 &&
         !lease.was_retimed && applied_ms + left_ms > kept_ms + patience_ms &&
-        applied_ms > resumed_ms_ + patience_ms) {
+        applied_ms > resumed_ms_ + rest_ms + patience_ms) {
       return world_.fail("of lease " + std::to_string(id.value) + " it is kept that " +
                          std::to_string(left_ms) + " ms are left, unrenewed since " +
                          std::to_string(lease.renewed_ms) + " ms of cell time");
@@ -158,6 +162,30 @@ void EndingChecker::note_dormancy() {
     lease.due_ms += 2 * election_ms_;
     lease.renewed_ms += 2 * election_ms_;
   }
+}
+
+// L7 takes time out of cell time, but not out of leases.
+void EndingChecker::follow_cell_time(const node::Node& node, base::Instant now) {
+  if (!node.active()) return;
+  bool began_delay = false;
+  node.table().visit_events(looked_at_, [&](const base::EventRow& event) {
+    began_delay =
+        event.type == base::EventType::kDelay && std::string_view(event.cause) == "forced";
+    return !began_delay;
+  });
+  if (!began_delay) return;
+  const base::Duration passed = now - std::exchange(turn_at_, now);
+  const uint64_t expected_ms = turn_ms_ + static_cast<uint64_t>(passed.ms_floor());
+  note_pause(node.table(), expected_ms);
+  const uint64_t out_ms = expected_ms - std::min(expected_ms, cell_ms(node, now));
+  const auto move_back = [](uint64_t& ms, uint64_t by_ms) { ms -= std::min(ms, by_ms); };
+  for (auto& [id, lease] : leases_) {
+    move_back(lease.due_ms, out_ms);
+    move_back(lease.renewed_ms, out_ms);
+    move_back(lease.until_ms, out_ms + kRoundingMs);
+  }
+  move_back(looked_ms_, out_ms + kRoundingMs);
+  for (uint64_t* ms : {&turn_ms_, &look_at_ms_, &resumed_ms_}) move_back(*ms, out_ms);
 }
 
 // Cell time is rounded, so a pause of about an election timeout may count or not.

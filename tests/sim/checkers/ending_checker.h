@@ -57,6 +57,7 @@ class EndingChecker {
   };
   void begin_reign(const node::Node& node, base::Instant now);
   void note_dormancy();
+  void follow_cell_time(const node::Node& node, base::Instant now);
   void note_pause(const locks::LockTable& table, uint64_t now_ms);
   void check_not_early(const locks::LockTable& table);
   void check_renewals_go_on(const node::Node& node);
@@ -77,6 +78,7 @@ class EndingChecker {
   uint64_t arrivals_ = 0;
   std::set<base::LeaseId> overtaken_;  // bystanders' leases whose renewal waited for the log
   base::Revision looked_at_;           // events through here
+  base::Instant turn_at_;
   uint64_t turn_ms_ = 0;
   uint64_t looked_ms_ = 0;
   uint64_t look_at_ms_ = 0;

@@ -61,6 +61,8 @@ constexpr std::array kOfTheStateMachine = std::to_array<Mutant>({
     {"several_wake_nobody_behind", "G5", 400, "who waits behind a request for several isn't seen"},
     {"no_delay_after_force", "G1", 400, "a forced release leaves out the lock-delay"},
     {"delay_ends_early", "G1", 400, "a lock-delay ends when half of it is over"},
+    {"stall_uses_up_delay", "L7", 800, "a lock-delay counts from the sealing of a forced release"},
+    {"successor_uses_up_delay", "L7", 3200, "a new leader counts from when it applied the force"},
     {"force_with_stale_token", "G2", 400, "a forced release with an old token ends a newer hold"},
     {"delay_frees_numbers", "M4", 400, "a lost hold's permit numbers are free during its delay"},
     // -- keys and drains

@@ -129,3 +129,40 @@ TEST_CASE(
   bench.pass_ms(11'000);
   CHECK(bench.node(away).table().meta().applied == idle);
 }
+
+TEST_CASE("cell time: a lock-delay counts from when a leader has applied the forced release") {
+  Bench bench(3);
+  const uint32_t first = bench.elect();
+  const auto client = bench.register_client(first);
+  const locks::OpenLease open{
+      .ttl_ms = 50'000, .lock_delay_ms = 2'000, .secret = "0123456789abcdef"};
+  const auto lease = std::get<locks::LeaseOpened>(bench.run(first, make(client, 1, open))).lease;
+  const auto granted = bench.run(first, make(client, 2, acquire(lease, "a")));
+  const base::Token token = std::get<locks::Granted>(granted).tokens.at(0);
+  const locks::Command force = make(client, 3, locks::ForceRelease{"a", token, "stuck", ""});
+  const auto table = [&]() -> const locks::LockTable& {
+    return bench.node(bench.active().value_or(first)).table();
+  };
+  SUBCASE("all disks stall, and more commands come") {
+    bench.disk_stalled = {true, true, true};
+    bench.command(first, force);
+    bench.pass_ms(5'000);
+    bench.command(first, make(client, 4, acquire(lease, "b")));
+    bench.barrier(first);
+    bench.disk_stalled = {false, false, false};
+  }
+  SUBCASE("the followers apply it, and the leader never does") {
+    bench.record_stalled[first] = true;
+    bench.disk_stalled[first] = true;
+    bench.barrier(first);
+    bench.command(first, force);
+    bench.pass_ms(300);
+    REQUIRE_FALSE(bench.node((first + 1) % 3).table().is_held("a"));
+  }
+  REQUIRE(table().is_held("a"));
+  for (int i = 0; i < 2'000 && table().is_held("a"); ++i) bench.pass_ms(5);
+  bench.pass_ms(1'950);
+  CHECK_FALSE(table().could_acquire("a", base::Mode::kExclusive));
+  bench.pass_ms(100);
+  CHECK(table().could_acquire("a", base::Mode::kExclusive));
+}

@@ -1,0 +1,59 @@
+// L7: the lock-delay of a forced release counts from the moment when a leader has applied it.
+//
+// apply() counts the delay from the time of the batch. But until the batch is applied, renewals
+// tell the holder that all is well. So the time in between is taken out of cell time.
+#include <algorithm>
+#include <string_view>
+#include <variant>
+
+#include "lockcore/base/mutant.h"
+#include "lockcore/node/node_state.h"
+
+namespace holdfast::node {
+
+bool has_force(const locks::Batch& batch) {
+  return std::ranges::any_of(batch.commands, [](const locks::Command& command) {
+    return std::holds_alternative<locks::ForceRelease>(command.body);
+  });
+}
+
+void Node::State::follow_forces(const locks::Batch& batch, base::Revision before,
+                                base::Instant now) {
+  const base::MetaRow& meta = table.meta();
+  if (!has_force(batch)) return;
+  bool began_delay = false;
+  table.visit_events(before, [&began_delay](const base::EventRow& event) {
+    began_delay =
+        event.type == base::EventType::kDelay && std::string_view(event.cause) == "forced";
+    return !began_delay;
+  });
+  if (began_delay) last_force = {meta.leader, meta.cell_time_ms};
+  if (!leader) return;
+  leader->force_sealed_ms.reset();
+  if (!began_delay || HF_MUTANT(stall_uses_up_delay)) return;
+  leader->since = now;
+  leader->since_cell_ms = meta.cell_time_ms;
+}
+
+// A record doesn't say why a delay runs. But only a living lease can have been told that all is
+// well.
+void Node::State::assume_force() {
+  if (!table.next_delay_end()) return;
+  bool has_delay = false;
+  table.for_each_lease(
+      [](void* found, const base::LeaseRow& lease) {
+        *static_cast<bool*>(found) |= lease.lock_delay_ms != 0;
+      },
+      &has_delay);
+  if (has_delay) last_force = {table.meta().leader, table.meta().cell_time_ms};
+}
+
+// Counter-example: the followers choose and apply a force, and count on. The leader waits for its
+// own disk, and renews the holder's lease until it resigns. Only a later time or a later leader in
+// the log shows that this is over.
+bool Node::State::may_force_be_untold() const {
+  return last_force.leader == table.meta().leader && last_force.leader &&
+         last_force.cell_ms == table.meta().cell_time_ms && !HF_MUTANT(successor_uses_up_delay);
+}
+
+}  // namespace holdfast::node
