@@ -32,9 +32,10 @@ type cell struct {
 	owner       fields
 
 	mutex     sync.Mutex
-	preferred target // gets the first try of a request
-	failure   error  // of the last try, unless an answer has come since
-	id        string // empty until a survey has confirmed it
+	preferred target        // gets the first try of a request
+	renewedAt time.Duration // when the preferred target last extended a lease
+	failure   error         // of the last try, unless an answer has come since
+	id        string        // empty until a survey has confirmed it
 	survey    *survey
 }
 
@@ -117,11 +118,12 @@ func (c *cell) choose(missed target) target {
 	return preferred
 }
 
-func (c *cell) moveOnFrom(t target) {
+// moveOnFrom stays with a target that has renewed since then: it is only slow, and a move dials.
+func (c *cell) moveOnFrom(t target, since time.Duration) {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
-	if preferred, next := c.preferredAndNext(); preferred == t {
-		c.preferred = next
+	if preferred, next := c.preferredAndNext(); preferred == t && c.renewedAt <= since {
+		c.preferred, c.renewedAt = next, 0
 	}
 }
 
@@ -130,14 +132,14 @@ func (c *cell) noteAnswer(t target, hasRenewed bool) {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
 	if c.failure = nil; hasRenewed {
-		c.preferred = t
+		c.preferred, c.renewedAt = t, now()
 	}
 }
 
 func (c *cell) noteOverdue(p *pool, t target, sent time.Duration) {
 	c.budget.noteOverdue(sent)
 	p.noteOverdue(sent)
-	c.moveOnFrom(t)
+	c.moveOnFrom(t, sent)
 }
 
 func (c *cell) noteFailure(t target, err error, movesOn bool) {
@@ -145,7 +147,7 @@ func (c *cell) noteFailure(t target, err error, movesOn bool) {
 		c.descriptors.beginShortage()
 		c.pool.closeIdle()
 	} else if movesOn {
-		c.moveOnFrom(t)
+		c.moveOnFrom(t, now())
 	}
 	c.mutex.Lock()
 	defer c.mutex.Unlock()

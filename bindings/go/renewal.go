@@ -111,7 +111,7 @@ func (r *renewer) finish(t *renewal, unsettled []*entry, err error) {
 	t.hasEnded = true
 	isAnswered := len(unsettled) < len(t.entries)
 	if isAnswered {
-		r.answeredAt, r.silent = now(), false
+		r.answeredAt, r.silent, r.connected = now(), false, t.target
 		r.cell.budget.noteAnswer(!t.isOverdue)
 		r.cell.noteAnswer(t.target, true)
 	}
@@ -141,7 +141,7 @@ func (r *renewer) finish(t *renewal, unsettled []*entry, err error) {
 	isDenied := errors.As(err, &refusal) && refusal.Code == "permissionDenied"
 	if !isAnswered && !needsSingles && !isDenied {
 		r.tries[t], t.currentUntil = true, againAt
-		r.silent = r.silent || r.answeredAt < t.sent
+		r.noteMiss(t)
 	}
 }
 
@@ -186,7 +186,7 @@ func (r *renewer) retire(t *renewal, at time.Duration) {
 		return
 	}
 	if !t.isOverdue && !t.isProbe {
-		r.silent = r.silent || r.answeredAt < t.sent
+		r.noteMiss(t)
 		r.cell.noteOverdue(&r.pool, t.target, t.sent)
 	}
 	t.isOverdue = true

@@ -32,6 +32,7 @@ type renewer struct {
 	nearlyDue  []*entry // a batch takes these along, so that leases come to be renewed together
 	tries      map[*renewal]bool
 	routes     map[target]route
+	connected  target // gave the last answer, and has missed no try since
 	timer      *time.Timer
 	scannedAt  time.Duration
 	scanAt     time.Duration // 0: the timer is off
@@ -160,7 +161,7 @@ func (r *renewer) startDue() {
 			r.due = r.due[1:]
 			continue
 		}
-		t := &renewal{target: r.cell.choose(first.last), entries: []*entry{first}}
+		t := &renewal{target: r.choose(first.last), entries: []*entry{first}}
 		if t.isBatch = !r.routes[t.target].singles; !r.hasRoom(t, at) {
 			return
 		}
@@ -171,6 +172,23 @@ func (r *renewer) startDue() {
 			r.probeForBatches(t)
 		}
 		r.start(t)
+	}
+}
+
+// choose avoids a handshake, which may take long in a busy process.
+func (r *renewer) choose(missed target) target {
+	for _, each := range r.cell.targets() {
+		if each == r.connected && each != missed {
+			return each
+		}
+	}
+	return r.cell.choose(missed)
+}
+
+func (r *renewer) noteMiss(t *renewal) {
+	r.silent = r.silent || r.answeredAt < t.sent
+	if r.connected == t.target {
+		r.connected = target{}
 	}
 }
 
