@@ -24,6 +24,7 @@ const STALL_MS = 50;
 const CATCH_UP_MS = 20;
 const PROBE_EVERY_MS = 10000;
 const MAX_STRIKES = 3;
+const HURRY_IN_LAST_BEATS = 4;
 const WARN_AFTER_BEATS = 2;
 const YIELD_DESCRIPTOR_AFTER_BEATS = 4;
 
@@ -221,13 +222,15 @@ class Renewer {
    * @param {{isBatch: boolean, isProbe: boolean}} kind
    */
   _send(target, leases, kind) {
-    const [{ path, misses }] = leases;
+    const [{ path, misses, deadline }] = leases;
     const attempt = this._connections.send(target, kind.isBatch
       ? { method: "POST", path: "/v1/renew", body: { sessions: leases.map(({ id }) => id) } }
       : { method: "POST", path: `${path}/renew`, body: {} });
     attempt.unref();
     const beat = Math.min(...leases.map((lease) => lease.beat));
-    const until = attempt.sent + (misses > 0 ? jitter(beat) : beat);
+    // Behind a round robin any try may hang, and a failover may have used up half of them.
+    const isUrgent = deadline - attempt.sent < HURRY_IN_LAST_BEATS * beat;
+    const until = attempt.sent + (misses > 0 ? jitter(isUrgent ? beat / 2 : beat) : beat);
     const tokens = leases.map((lease) => [...lease.tokens]);
     const renewal = { ...kind, attempt, leases, tokens, beat, misses, until };
     this._underWay.add(renewal);

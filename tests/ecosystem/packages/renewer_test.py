@@ -100,8 +100,8 @@ def test_tries_keep_no_fixed_beat(in_each_language):
         arrivals = []
         service.gateway.rule = lambda *_: service.gateway.hang(arrivals.append(time.monotonic()))
         service.grants[0].lost.result(60)
-        gaps = [later - earlier for earlier, later in itertools.pairwise(arrivals[2:])]
-        assert max(gaps) - min(gaps) > 0.05, gaps
+        gaps = [later - earlier for earlier, later in itertools.pairwise(arrivals[2:9])]
+        assert max(gaps) - min(gaps) > 0.02, gaps
     in_each_language(scenario)
 
 
