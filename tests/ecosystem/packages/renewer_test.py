@@ -152,6 +152,7 @@ def test_impatient_callers_leave_a_silent_first_node(in_each_language, api):
             call.cancel()
             if call.reply().kind == "ok":
                 return
+            assert call.reply().kind == "cancelled", call.reply()
         # On a busy machine the other node may be too slow as well, but it must have been asked.
         assert service.gateway.steps.count("open") < 7
     in_each_language(scenario, then=api.address)
