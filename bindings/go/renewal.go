@@ -52,7 +52,12 @@ func (r *renewer) start(t *renewal) {
 	for _, e := range t.entries {
 		t.beat = shorter(t.beat, beat(e.lease.ttl))
 	}
-	if t.currentUntil = t.sent + t.beat; t.entries[0].tries > 0 {
+	switch first := t.entries[0]; {
+	case first.tries == 0:
+		t.currentUntil = t.sent + t.beat
+	case first.deadline-t.sent < 4*t.beat: // behind a balancer, each try is another chance
+		t.currentUntil = t.sent + jitter(t.beat/2)
+	default:
 		t.currentUntil = t.sent + jitter(t.beat)
 	}
 	if !t.isProbe {
