@@ -21,8 +21,8 @@ class BadDay {
       case 2:
       case 3:
       case 4: return remote_client();
-      case 5: return session_opens_on_slow_disks();
-      case 6: return stray_cell();
+      case 5: return random_.chance(0.6) ? session_opens_on_slow_disks() : job_gives_up();
+      case 6: return random_.chance(0.6) ? stray_cell() : restart_beside_stray_cell();
       default: return free_draw();
     }
   }
@@ -240,6 +240,7 @@ class BadDay {
     begin(any_size(), 5'000 + 3 * kSyncsPerAnswer * ms);
     o_.holders = 0;
     o_.late_holders = 1;
+    o_.short_way = between(0, 1) * 1'000;
     for (int64_t rank = 1; rank <= o_.nodes / 2; ++rank) add(FaultKind::kCrash, node(rank));
     add(FaultKind::kSlow, node(0), ms);
   }
@@ -251,6 +252,30 @@ class BadDay {
     add(FaultKind::kCrash, node(1));
     faults_.push_back({random_.chance(0.7) ? FaultKind::kCrash : FaultKind::kPause,
                        kBeginsMs + between(1'000, 5'000), between(50, 2'000), node(0)});
+  }
+
+  // The true nodes refuse connections for a while.
+  void restart_beside_stray_cell() {
+    begin(three_or_five(), 12'000);
+    o_.stray = (leader_ + 1) % o_.nodes + 1;
+    o_.returners = 1;
+    o_.holders = o_.most_gap_ms = 0;
+    add(FaultKind::kCrash, node(1));
+    for (int64_t rank = 2; rank <= o_.nodes; ++rank) {
+      faults_.push_back({FaultKind::kCrash, kBeginsMs + 1'000, between(3'000, 8'000), node(rank)});
+    }
+  }
+
+  // The stall outlasts the job.
+  void job_gives_up() {
+    const int64_t ms = between(7'000, 20'000);
+    begin(any_size(), ms + 5'000);
+    o_.holders = o_.most_gap_ms = 0;
+    o_.late_holders = o_.quitter = 1;
+    o_.short_way = 1'000;
+    for (int64_t rank = 0; rank < o_.nodes; ++rank) {
+      faults_.push_back({FaultKind::kStall, kBeginsMs, ms, node(rank)});
+    }
   }
 
   Options& o_;

@@ -58,7 +58,7 @@ void Holders::open(LibraryProcess& program, int64_t ttl_ms,
         then(opened.session);
       });
   program.with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
-    core.open(ref, {.ttl_ms = static_cast<uint64_t>(ttl_ms)}, now, fx);
+    core.open(ref, {.ttl_ms = static_cast<uint64_t>(ttl_ms), .wait = std::nullopt}, now, fx);
   });
 }
 
@@ -149,12 +149,14 @@ void Holders::start_newcomers() {
   for (int64_t i = 0; i < kNewcomers; ++i) {
     LibraryProcess& program = begin_program(options_);
     const int64_t at_ms = draw_between(random_, kHoldersReadyMs, options_.run_ms - 1'000);
-    program.after(base::Duration::from_ms(at_ms), [&program] {
+    const auto ask = [&program] {
       const client::Ref ref = program.expect([](client::Outcome&&) {});
       program.with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
         core.read(ref, client::DescribeRequest{"any"}, now, fx);
       });
-    });
+    };
+    if (options_.returners != 0) ask();
+    program.after(base::Duration::from_ms(at_ms), ask);
   }
 }
 
@@ -173,6 +175,24 @@ void Holders::start_dead_holder() {
   });
 }
 
+// It ends when its call fails, or earlier by a signal. Its lease would outlast the run.
+void Holders::start_quitter(const std::string& lock) {
+  LibraryProcess& program = begin_program(options_);
+  const auto quit = [&program] {
+    program.with_core([](client::Core& core, base::Instant now, client::Effects& fx) {
+      core.shut_down(now, fx);
+    });
+  };
+  program.after(base::Duration::from_ms(kHoldersReadyMs + 500), [this, &program, lock, quit] {
+    const client::Ref ref = program.expect([quit](client::Outcome&&) { quit(); });
+    const client::AcquireCall first{.locks = {{lock}}, .timeout = base::Duration{}};
+    program.with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
+      core.open(ref, {.ttl_ms = 60'000}, now, fx, first);
+    });
+    program.after(base::Duration::from_ms(draw_between(random_, 1, 10'000)), quit);
+  });
+}
+
 void Holders::start() {
   for (int64_t i = 0; i < options_.holders; ++i) {
     LibraryProcess& program = begin_program(options_);
@@ -183,7 +203,9 @@ void Holders::start() {
     hold(program, ttl_ms, i * 900);
   }
   for (int64_t i = 0; i < options_.late_holders; ++i) {
-    hold(begin_program(patient_), base::kDefaultLeaseTtlMs, kHoldersReadyMs + 1'000);
+    LibraryProcess& program = begin_program(options_);
+    hold(program, base::kDefaultLeaseTtlMs, kHoldersReadyMs + 1'000);
+    if (options_.quitter != 0) start_quitter("held by " + program.name());
   }
   if (options_.remote_width != 0) start_remote();
   if (options_.dead_holder != 0) start_dead_holder();

@@ -42,6 +42,7 @@ class Holders {
   void keep_reading(LibraryProcess& program);
   void start_remote();
   void start_newcomers();
+  void start_quitter(const std::string& lock);
   void start_dead_holder();
 
   World& world_;

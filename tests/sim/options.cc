@@ -125,6 +125,8 @@ constexpr std::array kOfTheWorkload = std::to_array<Field>({
     {"remote_reads", &Options::remote_reads},
     {"late_holders", &Options::late_holders},
     {"stray", &Options::stray},
+    {"quitter", &Options::quitter},
+    {"returners", &Options::returners},
 });
 
 constexpr auto kFields = [] {

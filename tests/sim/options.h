@@ -162,6 +162,8 @@ struct Options {
   int64_t remote_writes = 0;  // the largest transactions that it has under way at all times
   int64_t remote_reads = 0;   // the same of the largest pages
   int64_t late_holders = 0;   // open their sessions during the faults
+  int64_t quitter = 0;        // 1: a job tries a late holder's lock just before, and then ends
+  int64_t returners = 0;      // 1: the programs that meet the stray cell have used the true one
   int64_t stray = 0;          // while this node is down, a cell of one has its address
 
   // One bit for each node whose links follow paxos/link_rules.h. The others play older releases.

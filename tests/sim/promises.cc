@@ -9,7 +9,6 @@ namespace {
 
 constexpr int64_t kStepMs = 25;
 constexpr int64_t kNeverMs = 1'000'000'000;
-constexpr bool kClientsTakeDetours = false;
 
 // The figures of docs/guarantees.md, with the default settings.
 constexpr int64_t kInTimePercent = 64;  // of a TTL
@@ -81,7 +80,6 @@ int64_t Conditions::best_write_ms() const {
 
 bool Conditions::clients_reach(int64_t leader) const {
   for (int64_t id = 1; id <= count; ++id) {
-    if (!kClientsTakeDetours && id != leader) continue;
     if (nodes[id].serves_clients && hears(id, leader)) return true;
   }
   return false;

@@ -41,7 +41,7 @@ constexpr std::array kOfTheLibrary = std::to_array<Mutant>({
     {"old_cells_ballots", "S5", 400, "a new cell's leader is held to the ballots of the old one"},
     {"moves_to_stray_cell", "S5", 1600, "at a failover a client follows any cell at an endpoint"},
     {"first_cell_is_taken", "S5", 1600, "a cell is used before the other endpoints are heard"},
-    {"refusal_means_gone", "S5", 3200, "a client leaves a cell whose nodes refuse connections"},
+    {"refusal_means_gone", "S5", 6400, "a client leaves a cell whose nodes refuse connections"},
     // -- thin links and slow disks
     {"arriving_bytes_unheard", "G11", 1600, "a leader is silent until its whole answer has come"},
     {"upload_gets_no_time", "G11", 1600, "a leader must answer before the request has arrived"},
@@ -49,7 +49,7 @@ constexpr std::array kOfTheLibrary = std::to_array<Mutant>({
     {"renewals_behind_bulk", "G11", 1600, "renewals have no connection of their own"},
     {"last_bytes_hide_failover", "G11", 3200, "a stopped leader counts while its bytes arrive"},
     {"late_open_is_not_renewed", "G11", 1600, "a lease that slow disks open late is given up"},
-    {"slow_open_abandoned", "G11", 1600, "an open gets only a call's timeout, whatever the wait"},
+    {"slow_open_abandoned", "G11", 3200, "an open gets only a call's timeout, whatever the wait"},
     {"detour_sticks", "G11", 3200, "the same relay is asked again, though it is cut off too"},
     // -- what it tells, and sees through
     {"wait_left_behind", "G7", 50, "a wait isn't cancelled before its caller is told no"},
@@ -61,8 +61,8 @@ constexpr std::array kOfTheLibrary = std::to_array<Mutant>({
     {"unsent_release_dropped", "G5", 400, "a release that finds no leader in time is forgotten"},
     {"asks_again_too_soon", "G7", 1600, "an acquire is sent while an earlier one is unsettled"},
     {"first_acquire_left_behind", "G7", 200, "a first acquire that nobody takes up stays"},
-    {"open_not_cancelled", "G5", 1600, "a job that gives up during a stall leaves its lock taken"},
-    {"cancelled_open_lives_on", "G5", 1600, "the lease of a cancelled open lasts its whole TTL"},
+    {"open_not_cancelled", "G5", 6400, "a job that gives up during a stall leaves its lock taken"},
+    {"cancelled_open_lives_on", "G5", 6400, "the lease of a cancelled open lasts its whole TTL"},
     {"first_taken_by_another", "G7", 200, "an acquire gets the answer of the one that went ahead"},
     {"ticket_is_good_again", "G7", 1600, "a late copy registers its forgotten client anew"},
     {"retry_takes_new_number", "G7", 50, "a retry has a number of its own"},
