@@ -15,7 +15,7 @@ class BadDay {
 
   void draw() {
     // These scenes need programs of their own, or an exact order of events.
-    switch (random_.below(24)) {
+    switch (random_.below(36)) {
       case 0: return failover_beside_laggard();
       case 1:
       case 2:
@@ -78,12 +78,20 @@ class BadDay {
     constexpr std::array<Draw, 7> kOfDisks{
         &BadDay::slow_disks,    &BadDay::slow_disks, &BadDay::slow_disks, &BadDay::stalled_disks,
         &BadDay::stalled_disks, &BadDay::hung_disk,  &BadDay::hiccups};
-    constexpr std::array<Draw, 13> kOthers{&BadDay::blips,          &BadDay::blips,
-                                           &BadDay::blips,          &BadDay::node_away,
-                                           &BadDay::node_away,      &BadDay::node_away,
-                                           &BadDay::broken_link,    &BadDay::broken_link,
-                                           &BadDay::one_way_dials,  &BadDay::long_round_trips,
-                                           &BadDay::thin_links,     &BadDay::clients_cut_off,
+    constexpr std::array<Draw, 15> kOthers{&BadDay::blips,
+                                           &BadDay::blips,
+                                           &BadDay::blips,
+                                           &BadDay::node_away,
+                                           &BadDay::node_away,
+                                           &BadDay::node_away,
+                                           &BadDay::node_away,
+                                           &BadDay::broken_link,
+                                           &BadDay::broken_link,
+                                           &BadDay::one_way_dials,
+                                           &BadDay::long_round_trips,
+                                           &BadDay::long_round_trips,
+                                           &BadDay::thin_links,
+                                           &BadDay::clients_cut_off,
                                            &BadDay::clients_cut_off};
     begin(random_.chance(0.05) ? 1 : three_or_five(), 30'000);
     o_.dead_holder = 1;
@@ -102,7 +110,7 @@ class BadDay {
     }
   }
 
-  Targets one_node() { return node(random_.chance(0.5) ? 0 : between(0, o_.nodes - 1)); }
+  Targets one_node() { return node(random_.chance(0.6) ? 0 : between(0, o_.nodes - 1)); }
   Targets some_nodes(double chance_of_each) {
     Targets nodes = one_node();
     for (int64_t rank = 0; rank < o_.nodes; ++rank) {
@@ -153,7 +161,7 @@ class BadDay {
   void blips() {
     const Targets who = random_.chance(0.5) ? kEverybody : one_node();
     const bool hits_clients = random_.chance(0.5);
-    const int64_t ms = between(300, 3'000);
+    const int64_t ms = between(400, 2'500);
     const int64_t every_ms = random_.chance(0.5) ? kForGoodMs : ms + between(2'000, 8'000);
     for (int64_t at = after_ms_; at < o_.run_ms; at += every_ms) {
       add(FaultKind::kPartition, who, 0, at, kEverybody, ms);
@@ -163,7 +171,7 @@ class BadDay {
 
   void node_away() {
     const FaultKind kind = random_.chance(0.7) ? FaultKind::kCrash : FaultKind::kPause;
-    const int64_t ms = random_.chance(0.5) ? kForGoodMs : between(50, 8'000);
+    const int64_t ms = random_.chance(0.5) ? kForGoodMs : between(50, 12'000);
     add(kind, one_node(), 0, after_ms_, 0, ms);
   }
 
@@ -186,7 +194,7 @@ class BadDay {
     }
   }
 
-  void long_round_trips() { add(FaultKind::kFar, 0, between(150, 500), after_ms_); }
+  void long_round_trips() { add(FaultKind::kFar, 0, between(250, 490), after_ms_); }
 
   // 1 to 2 Mbit/s, and a client that writes more than that. The links are thin before it begins.
   void thin_links() {

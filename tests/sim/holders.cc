@@ -234,8 +234,12 @@ void Holders::stop() {
   for (const auto& program : programs_) {
     if (program.get() == dead_holder_) continue;
     connections_.link_of(program->host()) = {};
-    program->with_core([](client::Core& core, base::Instant now, client::Effects& fx) {
-      core.shut_down(now, fx);
+    // A slow election may still be under way, and a program that ends doesn't wait for it.
+    const int64_t after_ms = options_.dead_holder != 0 ? options_.quiet_ms / 4 : 0;
+    program->after(base::Duration::from_ms(after_ms), [&process = *program] {
+      process.with_core([](client::Core& core, base::Instant now, client::Effects& fx) {
+        core.shut_down(now, fx);
+      });
     });
   }
 }

@@ -14,6 +14,7 @@ constexpr int64_t kNeverMs = 1'000'000'000;
 constexpr int64_t kInTimePercent = 64;  // of a TTL
 constexpr int64_t kHiccupMs = 3'000;
 constexpr int64_t kDormantMs = 10'000;
+constexpr int64_t kOutOfReachMs = 4'000;
 constexpr int64_t kDeadDiskMs = 60'000;
 constexpr int64_t kTimesFaster = 32;
 constexpr int64_t kNoticeMs = 1'000;  // two election timeouts
@@ -70,12 +71,15 @@ int64_t Conditions::majority_write_ms(Targets among) const {
   return times[count / 2];
 }
 
-int64_t Conditions::best_write_ms() const {
-  int64_t best = kNeverMs;
+// Any node that hears a majority may win, also if another one hears faster disks.
+int64_t Conditions::next_write_ms() const {
+  std::optional<int64_t> slowest;
   for (int64_t id = 1; id <= count; ++id) {
-    best = std::min(best, std::max(nodes[id].write_ms, majority_write_ms(nodes[id].hears)));
+    const int64_t ms = majority_write_ms(nodes[id].hears);
+    if (ms != kNeverMs && nodes[id].write_ms != kNeverMs)
+      slowest = std::max(slowest.value_or(0), ms);
   }
-  return best;
+  return slowest.value_or(kNeverMs);
 }
 
 bool Conditions::clients_reach(int64_t leader) const {
@@ -112,7 +116,11 @@ bool Promises::may_resign() const {
 
 bool Promises::must_resign() const {
   const int64_t ms = now_.stalled_for_ms[leader_] - kHiccupMs - kNoticeMs;
-  return ms > 0 && could_do_better(ms / (2 * kTimesFaster) - bulk_ms());
+  if (ms <= 0) return false;
+  // The leader takes a while to know that a voter is out of its reach.
+  const Conditions earlier(faults_, now_.count, now_ms_ - kOutOfReachMs);
+  return earlier.nodes[leader_].hears == now_.nodes[leader_].hears &&
+         could_do_better(ms / (2 * kTimesFaster) - bulk_ms());
 }
 
 // Twice kMaxBytesInFlight may be ahead of a command.
@@ -129,14 +137,14 @@ int64_t Promises::election_ms() const {
     const Conditions::Node& node = now_.nodes[id];
     if (now_.is_majority(node.hears)) fastest_ms = std::min(fastest_ms, node.write_ms);
   }
-  return kNoticeMs + 3 * now_.round_trip_ms + 2 * fastest_ms + 4 * now_.best_write_ms() +
+  return kNoticeMs + 3 * now_.round_trip_ms + 2 * fastest_ms + 4 * now_.next_write_ms() +
          2 * bulk_ms();
 }
 
 // S1: the leader needs its own disk too, for it applies nothing while its record is overdue.
 int64_t Promises::answer_ms() const {
   const int64_t write_ms = election_used_ || must_resign()
-                               ? now_.best_write_ms()
+                               ? now_.next_write_ms()
                                : std::max(now_.nodes[leader_].write_ms,
                                           now_.majority_write_ms(now_.nodes[leader_].hears));
   return std::max(options_.most_gap_ms, 3 * kNoticeMs) + kSyncsPerAnswer * write_ms +
@@ -168,7 +176,7 @@ void Promises::step() {
   }
   if (ballot_) leader_ = static_cast<int64_t>(ballot_.node.value);
   if (now_ms_ < kCalmStartMs + kHoldersReadyMs) return;
-  if ((is_new || !is_active) && may_elect_until_ms_ == 0 && cut_until_ms_ == 0) {
+  if (may_elect_until_ms_ == 0 && (is_new || (!is_active && cut_until_ms_ == 0))) {
     return world_.fail("the leader steps down, although no other node could do better (G11)");
   }
   const bool has_leader = is_active && !is_new && now_.is_majority(now_.nodes[leader_].hears);
@@ -205,6 +213,11 @@ bool Promises::is_outage(bool has_leader, bool has_changed) {
   // A further fault may hit the candidate.
   if (!election_used_ || has_changed) election_used_ = 0;
   *election_used_ += share_of_step(election_ms());
+  // Rivals and probes that come too early cost a little more, and a laggard behind bulk much more.
+  const bool is_overdue = *election_used_ > 1.3 && now_ms_ > outage_since_ms_ + 4 * kNoticeMs;
+  if (is_overdue && options_.bulk_writes == 0) {
+    world_.fail("the cell elects no leader, although a majority can write (G5)");
+  }
   return *election_used_ < 1;
 }
 

@@ -34,7 +34,7 @@ struct Conditions {
   bool hears(int64_t node, int64_t other) const { return (nodes[node].hears >> other & 1) != 0; }
   bool is_majority(Targets voters) const;
   int64_t majority_write_ms(Targets among) const;  // endless: they are no majority that can write
-  int64_t best_write_ms() const;                   // under the best leader
+  int64_t next_write_ms() const;                   // under the next leader
   bool clients_reach(int64_t leader) const;        // directly, or through another node
 
   int64_t count = 0;

@@ -34,7 +34,10 @@ class Stage {
       case 13:
       case 14:
       case 15:
-      case 16: return draw_bad_day(plan_, random_);
+      case 16:
+      case 18:
+      case 19:
+      case 20: return draw_bad_day(plan_, random_);
       case 17: return random_.chance(0.3) ? two_leaders_of_one_round() : void();
       default: return;
     }

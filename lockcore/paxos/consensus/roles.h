@@ -94,14 +94,21 @@ class Roles {
   void resume(base::Instant now, Effects& fx);
   // The leader that this node followed last is silent, but may be dormant.
   bool may_leader_resume(base::Instant now) const;
-  // The promise that binds this node. A candidate can withdraw its own ballot while it writes it.
-  const base::Ballot& binding_promise() const;
-  // Does so, if that lets this node follow the leader of `ballot`.
+  // A candidate that still writes its ballot withdraws it, to follow the leader of `ballot`.
   void withdraw_for(const base::Ballot& ballot, base::Instant now, Effects& fx);
+  // The rival steps down when it hears that. If this candidate withdrew too, no node would lead.
+  void on_rival_rejected() { earlier_promise_ = acceptor_.promised(); }
+  // For the answer to a probe. A rival should outbid a ballot that is still being written, but the
+  // dormant leader need not give up for it.
+  const base::Ballot& promise_shown_to(const base::Ballot& asker) const {
+    return asker == last_followed_ ? binding_promise() : acceptor_.promised();
+  }
 
   void check_invariants() const;
 
  private:
+  const base::Ballot& binding_promise() const;
+
   const Options& options_;
   Membership& members_;
   Acceptor& acceptor_;

@@ -115,7 +115,7 @@ void on_probe(ReplicaState& s, const Peer& from, const Probe& message, Effects& 
   const bool awaits_leader =
       s.roles.declines_probe(s.now) || (s.gate.hangs(s.now) && s.roles.may_leader_resume(s.now));
   const bool yes = (!has_leader && !awaits_leader && can_promise) || HF_MUTANT(probe_always_yes);
-  fx.send(from.id, ProbeReply{message.ballot, yes, s.roles.binding_promise()});
+  fx.send(from.id, ProbeReply{message.ballot, yes, s.roles.promise_shown_to(message.ballot)});
 }
 
 void on_probe_reply(ReplicaState& s, const Peer& from, const ProbeReply& message, Effects& fx) {

@@ -34,7 +34,7 @@ bool admit_leader(ReplicaState& s, const Peer& from, const base::Ballot& ballot,
 
 void on_prepare(ReplicaState& s, const Peer& from, const Prepare& message, Effects& fx) {
   if (!message.from || message.from.value >= kMaxCounter) return;
-  if (!s.acceptor.admit(from.id, message.ballot, fx)) return;
+  if (!s.acceptor.admit(from.id, message.ballot, fx)) return s.roles.on_rival_rejected();
   const bool is_reminder = message.from == kNoSlots && message.ballot == s.acceptor.promised();
   const bool may_promise = s.mending.may_promise(message, s.log);  // P11
   if (!may_promise && !is_reminder && !HF_MUTANT(promises_while_mending)) return;

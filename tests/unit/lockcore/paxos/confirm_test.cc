@@ -143,7 +143,7 @@ TEST_CASE("paxos: echoes of another ballot, or of a counter never sent, don't co
   CHECK(cell[1].confirmed() < wanted);
 }
 
-TEST_CASE("paxos: a leader without a confirmed round for an election timeout steps down") {
+TEST_CASE("paxos: a leader without a confirmed round for an election timeout is dormant") {
   Cell cell(3);
   cell.elect(1);
   for (int i = 0; i < 12; ++i) {
@@ -154,7 +154,7 @@ TEST_CASE("paxos: a leader without a confirmed round for an election timeout ste
   }
   cell.pass(40);
   cell.tick(1);
-  CHECK(cell[1].role() == Role::kFollower);
+  CHECK(cell[1].role() == Role::kProbing);
   CHECK(cell[1].leader() == NodeId{});
 }
 
@@ -211,7 +211,7 @@ TEST_CASE("paxos: a leader that slept first listens, and answers nothing meanwhi
     cell.drop_if(everything);
     cell.pass(101);
     cell.tick(1);
-    CHECK(cell[1].role() == Role::kFollower);
+    CHECK(cell[1].role() == Role::kProbing);
   }
 }
 
