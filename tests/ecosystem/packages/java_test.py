@@ -1,5 +1,6 @@
 """What the Java package must work around in the JDK's HTTP client."""
 
+import itertools
 import os
 import socket
 import ssl
@@ -32,7 +33,8 @@ def test_no_call_and_no_loss_waits_for_the_common_pool(start, cell, api, name):
     overlong = client.hold(name + "x", max_hold=5000)
     client.hold(name + "x").release().ok()
     overlong.lost.result(60)
-    assert healthy.held() and healthy.token in client.call("describe", name=name).ok()
+    assert healthy.held(), client.logged
+    assert healthy.token in client.call("describe", name=name).ok()
     client.call("close").ok()
     assert not holders(api, name) and any("maximum hold" in line for line in client.logged)
 
@@ -41,20 +43,21 @@ def test_dialling_anew_leaves_no_descriptors_to_the_collector(start, api, name, 
     gateway = stack.enter_context(Gateway(api.address))
     client = start(gateway.address, {"JAVA_TOOL_OPTIONS": "-Xmn500m"})
     before = descriptors_of(client)
-    for _ in range(3):
-        together, retried = threading.Barrier(8), threading.Barrier(2)
-        for barrier, count in (together, 8), (retried, 1):  # idle connections, then an overdue try
-            def rule(_, forward, barrier=barrier):
-                try:
-                    barrier.wait(60)
-                    barrier.abort()
-                except threading.BrokenBarrierError:
-                    pass
-                return forward()
-            gateway.rule = rule
-            for call in [client.call("describe", name=name) for _ in range(count)]:
-                call.ok()
-    wait_for(lambda: descriptors_of(client) < before + 8, "the old connections are closed", 20)
+
+    def ask(calls, tries):
+        """No try is answered before so many have arrived."""
+        arrivals, have_arrived = itertools.count(1), threading.Event()
+
+        def rule(_, forward):
+            if next(arrivals) == tries:
+                have_arrived.set()
+            return have_arrived.wait(60) and forward()
+        gateway.rule = rule
+        for call in [client.call("describe", name=name) for _ in range(calls)]:
+            call.ok()
+    ask(calls=12, tries=12)
+    wait_for(lambda: ask(calls=1, tries=2) or descriptors_of(client) < before + 8,
+             "an overdue try closes the idle connections", 20)
 
 
 def test_a_handshake_that_is_given_up_leaves_no_connection(start, name, stack):

@@ -51,7 +51,7 @@ final class Endpoint {
           + " HTTP URL, and Java's HTTP client takes no underscore in a name");
     }
     isName = !host.matches("\\[.*|[\\d.]+");
-    tlsName = isName && scheme.equals("https") ? host.replaceFirst("\\.$", "") : "";
+    tlsName = isName && usesTls() ? host.replaceFirst("\\.$", "") : "";
     targets = List.of(new Target(this, isName ? "" : host));
   }
 
@@ -66,10 +66,14 @@ final class Endpoint {
           ? "no endpoints: pass some, or set HOLDFAST_ENDPOINTS"
           : "Java's HTTP client takes no unix socket: add HOST:PORT or a URL to the endpoints");
     }
-    all.stream().filter(each -> hasTls && each.scheme.equals("http"))
+    all.stream().filter(each -> hasTls && !each.usesTls())
         .map(each -> each.origin(each.uri.getHost()))
         .forEach(url -> log.warn(url + " goes without TLS, although TLS is set up: use https://"));
     return all;
+  }
+
+  boolean usesTls() {
+    return scheme.equals("https");
   }
 
   /** Never waits for DNS, because a renewal must not. It gives the last known addresses. */

@@ -6,6 +6,9 @@ import java.util.Set;
 
 /** One try that renews some leases. */
 final class Renewal {
+  // Behind a round robin any try may hang, so a lease with so little time left gets more of them.
+  private static final int HURRY_WITHIN_BEATS = 4;
+
   final List<Lease> leases;
   final boolean isBatch;
   final long beatMs;
@@ -35,7 +38,8 @@ final class Renewal {
     attempt = connections.send(target, isBatch
         ? new Request("POST", "/v1/renew", Map.of("sessions", ids), 0)
         : new Request("POST", leases.get(0).path + "/renew", Map.of(), 0));
-    untilMs = attempt.sentMs + (misses > 0 ? Pace.jitter(beatMs) : beatMs);
+    boolean hurries = leases.get(0).deadlineMs < attempt.sentMs + HURRY_WITHIN_BEATS * beatMs;
+    untilMs = attempt.sentMs + (misses > 0 ? Pace.jitter(hurries ? beatMs / 2 : beatMs) : beatMs);
   }
 
   /** Gives each lease its result. Returns the results that settle nothing. */

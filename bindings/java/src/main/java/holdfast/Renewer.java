@@ -47,6 +47,7 @@ final class Renewer {
   private final Set<Renewal> current = new HashSet<>();
   private final Set<Renewal> underWay = new HashSet<>();
   private final Map<Target, BatchSupport> support = new HashMap<>();
+  private Target connected; // it gave the last answer, and no try has missed there since
   private Width width = USUAL_WIDTH;
   private long sentAtMs = Long.MIN_VALUE;
   private long answeredAtMs = Long.MIN_VALUE;
@@ -107,8 +108,7 @@ final class Renewer {
       if (nowMs < renewal.untilMs) {
         continue;
       }
-      if (underWay.contains(renewal) && Loop.RENEWALS.isBehind()
-          && nowMs < renewal.attempt.sentMs + MAX_BEATS_BEHIND * renewal.beatMs) {
+      if (isDelayedHere(renewal, nowMs)) {
         renewal.untilMs = nowMs + renewal.beatMs / 4;
       } else if (current.remove(renewal) && underWay.contains(renewal)) {
         router.onOverdue(renewal.attempt, connections);
@@ -121,6 +121,13 @@ final class Renewer {
       }
     }
     return current.stream().mapToLong(renewal -> renewal.untilMs).min().orElse(Long.MAX_VALUE);
+  }
+
+  /** Then another try would only add a handshake. */
+  private static boolean isDelayedHere(Renewal renewal, long nowMs) {
+    Try attempt = renewal.attempt;
+    return attempt.isUnderWay() && attempt.target.endpoint().usesTls() && Loop.RENEWALS.isBehind()
+        && nowMs < attempt.sentMs + MAX_BEATS_BEHIND * renewal.beatMs;
   }
 
   private boolean isNeeded(Renewal renewal, long nowMs) {
@@ -156,7 +163,7 @@ final class Renewer {
     while (!due.isEmpty()) {
       Lease first = due.get(due.size() - 1);
       long nowMs = Clock.nowMs();
-      Target target = router.choose(first.renewal == null ? null : first.renewal.attempt);
+      Target target = choose(first.renewal == null ? null : first.renewal.attempt);
       boolean isBatch = supportOf(target).takesBatches();
       // A short lease can't wait for the beat of a long one.
       long young = current.stream()
@@ -169,6 +176,13 @@ final class Renewer {
         start(target, first, isBatch);
       }
     }
+  }
+
+  /** Other requests move the preferred address, but the renewer keeps a connection that works. */
+  private Target choose(Try previous) {
+    boolean stays = connected != null && router.targets().contains(connected)
+        && (previous == null || !previous.target.equals(connected));
+    return stays ? connected : router.choose(previous);
   }
 
   private void start(Target target, Lease first, boolean isBatch) {
@@ -232,6 +246,7 @@ final class Renewer {
     renewal.isAnswered = true;
     answeredAtMs = Clock.nowMs();
     width = USUAL_WIDTH;
+    connected = renewal.attempt.target;
     router.onAnswer(renewal.attempt, true);
     if (renewal.isProbe && !renewal.isBatch) {
       address.onOnlySingleAnswered();
@@ -273,6 +288,7 @@ final class Renewer {
   }
 
   private void noteMiss(Renewal renewal) {
+    connected = renewal.attempt.target.equals(connected) ? null : connected;
     if (!renewal.isAnswered && answeredAtMs <= renewal.attempt.sentMs) {
       width = SILENT_WIDTH;
     }

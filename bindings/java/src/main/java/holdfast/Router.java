@@ -1,8 +1,10 @@
 package holdfast;
 
 import holdfast.Endpoint.Target;
+import java.util.HashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
+import java.util.Map;
 import java.util.Set;
 
 /** Learns from all tries of a client where the next one should go, and whether it may start. */
@@ -26,6 +28,7 @@ final class Router {
   volatile Throwable lastFailure;
 
   private final Set<Try> orphans = new LinkedHashSet<>();
+  private final Map<Target, Long> renewedAtMs = new HashMap<>();
   private Target preferred;
   private long answeredAtMs = Long.MIN_VALUE;
   private boolean isSilent;
@@ -75,8 +78,11 @@ final class Router {
 
   /** A node that refuses, or that only answers a read, may be of no use for renewals. */
   void onAnswer(Try attempt, boolean hasRenewed) {
-    preferred = hasRenewed ? attempt.target : preferred;
     answeredAtMs = Clock.nowMs();
+    if (hasRenewed) {
+      preferred = attempt.target;
+      renewedAtMs.put(preferred, answeredAtMs);
+    }
     isSilent = false;
     lastFailure = null;
     retries += attempt.hasMissed ? 0 : 1; // else slow answers would each bring a handshake
@@ -85,7 +91,11 @@ final class Router {
   void onOverdue(Try attempt, Connections pool) {
     isSilent |= !hasAnswerSince(attempt);
     pool.dialAnewAfter(attempt);
-    moveOn(attempt);
+    // An address that has answered since is only slow, and another one would cost handshakes.
+    if (renewedAtMs.getOrDefault(attempt.target, Long.MIN_VALUE) <= attempt.sentMs) {
+      moveOn(attempt);
+    }
+    attempt.hasMissed = true;
   }
 
   void onFailure(Try attempt, Throwable error) {

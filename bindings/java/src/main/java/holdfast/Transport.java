@@ -107,7 +107,8 @@ final class Transport {
         response.completeExceptionally(error);
       }
     }, null);
-    Loop.BLOCKING.execute(call);
+    // Not from the loop: on a busy machine, starting many threads would delay the renewer.
+    http.executor().orElseThrow().execute(() -> Loop.BLOCKING.execute(call));
     return call;
   }
 
