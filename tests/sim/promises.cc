@@ -15,11 +15,13 @@ constexpr int64_t kInTimePercent = 64;  // of a TTL
 constexpr int64_t kHiccupMs = 3'000;
 constexpr int64_t kDormantMs = 10'000;
 constexpr int64_t kOutOfReachMs = 4'000;
+constexpr int64_t kOldNewsMs = 2'500;  // of the links between followers
 constexpr int64_t kDeadDiskMs = 60'000;
 constexpr int64_t kTimesFaster = 32;
 constexpr int64_t kNoticeMs = 1'000;  // two election timeouts
 // A client needs so long to find a leader that serves again.
 constexpr int64_t kFindMs = 1'000, kFindByDetourMs = 4'000;
+constexpr int64_t kLeisureMs = 5'000;  // with a long lease, it waits so long for a silent node
 
 Targets bit_of(int64_t node) {
   return Targets{1} << node;
@@ -71,12 +73,12 @@ int64_t Conditions::majority_write_ms(Targets among) const {
   return times[count / 2];
 }
 
-// Any node that hears a majority may win, also if another one hears faster disks.
+// Any node that hears a majority may run, also if another one hears faster disks.
 int64_t Conditions::next_write_ms() const {
   std::optional<int64_t> slowest;
   for (int64_t id = 1; id <= count; ++id) {
     const int64_t ms = majority_write_ms(nodes[id].hears);
-    if (ms != kNeverMs && nodes[id].write_ms != kNeverMs)
+    if (is_majority(nodes[id].hears) && nodes[id].write_ms != kNeverMs)
       slowest = std::max(slowest.value_or(0), ms);
   }
   return slowest.value_or(kNeverMs);
@@ -93,7 +95,7 @@ bool Conditions::clients_reach(int64_t leader) const {
 
 // L4: a follower hears a majority without the leader, whose votes take less than `within_ms`.
 // Voters out of the leader's reach count as fast.
-bool Promises::could_do_better(int64_t within_ms) const {
+bool Promises::could_do_better(int64_t within_ms, const Conditions& links) const {
   Targets fast = 0;
   for (int64_t id = 1; id <= now_.count; ++id) {
     const bool is_fast = now_.nodes[id].write_ms + now_.round_trip_ms <= within_ms;
@@ -101,7 +103,7 @@ bool Promises::could_do_better(int64_t within_ms) const {
   }
   for (int64_t id = 1; id <= now_.count; ++id) {
     const bool is_fit = (fast & now_.nodes[leader_].hears & bit_of(id)) != 0;
-    if (is_fit && now_.is_majority(fast & now_.nodes[id].hears)) return true;
+    if (is_fit && now_.is_majority(fast & links.nodes[id].hears)) return true;
   }
   return false;
 }
@@ -109,9 +111,19 @@ bool Promises::could_do_better(int64_t within_ms) const {
 // A write may wait for the one before it, on the leader or on a follower. So there is a range in
 // which the leader may resign, but need not.
 bool Promises::may_resign() const {
-  const int64_t ms = now_.stalled_for_ms[leader_] + 2 * now_.slow_ms[leader_] + kStepMs;
+  const int64_t slow_ms = 2 * now_.slow_ms[leader_];
+  int64_t ms = slow_ms + kStepMs;
+  // On a slow disk, a write outlasts the stall that it has met.
+  for (const Fault& fault : faults_) {
+    const int64_t since_ms = now_ms_ - fault.at_ms;
+    const bool is_its = fault.kind == FaultKind::kStall && (fault.who & bit_of(leader_)) != 0;
+    if (is_its && since_ms >= 0 && since_ms <= fault.for_ms + slow_ms) ms += since_ms;
+  }
   const bool hangs = ms >= kHiccupMs || now_.slow_ms[leader_] + kStepMs >= kNoticeMs / 2;
-  return hangs && could_do_better(std::max(ms / kTimesFaster, ms - kDeadDiskMs));
+  if (!hangs) return false;
+  const int64_t within_ms = std::max(ms / kTimesFaster, ms - kDeadDiskMs);
+  return could_do_better(within_ms, now_) ||
+         could_do_better(within_ms, Conditions(faults_, now_.count, now_ms_ - kOldNewsMs));
 }
 
 bool Promises::must_resign() const {
@@ -120,7 +132,7 @@ bool Promises::must_resign() const {
   // The leader takes a while to know that a voter is out of its reach.
   const Conditions earlier(faults_, now_.count, now_ms_ - kOutOfReachMs);
   return earlier.nodes[leader_].hears == now_.nodes[leader_].hears &&
-         could_do_better(ms / (2 * kTimesFaster) - bulk_ms());
+         could_do_better(ms / (2 * kTimesFaster) - bulk_ms(), now_);
 }
 
 // Twice kMaxBytesInFlight may be ahead of a command.
@@ -147,8 +159,9 @@ int64_t Promises::answer_ms() const {
                                ? now_.next_write_ms()
                                : std::max(now_.nodes[leader_].write_ms,
                                           now_.majority_write_ms(now_.nodes[leader_].hears));
-  return std::max(options_.most_gap_ms, 3 * kNoticeMs) + kSyncsPerAnswer * write_ms +
-         5 * now_.round_trip_ms + bulk_ms();
+  const int64_t search_ms = now_.nodes[leader_].serves_clients ? 0 : kLeisureMs;
+  return std::max(options_.most_gap_ms, 3 * kNoticeMs) + search_ms + kSyncsPerAnswer * write_ms +
+         5 * now_.round_trip_ms + 3 * bulk_ms();  // after a cut, bulk is sent again
 }
 
 // -- the course of the day ------------------------------------------------------------------------
@@ -187,7 +200,7 @@ void Promises::step() {
 
 // Notes until when the faults explain the start of an election.
 void Promises::note_causes(const Conditions& before) {
-  const int64_t noticed_ms = now_ms_ + kNoticeMs + 2 * now_.round_trip_ms;
+  const int64_t noticed_ms = now_ms_ + kNoticeMs + 2 * now_.round_trip_ms + bulk_ms();
   // When round trips grow at once, nothing arrives for a moment.
   if (!now_.is_majority(now_.nodes[leader_].hears) || now_.round_trip_ms > before.round_trip_ms) {
     if (now_ms_ > cut_until_ms_) cut_since_ms_ = now_ms_;
@@ -233,6 +246,12 @@ void Promises::note_outage() {
 }
 
 void Promises::check_progress() {
+  // A simulated write that would end during a stall starts again.
+  for (int64_t id = 1; id <= now_.count; ++id) {
+    if (now_.slow_ms[id] == 0 || now_.stalled_for_ms[id] == 0) continue;
+    answer_used_ = 0;
+    if (dead_) dead_->answer_used = 0;
+  }
   const double share = share_of_step(answer_ms());
   answer_used_ += share;
   if (options_.most_gap_ms != 0 && answer_used_ > 1) {

@@ -61,7 +61,7 @@ class Promises {
   bool is_outage(bool has_leader, bool has_changed);
   void note_outage();
   void check_progress();
-  bool could_do_better(int64_t within_ms) const;
+  bool could_do_better(int64_t within_ms, const Conditions& links) const;
   bool may_resign() const;
   bool must_resign() const;
   int64_t bulk_ms() const;
