@@ -168,9 +168,10 @@ void LastWait::wait_out_force() {
 
   const bool stalls_all = random_.chance(0.3);
   const int64_t stall_ms = options_.record_ms + static_cast<int64_t>(random_.below(2 * ttl_ms));
+  const base::NodeId former = cluster_.leader();
   const int64_t stall_end = world_.now() + stall_ms * kMs;
   for (const auto& machine : cluster_.machines()) {
-    if (stalls_all || machine->id() == cluster_.leader()) machine->stall_disk(stall_end);
+    if (stalls_all || machine->id() == former) machine->stall_disk(stall_end);
   }
   if (!stalls_all) {
     // A leader applies nothing more once it has to record a slot that its own log lacks.
@@ -178,6 +179,11 @@ void LastWait::wait_out_force() {
     run_until(is_granted, options_.record_ms + options_.heartbeat_ms);
   }
   force(token);
+  if (!stalls_all && !run_until(is_taken, (stall_ms - options_.record_ms) / 2)) {
+    separate(former, true);
+    run_until(is_taken, 10 * options_.election_ms);
+    separate(former, false);
+  }
   run_until(is_taken, stall_ms + options_.quiet_ms);
   if (random_.chance(0.5)) run_until(is_granted, options_.ttl_ms / 2);
   holder_->stop();

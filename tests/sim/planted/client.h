@@ -29,7 +29,7 @@ constexpr std::array kOfTheLibrary = std::to_array<Mutant>({
     {"by_hand_given_back", "G4", 400, "a hold that is to be released by hand is given back"},
     {"late_release_succeeds", "G4", 3200, "a release after the max_hold says that all went well"},
     {"forced_grant_handed_out", "G12", 400, "a caller gets a grant that was forced away long ago"},
-    {"doubted_hold_renewed", "L7", 400, "a renewal that tells of a loss prolongs every hold"},
+    {"doubted_hold_renewed", "L7", 800, "a renewal that tells of a loss prolongs every hold"},
     {"force_unnoticed", "G4", 400, "a renewal's count of losses is not looked at"},
     {"cut_list_taken_whole", "G4", 800, "a hold that a cut list leaves out is called lost"},
     {"released_while_converting", "G5", 1600, "a release doesn't wait for an upgrade's token"},
