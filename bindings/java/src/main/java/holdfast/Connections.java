@@ -14,17 +14,20 @@ import javax.net.ssl.SSLContext;
 /** A pool of connections to all addresses, and the tries that are under way on it. */
 final class Connections {
   private static final long LONGEST_TRY_MS = 30_000;
+  private static final int FEW_TRIES = 8;
 
   private final Credentials credentials;
-  private final Executor executor;
+  private final Workers workers;
+  private final Executor loop;
   private final Map<String, Transport> transports = new HashMap<>(); // by the name for TLS
   private final Set<Try> underWay = new HashSet<>();
   private long respondedAtMs = Long.MIN_VALUE;
   private boolean isClosed;
 
-  Connections(Credentials credentials, Endpoint first, Executor executor) {
+  Connections(Credentials credentials, Endpoint first, Workers workers, Executor loop) {
     this.credentials = credentials;
-    this.executor = executor;
+    this.workers = workers;
+    this.loop = loop;
     transportFor(first); // the first one takes long to build, and would hold up the loop
   }
 
@@ -38,15 +41,22 @@ final class Connections {
     var response = target.endpoint().message(target.address(), request, scope).thenCompose(
         message -> transportFor(target.endpoint()).send(message, request.isLongWait(), scope));
     scope.onEnd(() -> response.completeExceptionally(scope.reason()));
-    response.whenCompleteAsync((got, error) -> finish(attempt, got, Loop.unwrap(error)), Loop.MAIN);
+    response.whenCompleteAsync((got, error) -> finish(attempt, got, Loop.unwrap(error)), loop);
     return attempt;
   }
 
-  /** The idle connections may be as dead as the try's, unless one has worked since. */
+  /** The idle connections may be as dead as the try's, unless one works or the delay is ours. */
   void dialAnewAfter(Try overdue) {
-    if (respondedAtMs <= overdue.sentMs) {
+    if (respondedAtMs <= overdue.sentMs && !workers.isBehind()) {
       closeIdle();
     }
+  }
+
+  /** True if a try would add a handshake to those that are already late. */
+  boolean wouldAddToBacklog(Target target) {
+    Transport transport = transports.get(target.endpoint().tlsName);
+    return target.endpoint().usesTls() && underWay.size() >= FEW_TRIES && workers.isBehind()
+        && (transport == null || !transport.mayHaveIdleConnections());
   }
 
   void closeIdle() {
@@ -84,7 +94,7 @@ final class Connections {
     SSLContext context = credentials.current();
     retire(each -> each.isOutdated(context));
     return transports.computeIfAbsent(
-        endpoint.tlsName, name -> new Transport(context, name, executor));
+        endpoint.tlsName, name -> new Transport(context, name, workers));
   }
 
   private void retire(Predicate<Transport> which) {

@@ -1,11 +1,14 @@
 package holdfast;
 
+import java.util.ArrayList;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
+import java.util.concurrent.DelayQueue;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executor;
 import java.util.concurrent.Future;
 import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.RunnableScheduledFuture;
 import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.SynchronousQueue;
 import java.util.concurrent.ThreadFactory;
@@ -17,6 +20,7 @@ import java.util.function.Supplier;
 /** The package's threads. All clients share them, and they end when there is nothing to do. */
 final class Loop {
   private static final long IDLE_MS = 1000;
+  private static final DelayQueue<RunnableScheduledFuture<?>> URGENT = new DelayQueue<>();
   private static final ScheduledThreadPoolExecutor TIMERS = timers();
 
   /** The one thread that owns all state. Nothing blocks on it, and no user's code runs on it. */
@@ -36,6 +40,13 @@ final class Loop {
 
   static Future<?> after(long ms, Runnable task) {
     return TIMERS.schedule(task, ms, TimeUnit.MILLISECONDS);
+  }
+
+  /** Once due, the task overtakes all others: renewals must not queue behind a burst of calls. */
+  static Future<?> urgentlyAfter(long ms, Runnable task) {
+    var future = (RunnableScheduledFuture<?>) after(ms, task);
+    URGENT.add(future);
+    return future;
   }
 
   /** Begins the work on the main thread. */
@@ -59,7 +70,14 @@ final class Loop {
   }
 
   private static ScheduledThreadPoolExecutor timers() {
-    var timers = new ScheduledThreadPoolExecutor(1, daemons("holdfast"));
+    var timers = new ScheduledThreadPoolExecutor(1, daemons("holdfast")) {
+      @Override
+      protected void beforeExecute(Thread thread, Runnable next) {
+        var due = new ArrayList<Runnable>();
+        URGENT.drainTo(due);
+        due.forEach(Runnable::run); // a future runs only once, so its own turn does nothing
+      }
+    };
     timers.setRemoveOnCancelPolicy(true);
     timers.setKeepAliveTime(IDLE_MS, TimeUnit.MILLISECONDS);
     return endingWhenIdle(timers);

@@ -24,6 +24,7 @@ final class Race {
   private final Router router;
   private final Request request;
   private final long beatMs;
+  private final long beganMs = Clock.nowMs();
   private final CompletableFuture<Answer> result = new CompletableFuture<>();
   private final Map<Target, Throwable> failures = new HashMap<>();
   private final Set<Try> underWay = new HashSet<>();
@@ -84,8 +85,10 @@ final class Race {
 
   /** Then the node is not at fault, and another try would only add work. */
   private boolean isDelayedHere() {
-    return latest != null && latest.isUnderWay() && Loop.HTTP.isBehind()
-        && Clock.nowMs() < latest.sentMs + latest.request.waitMs + MAX_BEATS_BEHIND * beatMs;
+    boolean isPending = latest != null && latest.isUnderWay();
+    long sinceMs = latest == null ? beganMs : latest.sentMs + latest.request.waitMs;
+    return Clock.nowMs() < sinceMs + MAX_BEATS_BEHIND * beatMs && (isPending
+        ? Loop.HTTP.isBehind() : router.connections.wouldAddToBacklog(router.choose(latest)));
   }
 
   private void beginAfter(long ms) {

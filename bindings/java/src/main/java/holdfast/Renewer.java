@@ -59,7 +59,8 @@ final class Renewer {
   Renewer(Router router, Credentials credentials, Log log) {
     this.router = router;
     this.log = log;
-    connections = new Connections(credentials, router.endpoints.get(0), Loop.RENEWALS);
+    connections = new Connections(
+        credentials, router.endpoints.get(0), Loop.RENEWALS, task -> Loop.urgentlyAfter(0, task));
   }
 
   /** Renews the lease until it ends. */
@@ -78,7 +79,7 @@ final class Renewer {
     if (nowMs + ms < wakeAtMs && !isClosed) {
       wakeAtMs = nowMs + ms;
       timer.cancel(false);
-      timer = Loop.after(ms, this::tick);
+      timer = Loop.urgentlyAfter(ms, this::tick);
     }
   }
 

@@ -38,7 +38,7 @@ final class Router {
 
   Router(List<Endpoint> endpoints, Credentials credentials) {
     this.endpoints = endpoints;
-    connections = new Connections(credentials, endpoints.get(0), Loop.HTTP);
+    connections = new Connections(credentials, endpoints.get(0), Loop.HTTP, Loop.MAIN);
   }
 
   List<Target> targets() {
