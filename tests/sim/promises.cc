@@ -212,8 +212,11 @@ void Promises::note_causes(const Conditions& before) {
     const bool can_run = id != leader_ && now_.is_majority(now_.nodes[id].hears);
     has_cause |= now_ms_ - cut_since_ms_ >=
                  std::min(can_run ? now_.nodes[id].write_ms : kNeverMs, kDormantMs);
+    // A candidate that doesn't hear the leader return goes on, however long its write takes.
+    const bool is_back = now_.is_majority(now_.nodes[leader_].hears);
+    if (can_run && is_back && !now_.hears(id, leader_)) may_elect_until_ms_ = kNeverMs;
   }
-  if (has_cause) may_elect_until_ms_ = noticed_ms;
+  if (has_cause) may_elect_until_ms_ = std::max(may_elect_until_ms_, noticed_ms);
 }
 
 bool Promises::is_outage(bool has_leader, bool has_changed) {
@@ -227,7 +230,9 @@ bool Promises::is_outage(bool has_leader, bool has_changed) {
   if (!election_used_ || has_changed) election_used_ = 0;
   *election_used_ += share_of_step(election_ms());
   // Rivals and probes that come too early cost a little more, and a laggard behind bulk much more.
-  const bool is_overdue = *election_used_ > 1.3 && now_ms_ > outage_since_ms_ + 4 * kNoticeMs;
+  // A silent node's last round trip may make a far candidate give up its first ballots too soon.
+  const double tolerance = now_.round_trip_ms != 0 && !now_.nodes[leader_].is_down ? 3 : 1.3;
+  const bool is_overdue = *election_used_ > tolerance && now_ms_ > outage_since_ms_ + 4 * kNoticeMs;
   if (is_overdue && options_.bulk_writes == 0) {
     world_.fail("the cell elects no leader, although a majority can write (G5)");
   }
