@@ -214,7 +214,11 @@ void Promises::note_causes(const Conditions& before) {
                  std::min(can_run ? now_.nodes[id].write_ms : kNeverMs, kDormantMs);
     // A candidate that doesn't hear the leader return goes on, however long its write takes.
     const bool is_back = now_.is_majority(now_.nodes[leader_].hears);
-    if (can_run && is_back && !now_.hears(id, leader_)) may_elect_until_ms_ = kNeverMs;
+    if (can_run && is_back && !now_.hears(id, leader_)) {
+      const Machine& rival = *cluster_.machines()[id - 1];
+      const bool runs = rival.up() && rival.node()->replica().role() == paxos::Role::kCandidate;
+      if (runs) may_elect_until_ms_ = kNeverMs;
+    }
   }
   if (has_cause) may_elect_until_ms_ = std::max(may_elect_until_ms_, noticed_ms);
 }

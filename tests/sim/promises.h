@@ -2,7 +2,7 @@
 //
 // At each step it works out whether renewals can be answered, and how long an election and a grant
 // may take. Faults come and go, so it adds up the share of that time which each step uses. Of the
-// cell itself it knows only which node leads, and in which ballot.
+// cell itself it knows only which nodes lead or ask to, and in which ballot.
 #pragma once
 
 #include <array>
