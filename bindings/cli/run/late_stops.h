@@ -15,13 +15,20 @@ namespace holdfast::cli {
 class LateStops {
  public:
   // `resumed` has children before their parents.
-  void watch(std::vector<ProcessInfo> resumed, int64_t now);
-  bool is_watching() const { return !resumed_.empty(); }
+  void watch(const std::vector<ProcessInfo>& resumed, int64_t now);
+  bool is_watching() const { return !wrappers_.empty(); }
   // Call it only while the lock is certain.
   void undo(int64_t now);
 
  private:
-  std::vector<ProcessInfo> resumed_;
+  struct Wrapper {
+    ProcessInfo process;
+    ProcessInfo child;
+    // script reads it late if it is blocked on its output. su never does: it calls waitpid().
+    bool has_read_sigchld = false;
+  };
+
+  std::vector<Wrapper> wrappers_;  // each parent may be one
   int64_t until_ = 0;
 };
 

@@ -16,7 +16,8 @@ enum class EndLeftovers { unset, readers, group, all, none, wait };  // --end-le
 
 struct LeftoverPolicy {
   EndLeftovers option = EndLeftovers::unset;
-  std::chrono::nanoseconds patience_after_failure = kLeftoverPatience;
+  bool is_service = false;  // under `elect`, where a standby waits
+  std::chrono::nanoseconds grace{0};
 };
 
 enum class JobEnd {
@@ -30,6 +31,8 @@ struct LeftoverFacts {
   bool is_in_group = false;  // CMD's process group
   bool is_reader = false;    // of one of the job's pipes (pipe_readers.h)
   bool is_opaque = false;    // its descriptors can't be read, so it may be a reader
+  // Since another leftover last had the reader's pipe open for writing.
+  std::chrono::nanoseconds input_ended_for = std::chrono::nanoseconds::max();
 };
 
 enum class Fate { await, end, leave };
@@ -42,8 +45,14 @@ constexpr Fate fate_of(const LeftoverFacts& process, const LeftoverPolicy& polic
   if (policy.option == wait) return Fate::await;
   if (policy.option == unset || policy.option == readers) {
     const bool is_bounded = job != JobEnd::success && policy.option == unset;
-    const auto bound = is_bounded ? policy.patience_after_failure : std::chrono::nanoseconds::max();
-    if (process.is_reader) return waited < bound ? Fate::await : Fate::end;
+    const auto bound = is_bounded && policy.is_service ? policy.grace : kLeftoverPatience;
+    if (process.is_reader) {
+      // gzip and mail write only at the end of their input. So the writers are ended first, which
+      // takes up to a grace, and the reader gets one more.
+      const bool is_flushing =
+          process.input_ended_for < policy.grace && waited < bound + 2 * policy.grace;
+      return !is_bounded || waited < bound || is_flushing ? Fate::await : Fate::end;
+    }
     if (process.is_opaque && process.is_in_group) {
       return waited < std::min(bound, kLeftoverPatience) ? Fate::await : Fate::end;
     }

@@ -42,18 +42,22 @@ Leftovers::Verdict Leftovers::judge() {
   std::ranges::sort(members, &ProcessInfo::is_older_than);
   const Processes readers = readers_.find(members, tree_.group().id());
   const Processes opaque = find_opaque(members);
+  for (const ProcessInfo& reader : find_fed(readers, members, opaque))
+    fed_at_[reader.pid] = waited_;
   Verdict verdict;
   for (const ProcessInfo& process : members) {
-    const LeftoverFacts facts{.is_in_group = process.group == tree_.group().id(),
-                              .is_reader = contains(readers, process),
-                              .is_opaque = contains(opaque, process)};
+    LeftoverFacts facts{.is_in_group = process.group == tree_.group().id(),
+                        .is_reader = contains(readers, process),
+                        .is_opaque = contains(opaque, process)};
+    if (fed_at_.contains(process.parent)) fed_at_.emplace(process.pid, fed_at_[process.parent]);
+    if (fed_at_.contains(process.pid)) facts.input_ended_for = waited_ - fed_at_[process.pid];
     const bool had_term = contains(terminated_, process);
     const Fate fate = had_term ? Fate::end : fate_of(facts, policy_, job_, waited_);
     if (fate == Fate::await) verdict.awaited.push_back(process);
     if (fate != Fate::end) continue;
     verdict.to_end.push_back(process);
     // The processes that a handler of TERM starts to clean up must not get a TERM.
-    const bool is_cleanup = kill_at_ && !overdue_.empty();
+    const bool is_cleanup = kill_at_ && !contains(awaited_, process);
     if (had_term || is_cleanup || fate_of(facts, policy_, job_, {}) != Fate::await) continue;
     verdict.overdue.push_back(process);
     verdict.has_overdue_opaque |= !facts.is_reader;
@@ -69,6 +73,9 @@ bool Leftovers::are_awaited(std::chrono::nanoseconds waited) {
   Verdict verdict = judge();
   // A look misses a process that forks and ends meanwhile, and its child too.
   if (verdict.awaited.empty()) verdict = judge();
+  awaited_ = verdict.awaited;
+  std::erase_if(fed_at_,
+                [this](const auto& each) { return waited_ - each.second > policy_.grace; });
 
   if (verdict.to_end.empty()) kill_at_.reset();
   if (kill_at_ && waited_ >= *kill_at_ && verdict.overdue.empty()) {
@@ -93,7 +100,7 @@ void Leftovers::terminate(const Processes& processes) {
     send_signal(process, SIGTERM);
     send_signal(process, SIGCONT);
     terminated_.push_back(process);
-    kill_at_ = waited_ + grace_;
+    kill_at_ = waited_ + policy_.grace;
   }
 }
 
@@ -105,7 +112,8 @@ Reach Leftovers::take_stock() {
   for (const ProcessInfo& process : tree_.running()) {
     const bool in_group = process.group == tree_.group().id();
     // It is no news that a signal to a process group ends the group.
-    if ((is_cut_short() && in_group) || contains(terminated_, process)) continue;
+    const bool is_known = is_cut_short() && in_group && !contains(awaited_, process);
+    if (is_known || contains(terminated_, process)) continue;
     is_ended(in_group) ? note_ended(process) : kept_.push_back(process);
   }
   if (is_ended(false)) return Reach::all;
@@ -125,9 +133,10 @@ void Leftovers::report_wait(const Processes& awaited) {
   }
   if (waited_ <= kLeftoverPatience || !long_awaited_.empty()) return;
   long_awaited_ = awaited;
-  note(context_, fmt::format("the command ended a minute ago; still keeping the lock for {}; "
-                             "--end-leftovers group doesn't wait, and run's --max-hold limits it",
-                             named(awaited)));
+  note(context_,
+       fmt::format("the command ended a minute ago; still keeping the lock for {}; if that is "
+                   "not wanted, use --end-leftovers group, or run's --max-hold",
+                   named(awaited)));
 }
 
 void Leftovers::report_overdue(const Verdict& verdict) {

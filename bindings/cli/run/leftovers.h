@@ -3,6 +3,7 @@
 #pragma once
 
 #include <chrono>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -16,9 +17,8 @@ namespace holdfast::cli {
 
 class Leftovers {
  public:
-  Leftovers(const Context& context, ProcessTree& tree, LeftoverPolicy policy,
-            std::chrono::nanoseconds grace)
-      : context_(context), tree_(tree), policy_(policy), grace_(grace) {}
+  Leftovers(const Context& context, ProcessTree& tree, LeftoverPolicy policy)
+      : context_(context), tree_(tree), policy_(policy) {}
 
   // Call it when CMD has just ended: a reader may close its input soon. True: some are awaited.
   bool begin(JobEnd job);
@@ -54,13 +54,14 @@ class Leftovers {
   const Context& context_;
   ProcessTree& tree_;
   const LeftoverPolicy policy_;
-  const std::chrono::nanoseconds grace_;
   PipeReaders readers_;
   JobEnd job_ = JobEnd::success;
   std::chrono::nanoseconds waited_{0};
   std::optional<std::chrono::nanoseconds> kill_at_;  // while processes that had their TERM run
   bool has_waited_ = false;
-  Processes terminated_;  // during the wait
+  std::map<pid_t, std::chrono::nanoseconds> fed_at_;  // when each reader last had a writer
+  Processes awaited_;                                 // at the last look
+  Processes terminated_;                              // during the wait
 
   // For the reports.
   Processes long_awaited_;

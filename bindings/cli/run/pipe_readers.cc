@@ -65,6 +65,21 @@ std::vector<ProcessInfo> find_opaque(const std::vector<ProcessInfo>& members) {
   return opaque;
 }
 
+std::vector<ProcessInfo> find_fed(const std::vector<ProcessInfo>& readers,
+                                  const std::vector<ProcessInfo>& members,
+                                  const std::vector<ProcessInfo>& opaque) {
+  if (readers.empty() || !opaque.empty()) return readers;
+  std::set<PipeId> written;
+  for (const ProcessInfo& member : members) written.merge(pipes_of(member.pid, S_IWUSR));
+  std::vector<ProcessInfo> fed;
+  for (const ProcessInfo& reader : readers) {
+    const auto input = pipe_at(descriptors_of(reader.pid) / "0");
+    const bool is_helper = std::ranges::count(fed, reader.parent, &ProcessInfo::pid) > 0;
+    if (is_helper || (input && written.contains(*input))) fed.push_back(reader);
+  }
+  return fed;
+}
+
 std::vector<ProcessInfo> PipeReaders::find(const std::vector<ProcessInfo>& members, pid_t group) {
   std::erase_if(known_, [&](const ProcessInfo& each) { return !contains(members, each); });
   std::set<PipeId> endless = pipes_of(getpid(), S_IRUSR | S_IWUSR);

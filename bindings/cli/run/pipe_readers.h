@@ -26,6 +26,12 @@ class PipeReaders {
 // The members whose descriptors this process may not read, and what they have started.
 std::vector<ProcessInfo> find_opaque(const std::vector<ProcessInfo>& members);
 
+// The readers whose pipe a member has open for writing, and what they have started. An opaque
+// member may have any pipe.
+std::vector<ProcessInfo> find_fed(const std::vector<ProcessInfo>& readers,
+                                  const std::vector<ProcessInfo>& members,
+                                  const std::vector<ProcessInfo>& opaque);
+
 bool contains(const std::vector<ProcessInfo>& processes, const ProcessInfo& process);
 
 }  // namespace holdfast::cli

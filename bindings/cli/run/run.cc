@@ -47,14 +47,12 @@ Graces graces(const RunOptions& options) {
           nanoseconds(ride_out).count()};
 }
 
-// A standby waits for a failed service, so `elect` has little patience.
 LeftoverPolicy leftover_policy(const RunOptions& options, const Graces& times) {
   using enum EndLeftovers;
   const std::map<std::string, EndLeftovers> values = {{"", unset},          {"group", group},
                                                       {"all", all},         {"none", none},
                                                       {"readers", readers}, {"wait", wait}};
-  return {values.at(options.end_leftovers),
-          options.acquire.election ? nanoseconds(times.grace_ns) : kLeftoverPatience};
+  return {values.at(options.end_leftovers), options.acquire.election, nanoseconds(times.grace_ns)};
 }
 
 // CMD gets its TERM at --max-hold. The hold itself lasts until the KILL has had its effect.
@@ -192,8 +190,8 @@ void add_run_options(CLI::App* app, RunOptions& options) {
                "From SIGTERM to SIGKILL (a quarter of the TTL, at most 2s)");
   add_choice(app, "--end-leftovers", options.end_leftovers,
              {"group", "all", "none", "readers", "wait"},
-             "Which processes to end after CMD, or to await: the readers of its pipes, "
-             "or all, as flock does");
+             "What to end after CMD (group, all, none), or to await (readers of its pipes; "
+             "wait: every process, as flock does)");
   add_choice(app, "--signal-to", options.signal_to, {"group", "command"},
              "Who gets a SIGTERM, SIGINT or SIGQUIT that lockctl gets (group)");
   group_options(app, kEndHeading, {"--kill-grace", "--end-leftovers", "--signal-to"});

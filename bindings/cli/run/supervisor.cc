@@ -61,12 +61,13 @@ Supervisor::Supervisor(Context& context, Signals& signals, Acquisition& acquisit
       signals_(signals),
       acquisition_(acquisition),
       graces_(graces),
+      is_service_(leftover_policy.is_service),
       tree_(tree),
       guard_(guard),
       hook_(std::move(hook)),
       relay_(tree.group(), guard, stops_to),
       timer_(timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK)),
-      leftovers_(context, tree, leftover_policy, nanoseconds(graces.grace_ns)) {
+      leftovers_(context, tree, leftover_policy) {
   if (timer_.get() < 0) throw_system_error("timerfd_create");
   // The hook is our child too, and its orphans will be. From then on only the mark tells them
   // from CMD's.
@@ -179,12 +180,6 @@ void Supervisor::forward(int number) {
   } else if (asks_to_end(number)) {
     stop_signal_ = number;
   }
-  // The job's last processes are a part of its work, so that is no success any more.
-  if (awaits_leftovers_ && asks_to_end(number) && !leftovers_.is_cut_short()) {
-    leftovers_.cut_short();
-    if (outcome_.status == 0) outcome_.status = kExitSignalBase + number;
-    outcome_.note += "; " + signal_text(number) + " ended the wait for its leftovers";
-  }
   const bool is_ctrl_c =
       number == SIGINT && (signals_.came_from_kernel() || is_lockctl(signals_.sender()));
   if (is_ctrl_c) {
@@ -195,6 +190,13 @@ void Supervisor::forward(int number) {
   // At a hangup the shell signals its jobs. An alarm comes from the kernel, but not by a key.
   const bool is_from_terminal = is_ctrl_c || (signals_.came_from_kernel() && number != SIGALRM) ||
                                 (number == SIGHUP && terminal_.is_hangup(signals_.sender()));
+  const bool is_reload = is_service_ && number == SIGHUP && !is_from_terminal;
+  // The job's last processes are a part of its work, so that is no success any more.
+  if (awaits_leftovers_ && asks_to_end(number) && !is_reload && !leftovers_.is_cut_short()) {
+    leftovers_.cut_short();
+    if (outcome_.status == 0) outcome_.status = kExitSignalBase + number;
+    outcome_.note += "; " + signal_text(number) + " ended the wait for its leftovers";
+  }
   relay_.pass_on(number, is_from_terminal, rpc::boottime_now().ns);
 }
 
@@ -324,20 +326,14 @@ void Supervisor::clear_up(int64_t now) {
 }
 
 // A process that has outlived its KILL may write yet. Only another user's process outside of CMD's
-// group is given up, and only when there is no lock left to keep for it.
+// group is given up, and only when the lease is lost.
 bool Supervisor::is_done_ending(int64_t now) {
   const ProcessTree::Census census = tree_.count(reach_);
   if (census.is_empty() || now <= kill_at_ + kSecondNs) return leader_ended_ && census.is_empty();
   const bool waits =
-      !leader_ended_ || census.running > 0 || (census.untouchable > 0 && may_keep_a_lock(now));
+      !leader_ended_ || census.running > 0 || (census.untouchable > 0 && acquisition_.has_lease());
   leftovers_.report_survivors(tree_.running(reach_), waits);
   return !waits;
-}
-
-bool Supervisor::may_keep_a_lock(int64_t now) const {
-  const bool is_certain = now < acquisition_.certain_until().ns;
-  if (acquisition_.lost()) return is_certain && acquisition_.tokens().size() > 1;
-  return is_certain || !acquisition_.ends_by_max_hold();  // it may be riding out an outage
 }
 
 void Supervisor::begin_ending(int64_t now, bool with_term) {
@@ -422,9 +418,10 @@ void Supervisor::watch_lease(int64_t now) {
 
 void Supervisor::end_early(int exit, const std::string& code, const std::string& why, int64_t now) {
   if (outcome_.ended_early) return;
+  const std::string own_end = awaits_leftovers_ ? "; the command's " + outcome_.note : "";
   outcome_ = {.status = exit,
               .ended_early = true,
-              .note = "ended by lockctl: " + why.substr(0, why.rfind(';'))};
+              .note = "ended by lockctl: " + why.substr(0, why.rfind(';')) + own_end};
   set_reach(Reach::all);
   if (!terminated_) begin_ending(now);
   context_.complain(code, why);

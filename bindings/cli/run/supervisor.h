@@ -85,7 +85,6 @@ class Supervisor {
   int64_t time_since_end(int64_t now) const { return now - time_paused(now) - ended_at_; }
   void clear_up(int64_t now);
   bool is_done_ending(int64_t now);
-  bool may_keep_a_lock(int64_t now) const;
   void begin_ending(int64_t now, bool with_term = true);
 
   void watch_guard(int64_t now);
@@ -106,6 +105,7 @@ class Supervisor {
   Signals& signals_;
   Acquisition& acquisition_;
   const Graces graces_;
+  const bool is_service_;
   ProcessTree& tree_;
   Guard& guard_;
   JeopardyHook hook_;

@@ -365,6 +365,23 @@ def test_a_job_on_a_terminal_gets_it_back(cell, shell, wrapper):
         terminal.expect("got it\r\nstatus 0")
 
 
+@pytest.mark.needs("other users")
+def test_ctrl_z_stops_a_wrapper_after_a_pause(cell, shell):
+    script = "echo up; head -n 1; sh -c 'echo next; read line'; true"
+    run = shell.command("run", "tty", "--ttl", f"{TTL}s", "--ride-out", "2m", "--",
+                        "/sbin/runuser", "-u", "nobody", "--", "bash", "-c", script)
+    with Terminal(shell.env, "bash", "-mc", '"$@"; echo status $?', "bash", *run) as terminal:
+        terminal.expect("up\r\n")
+        cell.pause(1)
+        terminal.expect("is paused")
+        cell.resume(1)
+        terminal.expect("goes on")
+        terminal.type("\n")
+        terminal.expect("next")
+        terminal.type("\x1a")
+        terminal.expect(f"status {128 + signal.SIGTSTP}")
+
+
 def test_a_job_that_ends_in_an_outage_does_not_wait_for_the_cell(cell, shell):
     job = shell.start("--timeout", "1s", "run", "job", "--ride-out", "1h", "--", "sh", "-c",
                       "echo; read line; exit 5", stdin=subprocess.PIPE, stdout=subprocess.PIPE)

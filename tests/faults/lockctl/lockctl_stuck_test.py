@@ -69,15 +69,19 @@ def test_a_reader_whose_descriptors_are_hidden_finishes(start):
 
 
 @pytest.mark.needs("other users", "capabilities")
-@pytest.mark.parametrize("is_lost", [False, True])
-def test_the_lock_outlasts_a_step_that_lockctl_can_not_end(shell, start, is_lost):
+@pytest.mark.parametrize("cause", ["signal", "max-hold", "loss"])
+def test_the_lock_outlasts_a_step_that_lockctl_can_not_end(shell, start, cause):
     job = start("sudo", f"timeout 99 {OTHER_USER} sh -c 'echo $$; exec cat <&3'; true",
-                "--kill-grace", "100ms", without="kill")
+                "--kill-grace", "100ms", "--max-hold", "2s" if cause == "max-hold" else "1h",
+                without="kill")
     step = f"cat (pid {int(job.stdout.readline())})"
-    job.terminate()
+    if cause == "max-hold":
+        assert "--max-hold" in job.stderr.readline()
+    else:
+        job.terminate()
     assert f"can't end {step}" in job.stderr.readline()
     outlast(shell, "sudo", 1000)
-    if is_lost:
+    if cause == "loss":
         assert shell.code("lease", "close", shell.wait_held("sudo")["lease"]) == 0
         assert job.wait(30) == LOST
         assert "without the lock" in job.communicate(timeout=30)[1]

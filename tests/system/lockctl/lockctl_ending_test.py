@@ -103,6 +103,21 @@ def test_a_reader_may_take_longer_than_the_grace(shell, tmp_path, typed, status)
     assert (done.returncode, done.stderr) == (status, "") and (tmp_path / "out.held").exists()
 
 
+@pytest.mark.parametrize("writer", ["trap '' TERM; sleep 600 &", "exec 3> >(exec sleep 600);"])
+def test_a_crashed_services_log_is_written_after_its_last_writer_is_ended(shell, writer):
+    done = shell.run("elect", "job", "--", "bash", "-c",
+                     f"exec > >(sort); {writer} echo crash; exit 3")
+    assert (done.returncode, done.stdout) == (3, "crash\n")
+
+
+def test_a_reload_does_not_end_the_wait_for_a_service(shell):
+    job = shell.start("elect", "job", "--end-leftovers", "wait", "--", "setsid", "-f", "sh", "-c",
+                      "cat; sleep 0.5", stdin=subprocess.PIPE, stderr=subprocess.PIPE)
+    assert "keeping the lock for" in job.stderr.readline()
+    job.send_signal(signal.SIGHUP)
+    assert job.communicate(timeout=30)[1] == "" and job.returncode == 0
+
+
 def test_a_hangup_that_the_job_survived_does_not_change_its_end(shell, tmp_path):
     script = f"exec > >({SLOW_READER}); trap got=1 HUP; kill -HUP $PPID; {UNTIL_SIGNAL}"
     assert shell.code("run", "job", "--", "bash", "-c", script, tmp_path / "out") == 0

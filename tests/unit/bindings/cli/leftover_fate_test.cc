@@ -14,28 +14,30 @@ using std::chrono::seconds;
 using enum EndLeftovers;
 using enum JobEnd;
 
-constexpr seconds kRun{60};
-constexpr seconds kElect{2};
+constexpr bool kRun = false;
+constexpr bool kElect = true;
+constexpr seconds kGrace{2};
 constexpr int kDay = 86'400;
 
 struct Row {
   EndLeftovers option;
-  seconds patience_after_failure;
+  bool is_service;
   JobEnd job;
   int waited_s;
   // Await, End or Leave: a plain process, a reader, an opaque one; in the group, then outside of
   // it.
   std::string fates;
+  int input_ended_s = kDay;
 };
 
 std::string fates_in(const Row& row) {
   std::string fates;
   for (const bool in_group : {true, false}) {
     for (const LeftoverFacts facts : {LeftoverFacts{in_group, false, false},
-                                      {in_group, true, false},
+                                      {in_group, true, false, seconds(row.input_ended_s)},
                                       {in_group, false, true}}) {
       const Fate fate =
-          fate_of(facts, {row.option, row.patience_after_failure}, row.job, seconds(row.waited_s));
+          fate_of(facts, {row.option, row.is_service, kGrace}, row.job, seconds(row.waited_s));
       fates += std::array{'A', 'E', 'L'}.at(static_cast<size_t>(fate));
     }
     if (in_group) fates += ' ';
@@ -58,7 +60,11 @@ TEST_CASE("leftovers: the option, the command's status and the time decide each 
       {unset, kRun, failure, 60, "EEE LEL"},
       {unset, kElect, failure, 1, "EAA LAL"},
       {unset, kElect, failure, 2, "EEE LEL"},
-      {unset, seconds(90), failure, 60, "EAE LAL"},
+      // A reader outlasts its writers by a grace, but not for ever.
+      {unset, kRun, failure, 63, "EAE LAL", 1},
+      {unset, kRun, failure, 63, "EEE LEL", 2},
+      {unset, kElect, failure, 5, "EAE LAL", 0},
+      {unset, kElect, failure, 6, "EEE LEL", 0},
       // The options don't look at the status.
       {readers, kElect, failure, 59, "EAA LAL"},
       {readers, kElect, failure, kDay, "EAE LAL"},
