@@ -87,7 +87,9 @@ void Connection::dial_through(const std::shared_ptr<Connection>& relay) {
     if (relay->broken_ || relay->is_blocked(relay->to_node_) || relay->is_cut_off_from(machine_)) {
       return network_.world_.after(kRetransmit, [self, relay] { self->dial_through(relay); });
     }
-    const bool can_dial = network_.cluster_.network().can_dial(relay->node(), node());
+    // A relay that can't dial a node asks it to call back.
+    const bool can_dial = network_.cluster_.network().can_dial(relay->node(), node()) ||
+                          network_.cluster_.network().can_dial(node(), relay->node());
     if (!can_dial || !machine_.up() || !network_.is_there(address_, node())) return end_attempt();
     way_ = Way::kDetour;
     relay_ = relay;
