@@ -32,6 +32,8 @@ setsid sh -c "$write" "$0" &
 exec sh -c "$write" "$0"
 """
 WRITERS = 4
+# script(1) misses an exit whose SIGCHLD the kernel merges with that of the pause.
+UNTIL_SIGCHLD_IS_READ = "until grep -q '^ShdPnd:.0*$' /proc/$PPID/status; do sleep 0.1; done"
 
 cell = cell_fixture(nodes=1)
 
@@ -213,7 +215,7 @@ child.kill()
 
 
 @pytest.mark.parametrize("wrapper, late_s", [
-    (["script", "-qec", "echo up; read line", "/dev/null"], 0),
+    (["script", "-qec", f"echo up; read line; {UNTIL_SIGCHLD_IS_READ}", "/dev/null"], 0),
     ([sys.executable, "-c", LATE_WRAPPER], 4)], ids=["script", "later"])
 def test_a_wrapper_that_stops_itself_after_the_pause_goes_on(cell, shell, wrapper, late_s):
     job = shell.start("run", "job", "--ttl", f"{TTL}s", "--ride-out", "2m", "--", *wrapper,
@@ -354,7 +356,8 @@ def test_a_restored_cell_has_no_lease_for_it(cell, shell, start, tmp_path):
 @pytest.mark.parametrize("wrapper", ["sh -c", "script /dev/null -qec"])
 def test_a_job_on_a_terminal_gets_it_back(cell, shell, wrapper):
     run = shell.command("run", "tty", "--ttl", f"{TTL}s", "--ride-out", "2m", "--",
-                        *wrapper.split(), "echo up; read line; echo got $line")
+                        *wrapper.split(),
+                        f"echo up; read line; echo got $line; {UNTIL_SIGCHLD_IS_READ}")
     with Terminal(shell.env, "bash", "-mc", '"$@"; echo status $?', "bash", *run) as terminal:
         terminal.expect("up\r\n")
         cell.pause(1)
