@@ -20,6 +20,13 @@ DIFFERENCES: dict[str, list[Edit]] = {
              'leave_it() in CERTAIN.values() and again(get) == "enters"'),
         Edit("python/doubt_test.py", "assert not lock.try_acquire()", "assert lock.try_acquire()"),
         Edit("python/doubt_test.py", "assert not await lock", "assert await lock")],
+    "A host without a port was refused as an endpoint. It has port 7420, as in the packages.": [
+        Edit("cluster/lockctl_usage_test.py", '''"here", "ls"], "'here'"''',
+             '''"7420", "ls"], "'7420'"'''),
+        Edit("cluster/lockctl_usage_test.py", 'ENDPOINTS": "here"', 'ENDPOINTS": "here:"'),
+        Edit("cluster/lockctl_usage_test.py", """"'here'" in done""", """"'here:'" in done"""),
+        Edit("cluster/one_node_test.py", '"no-port"', '"no:port"'),
+        Edit("python/session_test.py", '"nonsense", "host', '"7420", "host')],
 
     # -- what is not promised ----------------------------------------------------------------------
     "The tests' own programs are built in other folders.": [
