@@ -33,7 +33,7 @@ exec sh -c "$write" "$0"
 """
 WRITERS = 4
 # script(1) misses an exit whose SIGCHLD the kernel merges with that of the pause.
-UNTIL_SIGCHLD_IS_READ = "until grep -q '^ShdPnd:.0*$' /proc/$PPID/status; do sleep 0.1; done"
+UNTIL_SIGCHLD_IS_READ = "while grep -q 'ShdPnd.*[13]....$' /proc/$PPID/status; do sleep 0.1; done"
 
 cell = cell_fixture(nodes=1)
 

@@ -333,7 +333,7 @@ TEST_CASE(
     return bytes[kLowByteOfUserVersion];
   };
   CHECK(format_saved(std::nullopt) == 9);
-  cell.await([&] { return seconds_since_backup(directory.path() + "/data").has_value(); });
+  cell.await([&] { return noted_backup(directory.path() + "/data").has_value(); });
   CHECK(format_saved(base::kFeatureLevel) > 9);
 }
 
