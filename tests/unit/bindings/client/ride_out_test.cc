@@ -128,6 +128,13 @@ TEST_CASE_FIXTURE(Riding, "ride-out: after a loss, a grant is checked before its
     grant(950);
     CHECK(holds.at(950)->left(now).ns > 0);
   }
+  SUBCASE("the right to check it is gone") {
+    respond(find<VerifyRequest>().request,
+            base::Error{base::ErrorCode::kPermissionDenied, "no", {}});
+    respond(find<locks::CancelWait>().request, locks::Answer(locks::Granted{{{950}}}));
+    respond(find<locks::Release>().request, locks::Answer(locks::Done{}));
+    CHECK(failure(2) == Code::permission_denied);
+  }
   SUBCASE("this grant was forced away") {
     respond(find<VerifyRequest>().request, Verified{false});
     respond(find<locks::CancelWait>().request, locks::Answer(locks::Granted{{{950}}}));

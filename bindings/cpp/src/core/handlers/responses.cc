@@ -48,6 +48,14 @@ void fail(CoreState& s, Op& op, const Failure& why, Effects& fx) {
   if (op.kind == OpKind::kRenew && op.ref == 0) {
     renewing::on_unanswered(s, op, s.now + kRefusedPause);
   }
+  // Each further check would be refused too, and the acquire's other locks would stay taken.
+  if (const GrantCheck* check = op.find<GrantCheck>();
+      check && why.code == Code::permission_denied) {
+    Op* acquire = s.calls.find(check->acquire);
+    if (acquire != nullptr && acquire->ref != 0 && !acquire->is_given_up()) {
+      acquiring::give_up(s, *acquire, {why});
+    }
+  }
   const Cancelling* cancelling = op.find<Cancelling>();
   Op* wait = cancelling != nullptr ? s.calls.find(cancelling->wait) : nullptr;
   s.conclude(op, why, fx);
