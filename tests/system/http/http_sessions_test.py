@@ -129,6 +129,12 @@ def test_a_cancel_ends_the_wait_and_a_late_copy_takes_nothing(api, seq):
     assert not api.get("lock", name=name).ok()["holders"]
 
 
+def test_a_cancel_as_the_first_change_does_not_cancel_the_open(api):
+    session = api.open()
+    session.post("cancel", seq=1).ok()
+    assert session.acquire("after a cancel", seq=2).ok()["holds"]
+
+
 def test_a_cancel_shows_a_grant_that_came_first(api):
     holder, session = api.open(), api.open()
     holder.hold("first")

@@ -259,6 +259,25 @@ TEST_CASE("library: whoever hears of the session's end in a callback may go on a
   CHECK(opened.get_future().get());
 }
 
+TEST_CASE("library: a session that was opened for a lock gets that lock") {
+  TestNode node;
+  Cell cell = connect(node);
+  const std::vector<LockWish> wishes = {{"a", {}}};
+  std::promise<bool> granted;
+  auto answer = granted.get_future();
+  std::optional<Session> session;
+  const auto acquire = [&](std::optional<Session> opened, const Error*) {
+    session = std::move(opened);
+    session.value().acquire_all_async(
+        wishes, std::nullopt,
+        [&](const auto& grants, const Error*) { granted.set_value(grants.has_value()); },
+        Agent::script());
+  };
+  cell.open_session_for_async({}, wishes, true, Agent::script(), acquire);
+  CHECK(answer.get());
+  cell.close();
+}
+
 TEST_CASE("library: what an administrator takes away is lost with the next renewal, no more") {
   // Why: its holder would go on writing beside the next one.
   TestNode node;
