@@ -27,7 +27,7 @@ constexpr std::array kOfTheLibrary = std::to_array<Mutant>({
     {"max_hold_ends_by_timer", "G4", 1600, "a hold is believed in until a late timer ends it"},
     {"overdue_hold_kept", "G5", 400, "a hold isn't given back at its max_hold"},
     {"by_hand_given_back", "G4", 400, "a hold that is to be released by hand is given back"},
-    {"late_release_succeeds", "G4", 3200, "a release after the max_hold says that all went well"},
+    {"late_release_succeeds", "G4", 6400, "a release after the max_hold says that all went well"},
     {"forced_grant_handed_out", "G12", 400, "a caller gets a grant that was forced away long ago"},
     {"doubted_hold_renewed", "L7", 800, "a renewal that tells of a loss prolongs every hold"},
     {"force_unnoticed", "G4", 400, "a renewal's count of losses is not looked at"},

@@ -82,7 +82,7 @@ constexpr std::array kOfTheStateMachine = std::to_array<Mutant>({
     {"adopted_without_secret", "G1", 50, "a lease is adopted by its id alone"},
     {"former_goes_on_renewing", "G4", 400, "whoever had an adopted lease goes on renewing it"},
     {"taken_up_with_old_token", "G2", 400, "an adopted hold keeps the token of before"},
-    {"drop_counts_on_all_of_it", "G4", 400,
+    {"drop_counts_on_all_of_it", "G4", 1600,
      "a client counts on more than the grace of a disconnect"},
     {"dropped_without_grace", "G3", 400, "a lease ends with its connection, and not a grace later"},
     // -- builds of different feature levels
