@@ -130,7 +130,7 @@ class GuardProcess {
     if (!is_first && tree_->stands_still()) return true;
     const bool was_paused = board_.paused.exchange(true);
     anchors_.add(tree_->group().id());
-    if (!tree_->pause() && !was_paused) {
+    if (!tree_->pause(board_.kill_at) && !was_paused) {
       board_.paused = false;
       return false;
     }

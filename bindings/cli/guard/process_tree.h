@@ -65,8 +65,8 @@ class ProcessTree {
   void kill(Reach reach);
 
   // -- pausing (process_tree_pause.cc) ------------------------------------------------------------
-  // Stops every member. False: one of them is another user's, and goes on.
-  bool pause();
+  // Stops every member, well before `deadline`. False: one of them is another user's, and goes on.
+  bool pause(int64_t deadline);
   // After pause(), and without a look at all processes: no member runs.
   bool stands_still() const;
   // Returns the members that it has continued, children first.

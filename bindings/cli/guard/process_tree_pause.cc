@@ -9,12 +9,20 @@
 #include <algorithm>
 
 #include "bindings/cli/guard/process_tree.h"
+#include "rpc/loop/boottime.h"
 
 namespace holdfast::cli {
 namespace {
 
 constexpr int kMaxPauseLooks = 8;
-constexpr int kParentPatienceMs = 20;  // for all parents together
+// For all parents together. On a busy machine, a parent waits long for the CPU on which to stop.
+constexpr int64_t kLeastParentPatienceNs = 20'000'000;
+constexpr int64_t kMostParentPatienceNs = 500'000'000;
+
+int64_t end_of_patience(int64_t deadline) {
+  const int64_t now = rpc::boottime_now().ns;
+  return now + std::clamp((deadline - now) / 2, kLeastParentPatienceNs, kMostParentPatienceNs);
+}
 
 bool has_come_to_rest(const ProcessInfo& process) {
   const auto now = read_process(process.pid);
@@ -38,10 +46,10 @@ void ProcessTree::look_closely() {
 }
 
 // The guards of nested runs stop too. They would continue their commands, for a last TERM.
-bool ProcessTree::pause() {
+bool ProcessTree::pause(int64_t deadline) {
   group_.signal(SIGSTOP);
   bool stops_all = true;
-  int patience_ms = kParentPatienceMs;
+  std::optional<int64_t> patient_until;
   // A member may fork just before its signal, so the looks go on until one finds no new process.
   bool has_news = true;
   for (int looks = 0; has_news && looks < kMaxPauseLooks; ++looks) {
@@ -55,8 +63,10 @@ bool ProcessTree::pause() {
       has_news |= looks == 0 || find(earlier_, info.pid) == nullptr;
       const Process* parent = find(processes_, info.parent);
       if (parent != nullptr && parent->role == Role::member && parent->info.group != info.group) {
-        for (; patience_ms > 0 && !has_come_to_rest(parent->info); --patience_ms)
+        if (!patient_until) patient_until = end_of_patience(deadline);
+        while (!has_come_to_rest(parent->info) && rpc::boottime_now().ns < *patient_until) {
           poll(nullptr, 0, 1);
+        }
       }
       stops_all &= send_signal(info, SIGSTOP);
     }
@@ -90,7 +100,7 @@ std::vector<ProcessInfo> ProcessTree::resume() {
 }
 
 void ProcessTree::kill_paused() {
-  pause();
+  pause(0);
   std::ranges::reverse(by_age_);  // children first
   for (const Process* process : by_age_) {
     const bool is_outside = process->role == Role::member && process->info.group != group_.id();

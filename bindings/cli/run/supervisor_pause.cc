@@ -51,7 +51,7 @@ void Supervisor::undo_late_stops() {
 // False: a process of the tree can't be stopped. Then TERM is the only way, as sudo passes it on.
 bool Supervisor::pause() {
   guard_.set_paused(true);
-  if (tree_.pause()) return true;
+  if (tree_.pause(times_.kill_at)) return true;
   guard_.set_paused(false);
   note(context_, "the command can't be paused: it has processes of another user");
   return false;
