@@ -137,8 +137,9 @@ bool Promises::must_resign() const {
 
 // Twice kMaxBytesInFlight may be ahead of a command.
 int64_t Promises::bulk_ms() const {
-  const int64_t bytes =
-      std::min<int64_t>(options_.bulk_writes * base::kMaxValueBytes, 2 * base::kMaxBytesInFlight);
+  const auto bytes = static_cast<int64_t>(
+      std::min<size_t>(static_cast<size_t>(options_.bulk_writes) * base::kMaxValueBytes,
+                       2 * base::kMaxBytesInFlight));
   return now_.width == 0 ? 0 : bytes / now_.width;
 }
 
