@@ -1,5 +1,6 @@
 """An HTTP proxy whose test decides what becomes of each request."""
 
+import _thread
 import contextlib
 import http.client
 import http.server
@@ -15,7 +16,6 @@ class Gateway(http.server.ThreadingHTTPServer):
     DELETE or the end of the path. forward() gives the node's answer; it takes another node too.
     `batch_rule`, if it is set, decides in its place for POST /v1/renew."""
 
-    daemon_threads = True
     request_queue_size = 1024
 
     def __init__(self, node):
@@ -45,6 +45,11 @@ class Gateway(http.server.ThreadingHTTPServer):
     def verify_request(self, request, _):
         self.connections.append(request)
         return True
+
+    def process_request(self, request, client_address):
+        """Thread.start() waits until the thread runs. On a busy machine that would delay a burst of
+        connections by seconds."""
+        _thread.start_new_thread(self.process_request_thread, (request, client_address))
 
     def handle_error(self, *_):
         """Clients hang up on the tries that they need no more."""

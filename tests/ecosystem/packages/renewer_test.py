@@ -35,7 +35,7 @@ class Service:
         return self.client.lock(next(self._names), **options)
 
     def hold(self, count, **options):
-        """Ten at a time: on a busy machine, the gateway needs seconds to accept a hundred."""
+        """Ten at a time: the gateway is slow on a busy machine."""
         for taken in range(0, count, 10):
             calls = [self.lock(**options) for _ in range(min(10, count - taken))]
             self.grants += [call for call in calls if call.token]
@@ -192,11 +192,18 @@ def test_a_proxy_may_refuse_the_batches_in_any_way(in_each_language):
 
 
 def test_single_renewals_bear_long_round_trips(in_each_language):
+    """Each renewal takes three tries here. The gateways share one interpreter, so the languages
+    take turns."""
+    turn = threading.Lock()
+
     def scenario(service):
         service.gateway.batch_rule = lambda *_: NO_ROUTE
-        service.hold(80)
-        service.gateway.rule = lambda step, forward: time.sleep(1) or forward()
-        service.keeps_all()
+        with turn:
+            service.hold(80)
+            service.gateway.rule = lambda step, forward: time.sleep(1) or forward()
+            service.keeps_all()
+            service.gateway.rule = lambda step, forward: forward()
+            service.client.call("close").ok()
     in_each_language(scenario)
 
 
