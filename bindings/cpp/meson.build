@@ -12,8 +12,8 @@ holdfast_lib = library('holdfast', library_sources,
   cpp_args: '-DHOLDFAST_VERSION="@0@"'.format(meson.project_version()),
   # What lies inside is nobody's business: a program may use another Cap'n Proto or libuv wrapper.
   gnu_symbol_visibility: 'hidden', link_args: ['-Wl,--exclude-libs,ALL', socket_wrapper],
-  # The first number grows whenever programs built before couldn't use it. docs/library.md tells how
-  # to avoid that.
+  # The first number grows whenever programs built before couldn't use it.
+  # docs/internals/library.md tells how to avoid that.
   version: '1.0.0', install: true,
   override_options: together)
 holdfast_dep = declare_dependency(link_with: holdfast_lib, include_directories: client_inc)

@@ -1,5 +1,5 @@
 // Room at the end of options and results, so that they can grow while compiled programs keep
-// working. Programs never use it. docs/library.md tells how a release adds a field.
+// working. Programs never use it. docs/internals/library.md tells how a release adds a field.
 #pragma once
 
 #include <array>

@@ -1,4 +1,5 @@
-// The lease rules of docs/protocol.md as a model for Spin. That page says what it leaves out.
+// The lease rules of docs/internals/protocol.md as a model for Spin. That page says what it
+// leaves out.
 //
 // A client has one lease with one hold. Two nodes lead one after the other, and the first never
 // learns that it was replaced. Every step can take any time, and every renewal can get lost.

@@ -70,6 +70,6 @@ def test_every_setting_of_holdfastd_is_a_key_of_its_configuration_file():
 
 
 def test_a_crontab_line_is_quiet_on_the_machines_that_do_not_get_the_job():
-    pages = [*ROOT.glob("man/*"), *ROOT.glob("docs/*.md"), ROOT / "README.md"]
+    pages = [*ROOT.glob("man/*"), *ROOT.glob("docs/**/*.md"), ROOT / "README.md"]
     lines = re.findall(r"\* \* .*lockctl .*", "\n".join(each.read_text() for each in pages))
     assert lines and all(" -q " in line for line in lines)

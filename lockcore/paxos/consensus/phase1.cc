@@ -69,8 +69,9 @@ bool Phase1::is_plausible(const Promise& message) {
 // the greatest chosen_upto of the parts covers it.
 //
 // Counter-example to using the last part's chosen_upto: B knows that slot 5 is chosen, so its first
-// part leaves it out. B restarts, and knows less (docs/protocol.md). Its last part starts at slot 9
-// and says "chosen through 3". No other promise has slot 5, so a no-op replaces what B had applied.
+// part leaves it out. B restarts, and knows less (docs/internals/protocol.md). Its last part starts
+// at slot 9 and says "chosen through 3". No other promise has slot 5, so a no-op replaces what B
+// had applied.
 bool Phase1::on_promise(base::NodeId from, const Promise& message) {
   Answer* answer = find_answer(from);
   if (message.from != (answer != nullptr ? answer->next : from_)) return false;

@@ -13,8 +13,9 @@ namespace holdfast::paxos::links {
 
 namespace {
 
-// Forgets the facts that only the peer's former process knew. docs/protocol.md ("What falls back at
-// a restart") lists them. `accepted` and `mark` stay, because they describe the peer's disk.
+// Forgets the facts that only the peer's former process knew. docs/internals/protocol.md ("What
+// falls back at a restart") lists them. `accepted` and `mark` stay, because they describe the
+// peer's disk.
 void on_peer_restarted(ReplicaState& s, Peer& peer) {
   peer.chosen = peer.applied = peer.recorded = {};
   // The new process may be mending. It must answer once before the leader counts on its vote.

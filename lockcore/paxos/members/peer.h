@@ -1,5 +1,5 @@
-// Peer: what this node knows about another node. docs/protocol.md says which of these facts survive
-// a restart of the peer.
+// Peer: what this node knows about another node. docs/internals/protocol.md says which of these
+// facts survive a restart of the peer.
 #pragma once
 
 #include <algorithm>

@@ -44,7 +44,8 @@ def damage_last_row(cell, victim, *others):
     slot, value = kill_amid_writes(cell, victim, *others)
     node = cell.nodes[victim]
     # A checkpoint may just have copied that page last. Damage there looks like a lost WAL, and is
-    # refused (docs/storage.md, The mark). Without this row the node doesn't compare the page.
+    # refused (docs/internals/storage.md, The mark). Without this row the node doesn't compare
+    # the page.
     with database(node, "log.db") as db, db:
         db.execute("DELETE FROM wal")
     assert overwrite_each([node.data_dir / "log.db"], value[-16:], b"rubbish, rubbish") > 0

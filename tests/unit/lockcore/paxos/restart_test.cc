@@ -1,5 +1,5 @@
-// What a node says falls back when it restarts (docs/protocol.md). Whoever counted on more of it
-// than is on its disk would choose a second value, or wait for what nobody has any more.
+// What a node says falls back when it restarts (docs/internals/protocol.md). Whoever counted on
+// more of it than is on its disk would choose a second value, or wait for what nobody has any more.
 #include <doctest/doctest.h>
 
 #include "tests/unit/lockcore/paxos/cell.h"
