@@ -1,6 +1,8 @@
 """A healthy holder keeps its locks, and its client's connections don't grow with them.
 
-Each case takes a TTL, so the languages run side by side. PACKAGES=go,node chooses some.
+Each case takes a TTL, so the languages run side by side. PACKAGES=go,node chooses some. Their
+gateways share one interpreter, which passes about 50 requests a second on a crowded machine. Cases
+with single renewals choose a TTL that stays below that.
 """
 
 import concurrent.futures
@@ -172,9 +174,9 @@ def test_older_nodes_get_single_renewals_until_they_are_upgraded(in_each_languag
     def scenario(service):
         gateway, turns = service.gateway, itertools.cycle([True, True, False])
         gateway.batch_rule = lambda *_: NO_ROUTE
-        service.hold(100)
+        service.hold(100, ttl=40_000)
         gateway.rule = lambda step, forward: forward() if next(turns) else gateway.hang()
-        service.keeps_all()
+        service.keeps_all(40)
         gateway.rule = gateway.batch_rule = lambda step, forward: forward()
         wait_for(lambda: gateway.paths[-2:] == [BATCH] * 2, "it sends batches", 60)
         service.keeps_all(0)
@@ -192,16 +194,15 @@ def test_a_proxy_may_refuse_the_batches_in_any_way(in_each_language):
 
 
 def test_single_renewals_bear_long_round_trips(in_each_language):
-    """Each renewal takes three tries here. The gateways share one interpreter, so the languages
-    take turns."""
+    """Each renewal takes several tries here, so the languages take turns."""
     turn = threading.Lock()
 
     def scenario(service):
         service.gateway.batch_rule = lambda *_: NO_ROUTE
         with turn:
-            service.hold(80)
-            service.gateway.rule = lambda step, forward: time.sleep(1) or forward()
-            service.keeps_all()
+            service.hold(80, ttl=20_000)
+            service.gateway.rule = lambda step, forward: time.sleep(1.5) or forward()
+            service.keeps_all(20)
             service.gateway.rule = lambda step, forward: forward()
             service.client.call("close").ok()
     in_each_language(scenario)
