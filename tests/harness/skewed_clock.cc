@@ -5,6 +5,7 @@
 // time waits by the same clocks. The wall clock keeps its rate; it is WALL_CLOCK_AHEAD seconds off.
 #include <dlfcn.h>
 #include <poll.h>
+#include <pthread.h>
 #include <sys/epoll.h>
 #include <sys/syscall.h>
 #include <sys/timerfd.h>
@@ -62,6 +63,14 @@ int stretched(int timeout_ms) {
   return static_cast<int>(timeout_ms / rate().value + 0.999);
 }
 
+// The machine's time at which this process's clock will show that time.
+timespec when_shown(clockid_t clock, const timespec& shown) {
+  const int64_t now = real(clock);
+  const int64_t left =
+      std::max<int64_t>(shown.tv_sec * kSecond + shown.tv_nsec - (now + rate().ahead()), 0);
+  return split(now + static_cast<int64_t>(static_cast<double>(left) / rate().value));
+}
+
 }  // namespace
 
 extern "C" {
@@ -81,11 +90,20 @@ int timerfd_settime(int fd, int flags, const itimerspec* when, itimerspec* old) 
   itimerspec at = *when;
   const int64_t shown = when->it_value.tv_sec * kSecond + when->it_value.tv_nsec;
   if (shown != 0 && (flags & TFD_TIMER_ABSTIME) != 0) {  // all of them here are on CLOCK_BOOTTIME
-    const int64_t now = real(CLOCK_BOOTTIME);
-    const int64_t left = std::max<int64_t>(shown - (now + rate().ahead()), 0);
-    at.it_value = split(now + static_cast<int64_t>(static_cast<double>(left) / rate().value));
+    at.it_value = when_shown(CLOCK_BOOTTIME, when->it_value);
   }
   return static_cast<int>(syscall(SYS_timerfd_settime, fd, flags, &at, old));
+}
+
+int pthread_cond_clockwait(pthread_cond_t* condition, pthread_mutex_t* mutex, clockid_t clock,
+                           const timespec* until) {
+  static auto* const original =
+      next<int(pthread_cond_t*, pthread_mutex_t*, clockid_t, const timespec*)>(
+          "pthread_cond_clockwait");
+  // A wait without end would overflow.
+  const bool is_skewed = rate().concerns(clock) && until->tv_sec < INT32_MAX;
+  const timespec at = is_skewed ? when_shown(clock, *until) : *until;
+  return original(condition, mutex, clock, &at);
 }
 
 int poll(pollfd* events, nfds_t count, int timeout_ms) {
