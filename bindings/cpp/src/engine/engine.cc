@@ -230,30 +230,9 @@ bool Engine::end_turn() {
 void Engine::take_events() {
   outside_->transport.take_events(outside_->events);
   for (Transport::Event& event : outside_->events) {
-    if (auto* arrived = std::get_if<Transport::Arrived>(&event)) {
-      with_core([&](Core& core, Instant now, Effects& fx) {
-        core.on_response(arrived->request, std::move(arrived->response), now, fx);
-      });
-    } else if (auto* connected = std::get_if<Transport::Connected>(&event)) {
-      with_core([&](Core& core, Instant now, Effects& fx) {
-        core.on_connected(connected->connection, now, fx, connected->is_relayed);
-      });
-    } else if (auto* need = std::get_if<Transport::NeedsRelay>(&event)) {
-      with_core([&](Core& core, Instant now, Effects& fx) {
-        core.on_needs_relay(need->connection, need->only_local, now, fx);
-      });
-    } else if (auto* progress = std::get_if<Transport::Progress>(&event)) {
-      with_core([&](Core& core, Instant now, Effects& fx) {
-        core.on_progress(progress->connection, now, fx);
-      });
-    } else {
-      auto& gone = std::get<Transport::Disconnected>(event);
-      outside_->transport.close(gone.connection);
-      with_core([&](Core& core, Instant now, Effects& fx) {
-        if (gone.refusal) return core.on_turned_away(gone.connection, *gone.refusal, now, fx);
-        core.on_disconnected(gone.connection, gone.why, now, fx);
-      });
-    }
+    with_core([&](Core& core, Instant now, Effects& fx) {
+      outside_->transport.deliver(event, core, now, fx);
+    });
   }
 }
 
@@ -278,13 +257,7 @@ void Engine::call_at(Instant at, std::function<void()> alarm) {
 }
 
 void Engine::carry_out() {
-  for (const Effects::Connect& effect : effects_.connects) outside_->transport.connect(effect);
-  for (const Effects::Relay& effect : effects_.relays) outside_->transport.relay(effect);
-  for (const Effects::Send& effect : effects_.sends) {
-    outside_->transport.send(effect.connection, effect.request, *effect.body);
-  }
-  for (const Effects::Drop& effect : effects_.drops) outside_->transport.drop(effect.request);
-  for (ConnectionId connection : effects_.closes) outside_->transport.close(connection);
+  outside_->transport.carry_out(effects_);
   for (SessionEvent& event : effects_.session_events) deliveries_.emplace_back(std::move(event));
   for (Completion& completion : effects_.completions) {
     deliveries_.emplace_back(std::move(completion));

@@ -1,6 +1,7 @@
 // Transport: calling, and what the results are as plain data.
 #include "bindings/cpp/src/wire/transport.h"
 
+#include "bindings/cpp/src/core/core.h"
 #include "bindings/cpp/src/wire/identity.h"
 #include "bindings/cpp/src/wire/infos.h"
 #include "lockcore/base/lease_text.h"
@@ -92,12 +93,12 @@ void Transport::send(ConnectionId connection, RequestId id, const Request& body)
   Flight& flight = flights_[slot];
   drop(flight.request);
   flight.request = id;
-  if (auto refused = refuse_size(body)) return events_.push_back(Arrived{id, std::move(*refused)});
+  if (auto refused = refuse_size(body)) return add_event(Arrived{id, std::move(*refused)});
   if ((link->second.tells && std::holds_alternative<locks::Command>(body)) ||
       (link->second.tells_renewals && std::holds_alternative<RenewRequest>(body))) {
     tell(link->second, id, &body);
     // The node takes what was told, also if the connection ends next. So a goodbye needs no answer.
-    if (is_goodbye(body)) return events_.push_back(Arrived{id, locks::Answer(locks::Done{})});
+    if (is_goodbye(body)) return add_event(Arrived{id, locks::Answer(locks::Done{})});
     flight.told_on = connection;
     return;
   }
@@ -136,9 +137,9 @@ void Transport::on_told(ConnectionId connection, capnp::MessageReader& message) 
   if (slot >= flights_.size() || flights_[slot].request != id) return;
   if (flights_[slot].told_on != connection) return;
   if (told.hasRenewed()) {
-    events_.push_back(Arrived{id, renewed(told.getRenewed().getAs<wire::Cell::RenewResults>())});
+    add_event(Arrived{id, renewed(told.getRenewed().getAs<wire::Cell::RenewResults>())});
   } else {
-    events_.push_back(Arrived{id, rpc::read_answer(told.getAnswer())});
+    add_event(Arrived{id, rpc::read_answer(told.getAnswer())});
   }
   flights_[slot] = {};
 }
@@ -150,9 +151,40 @@ void Transport::note_progress() {
     if (std::exchange(link.partial_bytes, bytes) == bytes || bytes < kLeastProgressBytes) continue;
     // The links that this one carries wait behind the same message.
     for (const auto& [other, each] : links_) {
-      if (other == id || each.carrier == id) events_.push_back(Progress{other});
+      if (other == id || each.carrier == id) add_event(Progress{other});
     }
   }
+}
+
+void Transport::carry_out(const Effects& fx) {
+  for (const Effects::Connect& effect : fx.connects) connect(effect);
+  for (const Effects::Relay& effect : fx.relays) relay(effect);
+  for (const Effects::Send& effect : fx.sends)
+    send(effect.connection, effect.request, *effect.body);
+  for (const Effects::Drop& effect : fx.drops) drop(effect.request);
+  for (ConnectionId connection : fx.closes) close(connection);
+}
+
+void Transport::deliver(Event& event, Core& core, base::Instant now, Effects& fx) {
+  if (auto* arrived = std::get_if<Arrived>(&event)) {
+    core.on_response(arrived->request, std::move(arrived->response), now, fx);
+  } else if (auto* connected = std::get_if<Connected>(&event)) {
+    core.on_connected(connected->connection, now, fx, connected->is_relayed);
+  } else if (auto* need = std::get_if<NeedsRelay>(&event)) {
+    core.on_needs_relay(need->connection, need->only_local, now, fx);
+  } else if (auto* progress = std::get_if<Progress>(&event)) {
+    core.on_progress(progress->connection, now, fx);
+  } else {
+    const auto& gone = std::get<Disconnected>(event);
+    close(gone.connection);
+    if (gone.refusal) return core.on_turned_away(gone.connection, *gone.refusal, now, fx);
+    core.on_disconnected(gone.connection, gone.why, now, fx);
+  }
+}
+
+void Transport::add_event(Event&& event) {
+  events_.push_back(std::move(event));
+  if (on_event_) on_event_();
 }
 
 void Transport::take_events(std::vector<Event>& events) {
@@ -170,24 +202,23 @@ void Transport::fail(ConnectionId connection, RequestId id, const kj::Exception&
   switch (error.getType()) {
     case kj::Exception::Type::DISCONNECTED: return;  // the link's own end is reported once for all
     case kj::Exception::Type::OVERLOADED:
-      events_.push_back(
-          Arrived{id, base::Error{base::ErrorCode::kUnavailable, text_of(error), {}}});
+      add_event(Arrived{id, base::Error{base::ErrorCode::kUnavailable, text_of(error), {}}});
       return;
     case kj::Exception::Type::UNIMPLEMENTED:
-      events_.push_back(Arrived{
+      add_event(Arrived{
           id,
           CallFailed{Code::unsupported,
                      "the node is of an older release, which can't do this: upgrade the cell"}});
       return;
     case kj::Exception::Type::FAILED:
-      events_.push_back(Arrived{id, CallFailed{Code::internal, text_of(error)}});
+      add_event(Arrived{id, CallFailed{Code::internal, text_of(error)}});
   }
 }
 
 template <class Promise, class Convert>
 kj::Promise<void> Transport::then(RequestId id, Promise&& promise, Convert convert) {
   return promise.then([this, id, convert](auto&& results) {
-    events_.push_back(Arrived{id, convert(results)});
+    add_event(Arrived{id, convert(results)});
   });
 }
 
@@ -203,7 +234,7 @@ kj::Promise<void> Transport::register_client(Link& link, RequestId id) {
     if (const auto* registered = std::get_if<locks::ClientRegistered>(&answer)) {
       link.records.emplace(registered->client.value, results.getClient());
     }
-    events_.push_back(Arrived{id, std::move(answer)});
+    add_event(Arrived{id, std::move(answer)});
   });
 }
 

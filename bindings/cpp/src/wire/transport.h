@@ -8,6 +8,7 @@
 
 #include <kj/async.h>
 
+#include <functional>
 #include <optional>
 #include <string>
 #include <unordered_map>
@@ -23,6 +24,8 @@
 #include "rpc/tls/credentials.h"
 
 namespace holdfast::client {
+
+class Core;
 
 class Transport {
  public:
@@ -48,13 +51,14 @@ class Transport {
   };
   using Event = std::variant<Arrived, Connected, Disconnected, NeedsRelay, Progress>;
 
-  Transport(rpc::UvEventPort& port, LinkSetup setup) : port_(port), setup_(std::move(setup)) {}
+  // `on_event` spares a loop with many transports asking each. It must not call the transport.
+  Transport(rpc::UvEventPort& port, LinkSetup setup, std::function<void()> on_event = {})
+      : port_(port), setup_(std::move(setup)), on_event_(std::move(on_event)) {}
 
-  void connect(const Effects::Connect& wanted);
-  void relay(const Effects::Relay& chosen);
-  void close(ConnectionId connection);
-  void send(ConnectionId connection, RequestId request, const Request& body);
-  void drop(RequestId request);
+  // Carries out the effects on connections and requests.
+  void carry_out(const Effects& fx);
+  // Passes one of the events of take_events() to the core.
+  void deliver(Event& event, Core& core, base::Instant now, Effects& fx);
 
   // At the end of each turn: makes an event for each link on which a large answer has grown.
   void note_progress();
@@ -114,6 +118,9 @@ class Transport {
   struct Call;
 
   // transport_links.cc
+  void connect(const Effects::Connect& wanted);
+  void relay(const Effects::Relay& chosen);
+  void close(ConnectionId connection);
   bool stays_on_socket() const;
   kj::Promise<Way> find_way(Link& link, const Effects::Connect& wanted);
   void enter_race(Link& link, kj::Promise<Way> way, bool is_direct);
@@ -129,6 +136,9 @@ class Transport {
   kj::Promise<void> serve(ConnectionId id, Link& link, kj::Own<rpc::BufferedStream> stream);
 
   // transport.cc
+  void send(ConnectionId connection, RequestId request, const Request& body);
+  void drop(RequestId request);
+  void add_event(Event&& event);
   wire::ClientRecord::Client& capability_of(Link& link, uint64_t client);
   wire::Operator::Client& operated(Link& link);
   void tell(Link& link, RequestId request, const Request* body);
@@ -144,6 +154,7 @@ class Transport {
 
   rpc::UvEventPort& port_;
   const LinkSetup setup_;
+  const std::function<void()> on_event_;
   bool must_stay_on_socket_ = false;
   std::unordered_map<ConnectionId, Link> links_;
   std::vector<Flight> flights_;

@@ -80,7 +80,7 @@ void Transport::connect(const Effects::Connect& wanted) {
                     if (const auto refused = rpc::read_refused_entry(error)) {
                       gone.refusal = to_failure(*refused);
                     }
-                    events_.push_back(std::move(gone));
+                    add_event(std::move(gone));
                   });
 }
 
@@ -159,7 +159,7 @@ void Transport::enter_race(Link& link, kj::Promise<Way> way, bool is_direct) {
 void Transport::need_relay(Link& link) {
   if (link.race->relays != Race::Relays::kUnneeded) return;
   link.race->relays = Race::Relays::kAwaited;
-  events_.push_back(NeedsRelay{link.id, stays_on_socket()});
+  add_event(NeedsRelay{link.id, stays_on_socket()});
 }
 
 // A7: it shows the certificate of the other link, since the files may bear another name by now.
@@ -181,7 +181,7 @@ kj::Promise<Transport::Way> Transport::dial(Link& link, const rpc::Address& addr
       .then([this, &link](kj::Own<rpc::BufferedStream> stream) -> kj::Promise<Way> {
         link.is_reached = true;
         if (link.is_local || !setup_.credentials) return Way{kj::mv(stream)};
-        events_.push_back(Progress{link.id});
+        add_event(Progress{link.id});
         if (!link.files.openssl) {
           const auto guard = without_fork();
           link.files = setup_.credentials->current();
@@ -258,7 +258,7 @@ kj::Promise<void> Transport::ride(ConnectionId id, Link& link, Way way) {
   link.is_relayed = true;
   link.cell = kj::mv(way.cell);
   link.operated = kj::mv(way.operated);
-  events_.push_back(Connected{id, /*is_relayed=*/true});
+  add_event(Connected{id, /*is_relayed=*/true});
   return kj::NEVER_DONE;
 }
 
@@ -273,7 +273,7 @@ kj::Promise<void> Transport::serve(ConnectionId id, Link& link,
   auto entered = request.send();
   link.cell = entered.getCell();  // calls on it are sent along with enter()
   if (link.is_relayed) link.cell = link.cell.leaderRequest().send().getCell();
-  events_.push_back(Connected{id});
+  add_event(Connected{id});
   auto refused = entered.then([this, &link](auto&& results) -> kj::Promise<void> {
     if (results.getProtocol() < 1) return KJ_EXCEPTION(FAILED, "speaks no common protocol");
     link.is_heard = true;
