@@ -21,6 +21,10 @@ cmd_bench() {
       install_packages test languages
       command -v npm >/dev/null || install_packages npm
     fi
+    if [[ $1 == --cost ]]; then
+      install_packages test cost
+      programs=(tests/bench/counted_load tests/harness/libskewed_clock.so)
+    fi
     [[ $1 != --micro ]] ||
       programs=(tests/bench/micro/{lock_table,network,store}_bench)
     arguments+=("$1")

@@ -1,14 +1,25 @@
 """A build under measurement, this tree's or another commit's, and a cell of its daemons."""
 
+import contextlib
 import dataclasses
+import json
 import os
 import pathlib
 import subprocess
 import sys
-from collections.abc import Sequence
+import tempfile
+from collections.abc import Iterator, Sequence
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "harness"))
 from cell import Cell, binary  # noqa: E402
+from guardian import undone_by  # noqa: E402
+
+
+@contextlib.contextmanager
+def folder_in_memory() -> Iterator[pathlib.Path]:
+    folder = pathlib.Path(tempfile.mkdtemp(prefix="holdfast-bench-", dir="/dev/shm"))
+    with undone_by(["rm", "-rf", folder]):
+        yield folder
 
 
 @dataclasses.dataclass(frozen=True)
@@ -44,6 +55,13 @@ class Build:
         return {**os.environ, "LD_LIBRARY_PATH": str(library.parent),
                 "PYTHONPATH": str(package.parent)}
 
+    def certificate(self, directory: pathlib.Path, prefix: str, *whom: str) -> dict[str, str]:
+        """Makes one by the CA in that directory, and returns the variables that name its files."""
+        made = json.loads(subprocess.check_output(
+            [self.lockctl, "-o", "json", "cert", *whom, "--out", directory]))
+        return {f"{prefix}_CACERT": str(directory / "ca.crt"), f"{prefix}_CERT": made["file"],
+                f"{prefix}_KEY": made["keyFile"]}
+
     def has_flag(self, flag: str) -> bool:
         return flag in subprocess.check_output([self.daemon, "--help"], text=True)
 
@@ -56,8 +74,24 @@ class CellOfBuild(Cell):
                  nodes: int = 3, network: object = None) -> None:
         super().__init__(nodes, directory=directory, args=args, start=False, network=network)
         self.build = build
+        self.client_env: dict[str, str] = {}  # names the TLS files of its clients
         for node in self.nodes.values():
             node.program = build.daemon
+
+    def start_secured(self) -> None:
+        """With mTLS and rules. Its clients may use the names below bench/, and no others."""
+        def certificate(prefix: str, *whom: str) -> dict[str, str]:
+            return self.build.certificate(self.directory, prefix, *whom)
+
+        certificate("", "ca")
+        self.env |= certificate("HOLDFASTD", "node", self.network.address(1))
+        self.env["HOLDFASTD_TLS"] = "required"
+        self.client_env = certificate("HOLDFAST", "client", "admin")
+        self.start()
+        self.wait_leader()
+        for words in (["set", "admin", "", "admin"], ["set", "bench", "bench/", "use"], ["enable"]):
+            self.lockctl("acl", *words).check_returncode()
+        self.client_env = certificate("HOLDFAST", "client", "bench")
 
     def join(self, i, program=None, address=None):
         super().join(i, program or self.build.daemon, address)
@@ -65,4 +99,5 @@ class CellOfBuild(Cell):
     def lockctl(self, *args, input=None, timeout=30, endpoints=None):
         return subprocess.run(
             [self.build.lockctl, "--endpoints", endpoints or self.endpoints, *map(str, args)],
-            input=input, capture_output=True, text=True, timeout=timeout, check=False)
+            input=input, capture_output=True, text=True, timeout=timeout, check=False,
+            env={**os.environ, **self.client_env})

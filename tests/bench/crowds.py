@@ -27,11 +27,8 @@ from report import figure, grid, hardware
 
 MOST_TIMES = 11
 FEW_CONNECTIONS = 50  # a package dials fewer in a failover, however many locks it holds
-MOST_CLIENTS = 20_000  # each has a thread, and Linux often has only 32 768 ids for all
 SPARE_DESCRIPTORS = 250  # of a node: for its files, its peers, and lockctl
-DESCRIPTORS_OF_A_CLIENT = 12  # eight for its loop, and a connection to each node
-PROCESSES = 16  # of clients, at least; as many for a tenth, so that clients come equally fast
-NICENESS = 19
+PROCESSES = 4  # of clients: each has a node's descriptors, and a client needs up to four
 LEASES_OF_LOCKS = 500
 RENEWAL_PERIOD_S = 10 / 3  # of the usual TTL
 
@@ -87,11 +84,10 @@ class Helpers(contextlib.ExitStack):
         super().__init__()
         self.processes: list[subprocess.Popen] = []
 
-    def start(self, service: HoldfastService, program: str, count: int,
-              prepare: Callable[[], None] | None = None) -> None:
+    def start(self, service: HoldfastService, program: str, count: int) -> None:
         process = self.enter_context(subprocess.Popen(
             [binary(program), service.cell.endpoints, str(count)], stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE, bufsize=0, env=service.build.environment(), preexec_fn=prepare))
+            stdout=subprocess.PIPE, bufsize=0, env=service.environment(), preexec_fn=lift_limit))
         self.callback(process.kill)
         self.processes.append(process)
 
@@ -114,26 +110,15 @@ def descriptors() -> int:
     return resource.getrlimit(resource.RLIMIT_NOFILE)[1]
 
 
-def as_another_machine() -> None:
-    """Thousands of threads would leave the nodes no processor, so they count as one, and last.
-
-    Anything else that keeps the machine busy starves them, and then they lose their leases.
-    """
+def lift_limit() -> None:
     resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors(), descriptors()))
-    os.setsid()
-    os.nice(NICENESS)  # for a kernel that doesn't group by sessions
-    with contextlib.suppress(OSError):
-        pathlib.Path("/proc/self/autogroup").write_text(str(NICENESS), encoding="ascii")
 
 
 def clients(service: HoldfastService, count: int) -> Figures:
     cell, leader = service.cell, Leader(service)
-    most_of_each = descriptors() // DESCRIPTORS_OF_A_CLIENT - 10
-    processes = min(count, max(PROCESSES, -(-count // most_of_each)))
     with Helpers() as crowd:
-        for number in range(processes):
-            crowd.start(service, "tests/bench/crowd", len(range(number, count, processes)),
-                        as_another_machine)
+        for number in range(PROCESSES):
+            crowd.start(service, "tests/bench/crowd", len(range(number, count, PROCESSES)))
         crowd.answers()
         yield from leader.times_and_memory("they connect and take a lock")
         idle = Leader(service)
@@ -200,8 +185,10 @@ def holds(language: str, service: HoldfastService, count: int) -> Figures:
         yield Figure(f"mTLS, {fault} of the leader: new connections", "", rule="few"), dialled
 
 
+MOST_CLIENTS = (descriptors() - SPARE_DESCRIPTORS) // 10 * 10
 CROWDS: dict[str, tuple[Callable[[HoldfastService, int], Figures], int]] = {
-    "clients": (clients, min(MOST_CLIENTS, descriptors() - SPARE_DESCRIPTORS) // 10 * 10),
+    "clients": (clients, min(18_000, MOST_CLIENTS)),
+    "tls-clients": (clients, min(5000, MOST_CLIENTS)),
     "leases": (leases, 100_000),
     "locks": (locks, 1_000_000),
     "waiters": (waiters, 50_000),
@@ -234,7 +221,7 @@ def print_rows(rows: Sequence[dict], output: str, version: str) -> None:
                {None: "", True: "PASS", False: "MISS"}[row["pass"]]] for row in rows)
     print(*grid(lines, output), "",
           f"Memory and processor time are the leader's. They may grow {MOST_TIMES} times.",
-          "Each of the clients is a real Cell, with its own thread and connections.",
+          f"Each client is the library's Core with its own connections, on {PROCESSES} threads.",
           f"One process has all holds of a language. It must dial under {FEW_CONNECTIONS} times.",
           f"All nodes and clients share {hardware()}; {version}.", sep="\n")
 
@@ -248,7 +235,8 @@ def measure_crowds(directory: pathlib.Path, sizes: dict[str, int], rounds: int, 
         for name, size in list(sizes.items()) * rounds:
             for side, count in enumerate((size // 10, size)):
                 try:
-                    service.start(["--max-connections", str(descriptors())])
+                    service.start(["--max-connections", str(descriptors())],
+                                  "secured" if name == "tls-clients" else "")
                     service.wait_recorded()
                     for found, value in CROWDS[name][0](service, count):
                         samples[name, found][side].append(value)

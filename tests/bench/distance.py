@@ -17,6 +17,7 @@ from abilities import why_not
 from fault_trials import EtcdCell
 from guardian import undone_by
 from network import Network
+from peer_service import PeerService
 from report import grid
 
 HERE = pathlib.Path(__file__).parent
@@ -40,14 +41,6 @@ class Column:
     has_rules: bool = False  # and so TLS
 
 
-def certificates(lockctl: str, directory: pathlib.Path, prefix: str, *whom: str) -> dict[str, str]:
-    """Makes a certificate of the CA in that directory, and returns the variables that name it."""
-    made = json.loads(subprocess.check_output(
-        [lockctl, "-o", "json", "cert", *whom, "--out", directory]))
-    return {f"{prefix}_CACERT": str(directory / "ca.crt"), f"{prefix}_CERT": made["file"],
-            f"{prefix}_KEY": made["keyFile"]}
-
-
 def start_cell(column: Column, network: Network, data: pathlib.Path,
                stack: contextlib.ExitStack) -> tuple[Cell, dict[str, str]]:
     """Returns the cell, and the environment of its client."""
@@ -57,11 +50,11 @@ def start_cell(column: Column, network: Network, data: pathlib.Path,
     stack.callback(cell.close)
     environment = (build or Build.own()).environment()
     if build and column.has_rules:
-        certificates(build.lockctl, data, "", "ca")
+        build.certificate(data, "", "ca")
         hosts = [network.address(node) for node in cell.nodes]
-        cell.env |= certificates(build.lockctl, data, "HOLDFASTD", "node", *hosts)
+        cell.env |= build.certificate(data, "HOLDFASTD", "node", *hosts)
         cell.env["HOLDFASTD_TLS"] = "required"
-        environment |= certificates(build.lockctl, data, "HOLDFAST", "client", "admin")
+        environment |= build.certificate(data, "HOLDFAST", "client", "admin")
     cell.start()
     leader = cell.wait_leader()
     order = sorted(cell.nodes, key=lambda node: (node == leader) == column.is_leader_last)
@@ -121,18 +114,21 @@ def measure_distance(directory: pathlib.Path, against: pathlib.Path | None, outp
         other = Build.other(against.resolve())
         columns.append(Column(other.title, other))
     columns.append(Column("etcd", None))
+    versions = {own.title: own.version(),
+                "etcd": PeerService("etcd", "etcd", directory, 0).version()}
     trips = {}
     for number, column in enumerate(columns, 1):
         print(f"[{number}/{len(columns)}] {column.title}", file=sys.stderr)
         trips[column.title] = count_trips(column, directory)
     is_met = {step: round(trips[own.title][step]) <= aim for step, (_, aim) in STEPS.items()}
     if output == "json":
-        print(json.dumps({"trips": trips, "met": is_met}, indent=2))
+        print(json.dumps({"trips": trips, "met": is_met, "versions": versions}, indent=2))
     else:
         lines = [["step", *trips, "aim", "verdict"]]
         lines += ([what, *(str(each.get(step, "")) for each in trips.values()), str(aim),
                    "PASS" if is_met[step] else "MISS"] for step, (what, aim) in STEPS.items())
         print(*grid(lines, output, left=1), "",
               f"Round trips of {ROUND_TRIP_S * 1000:.0f} ms between any two hosts. A commit is "
-              "two: to the leader, and from there to a follower.", sep="\n")
+              "two: to the leader, and from there to a follower.",
+              "; ".join(f"{title}: {text}" for title, text in versions.items()) + ".", sep="\n")
     return 0 if all(is_met.values()) else 1

@@ -12,8 +12,9 @@ import threading
 import pytest
 
 from builds import Build
-from crowds import judge
+from crowds import Helpers, judge
 from fault_trials import summarize
+from holdfast_service import HoldfastService
 from report import Result, table
 from rows import ROWS
 from workers import answers
@@ -48,7 +49,8 @@ def test_two_builds_take_turns_and_a_peer_takes_its_rounds_between_them():
     ("run", "d46a1d6", 64, 32, "MISS d46a1d6"),
     ("pairs-64", "d46a1d6", 85, 100, "MISS d46a1d6"),  # no aim, but worse than it was
     ("memory-100000", "d46a1d6", 81, 100, "MISS limit"),
-    ("tail-1", "d46a1d6", 2.9, 2, "PASS"),
+    ("tmpfs-tail-1", "d46a1d6", 2.9, 2, "PASS"),
+    ("tail-1", "d46a1d6", 9, 2, ""),  # that is the disk's
 ])
 def test_a_row_is_judged_by_its_aim_and_its_limit(name, commit, ours, theirs, verdict):
     assert result(name, commit, holdfast=[ours], against=[theirs]).verdict_text() == verdict
@@ -67,6 +69,23 @@ def test_a_crowd_may_cost_eleven_times_as_much_and_no_lease_in_any_round():
     assert judge("grows", [2], [])["pass"] is False
     assert judge("zero", [0], [0, 0, 0])["pass"] is True
     assert judge("zero", [0], [0, 0, 1])["pass"] is False
+
+
+def test_a_crowd_under_rules_has_one_thread_and_counts_its_losses(tmp_path):
+    service = HoldfastService(tmp_path, seconds=0)
+    with Helpers() as crowd:
+        crowd.callback(service.stop)
+        service.start(setting="secured")
+        cell = service.cell
+        assert "permission" in cell.lockctl("-o", "json", "acquire", "elsewhere").stderr
+        crowd.start(service, "tests/bench/crowd", 20)
+        crowd.answers()
+        pid = crowd.processes[0].pid
+        assert len(os.listdir(f"/proc/{pid}/task")) == 1
+        assert len(os.listdir(f"/proc/{pid}/fd")) > 3 * 20
+        for lost in 0, 20:  # the second kill leaves no quorum
+            cell.kill(cell.wait_leader())
+            assert int(crowd.ask()[0][0]) == lost
 
 
 def test_a_gap_in_grants_ends_with_the_fault_but_a_later_loss_counts():

@@ -1,6 +1,9 @@
 """A cell of three daemons under measurement: started, loaded, hurt, and ended."""
 
+import contextlib
+import functools
 import json
+import os
 import pathlib
 import re
 import shutil
@@ -9,7 +12,7 @@ import subprocess
 import sys
 import time
 
-from builds import Build, CellOfBuild, binary
+from builds import Build, CellOfBuild, binary, folder_in_memory
 from cell import wait_for
 from rows import FLEET
 from timing import command_ms
@@ -30,6 +33,8 @@ class HoldfastService:
         self.directory = directory / "holdfast"
         self.seconds = seconds
         self.cell = None
+        self.setting = ""  # see Row
+        self.cleanup = contextlib.ExitStack()
         self.filled = None  # the leases and the locks of each
         self.load = None
         self.shared = {}  # the runs that the rows of a group have made
@@ -37,10 +42,16 @@ class HoldfastService:
     def version(self):
         return self.build.version()
 
-    def start(self, args=()):
+    def start(self, args=(), setting=""):
         shutil.rmtree(self.directory, ignore_errors=True)
-        self.cell = CellOfBuild(self.build, self.directory, args)
-        self.cell.start()
+        self.setting = setting
+        data = (self.cleanup.enter_context(folder_in_memory()) if setting == "tmpfs" else
+                self.directory)
+        self.cell = CellOfBuild(self.build, data, args)
+        if setting == "secured":
+            self.cell.start_secured()
+        else:
+            self.cell.start()
         self.cell.wait_leader()
 
     def stop(self):
@@ -49,14 +60,17 @@ class HoldfastService:
             self.cell.close()
             self.cell = None
         self.filled = None
+        self.cleanup.close()
         shutil.rmtree(self.directory, ignore_errors=True)
 
     def measure(self, row, shared=None):
         """The samples of a row that one round takes. The cell is idle afterwards."""
         self.shared = {} if shared is None else shared
-        if self.cell is None:
-            self.start()
-        samples = getattr(self, row.method)(row.samples) if row.method else [self.of_load(row)]
+        if self.cell is None or self.setting != row.setting:
+            self.stop()
+            self.start(setting=row.setting)
+        samples = (getattr(self, row.method)(row.samples, *row.arguments) if row.method else
+                   [self.of_load(row)])
         self.wait_recorded()  # or the next row would pay for this one
         return samples
 
@@ -98,6 +112,11 @@ class HoldfastService:
     def http_cost(self, samples):
         by_rpc = self.once(FLEET, lambda: self.bench(FLEET))
         return [by_rpc["opsPerSecond"] / self.http_pairs(samples)[0]]
+
+    def go_pairs(self, _: int, workers: int) -> list[float]:
+        leader = self.cell.nodes[self.cell.wait_leader()].address
+        program = build_go_pairs(self.directory.with_name("go-pairs"))
+        return [float(self.run(program, leader, workers, self.seconds))]
 
     def run_true(self, _):
         return [command_ms([self.build.lockctl, "--endpoints", self.cell.endpoints, "run", "x",
@@ -255,6 +274,9 @@ class HoldfastService:
 
     # -- programs ----------------------------------------------------------------------------------
 
+    def environment(self) -> dict[str, str]:
+        return self.build.environment() | self.cell.client_env
+
     def probe(self, name, *args):
         return [float(self.run(sys.executable, "-B", PYTHON_PROBES, name, self.cell.endpoints,
                                *args))]
@@ -263,10 +285,20 @@ class HoldfastService:
         """A helper program of this tree, or any by its full path, with the build's library."""
         done = subprocess.run([str(binary(program)), *map(str, args)], stdin=subprocess.DEVNULL,
                               capture_output=True, text=True, check=False, timeout=600,
-                              env=self.build.environment())
+                              env=self.environment())
         if done.returncode != 0:
             raise RuntimeError(f"{program} failed: {done.stderr.strip()}")
         return done.stdout
+
+
+@functools.cache
+def build_go_pairs(folder: pathlib.Path) -> pathlib.Path:
+    """With this tree's package, also for another build's daemons."""
+    source = pathlib.Path(__file__).resolve().with_name("go_pairs.go")
+    folder.mkdir(parents=True, exist_ok=True)
+    subprocess.run(["go", "build", "-o", folder, source], check=True,
+                   cwd=source.parents[2] / "bindings/go", env={**os.environ, "GOPROXY": "off"})
+    return folder / "go_pairs"
 
 
 def resident_mb(pid):

@@ -1,5 +1,6 @@
 """etcd or ZooKeeper under measurement, through tests/bench/peers/peers."""
 
+import contextlib
 import http.client
 import json
 import os
@@ -10,6 +11,7 @@ import socket
 import subprocess
 import sys
 
+from builds import Build, folder_in_memory
 from holdfast_service import HTTP_CLIENTS, PYTHON_PROBES, binary
 from timing import command_ms
 
@@ -38,30 +40,74 @@ class PeerService:
         self.seconds = seconds
         self.is_up = False
         self.is_hurt = False  # by a failover
+        self.setting = ""  # see Row
+        self.variables = {}  # of that setting, for the script
+        self.cleanup = contextlib.ExitStack()
+        self.has_driver = False
 
     def setup(self):
         self.peers("setup", self.name)
+        self.has_driver = True
 
     def version(self):
-        packages = {"etcd": ("etcd-client",), "zk": ("zookeeper", "python3-kazoo")}[self.name]
+        if self.name == "etcd":
+            return self.etcd_version()
+        packages = "zookeeper", "python3-kazoo"
         return ", ".join(subprocess.check_output(
             ["dpkg-query", "-W", "-f", "${Package} ${source:Upstream-Version}\n", *packages],
             text=True).splitlines())
 
-    def start(self, warm):
+    def etcd_version(self) -> str:
+        """As a running server reports it. Its clients may be of another release."""
+        try:
+            self.peers("start", "etcd", "1")
+            status = json.loads((self.directory / "data/etcd/status.json").read_bytes())
+        finally:
+            self.stop()
+        server = status[0]["Status"]["version"]
+        etcdctl = subprocess.check_output(["etcdctl", "version"], text=True).split()[2]
+        parts = [f"server {server}", f"etcdctl {etcdctl}"]
+        if self.has_driver:
+            parts.append("clientv3 " + subprocess.check_output(
+                [self.directory / "etcdbench", "-mode", "version"], text=True).strip())
+        if [int(number) for number in server.split(".")[:2]] < [3, 5]:
+            parts.append("but the aims are for 3.5 or later: put such an etcd first in PATH")
+        return ", ".join(parts)
+
+    def make_certificates(self) -> pathlib.Path:
+        """Of the same kind as Holdfast's."""
+        build, folder = Build.own(), self.directory / "data" / self.name / "certs"
+        folder.mkdir(parents=True)
+        build.certificate(folder, "", "ca")
+        for name, *whom in (("node", "node", "127.0.0.1"), ("root", "client", "root"),
+                            ("bench", "client", "bench")):
+            made = build.certificate(folder, "", *whom)
+            os.rename(made["_CERT"], folder / f"{name}.crt")
+            os.rename(made["_KEY"], folder / f"{name}.key")
+        return folder
+
+    def start(self, warm, setting=""):
+        self.stop()
+        self.setting = setting
+        if setting == "secured":
+            self.variables["PEERS_CERTS"] = str(self.make_certificates())
+        elif setting == "tmpfs":
+            self.variables["PEERS_DATA"] = str(self.cleanup.enter_context(folder_in_memory()))
         self.peers("up" if warm else "start", self.name, "3")
         self.is_up, self.is_hurt = True, False
 
     def stop(self):
         self.peers("down", self.name)
         self.end_strays()
+        self.cleanup.close()
+        self.variables = {}
         self.is_up = False
 
     def measure(self, row, shared):
         work = getattr(row, self.name)
-        if not self.is_up or self.is_hurt:
+        if not self.is_up or self.is_hurt or self.setting != row.setting:
             # A stopped leader is noticed by a timeout, so a cold JVM does as well.
-            self.start(warm=work != "failover-stop")
+            self.start(warm=work != "failover-stop", setting=row.setting)
         if work not in shared:
             shared[work] = self.figures(work)
         self.is_hurt = work.startswith("failover")
@@ -97,7 +143,8 @@ class PeerService:
 
     def peers(self, *args):
         """Runs the script in a group of its own, so that all of it can be ended."""
-        env = {**os.environ, "PEERS": str(self.directory), "SECONDS_EACH": str(self.seconds)}
+        env = {**os.environ, "PEERS": str(self.directory), "SECONDS_EACH": str(self.seconds),
+               **self.variables}
         log = self.directory / "stderr.log"
         self.directory.mkdir(parents=True, exist_ok=True)
         with open(log, "ab") as errors, subprocess.Popen(

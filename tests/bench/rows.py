@@ -19,6 +19,8 @@ class Row:
     load: tuple = ()
     figure: str = "opsPerSecond"
     method: str = ""
+    arguments: tuple = ()  # of the method
+    setting: str = ""  # of both sides. "secured": mTLS and rules; "tmpfs": data in memory
     needs: str = ""  # a flag that the daemon of an older commit may lack
     group: str = ""  # neighbours of one group share a run, or a filled cell
     # How the peers are: the workload of tests/bench/peers/peers, and what it is called there.
@@ -68,22 +70,46 @@ def _pairs(clients, times_etcd, times_zk, times_before=0):
 def _with_tail(pairs):
     return pairs, Row(pairs.name.replace("pairs", "tail"), "their p99: times their p50", "x",
                       load=pairs.load, figure="tail", group=pairs.group, etcd=pairs.etcd,
-                      zk=pairs.zk, metric="tail", at_most=3)
+                      zk=pairs.zk, metric="tail")
+
+
+def _tail_on_tmpfs(clients: int) -> Row:
+    """Only this tail has a limit: a shared disk stalls under any three writers that sync."""
+    return dataclasses.replace(
+        _with_tail(_pairs(clients, 0, 0))[1], name=f"tmpfs-tail-{clients}", setting="tmpfs",
+        what=f"on a tmpfs, {clients} at once: p99 of a pair, times its p50", group="", zk="",
+        at_most=3)
+
+
+def _go(workers: int) -> Row:
+    return Row(f"go-{workers}", f"Go package; concurrency.Mutex: {workers} at once", "1/s",
+               method="go_pairs", arguments=(workers,), needs="--http-api",
+               etcd=f"mutex-{workers}", metric="pairs_s")
+
+
+def _secured(row: Row) -> Row:
+    return dataclasses.replace(
+        row, name=f"tls-{row.name}", what=f"{row.name} with mTLS and rules", setting="secured",
+        needs=row.needs or "--tls", group="", zk="", times_etcd=0, times_zk=0, times_before=0)
 
 
 FLEET = ("--workload", "pairs", "--clients", 64, "--connections", 64)
 
-ROWS = (
+_SECURED_TOO = "pairs-1", "pairs-64", "pairs-512", "fleet-64", "go-1", "go-64", "renew-64"
+
+_OPEN = (
     *_with_tail(_pairs(1, 3, 1.5, 1.2)),
-    *_with_tail(_pairs(64, 6, 2)),
-    _pairs(512, 5, 1.5),
+    *_with_tail(_pairs(64, 9, 2)),
+    _pairs(512, 8, 1.5),
     # A session of ZooKeeper always has its own connection.
     Row("fleet-64", "pairs, 64 clients with a connection each", "1/s", load=FLEET, group="fleet",
-        etcd="fleet-64", zk="pairs-64", metric="pairs_s", times_before=1.3),
+        etcd="fleet-64", zk="pairs-64", metric="pairs_s", times_etcd=5.5, times_before=1.3),
     Row("http-64", "the same over HTTP", "1/s", method="http_pairs", needs="--http-api",
         group="fleet", etcd="gateway", metric="pairs_s", times_etcd=3),
     Row("http-cost", "the rate by RPC: times that over HTTP", "x", method="http_cost",
         needs="--http-api", group="fleet", at_most=1 / 0.6),
+    _go(1),
+    _go(64),
     Row("handoff-100", "handoffs of one lock, 100 waiters", "1/s",
         load=("--workload", "handoff", "--clients", 100, "--connections", 1),
         etcd="handoff-100", zk="handoff-100", metric="handoffs_s", times_etcd=8, times_zk=3),
@@ -94,7 +120,7 @@ ROWS = (
     # etcd's pipelined keepalive stream, ZooKeeper's pings: what they have.
     Row("renew-64", "renewals, a lease a call, 64 at once", "1/s",
         load=("--workload", "renew", "--clients", 64, "--connections", 1), group="renew",
-        etcd="renew-batch", zk="renew-batch", metric="renew_s", times_etcd=0.6, times_before=2),
+        etcd="renew-batch", zk="renew-batch", metric="renew_s", times_etcd=2, times_before=2),
     Row("renew-batch", "renewals, 1000 sessions of one process", "1/s",
         load=("--workload", "renew", "--batch", "--clients", 1000, "--connections", 1),
         group="renew", etcd="renew-batch", zk="renew-batch", metric="renew_s", times_etcd=5),
@@ -127,3 +153,6 @@ ROWS = (
     Row("snapshot-p99", "acquire+release beside it, p99: times that without", "x",
         method="latency_beside_snapshot", group="snapshot", at_most=2, slow=True),
 )
+
+ROWS = (*_OPEN, *(_secured(row) for row in _OPEN if row.name in _SECURED_TOO),
+        _tail_on_tmpfs(1), _tail_on_tmpfs(64))
