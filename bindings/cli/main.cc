@@ -53,8 +53,8 @@ class Program {
     add_verbs("Follow what happens", {add_observe, add_watch, add_history, add_sql});
     add_verbs("Keys", {add_key_verbs, add_txn});
     add_verbs("Administer locks", {add_release_force, add_drain, add_quota, add_semaphore});
-    add_verbs("Operate the cell", {add_status, add_console, add_check, add_snapshot, add_members,
-                                   add_member, add_leader});
+    add_verbs("Operate the cell", {add_init, add_status, add_console, add_check, add_snapshot,
+                                   add_members, add_member, add_leader});
     add_verbs("Security", {add_whoami, add_acl, add_cert});
     add_verbs("Tools", {add_bench, add_torture, add_completion});
   }

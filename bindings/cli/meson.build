@@ -8,6 +8,7 @@ lockctl_sources = files('completion.cc', 'globals.cc', 'help.cc', 'main.cc', 'us
 subdir('backup')
 subdir('console')
 subdir('guard')
+subdir('init')
 subdir('load')
 subdir('process')
 subdir('run')

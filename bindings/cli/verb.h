@@ -193,6 +193,7 @@ void add_sql(Verbs& verbs);
 void add_ls(Verbs& verbs);
 void add_show(Verbs& verbs);
 void add_lease(Verbs& verbs);
+void add_init(Verbs& verbs);
 void add_status(Verbs& verbs);
 void add_check(Verbs& verbs);
 void add_snapshot(Verbs& verbs);

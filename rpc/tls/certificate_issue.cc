@@ -110,8 +110,11 @@ void save(const Issued& issued, const std::string& stem) {
   replace_file(stem + ".key", 0600, [&](BIO* out) {
     return PEM_write_bio_PrivateKey(out, issued.key.get(), nullptr, nullptr, 0, nullptr, nullptr);
   });
-  replace_file(stem + ".crt", 0644,
-               [&](BIO* out) { return PEM_write_bio_X509(out, issued.certificate.get()); });
+  save_certificate(*issued.certificate, stem + ".crt");
+}
+
+void save_certificate(X509& certificate, const std::string& path) {
+  replace_file(path, 0644, [&](BIO* out) { return PEM_write_bio_X509(out, &certificate); });
 }
 
 }  // namespace holdfast::rpc

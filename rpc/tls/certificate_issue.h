@@ -28,5 +28,7 @@ Issued issue(const Subject& subject, const Issued* ca);
 // Writes STEM.key, which only its owner may read, and STEM.crt. Each replaces a file of its name in
 // one step. Throws TlsFileError.
 void save(const Issued& issued, const std::string& stem);
+// The same for a certificate without its key.
+void save_certificate(X509& certificate, const std::string& path);
 
 }  // namespace holdfast::rpc

@@ -45,7 +45,8 @@ FLOORS = {
     "daemon/": [("exit_codes.",), ("config/",), ("system/",), ("gate/",), ("start/",),
                 ("services/",), ("http/",), ("driver/",), ("watch/",), ("",)],
     "bindings/cli/": [("exit_codes.",), ("process/",), ("text/",), ("",), ("guard/",), ("wait/",),
-                      ("run/",), ("load/", "backup/", "console/"), ("verbs/",), ("main.",)],
+                      ("run/",), ("load/", "backup/", "console/", "init/"), ("verbs/",),
+                      ("main.",)],
     "bindings/cpp/src/": [("core/",), ("core/handlers/",), ("core/core.cc",), ("process/",),
                           ("fence/", "wire/"), ("engine/",), ("api/",)],
 }

@@ -1,5 +1,7 @@
 // lockctl cert: makes a cell's CA and the certificates of nodes and clients, and shows them. It
 // needs no cell.
+#include "bindings/cli/verbs/cert.h"
+
 #include <algorithm>
 #include <cctype>
 #include <filesystem>
@@ -28,7 +30,7 @@ namespace fs = std::filesystem;
 using rpc::Issued;
 using rpc::Subject;
 
-constexpr uint64_t kCaDays = 7300, kCertificateDays = 3650, kMaxDays = 36500;
+constexpr uint64_t kMaxDays = 36500;
 
 struct CertOptions {
   Subject subject;
@@ -132,12 +134,11 @@ Issued read_ca(const CertOptions& options) {
   return ca;
 }
 
-int make(Context& context, const CertOptions& options, std::string stem, const Issued* ca) {
+int make(Context& context, const CertOptions& options, const Issued* ca) {
   const Issued made = rpc::issue(options.subject, ca);
   std::error_code ignored;  // writing says what is wrong
   fs::create_directories(options.out, ignored);
-  std::ranges::replace(stem, '/', '_');
-  stem = (fs::path(options.out) / stem).lexically_normal();
+  const std::string stem = (fs::path(options.out) / file_stem(options.subject)).lexically_normal();
   rpc::save(made, stem);
   if (ca != nullptr && end_of(*ca->certificate) < end_of(*made.certificate)) {
     note_unless_quiet(context, "the CA expires before this certificate, and ends it too: on " +
@@ -159,9 +160,8 @@ int make_ca(Context& context, CertOptions& options) {
                               "give --out another directory",
                               options.out));
   }
-  // Two CAs differ by name, so that a refusal can say which one signed.
-  options.subject.name = fmt::format("Holdfast CA {:08x}", std::random_device()());
-  return make(context, options, "ca", nullptr);
+  options.subject.name = new_ca_name();
+  return make(context, options, nullptr);
 }
 
 // As a certificate has it: without brackets, and without the port that was given with it.
@@ -189,10 +189,8 @@ std::string checked_host(const std::string& typed) {
 int make_node(Context& context, CertOptions& options) {
   options.subject.name = rpc::kNodeName;
   for (std::string& host : options.subject.hosts) host = checked_host(host);
-  std::string stem = "node-" + options.subject.hosts.front();
-  std::ranges::replace(stem, '*', '_');
   const Issued ca = read_ca(options);
-  return make(context, options, stem, &ca);
+  return make(context, options, &ca);
 }
 
 void check_name(const char* what, const std::string& name) {
@@ -202,10 +200,7 @@ void check_name(const char* what, const std::string& name) {
 
 int make_client(Context& context, CertOptions& options) {
   Subject& subject = options.subject;
-  check_name("NAME", subject.name);
-  if (subject.name == rpc::kNodeName) {
-    throw UsageError("NAME: that is the name of nodes, whose certificates `cert node` makes");
-  }
+  check_client_name("NAME", subject.name);
   for (std::string& group : subject.groups) {
     if (group.starts_with('@')) group.erase(0, 1);  // as rules write it
     check_name("--group", group);
@@ -213,20 +208,8 @@ int make_client(Context& context, CertOptions& options) {
   if (subject.groups.size() > rpc::kMaxCertificateGroups) {
     throw UsageError(fmt::format("--group: at most {} are allowed", rpc::kMaxCertificateGroups));
   }
-  // Its files must not replace those of the CA or of a node.
-  const bool is_taken = subject.name == "ca" || subject.name.starts_with("node-");
   const Issued ca = read_ca(options);
-  return make(context, options, (is_taken ? "client-" : "") + subject.name, &ca);
-}
-
-Action reading_files(Action action) {
-  return [action = std::move(action)](Context& context) {
-    try {
-      return action(context);
-    } catch (const rpc::TlsFileError& error) {
-      throw Failure(kExitIo, "invalidArgument", error.what());
-    }
-  };
+  return make(context, options, &ca);
 }
 
 std::shared_ptr<CertOptions> add_maker(Verbs& verbs, CLI::App* app, Subject::Kind kind,
@@ -247,6 +230,42 @@ std::shared_ptr<CertOptions> add_maker(Verbs& verbs, CLI::App* app, Subject::Kin
 }
 
 }  // namespace
+
+// Two CAs differ by name, so that a refusal can say which one signed.
+std::string new_ca_name() {
+  return fmt::format("Holdfast CA {:08x}", std::random_device()());
+}
+
+void check_client_name(const char* what, const std::string& name) {
+  check_name(what, name);
+  if (name != rpc::kNodeName) return;
+  throw UsageError(
+      fmt::format("{}: that is the name of nodes, whose certificates `cert node` makes", what));
+}
+
+std::string file_stem(const Subject& subject) {
+  if (subject.kind == Subject::Kind::kCa) return "ca";
+  if (subject.kind == Subject::Kind::kNode) {
+    std::string stem = "node-" + subject.hosts.front();
+    std::ranges::replace(stem, '*', '_');
+    return stem;
+  }
+  // A client's files must not replace those of the CA or of a node.
+  const bool is_taken = subject.name == "ca" || subject.name.starts_with("node-");
+  std::string stem = (is_taken ? "client-" : "") + subject.name;
+  std::ranges::replace(stem, '/', '_');
+  return stem;
+}
+
+Action reading_files(Action action) {
+  return [action = std::move(action)](Context& context) {
+    try {
+      return action(context);
+    } catch (const rpc::TlsFileError& error) {
+      throw Failure(kExitIo, "invalidArgument", error.what());
+    }
+  };
+}
 
 void add_cert(Verbs& verbs) {
   CLI::App* group =

@@ -249,7 +249,7 @@ void add_member(Verbs& verbs) {
       "\nExample:\n  lockctl member add 4=10.0.0.4:7420");
   add_named(verbs, group, "add", "Add a node as a learner, which doesn't vote",
             "Its id must be one that no node of the cell ever had. Start it with an empty data\n"
-            "directory and --join; a node that does so adds itself.\n"
+            "directory and --join; without rules, a node that does so adds itself.\n"
             "\nExample:\n  lockctl member add 4=10.0.0.4:7420",
             &Cell::add_member);
   add_by_id(verbs, group, "promote", "Make a learner a voter, once it has caught up",

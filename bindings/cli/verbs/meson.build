@@ -9,6 +9,7 @@ lockctl_sources += files(
   'elect.cc',
   'held.cc',
   'history.cc',
+  'init.cc',
   'key.cc',
   'leader.cc',
   'lease.cc',

@@ -25,7 +25,7 @@ VERBS = [["run"], ["acquire"], ["release"], ["try"], ["held"], ["ls"], ["show"],
          ["member", "upgrade"], ["leader"], ["leader", "transfer"], ["check"], ["snapshot", "save"],
          ["snapshot", "inspect"], ["snapshot", "restore"], ["semaphore", "set"],
          ["semaphore", "reset"], ["semaphore", "ls"], ["acl", "set"], ["acl", "rm"], ["acl", "ls"],
-         ["acl", "test"], ["acl", "enable"], ["acl", "disable"], ["console"]]
+         ["acl", "test"], ["acl", "enable"], ["acl", "disable"], ["console"], ["init"]]
 NOT_YET = ["--join", "--http", "--token"]
 KNOWN = [(["release"], "--token"), (["release-force"], "--token"), (["key", "put"], "--token")]
 

@@ -1,0 +1,48 @@
+#!/bin/sh
+# Copies the configuration and the PEM files beside it to /etc/holdfast, and restarts holdfastd.
+# It changes nothing on a host that is configured already, or whose cell is in use.
+set -eu
+cd -- "$(dirname -- "$0")"
+etc=/etc/holdfast
+
+refuse() {
+  echo "install.sh: $1. Nothing was changed. See \"If a step fails\" in production.md." >&2
+  exit 1
+}
+
+# The package starts a cell of one node. Only an unused one gives way to the new cell.
+check_cell_is_unused() {
+  members=$(lockctl --local -o json members) ||
+    refuse "/var/lib/holdfast has data, and no daemon says whether it is in use"
+  [ "$(echo "$members" | grep -o '"voter":' | wc -l)" = 1 ] ||
+    refuse "this host belongs to a cell with other nodes"
+  for list in ls "key ls" "lease ls" "acl ls" "quota ls" "semaphore ls" "drain --ls"; do
+    # shellcheck disable=SC2086  # several words
+    found=$(lockctl --local -o json $list) || refuse "the daemon doesn't answer"
+    [ -z "$found" ] || refuse "this host's cell is in use, as \`lockctl --local $list\` shows"
+  done
+}
+
+[ "$(id -u)" = 0 ] || refuse "run it as root"
+{ command -v holdfastd && command -v lockctl && getent group holdfast; } >/dev/null ||
+  refuse "install the packages holdfastd and lockctl first"
+holdfastd --config holdfastd.toml --check-config >/dev/null || refuse "this folder has a mistake"
+if grep -Eqsv '^[[:space:]]*(#|log-level|log-format|$)' $etc/holdfastd.toml; then
+  refuse "$etc/holdfastd.toml is configured already"
+fi
+for file in *.crt *.key; do
+  [ ! -e "$etc/$file" ] || cmp -s -- "$file" "$etc/$file" || refuse "there is another $etc/$file"
+done
+[ -z "$(find /var/lib/holdfast/ -name log.db -o -name data-elsewhere 2>/dev/null)" ] ||
+  check_cell_is_unused
+
+[ -d $etc ] || install -d $etc
+install -m 640 -g holdfast ./*.key $etc
+install -m 644 ./*.crt holdfastd.toml $etc
+if [ -d /run/systemd/system ]; then
+  # A start ends only when the cell has a leader, and that needs the other hosts.
+  systemctl restart --no-block holdfastd
+else
+  service holdfastd restart
+fi
+echo "install.sh: the files are in $etc, and holdfastd starts with them."
