@@ -3,6 +3,10 @@ if with_daemon
   systemd_unit = configure_file(input: 'holdfastd.service', output: 'holdfastd.service',
     configuration: {'bindir': get_option('prefix') / get_option('bindir')},
     install_dir: get_option('systemd_unit_dir'))
+  configure_file(input: 'holdfast-backup.service', output: 'holdfast-backup.service',
+    configuration: {'bindir': get_option('prefix') / get_option('bindir')},
+    install_dir: get_option('systemd_unit_dir'))
+  install_data('holdfast-backup.timer', install_dir: get_option('systemd_unit_dir'))
   install_data('holdfast.sysusers', rename: 'holdfast.conf', install_dir: 'lib/sysusers.d')
   install_data('holdfastd.toml', install_dir: doc_dir / 'examples')
   install_data('prometheus/holdfast.dashboard.json', 'prometheus/holdfast.rules.yml',

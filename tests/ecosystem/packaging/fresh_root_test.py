@@ -102,6 +102,14 @@ def make_cell_of_three(root):
     root.run("test -d /var/lib/holdfast/gave-way-*")
 
 
+def check_backup_timer(root):
+    assert root.attempt("systemctl is-enabled holdfast-backup.timer").stdout == "disabled\n"
+    root.run("""test ! -e /var/lib/holdfast-backup
+                systemctl enable --now holdfast-backup.timer
+                systemctl start holdfast-backup.service
+                lockctl snapshot inspect /var/lib/holdfast-backup/cell-???.hf""")
+
+
 def test_under_systemd(root, debs):
     root.put(debs, "new")
     root.download(f"systemd-sysv {SERVICE}")
@@ -116,6 +124,7 @@ def test_under_systemd(root, debs):
         root.wait_until("journalctl -u holdfastd | grep 'reread the configuration'")
         root.run("runuser -u nobody -- lockctl run demo -- true")
 
+        check_backup_timer(root)
         make_cell_of_three(root)
         if leader(root) != 1:
             root.wait_until(f"{LOCKCTL} leader transfer 1")
