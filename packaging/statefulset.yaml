@@ -12,6 +12,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: holdfast
+  labels: {app.kubernetes.io/name: holdfast}
 spec:
   clusterIP: None
   # A node is ready only after it has found the others by these names.
@@ -25,6 +26,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: holdfast
+  labels: {app.kubernetes.io/name: holdfast}
 spec:
   maxUnavailable: 1
   selector:
@@ -34,6 +36,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: holdfast
+  labels: {app.kubernetes.io/name: holdfast}
 spec:
   serviceName: holdfast
   replicas: 3
@@ -138,6 +141,7 @@ spec:
             #tls - {name: tls, mountPath: /tls, readOnly: true}
       #tls volumes:
       #tls   - {name: tls, secret: {secretName: holdfast-tls}}
+  # Kubernetes refuses a change of these, or of the selector, whose labels it gives to the claims.
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -151,6 +155,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: holdfast-client
+  labels: {app.kubernetes.io/name: holdfast}
 spec:
   selector: {app.kubernetes.io/name: holdfast}
   ports:

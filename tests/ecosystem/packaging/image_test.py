@@ -68,6 +68,8 @@ def check_cell_of_three(image, directory, nodes, as_node_4=None, http_hosts=()):
             assert others[0].stop() == 0
             wait_for(lambda: first.exec("lockctl", "member", "remove", "2").returncode == 0,
                      "node 2 isn't removed", 60, 0.2)
+            added = first.exec("lockctl", "--timeout", "60s", "member", "add", f"4={name}:7420")
+            assert added.returncode == 0, added.stdout
             command, environment = nodes[name]
             others[0] = stack.enter_context(Container(
                 image, directory / "new", network.enter("b"), hosts, command,
@@ -95,6 +97,15 @@ def environment_of(container, pod, namespace):
         value = each.get("value") or fields[each["valueFrom"]["fieldRef"]["fieldPath"]]
         made[each["name"]] = re.sub(r"\$\((\w+)\)", lambda found: made[found[1]], value)
     return made
+
+
+def test_all_objects_have_the_label_and_what_is_immutable_stays_as_released():
+    label = {"app.kubernetes.io/name": "holdfast"}
+    objects = documents("statefulset.yaml")
+    assert all(each["metadata"]["labels"] == label for each in objects)
+    spec = objects[2]["spec"]
+    assert spec["selector"] == {"matchLabels": label}
+    assert [claim["metadata"] for claim in spec["volumeClaimTemplates"]] == [{"name": "data"}]
 
 
 def test_the_pods_of_the_stateful_set_are_a_cell(image, tmp_path):
