@@ -19,6 +19,8 @@ TRIALS = {
     "devices": "mknod null c 1 3",
     "tracing": "strace -o /dev/null true",
     "mounts": "unshare --mount mount -t tmpfs none .",
+    "overlays": "mkdir top && unshare --mount sh -ec 'mount -t tmpfs none top; cd top; mkdir u w; "
+                "mount -t overlay -o lowerdir=/etc,upperdir=u,workdir=w none /etc'",
     "loop devices": "truncate -s 1M disk && /sbin/mkfs.ext4 -q disk && "
                     "unshare --mount mount -o loop disk .",
     "namespaces": "unshare --net --uts --pid --fork --mount-proc ip link set lo up",
