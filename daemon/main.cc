@@ -10,6 +10,7 @@
 #include "daemon/exit_codes.h"
 #include "daemon/serve.h"
 #include "daemon/system/freed_at_once.h"
+#include "daemon/system/log.h"
 
 using namespace holdfast::daemon;
 
@@ -40,12 +41,16 @@ int main(int argc, char** argv) try {
   Invocation invocation = read();
   if (invocation.action == Invocation::Action::kServe) return serve(invocation.config, read);
   for (const std::string& warning : invocation.config.warnings) {
-    std::fprintf(stderr, "holdfastd: warning: %s\n", warning.c_str());
+    print_without_log(LogLevel::kWarn, "holdfastd: warning: " + warning + "\n");
   }
-  bool failed = invocation.action == Invocation::Action::kFail;
-  std::fputs(invocation.text.c_str(), failed ? stderr : stdout);
+  if (invocation.action == Invocation::Action::kFail) {
+    print_without_log(LogLevel::kError, invocation.text);
+  } else {
+    std::fputs(invocation.text.c_str(), stdout);
+  }
   return invocation.exit_code;
 } catch (const std::exception& exception) {
-  std::fprintf(stderr, "holdfastd: ended by a bug: %s\n", exception.what());
+  print_without_log(LogLevel::kError,
+                    std::string("holdfastd: ended by a bug: ") + exception.what() + "\n");
   return kExitBug;
 }

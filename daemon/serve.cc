@@ -100,9 +100,10 @@ std::vector<rpc::Address> other_nodes(const Config& config, const base::Config& 
 }
 
 // What there is to read over HTTP.
-HttpAnswer answer(const HttpRequest& request, const Driver& driver, const Metrics& metrics) {
-  if (request.path == "/metrics") return {200, metrics.text(), Metrics::kType};
+HttpAnswer answer(const HttpRequest& request, Driver& driver, const Metrics& metrics) {
   if (request.path == "/livez") return answer_livez(request);
+  driver.on_health_asked();
+  if (request.path == "/metrics") return {200, metrics.text(gather_facts(driver)), Metrics::kType};
   if (request.path == "/readyz") return answer_readyz(request, judge(gather_facts(driver)));
   return {404, "not here: there are /metrics, /livez and /readyz\n"};
 }
@@ -142,6 +143,8 @@ Outcome serve_until_ended(rpc::EventLoop& loop, const Config& config, OpenedStor
   Throttle throttle(kRepeatServerNotices);
   check_old_cell_is_gone(loop, config, store);
   check_others_speak_tls(loop, config, other_nodes(config, store.table.config()));
+  // A process that opens its directory anew has counted that damage already.
+  memory.verification.damaged = std::max(memory.verification.damaged, store.damaged);
   // Destroyed in the opposite order: nobody is let in any more, connections and links are closed,
   // so that followers elect at once, and then the writers finish what was handed to them.
   Driver driver(loop, config, std::move(store), memory.verification);
@@ -161,6 +164,7 @@ Outcome serve_until_ended(rpc::EventLoop& loop, const Config& config, OpenedStor
         return service.bootstrap(std::move(connection));
       },
       log_notices(throttle), server_limits(config));
+  driver.set_server(server);
   server.set_greeter([&](rpc::BufferedStream& stream, const auto& connection) {
     return driver.gate()->greet(stream, connection);
   });

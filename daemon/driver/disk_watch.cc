@@ -51,6 +51,19 @@ bool holds_directory(const std::string& dir) {
   return is_ours;
 }
 
+// Writes the first byte of the lock file anew, which takes no room and changes nothing. Returns the
+// errno if the disk is at fault, and not for a lack of descriptors or room.
+int write_for_test(const std::string& dir) {
+  errno = 0;
+  const int file = ::open((dir + "/lock").c_str(), O_RDWR | O_CLOEXEC);
+  char first = 0;
+  const bool is_written = file >= 0 && ::pread(file, &first, 1, 0) == 1 &&
+                          ::pwrite(file, &first, 1, 0) == 1 && ::fdatasync(file) == 0;
+  const int error = is_written ? 0 : errno;
+  if (file >= 0) ::close(file);
+  return error == EIO || error == EROFS ? error : 0;
+}
+
 }  // namespace
 
 struct DiskWatch::Impl {
@@ -84,7 +97,17 @@ struct DiskWatch::Impl {
       const std::string wrong = find_replaced();
       if (!wrong.empty() && !follow_state()) return on_replaced(wrong);
       space->look();
+      probe_if_asked();
     }
+  }
+
+  void probe_if_asked() {
+    std::unique_lock lock(mutex);
+    if (!probe.since) return;
+    lock.unlock();
+    const int error = write_for_test(dir);
+    lock.lock();
+    probe = {std::nullopt, error};
   }
 
   // Returns whether it was woken to end.
@@ -135,6 +158,7 @@ struct DiskWatch::Impl {
   std::condition_variable woken;
   // Under the mutex.
   std::string next_state;
+  Probe probe;
   bool closed = false;
   std::thread thread;
 };
@@ -149,6 +173,16 @@ DiskWatch::~DiskWatch() = default;
 
 void DiskWatch::use(const std::string& state_file) {
   impl_->use(state_file);
+}
+
+void DiskWatch::probe(base::Instant now) {
+  const std::lock_guard lock(impl_->mutex);
+  if (!impl_->probe.since) impl_->probe.since = now;
+}
+
+DiskWatch::Probe DiskWatch::last_probe() const {
+  const std::lock_guard lock(impl_->mutex);
+  return impl_->probe;
 }
 
 }  // namespace holdfast::daemon

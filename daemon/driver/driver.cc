@@ -1,6 +1,8 @@
 #include "daemon/driver/driver.h"
 
 #include <algorithm>
+#include <cstring>
+#include <utility>
 
 #include "daemon/config/own_address.h"
 #include "daemon/driver/cell_time.h"
@@ -22,6 +24,9 @@ namespace {
 constexpr auto kOtherCellIsGone = base::Duration::from_ms(5'000);
 // A turn that comes so late shows that the process was stopped, or its machine paused.
 constexpr auto kStoodStill = base::Duration::from_ms(1'000);
+// At the limit, clients come and go. The node counts as full for so long after a refusal.
+constexpr auto kStaysFull = base::Duration::from_ms(3'000);
+constexpr auto kBetweenProbes = base::Duration::from_ms(2'000);
 constexpr auto kLongWait = base::Duration::from_ms(1'000);
 
 node::Options node_options(const Config& config) {
@@ -210,13 +215,26 @@ std::optional<paxos::Refusal> Driver::on_hello(const paxos::Hello& peer) {
   if (peer.founding == base::FoundingState::kFounded) note_cell(peer.cell);
   const base::Instant now = event();
   auto refusal = node_.on_hello(peer, now, fx_);
-  if (!refusal && node_.replica().config().find(peer.node) != nullptr) linked_at_[peer.node] = now;
+  if (refusal) {
+    history_.on_refusal(peer.node, now);
+  } else {
+    history_.on_linked(peer.node, peer.process_nonce, now);
+  }
   return refusal;
+}
+
+bool Driver::is_early(const paxos::Hello& peer, const paxos::Refusal& refusal) const {
+  const base::Member* member = node_.replica().config().find(peer.node);
+  const bool peer_joins = member != nullptr && !member->voter && !refusal.disk_lost &&
+                          peer.founding == base::FoundingState::kEmpty;
+  return joiner_ != nullptr || peer_joins;
 }
 
 void Driver::on_refused(base::NodeId by, const paxos::Refusal& refusal) {
   note_cell(refusal.cell);
-  node_.on_refused(by, refusal, event(), fx_);
+  const base::Instant now = event();
+  history_.on_refusal(by, now);
+  node_.on_refused(by, refusal, now, fx_);
 }
 
 void Driver::on_message(base::NodeId from, paxos::Message message) {
@@ -236,7 +254,11 @@ void Driver::drain_writer() {
     end_process(kExitIo);
   }
   base::Instant now = event();
-  if (finished.written) node_.on_written(finished.written, now, fx_);
+  if (finished.written) {
+    node_.on_written(finished.written, now, fx_);
+    disk_tried_at_ = now;
+    wants_probe_ = false;
+  }
   if (finished.recorded) {
     recording_since_.reset();
     const FreedAtOnce freed;
@@ -475,7 +497,7 @@ void Driver::end_replaced(const std::string& what) {
 
 std::string Driver::why_away(base::NodeId member) const {
   for (const paxos::Replica::PeerView& peer : node_.replica().peers()) {
-    if (peer.node == member && !peer.refusal.empty()) return "refused: " + peer.refusal;
+    if (peer.node == member && history_.is_refused(peer)) return "refused: " + peer.refusal;
   }
   return peers_.trouble_with(member);
 }
@@ -514,24 +536,39 @@ base::Instant Driver::awake_since(base::Instant now) const {
   return now - kStoodStill > turn_due_ ? now : awake_since_;
 }
 
-void Driver::add_facts(Facts& facts, base::Instant now) const {
-  facts.awaited_dialler = peers_.awaited_dialler(node_.replica().leader());
-  // While this node stood still it asked and heard nothing, which is no fault of the others.
-  const base::Duration awake_for = now - awake_since(now);
-  for (LinkFacts& link : facts.links) {
-    link.silent_for = std::min(link.silent_for, awake_for);
-    // A new link has had no question to answer yet.
-    const auto linked = linked_at_.find(link.member.id);
-    if (linked != linked_at_.end())
-      link.silent_for = std::min(link.silent_for, now - linked->second);
+void Driver::add_disk_facts(DiskFacts& disk, base::Instant now) {
+  disk.space = space_->space();
+  disk.usual_write = disk_.usual_write(now);
+  if (node_.recorded() < node_.table().meta().applied) {
+    disk.recording_for = now - recording_since_.value_or(now);
   }
+  // Without a test write, an idle node would notice a dead disk only when its vote is needed.
+  const auto [since, error] = watch_->last_probe();
+  if (since) disk.probing_for = now - std::max({*since, disk_tried_at_, awake_since(now)});
+  if (error != 0) disk.probe_error = std::strerror(error);
+  const bool is_due = wants_probe_ && now - disk_tried_at_ >= kBetweenProbes;
+  if (since || (!is_due && error == 0)) return;
+  watch_->probe(now);
+  disk_tried_at_ = now;
+  wants_probe_ = false;
+}
+
+void Driver::add_facts(Facts& facts, base::Instant now) {
+  facts.awaited_dialler = peers_.awaited_dialler(node_.replica().leader());
+  history_.complete(facts, awake_since(now), now);
+  for (LinkFacts& link : facts.links) {
+    if (link.view.address == link.member.address) continue;
+    link.moved_to = peers_.found_elsewhere(link.member.id);
+  }
+  if (server_ != nullptr) {
+    const uint64_t rejected = server_->counts().rejected_total;
+    if (std::exchange(rejected_, rejected) != rejected) full_until_ = now + kStaysFull;
+    if (server_->is_full() || now < full_until_) facts.full_at = max_connections();
+  }
+  const base::Duration awake_for = now - awake_since(now);
   facts.uncommitted_for = std::min(now - uncommitted_since_.value_or(now), awake_for);
   if (now - met_other_cell_at_ < kOtherCellIsGone) facts.other_cell = other_cell_;
-  facts.disk.space = space_->space();
-  facts.disk.usual_write = disk_.usual_write(now);
-  if (node_.recorded() < node_.table().meta().applied) {
-    facts.disk.recording_for = now - recording_since_.value_or(now);
-  }
+  add_disk_facts(facts.disk, now);
   for (size_t i = 0; i < starts_.size(); ++i) {
     const int64_t age_ms = facts.wall_ms - starts_[i].wall_ms;
     if (age_ms < 0 || age_ms > kStartWindow.ms_floor()) continue;

@@ -10,7 +10,6 @@
 
 #include <filesystem>
 #include <functional>
-#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -27,6 +26,7 @@
 #include "daemon/services/calls.h"
 #include "daemon/services/event_polls.h"
 #include "daemon/services/node_access.h"
+#include "daemon/services/peer_history.h"
 #include "daemon/start/joiner.h"
 #include "daemon/start/start_history.h"
 #include "daemon/start/store.h"
@@ -34,6 +34,7 @@
 #include "lockcore/node/node.h"
 #include "lockcore/store/writer_thread.h"
 #include "rpc/loop/uv_event_port.h"
+#include "rpc/net/connection.h"
 
 namespace holdfast::daemon {
 
@@ -55,6 +56,8 @@ class Driver final : public NodeAccess, private PeerHandler {
   }
 
   void set_starts(std::vector<Start> starts) { starts_ = std::move(starts); }
+  // It must live for as long as the loop turns.
+  void set_server(const rpc::Server& server) { server_ = &server; }
 
   // -- NodeAccess, for the services ---------------------------------------------------------------
   node::ClientRef begin(Call& call) override { return calls_.add(call); }
@@ -83,7 +86,11 @@ class Driver final : public NodeAccess, private PeerHandler {
   std::string why_away(base::NodeId member) const override;
   std::vector<base::NodeId> members_without_required_tls() const override;
   Gate* gate() const override { return gate_.get(); }
-  void add_facts(Facts& facts, base::Instant now) const override;
+  void add_facts(Facts& facts, base::Instant now) override;
+  void on_health_asked() override { wants_probe_ = true; }
+  size_t max_connections() const override {
+    return server_ != nullptr ? server_->max_connections() : 0;
+  }
   uint64_t log_bytes() const override { return writer_->log_bytes(); }
   uint64_t state_bytes() const override { return writer_->state_bytes(); }
 
@@ -104,6 +111,7 @@ class Driver final : public NodeAccess, private PeerHandler {
   paxos::Hello hello() const override { return node_.hello(); }
   std::optional<paxos::Refusal> on_hello(const paxos::Hello& peer) override;
   void on_refused(base::NodeId by, const paxos::Refusal& refusal) override;
+  bool is_early(const paxos::Hello& peer, const paxos::Refusal& refusal) const override;
   void on_message(base::NodeId from, paxos::Message message) override;
   void on_peer_lost(base::NodeId peer) override;
 
@@ -134,6 +142,7 @@ class Driver final : public NodeAccess, private PeerHandler {
   void time_commits(base::Instant now);
   base::Instant awake_since(base::Instant now) const;
   void follow_space();
+  void add_disk_facts(DiskFacts& disk, base::Instant now);
 
   // Ends the process once everything handed to the writer is on the disk.
   [[noreturn]] void end_refused(const std::string& reason, const char* event = nullptr);
@@ -177,7 +186,12 @@ class Driver final : public NodeAccess, private PeerHandler {
   base::Slot chosen_;  // at the end of the last turn
   std::optional<base::Instant> uncommitted_since_;
   std::optional<base::Instant> recording_since_;
-  std::map<base::NodeId, base::Instant> linked_at_;
+  PeerHistory history_;
+  base::Instant disk_tried_at_;  // by a write to log.db, or a test write
+  bool wants_probe_ = false;     // the node's health was asked for since then
+  const rpc::Server* server_ = nullptr;
+  uint64_t rejected_ = 0;  // connections, at the last look
+  base::Instant full_until_;
   base::CellId other_cell_;
   base::Instant met_other_cell_at_;
 };

@@ -167,6 +167,7 @@ void Peers::dial(const base::Member& member) {
   events.on_linked = [this, id](const rpc::Proof& proof, const rpc::Address& at) {
     Peer& peer = peers_.at(id);
     peer.linked_with = peer.dialled_with;
+    peer.reached_at = at;
     gate_.note_proof(id, proof);
     gate_.note_address(id, at);
   };
@@ -217,6 +218,13 @@ std::string Peers::trouble_with(base::NodeId id) const {
   return found->second.link->trouble();
 }
 
+std::string Peers::found_elsewhere(base::NodeId id) const {
+  if (dialled_channel(id) == nullptr) return {};
+  const Peer& peer = peers_.at(id);
+  std::string why;
+  return rpc::parse_address(peer.address, why) == peer.reached_at ? "" : peer.reached_at.text();
+}
+
 // A restarted node may have a new address. If the next one got its own before the caches have run
 // out, neither could dial the other. And an older release sends nothing until it has dialled.
 base::NodeId Peers::awaited_dialler(base::NodeId leader) const {
@@ -256,6 +264,7 @@ std::optional<paxos::Refusal> Peers::admit(const paxos::Hello& peer) {
     follow_address(peer);
     return std::nullopt;
   }
+  if (handler_.is_early(peer, *refusal)) return refusal;
   std::string node = std::to_string(peer.node.value);
   if (auto held_back = throttle_.admit(node + refusal->reason, rpc::boottime_now())) {
     log_warn("refused a node", {{"event", "node_refused"},

@@ -34,6 +34,8 @@ class PeerHandler {
   // nullopt: admitted.
   virtual std::optional<paxos::Refusal> on_hello(const paxos::Hello& peer) = 0;
   virtual void on_refused(base::NodeId by, const paxos::Refusal& refusal) = 0;
+  // The refusal only says that one of the two nodes hasn't finished joining.
+  virtual bool is_early(const paxos::Hello& peer, const paxos::Refusal& refusal) const = 0;
   virtual void on_message(base::NodeId from, paxos::Message message) = 0;
   // Neither link with this peer is left.
   virtual void on_peer_lost(base::NodeId peer) = 0;
@@ -63,6 +65,8 @@ class Peers {
   bool has_link(base::NodeId id) const;             // dialled by either node
   std::string trouble_with(base::NodeId id) const;  // without a link: why the last dial failed
   rpc::TlsMode tls_of(base::NodeId id) const;       // unknown without a proven link
+  // Where this node has reached the member, if that isn't the member's address; else empty.
+  std::string found_elsewhere(base::NodeId id) const;
   // The accepting end, to which the RPC server hands Holdfast.peer().
   rpc::PeerServer& server() { return *server_; }
 
@@ -70,7 +74,8 @@ class Peers {
   struct Peer {
     std::unique_ptr<rpc::PeerLink> link;
     std::string address;
-    bool outbound = false;  // we have a link to it
+    rpc::Address reached_at;  // by the last link
+    bool outbound = false;    // we have a link to it
     // The fingerprint of this node's certificate: at the last dial, and on the link that is up.
     std::string dialled_with, linked_with;
     bool tried_own_address = false;

@@ -218,7 +218,11 @@ kj::Promise<void> Gate::review_for_ever() {
 
 TlsFacts Gate::facts() {
   TlsFacts facts{mode_, listens_beyond_loopback_, access_.rules_enabled()};
-  if (credentials_) facts.expires_ms = context().expires_ms;
+  if (credentials_) {
+    const rpc::TlsContext& in_use = context();
+    facts.expires_ms = in_use.expires_ms;
+    facts.lifetimes = in_use.lifetimes;
+  }
   facts.files_are_faulty = !told_fault_.empty();
   if (mode_ != rpc::TlsMode::kOptional) return facts;
   const base::Instant now = rpc::boottime_now();

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "lockcore/base/time.h"
@@ -21,7 +22,8 @@ struct TlsFacts {
   bool has_rules = false;
   int64_t expires_ms = 0;  // wall time, of its certificate or its CA; 0: it has none
   bool files_are_faulty = false;
-  std::vector<PlainHost> plain_hosts;  // only while TLS is optional
+  std::vector<PlainHost> plain_hosts;                  // only while TLS is optional
+  std::vector<std::pair<int64_t, int64_t>> lifetimes;  // see rpc::TlsContext
 };
 
 }  // namespace holdfast::daemon

@@ -75,7 +75,8 @@ kj::Promise<Outcome> CellWays::call(rpc::ConnectionHandle& connection, base::Nod
                                     size_t bytes, const Attempt& attempt) {
   const std::shared_ptr<Way> shared = find_or_open(connection, member);
   if (shared == nullptr) {
-    return Outcome(unavailable("this node has as many connections as it may have"));
+    return Outcome(unavailable(fmt::format("this node has as many connections as it may have, {}",
+                                           service_.max_connections())));
   }
   Way& way = *shared;
   const size_t weight = 1 + bytes / kBytesPerCall;

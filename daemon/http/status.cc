@@ -23,7 +23,7 @@ class Survey {
     kj::Vector<kj::Promise<void>> asked;
     for (const base::Member& member : view.members) {
       if (is_alone_ || member.id == view.self) continue;
-      asked.add(ask_member(member.id).exclusiveJoin(exchange_.timer().afterDelay(kMemberPatience)));
+      asked.add(ask_member(member).exclusiveJoin(exchange_.timer().afterDelay(kMemberPatience)));
     }
     asked.add(exchange_.ask_once(view.self, read_status_).then([this](Outcome&& own) {
       if (auto* error = std::get_if<base::Error>(&own)) refusal_ = std::move(*error);
@@ -35,11 +35,13 @@ class Survey {
 
  private:
   // A way that was kept may have broken since, so a member gets a second chance.
-  kj::Promise<void> ask_member(base::NodeId member) {
-    return exchange_.ask_once(member, read_status_)
+  kj::Promise<void> ask_member(const base::Member& member) {
+    return exchange_.ask_once(member.id, read_status_)
         .then([this, member](Outcome&& first) -> kj::Promise<void> {
-          if (!std::holds_alternative<base::Error>(first)) return kj::READY_NOW;
-          return exchange_.ask_once(member, read_status_).ignoreResult();
+          const auto* error = std::get_if<base::Error>(&first);
+          if (error == nullptr) return kj::READY_NOW;
+          errors_.emplace_back(member.address, error->message);
+          return exchange_.ask_once(member.id, read_status_).ignoreResult();
         });
   }
 
@@ -48,7 +50,8 @@ class Survey {
     reports.reserve(reports_.size());
     for (const rpc::NodeReport& report : reports_) reports.push_back(&report);
     rpc::JsonWriter out;
-    rpc::write_fields(out.begin_object(), rpc::cell_status(reports, {self.value, !is_alone_}));
+    rpc::write_fields(out.begin_object(),
+                      rpc::cell_status(reports, {self.value, !is_alone_, {}, errors_}));
     out.count("answeredBy", self.value);
     if (is_alone_) out.count("ageMs", exchange_.service().state_age_ms());
     return json_answer(out);
@@ -57,6 +60,7 @@ class Survey {
   Exchange& exchange_;
   const bool is_alone_;
   std::vector<rpc::NodeReport> reports_;
+  decltype(rpc::Vantage::errors) errors_;
   std::optional<base::Error> refusal_;  // by this node
   const CellWays::Attempt read_status_ = [this](wire::Cell::Client& cell) {
     return cell.statusRequest().send().then([this](auto&& response) {

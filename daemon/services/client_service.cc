@@ -209,10 +209,14 @@ wire::Operator::Client new_operator(NodeAccess& access, std::shared_ptr<const Ca
   return kj::heap<OperatorServer>(access, std::move(caller));
 }
 
-void check_room(const rpc::ConnectionHandle& connection) {
+// Of the places above max-connections. The others stay free for peers.
+constexpr size_t kPlacesForAdmins = rpc::kPlacesForPeers / 4;
+
+void check_room(const NodeAccess& access, const rpc::ConnectionHandle& connection) {
   if (!connection.for_peers_only()) return;
-  kj::throwFatalException(KJ_EXCEPTION(
-      OVERLOADED, "this node has as many connections as it may have: ask another one, or later"));
+  kj::throwFatalException(kj::Exception(
+      kj::Exception::Type::OVERLOADED, __FILE__, __LINE__,
+      kj::str(rpc::kFullNodeRefusal, " (the limit is ", access.max_connections(), ")")));
 }
 
 class HoldfastServer final : public wire::Holdfast::Server {
@@ -227,7 +231,11 @@ class HoldfastServer final : public wire::Holdfast::Server {
         connection_(std::move(connection)) {}
 
   kj::Promise<void> enter(EnterContext context) override {
-    check_room(*connection_);
+    // The node's administrator must be able to ask a full node. The server soon ends such a
+    // connection, so root's own jobs can't keep these places.
+    const bool is_excepted = connection_->for_peers_only() &&
+                             caller_->proof().principal.local_admin && take_admin_place();
+    if (!is_excepted) check_room(access_, *connection_);
     check_entry(access_, *caller_);
     auto results = context.getResults();
     results.setCell(cell_);
@@ -239,7 +247,7 @@ class HoldfastServer final : public wire::Holdfast::Server {
     return kj::READY_NOW;
   }
   kj::Promise<void> enterFor(EnterForContext context) override {
-    check_room(*connection_);
+    check_room(access_, *connection_);
     check_entry(access_, *caller_);
     // The limits of a connection are counted by its CellServer.
     KJ_REQUIRE(!std::exchange(passes_on_, true), "a connection passes on one client's calls");
@@ -260,6 +268,14 @@ class HoldfastServer final : public wire::Holdfast::Server {
   }
 
  private:
+  bool take_admin_place() {
+    auto& taken = access_.admins_above_limit();
+    std::erase_if(taken, [](const auto& connection) { return !connection->open(); });
+    if (taken.size() >= kPlacesForAdmins) return false;
+    taken.push_back(connection_);
+    return true;
+  }
+
   NodeAccess& access_;
   const Identity& identity_;
   const std::shared_ptr<const Caller> caller_;
@@ -287,7 +303,7 @@ capnp::Capability::Client ClientService::bootstrap(
 }
 
 void ClientService::check_entry(const rpc::ConnectionHandle& connection) const {
-  check_room(connection);
+  check_room(state_->access, connection);
   daemon::check_entry(state_->access, Caller(connection.proof()));
 }
 
@@ -300,6 +316,10 @@ CellView ClientService::view() const {
 
 uint64_t ClientService::state_age_ms() const {
   return daemon::state_age_ms(state_->access.node());
+}
+
+size_t ClientService::max_connections() const {
+  return state_->access.max_connections();
 }
 
 AnswerQueue& ClientService::answers() {

@@ -49,6 +49,7 @@ class ClientService {
   CellView view() const;
   // By so much this node's state may lag behind the cell's.
   uint64_t state_age_ms() const;
+  size_t max_connections() const;
   AnswerQueue& answers();
 
  private:

@@ -10,21 +10,20 @@
 namespace holdfast::daemon {
 namespace {
 
-std::vector<LinkFacts> link_facts(const NodeAccess& access, base::Instant now) {
+std::vector<LinkFacts> link_facts(const NodeAccess& access) {
   const paxos::Replica& replica = access.node().replica();
   std::vector<LinkFacts> links;
   for (const paxos::Replica::PeerView& peer : replica.peers()) {
     const base::Member* member = replica.config().find(peer.node);
     if (member == nullptr) continue;
-    const base::Instant alive_at = std::max(peer.alive_at, access.started_at());
-    links.push_back({*member, peer, now - alive_at, access.why_away(peer.node)});
+    links.push_back({.member = *member, .view = peer, .why_away = access.why_away(peer.node)});
   }
   return links;
 }
 
 }  // namespace
 
-Facts gather_facts(const NodeAccess& access) {
+Facts gather_facts(NodeAccess& access) {
   const base::Instant now = rpc::boottime_now();
   const node::Node& node = access.node();
   const paxos::Replica& replica = node.replica();
@@ -38,17 +37,19 @@ Facts gather_facts(const NodeAccess& access) {
   facts.is_founded = replica.founding() == base::FoundingState::kFounded;
   facts.waiting_for = replica.waiting_for();
   facts.has_leader = replica.role() == paxos::Role::kLeader ? node.active() : !!replica.leader();
-  const base::Slot applied = node.table().meta().applied;
-  facts.slots_behind = std::max(replica.chosen_anywhere(), applied).value - applied.value;
+  if (node.active()) facts.leads_in = replica.ballot();
+  facts.applied = node.table().meta().applied;
+  facts.chosen = std::max(replica.chosen_anywhere(), facts.applied);
   facts.snapshot = replica.snapshot_progress();
   facts.mends_through = replica.mending();
-  facts.links = link_facts(access, now);
+  facts.links = link_facts(access);
   facts.counts = node.table().counts();
   facts.disk.is_stalled = replica.disk_stalled(now);
   facts.disk.writing_for = now - replica.writing_since().value_or(now);
   const Verification verification = access.verification();
   facts.disk.damage = verification.damage;
   facts.disk.state_is_damaged = verification.state_is_damaged;
+  facts.disk.damaged = verification.damaged;
   facts.clock = replica.clock();
   facts.timer_trouble = replica.timer_trouble();
   if (Gate* gate = access.gate()) facts.tls = gate->facts();

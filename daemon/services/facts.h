@@ -1,4 +1,4 @@
-// What a node knows about itself at one moment, as plain data. findings.h judges it.
+// What a node knows about itself and its peers at one moment, as plain data. findings.h judges it.
 #pragma once
 
 #include <cstdint>
@@ -22,16 +22,27 @@ struct DiskFacts {
   base::Duration writing_for;    // of the oldest write to log.db that is under way
   base::Duration recording_for;  // the same for state.db
   base::Duration usual_write;    // of the last writes to log.db
+  base::Duration probing_for;    // of a test write that is under way; only an idle node makes one
+  std::string probe_error;       // why the last test write failed
   std::string damage;            // what the last check found
   bool state_is_damaged = false;
+  uint64_t damaged = 0;  // rows and databases, since the process started
 };
 
 struct LinkFacts {
   base::Member member;
   paxos::Replica::PeerView view;
-  base::Duration silent_for;
-  std::string why_away;  // empty: there is a connection, though it may be silent
+  base::Duration silent_for = {};
+  std::string why_away = {};  // empty: there is a connection, though it may be silent
+  std::string moved_to = {};  // where it answers, if the cell knows it at another address
+  // On the leader: the age of the oldest chosen slot that the member has not applied, or not
+  // stored.
+  base::Duration behind_for = {};
+  base::Duration unstored_for = {};
+  size_t outages = 0;  // of the link with one process, each within kOutageWindow of the last
+  base::Duration up_for = {};  // since the last of them
 };
+constexpr auto kOutageWindow = base::Duration::from_ms(60'000);
 
 // Of the last minutes (kStartWindow), this process included.
 struct StartFacts {
@@ -50,15 +61,19 @@ struct Facts {
   bool is_founded = false;
   std::string waiting_for;
   bool has_leader = false;  // it follows one, or is the active leader
+  base::Ballot leads_in;    // none: it isn't the active leader
   base::NodeId awaited_dialler;
   base::Duration uncommitted_for;  // on the leader: since it has proposals and none is chosen
-  uint64_t slots_behind = 0;       // chosen somewhere, and not applied here
+  base::Slot applied;
+  base::Slot chosen;          // as far as any node has said; at least `applied`
+  base::Duration behind_for;  // since this node knows of a chosen slot that it hasn't applied
   std::optional<paxos::Replica::SnapshotProgress> snapshot;
   std::optional<base::Slot> mends_through;
   std::vector<LinkFacts> links;  // with each other member
   base::CellId other_cell;       // of a node that was met a moment ago; 0: none
 
   locks::LockTable::Counts counts;
+  size_t full_at = 0;  // the limit of connections, if it is reached or was a moment ago; else 0
   DiskFacts disk;
   paxos::Replica::ClockView clock;
   std::string timer_trouble;
@@ -66,7 +81,8 @@ struct Facts {
   StartFacts starts;
 };
 
-Facts gather_facts(const NodeAccess& access);
+// The durations come from comparing with earlier calls. The daemon makes one at least each second.
+Facts gather_facts(NodeAccess& access);
 // Without what only an administrator may see.
 Facts public_facts(Facts facts);
 

@@ -13,6 +13,7 @@ constexpr auto kUsualElection = base::Duration::from_ms(3'000);
 
 LogLevel level_of(const Verdict& verdict) {
   if (verdict.kind->is_error) return LogLevel::kError;
+  if (verdict.kind->always_warns) return LogLevel::kWarn;
   return verdict.finding.severity == rpc::severity::kNote ? LogLevel::kInfo : LogLevel::kWarn;
 }
 
@@ -22,8 +23,8 @@ void FindingLog::update(const std::vector<Verdict>& found, base::Instant now) {
   std::map<std::string, Seen> before = std::exchange(seen_, {});
   for (const Verdict& verdict : found) {
     const Finding& finding = verdict.finding;
-    const std::string key =
-        fmt::format("{} {} {}", finding.code, finding.severity, verdict.peer.value);
+    const std::string key = fmt::format("{} {} {} {}", finding.code, finding.severity, finding.node,
+                                        verdict.peer.value);
     seen_.insert(before.extract(key));
     Seen& seen = seen_.try_emplace(key, Seen{verdict.kind, now}).first->second;
     const bool is_early = verdict.kind->stops_clients && now - seen.since < kUsualElection;

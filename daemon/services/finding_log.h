@@ -21,7 +21,7 @@ class FindingLog {
     base::Instant since;
     bool is_logged = false;
   };
-  std::map<std::string, Seen> seen_;  // by code, severity and peer
+  std::map<std::string, Seen> seen_;  // by code, severity, node and peer
   Throttle flapping_{base::Duration::from_ms(10'000)};
 };
 

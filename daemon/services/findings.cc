@@ -1,6 +1,8 @@
 #include "daemon/services/findings.h"
 
 #include <algorithm>
+#include <optional>
+#include <set>
 #include <string>
 #include <utility>
 
@@ -8,6 +10,7 @@
 #include <fmt/ranges.h>
 
 #include "lockcore/base/limits.h"
+#include "rpc/results/redundancy.h"
 #include "rpc/tls/certificate.h"
 
 namespace holdfast::daemon {
@@ -23,13 +26,21 @@ constexpr int64_t kHeardWithinElections = 2;
 constexpr int64_t kLinkDownElections = 4;
 // Timers may be much shorter than the pauses of a busy machine.
 constexpr auto kLeastTrouble = base::Duration::from_ms(3'000);
+// A node lags so much later than its link is down. So a node that has stopped doesn't seem to lag.
+constexpr auto kLagBeyondLinkDown = base::Duration::from_ms(1'000);
+// A link that has failed so often counts as down until it has held for a while.
+constexpr size_t kTooManyOutages = 3;
+constexpr auto kSteadyLink = base::Duration::from_ms(20'000);
+// From `member add` to the new node's start.
+constexpr auto kTimeToJoin = base::Duration::from_ms(600'000);
 // A disk that usually takes so long makes a slow leader.
 constexpr auto kSlowWrite = base::Duration::from_ms(50);
 // Nobody waits for state.db, and a write to it may be large.
 constexpr auto kStalledRecord = base::Duration::from_ms(10'000);
 constexpr int64_t kExpiryNoticeMs = int64_t{30} * 24 * 3600 * 1000;
+// Or this part of a shorter life. Tools that renew certificates do so when a third is left.
+constexpr int64_t kExpiryNoticePart = 4;
 constexpr size_t kTooManyCrashes = 3;
-constexpr size_t kTooManyStarts = 6;  // closing a cell takes three
 
 constexpr const char* kRoomAgain = "there is room on the disk again";
 constexpr auto kInDiskTrouble = FindingKind::Field::kDiskTrouble;
@@ -46,8 +57,13 @@ class Verdicts {
   }
   // `text` follows this node's name.
   void of_node(const FindingKind& kind, std::string_view text, std::string advice) {
-    of_cell(kind, fmt::format("node {} {}", self_.value, text), std::move(advice)).finding.node =
-        self_.value;
+    of_member(self_, kind, text, std::move(advice));
+  }
+  Verdict& of_member(base::NodeId id, const FindingKind& kind, std::string_view text,
+                     std::string advice) {
+    Verdict& verdict = of_cell(kind, fmt::format("node {} {}", id.value, text), std::move(advice));
+    verdict.finding.node = id.value;
+    return verdict;
   }
 
   std::vector<Verdict> all;
@@ -60,8 +76,22 @@ int64_t whole_seconds(base::Duration time) {
   return time.ms_floor() / 1000;
 }
 
-bool is_down(const Facts& facts, const LinkFacts& link) {
-  return link.silent_for > std::max(facts.election * kLinkDownElections, kLeastTrouble);
+base::Duration longest_silence(const Facts& facts) {
+  return std::max(facts.election * kLinkDownElections, kLeastTrouble);
+}
+
+base::Duration longest_lag(const Facts& facts) {
+  return longest_silence(facts) + kLagBeyondLinkDown;
+}
+
+bool keeps_failing(const LinkFacts& link) {
+  return link.outages >= kTooManyOutages && link.up_for < kSteadyLink;
+}
+
+// While its link is down, a member lags only if it did when it last answered.
+bool lags(const Facts& facts, const LinkFacts& link) {
+  const base::Duration excused = is_down(facts, link) ? link.silent_for : base::Duration{};
+  return link.behind_for - excused > longest_lag(facts);
 }
 
 bool has_other_voters(const Facts& facts) {
@@ -69,7 +99,8 @@ bool has_other_voters(const Facts& facts) {
 }
 
 bool is_disk_stalled(const Facts& facts) {
-  return facts.disk.is_stalled || facts.disk.recording_for > kStalledRecord;
+  return facts.disk.is_stalled || facts.disk.recording_for > kStalledRecord ||
+         facts.disk.probing_for > std::max(facts.election, kLeastTrouble);
 }
 
 // -- the cell -------------------------------------------------------------------------------------
@@ -123,6 +154,20 @@ void judge_leader(const Facts& facts, Verdicts& out) {
   }
 }
 
+constexpr FindingKind kNoRedundancy{.code = "no_redundancy", .severity = kWarning};
+
+void judge_members(const Facts& facts, Verdicts& out) {
+  if (!facts.leads_in) return;  // another node may not know the newest members yet
+  std::vector<Member> members;
+  members.reserve(facts.config.members.size());
+  for (const base::Member& member : facts.config.members) {
+    members.push_back({member.id.value, member.address, member.voter});
+  }
+  if (const auto lack = rpc::lack_of_redundancy(members)) {
+    out.of_cell(kNoRedundancy, lack->message, lack->advice);
+  }
+}
+
 constexpr FindingKind kUpgradeUnfinished{.code = "upgrade_unfinished", .severity = kNote};
 
 void judge_level(const Facts& facts, Verdicts& out) {
@@ -146,20 +191,31 @@ void judge_level(const Facts& facts, Verdicts& out) {
 
 constexpr FindingKind kLinkDown{.code = "link_down", .severity = kWarning};
 constexpr FindingKind kNodeRefused{.code = "node_refused", .severity = kWarning};
+// A note, since both addresses may be right. The merge warns if the old one doesn't answer.
+constexpr FindingKind kNodeMoved{.code = "node_moved", .severity = kNote};
 constexpr FindingKind kNotDialled{.code = "not_dialled", .severity = kNote, .fails = "leader"};
 
 void judge_links(const Facts& facts, Verdicts& out) {
   for (const LinkFacts& link : facts.links) {
     const base::NodeId peer = link.member.id;
-    if (!link.view.refusal.empty()) {
-      Verdict& refused = out.of_cell(
-          kNodeRefused, fmt::format("node {} is away: refused: {}", peer.value, link.view.refusal),
-          "Correct what the reason names. If the node has lost its data, replace it under a new "
-          "id, as docs/grow.md says.");
-      refused.finding.node = peer.value;
-      refused.peer = peer;
-    } else if (is_down(facts, link)) {
-      const std::string why = link.why_away.empty() ? "nothing arrives" : link.why_away;
+    if (!link.moved_to.empty()) {
+      out.of_member(peer, kNodeMoved,
+                    fmt::format("has moved: it answers at {}, and the cell knows it at {}",
+                                link.moved_to, link.member.address),
+                    fmt::format("Tell the cell with `lockctl member update {}={}`.", peer.value,
+                                link.moved_to));
+    }
+    // Nodes refuse each other for a moment while one joins, or while they found the cell.
+    const bool is_silent = is_down(facts, link);
+    if (is_silent && !link.view.refusal.empty()) {
+      out.of_member(
+             peer, kNodeRefused, "is away: refused: " + link.view.refusal,
+             "Correct what the reason names. If the node has lost its data, replace it under a new "
+             "id, as docs/grow.md says.")
+          .peer = peer;
+    } else if (is_silent || keeps_failing(link)) {
+      std::string why = link.why_away.empty() ? "nothing arrives" : link.why_away;
+      if (!is_silent) why = fmt::format("it comes and goes, {} times so far", link.outages);
       out.of_cell(
              kLinkDown,
              fmt::format("the link between node {} and node {} is down: {}", facts.self.value,
@@ -179,20 +235,37 @@ void judge_links(const Facts& facts, Verdicts& out) {
 
 constexpr FindingKind kLagging{
     .code = "lagging", .severity = kWarning, .fails = "caught up", .costs_vote = true};
+// The leader is only the witness, and stays ready.
+constexpr FindingKind kMemberLagging{.code = "lagging", .severity = kWarning};
+
+constexpr const char* kLagAdvice =
+    "Stop no other node until it has caught up. If it gets no nearer, its disk or link is too "
+    "slow, or the link drops large packets: check the MTU.";
+
+std::string lag_text(uint64_t slots, base::Duration behind_for) {
+  return fmt::format("lags by {} slots and {} s", slots, whole_seconds(behind_for));
+}
+
+// A node that gets no entries may not know that there are any.
+void judge_lag_of_others(const Facts& facts, Verdicts& out) {
+  for (const LinkFacts& link : facts.links) {
+    if (!lags(facts, link)) continue;
+    const uint64_t slots = facts.chosen.value - std::min(facts.chosen, link.view.applied).value;
+    out.of_member(link.member.id, kMemberLagging, lag_text(slots, link.behind_for), kLagAdvice);
+  }
+}
 
 void judge_lag(const Facts& facts, Verdicts& out) {
   if (facts.mends_through || is_disk_stalled(facts)) return;  // the cause has its own finding
-  const char* const advice =
-      "It catches up by itself. Stop no other node until then. If it gets no nearer, give it a "
-      "faster disk or link.";
+  const uint64_t slots = facts.chosen.value - facts.applied.value;
   if (facts.snapshot) {
     out.of_node(
         kLagging,
         fmt::format("is sent a snapshot by node {}: {} of {} bytes", facts.snapshot->source.value,
                     facts.snapshot->stored, facts.snapshot->total),
-        advice);
-  } else if (facts.slots_behind > base::kMaxPromotionLag) {
-    out.of_node(kLagging, fmt::format("lags by {} slots", facts.slots_behind), advice);
+        kLagAdvice);
+  } else if (slots > base::kMaxPromotionLag || facts.behind_for > longest_lag(facts)) {
+    out.of_node(kLagging, lag_text(slots, facts.behind_for), kLagAdvice);
   }
 }
 
@@ -203,6 +276,11 @@ constexpr FindingKind kDiskStalled{.code = "disk_stalled",
                                    .fails = "disk",
                                    .costs_vote = true,
                                    .field = kInDiskTrouble};
+constexpr FindingKind kDiskUnwritable{.code = "disk_unwritable",
+                                      .severity = kCritical,
+                                      .fails = "disk",
+                                      .costs_vote = true,
+                                      .field = kInDiskTrouble};
 constexpr FindingKind kDiskSlow{.code = "disk_slow", .severity = kWarning, .field = kInDiskTrouble};
 // It fails no check. All disks of a cell fill up together, and their nodes still renew leases.
 constexpr FindingKind kDiskNearlyFull{.code = "disk_nearly_full",
@@ -217,11 +295,18 @@ constexpr FindingKind kDiskLow{
 void judge_disk(const Facts& facts, Verdicts& out) {
   const DiskFacts& disk = facts.disk;
   if (is_disk_stalled(facts)) {
-    out.of_node(kDiskStalled,
-                fmt::format("has a stalled disk: a write to the disk takes too long, {} s so far",
-                            whole_seconds(std::max(disk.writing_for, disk.recording_for))),
-                "Repair that disk or its volume; the node then goes on by itself. Stop no other "
-                "node meanwhile.");
+    out.of_node(
+        kDiskStalled,
+        fmt::format(
+            "has a stalled disk: a write to the disk takes too long, {} s so far",
+            whole_seconds(std::max({disk.writing_for, disk.recording_for, disk.probing_for}))),
+        "Repair that disk or its volume; the node then goes on by itself. Stop no other "
+        "node meanwhile.");
+  } else if (!disk.probe_error.empty()) {
+    out.of_node(
+        kDiskUnwritable, "can't write to its disk: " + disk.probe_error,
+        "The cell's next change will end it. Repair the disk or its file system, and stop no "
+        "other node meanwhile.");
   } else if (disk.usual_write >= kSlowWrite) {
     out.of_node(
         kDiskSlow,
@@ -248,6 +333,7 @@ constexpr FindingKind kStateDamaged{
 constexpr FindingKind kOnlyStateDamaged{.code = "damage_found", .severity = kCritical};
 constexpr FindingKind kMending{
     .code = "mending", .severity = kWarning, .fails = "whole", .costs_vote = true};
+constexpr FindingKind kDamageRepaired{.code = "damage_repaired", .severity = kNote};
 
 void judge_damage(const Facts& facts, Verdicts& out) {
   const DiskFacts& disk = facts.disk;
@@ -264,6 +350,9 @@ void judge_damage(const Facts& facts, Verdicts& out) {
     out.of_node(kLogDamaged, "has found damage in log.db" + what,
                 "It writes such rows again, or drops them. Look again with `lockctl check "
                 "--deep`. If damage comes back, replace the disk.");
+  } else if (disk.damaged != 0 && !facts.mends_through) {
+    out.of_node(kDamageRepaired, "has found corrupt data since its start, and has repaired it",
+                "Its log says what was corrupt. Check the machine's disk and memory.");
   }
   if (!facts.mends_through) return;
   out.of_node(
@@ -307,12 +396,24 @@ constexpr FindingKind kRestarting{.code = "restarting", .severity = kWarning};
 
 void judge_starts(const Facts& facts, Verdicts& out) {
   const auto [starts, crashes] = facts.starts;
-  if (crashes < kTooManyCrashes && starts < kTooManyStarts) return;
+  if (crashes < kTooManyCrashes) return;
   out.of_node(kRestarting,
               fmt::format("keeps restarting: {} starts in {} minutes, {} of them after a crash",
                           starts, whole_seconds(kStartWindow) / 60, crashes),
               "Find out what ends it: its log, or the kernel's if memory ran out, or a probe. The "
               "finding ends when those starts are ten minutes old.");
+}
+
+// If such a node took the lead, it would serve no new client.
+constexpr FindingKind kConnectionsFull{
+    .code = "connections_full", .severity = kCritical, .costs_vote = true};
+
+void judge_connections(const Facts& facts, Verdicts& out) {
+  if (facts.full_at == 0) return;
+  out.of_node(
+      kConnectionsFull,
+      fmt::format("refuses new clients: it is at its limit of {} connections", facts.full_at),
+      rpc::kFullNodeAdvice);
 }
 
 // -- protection -----------------------------------------------------------------------------------
@@ -331,15 +432,21 @@ void judge_certificate(const Facts& facts, Verdicts& out) {
                 "Put a good certificate, key and CA in their place. Don't restart the node "
                 "before: it serves with the old ones, and wouldn't start with these.");
   }
-  const int64_t left_ms = facts.tls.expires_ms - facts.wall_ms;
-  if (facts.tls.expires_ms == 0 || left_ms > kExpiryNoticeMs) return;
+  std::optional<int64_t> due_ms;
+  for (const auto& [begins_ms, ends_ms] : facts.tls.lifetimes) {
+    const int64_t notice_ms = std::min(kExpiryNoticeMs, (ends_ms - begins_ms) / kExpiryNoticePart);
+    if (ends_ms - facts.wall_ms <= notice_ms) due_ms = std::min(due_ms.value_or(ends_ms), ends_ms);
+  }
+  if (!due_ms) return;
+  const int64_t left_ms = *due_ms - facts.wall_ms;
   out.of_node(left_ms < 0 ? kCertificateExpired : kCertificateExpiring,
               fmt::format("needs a new certificate: its certificate or its CA {} on {}",
-                          left_ms < 0 ? "expired" : "expires", rpc::utc_text(facts.tls.expires_ms)),
+                          left_ms < 0 ? "expired" : "expires", rpc::utc_text(*due_ms)),
               "Replace it, and those of clients that are as old, as docs/close.md says.");
 }
 
-constexpr FindingKind kOpenCell{.code = "open_cell", .severity = kNote, .field = kInAccessWarnings};
+constexpr FindingKind kOpenCell{
+    .code = "open_cell", .severity = kNote, .always_warns = true, .field = kInAccessWarnings};
 constexpr FindingKind kPlainConnections{.code = "plain_connections", .severity = kNote};
 
 void judge_access(const Facts& facts, Verdicts& out) {
@@ -375,6 +482,32 @@ bool is_heard(const Facts& facts, const LinkFacts& link) {
   return link.view.connected && link.silent_for < facts.election * kHeardWithinElections;
 }
 
+bool is_down(const Facts& facts, const LinkFacts& link) {
+  const bool is_awaited = !link.member.voter && !link.member.incarnation;
+  return link.silent_for > (is_awaited ? kTimeToJoin : longest_silence(facts));
+}
+
+size_t may_fail(const Facts& facts, const std::vector<Verdict>& found) {
+  std::set<uint64_t> fit{facts.self.value};
+  for (const Verdict& verdict : found) {
+    if (verdict.kind == &kNoCommits) return 0;
+    if (verdict.kind->costs_vote) fit.clear();
+  }
+  rpc::BrokenLinks broken;
+  for (const LinkFacts& link : facts.links) {
+    const paxos::Replica::PeerView& view = link.view;
+    const bool is_away = !view.connected || is_down(facts, link) || keeps_failing(link);
+    const bool can_store = !view.mends && !view.is_short && link.unstored_for <= longest_lag(facts);
+    if (!link.member.voter || is_away || !can_store || lags(facts, link)) continue;
+    fit.insert(link.member.id.value);
+    for (const LinkFacts& other : facts.links) {
+      if (view.hears.empty() || std::ranges::count(view.hears, other.member.id) != 0) continue;
+      broken.emplace(link.member.id.value, other.member.id.value);
+    }
+  }
+  return rpc::voters_to_spare(fit, broken, facts.config.voters());
+}
+
 std::vector<Verdict> judge(const Facts& facts) {
   Verdicts out(facts.self);
   judge_leader(facts, out);
@@ -382,12 +515,15 @@ std::vector<Verdict> judge(const Facts& facts) {
   if (facts.has_leader) {
     judge_links(facts, out);
     judge_lag(facts, out);
+    judge_lag_of_others(facts, out);
+    judge_members(facts, out);
     judge_level(facts, out);
   }
   judge_disk(facts, out);
   judge_damage(facts, out);
   judge_clocks(facts, out);
   judge_starts(facts, out);
+  judge_connections(facts, out);
   judge_certificate(facts, out);
   judge_access(facts, out);
   std::ranges::stable_sort(out.all, {}, [](const Verdict& verdict) {

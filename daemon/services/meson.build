@@ -19,4 +19,5 @@ daemon_frame_sources += files(
   'facts.cc',
   'finding_log.cc',
   'findings.cc',
+  'peer_history.cc',
 )

@@ -25,8 +25,9 @@
 #include "rpc/loop/boottime.h"
 
 namespace holdfast::rpc {
+class ConnectionHandle;
 class PeerServer;
-}
+}  // namespace holdfast::rpc
 
 namespace holdfast::daemon {
 
@@ -87,7 +88,7 @@ class NodeAccess : public NodeView {
   AuditTrail& audit_trail() { return audit_trail_; }
   NodeBans& node_bans() { return node_bans_; }
   FindingLog& finding_log() { return finding_log_; }
-  base::Instant started_at() const { return started_at_; }
+  std::vector<std::shared_ptr<rpc::ConnectionHandle>>& admins_above_limit() { return admins_; }
 
   // The receiving end of the peers' links.
   virtual const node::Node& node() const = 0;
@@ -114,7 +115,10 @@ class NodeAccess : public NodeView {
   // Null: this node has no TLS, and passes no calls on.
   virtual Gate* gate() const { return nullptr; }
   // What only the driver knows, for gather_facts().
-  virtual void add_facts(Facts&, base::Instant) const {}
+  virtual void add_facts(Facts&, base::Instant) {}
+  // A status, a probe or a scrape has asked for this node's health.
+  virtual void on_health_asked() {}
+  virtual size_t max_connections() const { return 0; }
   virtual uint64_t log_bytes() const = 0;
   virtual uint64_t state_bytes() const = 0;
 
@@ -131,7 +135,7 @@ class NodeAccess : public NodeView {
   AuditTrail audit_trail_;
   NodeBans node_bans_;
   FindingLog finding_log_;
-  const base::Instant started_at_ = rpc::boottime_now();
+  std::vector<std::shared_ptr<rpc::ConnectionHandle>> admins_;
   const std::shared_ptr<bool> is_alive_ = std::make_shared<bool>(true);
   const std::shared_ptr<const bool> alive_ = is_alive_;
 };

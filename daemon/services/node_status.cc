@@ -150,6 +150,7 @@ std::vector<std::string> texts_in(FindingKind::Field field, const std::vector<Ve
 void fill_status(NodeAccess& access, const Identity& identity, bool is_admin,
                  wire::NodeStatus::Builder to) {
   Facts facts = gather_facts(access);
+  access.on_health_asked();
   std::vector<Verdict> found = judge(facts);
   access.finding_log().update(found, rpc::boottime_now());  // the log has what anybody was shown
   if (!is_admin) {

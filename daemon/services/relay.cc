@@ -57,8 +57,10 @@ kj::Promise<void> Relay::answer(Context context, const std::function<void(Result
   if (!dialled) why = fmt::format("node {} has not answered yet", member.id.value);
   if (!dialled) return refuse({base::ErrorCode::kUnavailable, why, {}});
   if (!ways_.contains(member.id) && !connection_->take_another_place()) {
-    return refuse(
-        {base::ErrorCode::kUnavailable, "this node has as many connections as it may have", {}});
+    return refuse({base::ErrorCode::kUnavailable,
+                   fmt::format("this node has as many connections as it may have, {}",
+                               access_.max_connections()),
+                   {}});
   }
   Way& way = ways_[member.id];
   way.opening.cancel("the client has asked anew");

@@ -52,10 +52,16 @@ base::StateRows load_state(const Config& config, OpenedStore& opened) {
     const base::RecoveredLog log = opened.log->recover({});
     refuse_lost_disk(log);
     if (!others_vote(log.config, config.id) || config.force_new_cell) throw;
-    log_error("the record is damaged, and not used: begins with an empty one",
-              {{"event", "damage_found"},
-               {"reason", damage.what()},
-               {"kept_as", fmt::format("{}/{}", config.data_dir, store::kDamagedStateFile)}});
+    ++opened.damaged;
+    // The store's advice is for a node that can't go on.
+    const std::string reason = damage.what();
+    const size_t advice = reason.find(store::kReplaceAdvice);
+    const size_t end = advice == std::string::npos ? advice : reason.find_last_of(";:", advice);
+    log_error(
+        "the record is damaged, and not used: begins with an empty one",
+        {{"event", "damage_found"},
+         {"reason", is_rubbish ? path + ": its first page is corrupt" : reason.substr(0, end)},
+         {"kept_as", fmt::format("{}/{}", config.data_dir, store::kDamagedStateFile)}});
   }
   opened.state.reset();
   opened.state = store::begin_state_anew(config.data_dir, *opened.log);
@@ -94,11 +100,17 @@ OpenedStore open_store(const Config& config) {
   base::StateRows rows = load_state(config, opened);
   opened.recovered = opened.log->recover(rows.meta.applied);
   if (const base::Slot slot = opened.log->dropped_through()) {
+    ++opened.damaged;
     log_error("a recorded row of the log is corrupt: the log now begins behind it",
               {{"event", "damage_found"}, {"slot", std::to_string(slot.value)}});
   }
   refuse_lost_disk(opened.recovered);
   refuse_unless_mendable(config, rows, opened.recovered);
+  if (!opened.recovered.damage.empty() && opened.damaged == 0 && !config.force_new_cell) {
+    opened.damaged = std::max<size_t>(opened.recovered.damaged.size(), 1);
+    log_error("data is corrupt or missing: the other nodes will repair it",
+              {{"event", "damage_found"}, {"reason", opened.recovered.damage}});
+  }
   if (auto contradiction = opened.table.restore(std::move(rows))) {
     throw store::StoreError(
         Kind::kDamaged, fmt::format("{}/{} contradicts itself: {}. Keep a copy for a report, and "

@@ -19,6 +19,7 @@ struct OpenedStore {
   std::unique_ptr<store::StateDb> state;
   base::RecoveredLog recovered;  // above what `table` has applied
   locks::LockTable table;
+  uint64_t damaged = 0;  // corrupt rows and databases that were found
 };
 
 // Makes the data directory if there is none. Throws store::StoreError, also for a directory whose

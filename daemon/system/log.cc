@@ -8,6 +8,8 @@
 #include <syslog.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <cstdio>
 #include <cstdlib>
 
 #include "daemon/system/log_writer.h"
@@ -88,6 +90,15 @@ class LineSink final : public spdlog::sinks::base_sink<std::mutex> {
 };
 
 }  // namespace
+
+void print_without_log(LogLevel level, std::string_view lines) {
+  while (!lines.empty()) {
+    const size_t length = std::min(lines.find('\n'), lines.size() - 1) + 1;
+    if (logs_to_journal()) std::fprintf(stderr, "<%d>", syslog_priority(to_spdlog(level)));
+    std::fwrite(lines.data(), 1, length, stderr);
+    lines.remove_prefix(length);
+  }
+}
 
 void start_logging(LogLevel level, LogFormat format) {
   format_in_use = format;

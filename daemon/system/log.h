@@ -23,6 +23,9 @@ namespace holdfast::daemon {
 using LogField = std::pair<std::string_view, std::string>;
 using LogFields = std::initializer_list<LogField>;
 
+// Writes lines to stderr as they are, for when there is no log. journald gets their priority.
+void print_without_log(LogLevel level, std::string_view lines);
+
 void start_logging(LogLevel level, LogFormat format);
 void set_log_level(LogLevel level);
 

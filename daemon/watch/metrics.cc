@@ -103,7 +103,7 @@ void add_findings(MetricPage& page, const std::vector<Verdict>& found) {
 Metrics::Metrics(const Driver& driver, const rpc::Server& server)
     : driver_(driver), server_(server) {}
 
-std::string Metrics::text() const {
+std::string Metrics::text(const Facts& facts) const {
   MetricPage page;
   page.gauge("build_info", "The version, as a label.").add({{"version", HOLDFAST_VERSION}}, 1);
   add_consensus(page);
@@ -112,9 +112,10 @@ std::string Metrics::text() const {
   add_locks(page);
   add_clients(page);
   add_storage(page);
-  const Facts facts = gather_facts(driver_);
   const std::vector<Verdict> found = judge(facts);
   add_findings(page, found);
+  page.gauge("may_fail", "How many more voters may fail, as the leader sees it; absent elsewhere.");
+  if (facts.leads_in) page.add({}, number(may_fail(facts, found)));
   add_tls(page, facts.tls, found);
   add_trouble(page);
   add_process(page);
@@ -302,7 +303,7 @@ void Metrics::add_tls(MetricPage& page, const TlsFacts& tls,
   page.gauge("certificate_expiry_timestamp_seconds",
              "When this node's certificate or its CA expires, in unix time.",
              static_cast<double>(tls.expires_ms) / 1000);
-  page.gauge("certificate_expires_soon", "1: that is less than 30 days away, or past.",
+  page.gauge("certificate_expires_soon", "1: less than 30 days and a quarter of its life are left.",
              std::ranges::any_of(found, [](const Verdict& verdict) {
                return verdict.finding.code.starts_with("certificate_expir");
              }));

@@ -17,7 +17,7 @@ class Metrics {
   // Both must outlive it.
   Metrics(const Driver& driver, const rpc::Server& server);
 
-  std::string text() const;
+  std::string text(const Facts& facts) const;
 
  private:
   void add_consensus(MetricPage& page) const;

@@ -455,6 +455,9 @@ std::vector<Replica::PeerView> Replica::peers() const {
                      state_->clocks.round_trip(peer.id)});
     views.back().alive_at =
         peer.busy_at == base::kNever ? peer.replied_at : std::max(peer.replied_at, peer.busy_at);
+    views.back().hears = peer.hears;
+    views.back().mends = peer.mends;
+    views.back().is_short = state_->space.is_short(peer.id);
     if (peer.connected) {
       views.back().address = peer.hello->address;
     } else {

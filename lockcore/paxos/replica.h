@@ -182,6 +182,9 @@ class Replica {
     std::string refusal;          // why one of the two refused the other, if it isn't connected
     std::string address;          // where it says that it lives, if it is connected
     base::Instant alive_at = {};  // its last sign of life, whoever leads; 0: none in this process
+    std::vector<base::NodeId> hears = {};  // the voters that it hears; empty: it hasn't said
+    bool mends = false;                    // as last heard by this leader
+    bool is_short = false;                 // its disk is nearly full
   };
   std::vector<PeerView> peers() const;
   // Of a peer as this leader sees it, or of this node itself.

@@ -21,6 +21,8 @@ constexpr uint64_t kEnough = 3;
 constexpr uint64_t kLow = 4;
 constexpr uint64_t kLowPart = 10;
 constexpr uint64_t kLowBytes = 1024 * 1024 * 1024;
+// A snapshot's WAL counts with at most this part of the disk: else a small disk is low when empty.
+constexpr uint64_t kSnapshotWalPart = 4;
 // Bytes of rows for one byte of commands. A value is in its key's row and in its event, and half a
 // copy more covers the other columns. A value of little more than 1 kB takes a page of 4 kB, which
 // is the worst case, and is assumed until a write was measured.
@@ -73,9 +75,10 @@ bool SpaceReserve::judge(const Room& room) {
   space_.size = room.size;
   space_.available = room.free;
   space_.free = room.free + kept_;
+  const uint64_t snapshot_wal = std::min(room.size / kSnapshotWalPart, base::kMaxSnapshotWalBytes);
   // What is little for a start isn't enough to end it: else it would come and go.
-  const uint64_t little = std::max({kLow * reserve, std::min(room.size / kLowPart, kLowBytes),
-                                    now.record.bytes + base::kMaxSnapshotWalBytes});
+  const uint64_t little = std::max(
+      {kLow * reserve, std::min(room.size / kLowPart, kLowBytes), now.record.bytes + snapshot_wal});
   space_.is_low = space_.free < (space_.is_low ? little + little / 4 : little);
   // Free pages take new rows, but not the WALs or the log: these need a reserve of the disk itself.
   const uint64_t with_pages = (space_.is_short ? kEnough : kShort) * reserve;

@@ -101,6 +101,8 @@ class Server : private kj::TaskSet::ErrorHandler {
     uint64_t silent_total = 0;     // closed because it never said anything
   };
   const Counts& counts() const { return counts_; }
+  bool is_full() const { return places() >= limits_.max_connections; }
+  size_t max_connections() const { return limits_.max_connections; }
 
  private:
   class Accepted;

@@ -5,12 +5,15 @@
 #include <iterator>
 #include <map>
 #include <set>
+#include <string_view>
 #include <tuple>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "rpc/results/later_fields.h"
 #include "rpc/results/older_findings.h"
+#include "rpc/results/redundancy.h"
 
 namespace holdfast::rpc {
 namespace {
@@ -70,6 +73,11 @@ void add_what_others_know(NodeStatus& node, const NodeReport& report) {
   }
 }
 
+// A node that lags tells of a membership that is over.
+const NodeReport& with_newest_config(const Reports& reports) {
+  return **std::ranges::max_element(reports, {}, &NodeReport::config_version);
+}
+
 CellStatus table_of(const Reports& reports, const Vantage& vantage) {
   CellStatus cell;
   uint64_t chosen = 0;
@@ -81,12 +89,13 @@ CellStatus table_of(const Reports& reports, const Vantage& vantage) {
     if (find_node(cell, report->node.id) == nullptr) cell.nodes.push_back(report->node);
   }
   for (NodeStatus& node : cell.nodes) node.lag = chosen - std::min(chosen, node.applied);
-  // A node that lags tells of a membership that is over.
-  const NodeReport& newest = **std::ranges::max_element(reports, {}, &NodeReport::config_version);
+  const NodeReport& newest = with_newest_config(reports);
   cell.config_version = newest.config_version;
   cell.level = newest.cell_level;
-  for (const Member& member : newest.members) {
-    if (NodeStatus* node = find_node(cell, member.id)) node->voter = member.voter;
+  for (NodeStatus& node : cell.nodes) {
+    // A removed node may still answer, and take itself for a voter.
+    const auto member = std::ranges::find(newest.members, node.id, &Member::id);
+    node.voter = member != newest.members.end() && member->voter;
   }
   for (const NodeReport* report : reports) {
     if (report->config_version == cell.config_version) add_silent_members(cell, *report, vantage);
@@ -110,8 +119,6 @@ class FindingMerge {
  public:
   FindingMerge(CellStatus& cell, Reports reports, const Vantage& vantage)
       : cell_(cell), reports_(std::move(reports)), vantage_(vantage) {
-    // Of the nodes that say the same, the leader speaks.
-    std::ranges::stable_sort(reports_, std::greater(), &NodeReport::active);
     for (const NodeReport* report : reports_) {
       has_leader_ |= report->leader != 0;
       const auto own = report->findings ? *report->findings : findings_of_older_node(*report);
@@ -120,16 +127,14 @@ class FindingMerge {
   }
 
   void run() {
-    const bool is_leaderless = !has_leader_ && answering_voters() >= quorum();
+    add_outage();
     for (const auto& [node, each] : said_) {
       if (each.costs_vote) unreliable_.insert(node);
-      if (each.peer == 0 && !(is_leaderless && each.finding.code == "no_leader")) add(each.finding);
+      if (each.peer == 0) add_said(node, each.finding);
     }
-    if (is_leaderless && !cell_.cell.empty()) {
-      add({"no_leader", severity::kCritical, 0, "the cell has no leader, and grants nothing",
-           "An election takes a moment. If this lasts, repair the other findings, and check that "
-           "the nodes reach each other."});
-    }
+    add_open_cell();
+    const auto too_few = lack_of_redundancy(with_newest_config(reports_).members);
+    if (too_few && has_leader_) add(*too_few);
     for (const auto& [node, each] : said_) {
       if (each.finding.code == "node_refused") add_refused(each);
     }
@@ -139,18 +144,21 @@ class FindingMerge {
     for (const auto& [node, each] : said_) {
       if (each.finding.code == "link_down") add_link(node, each);
     }
-    const auto counts = [this](const NodeStatus& node) { return is_counted(node.id); };
-    const auto counted = static_cast<size_t>(std::ranges::count_if(cell_.nodes, counts));
-    const bool commits = std::ranges::count(findings, "no_commits", &Finding::code) == 0;
-    if (has_leader_ && commits && counted > quorum()) cell_.may_fail = counted - quorum();
+    if (!has_leader_ || has("no_commits", 0)) return;
+    std::set<uint64_t> fit;
+    for (const NodeStatus& node : cell_.nodes) {
+      if (node.voter && !unreliable_.contains(node.id)) fit.insert(node.id);
+    }
+    cell_.may_fail = voters_to_spare(fit, links_, voters());
   }
 
   std::vector<Finding> findings;
 
  private:
-  size_t quorum() const {
-    return static_cast<size_t>(std::ranges::count_if(cell_.nodes, &NodeStatus::voter)) / 2 + 1;
+  size_t voters() const {
+    return static_cast<size_t>(std::ranges::count_if(cell_.nodes, &NodeStatus::voter));
   }
+  size_t quorum() const { return voters() / 2 + 1; }
   size_t answering_voters() const {
     return static_cast<size_t>(std::ranges::count_if(cell_.nodes, [this](const NodeStatus& node) {
       return node.voter && report_of(node.id) != nullptr;
@@ -161,9 +169,23 @@ class FindingMerge {
         reports_, [id](const NodeReport* report) { return report->node.id == id; });
     return found == reports_.end() ? nullptr : *found;
   }
-  bool is_counted(uint64_t id) const {
+  bool is_unreachable(uint64_t id) const {
     const NodeStatus* node = find_node(cell_, id);
-    return node != nullptr && node->voter && !unreliable_.contains(id);
+    return node != nullptr && is_silent(*node);
+  }
+  bool is_full(const NodeStatus& node) const {
+    return std::ranges::any_of(vantage_.errors, [&node](const auto& error) {
+      return error.first == node.address &&
+             error.second.find(kFullNodeRefusal) != std::string::npos;
+    });
+  }
+  // A node that hears nothing may be cut off. If the others' hosts refuse, their daemons are down.
+  bool is_majority_away() const {
+    if (vantage_.asker == 0) return answering_voters() < quorum();
+    const auto may_be_up = [](const NodeStatus& node) {
+      return node.voter && !(is_silent(node) && node.away.ends_with("Connection refused"));
+    };
+    return static_cast<size_t>(std::ranges::count_if(cell_.nodes, may_be_up)) < quorum();
   }
   bool is_heard(uint64_t id) const {
     return std::ranges::any_of(reports_, [id](const NodeReport* report) {
@@ -171,11 +193,71 @@ class FindingMerge {
     });
   }
 
+  bool has(std::string_view code, uint64_t node) const {
+    return std::ranges::any_of(
+        findings, [&](const Finding& known) { return known.code == code && known.node == node; });
+  }
   void add(const Finding& finding) {
-    const bool is_known = std::ranges::any_of(findings, [&](const Finding& known) {
-      return known.code == finding.code && known.node == finding.node;
+    if (!has(finding.code, finding.node)) findings.push_back(finding);
+  }
+
+  void add_outage() {
+    if (has_leader_ || cell_.cell.empty()) return;
+    if (answering_voters() >= quorum()) {
+      add({"no_leader", severity::kCritical, 0, "the cell has no leader, and grants nothing",
+           "An election takes a moment. If this lasts, repair the other findings, and check that "
+           "the nodes reach each other."});
+    } else if (is_majority_away()) {
+      add({"no_leader", severity::kCritical, 0,
+           fmt::format("no majority answers, only {} of {} voters: without one the cell has no "
+                       "leader, and grants nothing",
+                       answering_voters(), voters()),
+           "Start the nodes that are down, or repair the network on the way to them. Don't force a "
+           "new cell unless they are gone for good."});
+    }
+  }
+
+  void add_said(uint64_t by, Finding finding) {
+    const std::string& code = finding.code;
+    if (code == "open_cell" || code == "no_redundancy") return;  // run() adds each for all nodes
+    if (code == "node_moved" && is_unreachable(finding.node)) return;  // see add_silent()
+    if (code == "lagging" && finding.node != by) return add_lag_seen_by_leader(finding);
+    if (code == "no_leader" && has(code, 0)) return;
+    if (code == "no_leader" && reports_.front()->active) {
+      finding.advice = "Another node leads. Repair the network between this node and the others.";
+    }
+    add(finding);
+  }
+
+  void add_lag_seen_by_leader(const Finding& lag) {
+    unreliable_.insert(lag.node);
+    const bool knows_cause = std::ranges::any_of(said_, [&lag](const auto& said) {
+      const std::string& code = said.second.finding.code;
+      return said.first == lag.node &&
+             (code == "lagging" || code == "disk_stalled" || code == "mending");
     });
-    if (!is_known) findings.push_back(finding);
+    const bool is_down = vantage_.asker == 0 && is_unreachable(lag.node);
+    if (!knows_cause && !is_down) add(lag);
+  }
+
+  // Nodes that are open in the same way share a finding.
+  void add_open_cell() {
+    std::map<std::string, std::pair<Finding, std::set<uint64_t>>> by_text;
+    for (const auto& [node, each] : said_) {
+      if (each.finding.code != "open_cell") continue;
+      std::string text = each.finding.message;
+      auto& [finding, nodes] = by_text[text.erase(0, fmt::formatted_size("node {}", node))];
+      finding = each.finding;
+      nodes.insert(node);
+    }
+    for (auto& [text, shared] : by_text) {
+      auto& [finding, nodes] = shared;
+      if (nodes.size() > 1) {
+        finding.node = 0;
+        finding.message = fmt::format("each of the nodes {}{}", fmt::join(nodes, ", "), text);
+      }
+      findings.push_back(finding);
+    }
   }
 
   void add_refused(const NodeFinding& refusal) {
@@ -192,12 +274,32 @@ class FindingMerge {
     unreliable_.insert(node.id);
     if (!explained_.insert(node.id).second) return;
     // A node that is cut off can't tell whether the others are well.
-    if (vantage_.asker != 0 && !has_leader_ && answering_voters() < quorum()) return;
-    add({"node_unreachable", severity::kWarning, node.id,
-         node.away.empty() ? fmt::format("node {} doesn't answer at {}", node.id, node.address)
-                           : fmt::format("node {} is away: {}", node.id, node.away),
-         "Start it, or repair the network on the way to it. If it has ended, its log says why. If "
-         "it is gone for good, replace it as docs/grow.md says."});
+    if (vantage_.asker != 0 && !has_leader_ && answering_voters() < quorum() &&
+        !is_majority_away()) {
+      return;
+    }
+    add(why_silent(node));
+  }
+
+  Finding why_silent(const NodeStatus& node) const {
+    if (is_full(node)) {
+      return {
+          "connections_full", severity::kCritical, node.id,
+          fmt::format("node {} refuses new clients: it is at its limit of connections", node.id),
+          kFullNodeAdvice};
+    }
+    for (const auto& [by, each] : said_) {
+      const Finding& moved = each.finding;
+      if (moved.code != "node_moved" || moved.node != node.id) continue;
+      return {"node_unreachable", severity::kWarning, node.id, moved.message, moved.advice};
+    }
+    return {
+        "node_unreachable", severity::kWarning, node.id,
+        node.away.empty() ? fmt::format("node {} doesn't answer at {}", node.id, node.address)
+                          : fmt::format("node {} is away: {}", node.id, node.away),
+        "Start it, or repair the network on the way to it. If it has ended, its log says why. If "
+        "it has moved or is gone for good, use member update or member replace, as "
+        "docs/grow.md says."};
   }
 
   void add_link(uint64_t from, const NodeFinding& link) {
@@ -208,8 +310,6 @@ class FindingMerge {
     if (find_node(cell_, link.peer) == nullptr) return;
     if (!links_.emplace(std::min(from, link.peer), std::max(from, link.peer)).second) return;
     findings.push_back(link.finding);
-    // The two are no majority together, so only one of them counts.
-    if (is_counted(from) && is_counted(link.peer)) unreliable_.insert(link.peer);
   }
 
   CellStatus& cell_;
@@ -219,7 +319,7 @@ class FindingMerge {
   std::vector<std::pair<uint64_t, NodeFinding>> said_;  // with the node that says it
   std::set<uint64_t> unreliable_;                       // the cell can't count on their votes
   std::set<uint64_t> explained_;                        // their broken links need no finding
-  std::set<std::pair<uint64_t, uint64_t>> links_;
+  BrokenLinks links_;
 };
 
 CellStatus one_cell(const Reports& reports, const Vantage& vantage, const std::string& all_cells) {
@@ -245,7 +345,12 @@ CellStatus one_cell(const Reports& reports, const Vantage& vantage, const std::s
 
 CellStatus cell_status(const Reports& reports, const Vantage& vantage) {
   std::map<uint64_t, Reports> cells;
-  for (const NodeReport* report : reports) cells[report->cell].push_back(report);
+  // Of the nodes that say the same, the leader speaks, or else the lowest id.
+  Reports ordered = reports;
+  std::ranges::stable_sort(ordered, {}, [](const NodeReport* report) {
+    return std::pair(!report->active, report->node.id);
+  });
+  for (const NodeReport* report : ordered) cells[report->cell].push_back(report);
   // Nodes without a cell, which are being founded or join one, are shown with the first.
   Reports homeless;
   if (cells.size() > 1 && cells.contains(0)) homeless = std::move(cells.extract(0).mapped());

@@ -1,7 +1,8 @@
 // The only merge of the nodes' reports into the status of a cell, for the library and for HTTP.
 //
-// Each node judges itself (daemon/services/findings.h). The merge adds what no node can know alone:
-// a member that doesn't answer, a cell without a leader, and two cells.
+// Each node judges what it sees (daemon/services/findings.h). The merge adds what no node can know
+// alone: a member that doesn't answer, a cell without a leader or a majority, and two cells. The
+// order of the reports makes no difference.
 #pragma once
 
 #include <cstdint>
@@ -20,6 +21,13 @@ constexpr const char* kCritical = "critical";  // locks or data are at stake now
 constexpr const char* kWarning = "warning";    // somebody should act soon
 constexpr const char* kNote = "note";          // may be meant so
 }  // namespace severity
+
+// A full node refuses a connection with these words, in every release. It then sends no report.
+constexpr const char* kFullNodeRefusal =
+    "this node has as many connections as it may have: ask another one, or later";
+constexpr const char* kFullNodeAdvice =
+    "Find the client that leaks connections, or raise max-connections and the limit of open files. "
+    "Root can still ask the node on its unix socket.";
 
 // A finding as its node reports it.
 struct NodeFinding {
@@ -56,6 +64,8 @@ struct Vantage {
   bool asked_others = true;  // false: the asker's own report is the only one
   // Addresses of members at which a client found another cell, each with its explanation.
   std::vector<std::pair<std::string, std::string>> strangers = {};
+  // Addresses that gave no report, each with the error.
+  std::vector<std::pair<std::string, std::string>> errors = {};
 };
 
 // `reports` must not be empty.

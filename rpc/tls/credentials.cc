@@ -68,8 +68,10 @@ int pass_over_dates(int is_good, X509_STORE_CTX* check) {
          error == X509_V_ERR_CERT_NOT_YET_VALID;
 }
 
-// Judges the node's certificate as the other side will. Returns when its chain ends.
-int64_t check_own_chain(SSL_CTX* context, const TlsFiles& files, int purpose) {
+using Lifetimes = decltype(TlsContext::lifetimes);
+
+// Judges the node's certificate as the other side will.
+Lifetimes check_own_chain(SSL_CTX* context, const TlsFiles& files, int purpose) {
   STACK_OF(X509)* between = nullptr;
   SSL_CTX_get0_chain_certs(context, &between);
   const Owned<X509_STORE_CTX, X509_STORE_CTX_free> check(X509_STORE_CTX_new());
@@ -86,12 +88,13 @@ int64_t check_own_chain(SSL_CTX* context, const TlsFiles& files, int purpose) {
             : fmt::format("{} is not signed by a CA in {}: {}", files.cert, files.cacert,
                           X509_verify_cert_error_string(error)));
   }
-  int64_t expires_ms = INT64_MAX;
+  Lifetimes lifetimes;
   const STACK_OF(X509)* chain = X509_STORE_CTX_get0_chain(check.get());
   for (int i = 0; i < sk_X509_num(chain); ++i) {
-    expires_ms = std::min(expires_ms, read_certificate(*sk_X509_value(chain, i)).expires_ms);
+    const Certificate read = read_certificate(*sk_X509_value(chain, i));
+    lifetimes.emplace_back(read.begins_ms, read.expires_ms);
   }
-  return expires_ms;
+  return lifetimes;
 }
 
 // Tells a client of ours that a node answers. Other clients, such as those of HTTP, get no
@@ -105,8 +108,8 @@ int select_client_protocol(SSL*, const unsigned char** chosen, unsigned char* ch
   return SSL_TLSEXT_ERR_OK;
 }
 
-int64_t check_as_node(SSL_CTX* context, const TlsFiles& files,
-                      const std::vector<std::string>& node_names) {
+Lifetimes check_as_node(SSL_CTX* context, const TlsFiles& files,
+                        const std::vector<std::string>& node_names) {
   X509& own = *SSL_CTX_get0_certificate(context);
   const Certificate read = read_certificate(own);
   if (!read.fault.empty() || std::ranges::count(node_names, read.principal.name) == 0) {
@@ -141,7 +144,10 @@ TlsContext load_context(const TlsFiles& files) {
   if (!files.is_of_node) return loaded;
   loaded.node_names = files.node_names;
   if (loaded.node_names.empty()) loaded.node_names.emplace_back(kNodeName);
-  loaded.expires_ms = check_as_node(context, files, loaded.node_names);
+  loaded.lifetimes = check_as_node(context, files, loaded.node_names);
+  for (const auto& [begins_ms, ends_ms] : loaded.lifetimes) {
+    loaded.expires_ms = std::min(loaded.expires_ms, ends_ms);
+  }
   SSL_CTX_set_alpn_select_cb(context, select_client_protocol, nullptr);
   return loaded;
 }

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "lockcore/base/time.h"
@@ -33,6 +34,8 @@ struct TlsContext {
   int64_t expires_ms = 0;  // when the own certificate ends, or a node's CA if that is earlier
   std::string name = {}, certificate = {};   // that the own certificate proves, and its fingerprint
   std::vector<std::string> node_names = {};  // empty: this side is a client, which isn't told them
+  // Of a node's certificate and each CA above it: when it begins and ends, in unix ms.
+  std::vector<std::pair<int64_t, int64_t>> lifetimes = {};
 };
 
 class Credentials {

@@ -121,6 +121,11 @@ class Network:
             self.nft(f"add rule ip faults loss ip saddr {self.address(source)} "
                      f"ip daddr {self.address(target)} numgen random mod 100 < {percent} drop")
 
+    def drop_large(self, source, target):
+        """Full-sized packets are lost, as in a tunnel with a wrong MTU."""
+        self.nft(f"add rule ip faults loss ip saddr {self.address(source)} "
+                 f"ip daddr {self.address(target)} meta length > 1400 drop")
+
     def block_dials(self, source, address):
         """What `source` sends to HOST:PORT is lost. Connections that it has accepted work."""
         host, port = address.split(":")

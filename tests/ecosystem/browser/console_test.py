@@ -194,13 +194,12 @@ def test_it_names_a_node_that_is_gone_and_works_without_a_leader(browser, cell):
         assert browser.texts("tbody td")[0].endswith(str(gone)), "the troubled node comes first"
         assert browser.errors() == []
         cell.kill(leader)
-        browser.wait_text(f"Node {left} reaches no leader", "old, and may be out of date", "ledger")
-        assert codes(browser) == ["no_leader"]
-        assert "the other nodes may still serve" in browser.texts("h1")[0]
-        assert len(browser.texts("td .bad, td .warn")) == 1, "it blames no other node"
+        browser.wait_text("No majority answers", "old, and may be out of date", "ledger")
+        assert codes(browser) == ["no_leader", "node_unreachable", "node_unreachable"]
+        assert browser.texts("td:has(.bad, .warn)") == [f"● {i}" for i in sorted((gone, leader))]
         browser.errors()  # a read was under way when the leader died
         browser.open(cell.nodes[left].address, lock="ledger")
-        browser.wait_text("reaches no leader", "Who waits for whom", "waiter")
+        browser.wait_text("No majority answers", "Who waits for whom", "waiter")
         assert browser.texts("main.old") and browser.errors() == []
         browser.check_readable()
         cell.kill(left)

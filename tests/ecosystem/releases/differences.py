@@ -27,6 +27,8 @@ DIFFERENCES: dict[str, list[Edit]] = {
         Edit("cluster/lockctl_usage_test.py", """"'here'" in done""", """"'here:'" in done"""),
         Edit("cluster/one_node_test.py", '"no-port"', '"no:port"'),
         Edit("python/session_test.py", '"nonsense", "host', '"7420", "host')],
+    "An empty small disk was said to fill up.": [
+        Edit("cluster/metrics_test.py", "== 1  # it is that small", "== 0")],
 
     # -- what is not promised ----------------------------------------------------------------------
     "The tests' own programs are built in other folders.": [

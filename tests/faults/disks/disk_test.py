@@ -276,8 +276,7 @@ def is_full_at_rest(cell):
 def test_the_largest_values_end_no_node_and_deleting_them_makes_room_as_root(tmp_path):
     with small_disk(tmp_path / "1", "64m"), Cell(nodes=1, directory=tmp_path) as cell:
         cell.wait_leader()
-        cell.wait_logged(1, "little room is left")
-        assert "fills up" in cell.lockctl("status").stdout
+        assert "fills up" not in cell.lockctl("status").stdout
         for burst in itertools.count():
             put_large_values(cell, f"big/{burst}")
             if is_full_at_rest(cell):

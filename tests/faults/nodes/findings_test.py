@@ -2,18 +2,22 @@
 when its advice is followed."""
 
 import contextlib
+import fcntl
 import json
+import os
 import re
 import socket
+import struct
 import subprocess
+import time
 import urllib.request
 
 import pytest
 
 import network
 from cell import ROOT, Cell, binary, clocks, own_address, preloading, wait_for
-from damage import damage_record, overwrite_each
-from faults import fill, small_disk
+from damage import damage_record, lose_rows, overwrite_each
+from faults import disk_of_its_own, fill, small_disk
 from load import bench_load
 from secured import DAY, Ca, holdfast, put_in_place
 from waits import wait_trimmed
@@ -22,6 +26,7 @@ from watched_cell import WatchedCell
 AS_ROOT = pytest.mark.needs("mounts")
 IN_NAMESPACES = pytest.mark.needs("networks")
 FOR_EVER = 10**9
+EXT4_IOC_SHUTDOWN = 0x8004587D
 
 
 def get(url):
@@ -141,6 +146,10 @@ class Clinic(WatchedCell):
         wait_for(is_over, self.shown, 60)
 
 
+def follow_advice(cell, finding):
+    cell.change(*re.search("`lockctl (.*?)`", finding["advice"])[1].split())
+
+
 def codes_in(*paths, pattern):
     return {code for path in paths for code in re.findall(pattern, (ROOT / path).read_text(), re.M)}
 
@@ -164,6 +173,8 @@ def test_a_healthy_cell_has_no_finding_and_says_how_many_may_fail():
         assert cell.ask(2, "/readyz?for=client")[0] == 400
         alone = get(f"http://{cell.nodes[2].address}/v1/status?stale=true")
         assert blamed(alone) == [] and alone["mayFail"] == 1
+        wait_for(lambda: [cell.value(i, "may_fail") for i in cell.nodes] == [1, None, None],
+                 "only the leader has the gauge")
 
 
 # -- the cell and its links ------------------------------------------------------------------------
@@ -193,8 +204,11 @@ def test_nodes_that_go_down_one_after_the_other():
         cell.see_end("link_down", 1)
         cell.kill(2)
         cell.kill(3)
-        cell.see("no_leader", 1, 1, ready=False, for_clients=False,
-                 also=[("node_unreachable", 2), ("node_unreachable", 3)])
+        status = cell.see_in_status("no_leader", 1, 0,
+                                    also=[("node_unreachable", 2), ("node_unreachable", 3)])
+        assert "no majority" in status["findings"][0]["message"]
+        cell.see_on_node({"code": "no_leader", "severity": "critical",
+                          "message": "node 1 reaches no leader"}, 1, ready=False, for_clients=False)
         assert cell.lockctl("status").returncode == 69
         cell.start()
         cell.see_end("no_leader", 1)
@@ -238,6 +252,56 @@ def test_a_second_cell_at_a_members_address(tmp_path):
         cell.see_end("two_cells", 1)
 
 
+def test_a_cell_that_grows_warns_only_until_it_has_three_voters():
+    with Clinic(nodes=1, args=[]) as cell:
+        cell.serve()
+        for i in 2, 3:
+            cell.join(i)
+            cell.wait_learner(i)
+            cell.change("leader", "transfer", 1)
+            status = cell.see("no_redundancy", 1)
+            assert status["mayFail"] == cell.value(1, "may_fail") == 0
+            follow_advice(cell, finding_in(status, "no_redundancy", 0))
+        cell.see_end("no_redundancy", 1)
+        cell.kill(3)
+        cell.wait_logged(1, "link_down")
+        assert [line for node in cell.nodes.values() for line in node.logged("node_refused")] == []
+
+
+def test_a_node_that_has_moved():
+    with Clinic() as cell:
+        cell.serve()
+        cell.stop(3)
+        node = cell.nodes[3]
+        node.listed, node.address = node.address, f"{own_address()}:{cell.first_port + 9}"
+        cell.start(3)
+        moved = finding_in(cell.see("node_moved", 1, 3), "node_moved", 3)
+        wait_for(lambda: moved["advice"] in str(cell.status(1)), "also without its new address")
+        follow_advice(cell, moved)
+        cell.see_end("node_moved", 1)
+
+
+def test_a_full_node_is_named_and_answers_on_its_socket():
+    with Clinic() as cell, contextlib.ExitStack() as crowd:
+        cell.serve()
+        cell.stop(3)
+        address, local = cell.nodes[3].address, f"unix:{cell.directory}/socket"
+        cell.start(3, args=["--max-connections", "12", "--listen", address, "--listen", local])
+        cell.see_end("connections_full", 1)
+        for _ in range(20):
+            host, port = address.split(":")
+            crowd.enter_context(socket.create_connection((host, port))).sendall(
+                f"GET /v1/whoami HTTP/1.1\r\nHost: {address}\r\n\r\n".encode())
+        status = cell.see_in_status("connections_full", 1, 3)
+        cell.see_on_node(finding_in(status, "connections_full", 3), 3)
+        assert status["mayFail"] == 0
+        assert "limit of 12 connections" in cell.lockctl("status", endpoints=local).stdout
+        wait_for(lambda: "the limit is 12" in
+                 cell.lockctl("--timeout", "1s", "ls", endpoints=address).stderr, "it says why")
+        crowd.close()
+        cell.see_end("connections_full", 1)
+
+
 def test_an_unfinished_upgrade():
     with Clinic(nodes=1) as cell:
         cell.nodes[1].program = "tests/harness/older_holdfastd"
@@ -246,7 +310,7 @@ def test_an_unfinished_upgrade():
         cell.nodes[1].program = "daemon/holdfastd"
         cell.serve()
         status = cell.see("upgrade_unfinished", 1)
-        cell.change(*re.search("`lockctl (.*?)`", status["findings"][-1]["advice"])[1].split())
+        follow_advice(cell, status["findings"][-1])
         cell.see_end("upgrade_unfinished", 0)
 
 
@@ -270,6 +334,7 @@ def test_a_broken_link_blames_neither_end_as_root():
         for i in cell.nodes:
             wait_for(lambda i=i: blamed(cell.console(i)) == [("link_down", 0)], f"node {i} says it")
             assert cell.console(i)["mayFail"] == 0, f"without node 1 there is no majority, says {i}"
+        wait_for(lambda: cell.value(1, "may_fail") == 0, "the leader knows it too")
         net.heal()
         cell.see_end("link_down", 1)
 
@@ -324,6 +389,23 @@ def test_a_node_that_fetches_is_not_ready_and_takes_clients_as_root():
         assert cell.ask(3, "/readyz") == (200, "ok\n")
 
 
+@IN_NAMESPACES
+def test_a_follower_that_gets_no_large_packet_lags_across_its_reconnects_as_root():
+    with cell_in_namespaces() as (net, cell):
+        for source in 1, 2:
+            net.drop_large(source, 3)
+        assert cell.lockctl("key", "put", "large", "x" * 3000).returncode == 0
+        wait_for(lambda: finding_in(cell.shown(), "lagging", 3), cell.shown, 60)
+        until = time.monotonic() + 15
+        while time.monotonic() < until:
+            status = cell.shown()
+            assert status["mayFail"] == 0 and blamed(status) and not cell.value(1, "may_fail")
+            time.sleep(0.3)
+        wait_for(lambda: cell.ask(1, "/readyz")[0] == 200, "the witness is fit")
+        net.heal()
+        cell.see_end("lagging", 1)
+
+
 # -- disks -----------------------------------------------------------------------------------------
 
 
@@ -333,6 +415,7 @@ def test_disks_that_hang_one_after_the_other():
         cell.set_sync_ms(FOR_EVER, 3)
         assert cell.put()
         assert cell.see("disk_stalled", 3, 3, ready=False)["mayFail"] == 0
+        wait_for(lambda: cell.value(1, "may_fail") == 0, "the leader misses its votes")
         cell.set_sync_ms(FOR_EVER, 2)
         assert not cell.put("1s")
         cell.see("no_commits", 1, ready=False, also=[("disk_stalled", 2), ("disk_stalled", 3)])
@@ -341,6 +424,17 @@ def test_disks_that_hang_one_after_the_other():
         cell.set_sync_ms(0, *cell.nodes)
         cell.see_end("disk_stalled", 1)
         cell.see_end("no_commits", 1)
+
+
+@pytest.mark.needs("loop devices")
+def test_an_idle_node_whose_file_system_has_shut_down(tmp_path):
+    with disk_of_its_own(tmp_path / "1") as disk, Clinic(nodes=1, directory=tmp_path) as cell:
+        cell.serve()
+        cell.wait_recorded()
+        root = os.open(disk, os.O_RDONLY)
+        fcntl.ioctl(root, EXT4_IOC_SHUTDOWN, struct.pack("I", 0))
+        os.close(root)
+        cell.see("disk_unwritable", 1, 1, ready=False)
 
 
 def test_a_slow_disk():
@@ -358,10 +452,13 @@ def test_a_slow_disk():
 def test_a_disk_that_fills_up_fails_no_probe_as_root(tmp_path):
     with small_disk(tmp_path / "1", "64m") as disk, Clinic(nodes=1, directory=tmp_path) as cell:
         cell.serve()
+        assert blamed(cell.shown()) == [], "it is small, but empty"
+        fill(disk / "first", leave=20_000_000)
         cell.see("disk_low", 1, 1)
         fill(disk / "filler", leave=5_000_000)
         cell.see("disk_nearly_full", 1, 1)
         (disk / "filler").unlink()
+        (disk / "first").unlink()
         cell.see_end("disk_nearly_full", 0)
 
 
@@ -394,6 +491,20 @@ def test_a_damaged_record(nodes, tmp_path):
         assert cell.lockctl("key", "get", "a").stdout == "b\n"
 
 
+@pytest.mark.parametrize("damage", [damage_record, lambda node: damage_record(node, True),
+                                    lose_rows], ids=["state", "first page", "log"])
+def test_damage_that_a_start_repairs_is_counted(damage):
+    with Clinic() as cell:
+        cell.serve()
+        cell.wait_recorded()
+        cell.stop(3)
+        damage(cell.nodes[3])
+        cell.start(3)
+        cell.see_in_status("damage_repaired", 1, 3)
+        assert cell.value(3, "damaged_rows_total") > 0 and cell.nodes[3].logged("damage_found")
+        assert not cell.nodes[3].logged("member replace")
+
+
 def test_a_node_that_mends():
     with Clinic(args=["--log-slots", "1000"]) as cell:
         cell.serve()
@@ -406,7 +517,7 @@ def test_a_node_that_mends():
         cell.start(3)
         wait_for(lambda: cell.nodes[3].logged("serving HTTP", since_start=True), "it starts")
         cell.see("mending", 3, 3, ready=False, for_clients=False,
-                 also=[("no_leader", 3), ("node_unreachable", 1), ("node_unreachable", 2)])
+                 also=[("no_leader", 0), ("node_unreachable", 1), ("node_unreachable", 2)])
         cell.start()
         cell.see_end("mending", 1)
 
@@ -469,8 +580,8 @@ def test_certificates(tmp_path, code):
     put_in_place(used, *ca.make("node", "used", own_address(), "--days", days))
     with Clinic(nodes=1, args=["--tls", "optional", "--cacert", ca.file, "--cert", str(used),
                                "--key", str(used)]) as cell:
-        if code == "certificate_expired":
-            cell.nodes[1].env.update(clocks(WALL_CLOCK_AHEAD=2 * DAY))
+        ahead = {"certificate_expiring": DAY // 2, "certificate_expired": 2 * DAY}.get(code, 0)
+        cell.nodes[1].env.update(clocks(WALL_CLOCK_AHEAD=ahead))
         cell.serve()
         if code == "tls_files_faulty":
             put_in_place(used, __file__)
@@ -485,8 +596,10 @@ def test_certificates(tmp_path, code):
 def test_an_open_cell_is_only_a_note_as_root():
     with cell_in_namespaces() as (_, cell):
         wait_for(lambda: cell.lockctl("status", "--check").returncode == 0, cell.shown, 90)
-        for i in cell.nodes:
-            cell.see("open_cell", i, i)
+        cell.see_in_status("open_cell", 1, 0)
+        assert cell.lockctl("status").stdout.count("beyond loopback") == 1
+        for node in cell.nodes.values():
+            assert [line["level"] for line in node.logged("open_cell")] == ["warning"]
 
 
 # -- what goes with findings -----------------------------------------------------------------------
@@ -543,3 +656,13 @@ def test_the_journal_gets_each_lines_priority(is_journal):
         prefixes = set(re.findall(r"^(<\d>)?\S+ (\w+)", log.read_text(), re.M))
         assert prefixes == ({("<6>", "info"), ("<4>", "warning")} if is_journal else
                             {("", "info"), ("", "warning")})
+
+
+def test_the_journal_gets_bad_settings_as_errors():
+    with Cell(nodes=1, args=["--election", "soon", "--tls", "maybe"], start=False) as cell:
+        log = cell.nodes[1].log_path
+        log.touch()
+        cell.env["JOURNAL_STREAM"] = f"{log.stat().st_dev}:{log.stat().st_ino}"
+        cell.start()
+        assert cell.wait_exit(1) != 0
+        assert {line[:3] for line in log.read_text().splitlines()} == {"<3>"}

@@ -31,7 +31,8 @@ PROMISED = {
 }
 OF_THE_PROCESS = ["cpu_seconds_total", "open_fds", "max_fds", "virtual_memory_bytes",
                   "resident_memory_bytes", "start_time_seconds"]
-ALSO = ["damaged_rows_total", "mending", "clock_odd", "clock_disagrees", "wall_clock_differs",
+ALSO = ["may_fail",
+        "damaged_rows_total", "mending", "clock_odd", "clock_disagrees", "wall_clock_differs",
         "snapshot_received_bytes", "disk_free_bytes", "disk_space_low", "peer_connected",
         "disk_stalled", "build_info", "disk_size_bytes", "is_voter", "record_backlog_ratio",
         "snapshot_size_bytes", "verifications_total", "loop_turn_seconds", "loop_stalls_total",
@@ -242,7 +243,7 @@ def test_a_node_is_ready_as_long_as_a_majority_is_up():
 
 
 @pytest.mark.needs("loop devices")
-def test_a_disk_that_stalls_or_is_too_small_is_shown(tmp_path):
+def test_a_disk_that_stalls_is_shown(tmp_path):
     with contextlib.ExitStack() as stack:
         disk = stack.enter_context(faults.disk_of_its_own(tmp_path / "1"))
         cell = stack.enter_context(WatchedCell(nodes=1, directory=tmp_path))
@@ -257,7 +258,7 @@ def test_a_disk_that_stalls_or_is_too_small_is_shown(tmp_path):
         assert waiting.wait(60) == 0
         wait_for(lambda: cell.ask(1, "/readyz")[0] == 200, "the disk goes on")
         assert cell.value(1, "disk_stalled") == 0
-        assert cell.value(1, "disk_space_low") == 1  # it is that small
+        assert cell.value(1, "disk_space_low") == 0  # it is small, but empty
 
 
 # -- what else comes to a port ---------------------------------------------------------------------

@@ -120,6 +120,7 @@ Outcome Surveys::outcome_of(const Survey& survey, Instant now) const {
   rpc::Vantage vantage;
   for (const Router::Node& node : router_.nodes()) {
     if (!node.stranger.empty()) vantage.strangers.emplace_back(node.address, node.stranger);
+    if (!node.last_error.empty()) vantage.errors.emplace_back(node.address, node.last_error);
   }
   return rpc::cell_status(reports, vantage);
 }

@@ -105,21 +105,6 @@ TEST_CASE("client: an older node's texts become findings, and count in may_fail"
   CHECK(merged().may_fail == 0);
 }
 
-TEST_CASE("client: a majority without a leader is one finding, and the cell's own") {
-  // Why: only then is it certain that the cell grants nothing.
-  std::vector<StatusResponse> reports = {status_of(1), status_of(2)};
-  for (StatusResponse& report : reports) {
-    for (Member& member : report.members) member.voter = true;
-  }
-  const auto first = [](const CellStatus& cell) {
-    return rpc::later_fields<rpc::CellLists>(cell).findings.at(0);
-  };
-  const Finding of_two = first(rpc::cell_status({&reports[0], &reports[1]}, {}));
-  CHECK(of_two.code == "no_leader");
-  CHECK(of_two.node == 0);
-  CHECK(first(rpc::cell_status({&reports[0]}, {})).node == 1);
-}
-
 TEST_CASE("client: surveys don't pile up questions to a node that stands still") {
   // Why: a program may ask every second, and a stopped node may stay stopped for weeks.
   Script s;

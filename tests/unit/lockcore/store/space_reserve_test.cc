@@ -73,10 +73,10 @@ TEST_CASE("space: room that comes back is noticed, and not for a moment's sake")
 
 TEST_CASE("space: it is low when a snapshot might not fit") {
   Disk d;
-  d.disk.set_capacity(base::kMaxSnapshotWalBytes + 100 * kMb);
+  d.disk.set_capacity(400 * kMb);  // a quarter of it counts for the WAL
   const auto reserve = d.open();
   CHECK_FALSE(reserve->look().is_low);
-  reserve->set_record({.bytes = 101 * kMb});
+  reserve->set_record({.bytes = 301 * kMb});
   CHECK(reserve->look().is_low);
   CHECK_FALSE(reserve->space().is_short);
   d.disk.set_capacity(2000 * kMb);
