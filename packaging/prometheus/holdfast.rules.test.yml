@@ -386,6 +386,138 @@ tests:
         exp_samples:
           - labels: '{alertname="HoldfastNodeLags",severity="ticket",instance="a"}'
             value: 1
+  - name: the leader sees a node lag, and is not blamed
+    interval: 1m
+    input_series:
+      - series: 'holdfast_finding{job="holdfast",instance="a",code="lagging",severity="warning"}'
+        values: _x5 1x15
+      - series: 'holdfast_is_leader{job="holdfast",instance="a"}'
+        values: 1x20
+    promql_expr_test:
+      - expr: *ever_fired
+        eval_time: 19m
+        exp_samples:
+          - labels: '{alertname="HoldfastNodeLags",severity="ticket"}'
+            value: 1
+  - name: a learner is never promoted
+    interval: 1m
+    input_series:
+      - series: 'holdfast_finding{job="holdfast",instance="a",code="no_redundancy",severity="warning"}'
+        values: _x5 1x15
+    promql_expr_test:
+      - expr: *ever_fired
+        eval_time: 19m
+        exp_samples:
+          - labels: '{alertname="HoldfastNoRedundancy",severity="ticket"}'
+            value: 1
+  - name: a learner is promoted after five minutes
+    interval: 1m
+    input_series:
+      - series: 'holdfast_finding{job="holdfast",instance="a",code="no_redundancy",severity="warning"}'
+        values: _x5 1x5 stale
+    promql_expr_test:
+      - expr: *ever_fired
+        eval_time: 19m
+        exp_samples: []
+  - name: a link comes and goes
+    interval: 1m
+    input_series:
+      - series: 'holdfast_finding{job="holdfast",instance="a",code="link_down",severity="warning"}'
+        values: 1 stale 1 stale 1 stale 1 stale 1 stale 1 stale 1 stale 1 stale 1 stale 1 stale
+      - series: 'holdfast_finding{job="holdfast",instance="b",code="link_down",severity="warning"}'
+        values: 1 stale 1 stale 1 stale 1 stale 1 stale 1 stale 1 stale 1 stale 1 stale 1 stale
+    promql_expr_test:
+      - expr: *ever_fired
+        eval_time: 19m
+        exp_samples:
+          - labels: '{alertname="HoldfastFindingRecurs",severity="ticket"}'
+            value: 1
+  - name: a lag comes and goes
+    interval: 1m
+    input_series:
+      - series: 'holdfast_finding{job="holdfast",instance="a",code="lagging",severity="warning"}'
+        values: 1x2 stale 1x2 stale 1x2 stale 1x2 stale 1x2 stale
+    promql_expr_test:
+      - expr: *ever_fired
+        eval_time: 19m
+        exp_samples:
+          - labels: '{alertname="HoldfastFindingRecurs",severity="ticket"}'
+            value: 1
+  - name: a disk stalls now and then, and is fast in between
+    interval: 1m
+    input_series:
+      - series: 'holdfast_finding{job="holdfast",instance="a",code="disk_stalled",severity="critical"}'
+        values: 1 stale 1 stale 1 stale 1 stale 1 stale 1 stale 1 stale 1 stale 1 stale 1 stale
+    promql_expr_test:
+      - expr: *ever_fired
+        eval_time: 19m
+        exp_samples:
+          - labels: '{alertname="HoldfastFindingRecurs",severity="ticket"}'
+            value: 1
+  - name: a node is cut off again and again
+    interval: 1m
+    input_series:
+      - series: 'holdfast_has_leader{job="holdfast",instance="b"}'
+        values: 1x20
+      - series: 'holdfast_finding{job="holdfast",instance="a",code="no_leader",severity="critical"}'
+        values: 1 stale 1 stale 1 stale 1 stale 1 stale 1 stale 1 stale 1 stale 1 stale 1 stale
+      - series: 'holdfast_finding{job="holdfast",instance="b",code="link_down",severity="warning"}'
+        values: 1 stale 1 stale 1 stale 1 stale 1 stale 1 stale 1 stale 1 stale 1 stale 1 stale
+    promql_expr_test:
+      - expr: *ever_fired
+        eval_time: 19m
+        exp_samples:
+          - labels: '{alertname="HoldfastOutagesRecur",severity="page"}'
+            value: 1
+  - name: a node is away again and again
+    interval: 1m
+    input_series:
+      - series: 'holdfast_has_leader{job="holdfast",instance="b"}'
+        values: 1x20
+      - series: 'up{job="holdfast",instance="a"}'
+        values: 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1
+      - series: 'holdfast_finding{job="holdfast",instance="b",code="link_down",severity="warning"}'
+        values: 1 stale 1 stale 1 stale 1 stale 1 stale 1 stale 1 stale 1 stale 1 stale 1 stale
+    promql_expr_test:
+      - expr: *ever_fired
+        eval_time: 19m
+        exp_samples:
+          - labels: '{alertname="HoldfastNodeComesAndGoes",severity="ticket",instance="a"}'
+            value: 1
+  - name: a probe restarts a node between all scrapes
+    interval: 1m
+    input_series:
+      - series: 'process_start_time_seconds{job="holdfast",instance="a"}'
+        values: 0+60x20
+    promql_expr_test:
+      - expr: *ever_fired
+        eval_time: 19m
+        exp_samples:
+          - labels: '{alertname="HoldfastNodeComesAndGoes",severity="ticket",instance="a"}'
+            value: 1
+  - name: five machines reboot in turn
+    interval: 1m
+    input_series:
+      - series: 'holdfast_has_leader{job="holdfast",instance="b"}'
+        values: 1x20
+      - series: 'up{job="holdfast",instance="a"}'
+        values: 1x1 0 1x18
+      - series: 'up{job="holdfast",instance="b"}'
+        values: 1x3 0 1x18
+      - series: 'up{job="holdfast",instance="c"}'
+        values: 1x5 0 1x18
+      - series: 'up{job="holdfast",instance="d"}'
+        values: 1x7 0 1x18
+      - series: 'up{job="holdfast",instance="e"}'
+        values: 1x9 0 1x18
+      - series: 'holdfast_finding{job="holdfast",instance="e",code="link_down",severity="warning"}'
+        values: _ _ 1 stale 1 stale 1 stale 1 stale
+      - series: 'holdfast_finding{job="holdfast",instance="a",code="link_down",severity="warning"}'
+        values: _x10 1 stale
+    promql_expr_test:
+      - expr: *ever_fired
+        eval_time: 19m
+        exp_samples: []
   - name: a node keeps restarting
     interval: 1m
     input_series:

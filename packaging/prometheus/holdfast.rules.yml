@@ -7,12 +7,20 @@
 groups:
   - name: holdfast
     rules:
+      # A finding that the last evaluation didn't have: this rule must stand before the next one.
+      # What a node's restart brings about is left out.
+      - record: holdfast:finding_began
+        expr: |
+          group by (job, code) (holdfast_finding{severity!="note", code!="restarting"})
+          unless on (job, code) holdfast:finding
+          unless on (job) (up == 0 or time() - process_start_time_seconds < 60)
       # One series for each code in a cell. The first node that reports a code stands for all, so
       # three full disks give one page. Witnesses are not at fault, so they lose their instance.
       - record: holdfast:finding
         expr: |
           max by (job, code, severity) (
-            holdfast_finding{code=~"two_cells|no_commits|link_down|node_refused|.*_differ"})
+            holdfast_finding{code=~"two_cells|no_commits|no_redundancy|link_down|node_refused|.*_differ"}
+            or (holdfast_finding{code="lagging"} and on (job, instance) holdfast_is_leader == 1))
           or on (job, code) (holdfast:finding and holdfast_finding)
           or on (job, code) topk by (job, code) (1, holdfast_finding)
 
@@ -170,9 +178,19 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} does not keep up."
+          summary: >-
+            {{ with $labels.instance }}{{ . }} does not keep up.
+            {{- else }}A node does not keep up. lockctl status names it.{{ end }}
           description: *reporters
           runbook_url: file:///usr/share/doc/holdfast/manual/troubles.md#lagging
+      # A cell that grows from one node to three passes through this state.
+      - alert: HoldfastNoRedundancy
+        expr: holdfast:finding{code="no_redundancy"}
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The cell has several members, but too few voters to survive a failure."
+          runbook_url: file:///usr/share/doc/holdfast/manual/troubles.md#no_redundancy
       # Such a node misses many scrapes.
       - alert: HoldfastNodeRestarts
         expr: max_over_time(holdfast_finding{code="restarting"}[5m])
@@ -208,13 +226,51 @@ groups:
           holdfast:finding{severity="warning",
             code!~"not_founded|link_down|node_refused|damage_found|mending|clock_wrong|clocks_differ",
             code!~"disk_low|disk_slow|lagging|restarting|certificate_expiring|tls_files_faulty",
-            code!="wall_clocks_differ"}
+            code!~"wall_clocks_differ|no_redundancy"}
         for: 1m
         labels: {severity: ticket}
         annotations:
           summary: "{{ or $labels.instance $labels.job }} reports {{ $labels.code }}."
           runbook_url: "file:///usr/share/doc/holdfast/manual/troubles.md#\
             {{ $labels.code }}"
+
+      # -- Faults that come and go: each gap restarts the "for" of the alerts above ----------------
+      - record: holdfast:finding_flaps
+        expr: |
+          count_over_time(holdfast:finding_began[30m]) >= 4
+          and count_over_time(holdfast:finding_began[10m])
+          unless on (job) ALERTS{alertname=~"Holdfast.*", alertname!="HoldfastOutagesRecur",
+            severity="page", alertstate="firing"}
+      - alert: HoldfastOutagesRecur
+        expr: group by (job) (holdfast:finding_flaps{code=~"no_leader|no_commits"})
+        labels: {severity: page}
+        annotations:
+          summary: "Again and again a node reaches no leader, or the cell commits nothing."
+          runbook_url: file:///usr/share/doc/holdfast/manual/troubles.md#a-fault-comes-and-goes
+      - alert: HoldfastFindingRecurs
+        expr: |
+          (
+            holdfast:finding_flaps{code!~"disk_slow|disk_stalled"}
+            or (holdfast:finding_flaps
+              unless on (job) ALERTS{alertname="HoldfastDiskSlow", alertstate="firing"})
+          )
+          unless on (job) ALERTS{alertname="HoldfastOutagesRecur"}
+          unless on (job, code) ALERTS{alertname!="HoldfastFindingRecurs", alertstate="firing"}
+        labels: {severity: ticket}
+        annotations:
+          summary: "The finding {{ $labels.code }} comes and goes."
+          runbook_url: file:///usr/share/doc/holdfast/manual/troubles.md#a-fault-comes-and-goes
+      # No finding counts orderly restarts, such as those by an impatient probe.
+      - alert: HoldfastNodeComesAndGoes
+        expr: |
+          (resets(up{job=~"holdfast.*"}[30m]) >= 5
+            or changes(process_start_time_seconds{job=~"holdfast.*"}[30m]) >= 10)
+          unless on (job, instance) ALERTS{alertname=~"HoldfastNode(Down|Restarts)",
+            alertstate="firing"}
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} is away again and again."
+          runbook_url: file:///usr/share/doc/holdfast/manual/troubles.md#a-fault-comes-and-goes
 
       # -- Trends and the cell's users: adjust these thresholds ------------------------------------
       - alert: HoldfastLeadersComeAndGo

@@ -26,7 +26,8 @@ PANELS = json.loads((SHIPPED / "holdfast.dashboard.json").read_text("utf-8"))["p
 ADDRESS = f"{own_address()}:9441"
 # These say that the machine is busy, as that of the tests may be.
 OF_THE_MACHINE = {"HoldfastDiskSlow", "HoldfastLoopStalls", "HoldfastLeadersComeAndGo",
-                  "HoldfastDiskLow", "HoldfastRecordLags", "HoldfastNodeLags"}
+                  "HoldfastDiskLow", "HoldfastRecordLags", "HoldfastNodeLags",
+                  "HoldfastFindingRecurs"}
 
 pytestmark = pytest.mark.skipif(not (TOOLS / "prometheus").exists(),
                                 reason="needs Prometheus, which ./dev test --all unpacks")
@@ -59,6 +60,13 @@ def wait_alerts(*expected):
 def panel_data(target):
     asked = target["expr"].replace("$job", "holdfast").replace("$__rate_interval", "1m")
     return [each for each in query(asked) if each["value"][1] != "NaN"]
+
+
+def panel_shows(title):
+    """The legend and the value of each of its series."""
+    (panel,) = (panel for panel in PANELS if panel["title"] == title)
+    return [(target["legendFormat"], each["value"][1])
+            for target in panel["targets"] for each in panel_data(target)]
 
 
 @pytest.fixture(name="cell", scope="module")
@@ -123,6 +131,7 @@ def test_each_panel_has_data_and_ordinary_load_raises_no_alert(cell):
             for target in panel["targets"]:
                 wait_for(lambda: panel_data(target), target["expr"], 30, 0.2)
         wait_alerts()
+        wait_for(lambda: panel_shows("May fail") == [("may fail", "1")], "one may fail", 30, 0.2)
 
 
 @contextlib.contextmanager
@@ -159,3 +168,6 @@ def test_dead_nodes_raise_one_alert(cell):
     (since,) = query("time()")[:1]
     wait_for(lambda: query(f"timestamp(ALERTS) > {since}"), "the next evaluation", 60, 0.2)
     assert alerts() == [("HoldfastNoLeader", None)]
+    assert panel_shows("Findings") == [*[("{{instance}} does not answer", "0")] * 3,
+                                       ("No node answers", "1")]
+    assert panel_shows("May fail") == [("may fail", "0")]
