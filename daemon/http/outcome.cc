@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "lockcore/base/error_text.h"
 #include "rpc/results/to_json.h"
 
 namespace holdfast::daemon::http {
@@ -58,7 +59,7 @@ Answer error_answer(unsigned status, std::string_view code, std::string_view mes
 
 Answer error_answer(const base::Error& error) {
   rpc::JsonWriter out;
-  rpc::write_error(out.begin_object(), base::error_code_name(error.code), error.message,
+  rpc::write_error(out.begin_object(), base::error_code_name(error.code), base::error_text(error),
                    error.detail);
   return json_answer(out, status_for(error));
 }

@@ -4,6 +4,7 @@
 #include <charconv>
 
 #include "lockcore/base/error.h"
+#include "lockcore/base/error_text.h"
 
 namespace holdfast::client {
 
@@ -34,7 +35,7 @@ Failure to_failure(const base::Error& error) {
     case ErrorCode::kUnsupported: code = Code::unsupported; break;
     case ErrorCode::kUnknownClient: code = Code::unavailable; break;  // G7: never shown
   }
-  return {code, error.message, error.detail};
+  return {code, base::error_text(error), error.detail};
 }
 
 Failure lock_lost(const std::string& why) {
