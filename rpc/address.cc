@@ -11,6 +11,8 @@
 #include <cstddef>
 #include <cstring>
 
+#include "rpc/typed_text.h"
+
 namespace holdfast::rpc {
 
 namespace {
@@ -22,12 +24,6 @@ std::optional<uint16_t> parse_port(std::string_view text) {
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), port);
   if (error != std::errc{} || end != text.data() + text.size()) return std::nullopt;
   return port;
-}
-
-std::string_view trimmed(std::string_view text) {
-  constexpr std::string_view kSpace = " \t\r\n";
-  text.remove_prefix(std::min(text.find_first_not_of(kSpace), text.size()));
-  return text.substr(0, text.find_last_not_of(kSpace) + 1);
 }
 
 // What to write instead of an address in the manner of other programs; empty: it is none of those.
@@ -54,7 +50,7 @@ std::string Address::text() const {
 
 std::optional<Address> parse_address(std::string_view text, std::string& why,
                                      uint16_t default_port) {
-  text = trimmed(text);
+  text = strip_space(text);
   const auto refuse = [&](std::string_view reason) {
     why = "\"" + std::string(text) + "\" is not an address: " + std::string(reason);
     return std::nullopt;
@@ -176,7 +172,7 @@ std::vector<std::string> split_list(std::string_view list) {
   std::vector<std::string> items;
   for (size_t begin = 0; begin <= list.size();) {
     const size_t end = std::min(list.find(',', begin), list.size());
-    items.emplace_back(trimmed(list.substr(begin, end - begin)));
+    items.emplace_back(strip_space(list.substr(begin, end - begin)));
     begin = end + 1;
   }
   return items;

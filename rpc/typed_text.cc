@@ -3,10 +3,17 @@
 #include <algorithm>
 #include <charconv>
 #include <cmath>
+#include <istream>
 #include <limits>
 #include <utility>
 
 namespace holdfast::rpc {
+
+std::string_view strip_space(std::string_view text) {
+  constexpr std::string_view kSpace = " \t\r\n";
+  text.remove_prefix(std::min(text.find_first_not_of(kSpace), text.size()));
+  return text.substr(0, text.find_last_not_of(kSpace) + 1);
+}
 
 std::optional<uint64_t> parse_positive(std::string_view text) {
   uint64_t value = 0;
@@ -19,6 +26,7 @@ std::optional<uint64_t> parse_positive(std::string_view text) {
 std::optional<double> parse_duration_ms(std::string_view text) {
   constexpr std::pair<std::string_view, double> kUnits[] = {
       {"d", 86400e3}, {"h", 3600e3}, {"m", 60e3}, {"min", 60e3}, {"s", 1e3}, {"ms", 1}};
+  text = strip_space(text);
   const auto skip_space = [&text] { text.remove_prefix(text.starts_with(' ') ? 1 : 0); };
   double total = 0;
   double last_unit = std::numeric_limits<double>::infinity();
@@ -52,6 +60,23 @@ std::optional<TypedMember> parse_member(std::string_view text, std::string& why)
   const auto address = parse_reachable(text.substr(equals + 1), why);
   if (!address) return std::nullopt;
   return TypedMember{*id, *address};
+}
+
+std::optional<std::string> read_toml_text(std::istream& file, std::string& why) {
+  constexpr size_t kMaxBytes = 1 << 20;
+  constexpr int kMaxDots =
+      10'000;  // toml++ recurses for each part of a dotted key, without a limit
+  std::string text;
+  for (char next = 0; text.size() <= kMaxBytes && file.get(next);) text += next;
+  if (file.bad()) {
+    why = "can't be read to its end";
+    return std::nullopt;
+  }
+  if (text.size() <= kMaxBytes && std::ranges::count(text, '.') <= kMaxDots) return text;
+  why = "is too large for a file of settings: it has more than " +
+        (text.size() > kMaxBytes ? std::to_string(kMaxBytes) + " bytes"
+                                 : std::to_string(kMaxDots) + " dots");
+  return std::nullopt;
 }
 
 }  // namespace holdfast::rpc

@@ -173,7 +173,7 @@ base::Duration Builder::duration(std::string_view key, base::Duration fallback,
                                  base::Duration shortest, base::Duration longest) {
   const Given* given = find(key);
   if (given == nullptr) return fallback;
-  const std::string& text = given->values.front();
+  const std::string_view text = rpc::strip_space(given->values.front());
   const double ms = rpc::parse_duration_ms(text).value_or(0);
   const bool sensible = ms >= static_cast<double>(shortest.ms_floor()) &&
                         ms <= static_cast<double>(longest.ms_floor());

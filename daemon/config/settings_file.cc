@@ -12,6 +12,7 @@
 #include "daemon/config/settings.h"
 #include "lockcore/base/nearest.h"
 #include "lockcore/store/file_system.h"
+#include "rpc/typed_text.h"
 
 namespace holdfast::daemon {
 namespace {
@@ -61,11 +62,15 @@ GivenSettings read_file(const std::string& path, std::vector<Problem>& problems)
     problems.push_back({fmt::format("{}: can't be read: {}{}", path, std::strerror(why), advice)});
     return given;
   }
-  std::ostringstream contents;
-  contents << stream.rdbuf();
+  std::string why;
+  const std::optional<std::string> contents = rpc::read_toml_text(stream, why);
+  if (!contents) {
+    problems.push_back({fmt::format("{} {}", path, why)});
+    return given;
+  }
   toml::table table;
   try {
-    table = toml::parse(contents.view(), path);
+    table = toml::parse(*contents, path);
   } catch (const toml::parse_error& wrong) {
     problems.push_back({fmt::format("{}:{}: not valid TOML: {}", path, wrong.source().begin.line,
                                     wrong.description())});

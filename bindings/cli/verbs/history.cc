@@ -13,6 +13,7 @@
 #include "bindings/cli/wait/past_revision.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/locks/validate.h"
+#include "rpc/typed_text.h"
 
 namespace holdfast::cli {
 namespace {
@@ -29,8 +30,9 @@ constexpr std::chrono::hours kClockAllowance{1};
 
 // A number alone is a revision, as the help says; a span of time has a unit. Returns the unix ms
 // before which events are left out.
-int64_t set_since(EventsQuery& query, const std::string& since) {
-  if (since.empty()) return INT64_MIN;
+int64_t set_since(EventsQuery& query, const std::string& typed) {
+  if (typed.empty()) return INT64_MIN;
+  const std::string since(rpc::strip_space(typed));
   uint64_t revision = 0;
   const char* end = since.data() + since.size();
   const auto [stop, error] = std::from_chars(since.data(), end, revision);

@@ -188,6 +188,7 @@ def test_no_example_works_while_its_lock_is_taken(shell, examples, start_example
 @pytest.mark.parametrize("typed, ms", [
     ("1d", 86_400_000), ("1h30m", 5_400_000), ("1m00s", 60_000), ("0d05h", 18_000_000),
     ("2 min 5 s", 125_000), ("1s500ms", 1500), ("1.5h", 5_400_000), ("90", 90_000),
+    ("10s ", 10_000), ("10s\r", 10_000), (" 1m 5s\r\n", 65_000), ("90 ", 90_000),
 ])
 def test_durations_are_read_as_they_are_printed(shell, typed, ms):
     assert shell.object("lease", "open", "--ttl", typed)["ttlMs"] == ms
@@ -206,6 +207,7 @@ def test_history_begins_at_a_time_in_any_zone(shell):
         assert done.returncode == 0, done.stderr
         return [json.loads(line) for line in done.stdout.splitlines()]
     assert since(printed) == since(printed[:10], **india) == [early, late]
+    assert since(late["revision"] + "\r") == [late]  # not so many seconds
     seconds, ms = divmod(int(late["at"]), 1000)
     for form, env in (("%FT%T.{}%:z", {}), ("%F %T.{}", india)):
         moment = subprocess.run(["date", "-d", f"@{seconds}", "+" + form.format(f"{ms:03}")],

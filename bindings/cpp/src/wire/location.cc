@@ -19,6 +19,7 @@
 #include "bindings/cpp/src/wire/endpoints.h"
 #include "bindings/cpp/src/wire/tls_files.h"
 #include "lockcore/base/nearest.h"
+#include "rpc/typed_text.h"
 
 namespace holdfast {
 namespace {
@@ -126,8 +127,11 @@ Location read_client_file(const std::string& path) {
   }
   std::ifstream file(path);
   if (!file) throw client::bad_setup(fmt::format("{}: {}", path, std::strerror(errno)));
+  std::string why;
+  const std::optional<std::string> contents = rpc::read_toml_text(file, why);
+  if (!contents) throw client::bad_setup(fmt::format("{} {}", path, why));
   try {
-    for (const auto& [key, value] : toml::parse(file, path)) {
+    for (const auto& [key, value] : toml::parse(*contents, path)) {
       read_key(read, std::string(key.str()), value,
                fmt::format("{}:{}", path, key.source().begin.line));
     }
