@@ -53,6 +53,7 @@ TESTS = {
     "packaging/dev/": "ecosystem/packaging/dev_test.py",
     "packaging/jobs.sh": "ecosystem/packaging/dev_test.py",
     "packaging/prometheus/": "ecosystem/prometheus",
+    "packaging/site/": "ecosystem/browser/site_test.py",
     "rpc/": "unit/rpc",
     "rpc/json/": "system/lockctl/json_test.py",
     "rpc/results/": "unit/bindings",

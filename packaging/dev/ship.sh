@@ -1,4 +1,4 @@
-# Part of ./dev: makes the Debian packages, the wheel and the image.
+# Part of ./dev: makes the Debian packages, the wheel, the image and the manual's site.
 # shellcheck shell=bash disable=SC2154  # ./dev sets the variables that its parts share
 
 debs="$root/build/deb"    # the packages, and the copy of the tree that made them
@@ -80,4 +80,14 @@ cmd_image() {
   "$python" -B "$root/packaging/make_image.py" "$image/installed" "$image/holdfast.tar"
   rm -rf "$image/installed"
   echo "$image/holdfast.tar"
+}
+
+cmd_docs() {
+  [[ $# -eq 0 ]] || { usage >&2; exit 2; }
+  install_packages docs
+  say "building build/docs"
+  rm -rf "$root/build/docs"
+  "$python" -B "$root/packaging/site/make_site.py" "$root/build/docs" ||
+    die "the manual has the errors above"
+  echo "$root/build/docs/index.html"
 }

@@ -23,6 +23,7 @@ prepare() {
     lint) install_packages lint ;;
     model/*) install_packages model ;;
     sim/compilers_test.py) install_packages fuzz ;;    # for clang
+    */site_test.py) install_packages browser docs ;;
     ecosystem/browser/*) install_packages browser ;;
     ecosystem/packages | */http_clients_test.py)
       install_packages languages

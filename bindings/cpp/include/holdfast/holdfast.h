@@ -335,8 +335,8 @@ class HOLDFAST_API Cell {
   void whoami_async(Callback<Identity> done);
 
   // -- what is there (linearizable) --------------------------------------------------------------
-  LockInfo describe(std::string_view name);
-  std::vector<LockInfo> locks(std::string_view prefix = "");
+  LockInfo describe(std::string_view name);                          // a lock's holders and waiters
+  std::vector<LockInfo> locks(std::string_view prefix = "");         // held or waited for
   std::vector<LockInfo> waited_locks(std::string_view prefix = "");  // only locks with waiters
   LeaseInfo lease(std::string_view id);                              // lease_not_found
   std::vector<LeaseInfo> leases();
@@ -642,7 +642,7 @@ class HOLDFAST_API Lock {
   // thread holds the lock through another object of the session), unavailable (time is up and no
   // majority answered), invalid_argument, resource_exhausted.
   [[nodiscard]] std::optional<Grant> acquire(std::optional<nanoseconds> timeout = std::nullopt);
-  [[nodiscard]] std::optional<Grant> try_acquire();
+  [[nodiscard]] std::optional<Grant> try_acquire();  // never queues; nullopt: it would have to wait
   // Ends the waits of acquire() in other threads with `cancelled`. Not sticky.
   void cancel();
 

@@ -144,6 +144,10 @@ class Cell(Connection):
                 on_resumed: Callable[[], object] | None = None) -> Steps[Session]:
         """Opens a lease that is renewed in the background until the session is closed or lost.
 
+        `ttl`: seconds without a renewal after which the lease expires, from 0.5 to a day.
+        `lock_delay`: seconds for which nobody gets its locks after that, up to 60. `reason`: shown
+        wherever the holder is shown.
+
         `on_jeopardy(seconds_left)`: the renewal is overdue. `on_lost(reason)`: the lease is lost,
         and every lock under it; called once. Both are called on a thread of the cell's.
 
@@ -188,6 +192,7 @@ class Cell(Connection):
 
     @blocking
     def leases(self) -> Steps[list[LeaseInfo]]:
+        """The live leases of the cell, with their owners."""
         self._check_process()
         with failures_about():
             return [lease_info(row) for row in (yield from answer(self._native.leases()))]

@@ -101,6 +101,7 @@ class Lock(ProcessBound):
 
     @noting_asker
     def try_acquire(self) -> Grant | Literal[False]:
+        """Takes the lock if that needs no wait, and else returns False. It never queues."""
         return self.acquire(False)
 
     def cancel(self) -> None:

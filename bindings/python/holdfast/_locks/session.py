@@ -133,6 +133,9 @@ class Session(Holdings):
              max_hold: float | None = None) -> Lock:
         """A lock object. Two of one name contend, also in one session.
 
+        `mode`: "exclusive", "shared", or the rarer "protected-write", "concurrent-write",
+        "concurrent-read" and "null".
+
         `timeout`: how long `with` and acquire() wait unless told otherwise. `reentrant`: the thread
         that holds it may acquire it again, and then releases it as often. `reason`: shown to others
         instead of the session's. `max_hold`: so many seconds after its grant the lock is lost and

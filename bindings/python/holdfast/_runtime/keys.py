@@ -190,6 +190,7 @@ class KeyCalls(ProcessBound):
 
     @blocking
     def drains(self) -> Steps[list[Drain]]:
+        """The prefixes under which the cell grants no new locks."""
         self._check_process()
         with failures_about():
             return [Drain(**row) for row in (yield from answer(self._native.drains()))]
