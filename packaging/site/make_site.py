@@ -83,7 +83,8 @@ def page_of(source: str, sources: list[str]) -> str:
     text = (ROOT / source).read_text(encoding="utf-8")
     if source.endswith(".md"):
         return CODE_OR_LINK.sub(relink, text)
-    return f"# `{source}`\n\n````{'python' if source.endswith('.py') else ''}\n{text}\n````\n"
+    language = {".py": "python", ".yml": "yaml"}.get(os.path.splitext(source)[1], "")
+    return f"# {os.path.basename(source)}\n\n````{language}\n{text}\n````\n"
 
 
 def write_pages(directory: pathlib.Path) -> None:

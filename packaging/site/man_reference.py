@@ -23,14 +23,15 @@ def page(source: pathlib.Path) -> str:
     text = subprocess.check_output(["mandoc", "-Thtml", "-Ofragment", source], encoding="utf-8")
     text = re.sub(r"</?section[^>]*>", "", text[:text.rindex("</section>")])
     text = re.sub(r'<a class="Xr"[^>]*>(.*?)\((\d)\)</a>', link, text)
-    text = re.sub(r'<span class="Pa">([\w/]+)\.md</span>', r'<a href="../\1.html">\1.md</a>', text)
+    text = re.sub(r'<span class="Pa">([a-z/]+)\.md</span>', r'<a href="../\1.html">\1.md</a>',
+                  text)
     # Headings become Markdown, so that the table of contents and the search know them.
     lines = [f"# {source.stem}({source.suffix[1:]})"]
     parts = HEADING.split(text)[1:]
     for kind, heading, body in zip(parts[::3], parts[1::3], parts[2::3]):
         title = " ".join(html.unescape(re.sub(r"<[^>]*>", "", heading)).split())
         anchor = re.findall(r'href="#(.*?)"', heading)[0]
+        lines += [f"```{{index}} {option}\n```" for option in options_in(body)]
         lines += [f"## {title.capitalize()}" if kind == "Sh" else f"### {title}",
-                  *(f"```{{index}} {option}\n```" for option in options_in(body)),
                   f'```{{raw}} html\n<div class="mandoc" id="{anchor}">{body}</div>\n```']
     return "\n\n".join(lines)
