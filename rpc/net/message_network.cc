@@ -262,12 +262,15 @@ void MessageNetwork::queue_frame(kj::ArrayPtr<const kj::ArrayPtr<const word>> se
   constexpr size_t kSmallTable = 16;
   uint32_t small_table[kSmallTable];
   std::vector<uint32_t> large_table;
+  const size_t mark = is_told ? sizeof kToldMark / sizeof(uint32_t) : 0;
   const size_t entries = (segments.size() + 2) & ~size_t{1};
-  uint32_t* table = small_table;
-  if (entries > kSmallTable) {
-    large_table.resize(entries);
-    table = large_table.data();
+  uint32_t* head = small_table;
+  if (mark + entries > kSmallTable) {
+    large_table.resize(mark + entries);
+    head = large_table.data();
   }
+  if (is_told) std::memcpy(head, &kToldMark, sizeof kToldMark);
+  uint32_t* const table = head + mark;
   table[entries - 1] = 0;
   table[0] = static_cast<uint32_t>(segments.size() - 1);
   size_t bytes = entries * sizeof(uint32_t);
@@ -279,8 +282,7 @@ void MessageNetwork::queue_frame(kj::ArrayPtr<const kj::ArrayPtr<const word>> se
   if (shut_down_) return;
   is_writing_ = true;
   KJ_DEFER(is_writing_ = false);
-  if (is_told) stream_.queue(&kToldMark, sizeof kToldMark);
-  stream_.queue(table, entries * sizeof(uint32_t));
+  stream_.queue(head, (mark + entries) * sizeof(uint32_t));
   for (auto segment : segments) {
     stream_.queue(segment.asBytes().begin(), segment.asBytes().size());
   }
