@@ -12,7 +12,7 @@ refuse() {
 
 # The package starts a cell of one node. Only an unused one gives way to the new cell.
 check_cell_is_unused() {
-  members=$(lockctl --local -o json members) ||
+  members=$(lockctl --local -o json members 2>/dev/null) ||
     refuse "/var/lib/holdfast has data, and no daemon says whether it is in use"
   [ "$(echo "$members" | grep -o '"voter":' | wc -l)" = 1 ] ||
     refuse "this host belongs to a cell with other nodes"
@@ -23,10 +23,21 @@ check_cell_is_unused() {
   done
 }
 
+# Only a warning: behind NAT, a host doesn't have the address that its name means.
+warn_of_another_host() {
+  host=$(echo "$settings" | sed -En 's/^advertise = "\[?([^]]*)\]?:[0-9]+"$/\1/p')
+  for address in $(getent ahosts "$host" | cut -d ' ' -f 1); do
+    case $address in 127.* | ::1) return ;; esac
+    case " $(hostname -I) " in *" $address "*) return ;; esac
+  done
+  echo "install.sh: warning: this folder is for $host, which is no address of this host." \
+    "If that is a mistake, see \"If a step fails\" in production.md." >&2
+}
+
 [ "$(id -u)" = 0 ] || refuse "run it as root"
 { command -v holdfastd && command -v lockctl && getent group holdfast; } >/dev/null ||
   refuse "install the packages holdfastd and lockctl first"
-holdfastd --config holdfastd.toml --check-config >/dev/null || refuse "this folder has a mistake"
+settings=$(holdfastd --config holdfastd.toml --check-config) || refuse "this folder has a mistake"
 if grep -Eqsv '^[[:space:]]*(#|log-level|log-format|$)' $etc/holdfastd.toml; then
   refuse "$etc/holdfastd.toml is configured already"
 fi
@@ -35,6 +46,7 @@ for file in *.crt *.key; do
 done
 [ -z "$(find /var/lib/holdfast/ -name log.db -o -name data-elsewhere 2>/dev/null)" ] ||
   check_cell_is_unused
+warn_of_another_host
 
 [ -d $etc ] || install -d $etc
 install -m 640 -g holdfast ./*.key $etc

@@ -156,7 +156,7 @@ std::vector<std::string> securing_commands(const InitOptions& options, const Fou
                   shell_word(endpoints), file("ca.crt"), file(stem + ".crt"), file(stem + ".key")),
       fmt::format("lockctl --timeout 1m acl set {} '' admin", shell_word(options.admin)),
       "lockctl acl enable"};
-  // A single node keeps the cell that the package started, which knows only its unix socket.
+  // A single node keeps the cell that the package started, which knows it as 127.0.0.1.
   if (founders.size() == 1 && !is_on_loopback(founders.front())) {
     commands.push_back("lockctl member update " + shell_word("1=" + endpoints));
   }

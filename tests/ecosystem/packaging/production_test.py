@@ -34,6 +34,22 @@ def await_health(hosts):
              lambda: hosts.attempt("lockctl status").stdout, timeout=60, interval=0.2)
 
 
+def check_restoring(hosts):
+    """Onto a founder, a host that was set up anew, and a host that has joined."""
+    for node in ("lock1", "lock3", "lock4", "lock5"):
+        hosts.run("systemctl stop holdfastd; mv /var/lib/holdfast old", node)
+    (on_new_host,) = blocks_of("docs/backup.md", "sh")
+    hosts.run(f"rm -r /etc/holdfast /var/lib/holdfast\n{ON_HOST}cd lock2\n{on_new_host}", "lock2")
+    hosts.run("ssh root@lock3 cat '/var/lib/holdfast-backup/*' | lockctl snapshot restore - "
+              "--data-dir new --cluster 1=lock1:7420,2=lock2:7420,6=lock3:7420")
+    for node_id, node in zip((1, 2, 6), FOUNDERS):
+        hosts.run(f"scp -r new/{node_id} root@{node}:")
+        hosts.run(f"mv -T {node_id} /var/lib/holdfast; chown -R holdfast: /var/lib/holdfast\n"
+                  "service holdfastd start", node)
+    await_health(hosts)
+    hosts.run("ssh billing@app1 lockctl run billing/ledger -- true")
+
+
 def test_a_secure_cell_takes_at_most_15_commands():
     typed = (ON_HOST * 3 + ON_CLIENT + INIT + COPY + SECURE).replace("\\\n", "")
     assert len(re.findall(r"\n|;|&&|\|", typed)) <= 15
@@ -69,14 +85,29 @@ def test_empty_hosts_become_a_secure_cell_which_grows_and_replaces_nodes(tmp_pat
         assert voters(hosts) == {1: "lock1", 4: "lock4", 5: "lock5", 6: "lock3"}
         hosts.run(f"lockctl verify kept {token}")
         await_health(hosts)
+        check_restoring(hosts)
 
 
 def test_a_single_host_follows_the_printed_commands_and_can_grow(tmp_path):
     with empty_hosts(tmp_path, "lock1", "lock4") as hosts:
         install(hosts, "lock1", "lock4")
+        for node in ("lock1", "lock4"):
+            hosts.run("sysctl --ignore net.ipv6.bindv6only=1", node)
         hosts.run("\n".join(json.loads(hosts.run("lockctl -o json init lock1"))["commands"]))
         hosts.run(KEEP + CHOOSE + PREPARE + JOIN)
         assert voters(hosts) == {1: "lock1", 4: "lock4"}
+        assert "File exists" in hosts.attempt(CHOOSE + PREPARE).stderr
+
+
+def test_the_folder_of_another_host_gets_a_warning(tmp_path):
+    with empty_hosts(tmp_path, *FOUNDERS) as hosts:
+        install(hosts, *FOUNDERS)
+        address = hosts.run("hostname -I", "lock3").split()[0]
+        hosts.run(f"lockctl init lock1 lock2 {address}")
+        for node, folder in zip(FOUNDERS, ("lock1", "lock1", address)):
+            said = hosts.run(f"scp -r holdfast-cell/{folder} root@{node}:\n"
+                             f"ssh root@{node} sh {folder}/install.sh 2>&1")
+            assert ("this folder is for" in said) == (node == "lock2")
 
 
 def test_the_page_leaves_a_cell_in_use_as_it_is(tmp_path):

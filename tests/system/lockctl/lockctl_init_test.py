@@ -45,7 +45,7 @@ def test_the_daemon_takes_a_moved_folder(lockctl, typed, folder, address, listen
     config = tomllib.loads(read.stdout)
     assert (config["id"], config["tls"]) == (2, "required")
     assert config["cluster"] == ["1=a:7420", f"2={address}", "3=c:7420"]
-    assert (config["listen"][0], config["http"]) == (listens, metrics)
+    assert listens in config["listen"] and config["http"] == metrics
 
 
 @pytest.mark.parametrize("nodes, admin, out", [(3, "admin", "cell"), (1, 'O\'Neil "$x"', "-a b/")])
