@@ -201,18 +201,17 @@ class SessionCall {
     answer_.reset();
     is_lease_shown_ = false;
     auto renewal = send_renewal(cell, session_);
-    // Without rules a renewal fails only with its lease. A command that names the lease fails then
-    // too, so it needn't wait for the renewal's answer.
     std::optional<kj::Promise<CommandResponse>> sent;
-    if (change_ && !body_as<locks::Txn>() && !exchange_.service().view().has_rules) {
-      sent = send_change(cell);
-    }
-    return renewal.then(
-        [this, &cell, sent = kj::mv(sent)](Refusal&& refusal) mutable -> kj::Promise<Outcome> {
-          if (refusal) return after_refused_renewal(cell, *refusal);
-          if (!change_) return read_holds(cell);
-          return await(cell, sent ? kj::mv(*sent) : send_change(cell));
-        });
+    if (change_ && !must_wait_for_renewal()) sent = send_change(cell);
+    return renewal.then([this, &cell,
+                         sent = kj::mv(sent)](Refusal&& refusal) mutable -> kj::Promise<Outcome> {
+      if (refusal && refusal->code == ErrorCode::kPermissionDenied && body_as<locks::Release>()) {
+        return renew_after_release(cell, kj::mv(*sent));
+      }
+      if (refusal) return Outcome(*refusal);
+      if (!change_) return read_holds(cell);
+      return await(cell, sent ? kj::mv(*sent) : send_change(cell));
+    });
   }
 
  private:
@@ -221,18 +220,24 @@ class SessionCall {
     return change_ ? std::get_if<Body>(&change_->command.body) : nullptr;
   }
 
+  // If a renewal fails with its lease, a command that names the lease fails too. But the rules also
+  // refuse to renew a living lease that has a forbidden hold (A8). apply() doesn't look at that, so
+  // only the renewal's answer stops the command. A release is allowed even then.
+  bool must_wait_for_renewal() const {
+    if (body_as<locks::Release>()) return false;
+    return body_as<locks::Txn>() || exchange_.service().view().has_rules;
+  }
+
   kj::Promise<CommandResponse> send_change(wire::Cell::Client& cell) const {
     return send_and_show(cell, change_->command, session_.lease);
   }
 
   // A8: a hold that the rules have come to forbid stops renewals. Its holder may give it back.
-  kj::Promise<Outcome> after_refused_renewal(wire::Cell::Client& cell, const base::Error& refusal) {
-    if (refusal.code != ErrorCode::kPermissionDenied || !body_as<locks::Release>()) {
-      return Outcome(refusal);
-    }
-    return send_command(cell, change_->command)
-        .then([this, &cell](locks::Answer&& answer) {
-          answer_ = std::move(answer);
+  kj::Promise<Outcome> renew_after_release(wire::Cell::Client& cell,
+                                           kj::Promise<CommandResponse> sent) {
+    return sent
+        .then([this, &cell](CommandResponse&& results) {
+          answer_ = rpc::read_answer(results.getAnswer());
           return send_renewal(cell, session_);
         })
         .then([this, &cell](Refusal&& again) -> kj::Promise<Outcome> {
