@@ -36,7 +36,7 @@ uint64_t excess(uint64_t count, uint64_t limit) {
 EventTable::EventTable(Connection& db, const HistoryLimits& limits)
     : db_(db),
       limits_(limits),
-      put_event_(db),
+      put_event_(db, RowKeys::kAscending),  // if a revision came twice, check() would fail
       put_owner_(db),
       oldest_(db,
               "SELECT revision, cell_ms, length(CAST(name AS BLOB)) + length(CAST(note AS BLOB))"

@@ -44,13 +44,16 @@ std::string create_statement(std::string_view table, const ColumnList& columns,
                      has_ids ? "" : ", WITHOUT ROWID");
 }
 
-std::string insert_statement(std::string_view table, const ColumnList& columns, size_t rows) {
+std::string insert_statement(std::string_view table, const ColumnList& columns, size_t rows,
+                             RowKeys keys) {
   std::string names, marks;
   for (const Columns::Column& column : columns) {
     names.append(names.empty() ? "" : ", ").append(column.name);
     marks.append(marks.empty() ? "?" : ", ?");
   }
-  std::string sql = fmt::format("INSERT OR REPLACE INTO {} ({}) VALUES ({})", table, names, marks);
+  std::string sql =
+      fmt::format("INSERT OR {} INTO {} ({}) VALUES ({})",
+                  keys == RowKeys::kAscending ? "IGNORE" : "REPLACE", table, names, marks);
   for (size_t row = 1; row < rows; ++row) sql.append(", (").append(marks).append(")");
   return sql;
 }
@@ -243,25 +246,40 @@ std::shared_ptr<const base::Owner> OwnerPool::intern(const base::Owner& owner) {
 
 // -- writing --------------------------------------------------------------------------------------
 
-ColumnWriter::ColumnWriter(Connection& db, const char* table, ColumnList (*columns)())
-    : db_(db), table_(table), columns_(columns), sum_(table) {}
+ColumnWriter::ColumnWriter(Connection& db, const char* table, ColumnList (*columns)(), RowKeys keys)
+    : db_(db), table_(table), columns_(columns), keys_(keys), sum_(table) {}
 
 ColumnWriter::~ColumnWriter() = default;
 
+ColumnWriter::Insert::Insert(Connection& db, const std::string& sql)
+    : statement(db, sql),
+      bindings(1 + static_cast<size_t>(sqlite3_bind_parameter_count(statement.handle()))) {}
+
+// A statement keeps its parameters, and most columns are as they were in its last run. SQLite
+// doesn't copy a text, so it also reads a new text that has the old one's address and size.
+inline bool ColumnWriter::next_parameter_changes(const char* address, uint64_t number) {
+  Binding& binding = insert_->bindings[++index_];
+  if (binding.number == number && binding.address == address) return false;
+  binding = {address, number};
+  return true;
+}
+
 void ColumnWriter::begin_row(size_t rows_left) {
+  is_key_next_ = keys_ == RowKeys::kAscending;
+  is_last_row_ = rows_left == 1;
   if (rows_missing_ != 0) return;
   const size_t rows = rows_left >= kRowsPerInsert ? kRowsPerInsert : 1;
-  std::optional<Statement>& statement = rows == 1 ? put_one_ : put_many_;
-  if (!statement) statement.emplace(db_, insert_statement(table_, columns_(), rows));
-  statement_ = &*statement;
+  std::optional<Insert>& insert = rows == 1 ? put_one_ : put_many_;
+  if (!insert) insert.emplace(db_, insert_statement(table_, columns_(), rows, keys_));
+  insert_ = &*insert;
   rows_missing_ = rows;
   index_ = 0;
 }
 
 void ColumnWriter::end_row() {
-  statement_->bind(++index_, sum_.take());
+  insert_->statement.bind(++index_, sum_.take());
   if (--rows_missing_ != 0) return;
-  statement_->run();
+  insert_->statement.run();
   formatted_.clear();
 }
 
@@ -287,23 +305,48 @@ void ColumnWriter::owner(const std::shared_ptr<const base::Owner>& owner) {
   base::OwnerColumns::visit(*this, owner ? *owner : kNobody);
 }
 
-void ColumnWriter::number(uint64_t value) {
-  sum_.add(value);
-  statement_->bind(++index_, value);
+// For NULL, SQLite takes the highest key plus one, and appends the row without a search.
+[[gnu::noinline]] void ColumnWriter::ascending_key(uint64_t key) {
+  is_key_next_ = false;
+  if (!highest_key_) {
+    if (!ask_highest_) ask_highest_.emplace(db_, fmt::format("SELECT max(rowid) FROM {}", table_));
+    ask_highest_->step();
+    highest_key_ = static_cast<int64_t>(ask_highest_->number(0));
+    ask_highest_->reset();
+  }
+  const auto row_id = static_cast<int64_t>(key);
+  if (row_id > 1 && row_id - 1 == *highest_key_) {
+    if (next_parameter_changes(nullptr, 0)) insert_->statement.bind_null(index_);
+  } else if (next_parameter_changes("", key)) {
+    insert_->statement.bind(index_, key);
+  }
+  highest_key_ = std::max(*highest_key_, row_id);
+  if (is_last_row_) highest_key_.reset();  // rows may be deleted before the next one comes
 }
 
-void ColumnWriter::text(std::string_view value) {
+// These run for every column. In a unit as large as the store, gcc inlines little by itself.
+[[gnu::flatten]] void ColumnWriter::number(uint64_t value) {
   sum_.add(value);
-  statement_->bind_text(++index_, value);
+  if (is_key_next_) return ascending_key(value);
+  if (next_parameter_changes("", value)) insert_->statement.bind(index_, value);
+}
+
+[[gnu::flatten]] void ColumnWriter::text(std::string_view value) {
+  sum_.add(value);
+  if (value.empty()) value = "";
+  if (next_parameter_changes(value.data(), value.size()))
+    insert_->statement.bind_text(index_, value);
 }
 
 void ColumnWriter::formatted(std::string value) {
   text(formatted_.emplace_front(std::move(value)));
 }
 
-void ColumnWriter::bytes(std::string_view value) {
+[[gnu::flatten]] void ColumnWriter::bytes(std::string_view value) {
   sum_.add(value);
-  statement_->bind_blob(++index_, value);
+  if (value.empty()) value = "";
+  if (next_parameter_changes(value.data(), value.size()))
+    insert_->statement.bind_blob(index_, value);
 }
 
 // -- reading --------------------------------------------------------------------------------------

@@ -131,10 +131,15 @@ void complete_tables(Connection& db) {
   (complete_table(db, Table<Rows>::kName, Columns::of<Rows>(), key_columns_of<Rows>()), ...);
 }
 
+enum class RowKeys : uint8_t {
+  kMayRepeat,  // a row replaces the one with its key; SQLite copies each page that it changes
+  kAscending,  // numbers that never repeat, and mostly follow each other
+};
+
 // Binds the fields of rows to the statements of one table.
 class ColumnWriter {
  public:
-  ColumnWriter(Connection& db, const char* table, ColumnList (*columns)());
+  ColumnWriter(Connection& db, const char* table, ColumnList (*columns)(), RowKeys keys);
   ~ColumnWriter();
 
   // Before the fields of a row. `rows_left` counts this row and those that will follow it at once.
@@ -182,10 +187,23 @@ class ColumnWriter {
   void owner(const std::shared_ptr<const base::Owner>& owner);
 
  private:
+  // What SQLite keeps of a parameter: a number, or the address and the size of a text.
+  struct Binding {
+    const char* address = nullptr;  // null: the parameter is NULL
+    uint64_t number = 0;
+  };
+  struct Insert {
+    Insert(Connection& db, const std::string& sql);
+    Statement statement;
+    std::vector<Binding> bindings;  // by the parameter's index
+  };
+
+  bool next_parameter_changes(const char* address, uint64_t number);
   static void bind_key(Statement& to, int index, uint64_t key) { to.bind(index, key); }
   static void bind_key(Statement& to, int index, std::string_view key) { to.bind_text(index, key); }
   Statement& eraser(size_t key_columns);
   void number(uint64_t value);
+  void ascending_key(uint64_t key);
   void text(std::string_view value);
   void formatted(std::string value);
   void bytes(std::string_view value);
@@ -193,20 +211,27 @@ class ColumnWriter {
   Connection& db_;
   const char* const table_;
   ColumnList (*const columns_)();
+  const RowKeys keys_;
   RowSum sum_;
   // Each is prepared at its first use: a file that is only looked at may lack columns.
-  std::optional<Statement> put_one_, put_many_, eraser_;
-  Statement* statement_ = nullptr;  // that is being bound
-  size_t rows_missing_ = 0;         // until it can run
+  std::optional<Insert> put_one_, put_many_;
+  std::optional<Statement> eraser_, ask_highest_;
+  Insert* insert_ = nullptr;  // that is being bound
+  size_t rows_missing_ = 0;   // until it can run
   int index_ = 0;
+  bool is_key_next_ = false;  // of kAscending
+  bool is_last_row_ = false;  // of those that come at once
+  // Of the table and the bound rows. It is known until the last row.
+  std::optional<int64_t> highest_key_;
   std::forward_list<std::string> formatted_;  // bound texts live until the statement has run
 };
 
-// INSERT OR REPLACE of one type of row, used again and again.
+// INSERT of one type of row, used again and again.
 template <class Row>
 class RowWriter {
  public:
-  explicit RowWriter(Connection& db) : writer_(db, Table<Row>::kName, &Columns::of<Row>) {}
+  explicit RowWriter(Connection& db, RowKeys keys = RowKeys::kMayRepeat)
+      : writer_(db, Table<Row>::kName, &Columns::of<Row>, keys) {}
 
   void put(const Row& row) { put_all(std::span(&row, 1)); }
   void put_all(std::span<const Row> rows) { put_all(rows, std::identity()); }

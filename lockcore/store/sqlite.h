@@ -130,6 +130,7 @@ class Statement {
   void bind(int index, uint64_t value) {
     check(sqlite3_bind_int64(statement_, index, static_cast<int64_t>(value)));
   }
+  void bind_null(int index) { check(sqlite3_bind_null(statement_, index)); }
   void bind_text(int index, std::string_view text) {
     check(sqlite3_bind_text64(statement_, index, text.data() ? text.data() : "", text.size(),
                               SQLITE_STATIC, SQLITE_UTF8));

@@ -244,3 +244,33 @@ TEST_CASE("reader thread: answers in order, and none to what was forgotten or af
   CHECK(answers[1].id == 2);
   CHECK(std::holds_alternative<SqlRows>(answers[1].answer));
 }
+
+// The writer binds only what has changed, and a new text often gets the memory of a freed one.
+TEST_CASE("state reader: no event gets the name of an earlier one") {
+  ReaderTest t;
+  for (const size_t count : {1, 70}) {
+    for (const char* name : {"aa", "aa", "bb", "b", "", "bbb", "", "c"}) {
+      EventsQuery query;
+      query.after = {t.revision};
+      t.write(std::vector<std::string>(count, name));
+      const EventsPage page = t.page(query);
+      CHECK(page.events.size() == count);
+      for (const base::EventRow& event : page.events) CHECK(event.name == name);
+    }
+  }
+}
+
+// The writer lets SQLite number an event whose revision follows the highest one in the table.
+TEST_CASE(
+    "state reader: events keep their revisions, after a gap and after the history ran empty") {
+  ReaderTest t({.bytes = 1000});
+  t.write({std::string(2000, 'x')});
+  REQUIRE(t.rows("SELECT 1 FROM events").rows.empty());
+  Revisions expected;
+  for (const uint64_t gap : {0, 5}) {
+    t.revision += gap;
+    for (uint64_t i = 1; i <= 40; ++i) expected.push_back(t.revision + i);
+    t.write(std::vector<std::string>(40, "a"));
+  }
+  CHECK(t.revisions({.after = {1}}) == expected);
+}
