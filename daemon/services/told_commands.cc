@@ -102,7 +102,7 @@ class ToldCommands {
     renewal.waiting = stats.begin();
   }
 
-  void propose(uint64_t tag, locks::Command command) {
+  void propose(uint64_t tag, locks::Command&& command) {
     CallStats& stats = access_.call_stats();
     const CallStats::Dispatch dispatch(stats, stats.client_record, method_for(command.body));
     Asked& asked = open_.try_emplace(tag, *this, tag, command).first->second;

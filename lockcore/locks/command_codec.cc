@@ -1,6 +1,7 @@
 // Commands and batches as Cap'n Proto messages, and back.
 #include <fmt/format.h>
 
+#include "lockcore/base/in_place.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/locks/codec.h"
 #include "lockcore/locks/refusal.h"
@@ -76,11 +77,12 @@ void fill(const Acquire& body, wire::Acquire::Builder out) {
   auto locks = out.initLocks(static_cast<unsigned>(body.locks.size()));
   for (unsigned i = 0; i < locks.size(); ++i) {
     const LockRequest& request = body.locks[i];
-    locks[i].setName(text(request.name));
-    locks[i].setMode(static_cast<wire::Mode>(request.mode));
-    locks[i].setPermits(request.permits);
-    locks[i].setCapacity(request.capacity);
-    locks[i].setKind(static_cast<wire::LockKind>(request.kind));
+    auto lock = locks[i];
+    lock.setName(text(request.name));
+    lock.setMode(static_cast<wire::Mode>(request.mode));
+    lock.setPermits(request.permits);
+    lock.setCapacity(request.capacity);
+    lock.setKind(static_cast<wire::LockKind>(request.kind));
   }
 }
 
@@ -355,6 +357,7 @@ TxnOp get_txn_op(wire::TxnOp::Reader in) {
 
 OpId read(wire::OpId::Reader in, From from) {
   OpId op{base::ClientId{in.getClient()}, in.getNumber(), in.getLowestUnanswered(), {}};
+  if (!in.hasAnswered()) return op;
   const auto answered = in.getAnswered();
   measure(from, "answered numbers", answered.size(), "answersPerClient",
           base::kMaxAnswersPerClient);
@@ -385,15 +388,17 @@ Acquire read(wire::Acquire::Reader in, From from) {
                .agent = {in.getAgent()},
                .locks = {},
                .wait = in.getWait(),
-               .reason = get_text(in.getReason()),
-               .value = get_data(in.getValue()),
+               .reason = in.hasReason() ? get_text(in.getReason()) : std::string(),
+               .value = in.hasValue() ? get_data(in.getValue()) : std::string(),
                .max_hold_ms = in.getMaxHoldMs(),
                .opened_by = in.getOpenedBy()};
   body.locks.reserve(locks.size());
   for (const auto& lock : locks) {
-    body.locks.push_back({get_text(lock.getName()), get_mode(lock.getMode()), lock.getPermits(),
-                          lock.getCapacity(),
-                          get_enum(lock.getKind(), base::LockKind::kElection, "lock kind")});
+    base::append_result(body.locks, [&] {
+      return LockRequest{get_text(lock.getName()), get_mode(lock.getMode()), lock.getPermits(),
+                         lock.getCapacity(),
+                         get_enum(lock.getKind(), base::LockKind::kElection, "lock kind")};
+    });
   }
   return body;
 }
@@ -403,7 +408,7 @@ Release read(wire::Release::Reader in) {
           get_text(in.getLock()),
           {in.getToken()},
           in.getOverdue(),
-          get_text(in.getNote())};
+          in.hasNote() ? get_text(in.getNote()) : std::string()};
 }
 
 Convert read(wire::Convert::Reader in) {
@@ -460,6 +465,11 @@ SetRule get_rule(wire::SetRule::Reader in) {
           in.getRemove()};
 }
 
+template <class Read>
+Body body_from(Read read_it) {
+  return Body(std::in_place_type<decltype(read_it())>, base::ResultOf<Read>{read_it});
+}
+
 // The switch has no default, so the compiler names a command of the schema that is missing here.
 // The leader's own commands have long lists, and no client may send them: they stay unread then.
 #pragma GCC diagnostic error "-Wswitch"
@@ -480,8 +490,8 @@ Body get_body(wire::Command::Reader in, From from) {
     case Wire::CLOSE_WITH_NOTE:
       return CloseLease{{in.getCloseWithNote().getLease()},
                         get_text(in.getCloseWithNote().getNote())};
-    case Wire::ACQUIRE: return read(in.getAcquire(), from);
-    case Wire::RELEASE: return read(in.getRelease());
+    case Wire::ACQUIRE: return body_from([&] { return read(in.getAcquire(), from); });
+    case Wire::RELEASE: return body_from([&] { return read(in.getRelease()); });
     case Wire::CONVERT: return read(in.getConvert());
     case Wire::SET_HOLD_VALUE: return read(in.getSetHoldValue());
     case Wire::TXN: return read(in.getTxn(), from);
@@ -502,9 +512,9 @@ Body get_body(wire::Command::Reader in, From from) {
                                      static_cast<uint16_t>(in.which()))};
 }
 
-void require_level(const std::string& what, base::FeatureLevel needed, base::FeatureLevel known) {
+void require_level(const char* what, base::FeatureLevel needed, base::FeatureLevel known) {
   if (needed <= known) return;
-  throw NotOfThisVersion{what + " of feature level " + std::to_string(needed.value) +
+  throw NotOfThisVersion{std::string(what) + " of feature level " + std::to_string(needed.value) +
                          " is not known to this version, which knows " +
                          std::to_string(known.value)};
 }
@@ -523,7 +533,7 @@ Batch get_batch(wire::Batch::Reader in, base::FeatureLevel level) {
   }
   batch.commands.reserve(commands.size());
   for (const auto& command : commands) {
-    batch.commands.push_back(read_command(command, From::kLog));
+    base::append_result(batch.commands, [&] { return read_command(command, From::kLog); });
     require_level("a command", level_of(batch.commands.back()), level);
   }
   require_level("a batch", batch.level, level);
@@ -533,9 +543,8 @@ Batch get_batch(wire::Batch::Reader in, base::FeatureLevel level) {
 }  // namespace
 
 Command read_command(wire::Command::Reader in, From from) {
-  Command command{read(in.getOp(), from), get_body(in, from)};
-  if (from == From::kLog && in.hasBy()) command.by = read_principal(in.getBy());
-  return command;
+  return {read(in.getOp(), from), get_body(in, from),
+          from == From::kLog && in.hasBy() ? read_principal(in.getBy()) : base::Principal{}};
 }
 
 }  // namespace codec

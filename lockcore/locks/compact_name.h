@@ -2,6 +2,7 @@
 // a std::string would take half as much again.
 #pragma once
 
+#include <algorithm>
 #include <compare>
 #include <cstdint>
 #include <cstring>
@@ -32,10 +33,14 @@ class CompactName {
     return std::string_view(a) == b;
   }
   friend std::strong_ordering operator<=>(const CompactName& a, std::string_view b) {
-    return std::string_view(a) <=> b;
+    // Not the views' own <=>: the linker may take that from a library that is hardly optimized.
+    const std::string_view text = a;
+    const int order =
+        std::char_traits<char>::compare(text.data(), b.data(), std::min(text.size(), b.size()));
+    return order != 0 ? order <=> 0 : text.size() <=> b.size();
   }
   friend std::strong_ordering operator<=>(const CompactName& a, const CompactName& b) {
-    return std::string_view(a) <=> std::string_view(b);
+    return a <=> std::string_view(b);
   }
   friend std::string operator+(std::string text, const CompactName& name) {
     return text.append(name);

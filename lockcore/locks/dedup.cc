@@ -170,6 +170,7 @@ std::optional<base::Error> ClientTable::acknowledge(Client& client, const OpId& 
 OpState ClientTable::state(const Client& client, uint64_t number) const {
   const base::ClientRow& row = client.row;
   if (number < row.lowest_unanswered || contains(row.acked, number)) return OpState::kSettled;
+  if (client.ops.empty() || client.ops.rbegin()->first < number) return OpState::kNew;
   const auto record = client.ops.find(number);
   if (record == client.ops.end()) return OpState::kNew;
   return record->second.waiting != nullptr ? OpState::kWaiting : OpState::kAnswered;
@@ -203,7 +204,7 @@ void ClientTable::erase_op(Client& client, std::map<uint64_t, OpEntry>::iterator
   --op_count_;
 }
 
-const Answer& ClientTable::keep_answer(Client& client, uint64_t number, Answer answer) {
+const Answer& ClientTable::keep_answer(Client& client, uint64_t number, Answer&& answer) {
   OpEntry& record = add_op(client, number);
   record.answer = std::move(answer);
   const size_t bytes = locks::answer_bytes(record.answer);

@@ -77,7 +77,7 @@ class ClientTable {
   const Answer* kept_answer(const Client& client, uint64_t number) const;
 
   // Returns the answer where it is kept.
-  const Answer& keep_answer(Client& client, uint64_t number, Answer answer);
+  const Answer& keep_answer(Client& client, uint64_t number, Answer&& answer);
   OpEntry& add_waiting(Client& client, uint64_t number, Claim& waiter);
   // The waiter of this pending operation has come to its end. Keeps its answer, and returns it
   // where it is kept. The client counts as heard of: it must have time to fetch it.

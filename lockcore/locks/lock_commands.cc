@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "lockcore/base/assert.h"
+#include "lockcore/base/in_place.h"
 #include "lockcore/base/lease_text.h"
 #include "lockcore/base/mutant.h"
 #include "lockcore/locks/deadlock.h"
@@ -548,7 +549,7 @@ void LockTable::State::grant_waiter(Claim& waiter, Applied& out) {
     grant_request(*op.waiting, granted);
   }
   const Answer& answer = clients.settle_wait(op, std::move(granted), meta.cell_time_ms);
-  out.replies.push_back({op.key.client, op.key.number, answer});
+  base::append_result(out.replies, [&] { return Reply{op.key.client, op.key.number, answer}; });
 }
 
 // All claims of the request, in the order in which it named their locks.
@@ -606,7 +607,7 @@ void LockTable::State::end_wait(Claim& waiter, const char* cause, const Answer* 
   OpEntry& op = *waiter.op;
   Claim* claim = op.waiting;
   if (answer != nullptr) {
-    out.replies.push_back({op.key.client, op.key.number, *answer});
+    base::append_result(out.replies, [&] { return Reply{op.key.client, op.key.number, *answer}; });
     clients.settle_wait(op, *answer, meta.cell_time_ms);
   } else {
     clients.forget_wait(op);
@@ -623,7 +624,9 @@ void LockTable::State::end_wait(Claim& waiter, const char* cause, const Answer* 
 
 void LockTable::State::give_up(Claim& waiter, const char* cause, const char* why, Applied& out) {
   // Somebody may still listen for it.
-  out.replies.push_back({waiter.op->key.client, waiter.op->key.number, wait_cancelled(why)});
+  base::append_result(out.replies, [&] {
+    return Reply{waiter.op->key.client, waiter.op->key.number, wait_cancelled(why)};
+  });
   end_wait(waiter, cause, nullptr, out);
 }
 

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "lockcore/base/assert.h"
+#include "lockcore/base/in_place.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/base/mutant.h"
 #include "lockcore/locks/digest.h"
@@ -68,8 +69,8 @@ const base::Config& LockTable::config() const {
 
 namespace {
 
-void reply(const OpId& op, Answer answer, Applied& out) {
-  out.replies.push_back({op.client, op.number, std::move(answer)});
+void reply(const OpId& op, const Answer& answer, Applied& out) {
+  base::append_result(out.replies, [&] { return Reply{op.client, op.number, answer}; });
 }
 
 // The owner of an event that no lease stands behind.
@@ -191,7 +192,7 @@ void LockTable::State::apply_unnumbered(const Command& command, Applied& out) {
   if (const auto* registered = std::get_if<ClientRegistered>(&*answer)) {
     clients.set_principal(*clients.find(registered->client), command.by);
   }
-  reply(command.op, std::move(*answer), out);
+  reply(command.op, *answer, out);
 }
 
 // -- clients --------------------------------------------------------------------------------------
@@ -309,7 +310,7 @@ base::EventRow& LockTable::State::log_event(EventType type, base::Revision revis
 base::EventRow& LockTable::State::log_event(EventType type, base::Revision revision,
                                             const Claim& claim, const char* cause) {
   base::EventRow& event = log_event(type, revision, *claim.lease, cause);
-  event.name = claim.lock->first;
+  event.name.append(claim.lock->first);
   if (claim.held) event.token = claim.id;
   event.mode = claim.mode;
   event.permits = claim.permits;

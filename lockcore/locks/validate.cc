@@ -33,6 +33,16 @@ size_t utf8_length(std::string_view text) {
   return first > 0xF4 ? 0 : 4;
 }
 
+// Printable ASCII without an empty path part.
+bool is_plain_name(std::string_view name) {
+  char before = '/';
+  for (const char c : name) {
+    if (c < ' ' || c > '~' || (c == '/' && before == '/')) return false;
+    before = c;
+  }
+  return before != '/';
+}
+
 }  // namespace
 
 // C0, DEL and C1: they would play tricks on terminals.
@@ -66,6 +76,8 @@ Refusal validate_text(std::string_view what, std::string_view text, size_t limit
 }
 
 Refusal validate_name(std::string_view name) {
+  // Every node checks the name of every command. Most need one pass instead of three.
+  if (name.size() <= base::kMaxNameBytes && is_plain_name(name)) return std::nullopt;
   if (name.empty()) return invalid("the name is empty; a name is 1 to 512 bytes of UTF-8");
   if (auto error = validate_text("name", name, base::kMaxNameBytes)) return error;
   if (has_control_character(name)) {

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "lockcore/base/assert.h"
+#include "lockcore/base/in_place.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/base/mutant.h"
 #include "lockcore/node/node_state.h"
@@ -132,7 +133,7 @@ void Node::State::tell_applied(const locks::Batch* own, Instant now, Effects& fx
 
 void Node::State::tell(const locks::Reply& reply, Effects& fx) {
   leader->operations.take(base::AnswerKey{reply.client, reply.number}, [&](ClientRef ref) {
-    fx.replies.push_back(CommandReply{ref, reply.answer});
+    base::append_result(fx.replies, [&] { return CommandReply{ref, reply.answer}; });
   });
 }
 

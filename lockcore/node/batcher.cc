@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "lockcore/base/assert.h"
+#include "lockcore/base/in_place.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/base/lowered_limits.h"
 #include "lockcore/base/mutant.h"
@@ -29,12 +30,14 @@ bool Batcher::has_room_for(const locks::Command& command) const {
          !is_large(command, locks::command_bytes(command));
 }
 
-void Batcher::add(locks::Command command) {
+void Batcher::add(locks::Command&& command) {
   const size_t bytes = locks::command_bytes(command);
   queued_bytes_ += bytes;
   const bool waits = is_large(command, bytes) || in_large_.contains(command.op.client);
   if (waits) ++in_large_[command.op.client];
-  (waits ? large_ : queue_).push_back(Queued{std::move(command), bytes, ++arrivals_});
+  base::append_result(waits ? large_ : queue_, [&] {
+    return Queued{std::move(command), bytes, ++arrivals_};
+  });
 }
 
 bool Batcher::is_large_next() const {
@@ -46,14 +49,14 @@ bool Batcher::is_small_next() const {
   return !queue_.empty() && proposed_bytes_ < 2 * base::limits.bytes_in_flight;
 }
 
-Batcher::Queued Batcher::take_next() {
+void Batcher::move_next_to(locks::Batch& batch) {
   std::deque<Queued>& queue = is_large_next() ? large_ : queue_;
-  Queued next = std::move(queue.front());
-  queue.pop_front();
+  Queued& next = queue.front();
   const base::ClientId client = next.command.op.client;
   if (&queue == &large_ && --in_large_[client] == 0) in_large_.erase(client);
   queued_bytes_ -= next.bytes;
-  return next;
+  batch.commands.push_back(std::move(next.command));
+  queue.pop_front();
 }
 
 bool Batcher::full() const {
@@ -70,7 +73,7 @@ locks::Batch Batcher::seal(uint64_t cell_time_ms, uint64_t wall_ms) {
          waits < kMaxWaitsAtOnce) {
     bytes += (is_large_next() ? large_ : queue_).front().bytes;
     if (!batch.commands.empty() && bytes > base::kMaxBatchBytes) break;
-    batch.commands.push_back(take_next().command);
+    move_next_to(batch);
     waits += may_wait(batch.commands.back());
   }
   if (HF_MUTANT(batch_loses_a_command) && batch.commands.size() > 1) batch.commands.pop_back();

@@ -29,7 +29,7 @@ class Batcher {
     size_t bytes = 0;
   };
 
-  void add(locks::Command command);
+  void add(locks::Command&& command);
   // Large commands wait while much is under way, or while the record is behind, and other clients'
   // small ones go past them. Each client's own commands keep their order.
   void hold_back_large(bool hold) { holds_large_ = hold; }
@@ -54,7 +54,7 @@ class Batcher {
   };
   bool is_large_next() const;
   bool is_small_next() const;
-  Queued take_next();
+  void move_next_to(locks::Batch& batch);
 
   std::deque<Queued> queue_, large_;
   std::unordered_map<base::ClientId, size_t> in_large_;  // how many commands of each client

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "lockcore/base/assert.h"
+#include "lockcore/base/in_place.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/base/mutant.h"
 #include "lockcore/node/node_state.h"
@@ -45,7 +46,7 @@ std::optional<Error> too_many_renewals(size_t calls, size_t most_calls, size_t l
 
 }  // namespace
 
-void Node::on_command(ClientRef ref, locks::Command command, Instant, Effects& fx) {
+void Node::on_command(ClientRef ref, locks::Command&& command, Instant, Effects& fx) {
   state_->follow_role(fx);
   if (state_->is_active()) {
     state_->take_command(ref, std::move(command), fx);
@@ -74,15 +75,18 @@ void Node::on_disconnected(uint64_t via, Instant now, Effects&) {
   }
 }
 
-void Node::State::take_renewal(ClientRef ref, RenewRequest request, Instant now, Effects& fx) {
+void Node::State::take_renewal(ClientRef ref, RenewRequest&& asked, Instant now, Effects& fx) {
   // The deadline moves at once, for by L3 a renewal that has arrived holds back the expiry of
   // its lease; it is told only when a confirm round has shown that this node still leads. If the
   // round fails, the node steps down and its deadlines mean nothing any more.
-  RenewCall call{ref, {}, std::vector(request.leases.size(), Renewal::kNotFound), {}};
+  const size_t count = asked.leases.size();
+  RenewCall call{ref, std::move(asked), std::vector(count, Renewal::kNotFound),
+                 std::vector<uint32_t>(count)};
+  const RenewRequest& request = call.request;
   size_t routine = 0;
-  for (uint32_t i = 0; i < request.leases.size(); ++i) {
+  for (uint32_t i = 0; i < count; ++i) {
     const base::LeaseId lease = request.leases[i];
-    call.undecided.push_back(i);
+    call.undecided[i] = i;
     if (HF_MUTANT(renewal_moves_nothing)) continue;
     if (!table.may_renew(lease, request.client)) continue;
     // A8: before the deadline moves, or refused renewals would keep the lease alive.
@@ -95,7 +99,6 @@ void Node::State::take_renewal(ClientRef ref, RenewRequest request, Instant now,
     if (request.via != 0 && table.drops_on_disconnect(lease))
       leader->bound_leases.bind(lease, request.via);
   }
-  const size_t count = request.leases.size();
   // Reads can take only half of the room. And if others have filled all of it, each connection
   // still has one renewal in every round.
   auto refusal = too_many_renewals(leader->confirms.size() + 1, 2 * base::kMaxPendingReads,
@@ -103,9 +106,8 @@ void Node::State::take_renewal(ClientRef ref, RenewRequest request, Instant now,
   if (refusal && (request.via == 0 || !leader->beyond_limit.insert(request.via).second)) {
     return fx.renewals.push_back(RenewReply{ref, {}, {}, std::move(refusal)});
   }
-  call.request = std::move(request);
   leader->renewing_leases += count;
-  leader->confirms.push_back(ConfirmWait{kUndrawn, std::move(call)});
+  base::append_result(leader->confirms, [&] { return ConfirmWait{kUndrawn, std::move(call)}; });
   if (routine < count) draw_confirm();
 }
 
@@ -191,7 +193,7 @@ void Node::State::draw_confirm() {
 }
 
 // G7: first the record of the operation, then refusals, then the log.
-void Node::State::take_command(ClientRef ref, locks::Command command, Effects& fx) {
+void Node::State::take_command(ClientRef ref, locks::Command&& command, Effects& fx) {
   if (std::holds_alternative<locks::RegisterClient>(command.body)) {
     // It has no client yet, hence no number: a random one leads its answer back to this call.
     // Random, not counted, because a registration that another leader proposed may be applied while
@@ -229,13 +231,13 @@ void Node::State::take_command(ClientRef ref, locks::Command command, Effects& f
 }
 
 // What this node knows may be out of date, so it answers after a confirm round.
-void Node::State::look_up(ClientRef ref, locks::Command command, Effects& fx) {
+void Node::State::look_up(ClientRef ref, locks::Command&& command, Effects& fx) {
   if (wait_for_confirm(LookupCall{ref, std::move(command)})) return;
   fx.replies.push_back(
       CommandReply{ref, too_many("renewals and reads", "pendingReads", base::kMaxPendingReads)});
 }
 
-void Node::State::propose_command(ClientRef ref, locks::Command command, Effects& fx) {
+void Node::State::propose_command(ClientRef ref, locks::Command&& command, Effects& fx) {
   if (auto refused = locks::validate(command)) {
     fx.replies.push_back(CommandReply{ref, std::move(*refused)});
     return;
@@ -338,7 +340,7 @@ void Node::State::answer_reads(Effects& fx) {
 // (L3). A lease whose end is proposed is decided when that is applied. The others need not be
 // looked at again: until arrival + TTL nobody decides to expire them, and a close that comes later
 // might as well overtake an answer that is under way.
-void Node::State::answer_renewal(RenewCall call, Effects& fx) {
+void Node::State::answer_renewal(RenewCall&& call, Effects& fx) {
   const auto decide = [this, &call](uint32_t i) {
     const base::LeaseId lease = call.request.leases[i];
     // G11: a close waits for the disks, and the call's other leases must not wait with it.
@@ -372,8 +374,10 @@ void Node::State::answer_renewal(RenewCall call, Effects& fx) {
           {table.holds_of(lease), row->losses, may_claim && !row->owner->proven.is_named()});
     }
   }
-  fx.renewals.push_back(RenewReply{call.ref, std::move(call.answers), std::move(counts),
-                                   std::nullopt, std::move(call.refusal)});
+  base::append_result(fx.renewals, [&] {
+    return RenewReply{call.ref, std::move(call.answers), std::move(counts), std::nullopt,
+                      std::move(call.refusal)};
+  });
 }
 
 bool Node::State::is_refused(RenewCall& call, uint32_t i, base::LeaseId lease,

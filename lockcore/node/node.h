@@ -77,7 +77,7 @@ class Node {
 
   // -- clients ------------------------------------------------------------------------------------
   // A mutation. Answered exactly once by a CommandReply, unless dropped before.
-  void on_command(ClientRef ref, locks::Command command, base::Instant now, Effects& fx);
+  void on_command(ClientRef ref, locks::Command&& command, base::Instant now, Effects& fx);
   // `ttl_ms` as in RegisterClient. Nothing: the caller has to register by a command.
   std::optional<Ticket> give_ticket(const base::Principal& caller, uint64_t ttl_ms,
                                     base::Instant now);

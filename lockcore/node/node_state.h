@@ -60,21 +60,21 @@ struct Node::State {
   bool may_force_be_untold() const;
 
   // -- clients.cc ---------------------------------------------------------------------------------
-  void take_command(ClientRef ref, locks::Command command, Effects& fx);
+  void take_command(ClientRef ref, locks::Command&& command, Effects& fx);
   void use_ticket(const locks::Command& first);    // tickets.cc
   void finish_tickets(const locks::Batch& batch);  // likewise
-  void take_renewal(ClientRef ref, RenewRequest request, base::Instant now, Effects& fx);
+  void take_renewal(ClientRef ref, RenewRequest&& asked, base::Instant now, Effects& fx);
   void take_read(ClientRef ref, Effects& fx);
   void answer_reads(Effects& fx);
   void answer_reads_here(base::Instant now, Effects& fx);
-  void look_up(ClientRef ref, locks::Command command, Effects& fx);
+  void look_up(ClientRef ref, locks::Command&& command, Effects& fx);
   // Notes in `call` if the rules refuse its lease number `i`.
   bool is_refused(RenewCall& call, uint32_t i, base::LeaseId lease,
                   const base::Principal& by) const;
   void answer_lookup(LookupCall& call, Effects& fx);
-  void propose_command(ClientRef ref, locks::Command command, Effects& fx);
+  void propose_command(ClientRef ref, locks::Command&& command, Effects& fx);
   void answer_confirmed(base::Instant now, Effects& fx);
-  void answer_renewal(RenewCall call, Effects& fx);
+  void answer_renewal(RenewCall&& call, Effects& fx);
   void answer_held_renewals(Effects& fx);
   bool must_end_checkpoint(base::LeaseId lease);
   // Queues a call for the next confirm round. False: too many wait already.

@@ -10,6 +10,7 @@
 
 #include "lockcore/base/command.capnp.h"
 #include "lockcore/base/error.h"
+#include "lockcore/base/in_place.h"
 #include "lockcore/locks/codec.h"
 #include "lockcore/locks/lock_table.h"
 #include "rpc/holdfast.capnp.h"
@@ -32,7 +33,7 @@ using locks::codec::read_key;
 template <class ReadIt>
 auto read_request(ReadIt read) -> Read<decltype(read())> {
   try {
-    return read();
+    return Read<decltype(read())>(std::in_place_index<0>, base::ResultOf<ReadIt>{read});
   } catch (const locks::codec::TooMany& too_many) {
     return too_many.error;
   } catch (const locks::codec::NotOfThisVersion& unknown) {

@@ -41,7 +41,7 @@ TEST_CASE("batcher: when the queue is full of large commands, small ones are sti
   const locks::Command large = command_of(1, 1, base::kMaxPendingBytes / 16);
   for (int i = 0; i < 16; ++i) {
     REQUIRE(batcher.has_room_for(large));
-    batcher.add(large);
+    batcher.add(locks::Command(large));
   }
   CHECK_FALSE(batcher.has_room_for(large));
   CHECK(batcher.has_room_for(command_of(2, 1, 1)));
