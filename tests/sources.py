@@ -13,6 +13,7 @@ TESTS = {
     "bindings/cli/backup/": "system/daemon/backup*",
     "bindings/cli/console/": "ecosystem/browser/console_test.py",
     "bindings/cli/guard/": JOBS,
+    "bindings/cli/init/": "system/lockctl/*init* ecosystem/packaging/production_test.py",
     "bindings/cli/run/": JOBS,
     "bindings/cli/run/leftover_fate.": "unit/bindings/cli",
     "bindings/cpp/": "unit/bindings/library",
