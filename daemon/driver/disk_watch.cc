@@ -15,6 +15,8 @@
 #include <thread>
 #include <utility>
 
+#include "rpc/loop/boottime.h"
+
 namespace holdfast::daemon {
 namespace {
 
@@ -52,7 +54,7 @@ bool holds_directory(const std::string& dir) {
 }
 
 // Writes the first byte of the lock file anew, which takes no room and changes nothing. Returns the
-// errno if the disk is at fault, and not for a lack of descriptors or room.
+// errno if the disk is at fault, and not for a lack of descriptors.
 int write_for_test(const std::string& dir) {
   errno = 0;
   const int file = ::open((dir + "/lock").c_str(), O_RDWR | O_CLOEXEC);
@@ -61,7 +63,7 @@ int write_for_test(const std::string& dir) {
                           ::pwrite(file, &first, 1, 0) == 1 && ::fdatasync(file) == 0;
   const int error = is_written ? 0 : errno;
   if (file >= 0) ::close(file);
-  return error == EIO || error == EROFS ? error : 0;
+  return file >= 0 || error == EIO || error == EROFS ? error : 0;
 }
 
 }  // namespace
@@ -105,9 +107,10 @@ struct DiskWatch::Impl {
     std::unique_lock lock(mutex);
     if (!probe.since) return;
     lock.unlock();
+    const base::Instant began = rpc::boottime_now();
     const int error = write_for_test(dir);
     lock.lock();
-    probe = {std::nullopt, error};
+    probe = {std::nullopt, error, rpc::boottime_now() - began, probe.took};
   }
 
   // Returns whether it was woken to end.

@@ -30,8 +30,9 @@ class DiskWatch {
   // Makes a test write soon, unless one is under way.
   void probe(base::Instant now);
   struct Probe {
-    std::optional<base::Instant> since;  // one is under way
-    int error = 0;                       // the errno of the last one
+    std::optional<base::Instant> since;          // one is under way
+    int error = 0;                               // the errno of the last one
+    base::Duration took = {}, took_before = {};  // the last two
   };
   Probe last_probe() const;
 

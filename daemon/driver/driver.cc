@@ -165,11 +165,11 @@ base::Instant Driver::event() {
   return call_stats().at(rpc::boottime_now());
 }
 
-void Driver::command(node::ClientRef ref, locks::Command command) {
+void Driver::command(node::ClientRef ref, locks::Command&& command) {
   node_.on_command(ref, std::move(command), event(), fx_);
 }
 
-void Driver::renew(node::ClientRef ref, node::RenewRequest request) {
+void Driver::renew(node::ClientRef ref, node::RenewRequest&& request) {
   node_.on_renew(ref, std::move(request), event(), fx_);
 }
 
@@ -543,11 +543,13 @@ void Driver::add_disk_facts(DiskFacts& disk, base::Instant now) {
     disk.recording_for = now - recording_since_.value_or(now);
   }
   // Without a test write, an idle node would notice a dead disk only when its vote is needed.
-  const auto [since, error] = watch_->last_probe();
+  const auto [since, error, took, took_before] = watch_->last_probe();
   if (since) disk.probing_for = now - std::max({*since, disk_tried_at_, awake_since(now)});
   if (error != 0) disk.probe_error = std::strerror(error);
+  if (const auto both = std::min(took, took_before); both >= kTooSlowWrite) disk.usual_write = both;
+  const bool was_bad = error != 0 || took >= kTooSlowWrite;
   const bool is_due = wants_probe_ && now - disk_tried_at_ >= kBetweenProbes;
-  if (since || (!is_due && error == 0)) return;
+  if (since || (!is_due && !was_bad)) return;
   watch_->probe(now);
   disk_tried_at_ = now;
   wants_probe_ = false;

@@ -61,8 +61,8 @@ class Driver final : public NodeAccess, private PeerHandler {
 
   // -- NodeAccess, for the services ---------------------------------------------------------------
   node::ClientRef begin(Call& call) override { return calls_.add(call); }
-  void command(node::ClientRef ref, locks::Command command) override;
-  void renew(node::ClientRef ref, node::RenewRequest request) override;
+  void command(node::ClientRef ref, locks::Command&& command) override;
+  void renew(node::ClientRef ref, node::RenewRequest&& request) override;
   std::optional<node::Ticket> give_ticket(const base::Principal& caller, uint64_t ttl_ms) override;
   void disconnected(uint64_t connection) override;
   void read(node::ClientRef ref) override;

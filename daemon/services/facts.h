@@ -28,6 +28,8 @@ struct DiskFacts {
   bool state_is_damaged = false;
   uint64_t damaged = 0;  // rows and databases, since the process started
 };
+// A cell that needed the vote of such a disk would take many seconds for a lock.
+constexpr auto kTooSlowWrite = base::Duration::from_ms(1'000);
 
 struct LinkFacts {
   base::Member member;

@@ -99,8 +99,11 @@ bool has_other_voters(const Facts& facts) {
 }
 
 bool is_disk_stalled(const Facts& facts) {
-  return facts.disk.is_stalled || facts.disk.recording_for > kStalledRecord ||
-         facts.disk.probing_for > std::max(facts.election, kLeastTrouble);
+  const DiskFacts& disk = facts.disk;
+  // On a slow disk, each write that queues behind another may outlast the replica's patience.
+  const bool is_only_slow = disk.usual_write >= kSlowWrite && disk.writing_for <= kLeastTrouble;
+  return (disk.is_stalled && !is_only_slow) || disk.recording_for > kStalledRecord ||
+         disk.probing_for > std::max(facts.election, kLeastTrouble);
 }
 
 // -- the cell -------------------------------------------------------------------------------------
@@ -282,6 +285,8 @@ constexpr FindingKind kDiskUnwritable{.code = "disk_unwritable",
                                       .costs_vote = true,
                                       .field = kInDiskTrouble};
 constexpr FindingKind kDiskSlow{.code = "disk_slow", .severity = kWarning, .field = kInDiskTrouble};
+constexpr FindingKind kDiskTooSlow{
+    .code = "disk_slow", .severity = kWarning, .costs_vote = true, .field = kInDiskTrouble};
 // It fails no check. All disks of a cell fill up together, and their nodes still renew leases.
 constexpr FindingKind kDiskNearlyFull{.code = "disk_nearly_full",
                                       .severity = kCritical,
@@ -309,7 +314,7 @@ void judge_disk(const Facts& facts, Verdicts& out) {
         "other node meanwhile.");
   } else if (disk.usual_write >= kSlowWrite) {
     out.of_node(
-        kDiskSlow,
+        disk.usual_write >= kTooSlowWrite ? kDiskTooSlow : kDiskSlow,
         fmt::format("has a disk that is slow: a write takes {} ms", disk.usual_write.ms_floor()),
         "Take other load off that disk, or move the data directory to a faster one.");
   }

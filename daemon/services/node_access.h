@@ -52,8 +52,8 @@ class NodeAccess : public NodeView {
   // Names a call; exactly one of command(), renew(), read(), read_here() and
   // admin() follows.
   virtual node::ClientRef begin(Call& call) = 0;
-  virtual void command(node::ClientRef ref, locks::Command command) = 0;
-  virtual void renew(node::ClientRef ref, node::RenewRequest request) = 0;
+  virtual void command(node::ClientRef ref, locks::Command&& command) = 0;
+  virtual void renew(node::ClientRef ref, node::RenewRequest&& request) = 0;
   virtual std::optional<node::Ticket> give_ticket(const base::Principal& caller,
                                                   uint64_t ttl_ms) = 0;
   // A number for RenewRequest::via, and the end of that connection.

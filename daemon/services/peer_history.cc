@@ -47,6 +47,7 @@ void PeerHistory::complete_link(const Facts& facts, LinkFacts& link, base::Insta
   const paxos::Replica::PeerView& view = link.view;
   Peer& peer = peers_.try_emplace(link.member.id, Peer{now}).first->second;
   if (link.member.incarnation && !std::exchange(peer.has_joined, true)) peer.known_since = now;
+  if (!facts.is_founded) peer.known_since = now;  // founders ask each other nothing
   if (!is_refused(view)) link.view.refusal.clear();
   const base::Instant watched_since = std::max(peer.known_since, awake_since);
   peer.alive_at = view.alive_at;

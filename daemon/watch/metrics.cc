@@ -96,6 +96,8 @@ void add_findings(MetricPage& page, const std::vector<Verdict>& found) {
     kinds.emplace(verdict.finding.code, verdict.finding.severity);
   page.gauge("finding", "1: this node reports this finding. docs/troubles.md has the codes.");
   for (const auto& [code, severity] : kinds) page.add({{"code", code}, {"severity", severity}}, 1);
+  page.gauge("disk_stalled", "1: a write has been under way for too long.",
+             kinds.contains({"disk_stalled", rpc::severity::kCritical}));
 }
 
 }  // namespace
@@ -165,7 +167,7 @@ void Metrics::add_speed(MetricPage& page) const {
   page.histogram("apply_seconds",
                  "Applying the chosen slots of one turn of the loop, and what follows from it.")
       .add({}, driver_.apply_us(), kSecondsOfApplying);
-  page.histogram("loop_turn_seconds", "What the loop did between two looks at its sockets.")
+  page.histogram("loop_turn_seconds", "Duration of one turn of the event loop.")
       .add({}, driver_.port().turn_us(), kSecondsOfUs);
   page.counter("loop_stalls_total", "Turns of the loop that took 50 ms or more.",
                number(driver_.port().stalls()));
@@ -226,7 +228,8 @@ void Metrics::add_locks(MetricPage& page) const {
   page.counter("deadlocks_total", "Requests refused because they would have closed a cycle.",
                number(events.deadlocks));
   page.gauge("rules", "Rules of access.", number(table.rules().size()));
-  page.gauge("rules_enabled", "1: the rules of access count.", table.meta().rules_enabled ? 1 : 0);
+  page.gauge("rules_enabled", "1: the access rules are enforced.",
+             table.meta().rules_enabled ? 1 : 0);
   page.counter("rule_changes_total", "Rules set or removed, and switches of them all.",
                number(events.rule_changes));
 }
@@ -238,7 +241,7 @@ void Metrics::add_clients(MetricPage& page) const {
   name_methods<wire::ClientRecord>(calls.client_record, methods);
   name_methods<wire::Lease>(calls.lease, methods);
   page.histogram("rpc_seconds",
-                 "From a call's arrival to its answer, of calls that the node must think about.");
+                 "Latency of calls, from arrival to answer; without those answered at once.");
   for (const auto& [name, times] : methods) {
     if (times.total() == 0 && !is_everyday(name)) continue;  // twenty lines each
     page.add({{"method", name}}, times, kSecondsOfUs);
@@ -262,7 +265,7 @@ void Metrics::add_clients(MetricPage& page) const {
   for (const char* name : kLimitNames) limits.try_emplace(name, 0);
   for (const auto& [limit, count] : limits) page.add({{"limit", limit}}, number(count));
 
-  page.gauge("watchers", "Calls that wait for events: a watch is one after the other.",
+  page.gauge("watchers", "Calls that wait for events; each watch has one.",
              number(driver_.event_polls().size()));
   page.gauge("watch_lag_events",
              "How far behind a watch was when it asked for more: the worst of the last minute.",
@@ -285,10 +288,11 @@ void Metrics::add_storage(MetricPage& page) const {
              disk.is_short);
   std::chrono::duration<double> backup_age(std::numeric_limits<double>::infinity());
   if (const auto at = driver_.backup_at()) backup_age = std::chrono::file_clock::now() - *at;
-  page.gauge("last_backup_age_seconds", "Since a backup was last read from this node; +Inf: never.",
-             backup_age.count());
+  page.gauge("last_backup_age_seconds",
+             "Time since a backup was last read from this node; +Inf: never.", backup_age.count());
   if (disk.size == 0) return;
-  page.gauge("disk_free_bytes", "Free where the data directory is.", number(disk.available));
+  page.gauge("disk_free_bytes", "Free space on the file system of the data directory.",
+             number(disk.available));
   page.gauge("disk_size_bytes", "Size of the file system where the data directory is.",
              number(disk.size));
 }
@@ -303,7 +307,8 @@ void Metrics::add_tls(MetricPage& page, const TlsFacts& tls,
   page.gauge("certificate_expiry_timestamp_seconds",
              "When this node's certificate or its CA expires, in unix time.",
              static_cast<double>(tls.expires_ms) / 1000);
-  page.gauge("certificate_expires_soon", "1: less than 30 days and a quarter of its life are left.",
+  page.gauge("certificate_expires_soon",
+             "1: this node's certificate or its CA expires soon, or has expired.",
              std::ranges::any_of(found, [](const Verdict& verdict) {
                return verdict.finding.code.starts_with("certificate_expir");
              }));
@@ -315,7 +320,7 @@ void Metrics::add_tls(MetricPage& page, const TlsFacts& tls,
       .add({{"result", "done"}}, number(counts.done_total))
       .add({{"result", "refused"}}, number(counts.refused_total))
       .add({{"result", "failed"}}, number(counts.failed_total));
-  page.counter("tls_handshakes_dropped_total", "Of the failed ones: those that met a limit.",
+  page.counter("tls_handshakes_dropped_total", "TLS handshakes that failed because of a limit.",
                number(counts.dropped_total));
 }
 
@@ -325,20 +330,19 @@ void Metrics::add_trouble(MetricPage& page) const {
   page.counter("damaged_rows_total",
                "Corrupt rows of the log, and corrupt databases, that were found.",
                number(verification.damaged));
-  page.counter("verifications_total", "How often every page and row was looked at.",
+  page.counter("verifications_total", "Completed scrubs of every page and row.",
                number(verification.finished));
   page.counter("log_lines_dropped_total",
                "Lines of the log that were dropped because nobody read them.",
                number(dropped_log_lines()));
   page.gauge("mending", "1: this node doesn't vote until others have repaired its corrupt data.",
              replica.mending().has_value());
-  page.gauge("disk_stalled", "1: a write has been under way for too long.",
-             replica.disk_stalled(rpc::boottime_now()));
 
   const paxos::Replica::ClockView clock = replica.clock();
   page.gauge("clock_disagrees", "1: this node's clock and another one's run at different rates.",
              !clock.trouble.empty());
-  page.gauge("clock_odd", "1: a majority's clocks run otherwise; this node doesn't lead.",
+  page.gauge("clock_odd",
+             "1: this node's clock rate differs from a majority's, so it doesn't lead.",
              clock.verdict == paxos::ClockVerdict::kOdd);
   page.gauge("wall_clock_differs", "1: another node's wall clock is off by more than a second.",
              !clock.wall_trouble.empty());
@@ -348,9 +352,11 @@ void Metrics::add_trouble(MetricPage& page) const {
   }
 
   const auto snapshot = replica.snapshot_progress();
-  page.gauge("snapshot_received_bytes", "Of the snapshot that this node is being sent; 0: none is.",
+  page.gauge("snapshot_received_bytes",
+             "Bytes received of the snapshot that this node is being sent; 0: there is none.",
              number(snapshot ? snapshot->stored : 0));
-  page.gauge("snapshot_size_bytes", "How large it is, as soon as that is known.",
+  page.gauge("snapshot_size_bytes",
+             "Size of the snapshot that this node is being sent, once that is known.",
              number(snapshot ? snapshot->total : 0));
 }
 

@@ -77,7 +77,7 @@ void add_process(MetricPage& page) {
   page.counter("process_cpu_seconds_total", "Processor time used, the kernel's for it included.",
                seconds(used.ru_utime) + seconds(used.ru_stime));
   page.gauge("process_open_fds", "Open file descriptors.", open_descriptors());
-  page.gauge("process_max_fds", "How many there may be.",
+  page.gauge("process_max_fds", "The limit of open file descriptors.",
              static_cast<double>(descriptors.rlim_cur));
   page.gauge("process_virtual_memory_bytes", "Virtual memory.",
              static_cast<double>(virtual_pages) * page_bytes);

@@ -88,10 +88,10 @@ class LeadingNode final : public daemon::NodeAccess {
 
   // -- daemon::NodeAccess -------------------------------------------------------------------------
   node::ClientRef begin(daemon::Call& call) override { return calls_.add(call); }
-  void command(node::ClientRef ref, locks::Command command) override {
+  void command(node::ClientRef ref, locks::Command&& command) override {
     node_.on_command(ref, std::move(command), now_, fx_);
   }
-  void renew(node::ClientRef ref, node::RenewRequest request) override {
+  void renew(node::ClientRef ref, node::RenewRequest&& request) override {
     node_.on_renew(ref, std::move(request), now_, fx_);
   }
   std::optional<node::Ticket> give_ticket(const base::Principal& caller, uint64_t ttl_ms) override {

@@ -437,6 +437,14 @@ def test_an_idle_node_whose_file_system_has_shut_down(tmp_path):
         cell.see("disk_unwritable", 1, 1, ready=False)
 
 
+def test_an_idle_node_notices_a_very_slow_disk():
+    with Clinic(args=["--election", "5s"], nodes=1) as cell:
+        cell.serve()
+        cell.wait_recorded()
+        cell.set_sync_ms(1100, 1)
+        cell.see("disk_slow", 1, 1)
+
+
 def test_a_slow_disk():
     with Clinic(nodes=1, args=["--election", "5s"]) as cell:
         cell.serve()

@@ -27,6 +27,11 @@ def drop_large_packets(net, cell):
     assert commits(cell)
 
 
+def slow_down_disks(_, cell):
+    set_sync_ms(cell, cell.nodes, 100)
+    assert all(commits(cell) for _ in range(5))
+
+
 def hang_a_disk(_, cell):
     set_sync_ms(cell, [3], FOR_EVER)
 
@@ -38,7 +43,7 @@ def cut_two_links(net, _):
 # name: the nodes, the fault, and whether the cell can still lose any node
 FAULTS = {
     "none": (3, lambda net, cell: None, True),
-    "slow disks": (3, lambda net, cell: set_sync_ms(cell, cell.nodes, 100), True),
+    "slow disks": (3, slow_down_disks, True),
     "a follower misses two of four others": (5, cut_two_links, True),
     "one way between the followers": (3, lambda net, cell: net.cut(2, 3), False),
     "resets between leader and follower": (3, lambda net, cell: net.refuse(1, 3), False),

@@ -1,6 +1,7 @@
 rpc_tests = executable('rpc_tests', results_sources,
   'boottime_test.cc',
   'buffered_stream_test.cc',
+  'cell_status_test.cc',
   'connection_test.cc',
   'convert_test.cc',
   'cut_streams_test.cc',
