@@ -235,9 +235,10 @@ void LeaderChecker::on_taken(base::NodeId to, base::NodeId from, const paxos::Me
     const bool hears = heard != heard_.end() && after.follows == heard->second.leader &&
                        after.own_clock - heard->second.at < election_of(to);
     if (!hears) ++may_say_yes_[{to, probe->ballot}];
-  } else if (const auto* reply = std::get_if<paxos::ProbeReply>(&message); reply && reply->yes) {
+  } else if (const auto* reply = std::get_if<paxos::ProbeReply>(&message)) {
     auto& [ballot, yes] = probes_[to];
-    if (ballot == reply->ballot) yes.insert(from);
+    if (reply->yes && ballot == reply->ballot) yes.insert(from);
+    if (after.follows == to) leads_[to] = after.ballot;  // a dormant leader has resumed (P14)
   }
 }
 
