@@ -95,15 +95,13 @@ std::string listen_settings(const rpc::Address& own) {
   if (!is_ip_address(own.host) && !is_on_loopback(own)) listens.host = "::";
   rpc::Address metrics = listens;
   metrics.port = own.port == kMetricsPort ? kMetricsPort + 1 : kMetricsPort;
-  // Nodes on loopback share their machine, and may run as any user.
-  const char* socket = is_on_loopback(own) ? "" : ", \"unix:/run/holdfast/holdfast.sock\"";
   // With net.ipv6.bindv6only, [::] takes no IPv4.
   const std::string v4 = listens.host == "::" ? fmt::format("\"0.0.0.0:{}\", ", own.port) : "";
   return fmt::format(
-      "listen = [{}\"{}\"{}]\n"
+      "listen = [{}\"{}\"]\n"
       "# Metrics and health checks, without TLS, for everybody who reaches this port.\n"
       "http = \"{}\"\n",
-      v4, listens.text(), socket, metrics.text());
+      v4, listens.text(), metrics.text());
 }
 
 }  // namespace

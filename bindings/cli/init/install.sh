@@ -51,6 +51,8 @@ warn_of_another_host
 [ -d $etc ] || install -d $etc
 install -m 640 -g holdfast ./*.key $etc
 install -m 644 ./*.crt holdfastd.toml $etc
+# The socket's directory is the package's. The folder names no such path, so it works anywhere.
+sed -i '/unix:/!s|^listen = \[|&"unix:/run/holdfast/holdfast.sock", |' $etc/holdfastd.toml
 if [ -d /run/systemd/system ]; then
   # A start ends only when the cell has a leader, and that needs the other hosts.
   systemctl restart --no-block holdfastd

@@ -46,6 +46,7 @@ def test_the_daemon_takes_a_moved_folder(lockctl, typed, folder, address, listen
     assert (config["id"], config["tls"]) == (2, "required")
     assert config["cluster"] == ["1=a:7420", f"2={address}", "3=c:7420"]
     assert listens in config["listen"] and config["http"] == metrics
+    assert "unix:" not in str(config["listen"]), "a plain user can't write to /run"
 
 
 @pytest.mark.parametrize("nodes, admin, out", [(3, "admin", "cell"), (1, 'O\'Neil "$x"', "-a b/")])
