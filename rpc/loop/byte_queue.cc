@@ -29,12 +29,9 @@ unsigned char* ByteQueue::prepare(size_t count) {
 void ByteQueue::consume(size_t count) {
   begin_ += count;
   if (begin_ != end_) return;
-  begin_ = end_ = 0;
-  if (capacity_ > kKeptWhenEmpty) {
-    std::free(data_);
-    data_ = nullptr;
-    capacity_ = 0;
-  }
+  begin_ = end_ = capacity_ = 0;
+  std::free(data_);
+  data_ = nullptr;
 }
 
 }  // namespace holdfast::rpc

@@ -7,7 +7,7 @@
 
 namespace holdfast::rpc {
 
-// Holds no memory to speak of while it is empty: a process has tens of thousands of them.
+// Holds no memory while it is empty: a process has tens of thousands of them.
 class ByteQueue {
  public:
   ByteQueue() = default;
@@ -31,8 +31,7 @@ class ByteQueue {
   void clear() { consume(size()); }
 
  private:
-  static constexpr size_t kSmallest = 512;
-  static constexpr size_t kKeptWhenEmpty = 4096;
+  static constexpr size_t kSmallest = 1024;
 
   unsigned char* data_ = nullptr;
   size_t begin_ = 0;  // begin_ <= end_ <= capacity_

@@ -54,11 +54,7 @@ class BufferedStream::Waiter {
 BufferedStream::BufferedStream(UvEventPort& port, kj::AutoCloseFd fd)
     : TurnObserver(port),
       fd_(kj::mv(fd)),
-      watcher_(port.uv(), fd_.get(), [this](int status, int events) { on_poll(status, events); }),
-      write_disconnected_promise_(nullptr) {
-  auto paf = kj::newPromiseAndFulfiller<void>();
-  write_disconnected_ = kj::mv(paf.fulfiller);
-  write_disconnected_promise_ = paf.promise.fork();
+      watcher_(port.uv(), fd_.get(), [this](int status, int events) { on_poll(status, events); }) {
   const int on = 1;
   ::setsockopt(fd_.get(), IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);  // fails for a unix socket
   update_mask();
@@ -73,7 +69,8 @@ BufferedStream::~BufferedStream() noexcept(false) {
 }
 
 const kj::Exception& BufferedStream::error() const {
-  return KJ_ASSERT_NONNULL(error_);
+  KJ_ASSERT(failed());
+  return *error_;
 }
 
 // -- reading --------------------------------------------------------------------------------------
@@ -198,7 +195,7 @@ kj::Promise<void> BufferedStream::write(kj::ArrayPtr<const kj::ArrayPtr<const kj
 }
 
 kj::Promise<void> BufferedStream::after_queueing() {
-  KJ_IF_MAYBE (error, error_) return kj::cp(*error);
+  if (failed()) return kj::cp(error());
   if (!congested_) return kj::READY_NOW;
   return kj::newAdaptedPromise<void, Waiter>(writer_, size_t{0});
 }
@@ -280,7 +277,7 @@ void BufferedStream::shutdownWrite() {
 }
 
 kj::Promise<void> BufferedStream::whenWriteDisconnected() {
-  return write_disconnected_promise_.addBranch();
+  return failure_.when_set();
 }
 
 // -- TLS ------------------------------------------------------------------------------------------
@@ -321,11 +318,11 @@ void BufferedStream::seal() {
 
 void BufferedStream::fail(kj::Exception error) {
   if (failed()) return;
-  error_ = kj::mv(error);
+  error_ = std::make_unique<kj::Exception>(kj::mv(error));
   outbox_.clear();
   unsealed_.clear();
   congested_ = false;
-  write_disconnected_->fulfill();
+  failure_.set();
   if (writer_ != nullptr) writer_->reject(this->error());
   input_changed();
 }

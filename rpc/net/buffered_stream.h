@@ -20,6 +20,7 @@
 #include "rpc/loop/byte_queue.h"
 #include "rpc/loop/fd_watcher.h"
 #include "rpc/loop/uv_event_port.h"
+#include "rpc/net/latch.h"
 #include "rpc/proof.h"
 
 namespace holdfast::rpc {
@@ -92,6 +93,7 @@ class BufferedStream final : public kj::AsyncIoStream, private TurnObserver {
 
   bool failed() const { return error_ != nullptr; }
   const kj::Exception& error() const;  // only if failed()
+  Latch& failure() { return failure_; }
   // Fails the stream, as an error of the socket would.
   void fail(kj::Exception error);
 
@@ -127,12 +129,11 @@ class BufferedStream final : public kj::AsyncIoStream, private TurnObserver {
   ByteQueue outbox_;                 // as it goes on the wire
   ByteQueue unsealed_;               // to be encrypted into the outbox
   std::shared_ptr<TlsSession> tls_;  // null: plain
-  kj::Maybe<kj::Exception> error_;
+  std::unique_ptr<kj::Exception> error_;
   Sink* sink_ = nullptr;
   Waiter* reader_ = nullptr;  // the pending tryRead(); at most one of reader_ and sink_
   Waiter* writer_ = nullptr;  // the write that waits for the queue to drain
-  kj::Own<kj::PromiseFulfiller<void>> write_disconnected_;
-  kj::ForkedPromise<void> write_disconnected_promise_;
+  Latch failure_;
 };
 
 }  // namespace holdfast::rpc

@@ -52,15 +52,16 @@ class Server::Accepted {
   kj::Promise<void> serve_its_protocol();
   kj::Promise<void> serve_calls();
   kj::Promise<void> silence();
+  void report_end();
 
   Server& server_;
   size_t other_places_ = 0;
   bool speaks_http_ = false;
   std::shared_ptr<Handle> handle_;
+  // Outlives the stream and the network, which fulfill it too.
+  kj::PromiseFulfillerPair<void> end_ = kj::newPromiseAndFulfiller<void>();
   kj::Own<BufferedStream> stream_;
-  std::optional<MessageNetwork> network_;  // once it is greeted
-  kj::Own<kj::PromiseFulfiller<void>> closer_;
-  kj::Promise<void> close_wanted_ = nullptr;
+  std::optional<MessageNetwork> network_;                                // once it is greeted
   std::optional<capnp::RpcSystem<capnp::rpc::twoparty::VatId>> system_;  // first to go
 };
 
@@ -105,9 +106,6 @@ class Server::Handle final : public ConnectionHandle {
 Server::Accepted::Accepted(Server& server, kj::Own<BufferedStream> stream,
                            std::shared_ptr<Handle> handle)
     : server_(server), handle_(std::move(handle)), stream_(kj::mv(stream)) {
-  auto paf = kj::newPromiseAndFulfiller<void>();
-  closer_ = kj::mv(paf.fulfiller);
-  close_wanted_ = kj::mv(paf.promise);
   stream_->set_ends_with_other_side();
   stream_->set_max_queued_bytes(server_.limits_.max_queued_bytes);
   set_client_patience(*stream_);
@@ -124,7 +122,7 @@ Server::Accepted::~Accepted() noexcept(false) {
 
 kj::Promise<void> Server::Accepted::run() {
   return (server_.greeter_ ? greet() : serve_its_protocol())
-      .exclusiveJoin(kj::mv(close_wanted_))
+      .exclusiveJoin(end_.promise.then([this] { report_end(); }))
       .exclusiveJoin(silence());
 }
 
@@ -155,22 +153,25 @@ kj::Promise<void> Server::Accepted::serve_calls() {
   network.set_max_open_calls(server_.limits_.max_open_calls);
   system_.emplace(capnp::makeRpcServer(network, server_.bootstrap_(handle_)))
       .setFlowLimit(server_.limits_.max_unanswered_call_bytes / sizeof(capnp::word));
+  network.disconnected().fulfill_when_set(*end_.fulfiller);
   // The RPC system hears of a failed stream only when it reads or writes next, which may be never.
-  return network.on_disconnect()
-      .exclusiveJoin(stream_->whenWriteDisconnected())
-      .then([this, &network]() {
-        if (const size_t bytes = network.refused_bytes()) {
-          ++server_.counts_.oversized_total;
-          server_.tell(Severity::kWarning, handle_->peer() + " sent a message of " +
-                                               std::to_string(bytes) +
-                                               " bytes, which is too large: connection closed");
-        }
-        if (!stream_->failed()) return;
-        if (stream_->error().getType() != kj::Exception::Type::OVERLOADED) return;
-        ++server_.counts_.slow_total;
-        server_.tell(Severity::kWarning,
-                     handle_->peer() + " does not read its answers: connection closed");
-      });
+  stream_->failure().fulfill_when_set(*end_.fulfiller);
+  return kj::NEVER_DONE;
+}
+
+void Server::Accepted::report_end() {
+  if (!network_) return;
+  if (const size_t bytes = network_->refused_bytes()) {
+    ++server_.counts_.oversized_total;
+    server_.tell(Severity::kWarning, handle_->peer() + " sent a message of " +
+                                         std::to_string(bytes) +
+                                         " bytes, which is too large: connection closed");
+  }
+  if (!stream_->failed()) return;
+  if (stream_->error().getType() != kj::Exception::Type::OVERLOADED) return;
+  ++server_.counts_.slow_total;
+  server_.tell(Severity::kWarning,
+               handle_->peer() + " does not read its answers: connection closed");
 }
 
 // Ends when the other side should have said something, and hasn't.
@@ -209,9 +210,9 @@ std::shared_ptr<void> Server::Accepted::take_lasting_place() const {
 }
 
 void Server::Accepted::close(const std::string& reason) {
-  if (!closer_->isWaiting()) return;
+  if (!end_.fulfiller->isWaiting()) return;
   server_.tell(Severity::kInfo, handle_->peer() + ": connection closed: " + reason);
-  closer_->fulfill();
+  end_.fulfiller->fulfill();
 }
 
 Server::Server(UvEventPort& port, Bootstrap bootstrap, NoticeSink notices, ServerLimits limits)

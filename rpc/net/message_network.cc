@@ -105,16 +105,7 @@ class MessageNetwork::Receive {
 
 MessageNetwork::MessageNetwork(BufferedStream& stream, capnp::rpc::twoparty::Side side,
                                size_t max_frame_bytes)
-    : MessageNetwork(stream, side, max_frame_bytes, kj::newPromiseAndFulfiller<void>()) {}
-
-MessageNetwork::MessageNetwork(BufferedStream& stream, capnp::rpc::twoparty::Side side,
-                               size_t max_frame_bytes, kj::PromiseFulfillerPair<void> disconnected)
-    : stream_(stream),
-      side_(side),
-      max_frame_bytes_(max_frame_bytes),
-      peer_vat_id_(4),
-      disconnected_(disconnected.promise.fork()),
-      references_(kj::mv(disconnected.fulfiller)) {
+    : stream_(stream), side_(side), max_frame_bytes_(max_frame_bytes), peer_vat_id_(4) {
   peer_vat_id_.initRoot<capnp::rpc::twoparty::VatId>().setSide(
       side == capnp::rpc::twoparty::Side::CLIENT ? capnp::rpc::twoparty::Side::SERVER
                                                  : capnp::rpc::twoparty::Side::CLIENT);
@@ -141,10 +132,7 @@ kj::Promise<kj::Own<capnp::TwoPartyVatNetworkBase::Connection>> MessageNetwork::
     accepted_ = true;
     return as_connection();
   }
-  // There is only the one connection.
-  auto paf = kj::newPromiseAndFulfiller<kj::Own<capnp::TwoPartyVatNetworkBase::Connection>>();
-  never_ = kj::mv(paf.fulfiller);
-  return kj::mv(paf.promise);
+  return kj::NEVER_DONE;  // there is only the one connection
 }
 
 kj::Own<capnp::RpcFlowController> MessageNetwork::newStream() {

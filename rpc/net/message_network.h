@@ -29,7 +29,8 @@ class MessageNetwork final : public capnp::TwoPartyVatNetworkBase,
   KJ_DISALLOW_COPY(MessageNetwork);
 
   // Resolves when the RPC system has let go of the connection, whoever ended it.
-  kj::Promise<void> on_disconnect() { return disconnected_.addBranch(); }
+  kj::Promise<void> on_disconnect() { return disconnected_.when_set(); }
+  Latch& disconnected() { return disconnected_; }
   // A message whose frame is larger ends the connection; so does garbage.
   void set_max_frame_bytes(size_t bytes) { max_frame_bytes_ = bytes; }
   // Reads no further message above kMaxUnreadAnswerBytes: who doesn't read answers, asks no
@@ -67,20 +68,16 @@ class MessageNetwork final : public capnp::TwoPartyVatNetworkBase,
   // Counts the references that the RPC system holds to the connection, which is this object.
   class References final : public kj::Disposer {
    public:
-    explicit References(kj::Own<kj::PromiseFulfiller<void>> none_left)
-        : none_left_(kj::mv(none_left)) {}
+    explicit References(Latch& none_left) : none_left_(none_left) {}
     void add() { ++count_; }
 
    private:
     void disposeImpl(void*) const override {
-      if (--count_ == 0) none_left_->fulfill();
+      if (--count_ == 0) none_left_.set();
     }
-    mutable kj::Own<kj::PromiseFulfiller<void>> none_left_;
+    Latch& none_left_;
     mutable size_t count_ = 0;
   };
-
-  MessageNetwork(BufferedStream& stream, capnp::rpc::twoparty::Side side, size_t max_frame_bytes,
-                 kj::PromiseFulfillerPair<void> disconnected);
 
   // capnp::VatNetwork::Connection
   kj::Own<capnp::RpcFlowController> newStream() override;
@@ -117,9 +114,8 @@ class MessageNetwork final : public capnp::TwoPartyVatNetworkBase,
   OnTold on_told_;
   Receive* receive_ = nullptr;  // the pending receiveIncomingMessage()
   capnp::MallocMessageBuilder peer_vat_id_;
-  kj::Own<kj::PromiseFulfiller<kj::Own<capnp::TwoPartyVatNetworkBase::Connection>>> never_;
-  kj::ForkedPromise<void> disconnected_;
-  References references_;
+  Latch disconnected_;
+  References references_{disconnected_};
   kj::Promise<void> reading_on_ = nullptr;
 };
 

@@ -171,6 +171,24 @@ TEST_CASE("stream: a writer whose reader is gone gets DISCONNECTED, and so does 
   CHECK_THROWS_AS(stream->tryRead(nowhere, 1, 4).wait(loop.wait_scope()), kj::Exception);
 }
 
+TEST_CASE("stream: its failure is also heard by those that ask afterwards") {
+  EventLoop loop;
+  auto end = kj::newPromiseAndFulfiller<void>();
+  auto [stream, fd] = make_stream_and_fd(loop);
+  stream->fail(KJ_EXCEPTION(DISCONNECTED, "gone"));
+  stream->failure().fulfill_when_set(*end.fulfiller);
+  CHECK(end.promise.poll(loop.wait_scope()));
+  CHECK(stream->whenWriteDisconnected().poll(loop.wait_scope()));
+}
+
+TEST_CASE("stream: an idle one keeps no buffer") {
+  EventLoop loop;
+  auto [stream, fd] = make_stream_and_fd(loop);
+  write_all(fd.get(), "hello");
+  CHECK(read_text(*stream, loop, 5, 5) == "hello");
+  CHECK((stream->input().begin() == nullptr));
+}
+
 TEST_CASE("stream: what is queued goes out before shutdownWrite takes effect") {
   EventLoop loop;
   auto [stream, fd] = make_stream_and_fd(loop);
