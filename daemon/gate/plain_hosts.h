@@ -29,13 +29,18 @@ class PlainHosts {
     hosts_[name].seen = now;
   }
 
+  // Each new client asks for a status, and so comes here. Many connections are walked less often,
+  // or connecting would take quadratic time.
   const std::map<std::string, Host>& prune(base::Instant now) {
+    if (now < next_walk_) return hosts_;
+    next_walk_ = now;
     for (auto& [name, host] : hosts_) {
       std::erase_if(host.open, [](const auto& weak) {
         const auto connection = weak.lock();
         return connection == nullptr || !connection->open();
       });
       if (!host.open.empty()) host.seen = now;
+      next_walk_ = next_walk_ + kPausePerConnection * std::ssize(host.open);
     }
     std::erase_if(hosts_, [now](const auto& each) { return now - each.second.seen > kKeptFor; });
     return hosts_;
@@ -43,10 +48,12 @@ class PlainHosts {
 
  private:
   static constexpr size_t kMaxHosts = 64;
+  static constexpr base::Duration kPausePerConnection{10'000};  // ns
   // A nightly job shows as well.
   static constexpr auto kKeptFor = base::Duration::from_ms(int64_t{25} * 3600 * 1000);
 
   std::map<std::string, Host> hosts_;
+  base::Instant next_walk_;
 };
 
 }  // namespace holdfast::daemon

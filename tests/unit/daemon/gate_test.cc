@@ -170,4 +170,36 @@ TEST_CASE("gate: a client takes no other server of the CA for a node") {
   CHECK(mentions(client.failure(), "its CN is web"));
 }
 
+struct CountedConnection final : rpc::ConnectionHandle {
+  const std::string& peer() const override { return name; }
+  bool open() const override {
+    ++looks;
+    return true;
+  }
+  size_t queued_bytes() const override { return 0; }
+  size_t partial_bytes() const override { return 0; }
+  bool for_peers_only() const override { return false; }
+  void admit_peer(rpc::MessageNetwork::OnTold) override {}
+  void close(const std::string&) override {}
+
+  std::string name;
+  mutable size_t looks = 0;
+};
+
+TEST_CASE("plain hosts: many clients connect in linear time, and their end is noticed") {
+  constexpr size_t kClients = 5000;
+  auto connection = std::make_shared<CountedConnection>();
+  PlainHosts hosts;
+  base::Instant now;
+  for (size_t i = 0; i < kClients; ++i) {
+    now = now + base::Duration::from_ms(1);
+    hosts.add("host", connection, now);
+    hosts.prune(now);
+  }
+  CHECK(connection->looks < 110 * kClients);
+  CHECK(hosts.prune(now).at("host").open.size() == kClients);
+  connection.reset();
+  CHECK(hosts.prune(now + base::Duration::from_ms(100)).at("host").open.empty());
+}
+
 }  // namespace holdfast::daemon
