@@ -45,6 +45,8 @@ using base::Duration;
 using base::Instant;
 
 constexpr size_t kJoiningAtOnce = 4;
+// Requests leave at the end of a turn. After a long one, their clients would blame the nodes.
+constexpr size_t kClientsPerTurn = 64;
 constexpr Duration kCertain = Duration::from_ms(kDefaultTtl.count() * 98 / 100);  // G4
 
 class Client;
@@ -171,12 +173,19 @@ void report_when_renewed(rpc::EventLoop& loop, std::deque<Client>& clients) {
 [[noreturn]] void run_crowd(const Location& location, size_t count) {
   Shared shared{.options = {location.endpoints}, .links = link_setup(location)};
   std::deque<Client> clients;
+  uint64_t turn = 0;
   shared.loop.set_turn_end([&] {
+    if (std::exchange(turn, shared.loop.port().polls()) == shared.loop.port().polls()) {
+      if (!shared.runnable.empty()) shared.loop.port().wake();
+      return false;
+    }
+    for (size_t i = 0; i < kClientsPerTurn && !shared.runnable.empty(); ++i) {
+      shared.runnable.front()->run();
+      shared.runnable.pop_front();
+    }
     while (clients.size() < std::min(count, shared.holding + kJoiningAtOnce)) {
       clients.emplace_back(shared, fmt::format("bench/crowd/{}/{}", getpid(), clients.size()));
     }
-    if (shared.runnable.empty()) return false;
-    for (; !shared.runnable.empty(); shared.runnable.pop_front()) shared.runnable.front()->run();
     return true;
   });
   while (shared.holding < count) run_for(shared.loop, 10 * kj::MILLISECONDS);

@@ -10,7 +10,6 @@ import ctypes
 import dataclasses
 import functools
 import json
-import os
 import pathlib
 import resource
 import statistics

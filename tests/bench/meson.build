@@ -7,8 +7,8 @@ foreach helper : ['counted_load.cc', 'failover_probe.cc', 'long_queue.cc']
 endforeach
 # It drives parts that the shared library hides.
 executable('crowd', 'crowd.cc', objects: holdfast_lib.extract_all_objects(recursive: false),
-  dependencies: [client_core_dep, rpc_dep, threads_dep, toml_dep], link_args: socket_wrapper,
-  implicit_include_directories: false)
+  dependencies: [client_core_dep, rpc_dep, threads_dep, toml_dep, allocator_dep],
+  link_args: socket_wrapper, implicit_include_directories: false)
 executable('http_pairs', 'http_pairs.cc', dependencies: fmt_dep,
   implicit_include_directories: false)
 fill_leases = executable('fill_leases', 'fill_leases.cc', dependencies: bench_deps,
