@@ -60,7 +60,7 @@ base::StateRows load_state(const Config& config, OpenedStore& opened) {
     log_error(
         "the record is damaged, and not used: begins with an empty one",
         {{"event", "damage_found"},
-         {"reason", is_rubbish ? path + ": its first page is corrupt" : reason.substr(0, end)},
+         {"reason", is_rubbish ? path + ": is not an SQLite database" : reason.substr(0, end)},
          {"kept_as", fmt::format("{}/{}", config.data_dir, store::kDamagedStateFile)}});
   }
   opened.state.reset();

@@ -74,7 +74,8 @@ bool SpaceReserve::judge(const Room& room) {
   const Pending now = pending();
   space_.size = room.size;
   space_.available = room.free;
-  space_.free = room.free + kept_;
+  // A file that was made on a larger disk must not hide that this one is full.
+  space_.free = room.free + std::min(kept_, reserve);
   const uint64_t snapshot_wal = std::min(room.size / kSnapshotWalPart, base::kMaxSnapshotWalBytes);
   // What is little for a start isn't enough to end it: else it would come and go.
   const uint64_t little = std::max(

@@ -50,12 +50,12 @@ TEST_CASE("space: a reserve is kept back, and given up when little is left") {
   d.fill(kDisk - 25 * kMb);
   CHECK_FALSE(reserve->look().is_short);
   CHECK(reserve->space().free == 25 * kMb);
-  CHECK(d.changes == 0);
+  CHECK(d.changes == 1);  // it has become low
   d.fill(kDisk - 15 * kMb);
   CHECK(reserve->look().is_short);
   CHECK_FALSE(d.disk.exists(kKept));
   CHECK(reserve->space().free == 15 * kMb);
-  CHECK(d.changes == 1);
+  CHECK(d.changes == 2);
 }
 
 TEST_CASE("space: room that comes back is noticed, and not for a moment's sake") {
@@ -82,6 +82,17 @@ TEST_CASE("space: it is low when a snapshot might not fit") {
   d.disk.set_capacity(2000 * kMb);
   CHECK_FALSE(reserve->look().is_low);
   CHECK(d.changes == 2);
+}
+
+TEST_CASE("space: the reserve of a larger disk is given up when a smaller one is full") {
+  Disk d;
+  d.disk.set_capacity(1000 * kMb);
+  d.open()->look();
+  const uint64_t kept = d.disk.bytes(kKept);
+  REQUIRE(kept != 0);
+  d.disk.set_capacity(kept);
+  d.open()->look();
+  CHECK(d.disk.bytes(kKept) < kept);
 }
 
 TEST_CASE("space: free pages of the record are room, but not for the log") {
