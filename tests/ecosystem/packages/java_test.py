@@ -1,4 +1,4 @@
-"""What the Java package must work around in the JDK's HTTP client."""
+"""What the Java package must work around in the JDK's HTTP client and futures."""
 
 import itertools
 import os
@@ -37,6 +37,12 @@ def test_no_call_and_no_loss_waits_for_the_common_pool(start, cell, api, name):
     assert healthy.token in client.call("describe", name=name).ok()
     client.call("close").ok()
     assert not holders(api, name) and any("maximum hold" in line for line in client.logged)
+
+
+def test_callbacks_may_wait_for_the_client(start, cell, api, name):
+    """On the package's own thread they would wait for themselves, and stop all renewals."""
+    start(cell.endpoints).call("callbacks", name=name).ok()
+    assert not holders(api, name + "0")
 
 
 def test_dialling_anew_leaves_no_descriptors_to_the_collector(start, api, name, stack):

@@ -6,9 +6,11 @@ import holdfast.LockOptions;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ForkJoinPool;
 import java.util.concurrent.locks.LockSupport;
@@ -87,6 +89,19 @@ public final class Driver {
     return grant.token() + " " + grant.permitNumbers().toString().replaceAll("[\\[\\],]", "");
   }
 
+  /** While one callback blocks, any thread that touches the same future may run the next. */
+  private static String closeInCallbacks(String name) {
+    var callbacks = new ArrayList<CompletableFuture<Void>>();
+    for (int i = 0; i < 20; i++) {
+      var locked = CLIENT.lockAsync(name + i, LockOptions.defaults().withTtl(ms("600000")));
+      for (int twice = 0; twice < 2; twice++) {
+        callbacks.add(locked.thenAccept(grant -> grant.releaseAsync().join()));
+      }
+    }
+    callbacks.forEach(CompletableFuture::join);
+    return "";
+  }
+
   private static Object run(String id, String verb, Map<String, String> given) throws Exception {
     switch (verb) {
       case "lock":
@@ -98,6 +113,8 @@ public final class Driver {
           ForkJoinPool.commonPool().execute(Driver::sleepForGood);
         }
         return "";
+      case "callbacks":
+        return closeInCallbacks(given.get("name"));
       case "held":
         return GRANTS.get(given.get("of")).held();
       case "release":

@@ -145,10 +145,14 @@ public final class Client implements AutoCloseable {
       String name, LockOptions options, long timeoutMs, Executor completing) {
     var wish = new Session.Wish(options.body(name, timeoutMs > 0), timeoutMs);
     var result = new CompletableFuture<Grant>();
+    // A thread that runs one callback of a future may run all the others. So the main thread must
+    // never have a callback on the future that the user gets.
+    var isOver = new CompletableFuture<Void>();
+    result.whenComplete((grant, error) -> isOver.complete(null));
     Loop.start(() -> {
       Scope call = timeoutMs == 0 || timeoutMs == FOR_EVER_MS ? new Scope(scope)
           : cell.within(Math.max(timeoutMs + TIMEOUT_GRACE_MS, SHORTEST_PATIENCE_MS), scope);
-      result.whenCompleteAsync((grant, error) -> call.end(HoldfastException.closed()), Loop.MAIN);
+      isOver.thenRunAsync(() -> call.end(HoldfastException.closed()), Loop.MAIN);
       return attempt(wish, options, call);
     }).whenComplete((grant, error) -> completing.execute(() -> {
       if (error != null) {
