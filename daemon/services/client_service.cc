@@ -28,6 +28,13 @@ namespace {
 
 wire::Operator::Client new_operator(NodeAccess& access, std::shared_ptr<const Caller> caller);
 
+void check_room(const NodeAccess& access, const rpc::ConnectionHandle& connection) {
+  if (!connection.for_peers_only()) return;
+  kj::throwFatalException(kj::Exception(
+      kj::Exception::Type::OVERLOADED, __FILE__, __LINE__,
+      kj::str(rpc::kFullNodeRefusal, " (the limit is ", access.max_connections(), ")")));
+}
+
 // One per connection.
 class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
  public:
@@ -40,10 +47,13 @@ class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
         connection_(std::move(client)),
         lane_(std::make_shared<AnswerQueue::Lane>(AnswerQueue::Lane{std::move(connection)})) {}
 
+  // A connection above the limit gets no command through: it couldn't renew what it was granted.
   kj::Promise<void> register_(RegisterContext context) override {
+    check_room(access_, *lane_->connection);
     return answer_register(connection_, context);
   }
   kj::Promise<void> attach(AttachContext context) override {
+    check_room(access_, *lane_->connection);
     return answer_attach(connection_, context);
   }
   kj::Promise<void> renew(RenewContext context) override {
@@ -212,13 +222,6 @@ wire::Operator::Client new_operator(NodeAccess& access, std::shared_ptr<const Ca
 // Of the places above max-connections. The others stay free for peers.
 constexpr size_t kPlacesForAdmins = rpc::kPlacesForPeers / 4;
 
-void check_room(const NodeAccess& access, const rpc::ConnectionHandle& connection) {
-  if (!connection.for_peers_only()) return;
-  kj::throwFatalException(kj::Exception(
-      kj::Exception::Type::OVERLOADED, __FILE__, __LINE__,
-      kj::str(rpc::kFullNodeRefusal, " (the limit is ", access.max_connections(), ")")));
-}
-
 class HoldfastServer final : public wire::Holdfast::Server {
  public:
   HoldfastServer(NodeAccess& access, const Identity& identity,
@@ -242,7 +245,8 @@ class HoldfastServer final : public wire::Holdfast::Server {
     results.setProtocol(std::min(wire::PROTOCOL_VERSION, context.getParams().getProtocol()));
     results.setVersion(HOLDFAST_VERSION);
     results.setTls(rpc::wire_tls_mode(tls_mode_of(access_)));
-    results.setTells(context.getParams().getTells() && take_told_commands(client_, connection_));
+    results.setTells(!is_excepted && context.getParams().getTells() &&
+                     take_told_commands(client_, connection_));
     results.setTellsRenewals(results.getTells());
     return kj::READY_NOW;
   }

@@ -288,6 +288,7 @@ def test_a_full_node_is_named_and_answers_on_its_socket():
         address, local = cell.nodes[3].address, f"unix:{cell.directory}/socket"
         cell.start(3, args=["--max-connections", "12", "--listen", address, "--listen", local])
         cell.see_end("connections_full", 1)
+        cell.change("leader", "transfer", 3)
         for _ in range(20):
             host, port = address.split(":")
             crowd.enter_context(socket.create_connection((host, port))).sendall(
@@ -298,6 +299,8 @@ def test_a_full_node_is_named_and_answers_on_its_socket():
         assert "limit of 12 connections" in cell.lockctl("status", endpoints=local).stdout
         wait_for(lambda: "the limit is 12" in
                  cell.lockctl("--timeout", "1s", "ls", endpoints=address).stderr, "it says why")
+        job = cell.lockctl("--timeout", "1s", "run", "job", "--", "true", endpoints=local)
+        assert job.returncode == 69, "it couldn't renew its lease"
         crowd.close()
         cell.see_end("connections_full", 1)
 
