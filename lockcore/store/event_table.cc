@@ -1,7 +1,6 @@
 #include "lockcore/store/event_table.h"
 
 #include <algorithm>
-#include <string_view>
 #include <unordered_set>
 #include <utility>
 #include <vector>
@@ -20,7 +19,7 @@ constexpr uint64_t kEventRowBytes = 100;  // without its texts
 struct EventToStore {
   const base::EventRow& row;
   uint64_t owner;
-  std::string_view cause;
+  StaticText cause;
 };
 
 uint64_t bytes_of(const base::EventRow& event) {
@@ -79,7 +78,7 @@ void EventTable::append(const base::EventRows& events, StateMeta& meta) {
   owners_.clear();  // what the pointers pointed at may be gone
   put_event_.put_all(events, [&](const base::EventRow& event) {
     meta.event_bytes += bytes_of(event);
-    return EventToStore{event, id_of(event), event.cause};
+    return EventToStore{event, id_of(event), {event.cause}};
   });
   meta.events += events.size();
   put_owners();

@@ -255,8 +255,8 @@ ColumnWriter::Insert::Insert(Connection& db, const std::string& sql)
     : statement(db, sql),
       bindings(1 + static_cast<size_t>(sqlite3_bind_parameter_count(statement.handle()))) {}
 
-// A statement keeps its parameters, and most columns are as they were in its last run. SQLite
-// doesn't copy a text, so it also reads a new text that has the old one's address and size.
+// A statement keeps its parameters, and most columns are as they were in its last run. Only an
+// empty or static text may stay bound: another may be a new one at the old one's address.
 inline bool ColumnWriter::next_parameter_changes(const char* address, uint64_t number) {
   Binding& binding = insert_->bindings[++index_];
   if (binding.number == number && binding.address == address) return false;
@@ -331,11 +331,19 @@ void ColumnWriter::owner(const std::shared_ptr<const base::Owner>& owner) {
   if (next_parameter_changes("", value)) insert_->statement.bind(index_, value);
 }
 
+[[gnu::flatten]] void ColumnWriter::word(std::string_view value) {
+  sum_.add(value);
+  if (next_parameter_changes(value.data(), value.size())) {
+    insert_->statement.bind_text(index_, value);
+  }
+}
+
 [[gnu::flatten]] void ColumnWriter::text(std::string_view value) {
   sum_.add(value);
   if (value.empty()) value = "";
-  if (next_parameter_changes(value.data(), value.size()))
+  if (next_parameter_changes(value.data(), value.size()) || !value.empty()) {
     insert_->statement.bind_text(index_, value);
+  }
 }
 
 void ColumnWriter::formatted(std::string value) {
@@ -345,8 +353,9 @@ void ColumnWriter::formatted(std::string value) {
 [[gnu::flatten]] void ColumnWriter::bytes(std::string_view value) {
   sum_.add(value);
   if (value.empty()) value = "";
-  if (next_parameter_changes(value.data(), value.size()))
+  if (next_parameter_changes(value.data(), value.size()) || !value.empty()) {
     insert_->statement.bind_blob(index_, value);
+  }
 }
 
 // -- reading --------------------------------------------------------------------------------------

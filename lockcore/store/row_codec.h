@@ -136,6 +136,11 @@ enum class RowKeys : uint8_t {
   kAscending,  // numbers that never repeat, and mostly follow each other
 };
 
+// A field whose text never moves or changes.
+struct StaticText {
+  const char* text;
+};
+
 // Binds the fields of rows to the statements of one table.
 class ColumnWriter {
  public:
@@ -164,10 +169,11 @@ class ColumnWriter {
   void operator()(const char*, const bool& value) { number(value); }
   void operator()(const char*, const std::string& value) { text(value); }
   void operator()(const char*, std::string_view value) { text(value); }
-  void operator()(const char*, const base::EventType& type) { text(base::event_type_name(type)); }
-  void operator()(const char*, const base::Mode& mode) { text(base::mode_name(mode)); }
-  void operator()(const char*, const base::LockKind& kind) { text(base::kind_name(kind)); }
-  void operator()(const char*, const base::PolicyKind& kind) { text(base::policy_name(kind)); }
+  void operator()(const char*, StaticText value) { word(value.text); }
+  void operator()(const char*, const base::EventType& type) { word(base::event_type_name(type)); }
+  void operator()(const char*, const base::Mode& mode) { word(base::mode_name(mode)); }
+  void operator()(const char*, const base::LockKind& kind) { word(base::kind_name(kind)); }
+  void operator()(const char*, const base::PolicyKind& kind) { word(base::policy_name(kind)); }
   // Left out of the sum while it says nothing, as an older release leaves it out.
   void added(base::FeatureLevel, const char* name, const auto& field) {
     const size_t before = sum_.size();
@@ -175,7 +181,7 @@ class ColumnWriter {
     if (base::is_unset(field)) sum_.cut(before);
   }
   void digested_last(const char* name, const auto& field) { (*this)(name, field); }
-  void operator()(const char*, const base::Right& right) { text(base::right_name(right)); }
+  void operator()(const char*, const base::Right& right) { word(base::right_name(right)); }
   void operator()(const char*, base::ProvenName<const std::string> proven) {
     text(base::is_unset(proven) ? std::string_view("") : proven.name);
   }
@@ -204,6 +210,7 @@ class ColumnWriter {
   Statement& eraser(size_t key_columns);
   void number(uint64_t value);
   void ascending_key(uint64_t key);
+  void word(std::string_view value);  // static text
   void text(std::string_view value);
   void formatted(std::string value);
   void bytes(std::string_view value);
