@@ -61,6 +61,7 @@ def number_after(label: str, file: pathlib.Path) -> int:
 @contextlib.contextmanager
 def count_in_kernel(node: Node, counts: dict[str, int]) -> Iterator[None]:
     """Leaves the system calls out if this user may not trace them."""
+    # Not its write_bytes: that counts whole pages of the cache, whose size varies with the kernel.
     io = pathlib.Path(f"/proc/{node.process.pid}/io")
     # perf counts for as long as its command runs.
     with subprocess.Popen(["perf", "stat", "-x,", "-e", "raw_syscalls:sys_enter", "-p",
@@ -68,9 +69,9 @@ def count_in_kernel(node: Node, counts: dict[str, int]) -> Iterator[None]:
                           stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                           stderr=subprocess.PIPE) as perf:
         perf.stdout.readline()
-        before = number_after("write_bytes", io)
+        before = number_after("wchar", io)
         yield
-        counts["bytesWritten"] = number_after("write_bytes", io) - before
+        counts["bytesWritten"] = number_after("wchar", io) - before
         if calls := re.search(r"^(\d+),", perf.communicate()[1], re.MULTILINE):
             counts["systemCalls"] = int(calls[1])
 
@@ -127,8 +128,8 @@ def count_load(cell: CellOfBuild, load: Load, counter: Counter) -> Costs:
                 raise RuntimeError("the load has failed")
             # A node writes to state.db before it answers a query. TCP might add a TLS handshake.
             for i in cell.nodes:
-                run(cell.build.lockctl, "--endpoints", f"unix:{sockets}/{i}", "sql", "SELECT 1",
-                    env=cell.env)
+                run(cell.build.lockctl, "--endpoints", f"unix:{sockets}/{i}", "--timeout",
+                    f"{TIMEOUT_S}s", "sql", "SELECT 1", env=cell.env)
 
         work(2)  # warms up
         leader = cell.leader()
@@ -195,7 +196,7 @@ def measure_cost(directory: pathlib.Path, names: Sequence[str], against: pathlib
     else:
         print(*cost_table(costs, output), "",
               "For one pair or one renewal. A follower's figure is the mean of the two.",
-              "Instructions are those outside the kernel, and bytes are those for the disk.",
+              "Instructions are those outside the kernel, and bytes are those written to files.",
               "Counting system calls needs root.",
               f"callgrind_annotate reads the profiles in {directory}.", sep="\n")
     return 0
