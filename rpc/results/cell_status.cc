@@ -9,7 +9,6 @@
 #include <tuple>
 
 #include <fmt/format.h>
-#include <fmt/ranges.h>
 
 #include "rpc/results/later_fields.h"
 #include "rpc/results/older_findings.h"
@@ -132,7 +131,6 @@ class FindingMerge {
       if (each.costs_vote) unreliable_.insert(node);
       if (each.peer == 0) add_said(node, each.finding);
     }
-    add_open_cell();
     const auto too_few = lack_of_redundancy(with_newest_config(reports_).members);
     if (too_few && has_leader_) add(*too_few);
     for (const auto& [node, each] : said_) {
@@ -219,7 +217,7 @@ class FindingMerge {
 
   void add_said(uint64_t by, Finding finding) {
     const std::string& code = finding.code;
-    if (code == "open_cell" || code == "no_redundancy") return;  // run() adds each for all nodes
+    if (code == "no_redundancy") return;  // run() adds it for all nodes
     if (code == "node_moved" && is_unreachable(finding.node)) return;  // see add_silent()
     if (code == "lagging" && finding.node != by) return add_lag_seen_by_leader(finding);
     if (code == "no_leader" && has(code, 0)) return;
@@ -238,26 +236,6 @@ class FindingMerge {
     });
     const bool is_down = vantage_.asker == 0 && is_unreachable(lag.node);
     if (!knows_cause && !is_down) add(lag);
-  }
-
-  // Nodes that are open in the same way share a finding.
-  void add_open_cell() {
-    std::map<std::string, std::pair<Finding, std::set<uint64_t>>> by_text;
-    for (const auto& [node, each] : said_) {
-      if (each.finding.code != "open_cell") continue;
-      std::string text = each.finding.message;
-      auto& [finding, nodes] = by_text[text.erase(0, fmt::formatted_size("node {}", node))];
-      finding = each.finding;
-      nodes.insert(node);
-    }
-    for (auto& [text, shared] : by_text) {
-      auto& [finding, nodes] = shared;
-      if (nodes.size() > 1) {
-        finding.node = 0;
-        finding.message = fmt::format("each of the nodes {}{}", fmt::join(nodes, ", "), text);
-      }
-      findings.push_back(finding);
-    }
   }
 
   void add_refused(const NodeFinding& refusal) {

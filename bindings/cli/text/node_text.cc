@@ -3,10 +3,36 @@
 #include <algorithm>
 #include <cstdio>
 
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/text/text.h"
 
 namespace holdfast::cli {
+namespace {
+
+// Nodes that are open in the same way share a line. Programs still get a finding for each.
+std::vector<Finding> with_open_cell_once(const std::vector<Finding>& findings) {
+  const auto how = [](Finding finding) {
+    return finding.message.erase(0, fmt::formatted_size("node {}", finding.node));
+  };
+  std::vector<Finding> shown;
+  for (Finding each : findings) {
+    std::vector<uint64_t> alike;
+    for (const Finding& other : findings) {
+      if (other.code == "open_cell" && how(other) == how(each)) alike.push_back(other.node);
+    }
+    if (alike.size() > 1) {
+      if (each.node != alike.front()) continue;
+      each.message = fmt::format("each of the nodes {}{}", fmt::join(alike, ", "), how(each));
+    }
+    shown.push_back(each);
+  }
+  return shown;
+}
+
+}  // namespace
 
 std::string clock_text(const NodeStatus& node) {
   if (!node.clock_ppm) return "-";
@@ -52,7 +78,7 @@ void print_own_clock(Output& out, const CellStatus& status, int64_t asked_ms) {
 
 // Findings with the same advice share it.
 void print_findings(Output& out, const CellStatus& status) {
-  const std::vector<Finding> findings = findings_of(status);
+  const std::vector<Finding> findings = with_open_cell_once(findings_of(status));
   for (size_t i = 0; i < findings.size(); ++i) {
     out.sentence(printable(findings[i].severity + ": " + findings[i].message));
     if (i + 1 < findings.size() && findings[i + 1].advice == findings[i].advice) continue;

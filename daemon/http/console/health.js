@@ -28,6 +28,17 @@ function headline({ status, failure }) {
   return [verdict, " ", element("small", {}, cell, status.leader ? `: ${margin}.` : ".")];
 }
 
+/** Nodes that are open in the same way share an item. */
+function withOpenCellOnce(findings) {
+  const how = ({ message }) => message.replace(/^node \d+/, "");
+  return findings.flatMap((each) => {
+    const alike = findings.filter((one) => one.code === "open_cell" && how(one) === how(each));
+    if (alike.length < 2) return [each];
+    const message = `each of the nodes ${alike.map(({ node }) => node).join(", ")}${how(each)}`;
+    return each === alike[0] ? [{ ...each, message }] : [];
+  });
+}
+
 function findingItem({ code, severity, node, message, advice }, isHeadline) {
   const parts = advice.split("`").map((part, i) => (i % 2 === 1 ? command(part) : part));
   return element("li", { "data-key": `${code} ${node}` },
@@ -45,7 +56,7 @@ function origin({ status, identity, seenAt, staleMs }) {
 }
 
 export function health(view) {
-  const findings = view.failure ? [] : view.status.findings;
+  const findings = view.failure ? [] : withOpenCellOnce(view.status.findings);
   const grade = view.failure ? "bad" : gradeOf(findings);
   return element("section", { class: `health ${grade}` },
     element("div", { class: "title" },

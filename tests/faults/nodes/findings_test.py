@@ -607,7 +607,7 @@ def test_certificates(tmp_path, code):
 def test_an_open_cell_is_only_a_note_as_root():
     with cell_in_namespaces() as (_, cell):
         wait_for(lambda: cell.lockctl("status", "--check").returncode == 0, cell.shown, 90)
-        cell.see_in_status("open_cell", 1, 0)
+        assert all(finding_in(cell.shown(), "open_cell", i) for i in cell.nodes)
         assert cell.lockctl("status").stdout.count("beyond loopback") == 1
         for node in cell.nodes.values():
             assert [line["level"] for line in node.logged("open_cell")] == ["warning"]

@@ -107,7 +107,8 @@ const Row kRows[] = {
     {3, "node_unreachable@3 0", [](Scene& s) { s.say(1, "lagging", 3); s.reports.erase(3); }},
 
     {3, "open_cell@2 1", [](Scene& s) { s.say(2, "open_cell", 2); }},
-    {3, "open_cell@0 1", [](Scene& s) { s.say(2, "open_cell", 2); s.say(3, "open_cell", 3); }},
+    {3, "open_cell@2 open_cell@3 1",
+     [](Scene& s) { s.say(2, "open_cell", 2); s.say(3, "open_cell", 3); }},
 };
 // clang-format on
 
