@@ -75,7 +75,9 @@ std::optional<std::string> Workload::unsettled() const {
   bool is_cut_off = false;
   for (const auto& program : programs_) {
     if (!program->idle()) {
-      if (knows_anybody) return "not everything was answered: " + program->describe();
+      if (knows_anybody && !program->is_left_behind(cluster_.config())) {
+        return "not everything was answered: " + program->describe();
+      }
       is_cut_off = true;
     } else if (!program->knows_members(cluster_.config().version)) {
       return program->describe() + ", and knows an older membership than its renewals tell of";

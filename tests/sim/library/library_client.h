@@ -40,6 +40,9 @@ class LibraryClient {
   void keep_sessions() { keeps_sessions_ = user_ == nullptr || !user_->process->has_lookalike(); }
   // If it has a session: renewals tell of changes.
   bool knows_members(base::ConfigVersion version) const;
+  bool is_left_behind(const base::Config& config) const {
+    return user_ != nullptr && user_->process->is_left_behind(config);
+  }
 
   // -- what befalls it ----------------------------------------------------------------------------
   bool stands_still() const { return still_ > 0; }

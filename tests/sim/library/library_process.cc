@@ -275,7 +275,15 @@ bool LibraryProcess::knows_founders(const Options& options) const {
   return is_successor;
 }
 
+bool LibraryProcess::is_left_behind(const base::Config& config) const {
+  const client::ShownCell& own = core_.router().cell();
+  const auto took_place = [&own](const base::Member& member) { return own.lists(member.address); };
+  return own.id != 0 && own.id == outlived_cell_ &&
+         std::ranges::none_of(config.members, took_place);
+}
+
 void LibraryProcess::outlive_cell(Connections& connections, const SkewedClock& clock) {
+  outlived_cell_ = core_.router().cell().id;
   connections_ = &connections;
   clock_ = &clock;
   calls_.clear();

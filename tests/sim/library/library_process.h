@@ -58,6 +58,9 @@ class LibraryProcess final : public ConnectionEvents,
   bool shut_down() const { return shut_down_; }
   // Whether it knows the addresses at which that cell begins, and one as a member's (S5).
   bool knows_founders(const Options& options) const;
+  // It is still in the cell that it outlived, and this one has left all of that cell's addresses.
+  // So this one is no successor any more.
+  bool is_left_behind(const base::Config& config) const;
   // By this process's clock: it must have looked at what was due by then.
   base::Instant looked_at() const;
 
@@ -105,6 +108,7 @@ class LibraryProcess final : public ConnectionEvents,
   base::Random random_;
   const bool has_lookalike_;
   client::Core core_;
+  uint64_t outlived_cell_ = 0;
   uint64_t events_ = 0;
   client::Effects effects_;
   std::map<client::ConnectionId, std::shared_ptr<Connection>> open_;
