@@ -31,6 +31,8 @@ DIFFERENCES: dict[str, list[Edit]] = {
         Edit("cluster/metrics_test.py", "== 1  # it is that small", "== 0")],
 
     # -- what is not promised ----------------------------------------------------------------------
+    "The new verb init needs no cell, so its example succeeds without one.": [
+        Edit("cluster/lockctl_scripts_test.py", "(cert|completion|", "(cert|completion|init|")],
     "The tests' own programs are built in other folders.": [
         Edit("cluster/cell.py", '["HOLDFAST_BUILD"]) / path',
              '["HOLDFAST_BUILD"]) / str(path).replace("tests/cluster/", "tests/harness/")'

@@ -90,7 +90,7 @@ def test_raw_gives_a_file_back(shell):
 
 PROGRAMS = ["close-the-month", "backup.sh", "scheduler", "train", "deploy", "report", "rebuild",
             "rewind", "write", "sum", "upload", "make", "cat"]
-NEED_NO_CELL = re.compile(r"lockctl (cert|completion|snapshot (inspect|restore))")
+NEED_NO_CELL = re.compile(r"lockctl (cert|completion|init|snapshot (inspect|restore))")
 
 
 def scripts_in(text):
