@@ -6,7 +6,7 @@ foreach helper : ['counted_load.cc', 'failover_probe.cc', 'long_queue.cc']
     implicit_include_directories: false)
 endforeach
 # It drives parts that the shared library hides.
-executable('crowd', 'crowd.cc', objects: holdfast_lib.extract_all_objects(recursive: false),
+crowd = executable('crowd', 'crowd.cc', objects: holdfast_lib.extract_all_objects(recursive: false),
   dependencies: [client_core_dep, rpc_dep, threads_dep, toml_dep, allocator_dep],
   link_args: socket_wrapper, implicit_include_directories: false)
 executable('http_pairs', 'http_pairs.cc', dependencies: fmt_dep,
