@@ -12,6 +12,7 @@ const (
 	shortageLasts        = time.Minute
 	longPollsInAShortage = 8
 	maxOrphans           = 64
+	rightOfWayBeats      = 10 // or until a renewal is answered
 )
 
 // descriptors knows the connections that a client can do without.
@@ -21,6 +22,7 @@ type descriptors struct {
 	orphans    []*raceTry
 	waiters    list.List // the oldest first
 	shortUntil time.Duration
+	quietUntil time.Duration
 }
 
 func isOutOfDescriptors(err error) bool {
@@ -59,6 +61,28 @@ func (d *descriptors) beginShortage() {
 			t.hangUp()
 		}
 	}
+}
+
+// giveWay leaves all descriptors to the renewer for a while. Polls would take each that comes free.
+func (d *descriptors) giveWay(until time.Duration) {
+	d.mutex.Lock()
+	defer d.mutex.Unlock()
+	d.quietUntil = until
+	for each := d.tries.Front(); each != nil; each = each.Next() {
+		each.Value.(*raceTry).hangUp()
+	}
+}
+
+func (d *descriptors) isGivingWay() bool {
+	d.mutex.Lock()
+	defer d.mutex.Unlock()
+	return now() < d.quietUntil
+}
+
+func (d *descriptors) stopGivingWay() {
+	d.mutex.Lock()
+	defer d.mutex.Unlock()
+	d.quietUntil = 0
 }
 
 // mayPollLong is true if the waiter may occupy a connection while it waits.

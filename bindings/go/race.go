@@ -80,7 +80,7 @@ func (r *race) tryNext() {
 		c.noteOverdue(&c.pool, r.current.target, r.current.sent)
 		r.current = nil
 	}
-	if !c.budget.take(r.count == 0) {
+	if c.descriptors.isGivingWay() || !c.budget.take(r.count == 0) {
 		r.nextAt = now() + jitter(beat(r.ttl))
 		return
 	}

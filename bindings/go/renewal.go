@@ -119,6 +119,7 @@ func (r *renewer) finish(t *renewal, unsettled []*entry, err error) {
 		r.answeredAt, r.silent, r.connected = now(), false, t.target
 		r.cell.budget.noteAnswer(!t.isOverdue)
 		r.cell.noteAnswer(t.target, true)
+		r.cell.descriptors.stopGivingWay()
 	}
 	needsSingles := r.learnRoute(t, err)
 	if err == nil || t.isProbe {
@@ -130,7 +131,7 @@ func (r *renewer) finish(t *renewal, unsettled []*entry, err error) {
 		againAt += shorter(t.beat, pause(unsettled[0].tries-1, unsettled[0].lease.ttl))
 	}
 	if isOutOfDescriptors(err) {
-		r.freeDescriptors()
+		r.freeDescriptors(t.beat)
 	}
 	if t.isOverdue {
 		return // later tries have its leases
@@ -204,7 +205,12 @@ func (r *renewer) retire(t *renewal, at time.Duration) {
 	t.hangUp()
 }
 
-func (r *renewer) freeDescriptors() {
+// freeDescriptors takes those of the other requests first: an old renewal may still be answered.
+func (r *renewer) freeDescriptors(beat time.Duration) {
+	if others := &r.cell.descriptors; !others.isGivingWay() {
+		others.giveWay(now() + rightOfWayBeats*beat)
+		return
+	}
 	r.pool.closeIdle()
 	for t := range r.tries {
 		if now() > t.sent+4*t.beat {

@@ -27,6 +27,7 @@ const MAX_STRIKES = 3;
 const HURRY_IN_LAST_BEATS = 4;
 const WARN_AFTER_BEATS = 2;
 const YIELD_DESCRIPTOR_AFTER_BEATS = 4;
+const RIGHT_OF_WAY_BEATS = 10; // or until a renewal is answered
 
 /**
  * @typedef {import("./endpoint.js").Target} Target
@@ -268,6 +269,7 @@ class Renewer {
     if (!settlesAny) throw refused[0].error;
     [this._answeredAt, this._isSilent, this._home] = [now(), false, target];
     this._router.onAnswer(attempt, true);
+    this._router.stopGivingWay();
     if (isProbe && !isBatch && ++target.strikes >= MAX_STRIKES) this._useSingles(target);
     if (refused.length > 0) this._pause(renewal);
     else this._current.delete(renewal);
@@ -283,7 +285,9 @@ class Renewer {
     this._router.onFailure(attempt, error);
     this._noteMiss(renewal);
     this._pause(renewal);
-    if (lacksDescriptors(error)) {
+    if (lacksDescriptors(error) && !this._router.isGivingWay()) {
+      this._router.giveWay(RIGHT_OF_WAY_BEATS * renewal.beat);
+    } else if (lacksDescriptors(error)) {
       this._connections.closeIdle();
       for (const { attempt: old, beat } of this._underWay) {
         if (now() >= old.sent + YIELD_DESCRIPTOR_AFTER_BEATS * beat) old.hangUp();

@@ -30,6 +30,7 @@ class Router {
     this._budget = new RetryBudget();
     this._isSilent = false;
     this._shortageEndsAt = -Infinity;
+    this._givesWayUntil = -Infinity;
     /** @type {Try[]} */
     this._orphans = [];
   }
@@ -50,7 +51,25 @@ class Router {
 
   /** @param {boolean} isRetry */
   admits(isRetry) {
+    if (this.isGivingWay()) return false;
     return !(isRetry || this._isSilent) || this._budget.spend();
+  }
+
+  /**
+   * Leaves all descriptors to the renewer for a while. Polls would take each one that comes free.
+   * @param {number} ms
+   */
+  giveWay(ms) {
+    this._givesWayUntil = now() + ms;
+    for (const attempt of this.connections.tries) attempt.hangUp();
+  }
+
+  isGivingWay() {
+    return now() < this._givesWayUntil;
+  }
+
+  stopGivingWay() {
+    this._givesWayUntil = -Infinity;
   }
 
   isShortOfDescriptors() {

@@ -122,18 +122,30 @@ def test_connections_that_went_silent_are_replaced(in_each_language):
     in_each_language(scenario)
 
 
-def test_waiters_leave_descriptors_for_renewals_and_all_get_the_lock(in_each_language, name):
+def test_waiters_leave_descriptors_for_renewals_and_all_get_the_lock(in_each_language, name, cell):
+    """Polls take 0.4 s, so they keep all descriptors without becoming overdue. A renewal takes over
+    four beats, so it is lost if the renewer makes room by hanging up on its own tries."""
     def scenario(service):
         client, hot = service.client, f"{name}{service.client.process.pid}"
-        service.hold(1)
-        first = client.hold(hot)
-        waiters = [client.lock(hot, ttl=50_000, shared=1) for _ in range(80)]
+        queued = []
+
+        def slowly(step, forward):
+            time.sleep({"acquire": 0.4, "renew": 4.5}.get(step, 0))
+            if step == "acquire" and not queued:
+                queued.append(forward())
+            return queued[0] if step == "acquire" else forward()  # which spares the gateway
+
+        first = json.loads(cell.lockctl("-o", "json", "acquire", hot, "--ttl", "1h").stdout)
+        service.hold(1, ttl=2000 * TTL_S)
+        service.gateway.rule = slowly
+        waiters = [client.lock(hot, ttl=600_000, shared=1) for _ in range(120)]
         service.keeps_all(TTL_S / 2)
         service.gateway.forget_connections()  # the renewer must also be able to dial
-        service.keeps_all()
-        first.release().ok()
+        service.keeps_all(2 * TTL_S)
+        service.gateway.rule = lambda step, forward: forward()
+        assert cell.lockctl("lease", "close", first["lease"]).returncode == 0
         assert all(waiter.token for waiter in waiters)
-    in_each_language(scenario, under=["prlimit", "--nofile=64"])
+    in_each_language(scenario, under=["prlimit", "--nofile=48"])
 
 
 @pytest.mark.parametrize("language", {"java"} & {*LANGUAGES})

@@ -35,6 +35,7 @@ final class Renewer {
   private static final int MAX_BEATS_BEHIND = 4; // a renewal has about ten
   private static final int WARN_AFTER_BEATS = 2;
   private static final int YIELD_DESCRIPTOR_AFTER_BEATS = 4;
+  private static final int RIGHT_OF_WAY_BEATS = 10; // or until a renewal is answered
 
   private record Width(int batches, int singles) {}
 
@@ -249,6 +250,7 @@ final class Renewer {
     width = USUAL_WIDTH;
     connected = renewal.attempt.target;
     router.onAnswer(renewal.attempt, true);
+    router.stopGivingWay();
     if (renewal.isProbe && !renewal.isBatch) {
       address.onOnlySingleAnswered();
     }
@@ -271,7 +273,9 @@ final class Renewer {
       router.onFailure(attempt, error);
       noteMiss(renewal);
       pause(renewal);
-      if (Transport.lacksDescriptors(error)) {
+      if (Transport.lacksDescriptors(error) && !router.isGivingWay()) {
+        router.giveWay(RIGHT_OF_WAY_BEATS * renewal.beatMs);
+      } else if (Transport.lacksDescriptors(error)) {
         yieldDescriptors(attempt);
       } else if (renewal.isBatch && BatchSupport.mayBeRefusal(error)) {
         probe(attempt.target, renewal.leases.get(0), false);

@@ -35,6 +35,7 @@ final class Router {
   private double retries = MAX_RETRIES;
   private long refilledAtMs;
   private long shortageUntilMs;
+  private long givesWayUntilMs;
 
   Router(List<Endpoint> endpoints, Credentials credentials) {
     this.endpoints = endpoints;
@@ -59,11 +60,25 @@ final class Router {
     retries = Math.min(retries + (nowMs - refilledAtMs) * RETRIES_PER_MS, MAX_RETRIES);
     refilledAtMs = nowMs;
     int cost = isRetry || isSilent ? 1 : 0;
-    if (retries < cost) {
+    if (retries < cost || isGivingWay()) {
       return false;
     }
     retries -= cost;
     return true;
+  }
+
+  /** Leaves all descriptors to the renewer for a while. Polls would take each that comes free. */
+  void giveWay(long ms) {
+    givesWayUntilMs = Clock.nowMs() + ms;
+    connections.hangUp(each -> true);
+  }
+
+  boolean isGivingWay() {
+    return Clock.nowMs() < givesWayUntilMs;
+  }
+
+  void stopGivingWay() {
+    givesWayUntilMs = 0;
   }
 
   /** While descriptors are short, only the oldest waiters keep a connection each. */
