@@ -221,6 +221,19 @@ def test_it_displays_the_findings_of_hung_disks(browser, tmp_path):
         run_every_command(browser, cell, tmp_path)
 
 
+def test_nodes_that_are_open_in_the_same_way_share_an_item(browser, well):
+    status = json.loads(well.lockctl("-o", "json", "status").stdout)
+    status["findings"] = [
+        {"code": "open_cell", "severity": "note", "node": i, "message": f"node {i} {how}",
+         "advice": ""} for i, how in enumerate(["has no TLS", "has no rules", "has no TLS"], 1)]
+    view = {"status": status, "identity": {"name": "*"}, "seenAt": 0, "staleMs": None}
+    browser.open(well.nodes[1].address)
+    shown = browser.ask(f"""import(new URL("health.js", document.scripts[0].src))
+        .then((module) => module.health({json.dumps(view)}).querySelector("ul").textContent)""")
+    assert shown.split("note open_cell ") == [
+        "", "Each of the nodes 1, 3 has no TLS.", "Node 2 has no rules."]
+
+
 def status_of(url, method, path):
     with contextlib.closing(http.client.HTTPConnection(url.netloc, timeout=30)) as connection:
         connection.request(method, path)

@@ -159,7 +159,8 @@ def test_each_code_has_a_heading_and_a_test():
         "rpc/results/cell_status.cc", "rpc/results/older_findings.cc",
         pattern=r'"(\w+)",\s+severity::')
     assert codes == codes_in("docs/troubles.md", pattern=r"^### (\w+)$")
-    seen = codes_in("tests/faults/nodes/findings_test.py", pattern=r'\.see(?:_in_status)?\("(\w+)"')
+    seen = codes_in("tests/faults/nodes/findings_test.py",
+                    pattern=r'\.see(?:_in_status\(|_on_node\(.*?|\()"(\w+)"')
     assert codes == seen | {code for code, _, _ in WRONG_TIMES} | set(BAD_CERTIFICATES)
 
 
@@ -607,9 +608,9 @@ def test_certificates(tmp_path, code):
 def test_an_open_cell_is_only_a_note_as_root():
     with cell_in_namespaces() as (_, cell):
         wait_for(lambda: cell.lockctl("status", "--check").returncode == 0, cell.shown, 90)
-        assert all(finding_in(cell.shown(), "open_cell", i) for i in cell.nodes)
         assert cell.lockctl("status").stdout.count("beyond loopback") == 1
-        for node in cell.nodes.values():
+        for i, node in cell.nodes.items():
+            cell.see_on_node(finding_in(cell.shown(), "open_cell", i), i)
             assert [line["level"] for line in node.logged("open_cell")] == ["warning"]
 
 
