@@ -20,8 +20,10 @@ daemon_frame_lib = static_library('holdfast_daemon_frame', daemon_frame_sources,
   include_directories: root_inc, implicit_include_directories: false,
   override_options: together + seldom_run)
 daemon_lib = static_library('holdfast_daemon', daemon_sources,
-  dependencies: daemon_deps, link_with: daemon_frame_lib, cpp_args: daemon_args,
+  dependencies: daemon_deps, cpp_args: daemon_args,
   include_directories: root_inc, implicit_include_directories: false, override_options: together)
-daemon_dep = declare_dependency(link_with: daemon_lib, dependencies: daemon_deps)
+# The linker keeps the first copy of each template, so the hardly optimized library comes last.
+daemon_dep = declare_dependency(link_with: [daemon_lib, daemon_frame_lib],
+  dependencies: daemon_deps)
 holdfastd = executable('holdfastd', 'main.cc', dependencies: daemon_dep, cpp_args: allocator_args,
   include_directories: root_inc, implicit_include_directories: false, install: true)

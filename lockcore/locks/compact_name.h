@@ -2,7 +2,6 @@
 // a std::string would take half as much again.
 #pragma once
 
-#include <algorithm>
 #include <compare>
 #include <cstdint>
 #include <cstring>
@@ -33,11 +32,7 @@ class CompactName {
     return std::string_view(a) == b;
   }
   friend std::strong_ordering operator<=>(const CompactName& a, std::string_view b) {
-    // Not the views' own <=>: the linker may take that from a library that is hardly optimized.
-    const std::string_view text = a;
-    const int order =
-        std::char_traits<char>::compare(text.data(), b.data(), std::min(text.size(), b.size()));
-    return order != 0 ? order <=> 0 : text.size() <=> b.size();
+    return std::string_view(a) <=> b;
   }
   friend std::strong_ordering operator<=>(const CompactName& a, const CompactName& b) {
     return a <=> std::string_view(b);
