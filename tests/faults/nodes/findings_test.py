@@ -160,7 +160,7 @@ def test_each_code_has_a_heading_and_a_test():
         pattern=r'"(\w+)",\s+severity::')
     assert codes == codes_in("docs/troubles.md", pattern=r"^### (\w+)$")
     seen = codes_in("tests/faults/nodes/findings_test.py",
-                    pattern=r'\.see(?:_in_status\(|_on_node\(.*?|\()"(\w+)"')
+                    pattern=r'\.see(?:_in_status\(|_on_node\(finding_in.*?|\()"(\w+)"')
     assert codes == seen | {code for code, _, _ in WRONG_TIMES} | set(BAD_CERTIFICATES)
 
 
