@@ -42,7 +42,8 @@ void NodeNews::tell_role(const node::Node& node, const node::Effects& fx) {
                         {"leader", std::to_string(replica.leader().value)}});
     }
   }
-  if (fx.became_active) {
+  // Late answers and a higher ballot may arrive in one turn, which then has both news.
+  if (fx.became_active && node.active()) {
     log_info("leading", {{"ballot", ballot},
                          {"applied", std::to_string(node.table().meta().applied.value)},
                          {"leases", std::to_string(node.table().counts().leases)}});
