@@ -120,4 +120,7 @@ def test_how_long_a_large_snapshot_takes(short_log, measured):
     assert cell.node_status(away)["snapshot"]["source"] == 0
     size = sum(p.stat().st_size for p in pathlib.Path(cell.nodes[away].data_dir).glob("state*.db"))
     measured(f"a snapshot of {LEASES} leases, {size / 1e6:.0f} MB, took {took:.1f} s")
-    cell.wait_recorded()
+    # The cell need not come to rest: each unrenewed lease gets a checkpoint every minute (L5).
+    chosen = int(cell.node_status(leader)["chosen"])
+    wait_for(lambda: int(cell.node_status(away).get("recorded", 0)) >= chosen, "it catches up", 60)
+    assert int(cell.node_status(away)["leases"]) >= LEASES
