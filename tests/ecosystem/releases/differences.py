@@ -37,6 +37,9 @@ DIFFERENCES: dict[str, list[Edit]] = {
         Edit("cluster/cell.py", '["HOLDFAST_BUILD"]) / path',
              '["HOLDFAST_BUILD"]) / str(path).replace("tests/cluster/", "tests/harness/")'
              '.replace("tests/python/", "tests/system/python/")')],
+    "The HTTP API has another route, /v1/renew.": [
+        Edit("cluster/http_sessions_test.py", '"/v1/openapi.json").ok() == OPENAPI',
+             '"/v1/openapi.json").ok()["paths"].keys() == {*OPENAPI["paths"], "/v1/renew"}')],
     "The package has another private module.": [
         Edit("python/install_test.py", "files(package) == files(source)",
              "files(package) >= files(source)")],
