@@ -318,16 +318,16 @@ void ModelChecker::on_told(base::NodeId node, const base::AnswerKey& key, const 
   if ((is_unknown || is_denied) && model_.rights_changed_at() > seen.value) return;
   if (is_denied && model_.rules().is_banned(by)) return;
   if (is_unknown && model_.is_unknown_to(key.client, by)) return;
-  if (is_unknown) {
-    world_.fail(name(node) + " told client " + std::to_string(key.client.value) +
-                " that nobody knows it; by the chosen commands it is registered");
-  }
-  if (is_outside_the_log(answer)) return;
   const std::string text = locks::SimpleModel::text_of(answer);
   const auto known = outcomes_.find(key);
   const bool is_known =
       known != outcomes_.end() && std::ranges::find(known->second, text) != known->second.end();
   if (is_known) return;
+  if (is_unknown) {
+    world_.fail(name(node) + " told client " + std::to_string(key.client.value) +
+                " that nobody knows it; by the chosen commands it is registered");
+  }
+  if (is_outside_the_log(answer)) return;
   // Copies are answered from the record.
   if (model_.told_again(key.client, key.number) == text) return;
   std::string expected;
