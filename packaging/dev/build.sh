@@ -8,6 +8,9 @@ release_options=(-Doptimization=2 -Ddebug=false -Dwerror="$werror")
 
 # Without `locale`, a wheel would compile everything anew where none is set: Python then sets one.
 export CCACHE_BASEDIR="$root" CCACHE_NOHASHDIR=1 CCACHE_SLOPPINESS=locale,pch_defines,time_macros
+# ccache leaves a path with a space absolute in the dependency files. Another clone that got those
+# would miss its own edits.
+[[ $root != *" "* ]] || export CCACHE_NAMESPACE=$root
 
 # Prints how many compilers may run at once now.
 count_jobs() { "$root/packaging/jobs.sh"; }

@@ -179,3 +179,15 @@ def test_a_tree_is_for_debians_python_also_if_it_was_configured_for_another(home
         as_a_user(home, home / "dev", "bench")
     (setup,) = [line.split() for line in calls(home).splitlines() if line.startswith("meson ")]
     assert {"--reconfigure", f"-Dpython_interpreter={PYTHON}"} <= set(setup)
+
+
+@pytest.mark.skipif(not shutil.which("ccache"), reason="needs ccache")
+def test_a_clone_gets_no_dependencies_of_a_clone_with_a_space_in_its_path(tmp_path):
+    for root in tmp_path / "first clone", tmp_path / "second":
+        root.mkdir()
+        (root / "part.cc").write_text("int part;\n")
+        (root / "unity.cc").write_text(f"#include <{root}/part.cc>\n")
+        subprocess.run(["bash", "-ec", 'root=$PWD; . "$0"; ccache c++ -MD -c unity.cc',
+                        ROOT / "packaging/dev/build.sh"], cwd=root, check=True,
+                       env={"PATH": os.environ["PATH"], "CCACHE_DIR": tmp_path / "cache"})
+    assert "first" not in (tmp_path / "second/unity.d").read_text()
