@@ -117,20 +117,13 @@ Acquisition::Acquisition(const Cell& cell, const AcquireOptions& options, Guard*
   begin(options, guard_process);
 }
 
-bool Acquisition::can_begin_again() const {
+bool Acquisition::has_run_out() const {
   const std::scoped_lock guard(state_->mutex);
-  const std::optional<Error>& why = state_->error ? state_->error : state_->lost;
-  const base::Instant now = rpc::boottime_now();
-  if (!why || now >= wait_ends_) return false;
-  // Without -w the first attempt decides: the endpoints may be wrong.
-  if (!state_->session) return (is_repeated_ || state_->options.wait) && is_outage(*why);
-  // A lease that is lost before its deadline was closed by somebody, to end this wait.
-  return exit_code_of(*why) == kExitLost && now >= state_->certain_until;
+  return state_->session && rpc::boottime_now() >= state_->certain_until;
 }
 
 void Acquisition::begin_again() {
   abandon(false);
-  is_repeated_ = true;
   const std::shared_ptr<const State> earlier = state_;
   begin(earlier->options, earlier->guard_process);
 }

@@ -26,8 +26,7 @@ class Acquisition {
   Acquisition(const Acquisition&) = delete;
   Acquisition& operator=(const Acquisition&) = delete;
 
-  // The wait has failed only because the cell was away, nothing is held, and time is left.
-  bool can_begin_again() const;
+  bool has_run_out() const;  // a lease was opened, and its deadline has passed
   // Asks again under a new lease, for the time that is left. fd() changes.
   void begin_again();
   base::Instant wait_ends() const { return wait_ends_; }
@@ -80,7 +79,6 @@ class Acquisition {
   Cell cell_;
   std::shared_ptr<State> state_;  // also held by callbacks that may still come
   base::Instant wait_ends_ = base::kNever;
-  bool is_repeated_ = false;
 };
 
 }  // namespace holdfast::cli

@@ -61,30 +61,31 @@ void wait_for_lock(Context& context, Signals& signals, Cell& cell, const Acquire
     cell.close();
     throw Interrupted{*interrupted};
   };
-  std::optional<WaitNotice> notice;
   std::optional<Error> outage;  // why the last attempt got no lease
-  for (;;) {
-    if (!notice) notice.emplace(context, cell, options, [&] { return acquisition.lease(); });
-    const auto is_still_away = [&] { return outage && acquisition.lease().empty(); };
-    wait(acquisition.fd(), is_still_away() ? acquisition.wait_ends() : base::kNever);
-    acquisition.clear_fd();
-    if (!is_decided(acquisition)) {
-      if (is_still_away() && rpc::boottime_now() >= acquisition.wait_ends()) throw Error(*outage);
+  for (bool is_first = true;; is_first = false, acquisition.begin_again()) {
+    const WaitNotice notice(context, cell, options, [&] { return acquisition.lease(); });
+    do {
+      const auto until =
+          outage && acquisition.lease().empty() ? acquisition.wait_ends() : base::kNever;
+      if (rpc::boottime_now() >= until) throw Error(*outage);
+      wait(acquisition.fd(), until);
+      acquisition.clear_fd();
+    } while (!is_decided(acquisition));
+    const std::optional<Error> why = acquisition.failure();
+    if (!why || rpc::boottime_now() >= acquisition.wait_ends()) return acquisition.rethrow();
+    // A lease that is lost before its deadline was closed by somebody, to end this wait.
+    if (exit_code_of(*why) == kExitLost && acquisition.has_run_out()) {
+      note_unless_quiet(context, "the lease ran out during the wait; queueing again at the end");
       continue;
     }
-    if (!acquisition.can_begin_again()) return acquisition.rethrow();
-    if (acquisition.lease().empty()) {
-      if (!outage && !context.globals.quiet &&
-          (context.globals.verbose || isatty(STDERR_FILENO) != 0)) {
-        note(context, "the cell can't be reached; waiting for it");
-      }
-      outage = acquisition.failure();
-      wait(-1, rpc::boottime_now() + kPauseBeforeRetry);
-    } else {
-      note_unless_quiet(context, "the lease ran out during the wait; queueing again at the end");
+    // Without -w the first attempt decides: the endpoints may be wrong.
+    if (!is_outage(*why) || !acquisition.lease().empty() || (is_first && !options.wait))
+      throw Error(*why);
+    if (!outage && (context.globals.verbose || isatty(STDERR_FILENO) != 0)) {
+      note_unless_quiet(context, "the cell can't be reached; waiting for it");
     }
-    notice.reset();  // its thread reads the lease
-    acquisition.begin_again();
+    outage = why;
+    wait(-1, rpc::boottime_now() + kPauseBeforeRetry);
   }
 }
 
