@@ -82,7 +82,8 @@ void wait_for_lock(Context& context, Signals& signals, Cell& cell, const Acquire
     if (!is_outage(*why) || !acquisition.lease().empty() || (is_first && !options.wait))
       throw Error(*why);
     if (!outage && (context.globals.verbose || isatty(STDERR_FILENO) != 0)) {
-      note_unless_quiet(context, "the cell can't be reached; waiting for it");
+      note_unless_quiet(context,
+                        "the cell can't be reached; waiting for it: " + std::string(why->what()));
     }
     outage = why;
     wait(-1, rpc::boottime_now() + kPauseBeforeRetry);

@@ -28,11 +28,9 @@ WaitNotice::WaitNotice(const Context& context, Cell cell, const AcquireOptions& 
     : context_(context), cell_(std::move(cell)), options_(options), lease_(std::move(lease)) {
   const bool is_read = context.globals.verbose || isatty(STDERR_FILENO) != 0;
   if (context.globals.quiet || options.timeout() == milliseconds(0)) return;
-  if (!is_read && !may_mean_wait(context, options)) return;
-  // Under cron each line is a mail, so a --timeout that was meant stays silent through short waits.
-  const milliseconds silence = is_read ? kSilence : std::max(kSilence, context.globals.timeout);
+  if (!is_read && options.timeout()) return;
   try {
-    thread_ = std::thread([this, silence] { run(silence); });
+    thread_ = std::thread([this, is_read] { run(is_read); });
   } catch (const std::system_error&) {
     context.verbose("there is no thread to spare for news of the wait");
   }
@@ -47,11 +45,23 @@ WaitNotice::~WaitNotice() {
   if (thread_.joinable()) thread_.join();
 }
 
-void WaitNotice::run(milliseconds silence) {
+void WaitNotice::run(bool is_read) {
+  const milliseconds timeout = context_.globals.timeout;
+  // Under cron each line is a mail, so a --timeout that was meant stays silent through short waits.
+  milliseconds silence = is_read ? kSilence : std::max(kSilence, timeout);
   std::unique_lock lock(mutex_);
-  while (!changed_.wait_for(lock, std::exchange(silence, kSilence), [this] { return over_; })) {
+  for (milliseconds waited{0}; !changed_.wait_for(lock, silence, [this] { return over_; });) {
+    waited += std::exchange(silence, kSilence);
+    const std::string lease = lease_();
+    if (lease.empty()) {
+      if (waited < timeout + kSilence) continue;  // without a leader, the attempt fails by then
+      return note(context_,
+                  "the cell has not opened a lease in " + format_duration(waited) +
+                      "; waiting for it. `lockctl status` may say why, and -w limits the wait");
+    }
+    if (!is_read && !may_mean_wait(context_, options_)) return;
     lock.unlock();
-    const std::vector<std::string> lines = ask();
+    const std::vector<std::string> lines = ask(lease);
     lock.lock();
     if (lines.empty() || over_) continue;
     for (const std::string& line : lines) note(context_, line);
@@ -60,9 +70,7 @@ void WaitNotice::run(milliseconds silence) {
 }
 
 // Empty: the request is not in a queue yet, or the cell doesn't answer.
-std::vector<std::string> WaitNotice::ask() try {
-  const std::string lease = lease_();
-  if (lease.empty()) return {};
+std::vector<std::string> WaitNotice::ask(const std::string& lease) try {
   const Why why = cell_.why_lease(lease);
   if (why.blockers.empty()) return {};
   std::vector<std::string> lines = lines_of(why);

@@ -2,6 +2,7 @@
 // what for, and how long it may take. It speaks once, on a terminal or with -v.
 //
 // flock's --timeout is our -w. So a wait that outlasts a typed --timeout is reported everywhere.
+// So is a wait without a limit for a cell that commits nothing, or jobs would pile up unnoticed.
 #pragma once
 
 #include <chrono>
@@ -26,8 +27,8 @@ class WaitNotice {
   WaitNotice& operator=(const WaitNotice&) = delete;
 
  private:
-  void run(std::chrono::milliseconds silence);
-  std::vector<std::string> ask();
+  void run(bool is_read);
+  std::vector<std::string> ask(const std::string& lease);
   std::string how_long(const std::string& lease);
 
   const Context& context_;

@@ -41,6 +41,18 @@ def test_a_lock_object_waits_for_a_commit_that_outlasts_its_timeout(disks, wait)
     assert grants(shell) == 1
 
 
+@pytest.mark.parametrize("flags", [(), ("-v",), ("--timeout", "2s")], ids=" ".join)
+def test_a_job_that_waits_through_a_stall_says_so(disks, flags, tmp_path):
+    cell, shell = disks
+    set_sync_ms(cell, [1], FOR_EVER)
+    mail = tmp_path / "mail"
+    with mail.open("w") as stderr:
+        job = shell.start(*flags, "run", "--ttl", "1m", "job", "--", "true", stderr=stderr)
+    wait_for(lambda: "has not opened a lease" in mail.read_text(), "it says so")
+    set_sync_ms(cell, [1], 0)
+    assert job.wait(30) == 0
+
+
 def tries(cell, shell):
     assert shell.code("--timeout", "2s", "run", "-n", "--ttl", "1m", "job", "--",
                       "true") == TIMED_OUT

@@ -47,6 +47,12 @@ def test_json_keeps_its_form_and_has_the_other_cell_beside(cells, verb, nodes):
     assert json.loads(done.stderr)["error"]["code"] == "conflict"
 
 
+def test_a_wait_says_that_two_cells_keep_it_waiting(cells):
+    done = cells[0].lockctl("-v", "run", "-w", "5s", "job", "--", "true", endpoints=both(cells))
+    assert done.returncode == 69
+    assert "waiting for it: the endpoints show two cells" in done.stderr
+
+
 def test_one_cell_has_no_others(cells):
     said = cells[0].lockctl("-o", "json", "status")
     assert said.returncode == 0 and "otherCells" not in json.loads(said.stdout)
