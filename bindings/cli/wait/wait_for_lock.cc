@@ -63,6 +63,7 @@ void wait_for_lock(Context& context, Signals& signals, Cell& cell, const Acquire
   };
   std::optional<Error> outage;  // why the last attempt got no lease
   for (bool is_first = true;; is_first = false, acquisition.begin_again()) {
+    // Its thread reads the lease, so it must end before begin_again().
     const WaitNotice notice(context, cell, options, [&] { return acquisition.lease(); });
     do {
       const auto until =
