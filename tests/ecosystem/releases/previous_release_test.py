@@ -23,9 +23,6 @@ from released import NO_HISTORY, PREVIOUS, build_of, files_of
 # its successor in this tree runs without a second try, so a race in the product isn't hidden.
 TRIES = 3
 
-# That release's tests take uid 0 for these abilities.
-pytestmark = pytest.mark.needs(*(["mounts", "networks"] if os.geteuid() == 0 else []))
-
 
 def each_file(*patterns, is_long=False):
     if is_long and not IS_LONG:
@@ -104,17 +101,16 @@ def fixture_check(runs, measured):
     return check
 
 
-@each_file("tests/python/*_test.py")
+@each_file("tests/*/python/*_test.py", "tests/tidy/typing_test.py")
 def test_python(check, path):
     check(path)
 
 
-@each_file("tests/cluster/lockctl_*_test.py", "tests/cluster/json_test.py",
-           "tests/cluster/hold_limits_test.py")
+@each_file("tests/*/lockctl/*_test.py")
 def test_lockctl(check, path):
     check(path)
 
 
-@each_file("tests/cluster/http_*_test.py", "tests/cluster/metrics_test.py", is_long=True)
+@each_file("tests/system/http/*_test.py", "tests/system/daemon/metrics_test.py", is_long=True)
 def test_http(check, path):
     check(path)
