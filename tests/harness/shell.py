@@ -4,6 +4,7 @@ import contextlib
 import json
 import os
 import subprocess
+from collections.abc import Iterator
 
 from cell import binary, wait_for
 
@@ -102,6 +103,18 @@ def guard_of(process, called="holdfast-guard"):
     """The pid of the guard of a lockctl; None while there is none."""
     found = [pid for pid, name in children(process).items() if name == called]
     return found[0] if found else None
+
+
+@contextlib.contextmanager
+def traced(pid: int, *options: str, output: object = os.devnull) -> Iterator[None]:
+    """strace with these options is attached to the process's main thread meanwhile."""
+    command = ["strace", "-o", str(output), "-p", str(pid), *options]
+    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as strace:
+        try:
+            assert strace.stderr and "attached" in strace.stderr.readline()
+            yield
+        finally:
+            strace.terminate()
 
 
 def error_of(done):

@@ -43,6 +43,7 @@ struct GuardBoard {
   std::atomic<int64_t> early_kill_at{kNever};  // by the grace, once the tree is being ended
   std::atomic<int64_t> ride_until{0};
   std::atomic<bool> paused{false};
+  std::atomic<bool> sends_stops{false};                   // the guard is pausing the tree right now
   std::atomic<Ender> ender{Ender::nobody};                // the one that sends the TERM: never both
   std::array<std::atomic<int64_t>, NSIG> signalled_at{};  // by number; 0: never
 
@@ -103,8 +104,17 @@ class GuardProcess {
     const bool is_due = now >= term_at;
     // A service manager continues every process behind its TERM.
     const bool must_end = orphaned_ || (std::exchange(got_stop_, false) && board_.paused);
-    if (is_due && !must_end && now < ride_until && board_.ender == Ender::nobody && keep_paused()) {
-      return kPausedLookMs;
+    if (is_due && !must_end && now < ride_until && board_.ender == Ender::nobody) {
+      // Either we see lockctl's newer times, or it sees this flag. If it continued the tree amid
+      // our stops, a shell with job control could see its child stopped, and begin its next step.
+      board_.sends_stops = true;
+      const bool is_still = now >= board_.term_at && keep_paused();
+      board_.sends_stops = false;
+      if (now < board_.term_at) {
+        send_byte(socket_);
+        return 0;
+      }
+      if (is_still) return kPausedLookMs;
     }
     is_pausing_ = false;
     if (is_due || must_end) begin_ending(reach, now);
@@ -251,6 +261,7 @@ void Guard::restart() {
   std::vector<char*> arguments;
   for (std::string& word : close_command_) arguments.push_back(word.data());
   arguments.insert(arguments.end(), {board_->lease.data(), nullptr});
+  board_->sends_stops = false;
   process_.emplace(inherited_, kGuardName, rides_out_ ? kOwnGroup : kOwnSession, [&](int socket) {
     const bool tree_is_gone = GuardProcess(socket, *board_, tree_, grace_ns_).run();
     if (tree_is_gone && board_->has_lease) execv("/proc/self/exe", arguments.data());
@@ -288,6 +299,12 @@ void Guard::set_paused(bool is_paused) {
 
 bool Guard::is_paused() const {
   return board_->paused;
+}
+
+bool Guard::make_way() {
+  if (!process_ || !board_->sends_stops) return true;
+  kill(process_->pid(), SIGCONT);  // a stopped guard must not keep the tree paused
+  return false;
 }
 
 void Guard::set_reach(Reach reach) {

@@ -68,6 +68,9 @@ class Guard {
   // The tree stands still, or is about to. The guard wakes lockctl when it has paused it.
   void set_paused(bool is_paused);
   bool is_paused() const;
+  // Ask after set_times(), before continuing the tree. False: the guard is still stopping it by the
+  // older times, and wakes lockctl when it is done.
+  bool make_way();
 
   // lockctl begins to end the tree. False: the guard has begun already, and has sent the TERM.
   bool begin_ending(int64_t kill_at);

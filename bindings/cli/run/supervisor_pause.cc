@@ -30,6 +30,7 @@ bool Supervisor::ride_out(int64_t now) {
     if (!is_uncertain) acquisition_.confirm();
     return true;
   }
+  if (!guard_.make_way()) return true;
   earlier_pauses_ns_ = time_paused(now);
   knows_of_pause_ = false;
   guard_.set_paused(false);

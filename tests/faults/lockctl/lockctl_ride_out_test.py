@@ -5,6 +5,7 @@ The job's processes append to one file as fast as they can, ignore SIGHUP, and n
 """
 
 import contextlib
+import glob
 import os
 import pathlib
 import signal
@@ -17,7 +18,7 @@ import pytest
 from cell import Cell, wait_for
 from cell_fixtures import cell_fixture
 from proxy import Proxy
-from shell import Shell, guard_of, running
+from shell import Shell, guard_of, running, traced
 from terminal import Terminal
 
 USAGE, LOST = 2, 76
@@ -190,6 +191,27 @@ def test_a_nested_job_goes_on(cell, start, inner):
     job.check_still()
     cell.resume(1)
     job.check_goes_on()
+
+
+@pytest.mark.needs("tracing")
+def test_a_guard_that_is_late_with_its_pause_does_not_stop_a_continued_step(cell, shell):
+    """As the guard of a nested run is, which the outer run has stopped before it could pause."""
+    script = "exec 2>/dev/null; set -m; sh -c 'echo $$; exec cat'; echo status $?"
+    job = shell.start("run", "job", "--ttl", "8s", "--ride-out", "2m", "--", "bash", "-c", script,
+                      stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+    step, guard = int(job.stdout.readline()), guard_of(job)
+    with traced(guard, "-e", "inject=getdents64:signal=STOP:when=1"):
+        cell.pause(1)
+        assert "is paused" in job.stderr.readline()
+        wait_for(lambda: "/proc" in map(os.path.realpath, glob.glob(f"/proc/{guard}/fd/*")),
+                 "the guard is in its look")
+        # lockctl continues the step, and its shell a while later.
+        with traced(job.pid, "-e", "inject=pidfd_send_signal:delay_exit=300ms"):
+            cell.resume(1)
+            wait_for(lambda: not is_stopped(step), "the step goes on")
+            os.kill(guard, signal.SIGCONT)
+            assert "goes on" in job.stderr.readline()
+    assert job.communicate("line\n", timeout=30)[0] == "line\nstatus 0\n"
 
 
 def test_the_handler_of_a_watch_goes_on(cell, shell, start):
