@@ -37,7 +37,7 @@ bool lists_only(std::string_view list, pid_t one, pid_t other) {
 
 }  // namespace
 
-ProcessTree::ProcessTree() {
+ProcessTree::ProcessTree() : session_(getsid(0)) {
   std::random_device random;
   mark_ = "HOLDFAST_RUN_" + std::to_string(uint64_t{random()} << 32U | random()) + "=1";
   // The first process of a container adopts everybody's orphans.
@@ -55,6 +55,11 @@ std::pair<std::string, std::string> ProcessTree::mark() const {
 void ProcessTree::begin(pid_t leader, uint64_t started) {
   group_ = ProcessGroup::of(leader);
   started_ = started;
+}
+
+bool ProcessTree::is_within(Reach reach, const ProcessInfo& member) const {
+  if (reach == Reach::group) return member.group == group_.id();
+  return reach == Reach::session ? member.session == session_ : reach == Reach::all;
 }
 
 // -- finding the members --------------------------------------------------------------------------
@@ -160,12 +165,12 @@ ProcessTree::Census ProcessTree::count(Reach reach) {
 
 ProcessTree::Census ProcessTree::count_once(Reach reach) {
   look();
-  if (reach == Reach::all) look_for_marks();
+  if (reach != Reach::group) look_for_marks();
   Census census;
   bool group_seen = false;
   for (const Process& process : processes_) {
     const bool in_group = process.info.group == group_.id();
-    if (process.role != Role::member || (reach == Reach::group && !in_group)) continue;
+    if (process.role != Role::member || !is_within(reach, process.info)) continue;
     group_seen = group_seen || in_group;
     if (!process.info.running) {
       ++census.zombies;
@@ -184,7 +189,7 @@ std::vector<ProcessInfo> ProcessTree::running(Reach reach) {
   look_for_marks();
   std::vector<ProcessInfo> found;
   for (const Process& process : processes_) {
-    if (reach == Reach::group && process.info.group != group_.id()) continue;
+    if (!is_within(reach, process.info)) continue;
     if (process.role == Role::member && process.info.running) found.push_back(process.info);
   }
   return found;
@@ -192,11 +197,11 @@ std::vector<ProcessInfo> ProcessTree::running(Reach reach) {
 
 // -- signals --------------------------------------------------------------------------------------
 
-void ProcessTree::signal_outside_group(int number) {
+void ProcessTree::signal_outside_group(int number, Reach reach) {
   const pid_t group = group_.alive() ? group_.id() : -1;
   for (Process& process : processes_) {
     if (process.role != Role::member || process.info.group == group) continue;
-    if (std::exchange(process.signalled, true)) continue;
+    if (!is_within(reach, process.info) || std::exchange(process.signalled, true)) continue;
     send_signal(process.info, number);
     if (number == SIGTERM && !process.is_below_run) send_signal(process.info, SIGCONT);
   }
@@ -206,13 +211,13 @@ void ProcessTree::terminate(Reach reach) {
   if (reach == Reach::none) return;
   // Before any signal: a parent that dies no longer leads to its children. And the processes that
   // a handler of TERM starts to clean up must not get the TERM.
-  if (reach == Reach::all) look();
+  if (reach != Reach::group) look();
   find_nested_runs();
   group_.terminate();
   if (reach == Reach::group) return;
-  signal_outside_group(SIGTERM);
+  signal_outside_group(SIGTERM, reach);
   look_for_marks();
-  signal_outside_group(SIGTERM);
+  signal_outside_group(SIGTERM, reach);
   wake_nested_guards();
 }
 
@@ -222,10 +227,10 @@ void ProcessTree::kill(Reach reach) {
   group_.signal(SIGKILL);
   if (reach == Reach::group) return;
   for (Process& process : processes_) process.signalled = false;
-  signal_outside_group(SIGKILL);
+  signal_outside_group(SIGKILL, reach);
   look();
   look_for_marks();
-  signal_outside_group(SIGKILL);
+  signal_outside_group(SIGKILL, reach);
 }
 
 }  // namespace holdfast::cli

@@ -27,8 +27,9 @@
 
 namespace holdfast::cli {
 
-// The part of the tree that must be gone before the lock passes on.
-enum class Reach { none, group, all };
+// The part of the tree that must be gone before the lock passes on: CMD's process group, CMD's
+// session, or all of it.
+enum class Reach { none, group, session, all };
 
 class ProcessTree {
  public:
@@ -41,6 +42,7 @@ class ProcessTree {
   // `leader` is CMD, not yet reaped; `started` is its ProcessInfo::started, or 0 if unknown.
   void begin(pid_t leader, uint64_t started);
   ProcessGroup& group() { return group_; }
+  bool is_within(Reach reach, const ProcessInfo& member) const;
 
   // lockctl is gone, or it has other children too, whose orphans it adopts as well.
   void forget_adopter() { adopter_ = 0; }
@@ -98,7 +100,7 @@ class ProcessTree {
   void look_for_marks();
   void add_relatives();
   Census count_once(Reach reach);
-  void signal_outside_group(int number);
+  void signal_outside_group(int number, Reach reach);
   void find_nested_runs();
   void look_closely();
   void wake_nested_guards();
@@ -106,6 +108,7 @@ class ProcessTree {
   std::string mark_;   // "NAME=value"
   pid_t adopter_ = 0;  // the process whose children are all members; 0: there is none
   ProcessGroup group_;
+  pid_t session_ = 0;         // CMD's; the guard may have another one
   uint64_t started_ = 0;      // CMD's; 0: /proc is of no use
   size_t children_hash_ = 0;  // of the adopter's children at the last note_adopted()
   // The processes that are no older than CMD, by pid: at the last look, and at the one before.

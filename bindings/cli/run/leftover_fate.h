@@ -33,6 +33,7 @@ struct LeftoverFacts {
   bool is_opaque = false;    // its descriptors can't be read, so it may be a reader
   // Since another leftover last had the reader's pipe open for writing.
   std::chrono::nanoseconds input_ended_for = std::chrono::nanoseconds::max();
+  bool is_hung_up = false;  // it is in CMD's session, and the job has had a SIGHUP
 };
 
 enum class Fate { await, end, leave };
@@ -57,7 +58,8 @@ constexpr Fate fate_of(const LeftoverFacts& process, const LeftoverPolicy& polic
       return waited < std::min(bound, kLeftoverPatience) ? Fate::await : Fate::end;
     }
   }
-  if (job == JobEnd::hangup) return Fate::end;
+  // A trap may hide a hangup behind any status, and leave a step such as `timeout 1h step &`.
+  if (job == JobEnd::hangup || (process.is_hung_up && policy.option == unset)) return Fate::end;
   return process.is_in_group && policy.option != none ? Fate::end : Fate::leave;
 }
 

@@ -3,6 +3,7 @@
 #include <signal.h>
 
 #include <algorithm>
+#include <iterator>
 #include <string>
 #include <utility>
 
@@ -24,6 +25,11 @@ std::string named(const std::vector<ProcessInfo>& processes, size_t most = kMaxN
   return fmt::format("{} and {} more", text, processes.size() - most);
 }
 
+std::vector<ProcessInfo> oldest_first(std::vector<ProcessInfo> processes) {
+  std::ranges::sort(processes, &ProcessInfo::is_older_than);
+  return processes;
+}
+
 std::string wait_text(std::chrono::nanoseconds waited) {
   return format_duration(std::chrono::duration_cast<std::chrono::milliseconds>(waited));
 }
@@ -37,9 +43,14 @@ bool Leftovers::begin(JobEnd job) {
   return !judge().awaited.empty();
 }
 
+void Leftovers::note_crash() {
+  const Processes members = oldest_first(tree_.running());
+  crash_readers_ = readers_.find(members, std::nullopt);
+  std::ranges::copy(find_opaque(members), std::back_inserter(crash_readers_));
+}
+
 Leftovers::Verdict Leftovers::judge() {
-  Processes members = tree_.running();
-  std::ranges::sort(members, &ProcessInfo::is_older_than);
+  const Processes members = oldest_first(tree_.running());
   const Processes readers = readers_.find(members, tree_.group().id());
   const Processes opaque = find_opaque(members);
   for (const ProcessInfo& reader : find_fed(readers, members, opaque))
@@ -48,7 +59,8 @@ Leftovers::Verdict Leftovers::judge() {
   for (const ProcessInfo& process : members) {
     LeftoverFacts facts{.is_in_group = process.group == tree_.group().id(),
                         .is_reader = contains(readers, process),
-                        .is_opaque = contains(opaque, process)};
+                        .is_opaque = contains(opaque, process),
+                        .is_hung_up = had_hangup_ && tree_.is_within(Reach::session, process)};
     if (fed_at_.contains(process.parent)) fed_at_.emplace(process.pid, fed_at_[process.parent]);
     if (fed_at_.contains(process.pid)) facts.input_ended_for = waited_ - fed_at_[process.pid];
     const bool had_term = contains(terminated_, process);
@@ -106,18 +118,21 @@ void Leftovers::terminate(const Processes& processes) {
 
 Reach Leftovers::take_stock() {
   // No process is awaited any more. One that turns up now is ended.
-  const auto is_ended = [this](bool is_in_group) {
-    return fate_of({.is_in_group = is_in_group}, policy_, job_, waited_) != Fate::leave;
+  const auto is_ended = [this](const LeftoverFacts& facts) {
+    return fate_of(facts, policy_, job_, waited_) != Fate::leave;
   };
+  Reach reach = Reach::none;
+  if (is_ended({.is_in_group = true})) reach = Reach::group;
+  if (is_ended({.is_hung_up = had_hangup_})) reach = Reach::session;
+  if (is_ended({})) reach = Reach::all;
   for (const ProcessInfo& process : tree_.running()) {
-    const bool in_group = process.group == tree_.group().id();
     // It is no news that a signal to a process group ends the group.
-    const bool is_known = is_cut_short() && in_group && !contains(awaited_, process);
+    const bool is_known = is_cut_short() && tree_.is_within(Reach::group, process) &&
+                          !contains(awaited_, process) && !contains(crash_readers_, process);
     if (is_known || contains(terminated_, process)) continue;
-    is_ended(in_group) ? note_ended(process) : kept_.push_back(process);
+    tree_.is_within(reach, process) ? note_ended(process) : kept_.push_back(process);
   }
-  if (is_ended(false)) return Reach::all;
-  return is_ended(true) ? Reach::group : Reach::none;
+  return reach;
 }
 
 // -- the reports ----------------------------------------------------------------------------------
@@ -150,13 +165,26 @@ void Leftovers::report_overdue(const Verdict& verdict) {
                        : "await the readers of its pipes with --end-leftovers readers"));
 }
 
-void Leftovers::report_survivors(const Processes& survivors, bool keeps_lock) {
-  if (survivors.empty() || (keeps_lock && !survivors_.empty())) return;
+void Leftovers::report_survivors(const Processes& survivors, bool keeps_lock, bool has_command) {
+  Processes daemons;
+  if (keeps_lock && !has_command && !has_offered_to_give_up_ && !gives_up_daemons()) {
+    std::ranges::copy_if(survivors, std::back_inserter(daemons), [this](const ProcessInfo& each) {
+      return !tree_.is_within(Reach::session, each) && !send_signal(each, 0);
+    });
+  }
+  if (survivors.empty() || (keeps_lock && !survivors_.empty() && daemons.empty())) return;
   survivors_ = survivors;
-  note(context_,
-       fmt::format("can't end {}: another user's, or stuck in the kernel; {}", named(survivors),
-                   keeps_lock ? "waiting, and keeping the lock while it can be renewed"
-                              : "it goes on without the lock"));
+  std::string outcome = keeps_lock ? "waiting, and keeping the lock while it can be renewed"
+                                   : "it goes on without the lock, and may still write";
+  if (!daemons.empty()) {
+    has_offered_to_give_up_ = true;
+    outcome += fmt::format(
+        "; to give up {}, which may still write, send lockctl SIGTERM or SIGINT now, or use "
+        "--end-leftovers none",
+        named(daemons));
+  }
+  note(context_, fmt::format("can't end {}: another user's, or stuck in the kernel; {}",
+                             named(survivors), outcome));
 }
 
 void Leftovers::report() const {

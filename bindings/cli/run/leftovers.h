@@ -24,13 +24,24 @@ class Leftovers {
   bool begin(JobEnd job);
   void cut_short() { job_ = JobEnd::cut_short; }
   bool is_cut_short() const { return job_ == JobEnd::cut_short; }
+  // A signal that was not meant for the job has ended CMD. Its readers are named when they are
+  // ended.
+  void note_crash();
+  void note_hangup() { had_hangup_ = true; }
   // True while processes finish under the lock. `waited` is as for fate_of().
   bool are_awaited(std::chrono::nanoseconds waited);
   // Afterwards: notes the processes that are left, and returns which of them are to be ended.
   Reach take_stock();
   // Names the processes that have outlived their KILL: once while the lock is kept for them, and
-  // once if it can't be.
-  void report_survivors(const std::vector<ProcessInfo>& survivors, bool keeps_lock);
+  // once if it can't be. After CMD's end it also says, once, how to give up the daemons among them.
+  void report_survivors(const std::vector<ProcessInfo>& survivors, bool keeps_lock,
+                        bool has_command = false);
+  // lockctl has got SIGINT, SIGQUIT or SIGTERM.
+  void note_stop() { was_told_to_give_up_ = has_offered_to_give_up_; }
+  // Whether the lock is no longer kept for another user's processes outside of CMD's session.
+  bool gives_up_daemons() const {
+    return was_told_to_give_up_ || policy_.option == EndLeftovers::none;
+  }
 
   // Names the processes that were ended, and those that go on without the lock.
   void report() const;
@@ -59,11 +70,15 @@ class Leftovers {
   std::chrono::nanoseconds waited_{0};
   std::optional<std::chrono::nanoseconds> kill_at_;  // while processes that had their TERM run
   bool has_waited_ = false;
+  bool had_hangup_ = false;
+  bool has_offered_to_give_up_ = false;
+  bool was_told_to_give_up_ = false;
   std::map<pid_t, std::chrono::nanoseconds> fed_at_;  // when each reader last had a writer
   Processes awaited_;                                 // at the last look
   Processes terminated_;                              // during the wait
 
   // For the reports.
+  Processes crash_readers_;
   Processes long_awaited_;
   Processes overdue_;
   Processes ended_;  // without the overdue ones

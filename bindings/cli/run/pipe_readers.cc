@@ -80,7 +80,8 @@ std::vector<ProcessInfo> find_fed(const std::vector<ProcessInfo>& readers,
   return fed;
 }
 
-std::vector<ProcessInfo> PipeReaders::find(const std::vector<ProcessInfo>& members, pid_t group) {
+std::vector<ProcessInfo> PipeReaders::find(const std::vector<ProcessInfo>& members,
+                                           std::optional<pid_t> group) {
   std::erase_if(known_, [&](const ProcessInfo& each) { return !contains(members, each); });
   std::set<PipeId> endless = pipes_of(getpid(), S_IRUSR | S_IWUSR);
   std::vector<ProcessInfo> readers, others;
@@ -101,7 +102,7 @@ std::vector<ProcessInfo> PipeReaders::find(const std::vector<ProcessInfo>& membe
   }
   // A daemon goes on, and keeps the pipes that it has inherited.
   for (const ProcessInfo& other : others) {
-    if (other.group == group) continue;
+    if (!group || other.group == *group) continue;
     const std::set<PipeId> kept = pipes_of(other.pid, S_IWUSR);
     const auto waits_for_daemon = [&](const ProcessInfo& reader) {
       const auto input = pipe_at(descriptors_of(reader.pid) / "0");

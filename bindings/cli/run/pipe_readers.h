@@ -8,6 +8,7 @@
 
 #include <sys/types.h>
 
+#include <optional>
 #include <vector>
 
 #include "bindings/cli/process/proc_files.h"
@@ -16,8 +17,10 @@ namespace holdfast::cli {
 
 class PipeReaders {
  public:
-  // `members` are those of the tree that run, the oldest first. `group` is CMD's.
-  std::vector<ProcessInfo> find(const std::vector<ProcessInfo>& members, pid_t group);
+  // `members` are those of the tree that run, the oldest first. `group` is CMD's; nullopt:
+  // the members outside of it are ended too.
+  std::vector<ProcessInfo> find(const std::vector<ProcessInfo>& members,
+                                std::optional<pid_t> group);
 
  private:
   std::vector<ProcessInfo> known_;  // a reader may close its input before it has finished

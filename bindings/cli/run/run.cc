@@ -191,7 +191,7 @@ void add_run_options(CLI::App* app, RunOptions& options) {
   add_choice(app, "--end-leftovers", options.end_leftovers,
              {"group", "all", "none", "readers", "wait"},
              "What to end after CMD (group, all, none), or to await (readers of its pipes; "
-             "wait: every process, as flock does)");
+             "wait: every process, even gpg-agent, ssh's ControlPersist or a restarted server)");
   add_choice(app, "--signal-to", options.signal_to, {"group", "command"},
              "Who gets a SIGTERM, SIGINT or SIGQUIT that lockctl gets (group)");
   group_options(app, kEndHeading, {"--kill-grace", "--end-leftovers", "--signal-to"});

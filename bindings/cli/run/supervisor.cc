@@ -20,6 +20,7 @@ constexpr int64_t kSettleNs = 100'000'000;
 constexpr int kLookMs = 10;       // between looks whether the tree is gone
 constexpr int kSlowLookMs = 200;  // the same, when that may take long
 constexpr int kMaxGuardsLost = 3;
+constexpr char kHeldForMaxHold[] = "the lock was held for --max-hold; ending the command";
 
 bool asks_to_end(int signal_number) {
   return signal_number == SIGHUP || signal_number == SIGINT || signal_number == SIGQUIT ||
@@ -149,8 +150,14 @@ void Supervisor::step() {
   const int64_t now = rpc::boottime_now().ns;
   relay_.step(now);
   watch_guard(now);  // it says so before it ends anybody: after a death, its word is there
-  if (terminated_ && now >= kill_at_) kill_tree();
-  if (leader_ended_ || terminated_) clear_up(now);
+  const bool is_kill_due = terminated_ && now >= kill_at_;
+  if (is_kill_due) kill_tree();
+  if (leader_ended_ || is_kill_due) clear_up(now);
+  // A look takes time, and finds nobody also if the guard has ended the leftovers meanwhile.
+  if (finished_ && guard_.has_begun_ending() && !outcome_.ended_early) {
+    finished_ = false;
+    follow_guard(rpc::boottime_now().ns);
+  }
   if (!finished_) watch_lease(now);  // else a loss comes too late to matter
   undo_late_stops();
 }
@@ -174,9 +181,11 @@ void Supervisor::take_signals() {
 }
 
 void Supervisor::forward(int number) {
+  if (asks_to_end(number) && number != SIGHUP) leftovers_.note_stop();
   if (guard_.is_paused() && on_signal_in_pause(number)) return;
   if (number == SIGHUP) {
     hangup_at_ = rpc::boottime_now().ns;  // it may as well be a reload
+    leftovers_.note_hangup();
   } else if (asks_to_end(number)) {
     stop_signal_ = number;
   }
@@ -198,6 +207,7 @@ void Supervisor::forward(int number) {
     outcome_.note += "; " + signal_text(number) + " ended the wait for its leftovers";
   }
   relay_.pass_on(number, is_from_terminal, rpc::boottime_now().ns);
+  if (number == SIGTSTP && leader_ended_) stop_with_leftovers();
 }
 
 void Supervisor::reap() {
@@ -211,6 +221,7 @@ void Supervisor::reap() {
 void Supervisor::on_ended(int wait_status) {
   leader_ended_ = true;
   relay_.forget_command();
+  if (terminal_.hung_up_while_given()) leftovers_.note_hangup();
   terminal_.take_back(leader_);
   const int status =
       WIFEXITED(wait_status) ? WEXITSTATUS(wait_status) : kExitSignalBase + WTERMSIG(wait_status);
@@ -231,8 +242,13 @@ void Supervisor::on_ended(int wait_status) {
   }
   witness_.reset();
   ended_at_ = now - time_paused(now);
-  if (stop_signal_ != 0 || ended_by_signal(wait_status)) return leftovers_.cut_short();
-  if (terminated_ || has_only_the_guard()) return;
+  if (stop_signal_ != 0 || ended_by_signal(wait_status)) leftovers_.cut_short();
+  if (stop_signal_ != 0 || terminated_ || has_only_the_guard()) return;
+  if (leftovers_.is_cut_short()) {
+    const bool died_of_hangup = is_hangup && status == kExitSignalBase + SIGHUP;
+    if (!died_of_hangup && !outcome_.caller_missed_interrupt) leftovers_.note_crash();
+    return;
+  }
   const JobEnd failure = is_hangup ? JobEnd::hangup : JobEnd::failure;
   awaits_leftovers_ = leftovers_.begin(status == 0 ? JobEnd::success : failure);
 }
@@ -259,6 +275,14 @@ void Supervisor::on_stopped(int number) {
   // to a group that nobody will continue is a hangup.
   if (wants_terminal) tree_.group().signal(SIGHUP);
   resume();
+}
+
+// Ctrl-Z after CMD's end, when no stop of CMD can follow. A bounded wait stands still meanwhile.
+void Supervisor::stop_with_leftovers() {
+  const int64_t stopped_at = rpc::boottime_now().ns;
+  on_stopped(SIGTSTP);
+  // From term_at on it is a pause, or the end.
+  ended_at_ += std::max<int64_t>(std::min(rpc::boottime_now().ns, times_.term_at) - stopped_at, 0);
 }
 
 // A surrounding run that has paused our tree leaves it to us (ProcessTree::resume()).
@@ -325,14 +349,16 @@ void Supervisor::clear_up(int64_t now) {
   if (!finished_) begin_ending(now, !relay_.all_had_term());
 }
 
-// A process that has outlived its KILL may write yet. Only another user's process outside of CMD's
-// group is given up, and only when the lease is lost.
+// A process that has outlived its KILL may write yet. Only another user's process is given up:
+// outside of CMD's group when the lease is lost, and outside of its session when the user says so.
 bool Supervisor::is_done_ending(int64_t now) {
   const ProcessTree::Census census = tree_.count(reach_);
   if (census.is_empty() || now <= kill_at_ + kSecondNs) return leader_ended_ && census.is_empty();
-  const bool waits =
-      !leader_ended_ || census.running > 0 || (census.untouchable > 0 && acquisition_.has_lease());
-  leftovers_.report_survivors(tree_.running(reach_), waits);
+  bool waits = !leader_ended_ || census.running > 0;
+  if (!waits && census.untouchable > 0 && acquisition_.has_lease()) {
+    waits = !leftovers_.gives_up_daemons() || !tree_.count(Reach::session).is_empty();
+  }
+  leftovers_.report_survivors(tree_.running(reach_), waits, !leader_ended_);
   return !waits;
 }
 
@@ -351,8 +377,14 @@ void Supervisor::begin_ending(int64_t now, bool with_term) {
 
 void Supervisor::watch_guard(int64_t now) {
   if (guard_.was_killed()) replace_guard(now);
-  // It acted because we did not: we were stopped for too long.
-  if (!guard_.has_begun_ending()) return;
+  if (guard_.has_begun_ending()) follow_guard(now);
+}
+
+// It acted because we did not: we were stopped, or the machine is busy.
+void Supervisor::follow_guard(int64_t now) {
+  if (!knows_of_pause_ && acquisition_.ends_by_max_hold() && now >= newest_times().term_at) {
+    return end_early(kExitLost, "timeout", kHeldForMaxHold, now);
+  }
   end_early(kExitLost, kLost,
             knows_of_pause_ ? "the lease could not be renewed; the paused command was killed"
                             : "the lease was not renewed in time, since lockctl was stopped; the "
@@ -407,7 +439,7 @@ void Supervisor::watch_lease(int64_t now) {
   if (const auto why = acquisition_.lost()) {
     end_early(kExitLost, kLost, why->what() + std::string("; ending the command"), now);
   } else if (now >= times_.term_at && acquisition_.ends_by_max_hold()) {
-    end_early(kExitLost, "timeout", "the lock was held for --max-hold; ending the command", now);
+    end_early(kExitLost, "timeout", kHeldForMaxHold, now);
   } else if (now >= times_.term_at && knows_of_pause_) {
     end_early(kExitLost, kLost, "the lease could not be renewed; killing the paused command", now);
   } else if (now >= times_.term_at) {

@@ -75,6 +75,7 @@ class Supervisor {
   void reap();
   void on_ended(int wait_status);
   void on_stopped(int signal_number);
+  void stop_with_leftovers();
   void on_continued();
   void resume();
   void give_terminal();
@@ -88,6 +89,7 @@ class Supervisor {
   void begin_ending(int64_t now, bool with_term = true);
 
   void watch_guard(int64_t now);
+  void follow_guard(int64_t now);
   void replace_guard(int64_t now);
   EndTimes guard_times() const;
   EndTimes newest_times() const;

@@ -58,9 +58,11 @@ constexpr char kElectDetails[] =
     "leads. It then resigns at a signal, or exits 76 if the lease is lost.\n"
     "--value is what `observe` and `show -o json` tell of the leader. While it stands by, it\n"
     "ignores SIGHUP, SIGUSR1 and SIGUSR2, and waits through outages of any length.\n"
+    "Give a service --end-leftovers group. It can crash with status 0, as when a thread of Java\n"
+    "or Python throws, and would stay leader for as long as a helper has its pipe as input.\n"
     "\nExamples:\n"
-    "  lockctl elect jobs/scheduler --value host-1:8080 -- ./scheduler\n"
-    "  lockctl elect -n jobs/scheduler -- ./scheduler";
+    "  lockctl elect jobs/scheduler --value host-1:8080 --end-leftovers group -- ./scheduler\n"
+    "  lockctl elect --end-leftovers group -n jobs/scheduler -- ./scheduler";
 
 }  // namespace
 

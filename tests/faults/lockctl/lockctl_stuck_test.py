@@ -13,7 +13,7 @@ import pytest
 
 from cell import wait_for
 from cell_fixtures import cell_fixture
-from shell import running
+from shell import running, traced
 
 LOST = 76
 OTHER_USER = "setpriv --reuid 65534 --regid 65534 --clear-groups"
@@ -88,6 +88,64 @@ def test_the_lock_outlasts_a_step_that_lockctl_can_not_end(shell, start, cause):
     else:
         assert step not in job.communicate(timeout=30)[1]
         assert note_of(shell, "sudo").endswith(f"could not end: {step}")
+
+
+DAEMON = f"{OTHER_USER} setsid -f sh -c 'echo $$; exec cat <&3' 2>&-;"
+
+
+@pytest.mark.needs("other users", "capabilities")
+@pytest.mark.parametrize("way", ["option", "signal"])
+def test_another_users_daemon_is_given_up_when_lockctl_is_told_to(shell, start, way):
+    options = ["--end-leftovers", "none"] if way == "option" else []
+    job = start("deploy", f"{DAEMON} sleep 99", "--kill-grace", "100ms", *options, without="kill")
+    daemon = int(job.stdout.readline())
+    job.terminate()
+    if way == "signal":
+        report = job.stderr.readline()
+        assert all(each in report for each in ("SIGTERM", "--end-leftovers none", "still write"))
+        job.send_signal(signal.SIGHUP)
+        outlast(shell, "deploy", 1000)
+        job.terminate()
+    assert job.wait(15) == 128 + signal.SIGTERM and running(daemon)
+    assert "without the lock, and may still write" in job.stderr.readline()
+    assert note_of(shell, "deploy").endswith(f"could not end: cat (pid {daemon})")
+
+
+@pytest.mark.needs("other users", "capabilities")
+@pytest.mark.parametrize("options", [[], ["--end-leftovers", "none"]], ids=["signal", "option"])
+def test_a_step_keeps_the_lock_beside_a_daemon_that_is_given_up(shell, start, options):
+    job = start("both", f"{DAEMON} timeout 99 {OTHER_USER} sh -c 'echo $$; exec cat <&3'; true",
+                "--kill-grace", "100ms", *options, without="kill")
+    pids = [int(job.stdout.readline()) for _ in range(2)]
+    step, daemon = sorted(pids, key=lambda pid: os.getsid(pid) == pid)
+    job.terminate()
+    assert "can't end" in job.stderr.readline()
+    job.terminate()
+    outlast(shell, "both", 1000)
+    os.kill(step, signal.SIGKILL)
+    assert job.wait(15) == 128 + signal.SIGTERM and running(daemon)
+
+
+@pytest.mark.needs("tracing")
+def test_a_reader_that_the_guard_ends_during_a_look_is_no_success(shell, start):
+    job = start("busy", "echo $$; read go; exec > >(exec sleep 99)", "--max-hold", "3s")
+    job.stdout.readline()
+    # The second look at /proc, which comes after the command's end, outlasts --max-hold.
+    with traced(job.pid, "-P", "/proc", "-e", "inject=openat:delay_enter=4s:when=2"):
+        job.stdin.close()
+        assert job.wait(30) == LOST
+    assert "--max-hold" in job.stderr.read() and "--max-hold" in note_of(shell, "busy")
+
+
+@pytest.mark.needs("tracing")
+def test_proc_is_not_read_again_and_again_during_a_kill_grace(shell, start, tmp_path):
+    job = start("grace", "trap '' TERM; echo; read never", "--kill-grace", "2s")
+    job.stdout.readline()
+    with traced(job.pid, "-P", "/proc", "-e", "trace=openat", output=tmp_path / "looks"):
+        token = shell.holders("grace")[0]["token"]
+        assert shell.code("release-force", "grace", "--token", token, "--reason", "it hangs") == 0
+        assert job.wait(30) == LOST
+    assert 1 <= (tmp_path / "looks").read_text().count("openat") < 25
 
 
 @pytest.fixture(params=["pipe", "socket", "terminal"])

@@ -86,6 +86,13 @@ def test_the_election_page_prints_what_it_shows(env, tmp_path):
         (tmp_path / "stop").touch()  # for the page's daemons, which have left the shell's group
 
 
+def test_the_command_of_the_unit_resigns_after_a_crash_with_status_0(env, tmp_path):
+    (unit,) = pages.blocks_of("docs/election.md", "ini")
+    line = re.search(r"^ExecStart=/usr/bin/(.*)", unit.replace("\\\n", ""), re.MULTILINE)[1]
+    line = line.replace("/usr/local/bin/scheduler", "bash -c 'exec 3> >(exec sleep 99)'")
+    assert shell(f"timeout 20 {line}", tmp_path, env).returncode == 0
+
+
 def test_the_command_of_the_unit_fails_over_when_it_is_stopped(cell, env, tmp_path):
     def leader():
         return cell.lockctl("-o", "json", "show", "jobs/scheduler").stdout

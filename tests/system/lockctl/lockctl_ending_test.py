@@ -1,6 +1,7 @@
 """lockctl run at both ends of a job: it starts no work that it must kill, it kills no work that is
 about to finish, and the history tells how each job ended."""
 
+import os
 import signal
 import subprocess
 import time
@@ -129,6 +130,33 @@ def test_a_job_that_fails_at_a_hangup_leaves_no_work_behind(shell):
     done = shell.run("run", "job", "--kill-grace", "5s", "--", "bash", "-c", script)
     assert done.returncode == 1 and not running(int(done.stdout))
     assert "SIGHUP" in ending_of(shell, "job")["note"]
+
+
+@pytest.mark.parametrize("trap, options, step_lives", [
+    ("exit 0", [], False), ("sleep 0.5; exit 1", [], False),
+    ("exit 0", ["--end-leftovers", "group"], True)], ids=["status 0", "slow", "by option"])
+def test_a_hangup_ends_a_step_but_no_daemon(shell, trap, options, step_lives):
+    work = "sh -c 'trap \"\" TERM; echo $$; exec cat <&3' &"  # until the test closes its input
+    job = shell.start("run", "job", "--kill-grace", "200ms", *options, "--", "bash", "-c",
+                      f"exec 3<&0; trap '{trap}' HUP; setsid {work} timeout 1h {work} wait",
+                      stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    pids = [int(job.stdout.readline()) for _ in range(2)]
+    step, daemon = sorted(pids, key=lambda pid: os.getsid(pid) == pid)
+    job.send_signal(signal.SIGHUP)
+    assert job.wait(30) == int(trap[-1])
+    assert (running(daemon), running(step)) == (True, step_lives)
+
+
+@pytest.mark.parametrize("script", [
+    "set -e; sh -c 'kill -KILL $$'", "kill -KILL $$", "timeout 60 sleep 60 & kill -KILL $$"])
+def test_a_reader_that_a_crash_takes_along_is_named(shell, tmp_path, script):
+    done = shell.run("-q", "run", "job", "--", "bash", "-c",
+                     "exec 3>&1 > >(touch $0; exec sleep 60); echo $! >&3; sleep 60 & echo $! >&3; "
+                     f"until [ -e $0 ]; do sleep 0.05; done; {script}", tmp_path / "reads")
+    reader, other = map(int, done.stdout.split())
+    assert done.returncode == 128 + signal.SIGKILL and not running(reader)
+    assert f"(pid {reader})" in done.stderr and f"(pid {other})" not in done.stderr
+    assert f"(pid {reader})" in ending_of(shell, "job")["note"]
 
 
 # -- the start -------------------------------------------------------------------------------------

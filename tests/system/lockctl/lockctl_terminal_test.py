@@ -173,6 +173,30 @@ def test_when_the_command_stops_lockctl_stops_too_and_both_continue(bash, shell,
     bash.expect("status 0")
 
 
+@pytest.mark.parametrize("then", ["fg", "bg; wait %1"])
+def test_ctrl_z_during_the_wait_for_a_reader_gives_a_prompt(bash, tmp_path, then):
+    fifo = tmp_path / "go"
+    os.mkfifo(fifo)
+    bash.type(f"lockctl run tty --ttl 1m -- bash -c 'exec > >(read <{fifo}; echo done reading)'\n")
+    bash.expect("keeping the lock")
+    bash.type("\x1a")
+    bash.expect(f"(?s)Stopped.*{PROMPT}")
+    bash.type(f"{then}; echo status $?\n")
+    fifo.write_text("\n")
+    bash.expect("(?s)done reading\r\n.*status 0")
+
+
+@pytest.mark.parametrize("caller", ["bash -ic", "sh -c"])
+def test_a_hangup_ends_a_step_whatever_the_trap_makes_of_it(shell, caller):
+    """sh passes no SIGHUP on: only the command gets one, from the kernel."""
+    script = "trap 'exit 0' HUP; timeout 60 sh -c 'echo step $$; exec sleep 60' & wait"
+    run = shlex.join(shell.command("run", "hangup", "--", "bash", "-c", script))
+    with Terminal({**shell.env, "HISTFILE": ""}, *caller.split(), f"{run}; true") as terminal:
+        step = int(terminal.expect(r"step (\d+)\r\n")[1])
+    shell.wait_free("hangup")
+    assert not running(step)
+
+
 def test_in_the_background_it_stops_when_it_wants_the_terminal(bash):
     bash.type("lockctl run tty -- sh -c 'echo up; read line; echo got $line' &\n")
     bash.expect("up\r\n")

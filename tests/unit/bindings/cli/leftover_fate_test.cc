@@ -88,4 +88,18 @@ TEST_CASE("leftovers: the option, the command's status and the time decide each 
   }
 }
 
+TEST_CASE("leftovers: after a SIGHUP, a step in the session is ended unless an option decides") {
+  const auto fate = [](EndLeftovers option, JobEnd job, bool is_reader) {
+    return fate_of({.is_reader = is_reader, .is_hung_up = true}, {option, kRun, kGrace}, job, {});
+  };
+  for (const JobEnd job : {success, failure}) {
+    CHECK(fate(unset, job, false) == Fate::end);
+    CHECK(fate(unset, job, true) == Fate::await);
+    CHECK(fate(EndLeftovers::wait, job, false) == Fate::await);
+    for (const EndLeftovers option : {readers, group, none}) {
+      CHECK(fate(option, job, false) == Fate::leave);
+    }
+  }
+}
+
 }  // namespace holdfast::cli
