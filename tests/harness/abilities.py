@@ -1,13 +1,14 @@
 """What this process may do to the machine. Uid 0 doesn't tell: root in a container may not mount.
 
 A test says what it needs by `@pytest.mark.needs("mounts", "other users")`, and is skipped with the
-reason where a trial of that fails.
+reason where a trial of that fails. It names the programs of TOOLS in the same way.
 """
 
 import functools
 import os
 import pathlib
 import re
+import shutil
 import subprocess
 import tempfile
 
@@ -33,6 +34,8 @@ TRIALS = {
 # No right makes up for a kernel or a container that lacks these.
 FILES = {"loop devices": "/dev/loop-control", "TUN devices": "/dev/net/tun",
          "choice of pids": "/proc/sys/kernel/ns_last_pid"}
+# Debian has these programs, and packaging/environment.yml doesn't.
+TOOLS = {"faketime", "mandoc", "ss"}
 DENIED = "needs root"  # how the reason for a failed trial begins, also in doctest's cases
 CAP_NET_ADMIN, CAP_SYS_PTRACE, CAP_SYS_ADMIN = 12, 19, 21
 
@@ -40,6 +43,8 @@ CAP_NET_ADMIN, CAP_SYS_PTRACE, CAP_SYS_ADMIN = 12, 19, 21
 @functools.cache
 def why_not(ability: str) -> str:
     """Empty if this process has the ability."""
+    if ability in TOOLS:
+        return "" if shutil.which(ability) else f"needs {ability}, which isn't installed"
     if not os.path.exists(FILES.get(ability, "/")):
         return f"needs {ability}: this machine has no {FILES[ability]}"
     with tempfile.TemporaryDirectory() as folder:

@@ -10,6 +10,7 @@ import itertools
 import os
 import signal
 import subprocess
+import sys
 
 import history
 from cell import HARNESS, binary
@@ -118,20 +119,20 @@ class Clients:
     def _python(self, name, host):
         package = binary("bindings/python/holdfast/__init__.py").parents[1]
         return Client(name, [
-            *self._cell.network.enter(host), "/usr/bin/python3", "-B",
+            *self._cell.network.enter(host), sys.executable, "-B",
             str(HARNESS / "python_client.py"), self._cell.endpoints, self._guarded.path,
             "--locks", str(self._locks), "--ttl", str(self._ttl_s)], self._directory,
             {**os.environ, "PYTHONPATH": str(package)})
 
     def _http(self, name, host):
         return Client(name, [
-            *self._cell.network.enter(host), "/usr/bin/python3", "-B",
+            *self._cell.network.enter(host), sys.executable, "-B",
             str(HARNESS / "http_contender.py"), self._cell.endpoints, self._guarded.path,
             "--locks", str(self._locks), "--ttl", str(self._ttl_s)], self._directory, None)
 
     def _run(self, name, host):
         return RunClient(name, [
-            *self._cell.network.enter(host), "/usr/bin/python3", "-B",
+            *self._cell.network.enter(host), sys.executable, "-B",
             str(HARNESS / "run_client.py"), self._cell.endpoints, self._guarded.path,
             str(self._directory), str(binary("bindings/cli/lockctl")), "--locks", str(self._locks),
             "--ttl", str(self._ttl_s)], self._directory, None)

@@ -73,7 +73,7 @@ class Client:
                 [self.options.lockctl, "--endpoints", self.options.endpoints, "run",
                  *(["-s"] if mode == "shared" else []), "-w", wait, "-E", str(NO),
                  "--ttl", f"{self.options.ttl}s", *riding, lock, "--",
-                 "/usr/bin/python3", "-S", "-E", "-B",
+                 sys.executable, "-S", "-E", "-B",
                  __file__, "--under-lock", str(self.life), self.options.guarded,
                  self.recorder.client, mode, str(self.draw.uniform(0, self.draw.choice(LIFE_S)))],
                 stdin=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as lockctl:

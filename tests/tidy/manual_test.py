@@ -42,6 +42,7 @@ def options_on(manual, other):
     return options_of(re.sub(f"({other}|systemctl start)( --[a-z-]+ [^ ]+)+", "", page(manual)))
 
 
+@pytest.mark.needs("mandoc")
 def test_lockctl_has_the_options_that_its_page_names_and_no_others():
     lockctl = str(binary("bindings/cli/lockctl"))
     told = options_of(text_of(lockctl, "--help"))
@@ -57,11 +58,13 @@ def test_the_help_of_each_verb_has_an_example(verb):
     assert re.search("lockctl (-o json )?" + " ".join(verb), text.split("xample", 1)[-1])
 
 
+@pytest.mark.needs("mandoc")
 def test_holdfastd_has_the_options_that_its_page_names_and_no_others():
     told = options_of(text_of(str(binary("daemon/holdfastd")), "--help"))
     assert told - {"help"} == options_on("holdfastd.8", "lockctl") - {"help"}
 
 
+@pytest.mark.needs("mandoc")
 def test_every_setting_of_holdfastd_is_a_key_of_its_configuration_file():
     told = options_of(text_of(str(binary("daemon/holdfastd")), "--help"))
     keys = set(re.findall(r"^ +([a-z-]+) = ", page("holdfastd.toml.5"), re.MULTILINE))

@@ -3,6 +3,7 @@
 import re
 import shutil
 import subprocess
+import sys
 
 import pytest
 
@@ -47,7 +48,7 @@ def test_the_curl_example_runs(environment, tmp_path):
 
 def test_the_python_example_runs(environment, tmp_path):
     (first,) = blocks("python")
-    output = run(["/usr/bin/python3", "-c", first], environment, tmp_path)
+    output = run([sys.executable, "-c", first], environment, tmp_path)
     assert re.search(r"^token \d+$", output, re.MULTILINE)
 
 

@@ -4,6 +4,7 @@ show, and over changes of leaders, restarts among them."""
 import json
 import re
 import subprocess
+import sys
 
 import pytest
 
@@ -72,7 +73,7 @@ def test_they_are_the_same_from_whichever_machine_one_looks(shell):
             text = shell.run(*told, env=env).stdout
             assert "1h" not in text and "59m" not in text and " 0ms" not in text, (told, text)
         env |= {**shell.env, "PYTHONPATH": str(binary("bindings/python"))}
-        seen = subprocess.run(["/usr/bin/python3", "-c", LOOK], capture_output=True, text=True,
+        seen = subprocess.run([sys.executable, "-c", LOOK], capture_output=True, text=True,
                               env=env, check=True)
         assert all(aged(float(age) * 1000) for age in seen.stdout.split())
     queue.check()

@@ -5,6 +5,7 @@ import json
 import os
 import signal
 import subprocess
+import sys
 import time
 
 import pytest
@@ -56,7 +57,7 @@ def test_a_program_that_looks_at_the_slewed_clock_stops_in_time(cell):
     """It can't see how NTP slows that clock down, so the deadline that it is told comes earlier."""
     env = {**os.environ, **clocks(SLEWED_CLOCK_RATE=0.9), "HOLDFAST_ENDPOINTS": cell.endpoints,
            "PYTHONPATH": str(binary("bindings/python"))}
-    done = subprocess.run(["/usr/bin/python3", "-c", LOOK], capture_output=True, text=True, env=env,
+    done = subprocess.run([sys.executable, "-c", LOOK], capture_output=True, text=True, env=env,
                           check=True)
     by_that_clock, remaining = map(float, done.stdout.split())
     assert 0.8 * remaining < by_that_clock / 0.9 <= remaining

@@ -3,6 +3,7 @@
 import json
 import os
 import subprocess
+import sys
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -60,7 +61,7 @@ def test_a_lease_drops_with_the_connection_to_the_node_in_between(cell):
     program = ("import holdfast, sys, time\n"
                "s = holdfast.connect(sys.argv[1]).session(ttl=600, drop_on_disconnect=True)\n"
                "grant = s.lock('c').acquire(); s.renew(); print(flush=True); time.sleep(600)")
-    with subprocess.Popen(["/usr/bin/python3", "-B", "-c", program, cell.socket(cell.follower())],
+    with subprocess.Popen([sys.executable, "-B", "-c", program, cell.socket(cell.follower())],
                           cwd=binary("bindings/python"), stdout=subprocess.PIPE) as holder:
         try:
             assert holder.stdout.readline()
@@ -69,6 +70,7 @@ def test_a_lease_drops_with_the_connection_to_the_node_in_between(cell):
     assert cell.lockctl("run", "-w", "20s", "c", "--", "true").returncode == 0
 
 
+@pytest.mark.needs("ss")
 def test_the_node_in_between_stops_cleanly_while_a_call_waits_in_it(tmp_path):
     """The call to the frozen node keeps the client's connection to the leader until the end."""
     with SecuredCell(Ca(tmp_path)) as cell, ThreadPoolExecutor() as pool:

@@ -8,6 +8,7 @@ adoption of leases.
 import json
 import os
 import subprocess
+import sys
 
 import pytest
 
@@ -42,7 +43,7 @@ def adopt(cell):
     opened = json.loads(cell.lockctl("-o", "json", "lease", "open", "--ttl", "4s").stdout)
     package = binary("bindings/python/holdfast/__init__.py").parents[1]
     return subprocess.run(
-        ["/usr/bin/python3", "-B", "-c", ADOPT, cell.endpoints, opened["lease"], opened["secret"]],
+        [sys.executable, "-B", "-c", ADOPT, cell.endpoints, opened["lease"], opened["secret"]],
         env={**os.environ, "PYTHONPATH": str(package)}, stdout=subprocess.PIPE, text=True,
         timeout=60, check=True).stdout
 

@@ -2,6 +2,7 @@
 
 import re
 import subprocess
+import sys
 
 import pytest
 
@@ -48,7 +49,7 @@ def test_each_example_is_there_in_both_languages():
 @pytest.mark.parametrize("n", EXAMPLES)
 def test_the_python_example_prints_what_the_page_shows(n, env, tmp_path):
     source = PYTHON_FRAME.replace("# The example goes here.", PYTHON[n])
-    assert run(["/usr/bin/python3", "-B", "-c", source], tmp_path, env) == PRINTED[n]
+    assert run([sys.executable, "-B", "-c", source], tmp_path, env) == PRINTED[n]
 
 
 @pytest.mark.parametrize("n", EXAMPLES)

@@ -129,6 +129,7 @@ def test_a_holder_that_lost_its_right_may_release_and_a_banned_one_nothing(offic
     wait_for(lambda: office.by["leaver"].get("whoami").status == 403, "the follower knows the ban")
 
 
+@pytest.mark.needs("faketime")
 def test_a_connection_ends_before_its_certificate_does(office):
     for seconds, expected in (3600, None), (29, "close"):
         answer = Api(office.address, office.ca.short_lived("reader", seconds)).get("whoami")

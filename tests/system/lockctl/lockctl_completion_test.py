@@ -3,6 +3,7 @@
 import os
 import shutil
 import subprocess
+import sys
 
 import pytest
 
@@ -36,7 +37,7 @@ def env(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     kept = {name: value for name, value in os.environ.items() if not name.startswith("XDG_")}
     return {**kept, "HOME": str(tmp_path), "TERM": "dumb", "PS1": PROMPT, "HISTFILE": "",
-            "PATH": f"{binary('bindings/cli/lockctl').parent}:{tmp_path}/bay:/usr/bin:/bin"}
+            "PATH": f"{binary('bindings/cli/lockctl').parent}:{tmp_path}/bay:{os.environ['PATH']}"}
 
 
 def install(source, directory, name):
@@ -55,7 +56,7 @@ def check_tabs(env, command, setup):
             assert terminal.expect(r"LINE=(lockctl.*)\r\n")[1].rstrip("/ ") == completed
 
 
-@pytest.mark.parametrize("setup", ["source /usr/share/bash-completion/bash_completion",
+@pytest.mark.parametrize("setup", [f"source {sys.prefix}/share/bash-completion/bash_completion",
                                    "source <(lockctl completion bash)"],
                          ids=["installed", "by hand"])
 def test_bash(env, setup):

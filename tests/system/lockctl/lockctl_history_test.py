@@ -6,6 +6,7 @@ import os
 import re
 import signal
 import subprocess
+import sys
 import time
 
 import pytest
@@ -506,7 +507,7 @@ with holdfast.connect() as cell:
 
 def test_torture_notices_that_a_promise_is_broken(shell):
     package = binary("bindings/python/holdfast/__init__.py").parents[1]
-    with subprocess.Popen(["/usr/bin/python3", "-B", "-c", FOUL_PLAY], stdout=subprocess.PIPE,
+    with subprocess.Popen([sys.executable, "-B", "-c", FOUL_PLAY], stdout=subprocess.PIPE,
                           env={**shell.env, "PYTHONPATH": str(package)}) as spoiler:
         try:
             assert spoiler.stdout.readline() == b"ready\n"

@@ -1,6 +1,7 @@
 """SqliteFence: transactions, connections with settings of their own, durability, forks."""
 
 import contextlib
+import os
 import re
 import sqlite3
 import subprocess
@@ -133,8 +134,8 @@ def test_the_end_of_the_journal_is_synced_before_admit_returns(tmp_path):
     program = "import holdfast; holdfast.SqliteFence('marks.db').admit('a', 5)"
     trace = subprocess.run(
         ["strace", "-e", "trace=/unlink|sync", sys.executable, "-B", "-c", program],
-        env={"PYTHONPATH": str(PACKAGE), "PATH": "/usr/bin"}, cwd=tmp_path, capture_output=True,
-        text=True, timeout=60, check=True).stderr
+        env={"PYTHONPATH": str(PACKAGE), "PATH": os.environ["PATH"]}, cwd=tmp_path,
+        capture_output=True, text=True, timeout=60, check=True).stderr
     assert re.findall(r"(unlink|sync)\w*\(", trace)[-2:] == ["unlink", "sync"]
 
 

@@ -45,6 +45,7 @@ def call(cell, tls, *args, **how):
 
 # -- renewal ---------------------------------------------------------------------------------------
 
+@pytest.mark.needs("faketime")
 def test_a_running_client_takes_up_renewed_files_and_keeps_its_lease_and_its_wait(ca, ruled):
     files = ca.short_lived("worker", 10)
     with (holdfast.connect(ruled.endpoints, tls=ruled.admin, timeout=30) as other,
@@ -67,6 +68,7 @@ def test_a_running_client_takes_up_renewed_files_and_keeps_its_lease_and_its_wai
         assert [e.type for e in other.history("shared/wanted")].count("queue") == 1
 
 
+@pytest.mark.needs("faketime")
 def test_an_expired_client_recovers_but_refused_files_end_no_connection(ca, ruled, tmp_path):
     files = ca.short_lived("late", -60)
     with holdfast.connect(ruled.endpoints, tls=files, timeout=30) as late:
@@ -143,6 +145,7 @@ def test_a_cell_says_which_names_are_nodes(ca, tmp_path):
 
 @pytest.mark.parametrize("name, days, refusal", [
     ("web", -60, "it expired on"), ("web", 60, "it is valid from"), ("holdfast-node", -60, "")])
+@pytest.mark.needs("faketime")
 def test_a_client_passes_over_dates_only_for_the_name_of_nodes(ca, tmp_path, name, days, refusal):
     files = by_openssl(tmp_path, "old", f"/CN={name}", LEAF, f"subjectAltName=IP:{own_address()}",
                        key=("ed25519",), signer=(ca.file, ca.directory / "ca.key"),
@@ -199,6 +202,7 @@ def test_a_wildcard_that_covers_no_host_is_explained(ca, tmp_path):
         assert cell.wait_exit(1) == CONFIG and cell.nodes[1].logged("covers no host")
 
 
+@pytest.mark.needs("faketime")
 def test_an_expired_ca_is_blamed_and_signs_nothing(tmp_path):
     before = shifted(-3 * DAY)
     for words in ["ca", "--days", "1"], ["node", own_address()], ["client", "alice"]:
