@@ -117,7 +117,10 @@ endif
 # no such path below /usr.
 install_rpath = get_option('prefix') == '/usr' ? '' : get_option('prefix') / get_option('libdir')
 doc_dir = get_option('datadir') / 'doc/holdfast'
+capnp_imports = '-I' + capnp_dep.get_variable('includedir', default_value: '/usr/include')
 root_inc = include_directories('.')
+bundled_dep = declare_dependency(link_whole: not get_option('bundled') ? [] : static_library(
+  'holdfast_bundled', 'packaging/portable/own_openssl.cc', dependencies: openssl_dep, pic: true))
 
 subdir('lockcore')
 subdir('rpc/results')

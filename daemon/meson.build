@@ -25,5 +25,6 @@ daemon_lib = static_library('holdfast_daemon', daemon_sources,
 # The linker keeps the first copy of each template, so the hardly optimized library comes last.
 daemon_dep = declare_dependency(link_with: [daemon_lib, daemon_frame_lib],
   dependencies: daemon_deps)
-holdfastd = executable('holdfastd', 'main.cc', dependencies: daemon_dep, cpp_args: allocator_args,
-  include_directories: root_inc, implicit_include_directories: false, install: true)
+holdfastd = executable('holdfastd', 'main.cc', dependencies: [daemon_dep, bundled_dep],
+  cpp_args: allocator_args, include_directories: root_inc, implicit_include_directories: false,
+  install: true)

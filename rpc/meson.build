@@ -1,5 +1,5 @@
 # The wire: generated once, so that nobody else compiles it.
-capnp_compile = [capnp_tool, 'compile', '-I/usr/include', '-I' + meson.project_source_root(),
+capnp_compile = [capnp_tool, 'compile', capnp_imports, '-I' + meson.project_source_root(),
   '--src-prefix=@CURRENT_SOURCE_DIR@', '-oc++:@OUTDIR@', '@INPUT@']
 peer_capnp = custom_target('peer_capnp', input: 'peer.capnp',
   output: ['peer.capnp.c++', 'peer.capnp.h'], command: capnp_compile,

@@ -50,7 +50,8 @@ suite_instead = {
   'tests/tidy/typing_test.py': 'lint',
 }
 # Torture judges how soon a dead client's lease is gone. The others build with all the free memory.
-alone = ['torture', 'compilers_test.py', 'debian13_test.py', 'fresh_root_test.py']
+alone = ['torture', 'compilers_test.py', 'conda_test.py', 'debian13_test.py', 'fresh_root_test.py',
+  'portable_test.py']
 seldom = ['bench', 'ecosystem', 'faults', 'fuzz', 'lint', 'long', 'rest']
 usual_timeout = get_option('quick') ? 240 : 1200
 add_test_setup('everyday', exclude_suites: seldom, is_default: true)

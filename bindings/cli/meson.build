@@ -52,7 +52,7 @@ if is_static
   lockctl_deps = linked
 endif
 lockctl = executable('lockctl', lockctl_sources,
-  dependencies: lockctl_deps, objects: lockctl_objects,
+  dependencies: [lockctl_deps, bundled_dep], objects: lockctl_objects,
   link_args: is_static ? socket_wrapper : [],
   include_directories: root_inc, implicit_include_directories: false,
   override_options: together + seldom_run, install: true, install_rpath: install_rpath)

@@ -7,7 +7,7 @@ client_core_dep = declare_dependency(link_with: client_core_lib,
 
 socket_wrapper = ['-Wl,--wrap=socket']  # src/process/fork.cc notes every socket
 holdfast_lib = library('holdfast', library_sources,
-  dependencies: [client_core_dep, locks_dep, rpc_dep, threads_dep, toml_dep],
+  dependencies: [client_core_dep, locks_dep, rpc_dep, threads_dep, toml_dep, bundled_dep],
   include_directories: [root_inc, client_inc], implicit_include_directories: false,
   cpp_args: '-DHOLDFAST_VERSION="@0@"'.format(meson.project_version()),
   # What lies inside is nobody's business: a program may use another Cap'n Proto or libuv wrapper.

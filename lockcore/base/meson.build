@@ -1,7 +1,7 @@
 command_capnp = custom_target('command_capnp',
   input: 'command.capnp',
   output: ['command.capnp.c++', 'command.capnp.h'],
-  command: [capnp_tool, 'compile', '-I/usr/include', '--src-prefix=@CURRENT_SOURCE_DIR@',
+  command: [capnp_tool, 'compile', capnp_imports, '--src-prefix=@CURRENT_SOURCE_DIR@',
     '-oc++:@OUTDIR@', '@INPUT@'])
 # Generated code is not ours to warn about.
 base_wire_lib = static_library('holdfast_base_wire', command_capnp,

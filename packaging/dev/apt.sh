@@ -30,23 +30,29 @@ packages_of() {
     on && NF' "$root/packaging/debian-packages.txt"
 }
 
+# A system whose glibc is older than Debian 12's has libraries that are too old as well.
+uses_apt() { command -v apt-get >/dev/null && ! uses_conda && ! is_glibc_below 2.36; }
+
 install_packages() {
-  if ! command -v apt-get >/dev/null; then
-    command -v meson >/dev/null && command -v ninja >/dev/null && return
-    die "there is no apt-get: install meson, ninja, g++ and the libraries in docs/install.md"
-  fi
+  uses_apt || return 0
   # shellcheck disable=SC2046  # a package's name has no space
   install_missing $(packages_of "$@")
 }
 
-# install_missing PACKAGE...: one that provides it will do, as busybox-static does for busybox.
-install_missing() {
-  local package present missing=()
+# Prints those of the packages that aren't installed. One that provides it will do, as
+# busybox-static does for busybox.
+missing_of() {
+  local package present
   present="$(dpkg-query -W -f '${db:Status-Status} ${Package}, ${Provides},\n' |
     awk '$1 == "installed"')"
   for package; do
-    [[ $present == *" $package"[,\ ]* ]] || missing+=("$package")
+    [[ $present == *" $package"[,\ ]* ]] || echo "$package"
   done
+}
+
+install_missing() {
+  local missing
+  mapfile -t missing < <(missing_of "$@")
   [[ ${#missing[@]} -gt 0 ]] || return 0
   local install=(install -y --no-remove --no-install-recommends "${missing[@]}")
   local why="not root and no sudo"
@@ -62,7 +68,7 @@ install_missing() {
 
 # unpack PACKAGE...: puts their files into build/tools, and installs only the libraries they need.
 unpack() {
-  command -v apt-get >/dev/null || return 0
+  uses_apt || return 0
   local package
   mkdir -p "$tools"
   for package; do

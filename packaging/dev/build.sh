@@ -42,10 +42,28 @@ build() {
   fi
 }
 
+# Each build links lockctl anew if a library's archive was updated.
+setup_release() { configure "$release" "${release_options[@]}" -Dstatic_lockctl=auto; }
+
+# configure_release GROUP...: with the system's compiler and libraries, or else with conda-forge's.
+# The groups of packages are installed together with those of the build.
+# shellcheck disable=SC2120  # other parts name groups
 configure_release() {
-  install_packages build
-  # Each build links lockctl anew if a library's archive was updated.
-  configure "$release" "${release_options[@]}" -Dstatic_lockctl=auto
+  # shellcheck disable=SC2046  # a package's name has no space
+  if uses_conda; then
+    use_conda "packaging/environment.yml has changed, or its environment is gone"
+  elif ! (install_packages build "$@"); then
+    has_micromamba && [[ -n $(missing_of $(packages_of build)) ]] || exit 1
+    use_conda "apt can't install the libraries"
+  elif ! command -v meson >/dev/null || ! command -v ninja >/dev/null; then
+    use_conda "this system has no Meson or no Ninja, and no apt with recent packages"
+  elif ! (setup_release); then
+    # conda-forge is no cure for another fault, such as a mistake in a meson.build.
+    [[ ! -f $release/build.ninja ]] || exit 1
+    ! uses_apt || grep -q 'Libraries or tools are missing' "$release/setup.log" || exit 1
+    use_conda "this system's compiler or libraries won't do"
+  fi
+  setup_release
 }
 
 build_release() {
@@ -56,13 +74,19 @@ build_release() {
 # One file compiles about as fast with -O1 as with -O0, and its tests run several times as fast.
 configure_quick() { configure "$root/build/quick" -Dquick=true -Doptimization=1 -Ddebug=false; }
 
-# For the Python of HOLDFAST_SECOND_PYTHON. A new one needs a newer pybind11 than Debian's: its own.
-configure_second() {
-  local python=$HOLDFAST_SECOND_PYTHON pybind11
-  pybind11="$("$python" -c 'import pybind11, pytest; print(pybind11.get_pkgconfig_dir())')" ||
-    die "HOLDFAST_SECOND_PYTHON must be the path of a Python that has pybind11 and pytest"
-  configure "$root/build/second" "${release_options[@]}" -Dpkg_config_path="$pybind11" \
+# configure_for_python DIR PYTHON MESON-OPTION...: a new Python needs a newer pybind11 than
+# Debian's, so it brings its own.
+configure_for_python() {
+  local python=$2
+  configure "$1" "${release_options[@]}" "${@:3}" \
+    -Dpkg_config_path="$("$python" -c 'import pybind11; print(pybind11.get_pkgconfig_dir())')" \
     --prefix="$("$python" -c 'import sys; print(sys.prefix)')"
+}
+
+configure_second() {
+  "$HOLDFAST_SECOND_PYTHON" -c 'import pybind11, pytest' ||
+    die "HOLDFAST_SECOND_PYTHON must be the path of a Python that has pybind11 and pytest"
+  configure_for_python "$root/build/second" "$HOLDFAST_SECOND_PYTHON"
 }
 
 # configure_sanitized TREE SANITIZERS ARGUMENT...

@@ -90,8 +90,8 @@ stop_cell() {
 
 cmd_up() {
   [[ $# -eq 0 ]] || { usage >&2; exit 2; }
-  install_packages build run
-  build_release daemon/holdfastd bindings/cli/lockctl
+  configure_release run
+  build "$release" daemon/holdfastd bindings/cli/lockctl
   local id stamp
   mkdir -p "$cell"
   stamp="$(sha256sum <"$release/daemon/holdfastd")"
@@ -164,6 +164,7 @@ link_manual() {
 cmd_env() {
   link_manual
   export_path PATH "$release/bindings/cli" "$release/daemon"
+  ! uses_conda || export_path PATH "$(link_conda_tools)"
   export_path PYTHONPATH "$release/bindings/python"
   export_path PKG_CONFIG_PATH "$release/bindings/cpp"
   if [[ $root == *' '* ]]; then    # see bindings/cpp/holdfast.pc.in

@@ -55,16 +55,21 @@ cmd_deb() {
   printf '%s\n' "$debs"/*.deb
 }
 
+# build_wheel DIR MESON-OPTION...: into that folder, by the tree build/wheel.
+build_wheel() {
+  say "building a wheel (log: ${1#"$root"/}/build.log)"
+  rm -rf "$1" "$root/build/wheel"
+  mkdir -p "$1"
+  # With the options of build/release, and as deep in the tree, ccache knows every object.
+  logged "$1/build.log" env -C "$root" "$python" -B -m pip wheel --verbose \
+    --no-index --no-deps --wheel-dir "$1" --config-settings builddir=build/wheel \
+    --config-settings setup-args="${release_options[*]} ${*:2}" . || die "pip wheel failed"
+}
+
 cmd_wheel() {
   [[ $# -eq 0 ]] || { usage >&2; exit 2; }
   install_packages build wheel
-  say "building a wheel (log: build/dist/build.log)"
-  rm -rf "$root/build/dist" "$root/build/wheel"
-  mkdir -p "$root/build/dist"
-  # With the options of build/release, and as deep in the tree, ccache knows every object.
-  logged "$root/build/dist/build.log" env -C "$root" "$python" -B -m pip wheel --verbose \
-    --no-index --no-deps --wheel-dir build/dist --config-settings builddir=build/wheel \
-    --config-settings setup-args="${release_options[*]}" . || die "pip wheel failed"
+  build_wheel "$root/build/dist"
   printf '%s\n' "$root"/build/dist/*.whl
 }
 

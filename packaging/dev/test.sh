@@ -47,7 +47,7 @@ prepare() {
 }
 
 cmd_test() {
-  local run=("$python" -B "$root/tests/run.py") word needs
+  local word needs
   for word; do
     case $word in
       --long) export HOLDFAST_LONG=1 ;;
@@ -55,8 +55,8 @@ cmd_test() {
       -*) usage >&2; echo "dev: test has no option $word" >&2; exit 2 ;;
     esac
   done
-  install_packages build run test
-  configure_release    # its description says which tests there are
+  configure_release run test    # its description says which tests there are
+  local run=("$python" -B "$root/tests/run.py")
   needs="$("${run[@]}" --needs "$@")"
   for word in $needs; do prepare "$word"; done
   exec "${run[@]}" "$@"

@@ -49,7 +49,7 @@ def build_wheel(wheel_directory: str, config_settings: Settings = None,
         root = Path(temporary, "unpacked")
         shutil.unpack_archive(Path(temporary, name), root, "zip")
         _repair(root)
-        _pack(root, Path(wheel_directory, name))
+        pack(root, Path(wheel_directory, name))
     return name
 
 
@@ -155,7 +155,7 @@ def _check_libraries_first(module: Path) -> None:
     module.write_text("".join(lines), encoding="utf-8")
 
 
-def _pack(root: Path, wheel: Path) -> None:
+def pack(root: Path, wheel: Path) -> None:
     (record,) = root.glob("*.dist-info/RECORD")
     files = sorted(file for file in root.rglob("*") if file.is_file() and file != record)
     rows = []

@@ -24,8 +24,8 @@ import sys
 try:
     from holdfast import _holdfast
 except ImportError as error:
-    raise ImportError(f"{sys.executable} can't load holdfast's extension module, which is built "
-                      f"for Debian's /usr/bin/python3: {error}") from error
+    raise ImportError(f"{sys.executable} can't load holdfast's extension module, which may be "
+                      f"built for another Python, such as /usr/bin/python3: {error}") from error
 
 from holdfast._locks.cell import Cell, connect
 from holdfast._locks.election import Election

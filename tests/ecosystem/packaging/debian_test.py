@@ -39,6 +39,9 @@ def test_the_version_is_the_same_everywhere():
     for name in ("packaging/compose.yaml", "packaging/statefulset.yaml", "docs/install.md"):
         text = (ROOT / name).read_text(encoding="utf-8")
         assert set(re.findall(r"localhost/holdfast:(\S+)", text)) == {version()}, name
+    for name in ("docs/install.md", "docs/production.md", "docs/upgrade.md"):
+        text = (ROOT / name).read_text(encoding="utf-8")
+        assert set(re.findall(r"holdfast-(\d[\d.]*\d)", text)) == {version()}, name
 
 
 def test_every_installed_file_has_a_package(tmp_path):

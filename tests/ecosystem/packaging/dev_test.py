@@ -1,4 +1,4 @@
-"""./dev on other people's machines: little memory, a dead apt source, no sudo."""
+"""./dev on other people's machines: little memory, a dead apt source, no sudo, no apt."""
 
 import os
 import shutil
@@ -85,7 +85,7 @@ STAND_INS = {
     "meson": 'echo "meson $*" >>"$HOME/calls"',
     "ninja": 'echo "ninja $*" >>"$HOME/calls"',
     "sudo": 'exec "$@"'}
-TOOLS = "awk bash dirname env grep mkdir mktemp rm sh tail tee touch"
+TOOLS = "awk bash cat dirname env grep ln mkdir mktemp readlink rm sh sha256sum tail tee touch"
 
 
 @pytest.fixture(name="home")
@@ -98,7 +98,7 @@ def fixture_home(tmp_path):
         script.chmod(0o755)
     for tool in TOOLS.split():
         (home / "bin" / tool).symlink_to(shutil.which(tool))
-    for name in "dev", "packaging/debian-packages.txt":
+    for name in "dev", "packaging/debian-packages.txt", "packaging/environment.yml":
         shutil.copy(ROOT / name, home / name)
     shutil.copytree(ROOT / "packaging/dev", home / "packaging/dev")
     return home
@@ -131,6 +131,57 @@ def test_the_advice_installs_all_that_is_missing(home, obstacle):
     (home / "broken").unlink(missing_ok=True)
     assert as_a_user(home, "sh", "-c", advice).returncode == 0
     assert as_a_user(home, home / "dev", "bench").returncode == 0
+
+
+def stand_in(home, name, script):
+    write(home, {f"bin/{name}": f"#!/bin/sh\n{script}"})
+    (home / "bin" / name).chmod(0o755)
+
+
+# Its environment has a Meson and a Ninja that tell which they are.
+MICROMAMBA = """echo "micromamba $*" >>"$HOME/calls"
+                mkdir -p "$4/bin"
+                for tool in meson ninja; do
+                  printf '#!/bin/sh\\necho "conda-%s $*" >>"$HOME/calls"' $tool >"$4/bin/$tool"
+                  /bin/chmod +x "$4/bin/$tool"
+                done"""
+TOO_OLD = {"meson": "echo ERROR: Libraries or tools are missing; exit 1"}
+
+
+@pytest.mark.parametrize("system, is_enough", [
+    ({}, True),
+    ({"apt-get": None}, True),
+    ({"apt-get": None, "meson": None}, False),
+    ({"apt-get": None, **TOO_OLD}, False),
+    ({"getconf": "echo glibc 2.35", "meson": None}, False),
+    ({"sudo": None}, False),
+    (TOO_OLD, False)])
+def test_conda_forge_serves_only_where_the_system_does_not(home, system, is_enough):
+    for name, script in (system | {"micromamba": MICROMAMBA}).items():
+        if script:
+            stand_in(home, name, script)
+        else:
+            (home / "bin" / name).unlink()
+    for _ in range(2):
+        done = as_a_user(home, home / "dev", "sim")
+    assert calls(home).count("micromamba create") == (0 if is_enough else 1), done.stdout
+    assert calls(home).splitlines()[-1].startswith("ninja" if is_enough else "conda-ninja")
+    assert "getconf" not in system or "apt-get" not in calls(home)
+
+
+def test_a_mistake_in_the_build_files_does_not_lead_to_conda_forge(home):
+    stand_in(home, "micromamba", MICROMAMBA)
+    stand_in(home, "meson", "echo ERROR: Unknown variable; exit 1")
+    assert as_a_user(home, home / "dev", "up").returncode == 1 and "micromamba" not in calls(home)
+
+
+@pytest.mark.parametrize("glibc, advice", [("2.34", "Put micromamba on the PATH"),
+                                           ("2.31", "needs x86-64 and glibc 2.34")])
+def test_a_system_without_the_libraries_is_told_what_it_needs(home, glibc, advice):
+    (home / "bin/meson").unlink()
+    stand_in(home, "getconf", f"echo glibc {glibc}")
+    done = as_a_user(home, home / "dev", "up")
+    assert done.returncode == 1 and advice in done.stdout
 
 
 @pytest.mark.parametrize("flag", ["--peers", "--distance"])

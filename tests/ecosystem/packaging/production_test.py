@@ -13,7 +13,9 @@ from pages import blocks_of
 pytestmark = pytest.mark.needs("networks", "namespaces", "other users", "overlays")
 
 FOUNDERS = ["lock1", "lock2", "lock3"]
-ON_HOST, ON_CLIENT, INIT, COPY, SECURE, KEEP, *LATER = blocks_of("docs/production.md", "sh")
+# portable_test.py follows the archive's form of step 1.
+ON_HOST, ON_CLIENT, INIT, COPY, SECURE, KEEP, *LATER = (
+    block for block in blocks_of("docs/production.md", "sh") if "setup.sh" not in block)
 CHOOSE, PREPARE, JOIN, REPLACE, NEW_DISK = blocks_of("docs/grow.md", "sh")
 
 

@@ -1,4 +1,6 @@
-"""Throw-away Debian systems, from the mirror that this machine's apt uses."""
+"""Throw-away systems: Debian from the mirror that this machine's apt uses, and the oldest libraries
+that the archive and the wheels support.
+"""
 
 import contextlib
 import os
@@ -15,6 +17,8 @@ from tools import attempt, run
 BASES = ROOT / "build/fresh-root"  # kept: they have nothing of Holdfast
 ENVIRONMENT = ["PATH=/usr/sbin:/usr/bin", "HOME=/root", "DEBIAN_FRONTEND=noninteractive"]
 APT = "apt-get -q -y --no-install-recommends"
+GLIBC = """ld-linux-x86-64.so.2 libc.so.6 libdl.so.2 libm.so.6 libpthread.so.0 libresolv.so.2
+           librt.so.1 libutil.so.1"""
 # $1 the root; then the command.
 MOUNTS = """
 mount --bind "$1" "$1"
@@ -76,9 +80,11 @@ class Root:
 
     def without_init(self):
         """As a container: its process 1 only reaps."""
-        return self._running("perl", signal.SIGKILL, [
-            "unshare", "-mnpf", "sh", "-ec", "ip link set lo up" + MOUNTS, "sh", self.path,
-            "perl", "-e", "$SIG{CHLD} = 'IGNORE'; sleep"])
+        return self._contained("perl", "-e", "$SIG{CHLD} = 'IGNORE'; sleep")
+
+    def _contained(self, *first):
+        return self._running(first[0], signal.SIGKILL, [
+            "unshare", "-mnpf", "sh", "-ec", "ip link set lo up" + MOUNTS, "sh", self.path, *first])
 
     def booted(self):
         """With systemd as process 1. It must have been installed."""
@@ -102,6 +108,42 @@ class Root:
                 yield self
         finally:
             outer.wait(120)
+
+
+def conda_environment(name, *arguments):
+    """From conda-forge, and kept."""
+    prefix = BASES / name
+    if not (prefix / "complete").exists():
+        shutil.rmtree(prefix, ignore_errors=True)
+        run("micromamba", "create", "--yes", "--prefix", prefix, "--override-channels", "--channel",
+            "conda-forge", *arguments, env=os.environ | PROXIES)
+        (prefix / "complete").touch()
+    return prefix
+
+
+class Floor(Root):
+    """Only glibc 2.34, GCC 11's runtime and BusyBox."""
+
+    def __init__(self, directory):
+        self.path = directory
+        oldest = conda_environment("floor", "--no-deps", "sysroot_linux-64=2.34",
+                                   "libstdcxx-ng=11.2", "libgcc-ng=11.2")
+        for folder in "dev", "etc", "lib64", "proc", "root", "tmp", "usr/bin":
+            (directory / folder).mkdir(parents=True)
+        directory.chmod(0o755)
+        (directory / "tmp").chmod(0o1777)
+        (directory / "bin").symlink_to("usr/bin")
+        (glibc,) = oldest.glob("*/sysroot/lib64")
+        self.put([*(glibc / name for name in GLIBC.split()), oldest / "lib/libstdc++.so.6",
+                  oldest / "lib/libgcc_s.so.1"], "lib64")
+        self.put(["/bin/busybox"], "usr/bin")
+        for command in set(run("/bin/busybox", "--list").split()) - {"busybox"}:
+            (directory / "usr/bin" / command).symlink_to("busybox")
+        (directory / "etc/passwd").write_text("root:x:0:0::/root:/bin/sh\n", "ascii")
+        (directory / "etc/group").write_text("root:x:0:\n", "ascii")
+
+    def without_init(self):
+        return self._contained("ash", "-c", "while :; do sleep 1000; done")
 
 
 def child_named(pid, name):

@@ -1,0 +1,92 @@
+#!/bin/sh
+# Installs this folder on a host, as the Debian packages would. It also upgrades, and goes back.
+#
+# usage: setup.sh node      lockctl, holdfastd, its user and its units; (re)starts the daemon
+#        setup.sh client    only lockctl
+#
+# The files go to a folder of their own in /opt/holdfast. Links lead there from the packages' paths,
+# so the manual holds for both. Earlier folders stay, because running programs still need them.
+set -eu
+umask 022
+cd -P -- "$(dirname -- "$0")"
+top=/opt/holdfast
+units=/usr/lib/systemd/system
+
+refuse() {
+  echo "setup.sh: $1. Nothing was changed." >&2
+  exit 1
+}
+
+is_ours() { case $(readlink "$1") in "$top"/*) ;; *) false ;; esac; }
+
+# Prints where the system looks for one of our files. Every zsh looks below /usr/local.
+place_of() { case $1 in share/zsh/*) echo "/usr/local/$1" ;; *) echo "/usr/$1" ;; esac; }
+
+copy_folder() {
+  # Two builds of one version get two folders.
+  name=$version-$(find . -type f -exec sha256sum {} + | LC_ALL=C sort | sha256sum | cut -c 1-8)
+  if [ ! -d "$top/$name" ]; then
+    rm -rf $top/unfinished
+    mkdir -p $top
+    cp -R . $top/unfinished
+    chmod -R u=rwX,go=rX $top/unfinished
+    sync -f $top
+    mv $top/unfinished "$top/$name"
+  fi
+  ln -sfn "$name" $top/next
+  mv -T $top/next $top/current
+}
+
+start_service() {
+  systemctl daemon-reload
+  case $(systemctl show --value --property ActiveState holdfastd) in
+    active | activating | reloading) ;;
+    *) systemctl --quiet is-enabled holdfastd || return 0 ;;
+  esac
+  # A start ends only when the cell has a leader, and that may need other hosts.
+  systemctl --no-block restart holdfastd
+  [ "$is_node" = false ] || return 0
+  # A new cell of one needs nobody else, and the next command may want a lock at once.
+  for _ in $(seq 100); do
+    [ -n "$(systemctl show --value --property Job holdfastd)" ] || break
+    sleep 0.1
+  done
+}
+
+linked="bin/lockctl share/doc/holdfast share/man/man1/* share/bash-completion/*/* share/fish/*/*
+  share/zsh/*/*"
+is_node=false
+! is_ours /usr/bin/holdfastd || is_node=true
+role=$*
+case $role in
+  node)
+    linked="$linked bin/holdfastd lib/sysusers.d/* share/holdfast share/man/man[58]/*"
+    { command -v systemctl && command -v systemd-sysusers; } >/dev/null ||
+      refuse "a node's service needs systemd. Without it, start bin/holdfastd yourself" ;;
+  client) [ $is_node = false ] || refuse "this host is a node, so run: setup.sh node" ;;
+  *) echo "usage: setup.sh node | client" >&2; exit 2 ;;
+esac
+[ "$(id -u)" = 0 ] || refuse "run it as root"
+version=$(bin/holdfastd --version) || refuse "the programs don't run here: they need glibc 2.34 \
+and GCC 11's libstdc++, and a file system that allows programs"
+version=$(echo "$version" | cut -d ' ' -f 2)
+for file in $linked bin/holdfastd; do
+  place=$(place_of "$file")
+  [ ! -e "$place" ] || is_ours "$place" || refuse "$place is of another installation"
+done
+
+copy_folder
+if [ "$role" = node ]; then
+  systemd-sysusers - <lib/sysusers.d/holdfast.conf
+  [ -e /etc/holdfast/holdfastd.toml ] ||
+    install -D -m 644 -t /etc/holdfast share/doc/holdfast/examples/holdfastd.toml
+  install -D -m 644 -t $units lib/systemd/system/*
+  [ $is_node = true ] || systemctl --quiet enable holdfastd
+fi
+for file in $linked; do
+  place=$(place_of "$file")
+  mkdir -p "${place%/*}"
+  is_ours "$place" || ln -sfn "$top/current/$file" "$place"
+done
+[ "$role" = client ] || [ ! -d /run/systemd/system ] || start_service
+echo "setup.sh: this host now has Holdfast $version as a $role, in $top/$name."
