@@ -61,7 +61,8 @@ constexpr char kElectDetails[] =
     "Give a service --end-leftovers group. It can crash with status 0, as when a thread of Java\n"
     "or Python throws, and would stay leader for as long as a helper has its pipe as input.\n"
     "\nExamples:\n"
-    "  lockctl elect jobs/scheduler --value host-1:8080 --end-leftovers group -- ./scheduler\n"
+    "  lockctl elect jobs/scheduler --value host-1:8080 --end-leftovers group \\\n"
+    "    -- ./scheduler\n"
     "  lockctl elect --end-leftovers group -n jobs/scheduler -- ./scheduler";
 
 }  // namespace
