@@ -15,10 +15,10 @@ dependencies:
   - sysroot_linux-64=2.34
   # The libraries.
   - capnproto=1.5
-  - cli11=2.7
+  - cli11=2.4  # with 2.7, lockctl words its help and some errors otherwise
   - doctest=2.5
   - fmt=12.1
-  - libboost-headers=1.91
+  - libboost-headers=1.83  # with 1.91, a chunk's overlong size line gets another error
   - libsqlite>=3.40,<4
   - libutf8proc=2.11
   - libuv=1.52

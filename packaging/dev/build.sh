@@ -80,7 +80,7 @@ configure_for_python() {
   local python=$2
   configure "$1" "${release_options[@]}" "${@:3}" \
     -Dpkg_config_path="$("$python" -c 'import pybind11; print(pybind11.get_pkgconfig_dir())')" \
-    --prefix="$("$python" -c 'import sys; print(sys.prefix)')"
+    -Dprefix="$("$python" -c 'import sys; print(sys.prefix)')"
 }
 
 configure_second() {

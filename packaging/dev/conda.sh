@@ -63,7 +63,8 @@ enter_conda() {
   export PKG_CONFIG_LIBDIR=$dir/lib/pkgconfig:$dir/share/pkgconfig PYTHONNOUSERSITE=1
   # These would name the system's compiler and libraries, or another environment's.
   unset CC CXX CPPFLAGS CXXFLAGS LDFLAGS PKG_CONFIG_PATH
-  release_options=(-Doptimization=2 -Ddebug=false -Dwerror=false)
+  # This Python looks for installed packages only below its own prefix.
+  release_options=(-Doptimization=2 -Ddebug=false -Dwerror=false -Dprefix="$dir")
   werror=false
 }
 

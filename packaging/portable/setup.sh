@@ -8,7 +8,7 @@
 # so the manual holds for both. Earlier folders stay, because running programs still need them.
 set -eu
 umask 022
-cd -P -- "$(dirname -- "$0")"
+cd -- "$(dirname -- "$(readlink -f -- "$0")")"
 top=/opt/holdfast
 units=/usr/lib/systemd/system
 
@@ -23,12 +23,14 @@ is_ours() { case $(readlink "$1") in "$top"/*) ;; *) false ;; esac; }
 place_of() { case $1 in share/zsh/*) echo "/usr/local/$1" ;; *) echo "/usr/$1" ;; esac; }
 
 copy_folder() {
+  # Only the archive's own files: a trial may have left data or keys beside them.
+  set -- BUNDLED LICENSE bin lib licenses setup.sh share
   # Two builds of one version get two folders.
-  name=$version-$(find . -type f -exec sha256sum {} + | LC_ALL=C sort | sha256sum | cut -c 1-8)
+  name=$version-$(find "$@" -type f -exec sha256sum {} + | LC_ALL=C sort | sha256sum | cut -c 1-8)
   if [ ! -d "$top/$name" ]; then
     rm -rf $top/unfinished
-    mkdir -p $top
-    cp -R . $top/unfinished
+    mkdir -p $top/unfinished
+    cp -R "$@" $top/unfinished
     chmod -R u=rwX,go=rX $top/unfinished
     sync -f $top
     mv $top/unfinished "$top/$name"

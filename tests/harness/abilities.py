@@ -8,13 +8,18 @@ import functools
 import os
 import pathlib
 import re
+import shlex
 import shutil
 import subprocess
 import tempfile
 
+# The programs of a build with conda-forge load their libraries from below a user's home.
+CONDA = pathlib.Path(__file__).resolve().parents[2] / "build/conda"
+LIBRARIES = CONDA.resolve() if CONDA.exists() else "/"
 # Each is a script for sh, and runs in an empty folder. Namespaces make sure that it leaves nothing.
 TRIALS = {
-    "other users": "chown 65534 . && setpriv --reuid=65534 --regid=65534 --clear-groups true",
+    "other users": "chown 65534 . && setpriv --reuid=65534 --regid=65534 --clear-groups "
+                   f"ls {shlex.quote(str(LIBRARIES))}",
     "capabilities": "setpriv --bounding-set=-kill --reuid=65534 --inh-caps=+dac_override "
                     "--ambient-caps=+dac_override true",
     "devices": "mknod null c 1 3",

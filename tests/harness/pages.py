@@ -4,6 +4,7 @@ import os
 import re
 import signal
 import subprocess
+import sys
 
 from cell import ROOT, binary
 
@@ -47,6 +48,7 @@ def shape(output):
 def check_steps(steps, folder, env, compared=shape):
     """Runs them in one shell, and ends what they leave behind."""
     script = "".join(f"{command}echo '{MARK}'\n" for command, _ in steps)
+    script = script.replace("/usr/bin/python3", sys.executable)  # the build may be conda's
     with open(folder / "printed", "w+", encoding="utf-8") as printed:
         shell = subprocess.Popen(["bash", "-c", script], cwd=folder, env=env, stdout=printed,
                                  stdin=subprocess.DEVNULL, start_new_session=True)

@@ -16,7 +16,7 @@ import zipfile
 import pytest
 
 from cell import ROOT
-from pages import blocks_of
+from pages import blocks_of, steps_of
 from roots import APT, Floor, Root, conda_environment
 from tools import LOCAL_CELL, PYTHON, attempt, run, version
 
@@ -77,11 +77,8 @@ def wheel_for(dist, python):
     return dist / f"holdfast-{version()}-{tag}-{tag}-manylinux_2_34_{os.uname().machine}.whl"
 
 
-@pytest.fixture(name="root", scope="module", params=["floor", "trixie"])
-def fixture_root(request, tmp_path_factory):
-    """It has a plain user, three hosts' names, and another system's OpenSSL configuration."""
-    folder = tmp_path_factory.mktemp(request.param)
-    root = Floor(folder) if request.param == "floor" else Root(folder, request.param)
+def furnished(root):
+    """With a plain user, three hosts' names, and another system's OpenSSL configuration."""
     with root.without_init():
         root.run(f"""echo ada:x:1000:1000::/tmp:/bin/sh >>/etc/passwd
                      echo ada:x:1000: >>/etc/group
@@ -89,7 +86,24 @@ def fixture_root(request, tmp_path_factory):
                      for n in 1 2 3; do echo 127.0.0.$n lock$n; done >>/etc/hosts
                      echo {shlex.quote(FOREIGN_OPENSSL)} >/usr/lib/ssl/openssl.cnf""")
         yield root
-    shutil.rmtree(folder)
+    shutil.rmtree(root.path)
+
+
+@pytest.fixture(name="floor", scope="module")
+def fixture_floor(tmp_path_factory):
+    yield from furnished(Floor(tmp_path_factory.mktemp("floor")))
+
+
+@pytest.fixture(name="debian13", scope="module")
+def fixture_debian13(tmp_path_factory):
+    root = Root(tmp_path_factory.mktemp("debian13"), "trixie")
+    root.download("python3-venv python3-greenlet")
+    yield from furnished(root)
+
+
+@pytest.fixture(name="root", params=["floor", "debian13"])
+def fixture_root(request):
+    return request.getfixturevalue(request.param)
 
 
 def as_ada(root, script):
@@ -150,35 +164,60 @@ def test_the_archive_runs_a_secure_cell_for_any_user_through_links(root, archive
     assert said.endswith("refused with 77\n")
 
 
+def test_the_first_lock_of_the_manual(floor, archive):
+    floor.put([archive], "download")
+    steps = [command for command, _ in steps_of("docs/install.md")]
+    # BusyBox has no such option of sha256sum.
+    script = "".join(steps[1:steps.index("lockctl run demo -- echo hi\n") + 1])
+    assert "hi" in as_ada(floor, f"cp /download/* .\n{script}kill $!; wait").splitlines()
+
+
 def test_the_archives_libraries_have_names_of_their_own(archive):
     names = [pathlib.Path(name).name for name in files_in(archive) if ".so" in name]
     known = run("/sbin/ldconfig", "--print-cache").split()
     assert names and not set(names) & set(known)
 
 
-@pytest.mark.parametrize("python", PYTHONS)
-def test_a_wheel_works_beside_other_extensions_in_either_order(root, dist, python):
-    """kiwisolver is written in C++, and needs conda's libstdc++, which is above the floor."""
-    prefix = conda_environment(f"python-{python}", f"python={python}", "kiwisolver", "pip")
-    inside = root.path / prefix.relative_to("/")
-    inside.parent.mkdir(parents=True, exist_ok=True)
-    run("cp", "-a", prefix, inside)
-    wheel = wheel_for(dist, python)
+def check_wheel(root, python, wheel, extension):
+    """It works beside the standard library's OpenSSL and SQLite, and beside a C++ extension.
+    Returns what a process has mapped that imports only holdfast."""
     root.put([wheel], "wheels")
-    run("chmod", "a+x", root.path / prefix.parts[1])  # it may be /root
-    others = "import ssl, sqlite3, kiwisolver"
-    use = ("ssl.create_default_context(); sqlite3.connect(':memory:').execute('select 1'); "
-           "kiwisolver.Solver(); holdfast.SqliteFence('marks.db').admit('a', 5); "
+    others = f"import ssl, sqlite3, {extension}"
+    use = ("ssl.create_default_context(); holdfast.SqliteFence('marks.db').admit('a', 5); "
            "print(holdfast.connect().lock('job').acquire().token > 0)")
     said = as_ada(root, f"""
-        {shlex.quote(str(prefix))}/bin/python -m venv --system-site-packages --without-pip venv
+        export OPENSSL_CONF=/dev/null    # for Python's own
+        {shlex.quote(str(python))} -m venv --system-site-packages venv
         . venv/bin/activate
-        python -m pip install --quiet --no-index /wheels/{wheel.name}
+        pip install --quiet --no-index /wheels/{wheel.name}
+        python -c "import holdfast; print(open('/proc/self/maps').read())"
         python -c {shlex.quote(LOCAL_CELL)} >/dev/null
         {SECURE_CELL}
         python -c "import holdfast; {others}; {use}"
-        python -c "{others}; import holdfast; {use}" """)
-    assert said.endswith("True\nTrue\n")
+        python -c "{others}; import holdfast; {use}"
+        unset OPENSSL_CONF
+        lockctl run job -- echo True
+        python -c "import holdfast; print(holdfast.connect().lock('job').acquire().token > 0)" """)
+    assert said.endswith("True\n" * 4)
+    return said
+
+
+@pytest.mark.parametrize("python", PYTHONS)
+def test_each_wheel_works_on_the_floor(floor, dist, python):
+    prefix = conda_environment(f"python-{python}", f"python={python}", "kiwisolver")
+    inside = floor.path / prefix.relative_to("/")
+    inside.parent.mkdir(parents=True, exist_ok=True)
+    run("cp", "-a", prefix, inside)
+    run("chmod", "a+x", floor.path / prefix.parts[1])  # it may be /root
+    loaded = check_wheel(floor, prefix / "bin/python", wheel_for(dist, python), "kiwisolver")
+    # An extension that is imported later may need conda's libstdc++, which is newer.
+    assert f"{prefix}/lib/libstdc++" in loaded
+
+
+def test_a_wheel_works_with_the_python_of_debian_13(debian13, dist):
+    debian13.run(f"""OPENSSL_CONF=/dev/null {APT} install python3-venv python3-greenlet
+                     echo {shlex.quote(FOREIGN_OPENSSL)} >/usr/lib/ssl/openssl.cnf""")
+    check_wheel(debian13, PYTHON, wheel_for(dist, "3.13"), "greenlet")
 
 
 # -- production.md and upgrade.md, under systemd ---------------------------------------------------
@@ -250,7 +289,9 @@ def test_a_client_gets_no_daemon_and_another_installation_is_left_alone(host):
     host.run("echo other >/usr/bin/holdfastd")
     refused = host.attempt(f"cd /root\n{ON_HOST}")
     assert refused.returncode == 1 and "is of another installation" in refused.stdout
-    host.run(f"""test ! -e /opt/holdfast; rm /usr/bin/holdfastd; cd /root\n{ON_CLIENT}
+    host.run(f"""test ! -e /opt/holdfast; rm /usr/bin/holdfastd; cd /root
+                 (cd holdfast-*/; bin/lockctl init lock1)\n{ON_CLIENT}
                  runuser -u nobody -- lockctl --version""")
+    assert host.run("find /opt -name '*.key'") == ""
     for command in "command -v holdfastd", "systemctl cat holdfastd", "id holdfast":
         assert host.attempt(command).returncode != 0

@@ -24,7 +24,7 @@ def test_the_users_settings_reach_no_test(tmp_path):
     assert "1 passed" in said
 
 
-@pytest.mark.needs("capabilities")
+@pytest.mark.needs("capabilities", "other users")
 def test_root_without_the_right_to_mount_skips_with_the_reason(tmp_path):
     said = run_case(tmp_path, "@pytest.mark.needs('other users')\ndef test_a(): pass\n"
                               "@pytest.mark.needs('mounts')\ndef test_b(): assert False",

@@ -1,6 +1,7 @@
 """lockctl run contains what it starts, also what leaves the command's process group."""
 
 import contextlib
+import ctypes
 import json
 import os
 import shlex
@@ -14,6 +15,7 @@ from cell_fixtures import cell_fixture
 from shell import guard_of, running
 
 LOST = 76
+PIDFD_SEND_SIGNAL, PIDFD_OPEN = 424, 434
 
 WORK = "sh -c 'echo $$; exec sleep 600'"
 STUBBORN = "sh -c 'trap \"\" TERM; echo $$; exec sleep 600'"
@@ -37,16 +39,18 @@ def lock(request):
 @pytest.fixture
 def pids_of():
     """pids_of(process, n): the next n pids that it prints. They are killed after the test."""
+    syscall = ctypes.CDLL(None).syscall  # conda-forge's Python has no os.pidfd_open()
     with contextlib.ExitStack() as stack:
         def kill(handle):
-            with contextlib.suppress(ProcessLookupError):
-                signal.pidfd_send_signal(handle, signal.SIGKILL)
+            syscall(PIDFD_SEND_SIGNAL, handle, signal.SIGKILL, None, 0)  # it may have ended
             os.close(handle)
 
         def read(process, count):
             pids = [int(process.stdout.readline()) for _ in range(count)]
             for pid in pids:
-                stack.callback(kill, os.pidfd_open(pid))
+                handle = syscall(PIDFD_OPEN, pid, 0)
+                assert handle >= 0, f"{pid} has ended"
+                stack.callback(kill, handle)
             return pids
         yield read
 

@@ -56,7 +56,8 @@ def test_the_installed_package_works(root):
 def test_the_extension_finds_the_library_and_shows_only_its_entry(root):
     extension = installed(root, "_holdfast.*.so")
     library = "/" + str(installed(root, "libholdfast.so.1").parent.relative_to(root))
-    assert f"[{library}]" in run("readelf", "-d", str(extension))
+    # conda's compiler adds the folder of its own libraries.
+    assert re.search(rf"[\[:]{re.escape(library)}[\]:]", run("readelf", "-d", str(extension)))
     shown = [line.split()[-1] for line in
              run("nm", "-D", "--defined-only", str(extension)).splitlines()]
     assert [name for name in shown if not name.startswith("_Z")] == ["PyInit__holdfast"]
