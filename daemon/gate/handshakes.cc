@@ -16,14 +16,31 @@
 namespace holdfast::daemon {
 namespace {
 
-// A handshake that is younger keeps its place: else a crowd would push itself out, and none would
-// ever finish.
-constexpr auto kHandshakeHadItsTime = base::Duration::from_ms(1000);
+// A handshake keeps its place until it has waited this long for its client. Its wait for a thread
+// doesn't count: else a crowd would push itself out, and none would ever finish.
+constexpr auto kClientHadItsTime = base::Duration::from_ms(1000);
 constexpr unsigned kMaxHandshakeThreads = 4;
 
 struct HandshakeStep {
   uint64_t name = 0;
   std::function<void()> work;
+};
+
+// How long a handshake has waited for its client, between all of its steps.
+class ClientWait {
+ public:
+  void begin(base::Instant now) { since_ = now; }
+  void end(base::Instant now) {
+    earlier_ = total(now);
+    since_ = base::kNever;
+  }
+  base::Duration total(base::Instant now) const {
+    return since_ == base::kNever ? earlier_ : earlier_ + (now - since_);
+  }
+
+ private:
+  base::Duration earlier_;
+  base::Instant since_ = base::kNever;
 };
 
 // The steps that wait for a thread.
@@ -95,19 +112,19 @@ struct Handshakes::State : std::enable_shared_from_this<State> {
 // The place of one unfinished handshake. Its promise fails when another handshake takes it.
 class Handshakes::Place {
  public:
-  Place(kj::PromiseFulfiller<void>& taken, std::shared_ptr<State> state, Lane lane)
-      : taken_(taken), state_(std::move(state)), lane_(std::move(lane)) {
+  Place(kj::PromiseFulfiller<void>& taken, std::shared_ptr<State> state, Lane lane,
+        std::shared_ptr<const ClientWait> wait)
+      : taken_(taken), state_(std::move(state)), lane_(std::move(lane)), wait_(std::move(wait)) {
     state_->places[lane_.is_of_peers][name_] = this;
     state_->places_of_host[lane_.is_of_peers][lane_.host][name_] = this;
   }
   ~Place() { leave(); }
   KJ_DISALLOW_COPY(Place);
 
-  bool give_up() {
-    if (rpc::boottime_now() - since_ < kHandshakeHadItsTime) return false;
+  base::Duration waited(base::Instant now) const { return wait_->total(now); }
+  void give_up() {
     leave();
-    taken_.reject(KJ_EXCEPTION(OVERLOADED, "the TLS handshake took too long"));
-    return true;
+    taken_.reject(KJ_EXCEPTION(OVERLOADED, "another TLS handshake took this one's place"));
   }
 
  private:
@@ -121,8 +138,8 @@ class Handshakes::Place {
   kj::PromiseFulfiller<void>& taken_;
   const std::shared_ptr<State> state_;
   const Lane lane_;
+  const std::shared_ptr<const ClientWait> wait_;
   const uint64_t name_ = ++state_->last_name;
-  const base::Instant since_ = rpc::boottime_now();
 };
 
 bool Handshakes::State::make_room(const Lane& lane) {
@@ -132,7 +149,20 @@ bool Handshakes::State::make_room(const Lane& lane) {
       of_host != hosts.end() && of_host->second.size() >= kMaxHandshakesPerHost;
   if (!is_host_full && places[lane.is_of_peers].size() < kMaxHandshakes) return true;
   ++dropped_total;
-  return (is_host_full ? of_host->second : places[lane.is_of_peers]).begin()->second->give_up();
+  const base::Instant now = rpc::boottime_now();
+  const Places& rivals = is_host_full ? of_host->second : places[lane.is_of_peers];
+  const auto waited = [now](const auto& each) { return each.second->waited(now); };
+  Place* evicted = std::ranges::max_element(rivals, {}, waited)->second;
+  if (evicted->waited(now) < kClientHadItsTime) {
+    if (is_host_full) return false;
+    // A few hosts must not fill the queue for all others. The newest has cost the least so far.
+    const auto size = [](const auto& each) { return each.second.size(); };
+    const Places& fullest = std::ranges::max_element(hosts, {}, size)->second;
+    if (fullest.size() <= (of_host != hosts.end() ? of_host->second.size() : 0) + 1) return false;
+    evicted = fullest.rbegin()->second;
+  }
+  evicted->give_up();
+  return true;
 }
 
 kj::Promise<void> Handshakes::State::run(const Lane& lane, std::function<void()> work,
@@ -199,10 +229,14 @@ kj::Promise<void> Handshakes::accept(rpc::BufferedStream& stream, const rpc::Tls
   if (!state_->make_room(lane)) {
     return KJ_EXCEPTION(OVERLOADED, "too many TLS handshakes are under way");
   }
-  auto place = kj::newAdaptedPromise<void, Place>(state_, lane);
+  const auto wait = std::make_shared<ClientWait>();
+  auto place = kj::newAdaptedPromise<void, Place>(state_, lane, wait);
+  const auto run_timed = [wait, run = runner(std::move(lane))](std::function<void()> work) {
+    wait->end(rpc::boottime_now());
+    return run(std::move(work)).then([wait] { wait->begin(rpc::boottime_now()); });
+  };
   auto session = std::make_shared<rpc::TlsSession>(context, rpc::TlsSession::Role::kServer);
-  return rpc::shake_hands(stream, std::move(session), runner(std::move(lane)))
-      .exclusiveJoin(kj::mv(place));
+  return rpc::shake_hands(stream, std::move(session), run_timed).exclusiveJoin(kj::mv(place));
 }
 
 uint64_t Handshakes::dropped_total() const {

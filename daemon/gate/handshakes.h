@@ -33,8 +33,9 @@ class Handshakes {
 
   // For the steps of one handshake.
   rpc::RunStep runner(Lane lane);
-  // The handshake of a connection that came in. At a limit it takes the place of the oldest one, if
-  // that has had its time; else it fails.
+  // The handshake of a connection that came in. At a limit it takes the place of the one that has
+  // waited longest for its client, if that client has had its time. At the limit of all hosts, it
+  // may also take the newest place of the host that has most. Else it fails.
   kj::Promise<void> accept(rpc::BufferedStream& stream, const rpc::TlsContext& context, Lane lane);
   uint64_t dropped_total() const;  // at a limit
 

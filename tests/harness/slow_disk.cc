@@ -1,6 +1,7 @@
 // For LD_PRELOAD: each sync takes as many milliseconds as the file named by SLOW_DISK says. The
 // number may change during a sync, and without the file the disk is as fast as ever.
-// SLOW_STATVFS does the same for the question how much room the disk has.
+// SLOW_STATVFS does the same for the question how much room the disk has, and SLOW_HANDSHAKE for
+// each step of a TLS handshake.
 #include <dlfcn.h>
 #include <sys/statvfs.h>
 #include <sys/syscall.h>
@@ -37,6 +38,11 @@ extern "C" int statvfs(const char* path, struct statvfs* room) noexcept {
   wait_as("SLOW_STATVFS");
   // With 64-bit offsets, that is this function's name too.
   return reinterpret_cast<decltype(&statvfs)>(dlsym(RTLD_NEXT, "statvfs64"))(path, room);
+}
+
+extern "C" int SSL_do_handshake(void* session) {  // NOLINT(readability-identifier-naming)
+  wait_as("SLOW_HANDSHAKE");
+  return reinterpret_cast<int (*)(void*)>(dlsym(RTLD_NEXT, "SSL_do_handshake"))(session);
 }
 
 extern "C" int fsync(int file) {

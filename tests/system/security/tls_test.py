@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import json
 import os
+import resource
 import shutil
 import signal
 import socket
@@ -12,7 +13,7 @@ import time
 
 import pytest
 
-from cell import Cell, own_address, wait_for
+from cell import Cell, own_address, preloading, wait_for
 from load import Load
 from secured import (DAY, Ca, SecuredCell, clock_ahead, flags, holdfast, lockctl, put_in_place,
                      variables)
@@ -364,3 +365,47 @@ def test_unfinished_handshakes_keep_no_client_out(closed):
         done = cell.lockctl(*PATIENT, "whoami", timeout=60)
         assert done.returncode == 0, done.stderr
     assert not cell.nodes[1].errors()
+
+
+@contextlib.contextmanager
+def stalled_handshakes(folder):
+    """(a node whose handshakes wait for its thread, what begins one, the file of the delay)"""
+    resource.setrlimit(resource.RLIMIT_NOFILE, resource.getrlimit(resource.RLIMIT_NOFILE)[1:] * 2)
+    step_ms = folder / "step"
+    cell = SecuredCell(Ca(folder), nodes=1)
+    cell.nodes[1].env = {**preloading("tests/harness/libslow_disk.so"),
+                         "SLOW_HANDSHAKE": str(step_ms)}
+    with cell, contextlib.ExitStack() as stack:
+        hello = next(flights(cell.admin, None))
+        host, port = cell.endpoints.split(":")
+
+        def greet(from_host=0):
+            connection = stack.enter_context(socket.create_connection(
+                (host, int(port)), timeout=30, source_address=(f"127.255.0.{from_host + 1}", 0)))
+            connection.sendall(hello)
+            return connection
+
+        step_ms.write_text(str(10**9))
+        yield cell, greet, step_ms
+
+
+def test_a_few_hosts_cannot_fill_the_queue_of_handshakes_for_all(tmp_path):
+    with stalled_handshakes(tmp_path) as (cell, greet, step_ms):
+        for i in range(8 * 512 + 1):
+            greet(i % 8)
+        wait_for(lambda: cell.value(1, "tls_handshakes_dropped_total"), "the limit is reached")
+        newcomer = greet(8)
+        wait_for(lambda: cell.value(1, "tls_handshakes_dropped_total") == 2, "it is reached again")
+        step_ms.write_text("0")
+        assert newcomer.recv(1)
+
+
+def test_handshakes_that_wait_for_the_node_keep_their_places(tmp_path):
+    with stalled_handshakes(tmp_path) as (cell, greet, step_ms):
+        crowd = [greet() for _ in range(513)]  # one more than a host may have
+        wait_for(lambda: cell.value(1, "tls_handshakes_dropped_total"), "the limit is reached")
+        time.sleep(1.2)  # so long a client may keep the node waiting
+        greet()
+        wait_for(lambda: cell.value(1, "tls_handshakes_dropped_total") == 2, "it is reached again")
+        step_ms.write_text("0")
+        assert sum(bool(each.recv(1)) for each in crowd) == 512
