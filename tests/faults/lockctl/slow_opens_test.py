@@ -1,11 +1,14 @@
 """A session is opened on slow disks: a wait gets its lock, and a job that gives up leaves none."""
 
+import contextlib
+import os
 import signal
+import subprocess
 import time
 
 import pytest
 
-from cell import wait_for
+from cell import binary, wait_for
 from secured import holdfast
 from slow_disks import FOR_EVER, cell_with_disks, set_sync_ms
 
@@ -41,6 +44,31 @@ def test_a_lock_object_waits_for_a_commit_that_outlasts_its_timeout(disks, wait)
     assert grants(shell) == 1
 
 
+@pytest.mark.parametrize("wait", [0, 1])
+def test_a_program_that_polls_gets_its_lock_though_each_commit_outlasts_its_wait(disks, wait):
+    cell, shell = disks
+    set_sync_ms(cell, [1], 1500)
+    with holdfast.connect(cell.endpoints, timeout=1) as client:
+        def attempt():
+            with contextlib.suppress(holdfast.Unavailable):
+                return client.lock("job").acquire(timeout=wait)
+
+        grant = wait_for(attempt, "an attempt succeeds", 40)
+        set_sync_ms(cell, [1], 0)
+        grant.release()
+
+
+def test_a_living_program_that_gave_up_during_a_stall_gives_its_lock_back(disks):
+    cell, shell = disks
+    set_sync_ms(cell, [1], FOR_EVER)
+    with holdfast.connect(cell.endpoints) as client:
+        with pytest.raises(holdfast.Unavailable):
+            client.lock("job", ttl=60).acquire(timeout=1)
+        set_sync_ms(cell, [1], 0)
+        wait_for(lambda: grants(shell), "the acquire is applied")
+        shell.wait_free("job")
+
+
 @pytest.mark.parametrize("flags", [(), ("-v",), ("--timeout", "2s")], ids=" ".join)
 def test_a_job_that_waits_through_a_stall_says_so(disks, flags, tmp_path):
     cell, shell = disks
@@ -72,7 +100,31 @@ def tries_and_waits_in_python(cell, shell):
                 client.lock("job", ttl=60).acquire(timeout=wait)
 
 
-@pytest.mark.parametrize("give_up", [tries, is_terminated, tries_and_waits_in_python])
+@contextlib.contextmanager
+def cpp_program_that_gave_up(cell):
+    """It calls exit() at the end of the block."""
+    with subprocess.Popen([binary("tests/system/python/host"), "gives-up", "job"],
+                          env={**os.environ, "HOLDFAST_ENDPOINTS": cell.endpoints},
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE) as program:
+        assert program.stdout.readline().startswith(b"unavailable")
+        yield
+
+
+def exits_in_cpp(cell, shell):
+    with cpp_program_that_gave_up(cell):
+        pass
+
+
+def test_a_program_that_exits_just_after_its_session_was_opened_leaves_its_lock_free(disks):
+    cell, shell = disks
+    set_sync_ms(cell, [1], 3000)
+    with holdfast.connect(cell.endpoints, timeout=30) as client, cpp_program_that_gave_up(cell):
+        wait_for(lambda: client.describe("job").holders, "the acquire is applied")
+    set_sync_ms(cell, [1], 0)
+    shell.wait_free("job")
+
+
+@pytest.mark.parametrize("give_up", [tries, is_terminated, tries_and_waits_in_python, exits_in_cpp])
 def test_a_job_that_gives_up_during_a_stall_leaves_its_lock_free(disks, give_up):
     cell, shell = disks
     set_sync_ms(cell, [1], FOR_EVER)

@@ -1,5 +1,5 @@
-// A program that uses the library where things go wrong: `host SCENE [ARGUMENT]`, for fork_test.py
-// and host_test.py. It prints what it has seen.
+// A program that uses the library where things go wrong: `host SCENE [ARGUMENT]`, for fork_test.py,
+// host_test.py and slow_opens_test.py. It prints what it has seen.
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <holdfast/holdfast.h>
@@ -119,6 +119,15 @@ int end_with_globals(const std::string& name) {
   return 0;
 }
 
+// exit() destroys no local object, so nothing closes the cell.
+int give_up_and_exit(const std::string& name) {
+  holdfast::Lock lock = Cell::connect().lock(name, {}, 60s);
+  std::puts(outcome_of([&] { (void)lock.acquire(1s); }).c_str());
+  std::fflush(stdout);
+  std::getchar();  // the test says when
+  std::exit(0);
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
@@ -127,6 +136,7 @@ int main(int argc, char** argv) {
   if (scene == "few-descriptors" && argc == 3) return few_descriptors(std::stoi(argv[2]));
   if (scene == "closed-streams") return closed_streams();
   if (scene == "globals" && argc == 3) return end_with_globals(argv[2]);
+  if (scene == "gives-up" && argc == 3) return give_up_and_exit(argv[2]);
   if (scene == "name") return own_name();
   return 2;
 }

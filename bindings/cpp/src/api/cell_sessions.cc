@@ -61,6 +61,7 @@ std::shared_ptr<SessionState> CellSessions::living(Slot& slot) {
   watch(state->id, state);
   state->stays_open = true;
   slot.state = state;
+  slot.is_used = true;
   return state;
 }
 
@@ -105,7 +106,11 @@ void CellSessions::open(uint64_t ttl_ms) {
   Slot& slot = slots_.at(ttl_ms);
   if (slot.parked.empty() || std::exchange(slot.is_opening, true)) return;
   const Parked& first = slot.parked.front();
-  // Waits come and go, and each has its own timer. The last one to go cancels the open.
+  // Waits come and go, and each has its own timer. The open outlasts them: on slow disks a program
+  // that polls would otherwise begin anew each time, and never get its lock.
+  cell_.engine->set_on_exit([weak = cell_.weak_from_this()] {
+    if (const auto cell = weak.lock()) cell->sessions.on_exit();
+  });
   const client::OpenCall call{.ttl_ms = ttl_ms, .owner = cell_.owner({}), .wait = std::nullopt};
   auto begin = [&slot, call, asks = first.asks, wait = first.wait](Core& core, Ref ref,
                                                                    base::Instant now, Effects& fx) {
@@ -167,13 +172,29 @@ bool CellSessions::fail(const Wait& wait, const Failure& failure) {
   const Parked ended = std::move(*parked);
   slot->parked.erase(parked);
   const Failure why = wait.is_cancelled ? wait_cancelled() : failure;
-  if (slot->parked.empty() && slot->is_opening) {
-    cell_.engine->with_core([ahead = slot->ahead](Core& core, base::Instant now, Effects& fx) {
-      core.cancel(ahead, now, fx);
-    });
-  }
+  if (!cell_.engine->core().was_sent(slot->ahead)) cancel_if_unwanted(*slot);
   ended.then(nullptr, &why);
   return true;
+}
+
+// If the acquire that goes ahead is still unsent, the open goes on without it.
+void CellSessions::cancel_if_unwanted(const Slot& slot) {
+  if (!slot.parked.empty() || !slot.is_opening) return;
+  cell_.engine->with_core([ahead = slot.ahead](Core& core, base::Instant now, Effects& fx) {
+    core.cancel(ahead, now, fx);
+  });
+}
+
+// An open that has outlasted its waits may have taken a lock that isn't given back yet.
+void CellSessions::on_exit() {
+  for (const auto& [ttl_ms, slot] : slots_) {
+    cancel_if_unwanted(slot);
+    if (!slot.opened || slot.is_used) continue;
+    cell_.engine->with_core(
+        [id = slot.opened->session](Core& core, base::Instant now, Effects& fx) {
+          core.close(0, {id, {}}, now, fx);
+        });
+  }
 }
 
 CellSessions::Place CellSessions::find(const Wait& wait) {

@@ -1,8 +1,8 @@
 // CellSessions: the sessions behind Cell::lock(), one for each TTL, and the waits that need one.
 //
-// A session is opened only while a wait needs it, and stays open until it is lost or the cell is
-// closed. Nothing here decides who holds a lock: a grant lives and dies with the session that got
-// it. Everything runs on the engine's thread.
+// A wait begins the open of a session, which goes on until the program ends. The session stays open
+// until it is lost or the cell is closed. Nothing here decides who holds a lock: a grant lives and
+// dies with the session that got it. Everything runs on the engine's thread.
 //
 // A lost lease is closed once the program has released all of its grants. After an outage, its
 // holds and waits would otherwise be in everybody's way for one more TTL. The core can't do that
@@ -51,6 +51,7 @@ class CellSessions {
     bool is_opening = false;
     std::list<Parked> parked;  // the oldest first
     client::CallId ahead = 0;  // the acquire that went with the open
+    bool is_used = false;      // a wait has got the session
   };
   struct Lease {
     base::LeaseId id;
@@ -70,6 +71,8 @@ class CellSessions {
   void on_opened(uint64_t ttl_ms, const client::Opened& opened);
   void on_failed(uint64_t ttl_ms, const client::Failure& failure);
   bool fail(const Wait& wait, const client::Failure& failure);
+  void cancel_if_unwanted(const Slot& slot);  // its open
+  void on_exit();
   void fail_at(base::Instant at, const std::shared_ptr<Wait>& wait, const client::Failure& failure);
 
   CellState& cell_;

@@ -174,6 +174,7 @@ void Engine::post(std::function<void()> work) {
 
 void Engine::post_when_settled(std::function<void()> settled) {
   loop_->post([this, settled = std::move(settled)]() noexcept {
+    if (on_exit_ && !stopping_) on_exit_();
     settled_ = settled;
     on_time();
   });

@@ -85,6 +85,8 @@ class Engine {
   void watch_session(SessionId session, OnSession on_event);  // until it is lost or closed
   // Calls `alarm` at that instant, or when the engine begins to stop.
   void call_at(base::Instant at, std::function<void()> alarm);
+  // It is called if the program ends while the engine runs, and may give back what exit() awaits.
+  void set_on_exit(std::function<void()> on_exit) { on_exit_ = std::move(on_exit); }
 
  private:
   std::unique_lock<std::mutex> lock_if_running();
@@ -112,6 +114,7 @@ class Engine {
   std::vector<Ref> free_refs_;
   std::unordered_map<SessionId, OnSession> sessions_;
   std::multimap<base::Instant, std::function<void()>> alarms_;
+  std::function<void()> on_exit_;
   std::function<void()> settled_;  // see post_when_settled()
   std::vector<std::variant<SessionEvent, Completion>> deliveries_;
   size_t delivered_ = 0;
