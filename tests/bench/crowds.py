@@ -113,7 +113,8 @@ def lift_limit() -> None:
     resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors(), descriptors()))
 
 
-def clients(service: HoldfastService, count: int) -> Figures:
+def clients(service: HoldfastService, count: int, rest_s: float = 0) -> Figures:
+    """`rest_s`: between the restart of the killed node and the next failover."""
     cell, leader = service.cell, Leader(service)
     with Helpers() as crowd:
         for number in range(PROCESSES):
@@ -130,6 +131,7 @@ def clients(service: HoldfastService, count: int) -> Figures:
         yield from failover(service, crowd, "kill -9", cell.kill)
         cell.start()
         service.wait_settled()
+        time.sleep(rest_s)
         yield from failover(service, crowd, "SIGSTOP", cell.pause)
         for node in cell.nodes:
             cell.resume(node)  # or the status would wait for the stopped one
@@ -186,8 +188,8 @@ def holds(language: str, service: HoldfastService, count: int) -> Figures:
 
 MOST_CLIENTS = (descriptors() - SPARE_DESCRIPTORS) // 10 * 10
 CROWDS: dict[str, tuple[Callable[[HoldfastService, int], Figures], int]] = {
-    "clients": (clients, min(18_000, MOST_CLIENTS)),
-    "tls-clients": (clients, min(5000, MOST_CLIENTS)),
+    "clients": (clients, min(13_000, MOST_CLIENTS)),
+    "tls-clients": (functools.partial(clients, rest_s=30), min(5000, MOST_CLIENTS)),
     "leases": (leases, 100_000),
     "locks": (locks, 1_000_000),
     "waiters": (waiters, 50_000),

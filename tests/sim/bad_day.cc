@@ -23,8 +23,13 @@ class BadDay {
       case 4: return remote_client();
       case 5: return random_.chance(0.6) ? session_opens_on_slow_disks() : job_gives_up();
       case 6: return random_.chance(0.6) ? stray_cell() : restart_beside_stray_cell();
-      default: return free_draw();
+      default: free_draw();
     }
+    // Drawn last, so that most seeds keep the plans by which they find the planted bugs.
+    const uint64_t of_clients = random_.below(30);
+    if (of_clients < 4) return late_at_any_ttl();
+    if (of_clients < 5) return dead_connections();
+    if (of_clients < 10) late_answers();
   }
 
  private:
@@ -203,6 +208,21 @@ class BadDay {
     last_at_least(40'000);
   }
 
+  // A round trip may take 0.6 of the time that a renewal gives. `of_link_ms`: it took that before.
+  int64_t sudden_delay_ms(int64_t ttl_ms, int64_t of_link_ms = 0) {
+    const int64_t most_ms = ttl_ms * (1'000 - 2 * base::kDriftPerMille) * 6 / 10'000 - of_link_ms;
+    return random_.chance(0.3) ? most_ms : between(most_ms / 5, most_ms);
+  }
+
+  // Between the programs and the leader, or all nodes.
+  void late_answers() {
+    const int64_t ttl_ms = o_.holder_ttl_ms != 0 ? o_.holder_ttl_ms : base::kDefaultLeaseTtlMs;
+    const Targets late = random_.chance(0.5) ? kEverybody : node(0);
+    const int64_t ms = sudden_delay_ms(ttl_ms);
+    const int64_t for_ms = random_.chance(0.7) ? kForGoodMs : between(500, 2 * ttl_ms);
+    add(FaultKind::kClientLate, kEverybody, ms, after_ms_, late, for_ms);
+  }
+
   // The cut may run through the cell too, so that some followers are on the clients' side.
   void clients_cut_off() {
     const Targets lost = some_nodes(0.1);
@@ -213,6 +233,30 @@ class BadDay {
   }
 
   // -- the scenes
+
+  // Holders with this TTL, who may have to reach the leader through a relay for a while already.
+  void begin_at_any_ttl(int64_t least_ttl_ms) {
+    const bool is_relayed = random_.chance(0.4);
+    const int64_t ttl_ms = between(least_ttl_ms, random_.chance(0.7) ? 10'000 : 30'000);
+    after_ms_ = between(0, ttl_ms) + (is_relayed ? ttl_ms + 8'000 : 0);
+    begin(is_relayed ? three_or_five() : any_size(), after_ms_ + 3 * ttl_ms);
+    o_.holder_ttl_ms = ttl_ms;
+    o_.quiet_ms += base::kMinCheckpointTtlMs;  // see Holders::stop()
+    if (is_relayed) add(FaultKind::kClientLost, kEverybody, 0, 0, node(0));
+  }
+
+  void late_at_any_ttl() {
+    begin_at_any_ttl(2'000);
+    late_answers();
+  }
+
+  // A firewall forgets its connections. That excuses no loss.
+  void dead_connections() {
+    begin_at_any_ttl(10'000);  // unless another node names the leader, the client waits 3 s
+    o_.most_gap_ms = 12'000;   // the busy program has a long lease, and is in no hurry
+    add(FaultKind::kClientMute, kEverybody, 0, after_ms_,
+        random_.chance(0.5) ? kEverybody : node(0));
+  }
 
   // A follower returns just before the leader dies, and would need longer than a TTL to catch up.
   void failover_beside_laggard() {
@@ -237,7 +281,13 @@ class BadDay {
     o_.remote_holds = random_.chance(0.75) ? 1 : 0;
     if (!is_hidden && random_.chance(0.5)) o_.remote_writes = between(1, 6);
     if (o_.remote_writes == 0 || random_.chance(0.3)) o_.remote_reads = between(2, 3);
-    if (is_hidden || random_.chance(0.3)) return;
+    if (is_hidden) return;
+    if (random_.chance(0.3)) {
+      if (random_.chance(0.3)) return;
+      const int64_t ms = sudden_delay_ms(base::kDefaultLeaseTtlMs, 2 * o_.remote_ms + 300);
+      const int64_t has_lifeline_ms = between(15'000, 20'000);
+      return add(FaultKind::kClientLate, kEverybody, ms, has_lifeline_ms, kEverybody);
+    }
     const int64_t after_ms = between(8'000, 20'000);
     add(random_.chance(0.25) ? FaultKind::kCrash : FaultKind::kPause, node(0), 0, after_ms);
   }

@@ -31,13 +31,25 @@ size_t payload_of(const client::Response& response) {
 
 bool Connection::is_blocked(const Pipe& pipe) const {
   const Network& network = network_.cluster_.network();
-  if (machine_.deaf()) return true;
+  if (machine_.deaf() || (is_accepted_ && network.is_mute(node(), epoch_))) return true;
   if (relay_ != nullptr) {
     return relay_->is_blocked(&pipe == &to_node_ ? relay_->to_node_ : relay_->to_client_) ||
            relay_->is_cut_off_from(machine_);
   }
   return &pipe == &to_node_ ? !network.client_reaches(host_, node())
                             : !network.client_hears(host_, node());
+}
+
+// A node is late by itself, also through a relay, or only the client's way to it is. The delay is
+// in the answers, in the requests, or in both. All that differs from client to client.
+int64_t Connection::lateness(const Pipe& pipe) const {
+  const Network& network = network_.cluster_.network();
+  int64_t ms = network.client_delay_ms(node());
+  if (relay_ != nullptr) {
+    ms = std::max(host_ % 2 == 0 ? ms : 0, network.client_delay_ms(relay_->node()));
+  }
+  const int64_t of_requests_ms = ms * (host_ % 3) / 2;
+  return (&pipe == &to_node_ ? of_requests_ms : ms - of_requests_ms) * kMs;
 }
 
 bool Connection::is_cut_off_from(const Machine& other) const {
@@ -108,6 +120,7 @@ void Connection::end_attempt() {
 
 void Connection::accept() {
   is_accepted_ = true;
+  epoch_ = network_.cluster_.network().epoch(node());
   if (way_ != Way::kStray) {
     process_ = machine_.process();
     name_ = ++network_.last_name_;
@@ -173,7 +186,7 @@ void Connection::send_piece(Pipe& pipe) {
 void Connection::propagate(Pipe& pipe, std::function<void()> what) {
   if (broken_) return;
   World& world = network_.world_;
-  const int64_t distance = network_.link_of(host_).distance_ms * kMs;
+  const int64_t distance = network_.link_of(host_).distance_ms * kMs + lateness(pipe);
   pipe.last_at = std::max(pipe.last_at, world.now() + network_.delay() + distance);
   pipe.in_flight.push_back(std::move(what));
   world.after(pipe.last_at - world.now(),
@@ -299,7 +312,9 @@ void Connection::close() {
   const ClientLink& link = network_.link_of(host_);
   const bool serves =
       !broken_ && machine_.up() && !machine_.stands_still() && machine_.node()->active();
-  if (serves && link.width != 0 &&
+  // A late lifeline may be dead, and then the lease needs a new connection more than the bulk.
+  const bool is_late = network_.cluster_.network().client_delay_ms(node()) != 0;
+  if (serves && !is_late && link.width != 0 &&
       (moves_bulk(to_node_) || (moves_bulk(to_client_) && !link.hides_progress))) {
     network_.world_.fail("client " + std::to_string(host_) +
                          " hangs up on a leader while their bytes are moving (G11)");

@@ -106,6 +106,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   bool is_cut_off_from(const Machine& other) const;
   void end_riders(bool silently);
   bool is_blocked(const Pipe& pipe) const;
+  int64_t lateness(const Pipe& pipe) const;
   void transfer(Pipe& pipe, std::function<void()> what, size_t bytes = 0);
   void send_piece(Pipe& pipe);
   void propagate(Pipe& pipe, std::function<void()> what);
@@ -128,6 +129,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   bool may_ask_relay_ = true;
   bool awaits_relay_ = false;
   bool is_accepted_ = false;
+  int epoch_ = 0;                                  // see Network::epoch()
   std::shared_ptr<Connection> relay_;              // its node passes this connection's calls on
   std::vector<std::weak_ptr<Connection>> riders_;  // the reverse
   uint64_t process_ = 0;                           // of the machine; 0: not connected yet

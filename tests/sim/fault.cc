@@ -63,6 +63,8 @@ constexpr std::array kFaultKinds = std::to_array<Kind>({
     {FaultKind::kClientDeaf, "client-deaf", "{who} doesn't hear {whom}"},
     {FaultKind::kClientCut, "client-cut", "{who} loses its connections with {whom} (how: {how})"},
     {FaultKind::kClientKill, "client-kill", "{who} dies, and comes back as another (how: {how})"},
+    {FaultKind::kClientLate, "client-late", "programs hear {whom} {how} ms late"},
+    {FaultKind::kClientMute, "client-mute", "programs' connections with {whom} fall silent"},
 });
 
 const Kind& find(FaultKind kind) {

@@ -70,6 +70,9 @@ enum class FaultKind : uint8_t {
   // Of programs that use the library alone.
   kClientCut,   // the connections of WHO with WHOM break; HOW=1: noticed seconds later
   kClientKill,  // the process dies and comes back as another after FOR; HOW=1: without a word
+  // Of all programs that use the library.
+  kClientLate,  // a round trip to node WHOM takes HOW ms longer
+  kClientMute,  // the connections that they have with WHOM carry nothing for FOR; new ones work
 };
 
 // A set of nodes or clients, one bit each: node 1 is bit 1, client 0 is bit 0.

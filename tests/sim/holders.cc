@@ -197,8 +197,9 @@ void Holders::start() {
   for (int64_t i = 0; i < options_.holders; ++i) {
     LibraryProcess& program = begin_program(options_);
     // The first one's lease is long enough for checkpoints (L5).
-    const auto ttl_ms =
+    auto ttl_ms =
         static_cast<int64_t>(i == 0 ? base::kMinCheckpointTtlMs : base::kDefaultLeaseTtlMs);
+    if (i != 0 && options_.holder_ttl_ms != 0) ttl_ms = options_.holder_ttl_ms;
     // Their renewals are spread out, so that a fault meets one at its worst moment.
     hold(program, ttl_ms, i * 900);
   }
@@ -234,8 +235,9 @@ void Holders::stop() {
   for (const auto& program : programs_) {
     if (program.get() == dead_holder_) continue;
     connections_.link_of(program->host()) = {};
-    // A slow election may still be under way, and a program that ends doesn't wait for it.
-    const int64_t after_ms = options_.dead_holder != 0 ? options_.quiet_ms / 4 : 0;
+    // A slow election or late answers may still be under way, and a program that ends doesn't wait.
+    const bool lingers = options_.dead_holder != 0 || options_.holder_ttl_ms != 0;
+    const int64_t after_ms = lingers ? options_.quiet_ms / 4 : 0;
     program->after(base::Duration::from_ms(after_ms), [&process = *program] {
       process.with_core([](client::Core& core, base::Instant now, client::Effects& fx) {
         core.shut_down(now, fx);

@@ -19,7 +19,9 @@ bool disturbs(const Fault& fault) {
     case FaultKind::kClientLost:
     case FaultKind::kClientDeaf:
     case FaultKind::kClientCut:
-    case FaultKind::kClientKill: return false;
+    case FaultKind::kClientKill:
+    case FaultKind::kClientLate:
+    case FaultKind::kClientMute: return false;
     default: return true;
   }
 }
@@ -162,6 +164,14 @@ void Injector::on_network(const Fault& fault, bool on) {
           const bool meant = (fault.who >> client & fault.whom >> machine->id().value & 1) != 0;
           if (meant) network.block_client(client, machine->id(), on);
         }
+      }
+      return;
+    case FaultKind::kClientLate:
+    case FaultKind::kClientMute:
+      for (auto& machine : cluster_.machines()) {
+        if ((fault.whom >> machine->id().value & 1) == 0) continue;
+        fault.kind == FaultKind::kClientLate ? network.delay_clients(machine->id(), fault.how, on)
+                                             : network.mute_connections(machine->id(), on);
       }
       return;
     case FaultKind::kCut:

@@ -87,6 +87,7 @@ void Network::heal() {
   lost_kinds_ = late_kinds_ = {};
   clients_ = deaf_clients_ = {};
   limits_ = {};
+  to_clients_ = {};
 }
 
 }  // namespace holdfast::sim

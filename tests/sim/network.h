@@ -42,6 +42,12 @@ class Network {
   }
   bool client_reaches(uint32_t client, base::NodeId node) const;
   bool client_hears(uint32_t client, base::NodeId node) const;
+  int64_t client_delay_ms(base::NodeId node) const { return to_clients_[node.value].delay_ms; }
+  // A connection of a client notes this when the node accepts it.
+  int epoch(base::NodeId node) const { return to_clients_[node.value].epoch; }
+  bool is_mute(base::NodeId node, int accepted_in) const {
+    return to_clients_[node.value].mutes > 0 && accepted_in < epoch(node);
+  }
   // Of the requests of clients: a node says that it is at a limit.
   bool refuses() { return random_.chance(refusal_); }
 
@@ -58,6 +64,13 @@ class Network {
   // The same, of what the node says.
   void deafen_client(uint32_t client, base::NodeId node, bool on) {
     deaf_clients_[client][node.value] += by(on);
+  }
+  void delay_clients(base::NodeId node, int64_t ms, bool on) {
+    to_clients_[node.value].delay_ms += by(on) * ms;
+  }
+  void mute_connections(base::NodeId node, bool on) {
+    to_clients_[node.value].mutes += by(on);
+    to_clients_[node.value].epoch += on ? 1 : 0;
   }
   void refuse(double chance, bool on) { refusal_ += on ? chance : -chance; }
   // Only messages of up to `bytes` arrive.
@@ -81,6 +94,11 @@ class Network {
 
  private:
   using Pairs = std::array<std::array<int, kMaxNodes + 1>, kMaxNodes + 1>;
+  struct ToClients {
+    int64_t delay_ms = 0;
+    int mutes = 0;
+    int epoch = 0;
+  };
   static int by(bool on) { return on ? 1 : -1; }
   int64_t draw_lateness();
 
@@ -92,6 +110,7 @@ class Network {
   std::array<Pairs, std::variant_size_v<paxos::Message>> lost_kinds_{}, late_kinds_{};
   std::array<std::array<int, kMaxNodes + 1>, kMaxClients> clients_{}, deaf_clients_{};
   std::array<std::array<size_t, kMaxNodes + 1>, kMaxNodes + 1> limits_{};  // 0: none
+  std::array<ToClients, kMaxNodes + 1> to_clients_{};
 };
 
 }  // namespace holdfast::sim

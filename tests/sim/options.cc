@@ -114,6 +114,7 @@ constexpr std::array kOfTheWorkload = std::to_array<Field>({
     {"steady_ms", &Options::steady_ms},
     {"many_records", &Options::many_records},
     {"holders", &Options::holders},
+    {"holder_ttl_ms", &Options::holder_ttl_ms},
     {"most_gap_ms", &Options::most_gap_ms},
     {"dead_holder", &Options::dead_holder},
     {"bulk_writes", &Options::bulk_writes},

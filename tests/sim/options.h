@@ -150,10 +150,11 @@ struct Options {
   int64_t many_records = 0;     // 1: the records of a majority may be damaged while they run
 
   // Set by bad days (bad_day.h).
-  int64_t holders = 0;      // programs that must keep their locks
-  int64_t most_gap_ms = 0;  // between answers to a busy program, without faults; 0: there is none
-  int64_t dead_holder = 0;  // 1: one more holder dies, and a program waits for its lock
-  int64_t bulk_writes = 0;  // large values that one program has under way at all times
+  int64_t holders = 0;        // programs that must keep their locks
+  int64_t holder_ttl_ms = 0;  // of all but the first; 0: the default
+  int64_t most_gap_ms = 0;    // between answers to a busy program, without faults; 0: there is none
+  int64_t dead_holder = 0;    // 1: one more holder dies, and a program waits for its lock
+  int64_t bulk_writes = 0;    // large values that one program has under way at all times
   // One more program is behind a link of its own (ClientLink), if that has a width.
   int64_t remote_width = 0;
   int64_t remote_ms = 0;

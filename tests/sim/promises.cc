@@ -12,6 +12,7 @@ constexpr int64_t kNeverMs = 1'000'000'000;
 
 // The figures of docs/guarantees.md, with the default settings.
 constexpr int64_t kInTimePercent = 64;  // of a TTL
+constexpr int64_t kConfirmMs = 75;      // a heartbeat and 25 ms
 constexpr int64_t kHiccupMs = 3'000;
 constexpr int64_t kDormantMs = 10'000;
 constexpr int64_t kOutOfReachMs = 4'000;
@@ -22,6 +23,7 @@ constexpr int64_t kNoticeMs = 1'000;  // two election timeouts
 // A client needs so long to find a leader that serves again.
 constexpr int64_t kFindMs = 1'000, kFindByDetourMs = 4'000;
 constexpr int64_t kLeisureMs = 5'000;  // with a long lease, it waits so long for a silent node
+constexpr int64_t kTripsToFind = 4;    // it asks who leads, dials that node, asks it, and renews
 
 Targets bit_of(int64_t node) {
   return Targets{1} << node;
@@ -38,6 +40,10 @@ double share_of_step(int64_t allowed_ms) {
 Conditions::Conditions(const Faults& faults, int64_t size, int64_t at_ms) : count(size) {
   for (int64_t id = 1; id <= count; ++id) nodes[id].hears = bit_of(count + 1) - 2;
   for (const Fault& fault : faults) {
+    // What was sent at the end of a delay is still under way for that long.
+    const bool delays = fault.kind == FaultKind::kClientLate && at_ms >= fault.at_ms &&
+                        at_ms <= fault.at_ms + fault.for_ms + fault.how;
+    client_delay_ms += delays ? fault.how : 0;
     if (at_ms < fault.at_ms || at_ms > fault.at_ms + fault.for_ms) continue;
     if (fault.kind == FaultKind::kFar) round_trip_ms = 2 * fault.how;
     if (fault.kind == FaultKind::kNarrow) width = fault.how;
@@ -95,10 +101,11 @@ bool Conditions::clients_reach(int64_t leader) const {
 
 // L4: a follower hears a majority without the leader, whose votes take less than `within_ms`.
 // Voters out of the leader's reach count as fast.
-bool Promises::could_do_better(int64_t within_ms, const Conditions& links) const {
+bool Promises::could_do_better(int64_t within_ms, const Conditions& links,
+                               const Conditions& disks) const {
   Targets fast = 0;
   for (int64_t id = 1; id <= now_.count; ++id) {
-    const bool is_fast = now_.nodes[id].write_ms + now_.round_trip_ms <= within_ms;
+    const bool is_fast = disks.nodes[id].write_ms + now_.round_trip_ms <= within_ms;
     if (id != leader_ && (is_fast || !now_.hears(leader_, id))) fast |= bit_of(id);
   }
   for (int64_t id = 1; id <= now_.count; ++id) {
@@ -122,8 +129,10 @@ bool Promises::may_resign() const {
   const bool hangs = ms >= kHiccupMs || now_.slow_ms[leader_] + kStepMs >= kNoticeMs / 2;
   if (!hangs) return false;
   const int64_t within_ms = std::max(ms / kTimesFaster, ms - kDeadDiskMs);
-  return could_do_better(within_ms, now_) ||
-         could_do_better(within_ms, Conditions(faults_, now_.count, now_ms_ - kOldNewsMs));
+  // A leader that hangs proposes no more, so the last votes are as old as its stall.
+  return could_do_better(within_ms, now_, now_) ||
+         could_do_better(within_ms, Conditions(faults_, now_.count, now_ms_ - kOldNewsMs), now_) ||
+         could_do_better(within_ms, now_, Conditions(faults_, now_.count, now_ms_ - ms));
 }
 
 bool Promises::must_resign() const {
@@ -132,7 +141,7 @@ bool Promises::must_resign() const {
   // The leader takes a while to know that a voter is out of its reach.
   const Conditions earlier(faults_, now_.count, now_ms_ - kOutOfReachMs);
   return earlier.nodes[leader_].hears == now_.nodes[leader_].hears &&
-         could_do_better(ms / (2 * kTimesFaster) - bulk_ms(), now_);
+         could_do_better(ms / (2 * kTimesFaster) - bulk_ms(), now_, now_);
 }
 
 // Twice kMaxBytesInFlight may be ahead of a command.
@@ -162,7 +171,8 @@ int64_t Promises::answer_ms() const {
                                           now_.majority_write_ms(now_.nodes[leader_].hears));
   const int64_t search_ms = now_.nodes[leader_].serves_clients ? 0 : kLeisureMs;
   return std::max(options_.most_gap_ms, 3 * kNoticeMs) + search_ms + kSyncsPerAnswer * write_ms +
-         5 * now_.round_trip_ms + 3 * bulk_ms();  // after a cut, bulk is sent again
+         5 * now_.round_trip_ms + kTripsToFind * now_.client_delay_ms +
+         3 * bulk_ms();  // after a cut, bulk is sent again
 }
 
 // -- the course of the day ------------------------------------------------------------------------
@@ -190,13 +200,17 @@ void Promises::step() {
   }
   if (ballot_) leader_ = static_cast<int64_t>(ballot_.node.value);
   if (now_ms_ < kCalmStartMs + kHoldersReadyMs) return;
-  if (may_elect_until_ms_ == 0 && (is_new || (!is_active && cut_until_ms_ == 0))) {
+  const bool is_excused = election_used_ || now_ms_ <= may_elect_until_ms_;
+  if (!is_excused && (is_new || (!is_active && now_ms_ > cut_until_ms_))) {
     return world_.fail("the leader steps down, although no other node could do better (G11)");
   }
   const bool has_leader = is_active && !is_new && now_.is_majority(now_.nodes[leader_].hears);
-  if (is_outage(has_leader, now_.nodes != before.nodes)) note_outage();
+  // When round trips grow at once, a candidate hears no answer in time.
+  const bool has_changed =
+      now_.nodes != before.nodes || (!has_leader && now_.round_trip_ms > before.round_trip_ms);
+  if (is_outage(has_leader, has_changed)) note_outage();
   if (dead_ && is_new && election_used_) dead_ = {dead_->ttl_ms};  // L1
-  if (now_ms_ > outage_until_ms_) check_progress();
+  if (now_ms_ > outages_.back().until_ms) check_progress();
 }
 
 // Notes until when the faults explain the start of an election.
@@ -215,13 +229,18 @@ void Promises::note_causes(const Conditions& before) {
                  std::min(can_run ? now_.nodes[id].write_ms : kNeverMs, kDormantMs);
     // A candidate that doesn't hear the leader return goes on, however long its write takes.
     const bool is_back = now_.is_majority(now_.nodes[leader_].hears);
-    if (can_run && is_back && !now_.hears(id, leader_)) {
-      const Machine& rival = *cluster_.machines()[id - 1];
-      const bool runs = rival.up() && rival.node()->replica().role() == paxos::Role::kCandidate;
-      if (runs) may_elect_until_ms_ = kNeverMs;
-    }
+    has_cause |= can_run && is_back && !now_.hears(id, leader_) && is_candidate(id);
+  }
+  // A node that had cause to run may depose the winner, for as long as it runs.
+  for (int64_t id = 1; id <= now_.count; ++id) {
+    has_cause |= (election_used_ || now_ms_ <= may_elect_until_ms_) && is_candidate(id);
   }
   if (has_cause) may_elect_until_ms_ = std::max(may_elect_until_ms_, noticed_ms);
+}
+
+bool Promises::is_candidate(int64_t id) const {
+  const Machine& machine = *cluster_.machines()[id - 1];
+  return machine.up() && machine.node()->replica().role() == paxos::Role::kCandidate;
 }
 
 bool Promises::is_outage(bool has_leader, bool has_changed) {
@@ -237,7 +256,8 @@ bool Promises::is_outage(bool has_leader, bool has_changed) {
   // Rivals and probes that come too early cost a little more, and a laggard behind bulk much more.
   // A silent node's last round trip may make a far candidate give up its first ballots too soon.
   const double tolerance = now_.round_trip_ms != 0 && !now_.nodes[leader_].is_down ? 3 : 1.3;
-  const bool is_overdue = *election_used_ > tolerance && now_ms_ > outage_since_ms_ + 4 * kNoticeMs;
+  const bool is_overdue =
+      *election_used_ > tolerance && now_ms_ > outages_.back().since_ms + 4 * kNoticeMs;
   if (is_overdue && options_.bulk_writes == 0) {
     world_.fail("the cell elects no leader, although a majority can write (G5)");
   }
@@ -245,13 +265,13 @@ bool Promises::is_outage(bool has_leader, bool has_changed) {
 }
 
 void Promises::note_outage() {
-  if (now_ms_ > outage_until_ms_) {
+  if (now_ms_ > outages_.back().until_ms) {
     world_.trace("PROMISES: the faults excuse an outage from here");
-    outage_since_ms_ = now_ms_;
+    outages_.push_back({now_ms_, now_ms_});
   }
   const int64_t find_ms = now_.nodes[leader_].serves_clients ? kFindMs : kFindByDetourMs;
-  outage_until_ms_ = std::max(outage_until_ms_, now_ms_ + find_ms + now_.round_trip_ms);
-  longest_outage_ms_ = std::max(longest_outage_ms_, outage_until_ms_ - outage_since_ms_);
+  const int64_t found_ms = now_ms_ + find_ms + now_.round_trip_ms;
+  outages_.back().until_ms = std::max(outages_.back().until_ms, found_ms);
   answer_used_ = 0;
 }
 
@@ -277,9 +297,21 @@ void Promises::on_lease_lost(const std::string& holder, int64_t ttl_ms) {
   // L5: a long lease is renewed after a fifth of its TTL, and needs the disks after a quarter.
   const bool is_long = std::cmp_greater_equal(ttl_ms, base::kMinCheckpointTtlMs);
   const int64_t outlasts_ms = is_long ? ttl_ms / 4 - ttl_ms / 5 : ttl_ms * kInTimePercent / 100;
-  if (longest_outage_ms_ > outlasts_ms) return world_.trace(holder + " may lose its lease");
+  // Only the time since the lease's last renewal counts.
+  int64_t longest_ms = 0, delay_ms = 0;
+  for (int64_t at_ms = now_ms_ - ttl_ms; at_ms <= now_ms_; at_ms += kStepMs) {
+    const Conditions then(faults_, now_.count, at_ms);
+    if (then.client_delay_ms == 0) continue;
+    delay_ms = std::max(delay_ms, then.client_delay_ms);
+    longest_ms = std::max(longest_ms, then.client_delay_ms + then.round_trip_ms + kConfirmMs);
+  }
+  for (const Outage& outage : outages_) {
+    if (outage.until_ms == 0 || outage.until_ms + ttl_ms < now_ms_) continue;
+    longest_ms = std::max(longest_ms, outage.until_ms - outage.since_ms + kTripsToFind * delay_ms);
+  }
+  if (longest_ms > outlasts_ms) return world_.trace(holder + " may lose its lease");
   world_.fail(holder + " is healthy, and loses its lease; the faults excuse an outage of " +
-              std::to_string(longest_outage_ms_) + " ms (G11)");
+              std::to_string(longest_ms) + " ms (G11)");
 }
 
 }  // namespace holdfast::sim

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "tests/sim/cluster.h"
 #include "tests/sim/fault.h"
@@ -41,7 +42,8 @@ struct Conditions {
   std::array<Node, kMaxNodes + 1> nodes{};
   std::array<int64_t, kMaxNodes + 1> slow_ms{}, stalled_for_ms{};
   int64_t round_trip_ms = 0;
-  int64_t width = 0;  // bytes a millisecond between nodes; 0: any number
+  int64_t client_delay_ms = 0;  // that a round trip of a client may take longer
+  int64_t width = 0;            // bytes a millisecond between nodes; 0: any number
 };
 
 class Promises {
@@ -58,10 +60,11 @@ class Promises {
  private:
   void step();
   void note_causes(const Conditions& before);
+  bool is_candidate(int64_t id) const;
   bool is_outage(bool has_leader, bool has_changed);
   void note_outage();
   void check_progress();
-  bool could_do_better(int64_t within_ms, const Conditions& links) const;
+  bool could_do_better(int64_t within_ms, const Conditions& links, const Conditions& disks) const;
   bool may_resign() const;
   bool must_resign() const;
   int64_t bulk_ms() const;
@@ -79,11 +82,13 @@ class Promises {
   Conditions now_;
   int64_t leader_ = 1;  // the last one that was active
   base::Ballot ballot_;
-  int64_t cut_since_ms_ = 0, cut_until_ms_ = 0;        // the leader was without a majority
-  int64_t may_elect_until_ms_ = 0;                     // the faults are a cause for an election
-  std::optional<double> election_used_;                // of its time, while one is under way
-  int64_t outage_since_ms_ = 0, outage_until_ms_ = 0;  // no answer is promised
-  int64_t longest_outage_ms_ = 0;
+  int64_t cut_since_ms_ = 0, cut_until_ms_ = 0;  // the leader was without a majority
+  int64_t may_elect_until_ms_ = 0;               // the faults are a cause for an election
+  std::optional<double> election_used_;          // of its time, while one is under way
+  struct Outage {                                // no answer is promised
+    int64_t since_ms = 0, until_ms = 0;
+  };
+  std::vector<Outage> outages_{Outage{}};  // the newest last
   double answer_used_ = 0;
   struct DeadHolder {
     int64_t ttl_ms = 0;

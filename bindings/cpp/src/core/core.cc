@@ -36,7 +36,10 @@ void Core::end_event(Effects& fx) {
   CoreState& s = *state_;
   if (s.stop.is_over) return;
   sending::choose_cell(s, fx);
-  s.lifeline.close_if_useless(s.now, fx);
+  s.router.close_replaced(fx);
+  if (s.lifeline.close_if_useless(s.calls.count(OpKind::kRenew) > 0, s.now, fx)) {
+    sending::repeat_renewals(s, fx);
+  }
   sending::leave_closed_connections(s, fx);
   releasing::release_converted(s, fx);
   sending::send_queued(s, fx);
@@ -185,7 +188,10 @@ void Core::on_needs_relay(ConnectionId connection, bool only_local, Instant now,
 
 void Core::on_progress(ConnectionId connection, Instant now, Effects& fx) {
   CoreState& s = begin_event(now);
-  s.router.on_progress(connection, now);
+  if (!HF_MUTANT(arriving_bytes_unheard)) {
+    sending::on_heard(s, connection, fx);
+    s.router.on_progress(connection, now);
+  }
   if (s.lifeline.is(connection)) s.lifeline.on_progress(now);
   if (connection == s.router.presumed_leader()) s.lifeline.on_bulk(now);
   end_event(fx);
@@ -194,6 +200,7 @@ void Core::on_progress(ConnectionId connection, Instant now, Effects& fx) {
 void Core::on_disconnected(ConnectionId connection, const std::string& why, Instant now,
                            Effects& fx) {
   CoreState& s = begin_event(now);
+  sending::close_kept(s, connection, fx);
   s.router.on_disconnected(connection, why, now);
   if (s.lifeline.is(connection)) s.lifeline.on_disconnected(now);
   if (!HF_MUTANT(calls_end_with_connection)) sending::leave_connection(s, connection, fx);

@@ -64,6 +64,7 @@ struct KnownNode {
     std::vector<uint32_t> asked;
     base::Instant next_at = base::kNever;  // one more is asked then; kNever: none is needed
     bool only_local = false;               // see Core::on_needs_relay
+    bool waits_for_naming = false;         // none is asked unless others name it as the leader
     bool is_used = false;                  // the connection goes through one of them
   } relaying = {};
   std::vector<uint32_t> failed_relays = {};  // since this node last answered; the newest last
@@ -72,7 +73,6 @@ struct KnownNode {
   bool asked = false;                       // one that doesn't wait for news is under way
   base::Instant asked_at;                   // the oldest of them
   bool answered = false;                    // an earlier one was answered
-  base::Duration delay;                     // of the last answer, beyond the round trip
   uint64_t seen_news = 0;                   // see StatusRequest; 0: the node can't wait for news
   base::Instant wait_until = base::kNever;  // a question waits for news there
   base::Instant ping_at = base::kNever;     // if it still waits then, ask whether the node lives
@@ -82,7 +82,7 @@ struct KnownNode {
   base::Instant retry_at;  // while backing off
   base::Duration backoff;
   bool is_absent = false;          // the last connection ended without any answer
-  bool was_silent = false;         // the client gave the last connection up
+  bool was_silent = false;         // the last connection was overdue
   bool was_mute = false;           // although something had accepted it
   std::string last_error;          // why it couldn't be reached; empty: it could
   std::string stranger;            // says which other cell answered here; empty: none did

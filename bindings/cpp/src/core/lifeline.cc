@@ -1,6 +1,7 @@
 #include "bindings/cpp/src/core/lifeline.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "lockcore/base/mutant.h"
 
@@ -12,6 +13,18 @@ using base::kNever;
 
 bool Lifeline::is_late(Duration patience, Instant now) const {
   return is_ready_ && owes_since_ <= now - patience - patience_.round_trip();
+}
+
+void Lifeline::on_heard(ConnectionId connection, Instant now, Effects& fx) {
+  if (connection != kept_) return;
+  hang_up(now, fx);
+  connection_ = std::exchange(kept_, 0);
+  is_up_ = is_ready_ = true;
+  backoff_ = {};
+}
+
+void Lifeline::close_kept(ConnectionId connection, Effects& fx) {
+  if (kept_ != 0 && connection == kept_) fx.closes.push_back(std::exchange(kept_, 0));
 }
 
 void Lifeline::on_renewal_sent(ConnectionId connection, Duration patience, Instant now) {
@@ -35,10 +48,10 @@ void Lifeline::on_status(const StatusResponse& status, Instant now, Effects& fx)
   is_ready_ = status.cell == cell_ && status.node.id == node_;
   if (is_ready_) {
     backoff_ = {};
-    return;
+    return close_kept(kept_, fx);
   }
   is_balanced_ = true;
-  close(now, fx);
+  hang_up(now, fx);
 }
 
 void Lifeline::on_disconnected(Instant now) {
@@ -50,17 +63,25 @@ void Lifeline::on_disconnected(Instant now) {
 }
 
 void Lifeline::close(Instant now, Effects& fx) {
+  close_kept(kept_, fx);
+  hang_up(now, fx);
+}
+
+void Lifeline::hang_up(Instant now, Effects& fx) {
   if (connection_ == 0) return;
   fx.closes.push_back(connection_);
   on_disconnected(now);
 }
 
-Instant Lifeline::give_up_at() const {
-  return router_.deadline(patience_, owes_since_, is_up_ ? kLifelineSilence : kConnectTimeout);
+Instant Lifeline::redial_at() const {
+  const Silence::Of kind = is_up_ ? Silence::Of::kLifeline : Silence::Of::kDial;
+  return patience_.overdue_at(router_.silence(kind, owes_since_));
 }
 
-void Lifeline::close_if_useless(Instant now, Effects& fx) {
-  if (connection_ == 0) return;
+bool Lifeline::close_if_useless(bool is_renewing, Instant now, Effects& fx) {
+  if (connection_ == 0 && kept_ == 0) return false;
+  // The answer may be on its way here.
+  if (is_renewing && wanted_until_ <= now) wanted_until_ = now + kLifelineSilence;
   const KnownNode* leader = router_.presumed_node();
   if (leader != nullptr && (leader->id != node_ || leader->cell.id != cell_)) {
     backoff_ = {};
@@ -68,10 +89,16 @@ void Lifeline::close_if_useless(Instant now, Effects& fx) {
     close(now, fx);
   } else if (wanted_until_ <= now) {
     close(now, fx);
-  } else if (give_up_at() <= now) {
-    if (is_up_) patience_.on_hang_up(now);
-    close(now, fx);
+  } else if (redial_at() <= now) {
+    if (is_up_) patience_.on_overdue(now);
+    if (is_ready_ && !HF_MUTANT(late_lifeline_thrown_away)) {
+      kept_ = connection_;
+      on_disconnected(now);
+      return true;
+    }
+    hang_up(now, fx);
   }
+  return false;
 }
 
 void Lifeline::open_if_needed(bool has_leases, bool has_reads, Instant now, Effects& fx) {
@@ -98,7 +125,7 @@ void Lifeline::open_if_needed(bool has_leases, bool has_reads, Instant now, Effe
 }
 
 Instant Lifeline::next_timer() const {
-  if (connection_ != 0) return std::min({overdue_at_, wanted_until_, give_up_at()});
+  if (connection_ != 0) return std::min({overdue_at_, wanted_until_, redial_at()});
   return std::min(overdue_at_, wants_retry_ ? retry_at_ : kNever);
 }
 

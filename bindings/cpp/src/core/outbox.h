@@ -39,8 +39,9 @@ class Outbox {
 
   void send_to_anybody(base::Instant now, Effects& fx);
   void send_renewals(base::Instant now, Effects& fx);
-  // True: the last ops went to another leader.
+  // True: the last ops went over another connection; to another node.
   bool turn_to(ConnectionId leader) { return std::exchange(leader_, leader) != leader; }
+  bool turn_to_node(uint64_t id) { return std::exchange(leader_node_, id) != id; }
   void send_to_leader(base::Instant now, Effects& fx);
   // Sends at once. The leader's silence is noticed within `patience`.
   void transmit(Op& op, ConnectionId connection, base::Duration patience, base::Instant now,
@@ -83,6 +84,7 @@ class Outbox {
   base::Instant send_anyway_at_ = base::kNever;
 
   ConnectionId leader_ = 0;
+  uint64_t leader_node_ = 0;
   // In flight to a leader.
   size_t waiting_ = 0;      // their answers may take for ever
   size_t ordinary_ = 0;     // all others; of these:

@@ -1,55 +1,76 @@
-// Patience: how far away a node is, when it last showed a sign of life, and how often the client
-// has hung up on it. Router::deadline() makes of these how long a connection may be silent (G11).
+// Patience: the one rule for giving up a connection (G11).
+//
+// A late connection and a dead one look alike, so the client doesn't choose:
+//
+// 1. When a connection is overdue, the client dials anew. It keeps its oldest connection to that
+//    node, and goes on renewing there. A newer one that is overdue too closes.
+// 2. The connection that answers first takes all calls, and the other one closes.
+// 3. The kept connection also closes when its first unanswered renewal is a TTL old.
+//
+// So no answer is thrown away while it could save a lease. The time until a connection is overdue
+// only weighs the price of a dial. It counts from the last sign of life, and is the longer of:
+//
+// - least_wait(): the limit of its kind and a round trip. With leases, at least a third of the time
+//   until a lease or a call needs the leader, up to 5 s, since a crowd's dials would bury a node.
+// - link_wait(): what a thin or long link may need, since a new connection that answers first makes
+//   a large transfer begin again. It doubles each time that the node was overdue, but takes at most
+//   half of the time that a lease has left.
+//
+// Router and Lifeline carry the rule out for their connections.
 #pragma once
 
-#include <algorithm>
+#include <cstddef>
+#include <cstdint>
 #include <optional>
 
 #include "lockcore/base/time.h"
 
 namespace holdfast::client {
 
-// An answer that takes longer tells of a stopped or crowded node, not of its distance.
-constexpr base::Duration kMaxRoundTrip = base::Duration::from_ms(1500);
-// Each hang-up doubles the patience, so many times at most.
-constexpr int kMaxDoublings = 5;
-constexpr base::Duration kMaxGrownPatience = base::Duration::from_ms(30'000);
-// Only time resets it. An answer doesn't: each new connection answers its first, small question.
-constexpr base::Duration kForgetHangUps = base::Duration::from_ms(60'000);
-static_assert(kMaxGrownPatience < kForgetHangUps);
+// The limits, by the kind of connection. A dial has its limit again for the TLS handshake.
+constexpr base::Duration kConnectTimeout = base::Duration::from_ms(2000);
+constexpr base::Duration kDeafToLeader = base::Duration::from_ms(500);
+constexpr base::Duration kLifelineSilence = base::Duration::from_ms(1000);
+constexpr base::Duration kDeadConnection = base::Duration::from_ms(3000);
 
+// Only time undoes the doubling. An answer doesn't: each new connection answers its first question.
+constexpr base::Duration kForgetOverdue = base::Duration::from_ms(60'000);
+
+// A connection that owes an answer, and what depends on it.
+struct Silence {
+  enum class Of : uint8_t {
+    kDial,
+    kDialAfterSilence,  // the last connection to that node was overdue
+    kLeader,            // other nodes name this one as the leader
+    kLifeline,
+    kOther,
+  };
+
+  Of of = Of::kOther;
+  base::Instant since = base::kNever;       // kNever: it owes nothing
+  base::Instant needed_by = base::kNever;   // by a lease or a call; kNever: there is no lease
+  base::Instant leases_end = base::kNever;  // the first of those that depend on this connection
+  base::Duration farthest = {};             // the longest round trip to any node
+  size_t upload_bytes = 0;                  // of unanswered commands
+  bool is_mid_answer = false;               // the last that came was a part of a large answer
+};
+
+// Of the connections to one node.
 class Patience {
  public:
-  void on_dialled(base::Instant now) {
-    heard_at_ = now;
-    connect_time_.reset();
-    quickest_.reset();
-  }
-  // The connection was accepted, or bytes have arrived.
-  void on_heard(base::Instant now) {
-    if (!connect_time_) connect_time_ = now - heard_at_;
-    heard_at_ = now;
-  }
-  void on_answer(base::Duration took, base::Instant now) {
-    quickest_ = std::min(quickest_.value_or(took), took);
-    heard_at_ = now;
-  }
-  void on_hang_up(base::Instant now) {
-    doublings_ = std::min(doublings(now) + 1, kMaxDoublings);
-    forget_at_ = now + kForgetHangUps;
-  }
+  void on_dialled(base::Instant now);
+  void on_heard(base::Instant now);  // the connection was accepted, or bytes have arrived
+  void on_answer(base::Duration took, base::Instant now);
+  void on_overdue(base::Instant now);  // a connection that was up
 
   bool is_accepted() const { return connect_time_.has_value(); }
   base::Instant heard_at() const { return heard_at_; }  // or dialled
-  // A tunnel accepts at once, however far its other end is. So an answer counts before that.
-  base::Duration round_trip() const {
-    return std::min(quickest_.value_or(connect_time_.value_or(base::Duration{})), kMaxRoundTrip);
-  }
-  base::Duration grown(base::Duration limit, base::Instant at) const {
-    return std::min(limit * (int64_t{1} << doublings(at)), kMaxGrownPatience);
-  }
+  base::Duration round_trip() const;
+  base::Instant overdue_at(Silence silence) const;
+  base::Duration least_wait(const Silence& silence) const;
 
  private:
+  base::Duration link_wait(const Silence& silence) const;
   int doublings(base::Instant at) const { return at < forget_at_ ? doublings_ : 0; }
 
   base::Instant heard_at_;

@@ -43,7 +43,8 @@ bool Router::counts(uint32_t index) const {
 
 const Router::Node* Router::presumed_node() const {
   if (leader() != 0) return &nodes_[leader_];
-  return doubted_ != kNoNode ? &nodes_[doubted_] : nullptr;
+  if (doubted_ == kNoNode) return nullptr;
+  return kept_.contains(doubted_) ? &kept_.at(doubted_) : &nodes_[doubted_];
 }
 
 ConnectionId Router::presumed_leader() const {
@@ -127,7 +128,7 @@ uint32_t Router::add_node(const std::string& address, bool is_displaced) {
   }
   // In the course of years more nodes come and go than there is room for.
   for (uint32_t i = 0; i < nodes_.size(); ++i) {
-    if (nodes_[i].keep || nodes_[i].connection != 0) continue;
+    if (nodes_[i].keep || nodes_[i].connection != 0 || kept_.contains(i)) continue;
     nodes_[i] = {address, is_displaced};
     return i;
   }
@@ -195,12 +196,7 @@ void Router::fail(Node& node, const std::string& why, Instant now) {
   uint64_t half = static_cast<uint64_t>(node.backoff.ns / 2);
   node.retry_at = now + Duration{node.backoff.ns / 2 + static_cast<int64_t>(random_.below(half))};
   const auto index = static_cast<uint32_t>(&node - nodes_.data());
-  if (index == leader_ || index == doubted_) lose_leader();
-}
-
-void Router::hang_up(Node& node, const std::string& why, Instant now, Effects& fx) {
-  fx.closes.push_back(node.connection);
-  fail(node, why, now);
+  if (index == leader_ || (index == doubted_ && !kept_.contains(index))) lose_leader();
 }
 
 void Router::close_all(Effects& fx) {
@@ -210,6 +206,7 @@ void Router::close_all(Effects& fx) {
     node.state = Node::State::kIdle;
     node.asked = false;
   }
+  for (const auto& [index, kept] : std::exchange(kept_, {})) fx.closes.push_back(kept.connection);
   lose_leader();
   seeking_ = false;
 }
@@ -224,7 +221,7 @@ void Router::on_connected(ConnectionId connection, Instant now, bool is_relayed)
   node.last_error.clear();
   node.patience.on_heard(now);
   if (*index == leader_) last_heard_ = now;
-  if (*index == leader_ || seeking_) questions_.push_back({*index});
+  if (*index == leader_ || seeking_ || kept_.contains(*index)) questions_.push_back({*index});
 }
 
 void Router::on_disconnected(ConnectionId connection, const std::string& why, Instant now) {
@@ -258,7 +255,8 @@ void Router::take_hint(uint64_t id, const std::string& address, Instant now, Eff
   uint32_t hinted = find_and_keep(id, address, cell_.id);
   if (hinted == kNoNode) return;
   ++hops_;
-  if (nodes_[hinted].state != Node::State::kUp) connect(hinted, now, fx);
+  connect(hinted, now, fx);
+  allow_relay(hinted, now, fx);
   follow(hinted, now);
 }
 
@@ -313,7 +311,7 @@ void Router::on_answer(ConnectionId connection, Duration took, Instant now) {
 
 void Router::on_progress(ConnectionId connection, Instant now) {
   const std::optional<uint32_t> index = node_of(connection);
-  if (!index || HF_MUTANT(arriving_bytes_unheard)) return;
+  if (!index) return;
   Node& node = nodes_[*index];
   node.patience.on_heard(now);
   node.is_mid_answer = node.state == Node::State::kUp;
@@ -385,7 +383,7 @@ Instant Router::next_timer() const {
 
 void Router::check_invariants() const {
   HF_ASSERT(leader_ == kNoNode || (leader_ < nodes_.size() && !seeking_));
-  HF_ASSERT(doubted_ == kNoNode || (leader_ == kNoNode && nodes_[doubted_].connection != 0));
+  HF_ASSERT(doubted_ == kNoNode || (leader_ == kNoNode && presumed_leader() != 0));
   for (const Node& node : nodes_) {
     const bool is_up = node.state == Node::State::kUp;
     HF_ASSERT((node.connection != 0) == (is_up || node.state == Node::State::kConnecting));

@@ -10,15 +10,11 @@
 // at a learnt address counts only if it shows the cell of a given node, or the cell that has served
 // this client so far. Otherwise the router hangs up, and asks a node that counts to pass calls on.
 //
-// Thousands of clients seek at once after a failover, and could keep the nodes from electing. So a
-// client whose questions wait in a queue asks less often. And it gives a silent connection more
-// time, as it does when its leases can spare some: a new one costs a TLS handshake.
-//
 // A leader may also fall silent with its connection open (a stopped process, a cut cable). When
 // something waits and nothing was heard for a while, the leader is asked for its status; if that
 // goes unanswered too, seeking begins, and what lies with the silent node stays there until another
 // one leads. A slow answer is thus never taken for a failure. Doubt is quick, and costs little.
-// Hanging up throws away what is on its way, so it waits longer: see deadline().
+// patience.h says when the client dials anew, and when it closes a silent connection.
 //
 // The nodes that a client was given may all leave the cell one day, and the last of them goes soon
 // after it has handed over. So the client knows the members in time: whoever leads is asked for
@@ -27,6 +23,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <utility>
@@ -56,23 +53,8 @@ constexpr int64_t kQuietRedialParts = 8;
 constexpr base::Duration kMaxQuietRedial = base::Duration::from_ms(1000);
 constexpr uint32_t kNewsWaitMs = 2000;
 constexpr uint64_t kSeenNoLeader = 1;  // as StatusRequest::seen_news: any leader is news
-// For the connection, and again for the TLS handshake; twice as long after it has run out.
-constexpr base::Duration kConnectTimeout = base::Duration::from_ms(2000);
-// A connection whose status question goes unanswered for this long is made anew.
-constexpr base::Duration kDeadConnection = base::Duration::from_ms(3000);
-// The same while others name that node as the leader: leases may be waiting for it.
-constexpr base::Duration kDeafToLeader = base::Duration::from_ms(500);
-// What a byte takes at 1 Mbit/s. A node can't answer before the requests have arrived, and a tunnel
-// or a proxy hides how far they have come.
-constexpr base::Duration kThinLinkPerByte{8'000};
-// So many times the delay of an answer is added to the pause between rounds, up to a limit.
-constexpr int64_t kSlackPerDelay = 8;
-constexpr base::Duration kMaxSlack = base::Duration::from_ms(1000);
-// So many times that slack is added to the time that a node gets to connect or to answer.
-constexpr int64_t kPatiencePerSlack = 8;
-// A node gets at least this part of the time that leases and calls have left, up to a limit.
-constexpr int64_t kSpareParts = 3;
-constexpr base::Duration kMaxSpare = base::Duration::from_ms(5000);
+// While a leader serves, a member whose connection has ended is dialled at most this often.
+constexpr base::Duration kLostMemberPause = base::Duration::from_ms(3000);
 constexpr size_t kMaxNodes = 32;
 // Hints followed in a row without an answer from a leader: two confused nodes can't play ping-pong.
 constexpr int kMaxHops = 2;
@@ -120,8 +102,7 @@ class Router {
   // away; or the endpoints show two cells, and none has served it so far.
   std::optional<Failure> refusal() const;
   bool sees_two_cells() const { return sees_two_cells_; }
-  // When to give up a connection that owes an answer `since`. `limit` is for a near node.
-  base::Instant deadline(const Patience& patience, base::Instant since, base::Duration limit) const;
+  Silence silence(Silence::Of kind, base::Instant since) const;  // with all that is at stake
 
   // -- events -------------------------------------------------------------------------------------
   // Somebody needs a leader. Does nothing if there is one or one is sought.
@@ -147,6 +128,12 @@ class Router {
   // `patience`.
   void on_sent(base::Duration patience, base::Instant now);
   void on_idle();  // nothing waits for the leader's answers
+  // Before each answer, or part of one. A kept connection replaces the one that was dialled anew.
+  void on_heard(ConnectionId connection, base::Instant now, Effects& fx);
+  void close_kept(ConnectionId connection, Effects& fx);  // if it is one
+  void close_replaced(Effects& fx);  // after each event: kept ones whose successors have answered
+  std::vector<ConnectionId> take_newly_kept() { return std::exchange(newly_kept_, {}); }
+  void dial_lost_members(base::Instant now, Effects& fx);  // after a renewal's answer
   void on_answer(ConnectionId connection, base::Duration took, base::Instant now);
   void on_progress(ConnectionId connection, base::Instant now);  // see Core::on_progress
   // Looks around. The leader's connection and its calls stay until another node leads.
@@ -166,6 +153,7 @@ class Router {
   // which is added.
   uint32_t find(uint64_t id, const std::string& address, uint64_t cell = 0);
   void connect(uint32_t node, base::Instant now, Effects& fx);
+  void allow_relay(uint32_t node, base::Instant now, Effects& fx);  // though no node names it
   ConnectionId new_connection() { return ++last_connection_; }
   // Every connection is given up: the end.
   void close_all(Effects& fx);
@@ -173,19 +161,23 @@ class Router {
   void check_invariants() const;
 
  private:
+  using Kept = std::map<uint32_t, Node>;  // by index: the node as it was when it became overdue
+
   // router_search.cc
   void round(base::Instant now, Effects& fx);
   base::Instant next_round() const;
   base::Instant due_at(uint32_t node) const;
   base::Instant redial_at(uint32_t node) const;
-  base::Instant hang_up_at(uint32_t node) const;
-  base::Instant deadline(const Patience& patience, base::Instant since, base::Duration limit,
-                         base::Duration generous, base::Instant leases_end) const;
+  bool expects_news() const;
   bool is_named(uint32_t node) const;
-  void note_delay(Node& node, base::Instant now);
   bool admit(uint32_t node, const StatusResponse& status, base::Instant now, Effects& fx);
   void note_named(uint32_t by, const StatusResponse& status, base::Instant now, Effects& fx);
   void accept_leader(uint32_t node, const Load& load, base::Instant now);
+
+  // router_redial.cc
+  base::Instant overdue_at(uint32_t node) const;
+  void on_overdue(uint32_t node, base::Instant now, Effects& fx);
+  Kept::iterator find_kept(ConnectionId connection);
 
   // router_relays.cc
   uint32_t choose_relay(uint32_t target) const;
@@ -196,7 +188,6 @@ class Router {
   // router.cc
   uint32_t find_and_keep(uint64_t id, const std::string& address, uint64_t cell);
   void fail(Node& node, const std::string& why, base::Instant now);
-  void hang_up(Node& node, const std::string& why, base::Instant now, Effects& fx);
   bool is_own_cell(uint64_t cell) const;
   void take_hint(uint64_t id, const std::string& address, base::Instant now, Effects& fx);
   void follow(uint32_t node, base::Instant now);
@@ -210,9 +201,11 @@ class Router {
 
   base::Random& random_;
   std::vector<Node> nodes_;
+  Kept kept_;
+  std::vector<ConnectionId> newly_kept_;
   std::vector<Question> questions_;
   uint32_t leader_ = kNoNode;
-  uint32_t doubted_ = kNoNode;  // led, and has fallen silent
+  uint32_t doubted_ = kNoNode;  // led, and has fallen silent; its connection may be a kept one
   uint32_t named_ = kNoNode;    // as the leader, by the last follower that answered
   size_t configured_ = 0;       // the first of nodes_, which are never forgotten
   bool members_known_ = false;  // as the present leader knows them
@@ -226,7 +219,6 @@ class Router {
   base::Instant seeking_since_;
   base::Instant next_round_;  // at the earliest
   base::Instant last_round_;
-  base::Duration slack_;  // 0 unless the nodes are crowded
   Needs needs_;
   ConnectionId last_connection_ = 0;
 

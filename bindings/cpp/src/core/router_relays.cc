@@ -1,6 +1,7 @@
 // Router: the choice of a relay, a node that passes calls on to a node that can't be dialled.
 #include <algorithm>
 #include <tuple>
+#include <utility>
 #include <vector>
 
 #include "bindings/cpp/src/core/router.h"
@@ -21,6 +22,9 @@ void Router::on_needs_relay(ConnectionId connection, bool only_local, base::Inst
 // last is the least likely to stand still.
 uint32_t Router::choose_relay(uint32_t target) const {
   const Node::Relaying& relaying = nodes_[target].relaying;
+  // Otherwise each client of a crowd would make a relay dial a node that is down.
+  const bool is_dialled = !relaying.only_local && !nodes_[target].is_detour;
+  if (is_dialled && relaying.waits_for_naming && !is_named(target)) return kNoNode;
   const std::vector<uint32_t>& failed = nodes_[target].failed_relays;
   const auto rank = [&](uint32_t index) {
     const Node& node = nodes_[index];
@@ -48,6 +52,13 @@ void Router::ask_relay(uint32_t target, base::Instant now, Effects& fx) {
   if (relay == kNoNode) return;
   node.relaying.asked.push_back(relay);
   node.relaying.next_at = now + kPatience + nodes_[relay].patience.round_trip();
+}
+
+void Router::allow_relay(uint32_t target, base::Instant now, Effects& fx) {
+  Node& node = nodes_[target];
+  if (!std::exchange(node.relaying.waits_for_naming, false)) return;
+  const bool lacks_one = node.relaying.next_at != base::kNever && node.relaying.asked.empty();
+  if (node.state == Node::State::kConnecting && lacks_one) ask_relay(target, now, fx);
 }
 
 // A follower that was cut off a moment ago still names the leader, and then stays silent. A lease

@@ -1,4 +1,4 @@
-// Router: the search for a leader. Whom to dial and ask, when to hang up, and whom to believe.
+// Router: the search for a leader. Whom to dial and ask, and whom to believe.
 #include <algorithm>
 #include <span>
 #include <utility>
@@ -18,7 +18,6 @@ void Router::seek(Instant now, Effects& fx) {
   if (leader_ != kNoNode || seeking_) return;
   seeking_ = true;
   seeking_since_ = now;
-  slack_ = {};
   for (Node& node : nodes_) {
     node.names = kNoNode;
     // The former leader may lead still. That is no news to a question of an earlier search.
@@ -36,12 +35,9 @@ void Router::round(Instant now, Effects& fx) {
     if (due_at(i) > now || std::ranges::count(questions_, i, &Question::node) > 0) continue;
     if (node.connection == 0) {
       connect(i, now, fx);
-    } else if (hang_up_at(i) <= now) {
-      const bool is_up = node.state == Node::State::kUp;
-      if (is_up && !HF_MUTANT(hang_ups_stay_hasty)) node.patience.on_hang_up(now);
-      hang_up(node, is_up ? "does not answer" : "connecting timed out", now, fx);
-      node.was_silent = true;
-      node.was_mute = is_up;
+      node.relaying.waits_for_naming = expects_news();
+    } else if (overdue_at(i) <= now) {
+      on_overdue(i, now, fx);
     } else if (node.state == Node::State::kConnecting) {
       ask_relay(i, now, fx);
     } else if (node.seen_news == 0 || node.is_waiting()) {
@@ -52,7 +48,7 @@ void Router::round(Instant now, Effects& fx) {
   }
   last_round_ = now;
   auto span = static_cast<uint64_t>((kMaxRound - kMinRound).ns);
-  next_round_ = now + slack_ + kMinRound + Duration{static_cast<int64_t>(random_.below(span))};
+  next_round_ = now + kMinRound + Duration{static_cast<int64_t>(random_.below(span))};
 }
 
 // The client's thread sleeps while no node needs anything.
@@ -68,76 +64,30 @@ Instant Router::due_at(uint32_t index) const {
   const Node& node = nodes_[index];
   if (node.connection == 0) return node.keep ? redial_at(index) : kNever;
   if (node.state == Node::State::kConnecting) {
-    return std::min(hang_up_at(index), next_relay_at(index));
+    return std::min(overdue_at(index), next_relay_at(index));
   }
-  if (node.asked) return hang_up_at(index);
-  return node.is_waiting() ? std::min(node.ping_at, hang_up_at(index)) : seeking_since_;
+  if (node.asked) return overdue_at(index);
+  return node.is_waiting() ? std::min(node.ping_at, overdue_at(index)) : seeking_since_;
 }
 
 Instant Router::redial_at(uint32_t index) const {
   const Node& node = nodes_[index];
   if (node.state == Node::State::kIdle) return seeking_since_;
-  const auto will_tell = [this](const Node& other) {
-    return other.is_shown() && other.seen_news != 0 && cell_.id != 0 && other.cell.id == cell_.id;
-  };
-  if (!node.is_absent || is_named(index) || std::ranges::none_of(nodes_, will_tell)) {
-    return node.retry_at;
-  }
+  if (!node.is_absent || is_named(index) || !expects_news()) return node.retry_at;
   if (needs_.leases_end == kNever) return node.retry_at + kMaxQuietRedial;
   const Duration share = (needs_.leases_end - node.retry_at) / kQuietRedialParts;
   return node.retry_at + std::clamp(share, Duration{}, kMaxQuietRedial);
 }
 
+// A node of this cell will tell of the next leader.
+bool Router::expects_news() const {
+  return std::ranges::any_of(nodes_, [this](const Node& node) {
+    return node.is_shown() && node.seen_news != 0 && cell_.id != 0 && node.cell.id == cell_.id;
+  });
+}
+
 bool Router::is_named(uint32_t index) const {
   return std::ranges::find(nodes_, index, &Node::names) != nodes_.end();
-}
-
-// -- hanging up -----------------------------------------------------------------------------------
-
-Instant Router::hang_up_at(uint32_t index) const {
-  const Node& node = nodes_[index];
-  const Instant leases_end = needs_.has_lifeline ? kNever : needs_.leases_end;
-  if (node.state == Node::State::kConnecting) {
-    return deadline(node.patience, node.patience.heard_at(), kConnectTimeout,
-                    kConnectTimeout * (node.was_silent ? 2 : 1), leases_end);
-  }
-  const Duration limit = is_named(index) ? kDeafToLeader : kDeadConnection;
-  // A full link loses packets, and TCP pauses before it sends them again.
-  Duration generous = node.is_mid_answer ? kDeadConnection : limit;
-  if (index == doubted_ && !HF_MUTANT(upload_gets_no_time)) {
-    generous = generous + kThinLinkPerByte * static_cast<int64_t>(needs_.upload_bytes) * 2;
-  }
-  const Instant since = node.owes_since();
-  return deadline(node.patience, since, limit, node.patience.grown(generous, since), leases_end);
-}
-
-Instant Router::deadline(const Patience& patience, Instant since, Duration limit) const {
-  return deadline(patience, since, limit, patience.grown(limit, since), needs_.leases_end);
-}
-
-// The connection gets the generous time only as far as that leaves the leases time for a new one.
-Instant Router::deadline(const Patience& patience, Instant since, Duration limit, Duration generous,
-                         Instant leases_end) const {
-  if (since == kNever) return kNever;
-  since = std::max(since, patience.heard_at());
-  Duration farthest = patience.round_trip();
-  for (const Node& node : nodes_) {
-    if (node.is_shown()) farthest = std::max(farthest, node.patience.round_trip());
-  }
-  generous = generous + farthest * 2;
-  if (leases_end != kNever) generous = std::min(generous, (leases_end - since) / 2);
-  const Duration least = limit + patience.round_trip() + slack_ * kPatiencePerSlack;
-  const Duration spare = needs_.by == kNever ? Duration{} : (needs_.by - since) / kSpareParts;
-  return since + std::max({least, generous, std::min(spare, kMaxSpare)});
-}
-
-// Neither a delay below a round nor a single one is a crowd.
-void Router::note_delay(Node& node, Instant now) {
-  const Duration took = now - node.asked_at;
-  const Duration newest = std::max(took - node.patience.round_trip() - kMaxRound, Duration{});
-  const Duration delay = std::min(newest, std::exchange(node.delay, newest));
-  const bool is_lease_short = patience_ < kPatience;
-  slack_ = std::min(delay * kSlackPerDelay, is_lease_short ? patience_ : kMaxSlack);
 }
 
 // -- questions and answers ------------------------------------------------------------------------
@@ -190,7 +140,8 @@ bool Router::admit(uint32_t index, const StatusResponse& status, Instant now, Ef
       cell_.id != 0 || std::ranges::any_of(given, [](const Node& it) { return it.cell.id != 0; });
   node.stranger = knows_cell ? "another cell" + there + " from here"
                              : "a cell" + there + ", and no given node knows its own cell yet";
-  hang_up(node, node.stranger, now, fx);
+  fx.closes.push_back(node.connection);
+  fail(node, node.stranger, now);
   return false;
 }
 
@@ -200,10 +151,10 @@ void Router::on_status(const Question& question, const StatusResponse& status, c
   Node& node = nodes_[index];
   if (question.request.wait_ms != 0) {
     node.wait_until = kNever;
-  } else if (std::exchange(node.asked, false) && seeking_ && status.news == 0) {
-    note_delay(node, now);
+  } else {
+    node.asked = false;
   }
-  if (index == doubted_) doubted_ = kNoNode;
+  if (index == doubted_ && !kept_.contains(index)) doubted_ = kNoNode;
   if (!admit(index, status, now, fx)) return;
   named_ = kNoNode;
   // Ballots of active leaders only grow: one that was stopped, wakes, and still thinks that it
@@ -230,8 +181,8 @@ void Router::note_named(uint32_t by, const StatusResponse& status, Instant now, 
   Node& named = nodes_[index];
   if (named.state == Node::State::kIdle) connect(index, now, fx);
   // A waiting question is silent both on a dead connection and until the leader is active.
-  const Duration silence = deadline(named.patience, now, kDeafToLeader, {}, kNever) - now;
-  named.ping_at = std::min(named.ping_at, now + silence / 2);
+  const Duration wait = named.patience.least_wait(silence(Silence::Of::kLeader, now));
+  named.ping_at = std::min(named.ping_at, now + wait / 2);
 }
 
 void Router::accept_leader(uint32_t index, const Load& load, Instant now) {

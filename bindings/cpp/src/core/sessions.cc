@@ -81,7 +81,7 @@ void Sessions::end(Session& session) {
   session.alive = false;
   session.certainty->end();
   set_suspended(session, false);
-  --alive_;
+  if (--alive_ == 0) longest_ttl_ = {};
   due_.drop(session.slot);
   watch_.drop(session.slot);
 }
@@ -200,6 +200,7 @@ void Sessions::set_suspended(Session& session, bool is_suspended) {
 }
 
 void Sessions::watch(Session& session) {
+  longest_ttl_ = std::max(longest_ttl_, session.ttl);
   if (session.is_suspended) {
     const Instant end = session.lost_at();
     return watch_.set(session.slot, HF_MUTANT(rides_out_too_long) ? end + session.ttl : end);

@@ -70,7 +70,8 @@ class Sessions {
                base::Instant now);
   Session* find(SessionId id) { return pool_.find(id); }
   Session* find_alive(SessionId id);
-  size_t alive() const { return alive_; }  // the suspended ones too
+  size_t alive() const { return alive_; }                      // the suspended ones too
+  base::Duration longest_ttl() const { return longest_ttl_; }  // since none was alive
   // `visit` may end sessions.
   template <class Visit>
   void for_each_alive(Visit visit) {
@@ -136,6 +137,7 @@ class Sessions {
   TimerHeap watch_;  // by slot: jeopardy, the deadline, or the end of riding out
   size_t alive_ = 0;
   size_t suspended_ = 0;
+  base::Duration longest_ttl_;
   uint32_t turn_ = 0;  // the slot at which take_turn() goes on
 };
 

@@ -54,7 +54,9 @@ void Surveys::step(Survey& survey, Instant now, Effects& fx, std::vector<Questio
       const bool is_ours = router_.was_given(i) || router_.counts(i);
       asked.request = is_ours ? survey.request : StatusRequest{};
       questions.push_back({survey.id, i, *asked.request});
-    } else if (node.state == State::kIdle || node.state == State::kBackingOff) {
+    } else if (node.state == State::kConnecting) {
+      router_.allow_relay(i, now, fx);
+    } else {
       // Once each; again and again only while nobody at all has answered.
       const bool again = !anybody && retry && node.retry_at <= now;
       const bool detours = !node.stranger.empty() && !node.is_detour && !asked.detoured;
@@ -72,7 +74,7 @@ void Surveys::on_status(uint64_t id, uint32_t node, const StatusResponse& status
   // A node without a cell is shown, but names nobody.
   if (survey == surveys_.end() || (!counts && status.cell != 0)) return;
   Asked& asked = survey->nodes[node];
-  if (counts && asked.request && asked.request->verify != survey->request.verify) {
+  if (counts && asked.request.value_or(StatusRequest{}).verify != survey->request.verify) {
     return asked.request.reset();  // it has shown its cell, and gets the real question now
   }
   asked.status = status;

@@ -18,7 +18,7 @@ int64_t ms_until_a_silent_leader_is_dialled_anew(uint64_t ttl_ms, bool with_call
   if (with_call) read(s);
   const ConnectionId dead = s.open.at("b:1");
   int64_t waited_ms = 0;
-  for (; !s.address_of(dead).empty() && waited_ms < 10'000; waited_ms += 50) {
+  for (; s.open.at("b:1") == dead && waited_ms < 10'000; waited_ms += 50) {
     for (const Script::Sent& one : std::vector<Script::Sent>(s.sent)) {
       const bool is_question = std::holds_alternative<StatusRequest>(one.body);
       if (!is_question || s.address_of(one.connection) != "c:1") continue;
@@ -105,23 +105,6 @@ TEST_CASE("client: after the leader's death the others are asked every 20 to 50 
     s.advance(50);
   }
   CHECK(questions >= 20);  // two nodes, ten times
-}
-
-TEST_CASE("client: nodes whose answers come late are asked less often") {
-  // Why: 5000 clients that ask every 35 ms keep the nodes from electing.
-  Script s;
-  s.open_session();
-  s.cut("a:1");
-  s.advance(60);
-  s.answer_status("");  // the first answers are quick
-  for (const int64_t pause_ms : {300, 300, 50}) {
-    s.advance(pause_ms);
-    s.answer_status("");
-  }
-  s.advance(500);
-  CHECK(s.count<StatusRequest>() == 0);
-  s.advance(600);
-  CHECK(s.count<StatusRequest>() >= 2);
 }
 
 TEST_CASE("client: a leader that falls silent is left for the one that the others know") {

@@ -78,6 +78,51 @@ TEST_CASE_FIXTURE(Holding, "lifeline: if it fails, renewals take the first conne
   CHECK(nodes['a'].dialled < 15);
 }
 
+TEST_CASE_FIXTURE(Holding, "lifeline: an overdue one stays beside its successor") {
+  put(2, 1'000'000);
+  const Sent renewal = await<RenewRequest>();
+  nodes['a'].is_stopped = true;
+  run_until([&] { return older.contains("a:1+"); });
+  SUBCASE("and may answer first") {
+    respond(renewal.request, RenewResponse{{true}});
+    CHECK(open.at("a:1+") == renewal.connection);
+  }
+  SUBCASE("until that answers") {
+    nodes['a'].is_stopped = false;
+    run(0);
+    CHECK(address_of(renewal.connection).empty());
+  }
+  CHECK(!older.contains("a:1+"));
+}
+
+TEST_CASE_FIXTURE(Holding, "lifeline: a dead one costs no lease") {
+  put(2, 500'000);
+  run(10);
+  const ConnectionId first = open.at("a:1");
+  const ConnectionId dead = open.at("a:1+");
+  nodes['a'].is_down = true;  // no new connection can be had
+  SUBCASE("that is renewed by hand") {
+    with([&](Effects& fx) { core.renew(3, {session, {}}, now, fx); });
+    REQUIRE(find<RenewRequest>().connection == dead);
+    CHECK(run_until([&] { return find<RenewRequest>().connection == first; }) < 3000);
+  }
+  SUBCASE("while the first connection is dead too, and has an upload") {
+    jammed = first;
+    CHECK(run_until([&] { return !core.router().node_of(first); }) < 7500);
+  }
+}
+
+TEST_CASE_FIXTURE(Holding, "lifeline: it doesn't end while it owes an answer") {
+  put(2, 60'000);
+  respond(await<locks::Txn>().request, locks::Answer(locks::TxnDone{}));
+  for (int i = 0; i < 8; ++i) renew();
+  const Sent late = await<RenewRequest>();
+  REQUIRE(address_of(late.connection) == "a:1+");
+  nodes['a'].is_stopped = true;
+  run(6000);
+  CHECK(address_of(late.connection) == "a:1+");
+}
+
 TEST_CASE_FIXTURE(Holding, "lifeline: another node at the leader's address gets no renewal") {
   put(2, 60'000);
   accept_all();

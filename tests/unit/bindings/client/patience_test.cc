@@ -3,6 +3,70 @@
 
 namespace holdfast::client {
 
+TEST_CASE("patience: when a connection is overdue") {
+  using enum Silence::Of;
+  constexpr int64_t kNone = -1;
+  struct Row {
+    Silence::Of of;
+    int64_t overdue_ms;
+    int64_t needed_in_ms = kNone;
+    int64_t lease_left_ms = kNone;
+    int overdue_before = 0;
+    int64_t round_trip_ms = 0;
+    int64_t farthest_ms = 0;
+    size_t upload_bytes = 0;
+    bool is_mid_answer = false;
+  };
+  const std::vector<Row> rows = {
+      // The limit of each kind.
+      {kLeader, 500},
+      {kLifeline, 1000},
+      {kDial, 2000},
+      {kOther, 3000},
+      {kDialAfterSilence, 4000},
+      // A third of what leases and calls can spare, up to 5 s.
+      {kLeader, 500, 900, 900},
+      {kLeader, 1000, 3000, 6000},
+      {kLeader, 5000, 60'000, 90'000},
+      {kOther, 3000, 3000, 6000},
+      // Doubling, up to 30 s, and never for a dial.
+      {.of = kLeader, .overdue_ms = 2000, .overdue_before = 2},
+      {.of = kLeader, .overdue_ms = 16'000, .overdue_before = 9},
+      {.of = kOther, .overdue_ms = 30'000, .overdue_before = 9},
+      {.of = kDial, .overdue_ms = 2000, .overdue_before = 9},
+      // Long and thin links.
+      {.of = kLeader, .overdue_ms = 1100, .round_trip_ms = 300},
+      {.of = kLeader, .overdue_ms = 3500, .round_trip_ms = 6000},
+      {.of = kDial, .overdue_ms = 4000, .farthest_ms = 1000},
+      {.of = kLeader, .overdue_ms = 8500, .upload_bytes = 500'000},
+      {.of = kLeader, .overdue_ms = 3000, .is_mid_answer = true},
+      // They get half of what a lease has left, but the limit and a round trip always.
+      {.of = kLeader, .overdue_ms = 3000, .lease_left_ms = 6000, .upload_bytes = 500'000},
+      {.of = kLeader, .overdue_ms = 3000, .lease_left_ms = 6000, .overdue_before = 9},
+      {.of = kLeader, .overdue_ms = 800, .lease_left_ms = 100, .round_trip_ms = 300},
+  };
+  const base::Instant now{base::Duration::from_ms(1'000'000).ns};
+  const auto in = [now](int64_t ms) {
+    return ms == kNone ? base::kNever : now + base::Duration::from_ms(ms);
+  };
+  for (const Row& row : rows) {
+    CAPTURE(&row - rows.data());
+    Patience patience;
+    patience.on_answer(base::Duration::from_ms(row.round_trip_ms), now);
+    for (int i = 0; i < row.overdue_before; ++i) patience.on_overdue(now);
+    Silence silence{row.of,
+                    now,
+                    in(row.needed_in_ms),
+                    in(row.lease_left_ms),
+                    base::Duration::from_ms(row.farthest_ms),
+                    row.upload_bytes,
+                    row.is_mid_answer};
+    CHECK((patience.overdue_at(silence) - now).ms_floor() == row.overdue_ms);
+    silence.since = base::kNever;
+    CHECK(patience.overdue_at(silence) == base::kNever);
+  }
+}
+
 TEST_CASE_FIXTURE(Stage, "patience: arriving bytes are a sign of life") {
   list(1);
   const RequestId request = await<KeysRequest>().request;
@@ -53,7 +117,7 @@ TEST_CASE_FIXTURE(Stage, "patience: it grows with each hang-up, though new conne
   CHECK(ms_until_hang_up() > 8000);
   respond(await<KeysRequest>().request, KeysPage{});
   SUBCASE("and is forgotten") {
-    advance(kForgetHangUps.ms_floor());
+    advance(kForgetOverdue.ms_floor());
     list(2);
     CHECK(ms_until_hang_up() <= first + 50);
   }

@@ -60,6 +60,7 @@ class Script {
     auto asked = std::move(connecting);
     connecting.clear();
     for (auto& [connection, address] : asked) {
+      if (open.contains(address)) older[address] = open[address];
       open[address] = connection;
       with([&, up = connection](Effects& fx) { core.on_connected(up, now, fx); });
     }
@@ -121,8 +122,10 @@ class Script {
     return found;
   }
   std::string address_of(ConnectionId connection) const {
-    for (const auto& [address, id] : open) {
-      if (id == connection) return address;
+    for (const auto* connections : {&open, &older}) {
+      for (const auto& [address, id] : *connections) {
+        if (id == connection) return address;
+      }
     }
     return "";
   }
@@ -208,8 +211,9 @@ class Script {
   base::Instant now = base::Instant{} + base::Duration::from_ms(1'000'000);
   Core core;
   std::vector<std::pair<ConnectionId, std::string>> connecting;
-  std::map<std::string, ConnectionId> open;  // "a:1+" is a lifeline to a:1
-  std::vector<Sent> sent;                    // and neither answered nor dropped
+  std::map<std::string, ConnectionId> open;   // "a:1+" is a lifeline to a:1
+  std::map<std::string, ConnectionId> older;  // open too, beside a newer one
+  std::vector<Sent> sent;                     // and neither answered nor dropped
   std::map<Ref, Outcome> outcomes;
   std::vector<SessionEvent> events;
   std::map<uint64_t, std::shared_ptr<Hold>> holds;  // by their first tokens
@@ -246,7 +250,9 @@ class Script {
     }
     for (ConnectionId connection : fx.closes) {
       std::erase_if(sent, [&](const Sent& one) { return one.connection == connection; });
+      std::erase_if(older, [&](const auto& entry) { return entry.second == connection; });
       std::erase_if(open, [&](const auto& entry) { return entry.second == connection; });
+      open.merge(older);
       std::erase_if(connecting, [&](const auto& entry) { return entry.first == connection; });
     }
     for (auto& event : fx.session_events) events.push_back(std::move(event));

@@ -3,6 +3,7 @@
 #include "bindings/cpp/src/core/handlers/acquiring.h"
 #include "bindings/cpp/src/core/handlers/adopting.h"
 #include "bindings/cpp/src/core/handlers/leasing.h"
+#include "bindings/cpp/src/core/handlers/sending.h"
 #include "lockcore/base/mutant.h"
 
 namespace holdfast::client::deadlines {
@@ -14,10 +15,12 @@ Failure out_of_time(const CoreState& s, const Op& op) {
   if (auto refusal = s.router.refusal(); refusal && !may_happen) return std::move(*refusal);
   const std::string unknown = may_happen ? "; the outcome is unknown" : "";
   // If the op is unsent although there is a leader, it waits behind one that has no answer.
-  // A leader that is doubted during a large transfer is more likely slow than gone.
+  // A leader that is doubted during a large transfer is more likely slow than gone, until its
+  // connection is overdue.
   const KnownNode* node = s.router.presumed_node();
+  const bool is_in_time = node != nullptr && s.router.node_of(node->connection).has_value();
   const bool is_transfer =
-      node != nullptr && (node->is_mid_answer || s.outbox.bytes_in_flight() >= kBulkBytes);
+      is_in_time && (node->is_mid_answer || s.outbox.bytes_in_flight() >= kBulkBytes);
   const ConnectionId leader = is_transfer ? node->connection : s.router.leader();
   if (leader == 0 ||
       (op.in_flight != 0 && op.connection != leader && !s.lifeline.is(op.connection))) {
@@ -54,6 +57,7 @@ void on_wait_over(CoreState& s, Op& op, Effects& fx) {
 
 void on_deadline(CoreState& s, Op& op, Effects& fx) {
   if (op.kind == OpKind::kAdopted) return adopting::on_usable(s, op, fx);
+  if (op.kind == OpKind::kRenew && op.ref == 0) sending::close_kept(s, op.connection, fx);
   if (op.ref != 0 && op.find<Opening>()) {
     if (leasing::prolong_open(s, op)) return;
     if (op.kind == OpKind::kRenew) return leasing::give_up_opened(s, op, fx);

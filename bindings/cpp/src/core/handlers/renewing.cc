@@ -93,7 +93,8 @@ void renew_due(CoreState& s, Effects& fx) {
     Sessions::Batch batch = s.sessions.take_due(s.now);
     const auto patience = std::clamp(batch.least_ttl / kPatienceParts, kMinPatience, kPatience);
     const auto send = [&](Sessions::Batch sent, ConnectionId connection) {
-      Op& op = s.make(OpKind::kRenew, 0, 0, base::kNever);
+      // Until then its connection may still save a lease.
+      Op& op = s.make(OpKind::kRenew, 0, 0, s.now + s.sessions.longest_ttl());
       op.request = RenewRequest{std::move(sent.leases), s.numbers.client()};
       op.context = Renewal{std::move(sent.sessions)};
       s.outbox.transmit(op, connection, patience, s.now, fx);
@@ -101,6 +102,7 @@ void renew_due(CoreState& s, Effects& fx) {
     // Either connection may have died without a word.
     const ConnectionId leader = s.router.presumed_leader();
     if (leader != 0 && s.lifeline.is_late(patience, s.now)) send(batch, leader);
+    if (s.lifeline.kept() != 0) send(batch, s.lifeline.kept());
     send(std::move(batch), s.lifeline.route());
   }
 }

@@ -217,7 +217,7 @@ void on_status(CoreState& s, Op& op, const StatusResponse& status, Effects& fx) 
   const auto [node, survey] = *op.find<Question>();
   if (node == kNoNode) {
     s.lifeline.on_status(status, s.now, fx);
-    if (s.lifeline.is_ready()) sending::on_lifeline_ready(s, fx);
+    if (s.lifeline.is_ready()) sending::repeat_renewals(s, fx);
   } else {
     const Router::Question question{node, std::get<StatusRequest>(op.request)};
     s.router.on_status(question, status, s.outbox.load(), s.now, fx);
@@ -239,6 +239,7 @@ ConnectionId on_lifeline_response(CoreState& s, const Op& op, const Response& re
 
 void on_renewed(CoreState& s, Op& op, const RenewResponse& response, Effects& fx) {
   s.router.on_config(response.config_version);
+  s.router.dial_lost_members(s.now, fx);
   // G4: the lease counts from the sending of the attempt that was answered.
   const base::Instant sent = HF_MUTANT(deadline_from_answer) ? s.now : op.last_sent;
   if (op.find<Adoption>() && response.has_one_alive()) return adopting::on_renewed(s, op, sent, fx);
@@ -259,6 +260,7 @@ void on_result(CoreState& s, Op& op, Response& response, Effects& fx) {
 
 void on_response(CoreState& s, Op& op, Response& response, Effects& fx) {
   ConnectionId from = op.connection;
+  sending::on_heard(s, from, fx);
   s.outbox.land(op);
   auto* answer = std::get_if<locks::Answer>(&response);
   const base::Error* error =

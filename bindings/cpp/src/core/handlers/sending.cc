@@ -93,8 +93,13 @@ void choose_cell(CoreState& s, Effects& fx) {
 void send_queued(CoreState& s, Effects& fx) {
   const ConnectionId leader = s.router.leader();
   if (leader != 0 && s.outbox.turn_to(leader) && !HF_MUTANT(left_with_the_former)) {
-    requeue_in_flight(
-        s, fx, [leader](const Op& op) { return op.connection != leader && !op.is_for_anybody(); });
+    // G11: a node may have two addresses. The answers of its renewals may be about to arrive.
+    const bool is_same_node = !s.outbox.turn_to_node(s.router.presumed_node()->id);
+    requeue_in_flight(s, fx, [&](const Op& op) {
+      const bool stays = is_same_node && op.kind == OpKind::kRenew;
+      return op.connection != leader && !op.is_for_anybody() && !stays;
+    });
+    if (is_same_node) repeat_renewals(s, fx);
   }
   // G11: a new leader gets the renewals before the bulk that the former one has left.
   renewing::renew_due(s, fx);
@@ -137,7 +142,17 @@ void on_connected(CoreState& s, ConnectionId connection, bool is_relayed, Effect
   ask_at(s, connection, {kNoNode}, {}, fx);
 }
 
-void on_lifeline_ready(CoreState& s, Effects& fx) {
+void on_heard(CoreState& s, ConnectionId connection, Effects& fx) {
+  s.router.on_heard(connection, s.now, fx);
+  s.lifeline.on_heard(connection, s.now, fx);
+}
+
+void close_kept(CoreState& s, ConnectionId connection, Effects& fx) {
+  s.router.close_kept(connection, fx);
+  s.lifeline.close_kept(connection, fx);
+}
+
+void repeat_renewals(CoreState& s, Effects& fx) {
   s.calls.for_each([&](Op& op) {
     if (op.kind != OpKind::kRenew || op.in_flight == 0) return;
     // The core's own attempt stays, as its answer may be about to arrive.
@@ -165,13 +180,20 @@ void leave_connection(CoreState& s, ConnectionId connection, Effects& fx) {
 
 void leave_closed_connections(CoreState& s, Effects& fx) {
   for (const ConnectionId connection : fx.closes) leave_connection(s, connection, fx);
+  // A read that any node can answer doesn't wait for an overdue one.
+  for (const ConnectionId kept : s.router.take_newly_kept()) {
+    requeue_in_flight(s, fx, [kept](const Op& op) {
+      return op.connection == kept && op.kind == OpKind::kReadAnywhere;
+    });
+  }
 }
 
 void on_turned_away(CoreState& s, ConnectionId connection, const Failure& why, Effects& fx) {
+  close_kept(s, connection, fx);
   s.router.on_turned_away(connection, why, s.now);
   if (s.lifeline.is(connection)) s.lifeline.on_disconnected(s.now);
   leave_connection(s, connection, fx);
-  fail_if_refused(s, fx);
+  if (s.router.presumed_leader() == 0) fail_if_refused(s, fx);  // else that one may still answer
 }
 
 }  // namespace holdfast::client::sending

@@ -13,8 +13,11 @@ void send_queued(CoreState& s, Effects& fx);
 // Seeks a leader if one is needed, and sends the status questions of the router and the surveys.
 void ask_nodes(CoreState& s, Effects& fx);
 void on_connected(CoreState& s, ConnectionId connection, bool is_relayed, Effects& fx);
-// Repeats the renewals that are in flight, since they may be stuck behind bulk.
-void on_lifeline_ready(CoreState& s, Effects& fx);
+// These two do nothing unless the connection is a kept one (patience.h).
+void on_heard(CoreState& s, ConnectionId connection, Effects& fx);
+void close_kept(CoreState& s, ConnectionId connection, Effects& fx);
+// Renewals take another way from now on, and those in flight may be stuck on the old one.
+void repeat_renewals(CoreState& s, Effects& fx);
 
 // The op gets no answer from the node that it was sent to.
 void requeue(CoreState& s, Op& op, Effects& fx);

@@ -1,0 +1,93 @@
+#include "bindings/cpp/src/core/patience.h"
+
+#include <algorithm>
+
+#include "lockcore/base/mutant.h"
+
+namespace holdfast::client {
+
+using base::Duration;
+using base::Instant;
+using base::kNever;
+
+namespace {
+
+// An answer that takes longer tells of a stopped or crowded node, not of its distance.
+constexpr Duration kMaxRoundTrip = Duration::from_ms(1500);
+constexpr Duration kMaxSpare = Duration::from_ms(5000);
+// What a byte takes at 1 Mbit/s. A node can't answer before the requests have arrived, and a tunnel
+// or a proxy hides how far they have come.
+constexpr Duration kThinLinkPerByte{8'000};
+constexpr int kMaxDoublings = 5;
+constexpr Duration kMaxLinkWait = Duration::from_ms(30'000);
+static_assert(kMaxLinkWait < kForgetOverdue);
+
+Duration limit_of(Silence::Of kind) {
+  switch (kind) {
+    case Silence::Of::kDial:
+    case Silence::Of::kDialAfterSilence: return kConnectTimeout;
+    case Silence::Of::kLeader: return kDeafToLeader;
+    case Silence::Of::kLifeline: return kLifelineSilence;
+    case Silence::Of::kOther: break;
+  }
+  return kDeadConnection;
+}
+
+}  // namespace
+
+void Patience::on_dialled(Instant now) {
+  heard_at_ = now;
+  connect_time_.reset();
+  quickest_.reset();
+}
+
+void Patience::on_heard(Instant now) {
+  if (!connect_time_) connect_time_ = now - heard_at_;
+  heard_at_ = now;
+}
+
+void Patience::on_answer(Duration took, Instant now) {
+  quickest_ = std::min(quickest_.value_or(took), took);
+  heard_at_ = now;
+}
+
+void Patience::on_overdue(Instant now) {
+  if (HF_MUTANT(hang_ups_stay_hasty)) return;
+  doublings_ = std::min(doublings(now) + 1, kMaxDoublings);
+  forget_at_ = now + kForgetOverdue;
+}
+
+// A tunnel accepts at once, however far its other end is. So an answer counts before that.
+Duration Patience::round_trip() const {
+  return std::min(quickest_.value_or(connect_time_.value_or(Duration{})), kMaxRoundTrip);
+}
+
+Instant Patience::overdue_at(Silence silence) const {
+  if (silence.since == kNever) return kNever;
+  silence.since = std::max(silence.since, heard_at_);
+  return silence.since + std::max(least_wait(silence), link_wait(silence));
+}
+
+Duration Patience::least_wait(const Silence& silence) const {
+  const Duration least = limit_of(silence.of) + round_trip();
+  if (silence.needed_by == kNever) return least;
+  return std::max(least, std::min((silence.needed_by - silence.since) / 3, kMaxSpare));
+}
+
+Duration Patience::link_wait(const Silence& silence) const {
+  // A full link loses packets, and TCP pauses before it sends them again.
+  Duration wait = silence.is_mid_answer ? kDeadConnection : limit_of(silence.of);
+  if (!HF_MUTANT(upload_gets_no_time)) {
+    wait = wait + kThinLinkPerByte * static_cast<int64_t>(silence.upload_bytes) * 2;
+  }
+  // A dial moves no bulk, and a machine that comes back must be found soon.
+  int doubled = doublings(silence.since);
+  if (silence.of == Silence::Of::kDial) doubled = 0;
+  if (silence.of == Silence::Of::kDialAfterSilence) doubled = 1;
+  wait = std::min(wait * (int64_t{1} << doubled), kMaxLinkWait) +
+         std::max(silence.farthest, round_trip()) * 2;
+  if (silence.leases_end == kNever) return wait;
+  return std::min(wait, (silence.leases_end - silence.since) / 2);
+}
+
+}  // namespace holdfast::client

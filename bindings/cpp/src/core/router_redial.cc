@@ -1,0 +1,98 @@
+// Router: dialling anew, beside an overdue connection (patience.h) or to a member that was lost.
+#include <algorithm>
+#include <utility>
+
+#include "bindings/cpp/src/core/router.h"
+#include "lockcore/base/mutant.h"
+
+namespace holdfast::client {
+
+using base::Instant;
+using base::kNever;
+
+Silence Router::silence(Silence::Of kind, Instant since) const {
+  Silence silence{kind, since, needs_.by, needs_.leases_end};
+  for (const Node& node : nodes_) {
+    if (node.is_shown()) silence.farthest = std::max(silence.farthest, node.patience.round_trip());
+  }
+  return silence;
+}
+
+Instant Router::overdue_at(uint32_t index) const {
+  using Of = Silence::Of;
+  const Node& node = nodes_[index];
+  Silence silent = node.state == Node::State::kConnecting
+                       ? silence(node.was_silent ? Of::kDialAfterSilence : Of::kDial, {})
+                       : silence(is_named(index) ? Of::kLeader : Of::kOther, node.owes_since());
+  if (needs_.has_lifeline) silent.leases_end = kNever;
+  if (node.connection == presumed_leader()) silent.upload_bytes = needs_.upload_bytes;
+  silent.is_mid_answer = node.is_mid_answer;
+  return node.patience.overdue_at(silent);
+}
+
+// A follower's connection is kept too: it may be the relay of the leader's.
+void Router::on_overdue(uint32_t index, Instant now, Effects& fx) {
+  Node& node = nodes_[index];
+  const bool is_up = node.state == Node::State::kUp;
+  if (is_up) node.patience.on_overdue(now);
+  const bool may_keep = is_up && !HF_MUTANT(late_answer_thrown_away) &&
+                        (index == doubted_ || !HF_MUTANT(late_relay_thrown_away));
+  const bool is_kept = may_keep && kept_.try_emplace(index, node).second;
+  (is_kept ? newly_kept_ : fx.closes).push_back(node.connection);
+  fail(node, is_up ? "does not answer" : "connecting timed out", now);
+  node.was_silent = true;
+  node.was_mute = is_up;
+}
+
+Router::Kept::iterator Router::find_kept(ConnectionId connection) {
+  return std::ranges::find(kept_, connection, [](auto& each) { return each.second.connection; });
+}
+
+void Router::on_heard(ConnectionId connection, Instant now, Effects& fx) {
+  const auto kept = find_kept(connection);
+  if (kept == kept_.end()) return;
+  Node& node = nodes_[kept->first];
+  if (node.connection != 0) fx.closes.push_back(node.connection);
+  kept->second.keep = node.keep;
+  node = std::move(kept->second);
+  node.patience.on_heard(now);
+  kept_.erase(kept);
+}
+
+void Router::close_kept(ConnectionId connection, Effects& fx) {
+  const auto kept = find_kept(connection);
+  if (kept == kept_.end()) return;
+  fx.closes.push_back(connection);
+  if (kept->first == doubted_) lose_leader();
+  kept_.erase(kept);
+}
+
+void Router::close_replaced(Effects& fx) {
+  for (auto next = kept_.begin(); next != kept_.end();) {
+    const auto& [index, kept] = *next++;
+    const Node& node = nodes_[index];
+    // Behind a balancer, a follower may answer the new dial. That is no answer of the leader.
+    const bool is_replaced = node.is_shown() && (index != doubted_ || node.id == kept.id);
+    if (is_replaced || !node.keep) close_kept(kept.connection, fx);
+  }
+}
+
+// Otherwise all clients would shake hands with a restarted node at once, when it wins an election.
+void Router::dial_lost_members(Instant now, Effects& fx) {
+  for (uint32_t i = 0; i < nodes_.size() && leader() != 0; ++i) {
+    Node& node = nodes_[i];
+    // Nothing waits for a handshake that has begun, and a new one would only lengthen the queue.
+    const bool is_unreached =
+        node.state == Node::State::kConnecting && !node.patience.is_accepted();
+    if (is_unreached && overdue_at(i) <= now) on_overdue(i, now, fx);
+    if (node.state != Node::State::kBackingOff || now < node.failed_at + kLostMemberPause) continue;
+    const bool is_member =
+        cell_.lists(node.address) ||
+        std::ranges::find(cell_.members, node.id, &Member::id) != cell_.members.end();
+    if (!is_member || node.is_displaced || !node.stranger.empty() || node.refusal) continue;
+    connect(i, now, fx);
+    node.relaying.waits_for_naming = true;
+  }
+}
+
+}  // namespace holdfast::client
