@@ -248,6 +248,7 @@ class BadDay {
   void late_at_any_ttl() {
     begin_at_any_ttl(2'000);
     late_answers();
+    o_.aliases = between(0, 1);
   }
 
   // A firewall forgets its connections. That excuses no loss.

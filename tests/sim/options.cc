@@ -114,6 +114,7 @@ constexpr std::array kOfTheWorkload = std::to_array<Field>({
     {"steady_ms", &Options::steady_ms},
     {"many_records", &Options::many_records},
     {"holders", &Options::holders},
+    {"aliases", &Options::aliases},
     {"holder_ttl_ms", &Options::holder_ttl_ms},
     {"most_gap_ms", &Options::most_gap_ms},
     {"dead_holder", &Options::dead_holder},

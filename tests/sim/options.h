@@ -152,6 +152,7 @@ struct Options {
   // Set by bad days (bad_day.h).
   int64_t holders = 0;        // programs that must keep their locks
   int64_t holder_ttl_ms = 0;  // of all but the first; 0: the default
+  int64_t aliases = 0;        // 1: the programs' endpoints are other addresses of the members
   int64_t most_gap_ms = 0;    // between answers to a busy program, without faults; 0: there is none
   int64_t dead_holder = 0;    // 1: one more holder dies, and a program waits for its lock
   int64_t bulk_writes = 0;    // large values that one program has under way at all times

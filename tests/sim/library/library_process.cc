@@ -21,7 +21,8 @@ client::Options core_options(const Options& options, bool has_lookalike) {
   client::Options core;
   for (uint32_t node = 1; node <= options.machines(); ++node) {
     if (!options.founds({node})) continue;
-    core.endpoints.push_back((has_lookalike ? kTunnel : "") + first_address({node}));
+    const bool has_tunnel = has_lookalike || options.aliases != 0;
+    core.endpoints.push_back((has_tunnel ? kTunnel : "") + first_address({node}));
   }
   if (options.crowd != 0) core.crowd = static_cast<size_t>(options.crowd);
   core.request_timeout = base::Duration::from_ms(options.request_timeout_ms);

@@ -73,7 +73,7 @@ void Router::close_replaced(Effects& fx) {
     const Node& node = nodes_[index];
     // Behind a balancer, a follower may answer the new dial. That is no answer of the leader.
     const bool is_replaced = node.is_shown() && (index != doubted_ || node.id == kept.id);
-    if (is_replaced || !node.keep) close_kept(kept.connection, fx);
+    if (is_replaced) close_kept(kept.connection, fx);
   }
 }
 

@@ -41,6 +41,12 @@ Instant renewal_of(const Session& session) {
   return session.good_sent + std::min(renewal_interval(session.ttl), session.longest_interval);
 }
 
+// A job that must stop before its deadline needs late answers as often as prompt ones.
+Duration retry_interval(const Session& session) {
+  const Duration beyond_window = session.ttl / kJoinParts + Duration{1};
+  return std::clamp(session.longest_interval, beyond_window, session.ttl / kRetryParts);
+}
+
 Instant jeopardy_of(const Session& session) {
   return session.good_sent + session.ttl * 2 / kRenewParts;
 }
@@ -106,7 +112,7 @@ Sessions::Batch Sessions::take_due(Instant now) {
     // Each goes by its own ttl, or a long lease would put off the retry of a short one.
     if (due_.next() > now + session.ttl / kJoinParts) break;
     batch.add(session);
-    due_.set(session.slot, now + session.ttl / kRetryParts);  // beyond its window, so this ends
+    due_.set(session.slot, now + retry_interval(session));  // beyond its window, so this ends
   }
   return batch;
 }
@@ -119,7 +125,7 @@ Sessions::Batch Sessions::take_turn(Instant now) {
     const Session* session = pool_.in_slot(turn_);
     if (session == nullptr || !session->alive) continue;
     batch.add(*session);
-    set_due(*session, now + session->ttl / kRetryParts);
+    set_due(*session, now + retry_interval(*session));
   }
   return batch;
 }

@@ -108,6 +108,24 @@ TEST_CASE("redial: a leader's second address doesn't make the client drop its re
   CHECK(std::ranges::count(s.sent, renewal.request, &Script::Sent::request) == 1);
 }
 
+TEST_CASE("redial: a leader's address is kept, although the client knows it by another one") {
+  Stage s({"a:2", "b:1"});
+  s.nodes['a'].round_trip_ms = 100;  // b names it first
+  s.begin_session();
+  s.run(200);
+  const Script::Sent renewal = s.await<RenewRequest>();
+  REQUIRE(s.address_of(renewal.connection) == "a:1");
+  s.nodes['a'].is_stopped = true;
+  s.run(6000);
+  CHECK(s.address_of(renewal.connection) == "a:1");
+}
+
+TEST_CASE_FIXTURE(Stage, "redial: a session that renews often does so also without answers") {
+  core.renew_every(begin_session(), ttl_of(500));
+  run(3100);
+  CHECK(count<RenewRequest>() == 6);
+}
+
 TEST_CASE_FIXTURE(Stage, "redial: after a renewal a lost member is dialled, now and then") {
   const SessionId session = begin_session();
   core.renew_every(session, ttl_of(500));
