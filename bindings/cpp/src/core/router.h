@@ -171,6 +171,7 @@ class Router {
   bool expects_news() const;
   bool is_named(uint32_t node) const;
   bool admit(uint32_t node, const StatusResponse& status, base::Instant now, Effects& fx);
+  bool is_second_address(uint32_t node, base::Instant asked_at) const;
   void note_named(uint32_t by, const StatusResponse& status, base::Instant now, Effects& fx);
   void accept_leader(uint32_t node, const Load& load, base::Instant now);
 

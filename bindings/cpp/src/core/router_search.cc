@@ -149,8 +149,9 @@ void Router::on_status(const Question& question, const StatusResponse& status, c
                        Instant now, Effects& fx) {
   const uint32_t index = question.node;
   Node& node = nodes_[index];
+  Instant asked_at = node.asked_at;
   if (question.request.wait_ms != 0) {
-    node.wait_until = kNever;
+    asked_at = std::exchange(node.wait_until, kNever) - Duration::from_ms(question.request.wait_ms);
   } else {
     node.asked = false;
   }
@@ -160,13 +161,25 @@ void Router::on_status(const Question& question, const StatusResponse& status, c
   // Ballots of active leaders only grow: one that was stopped, wakes, and still thinks that it
   // leads is not believed.
   if (status.active && status.cell == cell_.id && status.ballot >= cell_.ballot) {
-    return accept_leader(index, load, now);
+    if (!is_second_address(index, asked_at)) return accept_leader(index, load, now);
+    node.seen_news = kSeenNoLeader;  // so the next question doesn't wait
+    return;
   }
   node.claims_lead = status.active && status.cell != cell_.id;
   if (index == leader_) lose_leader();
   if (seeking_ && status.leader != 0 && status.leader != status.node.id) {
     note_named(index, status, now, fx);
   }
+}
+
+// A move to another address of the leader repeats all calls. So that address must have been quicker
+// than the present one, or late answers would move the calls to and fro.
+bool Router::is_second_address(uint32_t index, Instant asked_at) const {
+  const Node* present = presumed_node();
+  const Node& node = nodes_[index];
+  if (present == nullptr || present == &node) return false;
+  if (present->id != node.id || node.cell.ballot != cell_.ballot) return false;
+  return leader() != 0 || asked_at < present->asked_at;
 }
 
 // The named node says for itself whether it leads.

@@ -110,11 +110,14 @@ TEST_CASE("redial: a leader's second address doesn't make the client drop its re
 
 TEST_CASE("redial: a leader's address is kept, although the client knows it by another one") {
   Stage s({"a:2", "b:1"});
-  s.nodes['a'].round_trip_ms = 100;  // b names it first
+  s.list(2);
+  s.jammed = s.connecting.front().first;
+  s.respond(s.await<KeysRequest>().request, KeysPage{});
+  s.jammed = 0;
   s.begin_session();
-  s.run(200);
   const Script::Sent renewal = s.await<RenewRequest>();
-  REQUIRE(s.address_of(renewal.connection) == "a:1");
+  s.run(500);  // it asks the leader, and hears of the members anew
+  REQUIRE(s.leader() == "a:1");
   s.nodes['a'].is_stopped = true;
   s.run(6000);
   CHECK(s.address_of(renewal.connection) == "a:1");
