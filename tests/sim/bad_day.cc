@@ -216,7 +216,8 @@ class BadDay {
 
   // Between the programs and the leader, or all nodes.
   void late_answers() {
-    const int64_t ttl_ms = o_.holder_ttl_ms != 0 ? o_.holder_ttl_ms : base::kDefaultLeaseTtlMs;
+    const int64_t ttl_ms =
+        o_.holder_ttl_ms != 0 ? o_.holder_ttl_ms : static_cast<int64_t>(base::kDefaultLeaseTtlMs);
     const Targets late = random_.chance(0.5) ? kEverybody : node(0);
     const int64_t ms = sudden_delay_ms(ttl_ms);
     const int64_t for_ms = random_.chance(0.7) ? kForGoodMs : between(500, 2 * ttl_ms);

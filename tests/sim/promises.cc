@@ -306,7 +306,8 @@ void Promises::on_lease_lost(const std::string& holder, int64_t ttl_ms) {
     longest_ms = std::max(longest_ms, then.client_delay_ms + then.round_trip_ms + kConfirmMs);
   }
   for (const Outage& outage : outages_) {
-    if (outage.until_ms == 0 || outage.until_ms + ttl_ms < now_ms_) continue;
+    // The refusals of a leader without a majority arrive late too.
+    if (outage.until_ms == 0 || outage.until_ms + delay_ms + ttl_ms < now_ms_) continue;
     longest_ms = std::max(longest_ms, outage.until_ms - outage.since_ms + kTripsToFind * delay_ms);
   }
   if (longest_ms > outlasts_ms) return world_.trace(holder + " may lose its lease");
