@@ -16,7 +16,7 @@ A metric without a value is left out, such as a certificate's expiry on a node w
 """
 CALL = re.compile(r"\bpage\s*\.(counter|gauge|histogram)\(")
 STRING = r'"(?:\\.|[^"\\])*"'
-LABEL = re.compile(r'\{"(\w+)",')
+LABEL = re.compile(r'(?:add\(\{|Labels\{|\}, )\{"(\w+)",')  # in a list of labels, and no other pair
 # The source has a function for each topic. Others than these are named after their function.
 TOPICS = {"text": "Version", "speed": "Latency", "tls": "TLS", "trouble": "Faults and clocks"}
 

@@ -57,8 +57,11 @@ def test_the_reference_has_the_metrics_of_a_node_with_their_labels(site):
     families = re.findall(r"^# TYPE (\w+) (\w+)\n((?:\w.*\n)*)", served, re.M)
     assert len(families) > 60
     for name, kind, samples in families:
-        for word in {kind.title(), *re.findall(r'(\w+)="', samples)} - {"le"}:
-            assert f">{word}<" in entries[name], name
+        head = re.search(rf"<em>{kind.title()}</em>([^.]*)\.", entries[name])
+        assert head, name
+        if samples:  # one without a value shows no labels
+            labels = set(re.findall(r'(\w+)="', samples)) - {"le"}
+            assert set(re.findall(r">(\w+)<", head[1])) == labels, name
 
 
 @pytest.mark.parametrize("module, page", [("holdfast", "python"), ("holdfast.aio", "python-aio")])

@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 """The interface of libholdfast as a list of facts, and what two such lists say about each other.
 
-Usage: cpp_interface.py INCLUDE-DIRECTORY LIBRARY > tests/system/python/interface/so.N.txt
+Run without arguments, it renews interface/so.N.txt from the library in $HOLDFAST_BUILD or
+build/release. It refuses if a program that was compiled for the present record might not run.
 
 The facts about types come from the compiler's debug information, those about functions from the
 library's symbols. One a line, with tabs:
@@ -21,12 +22,16 @@ import subprocess
 import sys
 import tempfile
 
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+RECORDED = pathlib.Path(__file__).with_name("interface")
 ENTRY = re.compile(r" <(\d+)><(\w+)>: Abbrev Number: \d+ \(DW_TAG_(\w+)\)")
 ATTRIBUTE = re.compile(r" +<\w+> +DW_AT_(\w+) *: (?:\(indirect string[^)]*\): )?(.*)")
 RECORDS = ("structure_type", "class_type")
 SUFFIXES = {"pointer_type": "*", "reference_type": "&", "rvalue_reference_type": "&&",
             "const_type": " const"}
 SPARE = re.compile(r"holdfast::Spare<(\d+)>")
+# Only the library itself calls the constructors that take its states.
+OWN_CONSTRUCTOR = re.compile(r"holdfast::(\w+)::\1\(.*holdfast::detail::")
 # What may take the place of a spare word: it needs no constructor, and zero is a value of it.
 PLAIN = re.compile(r"bool|double|(long |short |unsigned )*int|std::chrono::duration<long int, .*>")
 
@@ -112,10 +117,14 @@ def type_facts(include):
 
 
 def function_facts(library):
-    symbols = re.findall(r" T (\w+)", output_of("nm", "-D", "--defined-only", library))
-    # Only the library itself calls the constructors that take its states.
+    symbols = re.findall(r" [BDRT] (\w+)", output_of("nm", "-D", "--defined-only", library))
     return [("function", name) for name in sorted(set(demangled(symbols)))
-            if name.startswith("holdfast::") and "holdfast::detail::" not in name]
+            if name.startswith("holdfast::") and not OWN_CONSTRUCTOR.match(name)]
+
+
+def record_of(library):
+    major = library.resolve().name.split(".")[2]
+    return RECORDED / f"so.{major}.txt"
 
 
 def read_facts(path):
@@ -173,6 +182,18 @@ def binary_breaks(old, new):
     return breaks
 
 
+def renew(record, facts):
+    if record.exists() and (breaks := binary_breaks(read_facts(record), facts)):
+        sys.exit("\n".join([*breaks, f"{record} stays as it is. If no release had these, take that "
+                            "file from the last release's commit, and run this again."]))
+    record.write_text("".join("\t".join(fact) + "\n" for fact in facts), encoding="utf-8")
+
+
+def main():
+    build = pathlib.Path(os.environ.get("HOLDFAST_BUILD", ROOT / "build/release"))
+    library = build / "bindings/cpp/libholdfast.so"
+    renew(record_of(library), type_facts(ROOT / "bindings/cpp/include") + function_facts(library))
+
+
 if __name__ == "__main__":
-    for each_fact in type_facts(pathlib.Path(sys.argv[1])) + function_facts(sys.argv[2]):
-        print(*each_fact, sep="\t")
+    sys.exit(main() if len(sys.argv) == 1 else __doc__)

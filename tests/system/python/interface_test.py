@@ -1,6 +1,5 @@
 """libholdfast keeps its interface: for sources of every release, and for programs of its soname."""
 
-import pathlib
 import shutil
 import struct
 import subprocess
@@ -12,7 +11,7 @@ from cell import ROOT, binary
 
 INCLUDE = ROOT / "bindings/cpp/include"
 LIBRARY = binary("bindings/cpp/libholdfast.so")
-RECORDED = pathlib.Path(__file__).with_name("interface")
+RECORDED = cpp_interface.RECORDED
 
 pytestmark = pytest.mark.skipif(struct.calcsize("P") != 8, reason="recorded for 64 bits")
 
@@ -28,9 +27,23 @@ def test_sources_of_every_release_find_what_they_had(present, release):
 
 
 def test_programs_that_were_compiled_for_this_soname_still_run(present):
-    major = LIBRARY.resolve().name.split(".")[2]
-    recorded = cpp_interface.read_facts(RECORDED / f"so.{major}.txt")
+    recorded = cpp_interface.read_facts(cpp_interface.record_of(LIBRARY))
     assert cpp_interface.binary_breaks(recorded, present) == []
+
+
+def test_the_record_has_all_that_the_library_exports(present):
+    recorded = cpp_interface.read_facts(cpp_interface.record_of(LIBRARY))
+    lacking = cpp_interface.missing(present, recorded, ("function", "field", "value"))
+    assert not lacking, "record the additions: run tests/system/python/cpp_interface.py"
+
+
+def test_renewing_the_record_adds_functions_and_never_drops_one(present, tmp_path):
+    record = tmp_path / "so.1.txt"
+    cpp_interface.renew(record, present[:-1])
+    cpp_interface.renew(record, present)
+    with pytest.raises(SystemExit, match="gone or changed: function"):
+        cpp_interface.renew(record, present[:-1])
+    assert cpp_interface.read_facts(record) == present
 
 
 def test_the_headers_compile_as_cpp17():
