@@ -30,6 +30,8 @@ type cell struct {
 	renewer     *renewer
 	log         *logger
 	owner       fields
+	named       string   // by cell:ID, or empty
+	vetted      sync.Map // the targets that have shown that cell's family
 
 	mutex     sync.Mutex
 	preferred target        // gets the first try of a request
@@ -52,18 +54,21 @@ type request struct {
 
 func newCell(config Config) (*cell, error) {
 	config = config.withEnvironment()
-	if len(config.Endpoints) == 0 {
-		return nil, errors.New("holdfast: no endpoints: set Config.Endpoints or HOLDFAST_ENDPOINTS")
+	addresses, named, err := takeCell(config.Endpoints)
+	if err != nil {
+		return nil, err
+	} else if len(addresses) == 0 {
+		return nil, errors.New("holdfast: no endpoints: give HOST:PORT in Config or HOLDFAST_ENDPOINTS")
 	}
 	credentials, err := newCredentials(config)
 	if err != nil {
 		return nil, fmt.Errorf("holdfast: %w", err)
 	}
 	c := &cell{openings: make(chan struct{}, maxOpenings), starts: make(chan struct{}, maxStarts),
-		pool: pool{credentials: credentials}, log: newLogger(config), owner: thisProcess()}
+		pool: pool{credentials: credentials}, log: newLogger(config), owner: thisProcess(), named: named}
 	c.renewer = newRenewer(c, credentials)
 	hasTLS := credentials.current() != nil
-	for _, text := range config.Endpoints {
+	for _, text := range addresses {
 		e, err := newEndpoint(text, hasTLS)
 		if err != nil {
 			return nil, fmt.Errorf("holdfast: %w", err)
@@ -142,7 +147,10 @@ func (c *cell) noteOverdue(p *pool, t target, sent time.Duration) {
 	c.moveOnFrom(t, sent)
 }
 
-func (c *cell) noteFailure(t target, err error, movesOn bool) {
+func (c *cell) noteFailure(p *pool, t target, err error, movesOn bool) {
+	if isStranger(err) {
+		p.closeIdle() // a balancer may give a new connection to another node
+	}
 	if isOutOfDescriptors(err) {
 		c.descriptors.beginShortage()
 		c.pool.closeIdle()
@@ -151,7 +159,9 @@ func (c *cell) noteFailure(t target, err error, movesOn bool) {
 	}
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
-	c.failure = err
+	if isStranger(err) || !isStranger(c.failure) { // that one says most
+		c.failure = err
+	}
 }
 
 // ask repeats a request until the cell answers it, or ctx ends.

@@ -19,7 +19,7 @@ type Client struct {
 	pending sync.WaitGroup // calls of Lock, and sessions that aren't deleted yet
 
 	mutex sync.Mutex
-	idle  map[terms]map[*Session]*time.Timer
+	idle  map[terms][]*Session // the most recently used one is last
 	held  map[*Session]bool
 }
 
@@ -29,7 +29,7 @@ func Connect(config Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{cell: cell, idle: map[terms]map[*Session]*time.Timer{}, held: map[*Session]bool{}}
+	c := &Client{cell: cell, idle: map[terms][]*Session{}, held: map[*Session]bool{}}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c, nil
 }
@@ -54,8 +54,8 @@ func (c *Client) Close() error {
 		c.discard(s, false)
 	}
 	for _, sessions := range c.idle {
-		for s, timer := range sessions {
-			timer.Stop()
+		for _, s := range sessions {
+			s.idle.Stop()
 			c.discard(s, false)
 		}
 	}
@@ -131,12 +131,17 @@ func (c *Client) attempt(ctx context.Context, o *options, wait bool) (*Grant, er
 	return nil, err
 }
 
+// session takes the newest idle one, so that those of a burst end.
 func (c *Client) session(ctx context.Context, t terms) (*Session, error) {
+	files := c.cell.pool.credentials.current()
 	c.mutex.Lock()
-	for s := range c.idle[t] {
-		c.takeIdle(s)
-		c.mutex.Unlock()
-		return s, nil
+	for len(c.idle[t]) > 0 {
+		s := c.takeIdle(t, len(c.idle[t])-1)
+		if s.lease.files == files {
+			c.mutex.Unlock()
+			return s, nil
+		}
+		c.discard(s, false) // a ban of the replaced certificate would end it
 	}
 	c.mutex.Unlock()
 	l, err := openLease(ctx, c.cell, t, true)
@@ -156,26 +161,27 @@ func (c *Client) keepIdle(s *Session) {
 		c.discard(s, false)
 		return
 	}
-	if c.idle[t] == nil {
-		c.idle[t] = map[*Session]*time.Timer{}
-	}
-	c.idle[t][s] = time.AfterFunc(shorter(t.ttl, longestIdle), func() {
+	c.idle[t] = append(c.idle[t], s)
+	s.idle = time.AfterFunc(shorter(t.ttl, longestIdle), func() {
 		c.mutex.Lock()
 		defer c.mutex.Unlock()
-		if c.idle[t][s] != nil {
-			c.takeIdle(s)
-			c.discard(s, false)
+		for i, each := range c.idle[t] {
+			if each == s {
+				c.discard(c.takeIdle(t, i), false)
+				return
+			}
 		}
 	})
 }
 
 // takeIdle needs the mutex.
-func (c *Client) takeIdle(s *Session) {
-	t := s.lease.terms
-	c.idle[t][s].Stop()
-	if delete(c.idle[t], s); len(c.idle[t]) == 0 {
+func (c *Client) takeIdle(t terms, i int) *Session {
+	s := c.idle[t][i]
+	s.idle.Stop()
+	if c.idle[t] = append(c.idle[t][:i], c.idle[t][i+1:]...); len(c.idle[t]) == 0 {
 		delete(c.idle, t)
 	}
+	return s
 }
 
 // takeHeld is false if Close has taken the session first.

@@ -24,7 +24,8 @@ var (
 // Config says where the cell is. The environment fills the fields that are empty.
 type Config struct {
 	// Endpoints are HOST:PORT, URLs or unix:PATH, of nodes or of a load balancer. A name with
-	// several addresses means all of them. The default is HOLDFAST_ENDPOINTS.
+	// several addresses means all of them. With the item cell:ID, no other cell is used. The
+	// default is HOLDFAST_ENDPOINTS.
 	Endpoints []string
 
 	// CACert, Cert and Key name PEM files, which are read again when they are renewed. The
@@ -123,10 +124,26 @@ func (c *credentials) read() (err error) {
 		if err != nil {
 			return fmt.Errorf("%s and %s: %w", c.files[1], c.files[2], err)
 		}
+		if c.config != nil && worth(pair) < worth(c.config.Certificates[0]) {
+			return nil // the issuer's clock may be ahead
+		}
 		config.Certificates = []tls.Certificate{pair}
 	}
 	c.contents, c.config = contents, config
 	return nil
+}
+
+// worth is 0 before a chain is valid, 2 while it is, and 1 afterwards: it still renews then (A11).
+func worth(chain tls.Certificate) int {
+	result := 2
+	for i, der := range chain.Certificate {
+		if cert, err := x509.ParseCertificate(der); err == nil && time.Now().Before(cert.NotBefore) {
+			return 0
+		} else if err == nil && i == 0 && time.Now().After(cert.NotAfter) {
+			result = 1
+		}
+	}
+	return result
 }
 
 func readPEM(setting, file string) ([]byte, error) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"regexp"
 	"sort"
 	"strconv"
 	"strings"
@@ -16,6 +17,9 @@ const (
 	defaultPort  = "7420"
 	resolveEvery = 2 * time.Second
 )
+
+// After "cell:" comes a port, which makes it a host, or an id, or a mistake.
+var cellItem = regexp.MustCompile(`^cell:(?:(0*\d{1,5})(?:/|$)|([0-9a-fA-F]{16})$|)`)
 
 // endpoint is one entry of Config.Endpoints, with its addresses.
 type endpoint struct {
@@ -34,6 +38,20 @@ type endpoint struct {
 type target struct {
 	*endpoint
 	address string
+}
+
+// takeCell parts the addresses from the id that cell:ID names, which is empty if there is none.
+func takeCell(texts []string) (addresses []string, id string, err error) {
+	for _, text := range texts {
+		if item := cellItem.FindStringSubmatch(text); item == nil || item[1] != "" {
+			addresses = append(addresses, text)
+		} else if item[2] != "" && (id == "" || strings.EqualFold(id, item[2])) {
+			id = strings.ToLower(item[2])
+		} else {
+			return nil, "", fmt.Errorf("holdfast: %q: name one cell, by its 16 hex digits", text)
+		}
+	}
+	return addresses, id, nil
 }
 
 func newEndpoint(text string, hasTLS bool) (*endpoint, error) {

@@ -2,6 +2,7 @@ package holdfast
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net/http"
@@ -29,12 +30,14 @@ type lease struct {
 	terms
 	cell       *cell
 	id         string
+	files      *tls.Config     // from before its opening
 	forOneHold bool            // then it ends when one of its locks is taken away
 	ctx        context.Context // ends with the lease
 	cancel     context.CancelFunc
 
-	mutex sync.Mutex
-	ended error
+	mutex   sync.Mutex
+	ended   error
+	failure error // of its last renewal, unless it was extended since
 	schedule
 	tokens map[uint64]bool
 	onEnd  func(why error) // of the grant; it runs under the mutex
@@ -43,6 +46,7 @@ type lease struct {
 func sessionPath(id string) string { return "/v1/sessions/" + id }
 
 func openLease(ctx context.Context, c *cell, t terms, forOneHold bool) (*lease, error) {
+	files := c.pool.credentials.current()
 	got, err := c.askOrGiveUp(ctx, request{
 		method: http.MethodPost, path: "/v1/sessions", ttl: t.ttl,
 		body: fields{
@@ -53,7 +57,8 @@ func openLease(ctx context.Context, c *cell, t terms, forOneHold bool) (*lease, 
 	if err != nil {
 		return nil, err
 	}
-	l := &lease{terms: t, cell: c, id: got.Session, forOneHold: forOneHold, tokens: map[uint64]bool{}}
+	l := &lease{terms: t, cell: c, id: got.Session, files: files, forOneHold: forOneHold,
+		tokens: map[uint64]bool{}}
 	l.ctx, l.cancel = context.WithCancel(c.ctx)
 	l.extend(got)
 	c.renewer.add(l)
@@ -105,9 +110,15 @@ func (l *lease) errLocked(at time.Duration) error {
 		l.endLocked(because(ErrLost, errMaxHold))
 	}
 	if l.ended == nil && at >= l.deadline {
-		l.endLocked(because(ErrLost, because(errDeadline, l.cell.lastFailure())))
+		l.endLocked(because(ErrLost, because(errDeadline, l.failure)))
 	}
 	return l.ended
+}
+
+func (l *lease) noteFailure(err error) {
+	l.mutex.Lock()
+	defer l.mutex.Unlock()
+	l.failure = err
 }
 
 // end stops the renewals for good. It sends nothing.
@@ -225,7 +236,7 @@ func (l *lease) extend(got *answer) {
 	if got.deadline() <= l.deadline {
 		return
 	}
-	l.sent, l.deadline, l.renewAt = got.sent, got.deadline(), got.sent+l.ttl/3
+	l.sent, l.deadline, l.renewAt, l.failure = got.sent, got.deadline(), got.sent+l.ttl/3, nil
 	if l.ttl >= time.Minute { // G11: a later renewal would need the cell's disks
 		l.renewAt = got.sent + shorter(l.ttl/5, 48*time.Second)
 	}

@@ -115,6 +115,7 @@ func (p *pool) take(t target) connection {
 	own := &tls.Config{MinVersion: tls.VersionTLS12}
 	if config != nil {
 		own = config.Clone()
+		own.NextProtos = nil // a proxy would choose h2, which this Transport doesn't speak
 	}
 	if own.ServerName == "" {
 		own.ServerName = t.url.Hostname()

@@ -106,7 +106,11 @@ func (r *race) send(ctx context.Context, t *raceTry) {
 		}
 	}
 	leave := c.descriptors.enter(&c.descriptors.tries, t)
-	got, err := c.pool.try(ctx, t.target, asked)
+	var got *answer
+	err := c.vet(ctx, t.target, r.unused != nil)
+	if err == nil {
+		got, err = c.pool.try(ctx, t.target, asked)
+	}
 	leave()
 	counts := false
 	if r.ctx.Err() == nil {
@@ -124,7 +128,7 @@ func (r *race) send(ctx context.Context, t *raceTry) {
 func (r *race) noteFailure(got outcome) {
 	if !got.hungUp {
 		r.failures[got.try.target] = got.err
-		r.cell.noteFailure(got.try.target, got.err, got.try == r.current)
+		r.cell.noteFailure(&r.cell.pool, got.try.target, got.err, got.try == r.current)
 	}
 	if got.try == r.current {
 		r.current, r.nextAt = nil, now()+pause(r.count-1, r.ttl)

@@ -93,20 +93,17 @@ func (t *renewal) send(ctx context.Context, p *pool) (unsettled []*entry, err er
 		asked.path, asked.body = batchPath, fields{"sessions": ids}
 		asked.check = func(got *answer) error { return checkBatch(got, len(ids)) }
 	}
-	got, err := p.try(ctx, t.target, asked)
-	if err != nil {
-		return t.entries, err
-	}
+	got, failure := p.try(ctx, t.target, asked)
 	for i, e := range t.entries {
-		result := got
-		if t.isBatch {
+		result, flaw := got, failure
+		if failure == nil && t.isBatch {
 			result = &got.Results[i]
-			result.sent = got.sent
+			result.sent, flaw = got.sent, checkRenewal(result)
 		}
-		if flaw := checkRenewal(result); flaw != nil {
-			unsettled, err = append(unsettled, e), flaw
-		} else {
+		if flaw == nil {
 			_ = e.lease.apply(known[i], result)
+		} else if unsettled, err = append(unsettled, e), flaw; !t.isProbe && ctx.Err() == nil {
+			e.lease.noteFailure(flaw)
 		}
 	}
 	return unsettled, err
@@ -127,7 +124,7 @@ func (r *renewer) finish(t *renewal, unsettled []*entry, err error) {
 	}
 	againAt := now()
 	if !needsSingles {
-		r.cell.noteFailure(t.target, err, !isAnswered && !t.isOverdue)
+		r.cell.noteFailure(&r.pool, t.target, err, !isAnswered && !t.isOverdue)
 		againAt += shorter(t.beat, pause(unsettled[0].tries-1, unsettled[0].lease.ttl))
 	}
 	if isOutOfDescriptors(err) {

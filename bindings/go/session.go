@@ -23,6 +23,7 @@ type Session struct {
 	lease *lease
 	turn  chan struct{}
 	seq   atomic.Int64
+	idle  *time.Timer // ends it while a Client keeps it idle
 }
 
 // Open takes the endpoints of some nodes, or of a load balancer.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 )
 
@@ -13,6 +14,8 @@ const (
 	surveyWithMembers    = time.Second            // the cell has a member for each address
 	surveyAfterAMajority = 250 * time.Millisecond // most addresses show this cell
 )
+
+var statusRequest = request{method: http.MethodGet, path: "/v1/status?stale=true"}
 
 // survey asks every address for its cell, before a client takes its first lock. Two cells would
 // grant the same locks, so a client that sees two uses neither.
@@ -26,14 +29,43 @@ func twoCells(one, other string) error {
 		"client if the cell was replaced", one, other)
 }
 
+// checkFamily fails unless the cell is the named one, or kin to it: the first halves are equal.
+func (c *cell) checkFamily(id string) error {
+	if strings.HasPrefix(id, c.named[:len(c.named)/2]) {
+		return nil
+	}
+	return fmt.Errorf("a node belongs to cell %.16s, but the endpoints name cell %s", id, c.named)
+}
+
+// isStranger is true for that error, and for a node's refusal of another cell's session.
+func isStranger(err error) bool {
+	return err != nil && strings.Contains(err.Error(), " belongs to cell ")
+}
+
+// vet keeps openings from a stranger. It asks an address only until that has shown the named cell:
+// else a round robin could give each question to that cell, and each opening to the stranger.
+func (c *cell) vet(ctx context.Context, t target, opens bool) (err error) {
+	if !opens || c.named == "" {
+		return nil
+	}
+	if _, isVetted := c.vetted.Load(t); !isVetted {
+		if got, _ := c.pool.try(ctx, t, statusRequest); got != nil && got.Cell != "" {
+			if err = c.checkFamily(got.Cell); err == nil {
+				c.vetted.Store(t, true)
+			}
+		}
+	}
+	return err
+}
+
 // checkID fails for another cell than the client's own.
 func (c *cell) checkID(id string) error {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
-	if c.id != "" && c.id != id {
-		return twoCells(c.id, id)
+	if err := c.checkFamily(id); err != nil || c.id == "" || c.id == id {
+		return err
 	}
-	return nil
+	return twoCells(c.id, id)
 }
 
 // confirm makes id the client's cell for life, unless the endpoints show another.
@@ -90,14 +122,14 @@ func (c *cell) findOtherCell(id string) error {
 	answers := make(chan *answer, len(targets))
 	for _, t := range targets {
 		go func(t target) {
-			got, _ := c.pool.try(ctx, t, request{method: http.MethodGet, path: "/v1/status?stale=true"})
+			got, _ := c.pool.try(ctx, t, statusRequest)
 			answers <- got
 		}(t)
 	}
 	agreeing := 0
 	for range targets {
 		got := <-answers
-		if got == nil || got.Cell == "" {
+		if got == nil || got.Cell == "" || c.checkFamily(got.Cell) != nil {
 			continue
 		}
 		if got.Cell != id {
