@@ -78,10 +78,14 @@ def test_the_reference_has_all_that_python_exports(site, monkeypatch, module, pa
     assert not names - set(re.findall(rf'id="{module}\.(.*?)"', text))
 
 
-def test_the_reference_has_every_route(site):
+def test_the_reference_has_every_route_with_an_example_and_every_field_with_a_meaning(site):
     text = text_of(site / "reference/http.html")
     for path, methods in json.loads(text_of(ROOT / "daemon/http/openapi.json"))["paths"].items():
-        assert all(f">{method.upper()} {path}<" in text for method in methods)
+        for method in methods:
+            section = text.partition(f"<h3>{method.upper()} {path}<")[2].partition("<h3>")[0]
+            assert "curl" in section and ("Example of a 20" in section or method == "delete"), path
+    rows = re.findall(r"<tr.*?</tr>", text, re.S)
+    assert len(rows) > 400 and not [row for row in rows if row.endswith("<td></td>\n</tr>")]
 
 
 @pytest.mark.skipif(not chromium.is_installed(), reason="needs Chromium")
