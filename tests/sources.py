@@ -44,6 +44,7 @@ TESTS = {
     "dev": "ecosystem/packaging/dev_test.py",
     "docs/": "system/docs system/python/docs_test.py tidy/tidy.py",
     "docs/http.md": "system/http/http_sessions_test.py tidy/tidy.py",
+    "docs/reference.md": "system/python/reference_test.py tidy/tidy.py",
     "lockcore/base/": "unit/lockcore/base",
     "lockcore/locks/": "unit/lockcore/locks",
     "lockcore/node/": "unit/lockcore/node",

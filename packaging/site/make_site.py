@@ -33,7 +33,7 @@ GENERATED: dict[str, tuple[str, Callable[[pathlib.Path], str]]] = {
     **{f"man/{file.name}": (file.name, man_reference.page) for file in ROOT.glob("man/*.[1-8]")},
 }
 RENAMED = {"README.md": "index.md", "docs/README.md": "contents.md",
-           "ARCHITECTURE.md": "internals/architecture.md",
+           "ARCHITECTURE.md": "internals/architecture.md", "CHANGELOG.md": "changelog.md",
            "CONTRIBUTING.md": "internals/contributing.md"}
 IMAGES = (".png", ".svg")
 CODE_OR_LINK = re.compile(r"^ *```.*?^ *```|`[^`]*`|\]\((?![a-z]+:)(?P<path>[^)#\s]+)", re.M | re.S)

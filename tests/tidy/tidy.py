@@ -63,9 +63,9 @@ IMPURE_HEADER = re.compile(
 
 TOP_LEVEL = {
     ".ci", ".clang-format", ".clang-tidy", ".gitattributes", ".gitignore", "ARCHITECTURE.md",
-    "CONTRIBUTING.md", "LICENSE", "README.md", "bindings", "daemon", "debian", "dev", "docs",
-    "lockcore", "man", "meson.build", "meson_options.txt", "packaging", "pyproject.toml", "rpc",
-    "tests",
+    "CHANGELOG.md", "CONTRIBUTING.md", "LICENSE", "README.md", "bindings", "daemon", "debian",
+    "dev", "docs", "lockcore", "man", "meson.build", "meson_options.txt", "packaging",
+    "pyproject.toml", "rpc", "tests",
 }
 NOT_OURS = ("tests/bench/peers/",)  # drivers of other lock services, kept as they came
 SOURCE_SUFFIXES = (".cc", ".h", ".capnp", ".py", ".pyi", ".sh", ".js")
