@@ -18,6 +18,8 @@ from watched_cell import WatchedCell
 
 pytestmark = pytest.mark.skipif(not (shutil.which("sphinx-build") and shutil.which("doxygen")),
                                 reason="needs the packages of ./dev docs")
+ASKED = ["hardware", "several data centres", "NFS", "release from another process", "extend lock",
+         "metrics per lock", "force unlock", "cluster size", "clock skew"]
 
 
 @pytest.fixture(scope="module", name="site")
@@ -99,7 +101,8 @@ def test_the_search_works_without_a_server(site):
         for words, pages in (("try_acquire", {"python.html", "cpp.html"}),
                              ("holdfast_finding", {"metrics.html"}),
                              ("fencing token", {"fences.html"}),
-                             ("kill-grace", {"lockctl-run.1.html"})):
+                             ("kill-grace", {"lockctl-run.1.html"}),
+                             *((words, {"faq.html"}) for words in ASKED)):
             browser.driver.get(f"{site.as_uri()}/search.html?q={urllib.parse.quote(words)}")
             wait_for(lambda: has_found(pages), f"{pages} among the first results for {words}")
         assert not browser.driver.get_log("browser")
