@@ -20,7 +20,7 @@ def test_the_changelog_has_each_version_with_its_commit():
                       text_of("docs/compatibility.md"), re.M)
     assert dict(entries) == {version: commit for version, commit, _ in rows}
     released = text_of("tests/data/releases.txt").splitlines()[1:]
-    assert [f"{commit} {level}" for _, commit, level in rows[:-1]] == released
+    assert [f"{commit[:7]} {level}" for _, commit, level in rows[:-1]] == released
 
 
 def test_the_manual_of_the_archive_links_only_to_its_own_files(tmp_path, monkeypatch):
