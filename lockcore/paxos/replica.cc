@@ -371,6 +371,7 @@ std::string Replica::waiting_for() const {
 // -- the log --------------------------------------------------------------------------------------
 
 std::optional<base::Entry> Replica::next_chosen() {
+  if (state_->at_start.fatal) return std::nullopt;  // a node that refuses to start applies nothing
   return state_->log.next_chosen();
 }
 
