@@ -2,7 +2,7 @@
 
 #include <kj/debug.h>
 
-#include <unordered_map>
+#include <map>
 #include <utility>
 #include <variant>
 
@@ -170,9 +170,10 @@ class ToldCommands {
   const std::shared_ptr<ClientConnection> client_;
   NodeAccess& access_;
   const std::shared_ptr<rpc::ConnectionHandle> connection_;
-  std::unordered_map<uint64_t, Asked> open_;        // by tag
-  size_t open_bytes_ = 0;                           // their sum
-  std::unordered_map<uint64_t, Renewal> renewals_;  // by tag
+  // The client chooses the tags. In a hash table, all might fall into one bucket.
+  std::map<uint64_t, Asked> open_;        // by tag
+  size_t open_bytes_ = 0;                 // their sum
+  std::map<uint64_t, Renewal> renewals_;  // by tag
 };
 
 }  // namespace
