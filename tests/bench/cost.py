@@ -41,7 +41,8 @@ class Load:
 
 
 PLAIN_LOADS = {"pairs-1": Load("pairs", 1, 500), "pairs-64": Load("pairs", 64, 100),
-               "pairs-512": Load("pairs", 512, 20), "renew-64": Load("renew", 64, 300)}
+               "pairs-256": Load("pairs", 256, 40), "pairs-512": Load("pairs", 512, 20),
+               "renew-64": Load("renew", 64, 300), "http-64": Load("http", 64, 30)}
 COST_LOADS = PLAIN_LOADS | {f"{name}-tls": dataclasses.replace(load, has_tls=True)
                             for name, load in PLAIN_LOADS.items()}
 
@@ -110,15 +111,21 @@ def use_tls(cell: CellOfBuild) -> None:
                  **variables(ca.client("bench"))}
 
 
+def program_of(load: Load, cell: CellOfBuild, leader: int) -> list[object]:
+    if load.workload == "http":
+        script = pathlib.Path(__file__).with_name("counted_http.py")
+        return [sys.executable, script, cell.nodes[leader].address, str(load.clients)]
+    return [binary("tests/bench/counted_load"), cell.endpoints, load.workload, str(load.clients)]
+
+
 def count_load(cell: CellOfBuild, load: Load, counter: Counter) -> Costs:
     counts = {i: {} for i in cell.nodes}
     with contextlib.ExitStack() as running:
         sockets = running.enter_context(tempfile.TemporaryDirectory())
         for i, node in cell.nodes.items():
             cell.start(i, args=["--listen", node.address, "--listen", f"unix:{sockets}/{i}"])
-        cell.wait_leader(timeout=TIMEOUT_S)
         clients = running.enter_context(subprocess.Popen(
-            [binary("tests/bench/counted_load"), cell.endpoints, load.workload, str(load.clients)],
+            program_of(load, cell, cell.wait_leader(timeout=TIMEOUT_S)),
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=cell.env))
         running.callback(clients.kill)
 

@@ -1,5 +1,6 @@
 // Acquire+release pairs by the Go package: go_pairs ENDPOINT WORKERS SECONDS
-// The workers share one client, and each has its own lock. Prints pairs a second.
+// The workers share one client, and each has its own lock. Prints pairs a second, and
+// the allocations of a pair.
 package main
 
 import (
@@ -7,6 +8,7 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"runtime"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -30,14 +32,14 @@ func main() {
 	defer client.Close()
 	duration := must(time.ParseDuration(os.Args[3] + "s"))
 	warm := time.Now().Add(time.Second)
-	var pairs atomic.Int64
+	var pairs, all atomic.Int64
 	var workers sync.WaitGroup
 	for i := must(strconv.Atoi(os.Args[2])); i > 0; i-- {
 		workers.Add(1)
 		go func(name string) {
 			defer workers.Done()
 			for since := time.Since(warm); since < duration; since = time.Since(warm) {
-				if since >= 0 {
+				if all.Add(1); since >= 0 {
 					pairs.Add(1)
 				}
 				if err := must(client.Lock(context.Background(), name)).Release(); err != nil {
@@ -47,5 +49,7 @@ func main() {
 		}(fmt.Sprintf("bench/%d/%d", os.Getpid(), i))
 	}
 	workers.Wait()
-	fmt.Println(float64(pairs.Load()) / duration.Seconds())
+	var memory runtime.MemStats
+	runtime.ReadMemStats(&memory)
+	fmt.Println(float64(pairs.Load())/duration.Seconds(), memory.Mallocs/uint64(all.Load()))
 }

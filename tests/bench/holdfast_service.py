@@ -113,10 +113,10 @@ class HoldfastService:
         by_rpc = self.once(FLEET, lambda: self.bench(FLEET))
         return [by_rpc["opsPerSecond"] / self.http_pairs(samples)[0]]
 
-    def go_pairs(self, _: int, workers: int) -> list[float]:
+    def go_pairs(self, _: int, workers: int, column: int = 0) -> list[float]:
         leader = self.cell.nodes[self.cell.wait_leader()].address
         program = build_go_pairs(self.directory.with_name("go-pairs"))
-        return [float(self.run(program, leader, workers, self.seconds))]
+        return [float(self.run(program, leader, workers, self.seconds).split()[column])]
 
     def run_true(self, _):
         return [command_ms([self.build.lockctl, "--endpoints", self.cell.endpoints, "run", "x",

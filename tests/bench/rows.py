@@ -90,7 +90,8 @@ def _go(workers: int) -> Row:
 def _secured(row: Row) -> Row:
     return dataclasses.replace(
         row, name=f"tls-{row.name}", what=f"{row.name} with mTLS and rules", setting="secured",
-        needs=row.needs or "--tls", group="", zk="", times_etcd=0, times_zk=0, times_before=0)
+        needs=row.needs or "--tls", group="", zk="", times_zk=0, times_before=0,
+        times_etcd=2 if row.name == "go-64" else 0)
 
 
 FLEET = ("--workload", "pairs", "--clients", 64, "--connections", 64)
@@ -110,6 +111,8 @@ _OPEN = (
         needs="--http-api", group="fleet", at_most=1 / 0.6),
     _go(1),
     _go(64),
+    Row("go-allocations", "allocations of the Go package for a pair", "", method="go_pairs",
+        arguments=(1, 1), needs="--http-api", at_most=145),
     Row("handoff-100", "handoffs of one lock, 100 waiters", "1/s",
         load=("--workload", "handoff", "--clients", 100, "--connections", 1),
         etcd="handoff-100", zk="handoff-100", metric="handoffs_s", times_etcd=8, times_zk=3),
