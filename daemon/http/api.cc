@@ -99,11 +99,10 @@ Answer refuse_bytes(const Fault& fault, const Request&) {
 
 // A connection keeps the certificate that it began with. A pool shows a renewed one only on a new
 // connection, so the old one ends in time.
-Answer closing_near_expiry(Answer answer, const rpc::Proof& proof) {
+bool is_near_expiry(const rpc::Proof& proof) {
   constexpr int64_t kCloseBeforeExpiryMs = 30'000;
   const int64_t soon_ms = static_cast<int64_t>(wall_clock_ms()) + kCloseBeforeExpiryMs;
-  answer.ends_connection |= proof.expires_ms != 0 && soon_ms > proof.expires_ms;
-  return answer;
+  return proof.expires_ms != 0 && soon_ms > proof.expires_ms;
 }
 
 kj::Promise<Outcome> run_route(const Route& route, Exchange& exchange) {
@@ -121,12 +120,10 @@ kj::Promise<Outcome> run_route(const Route& route, Exchange& exchange) {
 kj::Promise<void> Api::serve(rpc::BufferedStream& stream,
                              const std::shared_ptr<rpc::ConnectionHandle>& connection) {
   const auto lane = std::make_shared<AnswerQueue::Lane>(AnswerQueue::Lane{connection});
-  const auto respond = [this, lane](Request request) {
-    return answer(lane, std::move(request)).then([lane](Answer&& given) {
-      return closing_near_expiry(std::move(given), lane->connection->proof());
-    });
-  };
-  return serve_connection(timer_, stream, {respond, refuse_bytes});
+  const auto respond = [this, lane](Request request) { return answer(lane, std::move(request)); };
+  const auto must_end = [connection] { return is_near_expiry(connection->proof()); };
+  return serve_connection(timer_, stream,
+                          {.answer = respond, .refuse = refuse_bytes, .must_end = must_end});
 }
 
 // For each request, because a ban also reaches connections that are open.

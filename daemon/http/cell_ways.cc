@@ -1,6 +1,6 @@
 #include "daemon/http/cell_ways.h"
 
-#include <fmt/format.h>
+#include <fmt/compile.h>
 #include <kj/debug.h>
 
 #include <algorithm>
@@ -35,9 +35,9 @@ class SharedConnection final : public rpc::ConnectionHandle {
 // Equal for two proofs only if the rules can't tell them apart. No name holds a zero byte.
 std::string caller_key(const rpc::Proof& proof) {
   const base::Principal& who = proof.principal;
-  std::string key =
-      fmt::format("{} {} {} {} {} {} {}", static_cast<int>(proof.channel), proof.expires_ms,
-                  proof.ends_with_ca, proof.is_unnamed, who.local_admin, who.certificate, who.name);
+  std::string key = fmt::format(
+      FMT_COMPILE("{} {} {} {} {} {} {}"), static_cast<int>(proof.channel), proof.expires_ms,
+      proof.ends_with_ca, proof.is_unnamed, who.local_admin, who.certificate, who.name);
   for (const std::string& group : who.groups) key.append(1, '\0').append(group);
   return key;
 }
@@ -56,11 +56,24 @@ base::Error error_of_call(const kj::Exception& exception, bool is_relayed) {
 
 }  // namespace
 
+wire::ClientRecord::Client& CellOfWay::record_of(base::ClientId client) {
+  if (const auto found = records.find(client); found != records.end()) {
+    // A pipelined capability queues each call, even after it has resolved.
+    auto kept = capnp::ClientHook::from(found->second);
+    KJ_IF_MAYBE (to, kept->getResolved()) found->second = wire::ClientRecord::Client(to->addRef());
+    return found->second;
+  }
+  if (records.size() == kMaxRecordsPerWay) records.clear();
+  auto attach = capability.attachRequest(capnp::MessageSize{4, 0});
+  attach.setClient(client.value);
+  return records.emplace(client, attach.send().getClient()).first->second;
+}
+
 struct CellWays::Way {
   base::NodeId member;
   std::shared_ptr<void> place;       // among the node's connections; null: the member is this node
   wire::Cell::Client own = nullptr;  // this node's; its Relay owns the connection to the member
-  wire::Cell::Client cell = nullptr;
+  CellOfWay cell;
   std::optional<base::Error> refusal;  // instead of `cell`
   bool is_open = false;
   bool is_over = false;  // it takes no further calls
@@ -130,7 +143,7 @@ kj::Promise<void> CellWays::open(Way& way, const rpc::Proof& proof) {
                       .enterRequest();
   entering.setProtocol(wire::PROTOCOL_VERSION);
   return entering.send().then([this, &way](auto&& entered) -> kj::Promise<void> {
-    way.cell = way.own = entered.getCell();
+    way.cell.capability = way.own = entered.getCell();
     if (way.place == nullptr) return kj::READY_NOW;
     const auto& members = service_.view().members;
     const auto member = std::ranges::find(members, way.member, &base::Member::id);
@@ -139,7 +152,7 @@ kj::Promise<void> CellWays::open(Way& way, const rpc::Proof& proof) {
     request.setAddress(member->address);
     return request.send().then([&way](auto&& relayed) {
       if (!relayed.hasError()) {
-        way.cell = relayed.getCell();
+        way.cell.capability = relayed.getCell();
         return;
       }
       way.refusal = rpc::read_error(relayed.getError());

@@ -20,15 +20,25 @@ namespace holdfast::daemon::http {
 
 // A node refuses a connection that keeps more than 4096 client capabilities.
 constexpr size_t kMaxCallsPerWay = 2048;
+constexpr size_t kMaxRecordsPerWay = 1024;
 // A node stops reading a connection whose open calls are too large. So a call counts once more for
 // each so many bytes.
 constexpr size_t kBytesPerCall = 4096;
 constexpr int64_t kIdleWayMs = 60'000;
 static_assert(kMaxCallsPerWay * kBytesPerCall + kMaxBodyBytes < rpc::kMaxUnansweredCallBytes);
 
+// It keeps the capabilities of client records, since asking for one costs as much as a command.
+struct CellOfWay {
+  operator wire::Cell::Client&() { return capability; }
+  wire::ClientRecord::Client& record_of(base::ClientId client);
+
+  wire::Cell::Client capability = nullptr;
+  std::map<base::ClientId, wire::ClientRecord::Client> records;
+};
+
 class CellWays {
  public:
-  using Attempt = std::function<kj::Promise<Outcome>(wire::Cell::Client& cell)>;
+  using Attempt = std::function<kj::Promise<Outcome>(CellOfWay& cell)>;
 
   CellWays(kj::Timer& timer, ClientService& service) : timer_(timer), service_(service) {}
 

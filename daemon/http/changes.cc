@@ -122,19 +122,17 @@ locks::LockRequest read_lock_request(const JsonPlace& place) {
 
 std::optional<SessionId> SessionId::parse(std::string_view text) {
   std::array<uint64_t, 4> parts{};
-  std::string_view rest = text;
-  for (uint64_t& part : parts) {
-    const std::string_view digits = rest.substr(0, rest.find('-'));
-    rest.remove_prefix(std::min(digits.size() + 1, rest.size()));
-    part = base::parse_lease(digits).value_or(base::LeaseId{}).value;
-    if (part == 0) return std::nullopt;
+  for (size_t i = 0; i < parts.size(); ++i) {
+    const std::string_view digits = text.substr(0, i == 3 ? text.npos : text.find('-'));
+    text.remove_prefix(std::min(digits.size() + 1, text.size()));
+    parts[i] = base::parse_lease(digits).value_or(base::LeaseId{}).value;
+    const bool has_capital = std::ranges::any_of(digits, [](char c) { return c > '9' && c < 'a'; });
+    if (parts[i] == 0 || has_capital) return std::nullopt;
+    // The cell has 16 digits, and the client may have as many, as a ticket does.
+    if (!(i <= 1 && digits.size() == 16) && (i == 0 || digits[0] == '0')) return std::nullopt;
   }
   const SessionId id{parts[0], {parts[1]}, {parts[2]}, parts[3]};
-  // The client may have as many digits as a ticket.
-  const bool is_exact =
-      text == id.text() ||
-      text == fmt::format("{:016x}-{:016x}-{:x}-{:x}", parts[0], parts[1], parts[2], parts[3]);
-  if (!is_exact || locks::validate_ttl("TTL", id.ttl_ms)) return std::nullopt;
+  if (locks::validate_ttl("TTL", id.ttl_ms)) return std::nullopt;
   return id;
 }
 

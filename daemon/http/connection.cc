@@ -42,15 +42,21 @@ std::string_view reason_phrase(unsigned status) {
 }
 
 std::string head_of(const Answer& answer) {
-  std::string head = fmt::format("HTTP/1.1 {} {}\r\n", answer.status, reason_phrase(answer.status));
-  head += fmt::format("Date: {:%a, %d %b %Y %H:%M:%S} GMT\r\n", fmt::gmtime(std::time(nullptr)));
+  thread_local std::pair<std::time_t, std::string> date;
+  if (const std::time_t now = std::time(nullptr); now != date.first) {
+    date = {now, fmt::format("{:%a, %d %b %Y %H:%M:%S}", fmt::gmtime(now))};
+  }
+  std::string head;
+  head.reserve(256);
+  head.append("HTTP/1.1 ").append(std::to_string(answer.status)) += ' ';
+  head.append(reason_phrase(answer.status)).append("\r\nDate: ").append(date.second) += " GMT\r\n";
   if (answer.status != 204) {
-    head +=
-        fmt::format("Content-Type: {}\r\nContent-Length: {}\r\n", answer.type, answer.body.size());
+    head.append("Content-Type: ").append(answer.type).append("\r\nContent-Length: ");
+    head.append(std::to_string(answer.body.size())) += "\r\n";
   }
   if (!answer.header.empty()) head += answer.header + "\r\n";
   if (answer.ends_connection) head += "Connection: close\r\n";
-  return head += "Cache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\n\r\n";
+  return std::move(head += "Cache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\n\r\n");
 }
 
 class Connection final : private rpc::BufferedStream::Sink {
@@ -69,6 +75,7 @@ class Connection final : private rpc::BufferedStream::Sink {
   void on_stream_changed() override {
     if (stream_.failed()) ended_.fulfiller->fulfill();
     if (changed_.get() != nullptr) changed_->fulfill();
+    watch_for_hang_up();
   }
   kj::Promise<void> when_changed() {
     auto pair = kj::newPromiseAndFulfiller<void>();
@@ -112,19 +119,17 @@ class Connection final : private rpc::BufferedStream::Sink {
   kj::Promise<void> respond(Request request) {
     timeout_ = nullptr;  // the site bounds its own time
     const bool keeps_alive = request.keeps_alive, wants_body = request.method != "HEAD";
-    return site_.answer(std::move(request))
-        .exclusiveJoin(watch_for_hang_up())
-        .then([this, keeps_alive, wants_body](Answer&& answer) {
-          answer.ends_connection |= !keeps_alive;
-          return send(answer, wants_body);
-        });
+    awaits_hang_up_ = true;
+    watch_for_hang_up();
+    return site_.answer(std::move(request)).then([this, keeps_alive, wants_body](Answer&& answer) {
+      awaits_hang_up_ = false;
+      answer.ends_connection |= !keeps_alive || site_.must_end();
+      return send(answer, wants_body);
+    });
   }
 
-  // It never gives an answer.
-  kj::Promise<Answer> watch_for_hang_up() {
-    if (!stream_.input_ended()) return when_changed().then([this] { return watch_for_hang_up(); });
-    end_after(kHalfClosedMs);
-    return kj::NEVER_DONE;
+  void watch_for_hang_up() {
+    if (stream_.input_ended() && std::exchange(awaits_hang_up_, false)) end_after(kHalfClosedMs);
   }
 
   kj::Promise<void> send(const Answer& answer, bool with_body) {
@@ -161,6 +166,7 @@ class Connection final : private rpc::BufferedStream::Sink {
   Parser parser_;
   bool is_arriving_ = false;  // a part of the request has come
   bool sent_continue_ = false;
+  bool awaits_hang_up_ = false;  // the site is at work, and the client has not closed its half
   kj::Own<kj::PromiseFulfiller<void>> changed_;
   kj::PromiseFulfillerPair<void> ended_ = kj::newPromiseAndFulfiller<void>();
   kj::Promise<void> timeout_ = nullptr;

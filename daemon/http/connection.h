@@ -20,6 +20,7 @@ struct Site {
   size_t max_body_bytes = kMaxBodyBytes;
   int64_t arrival_ms = kRequestArrivalMs;
   int64_t idle_ms = kIdleConnectionMs;
+  std::function<bool()> must_end = [] { return false; };  // asked before each answer
 };
 
 // Resolves when the stream may be closed. The stream must outlive the promise.

@@ -52,18 +52,16 @@ base::Error unfitting_answer() {
 
 // -- single calls ---------------------------------------------------------------------------------
 
-kj::Promise<CommandResponse> send_and_show(wire::Cell::Client& cell, const locks::Command& command,
+kj::Promise<CommandResponse> send_and_show(CellOfWay& cell, const locks::Command& command,
                                            base::LeaseId shown) {
-  auto attach = cell.attachRequest(kSmallRequest);
-  attach.setClient(command.op.client.value);
   const capnp::MessageSize size{locks::command_bytes(command) / sizeof(capnp::word), 0};
-  auto request = attach.send().getClient().commandRequest(size);
+  auto request = cell.record_of(command.op.client).commandRequest(size);
   locks::codec::fill_command(command, request.initCommand());
   request.setShowLease(shown.value);
   return request.send();
 }
 
-kj::Promise<locks::Answer> send_command(wire::Cell::Client& cell, const locks::Command& command) {
+kj::Promise<locks::Answer> send_command(CellOfWay& cell, const locks::Command& command) {
   return send_and_show(cell, command, {}).then([](CommandResponse&& results) {
     return rpc::read_answer(results.getAnswer());
   });
@@ -100,7 +98,7 @@ struct Opening {
   base::ClientId client = {};  // a repeat keeps it, and so opens no second lease
   bool takes_ticket = true;
 
-  kj::Promise<Outcome> attempt(wire::Cell::Client& cell) {
+  kj::Promise<Outcome> attempt(CellOfWay& cell) {
     if (client) {
       return send_command(cell, opening_command(client, open))
           .then([this, &cell](locks::Answer&& answer) -> kj::Promise<Outcome> {
@@ -111,7 +109,7 @@ struct Opening {
             return attempt(cell);
           });
     }
-    auto request = cell.registerRequest(kSmallRequest);
+    auto request = cell.capability.registerRequest(kSmallRequest);
     request.setTtlMs(kRecordTtlMs);
     request.setTakesTicket(takes_ticket);
     return request.send().then([this, &cell](auto&& results) -> kj::Promise<Outcome> {
@@ -196,7 +194,7 @@ class SessionCall {
 
   int64_t wait_ms() const { return change_ ? change_->wait_ms : 0; }
 
-  kj::Promise<Outcome> attempt(wire::Cell::Client& cell) {
+  kj::Promise<Outcome> attempt(CellOfWay& cell) {
     if (auto refusal = refuse_other_cell(exchange_, session_)) return Outcome(*refusal);
     answer_.reset();
     is_lease_shown_ = false;
@@ -228,13 +226,12 @@ class SessionCall {
     return body_as<locks::Txn>() || exchange_.service().view().has_rules;
   }
 
-  kj::Promise<CommandResponse> send_change(wire::Cell::Client& cell) const {
+  kj::Promise<CommandResponse> send_change(CellOfWay& cell) const {
     return send_and_show(cell, change_->command, session_.lease);
   }
 
   // A8: a hold that the rules have come to forbid stops renewals. Its holder may give it back.
-  kj::Promise<Outcome> renew_after_release(wire::Cell::Client& cell,
-                                           kj::Promise<CommandResponse> sent) {
+  kj::Promise<Outcome> renew_after_release(CellOfWay& cell, kj::Promise<CommandResponse> sent) {
     return sent
         .then([this, &cell](CommandResponse&& results) {
           answer_ = rpc::read_answer(results.getAnswer());
@@ -246,7 +243,7 @@ class SessionCall {
         });
   }
 
-  kj::Promise<Outcome> await(wire::Cell::Client& cell, kj::Promise<CommandResponse> sent) {
+  kj::Promise<Outcome> await(CellOfWay& cell, kj::Promise<CommandResponse> sent) {
     auto settled = sent.then([this](CommandResponse&& results) {
       answer_ = rpc::read_answer(results.getAnswer());
       is_lease_shown_ = results.hasLease();
@@ -257,7 +254,7 @@ class SessionCall {
   }
 
   // `queued` promises a place. On a slow disk the command may not have one yet at that time.
-  kj::Promise<void> when_queued(wire::Cell::Client& cell, kj::TimePoint at) {
+  kj::Promise<void> when_queued(CellOfWay& cell, kj::TimePoint at) {
     return exchange_.timer()
         .atTime(at)
         .then([this, &cell] { return read_own_lease(cell, session_); })
@@ -291,7 +288,7 @@ class SessionCall {
   }
 
   // A 410 says that the session has ended. But a put may name another lease than the session's.
-  kj::Promise<Outcome> refuse_change(wire::Cell::Client& cell, const base::Error& refusal) {
+  kj::Promise<Outcome> refuse_change(CellOfWay& cell, const base::Error& refusal) {
     if (refusal.code != ErrorCode::kLeaseNotFound || !body_as<locks::Txn>())
       return Outcome(refusal);
     return read_own_lease(cell, session_).then([refusal](LeaseResponse&& read) -> Outcome {
@@ -302,7 +299,7 @@ class SessionCall {
     });
   }
 
-  kj::Promise<Outcome> read_holds(wire::Cell::Client& cell) {
+  kj::Promise<Outcome> read_holds(CellOfWay& cell) {
     if (auto refusal = refusal_of_change()) return refuse_change(cell, *refusal);
     const size_t own_bytes =
         exchange_.request().body.size() + (answer_ ? locks::answer_bytes(*answer_) : 0);
@@ -320,13 +317,13 @@ class SessionCall {
   }
 
   // A recorded grant may have been released or forced since. Checks those from `first` on.
-  kj::Promise<Outcome> check_grants(wire::Cell::Client& cell, size_t first) {
+  kj::Promise<Outcome> check_grants(CellOfWay& cell, size_t first) {
     const auto* granted = answer_ ? std::get_if<locks::Granted>(&*answer_) : nullptr;
     for (size_t i = first; granted != nullptr && i < granted->tokens.size(); ++i) {
       const std::pair hold{body_as<locks::Acquire>()->locks[i].name, granted->tokens[i].value};
       if (std::ranges::find(lease_.holds, hold) != lease_.holds.end()) continue;
       if (lease_.holds.size() == lease_.hold_count) return Outcome(hold_is_gone(hold));
-      auto request = cell.verifyRequest();  // the list is cut
+      auto request = cell.capability.verifyRequest();  // the list is cut
       request.setName(hold.first);
       request.setToken(hold.second);
       return request.send().then([this, &cell, hold, i](auto&& results) -> kj::Promise<Outcome> {
@@ -378,7 +375,7 @@ kj::Promise<Outcome> call_session(Exchange& exchange, const SessionId& session,
   exchange.make_urgent();  // each answer renews the session
   const auto call = std::make_shared<SessionCall>(exchange, session, std::move(change));
   return exchange.ask(Exchange::Whom::kLeader, call->wait_ms(),
-                      [call](wire::Cell::Client& cell) { return call->attempt(cell); });
+                      [call](CellOfWay& cell) { return call->attempt(cell); });
 }
 
 kj::Promise<Outcome> post_change(Exchange& exchange,
@@ -394,7 +391,7 @@ Outcome gone_unless(const base::Error* error) {
   return Answer{204};
 }
 
-kj::Promise<Outcome> attempt_close(wire::Cell::Client& cell, const SessionId& session) {
+kj::Promise<Outcome> attempt_close(CellOfWay& cell, const SessionId& session) {
   return send_command(cell, closing_command(session))
       .then([&cell, session](locks::Answer&& answer) -> kj::Promise<Outcome> {
         const auto* error = std::get_if<base::Error>(&answer);
@@ -447,7 +444,7 @@ kj::Promise<Outcome> post_session(Exchange& exchange) {
   const auto opening = std::make_shared<Opening>(
       Opening{exchange, read_open({body_of(exchange), "the body"}, default_owner(exchange))});
   return exchange.ask(Exchange::Whom::kLeader, 0,
-                      [opening](wire::Cell::Client& cell) { return opening->attempt(cell); });
+                      [opening](CellOfWay& cell) { return opening->attempt(cell); });
 }
 
 kj::Promise<Outcome> post_renew(Exchange& exchange) {
@@ -476,7 +473,7 @@ kj::Promise<Outcome> delete_session(Exchange& exchange) {
   const Query none(exchange.request().query, {});
   const SessionId session = session_of(exchange);
   return exchange.ask(Exchange::Whom::kLeader, 0,
-                      [&exchange, session](wire::Cell::Client& cell) -> kj::Promise<Outcome> {
+                      [&exchange, session](CellOfWay& cell) -> kj::Promise<Outcome> {
                         if (auto other = refuse_other_cell(exchange, session))
                           return Outcome(*other);
                         return attempt_close(cell, session);

@@ -57,7 +57,7 @@ class TreeBuilder {
  private:
   static constexpr size_t kMostQuotedBytes = 300;
 
-  bool add(JsonValue value) {
+  bool add(JsonValue&& value) {
     if (++values_ > kMaxJsonValues) {
       return fail("has more than " + std::to_string(kMaxJsonValues) + " values");
     }
@@ -71,6 +71,7 @@ class TreeBuilder {
     }
     if (!add({kind})) return false;
     open_.push_back(open_.empty() ? &root : &open_.back()->items.back());
+    open_.back()->items.reserve(4);
     return true;
   }
   bool fail(std::string why) {

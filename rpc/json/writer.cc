@@ -78,6 +78,7 @@ std::string base64_text(std::string_view bytes) {
 }
 
 JsonWriter& JsonWriter::literal(JsonName name, std::string_view json) {
+  if (out_.empty()) out_.reserve(128);
   if (!out_.empty() && out_.back() != '{' && out_.back() != '[') out_ += ',';
   if (name.is_given) {
     append_string(out_, name.text);

@@ -51,8 +51,11 @@ TEST_CASE("http changes: the id of a session is frozen, and is read strictly") {
   CHECK(kSession.text() == "00000000000000ab-7-8-7530");
   CHECK(SessionId::parse(kSession.text()).value_or(SessionId{}).text() == kSession.text());
   CHECK(SessionId::parse("00000000000000ab-0000000000000007-8-7530"));
-  for (const char* wrong : {"", "ab-7-8-7530", "00000000000000ab-7-8", "00000000000000ab-7-8-7530-",
-                            "00000000000000ab-7-0-7530", "00000000000000ab-7-8-75"}) {
+  for (const char* wrong :
+       {"", "ab-7-8-7530", "00000000000000ab-7-8", "00000000000000ab-7-8-7530-",
+        "00000000000000ab-7-0-7530", "00000000000000ab-7-8-75", "00000000000000AB-7-8-7530",
+        "00000000000000ab-07-8-7530", "00000000000000ab-7-0000000000000008-7530",
+        "00000000000000ab--8-7530"}) {
     CHECK_MESSAGE(!SessionId::parse(wrong), wrong);
   }
 }
