@@ -11,6 +11,24 @@ import (
 
 type fields = map[string]any
 
+// change is the body of a numbered request.
+type change struct {
+	Seq    int64         `json:"seq"`
+	Locks  []lockRequest `json:"locks,omitempty"`
+	Wait   any           `json:"wait,omitempty"`
+	WaitMs int64         `json:"waitMs,omitempty"`
+	Reason string        `json:"reason,omitempty"`
+	Lock   string        `json:"lock,omitempty"`
+	Token  uint64        `json:"token,string,omitempty"`
+}
+
+type lockRequest struct {
+	Name     string `json:"name"`
+	Mode     string `json:"mode,omitempty"`
+	Permits  int    `json:"permits"`
+	Capacity int    `json:"capacity,omitempty"`
+}
+
 type hold struct {
 	Lock          string
 	Token         uint64 `json:",string"`

@@ -43,7 +43,7 @@ type cell struct {
 
 type request struct {
 	method, path string
-	body         fields
+	body         any
 	ttl          time.Duration
 	wait         time.Duration       // for so long the node may keep the request on purpose
 	check        func(*answer) error // an answer that fails it counts as none
@@ -88,9 +88,10 @@ func (c *cell) close() {
 	c.renewer.pool.closeIdle()
 }
 
-func (c *cell) targets() (all []target) {
+// targets appends them to all.
+func (c *cell) targets(all []target) []target {
 	for _, e := range c.endpoints {
-		all = append(all, e.targets(c.ctx)...)
+		all = e.targets(c.ctx, all)
 	}
 	return all
 }
@@ -103,7 +104,7 @@ func (c *cell) lastFailure() error {
 
 // preferredAndNext needs the mutex.
 func (c *cell) preferredAndNext() (target, target) {
-	all := c.targets()
+	all := c.targets(make([]target, 0, 8))
 	for i, each := range all {
 		if each == c.preferred {
 			return each, all[(i+1)%len(all)]
@@ -164,15 +165,17 @@ func (c *cell) noteFailure(p *pool, t target, err error, movesOn bool) {
 	}
 }
 
-// ask repeats a request until the cell answers it, or ctx ends.
-func (c *cell) ask(ctx context.Context, r request) (*answer, error) {
+// ask repeats a request until the cell answers it, or one of the two contexts ends.
+func (c *cell) ask(ctx, other context.Context, r request) (*answer, error) {
 	if r.wait > shortWait {
-		return c.race(ctx, r)
+		return c.race(ctx, other, r)
 	}
 	select {
 	case c.starts <- struct{}{}:
 	case <-ctx.Done():
 		return nil, because(ctx.Err(), c.lastFailure())
+	case <-other.Done():
+		return nil, because(other.Err(), c.lastFailure())
 	}
 	overdue := time.AfterFunc(beat(r.ttl), func() { <-c.starts })
 	defer func() {
@@ -180,7 +183,7 @@ func (c *cell) ask(ctx context.Context, r request) (*answer, error) {
 			<-c.starts
 		}
 	}()
-	return c.race(ctx, r)
+	return c.race(ctx, other, r)
 }
 
 // askInTurn is ask for the requests that open and close sessions.
@@ -188,7 +191,7 @@ func (c *cell) askInTurn(ctx context.Context, r request) (*answer, error) {
 	select {
 	case c.openings <- struct{}{}:
 		defer func() { <-c.openings }()
-		return c.race(ctx, r)
+		return c.race(ctx, ctx, r)
 	case <-ctx.Done():
 		return nil, because(ctx.Err(), c.lastFailure())
 	}

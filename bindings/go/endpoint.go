@@ -92,8 +92,8 @@ func isEndpointURL(u *url.URL) bool {
 		(u.Port() == "" || err == nil && port != 0)
 }
 
-// targets never waits for DNS, because a renewal must not. It returns the last known addresses.
-func (e *endpoint) targets(ctx context.Context) (all []target) {
+// targets never waits for DNS, because a renewal must not. It appends the last known addresses.
+func (e *endpoint) targets(ctx context.Context, all []target) []target {
 	e.mutex.Lock()
 	defer e.mutex.Unlock()
 	if !e.resolving && now() >= e.resolveAt {

@@ -195,7 +195,7 @@ func (l *lease) knownTokens() (known []uint64) {
 
 // post sends a request, which also renews the lease. "queued" is an answer, not an error.
 func (l *lease) post(
-	ctx context.Context, route string, body fields, wait time.Duration,
+	ctx context.Context, route string, body any, wait time.Duration,
 ) (*answer, error) {
 	known := l.knownTokens()
 	r := request{method: http.MethodPost, path: sessionPath(l.id) + route, body: body,
@@ -203,9 +203,7 @@ func (l *lease) post(
 	if route == "/renew" {
 		r.check = checkRenewal
 	}
-	ctx, cancel := untilEither(ctx, l.ctx)
-	defer cancel()
-	got, err := l.cell.ask(ctx, r)
+	got, err := l.cell.ask(ctx, l.ctx, r)
 	if err == nil {
 		return got, l.apply(known, got)
 	}

@@ -82,17 +82,13 @@ func (t terms) check() error {
 	return nil
 }
 
-func (o *options) body(wait bool) fields {
-	var locks []fields
+func (o *options) body(wait bool) *change {
+	locks := make([]lockRequest, len(o.names))
 	for i, name := range o.names {
-		lock := fields{"name": name}
-		if i == 0 {
-			lock["capacity"], lock["permits"] = o.capacity, o.permits
+		if locks[i] = (lockRequest{Name: name, Permits: 1}); o.shared {
+			locks[i].Mode = "shared"
 		}
-		if o.shared {
-			lock["mode"] = "shared"
-		}
-		locks = append(locks, lock)
 	}
-	return fields{"locks": locks, "wait": wait, "reason": o.reason}
+	locks[0].Capacity, locks[0].Permits = o.capacity, o.permits
+	return &change{Locks: locks, Wait: wait, Reason: o.reason}
 }

@@ -21,6 +21,8 @@ const (
 	maxAnswerBytes = 8 << 20
 )
 
+var header = http.Header{"Content-Type": {"application/json"}}
+
 // pool makes single tries, and keeps their connections. The renewer has a pool to itself.
 type pool struct {
 	credentials *credentials
@@ -35,6 +37,7 @@ type pool struct {
 type connection struct {
 	*http.Transport
 	to  target
+	url string
 	tls *tls.Config
 }
 
@@ -48,10 +51,11 @@ type answerError struct {
 func (e *answerError) Error() string { return e.host + ": " + e.cause.Error() }
 func (e *answerError) Unwrap() error { return e.cause }
 
+// isHungUp is false for a try that has merely run out of time.
+func isHungUp(ctx context.Context) bool { return ctx.Err() == context.Canceled }
+
 // try sends a request once. An answer that fails the request's check comes with an error.
 func (p *pool) try(ctx context.Context, t target, r request) (*answer, error) {
-	ctx, cancel := context.WithTimeout(ctx, tryWithin)
-	defer cancel()
 	sent := now()
 	status, text, err := p.exchange(ctx, t, r)
 	if err != nil && ctx.Err() != nil { // it must not look like the end of the caller's context
@@ -78,16 +82,12 @@ func (p *pool) exchange(ctx context.Context, t target, r request) (int, []byte, 
 	if r.body != nil {
 		text, _ = json.Marshal(r.body) // it has only strings, numbers and lists
 	}
-	where := *t.url
-	where.Host = net.JoinHostPort(t.address, t.port)
-	call, err := http.NewRequestWithContext(
-		ctx, r.method, where.String()+r.path, bytes.NewReader(text))
+	conn := p.take(t)
+	call, err := http.NewRequestWithContext(ctx, r.method, conn.url+r.path, bytes.NewReader(text))
 	if err != nil {
 		return 0, nil, err
 	}
-	call.Host = t.url.Host
-	call.Header.Set("Content-Type", "application/json")
-	conn := p.take(t)
+	call.Host, call.Header = t.url.Host, header
 	response, err := conn.RoundTrip(call)
 	if err == nil {
 		text, err = io.ReadAll(io.LimitReader(response.Body, maxAnswerBytes))
@@ -120,8 +120,11 @@ func (p *pool) take(t target) connection {
 	if own.ServerName == "" {
 		own.ServerName = t.url.Hostname()
 	}
+	where := *t.url
+	where.Host = net.JoinHostPort(t.address, t.port)
 	return connection{&http.Transport{DialContext: t.dial, TLSClientConfig: own,
-		TLSHandshakeTimeout: tryWithin, IdleConnTimeout: idleTimeout}, t, config}
+		TLSHandshakeTimeout: tryWithin, IdleConnTimeout: idleTimeout, DisableCompression: true},
+		t, where.String(), config}
 }
 
 func (p *pool) giveBack(ctx context.Context, conn connection) {

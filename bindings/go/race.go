@@ -14,7 +14,7 @@ const shortestSilence = 20 * time.Millisecond
 type race struct {
 	request
 	cell     *cell
-	ctx      context.Context
+	over     chan struct{}
 	outcomes chan outcome
 	failures map[target]error
 	underWay map[*raceTry]bool
@@ -37,20 +37,21 @@ type outcome struct {
 	hungUp bool
 }
 
-// race returns the first answer, or fails when ctx ends.
-func (c *cell) race(ctx context.Context, asked request) (*answer, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	r := &race{request: asked, cell: c, ctx: ctx, outcomes: make(chan outcome),
+// race returns the first answer, or fails when one of the two contexts ends.
+func (c *cell) race(ctx, other context.Context, asked request) (*answer, error) {
+	r := &race{request: asked, cell: c, over: make(chan struct{}), outcomes: make(chan outcome),
 		failures: map[target]error{}, underWay: map[*raceTry]bool{}}
+	defer close(r.over)
 	defer r.leaveOrphans()
-	for ctx.Err() == nil {
+	for ctx.Err() == nil && other.Err() == nil {
 		if now() >= r.nextAt {
 			r.tryNext()
 		}
 		timer := time.NewTimer(r.nextAt - now())
 		select {
 		case <-ctx.Done():
+			timer.Stop()
+		case <-other.Done():
 			timer.Stop()
 		case <-timer.C:
 		case got := <-r.outcomes:
@@ -71,6 +72,9 @@ func (c *cell) race(ctx context.Context, asked request) (*answer, error) {
 	if t != nil && now() > t.sent+t.wait+shortestSilence && c.budget.noteOverdue(t.sent) {
 		c.noteOverdue(&c.pool, t.target, t.sent)
 	}
+	if ctx.Err() == nil {
+		ctx = other
+	}
 	return nil, because(ctx.Err(), c.lastFailure())
 }
 
@@ -90,7 +94,7 @@ func (r *race) tryNext() {
 	}
 	t.overdueAt = t.sent + t.wait + patience
 	var ctx context.Context
-	ctx, t.hangUp = context.WithCancel(c.ctx)
+	ctx, t.hangUp = context.WithTimeout(c.ctx, tryWithin)
 	r.count, r.last, r.current, r.nextAt = r.count+1, t.target, t, t.overdueAt
 	r.underWay[t] = true
 	go r.send(ctx, t)
@@ -100,10 +104,8 @@ func (r *race) send(ctx context.Context, t *raceTry) {
 	defer t.hangUp()
 	c, asked := r.cell, r.request
 	if t.wait > 0 {
-		asked.body = fields{"waitMs": t.wait.Milliseconds()}
-		for name, value := range r.body {
-			asked.body[name] = value
-		}
+		body := *r.body.(*change)
+		body.WaitMs, asked.body = t.wait.Milliseconds(), &body
 	}
 	leave := c.descriptors.enter(&c.descriptors.tries, t)
 	var got *answer
@@ -113,12 +115,10 @@ func (r *race) send(ctx context.Context, t *raceTry) {
 	}
 	leave()
 	counts := false
-	if r.ctx.Err() == nil {
-		select {
-		case r.outcomes <- outcome{t, got, err, ctx.Err() != nil}:
-			counts = err == nil
-		case <-r.ctx.Done():
-		}
+	select {
+	case r.outcomes <- outcome{t, got, err, isHungUp(ctx)}:
+		counts = err == nil
+	case <-r.over:
 	}
 	if !counts && got != nil && r.unused != nil {
 		r.unused(got)
@@ -137,7 +137,7 @@ func (r *race) noteFailure(got outcome) {
 
 // refusedEverywhere gives a TLS error if no target can be reached, since waiting won't mend that.
 func (r *race) refusedEverywhere() (refusal error) {
-	for _, t := range r.cell.targets() {
+	for _, t := range r.cell.targets(nil) {
 		var answered *answerError
 		if r.failures[t] == nil || errors.As(r.failures[t], &answered) {
 			return nil

@@ -66,7 +66,7 @@ func (r *renewer) start(t *renewal) {
 		}
 	}
 	var ctx context.Context
-	ctx, t.hangUp = context.WithCancel(r.cell.ctx)
+	ctx, t.hangUp = context.WithTimeout(r.cell.ctx, tryWithin)
 	r.tries[t], r.sentAt = true, t.sent
 	r.scanByLocked(t.currentUntil)
 	go func() {
@@ -74,7 +74,7 @@ func (r *renewer) start(t *renewal) {
 		unsettled, err := t.send(ctx, &r.pool)
 		r.mutex.Lock()
 		defer r.mutex.Unlock()
-		if delete(r.tries, t); ctx.Err() == nil {
+		if delete(r.tries, t); !isHungUp(ctx) {
 			r.finish(t, unsettled, err)
 			r.startDue()
 		}
@@ -102,7 +102,7 @@ func (t *renewal) send(ctx context.Context, p *pool) (unsettled []*entry, err er
 		}
 		if flaw == nil {
 			_ = e.lease.apply(known[i], result)
-		} else if unsettled, err = append(unsettled, e), flaw; !t.isProbe && ctx.Err() == nil {
+		} else if unsettled, err = append(unsettled, e), flaw; !t.isProbe && !isHungUp(ctx) {
 			e.lease.noteFailure(flaw)
 		}
 	}

@@ -177,7 +177,7 @@ func (r *renewer) startDue() {
 
 // choose avoids a handshake, which may take long in a busy process.
 func (r *renewer) choose(missed target) target {
-	for _, each := range r.cell.targets() {
+	for _, each := range r.cell.targets(nil) {
 		if each == r.connected && each != missed {
 			return each
 		}

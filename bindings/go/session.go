@@ -55,7 +55,7 @@ func (s *Session) Acquire(ctx context.Context, name string) (string, error) {
 	case <-ctx.Done():
 		return "", ctx.Err()
 	}
-	granted, err := s.acquire(ctx, fields{"locks": []fields{{"name": name}}})
+	granted, err := s.acquire(ctx, &change{Locks: []lockRequest{{Name: name, Permits: 1}}})
 	if _, isRefused := err.(*Error); err != nil && !isRefused {
 		go func() {
 			if err := s.withdraw(s.lease.ctx); err != nil {
@@ -103,8 +103,8 @@ func (s *Session) Close() error {
 
 // acquire repeats its request while that is queued. After an error other than the cell's refusal,
 // the outcome is unknown.
-func (s *Session) acquire(ctx context.Context, asked fields) ([]hold, error) {
-	asked["seq"] = s.seq.Add(1)
+func (s *Session) acquire(ctx context.Context, asked *change) ([]hold, error) {
+	asked.Seq = s.seq.Add(1)
 	d := &s.lease.cell.descriptors
 	defer d.enter(&d.waiters, s)()
 	for wait := shortWait; ; wait = s.nextWait(ctx) {
@@ -142,8 +142,8 @@ func (s *Session) release(ctx context.Context, holds []hold) error {
 	return nil
 }
 
-func (s *Session) releaseBody(h hold) fields {
-	return fields{"seq": s.seq.Add(1), "lock": h.Lock, "token": strconv.FormatUint(h.Token, 10)}
+func (s *Session) releaseBody(h hold) *change {
+	return &change{Seq: s.seq.Add(1), Lock: h.Lock, Token: h.Token}
 }
 
 // withdraw ends the wait of an abandoned acquire, and gives back what that was granted meanwhile.
@@ -151,8 +151,8 @@ func (s *Session) releaseBody(h hold) fields {
 func (s *Session) withdraw(ctx context.Context) error {
 	l := s.lease
 	r := request{method: http.MethodPost, path: sessionPath(l.id) + "/cancel", ttl: l.ttl,
-		body: fields{"seq": s.seq.Add(1)}}
-	got, err := l.cell.ask(ctx, r)
+		body: &change{Seq: s.seq.Add(1)}}
+	got, err := l.cell.ask(ctx, ctx, r)
 	if err != nil {
 		return err
 	}
@@ -164,7 +164,7 @@ func (s *Session) withdraw(ctx context.Context) error {
 			continue
 		}
 		r.path, r.body = sessionPath(l.id)+"/release", s.releaseBody(h)
-		released, err := l.cell.ask(ctx, r)
+		released, err := l.cell.ask(ctx, ctx, r)
 		if err != nil {
 			return err
 		}

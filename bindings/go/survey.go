@@ -113,7 +113,7 @@ func (c *cell) findOtherCell(id string) error {
 		case <-lookups.Done():
 		}
 	}
-	targets := c.targets()
+	targets := c.targets(nil)
 	if len(targets) == 1 {
 		return nil
 	}
