@@ -2,7 +2,7 @@
 
 /**
  * HOST:PORT, URLs or unix:PATH, of nodes or of a load balancer. A name with several addresses means
- * all of them.
+ * all of them. With the item cell:ID, no other cell is used.
  */
 export type Endpoints = string | readonly string[];
 

@@ -23,7 +23,7 @@ const MAX_BURST = 128;
 
 class Cell {
   /** @param {ReturnType<typeof import("./options.js").readConfig>} config */
-  constructor({ endpoints: texts, pems, log }) {
+  constructor({ endpoints: texts, named, pems, log }) {
     const credentials = new Credentials(pems);
     const hasTls = !!credentials.current();
     const endpoints = texts.map((text) => new Endpoint(text, hasTls));
@@ -31,7 +31,8 @@ class Cell {
       log.warn("an http:// endpoint goes without TLS, though a CA or a certificate is set");
     }
     this.log = log;
-    this.router = new Router(endpoints, credentials);
+    this.credentials = credentials;
+    this.router = new Router(endpoints, credentials, named);
     this.renewer = new Renewer(this.router, credentials, log);
     /** @type {Set<object>} the sessions that are in an acquire, the oldest first */
     this.waiters = new Set();
@@ -65,7 +66,8 @@ class Cell {
    * @param {string} id
    */
   checkId(id) {
-    return this._id && this._id !== id ? twoCells(this._id, id) : undefined;
+    return this.router.checkFamily(id) ||
+      (this._id && this._id !== id ? twoCells(this._id, id) : undefined);
   }
 
   /**

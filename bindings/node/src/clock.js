@@ -2,6 +2,7 @@
 "use strict";
 
 const { uptime } = require("node:os");
+const { performance } = require("node:perf_hooks"); // fake timers replace the global one
 
 const NOISE_MS = 20;
 

@@ -65,6 +65,16 @@ function trustIntermediates(ca) {
   });
 }
 
+/**
+ * 0 before a chain is valid, 2 while it is, and 1 afterwards: it still renews then (A11).
+ * @param {string} pem
+ */
+function worth(pem = "") {
+  const chain = (pem.match(CERTIFICATE) || []).map((each) => new X509Certificate(each));
+  if (chain.some(({ validFrom }) => Date.now() < Date.parse(validFrom))) return 0;
+  return chain[0] && Date.now() > Date.parse(chain[0].validTo) ? 1 : 2;
+}
+
 class Credentials {
   /** @param {(string | Uint8Array | undefined)[]} sources the CA, the certificate and the key */
   constructor(sources) {
@@ -73,6 +83,7 @@ class Credentials {
     }
     this._sources = sources;
     this._contents = "";
+    this._cert = "";
     this._readAt = 0;
     /** @type {import("node:tls").SecureContext | undefined} */
     this._context = undefined;
@@ -99,11 +110,12 @@ class Credentials {
     const [ca, cert, key] = this._sources.map((source, i) => pemOf(source, ROLES[i]));
     const contents = [ca, cert, key].join();
     if (contents === this._contents) return;
+    if (this._cert && worth(cert) < worth(this._cert)) return; // the issuer's clock may be ahead
     // createSecureContext() takes an empty file for none, and any text for a CA.
     if (ca !== undefined) new X509Certificate(ca);
     if (cert === "" || key === "") throw new Error("the certificate or its key is empty");
     this._context = createSecureContext({ ca: ca && trustIntermediates(ca), cert, key });
-    this._contents = contents;
+    [this._contents, this._cert] = [contents, cert || ""];
   }
 }
 

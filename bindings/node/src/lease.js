@@ -114,6 +114,8 @@ class Lease {
     this.misses = 0;
     /** @type {import("./renewer.js").Renewal | undefined} the latest of them */
     this.renewal = undefined;
+    /** @type {Error | undefined} of the last of them that has failed */
+    this.failure = undefined;
     this._extend(opened);
   }
 
@@ -122,7 +124,7 @@ class Lease {
     if (this.endsAt <= Math.min(at, this.deadline)) {
       this.end(lost(new Error("the maximum hold is over")));
     } else if (at >= this.deadline) {
-      const cause = this.cell.router.lastFailure;
+      const cause = this.failure;
       const why = `no renewal was answered before the deadline${cause ? `: ${cause.message}` : ""}`;
       this.timedOut = true;
       this.end(lost(new Error(why, { cause })));
@@ -174,7 +176,7 @@ class Lease {
   _extend({ sent, validForMs }) {
     if (sent + validForMs <= this.deadline) return;
     const { ttlMs } = this.terms;
-    [this.sent, this.misses, this.renewal] = [sent, 0, undefined];
+    [this.sent, this.misses, this.renewal, this.failure] = [sent, 0, undefined, undefined];
     this.deadline = sent + validForMs;
     // G11: with a long TTL, a later renewal would need the cell's disks.
     this.renewAt = sent + (ttlMs < 60000 ? ttlMs / 3 : Math.min(ttlMs / 5, 48000));

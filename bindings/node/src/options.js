@@ -44,12 +44,16 @@ function readConfig(given) {
   for (const complaint of unknown) log.warn(complaint);
   const { env } = process;
   const list = String(endpoints || "") || String(endpoint || "") || env.HOLDFAST_ENDPOINTS || "";
-  /** @type {string[] | null} */
-  const texts = list.match(/[^,\s]+/g);
-  if (!texts) throw invalid("no endpoints: pass some, or set HOLDFAST_ENDPOINTS");
+  const words = String(list).split(/[,\s]+/).filter(Boolean);
+  const items = words.filter((word) => /^cell:(?!0*\d{1,5}(\/|$))/.test(word)); // else it is a host
+  const [named = ""] = /(?<=^cell:)[0-9a-f]{16}$/.exec(String(items[0]).toLowerCase()) || [];
+  const wrong = items.find((item) => !named || item.toLowerCase() !== `cell:${named}`);
+  if (wrong) throw invalid(`${JSON.stringify(wrong)}: name one cell, by its 16 hex digits`);
+  const texts = words.filter((word) => !items.includes(word));
+  if (!texts.length) throw invalid("no endpoints: pass HOST:PORT, or set HOLDFAST_ENDPOINTS");
   const pems = [
     ca || cacert || env.HOLDFAST_CACERT, cert || env.HOLDFAST_CERT, key || env.HOLDFAST_KEY];
-  return { endpoints: texts, pems, log };
+  return { endpoints: texts, named, pems, log };
 }
 
 /**

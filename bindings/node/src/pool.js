@@ -14,8 +14,8 @@ class Pool {
   /** @param {import("./cell.js").Cell} cell */
   constructor(cell) {
     this._cell = cell;
-    /** @type {Set<Changes>} idle or not */
-    this._open = new Set();
+    /** @type {Map<Changes, object | undefined>} idle or not, each with its first TLS context */
+    this._open = new Map();
     /** @type {Map<Changes, ReturnType<typeof setTimeout>>} */
     this._idle = new Map();
     /** @type {Set<Promise<unknown>>} */
@@ -27,15 +27,20 @@ class Pool {
    * @param {AbortSignal} signal
    */
   async take(terms, signal) {
-    for (const [session, timer] of this._idle) {
+    const files = this._cell.credentials.current();
+    // The newest first, so that those of a burst end.
+    for (const session of [...this._idle.keys()].reverse()) {
+      // A ban of the replaced certificate would end it.
+      if (this._open.get(session) !== files) this.discard(session);
       const { ttlMs, minHoldMs } = session.lease.terms;
-      if (ttlMs !== terms.ttlMs || minHoldMs !== terms.minHoldMs) continue;
-      clearTimeout(timer);
+      const fits = ttlMs === terms.ttlMs && minHoldMs === terms.minHoldMs;
+      if (!fits || !this._open.has(session)) continue;
+      clearTimeout(this._idle.get(session));
       this._idle.delete(session);
       return session;
     }
     const session = new Changes(await Lease.open(this._cell, terms, signal, true));
-    this._open.add(session);
+    this._open.set(session, files);
     return session;
   }
 
@@ -73,7 +78,7 @@ class Pool {
   }
 
   async close() {
-    for (const session of this._open) this.discard(session);
+    for (const session of this._open.keys()) this.discard(session);
     const impatience = setTimeout(() => this._cell.close(), CLOSE_WITHIN_MS);
     while (this._deletions.size > 0) await Promise.all(this._deletions);
     clearTimeout(impatience);

@@ -5,6 +5,7 @@
 // behind a balancer the tries that hang at a silent node would fill any limit.
 "use strict";
 
+const { setTimeout: setTimeoutOfLoading } = require("node:timers");
 const { BadStatus, readAnswer, readBatch } = require("./answer.js");
 const { now } = require("./clock.js");
 const { Connections, HungUp, lacksDescriptors } = require("./connections.js");
@@ -89,8 +90,8 @@ class Renewer {
     this._isCatchingUp = false;
     this._isClosed = false;
     this._wakeAt = Infinity;
-    /** @type {ReturnType<typeof setTimeout> | undefined} */
-    this._timer = undefined;
+    this._setTimeout = setTimeout;
+    this._wake = () => {};
   }
 
   /**
@@ -111,17 +112,16 @@ class Renewer {
   wakeBy(time) {
     const at = now();
     const ms = Math.min(Math.max(time - at, SHORTEST_SLEEP_MS), LONGEST_SLEEP_MS);
-    if (at + ms >= this._wakeAt || this._isClosed) return;
-    this._wakeAt = at + ms;
-    clearTimeout(this._timer);
-    this._timer = setTimeout(() => this._tick(), ms);
-    this._timer.unref();
+    if (at + ms >= this._wakeAt && this._setTimeout === setTimeout) return;
+    [this._wakeAt, this._setTimeout] = [at + ms, setTimeout];
+    const wake = this._wake = () => { if (this._wake === wake && !this._isClosed) this._tick(); };
+    // Either may be a test's fake, which never fires.
+    for (const set of new Set([setTimeout, setTimeoutOfLoading])) set(wake, ms).unref();
   }
 
   close() {
     this._isClosed = true;
     this._due = [];
-    clearTimeout(this._timer);
     this._connections.close();
   }
 
@@ -262,6 +262,7 @@ class Renewer {
     const refused = results.filter((result, i) => {
       const settles = !result.error || hasCode(result.error, "leaseNotFound");
       if (settles) leases[i].onAnswer(result, tokens[i]);
+      else leases[i].failure = result.error;
       return !settles;
     });
     const settlesAny = refused.length < results.length;
@@ -282,7 +283,8 @@ class Renewer {
   _onFailure(renewal, error) {
     const { attempt, leases, isBatch, isProbe } = renewal;
     if (isProbe || error instanceof HungUp || this._isClosed) return;
-    this._router.onFailure(attempt, error);
+    if (renewal.isAnswered === undefined) for (const lease of leases) lease.failure = error;
+    this._router.onFailure(attempt, error, this._connections);
     this._noteMiss(renewal);
     this._pause(renewal);
     if (lacksDescriptors(error) && !this._router.isGivingWay()) {

@@ -7,6 +7,7 @@ const { RetryBudget } = require("./pace.js");
 
 const SHORTAGE_LASTS_MS = 60000;
 const MAX_ORPHANS = 64;
+const STRANGER = / belongs to cell /; // as checkFamily() says, and a node to another cell's session
 
 /**
  * @typedef {import("./connections.js").Try} Try
@@ -17,8 +18,10 @@ class Router {
   /**
    * @param {import("./endpoint.js").Endpoint[]} endpoints
    * @param {import("./credentials.js").Credentials} credentials
+   * @param {string} named by cell:ID, or empty
    */
-  constructor(endpoints, credentials) {
+  constructor(endpoints, credentials, named) {
+    this.named = named;
     this.endpoints = endpoints;
     /** For all requests but the renewer's. */
     this.connections = new Connections(credentials);
@@ -33,6 +36,12 @@ class Router {
     this._givesWayUntil = -Infinity;
     /** @type {Try[]} */
     this._orphans = [];
+  }
+
+  /** @param {string} id gets an error unless it has the first half of the named cell's */
+  checkFamily(id) {
+    return id.startsWith(this.named.slice(0, 8)) ? undefined
+      : new Error(`a node belongs to cell ${id}, but the endpoints name cell ${this.named}`);
   }
 
   targets() {
@@ -106,9 +115,13 @@ class Router {
    * @param {Try} attempt
    * @param {Error} error
    */
-  onFailure(attempt, error) {
+  onFailure(attempt, error, connections = this.connections) {
     if (error instanceof HungUp) return;
-    this.lastFailure = error;
+    // A balancer may give a new connection to another node. And no other failure says as much.
+    if (STRANGER.test(error.message)) connections.closeIdle();
+    if (STRANGER.test(error.message) || !STRANGER.test(`${this.lastFailure}`)) {
+      this.lastFailure = error;
+    }
     if (lacksDescriptors(error)) this._freeDescriptors();
     else this._moveOn(attempt);
   }

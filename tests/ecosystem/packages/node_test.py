@@ -71,3 +71,26 @@ def test_a_loop_may_be_blocked_as_long_as_the_readme_says(run):
             await require("node:fs/promises").stat(".");
           }
         });""")
+
+
+@pytest.mark.parametrize("when", ["while it is loaded", "for one lock", "during a hold"])
+def test_a_client_renews_after_fake_timers(commands, cell, when):
+    """These fakes never fire, and their clock runs an hour ahead."""
+    installed.run("node", "-e", """(async ({ WHEN }) => {
+      const timers = require("node:timers"), real = { setTimeout, performance };
+      const sleep = (ms) => new Promise((resolve) => real.setTimeout(resolve, ms));
+      const use = (those) => { timers.setTimeout = Object.assign(globalThis, those).setTimeout; };
+      const fake = { setTimeout: () => ({ unref() {} }),
+                     performance: { now: () => real.performance.now() + 3600000 } };
+      if (WHEN === "while it is loaded") use(fake);
+      const client = require("holdfast").connect(), ttl = { ttlMs: 3000 };
+      const earlier = WHEN === "during a hold" && await client.lock("fake timers", ttl);
+      use(fake);
+      await (earlier ? sleep(500) : client.withLock("fake timers", ttl, () => {}));
+      use(real);
+      const grant = earlier || await client.lock("fake timers", ttl);
+      await sleep(4000);
+      await grant.release();
+      await client.close();
+    })(process.env)""", cwd=commands("node")[0][1].parent, HOLDFAST_ENDPOINTS=cell.endpoints,
+                  WHEN=when)

@@ -1,11 +1,15 @@
 """The packages with certificates: wrong ones, renewed ones, and keys in each form of PEM."""
 
+import time
+
 import pytest
 
 import installed
 from cell import own_address, wait_for
 from http_api import Api
-from secured import Ca, SecuredCell, by_openssl, holdfast, put_in_place, variables
+from locks_test import holders
+from secured import (DAY, Ca, SecuredCell, by_openssl, fingerprint, holdfast, put_in_place, shifted,
+                     variables)
 
 
 @pytest.fixture(scope="module", name="ca")
@@ -52,6 +56,63 @@ def test_renewed_files_are_taken_up(start, cell, ca, name, tmp_path):
         assert who not in proven_name()  # its key is still missing
         put_in_place(files.key, tmp_path / "old")
         wait_for(lambda who=who: who in proven_name(), f"it comes as {who}")
+
+
+@pytest.fixture(name="renewing")
+def fixture_renewing(start, ca, tmp_path):
+    """renewing(cell, first): a client, and a function that puts further files in place."""
+    files = holdfast.TLS(ca.file, tmp_path / "both.pem", tmp_path / "both.pem")
+
+    def renew(made):
+        put_in_place(files.cert, made.cert, made.key)
+
+    def renewing(cell, first):
+        renew(first)
+        return start(cell.endpoints, variables(files)), renew
+    return renewing
+
+
+def issued(ca, folder, name, seconds=0):
+    """It is valid from so many seconds after now, for 30 days."""
+    return holdfast.TLS(ca.file, *by_openssl(
+        folder, f"{name}{seconds}", f"/CN={name}", "basicConstraints=CA:false", key=["ed25519"],
+        signer=(ca.file, ca.directory / "ca.key"), under=shifted(seconds)))
+
+
+def test_a_ban_of_the_replaced_certificate_ends_no_later_hold(renewing, ca, name, tmp_path):
+    old, new = (issued(ca, tmp_path, "app", seconds) for seconds in (-60, -30))
+    with SecuredCell(ca, nodes=1) as cell:
+        cell.change("acl", "set", "admin", "", "admin")
+        cell.change("acl", "set", "app", "", "use")
+        wait_for(lambda: cell.lockctl("acl", "enable").returncode == 0, "the rules are enabled")
+        client, renew = renewing(cell, old)
+        earlier = client.hold(name + "0", ttl=600_000)
+        client.hold(name, ttl=600_000).release().ok()
+        renew(new)
+        time.sleep(1.1)  # it looks at its files once a second
+        earlier.release().ok()
+        later = [client.hold(f"{name}{n}", ttl=600_000) for n in range(2)]
+        cell.change("acl", "set", fingerprint(old), "", "none")
+        assert [grant.release().reply().kind for grant in later] == ["ok", "ok"]
+        client.hold(name, ttl=600_000)
+
+
+@pytest.mark.needs("faketime")
+def test_a_certificate_serves_until_its_successor_is_valid(renewing, cell, ca, name, tmp_path):
+    api, ttls = Api(cell.endpoints, cell.admin), iter(range(600_000, 700_000))
+    client, renew = renewing(cell, issued(ca, tmp_path, "first"))
+
+    def proven_name():
+        grant = client.hold(name, ttl=next(ttls))
+        (holder,) = holders(api, name)
+        grant.release().ok()
+        return holder["owner"]["name"]
+    for seconds in DAY, -40 * DAY:
+        renew(issued(ca, tmp_path, "invalid", seconds))
+        time.sleep(1.1)
+        assert proven_name() == "first"
+    renew(issued(ca, tmp_path, "ahead", 3))
+    wait_for(lambda: proven_name() == "ahead", "it is taken up")
 
 
 @pytest.mark.needs("mounts")

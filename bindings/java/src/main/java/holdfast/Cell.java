@@ -1,6 +1,7 @@
 package holdfast;
 
 import java.io.IOException;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 
@@ -21,6 +22,7 @@ final class Cell {
         .forEach(Class::getNestMembers);
   }
 
+  final Credentials credentials;
   final Router router;
   final Renewer renewer;
   final Log log;
@@ -35,9 +37,12 @@ final class Cell {
 
   Cell(Config config, Log log) {
     this.log = log;
-    var credentials = new Credentials(config);
-    List<Endpoint> endpoints = Endpoint.parse(config.endpoints, credentials.current() != null, log);
-    router = new Router(endpoints, credentials);
+    credentials = new Credentials(config);
+    var texts = new ArrayList<>(List.of(String.join(",", config.endpoints).split("[,\\s]+")));
+    texts.remove("");
+    String named = Endpoint.takeCell(texts);
+    List<Endpoint> endpoints = Endpoint.parse(texts, credentials.current() != null, log);
+    router = new Router(endpoints, credentials, named);
     renewer = new Renewer(router, credentials, log);
   }
 
@@ -64,7 +69,8 @@ final class Cell {
 
   /** Says what is wrong with another cell than the client's own, or gives null. */
   String checkId(String other) {
-    return id == null || id.equals(other) ? null : Survey.twoCells(id, other);
+    String flaw = router.checkFamily(other);
+    return flaw != null || id == null || id.equals(other) ? flaw : Survey.twoCells(id, other);
   }
 
   /** Makes this the client's cell for life, unless the endpoints show another. */

@@ -31,7 +31,7 @@ public final class Config {
   /**
    * Takes HOST:PORT or URLs, of nodes or of a load balancer. A name with several addresses means
    * all of them. With a CA or a certificate, HOST:PORT means HTTPS. A string may list several
-   * endpoints, and unix sockets among them are skipped.
+   * endpoints, and unix sockets among them are skipped. With cell:ID, no other cell is used.
    */
   public Config withEndpoints(List<String> endpoints) {
     return new Config(List.copyOf(endpoints), caCert, cert, key, sslContext);

@@ -7,8 +7,11 @@ import java.nio.file.Path;
 import java.security.GeneralSecurityException;
 import java.security.KeyStore;
 import java.security.cert.Certificate;
+import java.security.cert.X509Certificate;
+import java.util.Date;
 import java.util.List;
 import java.util.regex.Pattern;
+import java.util.stream.Stream;
 import javax.net.ssl.KeyManager;
 import javax.net.ssl.KeyManagerFactory;
 import javax.net.ssl.SSLContext;
@@ -62,13 +65,23 @@ final class Credentials {
     var read = List.of(textOf(config.caCert, "the CA (HOLDFAST_CACERT)"),
         textOf(config.cert, "the certificate (HOLDFAST_CERT)"),
         textOf(config.key, "the key (HOLDFAST_KEY)"));
-    if (!read.equals(contents)) {
+    // The issuer's clock may be ahead.
+    if (!read.equals(contents) && (contents.isEmpty() || config.cert == null
+        || worth(read.get(1)) >= worth(contents.get(1)))) {
       var made = SSLContext.getInstance("TLS");
       made.init(config.cert == null ? null : keys(read.get(1), read.get(2)),
           config.caCert == null ? null : trust(read.get(0)), null);
       context = made;
       contents = read;
     }
+  }
+
+  /** Is 0 before a chain is valid, 2 while it is, and 1 afterwards: it still renews then (A11). */
+  private static int worth(String pem) throws IOException, GeneralSecurityException {
+    var chain = Stream.of(Pem.certificates(pem)).map(X509Certificate.class::cast).toList();
+    var now = new Date();
+    return chain.stream().anyMatch(each -> now.before(each.getNotBefore())) ? 0
+        : now.after(chain.get(0).getNotAfter()) ? 1 : 2;
   }
 
   private static String textOf(Path file, String what) throws IOException {

@@ -55,15 +55,25 @@ final class Endpoint {
     targets = List.of(new Target(this, isName ? "" : host));
   }
 
+  /** Removes cell:ID from the texts, and gives the id or "". With a port, "cell" is a host. */
+  static String takeCell(List<String> texts) {
+    var items = texts.stream().filter(text -> text.matches("cell:(?!0*\\d{1,5}(/|$)).*")).toList();
+    for (String item : items) {
+      if (!item.matches("cell:\\p{XDigit}{16}") || !item.equalsIgnoreCase(items.get(0))) {
+        throw new IllegalArgumentException(item + ": name one cell, by its 16 hex digits");
+      }
+    }
+    texts.removeAll(items);
+    return items.isEmpty() ? "" : items.get(0).substring(5).toLowerCase(Locale.ROOT);
+  }
+
   /** Skips unix sockets, so that all clients of a machine can share one setting. */
-  static List<Endpoint> parse(List<String> lists, boolean hasTls, Log log) {
-    List<String> texts = Stream.of(String.join(",", lists).split("[,\\s]+"))
-        .filter(text -> !text.isEmpty()).toList();
+  static List<Endpoint> parse(List<String> texts, boolean hasTls, Log log) {
     List<Endpoint> all = texts.stream().filter(text -> !text.matches("unix:.+"))
         .map(text -> new Endpoint(text, hasTls)).toList();
     if (all.isEmpty()) {
       throw new IllegalArgumentException(texts.isEmpty()
-          ? "no endpoints: pass some, or set HOLDFAST_ENDPOINTS"
+          ? "no endpoints: pass HOST:PORT, or set HOLDFAST_ENDPOINTS"
           : "Java's HTTP client takes no unix socket: add HOST:PORT or a URL to the endpoints");
     }
     all.stream().filter(each -> hasTls && !each.usesTls())

@@ -46,6 +46,8 @@ final class Lease {
   /** The latest of those tries, or null. */
   Renewal renewal;
 
+  volatile Throwable failure; // of the last of them that has failed
+
   private final boolean forOneHold;
   private long holdUntilMs = Long.MAX_VALUE; // under the monitor, as is the next
   private LockLostException timeout;
@@ -93,7 +95,7 @@ final class Lease {
     if (whyEnded() == null && nowMs >= endMs()) {
       timeout = new LockLostException(holdUntilMs <= deadlineMs ? HELD_TOO_LONG
           : new HoldfastException("unavailable", "no renewal was answered before the deadline",
-              cell.router.lastFailure));
+              failure));
       Loop.MAIN.execute(() -> scope.end(whyEnded()));
     }
     return whyEnded() == null;
@@ -171,6 +173,7 @@ final class Lease {
       sentMs = answer.sentMs();
       misses = 0;
       renewal = null;
+      failure = null;
       // G11: with a long TTL, a later renewal would need the cell's disks.
       renewAtMs = sentMs + (ttlMs < 60_000 ? ttlMs / 3 : Math.min(ttlMs / 5, 48_000));
     }

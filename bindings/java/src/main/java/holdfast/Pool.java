@@ -1,5 +1,6 @@
 package holdfast;
 
+import java.util.HashMap;
 import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -14,7 +15,7 @@ final class Pool {
   private static final long LONGEST_IDLE_MS = 30_000;
 
   private final Cell cell;
-  private final Set<Session> open = new HashSet<>(); // idle or not
+  private final Map<Session, Object> open = new HashMap<>(); // each with its first TLS context
   private final Map<Session, Future<?>> idle = new LinkedHashMap<>();
   private final Set<CompletableFuture<?>> deletions = new HashSet<>();
 
@@ -26,22 +27,27 @@ final class Pool {
     if (scope.reason() != null) {
       return CompletableFuture.failedFuture(scope.reason());
     }
-    for (Session session : idle.keySet()) {
-      if (session.lease.terms.equals(terms)) {
+    Object files = cell.credentials.current();
+    var all = List.copyOf(idle.keySet());
+    for (int i = all.size() - 1; i >= 0; i--) { // the newest first, so that those of a burst end
+      Session session = all.get(i);
+      if (open.get(session) != files) {
+        discard(session); // a ban of the replaced certificate would end it
+      } else if (session.lease.terms.equals(terms)) {
         idle.remove(session).cancel(false);
         return CompletableFuture.completedFuture(session);
       }
     }
     return Lease.open(cell, terms, scope, true).thenApply(lease -> {
       var session = new Session(lease);
-      open.add(session);
+      open.put(session, files);
       return session;
     });
   }
 
   /** Takes a session that surely holds nothing and waits for nothing. */
   void keepIdle(Session session) {
-    if (open.contains(session)) {
+    if (open.containsKey(session)) {
       long idleMs = Math.min(session.lease.terms.ttlMs(), LONGEST_IDLE_MS);
       idle.put(session, Loop.after(idleMs, () -> discard(session)));
     }
@@ -49,7 +55,7 @@ final class Pool {
 
   /** Ends a session. The future says when the cell knows. */
   CompletableFuture<?> discard(Session session) {
-    if (!open.remove(session)) {
+    if (!open.keySet().remove(session)) {
       return CompletableFuture.completedFuture(null);
     }
     if (idle.containsKey(session)) {
@@ -68,7 +74,7 @@ final class Pool {
   }
 
   CompletableFuture<Void> close() {
-    List.copyOf(open).forEach(this::discard);
+    List.copyOf(open.keySet()).forEach(this::discard);
     var all = CompletableFuture.allOf(deletions.toArray(new CompletableFuture<?>[0]));
     return cell.within(Cell.CLOSE_WITHIN_MS, cell.scope).run(scope -> scope.bound(all))
         .exceptionally(expires -> null).thenRun(cell::close);

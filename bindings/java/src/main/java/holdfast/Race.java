@@ -1,6 +1,7 @@
 package holdfast;
 
 import holdfast.Endpoint.Target;
+import java.io.IOException;
 import java.security.cert.CertificateException;
 import java.util.HashMap;
 import java.util.HashSet;
@@ -67,15 +68,24 @@ final class Race {
       beginAfter(Pace.jitter(beatMs));
       return;
     }
+    Target target = router.choose(latest);
+    // Not before each opening, or a round robin could give all of those to the stranger.
+    boolean asks =
+        request.unused != null && !router.named.isEmpty() && !router.vetted.contains(target);
     // A retry waits only briefly, because its answer pays for the next waiter's retry.
-    Try attempt = router.connections.send(
-        router.choose(latest), isRetry ? request.withShortWait() : request);
+    send(target, asks ? Survey.STATUS : isRetry ? request.withShortWait() : request, isRetry);
+  }
+
+  private void send(Target target, Request message, boolean isRetry) {
+    Try attempt = router.connections.send(target, message);
     latest = attempt;
     underWay.add(attempt);
     beginAfter(attempt.request.waitMs + (isRetry ? Pace.jitter(beatMs) : beatMs));
     attempt.answer.whenComplete((answer, error) -> {
       underWay.remove(attempt);
-      if (error == null) {
+      if (message == Survey.STATUS && (error == null || error instanceof Answer.Unusable)) {
+        onStatus(attempt, error == null ? answer.text("cell") : "", isRetry);
+      } else if (error == null) {
         onAnswer(attempt, answer);
       } else {
         onFailure(attempt, error);
@@ -113,6 +123,15 @@ final class Race {
     }
   }
 
+  private void onStatus(Try attempt, String cell, boolean isRetry) {
+    if (!cell.isEmpty() && router.checkFamily(cell) != null) {
+      onFailure(attempt, new IOException(router.checkFamily(cell)));
+    } else if (!result.isDone()) {
+      router.vetted.addAll(cell.isEmpty() ? List.of() : List.of(attempt.target));
+      send(attempt.target, request, isRetry);
+    }
+  }
+
   private void onAnswer(Try attempt, Answer answer) {
     String flaw = request.check.apply(answer);
     if ((flaw != null || result.isDone()) && request.unused != null) {
@@ -130,7 +149,7 @@ final class Race {
     if (result.isDone()) {
       return;
     }
-    router.onFailure(attempt, error);
+    router.onFailure(attempt, error, router.connections);
     failures.put(attempt.target, error);
     if (attempt == latest) {
       beginAfter(Pace.pauseMs(pauses++, beatMs));

@@ -48,6 +48,8 @@ final class Renewal {
     for (int i = 0; i < results.size(); i++) {
       if (results.get(i).settlesRenewal()) {
         leases.get(i).learn(tokens.get(i), results.get(i));
+      } else {
+        leases.get(i).failure = results.get(i).error();
       }
     }
     return results.stream().filter(result -> !result.settlesRenewal()).toList();

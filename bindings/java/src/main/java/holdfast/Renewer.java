@@ -226,7 +226,11 @@ final class Renewer {
       if (error == null && (!isBatch || answer.error() == null)) {
         onAnswer(renewal, answer);
       } else {
-        onFailure(renewal, error == null ? answer.error() : error);
+        Throwable why = error == null ? answer.error() : error;
+        if (!renewal.isProbe && why != Try.HUNG_UP) {
+          taken.forEach(lease -> lease.failure = why);
+        }
+        onFailure(renewal, why);
       }
       startRenewals();
     });
@@ -270,7 +274,7 @@ final class Renewer {
           .forEach(lease -> lease.renewal = null);
       wakeBy(0);
     } else if (!renewal.isProbe && error != Try.HUNG_UP) {
-      router.onFailure(attempt, error);
+      router.onFailure(attempt, error, connections);
       noteMiss(renewal);
       pause(renewal);
       if (Transport.lacksDescriptors(error) && !router.isGivingWay()) {

@@ -2,6 +2,7 @@ package holdfast;
 
 import holdfast.Endpoint.Target;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
@@ -15,8 +16,11 @@ final class Router {
   private static final int MAX_ORPHANS = 64;
   private static final long SHORTAGE_MS = 60_000;
   private static final int LONG_WAITS_IN_A_SHORTAGE = 8;
+  private static final String STRANGER = " belongs to cell "; // also in a node's own refusal
 
   final List<Endpoint> endpoints;
+  final String named; // by cell:ID, or empty
+  final Set<Target> vetted = new HashSet<>(); // they have shown that cell
 
   /** For all requests but the renewer's. */
   final Connections connections;
@@ -37,9 +41,16 @@ final class Router {
   private long shortageUntilMs;
   private long givesWayUntilMs;
 
-  Router(List<Endpoint> endpoints, Credentials credentials) {
+  Router(List<Endpoint> endpoints, Credentials credentials, String named) {
+    this.named = named;
     this.endpoints = endpoints;
     connections = new Connections(credentials, endpoints.get(0), Loop.HTTP, Loop.MAIN);
+  }
+
+  /** Says what is wrong with an id that lacks the first half of the named cell's, or gives null. */
+  String checkFamily(String id) {
+    return id.startsWith(named.substring(0, named.length() / 2)) ? null
+        : "a node" + STRANGER + id + ", but the endpoints name cell " + named;
   }
 
   List<Target> targets() {
@@ -113,11 +124,16 @@ final class Router {
     attempt.hasMissed = true;
   }
 
-  void onFailure(Try attempt, Throwable error) {
+  void onFailure(Try attempt, Throwable error, Connections pool) {
     if (error == Try.HUNG_UP) {
       return;
     }
-    lastFailure = error;
+    if (error.toString().contains(STRANGER)) {
+      pool.closeIdle(); // a balancer may give a new connection to another node
+      lastFailure = error;
+    } else if (!String.valueOf(lastFailure).contains(STRANGER)) { // that one says more
+      lastFailure = error;
+    }
     if (Transport.lacksDescriptors(error)) {
       // Waiters give way to renewals. They keep their places in the cell's queues.
       shortageUntilMs = Clock.nowMs() + SHORTAGE_MS;
