@@ -32,8 +32,8 @@ bool means_json(const std::string& typed) {
 
 void GlobalFlags::add_to(CLI::App& app) {
   add_text(&app, "--endpoints", endpoints_,
-           "HOST[:PORT], URL or unix:PATH, separated by commas (env HOLDFAST_ENDPOINTS; else "
-           "client.toml, the local socket, 127.0.0.1:7420)")
+           "HOST[:PORT], URL or unix:PATH, separated by commas; cell:ID bars other cells (env "
+           "HOLDFAST_ENDPOINTS; else client.toml, the local socket, 127.0.0.1:7420)")
       .type_name("LIST");
   add_flag(&app, "--local", globals_.local,
            "Use this machine's socket, whatever files and variables say")

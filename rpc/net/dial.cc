@@ -97,8 +97,11 @@ class Race {
 
 }  // namespace
 
-kj::Promise<kj::Own<BufferedStream>> dial(UvEventPort& port, const Address& address) {
-  return port.resolver().resolve(address).then([&port](Resolver::Addresses addresses) {
+kj::Promise<kj::Own<BufferedStream>> dial(UvEventPort& port, const Address& address,
+                                          uint32_t turn) {
+  return port.resolver().resolve(address).then([&port, turn](Resolver::Addresses addresses) {
+    if (turn != 0) std::ranges::sort(addresses, {}, &SocketAddress::text);  // DNS may rotate too
+    std::ranges::rotate(addresses, addresses.begin() + (turn % std::ssize(addresses)));
     return kj::newAdaptedPromise<Race::Stream, Race>(port, std::move(addresses));
   });
 }

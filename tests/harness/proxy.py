@@ -14,11 +14,12 @@ _ports = itertools.count(7300)
 class Proxy:
     """Listens at `address` and forwards to `target`, both HOST:PORT. A context manager.
     `answers`: cut after so many pieces of what the target sent. `loses`: after so many the next one
-    is lost with its connection, and all else goes on."""
+    is lost with its connection, and all else goes on. Targets with commas between them take
+    turns, as behind a balancer."""
 
-    def __init__(self, target, answers=None, loses=-1):
-        self.address = f"{own_address()}:{next(_ports)}"
-        self._target = self._pair(target)
+    def __init__(self, target, answers=None, loses=-1, address=None):
+        self.address = address or f"{own_address()}:{next(_ports)}"
+        self._targets = itertools.cycle(map(self._pair, target.split(",")))
         self._answers = answers
         self._until_loss = loses
         self._far = set()  # the target's ends
@@ -63,7 +64,7 @@ class Proxy:
 
     def _accept(self):
         near, _ = self._listener.accept()
-        far = socket.create_connection(self._target)
+        far = socket.create_connection(next(self._targets))
         self._open += [near, far]
         self._far.add(far)
         self._selector.register(near, selectors.EVENT_READ, far)

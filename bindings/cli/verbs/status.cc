@@ -10,6 +10,8 @@
 #include "bindings/cli/text/node_text.h"
 #include "bindings/cli/text/text.h"
 #include "bindings/cli/verb.h"
+#include "lockcore/base/kinship.h"
+#include "rpc/named_cell.h"
 #include "rpc/tls/certificate.h"
 
 namespace holdfast::cli {
@@ -96,7 +98,14 @@ void add_status(Verbs& verbs) {
   verbs.on(app, [check](Context& context) {
     if (context.globals.verbose) tell_location(context);
     const int64_t asked_ms = wall_now_ms();
-    const CellStatus status = context.connect().status();
+    // Without cell:ID, so that a stray node is shown too.
+    CellOptions options = context.cell_options();
+    const Location location = locate(options);
+    options.endpoints = location.endpoints;
+    options.tls = location.tls;
+    options.key_may_be_readable = location.key_may_be_readable;
+    const base::CellId named{rpc::take_named_cell(options.endpoints)};
+    const CellStatus status = Cell::connect(options).status();
     const uint64_t leader = leader_of(status);
     if (context.globals.json) {
       context.out.line(to_json(status));
@@ -105,6 +114,13 @@ void add_status(Verbs& verbs) {
                   [&](const CellStatus& cell) { print_status(context, cell, asked_ms); });
     }
     require_one_cell(context.out, status);
+    if (named && !are_kin(named, base::CellId{std::strtoull(status.cell.c_str(), nullptr, 16)})) {
+      context.out.flush();
+      throw Failure(
+          kExitUnreachable, "unavailable",
+          fmt::format("the endpoints name cell {:016x}, but the one that answers is {}",
+                      named.value, status.cell.empty() ? "not founded yet" : status.cell));
+    }
     const auto is_note = [](const Finding& finding) { return finding.severity == "note"; };
     if (*check && !std::ranges::all_of(findings_of(status), is_note)) return kExitNo;
     if (leader == 0) {

@@ -2,13 +2,19 @@
 
 import contextlib
 import functools
+import itertools
+import os
+import subprocess
 
 import pytest
 
 import installed
+import probes
 from cell import Cell
 from driver import Driver
 from http_api import apis
+
+NUMBERS = itertools.count()
 
 
 @pytest.fixture(scope="session", name="commands")
@@ -55,3 +61,26 @@ def fixture_start(commands, language, stack):
         driver.call("threads").ok()
         return driver
     return start
+
+
+@pytest.fixture(scope="module", name="client", params=probes.NATIVE + probes.PACKAGES)
+def fixture_client(request):
+    return request.param
+
+
+@pytest.fixture(scope="module", name="probe")
+def fixture_probe(client, commands):
+    """probe(rows, **variables): a line for each row, and stderr. A row has the expected outcome,
+    the endpoints, and the names of three TLS files."""
+    command = (probes.native(client) if client in probes.NATIVE else
+               probes.of_package(client, commands(client)[0]))
+
+    def probe(rows, under=(), failing_ms="500", **variables):
+        args = [word for expected, *settings in rows for word in (
+            f"lock{next(NUMBERS)}", "20000" if expected == probes.OK else failing_ms, *settings)]
+        done = subprocess.run([*under, *command, *args], capture_output=True, text=True,
+                              timeout=600, env={**os.environ, **variables}, check=False)
+        lines = done.stdout.splitlines()
+        assert done.returncode == 0 and len(lines) == len(rows), done.stdout + done.stderr
+        return lines, done.stderr
+    return probe

@@ -13,6 +13,7 @@ from installed import DRIVERS, run
 
 NATIVE = ("lockctl", "cpp", "python")
 PACKAGES = ("go", "node", "java")
+OK, REFUSED, FAILED = "ok", "refused", "failed"
 
 
 def native(client):

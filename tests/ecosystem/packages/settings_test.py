@@ -4,20 +4,16 @@ import base64
 import collections
 import contextlib
 import itertools
-import os
 import pathlib
 import socket
-import subprocess
 
 import pytest
 
-import probes
 from cell import Cell, own_address, wait_for
 from installed import run
-from probes import NATIVE, PACKAGES
+from probes import FAILED, NATIVE, OK, PACKAGES, REFUSED
 from secured import SecuredCell, by_openssl, holdfast
 
-OK, REFUSED, FAILED = "ok", "refused", "failed"
 # The files are given by their contents. `expected` may be a dict by client, which has no entry for
 # a client that may do as it likes.
 Row = collections.namedtuple("Row", "expected endpoints cacert cert key", defaults=["", "", ""])
@@ -55,6 +51,24 @@ ENDPOINTS = [
     with_files(FAILED, endpoints="https://{plain}"),
     with_files(FAILED, endpoints="{plain}"),
     with_files(apart(REFUSED, OK), endpoints="http://{plain}"),
+]
+
+# {id} is that of the cell at {plain}. {kin} has the same first half, and {foreign} the same second.
+CELLS = [
+    *(Row(OK, text) for text in [
+        "{plain},cell:{id}", "cell:{id},{plain}", "{dead} cell:{id}\t{plain}", "{plain},cell:{ID}",
+        "cell:{id},{plain},cell:{ID}", "{plain},cell:{kin}", "unix:{socket} cell:{id} {plain}"]),
+    *(Row(apart(OK, OK) | {"java": REFUSED}, text)
+      for text in ["unix:{socket},cell:{id}", "unix:{socket} cell:{id}"]),
+    Row(FAILED, "{plain},cell:{foreign}"),
+    Row(FAILED, "{plain},cell:1234567890123456"),
+    *(Row(REFUSED, text) for text in [
+        "cell:{id}", "cell:{id},cell:{id},", "{plain},cell:{id},cell:{foreign}",
+        "{plain},cell:{id},cell:{kin}", "{plain},cell:", "{plain},cell:{id}0", "{plain},cell:{id}/",
+        "{plain},cell:{id:.15}", "{plain},cell:{id:.15}g", "{plain},cell:0x{id:.14}",
+        "{plain},cell:+{id:.15}", "{plain},cell: {id},cell:0", "{plain},CELL:{id}",
+        "{plain},cell:{id}:7420", "{plain},http://cell:{id}", "{plain},cell:65536",
+        "{plain},cell:0000000000000000", "unix:{socket} cell:x,{plain}"]),
 ]
 
 # {ca} is an intermediate one below {root}.
@@ -148,35 +162,16 @@ def fixture_places(file_of):
                     *(f"{host}:{port}" for port in (80, 7420) if places[f"at_{port}"])]
         plain.start(args=[f"--listen={each}" for each in listened if each])
         plain.wait_leader()
+        own = plain.status()["cell"]
+        places.update(id=own, ID=own.upper(), kin=own[:8] + "a" * 8, foreign="a" * 8 + own[8:])
         pathlib.Path(f"{path} with spaces").symlink_to(path)
         tls.change("acl", "set", "alice", "", "admin")
         wait_for(lambda: tls.lockctl("acl", "enable").returncode == 0, "the rules are enabled")
         yield places
 
 
-@pytest.fixture(scope="module", name="client", params=NATIVE + PACKAGES)
-def fixture_client(request):
-    return request.param
-
-
-@pytest.fixture(scope="module", name="probe")
-def fixture_probe(client, commands):
-    """probe(rows, **variables): a line for each row, and stderr. These rows name their files."""
-    command = (probes.native(client) if client in NATIVE else
-               probes.of_package(client, commands(client)[0]))
-
-    def probe(rows, **variables):
-        args = [word for expected, *settings in rows for word in
-                (f"lock{next(NUMBERS)}", "20000" if expected == OK else "500", *settings)]
-        done = subprocess.run([*command, *args], capture_output=True, text=True, timeout=600,
-                              env={**os.environ, **variables}, check=False)
-        lines = done.stdout.splitlines()
-        assert done.returncode == 0 and len(lines) == len(rows), done.stdout + done.stderr
-        return lines, done.stderr
-    return probe
-
-
-@pytest.mark.parametrize("table", [ENDPOINTS, FILES], ids=["endpoints", "files"])
+@pytest.mark.parametrize("table", [ENDPOINTS, CELLS, FILES],
+                         ids=["endpoints", "cells", "files"])
 def test_each_row_has_its_outcome(client, probe, places, file_of, table):
     trials = {}
     for expected, endpoints, *files in table:

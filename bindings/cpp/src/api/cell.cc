@@ -11,6 +11,7 @@
 #include "lockcore/base/lease_text.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/locks/validate.h"
+#include "rpc/named_cell.h"
 
 namespace holdfast {
 namespace detail {
@@ -84,8 +85,8 @@ using client::Core;
 using client::Effects;
 using client::Ref;
 
-client::Options core_options(const CellOptions& options, const Location& location) {
-  client::Options to;
+client::Options core_options(const CellOptions& options, Location& location) {
+  client::Options to{.named_cell = rpc::take_named_cell(location.endpoints)};
   to.endpoints = location.endpoints;
   if (options.request_timeout.count() <= 0) {
     throw Error(Code::invalid_argument, "the request timeout must be above 0");
@@ -100,7 +101,7 @@ client::Options core_options(const CellOptions& options, const Location& locatio
 Cell::Cell(std::shared_ptr<detail::CellState> state) : state_(std::move(state)) {}
 
 Cell Cell::connect(CellOptions options) {
-  const Location location = locate(options);
+  Location location = locate(options);
   client::Options of_core = core_options(options, location);
   return Cell(client::make_process_bound<detail::CellState>(
       std::move(of_core), client::link_setup(location), options.program));

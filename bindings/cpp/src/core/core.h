@@ -29,9 +29,10 @@ constexpr size_t kCrowd = 1'000;
 static_assert(kCrowd < base::kMaxAnswersPerClient);
 
 struct Options {
-  std::vector<std::string> endpoints;
+  std::vector<std::string> endpoints = {};
   base::Duration request_timeout = base::Duration::from_ms(5000);
   size_t crowd = kCrowd;
+  uint64_t named_cell = 0;  // not 0: only a node of its family is used (S5)
 };
 
 struct OpenCall {

@@ -57,6 +57,7 @@ struct KnownNode {
   bool is_detour = false;       // the last connection was to go through another node
   bool is_trusted = false;      // to pass calls on
   bool is_mid_answer = false;   // the last that came was a part of a large answer
+  uint32_t turn = 0;            // at which address of its name a dial begins
   Patience patience;
 
   // The nodes that pass calls on to this one, by their indexes.

@@ -281,6 +281,7 @@ struct Effects {
     // Not 0: a socket of its own, to where this connection's goes, with the same certificate. With
     // `through_others`, the node that answers there passes the calls on to its leader.
     ConnectionId beside = 0;
+    uint32_t turn = 0;  // see rpc::dial
   };
   // Asks the node of `via` to pass the calls of `connection` on. The first way that works wins.
   struct Relay {

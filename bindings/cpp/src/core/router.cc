@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "lockcore/base/assert.h"
+#include "lockcore/base/kinship.h"
 #include "lockcore/base/mutant.h"
 
 namespace holdfast::client {
@@ -14,7 +15,8 @@ using base::Duration;
 using base::Instant;
 using base::kNever;
 
-Router::Router(const std::vector<std::string>& endpoints, base::Random& random) : random_(random) {
+Router::Router(const std::vector<std::string>& endpoints, base::Random& random, uint64_t named_cell)
+    : named_cell_(named_cell), random_(random) {
   for (const std::string& address : endpoints) add_node(address);
   configured_ = nodes_.size();
 }
@@ -35,9 +37,15 @@ bool Router::is_own_cell(uint64_t cell) const {
          std::ranges::any_of(given, [cell](const Node& node) { return node.cell.id == cell; });
 }
 
+// A node without a cell may found a stray one while the connection lasts.
+bool Router::is_barred(uint64_t cell) const {
+  return has_named_cell() && !base::are_kin(base::CellId{cell}, base::CellId{named_cell_}) &&
+         !HF_MUTANT(named_cell_unchecked);
+}
+
 bool Router::counts(uint32_t index) const {
   const Node& node = nodes_[index];
-  if (!node.is_shown()) return false;
+  if (!node.is_shown() || is_barred(node.cell.id)) return false;
   return was_given(index) || is_own_cell(node.cell.id) || HF_MUTANT(learnt_address_believed);
 }
 
@@ -64,7 +72,7 @@ std::string Router::complaint(Instant now) const {
   for (const Node& node : nodes_) {
     if (node.claims_lead && !objection_.empty()) continue;
     if (!text.empty()) text += "; ";
-    if (!node.stranger.empty() && node.state != Node::State::kUp) {
+    if (!node.stranger.empty() && !node.is_shown()) {
       text += node.stranger;
       continue;
     }
@@ -174,7 +182,7 @@ void Router::connect(uint32_t index, Instant now, Effects& fx) {
   node.seen_news = 0;
   // After a detour that failed, the address is tried again: it may be the member's by now.
   node.is_detour = node.is_displaced || (!node.stranger.empty() && !node.is_detour);
-  fx.connects.push_back({node.connection, node.address, node.is_detour});
+  fx.connects.push_back({node.connection, node.address, node.is_detour, 0, node.turn});
 }
 
 void Router::fail(Node& node, const std::string& why, Instant now) {
@@ -232,6 +240,8 @@ void Router::on_turned_away(ConnectionId connection, const Failure& why, Instant
   const std::optional<uint32_t> index = node_of(connection);
   if (!index) return;
   Node& node = nodes_[*index];
+  // It may be a stray's word, and the name's next address the named cell's.
+  if (has_named_cell() && ++node.turn % kQuickTurns != 0) return fail(node, why.message, now);
   node.backoff = kMaxBackoff;  // every attempt costs the node a handshake
   fail(node, why.message, now);
   node.refusal = Failure{why.code, node.address + ": " + why.message, why.detail};

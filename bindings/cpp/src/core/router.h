@@ -9,6 +9,7 @@
 // cell, with the same node ids. So the first thing on every connection is a status question. A node
 // at a learnt address counts only if it shows the cell of a given node, or the cell that has served
 // this client so far. Otherwise the router hangs up, and asks a node that counts to pass calls on.
+// If the endpoints name their cell, that also befalls a given node of another family, or of none.
 //
 // A leader may also fall silent with its connection open (a stopped process, a cut cable). When
 // something waits and nothing was heard for a while, the leader is asked for its status; if that
@@ -55,6 +56,8 @@ constexpr uint32_t kNewsWaitMs = 2000;
 constexpr uint64_t kSeenNoLeader = 1;  // as StatusRequest::seen_news: any leader is news
 // While a leader serves, a member whose connection has ended is dialled at most this often.
 constexpr base::Duration kLostMemberPause = base::Duration::from_ms(3000);
+// Of so many dials in a row that miss the named cell, only the last is followed by a long pause.
+constexpr uint32_t kQuickTurns = 4;
 constexpr size_t kMaxNodes = 32;
 // Hints followed in a row without an answer from a leader: two confused nodes can't play ping-pong.
 constexpr int kMaxHops = 2;
@@ -78,7 +81,7 @@ class Router {
     StatusRequest request = {};
   };
 
-  Router(const std::vector<std::string>& endpoints, base::Random& random);
+  Router(const std::vector<std::string>& endpoints, base::Random& random, uint64_t named_cell = 0);
 
   // -- what is known ------------------------------------------------------------------------------
   ConnectionId leader() const;  // 0: none, or it hasn't shown its cell yet
@@ -94,6 +97,7 @@ class Router {
   // The node has answered on its present connection, and is of a cell that the client was given.
   bool counts(uint32_t node) const;
   bool was_given(uint32_t node) const { return node < configured_; }
+  bool has_named_cell() const { return named_cell_ != 0; }
   std::optional<uint32_t> node_of(ConnectionId connection) const;
   // "127.0.0.1:7421: connection refused; ...": what stands in the way of finding a leader.
   std::string complaint(base::Instant now) const;
@@ -190,6 +194,7 @@ class Router {
   uint32_t find_and_keep(uint64_t id, const std::string& address, uint64_t cell);
   void fail(Node& node, const std::string& why, base::Instant now);
   bool is_own_cell(uint64_t cell) const;
+  bool is_barred(uint64_t cell) const;
   void take_hint(uint64_t id, const std::string& address, base::Instant now, Effects& fx);
   void follow(uint32_t node, base::Instant now);
   void lose_leader();
@@ -200,6 +205,7 @@ class Router {
   base::Instant hint_until() const;
   void check_leader(const Load& load, base::Instant now);
 
+  const uint64_t named_cell_;
   base::Random& random_;
   std::vector<Node> nodes_;
   Kept kept_;

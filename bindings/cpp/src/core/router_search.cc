@@ -104,7 +104,7 @@ void Router::on_asked(const Question& question, Instant now) {
 // Notes who answered. False: nothing that this node says is believed.
 bool Router::admit(uint32_t index, const StatusResponse& status, Instant now, Effects& fx) {
   Node& node = nodes_[index];
-  if (was_given(index) && status.cell != node.cell.id) {
+  if (was_given(index) && status.cell != node.cell.id && !is_barred(status.cell)) {
     for (Node& each : nodes_) each.stranger.clear();  // they may be of this cell
   }
   node.answered = true;
@@ -131,15 +131,23 @@ bool Router::admit(uint32_t index, const StatusResponse& status, Instant now, Ef
     return true;
   }
   if (index == leader_) lose_leader();
-  if (status.cell == 0) return false;  // it is founded or joins, and shows its cell later
+  const bool barred = is_barred(status.cell);
+  if (status.cell == 0 && !barred)
+    return false;  // it is founded or joins, and shows its cell later
   node.id = 0;
   node.cell = {};
-  if (!node.stranger.empty()) node.backoff = kMaxBackoff;  // spare the other cell
-  const std::string there = " (" + cell_text(status.cell) + ") answers at " + node.address;
+  const bool has_tried_enough = barred ? ++node.turn % kQuickTurns == 0 : !node.stranger.empty();
+  if (has_tried_enough) node.backoff = kMaxBackoff;  // spare the other cell
+  const std::string id = status.cell != 0 ? cell_text(status.cell) : "not founded yet";
+  const std::string there = " (" + id + ") answers at " + node.address;
   const bool knows_cell =
       cell_.id != 0 || std::ranges::any_of(given, [](const Node& it) { return it.cell.id != 0; });
   node.stranger = knows_cell ? "another cell" + there + " from here"
                              : "a cell" + there + ", and no given node knows its own cell yet";
+  if (barred) {
+    node.stranger = "a cell" + there + ", but the endpoints name cell " + cell_text(named_cell_);
+    node.answered = false;  // so it is absent, and no choice of a cell waits for it
+  }
   fx.closes.push_back(node.connection);
   fail(node, node.stranger, now);
   return false;

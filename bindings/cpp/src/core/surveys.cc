@@ -51,7 +51,7 @@ void Surveys::step(Survey& survey, Instant now, Effects& fx, std::vector<Questio
       // One that stands still owes its answer to an earlier question: another one would lie there,
       // too.
       if (asked.request || (node.asked && now - node.asked_at >= kSurveyWait)) continue;
-      const bool is_ours = router_.was_given(i) || router_.counts(i);
+      const bool is_ours = router_.counts(i) || (router_.was_given(i) && !router_.has_named_cell());
       asked.request = is_ours ? survey.request : StatusRequest{};
       questions.push_back({survey.id, i, *asked.request});
     } else if (node.state == State::kConnecting) {
@@ -72,7 +72,8 @@ void Surveys::on_status(uint64_t id, uint32_t node, const StatusResponse& status
   const auto survey = std::ranges::find(surveys_, id, &Survey::id);
   const bool counts = router_.counts(node);
   // A node without a cell is shown, but names nobody.
-  if (survey == surveys_.end() || (!counts && status.cell != 0)) return;
+  const bool is_shown = counts || (status.cell == 0 && !router_.has_named_cell());
+  if (survey == surveys_.end() || !is_shown) return;
   Asked& asked = survey->nodes[node];
   if (counts && asked.request.value_or(StatusRequest{}).verify != survey->request.verify) {
     return asked.request.reset();  // it has shown its cell, and gets the real question now

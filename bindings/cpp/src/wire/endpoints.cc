@@ -14,7 +14,8 @@ bool is_digits(std::string_view text) {
 }
 
 bool has_scheme_or_port(std::string_view word) {
-  if (word.starts_with("unix:") || word.find("://") != word.npos) return true;
+  if (word.starts_with("unix:") || word.starts_with("cell:")) return true;
+  if (word.find("://") != word.npos) return true;
   const size_t colon = word.rfind(':');
   return colon != word.npos && word.find('/') == word.npos && is_digits(word.substr(colon + 1));
 }
@@ -58,6 +59,15 @@ std::optional<GivenEndpoint> parse_endpoint(std::string_view text, std::string& 
     if (!rpc::parse_address(text, why)) return refuse(why);
     given.address = text;
     return given;
+  }
+  if (text.starts_with("cell:") && !rpc::parse_address(text.substr(0, text.find('/')), why)) {
+    const std::string id(text.substr(5));
+    const bool is_hex =
+        id.size() == 16 && id.find_first_not_of("0123456789abcdefABCDEF") == id.npos;
+    const bool is_port = is_digits(id) && id.starts_with("00000000000");
+    if (!is_hex || is_port) return refuse("name the cell by the 16 hex digits of lockctl status");
+    why.clear();
+    return GivenEndpoint{.address = fmt::format("cell:{:016x}", std::stoull(id, nullptr, 16))};
   }
   if (text.find('@') != text.npos) {
     why = "an endpoint has no user or password before an @: a certificate proves a client's name";

@@ -12,13 +12,16 @@
 #include <cstring>
 #include <filesystem>
 #include <fstream>
+#include <functional>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <toml++/toml.h>
 
 #include "bindings/cpp/src/wire/endpoints.h"
 #include "bindings/cpp/src/wire/tls_files.h"
 #include "lockcore/base/nearest.h"
+#include "rpc/named_cell.h"
 #include "rpc/typed_text.h"
 
 namespace holdfast {
@@ -222,6 +225,16 @@ std::vector<std::string> addresses_to_dial(const Location& found) {
       addresses.push_back(address_to_dial(endpoint, !found.tls.cacert.empty()));
     }
   }
+  const auto items = std::ranges::stable_partition(addresses, std::not_fn(rpc::is_cell_item));
+  if (items.empty()) return addresses;
+  const std::string list = fmt::format("{}", fmt::join(items, " and "));
+  if (std::ranges::count(items, items.front()) != std::ssize(items)) {
+    throw Error(Code::invalid_argument, "the endpoints name two cells, " + list + ": keep one");
+  }
+  if (items.size() == addresses.size()) {
+    throw Error(Code::invalid_argument, "no endpoint is beside " + list + ": add HOST:PORT");
+  }
+  addresses.erase(items.begin() + 1, items.end());
   return addresses;
 }
 
@@ -229,7 +242,10 @@ std::vector<std::string> addresses_to_dial(const Location& found) {
 // one name, so a change of leader must not change the way. With a certificate the client uses TCP.
 void keep_one_name(Location& found) {
   const auto is_socket = [](const std::string& each) { return each.starts_with("unix:"); };
-  if (found.tls.cert.empty() || std::ranges::all_of(found.endpoints, is_socket)) return;
+  const auto is_tcp = [&](const auto& each) {
+    return !is_socket(each) && !rpc::is_cell_item(each);
+  };
+  if (found.tls.cert.empty() || std::ranges::none_of(found.endpoints, is_tcp)) return;
   std::erase_if(found.endpoints, is_socket);
 }
 

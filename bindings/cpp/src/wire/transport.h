@@ -100,6 +100,7 @@ class Transport {
     size_t partial_bytes = 0;                    // of an incomplete message, at the last look
     rpc::TlsMode tls = rpc::TlsMode::kUnknown;   // of its node
     rpc::Address address;                        // that was dialled
+    uint32_t turn = 0;                           // of that dial
     rpc::TlsContext files;                       // with which it was dialled, if with TLS
     bool is_heard = false;                       // its node has answered, and it hasn't ended
     kj::Own<kj::PromiseFulfiller<void>> broken;  // ends the task

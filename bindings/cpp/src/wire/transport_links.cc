@@ -52,6 +52,7 @@ void Transport::connect(const Effects::Connect& wanted) {
   const ConnectionId id = wanted.connection;
   Link& link = links_[id];
   link.id = id;
+  link.turn = wanted.turn;
   auto broken = kj::newPromiseAndFulfiller<void>();
   link.broken = kj::mv(broken.fulfiller);
   link.is_local = wanted.address.starts_with("unix:");
@@ -172,12 +173,13 @@ kj::Promise<Transport::Way> Transport::dial_beside(Link& link, ConnectionId besi
   link.is_relayed = rides || through_others;
   link.is_local = other->second.is_local;
   link.files = other->second.files;
+  link.turn = other->second.turn;
   return dial(link, other->second.address);
 }
 
 kj::Promise<Transport::Way> Transport::dial(Link& link, const rpc::Address& address) {
   link.address = address;
-  return rpc::dial(port_, address)
+  return rpc::dial(port_, address, link.turn)
       .then([this, &link](kj::Own<rpc::BufferedStream> stream) -> kj::Promise<Way> {
         link.is_reached = true;
         if (link.is_local || !setup_.credentials) return Way{kj::mv(stream)};
@@ -215,7 +217,7 @@ kj::Promise<void> Transport::until_files_are_renewed(const Link& link, kj::Durat
     if (files.openssl == link.files.openssl || keeps_name) {
       return until_files_are_renewed(link, kLookAtTlsFilesEvery);
     }
-    auto tried = rpc::dial(port_, link.address)
+    auto tried = rpc::dial(port_, link.address, link.turn)
                      .then([this, &link, files](kj::Own<rpc::BufferedStream> stream) {
                        return secure(kj::mv(stream), files, link.address.host);
                      })

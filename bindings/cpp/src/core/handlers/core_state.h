@@ -25,12 +25,12 @@ struct CoreState {
   base::Random random;
   base::Instant now;  // of the present event
 
-  Router router{options.endpoints, random};  // which node leads, and whether it is of our cell
-  Surveys surveys{router};                   // the status of all members
-  Lifeline lifeline{router};                 // the way of renewals past bulk (G11)
-  Sessions sessions;                         // renewals and local deadlines (G4)
-  Calls calls;                               // the ops under way, and their timers
-  Numbers numbers;                           // exactly once (G7)
+  Router router{options.endpoints, random, options.named_cell};  // which node of our cell leads
+  Surveys surveys{router};                                       // the status of all members
+  Lifeline lifeline{router};                          // the way of renewals past bulk (G11)
+  Sessions sessions;                                  // renewals and local deadlines (G4)
+  Calls calls;                                        // the ops under way, and their timers
+  Numbers numbers;                                    // exactly once (G7)
   Outbox outbox{calls, numbers, router, lifeline};    // what is sent when; room at the cell
   Agents agents{random};                              // the numbers of agents and holders
   Waits waits{calls, outbox, agents, options.crowd};  // acquires that are kept back
