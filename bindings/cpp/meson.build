@@ -1,4 +1,5 @@
-client_core_lib = static_library('holdfast_client_core', core_sources,
+sanitizer_hooks = ['-include', meson.current_source_dir() / 'src/process/sanitizer.h']
+client_core_lib = static_library('holdfast_client_core', core_sources, cpp_args: sanitizer_hooks,
   dependencies: [locks_dep, rpc_plain_dep], include_directories: [root_inc, client_inc],
   implicit_include_directories: false, pic: true, gnu_symbol_visibility: 'hidden',
   override_options: together)
@@ -9,7 +10,7 @@ socket_wrapper = ['-Wl,--wrap=socket']  # src/process/fork.cc notes every socket
 holdfast_lib = library('holdfast', library_sources,
   dependencies: [client_core_dep, locks_dep, rpc_dep, threads_dep, toml_dep, bundled_dep],
   include_directories: [root_inc, client_inc], implicit_include_directories: false,
-  cpp_args: '-DHOLDFAST_VERSION="@0@"'.format(meson.project_version()),
+  cpp_args: ['-DHOLDFAST_VERSION="@0@"'.format(meson.project_version()), sanitizer_hooks],
   # What lies inside is nobody's business: a program may use another Cap'n Proto or libuv wrapper.
   gnu_symbol_visibility: 'hidden', link_args: ['-Wl,--exclude-libs,ALL', socket_wrapper],
   # The first number grows whenever programs built before couldn't use it.

@@ -7,7 +7,9 @@
 // Grant are handles: copies of Cell, Session and Lock share one object; a Grant is move-only and
 // releases its lock when it goes. Callbacks run on the cell's own thread: they must not block nor
 // throw. They may call the *_async functions of this header and drop handles; a call that waits
-// fails there with invalid_argument.
+// fails there with invalid_argument. An empty callback is ignored. No destructor waits for a
+// callback: one that the thread has begun may outlast it, so let callbacks own what they use. An
+// _async function reports also if its handle is gone by then. Cell::close() waits for the thread.
 //
 // After fork() the child has none of the parent's connections. Its copies of the handles hold
 // nothing, throw `forked`, and may be dropped. The child connects anew.
@@ -84,6 +86,10 @@ class HOLDFAST_API Error : public std::runtime_error {
  public:
   Error(Code code, const std::string& message,
         std::vector<std::pair<std::string, std::string>> detail = {});
+  Error(const Error& other);
+  Error(Error&&) = default;
+  Error& operator=(const Error& other);
+  Error& operator=(Error&&) = default;
   Code code() const noexcept { return code_; }
   // Machine-readable facts: which limit, which leader, which lock.
   const std::vector<std::pair<std::string, std::string>>& detail() const noexcept {
@@ -437,7 +443,9 @@ class HOLDFAST_API Cell {
                                                 LockOptions options,
                                                 std::optional<milliseconds> timeout,
                                                 Agent agent = Agent::this_thread());
-  void release(std::string_view lease, std::string_view lock, uint64_t token);  // not_held
+  // Ends the hold that acquire() gave, and waits for the answer. not_held: that token doesn't hold
+  // the lock under that lease. lease_not_found: the lease has ended, and its holds with it.
+  void release(std::string_view lease, std::string_view lock, uint64_t token);
 
   // -- small keys ---------------------------------------------------------------------------------
   // Keys have names like locks, and values up to 64 KiB. Reads are linearizable unless `stale` is
@@ -524,6 +532,7 @@ class HOLDFAST_API Cell {
 
 // Events as they come. Copies share one stream. Usable from several threads; each event goes to one
 // of them. At most a few thousand events wait here for a slow reader, the others stay at the cell.
+// No callback begins once the last copy is destroyed.
 class HOLDFAST_API Watch {
  public:
   // The next event; waits at most `timeout`. nullopt: none came in time, or the watch is closed.
@@ -590,7 +599,7 @@ class HOLDFAST_API Session {
   Lock election(std::string_view name, std::string value = {}, std::string reason = {});
   // All of them or none, up to 64, each named once. While it waits none is held, and it has its
   // turn in all their queues. Grants in the order of the wishes. Reasons and errors as of
-  // Lock::acquire().
+  // Lock::acquire(). It takes the place of std::scoped_lock.
   [[nodiscard]] std::optional<std::vector<Grant>> acquire_all(
       std::vector<LockWish> wishes, std::optional<nanoseconds> timeout = std::nullopt);
   // Neither grants nor error: surely not acquired. It is ended with the session.
@@ -672,7 +681,7 @@ class HOLDFAST_API Lock {
 };
 
 // One hold. Released when it goes out of scope, without waiting for the answer and without
-// throwing.
+// throwing. After a move it is over() and not held(); calls that need the hold throw not_held.
 class HOLDFAST_API Grant {
  public:
   Grant(Grant&&) noexcept;
@@ -720,7 +729,7 @@ class HOLDFAST_API Grant {
   void release();
   void release_async(Finished done);
   // Calls back once if the hold is lost: with its lease, at its max_hold, or by an administrator's
-  // force, which the next renewal reveals. Never after a release.
+  // force, which the next renewal reveals. It never begins after a release or the destructor.
   void on_lost(std::function<void(const Error& why)> callback);
 
  private:

@@ -6,9 +6,9 @@
 #pragma once
 
 #include <holdfast/holdfast.h>
+#include <semaphore.h>
 
 #include <atomic>
-#include <future>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -18,6 +18,7 @@
 #include <vector>
 
 #include "bindings/cpp/src/api/cell_sessions.h"
+#include "bindings/cpp/src/api/converting.h"
 #include "bindings/cpp/src/engine/engine.h"
 #include "bindings/cpp/src/process/fork.h"
 #include "bindings/cpp/src/process/process.h"
@@ -33,7 +34,6 @@ using client::Outcome;
 using client::Ref;
 
 Error to_error(const Failure& failure);
-Error for_another_thread(const Error& error);
 // For programs, which look at CLOCK_BOOTTIME: the further off it is, the earlier. So it is computed
 // once for each renewal, and deadline() says the same until the next one.
 Deadline to_deadline(base::Instant end);
@@ -208,18 +208,18 @@ void CellState::start(Begin begin, Engine::Done done) {
 
 // Reports an outcome to a caller who needs only to know whether it went well; `done` may be empty.
 Engine::Done report(Finished done);
-// The end of a call, for the thread that waits for it. It carries no value, since a std::promise of
-// each type takes long to compile.
+// The end of a call, for the thread that waits for it. A program's ThreadSanitizer sees a
+// semaphore, but not this library's side of a std::promise.
 class CallEnd {
  public:
-  explicit CallEnd(const CellState& cell);  // throws if this thread may not wait
+  CallEnd() { sem_init(&told_, 0, 0); }
+  explicit CallEnd(const CellState& cell) : CallEnd() { cell.check_may_wait(); }
   void tell(const Error* error);
   void wait();  // throws that error
 
  private:
-  std::promise<void> promise_;
-  std::future<void> future_ = promise_.get_future();
-  std::optional<Error> error_;  // not in the promise: no exception is shared between threads
+  sem_t told_{};
+  std::optional<Error> error_;
 };
 
 // Waits for what start(done) begins; throws what is an error.

@@ -18,7 +18,7 @@ inline void send_command(CellState& cell, locks::Body body, Finished done) {
 
 // For a command that ends something. If there was nothing to end, that is an answer, not an error.
 inline Finished was_there(Callback<bool> done) {
-  return [done = std::move(done)](const Error* error) {
+  return [done = or_ignore(std::move(done))](const Error* error) {
     if (error == nullptr) return done(true, nullptr);
     if (error->code() == Code::not_held) return done(false, nullptr);
     done(std::nullopt, error);

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "bindings/cpp/src/api/cell_state.h"
+#include "lockcore/base/assert.h"
 #include "lockcore/locks/modes.h"
 
 namespace holdfast {
@@ -58,6 +59,11 @@ std::optional<Mode> mode_named(std::string_view name) {
 Error::Error(Code code, const std::string& message,
              std::vector<std::pair<std::string, std::string>> detail)
     : std::runtime_error(message), code_(code), detail_(std::move(detail)) {}
+// A copy has a text of its own: ThreadSanitizer can't see how libstdc++ shares one.
+Error::Error(const Error& other) : Error(other.code_, other.what(), other.detail_) {}
+Error& Error::operator=(const Error& other) {
+  return *this = Error(other);
+}
 
 namespace {
 
@@ -106,22 +112,16 @@ Engine::Done report(Finished done) {
   };
 }
 
-CallEnd::CallEnd(const CellState& cell) {
-  cell.check_may_wait();
-}
-
-// A plain copy would share its text with the original, by a count that ThreadSanitizer can't see.
-Error for_another_thread(const Error& error) {
-  return {error.code(), error.what(), error.detail()};
-}
-
 void CallEnd::tell(const Error* error) {
-  if (error != nullptr) error_ = for_another_thread(*error);
-  promise_.set_value();
+  if (error != nullptr) error_ = *error;
+  sem_post(&told_);
 }
 
 void CallEnd::wait() {
-  future_.get();
+  int cancels = 0;  // the call would write to the stack of a thread that was cancelled here
+  pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancels);
+  while (sem_wait(&told_) != 0) HF_ASSERT(errno == EINTR);
+  pthread_setcancelstate(cancels, nullptr);
   if (error_) throw Error(*error_);
 }
 

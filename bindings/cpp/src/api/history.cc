@@ -49,8 +49,8 @@ uint64_t Cell::read_history(EventsQuery query, const std::function<void(const Ev
 }
 
 void Cell::history_async(EventsQuery query, Callback<std::vector<Event>> done) {
-  read_on(std::make_shared<HistoryRead>(
-      HistoryRead{*this, detail::HistoryCursor(std::move(query)), std::move(done), {}}));
+  read_on(std::make_shared<HistoryRead>(HistoryRead{
+      *this, detail::HistoryCursor(std::move(query)), detail::or_ignore(std::move(done)), {}}));
 }
 
 std::vector<Event> Cell::history(EventsQuery query) {

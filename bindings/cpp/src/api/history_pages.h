@@ -23,7 +23,7 @@ class HistoryCursor {
                                   const std::function<void(const Event&)>& take) {
     if (!end_) end_ = page.revision;
     for (const Event& event : page.events) {
-      if (event.revision <= *end_) take(event);
+      if (take && event.revision <= *end_) take(event);
     }
     query_.after = page.upto;
     return page.upto >= *end_ ? end_ : std::nullopt;

@@ -118,7 +118,7 @@ void Cell::keys_async(std::string_view prefix, ReadOptions options,
                       Callback<Dated<std::vector<KeyValue>>> done) {
   read_keys(state_,
             {std::string(prefix), {}, base::kMaxListedRows, options.stale, options.anywhere}, {},
-            std::move(done));
+            detail::or_ignore(std::move(done)));
 }
 
 std::vector<KeyValue> Cell::keys(std::string_view prefix, ReadOptions options, AsOf* as_of) {

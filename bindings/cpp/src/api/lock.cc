@@ -2,8 +2,10 @@
 #include <holdfast/holdfast.h>
 
 #include <algorithm>
+#include <cstring>
 
 #include "bindings/cpp/src/api/cell_state.h"
+#include "bindings/cpp/src/process/sanitizer.h"
 
 namespace holdfast {
 
@@ -194,6 +196,7 @@ void PendingAcquire::cancel() {
 Lock::Lock(std::shared_ptr<detail::LockState> state) : state_(std::move(state)) {}
 
 PendingAcquire Lock::acquire_async(std::optional<nanoseconds> timeout, Done done, Agent agent) {
+  done = detail::or_ignore(std::move(done));
   auto wait = client::make_process_bound<detail::Wait>(state_->cell, state_->session, timeout);
   auto begin = [lock = state_, wait, agent](Done taken) {
     lock->waits.insert(wait);
@@ -209,11 +212,17 @@ PendingAcquire Lock::acquire_async(std::optional<nanoseconds> timeout, Done done
 std::future<std::optional<Grant>> Lock::acquire_async(std::optional<nanoseconds> timeout) {
   auto promise = std::make_shared<std::promise<std::optional<Grant>>>();
   auto future = promise->get_future();
-  acquire_async(timeout, [promise](std::optional<Grant> grant, const Error* error) {
-    if (error == nullptr) return promise->set_value(std::move(grant));
-    // A statement of its own, so that no copy of the error outlives the handover.
-    std::exception_ptr thrown = std::make_exception_ptr(detail::for_another_thread(*error));
-    promise->set_exception(std::move(thrown));
+  // A program's ThreadSanitizer sees get() wait for the third word of libstdc++'s shared state. It
+  // must hear that we set that word, and overlook the promise's own work, which it sees in part.
+  void** shared = nullptr;
+  std::memcpy(&shared, static_cast<const void*>(&future), sizeof shared);
+  acquire_async(timeout, [promise, word = shared + 2](auto grant, const Error* error) {
+    HF_TELL_SANITIZER(__tsan_release, word);
+    HF_TELL_SANITIZER(AnnotateIgnoreWritesBegin, __FILE__, __LINE__);
+    if (error == nullptr) promise->set_value(std::move(grant));
+    if (error != nullptr) promise->set_exception(std::make_exception_ptr(*error));
+    *promise = {};  // may free the result
+    HF_TELL_SANITIZER(AnnotateIgnoreWritesEnd, __FILE__, __LINE__);
   });
   return future;
 }
@@ -268,6 +277,11 @@ void Lock::info_async(Callback<LockInfo> done) {
   Cell(state_->cell).describe_async(state_->name, std::move(done));
 }
 
+static const auto& unmoved(const std::shared_ptr<detail::GrantState>& state) {
+  if (state == nullptr) throw Error(Code::not_held, "this Grant was moved to another object");
+  return state;
+}
+
 Grant::Grant(std::shared_ptr<detail::GrantState> state) : state_(std::move(state)) {}
 Grant::Grant(Grant&&) noexcept = default;
 
@@ -284,34 +298,36 @@ Grant::~Grant() {
 }
 
 uint64_t Grant::token() const {
-  return state_->hold->token().value;
+  return unmoved(state_)->hold->token().value;
 }
 Mode Grant::mode() const {
-  return static_cast<Mode>(state_->hold->mode());
+  return static_cast<Mode>(unmoved(state_)->hold->mode());
 }
 const std::string& Grant::lock() const {
-  return state_->lock->name;
+  return unmoved(state_)->lock->name;
 }
 std::vector<uint32_t> Grant::permit_numbers() const {
-  return state_->hold->facts.permit_numbers;
+  return unmoved(state_)->hold->facts.permit_numbers;
 }
 bool Grant::held() const {
   return remaining().count() > 0;
 }
 bool Grant::over() const {
-  return state_->is_over(rpc::boottime_now());
+  return state_ == nullptr || state_->is_over(rpc::boottime_now());
 }
 Deadline Grant::deadline() const {
-  const Deadline of_session = state_->session->deadline;
+  const Deadline of_session = unmoved(state_)->session->deadline;
   const Instant ends = state_->hold->facts.ends;
   return ends == base::kNever ? of_session : std::min(of_session, detail::to_deadline(ends));
 }
 nanoseconds Grant::remaining() const {
-  return nanoseconds(state_->cell().is_open() ? state_->hold->left(rpc::boottime_now()).ns : 0);
+  const bool may_hold = state_ != nullptr && state_->cell().is_open();
+  return nanoseconds(may_hold ? state_->hold->left(rpc::boottime_now()).ns : 0);
 }
 
 void Grant::wait_held_async(std::optional<nanoseconds> timeout, Callback<bool> done) {
-  const Instant until = detail::Wait(state_->lock->cell, nullptr, timeout).until;
+  done = detail::or_ignore(std::move(done));
+  const Instant until = detail::Wait(unmoved(state_)->lock->cell, nullptr, timeout).until;
   auto begin = [grant = state_, until](Callback<bool> taken) {
     if (detail::tell_if_held(*grant, until, taken)) return;
     grant->session->waiters.emplace_back(
@@ -327,15 +343,16 @@ void Grant::wait_held_async(std::optional<nanoseconds> timeout, Callback<bool> d
 }
 
 bool Grant::wait_held(std::optional<nanoseconds> timeout) {
-  return detail::wait_for_value<bool>(
-      state_->cell(), [&](Callback<bool> done) { wait_held_async(timeout, std::move(done)); });
+  return detail::wait_for_value<bool>(unmoved(state_)->cell(), [&](Callback<bool> done) {
+    wait_held_async(timeout, std::move(done));
+  });
 }
 
 PendingAcquire Grant::convert_async(Mode mode, std::optional<nanoseconds> timeout,
                                     Callback<bool> done, Agent agent) {
-  auto wait =
-      client::make_process_bound<detail::Wait>(state_->lock->cell, state_->session, timeout);
-  const auto report = [wait, done](client::Outcome&& outcome) {
+  const auto& cell = unmoved(state_)->lock->cell;
+  auto wait = client::make_process_bound<detail::Wait>(cell, state_->session, timeout);
+  const auto report = [wait, done = detail::or_ignore(std::move(done))](client::Outcome&& outcome) {
     const auto* failure = std::get_if<client::Failure>(&outcome);
     if (failure == nullptr) return done(std::holds_alternative<client::Granted>(outcome), nullptr);
     const Error error = detail::to_error(*failure);
@@ -354,7 +371,7 @@ PendingAcquire Grant::convert_async(Mode mode, std::optional<nanoseconds> timeou
 }
 
 bool Grant::convert(Mode mode, std::optional<nanoseconds> timeout) {
-  return detail::wait_for_value<bool>(state_->cell(), [&](Callback<bool> done) {
+  return detail::wait_for_value<bool>(unmoved(state_)->cell(), [&](Callback<bool> done) {
     convert_async(mode, timeout, std::move(done), Agent::this_thread());
   });
 }
@@ -368,7 +385,7 @@ void Grant::downgrade() {
 }
 
 void Grant::set_value_async(std::string value, Finished done) {
-  const auto& state = *state_;
+  const auto& state = *unmoved(state_);
   if (state.released) return detail::fail_not_held(state, "was released already", done);
   client::SetValueCall call{state.session->id, state.lock->name, state.hold->token(),
                             std::move(value)};
@@ -378,12 +395,13 @@ void Grant::set_value_async(std::string value, Finished done) {
 }
 
 void Grant::set_value(std::string value) {
-  detail::wait_for_finished(
-      state_->cell(), [&](Finished done) { set_value_async(std::move(value), std::move(done)); });
+  detail::wait_for_finished(unmoved(state_)->cell(), [&](Finished done) {
+    set_value_async(std::move(value), std::move(done));
+  });
 }
 
 void Grant::hand_over(Agent to) {
-  state_->cell().check_fork();
+  unmoved(state_)->cell().check_fork();
   {
     const std::lock_guard guard(state_->lock->mutex);
     const auto hold = state_->lock->holds.find(state_->hold->facts.id);
@@ -396,22 +414,24 @@ void Grant::hand_over(Agent to) {
 }
 
 void Grant::release() {
-  detail::wait_for_finished(state_->cell(),
+  detail::wait_for_finished(unmoved(state_)->cell(),
                             [&](Finished done) { detail::release_grant(state_, std::move(done)); });
 }
 
 void Grant::release_async(Finished done) {
-  state_->cell().check_fork();
-  detail::release_grant(
-      state_, done ? std::move(done) : [](const Error*) {});
+  unmoved(state_)->cell().check_fork();
+  detail::release_grant(state_, detail::or_ignore(std::move(done)));
 }
 
 void Grant::on_lost(std::function<void(const Error& why)> callback) {
-  state_->cell().run([state = state_, callback = std::move(callback)] {
+  unmoved(state_)->cell().run([state = state_, callback = detail::or_ignore(std::move(callback))] {
     detail::SessionState& session = *state->session;
     if (state->released || session.closed) return;
     if (const auto loss = state->hold->loss()) return callback(detail::to_error(*loss));
-    session.watchers[state->hold->facts.id] = callback;
+    // A release removes the watcher only on this thread, which may be telling of a loss by then.
+    session.watchers[state->hold->facts.id] = [weak = std::weak_ptr(state), callback](auto& why) {
+      if (const auto grant = weak.lock(); grant && !grant->released) callback(why);
+    };
   });
 }
 

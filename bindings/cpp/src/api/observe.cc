@@ -61,7 +61,7 @@ std::optional<Observer::Term> ObserverState::next(std::optional<nanoseconds> tim
   const Deadline start = Deadline::now();
   for (;;) {
     std::optional<nanoseconds> left;
-    if (timeout) left = *timeout - (Deadline::now().boottime - start.boottime);
+    if (timeout) left = std::max(*timeout, {}) - (Deadline::now().boottime - start.boottime);
     const auto event = watch->next(left);
     if (!event) return std::nullopt;
     if (event->revision <= as_of) continue;
@@ -86,8 +86,8 @@ Observer Cell::observe(std::string_view name) {
 
 void Cell::observe_async(std::string_view name, Callback<Observer> done) {
   // The lock is read after the watch has begun, so that nothing falls between the two.
-  auto on_watch = [cell = *this, done = std::move(done)](std::optional<Watch> watched,
-                                                         const Error* failure) mutable {
+  auto on_watch = [cell = *this, done = detail::or_ignore(std::move(done))](
+                      std::optional<Watch> watched, const Error* failure) mutable {
     if (!watched) return done(std::nullopt, failure);
     auto state = client::make_process_bound<detail::ObserverState>(watched->state_);
     auto on_lock = [state, done](std::optional<LockInfo> lock, const Error* error) {

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "bindings/cpp/src/api/cell_state.h"
-#include "bindings/cpp/src/api/converting.h"
 
 namespace holdfast::detail {
 
@@ -23,7 +22,7 @@ T read_now(CellState& cell, client::RepeatableRequest request) {
 
 template <class T>
 Engine::Done report_value(Callback<T> done) {
-  return [done = std::move(done)](Outcome&& outcome) {
+  return [done = or_ignore(std::move(done))](Outcome&& outcome) {
     if (auto* failure = std::get_if<Failure>(&outcome)) {
       Error error = to_error(*failure);
       return done(std::nullopt, &error);

@@ -78,7 +78,7 @@ bool Cell::verify(std::string_view name, uint64_t token) {
 void Cell::locks_async(std::string_view prefix, Callback<std::vector<LockInfo>> done) {
   client::LocksRequest request{std::string(prefix), {}, base::kMaxListedRows};
   read_pages<client::LocksPage>(state_, std::move(request), std::vector<LockInfo>{},
-                                std::move(done));
+                                detail::or_ignore(std::move(done)));
 }
 
 std::vector<LockInfo> Cell::locks(std::string_view prefix) {
@@ -111,7 +111,7 @@ LeaseInfo Cell::lease(std::string_view id) {
 void Cell::leases_async(Callback<std::vector<LeaseInfo>> done) {
   client::LeasesRequest request{{}, base::kMaxListedRows};
   read_pages<client::LeasesPage>(state_, std::move(request), std::vector<LeaseInfo>{},
-                                 std::move(done));
+                                 detail::or_ignore(std::move(done)));
 }
 
 std::vector<LeaseInfo> Cell::leases() {
@@ -129,7 +129,7 @@ void Cell::read_snapshot(const std::function<void(const SnapshotPiece&)>& take) 
   for (bool is_whole = false; !is_whole;) {
     try {
       const auto part = read_now<base::SnapshotPart>(*state_, request);
-      take({part.slot.value, part.offset, part.total_bytes, *part.bytes});
+      if (take) take({part.slot.value, part.offset, part.total_bytes, *part.bytes});
       request = {part.id, part.end(), part.slot};
       is_whole = part.is_last();
     } catch (const Error& error) {

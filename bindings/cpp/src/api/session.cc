@@ -232,13 +232,13 @@ OpenedLease Session::detach() {
   state_->cell->check_fork();
   if (!state_->certainty->end()) throw Error(Code::lease_lost, "the session is over");
   state_->closed = true;
-  std::promise<void> done;
+  detail::CallEnd end;
   auto detaching = [&] {
     state_->cell->engine->with_core(
         [&](Core& core, Instant now, Effects& fx) { core.detach(state_->id, now, fx); });
-    done.set_value();
+    end.tell(nullptr);
   };
-  if (state_->cell->run(detaching)) done.get_future().wait();
+  if (state_->cell->run(detaching)) end.wait();
   return {lease(), secret(), ttl(), deadline()};
 }
 

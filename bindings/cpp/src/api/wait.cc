@@ -83,7 +83,7 @@ PendingAcquire Session::acquire_all_async(std::vector<LockWish> wishes,
   client::AcquireCall call = detail::to_call(wishes, agent);
   call.under = state_->name();
   auto finish = [session = state_, agent, asker = wait->asker, wishes = std::move(wishes),
-                 done = std::move(done)](client::Outcome&& outcome) {
+                 done = detail::or_ignore(std::move(done))](client::Outcome&& outcome) {
     if (const auto* granted = std::get_if<client::Granted>(&outcome)) {
       std::vector<Grant> grants;
       for (const auto& [name, options] : wishes) {

@@ -117,7 +117,7 @@ void WatchState::call_back(const EventsPage& page) {
   for (const Event& event : page.events) {
     {
       const std::lock_guard lock(mutex);
-      if (over) break;
+      if (over || dropped) break;
       if (event.revision <= cursor) continue;
       told = cursor = event.revision;
     }
@@ -160,7 +160,9 @@ void WatchState::wake() {
     callbacks.swap(ready_callbacks);
   }
   changed.notify_all();
-  for (const auto& ready : callbacks) ready();
+  for (const auto& ready : callbacks) {
+    if (ready && !dropped) ready();
+  }
 }
 
 void WatchState::when_ready(std::function<void()> ready) {
@@ -182,25 +184,25 @@ void WatchState::fail(const Error& why) {
   {
     const std::lock_guard lock(mutex);
     feed.reset();
-    over = true;
+    if (std::exchange(over, true)) return;  // closed
     // A cell that was closed here is no surprise to who closed it.
-    if (why.code() != Code::cancelled) error = for_another_thread(why);
+    if (why.code() != Code::cancelled) error = why;
   }
   wake();
-  if (on_end) on_end(why);
+  if (on_end && !dropped) on_end(why);
 }
 
 std::optional<Event> WatchState::next(std::optional<nanoseconds> timeout) {
   cell->check_may_wait();
   std::unique_lock lock(mutex);
   const auto due = [this] { return !queue.empty() || over; };
-  if (!timeout) {
+  if (!timeout || *timeout > nanoseconds::max() / 2) {  // the sum with the clock would overflow
     changed.wait(lock, due);
   } else if (!changed.wait_for(lock, *timeout, due)) {
     return std::nullopt;
   }
   if (queue.empty()) {
-    if (error) throw for_another_thread(*error);
+    if (error) throw Error(*error);
     return std::nullopt;
   }
   Event event = std::move(queue.front());
@@ -269,7 +271,7 @@ void Cell::watch_async(std::string_view prefix, std::optional<uint64_t> from_rev
   auto state = client::make_process_bound<detail::WatchState>(state_, std::string(prefix), exact);
   if (from_revision) {
     begin_watch(state_, state, from_revision);
-    return done(Watch(std::move(state)), nullptr);
+    return detail::or_ignore(std::move(done))(Watch(std::move(state)), nullptr);
   }
   auto begin = [state](const EventsPage& now) {
     state->begin(now.upto, true);
@@ -290,7 +292,9 @@ Watch Cell::watch_each(std::string_view prefix, std::function<void(const Event&)
   return Watch(std::move(watch));
 }
 
-Watch::Watch(std::shared_ptr<detail::WatchState> state) : state_(std::move(state)) {}
+// The handles have a count of their own, since the engine may keep the state a little longer.
+Watch::Watch(std::shared_ptr<detail::WatchState> state)
+    : state_(state.get(), [state](detail::WatchState*) { state->dropped = true; }) {}
 
 std::optional<Event> Watch::next(std::optional<nanoseconds> timeout) {
   return state_->next(timeout);

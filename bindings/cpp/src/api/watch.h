@@ -63,7 +63,8 @@ struct WatchState : std::enable_shared_from_this<WatchState> {
   // Set before it begins. With `on_event` nothing is queued.
   std::function<void(const Event&)> on_event;
   std::function<void(const Error&)> on_end;
-  std::shared_ptr<Feed> feed;  // engine; null: the queue is full, or it is over
+  std::shared_ptr<Feed> feed;        // engine; null: the queue is full, or it is over
+  std::atomic<bool> dropped{false};  // the program's last handle is gone, so it gets no callback
 
   mutable std::mutex mutex;
   std::condition_variable changed;

@@ -59,6 +59,8 @@ void drop_inherited() {
   let_go_after_fork();
 }
 
+// Made when the library is loaded: ThreadSanitizer can't see the guard of a local static.
+[[maybe_unused]] const Descriptors& made_early = descriptors();
 const int fork_watch = pthread_atfork(hold_for_fork, let_go_after_fork, drop_inherited);
 
 // A program that has closed its standard output must not print into our connection.

@@ -13,6 +13,8 @@
 #include <utility>
 #include <vector>
 
+#include "bindings/cpp/src/process/sanitizer.h"
+
 namespace holdfast::client {
 
 // How often this process is the child of a fork() since the library was loaded. An object that was
@@ -35,9 +37,12 @@ class PerProcess {
   template <class Make>
   T& get(Make make) {
     Made* known = made_;
+    HF_TELL_SANITIZER(__tsan_acquire, &made_);
     if (known != nullptr && known->forks == fork_count()) return known->value;
     std::unique_ptr<Made> fresh(new Made{fork_count(), make()});
+    HF_TELL_SANITIZER(__tsan_release, &made_);
     if (made_.compare_exchange_strong(known, fresh.get())) known = fresh.release();
+    HF_TELL_SANITIZER(__tsan_acquire, &made_);
     return known->value;
   }
 
