@@ -14,6 +14,7 @@ if with_daemon
 endif
 
 if with_clients
+  subdir('cmake')
   install_subdir('../docs', install_dir: doc_dir / 'manual', strip_directory: true)
   # lockctl's completions, where each shell looks. Debian's zsh reads site-functions only below
   # /usr/local.

@@ -167,6 +167,7 @@ cmd_env() {
   ! uses_conda || export_path PATH "$(link_conda_tools)"
   export_path PYTHONPATH "$release/bindings/python"
   export_path PKG_CONFIG_PATH "$release/bindings/cpp"
+  export_path CMAKE_PREFIX_PATH "$release/packaging/cmake"
   if [[ $root == *' '* ]]; then    # see bindings/cpp/holdfast.pc.in
     export_path CPLUS_INCLUDE_PATH "$root/bindings/cpp/include"
     export_path LIBRARY_PATH "$release/bindings/cpp"

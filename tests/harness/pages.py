@@ -25,6 +25,7 @@ def environment(**more):
             "PATH": f"{build}/bindings/cli:{build}/daemon:{os.environ['PATH']}",
             "PYTHONPATH": f"{build}/bindings/python",
             "PKG_CONFIG_PATH": f"{build}/bindings/cpp",
+            "CMAKE_PREFIX_PATH": f"{build}/packaging/cmake",
             "LD_LIBRARY_PATH": f"{build}/bindings/cpp", **more}
 
 

@@ -69,3 +69,28 @@ def test_the_extension_finds_the_library_and_shows_only_its_entry(root):
                            check=True).stdout
     (path,) = re.findall(r"libholdfast\.so\.1 => (.+) \(0x", found)
     assert os.path.samefile(path, BUILD / "bindings/cpp/libholdfast.so.1")
+
+
+@pytest.mark.skipif(not shutil.which("cmake"), reason="needs cmake")
+def test_cmake_finds_the_library_in_a_moved_prefix(root, tmp_path):
+    prefix = installed(root, "include/holdfast/holdfast.h").parents[2]
+    (tmp_path / "first.cc").write_text(
+        "#include <holdfast/holdfast.h>\nint main() { return holdfast::version().empty(); }\n")
+    (tmp_path / "CMakeLists.txt").write_text("""cmake_minimum_required(VERSION 3.19)
+project(first CXX)
+set(CMAKE_CXX_STANDARD 11)
+foreach(wanted 99 0.1...0.4)
+  find_package(holdfast ${wanted} QUIET)
+  if(holdfast_FOUND)
+    message(FATAL_ERROR "found as ${wanted}")
+  endif()
+endforeach()
+find_package(holdfast 0.4 REQUIRED)
+find_package(holdfast REQUIRED)
+add_executable(first first.cc)
+target_link_libraries(first PRIVATE holdfast::holdfast)
+""")
+    run("cmake", "-G", "Ninja", "-S", tmp_path, "-B", tmp_path, f"-DCMAKE_PREFIX_PATH={prefix}")
+    commands = run("ninja", "-v", "-C", tmp_path)
+    assert f"{prefix}/include" in commands and str(installed(root, "libholdfast.so")) in commands
+    run(tmp_path / "first")
