@@ -322,11 +322,16 @@ uint64_t new_agent() {
   return Agent::create().id;
 }
 
+PyObject* generator_of(PyObject*, PyObject* const* args, Py_ssize_t count) {
+  if (count != 1 || !PyFrame_Check(args[0])) Py_RETURN_NONE;
+  PyObject* generator = PyFrame_GetGenerator(reinterpret_cast<PyFrameObject*>(args[0]));
+  return generator != nullptr ? generator : Py_NewRef(Py_None);
+}
+
 void define_functions(py::module_& module) {
   const Methods functions{
-      {"go_together", entry<go_together>},
-      {"this_thread", entry<this_thread>},
-      {"new_agent", entry<new_agent>},
+      {"go_together", entry<go_together>}, {"this_thread", entry<this_thread>},
+      {"new_agent", entry<new_agent>},     {"generator_of", generator_of},
       {"count_forks", entry<count_forks>},
   };
   add_functions(module, functions);

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from types import FrameType
 from typing import Any, Generic, Protocol, TypeVar
 
 from holdfast import _holdfast
@@ -26,7 +25,7 @@ G = TypeVar("G", bound=_Leavable)
 
 class Attempt(Generic[G]):
     def __init__(self, holdings: Holdings, agent: Agent, asker: Agent | None = None,
-                 for_body: bool = False, asked_in: FrameType | None = None) -> None:
+                 for_body: bool = False, asked_in: int | None = None) -> None:
         self.holdings = holdings
         self.agent = agent
         self.asker = None if asker is None or asker.owner == agent.owner else asker

@@ -15,6 +15,7 @@ from holdfast._locks.holdings import CellHoldings, Holdings
 from holdfast._locks.lock import Lock
 from holdfast._locks.modes import Mode, check_count, lock_wish, semaphore_wish
 from holdfast._locks.session import Session
+from holdfast._locks.whose import programs_line
 from holdfast._runtime import green
 from holdfast._runtime.connection import Connection
 from holdfast._runtime.durations import milliseconds
@@ -70,6 +71,7 @@ class Cell(Connection):
         self._settings = (endpoints, milliseconds("a timeout", timeout), file_names(tls),
                           tls is not None and tls.key_may_be_readable)
         self._makes_locks = False
+        self._made_at = None if endpoints else programs_line()[0]  # for pytest_holdfast
         # At most one. Weak, because it refers to the cell.
         self._holdings = weakref.WeakValueDictionary[None, CellHoldings]()
         self._connect()

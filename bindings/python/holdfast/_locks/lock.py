@@ -11,7 +11,7 @@ from holdfast._locks.attempt import Attempt
 from holdfast._locks.grant import Grant, Leaving
 from holdfast._locks.holdings import Holdings
 from holdfast._locks.modes import Mode, check_mode
-from holdfast._locks.origin import Origin, generators_of_caller
+from holdfast._locks.origin import Caller, Origin
 from holdfast._locks.sites import this_site
 from holdfast._locks.whose import Claims, Use, noting_asker, unclear
 from holdfast._runtime.agent import Agent, this_agent
@@ -31,7 +31,7 @@ from holdfast._runtime.steps import Steps, answer, blocking, run
 from holdfast._runtime.values import LockInfo, lock_info
 
 if TYPE_CHECKING:
-    from types import FrameType, TracebackType
+    from types import TracebackType
 
 __all__ = ["Grant", "Lock", "Mode", "check_mode"]
 
@@ -42,10 +42,10 @@ Start = Callable[[_holdfast.Request, "_holdfast.Wish", int | None, int], None]
 class Lock(ProcessBound):
     """Made by Cell.lock() or Session.lock(). Threads, tasks and greenlets may share it.
 
-    Each of them has its own place in the cell's queue, and its own grant. A `with` ends the hold
-    that it began. release(), held, token and the like mean the caller's grant. A caller whose
-    acquire has failed has none. For other callers they mean the only grant, and raise LockError
-    where a guess could do harm: use the grant's own methods there. In a cleanup, ask `owned`.
+    Each of them has its own place in the cell's queue, and its own grant. Write `with lock as
+    grant:`, or else `grant = lock.acquire()` and, in the cleanup, `if grant: grant.release()`.
+    The object's own release(), owned, held and token are for code that comes from threading.Lock.
+    They guess which grant the caller means; docs/python.md says where that fails.
     """
 
     def __init__(self, holdings: Holdings, start: Start, wish: _holdfast.Wish,
@@ -60,7 +60,7 @@ class Lock(ProcessBound):
         self._timeout = timeout
         self._reentrant = reentrant
         self._asker: Agent | None = None
-        self._asked_in: FrameType | None = None
+        self._asked_in: int | None = None
         # As in Grant, no mutex guards these. The dicts keep their order.
         self._waits: set[_holdfast.Request] = set()
         self._claims: Claims[Grant] = Claims(self._name)
@@ -72,7 +72,7 @@ class Lock(ProcessBound):
         vars(handle).update(vars(self), _asker=self._asker or asker)
         if is_acquire and asker.is_task and self._asker is None:
             self._claims.on_waiting(asker)
-            handle._asked_in = next(iter(generators_of_caller()), None)
+            handle._asked_in = next(iter(Caller().generators()), None)
         return handle
 
     def _check_process(self) -> None:
@@ -228,7 +228,7 @@ class Lock(ProcessBound):
     @noting_asker
     @blocking
     def release(self, missing_ok: bool = False) -> Steps[None]:
-        """Gives back this object's hold. LockLost: it was lost.
+        """Gives back this object's hold. Safer: grant.release(). LockLost: it was lost.
 
         NotHeld: there is none, or it is in another caller's `with`.
         """
@@ -264,7 +264,7 @@ class Lock(ProcessBound):
 
     @property
     def owned(self) -> bool:
-        """The caller itself has a grant to release, which may be suspended or lost."""
+        """This thread, job or task has a grant to release. Safer: `if grant: grant.release()`."""
         return self._claims.is_owned()
 
     @property

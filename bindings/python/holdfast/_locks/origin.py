@@ -14,6 +14,7 @@ import threading
 import weakref
 from types import FrameType
 
+from holdfast import _holdfast
 from holdfast._runtime.agent import this_task
 
 _GENERATOR = inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
@@ -49,29 +50,54 @@ def is_in_context(mark: Mark | None) -> bool:
     return mark is None or _marks.get({}).get(weakref.ref(mark._series), -1) >= mark._number
 
 
+class _Name(str):
+    """A generator's __qualname__, with the same text. It carries the generator's number."""
+
+    address: int  # the program may copy the name to another generator
+    number: int
+
+
+def _number_of(frame: FrameType) -> int:
+    """Never that of another generator. docs/internals/library.md says why it lives in the name."""
+    if (generator := _holdfast.generator_of(frame)) is None:
+        return _holdfast.new_agent()
+    name = generator.__qualname__
+    if not isinstance(name, _Name) or name.address != id(generator):
+        name = _Name(name)
+        name.address, name.number = id(generator), _holdfast.new_agent()
+        generator.__qualname__ = name
+    return name.number
+
+
+class Caller:
+    """The generators in which the caller runs. It walks the stack at most once."""
+
+    _found: list[int] | None = None
+
+    def generators(self) -> list[int]:
+        if self._found is None:
+            self._found = [_number_of(frame) for frame in _suspendable_frames()]
+        return self._found
+
+
 class Origin:
     """Where the program calls the library now. `in_body`: a `with` statement will release."""
 
-    def __init__(self, in_body: bool = False, asked_in: FrameType | None = None) -> None:
+    def __init__(self, in_body: bool = False, asked_in: int | None = None) -> None:
         self.in_body = in_body
         self.asked_in = asked_in  # the generator in which a task gave acquire() to this helper
-        # The innermost one, and those that use it as a context manager. No others: a frame keeps
-        # its variables alive, and so a generator whose end would free the lock.
-        self.generators: list[FrameType] = []
-        for frame in generators_of_caller():
-            self.generators.append(frame)
+        # The innermost one, and those that use it as a context manager.
+        self.generators: list[int] = []
+        for frame in _suspendable_frames():
+            self.generators.append(_number_of(frame))
             if not _is_context_manager(frame):
                 break
         # No framework lends these agents to one request after the other, except in generators.
         is_undivided = this_task() or threading.current_thread() is threading.main_thread()
         self.mark = None if is_undivided and not self.generators else Mark()
 
-    def encloses_caller(self) -> bool:
-        """The caller runs inside one of the generators, whichever agent has resumed it."""
-        return bool(self.generators and set(self.generators) & set(generators_of_caller()))
 
-
-def generators_of_caller() -> list[FrameType]:
+def _suspendable_frames() -> list[FrameType]:
     """The program's frames that can be suspended while their agent goes on; the innermost first."""
     task = this_task()
     root = None if task is None else getattr(task.get_coro(), "cr_frame", None)

@@ -1,4 +1,4 @@
-"""Whose grant it is. docs/clients.md has the rule, and a table.
+"""Whose grant it is. docs/clients.md has the rule, and docs/internals/library.md a table.
 
 Claim._is_callers() is that rule, and decides on re-entry, AlreadyHeld and Deadlock.
 Claims.meant() decides which grant a lock object's `held`, `token` and release() mean.
@@ -12,16 +12,17 @@ from __future__ import annotations
 
 import enum
 import functools
+import logging
 import sys
 import warnings
 import weakref
 from collections.abc import Callable
-from types import CodeType, MethodType
+from types import FunctionType, MethodType
 from typing import Any, Generic, NamedTuple, TypeVar, cast
 
 from holdfast import _holdfast
 from holdfast._locks.handed import is_with_another
-from holdfast._locks.origin import Mark, Origin, generators_of_caller, is_in_context
+from holdfast._locks.origin import Caller, Mark, Origin, is_in_context
 from holdfast._runtime.agent import Agent, this_agent
 from holdfast._runtime.errors import Error, InvalidArgument, LockError, NotHeld, failures_about
 from holdfast._runtime.process import ProcessBound
@@ -33,8 +34,8 @@ _MAX_FAILED = 1024
 # Before a wait, the library looks at so many of the agent's newest grants that have a context.
 _MAX_DOUBTFUL = 16
 _DOUBTFUL = "_holdfast_doubtful"  # the attribute of a runner that lists them
-_ADVICE = ("In a cleanup, write `if lock.owned: lock.release()`. To pass a grant on, write "
-           "`lock.acquire().hand_over()`")
+_ADVICE = ("Use `with lock:`, or keep `grant = lock.acquire()` and clean up by `if grant: "
+           "grant.release()`; lock.owned only guesses. To pass a grant on, call its hand_over()")
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -74,20 +75,21 @@ class Claim(ProcessBound):
     def _is_of(self, agent: Agent) -> bool:
         return _is_same(self._owner, agent)
 
-    def _encloses_caller(self) -> bool:
+    def _encloses(self, caller: Caller) -> bool:
         return self._owner is not None and any([
-            origin.encloses_caller() for origin in list(self._turns.values())])
+            each in caller.generators() for origin in list(self._turns.values())
+            for each in origin.generators])
 
-    def _is_callers(self, agent: Agent) -> bool:
+    def _is_callers(self, agent: Agent, caller: Caller | None = None) -> bool:
         """The same agent has acquired it, in this context or in one that this was copied from
         afterwards. Or the caller runs inside the generator that has."""
         marks = [origin.mark for origin in list(self._turns.values())]
         is_own = self._is_of(agent) and any([is_in_context(mark) for mark in marks])
-        return is_own or self._encloses_caller()
+        return is_own or self._encloses(caller or Caller())
 
-    def _was_asked_by(self, agent: Agent) -> bool:
+    def _was_asked_by(self, agent: Agent, caller: Caller) -> bool:
         return _is_same(self._asker, agent) or self._asker is not None and any([
-            origin.asked_in and origin.asked_in in generators_of_caller()
+            origin.asked_in and origin.asked_in in caller.generators()
             for origin in list(self._turns.values())])
 
     def _is_in_generator(self) -> bool:
@@ -104,6 +106,10 @@ class Claim(ProcessBound):
             return False
         return not self._is_in_generator() and (self._asker is not None
                                                 or self._owner.has_thread_ended())
+
+    def _is_left_behind(self) -> bool:
+        return self._owner is not None and self._native.held and self._is_loose() and not any([
+            origin.generators or origin.asked_in for origin in list(self._turns.values())])
 
     def _count_for(self, waiter: int | None) -> None:
         if waiter != self._waiter:
@@ -123,7 +129,7 @@ class Claim(ProcessBound):
         owner = self._owner
         if self._is_callers(agent):
             is_passed_on = not self._in_body and is_with_another(self, self._claims())
-            if is_passed_on and self._is_in_generator() and not self._encloses_caller():
+            if is_passed_on and self._is_in_generator() and not self._encloses(Caller()):
                 self._count_for(None)  # the generator has moved, and keeps its grant
                 return False
             if is_passed_on and self._owner is owner:
@@ -136,9 +142,10 @@ class Claim(ProcessBound):
 
 def settle_doubts(agent: Agent) -> None:
     """Before a wait: the cell's search for deadlocks must not count other contexts' grants."""
+    caller = Caller()
     for claim in _doubtful(agent):
         if claim._is_of(agent):
-            claim._count_for(agent.waiter if claim._is_callers(agent) else None)
+            claim._count_for(agent.waiter if claim._is_callers(agent, caller) else None)
 
 
 def _doubtful(agent: Agent) -> list[Claim]:
@@ -151,6 +158,9 @@ def _is_same(known: Agent | None, caller: Agent) -> bool:
 
 
 class _NotingAsker:
+    # mock.create_autospec() leaves `self` out only for what passes for a function.
+    __class__ = FunctionType  # type: ignore[assignment]
+
     def __init__(self, method: Callable[..., Any]) -> None:
         self._method = method
         functools.update_wrapper(cast(Any, self), method)
@@ -196,9 +206,8 @@ class Claims(Generic[C]):
         self._claims: dict[C, None] = {}  # until they are released, or lost and forgotten
         # By thread, job, task or greenlet.
         self._pasts: weakref.WeakKeyDictionary[object, _Past] = weakref.WeakKeyDictionary()
-        # Generators, by the address of their frame, which takes no weak reference. A later one of
-        # the same function may get that address. It then merely can't release a stranger's grant.
-        self._failed: dict[int, CodeType] = {}
+        self._failed: dict[int, None] = {}  # generators
+        self._has_warned = False
 
     def unreleased(self) -> list[C]:
         """The oldest first."""
@@ -206,8 +215,9 @@ class Claims(Generic[C]):
 
     def own(self, agent: Agent) -> C | None:
         """The grant that is the caller's. A generator's goes before its present agent's."""
-        own = [claim for claim in self.unreleased() if claim._is_callers(agent)]
-        inner = [claim for claim in own if claim._encloses_caller()]
+        caller = Caller()
+        own = [claim for claim in self.unreleased() if claim._is_callers(agent, caller)]
+        inner = [claim for claim in own if claim._encloses(caller)]
         return (inner or own)[-1] if own else None
 
     # -- what happens ------------------------------------------------------------------------------
@@ -221,8 +231,8 @@ class Claims(Generic[C]):
         self._forget_lost(agent, asker)
         self._claims[claim] = None
         self._note(agent, _Past(claim, origin.mark))
-        for frame in origin.generators:
-            self._failed.pop(id(frame), None)
+        for generator in origin.generators:
+            self._failed.pop(generator, None)
         if asker is not None and not self._has_lost_own(asker):
             self._note(asker, _Past(claim))
 
@@ -231,8 +241,8 @@ class Claims(Generic[C]):
         if was_refused or not self._asked_by(agent):
             origin = Origin()
             self._note(agent, _Past(None, origin.mark))
-            for frame in origin.generators[:1]:
-                self._failed[id(frame)] = frame.f_code
+            for generator in origin.generators[:1]:
+                self._failed[generator] = None
                 for oldest in list(self._failed)[:-_MAX_FAILED]:
                     self._failed.pop(oldest, None)
         if asker is not None and not self._asked_by(asker):
@@ -250,9 +260,9 @@ class Claims(Generic[C]):
 
     def _forget_lost(self, agent: Agent, asker: Agent | None) -> None:
         """A new grant takes the place of its holder's lost one."""
-        strays = []
+        strays, caller = [], Caller()
         for claim in _lost(self.unreleased()):
-            if (claim._is_callers(agent) or _is_same(claim._asker, asker or agent)
+            if (claim._is_callers(agent, caller) or _is_same(claim._asker, asker or agent)
                     or (asker is not None and asker.is_task and claim._is_of(asker)
                         and not claim._in_body)
                     or claim._is_abandoned()):
@@ -266,7 +276,14 @@ class Claims(Generic[C]):
 
     def is_owned(self) -> bool:
         """The caller itself has a grant to release."""
-        return bool(self._look_up(Use.RELEASE, None)[0])
+        if self._look_up(Use.RELEASE, None)[0]:
+            return True
+        if not self._has_warned and any([claim._is_left_behind() for claim in self.unreleased()]):
+            self._has_warned = True
+            logging.getLogger("holdfast").warning(
+                "lock.owned is false, but %r is still held for a thread, job or task that has "
+                "ended. It stays taken until its grant is released. %s", self._name, _ADVICE)
+        return False
 
     def meant(self, use: Use, asker: Agent | None = None) -> C | None:
         """The grant that the caller means; it may be over. LockError: that could be another's."""
@@ -338,8 +355,8 @@ class Claims(Generic[C]):
                           f"release it. {_ADVICE}", lock=self._name)
         claim = self._one_of(claims, Use.RELEASE)
         if claim is not None and not claim._is_loose():
-            _warn(f"release() ends a grant of {self._name!r} that another thread, task or request "
-                  f"may still use. {_ADVICE}")
+            warnings.warn(f"release() ends a grant of {self._name!r} that another thread, task or "
+                          f"request may still use. {_ADVICE}", RuntimeWarning, programs_line()[1])
         return claim
 
     def _one_of(self, claims: list[C], use: Use) -> C | None:
@@ -360,7 +377,8 @@ class Claims(Generic[C]):
         return free[0] if are_equal else self._unclear(use)
 
     def _asked_by(self, agent: Agent) -> list[C]:
-        return [claim for claim in self.unreleased() if claim._was_asked_by(agent)]
+        caller = Caller()
+        return [claim for claim in self.unreleased() if claim._was_asked_by(agent, caller)]
 
     def _past_of(self, agent: Agent) -> _Past | None:
         runner = agent.runner()
@@ -368,9 +386,8 @@ class Claims(Generic[C]):
         return None if past is None or (past.claim and past.claim._foreign) else past
 
     def _past_of_caller(self, agent: Agent) -> _Past | None:
-        for frame in generators_of_caller() if self._failed else ():
-            if self._failed.get(id(frame)) is frame.f_code:
-                return _Past(None)
+        if self._failed and any([each in self._failed for each in Caller().generators()]):
+            return _Past(None)
         past = self._past_of(agent)
         return past if past is None or is_in_context(past.mark) else None
 
@@ -389,12 +406,12 @@ def _lost(claims: list[C]) -> list[C]:
     return [claim for claim in claims if claim._native.over and claim._turns]
 
 
-def _warn(message: str) -> None:
-    """At the program's own line."""
-    frame, level = sys._getframe(), 1
+def programs_line() -> tuple[str, int]:
+    """Where the program has called the library: as FILE:LINE, and as a warning's stack level."""
+    frame, level = sys._getframe(1), 1
     while frame.f_back and frame.f_globals.get("__name__", "").startswith("holdfast."):
         frame, level = frame.f_back, level + 1
-    warnings.warn(message, RuntimeWarning, level)
+    return f"{frame.f_code.co_filename}:{frame.f_lineno}", level
 
 
 def unclear(name: str) -> LockError:
