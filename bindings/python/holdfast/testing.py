@@ -9,7 +9,7 @@
 False
 
 Under pytest, the fixtures `holdfast_cell` and `holdfast_cell3` give a LocalCell of one or three
-nodes, and point $HOLDFAST_ENDPOINTS at it.
+nodes, and point $HOLDFAST_ENDPOINTS at it. Set `holdfast_cell_at_start`: see docs/your-tests.md.
 """
 
 from __future__ import annotations

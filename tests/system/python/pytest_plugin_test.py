@@ -1,0 +1,106 @@
+"""pytest_holdfast keeps a user's tests away from the real cell, and mocks fit the classes."""
+
+import asyncio
+import inspect
+import subprocess
+import sys
+from unittest import mock
+
+import pytest
+
+import holdfast
+import pages
+from holdfast import aio
+
+PAGE = "docs/your-tests.md"
+(SETTING,) = pages.blocks_of(PAGE, "ini")
+SHOP = """import holdfast, holdfast.aio
+cell = holdfast.connect(timeout=60)
+named = holdfast.connect("unix:none")
+other = holdfast.aio.connect()
+(closed := holdfast.connect()).close()
+"""
+TESTS = """import holdfast, shop
+kept = []
+
+def test_first(holdfast_cell):
+    kept.append(holdfast.connect())
+    shop.cell.put("balance", "0")
+    holdfast_cell.kill(1)
+
+def test_second(holdfast_cell):
+    shop.cell.put("balance", "0")
+    holdfast_cell.pause(1)
+
+def test_third(holdfast_cell3):
+    assert len(holdfast.connect(timeout=60).status().nodes) == 3
+
+def test_without_a_fixture():
+    assert shop.cell.get("balance").value == b"0"
+"""
+
+
+@pytest.fixture(name="run")
+def fixture_run(local, tmp_path):
+    """Runs pytest on these files, on a machine whose client.toml names the cell `local`."""
+    (tmp_path / "holdfast").mkdir()
+    (tmp_path / "holdfast/client.toml").write_text(f'endpoints = ["{local.endpoints}"]')
+
+    def run(files, *options, **env):
+        for name, text in files.items():
+            (tmp_path / name).write_text(text)
+        env = pages.environment(XDG_CONFIG_HOME=str(tmp_path), **env)
+        done = subprocess.run([sys.executable, "-B", "-m", "pytest", "-q", *options], cwd=tmp_path,
+                              env=env, capture_output=True, text=True, timeout=200, check=False)
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done.stdout
+    return run
+
+
+def test_the_pages_example_passes(run):
+    (example,) = pages.blocks_of(PAGE, "python")
+    said = run({"pytest.ini": SETTING, "test_it.py": example}, HOLDFAST_CACERT="the real cell's")
+    assert "1 passed" in said
+
+
+def test_with_the_setting_even_a_conftest_misses_the_real_cell(run, local, tmp_path):
+    with holdfast.connect(local.endpoints, timeout=60) as real:
+        real.put("balance", "1000")
+        said = run({"pytest.ini": SETTING, "conftest.py": "import shop", "shop.py": SHOP,
+                    "test_shop.py": TESTS}, TMPDIR=str(tmp_path))
+        assert real.get("balance").value == b"1000"
+    assert "4 passed" in said and "shop.py" not in said
+    assert not list(tmp_path.glob("holdfast-cell-*"))
+
+
+def test_without_it_the_summary_names_each_early_cell_once(run):
+    said = run({"shop.py": SHOP, "test_shop.py": TESTS}, "--disable-warnings")
+    named = [line.split("/")[-1].split()[0] for line in said.splitlines() if "at_start" in line]
+    assert named == ["shop.py:2:", "shop.py:4:"] and "4 passed" in said
+
+
+def test_other_tests_do_not_load_holdfast(run):
+    assert "1 passed" in run(
+        {"test_it.py": "import sys\ndef test_it(): assert 'holdfast' not in sys.modules"})
+
+
+@pytest.mark.parametrize("package", [holdfast, aio])
+@pytest.mark.parametrize("kind", ["Lock", "Grant", "Election", "Session", "Cell"])
+def test_each_method_of_a_mock_takes_the_real_arguments(package, kind):
+    real = getattr(package, kind)
+    double = mock.create_autospec(real, instance=True)
+    for name, method in inspect.getmembers(real, callable):
+        if not name.startswith("_"):
+            _, *parameters = inspect.signature(method).parameters.values()
+            result = getattr(double, name)(**{each.name: 0 for each in parameters})
+            if inspect.iscoroutinefunction(method):
+                asyncio.run(result)
+
+
+def test_a_mock_of_a_lock_checks_its_calls():
+    lock = mock.create_autospec(holdfast.Lock)(*[None] * 5)
+    with lock:
+        lock.acquire(timeout=1)
+    lock.acquire.assert_called_once_with(timeout=1)
+    with pytest.raises(TypeError):
+        lock.acquire(patience=1)
