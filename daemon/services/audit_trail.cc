@@ -16,8 +16,7 @@ std::optional<AuditEvent> audit_event_of(const base::EventRow& event) {
     case base::EventType::kForce: return AuditEvent::kReleaseForced;
     case base::EventType::kMember: return AuditEvent::kMembersChanged;
     case base::EventType::kLeaseClose:
-      // A program that closes its own lease leaves no note.
-      return event.note.empty() ? std::nullopt : std::optional(AuditEvent::kLeaseClosed);
+      return event.is_by_other ? std::optional(AuditEvent::kLeaseClosed) : std::nullopt;
     case base::EventType::kPolicy:
       if (cause == "rule") return AuditEvent::kRuleSet;
       if (cause == "rule-end") return AuditEvent::kRuleRemoved;

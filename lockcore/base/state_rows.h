@@ -310,6 +310,9 @@ struct EventRow {
   std::string note;        // in people's words: what for, or why it was forced and by whom
   std::string value;       // of a put; what the holder says of itself
   std::vector<uint32_t> permit_numbers = {};  // of a hold
+  // A lease was closed by another client than its own. Only for the audit log of the node that
+  // applies the close: it is neither stored nor in the digest.
+  bool is_by_other = false;
 };
 using EventRows = std::deque<EventRow>;  // grows without moving what is there
 

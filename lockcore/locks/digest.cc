@@ -131,7 +131,7 @@ uint64_t chain_event(uint64_t digest, const base::EventRow& event) {
   // Every event pays for this: a few hashes, no allocation. A new field doesn't compile until it
   // is named here. The lease stands for its owner.
   const auto& [revision, type, name, token, lease, owner, cause, at_wall_ms, at_cell_ms, mode,
-               permits, waited_ms, held_ms, note, value, permit_numbers] = event;
+               permits, waited_ms, held_ms, note, value, permit_numbers, not_stored] = event;
   // Left out while there are none, as older releases leave them out.
   if (!permit_numbers.empty()) {
     digest =

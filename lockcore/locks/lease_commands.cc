@@ -156,8 +156,9 @@ std::optional<Answer> LockTable::State::execute(const OpId& op, const CloseLease
   Lease* lease = lease_for(op, body.lease);
   if (lease == nullptr) return lease_not_found(body.lease);
   const base::Revision revision = meta.revision.next();  // of the lease-close event
-  const bool is_own = op.client == lease->row.client && body.note.empty();
-  end_leases({lease}, EventType::kLeaseClose, is_own ? "" : with_proven_name(body.note), out);
+  const bool is_by_other = op.client != lease->row.client;
+  const std::string note = is_by_other || !body.note.empty() ? with_proven_name(body.note) : "";
+  end_leases({lease}, EventType::kLeaseClose, note, out, is_by_other);
   return Done{revision};
 }
 
@@ -192,13 +193,15 @@ std::optional<Answer> LockTable::State::execute(const OpId&, const CheckpointLea
 }
 
 void LockTable::State::end_leases(const std::vector<Lease*>& ending, EventType type,
-                                  const std::string& note, Applied& out) {
+                                  const std::string& note, Applied& out, bool is_by_other) {
   const bool expired = type == EventType::kLeaseExpire;
   const char* cause = expired ? "expired" : "closed";
   // All waits end before the first hold does. Else a hold of one of these leases could pass to
   // another that ends in the same command: a grant to the dead.
   for (Lease* lease : ending) {
-    log_event(type, advance(), *lease, cause).note = note;
+    base::EventRow& event = log_event(type, advance(), *lease, cause);
+    event.note = note;
+    event.is_by_other = is_by_other;
     const Answer gone = lease_not_found(lease->row.id);
     while (!lease->waits.empty()) end_wait(*lease->waits.front(), cause, &gone, out);
     if (HF_MUTANT(grant_to_the_dead)) {

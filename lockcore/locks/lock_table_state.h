@@ -132,7 +132,7 @@ struct LockTable::State {
   void set_owner(Lease& lease, base::Owner owner, const base::Principal& proven, Applied& out);
   void note_grant(Lease& lease);
   void end_leases(const std::vector<Lease*>& ending, base::EventType type, const std::string& note,
-                  Applied& out);
+                  Applied& out, bool is_by_other = false);
   // Ends holds and keys of an ended lease, as many as this batch may. True: the lease is gone.
   bool clear_lease(Lease& lease, bool expired, const std::string& note);
   void clear_ended_leases(Applied& out);
