@@ -41,6 +41,8 @@ copy_folder() {
 
 start_service() {
   systemctl daemon-reload
+  # The timer fails when its file is removed, and stays so.
+  ! systemctl --quiet is-enabled holdfast-backup.timer || systemctl start holdfast-backup.timer
   case $(systemctl show --value --property ActiveState holdfastd) in
     active | activating | reloading) ;;
     *) systemctl --quiet is-enabled holdfastd || return 0 ;;

@@ -156,8 +156,7 @@ def start_node(root, node_id, port, *more):
 
 
 def restart(root):
-    """The unit allows five starts in a minute."""
-    root.run("systemctl reset-failed holdfastd; systemctl --no-block restart holdfastd")
+    root.run("systemctl --no-block restart holdfastd")
 
 
 def check_serves(root):
