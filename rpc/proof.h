@@ -35,6 +35,7 @@ struct Proof {
   bool is_unnamed = false;
   bool has_node_name = false;  // by the setting node-names of the node that judged it
   bool ends_with_ca = false;   // `expires_ms` is the end of a CA, not of the certificate itself
+  int64_t notice_ms = 0;       // the first expiry_notice_ms() of its chain; not passed on
 
   bool is_node() const { return channel == Channel::kTls && has_node_name; }
 };

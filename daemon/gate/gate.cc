@@ -9,6 +9,7 @@
 #include <fmt/ranges.h>
 
 #include "daemon/gate/audit.h"
+#include "daemon/system/wall_clock.h"
 #include "rpc/net/dial.h"
 #include "rpc/tls/certificate.h"
 #include "rpc/wire/proof_convert.h"
@@ -17,6 +18,8 @@ namespace holdfast::daemon {
 namespace {
 
 constexpr auto kRepeatGateRefusals = base::Duration::from_ms(30'000);
+constexpr auto kRepeatExpiryWarning = base::Duration::from_ms(86'400'000);
+constexpr size_t kMaxWarnedNames = 10'000;
 constexpr auto kReviewEvery = 1 * kj::SECONDS;
 
 bool is_beyond_loopback(const rpc::Address& address) {
@@ -76,7 +79,8 @@ kj::Promise<rpc::Proof> Gate::greet_by_tls(
     const rpc::Proof& proof = stream.proof();
     ++(proof.refusal.empty() ? counts_.done_total : counts_.refused_total);
     if (!proof.refusal.empty()) tell_refusal(connection->peer(), proof.refusal);
-    if (proof.is_node()) of_nodes_.push_back(connection);
+    if (proof.expires_ms != 0) proven_.push_back(connection);
+    warn_of_expiry(proof, rpc::boottime_now());
     return rpc::Proof(proof);
   };
   const auto failed = [this, connection](kj::Exception&& error) -> kj::Promise<rpc::Proof> {
@@ -187,6 +191,18 @@ kj::Promise<kj::Own<rpc::BufferedStream>> Gate::dial(const rpc::Address& address
 
 // -- what operators are told ----------------------------------------------------------------------
 
+void Gate::warn_of_expiry(const rpc::Proof& proof, base::Instant now) {
+  if (proof.expires_ms == 0 || proof.is_node() || warned_at_.size() >= kMaxWarnedNames) return;
+  if (static_cast<int64_t>(wall_clock_ms()) < proof.notice_ms) return;
+  if (!warned_at_.try_emplace(proof.principal.name, now).second) return;
+  log_warn(proof.ends_with_ca ? "a client needs a certificate of a new CA"
+                              : "a client needs a new certificate",
+           {{"event", "client_certificate_expiring"},
+            {"who", proof.principal.name},
+            {"certificate", proof.principal.certificate},
+            {"until", rpc::utc_text(proof.expires_ms)}});
+}
+
 const rpc::TlsContext& Gate::context() {
   const rpc::TlsContext& current = credentials_->current();
   if (current.openssl != told_context_.openssl) {
@@ -206,10 +222,15 @@ const rpc::TlsContext& Gate::context() {
 kj::Promise<void> Gate::review_for_ever() {
   const base::Instant now = rpc::boottime_now();
   plain_hosts_.prune(now);
-  std::erase_if(of_nodes_, [this](const auto& weak) {
+  std::erase_if(warned_at_,
+                [now](const auto& at) { return now - at.second >= kRepeatExpiryWarning; });
+  std::erase_if(proven_, [this, now](const auto& weak) {
     const auto connection = weak.lock();
     if (connection == nullptr || !connection->open()) return true;
-    if (access_.is_banned_node(connection->proof().principal)) connection->close("it is banned");
+    const rpc::Proof& proof = connection->proof();
+    if (proof.is_node() && access_.is_banned_node(proof.principal))
+      connection->close("it is banned");
+    warn_of_expiry(proof, now);  // a connection may be months old
     return false;
   });
   if (on_review_) on_review_();

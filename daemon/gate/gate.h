@@ -74,6 +74,7 @@ class Gate {
   kj::Promise<rpc::Proof> greet_by_tls(rpc::BufferedStream& stream, Handshakes::Lane lane,
                                        const std::shared_ptr<rpc::ConnectionHandle>& connection);
   void tell_refusal(const std::string& peer, const std::string& why);
+  void warn_of_expiry(const rpc::Proof& proof, base::Instant now);
   // Tells the log when the files have changed.
   const rpc::TlsContext& context();
   kj::Promise<void> review_for_ever();
@@ -88,7 +89,8 @@ class Gate {
   UnixNames unix_names_;
   CallBacks call_backs_{port_};
   PlainHosts plain_hosts_;
-  std::vector<std::weak_ptr<rpc::ConnectionHandle>> of_nodes_;  // connections that came in
+  std::vector<std::weak_ptr<rpc::ConnectionHandle>> proven_;  // came in, with a certificate
+  std::map<std::string, base::Instant> warned_at_;            // of the last day, by a client's name
   std::map<base::NodeId, base::Principal> shown_;
   std::map<base::NodeId, rpc::Address> reached_;
   std::function<void()> on_review_;

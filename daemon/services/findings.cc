@@ -37,9 +37,6 @@ constexpr auto kTimeToJoin = base::Duration::from_ms(600'000);
 constexpr auto kSlowWrite = base::Duration::from_ms(50);
 // Nobody waits for state.db, and a write to it may be large.
 constexpr auto kStalledRecord = base::Duration::from_ms(10'000);
-constexpr int64_t kExpiryNoticeMs = int64_t{30} * 24 * 3600 * 1000;
-// Or this part of a shorter life. Tools that renew certificates do so when a third is left.
-constexpr int64_t kExpiryNoticePart = 4;
 constexpr size_t kTooManyCrashes = 3;
 
 constexpr const char* kRoomAgain = "there is room on the disk again";
@@ -133,10 +130,15 @@ std::string no_leader_text(const Facts& facts) {
 }
 
 void judge_leader(const Facts& facts, Verdicts& out) {
+  const auto ban = std::ranges::find_if(facts.links, [](const LinkFacts& link) {
+    return link.why_away.starts_with("refused: ") && link.why_away.ends_with(rpc::kBanRefusal);
+  });
   if (!facts.is_founded) {
     out.of_node(kNotFounded,
                 "is in a cell that isn't founded yet: waiting for " + facts.waiting_for,
                 "Start all nodes of a new cell once, with the same list in their setting cluster.");
+  } else if (!facts.has_leader && ban != facts.links.end()) {
+    out.of_node(kNoLeader, "reaches no leader, and is " + ban->why_away, rpc::kBannedNodeAdvice);
   } else if (!facts.has_leader) {
     out.of_node(kNoLeader, no_leader_text(facts),
                 "Ask the other nodes too, with `lockctl status`. Start those that are down, and "
@@ -219,13 +221,14 @@ void judge_links(const Facts& facts, Verdicts& out) {
     } else if (is_silent || keeps_failing(link)) {
       std::string why = link.why_away.empty() ? "nothing arrives" : link.why_away;
       if (!is_silent) why = fmt::format("it comes and goes, {} times so far", link.outages);
-      out.of_cell(
-             kLinkDown,
-             fmt::format("the link between node {} and node {} is down: {}", facts.self.value,
-                         peer.value, why),
-             fmt::format("If node {} is up, repair the network or the firewall between the two. "
-                         "Its address is {}.",
-                         peer.value, link.member.address))
+      const std::string repair = fmt::format(
+          "If node {} is up, repair the network or the firewall between the two. Its address is "
+          "{}.",
+          peer.value, link.member.address);
+      out.of_cell(kLinkDown,
+                  fmt::format("the link between node {} and node {} is down: {}", facts.self.value,
+                              peer.value, why),
+                  why.ends_with(rpc::kBanRefusal) ? rpc::kBannedNodeAdvice : repair)
           .peer = peer;
     }
   }
@@ -322,7 +325,12 @@ void judge_disk(const Facts& facts, Verdicts& out) {
                                ? ""
                                : fmt::format(" ({} MB of {} MB)", disk.space.free / 1'000'000,
                                              disk.space.size / 1'000'000);
-  const char* const advice = "Make room on that disk, enlarge it, or delete keys.";
+  // A key's present value is in the history too. Less than a megabyte fills no disk.
+  const char* const advice =
+      disk.space.history > std::max<uint64_t>(2 * facts.counts.key_bytes, 1'000'000)
+          ? "Make room on that disk, or enlarge it. The history takes more than the keys: it keeps "
+            "their old values for up to 7 days, also after a delete."
+          : "Make room on that disk, enlarge it, or delete keys.";
   if (disk.space.is_short) {
     out.of_node(kDiskNearlyFull, "has a disk that is nearly full: nothing can be added" + left,
                 advice);
@@ -439,8 +447,8 @@ void judge_certificate(const Facts& facts, Verdicts& out) {
   }
   std::optional<int64_t> due_ms;
   for (const auto& [begins_ms, ends_ms] : facts.tls.lifetimes) {
-    const int64_t notice_ms = std::min(kExpiryNoticeMs, (ends_ms - begins_ms) / kExpiryNoticePart);
-    if (ends_ms - facts.wall_ms <= notice_ms) due_ms = std::min(due_ms.value_or(ends_ms), ends_ms);
+    if (facts.wall_ms < rpc::expiry_notice_ms(begins_ms, ends_ms)) continue;
+    due_ms = std::min(due_ms.value_or(ends_ms), ends_ms);
   }
   if (!due_ms) return;
   const int64_t left_ms = *due_ms - facts.wall_ms;

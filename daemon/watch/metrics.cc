@@ -213,6 +213,9 @@ void Metrics::add_locks(MetricPage& page) const {
   page.gauge("oldest_hold_seconds", "The age of the oldest hold, elections aside; 0: none holds.",
              age(table.oldest_hold_since_ms()));
   page.gauge("keys", "Keys.", number(counts.keys));
+  page.gauge("key_bytes", "Bytes of the names and values of all keys, as their limit counts them.",
+             number(counts.key_bytes));
+  page.gauge("policies", "Drains, quotas and capacities.", number(counts.policies));
   page.gauge("clients", "Clients that are registered.", number(counts.clients));
   page.counter("lease_renewals_total", "Leases renewed by this node, as leader.",
                number(driver_.node().counters().renewals));
@@ -281,7 +284,7 @@ void Metrics::add_storage(MetricPage& page) const {
              "What is applied and not in state.db yet; at 1 this node waits for its disk.",
              driver_.node().table().unrecorded_percent() / 100.0);
   const store::SpaceReserve::Space disk = driver_.disk_space();
-  page.gauge("disk_space_low", "1: a snapshot might not find room any more.",
+  page.gauge("disk_space_low", "Is 1 while the node reports disk_low or disk_nearly_full.",
              disk.is_low || disk.is_short);
   page.gauge("disk_space_short",
              "1: the disk is nearly full, and nothing can be added until there is room again.",

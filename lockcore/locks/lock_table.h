@@ -205,7 +205,7 @@ class LockTable {
 
   struct Counts {
     uint64_t leases = 0, locks = 0, holds = 0, waiters = 0, clients = 0;
-    uint64_t keys = 0, key_bytes = 0;
+    uint64_t keys = 0, key_bytes = 0, policies = 0;
   };
   Counts counts() const;
 

@@ -270,7 +270,8 @@ LockTable::Counts LockTable::counts() const {
           state.claims.waiter_count(),
           state.clients.size(),
           state.keys.keys().size(),
-          state.keys.bytes()};
+          state.keys.bytes(),
+          state.policies.policies().size()};
 }
 
 }  // namespace holdfast::locks

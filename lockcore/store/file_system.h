@@ -43,6 +43,7 @@ struct FileUse {
   uint64_t free_pages = 0;  // bytes of the pages that new rows take first
   uint64_t uncopied = 0;    // by how much the next checkpoint makes the main file grow
   uint64_t free_wal = 0;    // bytes of the WAL's file that new transactions overwrite
+  uint64_t history = 0;     // of state.db: bytes of the names, notes and values of its events
 };
 
 // Held, it keeps every other process out of a data directory.

@@ -21,6 +21,8 @@ constexpr uint64_t kEnough = 3;
 constexpr uint64_t kLow = 4;
 constexpr uint64_t kLowPart = 10;
 constexpr uint64_t kLowBytes = 1024 * 1024 * 1024;
+// With less, a few large values make any disk nearly full, and no warning would come first.
+constexpr uint64_t kLeastRoom = 16 * 1024 * 1024;
 // A snapshot's WAL counts with at most this part of the disk: else a small disk is low when empty.
 constexpr uint64_t kSnapshotWalPart = 4;
 // Bytes of rows for one byte of commands. A value is in its key's row and in its event, and half a
@@ -40,6 +42,14 @@ constexpr uint64_t kFarFromFull = 256 * 1024 * 1024;
 
 uint64_t reserve_bytes(uint64_t disk_bytes) {
   return std::min(disk_bytes / kPartOfDisk, kMostBytes);
+}
+
+uint64_t low_mark(uint64_t disk_bytes, uint64_t record_bytes, bool was_low) {
+  const uint64_t snapshot_wal = std::min(disk_bytes / kSnapshotWalPart, base::kMaxSnapshotWalBytes);
+  const uint64_t little =
+      std::max({kLeastRoom, kLow * reserve_bytes(disk_bytes),
+                std::min(disk_bytes / kLowPart, kLowBytes), record_bytes + snapshot_wal});
+  return was_low ? little + little / 4 : little;
 }
 
 SpaceReserve::SpaceReserve(std::string dir, FileSystem& files, Clock clock)
@@ -74,13 +84,10 @@ bool SpaceReserve::judge(const Room& room) {
   const Pending now = pending();
   space_.size = room.size;
   space_.available = room.free;
+  space_.history = now.record.history;
   // A file that was made on a larger disk must not hide that this one is full.
   space_.free = room.free + std::min(kept_, reserve);
-  const uint64_t snapshot_wal = std::min(room.size / kSnapshotWalPart, base::kMaxSnapshotWalBytes);
-  // What is little for a start isn't enough to end it: else it would come and go.
-  const uint64_t little = std::max(
-      {kLow * reserve, std::min(room.size / kLowPart, kLowBytes), now.record.bytes + snapshot_wal});
-  space_.is_low = space_.free < (space_.is_low ? little + little / 4 : little);
+  space_.is_low = space_.free < low_mark(room.size, now.record.bytes, space_.is_low);
   // Free pages take new rows, but not the WALs or the log: these need a reserve of the disk itself.
   const uint64_t with_pages = (space_.is_short ? kEnough : kShort) * reserve;
   const uint64_t without_pages = reserve + (space_.is_short ? reserve / 4 : 0);

@@ -30,6 +30,10 @@ inline constexpr const char* kReserveFile = "reserve";
 // How much is kept back on a disk of this size: 16 MiB, or an eighth of a small one.
 uint64_t reserve_bytes(uint64_t disk_bytes);
 
+// A disk with less free space is low, if state.db takes `record_bytes`. A disk that was low
+// needs more, else the warning would come and go.
+uint64_t low_mark(uint64_t disk_bytes, uint64_t record_bytes, bool was_low);
+
 // The log's old rows and the history may each take so much of a disk. Nobody can delete either, so
 // they must never be what fills it.
 constexpr uint64_t share_of_disk(uint64_t disk_bytes) {
@@ -51,6 +55,7 @@ class SpaceReserve {
     bool is_low = false;     // it is time to make room: a snapshot might not fit
     bool is_short = false;   // the reserve is given up
     uint64_t available = 0;  // without what is kept back
+    uint64_t history = 0;    // see FileUse
     bool operator==(const Space&) const = default;
   };
   Space space() const;  // as of the last look; never waits for the disk

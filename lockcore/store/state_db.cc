@@ -423,7 +423,9 @@ uint64_t StateDb::bytes() const {
 }
 
 FileUse StateDb::use() const {
-  return impl_->db_.use();
+  FileUse use = impl_->db_.use();
+  use.history = impl_->meta_.event_bytes;
+  return use;
 }
 
 void StateDb::shrink_history(uint64_t bytes) {

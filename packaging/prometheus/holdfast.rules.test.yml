@@ -685,6 +685,55 @@ tests:
         exp_samples:
           - labels: '{alertname="HoldfastLimitReached",severity="ticket"}'
             value: 1
+  - name: each limit is nearly reached
+    interval: 1m
+    input_series:
+      - series: 'holdfast_keys{job="holdfast",instance="a"}'
+        values: 799999x9 800000x10
+      - series: 'holdfast_key_bytes{job="holdfast",instance="a"}'
+        values: 214748364x9 214748365x10
+      - series: 'holdfast_leases{job="holdfast",instance="a"}'
+        values: 3199999x9 3200000x10
+      - series: 'holdfast_clients{job="holdfast",instance="a"}'
+        values: 1599999x9 1600000x10
+      - series: 'holdfast_rules{job="holdfast",instance="a"}'
+        values: 7999x9 8000x10
+      - series: 'holdfast_policies{job="holdfast",instance="a"}'
+        values: 204x9 205x10
+      - {series: 'holdfast_keys{job="holdfast",instance="b"}', values: 799999x9 800000x10}
+      - {series: 'holdfast_holds{job="holdfast",instance="a"}', values: 3000000x20}
+      - {series: 'holdfast_waiters{job="holdfast",instance="a"}', values: 199999x9 200000x10}
+    promql_expr_test:
+      - expr: *ever_fired
+        eval_time: 9m
+        exp_samples: []
+      - expr: count by (alertname, limit) (ALERTS{alertstate="firing"})
+        eval_time: 19m
+        exp_samples:
+          - {labels: '{alertname="HoldfastLimitNear",limit="keys"}', value: 1}
+          - {labels: '{alertname="HoldfastLimitNear",limit="keyBytes"}', value: 1}
+          - {labels: '{alertname="HoldfastLimitNear",limit="leases"}', value: 1}
+          - {labels: '{alertname="HoldfastLimitNear",limit="clients"}', value: 1}
+          - {labels: '{alertname="HoldfastLimitNear",limit="rules"}', value: 1}
+          - {labels: '{alertname="HoldfastLimitNear",limit="policies"}', value: 1}
+          - {labels: '{alertname="HoldfastLimitNear",limit="holds"}', value: 1}
+  - name: TLS is required, and the rules are off
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_tls_info{job="holdfast",instance="a",mode="required"}', values: 1x20}
+      - {series: 'holdfast_tls_info{job="holdfast",instance="b",mode="required"}', values: 1x20}
+      - {series: 'holdfast_rules_enabled{job="holdfast",instance="a"}', values: 1x9 0x10}
+      - {series: 'holdfast_rules_enabled{job="holdfast",instance="b"}', values: 0x20}
+      - {series: 'holdfast_tls_info{job="holdfast2",instance="c",mode="optional"}', values: 1x20}
+      - {series: 'holdfast_rules_enabled{job="holdfast2",instance="c"}', values: 0x20}
+    promql_expr_test:
+      - expr: *ever_fired
+        eval_time: 9m
+        exp_samples: []
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 19m
+        exp_samples:
+          - {labels: '{alertname="HoldfastRulesOff",job="holdfast"}', value: 1}
   - name: calls fail
     interval: 1m
     input_series:

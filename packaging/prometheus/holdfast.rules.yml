@@ -213,6 +213,18 @@ groups:
           summary: "{{ $labels.instance }} can't use its new TLS files."
           description: *reporters
           runbook_url: file:///usr/share/doc/holdfast/manual/troubles.md#tls_files_faulty
+      # open_cell is only a note, because a cell may be meant to be open. This one is not: its
+      # setup stopped halfway. A node that has not joined yet knows no rules, so any node counts.
+      - alert: HoldfastRulesOff
+        expr: |
+          group by (job) (holdfast_tls_info{mode="required"})
+          unless on (job) holdfast_rules_enabled == 1
+          unless on (job) ALERTS{alertname="HoldfastNoLeader"}
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The cell requires TLS, but its rules are off: anybody may use and copy it."
+          runbook_url: file:///usr/share/doc/holdfast/manual/troubles.md#open_cell
       - alert: HoldfastWallClockDiffers
         expr: holdfast:finding{code="wall_clocks_differ"}
         for: 1m
@@ -327,6 +339,23 @@ groups:
         annotations:
           summary: "A banned client tries to use the cell. The nodes' logs name it."
           runbook_url: file:///usr/share/doc/holdfast/manual/troubles.md#a-request-is-refused
+      # The numbers are those of lockcore/base/limits.h, and the names those of the refusals.
+      - alert: HoldfastLimitNear
+        expr: |
+          max by (job, limit) (
+            label_replace(holdfast_keys / 1000000, "limit", "keys", "", "")
+            or label_replace(holdfast_key_bytes / 268435456, "limit", "keyBytes", "", "")
+            or label_replace(holdfast_leases / 4000000, "limit", "leases", "", "")
+            or label_replace((holdfast_holds + holdfast_waiters) / 4000000, "limit", "holds", "", "")
+            or label_replace(holdfast_clients / 2000000, "limit", "clients", "", "")
+            or label_replace(holdfast_rules / 10000, "limit", "rules", "", "")
+            or label_replace(holdfast_policies / 256, "limit", "policies", "", "")
+          ) >= 0.8
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The cell uses {{ humanizePercentage $value }} of its limit {{ $labels.limit }}."
+          runbook_url: file:///usr/share/doc/holdfast/manual/troubles.md#a-limit-is-near
       - alert: HoldfastLimitReached
         expr: |
           sum by (job, limit) (rate(holdfast_rejected_total[5m])) > 0

@@ -28,6 +28,10 @@ constexpr const char* kFullNodeRefusal =
 constexpr const char* kFullNodeAdvice =
     "Find the client that leaks connections, or raise max-connections and the limit of open files. "
     "Root can still ask the node on its unix socket.";
+// Why a link between nodes is down ends in these words if a certificate is banned.
+constexpr const char* kBanRefusal = " is banned";
+constexpr const char* kBannedNodeAdvice =
+    "Give the banned node a new certificate, as docs/close.md says, or remove it from the cell.";
 
 // A finding as its node reports it.
 struct NodeFinding {

@@ -332,6 +332,12 @@ std::string issuer_of(X509& certificate) {
   return !names.empty() && fault_of_name(names[0]).empty() ? names[0] : "a CA without a plain name";
 }
 
+int64_t expiry_notice_ms(int64_t begins_ms, int64_t ends_ms) {
+  constexpr int64_t kLongestMs = int64_t{30} * 24 * 3600 * 1000;
+  // Tools that renew certificates do so when a third is left.
+  return ends_ms - std::min(kLongestMs, (ends_ms - begins_ms) / 4);
+}
+
 std::string utc_text(int64_t unix_ms) {
   const std::time_t seconds = unix_ms / 1000;
   std::tm parts{};

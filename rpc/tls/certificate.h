@@ -23,6 +23,8 @@ struct Certificate {
   int64_t begins_ms = 0, expires_ms = 0;
 };
 Certificate read_certificate(X509& certificate);
+// From when on a node warns of the end of a certificate with these dates.
+int64_t expiry_notice_ms(int64_t begins_ms, int64_t ends_ms);
 
 // The fingerprints that `certificate` has when its signature is written in another valid way.
 // Anybody can do that, without the key of `issuer`. No other thread may use `certificate` now.

@@ -147,10 +147,12 @@ void TlsSession::judge_other_side() {
   Certificate read = read_certificate(*shown);
   if (!read.fault.empty()) return refuse(read.fault);
   const Certificate own = read;
+  int64_t notice_ms = expiry_notice_ms(own.begins_ms, own.expires_ms);
   for (int i = 1; i < sk_X509_num(chain); ++i) {
     const Certificate signer = read_certificate(*sk_X509_value(chain, i));
     read.begins_ms = std::max(read.begins_ms, signer.begins_ms);
     read.expires_ms = std::min(read.expires_ms, signer.expires_ms);
+    notice_ms = std::min(notice_ms, expiry_notice_ms(signer.begins_ms, signer.expires_ms));
   }
   const std::string& name = read.principal.name;
   if (const std::string why = is_server() ? "" : refuse_server(name); !why.empty()) {
@@ -173,6 +175,7 @@ void TlsSession::judge_other_side() {
   }
   proof_.principal = std::move(read.principal);
   proof_.expires_ms = read.expires_ms;
+  proof_.notice_ms = notice_ms;
   proof_.has_node_name = is_node;
   proof_.ends_with_ca = read.expires_ms < own.expires_ms;
   // A certificate that cacert itself lists is trusted in that form only.

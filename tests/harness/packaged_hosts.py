@@ -59,9 +59,9 @@ done
     "systemctl": """
 case $* in
   "stop holdfastd" | "restart --no-block holdfastd") service holdfastd "$1" ;;
-  "enable --now "*) grep -q ^WantedBy= "$SOURCE/packaging/$3" ;;
+  "enable --now "*) grep -q ^WantedBy= "$SOURCE/packaging/$3"; touch "/run/$3" ;;
   "start "*)
-    unit=$(sed -z 's/\\\\\\n//g; s/@bindir@/\\/usr\\/bin/; s/%%/%/g; s/\\$\\$/$/g' \\
+    unit=$(sed -z 's/\\\\\\n//g; s/@bindir@/\\/usr\\/bin/g; s/%%/%/g; s/\\$\\$/$/g' \\
       "$SOURCE/packaging/$2")
     value() { echo "$unit" | sed -n "s/^$1=//p"; }
     export STATE_DIRECTORY="/var/lib/$(value StateDirectory)"

@@ -5,8 +5,14 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <filesystem>
+
+#include <fmt/format.h>
+
+#include "bindings/cli/exit_codes.h"
+#include "lockcore/store/space_reserve.h"
 
 namespace holdfast::cli {
 namespace {
@@ -18,6 +24,12 @@ bool is_open_as(int fd, const std::string& path) {
   struct stat named {};
   return fstat(fd, &opened) == 0 && stat(path.c_str(), &named) == 0 &&
          opened.st_dev == named.st_dev && opened.st_ino == named.st_ino;
+}
+
+uint64_t bytes_freed_with(const std::string& path) {
+  struct stat file {};
+  const bool is_only_name = stat(path.c_str(), &file) == 0 && file.st_nlink == 1;
+  return is_only_name ? static_cast<uint64_t>(file.st_blocks) * 512 : 0;
 }
 
 // The file that the links lead to; it need not exist. Nothing: the path means a pipe, a device or
@@ -78,6 +90,21 @@ void BackupFile::open_draft(const std::string& stem) {
 
 BackupFile::~BackupFile() {
   if (!draft_.empty()) unlink(draft_.c_str());
+}
+
+void BackupFile::require_room(uint64_t size) const {
+  const store::Room room = store::FileSystem::real().room(draft_);
+  const uint64_t replaced = bytes_freed_with(path_);
+  // The old file goes last. Until then the disk may be low, but must not be nearly full.
+  const uint64_t needed = size + std::max(store::low_mark(room.size, size, true),
+                                          replaced + 2 * store::reserve_bytes(room.size));
+  const uint64_t there = room.free + bytes_freed_with(draft_) + replaced;
+  if (room.size == 0 || there >= needed) return;
+  throw Failure(
+      kExitLimit, "resourceExhausted",
+      fmt::format(
+          "{}: not saved, because the backup would leave this disk low: it needs at least {} MB more. Delete older backups, or give them a larger disk",
+          path_, (needed - there) / 1'000'000 + 1));
 }
 
 void BackupFile::write(uint64_t offset, std::string bytes) {

@@ -20,6 +20,8 @@ class BackupFile {
 
   // Nothing else may be printed there then.
   bool is_standard_output() const { return is_standard_output_; }
+  // Throws if a backup of this size would leave the file's file system low, by a node's rule.
+  void require_room(uint64_t size) const;
   void write(uint64_t offset, std::string bytes);
   // All of it is there: looks at every page and row, and delivers it. Throws StoreError too.
   store::BackupInfo finish(uint64_t size);

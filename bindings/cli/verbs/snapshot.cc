@@ -92,13 +92,16 @@ void require_path(const std::string& path) {
   if (path.empty()) throw UsageError("FILE is empty: name a file, or - for a stream");
 }
 
-int save(Context& context, const std::string& path) {
+int save(Context& context, const std::string& path, bool keeps_room) {
   require_path(path);
   BackupFile file(path);
+  // Also before the first piece: if that is the last one too, the node counts a backup.
+  if (keeps_room) file.require_room(0);
   uint64_t total = 0;
   {
     Progress progress(context.globals);
     context.connect().read_snapshot([&](const SnapshotPiece& piece) {
+      if (keeps_room && piece.offset == 0) file.require_room(piece.total_bytes);
       file.write(piece.offset, piece.bytes);
       total = piece.total_bytes;
       progress.tell(piece.offset + piece.bytes.size(), total);
@@ -120,7 +123,9 @@ void add_save(Verbs& verbs, CLI::App* group) {
       "  lockctl snapshot save /backup/cell-$(date +%F).hf");
   add_text(app, "FILE", *path, "Where to; replaced if it is there. -: the standard output")
       .required();
-  verbs.on(app, [path](Context& context) { return save(context, *path); });
+  auto keeps_room = std::make_shared<bool>();
+  add_flag(app, "--keep-room", *keeps_room, "Exit 73 if the backup would leave its disk low");
+  verbs.on(app, [path, keeps_room](Context& context) { return save(context, *path, *keeps_room); });
 }
 
 // -- inspect --------------------------------------------------------------------------------------

@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import math
 import re
 import subprocess
 import urllib.error
@@ -108,6 +109,16 @@ def test_each_alert_links_to_its_procedure_and_each_code_has_one():
         if "finding" in rule["expr"]:
             codes = "|".join(re.findall(r'code[=!]~?"(.*?)"', rule["expr"])).split("|")
             assert set(codes) <= anchors, rule["alert"]
+
+
+def test_the_alert_of_near_limits_has_the_numbers_of_the_source():
+    (near,) = (rule["expr"] for rule in ALERTS if rule["alert"] == "HoldfastLimitNear")
+    source = (ROOT / "lockcore/base/limits.h").read_text("utf-8").replace("'", "")
+    limits = re.findall(r'/ (\d+), "limit", "(\w+)"', near)
+    assert len(limits) == near.count("label_replace")
+    for number, name in limits:
+        product = re.search(rf"kMax{name[0].upper()}{name[1:]} = (.*?);", source)[1]
+        assert int(number) == math.prod(map(int, product.split("*"))), name
 
 
 def test_a_stat_panel_shows_the_present():

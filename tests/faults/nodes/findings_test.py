@@ -474,6 +474,30 @@ def test_a_disk_that_fills_up_fails_no_probe_as_root(tmp_path):
         cell.see_end("disk_nearly_full", 0)
 
 
+@AS_ROOT
+def test_a_low_disk_names_the_history_once_that_outweighs_the_keys_as_root(tmp_path):
+    with small_disk(tmp_path / "1", "200m") as disk, Clinic(nodes=1, directory=tmp_path) as cell:
+        cell.serve()
+        fill(disk / "filler", leave=45_000_000)
+        with holdfast.connect(cell.endpoints, timeout=30) as client:
+            for i in range(20):
+                client.put(f"key/{i}", b"v" * 60_000)
+            assert cell.lockctl("sql", "select 1").returncode == 0  # state.db has it all
+            assert "delete keys" in finding_in(cell.see("disk_low", 1, 1), "disk_low", 1)["advice"]
+            for i in range(20):
+                client.delete(f"key/{i}")
+        wait_for(lambda: "history" in str(cell.shown()["findings"]), cell.shown)
+        assert "delete keys" not in str(cell.shown()["findings"])
+
+
+@AS_ROOT
+def test_a_tiny_disk_is_low_from_the_start_as_root(tmp_path):
+    with small_disk(tmp_path / "1", "16m"), Clinic(nodes=1, directory=tmp_path) as cell:
+        cell.serve()
+        cell.see("disk_low", 1, 1)
+        assert cell.value(1, "disk_space_low") == 1
+
+
 @pytest.mark.parametrize("nodes", [1, 3])
 def test_a_damaged_record(nodes, tmp_path):
     with Clinic(nodes=nodes) as cell:

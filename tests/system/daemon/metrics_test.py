@@ -28,6 +28,7 @@ PROMISED = {
     "wait_seconds": (), "hold_seconds": (), "deadlocks_total": (), "watchers": (),
     "watch_lag_events": (), "peer_rtt_seconds": ("peer",), "peer_lag_slots": ("peer",),
     "db_bytes": ("db",), "history_events": (), "connections": (), "rejected_total": ("limit",),
+    "key_bytes": (), "policies": (),
 }
 OF_THE_PROCESS = ["cpu_seconds_total", "open_fds", "max_fds", "virtual_memory_bytes",
                   "resident_memory_bytes", "start_time_seconds"]
@@ -366,3 +367,13 @@ def test_without_the_flag_nothing_is_served():
     with Cell(nodes=1) as cell:
         cell.wait_leader()
         assert not cell.nodes[1].logged("serving HTTP")
+
+
+def test_the_gauges_of_the_limits_follow_keys_and_policies():
+    with WatchedCell(nodes=1) as cell:
+        for words, key_bytes, policies in [
+                ("key put name value", 9, 0), ("key put name v", 5, 0), ("key del name", 0, 0),
+                ("drain a/ --reason r", 0, 1), ("quota set --prefix b/ --locks 1 --reason r", 0, 2),
+                ("drain --end a/", 0, 1)]:
+            assert cell.lockctl(*words.split()).returncode == 0
+            assert (cell.value(1, "key_bytes"), cell.value(1, "policies")) == (key_bytes, policies)

@@ -99,6 +99,30 @@ def test_a_minority_is_banned_by_the_certificates_that_it_has_now(ca, tmp_path):
         assert renewed[stolen] in removal["note"] and removal["owner"]["name"] == "admin"
 
 
+def test_a_banned_node_is_told_to_get_a_new_certificate(ca, tmp_path):
+    cell = SecuredCell(ca)
+    files = {i: own_files(ca, tmp_path / str(i)) for i in cell.nodes}
+    for i, node in cell.nodes.items():
+        node.env = variables(files[i], "HOLDFASTD_")
+    with cell:
+        must(cell, "acl", "set", "admin", "", "admin")
+        assert enable(cell).returncode == 0
+        leader, banned = cell.wait_leader(), cell.follower()
+        assert ban(cell, fingerprint(files[banned])).returncode == 0
+
+        def advice_in_log(i, code):
+            return [line["advice"] for line in cell.nodes[i].log()
+                    if line.get("event") == code and "is banned" in line["message"]]
+
+        for i, code in (banned, "no_leader"), (leader, "link_down"):
+            assert "new certificate" in wait_for(lambda: advice_in_log(i, code), code, 60)[-1]
+        for way in cell.endpoints, cell.socket(leader):
+            said = lockctl("--endpoints", way, *flags(cell.admin), "status").stdout
+            assert "new certificate" in said and "network" not in said, said
+        own_files(ca, tmp_path / str(banned))
+        wait_for(lambda: "1 more may fail" in cell.lockctl("status").stdout, "it is back", 60)
+
+
 # -- the forms of a certificate --------------------------------------------------------------------
 
 def with_other_signature(tls, place):
@@ -174,6 +198,18 @@ def test_the_log_tells_who_did_what(ca, ruled, tmp_path):
         wait_for(lambda: any(all(word in str(line) for word in words)
                              for line in audited(ruled, event)), event)
     assert ruled.value(1, "banned_connections_total") >= 1
+
+
+def test_only_a_close_by_another_client_is_audited(ruled):
+    must(ruled, "run", "job", "--", "true")
+    with holdfast.connect(ruled.endpoints, tls=ruled.admin) as cell:
+        cell.session().close()
+        taken = cell.session()
+        must(ruled, "lease", "close", taken.lease, "--reason", "stuck")
+    lines = wait_for(lambda: [line for line in audited(ruled, "lease-closed")
+                              if "stuck" in line["detail"]], "the close is logged")
+    assert audited(ruled, "lease-closed") == lines
+    assert "exit status 0" in must(ruled, "history", "job").stdout
 
 
 def test_a_flood_of_refusals_is_counted_and_hides_no_other_event(ca, ruled):

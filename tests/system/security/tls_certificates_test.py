@@ -82,6 +82,35 @@ def test_an_expired_client_recovers_but_refused_files_end_no_connection(ca, rule
         wait_for(lambda: not late.whoami().expired, "it has dialled anew")
 
 
+def warned_of(cell):
+    return [line["who"] for line in cell.nodes[1].log()
+            if line.get("event") == "client_certificate_expiring"]
+
+
+@pytest.mark.needs("faketime")
+def test_a_node_names_each_client_once_whose_certificate_is_near_its_end(ca):
+    def made(name, days, days_left):
+        return holdfast.TLS(ca.file, *ca.make("client", name, "--days", days,
+                                              under=shifted((days_left - days) * DAY)))
+
+    with SecuredCell(ca, nodes=1) as cell:
+        for name, days, days_left in [("a-third-left", 30, 10), ("a-month-left", 365, 31),
+                                      ("a-fifth-left", 30, 6), ("a-fifth-left", 30, 5),
+                                      ("weeks-left", 365, 29), ("expired", 30, -1)]:
+            call(cell, made(name, days, days_left), "whoami")
+        wait_for(lambda: "expired" in warned_of(cell), "the last one is logged")
+        assert warned_of(cell) == ["a-fifth-left", "weeks-left", "expired"]
+
+
+@pytest.mark.needs("faketime")
+def test_a_node_names_a_client_that_connected_long_before(ca):
+    with SecuredCell(ca, nodes=1) as cell:
+        files = ca.short_lived("idle", DAY // 4 + 3)
+        with holdfast.connect(cell.endpoints, tls=files, timeout=30) as idle:
+            idle.whoami()
+            wait_for(lambda: warned_of(cell) == ["idle"], "its last quarter has begun")
+
+
 def test_a_program_may_shut_openssl_down_under_a_session(ruled):
     program = """
 import ctypes, ctypes.util, ssl, holdfast
