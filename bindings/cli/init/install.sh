@@ -4,6 +4,7 @@
 set -eu
 cd -- "$(dirname -- "$0")"
 etc=/etc/holdfast
+socket=unix:/run/holdfast/holdfast.sock
 
 refuse() {
   echo "install.sh: $1. Nothing was changed. See \"If a step fails\" in production.md." >&2
@@ -34,10 +35,21 @@ warn_of_another_host() {
     "If that is a mistake, see \"If a step fails\" in production.md." >&2
 }
 
+has_socket() { echo "$settings" | grep -q "^listen = .*\"$socket\""; }
+
 [ "$(id -u)" = 0 ] || refuse "run it as root"
 { command -v holdfastd && command -v lockctl && getent group holdfast; } >/dev/null ||
   refuse "install the packages holdfastd and lockctl first"
 settings=$(holdfastd --config holdfastd.toml --check-config) || refuse "this folder has a mistake"
+# Check what will be installed: only these files, and with the socket. Its directory is the
+# package's. The folder names no such path, so it works anywhere.
+draft=$(mktemp -d)
+trap 'rm -r "$draft"' EXIT
+cp -- *.crt *.key holdfastd.toml "$draft"
+cd "$draft"
+has_socket || sed -Ei "s|^\s*listen\s*=\s*\[|&\"$socket\", |" holdfastd.toml
+settings=$(holdfastd --config holdfastd.toml --check-config) ||
+  refuse "holdfastd.toml doesn't work with only the *.crt and *.key beside it, and the socket"
 if grep -Eqsv '^[[:space:]]*(#|log-level|log-format|$)' $etc/holdfastd.toml; then
   refuse "$etc/holdfastd.toml is configured already"
 fi
@@ -47,12 +59,12 @@ done
 [ -z "$(find /var/lib/holdfast/ -name log.db -o -name data-elsewhere 2>/dev/null)" ] ||
   check_cell_is_unused
 warn_of_another_host
+has_socket || echo "install.sh: warning: lockctl --local and the backup timer need the unix" \
+  "socket. Add \"$socket\" to the list listen in $etc/holdfastd.toml, and restart." >&2
 
 [ -d $etc ] || install -d $etc
 install -m 640 -g holdfast ./*.key $etc
 install -m 644 ./*.crt holdfastd.toml $etc
-# The socket's directory is the package's. The folder names no such path, so it works anywhere.
-sed -i '/unix:/!s|^listen = \[|&"unix:/run/holdfast/holdfast.sock", |' $etc/holdfastd.toml
 if [ -d /run/systemd/system ]; then
   # A start ends only when the cell has a leader, and that needs the other hosts.
   systemctl restart --no-block holdfastd

@@ -160,7 +160,7 @@ std::vector<std::string> securing_commands(const InitOptions& options, const Fou
   if (founders.size() == 1 && !is_on_loopback(founders.front())) {
     commands.push_back("lockctl member update " + shell_word("1=" + endpoints));
   }
-  commands.emplace_back("lockctl status");
+  commands.emplace_back("lockctl acl ls");
   return commands;
 }
 

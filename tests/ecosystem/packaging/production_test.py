@@ -1,4 +1,4 @@
-"""production.md and grow.md, word for word, on hosts that begin empty."""
+"""production.md, close.md, grow.md and backup.md, word for word, on hosts that begin empty."""
 
 import json
 import re
@@ -17,6 +17,9 @@ FOUNDERS = ["lock1", "lock2", "lock3"]
 ON_HOST, ON_CLIENT, INIT, COPY, SECURE, KEEP, *LATER = (
     block for block in blocks_of("docs/production.md", "sh") if "setup.sh" not in block)
 CHOOSE, PREPARE, JOIN, REPLACE, NEW_DISK = blocks_of("docs/grow.md", "sh")
+LOCKED_OUT, SEND, *ROTATE, REVOKE = blocks_of("docs/close.md", "sh")
+NEW_HOST, IDS, RESTORE, BAN_AGAIN = blocks_of("docs/backup.md", "sh")
+WORKER_WORKS = "ssh billing@app1 lockctl run billing/ledger -- true\n"
 
 
 def install(hosts, *nodes):
@@ -36,20 +39,52 @@ def await_health(hosts):
              lambda: hosts.attempt("lockctl status").stdout, timeout=60, interval=0.2)
 
 
-def check_restoring(hosts):
-    """Onto a founder, a host that was set up anew, and a host that has joined."""
-    for node in ("lock1", "lock3", "lock4", "lock5"):
-        hosts.run("systemctl stop holdfastd; mv /var/lib/holdfast old", node)
-    (on_new_host,) = blocks_of("docs/backup.md", "sh")
-    hosts.run(f"rm -r /etc/holdfast /var/lib/holdfast\n{ON_HOST}cd lock2\n{on_new_host}", "lock2")
-    hosts.run("ssh root@lock3 cat '/var/lib/holdfast-backup/*' | lockctl snapshot restore - "
-              "--data-dir new --cluster 1=lock1:7420,2=lock2:7420,6=lock3:7420")
-    for node_id, node in zip((1, 2, 6), FOUNDERS):
-        hosts.run(f"scp -r new/{node_id} root@{node}:")
-        hosts.run(f"mv -T {node_id} /var/lib/holdfast; chown -R holdfast: /var/lib/holdfast\n"
-                  "service holdfastd start", node)
+def check_the_way_back_in(hosts):
+    hosts.run("lockctl acl set other '' admin")
+    hosts.run("lockctl --local acl rm admin ''", "lock1")
+    assert hosts.attempt("lockctl acl set admin '' admin").returncode == 77
+    hosts.run(LOCKED_OUT, "lock3")
+    hosts.run("lockctl acl rm other ''")
+    check_strangers_are_refused(hosts)
+
+
+def check_strangers_are_refused(hosts):
+    for stranger in ("ssh billing@app1 lockctl", "lockctl --endpoints lock1",
+                     "lockctl --endpoints lock1 --cacert holdfast-cell/ca/ca.crt"):
+        assert hosts.attempt(f"{stranger} run other -- true").returncode == 77
+
+
+def check_rotating_the_ca(hosts):
+    """With a node that was added later, and a job that runs throughout."""
+    hosts.run("cp -r holdfast-cell/worker retired")
+    hosts.run("ssh billing@app1 'lockctl run billing/long -- sleep 600' >/dev/null 2>&1 &")
+    wait_for(lambda: hosts.attempt("lockctl held billing/long").returncode == 0, "the job runs")
+    for step in ROTATE:
+        hosts.run(SEND.replace('lock3"', 'lock3 lock4=new-4"') + step + WORKER_WORKS)
     await_health(hosts)
-    hosts.run("ssh billing@app1 lockctl run billing/ledger -- true")
+    hosts.run("lockctl held billing/long")
+    assert hosts.attempt("lockctl --endpoints lock1 --cacert holdfast-cell/ca/ca.crt --cert "
+                         "retired/worker.crt --key retired/worker.key whoami").returncode == 77
+
+
+def check_revoking_and_restoring(hosts):
+    """Onto a founder, a host that was set up anew, and a host that has joined."""
+    hosts.run("ssh root@lock1 systemctl start holdfast-backup.service\n"
+              "ssh root@lock1 cat '/var/lib/holdfast-backup/*' >cell.hf\n"
+              "cp -r holdfast-cell/worker leaked\n" + REVOKE + WORKER_WORKS)
+    leaked = ("lockctl --endpoints lock1,lock3 --cacert leaked/ca.crt --cert leaked/worker.crt "
+              "--key leaked/worker.key --timeout 1m run billing/a -- true")
+    assert hosts.attempt(leaked).returncode == 77
+    for node in ("lock4", "lock5"):
+        hosts.run("systemctl stop holdfastd", node)
+    hosts.run("rm -r /etc/holdfast /var/lib/holdfast /run/*.timer lock2\n" + ON_HOST, "lock2")
+    hosts.run("scp -r holdfast-cell/lock2 root@lock2:")
+    hosts.run(f"cd lock2\n{NEW_HOST}test -e /run/holdfast-backup.timer", "lock2")
+    hosts.run(IDS.replace("3=", "6=") + RESTORE + leaked)  # the backup has no ban
+    assert "don't count" not in hosts.run("exec 2>&1\n" + BAN_AGAIN)
+    assert hosts.attempt(leaked).returncode == 77
+    await_health(hosts)
+    hosts.run(WORKER_WORKS + "ssh root@lock1 test -s '/var/lib/holdfast.old.*/log.db'")
 
 
 def test_a_secure_cell_takes_at_most_15_commands():
@@ -57,7 +92,7 @@ def test_a_secure_cell_takes_at_most_15_commands():
     assert len(re.findall(r"\n|;|&&|\|", typed)) <= 15
 
 
-def test_empty_hosts_become_a_secure_cell_which_grows_and_replaces_nodes(tmp_path):
+def test_empty_hosts_become_a_secure_cell_which_lives_through_every_procedure(tmp_path):
     with empty_hosts(tmp_path, *FOUNDERS, "lock4", "lock5", "app1") as hosts:
         install(hosts, *FOUNDERS, "lock4", "lock5")
         hosts.run("lockctl run demo -- true", "lock2")  # as install.md invites
@@ -70,9 +105,8 @@ def test_empty_hosts_become_a_secure_cell_which_grows_and_replaces_nodes(tmp_pat
             assert hosts.run("grep -c ' starting ' /var/log/holdfastd.log", node) == "2\n"
             hosts.run("systemctl start holdfast-backup.service\n"  # also on followers
                       "lockctl snapshot inspect /var/lib/holdfast-backup/cell-???.hf", node)
-        for stranger in ("ssh billing@app1 lockctl", "lockctl --endpoints lock1",
-                         "lockctl --endpoints lock1 --cacert holdfast-cell/ca/ca.crt"):
-            assert hosts.attempt(f"{stranger} run other -- true").returncode == 77
+        check_strangers_are_refused(hosts)
+        check_the_way_back_in(hosts)
         (scraping,) = blocks_of("docs/production.md", "yaml")
         for target in json.loads(re.search(r"targets: (\[.*?\])", scraping)[1]):
             assert "holdfast_" in hosts.run(f"curl -sf http://{target}/metrics")
@@ -80,6 +114,7 @@ def test_empty_hosts_become_a_secure_cell_which_grows_and_replaces_nodes(tmp_pat
         token = json.loads(hosts.run("lockctl -o json acquire kept --ttl 1h"))["token"]
         hosts.run(CHOOSE + PREPARE + JOIN)
         assert voters(hosts) == {1: "lock1", 2: "lock2", 3: "lock3", 4: "lock4"}
+        check_rotating_the_ca(hosts)
         hosts.run("kill -KILL $(cat /run/holdfastd.pid)", "lock2")
         hosts.run("host=lock5 id=5\n" + PREPARE + REPLACE)
         assert voters(hosts) == {1: "lock1", 3: "lock3", 4: "lock4", 5: "lock5"}
@@ -87,7 +122,7 @@ def test_empty_hosts_become_a_secure_cell_which_grows_and_replaces_nodes(tmp_pat
         assert voters(hosts) == {1: "lock1", 4: "lock4", 5: "lock5", 6: "lock3"}
         hosts.run(f"lockctl verify kept {token}")
         await_health(hosts)
-        check_restoring(hosts)
+        check_revoking_and_restoring(hosts)
 
 
 def test_a_single_host_follows_the_printed_commands_and_can_grow(tmp_path):
@@ -110,6 +145,37 @@ def test_the_folder_of_another_host_gets_a_warning(tmp_path):
             said = hosts.run(f"scp -r holdfast-cell/{folder} root@{node}:\n"
                              f"ssh root@{node} sh {folder}/install.sh 2>&1")
             assert ("this folder is for" in said) == (node == "lock2")
+
+
+def test_step_4_shows_a_strangers_rule(tmp_path):
+    with empty_hosts(tmp_path, *FOUNDERS) as hosts:
+        install(hosts, *FOUNDERS)
+        hosts.run(INIT + COPY + "lockctl --endpoints lock1,lock2,lock3 --timeout 1m "
+                  "--cacert holdfast-cell/ca/ca.crt acl set '*' '' admin")
+        assert re.search(r"^\* +\"\" +admin", hosts.run(SECURE), re.MULTILINE)
+
+
+@pytest.mark.parametrize("listen, has_socket", [
+    ('listen = "0.0.0.0:7420"', False), ('listen = ["0.0.0.0:7420", "unix:/run/other"]', True),
+    ('  listen=["0.0.0.0:7420"]  # no unix: here', True),
+    ('listen = [\n"0.0.0.0:7420",\n"unix:/run/holdfast/holdfast.sock"]', True)])
+def test_install_adds_the_socket_or_warns(tmp_path, listen, has_socket):
+    with empty_hosts(tmp_path, "lock1") as hosts:
+        hosts.run(ON_HOST + "lockctl init lock1", "lock1")
+        said = hosts.run(f"""cd holdfast-cell/lock1; sed -i /^listen/d holdfastd.toml
+                             echo '{listen}' >>holdfastd.toml; sh install.sh 2>&1 || true""", "lock1")
+        assert ("need the unix socket" in said) != has_socket, said
+        assert ("holdfast.sock" in hosts.run("holdfastd --check-config", "lock1")) == has_socket
+
+
+def test_install_changes_nothing_if_the_installed_files_would_not_work(tmp_path):
+    with empty_hosts(tmp_path, "lock1") as hosts:
+        hosts.run(ON_HOST + "lockctl init lock1", "lock1")
+        before = hosts.run("cat /etc/holdfast/* /run/holdfastd.pid", "lock1")
+        refused = hosts.attempt("""cd holdfast-cell/lock1; mv ca.crt ca.pem
+                                   sed -i s/ca.crt/ca.pem/ holdfastd.toml; sh install.sh""", "lock1")
+        assert refused.returncode == 1 and "Nothing was changed" in refused.stderr
+        assert hosts.run("cat /etc/holdfast/* /run/holdfastd.pid", "lock1") == before
 
 
 def test_the_page_leaves_a_cell_in_use_as_it_is(tmp_path):
