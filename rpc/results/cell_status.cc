@@ -278,8 +278,8 @@ class FindingMerge {
                           : fmt::format("node {} is away: {}", node.id, node.away),
         node.away.ends_with(kBanRefusal)
             ? kBannedNodeAdvice
-            : "Start it, or repair the network on the way to it. If it has ended, its log says why. "
-              "If it has moved or is gone for good, use member update or member replace, as "
+            : "Start it, or repair the network on the way to it. If it has ended, its log says "
+              "why. If it has moved or is gone for good, use member update or member replace, as "
               "docs/grow.md says."};
   }
 

@@ -100,11 +100,10 @@ void BackupFile::require_room(uint64_t size) const {
                                           replaced + 2 * store::reserve_bytes(room.size));
   const uint64_t there = room.free + bytes_freed_with(draft_) + replaced;
   if (room.size == 0 || there >= needed) return;
-  throw Failure(
-      kExitLimit, "resourceExhausted",
-      fmt::format(
-          "{}: not saved, because the backup would leave this disk low: it needs at least {} MB more. Delete older backups, or give them a larger disk",
-          path_, (needed - there) / 1'000'000 + 1));
+  throw Failure(kExitLimit, "resourceExhausted",
+                fmt::format("{}: not saved: the backup would leave this disk low, and needs at "
+                            "least {} MB more. Delete older backups, or give them a larger disk",
+                            path_, (needed - there) / 1'000'000 + 1));
 }
 
 void BackupFile::write(uint64_t offset, std::string bytes) {

@@ -163,7 +163,7 @@ def test_install_adds_the_socket_or_warns(tmp_path, listen, has_socket):
     with empty_hosts(tmp_path, "lock1") as hosts:
         hosts.run(ON_HOST + "lockctl init lock1", "lock1")
         said = hosts.run(f"""cd holdfast-cell/lock1; sed -i /^listen/d holdfastd.toml
-                             echo '{listen}' >>holdfastd.toml; sh install.sh 2>&1 || true""", "lock1")
+                             echo '{listen}' >>holdfastd.toml; sh install.sh 2>&1""", "lock1")
         assert ("need the unix socket" in said) != has_socket, said
         assert ("holdfast.sock" in hosts.run("holdfastd --check-config", "lock1")) == has_socket
 
@@ -173,7 +173,7 @@ def test_install_changes_nothing_if_the_installed_files_would_not_work(tmp_path)
         hosts.run(ON_HOST + "lockctl init lock1", "lock1")
         before = hosts.run("cat /etc/holdfast/* /run/holdfastd.pid", "lock1")
         refused = hosts.attempt("""cd holdfast-cell/lock1; mv ca.crt ca.pem
-                                   sed -i s/ca.crt/ca.pem/ holdfastd.toml; sh install.sh""", "lock1")
+                                   sed -i s/ca.crt/ca.pem/ *.toml; sh install.sh""", "lock1")
         assert refused.returncode == 1 and "Nothing was changed" in refused.stderr
         assert hosts.run("cat /etc/holdfast/* /run/holdfastd.pid", "lock1") == before
 

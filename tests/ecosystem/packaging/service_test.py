@@ -143,7 +143,8 @@ def test_a_backup_that_would_leave_the_disk_low_fails_and_says_why(host):
 def test_the_backup_unit_works_with_a_lockctl_that_lacks_the_option(host):
     host.run("""mv /usr/bin/lockctl /usr/bin/later
                 echo '#!/bin/sh
-                  case $* in *--keep-room* | *--help) exit 2 ;; esac; exec later "$@"' >/usr/bin/lockctl
+                  case $* in *--keep-room* | *--help) exit 2 ;; esac
+                  exec later "$@"' >/usr/bin/lockctl
                 chmod 755 /usr/bin/lockctl
                 trap 'mv /usr/bin/later /usr/bin/lockctl' EXIT
                 systemctl start holdfast-backup

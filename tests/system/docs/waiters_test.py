@@ -64,7 +64,8 @@ def test_a_rule_ends_the_wait_for_good(command, tmp_path):
     with SecuredCell(ca, nodes=1) as ruled:
         for words in (["set", "admin", "", "admin"], ["set", "worker", "", "use"], ["enable"]):
             assert ruled.lockctl("acl", *words).returncode == 0
-        env = pages.environment(HOLDFAST_ENDPOINTS=ruled.endpoints, **variables(ca.client("worker")))
+        files = variables(ca.client("worker"))
+        env = pages.environment(HOLDFAST_ENDPOINTS=ruled.endpoints, **files)
         with (holdfast.connect(ruled.endpoints, tls=ruled.admin, timeout=30) as admin,
               admin.lock("report", ttl=60), subprocess.Popen(command, env=env) as waiter):
             wait_for(lambda: admin.describe("report").waiters, "it waits", 60)
