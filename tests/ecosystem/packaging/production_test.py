@@ -156,7 +156,7 @@ def test_step_4_shows_a_strangers_rule(tmp_path):
 
 
 @pytest.mark.parametrize("listen, has_socket", [
-    ('listen = "0.0.0.0:7420"', False), ('listen = ["0.0.0.0:7420", "unix:/run/other"]', True),
+    ('listen = "0.0.0.0:7420"', False), ('listen = ["[::]:7420", "unix:/run/holdfast/b"]', True),
     ('  listen=["0.0.0.0:7420"]  # no unix: here', True),
     ('listen = [\n"0.0.0.0:7420",\n"unix:/run/holdfast/holdfast.sock"]', True)])
 def test_install_adds_the_socket_or_warns(tmp_path, listen, has_socket):
