@@ -195,8 +195,7 @@ void Gate::warn_of_expiry(const rpc::Proof& proof, base::Instant now) {
   if (proof.expires_ms == 0 || proof.is_node() || warned_at_.size() >= kMaxWarnedNames) return;
   if (static_cast<int64_t>(wall_clock_ms()) < proof.notice_ms) return;
   if (!warned_at_.try_emplace(proof.principal.name, now).second) return;
-  log_warn(proof.ends_with_ca ? "a client needs a certificate of a new CA"
-                              : "a client needs a new certificate",
+  log_warn("a client needs a new certificate: this one or its CA is near its end, or past it",
            {{"event", "client_certificate_expiring"},
             {"who", proof.principal.name},
             {"certificate", proof.principal.certificate},

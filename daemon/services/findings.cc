@@ -49,6 +49,7 @@ class Verdicts {
 
   // A fault that no single node is known to have.
   Verdict& of_cell(const FindingKind& kind, std::string message, std::string advice) {
+    if (message.ends_with(rpc::kBanRefusal)) advice = rpc::kBannedNodeAdvice;
     return all.emplace_back(
         Verdict{&kind, {kind.code, kind.severity, 0, std::move(message), std::move(advice)}});
   }
@@ -121,6 +122,9 @@ constexpr FindingKind kTwoCells{.code = "two_cells", .severity = kCritical};
 std::string no_leader_text(const Facts& facts) {
   std::vector<std::string> missed;
   for (const LinkFacts& link : facts.links) {
+    if (link.why_away.starts_with("refused: ") && link.why_away.ends_with(rpc::kBanRefusal)) {
+      return "reaches no leader, and is " + link.why_away;
+    }
     if (!link.member.voter || (link.view.connected && !is_down(facts, link))) continue;
     missed.push_back(fmt::format("node {} ({})", link.member.id.value, link.member.address));
   }
@@ -130,15 +134,10 @@ std::string no_leader_text(const Facts& facts) {
 }
 
 void judge_leader(const Facts& facts, Verdicts& out) {
-  const auto ban = std::ranges::find_if(facts.links, [](const LinkFacts& link) {
-    return link.why_away.starts_with("refused: ") && link.why_away.ends_with(rpc::kBanRefusal);
-  });
   if (!facts.is_founded) {
     out.of_node(kNotFounded,
                 "is in a cell that isn't founded yet: waiting for " + facts.waiting_for,
                 "Start all nodes of a new cell once, with the same list in their setting cluster.");
-  } else if (!facts.has_leader && ban != facts.links.end()) {
-    out.of_node(kNoLeader, "reaches no leader, and is " + ban->why_away, rpc::kBannedNodeAdvice);
   } else if (!facts.has_leader) {
     out.of_node(kNoLeader, no_leader_text(facts),
                 "Ask the other nodes too, with `lockctl status`. Start those that are down, and "
@@ -221,14 +220,13 @@ void judge_links(const Facts& facts, Verdicts& out) {
     } else if (is_silent || keeps_failing(link)) {
       std::string why = link.why_away.empty() ? "nothing arrives" : link.why_away;
       if (!is_silent) why = fmt::format("it comes and goes, {} times so far", link.outages);
-      const std::string repair = fmt::format(
-          "If node {} is up, repair the network or the firewall between the two. Its address is "
-          "{}.",
-          peer.value, link.member.address);
-      out.of_cell(kLinkDown,
-                  fmt::format("the link between node {} and node {} is down: {}", facts.self.value,
-                              peer.value, why),
-                  why.ends_with(rpc::kBanRefusal) ? rpc::kBannedNodeAdvice : repair)
+      out.of_cell(
+             kLinkDown,
+             fmt::format("the link between node {} and node {} is down: {}", facts.self.value,
+                         peer.value, why),
+             fmt::format("If node {} is up, repair the network or the firewall between the two. "
+                         "Its address is {}.",
+                         peer.value, link.member.address))
           .peer = peer;
     }
   }

@@ -195,8 +195,9 @@ class FindingMerge {
     return std::ranges::any_of(
         findings, [&](const Finding& known) { return known.code == code && known.node == node; });
   }
-  void add(const Finding& finding) {
-    if (!has(finding.code, finding.node)) findings.push_back(finding);
+  void add(Finding finding) {
+    if (finding.message.ends_with(kBanRefusal)) finding.advice = kBannedNodeAdvice;
+    if (!has(finding.code, finding.node)) findings.push_back(std::move(finding));
   }
 
   void add_outage() {
@@ -221,8 +222,7 @@ class FindingMerge {
     if (code == "node_moved" && is_unreachable(finding.node)) return;  // see add_silent()
     if (code == "lagging" && finding.node != by) return add_lag_seen_by_leader(finding);
     if (code == "no_leader" && has(code, 0)) return;
-    if (code == "no_leader" && reports_.front()->active &&
-        !finding.message.ends_with(kBanRefusal)) {
+    if (code == "no_leader" && reports_.front()->active) {
       finding.advice = "Another node leads. Repair the network between this node and the others.";
     }
     add(finding);
@@ -276,11 +276,9 @@ class FindingMerge {
         "node_unreachable", severity::kWarning, node.id,
         node.away.empty() ? fmt::format("node {} doesn't answer at {}", node.id, node.address)
                           : fmt::format("node {} is away: {}", node.id, node.away),
-        node.away.ends_with(kBanRefusal)
-            ? kBannedNodeAdvice
-            : "Start it, or repair the network on the way to it. If it has ended, its log says "
-              "why. If it has moved or is gone for good, use member update or member replace, as "
-              "docs/grow.md says."};
+        "Start it, or repair the network on the way to it. If it has ended, its log says why. If "
+        "it has moved or is gone for good, use member update or member replace, as "
+        "docs/grow.md says."};
   }
 
   void add_link(uint64_t from, const NodeFinding& link) {

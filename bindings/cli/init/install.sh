@@ -35,21 +35,18 @@ warn_of_another_host() {
     "If that is a mistake, see \"If a step fails\" in production.md." >&2
 }
 
-has_socket() { echo "$settings" | grep -q "^listen = .*\"$socket\""; }
-
 [ "$(id -u)" = 0 ] || refuse "run it as root"
 { command -v holdfastd && command -v lockctl && getent group holdfast; } >/dev/null ||
   refuse "install the packages holdfastd and lockctl first"
-settings=$(holdfastd --config holdfastd.toml --check-config) || refuse "this folder has a mistake"
 # Check what will be installed: only these files, and with the socket. Its directory is the
 # package's. The folder names no such path, so it works anywhere.
 draft=$(mktemp -d)
 trap 'rm -r "$draft"' EXIT
 cp -- *.crt *.key holdfastd.toml "$draft"
 cd "$draft"
-has_socket || sed -Ei "s|^\s*listen\s*=\s*\[|&\"$socket\", |" holdfastd.toml
+grep -q "^[^#]*$socket" holdfastd.toml || sed -Ei "s|^\s*listen\s*=\s*\[|&\"$socket\", |" ./*.toml
 settings=$(holdfastd --config holdfastd.toml --check-config) ||
-  refuse "holdfastd.toml doesn't work with only the *.crt and *.key beside it, and the socket"
+  refuse "this folder has a mistake, or needs other files than its *.crt and *.key"
 if grep -Eqsv '^[[:space:]]*(#|log-level|log-format|$)' $etc/holdfastd.toml; then
   refuse "$etc/holdfastd.toml is configured already"
 fi
@@ -59,8 +56,8 @@ done
 [ -z "$(find /var/lib/holdfast/ -name log.db -o -name data-elsewhere 2>/dev/null)" ] ||
   check_cell_is_unused
 warn_of_another_host
-has_socket || echo "install.sh: warning: lockctl --local and the backup timer need the unix" \
-  "socket. Add \"$socket\" to the list listen in $etc/holdfastd.toml, and restart." >&2
+echo "$settings" | grep -q "^listen.*\"$socket\"" || echo "install.sh: warning: lockctl --local" \
+  "and the backup timer need the unix socket. Add \"$socket\" to listen, and restart." >&2
 
 [ -d $etc ] || install -d $etc
 install -m 640 -g holdfast ./*.key $etc
