@@ -478,11 +478,11 @@ def test_a_disk_that_fills_up_fails_no_probe_as_root(tmp_path):
 def test_a_low_disk_names_the_history_once_that_outweighs_the_keys_as_root(tmp_path):
     with small_disk(tmp_path / "1", "200m") as disk, Clinic(nodes=1, directory=tmp_path) as cell:
         cell.serve()
-        fill(disk / "filler", leave=45_000_000)
         with holdfast.connect(cell.endpoints, timeout=30) as client:
             for i in range(20):
                 client.put(f"key/{i}", b"v" * 60_000)
             assert cell.lockctl("sql", "select 1").returncode == 0  # state.db has it all
+            fill(disk / "filler", leave=45_000_000)
             assert "delete keys" in finding_in(cell.see("disk_low", 1, 1), "disk_low", 1)["advice"]
             for i in range(20):
                 client.delete(f"key/{i}")
