@@ -212,9 +212,8 @@ void Connection::send(client::RequestId request, const client::Request& body) {
   }
   if (way_ == Way::kStray) {
     if (std::holds_alternative<client::StatusRequest>(body)) return answer_as_stray(request);
-    return network_.world_.fail(
-        "client " + std::to_string(host_) +
-        " uses a stray cell, although its other endpoints show the true one");
+    return network_.world_.fail("client " + std::to_string(host_) +
+                                " uses a stray cell, although it knows of the true one");
   }
   // A machine that is there again knows nothing of connections from before.
   const bool is_another = broken_ && machine_.up() && machine_.process() != process_;

@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "lockcore/base/kinship.h"
+
 namespace holdfast::sim {
 namespace {
 
@@ -29,10 +31,10 @@ Holders::~Holders() {
 }
 
 // They are numbered after the workload's clients.
-LibraryProcess& Holders::begin_program(const Options& options) {
+LibraryProcess& Holders::begin_program(const Options& options, uint64_t named_cell) {
   const auto host = static_cast<uint32_t>(options_.clients + options_.programs + programs_.size());
-  return *programs_.emplace_back(std::make_shared<LibraryProcess>(world_, connections_, options,
-                                                                  host, clock_, random_.next()));
+  return *programs_.emplace_back(std::make_shared<LibraryProcess>(
+      world_, connections_, options, host, clock_, random_.next(), named_cell));
 }
 
 template <class Outcome, class Then>
@@ -145,18 +147,24 @@ void Holders::start_remote() {
 // They may be served or refused. Their connections check that the stray cell gets no call.
 void Holders::start_newcomers() {
   constexpr int64_t kNewcomers = 8;
+  const auto ask = [](LibraryProcess& program) {
+    const client::Ref ref = program.expect([](client::Outcome&&) {});
+    program.with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
+      core.read(ref, client::DescribeRequest{"any"}, now, fx);
+    });
+  };
   connections_.set_stray({static_cast<uint64_t>(options_.stray)});
   for (int64_t i = 0; i < kNewcomers; ++i) {
     LibraryProcess& program = begin_program(options_);
     const int64_t at_ms = draw_between(random_, kHoldersReadyMs, options_.run_ms - 1'000);
-    const auto ask = [&program] {
-      const client::Ref ref = program.expect([](client::Outcome&&) {});
-      program.with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
-        core.read(ref, client::DescribeRequest{"any"}, now, fx);
-      });
-    };
-    if (options_.returners != 0) ask();
-    program.after(base::Duration::from_ms(at_ms), ask);
+    if (options_.returners != 0) ask(program);
+    program.after(base::Duration::from_ms(at_ms), [this, &program, ask] {
+      ask(program);
+      // A new program may then reach the stray cell alone. It names a relative of the true one.
+      const base::CellId cell{program.cell_id()};
+      if (options_.returners == 0 || !cell || stopped_) return;
+      ask(begin_program(options_, base::descendant_of(cell, 0).value));
+    });
   }
 }
 

@@ -29,7 +29,7 @@ class Holders {
   void stop();
 
  private:
-  LibraryProcess& begin_program(const Options& options);
+  LibraryProcess& begin_program(const Options& options, uint64_t named_cell = 0);
   // Calls `then` with the outcome, which must be of this type.
   template <class Outcome, class Then>
   client::Ref expect(LibraryProcess& program, Then then);

@@ -17,8 +17,8 @@ bool draws_lookalike(const Options& options, uint64_t seed) {
   return chance_of(random, options.lookalikes);
 }
 
-client::Options core_options(const Options& options, bool has_lookalike) {
-  client::Options core;
+client::Options core_options(const Options& options, bool has_lookalike, uint64_t named_cell) {
+  client::Options core{.named_cell = named_cell};
   for (uint32_t node = 1; node <= options.machines(); ++node) {
     if (!options.founds({node})) continue;
     const bool has_tunnel = has_lookalike || options.aliases != 0;
@@ -32,7 +32,8 @@ client::Options core_options(const Options& options, bool has_lookalike) {
 }  // namespace
 
 LibraryProcess::LibraryProcess(World& world, Connections& connections, const Options& options,
-                               uint32_t host, const SkewedClock& clock, uint64_t seed)
+                               uint32_t host, const SkewedClock& clock, uint64_t seed,
+                               uint64_t named_cell)
     : world_(world),
       connections_(&connections),
       options_(options),
@@ -40,7 +41,7 @@ LibraryProcess::LibraryProcess(World& world, Connections& connections, const Opt
       clock_(&clock),
       random_(base::Random(~seed).next()),
       has_lookalike_(draws_lookalike(options, seed)),
-      core_(core_options(options, has_lookalike_), seed) {}
+      core_(core_options(options, has_lookalike_, named_cell), seed) {}
 
 base::Instant LibraryProcess::now() const {
   const int64_t still = stopped_ ? world_.now() - stopped_at_ : 0;

@@ -26,7 +26,7 @@ class LibraryProcess final : public ConnectionEvents,
 
   // `clock` is the machine's, and outlives the process.
   LibraryProcess(World& world, Connections& connections, const Options& options, uint32_t host,
-                 const SkewedClock& clock, uint64_t seed);
+                 const SkewedClock& clock, uint64_t seed, uint64_t named_cell = 0);
 
   // CLOCK_BOOTTIME as this process reads it.
   base::Instant now() const;
@@ -53,6 +53,7 @@ class LibraryProcess final : public ConnectionEvents,
   }
   std::string describe_work() const;
   uint64_t config_version() const { return core_.router().config_version(); }
+  uint64_t cell_id() const { return core_.router().cell_id(); }
   // It is given tunnels to the founders, and an unrelated cell has the members' addresses.
   bool has_lookalike() const { return has_lookalike_; }
   bool shut_down() const { return shut_down_; }

@@ -42,6 +42,7 @@ constexpr std::array kOfTheLibrary = std::to_array<Mutant>({
     {"moves_to_stray_cell", "S5", 1600, "at a failover a client follows any cell at an endpoint"},
     {"first_cell_is_taken", "S5", 1600, "a cell is used before the other endpoints are heard"},
     {"refusal_means_gone", "S5", 6400, "a client leaves a cell whose nodes refuse connections"},
+    {"named_cell_unchecked", "S5", 6400, "a new client uses a stray cell despite its cell:ID"},
     // -- thin links and slow disks
     {"arriving_bytes_unheard", "G11", 1600, "a leader is silent until its whole answer has come"},
     {"upload_gets_no_time", "G11", 1600, "a leader must answer before the request has arrived"},

@@ -58,6 +58,52 @@ TEST_CASE_FIXTURE(Stage, "two cells: a stopped majority doesn't leave a new clie
   CHECK(leader().empty());
 }
 
+TEST_CASE("named cell: a new client leaves a stray alone, also while the true nodes are down") {
+  Stage s({"a:1", "b:1", "c:1"}, kKin);
+  set_up_anew(s, 'c');
+  s.kill('a');
+  s.kill('b');
+  s.list(1);
+  s.list(2, /*stale=*/true);
+  s.run(60'100);
+  CHECK(s.count<KeysRequest>() == 0);
+  for (const Ref ref : {1, 2}) {
+    REQUIRE(s.failure(ref) == Code::unavailable);
+    const std::string& message = std::get<Failure>(s.outcome(ref)).message;
+    CHECK(message.find(cell_text(kKin)) != std::string::npos);
+    CHECK(message.find(cell_text(kStray)) != std::string::npos);
+  }
+  CHECK(s.nodes['c'].answered < 60 * 10);
+  s.nodes['a'].is_down = s.nodes['b'].is_down = false;
+  s.list(3);
+  CHECK(s.address_of(s.await<KeysRequest>().connection) == "a:1");
+}
+
+TEST_CASE("named cell: a node without a cell gets no read, since it may found a stray one") {
+  Stage s({"c:1"}, Stage::kCell);
+  s.nodes['c'].status = {.node = {.id = 1}};
+  s.list(1, /*stale=*/true);
+  s.run(5000);
+  CHECK(s.nodes['c'].answered > 0);
+  CHECK(s.count<KeysRequest>() == 0);
+}
+
+TEST_CASE("named cell: a stray delays no call, and two cells of the family are still refused") {
+  Stage s({"c:1", "a:1"}, Stage::kCell);
+  s.list(1);
+  SUBCASE("a stray") {
+    set_up_anew(s, 'c');
+    CHECK(s.run_until([&s] { return s.count<KeysRequest>() > 0; }) < 100);
+    CHECK(s.leader() == "a:1");
+  }
+  SUBCASE("a relative") {
+    set_up_anew(s, 'c', kKin);
+    s.nodes['c'].status.revision = 0;
+    s.run(1000);
+    check_names_both(s, 1, kKin);
+  }
+}
+
 TEST_CASE_FIXTURE(Stage, "two cells: a holder stays in its cell through a failover") {
   begin_session();
   set_up_anew(*this, 'c');

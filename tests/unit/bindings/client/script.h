@@ -26,8 +26,9 @@ class Script {
   };
 
   explicit Script(std::vector<std::string> nodes = {"a:1", "b:1", "c:1"},
-                  int64_t request_timeout_ms = 5000, uint64_t seed = 7, size_t crowd = kCrowd)
-      : core({nodes, base::Duration::from_ms(request_timeout_ms), crowd}, seed) {
+                  int64_t request_timeout_ms = 5000, uint64_t seed = 7, size_t crowd = kCrowd,
+                  uint64_t named_cell = 0)
+      : core({nodes, base::Duration::from_ms(request_timeout_ms), crowd, named_cell}, seed) {
     for (std::string& address : nodes) members.push_back({members.size() + 1, std::move(address)});
   }
 

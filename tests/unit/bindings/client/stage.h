@@ -19,8 +19,8 @@ class Stage : public Script {
     int answered = 0;
   };
 
-  explicit Stage(std::vector<std::string> given = {"a:1", "b:1", "c:1"})
-      : Script(std::move(given), 60'000) {
+  explicit Stage(std::vector<std::string> given = {"a:1", "b:1", "c:1"}, uint64_t named_cell = 0)
+      : Script(std::move(given), 60'000, 7, kCrowd, named_cell) {
     members = {{1, "a:1"}, {2, "b:1"}, {3, "c:1"}};
     for (const Member& member : members) {
       nodes[member.address[0]].status = {
