@@ -30,8 +30,7 @@ type cell struct {
 	renewer     *renewer
 	log         *logger
 	owner       fields
-	named       string   // by cell:ID, or empty
-	vetted      sync.Map // the targets that have shown that cell's family
+	named       string // by cell:ID, or empty
 
 	mutex     sync.Mutex
 	preferred target        // gets the first try of a request

@@ -24,8 +24,7 @@ var (
 // Config says where the cell is. The environment fills the fields that are empty.
 type Config struct {
 	// Endpoints are HOST:PORT, URLs or unix:PATH, of nodes or of a load balancer. A name with
-	// several addresses means all of them. With the item cell:ID, no other cell is used. The
-	// default is HOLDFAST_ENDPOINTS.
+	// several addresses means all of them. cell:ID bars other cells. Default: HOLDFAST_ENDPOINTS.
 	Endpoints []string
 
 	// CACert, Cert and Key name PEM files, which are read again when they are renewed. The

@@ -108,11 +108,7 @@ func (r *race) send(ctx context.Context, t *raceTry) {
 		body.WaitMs, asked.body = t.wait.Milliseconds(), &body
 	}
 	leave := c.descriptors.enter(&c.descriptors.tries, t)
-	var got *answer
-	err := c.vet(ctx, t.target, r.unused != nil)
-	if err == nil {
-		got, err = c.pool.try(ctx, t.target, asked)
-	}
+	got, err := c.pool.try(ctx, t.target, asked)
 	leave()
 	counts := false
 	select {

@@ -15,8 +15,6 @@ const (
 	surveyAfterAMajority = 250 * time.Millisecond // most addresses show this cell
 )
 
-var statusRequest = request{method: http.MethodGet, path: "/v1/status?stale=true"}
-
 // survey asks every address for its cell, before a client takes its first lock. Two cells would
 // grant the same locks, so a client that sees two uses neither.
 type survey struct {
@@ -40,22 +38,6 @@ func (c *cell) checkFamily(id string) error {
 // isStranger is true for that error, and for a node's refusal of another cell's session.
 func isStranger(err error) bool {
 	return err != nil && strings.Contains(err.Error(), " belongs to cell ")
-}
-
-// vet keeps openings from a stranger. It asks an address only until that has shown the named cell:
-// else a round robin could give each question to that cell, and each opening to the stranger.
-func (c *cell) vet(ctx context.Context, t target, opens bool) (err error) {
-	if !opens || c.named == "" {
-		return nil
-	}
-	if _, isVetted := c.vetted.Load(t); !isVetted {
-		if got, _ := c.pool.try(ctx, t, statusRequest); got != nil && got.Cell != "" {
-			if err = c.checkFamily(got.Cell); err == nil {
-				c.vetted.Store(t, true)
-			}
-		}
-	}
-	return err
 }
 
 // checkID fails for another cell than the client's own.
@@ -122,7 +104,7 @@ func (c *cell) findOtherCell(id string) error {
 	answers := make(chan *answer, len(targets))
 	for _, t := range targets {
 		go func(t target) {
-			got, _ := c.pool.try(ctx, t, statusRequest)
+			got, _ := c.pool.try(ctx, t, request{method: http.MethodGet, path: "/v1/status?stale=true"})
 			answers <- got
 		}(t)
 	}

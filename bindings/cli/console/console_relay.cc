@@ -13,7 +13,6 @@
 #include <kj/debug.h>
 #include <kj/vector.h>
 
-#include "rpc/named_cell.h"
 #include "rpc/net/dial.h"
 #include "rpc/net/listener.h"
 #include "rpc/net/tls_handshake.h"
@@ -67,8 +66,7 @@ kj::Promise<std::string> whole_answer(kj::Own<rpc::BufferedStream> node) {
 class ConsoleRelay final : private kj::TaskSet::ErrorHandler {
  public:
   ConsoleRelay(rpc::UvEventPort& port, Location location) : port_(port), tasks_(*this) {
-    if (const uint64_t id = rpc::take_named_cell(location.endpoints))
-      named_ = fmt::format("{:016x}", id);
+    named_ = rpc::take_named_cell(location.endpoints);
     for (const std::string& endpoint : location.endpoints) {
       std::string why;
       nodes_.push_back(rpc::parse_address(endpoint, why).value());  // connecting has checked them

@@ -10,8 +10,7 @@
 #include "bindings/cli/text/node_text.h"
 #include "bindings/cli/text/text.h"
 #include "bindings/cli/verb.h"
-#include "lockcore/base/kinship.h"
-#include "rpc/named_cell.h"
+#include "rpc/address.h"
 #include "rpc/tls/certificate.h"
 
 namespace holdfast::cli {
@@ -104,7 +103,7 @@ void add_status(Verbs& verbs) {
     options.endpoints = location.endpoints;
     options.tls = location.tls;
     options.key_may_be_readable = location.key_may_be_readable;
-    const base::CellId named{rpc::take_named_cell(options.endpoints)};
+    const std::string named = rpc::take_named_cell(options.endpoints);
     const CellStatus status = Cell::connect(options).status();
     const uint64_t leader = leader_of(status);
     if (context.globals.json) {
@@ -114,12 +113,10 @@ void add_status(Verbs& verbs) {
                   [&](const CellStatus& cell) { print_status(context, cell, asked_ms); });
     }
     require_one_cell(context.out, status);
-    if (named && !are_kin(named, base::CellId{std::strtoull(status.cell.c_str(), nullptr, 16)})) {
+    if (!status.cell.empty() && !status.cell.starts_with(named.substr(0, 8))) {  // see kinship.h
       context.out.flush();
-      throw Failure(
-          kExitUnreachable, "unavailable",
-          fmt::format("the endpoints name cell {:016x}, but the one that answers is {}",
-                      named.value, status.cell.empty() ? "not founded yet" : status.cell));
+      throw Failure(kExitUnreachable, "unavailable",
+                    "cell " + status.cell + " answers, but the endpoints name cell " + named);
     }
     const auto is_note = [](const Finding& finding) { return finding.severity == "note"; };
     if (*check && !std::ranges::all_of(findings_of(status), is_note)) return kExitNo;

@@ -114,4 +114,4 @@ function readBatch(response, count) {
   });
 }
 
-module.exports = { BadAnswer, BadStatus, objectIn, readAnswer, readBatch };
+module.exports = { BadAnswer, BadStatus, readAnswer, readBatch };

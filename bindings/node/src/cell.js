@@ -32,7 +32,7 @@ class Cell {
     }
     this.log = log;
     this.credentials = credentials;
-    this.router = new Router(endpoints, credentials, named);
+    this.router = new Router(endpoints, credentials);
     this.renewer = new Renewer(this.router, credentials, log);
     /** @type {Set<object>} the sessions that are in an acquire, the oldest first */
     this.waiters = new Set();
@@ -44,6 +44,7 @@ class Cell {
     /** @type {Promise<void> | undefined} */
     this._survey = undefined;
     this._id = "";
+    this._named = named;
   }
 
   close() {
@@ -61,12 +62,18 @@ class Cell {
     return { ms, error: () => unavailable(this.router.lastFailure) };
   }
 
+  /** @param {string} id gets an error unless it has the first half of the named cell's */
+  checkFamily(id) {
+    return id.startsWith(this._named.slice(0, 8)) ? undefined
+      : new Error(`a node belongs to cell ${id}, but the endpoints name cell ${this._named}`);
+  }
+
   /**
    * Gives an error for another cell than the client's own.
    * @param {string} id
    */
   checkId(id) {
-    return this.router.checkFamily(id) ||
+    return this.checkFamily(id) ||
       (this._id && this._id !== id ? twoCells(this._id, id) : undefined);
   }
 

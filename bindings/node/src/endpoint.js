@@ -24,7 +24,6 @@ class Target {
     /** False for a node without POST /v1/renew, and for a proxy that refuses it. */
     this.takesBatches = true;
     this.probedAt = -Infinity;
-    this.hasShownNamedCell = false;
     /** How often in a row a batch has failed, and a single renewal right after it has not. */
     this.strikes = 0;
   }

@@ -3,11 +3,10 @@
 
 const { setImmediate } = require("node:timers");
 const { onAbort } = require("./abort.js");
-const { BadAnswer, objectIn, readAnswer } = require("./answer.js");
+const { BadAnswer, readAnswer } = require("./answer.js");
 const { now } = require("./clock.js");
 const { unavailable } = require("./errors.js");
 const { SHORT_WAIT_MS, beatMs, jitter, pauseMs } = require("./pace.js");
-const { STATUS } = require("./survey.js");
 
 // A caller that leaves sooner than this says nothing about the node.
 const SHORTEST_PATIENCE_MS = 20;
@@ -82,28 +81,18 @@ class Race {
     });
   }
 
-  /** @param {import("./endpoint.js").Target} [asked] it has just been asked for its cell */
-  _send(asked) {
+  _send() {
     const [router, previous] = [this._router, this._latest];
     // A quick answer pays for the next waiter's retry.
     if (previous) this._waitMs = Math.min(this._waitMs, SHORT_WAIT_MS);
-    const { method, path, body, unused } = this._request;
-    const target = asked || router.choose(previous && previous.target);
-    // Not before each opening, or a round robin could give all of those to the stranger.
-    const asks = unused && router.named && !asked && !target.hasShownNamedCell;
-    const attempt = router.connections.send(target, asks ? STATUS :
+    const { method, path, body } = this._request;
+    const attempt = router.connections.send(router.choose(previous && previous.target),
       { method, path, body: this._waitMs ? { ...body, waitMs: this._waitMs } : body });
     attempt.isLongWait = this._waitMs > SHORT_WAIT_MS;
     this._underWay.add(this._latest = attempt);
     this._beginAfter(this._waitMs + (previous ? jitter(this._beatMs) : this._beatMs));
-    attempt.response.then((response) => {
-      if (!asks) return this._onAnswer(attempt, readAnswer(method, response));
-      const cell = String(objectIn(response.text).cell || "");
-      if (cell && router.checkFamily(cell)) throw router.checkFamily(cell);
-      target.hasShownNamedCell = !!cell;
-      this._underWay.delete(attempt);
-      if (!this._isOver) this._send(target);
-    }).catch((error) => this._onFailure(attempt, error));
+    attempt.response.then((response) => this._onAnswer(attempt, readAnswer(method, response)))
+      .catch((error) => this._onFailure(attempt, error));
   }
 
   /** @param {number} ms */

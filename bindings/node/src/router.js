@@ -7,7 +7,8 @@ const { RetryBudget } = require("./pace.js");
 
 const SHORTAGE_LASTS_MS = 60000;
 const MAX_ORPHANS = 64;
-const STRANGER = / belongs to cell /; // as checkFamily() says, and a node to another cell's session
+/** @param {Error} [error] of Cell.checkFamily(), or a node's refusal of another cell's session */
+const isStranger = (error) => String(error).includes(" belongs to cell ");
 
 /**
  * @typedef {import("./connections.js").Try} Try
@@ -18,10 +19,8 @@ class Router {
   /**
    * @param {import("./endpoint.js").Endpoint[]} endpoints
    * @param {import("./credentials.js").Credentials} credentials
-   * @param {string} named by cell:ID, or empty
    */
-  constructor(endpoints, credentials, named) {
-    this.named = named;
+  constructor(endpoints, credentials) {
     this.endpoints = endpoints;
     /** For all requests but the renewer's. */
     this.connections = new Connections(credentials);
@@ -36,12 +35,6 @@ class Router {
     this._givesWayUntil = -Infinity;
     /** @type {Try[]} */
     this._orphans = [];
-  }
-
-  /** @param {string} id gets an error unless it has the first half of the named cell's */
-  checkFamily(id) {
-    return id.startsWith(this.named.slice(0, 8)) ? undefined
-      : new Error(`a node belongs to cell ${id}, but the endpoints name cell ${this.named}`);
   }
 
   targets() {
@@ -118,10 +111,8 @@ class Router {
   onFailure(attempt, error, connections = this.connections) {
     if (error instanceof HungUp) return;
     // A balancer may give a new connection to another node. And no other failure says as much.
-    if (STRANGER.test(error.message)) connections.closeIdle();
-    if (STRANGER.test(error.message) || !STRANGER.test(`${this.lastFailure}`)) {
-      this.lastFailure = error;
-    }
+    if (isStranger(error)) connections.closeIdle();
+    if (isStranger(error) || !isStranger(this.lastFailure)) this.lastFailure = error;
     if (lacksDescriptors(error)) this._freeDescriptors();
     else this._moveOn(attempt);
   }

@@ -41,7 +41,7 @@ async function survey(cell, id) {
       const { response, hangUp } = cell.router.connections.send(target, STATUS);
       onAbort(signal, hangUp);
       const status = await response.then((got) => readAnswer("GET", got)).catch(() => undefined);
-      if (!status || !status.cell || cell.router.checkFamily(status.cell)) return;
+      if (!status || !status.cell || cell.checkFamily(status.cell)) return;
       if (status.cell !== id) throw twoCells(id, status.cell);
       agreeing += 1;
       if (2 * agreeing > targets.length) endAfter(AFTER_A_MAJORITY_MS);
@@ -49,4 +49,4 @@ async function survey(cell, id) {
     })));
 }
 
-module.exports = { STATUS, survey, twoCells };
+module.exports = { survey, twoCells };

@@ -163,6 +163,7 @@ struct EventsQuery {
 
 struct CellOptions {
   // HOST:PORT or unix:PATH; one node that can be reached is enough. Empty: see locate().
+  // With the item cell:ID no other cell is used; locate() puts it last.
   std::vector<std::string> endpoints = {};
   milliseconds request_timeout{5000};  // of every request but a waiting acquire
   std::string program = {};            // shown as the owner's program; empty: this process's name

@@ -11,7 +11,7 @@
 #include "lockcore/base/lease_text.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/locks/validate.h"
-#include "rpc/named_cell.h"
+#include "rpc/address.h"
 
 namespace holdfast {
 namespace detail {
@@ -86,7 +86,8 @@ using client::Effects;
 using client::Ref;
 
 client::Options core_options(const CellOptions& options, Location& location) {
-  client::Options to{.named_cell = rpc::take_named_cell(location.endpoints)};
+  client::Options to{.named_cell =
+                         std::stoull("0" + rpc::take_named_cell(location.endpoints), nullptr, 16)};
   to.endpoints = location.endpoints;
   if (options.request_timeout.count() <= 0) {
     throw Error(Code::invalid_argument, "the request timeout must be above 0");

@@ -21,7 +21,7 @@
 #include "bindings/cpp/src/wire/endpoints.h"
 #include "bindings/cpp/src/wire/tls_files.h"
 #include "lockcore/base/nearest.h"
-#include "rpc/named_cell.h"
+#include "rpc/address.h"
 #include "rpc/typed_text.h"
 
 namespace holdfast {

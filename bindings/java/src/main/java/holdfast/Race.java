@@ -1,7 +1,6 @@
 package holdfast;
 
 import holdfast.Endpoint.Target;
-import java.io.IOException;
 import java.security.cert.CertificateException;
 import java.util.HashMap;
 import java.util.HashSet;
@@ -68,24 +67,15 @@ final class Race {
       beginAfter(Pace.jitter(beatMs));
       return;
     }
-    Target target = router.choose(latest);
-    // Not before each opening, or a round robin could give all of those to the stranger.
-    boolean asks =
-        request.unused != null && !router.named.isEmpty() && !router.vetted.contains(target);
     // A retry waits only briefly, because its answer pays for the next waiter's retry.
-    send(target, asks ? Survey.STATUS : isRetry ? request.withShortWait() : request, isRetry);
-  }
-
-  private void send(Target target, Request message, boolean isRetry) {
-    Try attempt = router.connections.send(target, message);
+    Try attempt = router.connections.send(
+        router.choose(latest), isRetry ? request.withShortWait() : request);
     latest = attempt;
     underWay.add(attempt);
     beginAfter(attempt.request.waitMs + (isRetry ? Pace.jitter(beatMs) : beatMs));
     attempt.answer.whenComplete((answer, error) -> {
       underWay.remove(attempt);
-      if (message == Survey.STATUS && (error == null || error instanceof Answer.Unusable)) {
-        onStatus(attempt, error == null ? answer.text("cell") : "", isRetry);
-      } else if (error == null) {
+      if (error == null) {
         onAnswer(attempt, answer);
       } else {
         onFailure(attempt, error);
@@ -120,15 +110,6 @@ final class Race {
   private void reportOverdue() {
     if (latest != null && latest.isUnderWay() && !latest.hasMissed) {
       router.onOverdue(latest, router.connections);
-    }
-  }
-
-  private void onStatus(Try attempt, String cell, boolean isRetry) {
-    if (!cell.isEmpty() && router.checkFamily(cell) != null) {
-      onFailure(attempt, new IOException(router.checkFamily(cell)));
-    } else if (!result.isDone()) {
-      router.vetted.addAll(cell.isEmpty() ? List.of() : List.of(attempt.target));
-      send(attempt.target, request, isRetry);
     }
   }
 

@@ -2,7 +2,6 @@ package holdfast;
 
 import holdfast.Endpoint.Target;
 import java.util.HashMap;
-import java.util.HashSet;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
@@ -19,8 +18,7 @@ final class Router {
   private static final String STRANGER = " belongs to cell "; // also in a node's own refusal
 
   final List<Endpoint> endpoints;
-  final String named; // by cell:ID, or empty
-  final Set<Target> vetted = new HashSet<>(); // they have shown that cell
+  private final String named; // by cell:ID, or empty
 
   /** For all requests but the renewer's. */
   final Connections connections;
@@ -131,9 +129,8 @@ final class Router {
     if (error.toString().contains(STRANGER)) {
       pool.closeIdle(); // a balancer may give a new connection to another node
       lastFailure = error;
-    } else if (!String.valueOf(lastFailure).contains(STRANGER)) { // that one says more
-      lastFailure = error;
     }
+    lastFailure = String.valueOf(lastFailure).contains(STRANGER) ? lastFailure : error; // says more
     if (Transport.lacksDescriptors(error)) {
       // Waiters give way to renewals. They keep their places in the cell's queues.
       shortageUntilMs = Clock.nowMs() + SHORTAGE_MS;

@@ -15,7 +15,7 @@ final class Survey {
   private static final long WITHIN_MS = 3000;
   private static final long WITH_MEMBERS_MS = 1000; // the cell has a member for each address
   private static final long AFTER_A_MAJORITY_MS = 250; // most addresses show this cell
-  static final Request STATUS = new Request("GET", "/v1/status?stale=true", Map.of(), 0);
+  private static final Request STATUS = new Request("GET", "/v1/status?stale=true", Map.of(), 0);
 
   private final String id;
   private final Router router;
@@ -55,14 +55,12 @@ final class Survey {
   private CompletableFuture<Answer> ask(Endpoint.Target target, Scope scope) {
     Try attempt = router.connections.send(target, STATUS);
     scope.onEnd(attempt::hangUp);
-    return attempt.answer.exceptionally(silent -> new Answer(Map.of(), 0));
+    return attempt.answer.handle((got, silent) -> got != null
+        && router.checkFamily(got.text("cell")) == null ? got : new Answer(Map.of(), 0));
   }
 
   private CompletableFuture<Void> judge(Answer status, Scope scope) {
     String shown = status.text("cell");
-    if (router.checkFamily(shown) != null) {
-      return CompletableFuture.completedFuture(null);
-    }
     if (!shown.isEmpty() && !shown.equals(id)) {
       var error = HoldfastException.unavailable(new IOException(twoCells(id, shown)));
       scope.end(error);
