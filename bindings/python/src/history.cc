@@ -38,18 +38,6 @@ PendingPtr watch(Cell& cell, const Text& prefix, std::optional<uint64_t> from_re
   return done.pending;
 }
 
-PendingPtr observe(Cell& cell, const Text& name) {
-  const Finisher done;
-  cell.observe_async(name, done);
-  return done.pending;
-}
-
-PendingPtr leader(Cell& cell, const Text& name) {
-  const Finisher done;
-  cell.leader_async(name, done);
-  return done.pending;
-}
-
 py::object take_event(Stream<Watch>& watch) {
   return to_python(watch.source.next(nanoseconds(0)));
 }
@@ -72,12 +60,6 @@ PendingPtr history(Cell& cell, const Text& name, uint64_t after, milliseconds ma
   query.max_age = max_age;
   const Finisher done;
   cell.history_async(query, done);
-  return done.pending;
-}
-
-PendingPtr why(Cell& cell, const Text& name) {
-  const Finisher done;
-  cell.why_async(name, done);
   return done.pending;
 }
 
@@ -108,8 +90,11 @@ void define_watches(py::module_& module) {
 
 void define_history(py::handle cell) {
   const Methods methods{
-      {"watch", entry<watch>},     {"observe", entry<observe>}, {"leader", entry<leader>},
-      {"history", entry<history>}, {"why", entry<why>},
+      {"watch", entry<watch>},
+      {"observe", entry<started<&Cell::observe_async, Cell, Text>>},
+      {"leader", entry<started<&Cell::leader_async, Cell, Text>>},
+      {"history", entry<history>},
+      {"why", entry<started<&Cell::why_async, Cell, Text>>},
   };
   add_methods(cell, methods);
 }

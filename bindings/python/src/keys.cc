@@ -34,13 +34,6 @@ PendingPtr put(Cell& cell, const std::vector<Compare>& guards, TxnOp operation) 
   return done.pending;
 }
 
-PendingPtr txn(Cell& cell, std::vector<Compare> compare, std::vector<TxnOp> then,
-               std::vector<TxnOp> orelse) {
-  const Finisher done;
-  cell.txn_async(std::move(compare), std::move(then), std::move(orelse), done);
-  return done.pending;
-}
-
 std::shared_ptr<Cleanup> new_cleanup(Cell& cell, Session& session, std::vector<Compare> compare,
                                      std::vector<TxnOp> then, std::vector<TxnOp> orelse) {
   return make_bound<Cleanup>(cell, session,
@@ -57,43 +50,6 @@ PendingPtr send_change(Cleanup& cleanup, std::vector<Compare> compare, std::vect
   return done.pending;
 }
 
-PendingPtr drain(Cell& cell, const Text& prefix, const Text& reason) {
-  const Finisher done;
-  cell.drain_async(prefix, reason, done);
-  return done.pending;
-}
-
-PendingPtr undrain(Cell& cell, const Text& prefix) {
-  const Finisher done;
-  cell.undrain_async(prefix, done);
-  return done.pending;
-}
-
-PendingPtr drains(Cell& cell) {
-  const Finisher done;
-  cell.drains_async(done);
-  return done.pending;
-}
-
-PendingPtr quotas(Cell& cell) {
-  const Finisher done;
-  cell.quotas_async(done);
-  return done.pending;
-}
-
-PendingPtr set_quota(Cell& cell, bool of_owner, const Text& name, const QuotaLimits& limits,
-                     const Text& reason) {
-  const Finisher done;
-  cell.set_quota_async(of_owner, name, limits, reason, done);
-  return done.pending;
-}
-
-PendingPtr end_quota(Cell& cell, bool of_owner, const Text& name) {
-  const Finisher done;
-  cell.end_quota_async(of_owner, name, done);
-  return done.pending;
-}
-
 }  // namespace
 
 void define_cleanup(py::module_& module) {
@@ -105,10 +61,17 @@ void define_cleanup(py::module_& module) {
 
 void define_keys(py::handle cell) {
   const Methods methods{
-      {"get", entry<get>},       {"keys", entry<keys>},           {"put", entry<put>},
-      {"txn", entry<txn>},       {"drain", entry<drain>},         {"undrain", entry<undrain>},
-      {"drains", entry<drains>}, {"set_quota", entry<set_quota>}, {"end_quota", entry<end_quota>},
-      {"quotas", entry<quotas>},
+      {"get", entry<get>},
+      {"keys", entry<keys>},
+      {"put", entry<put>},
+      {"txn", entry<started<&Cell::txn_async, Cell, std::vector<Compare>, std::vector<TxnOp>,
+                            std::vector<TxnOp>>>},
+      {"drain", entry<started<&Cell::drain_async, Cell, Text, Text>>},
+      {"undrain", entry<started<&Cell::undrain_async, Cell, Text>>},
+      {"drains", entry<started<&Cell::drains_async, Cell>>},
+      {"set_quota", entry<started<&Cell::set_quota_async, Cell, bool, Text, QuotaLimits, Text>>},
+      {"end_quota", entry<started<&Cell::end_quota_async, Cell, bool, Text>>},
+      {"quotas", entry<started<&Cell::quotas_async, Cell>>},
   };
   add_methods(cell, methods);
 }

@@ -93,60 +93,6 @@ void acquire_in_cell(Cell& cell, const RequestPtr& request, LockWish wish, milli
   acquire_through(cell.lock(wish.name, std::move(wish.options), ttl), request, timeout, agent);
 }
 
-PendingPtr locks(Cell& cell, const Text& prefix) {
-  const Finisher done;
-  cell.locks_async(prefix, done);
-  return done.pending;
-}
-
-PendingPtr leases(Cell& cell) {
-  const Finisher done;
-  cell.leases_async(done);
-  return done.pending;
-}
-
-PendingPtr describe(Cell& cell, const Text& name) {
-  const Finisher done;
-  cell.describe_async(name, done);
-  return done.pending;
-}
-
-PendingPtr status(Cell& cell) {
-  const Finisher done;
-  cell.status_async(done);
-  return done.pending;
-}
-
-PendingPtr whoami(Cell& cell) {
-  const Finisher done;
-  cell.whoami_async(done);
-  return done.pending;
-}
-
-PendingPtr verify(Cell& cell, const Text& name, uint64_t token) {
-  const Finisher done;
-  cell.verify_async(name, token, done);
-  return done.pending;
-}
-
-PendingPtr force_release(Cell& cell, const Text& name, uint64_t token, const Text& reason) {
-  const Finisher done;
-  cell.force_release_async(name, token, reason, done);
-  return done.pending;
-}
-
-PendingPtr set_capacity(Cell& cell, const Text& name, uint32_t capacity, const Text& reason) {
-  const Finisher done;
-  cell.set_capacity_async(name, capacity, reason, done);
-  return done.pending;
-}
-
-PendingPtr reset_capacity(Cell& cell, const Text& name) {
-  const Finisher done;
-  cell.reset_capacity_async(name, done);
-  return done.pending;
-}
-
 // Takes a second or so if the cell doesn't answer; no signal shortens that.
 void close_cell(Cell& cell) {
   std::optional<Error> failed;
@@ -180,15 +126,15 @@ void define_cell(py::module_& module) {
       {"open_session", entry<open_session>},
       {"check", entry<check_cell_wish>},
       {"acquire", entry<acquire_in_cell>},
-      {"describe", entry<describe>},
-      {"locks", entry<locks>},
-      {"leases", entry<leases>},
-      {"status", entry<status>},
-      {"whoami", entry<whoami>},
-      {"verify", entry<verify>},
-      {"force_release", entry<force_release>},
-      {"set_capacity", entry<set_capacity>},
-      {"reset_capacity", entry<reset_capacity>},
+      {"describe", entry<started<&Cell::describe_async, Cell, Text>>},
+      {"locks", entry<started<&Cell::locks_async, Cell, Text>>},
+      {"leases", entry<started<&Cell::leases_async, Cell>>},
+      {"status", entry<started<&Cell::status_async, Cell>>},
+      {"whoami", entry<started<&Cell::whoami_async, Cell>>},
+      {"verify", entry<started<&Cell::verify_async, Cell, Text, uint64_t>>},
+      {"force_release", entry<started<&Cell::force_release_async, Cell, Text, uint64_t, Text>>},
+      {"set_capacity", entry<started<&Cell::set_capacity_async, Cell, Text, uint32_t, Text>>},
+      {"reset_capacity", entry<started<&Cell::reset_capacity_async, Cell, Text>>},
       {"close", entry<close_cell>},
       {"close_aside", entry<close_cell_aside>},
   };
@@ -217,24 +163,6 @@ void acquire_all(Session& session, const RequestPtr& request, std::vector<LockWi
   request->on_begun(session.acquire_all_async(std::move(wishes), timeout, std::move(done), agent));
 }
 
-PendingPtr renew(Session& session) {
-  const Finisher done;
-  session.renew_async(done);
-  return done.pending;
-}
-
-PendingPtr set_ttl(Session& session, milliseconds ttl) {
-  const Finisher done;
-  session.set_ttl_async(ttl, done);
-  return done.pending;
-}
-
-PendingPtr close_session(Session& session) {
-  const Finisher done;
-  session.close_async(done);
-  return done.pending;
-}
-
 // It waits for the cell's thread, which never needs the GIL, and not for the network.
 void detach_session(Session& session) {
   session.detach();
@@ -242,9 +170,12 @@ void detach_session(Session& session) {
 
 void define_session(py::module_& module) {
   const Methods methods{
-      {"check", entry<check_wish>},        {"acquire", entry<acquire>},
-      {"acquire_all", entry<acquire_all>}, {"renew", entry<renew>},
-      {"set_ttl", entry<set_ttl>},         {"close", entry<close_session>},
+      {"check", entry<check_wish>},
+      {"acquire", entry<acquire>},
+      {"acquire_all", entry<acquire_all>},
+      {"renew", entry<started<&Session::renew_async, Session>>},
+      {"set_ttl", entry<started<&Session::set_ttl_async, Session, milliseconds>>},
+      {"close", entry<started<&Session::close_async, Session>>},
       {"detach", entry<detach_session>},
   };
   const Methods getters{
@@ -270,20 +201,8 @@ void convert(Grant& grant, const RequestPtr& request, Mode mode, std::optional<n
   request->on_begun(grant.convert_async(mode, timeout, std::move(done), agent));
 }
 
-PendingPtr wait_held(Grant& grant, std::optional<nanoseconds> timeout) {
-  const Finisher done;
-  grant.wait_held_async(timeout, done);
-  return done.pending;
-}
-
 void tell_loss(Grant& grant, const std::shared_ptr<Events>& events, uint64_t key) {
   grant.on_lost([events, key](const Error& why) { events->lost(key, why); });
-}
-
-PendingPtr set_value(Grant& grant, std::string value) {
-  const Finisher done;
-  grant.set_value_async(std::move(value), done);
-  return done.pending;
 }
 
 void define_grant(py::module_& module) {
@@ -291,9 +210,9 @@ void define_grant(py::module_& module) {
       {"release", entry<release>},
       {"convert", entry<convert>},
       {"hand_over", entry<&Grant::hand_over>},
-      {"wait_held", entry<wait_held>},
+      {"wait_held", entry<started<&Grant::wait_held_async, Grant, std::optional<nanoseconds>>>},
       {"tell_loss", entry<tell_loss>},
-      {"set_value", entry<set_value>},
+      {"set_value", entry<started<&Grant::set_value_async, Grant, std::string>>},
   };
   const Methods getters{
       {"token", entry<&Grant::token>},       {"permit_numbers", entry<&Grant::permit_numbers>},

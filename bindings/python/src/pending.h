@@ -105,6 +105,14 @@ struct Finisher {
   PendingPtr pending = new_pending();
 };
 
+// Calls an _async method with these arguments. The Pending gets its result.
+template <auto kMethod, class Object, class... Argument>
+PendingPtr started(Object& object, Argument... arguments) {
+  const Finisher done;
+  (object.*kMethod)(std::move(arguments)..., done);
+  return done.pending;
+}
+
 void define_pending(pybind11::module_& module);
 
 }  // namespace holdfast::python
