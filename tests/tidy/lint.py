@@ -124,7 +124,8 @@ class ClangTidy:
         self.commands = {}  # path -> arguments of the compiler
         for entry in json.loads((self.build / "compile_commands.json").read_text("utf-8")):
             arguments = shlex.split(entry["command"])
-            flags = [word for word in arguments if word.startswith(("-I", "-D", "-i", "-std"))]
+            flags = [word for before, word in zip(arguments, arguments[1:])
+                     if word.startswith(("-I", "-D", "-i", "-std")) or before == "-include"]
             source = self.build / entry["file"]
             together = "-unity" in entry["file"]
             for path in (re.findall("#include<(.*)>", source.read_text("utf-8")) if together

@@ -247,13 +247,9 @@ T wait_for_value(const CellState& cell, Start start) {
 
 template <class T, class Begin>
 T CellState::wait_for(Begin begin) {
-  CallEnd end(*this);
-  Outcome outcome;
-  start(std::move(begin), [&end, &outcome](Outcome&& given) {
-    outcome = std::move(given);
-    end.tell(nullptr);
+  auto outcome = wait_for_value<Outcome>(*this, [&](auto done) {
+    start(std::move(begin), [done](Outcome&& given) { done(std::move(given), nullptr); });
   });
-  end.wait();
   if (auto* failure = std::get_if<Failure>(&outcome)) throw to_error(*failure);
   if constexpr (std::is_same_v<T, Outcome>) {
     return outcome;

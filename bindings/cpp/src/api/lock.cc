@@ -5,7 +5,6 @@
 #include <cstring>
 
 #include "bindings/cpp/src/api/cell_state.h"
-#include "bindings/cpp/src/process/sanitizer.h"
 
 namespace holdfast {
 

@@ -110,7 +110,7 @@ LeaseInfo Cell::lease(std::string_view id) {
 
 void Cell::leases_async(Callback<std::vector<LeaseInfo>> done) {
   client::LeasesRequest request{{}, base::kMaxListedRows};
-  read_pages<client::LeasesPage>(state_, std::move(request), std::vector<LeaseInfo>{},
+  read_pages<client::LeasesPage>(state_, request, std::vector<LeaseInfo>{},
                                  detail::or_ignore(std::move(done)));
 }
 

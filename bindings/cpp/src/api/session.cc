@@ -210,17 +210,15 @@ void Session::set_end_note(std::string note) {
 
 void Session::close_async(Finished done) {
   state_->cell->check_fork();
-  if (!state_->certainty->end()) {
-    if (done) done(nullptr);
-    return;
-  }
+  done = detail::or_ignore(std::move(done));
+  if (!state_->certainty->end()) return done(nullptr);
   state_->closed = true;
   state_->cell->start([name = state_->name()](Core& core, Ref ref, Instant now,
                                               Effects& fx) { core.close(ref, name, now, fx); },
                       detail::report([done = std::move(done)](const Error* error) {
                         // With the cell, its sessions are closed.
                         if (error != nullptr && error->code() == Code::cancelled) error = nullptr;
-                        if (done) done(error);
+                        done(error);
                       }));
 }
 

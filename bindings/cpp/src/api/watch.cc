@@ -242,17 +242,16 @@ void WatchState::close() {
 
 namespace {
 
-void begin_watch(const std::shared_ptr<detail::CellState>& cell,
-                 const std::shared_ptr<detail::WatchState>& watch,
+void begin_watch(const std::shared_ptr<detail::WatchState>& watch,
                  std::optional<uint64_t> from_revision) {
   uint64_t after = 0;
   if (!from_revision) {
-    after = detail::read_now<EventsPage>(*cell, client::EventsRequest{.from_now = true}).upto;
+    after =
+        detail::read_now<EventsPage>(*watch->cell, client::EventsRequest{.from_now = true}).upto;
   } else if (*from_revision > 0) {
     after = *from_revision - 1;
   }
-  const bool shares = !from_revision;
-  if (!cell->run([watch, after, shares] { watch->begin(after, shares); })) {
+  if (!watch->cell->run([watch, after, shares = !from_revision] { watch->begin(after, shares); })) {
     throw detail::to_error(client::cell_closed());
   }
 }
@@ -260,17 +259,14 @@ void begin_watch(const std::shared_ptr<detail::CellState>& cell,
 }  // namespace
 
 Watch Cell::watch(std::string_view prefix, std::optional<uint64_t> from_revision, bool exact) {
-  state_->check_fork();
-  auto watch = client::make_process_bound<detail::WatchState>(state_, std::string(prefix), exact);
-  begin_watch(state_, watch, from_revision);
-  return Watch(std::move(watch));
+  return watch_each(prefix, {}, from_revision, exact);
 }
 
 void Cell::watch_async(std::string_view prefix, std::optional<uint64_t> from_revision, bool exact,
                        Callback<Watch> done) {
   auto state = client::make_process_bound<detail::WatchState>(state_, std::string(prefix), exact);
   if (from_revision) {
-    begin_watch(state_, state, from_revision);
+    begin_watch(state, from_revision);
     return detail::or_ignore(std::move(done))(Watch(std::move(state)), nullptr);
   }
   auto begin = [state](const EventsPage& now) {
@@ -288,13 +284,14 @@ Watch Cell::watch_each(std::string_view prefix, std::function<void(const Event&)
   auto watch = client::make_process_bound<detail::WatchState>(state_, std::string(prefix), exact);
   watch->on_event = std::move(on_event);
   watch->on_end = std::move(on_end);
-  begin_watch(state_, watch, from_revision);
+  begin_watch(watch, from_revision);
   return Watch(std::move(watch));
 }
 
 // The handles have a count of their own, since the engine may keep the state a little longer.
-Watch::Watch(std::shared_ptr<detail::WatchState> state)
-    : state_(state.get(), [state](detail::WatchState*) { state->dropped = true; }) {}
+Watch::Watch(std::shared_ptr<detail::WatchState> state) : state_(std::move(state)) {
+  state_ = {state_.get(), [kept = state_](detail::WatchState*) { kept->dropped = true; }};
+}
 
 std::optional<Event> Watch::next(std::optional<nanoseconds> timeout) {
   return state_->next(timeout);

@@ -125,18 +125,16 @@ class _PoolJob:
 def _job_of(worker: FrameType, call: FrameType) -> _PoolJob | None:
     thread = threading.current_thread()
     # A pool of processes runs the same function, and each of its processes is one agent.
-    if thread is threading.main_thread() or (number := _running_job(worker)) is None:
+    if thread is threading.main_thread():
+        return None
+    variables = worker.f_locals
+    number = None if variables.get("result") else variables.get("completed")
+    if isinstance(variables, dict):  # before Python 3.13: a copy, which would keep these alive
+        variables.update(task=None, func=None, args=None, kwds=None, result=None)
+    if number is None:
         return None
     job: _PoolJob | None = getattr(thread, _JOB, None)
     if job is None or job.number != number:
         setattr(thread, _JOB, job := _PoolJob(worker, number))
     job.runs_in(call)
     return job
-
-
-def _running_job(worker: FrameType) -> int | None:
-    variables = worker.f_locals
-    number = None if variables.get("result") else variables.get("completed")
-    if isinstance(variables, dict):  # before Python 3.13: a copy, which would keep these alive
-        variables.update(task=None, func=None, args=None, kwds=None, result=None)
-    return number
