@@ -6,7 +6,7 @@ for a cell load Holdfast.
 
 from __future__ import annotations
 
-import contextlib
+import os
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
@@ -16,31 +16,34 @@ if TYPE_CHECKING:
     from holdfast.testing import LocalCell
 
 _AT_START = "holdfast_cell_at_start"
-_SHARED = pytest.StashKey["LocalCell"]()
+_SHARED = "_holdfast_cell"  # the attribute of the configuration that has that cell
 
 
-@contextlib.contextmanager
-def _cell(nodes: int) -> Iterator[LocalCell]:
+def _start(nodes: int, patch: pytest.MonkeyPatch) -> LocalCell:
     from holdfast.testing import LocalCell
 
-    with pytest.MonkeyPatch.context() as patch:
-        for name in "CACERT", "CERT", "KEY":  # those are the real cell's
-            patch.delenv(f"HOLDFAST_{name}", raising=False)
-        with LocalCell(nodes) as cell:
-            patch.setenv("HOLDFAST_ENDPOINTS", cell.endpoints)
-            yield cell
+    for name in "CACERT", "CERT", "KEY":  # those are the real cell's
+        patch.delenv(f"HOLDFAST_{name}", raising=False)
+    cell = LocalCell(nodes)
+    patch.setenv("HOLDFAST_ENDPOINTS", cell.endpoints)
+    return cell
 
 
-def _cell_of_test(nodes: int, request: pytest.FixtureRequest) -> Iterator[LocalCell]:
+def _unaimed() -> list[Any]:
+    """The open connections that were made without explicit endpoints."""
     from holdfast._runtime.exit import _open_cells
 
-    early: set[Any] = set(_open_cells)
-    for each in early if _SHARED not in request.config.stash else ():
-        if each._made_at and not each._closed:
-            request.node.add_report_section("setup", "holdfast", each._made_at)
-    with _cell(nodes) as cell:
+    return [each for each in list[Any](_open_cells) if each._made_at and not each._closed]
+
+
+def _cell_of_test(nodes: int, request: pytest.FixtureRequest,
+                  patch: pytest.MonkeyPatch) -> Iterator[LocalCell]:
+    early = _unaimed()
+    for each in () if hasattr(request.config, _SHARED) else early:
+        request.node.add_report_section("setup", "holdfast", each._made_at)
+    with _start(nodes, patch) as cell:
         yield cell
-    for each in set[Any](_open_cells) - early:
+    for each in set(_unaimed()).difference(early):
         each._made_at = None  # it has used the fixture's cell
 
 
@@ -55,9 +58,21 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> Iterator[None]
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    if config.getini(_AT_START) and _SHARED not in config.stash:
-        config.add_cleanup((stack := contextlib.ExitStack()).close)
-        config.stash[_SHARED] = stack.enter_context(_cell(1))
+    if not config.getini(_AT_START) or hasattr(config, _SHARED):
+        return
+    if places := ", ".join(sorted(each._made_at for each in _unaimed())):
+        raise pytest.UsageError(f"{places}: this holdfast.Cell was made before {_AT_START} could "
+                                "act, and may use your real cell. Connect later")
+    config.add_cleanup((patch := pytest.MonkeyPatch()).undo)
+    config.add_cleanup((cell := _start(1, patch)).close)
+    setattr(config, _SHARED, cell)
+
+
+def pytest_collection_finish(session: pytest.Session) -> None:
+    shared, named = getattr(session.config, _SHARED, None), os.environ.get("HOLDFAST_ENDPOINTS")
+    if shared is not None and named != shared.endpoints:
+        raise pytest.UsageError(f"an import has changed HOLDFAST_ENDPOINTS to {named!r}, so tests "
+                                f"may use your real cell. With {_AT_START}, leave it as it is")
 
 
 def pytest_terminal_summary(terminalreporter: Any) -> None:
@@ -69,17 +84,20 @@ def pytest_terminal_summary(terminalreporter: Any) -> None:
 
 
 @pytest.fixture
-def holdfast_cell(request: pytest.FixtureRequest) -> Iterator[LocalCell]:
+def holdfast_cell(request: pytest.FixtureRequest,
+                  monkeypatch: pytest.MonkeyPatch) -> Iterator[LocalCell]:
     """A LocalCell of one node in $HOLDFAST_ENDPOINTS: that of holdfast_cell_at_start, or new."""
-    if (shared := request.config.stash.get(_SHARED, None)) is None:
-        yield from _cell_of_test(1, request)
+    if (shared := getattr(request.config, _SHARED, None)) is None:
+        yield from _cell_of_test(1, request, monkeypatch)
     else:
+        monkeypatch.setenv("HOLDFAST_ENDPOINTS", shared.endpoints)
         yield shared
         shared.start(1)  # the test may have killed or paused it
         shared.resume(1)
 
 
 @pytest.fixture
-def holdfast_cell3(request: pytest.FixtureRequest) -> Iterator[LocalCell]:
+def holdfast_cell3(request: pytest.FixtureRequest,
+                   monkeypatch: pytest.MonkeyPatch) -> Iterator[LocalCell]:
     """A new holdfast.testing.LocalCell of three nodes. $HOLDFAST_ENDPOINTS names it."""
-    yield from _cell_of_test(3, request)
+    yield from _cell_of_test(3, request, monkeypatch)

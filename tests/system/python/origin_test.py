@@ -164,24 +164,41 @@ def test_a_worker_that_a_debugger_has_stopped_keeps_its_variables(lock, line):
         assert answer.get(10) == 42 and not grant.held
 
 
-def test_a_job_has_ended_while_the_next_one_runs_and_keeps_no_argument(lock, pool):
-    def job(argument):
-        return lock.acquire()
+@pytest.mark.parametrize("way", ["returns", "raises", "is traced"])
+def test_a_job_has_ended_while_the_next_one_runs(lock, pool, way):
+    def job():
+        if way == "is traced":
+            sys._getframe().f_trace = print
+        grants.append(lock.acquire())
+        if way == "raises":
+            raise KeyError
 
-    began, go_on = threading.Event(), threading.Event()
-    argument = threading.Event()
-    grant, find = pool.apply(job, [argument]), weakref.ref(argument)
-    del argument
+    began, go_on, grants = threading.Event(), threading.Event(), []
+    (result := pool.apply_async(job)).wait(LONG)  # it keeps the traceback
     pool.apply_async(lambda: began.set() or go_on.wait(LONG))
     assert began.wait(LONG)
     lock.release()  # without a warning
     go_on.set()
-    assert not grant.held and find() is None
+    assert result.ready() and not grants[0].held
 
 
-def test_a_job_that_runs_has_not_ended(lock, pool):
+def test_a_job_that_has_ended_keeps_no_argument(lock, pool):
+    find = weakref.ref(argument := threading.Event())
+    pool.apply(lambda _: lock.acquire().release(), [argument])
+    del argument
+    pool.apply(int)
+    assert find() is None
+
+
+def test_a_job_that_runs_has_not_ended_also_when_a_debugger_comes(lock, pool):
+    def job():
+        lock.acquire()
+        sys._getframe().f_trace = print  # as pdb.set_trace() replaces it
+        has_it.set()
+        go_on.wait(LONG)
+
     has_it, go_on = threading.Event(), threading.Event()
-    pool.apply_async(lambda: (lock.acquire(), has_it.set(), go_on.wait(LONG)))
+    pool.apply_async(job)
     assert has_it.wait(LONG)
     with pytest.warns(RuntimeWarning, match="may still use") as warned:
         lock.release()

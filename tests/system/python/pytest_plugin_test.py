@@ -46,14 +46,14 @@ def fixture_run(local, tmp_path):
     (tmp_path / "holdfast").mkdir()
     (tmp_path / "holdfast/client.toml").write_text(f'endpoints = ["{local.endpoints}"]')
 
-    def run(files, *options, **env):
+    def run(files, *options, status=0, **env):
         for name, text in files.items():
             (tmp_path / name).write_text(text)
         env = pages.environment(XDG_CONFIG_HOME=str(tmp_path), **env)
         done = subprocess.run([sys.executable, "-B", "-m", "pytest", "-q", *options], cwd=tmp_path,
                               env=env, capture_output=True, text=True, timeout=200, check=False)
-        assert done.returncode == 0, done.stdout + done.stderr
-        return done.stdout
+        assert done.returncode == status, done.stdout + done.stderr
+        return done.stdout + done.stderr
     return run
 
 
@@ -77,6 +77,38 @@ def test_without_it_the_summary_names_each_early_cell_once(run):
     said = run({"shop.py": SHOP, "test_shop.py": TESTS}, "--disable-warnings")
     named = [line.split("/")[-1].split()[0] for line in said.splitlines() if "at_start" in line]
     assert named == ["shop.py:2:", "shop.py:4:"] and "4 passed" in said
+
+
+@pytest.mark.parametrize("conftest, options, named", [
+    ("import os; os.environ['HOLDFAST_ENDPOINTS'] = 'unix:real'", [], "unix:real"),
+    ("", ["-p", "shop"], "shop.py:2")])
+def test_the_setting_runs_no_test_that_may_reach_another_cell(run, conftest, options, named):
+    said = run({"pytest.ini": SETTING, "conftest.py": conftest, "shop.py": SHOP,
+                "test_shop.py": TESTS}, *options, status=pytest.ExitCode.USAGE_ERROR)
+    assert named in said and "passed" not in said
+
+
+@pytest.mark.parametrize("setting", ["[pytest]", SETTING])
+def test_a_tests_own_endpoints_end_with_it(run, setting):
+    assert "2 passed" in run({"pytest.ini": setting, "test_it.py": """import os
+before = os.environ.get("HOLDFAST_ENDPOINTS")
+def test_first(monkeypatch, holdfast_cell):
+    monkeypatch.setenv("HOLDFAST_ENDPOINTS", "unix:none")
+def test_second():
+    assert os.environ.get("HOLDFAST_ENDPOINTS") == before
+"""})
+
+
+@pytest.mark.parametrize("package", [holdfast, aio])
+@pytest.mark.parametrize("method", ["acquire", "try_acquire", "release"])
+@pytest.mark.parametrize("autospec", [None, True])
+def test_a_method_of_the_class_can_be_patched(package, method, autospec):
+    before = vars(package.Lock)[method]
+    with mock.patch.object(package.Lock, method, autospec=autospec) as double:
+        result = getattr(object.__new__(package.Lock), method)()
+        if package is aio:
+            asyncio.run(result)
+    assert double.call_count == 1 and vars(package.Lock)[method] is before
 
 
 def test_other_tests_do_not_load_holdfast(run):

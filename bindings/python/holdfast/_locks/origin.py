@@ -51,14 +51,18 @@ def is_in_context(mark: Mark | None) -> bool:
 
 
 class _Name(str):
-    """A generator's __qualname__, with the same text. It carries the generator's number."""
+    """A generator's __qualname__, with the same text. It carries the generator's number.
+
+    docs/internals/library.md says why. A generator that is renamed after its start loses the
+    number. If the name is copied to a function, a later generator at this address inherits it.
+    """
 
     address: int  # the program may copy the name to another generator
     number: int
 
 
 def _number_of(frame: FrameType) -> int:
-    """Never that of another generator. docs/internals/library.md says why it lives in the name."""
+    """The generator's own, as long as the program leaves its name alone: see _Name."""
     if (generator := _holdfast.generator_of(frame)) is None:
         return _holdfast.new_agent()
     name = generator.__qualname__
@@ -66,7 +70,7 @@ def _number_of(frame: FrameType) -> int:
         name = _Name(name)
         name.address, name.number = id(generator), _holdfast.new_agent()
         generator.__qualname__ = name
-    return name.number
+    return int(name.number)
 
 
 class Caller:

@@ -165,6 +165,12 @@ class _NotingAsker:
         self._method = method
         functools.update_wrapper(cast(Any, self), method)
 
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._method, name)
+
+    def __call__(self, *args: Any, **kwargs: Any) -> Any:
+        return self._method(*args, **kwargs)
+
     def __get__(self, lock: Any, kind: object = None) -> Any:
         if lock is None:
             return self._method

@@ -93,13 +93,13 @@ def _this_job() -> object | None:
     run = getattr(getattr(item, "run", None), "__code__", None)
     work = getattr(getattr(sys.modules.get("multiprocessing.pool"), "worker", None), "__code__",
                    None)
-    callee = sys._getframe(1)
-    while (run or work) and (frame := callee.f_back) is not None:
+    frame = sys._getframe(1) if run or work else None
+    while frame is not None:
         if frame.f_code is run:
             return frame.f_locals.get("self")
         if frame.f_code is work:
-            return _job_of(frame, callee)
-        callee = frame
+            return _job_of(frame)
+        frame = frame.f_back
     return None
 
 
@@ -107,28 +107,19 @@ class _PoolJob:
     """A ThreadPool has no object for a job. But each of its workers counts them."""
 
     def __init__(self, worker: FrameType, number: int) -> None:
-        self._worker, self.number, self._place = worker, number, worker.f_lasti
-        self._mark: weakref.ref[Any] | None = None
-
-    def runs_in(self, call: FrameType) -> None:
-        """The mark ends with the call's frame. A tracer's own f_trace must stay."""
-        self._place = self._worker.f_lasti
-        if call.f_trace is None:
-            call.f_trace = lambda *event: None
-            self._mark = weakref.ref(call.f_trace)
+        self._worker, self.number = worker, number
 
     def done(self) -> bool:
-        """Other threads ask this. They must not touch f_locals, which a debugger writes back."""
-        return self._worker.f_lasti != self._place or (self._mark is not None and not self._mark())
+        """Other threads ask this. They only read f_locals: a debugger would write a change back."""
+        return _running_job(self._worker.f_locals) != self.number
 
 
-def _job_of(worker: FrameType, call: FrameType) -> _PoolJob | None:
+def _job_of(worker: FrameType) -> _PoolJob | None:
     thread = threading.current_thread()
     # A pool of processes runs the same function, and each of its processes is one agent.
     if thread is threading.main_thread():
         return None
-    variables = worker.f_locals
-    number = None if variables.get("result") else variables.get("completed")
+    number = _running_job(variables := worker.f_locals)
     if isinstance(variables, dict):  # before Python 3.13: a copy, which would keep these alive
         variables.update(task=None, func=None, args=None, kwds=None, result=None)
     if number is None:
@@ -136,5 +127,8 @@ def _job_of(worker: FrameType, call: FrameType) -> _PoolJob | None:
     job: _PoolJob | None = getattr(thread, _JOB, None)
     if job is None or job.number != number:
         setattr(thread, _JOB, job := _PoolJob(worker, number))
-    job.runs_in(call)
     return job
+
+
+def _running_job(variables: dict[str, Any]) -> int | None:
+    return None if variables.get("result") else variables.get("completed")
