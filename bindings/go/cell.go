@@ -148,7 +148,7 @@ func (c *cell) noteOverdue(p *pool, t target, sent time.Duration) {
 }
 
 func (c *cell) noteFailure(p *pool, t target, err error, movesOn bool) {
-	if isStranger(err) {
+	if c.mayBeStranger(err) {
 		p.closeIdle() // a balancer may give a new connection to another node
 	}
 	if isOutOfDescriptors(err) {
@@ -159,7 +159,7 @@ func (c *cell) noteFailure(p *pool, t target, err error, movesOn bool) {
 	}
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
-	if isStranger(err) || !isStranger(c.failure) { // that one says most
+	if c.mayBeStranger(err) || !c.mayBeStranger(c.failure) { // that one says most
 		c.failure = err
 	}
 }

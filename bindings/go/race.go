@@ -19,6 +19,7 @@ type race struct {
 	failures map[target]error
 	underWay map[*raceTry]bool
 	count    int
+	doubted  int
 	last     target
 	current  *raceTry // the last try, until it fails or is overdue
 	nextAt   time.Duration
@@ -56,6 +57,10 @@ func (c *cell) race(ctx, other context.Context, asked request) (*answer, error) 
 		case <-timer.C:
 		case got := <-r.outcomes:
 			timer.Stop()
+			if got.err == nil && got.answer.Error != nil && r.doubts(got.answer.Error) {
+				got.err = got.answer.Error
+				c.pool.closeIdle()
+			}
 			if delete(r.underWay, got.try); got.err == nil {
 				c.budget.noteAnswer(got.try == r.current)
 				c.noteAnswer(got.try.target, got.answer.ValidForMs > 0)
@@ -76,6 +81,14 @@ func (c *cell) race(ctx, other context.Context, asked request) (*answer, error) 
 		ctx = other
 	}
 	return nil, because(ctx.Err(), c.lastFailure())
+}
+
+// doubts a refusal that may be a stranger's, until each address and a balancer had some chances.
+func (r *race) doubts(refusal *Error) bool {
+	r.doubted++
+	return r.cell.named != "" && r.doubted <= len(r.cell.targets(nil))+3 &&
+		(refusal.Code == "unknownHost" || refusal.Code == "unauthenticated" ||
+			refusal.Code == "permissionDenied" && r.unused != nil)
 }
 
 func (r *race) tryNext() {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"regexp"
 	"strings"
 	"time"
 )
@@ -35,9 +36,11 @@ func (c *cell) checkFamily(id string) error {
 	return fmt.Errorf("a node belongs to cell %.16s, but the endpoints name cell %s", id, c.named)
 }
 
-// isStranger is true for that error, and for a node's refusal of another cell's session.
-func isStranger(err error) bool {
-	return err != nil && strings.Contains(err.Error(), " belongs to cell ")
+// That error, and what a node of another cell may say to a request.
+var strangersWords = regexp.MustCompile(` belongs to cell |unknownHost|unauthenticated`)
+
+func (c *cell) mayBeStranger(err error) bool {
+	return c.named != "" && err != nil && strangersWords.MatchString(err.Error())
 }
 
 // checkID fails for another cell than the client's own.

@@ -65,9 +65,9 @@ kj::Promise<std::string> whole_answer(kj::Own<rpc::BufferedStream> node) {
 
 class ConsoleRelay final : private kj::TaskSet::ErrorHandler {
  public:
-  ConsoleRelay(rpc::UvEventPort& port, Location location) : port_(port), tasks_(*this) {
-    named_ = rpc::take_named_cell(location.endpoints);
+  ConsoleRelay(rpc::UvEventPort& port, const Location& location) : port_(port), tasks_(*this) {
     for (const std::string& endpoint : location.endpoints) {
+      if (rpc::is_cell_item(endpoint)) continue;
       std::string why;
       nodes_.push_back(rpc::parse_address(endpoint, why).value());  // connecting has checked them
     }
@@ -142,16 +142,7 @@ class ConsoleRelay final : private kj::TaskSet::ErrorHandler {
           if (nodes_.size() == 1 || !knows_no_leader(first)) return std::move(first);
           return find_status_with_leader(request, std::move(first));
         })
-        .then([this, &browser](std::string&& answer) {
-          const auto shows = [&](const std::string& id) {
-            return answer.find(R"("cell":")" + id) != answer.npos;
-          };
-          if (shows("") && !shows(named_.substr(0, 8))) {  // the family, see kinship.h
-            next_ = (next_ + 1) % nodes_.size();
-            turn_ += next_ == 0 ? 1 : 0;
-            return answer_error(browser, "503 Service Unavailable", "unavailable",
-                                "The node that answers is not of cell " + named_ + ".");
-          }
+        .then([&browser](std::string&& answer) {
           browser.queue(answer.data(), answer.size());
           return until_sent(browser);
         });
@@ -192,7 +183,7 @@ class ConsoleRelay final : private kj::TaskSet::ErrorHandler {
 
   // Ends when the node begins to answer.
   kj::Promise<Stream> ask(const rpc::Address& address, const std::string& request) {
-    return rpc::dial(port_, address, turn_).then([this, &address, request](Stream&& node) {
+    return rpc::dial(port_, address).then([this, &address, request](Stream&& node) {
       auto answered = secure(*node, address).then([&stream = *node, request] {
         stream.queue(request.data(), request.size());
         return stream.when_input(1);
@@ -218,8 +209,6 @@ class ConsoleRelay final : private kj::TaskSet::ErrorHandler {
   std::vector<rpc::Address> nodes_;
   std::optional<rpc::Credentials> credentials_;
   size_t next_ = 0;  // the node that is asked first
-  uint32_t turn_ = 0;
-  std::string named_;  // by cell:ID
   size_t open_ = 0;
   kj::TaskSet tasks_;
 };

@@ -32,7 +32,7 @@ class Cell {
     }
     this.log = log;
     this.credentials = credentials;
-    this.router = new Router(endpoints, credentials);
+    this.router = new Router(endpoints, credentials, named);
     this.renewer = new Renewer(this.router, credentials, log);
     /** @type {Set<object>} the sessions that are in an acquire, the oldest first */
     this.waiters = new Set();
@@ -44,7 +44,6 @@ class Cell {
     /** @type {Promise<void> | undefined} */
     this._survey = undefined;
     this._id = "";
-    this._named = named;
   }
 
   close() {
@@ -64,8 +63,8 @@ class Cell {
 
   /** @param {string} id gets an error unless it has the first half of the named cell's */
   checkFamily(id) {
-    return id.startsWith(this._named.slice(0, 8)) ? undefined
-      : new Error(`a node belongs to cell ${id}, but the endpoints name cell ${this._named}`);
+    return id.startsWith(this.router.named.slice(0, 8)) ? undefined
+      : new Error(`a node belongs to cell ${id}, but the endpoints name cell ${this.router.named}`);
   }
 
   /**

@@ -18,6 +18,8 @@ class Pool {
     this._open = new Map();
     /** @type {Map<Changes, ReturnType<typeof setTimeout>>} */
     this._idle = new Map();
+    /** @type {Changes[]} the idle ones. The last is taken first, so that those of a burst end. */
+    this._byAge = [];
     /** @type {Set<Promise<unknown>>} */
     this._deletions = new Set();
   }
@@ -28,16 +30,14 @@ class Pool {
    */
   async take(terms, signal) {
     const files = this._cell.credentials.current();
-    // The newest first, so that those of a burst end.
-    for (const session of [...this._idle.keys()].reverse()) {
-      // A ban of the replaced certificate would end it.
-      if (this._open.get(session) !== files) this.discard(session);
-      const { ttlMs, minHoldMs } = session.lease.terms;
-      const fits = ttlMs === terms.ttlMs && minHoldMs === terms.minHoldMs;
-      if (!fits || !this._open.has(session)) continue;
+    for (let i = this._byAge.length - 1; i >= 0; i--) {
+      const { ttlMs, minHoldMs } = this._byAge[i].lease.terms;
+      if (ttlMs !== terms.ttlMs || minHoldMs !== terms.minHoldMs) continue;
+      const [session] = this._byAge.splice(i, 1);
       clearTimeout(this._idle.get(session));
       this._idle.delete(session);
-      return session;
+      if (this._open.get(session) === files) return session;
+      this.discard(session); // a ban of the replaced certificate would end it
     }
     const session = new Changes(await Lease.open(this._cell, terms, signal, true));
     this._open.set(session, files);
@@ -54,6 +54,7 @@ class Pool {
     const timer = setTimeout(() => this.discard(session), idleMs);
     timer.unref();
     this._idle.set(session, timer);
+    this._byAge.push(session);
   }
 
   /**
@@ -64,7 +65,7 @@ class Pool {
   discard(session) {
     if (!this._open.delete(session)) return Promise.resolve();
     clearTimeout(this._idle.get(session));
-    this._idle.delete(session);
+    if (this._idle.delete(session)) this._byAge.splice(this._byAge.indexOf(session), 1);
     const { lease } = session;
     lease.end(lost(closed()));
     const deletion = scoped([this._cell.signal], async (signal) => {

@@ -5,7 +5,7 @@ const { setImmediate } = require("node:timers");
 const { onAbort } = require("./abort.js");
 const { BadAnswer, readAnswer } = require("./answer.js");
 const { now } = require("./clock.js");
-const { unavailable } = require("./errors.js");
+const { hasCode, unavailable } = require("./errors.js");
 const { SHORT_WAIT_MS, beatMs, jitter, pauseMs } = require("./pace.js");
 
 // A caller that leaves sooner than this says nothing about the node.
@@ -48,6 +48,7 @@ class Race {
     /** @type {Map<import("./endpoint.js").Target, Error & {code?: string}>} */
     this._failures = new Map();
     this._pauses = 0;
+    this._doubted = 0;
     this._isOver = false;
     /** @type {ReturnType<typeof setTimeout> | undefined} */
     this._timer = undefined;
@@ -121,6 +122,13 @@ class Race {
     if ((flaw || this._isOver) && unused) unused(answer);
     if (flaw) throw new BadAnswer(flaw.message, { cause: flaw });
     if (this._isOver) return;
+    // The refusal may be a stranger's, so each address and a balancer get some chances first.
+    const codes = ["unknownHost", "unauthenticated", ...(unused ? ["permissionDenied"] : [])];
+    if (this._router.named && hasCode(answer.error, ...codes) &&
+        ++this._doubted <= this._router.targets().length + 3) {
+      this._router.connections.closeIdle();
+      throw answer.error;
+    }
     this._underWay.delete(attempt);
     this._router.onAnswer(attempt, answer.validForMs > 0);
     this._end();

@@ -7,8 +7,8 @@ const { RetryBudget } = require("./pace.js");
 
 const SHORTAGE_LASTS_MS = 60000;
 const MAX_ORPHANS = 64;
-/** @param {Error} [error] of Cell.checkFamily(), or a node's refusal of another cell's session */
-const isStranger = (error) => String(error).includes(" belongs to cell ");
+// The error of Cell.checkFamily(), and what a node of another cell may say to a request.
+const STRANGER = / belongs to cell |unknownHost|unauthenticated/;
 
 /**
  * @typedef {import("./connections.js").Try} Try
@@ -19,8 +19,10 @@ class Router {
   /**
    * @param {import("./endpoint.js").Endpoint[]} endpoints
    * @param {import("./credentials.js").Credentials} credentials
+   * @param {string} named by cell:ID, or empty
    */
-  constructor(endpoints, credentials) {
+  constructor(endpoints, credentials, named) {
+    this.named = named;
     this.endpoints = endpoints;
     /** For all requests but the renewer's. */
     this.connections = new Connections(credentials);
@@ -35,6 +37,11 @@ class Router {
     this._givesWayUntil = -Infinity;
     /** @type {Try[]} */
     this._orphans = [];
+  }
+
+  /** @param {Error & {code?: string}} [error] */
+  mayBeStranger(error) {
+    return !!this.named && !!error && STRANGER.test(`${error.code} ${error.message}`);
   }
 
   targets() {
@@ -110,9 +117,10 @@ class Router {
    */
   onFailure(attempt, error, connections = this.connections) {
     if (error instanceof HungUp) return;
-    // A balancer may give a new connection to another node. And no other failure says as much.
-    if (isStranger(error)) connections.closeIdle();
-    if (isStranger(error) || !isStranger(this.lastFailure)) this.lastFailure = error;
+    // A balancer may give a new connection to another node.
+    if (this.mayBeStranger(error)) connections.closeIdle();
+    const saysLess = this.mayBeStranger(this.lastFailure) && !this.mayBeStranger(error);
+    if (!saysLess) this.lastFailure = error;
     if (lacksDescriptors(error)) this._freeDescriptors();
     else this._moveOn(attempt);
   }

@@ -1,11 +1,12 @@
 """With cell:ID among its endpoints, each of the six clients uses that cell's family alone."""
 
 import itertools
+import json
 import shutil
 
 import pytest
 
-from cell import Cell, own_address
+from cell import Cell, own_address, wait_for
 from cell_fixtures import cell_fixture
 from driver import Driver
 from gateway import Gateway
@@ -127,6 +128,36 @@ def test_a_package_opens_no_hold_behind_an_address_that_has_changed_its_cell(
     assert client.lock(name, timeout=1500).reply().kind in ("busy", "failed")
     assert "open" in gateway.steps and "acquire" not in gateway.steps
     assert not holders(Api(stray.endpoints), name)
+
+
+@pytest.fixture(name="refuser")
+def fixture_refuser(cell, stack):
+    """refuser(code): the address of a stray that refuses every request before it looks at it."""
+    def refuser(code):
+        gateway = stack.enter_context(Gateway(cell.endpoints))
+        body = json.dumps({"error": {"code": code, "message": f"it says {code}"}}).encode()
+        gateway.rule = lambda step, forward: (421 if code == "unknownHost" else 403, body)
+        return gateway.address
+    return refuser
+
+
+def test_a_refusal_that_may_be_a_strays_counts_only_if_no_node_does_better(
+        start, refuser, cell, item, name):
+    strays = [refuser(code) for code in ("unknownHost", "unauthenticated", "permissionDenied")]
+    start(",".join([*strays, cell.endpoints, item])).hold(name).release().ok()
+    assert "it says permissionDenied" in start(f"{strays[2]},{item}").lock(name).reply(20).text
+
+
+def test_a_holder_leaves_a_connection_to_a_stray_that_refuses_its_host(
+        start, refuser, cell, item, name, stack):
+    gateway, other = stack.enter_context(Gateway(cell.endpoints)), refuser("unknownHost")
+    grant = start(f"{gateway.address},{item}").hold(name, ttl=3000)
+    wait_for(lambda: "renew" in gateway.steps, "the renewer has its connection")
+    gateway.hang = lambda step, forward: forward(other)  # for the forgotten connections
+    gateway.forget_connections()
+    with pytest.raises(TimeoutError):
+        grant.lost.result(3.5)
+    grant.release().ok()
 
 
 def test_describe_of_a_package_stays_unchecked(start, stray, item, name):

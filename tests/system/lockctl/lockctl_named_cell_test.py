@@ -4,7 +4,6 @@ take, and names and balancers, are in tests/ecosystem/packages."""
 import json
 import multiprocessing
 import subprocess
-import urllib.error
 import urllib.request
 
 import pytest
@@ -92,13 +91,12 @@ def test_a_forced_cell_is_still_the_named_one():
         assert old.lockctl("run", "job", "--", "true", endpoints=named).returncode == 0
 
 
-def test_the_console_goes_on_from_a_stray(cell, astray):
-    command = [binary("bindings/cli/lockctl"), f"--endpoints={astray},{cell.endpoints}", "console"]
+def test_the_console_takes_the_item_for_no_endpoint(cell):
+    named = f"cell:{id_of(cell)},{cell.endpoints}"
+    command = [binary("bindings/cli/lockctl"), "--endpoints", named, "console"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as console:
         try:
             status = console.stdout.readline().strip() + "v1/status"
-            with pytest.raises(urllib.error.HTTPError, match="503"):
-                urllib.request.urlopen(status, timeout=30)
             with urllib.request.urlopen(status, timeout=30) as answer:
                 assert json.load(answer)["cell"] == id_of(cell)
         finally:

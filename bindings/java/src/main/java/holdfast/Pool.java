@@ -1,8 +1,8 @@
 package holdfast;
 
+import java.util.ArrayDeque;
 import java.util.HashMap;
 import java.util.HashSet;
-import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
@@ -16,7 +16,8 @@ final class Pool {
 
   private final Cell cell;
   private final Map<Session, Object> open = new HashMap<>(); // each with its first TLS context
-  private final Map<Session, Future<?>> idle = new LinkedHashMap<>();
+  private final Map<Session, Future<?>> idle = new HashMap<>();
+  private final ArrayDeque<Session> byAge = new ArrayDeque<>(); // so that those of a burst end
   private final Set<CompletableFuture<?>> deletions = new HashSet<>();
 
   Pool(Cell cell) {
@@ -28,14 +29,15 @@ final class Pool {
       return CompletableFuture.failedFuture(scope.reason());
     }
     Object files = cell.credentials.current();
-    var all = List.copyOf(idle.keySet());
-    for (int i = all.size() - 1; i >= 0; i--) { // the newest first, so that those of a burst end
-      Session session = all.get(i);
-      if (open.get(session) != files) {
-        discard(session); // a ban of the replaced certificate would end it
-      } else if (session.lease.terms.equals(terms)) {
+    for (var newestFirst = byAge.descendingIterator(); newestFirst.hasNext(); ) {
+      Session session = newestFirst.next();
+      if (session.lease.terms.equals(terms)) {
+        newestFirst.remove();
         idle.remove(session).cancel(false);
-        return CompletableFuture.completedFuture(session);
+        if (open.get(session) == files) {
+          return CompletableFuture.completedFuture(session);
+        }
+        discard(session); // a ban of the replaced certificate would end it
       }
     }
     return Lease.open(cell, terms, scope, true).thenApply(lease -> {
@@ -50,6 +52,7 @@ final class Pool {
     if (open.containsKey(session)) {
       long idleMs = Math.min(session.lease.terms.ttlMs(), LONGEST_IDLE_MS);
       idle.put(session, Loop.after(idleMs, () -> discard(session)));
+      byAge.add(session);
     }
   }
 
@@ -59,6 +62,7 @@ final class Pool {
       return CompletableFuture.completedFuture(null);
     }
     if (idle.containsKey(session)) {
+      byAge.remove(session);
       idle.remove(session).cancel(false);
     }
     Lease lease = session.lease;

@@ -30,6 +30,7 @@ final class Race {
   private final Set<Try> underWay = new HashSet<>();
   private Try latest;
   private int pauses;
+  private int doubted;
   private Future<?> timer = CompletableFuture.completedFuture(null);
 
   Race(Router router, Request request) {
@@ -120,10 +121,20 @@ final class Race {
     }
     if (flaw != null) {
       onFailure(attempt, new Answer.Unusable(flaw));
+    } else if (doubts(answer.error())) {
+      router.connections.closeIdle();
+      onFailure(attempt, answer.error());
     } else if (!result.isDone()) {
       router.onAnswer(attempt, answer.renews());
       result.complete(answer);
     }
+  }
+
+  /** A refusal may be a stranger's, so each address and a balancer get some chances first. */
+  private boolean doubts(HoldfastException refusal) {
+    return refusal != null && !router.named.isEmpty() && refusal.code.matches(
+        "unknownHost|unauthenticated" + (request.unused != null ? "|permissionDenied" : ""))
+        && ++doubted <= router.targets().size() + 3;
   }
 
   private void onFailure(Try attempt, Throwable error) {

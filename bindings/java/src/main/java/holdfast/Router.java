@@ -15,10 +15,9 @@ final class Router {
   private static final int MAX_ORPHANS = 64;
   private static final long SHORTAGE_MS = 60_000;
   private static final int LONG_WAITS_IN_A_SHORTAGE = 8;
-  private static final String STRANGER = " belongs to cell "; // also in a node's own refusal
 
   final List<Endpoint> endpoints;
-  private final String named; // by cell:ID, or empty
+  final String named; // by cell:ID, or empty
 
   /** For all requests but the renewer's. */
   final Connections connections;
@@ -48,7 +47,13 @@ final class Router {
   /** Says what is wrong with an id that lacks the first half of the named cell's, or gives null. */
   String checkFamily(String id) {
     return id.startsWith(named.substring(0, named.length() / 2)) ? null
-        : "a node" + STRANGER + id + ", but the endpoints name cell " + named;
+        : "a node belongs to cell " + id + ", but the endpoints name cell " + named;
+  }
+
+  /** True for that complaint, and for what a node of another cell may say to a request. */
+  boolean mayBeStranger(Throwable error) {
+    return !named.isEmpty()
+        && String.valueOf(error).matches("(?s).*( belongs to cell |unknownHost|unauthenticated).*");
   }
 
   List<Target> targets() {
@@ -126,11 +131,11 @@ final class Router {
     if (error == Try.HUNG_UP) {
       return;
     }
-    if (error.toString().contains(STRANGER)) {
+    if (mayBeStranger(error)) {
       pool.closeIdle(); // a balancer may give a new connection to another node
       lastFailure = error;
     }
-    lastFailure = String.valueOf(lastFailure).contains(STRANGER) ? lastFailure : error; // says more
+    lastFailure = mayBeStranger(lastFailure) ? lastFailure : error; // it says more
     if (Transport.lacksDescriptors(error)) {
       // Waiters give way to renewals. They keep their places in the cell's queues.
       shortageUntilMs = Clock.nowMs() + SHORTAGE_MS;
