@@ -7,7 +7,7 @@ for a cell load Holdfast.
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -17,16 +17,30 @@ if TYPE_CHECKING:
 
 _AT_START = "holdfast_cell_at_start"
 _SHARED = "_holdfast_cell"  # the attribute of the configuration that has that cell
+_started: set[str] = set()  # the endpoints of this plug-in's cells
 
 
 def _start(nodes: int, patch: pytest.MonkeyPatch) -> LocalCell:
     from holdfast.testing import LocalCell
 
-    for name in "CACERT", "CERT", "KEY":  # those are the real cell's
-        patch.delenv(f"HOLDFAST_{name}", raising=False)
+    for name in "CACERT", "CERT", "KEY":  # the real cell's; load_dotenv() would fill a gap again
+        patch.setenv(f"HOLDFAST_{name}", "")
     cell = LocalCell(nodes)
     patch.setenv("HOLDFAST_ENDPOINTS", cell.endpoints)
+    _started.add(cell.endpoints)
     return cell
+
+
+def _refuse_other_cells(patch: pytest.MonkeyPatch) -> None:
+    from holdfast import Cell
+
+    def connect(cell: Cell, unchecked: Callable[[Cell], None] = Cell._connect) -> None:
+        if not cell._settings[0] and (named := os.getenv("HOLDFAST_ENDPOINTS")) not in _started:
+            pytest.fail(f"HOLDFAST_ENDPOINTS is {named!r}, and names no cell of these tests. With "
+                        f"{_AT_START}, leave it as it is, or give connect() the endpoints")
+        unchecked(cell)
+
+    patch.setattr(Cell, "_connect", connect)
 
 
 def _unaimed() -> list[Any]:
@@ -66,6 +80,7 @@ def pytest_configure(config: pytest.Config) -> None:
     config.add_cleanup((patch := pytest.MonkeyPatch()).undo)
     config.add_cleanup((cell := _start(1, patch)).close)
     setattr(config, _SHARED, cell)
+    _refuse_other_cells(patch)
 
 
 def pytest_collection_finish(session: pytest.Session) -> None:

@@ -88,6 +88,24 @@ def test_the_setting_runs_no_test_that_may_reach_another_cell(run, conftest, opt
     assert named in said and "passed" not in said
 
 
+@pytest.mark.parametrize("module", ["holdfast", "holdfast.aio"])
+@pytest.mark.parametrize("change", ["setenv('HOLDFAST_ENDPOINTS', {real!r})",
+                                    "delenv('HOLDFAST_ENDPOINTS')"])
+def test_with_the_setting_a_test_cant_connect_to_the_real_cell(run, local, module, change):
+    said = run({"pytest.ini": SETTING, "test_it.py": f"""import {module}
+def test_it(monkeypatch):
+    monkeypatch.{change.format(real=local.endpoints)}
+    {module}.connect()
+"""}, status=pytest.ExitCode.TESTS_FAILED)
+    assert "names no cell of these tests" in said
+
+
+def test_the_real_cells_certificates_stay_out_if_a_program_has_them_as_defaults(run):
+    (example,) = pages.blocks_of(PAGE, "python")
+    conftest = "import os; os.environ.setdefault('HOLDFAST_CACERT', 'real.crt')"
+    assert "1 passed" in run({"pytest.ini": SETTING, "conftest.py": conftest, "a_test.py": example})
+
+
 @pytest.mark.parametrize("setting", ["[pytest]", SETTING])
 def test_a_tests_own_endpoints_end_with_it(run, setting):
     assert "2 passed" in run({"pytest.ini": setting, "test_it.py": """import os
