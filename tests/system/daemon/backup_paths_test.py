@@ -143,3 +143,15 @@ def test_a_directory_is_restored_with_all_that_its_log_has(shell, tmp_path):
     said = shell("lockctl snapshot restore 1/state.db --data-dir lossy").stderr
     assert "the last changes may be missing" in said
     assert keys_in(tmp_path / "lossy") == 0
+
+
+@pytest.mark.needs("mounts")
+def test_keep_room_refuses_a_backup_that_would_leave_its_disk_low(shell):
+    said = shell("""mkdir disk; unshare --mount bash -ec '
+        mount -t tmpfs -o size=64m none disk
+        lockctl snapshot save --keep-room disk/first
+        fallocate -l 56m disk/filler
+        lockctl snapshot save disk/plain
+        lockctl snapshot save --keep-room disk/second || { echo status $?; ls disk; }'""")
+    assert "status 73" in said.stdout and "disk/second: not saved" in said.stderr
+    assert said.stdout.split()[-3:] == ["filler", "first", "plain"]

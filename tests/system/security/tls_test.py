@@ -7,6 +7,7 @@ import os
 import resource
 import shutil
 import signal
+import select
 import socket
 import ssl
 import time
@@ -405,7 +406,11 @@ def test_handshakes_that_wait_for_the_node_keep_their_places(tmp_path):
         crowd = [greet() for _ in range(513)]  # one more than a host may have
         wait_for(lambda: cell.value(1, "tls_handshakes_dropped_total"), "the limit is reached")
         time.sleep(1.2)  # so long a client may keep the node waiting
-        greet()
-        wait_for(lambda: cell.value(1, "tls_handshakes_dropped_total") == 2, "it is reached again")
+        # Finishing them all could outlast their time limit. So look at who is hung up on.
+        hung_up = select.poll()
+        for each in *crowd, (late := greet()):
+            hung_up.register(each, select.POLLIN)
+        wait_for(lambda: len(hung_up.poll(0)) >= 2, "it is reached again")
+        gone = dict(hung_up.poll(0))
+        assert late.fileno() in gone and len(gone) == 2
         step_ms.write_text("0")
-        assert sum(bool(each.recv(1)) for each in crowd) == 512
