@@ -201,7 +201,11 @@ class FindingMerge {
   }
 
   void add_outage() {
-    if (has_leader_ || cell_.cell.empty()) return;
+    const auto blames_ban = [](const auto& said) {
+      const Finding& finding = said.second.finding;
+      return finding.code == "no_leader" && finding.message.ends_with(kBanRefusal);
+    };
+    if (has_leader_ || cell_.cell.empty() || std::ranges::any_of(said_, blames_ban)) return;
     if (answering_voters() >= quorum()) {
       add({"no_leader", severity::kCritical, 0, "the cell has no leader, and grants nothing",
            "An election takes a moment. If this lasts, repair the other findings, and check that "

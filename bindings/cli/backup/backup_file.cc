@@ -9,8 +9,6 @@
 #include <cerrno>
 #include <filesystem>
 
-#include <fmt/format.h>
-
 #include "bindings/cli/exit_codes.h"
 #include "lockcore/store/space_reserve.h"
 
@@ -101,9 +99,9 @@ void BackupFile::require_room(uint64_t size) const {
   const uint64_t there = room.free + bytes_freed_with(draft_) + replaced;
   if (room.size == 0 || there >= needed) return;
   throw Failure(kExitLimit, "resourceExhausted",
-                fmt::format("{}: not saved: the backup would leave this disk low, and needs at "
-                            "least {} MB more. Delete older backups, or give them a larger disk",
-                            path_, (needed - there) / 1'000'000 + 1));
+                path_ +
+                    ": not saved: the backup would leave this disk low. Delete older backups, "
+                    "or give them a larger disk, as docs/disks.md says");
 }
 
 void BackupFile::write(uint64_t offset, std::string bytes) {

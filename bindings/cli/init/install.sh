@@ -38,15 +38,16 @@ warn_of_another_host() {
 [ "$(id -u)" = 0 ] || refuse "run it as root"
 { command -v holdfastd && command -v lockctl && getent group holdfast; } >/dev/null ||
   refuse "install the packages holdfastd and lockctl first"
-# Check what will be installed: only these files, and with the socket. Its directory is the
-# package's. The folder names no such path, so it works anywhere.
+holdfastd --config holdfastd.toml --check-config >/dev/null || refuse "this folder has a mistake"
+# Then check what will be installed: only these files, and with the socket. Its directory is
+# the package's. The folder names no such path, so it works anywhere.
 draft=$(mktemp -d)
 trap 'rm -r "$draft"' EXIT
 cp -- *.crt *.key holdfastd.toml "$draft"
 cd "$draft"
 grep -q "^[^#]*$socket" holdfastd.toml || sed -Ei "s|^\s*listen\s*=\s*\[|&\"$socket\", |" ./*.toml
 settings=$(holdfastd --config holdfastd.toml --check-config) ||
-  refuse "this folder has a mistake, or needs other files than its *.crt and *.key"
+  refuse "this folder needs other files than its *.crt and *.key"
 if grep -Eqsv '^[[:space:]]*(#|log-level|log-format|$)' $etc/holdfastd.toml; then
   refuse "$etc/holdfastd.toml is configured already"
 fi

@@ -127,7 +127,7 @@ def test_a_backup_that_would_leave_the_disk_low_fails_and_says_why(host):
     rewrite_a_key(host, 200)
     leave_free(host, 91)
     assert host.attempt(back_up).returncode != 0
-    host.wait_until("journalctl -u holdfast-backup | grep 'would leave this disk low.* MB more'")
+    host.wait_until("journalctl -u holdfast-backup | grep 'would leave this disk low'")
     assert host.run("ls -A /var/lib/holdfast-backup") == ""
     assert host.attempt("test -e /var/lib/holdfast/last-backup").returncode == 1  # for the alert
     leave_free(host, 104)

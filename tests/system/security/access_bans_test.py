@@ -119,6 +119,8 @@ def test_a_banned_node_is_told_to_get_a_new_certificate(ca, tmp_path):
         for way in cell.endpoints, cell.socket(leader):
             said = lockctl("--endpoints", way, *flags(cell.admin), "status").stdout
             assert "new certificate" in said and "network" not in said, said
+        said = lockctl("--endpoints", cell.socket(banned), "status").stdout
+        assert "new certificate" in said and "network" not in said, said
         own_files(ca, tmp_path / str(banned))
         wait_for(lambda: "1 more may fail" in cell.lockctl("status").stdout, "it is back", 60)
 
