@@ -67,7 +67,7 @@ func (c *cell) race(ctx, other context.Context, asked request) (*answer, error) 
 				return got.answer, nil
 			}
 			r.noteFailure(got)
-			if refusal := r.refusedEverywhere(); refusal != nil && r.givesUp {
+			if refusal := r.refusedEverywhere(); refusal != nil && r.givesUp && !r.takeChance() {
 				return nil, because(ErrUnavailable, refusal)
 			}
 		}
@@ -83,12 +83,15 @@ func (c *cell) race(ctx, other context.Context, asked request) (*answer, error) 
 	return nil, because(ctx.Err(), c.lastFailure())
 }
 
-// doubts a refusal that may be a stranger's, until each address and a balancer had some chances.
-func (r *race) doubts(refusal *Error) bool {
+// A refusal may be a stranger's, so each address and a balancer get some chances first.
+func (r *race) takeChance() bool {
 	r.doubted++
-	return r.cell.named != "" && r.doubted <= len(r.cell.targets(nil))+3 &&
-		(refusal.Code == "unknownHost" || refusal.Code == "unauthenticated" ||
-			refusal.Code == "permissionDenied" && r.unused != nil)
+	return r.cell.named != "" && r.doubted <= len(r.cell.targets(nil))+3
+}
+
+func (r *race) doubts(refusal *Error) bool {
+	return (refusal.Code == "unknownHost" || refusal.Code == "unauthenticated" ||
+		refusal.Code == "permissionDenied" && r.unused != nil) && r.takeChance()
 }
 
 func (r *race) tryNext() {

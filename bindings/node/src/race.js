@@ -122,10 +122,8 @@ class Race {
     if ((flaw || this._isOver) && unused) unused(answer);
     if (flaw) throw new BadAnswer(flaw.message, { cause: flaw });
     if (this._isOver) return;
-    // The refusal may be a stranger's, so each address and a balancer get some chances first.
     const codes = ["unknownHost", "unauthenticated", ...(unused ? ["permissionDenied"] : [])];
-    if (this._router.named && hasCode(answer.error, ...codes) &&
-        ++this._doubted <= this._router.targets().length + 3) {
+    if (hasCode(answer.error, ...codes) && this._takeChance()) {
       this._router.connections.closeIdle();
       throw answer.error;
     }
@@ -145,7 +143,7 @@ class Race {
     this._router.onFailure(attempt, error);
     this._failures.set(attempt.target, error);
     const refusal = this._request.failsOnTls && this._refusedEverywhere();
-    if (refusal) {
+    if (refusal && !this._takeChance()) {
       this._end();
       this._reject(unavailable(refusal));
     } else if (attempt === this._latest && this._timer) {
@@ -160,6 +158,11 @@ class Race {
       if (attempt.isLongWait) attempt.hangUp();
       else this._router.keepOrphan(attempt);
     }
+  }
+
+  /** A refusal may be a stranger's, so each address and a balancer get some chances first. */
+  _takeChance() {
+    return this._router.named && ++this._doubted <= this._router.targets().length + 3;
   }
 
   /** Gives a TLS error if no target can be reached, since waiting won't mend that. */

@@ -5,9 +5,10 @@ import time
 import pytest
 
 import installed
-from cell import own_address, wait_for
+from cell import Cell, own_address, wait_for
 from http_api import Api
 from locks_test import holders
+from proxy import Proxy
 from secured import (DAY, Ca, SecuredCell, by_openssl, fingerprint, holdfast, put_in_place, shifted,
                      variables)
 
@@ -125,3 +126,14 @@ def test_the_certificate_is_checked_against_the_name(start, ca, name, tmp_path):
         replies = [start(f"{host}.test:{port}", files, under).lock(name).reply()
                    for host in ("wrong", "right")]
     assert [reply.kind for reply in replies] == ["failed", "ok"], replies
+
+
+def test_a_named_cell_is_found_behind_a_balancer_beside_a_stray_without_tls(
+        start, cell, name, stack):
+    stray = stack.enter_context(Cell(nodes=1))
+    stray.wait_leader()
+    balancer = stack.enter_context(Proxy(f"{stray.endpoints},{cell.endpoints}"))
+    item = "cell:" + Api(cell.endpoints, cell.admin).get("status").ok()["cell"]
+    start(f"{balancer.address},{item}", variables(cell.admin)).hold(name).release().ok()
+    refused = start(f"{stray.endpoints},{item}", variables(cell.admin)).lock(name).reply(20)
+    assert refused.kind == "failed"  # it doesn't wait for its 30 s

@@ -131,10 +131,14 @@ final class Race {
   }
 
   /** A refusal may be a stranger's, so each address and a balancer get some chances first. */
+  private boolean takeChance() {
+    return !router.named.isEmpty() && ++doubted <= router.targets().size() + 3;
+  }
+
   private boolean doubts(HoldfastException refusal) {
-    return refusal != null && !router.named.isEmpty() && refusal.code.matches(
+    return refusal != null && refusal.code.matches(
         "unknownHost|unauthenticated" + (request.unused != null ? "|permissionDenied" : ""))
-        && ++doubted <= router.targets().size() + 3;
+        && takeChance();
   }
 
   private void onFailure(Try attempt, Throwable error) {
@@ -150,7 +154,7 @@ final class Race {
     List<Throwable> all = router.targets().stream().map(failures::get).toList();
     if (request.failsOnTls
         && all.stream().noneMatch(each -> each == null || each instanceof Answer.Unusable)) {
-      all.stream().filter(Race::isTlsRefusal).findFirst()
+      all.stream().filter(Race::isTlsRefusal).findFirst().filter(why -> !takeChance())
           .ifPresent(why -> result.completeExceptionally(HoldfastException.unavailable(why)));
     }
   }
