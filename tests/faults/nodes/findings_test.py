@@ -290,6 +290,8 @@ def test_a_full_node_is_named_and_answers_on_its_socket():
         cell.start(3, args=["--max-connections", "12", "--listen", address, "--listen", local])
         cell.see_end("connections_full", 1)
         cell.change("leader", "transfer", 3)
+        # A place that comes free after the crowd was refused would stay free.
+        wait_for(lambda: cell.value(3, "connections") == 2, "only the two peers are connected")
         for _ in range(20):
             host, port = address.split(":")
             crowd.enter_context(socket.create_connection((host, port))).sendall(
