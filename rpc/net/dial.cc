@@ -101,7 +101,8 @@ kj::Promise<kj::Own<BufferedStream>> dial(UvEventPort& port, const Address& addr
                                           uint32_t turn) {
   return port.resolver().resolve(address).then([&port, turn](Resolver::Addresses addresses) {
     if (turn != 0) std::ranges::sort(addresses, {}, &SocketAddress::text);  // DNS may rotate too
-    std::ranges::rotate(addresses, addresses.begin() + (turn % std::ssize(addresses)));
+    const auto first = addresses.begin() + (turn % std::ssize(addresses));
+    std::rotate(addresses.begin(), first, addresses.end());
     return kj::newAdaptedPromise<Race::Stream, Race>(port, std::move(addresses));
   });
 }

@@ -225,7 +225,9 @@ std::vector<std::string> addresses_to_dial(const Location& found) {
       addresses.push_back(address_to_dial(endpoint, !found.tls.cacert.empty()));
     }
   }
-  const auto items = std::ranges::stable_partition(addresses, std::not_fn(rpc::is_cell_item));
+  const auto first =
+      std::stable_partition(addresses.begin(), addresses.end(), std::not_fn(rpc::is_cell_item));
+  const std::vector<std::string> items(first, addresses.end());
   if (items.empty()) return addresses;
   const std::string list = fmt::format("{}", fmt::join(items, " and "));
   if (std::ranges::count(items, items.front()) != std::ssize(items)) {
@@ -234,7 +236,7 @@ std::vector<std::string> addresses_to_dial(const Location& found) {
   if (items.size() == addresses.size()) {
     throw Error(Code::invalid_argument, "no endpoint is beside " + list + ": add HOST:PORT");
   }
-  addresses.erase(items.begin() + 1, items.end());
+  addresses.erase(first + 1, addresses.end());
   return addresses;
 }
 
