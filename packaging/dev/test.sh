@@ -12,7 +12,7 @@ prepare_releases() {
   [[ -n ${HOLDFAST_LONG-} && $(capnp --version) == *" 0.9."* ]] || return 0
   unset 'released[-1]'
   for commit in "${released[@]}"; do
-    ! has_commit "$commit" || build_released "$commit" >/dev/null
+    ! has_commit "$commit" || build_released --quick "$commit" >/dev/null
   done
 }
 

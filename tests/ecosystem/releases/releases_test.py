@@ -36,7 +36,7 @@ def released_build(commit):
     """The commit's build directory."""
     if commit == PREVIOUS:
         return build_of(PREVIOUS)
-    folder = ROOT / "build/releases" / commit
+    folder = ROOT / f"build/releases/{commit}-quick"
     if not os.environ.get("HOLDFAST_LONG"):
         pytest.skip("only with ./dev test --long")
     if not (folder / "built").exists():
