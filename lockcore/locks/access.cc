@@ -201,6 +201,9 @@ Refusal LockTable::refuse_renewal(base::LeaseId id, const base::Principal& by) c
   if (auto refusal = first_of(caller.refuse_banned(), caller.refuse_lease(lease->row))) {
     return refusal;
   }
+  // Also an empty one: it could acquire nothing, and its program would never open another.
+  auto ban = state_->rights_of(lease->row.owner->proven).refuse_banned();
+  if (ban && !HF_MUTANT(banned_lease_is_renewed)) return ban;
   return HF_MUTANT(forbidden_hold_is_renewed) ? std::nullopt : state_->refuse_more_time(*lease);
 }
 

@@ -129,6 +129,7 @@ constexpr std::array kOfTenants = std::to_array<Mutant>({
     {"lease_is_anybodys", "A7", 800, "a lease serves any name"},
     {"claimed_without_secret", "A7", 800, "a lease gets a name without its secret"},
     {"forbidden_wait_goes_on", "A8", 800, "a wait outlives the right to its lock"},
+    {"banned_lease_is_renewed", "A8", 800, "an empty lease outlives the ban of its owner"},
     {"forbidden_hold_is_renewed", "A8", 800, "a lease is renewed that holds what it may not use"},
     {"refused_renewal_counts", "A8", 800, "a refused renewal moves the deadline"},
     {"orelse_unchecked", "A9", 800, "only the first branch of a transaction is checked"},

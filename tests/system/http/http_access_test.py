@@ -129,6 +129,18 @@ def test_a_holder_that_lost_its_right_may_release_and_a_banned_one_nothing(offic
     wait_for(lambda: office.by["leaver"].get("whoami").status == 403, "the follower knows the ban")
 
 
+def test_a_successor_frees_the_lock_of_a_banned_certificate_but_gets_no_more_time(office):
+    office.admin("acl", "set", "mover", "d/", "use")
+    old = Api(office.address, office.ca.client("mover"))
+    session = old.open()
+    release = {"seq": 2, "lock": "d/x", "token": session.hold("d/x")}
+    office.admin("acl", "set", old.get("whoami").ok()["certificate"], "", "none")
+    new = Api(office.address, office.ca.client("mover"))
+    assert new.send("POST", f"/v1/sessions/{session.id}/release", release).status == 403
+    assert new.get("lock", name="d/x").ok()["holders"] == []
+    assert new.send("POST", f"/v1/sessions/{session.id}/renew", {}).status == 403
+
+
 @pytest.mark.needs("faketime")
 def test_a_connection_ends_before_its_certificate_does(office):
     for seconds, expected in (3600, None), (29, "close"):

@@ -1,5 +1,6 @@
 """Rules of access with real daemons, as an operator sets them and as users meet them."""
 
+import contextlib
 import json
 import subprocess
 
@@ -131,6 +132,22 @@ def test_a_banned_certificate_is_out_and_its_successor_is_not(office):
     assert refused.returncode == DENIED and "banned" in refused.stderr
     successor = office.ca.signed_by_openssl("/O=billing/CN=alice")
     assert office.by(successor, "run", "billing/x", "--", "true").returncode == 0
+
+
+def test_a_program_that_is_idle_at_a_ban_goes_on_with_its_new_certificate(office):
+    """cell.lock() keeps its lease between holds, and a lease keeps its first certificate."""
+    def gets(lock):
+        with contextlib.suppress(holdfast.PermissionDenied, holdfast.LeaseLost), lock:
+            return True
+
+    with office.connect(office.alice) as cell:
+        lock = cell.lock("billing/x", ttl=5)
+        assert gets(lock)
+        old = cell.whoami().certificate
+        office.ca.client("alice", "--group", "billing")
+        wait_for(lambda: cell.whoami().certificate != old, "the new certificate is in use")
+        office.admin("acl", "set", old, "", "none")
+        wait_for(lambda: gets(lock), "a new lease replaces the banned one", interval=0.2)
 
 
 def test_root_on_the_socket_is_the_way_back_in(office):

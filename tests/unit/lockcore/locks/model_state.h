@@ -40,8 +40,9 @@ class ModelState : public ModelText, public ModelClaims {
   }
   bool forbids_renewal(base::LeaseId lease, const base::Principal& who) const {
     if (!has_lease(lease)) return false;
-    return is_expired_stranger(who, name_of(lease.value)) || rules_.is_banned(who) ||
-           !rules_.may_act_for(who, name_of(lease.value)) || has_forbidden(lease);
+    const base::Principal& owner = name_of(lease.value);
+    return is_expired_stranger(who, owner) || rules_.is_banned(who) || rules_.is_banned(owner) ||
+           !rules_.may_act_for(who, owner) || has_forbidden(lease);
   }
   static bool is_expired_stranger(const base::Principal& who, const base::Principal& owner) {
     return who.expired && owner.name != "*" && owner.name != who.name;
