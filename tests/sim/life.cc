@@ -52,6 +52,8 @@ void Life::run() {
     // With tiny messages on slow links, a node needs longer to fetch the whole log.
     const base::Slot before = std::exchange(slowest, slowest_member());
     if (slowest > before) end = std::max(end, std::min(world_.now() + kToRecordNs, latest_end));
+    // Each waiter that overstays its max_hold begins a lock-delay, in which the queue must stand.
+    if (options_.max_hold != 0 && is_queue_delayed() && end < latest_end) end += 500 * kMs;
     unsettled = workload_.unsettled();
     if (injector_.is_somebody_gone()) {
       if (unsettled && cluster_.has_quorum()) continue;
@@ -83,6 +85,15 @@ base::Slot Life::slowest_member() {
   if (applied.empty()) return {};
   const auto [least, most] = std::ranges::minmax(applied);
   return least < most ? least : base::Slot{};
+}
+
+bool Life::is_queue_delayed() {
+  const std::optional<uint32_t> active = cluster_.active_node();
+  if (!active) return false;
+  const locks::LockTable& table = *cluster_.table(*active);
+  return std::ranges::any_of(table.waited_lock_names("", "", SIZE_MAX), [&](const auto& name) {
+    return table.describe(name).delay_until_ms > table.meta().cell_time_ms;
+  });
 }
 
 // P7: a majority that is up and connected keeps a leader, whatever timers its nodes have.

@@ -28,6 +28,7 @@ class Life {
 
  private:
   base::Slot slowest_member();
+  bool is_queue_delayed();
   void check_steady();
   void outlive_leader();
 
