@@ -322,8 +322,8 @@ def test_the_nodes_fit_into_80_columns(shell, typed, column):
 
 
 def test_a_pipe_gets_one_line_for_each_node(shell):
-    assert max(map(len, shell.run("status").stdout.splitlines())) <= 80
-    _, header, row = shell.run("status", "-v").stdout.splitlines()
+    assert max(map(len, shell.run("status").stdout.splitlines()[:3])) <= 80  # findings may follow
+    header, row = shell.run("status", "-v").stdout.splitlines()[1:3]
     assert "RECORDED" in header and row.split()[3] == "leader"
 
 

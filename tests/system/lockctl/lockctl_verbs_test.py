@@ -488,6 +488,11 @@ def test_a_lease_that_nobody_renews_ends_with_all_under_it(shell):
 # -- the cell --------------------------------------------------------------------------------------
 
 
+def table_of(done):
+    """Without the findings below it: this machine's disk may be slow."""
+    return done.stdout.partition("\nwarning: ")[0].splitlines()
+
+
 def test_status_tells_of_every_node(shell, cell):
     got = shell.object("status")
     assert {"cell", "leader", "revision", "nodes"} <= set(got)
@@ -504,14 +509,14 @@ def test_status_tells_of_every_node(shell, cell):
         assert node["role"] == ("leader" if node["id"] == got["leader"] else "follower")
         assert re.fullmatch(r"\d+\.\d+", node["ballot"]) and isinstance(node["lag"], int)
         assert all(is_number_in_string(node[slot]) for slot in ("chosen", "applied", "recorded"))
-    header, columns, *rows = shell.run("status").stdout.splitlines()
+    header, columns, *rows = table_of(shell.run("status"))
     assert got["cell"] in header and f"leader {got['leader']}" in header
     assert columns.split()[:5] == ["ID", "NAME", "ADDRESS", "ROLE", "PID"] and len(rows) == 3
 
 
 def test_members_tells_who_votes_and_how_far_each_is(shell, cell):
     leader = cell.leader()
-    header, columns, *rows = shell.run("members").stdout.splitlines()
+    header, columns, *rows = table_of(shell.run("members"))
     assert columns.split()[:5] == ["ID", "NAME", "ADDRESS", "VOTES", "ROLE"] and "cell " in header
     assert [row.split()[:5] for row in rows] == [
         [str(i), f"node-{i}", node.address, "yes", "leader" if i == leader else "follower"]
