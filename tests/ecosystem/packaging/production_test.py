@@ -59,6 +59,7 @@ def check_rotating_the_ca(hosts):
     hosts.run("cp -r holdfast-cell/worker retired")
     hosts.run("ssh billing@app1 'lockctl run billing/long -- sleep 600' >/dev/null 2>&1 &")
     wait_for(lambda: hosts.attempt("lockctl held billing/long").returncode == 0, "the job runs")
+    hosts.run("truncate -s -1 holdfast-cell/*/ca.crt")  # some tools save no last newline
     for step in ROTATE:
         hosts.run(SEND.replace('lock3"', 'lock3 lock4=new-4"') + step + WORKER_WORKS)
     await_health(hosts)
