@@ -19,7 +19,7 @@ from watched_cell import WatchedCell
 pytestmark = pytest.mark.skipif(not (shutil.which("sphinx-build") and shutil.which("doxygen")),
                                 reason="needs the packages of ./dev docs")
 ASKED = ["hardware", "several data centres", "NFS", "release from another process", "extend lock",
-         "metrics per lock", "force unlock", "cluster size", "clock skew"]
+         "metrics per lock", "force unlock", "cluster size", "clock skew", "try lock", "deadlock"]
 
 
 @pytest.fixture(scope="module", name="site")
@@ -96,12 +96,16 @@ def test_the_search_works_without_a_server(site):
         def has_found(pages):
             return pages <= set(browser.driver.execute_script(
                 "return [...document.querySelectorAll('ul.search a')].slice(0, 5)"
-                ".map((link) => link.pathname.split('/').pop())"))
+                ".flatMap((link) => [link.pathname.split('/').pop(), link.hash])"))
 
         for words, pages in (("try_acquire", {"python.html", "cpp.html"}),
                              ("holdfast_finding", {"metrics.html"}),
                              ("fencing token", {"fences.html"}),
                              ("kill-grace", {"lockctl-run.1.html"}),
+                             ("tls", {"tls.html", "close.html"}),
+                             ("prometheus", {"monitor.html"}),
+                             ("health check", {"#health-checks-probes-and-metrics"}),
+                             ("extend lock", {"#how-do-i-extend-a-lock"}),
                              *((words, {"faq.html"}) for words in ASKED)):
             browser.driver.get(f"{site.as_uri()}/search.html?q={urllib.parse.quote(words)}")
             wait_for(lambda: has_found(pages), f"{pages} among the first results for {words}")
