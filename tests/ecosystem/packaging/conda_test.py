@@ -34,6 +34,8 @@ def fixture_root(tmp_path_factory):
     """It has the last commit, and ./dev has fetched what it needs. Then it has no network."""
     root = Root(tmp_path_factory.mktemp("conda"))
     run("git", "clone", "--no-local", ROOT, root.path / "home/ada/holdfast")
+    # An installer or a container's runtime writes this file, and no package of this root does.
+    (root.path / "etc/hosts").write_text("127.0.0.1 localhost\n", "ascii")
     with root.without_init():
         root.run("useradd ada; chown -R ada: /home/ada; rm /usr/bin/apt* /usr/bin/dpkg*")
         assert root.attempt("command -v c++ || command -v python3").returncode != 0
