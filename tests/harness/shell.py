@@ -124,3 +124,8 @@ def error_of(done):
     (key, error), = json.loads(lines[0]).items()
     assert key == "error" and error["code"] and error["message"]
     return error
+
+
+def table_of(done):
+    """Without the findings below it: this machine's disk may be slow."""
+    return done.stdout.partition("\nwarning: ")[0].splitlines()

@@ -9,7 +9,7 @@ import pytest
 
 from cell import Cell, wait_for
 from cell_fixtures import cell_fixture
-from shell import Shell, running
+from shell import Shell, running, table_of
 from terminal import Terminal
 
 PROMPT = "ready> "
@@ -322,8 +322,8 @@ def test_the_nodes_fit_into_80_columns(shell, typed, column):
 
 
 def test_a_pipe_gets_one_line_for_each_node(shell):
-    assert max(map(len, shell.run("status").stdout.splitlines()[:3])) <= 80  # findings may follow
-    header, row = shell.run("status", "-v").stdout.splitlines()[1:3]
+    assert max(map(len, table_of(shell.run("status")))) <= 80
+    _, header, row = table_of(shell.run("status", "-v"))
     assert "RECORDED" in header and row.split()[3] == "leader"
 
 

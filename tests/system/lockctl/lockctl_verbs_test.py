@@ -12,7 +12,7 @@ import pytest
 from cell import Cell, wait_for
 from cell_fixtures import cell_fixture
 from proxy import Proxy
-from shell import Shell, error_of
+from shell import Shell, error_of, table_of
 
 DONE, NO, LOST = 0, 1, 76
 OWNER = {"host", "pid", "bootId", "program", "user", "reason", "version", "startedAt"}
@@ -486,11 +486,6 @@ def test_a_lease_that_nobody_renews_ends_with_all_under_it(shell):
 
 
 # -- the cell --------------------------------------------------------------------------------------
-
-
-def table_of(done):
-    """Without the findings below it: this machine's disk may be slow."""
-    return done.stdout.partition("\nwarning: ")[0].splitlines()
 
 
 def test_status_tells_of_every_node(shell, cell):
