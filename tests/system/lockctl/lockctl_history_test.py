@@ -511,10 +511,11 @@ def test_torture_notices_that_a_promise_is_broken(shell):
                           env={**shell.env, "PYTHONPATH": str(package)}) as spoiler:
         try:
             assert spoiler.stdout.readline() == b"ready\n"
-            # On a busy machine the spoiler can come too late for every hold of one run.
+            # On a busy machine the spoiler can come too late for every hold of one run. Or its
+            # victim is only fenced, which fails the run without showing two holders.
             for _ in range(20):
                 done = shell.run("-o", "json", "torture", "--duration", "2s", "--clients", "6")
-                if done.returncode != 0:
+                if done.returncode not in (0, NO) or "at once: tokens" in done.stderr:
                     break
             assert spoiler.poll() is None
         finally:
