@@ -12,7 +12,8 @@ holdfast_lib = library('holdfast', library_sources,
   include_directories: [root_inc, client_inc], implicit_include_directories: false,
   cpp_args: ['-DHOLDFAST_VERSION="@0@"'.format(meson.project_version()), sanitizer_hooks],
   # What lies inside is nobody's business: a program may use another Cap'n Proto or libuv wrapper.
-  gnu_symbol_visibility: 'hidden', link_args: ['-Wl,--exclude-libs,ALL', socket_wrapper],
+  gnu_symbol_visibility: 'hidden', link_args: ['-Wl,--exclude-libs,ALL', socket_wrapper,
+    '-Wl,-z,nodelete'],  # its threads and its exit handler outlast a dlclose()
   # The first number grows whenever programs built before couldn't use it.
   # docs/internals/library.md tells how to avoid that.
   version: '1.0.0', install: true,

@@ -128,6 +128,28 @@ int give_up_and_exit(const std::string& name) {
   std::exit(0);
 }
 
+// exit() calls this after the destructors of all libraries, since it is registered before those
+// are set up. So it is with the handlers of a program that loads the library by dlopen().
+void (*last_at_exit)() = [] {};
+[[gnu::used, gnu::section(".preinit_array")]] void (*const kRegisterFirst)() = [] {
+  on_exit([](int, void*) { last_at_exit(); }, nullptr);
+};
+
+// Only then does it await a renewal, give its lock back, and take it over a new connection.
+int end_slowly(const std::string& name) {
+  static auto* const cell = new Cell(Cell::connect({.request_timeout = 20s}));
+  static auto* const grant = new holdfast::Grant(*cell->lock(name).acquire());
+  last_at_exit = [] {
+    const auto first = grant->deadline();
+    while (grant->held() && grant->deadline() == first) std::this_thread::sleep_for(10ms);
+    std::puts(outcome_of([] { grant->release(); }).c_str());
+    cell->close();
+    Cell later = Cell::connect({.request_timeout = 20s});
+    std::puts(later.lock(grant->lock()).try_acquire() ? "granted" : "busy");
+  };
+  return 0;
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
@@ -137,6 +159,7 @@ int main(int argc, char** argv) {
   if (scene == "closed-streams") return closed_streams();
   if (scene == "globals" && argc == 3) return end_with_globals(argv[2]);
   if (scene == "gives-up" && argc == 3) return give_up_and_exit(argv[2]);
+  if (scene == "ends-slowly" && argc == 3) return end_slowly(argv[2]);
   if (scene == "name") return own_name();
   return 2;
 }

@@ -3,7 +3,9 @@
 #include <kj/async.h>
 #include <openssl/crypto.h>
 
+#include <array>
 #include <condition_variable>
+#include <cstdlib>
 #include <mutex>
 #include <set>
 
@@ -13,11 +15,15 @@
 namespace holdfast::client {
 namespace {
 
+constexpr std::chrono::milliseconds kExitPatience{2000};
+constexpr std::chrono::milliseconds kLongestPause{1000};  // other threads may still hold locks
+
 struct Engines {
   std::mutex mutex;
   std::condition_variable changed;
   std::set<Engine*> running;
   std::set<Engine*> owing;  // that exit() waits for
+  bool are_paused = false;
 };
 
 // A child has none of its parent's threads.
@@ -26,12 +32,12 @@ Engines& engines() {
   return all.get([] { return Engines(); });
 }
 
-void settle_all() {
+void settle_and_pause() {
   Engines& all = engines();
   std::unique_lock lock(all.mutex);
+  std::erase_if(all.running, [](const Engine* engine) { return engine->on_thread(); });
+  all.owing = all.running;
   for (Engine* engine : all.running) {
-    if (engine->on_thread()) continue;
-    all.owing.insert(engine);
     engine->post_when_settled([&all, engine] {
       const std::lock_guard settled(all.mutex);
       all.owing.erase(engine);
@@ -39,6 +45,27 @@ void settle_all() {
     });
   }
   all.changed.wait_for(lock, kExitPatience, [&all] { return all.owing.empty(); });
+  all.are_paused = true;
+  for (Engine* engine : all.running) engine->post_pause();
+  all.changed.wait_for(lock, kLongestPause / 2, [&all] { return all.running.empty(); });
+}
+
+// From 1.0 on, all of KJ's promises of one such kind share a static node. exit() destroys it, which
+// only overwrites its pointer to the virtual functions. But an engine must go on while the process
+// does, and would abort it by a pure virtual call. So engines pause until that pointer is put back.
+struct ConstantNode {
+  kj::Promise<void> promise;
+  void** place = reinterpret_cast<void**>(&kj::_::PromiseNode::from(promise));
+  void* functions = *place;
+};
+const std::array<ConstantNode, 4>* constant_nodes = nullptr;
+
+void mend_and_resume(int, void*) {
+  Engines& all = engines();
+  const std::lock_guard lock(all.mutex);
+  for (const ConstantNode& node : *constant_nodes) *node.place = node.functions;
+  all.are_paused = false;
+  all.changed.notify_all();
 }
 
 // A library is set up before the program's global objects, so this is destroyed after them.
@@ -46,30 +73,29 @@ struct AtExit {
   AtExit() {
     // OpenSSL's own exit handler would run before those objects release their locks over TLS.
     OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
-    // From 1.0 on, KJ makes the constant nodes of these promises at their first use, and destroys
-    // them at exit. Made here, they outlive the engines that use them.
-    const kj::Promise<void> ready = kj::READY_NOW;
-    const kj::Promise<void> never = kj::NEVER_DONE;
-    const kj::Promise<void> later = kj::evalLater([] {});
-    const kj::Promise<void> last = kj::evalLast([] {});
+    // Before the nodes are made, so it runs after their end. atexit() would tie it to this library.
+    on_exit(mend_and_resume, nullptr);
+    constant_nodes = new std::array<ConstantNode, 4>{
+        {{kj::READY_NOW}, {kj::NEVER_DONE}, {kj::_::yield()}, {kj::_::yieldHarder()}}};
   }
-  ~AtExit() { settle_all(); }
+  ~AtExit() { settle_and_pause(); }
 };
 const AtExit at_exit;
 
 }  // namespace
 
-RunningEngine::RunningEngine(Engine& engine) : engine_(engine) {
+void note_running(Engine& engine) {
   Engines& all = engines();
-  const std::lock_guard lock(all.mutex);
+  std::unique_lock lock(all.mutex);
+  all.changed.wait_for(lock, kLongestPause, [&all] { return !all.are_paused; });
   all.running.insert(&engine);
 }
 
-RunningEngine::~RunningEngine() {
+void note_ended(Engine& engine) {
   Engines& all = engines();
   const std::lock_guard lock(all.mutex);
-  all.running.erase(&engine_);
-  all.owing.erase(&engine_);
+  all.running.erase(&engine);
+  all.owing.erase(&engine);
   all.changed.notify_all();
 }
 

@@ -7,24 +7,12 @@
 // It does so after the destructors of the program's global objects, which may give locks back too.
 #pragma once
 
-#include <chrono>
-
 namespace holdfast::client {
 
 class Engine;
 
-constexpr std::chrono::milliseconds kExitPatience{2000};
-
-// An engine that runs, for as long as this lives, on the engine's own thread.
-class RunningEngine {
- public:
-  explicit RunningEngine(Engine& engine);
-  ~RunningEngine();
-  RunningEngine(const RunningEngine&) = delete;
-  RunningEngine& operator=(const RunningEngine&) = delete;
-
- private:
-  Engine& engine_;
-};
+// On the engine's own thread, around its use of promises. The first waits out a pause of exit().
+void note_running(Engine& engine);
+void note_ended(Engine& engine);
 
 }  // namespace holdfast::client

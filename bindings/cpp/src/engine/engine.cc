@@ -126,6 +126,7 @@ void Engine::thread_main() {
 
 // Throws if there is no loop to be had. Once it runs, nothing does.
 void Engine::serve() {
+  KJ_DEFER(note_ended(*this));
   std::optional<RoomForLoop> room(std::in_place);
   rpc::EventLoop loop;
   Outside outside(loop, links_);
@@ -135,16 +136,14 @@ void Engine::serve() {
   KJ_DEFER(outside_ = nullptr);
   loop.set_turn_end([this] { return end_turn(); });
   KJ_DEFER(loop.set_turn_end(nullptr));
+  loop_ = &loop;
+  note_running(*this);
   {
     std::lock_guard lock(mutex_);
-    loop_ = &loop;
     life_ = Life::kRunning;
   }
   ready_.notify_all();
-  {
-    const RunningEngine running(*this);
-    outside.finished.promise.wait(loop.wait_scope());
-  }
+  outside.finished.promise.wait(loop.wait_scope());
   {
     std::lock_guard lock(mutex_);
     loop_ = nullptr;
@@ -169,14 +168,23 @@ std::unique_lock<std::mutex> Engine::lock_if_running() {
 }
 
 void Engine::post(std::function<void()> work) {
-  loop_->post(std::move(work));
+  if (loop_ != nullptr) loop_->post(std::move(work));
 }
 
 void Engine::post_when_settled(std::function<void()> settled) {
-  loop_->post([this, settled = std::move(settled)]() noexcept {
+  const std::lock_guard lock(mutex_);
+  post([this, settled = std::move(settled)]() noexcept {
     if (on_exit_ && !stopping_) on_exit_();
     settled_ = settled;
     on_time();
+  });
+}
+
+void Engine::post_pause() {
+  const std::lock_guard lock(mutex_);
+  post([this] {
+    note_ended(*this);
+    note_running(*this);
   });
 }
 

@@ -63,6 +63,7 @@ class Engine {
   // While the engine runs, from any thread: calls `settled` on the engine's own once every release
   // and every closing is answered. Not at all if the engine ends before that.
   void post_when_settled(std::function<void()> settled);
+  void post_pause();  // likewise: the thread waits out the pause of at_exit.h
 
   // -- on the engine's thread ---------------------------------------------------------------------
   Ref expect(Done done);  // the ref of a call whose outcome `done` will get
