@@ -164,7 +164,7 @@ link_manual() {
 cmd_env() {
   link_manual
   export_path PATH "$release/bindings/cli" "$release/daemon"
-  ! uses_conda || export_path PATH "$(link_conda_tools)"
+  ! uses_conda || export_path PATH "$(wrap_conda_tools)"
   export_path PYTHONPATH "$release/bindings/python"
   export_path PKG_CONFIG_PATH "$release/bindings/cpp"
   export_path CMAKE_PREFIX_PATH "$release/packaging/cmake"

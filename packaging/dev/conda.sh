@@ -68,13 +68,15 @@ enter_conda() {
   werror=false
 }
 
-# Links the tools that a user of this build needs, and prints their folder. The environment's own
-# folder would hide the system's mount, su and more.
-link_conda_tools() {
-  local tool
-  mkdir -p "$root/build/conda-tools"
+# Makes a folder of the tools that a user of this build needs, and prints it. The environment's own
+# would hide the system's mount, su and more. Through a link, pkg-config wouldn't find its files.
+wrap_conda_tools() {
+  local tool dir=$root/build/conda-tools
+  mkdir -p "$dir"
   for tool in curl g++ jq pkg-config python3; do
-    ln -sf "$conda/bin/$tool" "$root/build/conda-tools"
+    printf '#!/usr/bin/env bash\nexec %q "$@"\n' "$(readlink "$conda")/bin/$tool" >"$dir/new.$$"
+    chmod +x "$dir/new.$$"
+    mv -f "$dir/new.$$" "$dir/$tool"
   done
-  echo "$root/build/conda-tools"
+  echo "$dir"
 }

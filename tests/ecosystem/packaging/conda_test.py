@@ -9,6 +9,7 @@ import shutil
 
 import pytest
 
+import pages
 from cell import ROOT
 from environment import PROXIES
 from roots import MOUNTS, Root
@@ -34,8 +35,6 @@ def fixture_root(tmp_path_factory):
     """It has the last commit, and ./dev has fetched what it needs. Then it has no network."""
     root = Root(tmp_path_factory.mktemp("conda"))
     run("git", "clone", "--no-local", ROOT, root.path / "home/ada/holdfast")
-    # An installer or a container's runtime writes this file, and no package of this root does.
-    (root.path / "etc/hosts").write_text("127.0.0.1 localhost\n", "ascii")
     with root.without_init():
         root.run("useradd ada; chown -R ada: /home/ada; rm /usr/bin/apt* /usr/bin/dpkg*")
         assert root.attempt("command -v c++ || command -v python3").returncode != 0
@@ -51,10 +50,13 @@ def fixture_root(tmp_path_factory):
 
 
 def test_a_first_lock(root):
+    (root.path / "tmp/first.cc").write_text(pages.blocks_of("README.md", "cpp")[0], "utf-8")
     said = root.run(as_ada("""trap './dev down' EXIT; ./dev up; eval "$(./dev env)"
         python3 -c 'import holdfast; print("token", holdfast.connect().lock("a").acquire().token)'
+        g++ -std=c++20 /tmp/first.cc -o /tmp/first $(pkg-config --cflags --libs holdfast)
+        /tmp/first
         """), timeout=HOURS)
-    assert "I hold demo/hello" in said and "\ntoken " in said
+    assert "I hold demo/hello" in said and said.count("\ntoken ") == 2
 
 
 def test_the_everyday_suites(root):

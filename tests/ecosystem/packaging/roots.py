@@ -57,6 +57,8 @@ class Root:
             make_base(base, suite)
         self.path = directory
         run("tar", "-C", directory, "-xf", base)
+        # An installer or a container's runtime writes this file, and no package does.
+        (directory / "etc/hosts").write_text("127.0.0.1 localhost\n", "ascii")
         self.enter = None
 
     def put(self, files, folder):
