@@ -80,10 +80,6 @@ base::LeaseId lease_named(std::string_view text) {
 namespace {
 
 using base::Duration;
-using base::Instant;
-using client::Core;
-using client::Effects;
-using client::Ref;
 
 client::Options core_options(const CellOptions& options, Location& location) {
   client::Options to{.named_cell =

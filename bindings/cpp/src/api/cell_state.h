@@ -23,15 +23,19 @@
 #include "bindings/cpp/src/process/fork.h"
 #include "bindings/cpp/src/process/process.h"
 
+namespace holdfast {
+using base::Instant;
+using client::Core;
+using client::Effects;
+using client::Ref;
+}  // namespace holdfast
+
 namespace holdfast::detail {
 
 using client::AcquireCall;
-using client::Core;
-using client::Effects;
 using client::Engine;
 using client::Failure;
 using client::Outcome;
-using client::Ref;
 
 Error to_error(const Failure& failure);
 // For programs, which look at CLOCK_BOOTTIME: the further off it is, the earlier. So it is computed

@@ -8,11 +8,6 @@
 
 namespace holdfast {
 
-using base::Instant;
-using client::Core;
-using client::Effects;
-using client::Ref;
-
 namespace detail {
 
 LockState::LockState(std::shared_ptr<SessionState> own_session, std::string own_name,

@@ -13,10 +13,6 @@ namespace holdfast {
 
 namespace {
 
-using base::Instant;
-using client::Core;
-using client::Effects;
-using client::Ref;
 using detail::CellState;
 using detail::read_now;
 using detail::reading;

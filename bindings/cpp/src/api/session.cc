@@ -12,8 +12,6 @@
 namespace holdfast {
 namespace detail {
 
-using base::Instant;
-
 SessionState::SessionState(std::shared_ptr<CellState> own_cell, SessionOptions own_options,
                            const client::Opened& opened)
     : cell(std::move(own_cell)),
@@ -93,11 +91,6 @@ void SessionState::on_event(const client::SessionEvent& event) {
 }
 
 }  // namespace detail
-
-using base::Instant;
-using client::Core;
-using client::Effects;
-using client::Ref;
 
 Session::Session(std::shared_ptr<detail::SessionState> state) : state_(std::move(state)) {}
 

@@ -9,7 +9,6 @@ namespace holdfast {
 namespace detail {
 
 using base::Duration;
-using base::Instant;
 
 Wait::Wait(std::shared_ptr<CellState> own_cell, std::shared_ptr<SessionState> own_session,
            std::optional<nanoseconds> timeout)

@@ -7,8 +7,6 @@
 namespace holdfast {
 namespace detail {
 
-using base::Instant;
-
 namespace {
 
 // Events that wait for a slow reader. Beyond that they wait at the cell.
