@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <holdfast/holdfast.h>
 #include <sys/resource.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -14,6 +15,7 @@
 #include <optional>
 #include <string>
 #include <thread>
+#include <utility>
 
 namespace {
 
@@ -128,18 +130,22 @@ int give_up_and_exit(const std::string& name) {
   std::exit(0);
 }
 
-// exit() calls this after the destructors of all libraries, since it is registered before those
-// are set up. So it is with the handlers of a program that loads the library by dlopen().
+// exit() calls both after the destructors of all libraries: the first before the library's own exit
+// handler, and the second after it, as it does the handlers of a program that uses dlopen().
+void (*late_at_exit)() = [] {};
 void (*last_at_exit)() = [] {};
+[[gnu::destructor]] void register_during_exit() {
+  on_exit([](int, void*) { late_at_exit(); }, nullptr);
+}
 [[gnu::used, gnu::section(".preinit_array")]] void (*const kRegisterFirst)() = [] {
   on_exit([](int, void*) { last_at_exit(); }, nullptr);
 };
 
-// Only then does it await a renewal, give its lock back, and take it over a new connection.
-int end_slowly(const std::string& name) {
+// Only in that handler does it await a renewal, give its lock back, and connect anew.
+int end_slowly(const std::string& name, void (*&handler)()) {
   static auto* const cell = new Cell(Cell::connect({.request_timeout = 20s}));
   static auto* const grant = new holdfast::Grant(*cell->lock(name).acquire());
-  last_at_exit = [] {
+  handler = [] {
     const auto first = grant->deadline();
     while (grant->held() && grant->deadline() == first) std::this_thread::sleep_for(10ms);
     std::puts(outcome_of([] { grant->release(); }).c_str());
@@ -150,7 +156,24 @@ int end_slowly(const std::string& name) {
   return 0;
 }
 
+thread_local bool exits_after_write = false;
+
+// As a signal's handler does when the signal arrives just as a call wakes the library's thread.
+int exit_within_a_call(const std::string& name) {
+  Cell cell = Cell::connect({.request_timeout = 20s});
+  (void)cell.get(name);
+  exits_after_write = true;
+  for (int call = 0; call < 1000; ++call) (void)cell.get(name);  // an awake thread needs no write
+  return 1;
+}
+
 }  // namespace
+
+extern "C" ssize_t write(int fd, const void* bytes, size_t size) {
+  const ssize_t written = syscall(SYS_write, fd, bytes, size);
+  if (std::exchange(exits_after_write, false)) std::exit(0);
+  return written;
+}
 
 int main(int argc, char** argv) {
   const std::string scene = argc > 1 ? argv[1] : "";
@@ -159,7 +182,9 @@ int main(int argc, char** argv) {
   if (scene == "closed-streams") return closed_streams();
   if (scene == "globals" && argc == 3) return end_with_globals(argv[2]);
   if (scene == "gives-up" && argc == 3) return give_up_and_exit(argv[2]);
-  if (scene == "ends-slowly" && argc == 3) return end_slowly(argv[2]);
+  if (scene == "ends-late" && argc == 3) return end_slowly(argv[2], late_at_exit);
+  if (scene == "ends-last" && argc == 3) return end_slowly(argv[2], last_at_exit);
+  if (scene == "exits-within" && argc == 3) return exit_within_a_call(argv[2]);
   if (scene == "name") return own_name();
   return 2;
 }

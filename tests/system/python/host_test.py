@@ -33,8 +33,13 @@ def test_global_objects_give_their_locks_back_at_exit_also_over_tls(tmp_path):
         assert secured.lockctl("history").stdout.count("job/") >= 5
 
 
-def test_a_program_may_go_on_after_the_destructors_of_the_libraries(daemons, name):
-    assert run(daemons, "ends-slowly", name) == ["ok", "granted"]
+@pytest.mark.parametrize("scene", ["ends-late", "ends-last"])
+def test_a_program_may_go_on_after_the_destructors_of_the_libraries(daemons, name, scene):
+    assert run(daemons, scene, name) == ["ok", "granted"]
+
+
+def test_an_exit_in_the_middle_of_a_call_ends_the_program(daemons, name):
+    assert run(daemons, "exits-within", name) == []
 
 
 def test_a_program_may_have_closed_its_standard_streams(daemons):

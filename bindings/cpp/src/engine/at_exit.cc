@@ -1,27 +1,26 @@
 #include "bindings/cpp/src/engine/at_exit.h"
 
+#include <capnp/common.h>
 #include <kj/async.h>
 #include <openssl/crypto.h>
 
 #include <array>
-#include <condition_variable>
 #include <cstdlib>
-#include <mutex>
 #include <set>
 
-#include "bindings/cpp/src/engine/engine.h"
 #include "bindings/cpp/src/process/fork.h"
+#include "rpc/loop/uv_event_port.h"
 
 namespace holdfast::client {
 namespace {
 
 constexpr std::chrono::milliseconds kExitPatience{2000};
-constexpr std::chrono::milliseconds kLongestPause{1000};  // other threads may still hold locks
+constexpr std::chrono::milliseconds kLongestPause{200};  // the shortest lease outlasts it
 
 struct Engines {
   std::mutex mutex;
   std::condition_variable changed;
-  std::set<Engine*> running;
+  std::map<Engine*, rpc::EventLoop*> running;
   std::set<Engine*> owing;  // that exit() waits for
   bool are_paused = false;
 };
@@ -35,18 +34,22 @@ Engines& engines() {
 void settle_and_pause() {
   Engines& all = engines();
   std::unique_lock lock(all.mutex);
-  std::erase_if(all.running, [](const Engine* engine) { return engine->on_thread(); });
-  all.owing = all.running;
-  for (Engine* engine : all.running) {
-    engine->post_when_settled([&all, engine] {
-      const std::lock_guard settled(all.mutex);
+  std::erase_if(all.running, [](const auto& each) { return each.first->on_thread(); });
+  for (const auto& [engine, loop] : all.running) {
+    all.owing.insert(engine);
+    const auto settled = [&all, engine = engine] {
+      const std::lock_guard guard(all.mutex);
       all.owing.erase(engine);
       all.changed.notify_all();
-    });
+    };
+    if (loop != nullptr) loop->post([engine = engine, settled] { engine->settle(settled); });
   }
   all.changed.wait_for(lock, kExitPatience, [&all] { return all.owing.empty(); });
+  if (CAPNP_VERSION_MAJOR < 1) return;  // see ConstantNode
   all.are_paused = true;
-  for (Engine* engine : all.running) engine->post_pause();
+  for (const auto& each : all.running) {
+    if (each.second) each.second->post([each] { note_running(*each.first, each.second); });
+  }
   all.changed.wait_for(lock, kLongestPause / 2, [&all] { return all.running.empty(); });
 }
 
@@ -60,10 +63,14 @@ struct ConstantNode {
 };
 const std::array<ConstantNode, 4>* constant_nodes = nullptr;
 
+void mend_nodes() {
+  for (const ConstantNode& node : *constant_nodes) *node.place = node.functions;
+}
+
 void mend_and_resume(int, void*) {
   Engines& all = engines();
   const std::lock_guard lock(all.mutex);
-  for (const ConstantNode& node : *constant_nodes) *node.place = node.functions;
+  mend_nodes();
   all.are_paused = false;
   all.changed.notify_all();
 }
@@ -84,11 +91,13 @@ const AtExit at_exit;
 
 }  // namespace
 
-void note_running(Engine& engine) {
+void note_running(Engine& engine, rpc::EventLoop* loop) {
   Engines& all = engines();
   std::unique_lock lock(all.mutex);
-  all.changed.wait_for(lock, kLongestPause, [&all] { return !all.are_paused; });
-  all.running.insert(&engine);
+  all.running.erase(&engine);
+  all.changed.notify_all();
+  if (!all.changed.wait_for(lock, kLongestPause, [&all] { return !all.are_paused; })) mend_nodes();
+  all.running[&engine] = loop;
 }
 
 void note_ended(Engine& engine) {

@@ -7,12 +7,13 @@
 // It does so after the destructors of the program's global objects, which may give locks back too.
 #pragma once
 
+#include "bindings/cpp/src/engine/engine.h"
+
 namespace holdfast::client {
 
-class Engine;
-
-// On the engine's own thread, around its use of promises. The first waits out a pause of exit().
-void note_running(Engine& engine);
-void note_ended(Engine& engine);
+// On the engine's own thread; it waits out a pause. Without a loop the engine is about to end.
+// exit() posts there and takes no engine's mutex, since a signal may have interrupted its holder.
+void note_running(Engine& engine, rpc::EventLoop* loop);
+void note_ended(Engine& engine);  // it has no promise left
 
 }  // namespace holdfast::client

@@ -136,10 +136,11 @@ void Engine::serve() {
   KJ_DEFER(outside_ = nullptr);
   loop.set_turn_end([this] { return end_turn(); });
   KJ_DEFER(loop.set_turn_end(nullptr));
-  loop_ = &loop;
-  note_running(*this);
+  note_running(*this, &loop);
+  KJ_DEFER(note_running(*this, nullptr));
   {
     std::lock_guard lock(mutex_);
+    loop_ = &loop;
     life_ = Life::kRunning;
   }
   ready_.notify_all();
@@ -168,24 +169,13 @@ std::unique_lock<std::mutex> Engine::lock_if_running() {
 }
 
 void Engine::post(std::function<void()> work) {
-  if (loop_ != nullptr) loop_->post(std::move(work));
+  loop_->post(std::move(work));
 }
 
-void Engine::post_when_settled(std::function<void()> settled) {
-  const std::lock_guard lock(mutex_);
-  post([this, settled = std::move(settled)]() noexcept {
-    if (on_exit_ && !stopping_) on_exit_();
-    settled_ = settled;
-    on_time();
-  });
-}
-
-void Engine::post_pause() {
-  const std::lock_guard lock(mutex_);
-  post([this] {
-    note_ended(*this);
-    note_running(*this);
-  });
+void Engine::settle(std::function<void()> settled) noexcept {
+  if (on_exit_ && !stopping_) on_exit_();
+  settled_ = std::move(settled);
+  on_time();
 }
 
 void Engine::shut_down() {

@@ -60,12 +60,10 @@ class Engine {
     return true;
   }
 
-  // While the engine runs, from any thread: calls `settled` on the engine's own once every release
-  // and every closing is answered. Not at all if the engine ends before that.
-  void post_when_settled(std::function<void()> settled);
-  void post_pause();  // likewise: the thread waits out the pause of at_exit.h
-
   // -- on the engine's thread ---------------------------------------------------------------------
+  // For exit(): calls `settled` once every release and every closing is answered. Not at all if the
+  // engine ends before that.
+  void settle(std::function<void()> settled) noexcept;
   Ref expect(Done done);  // the ref of a call whose outcome `done` will get
   // Calls the core: event(core, now, effects); then carries the effects out.
   template <class Event>
@@ -116,7 +114,7 @@ class Engine {
   std::unordered_map<SessionId, OnSession> sessions_;
   std::multimap<base::Instant, std::function<void()>> alarms_;
   std::function<void()> on_exit_;
-  std::function<void()> settled_;  // see post_when_settled()
+  std::function<void()> settled_;  // see settle()
   std::vector<std::variant<SessionEvent, Completion>> deliveries_;
   size_t delivered_ = 0;
   bool delivering_ = false;
