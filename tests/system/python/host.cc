@@ -121,6 +121,14 @@ int end_with_globals(const std::string& name) {
   return 0;
 }
 
+// So the global grant is released on the cell's thread, whose own objects are destroyed by then.
+int exit_in_a_callback(const std::string& name) {
+  Cell cell = Cell::connect({.request_timeout = 20s});
+  global_grant = cell.lock(name).acquire();
+  cell.get_async(name, {}, [](auto, auto) { std::exit(0); });
+  while (true) pause();
+}
+
 // exit() destroys no local object, so nothing closes the cell.
 int give_up_and_exit(const std::string& name) {
   holdfast::Lock lock = Cell::connect().lock(name, {}, 60s);
@@ -185,6 +193,7 @@ int main(int argc, char** argv) {
   if (scene == "ends-late" && argc == 3) return end_slowly(argv[2], late_at_exit);
   if (scene == "ends-last" && argc == 3) return end_slowly(argv[2], last_at_exit);
   if (scene == "exits-within" && argc == 3) return exit_within_a_call(argv[2]);
+  if (scene == "exits-in-callback" && argc == 3) return exit_in_a_callback(argv[2]);
   if (scene == "name") return own_name();
   return 2;
 }

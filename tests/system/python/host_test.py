@@ -38,8 +38,9 @@ def test_a_program_may_go_on_after_the_destructors_of_the_libraries(daemons, nam
     assert run(daemons, scene, name) == ["ok", "granted"]
 
 
-def test_an_exit_in_the_middle_of_a_call_ends_the_program(daemons, name):
-    assert run(daemons, "exits-within", name) == []
+@pytest.mark.parametrize("scene", ["exits-within", "exits-in-callback"])
+def test_an_exit_in_a_call_or_in_its_callback_ends_the_program(daemons, name, scene):
+    assert run(daemons, scene, name, MALLOC_PERTURB_="85") == []
 
 
 def test_a_program_may_have_closed_its_standard_streams(daemons):

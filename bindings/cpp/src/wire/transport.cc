@@ -118,7 +118,7 @@ void Transport::drop(RequestId id) {
 
 // Without a body it tells that nobody waits for the answer any more.
 void Transport::tell(Link& link, RequestId id, const Request* body) {
-  capnp::MallocMessageBuilder message(locks::codec::scratch());
+  capnp::MallocMessageBuilder message(kj::arrayPtr(scratch_.data(), scratch_.size()));
   auto told = message.initRoot<wire::Told>();
   told.setTag(id);
   if (const auto* command = std::get_if<locks::Command>(body)) {

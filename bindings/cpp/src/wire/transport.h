@@ -160,6 +160,8 @@ class Transport {
   std::unordered_map<ConnectionId, Link> links_;
   std::vector<Flight> flights_;
   std::vector<Event> events_;
+  // As codec::scratch(), which exit() in a callback frees before global grants are released.
+  std::vector<capnp::word> scratch_ = std::vector<capnp::word>(8192);
 };
 
 }  // namespace holdfast::client
