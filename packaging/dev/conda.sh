@@ -73,7 +73,7 @@ enter_conda() {
 wrap_conda_tools() {
   local tool dir=$root/build/conda-tools
   mkdir -p "$dir"
-  for tool in curl g++ jq pkg-config python3; do
+  for tool in c++ curl g++ jq pkg-config python3; do    # CMake asks for c++
     printf '#!/usr/bin/env bash\nexec %q "$@"\n' "$(readlink "$conda")/bin/$tool" >"$dir/new.$$"
     chmod +x "$dir/new.$$"
     mv -f "$dir/new.$$" "$dir/$tool"
