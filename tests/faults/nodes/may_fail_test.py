@@ -88,4 +88,7 @@ def test_any_node_may_stop_after_ten_seconds_of_may_fail(name):
             cell.kill(i)
             assert commits(cell), f"without node {i}"
             cell.start(i)
+            # As the leader it would have a bare majority, and the status would rightly say so.
+            if cause is cut_two_links and cell.wait_leader() == 2:
+                cell.change("leader", "transfer", 1)
             wait_for(lambda: may_fail(cell), cell.status, 60)
