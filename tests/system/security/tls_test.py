@@ -259,6 +259,7 @@ def test_the_ca_and_all_certificates_are_exchanged_under_load(ca, tmp_path, monk
         monkeypatch.setenv(name, value)
     with SecuredCell(ca, files=node) as cell, Load(cell, processes=1, ttl_ms=30_000) as load:
         old, cell.admin = cell.admin, client
+        load.wait_grants(1)  # a program that starts between a certificate and its key is refused
         for cas, signer in ([ca, new], ca), ([ca, new], new), ([new], new):
             hand_out(cas, signer)
             reload()
