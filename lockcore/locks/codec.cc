@@ -8,7 +8,6 @@
 namespace holdfast::locks::codec {
 
 kj::ArrayPtr<capnp::word> scratch() {
-  constexpr size_t kScratchWords = 8192;
   thread_local std::vector<uint64_t> words(kScratchWords);
   return kj::arrayPtr(reinterpret_cast<capnp::word*>(words.data()), words.size());
 }

@@ -22,6 +22,7 @@ namespace holdfast::locks::codec {
 
 // Memory for a message's first segment, one a thread: Cap'n Proto wants it zeroed, and zeroes what
 // it used when it is done, so that a small message costs neither an allocation nor a large memset.
+constexpr size_t kScratchWords = 8192;
 kj::ArrayPtr<capnp::word> scratch();
 
 std::string to_bytes(capnp::MessageBuilder& message);

@@ -89,7 +89,7 @@ NOT_REPLICATED = {
     "claim_table.cc kAgeStepMs": "how exact a metric is",
     "claim_table.cc kCrowd": "from how many claims on a lock has an index",
     "claim_table.cc kFew": "below how many it has none again",
-    "codec.cc kScratchWords": "memory for a message",
+    "codec.h kScratchWords": "memory for a message",
     "command.cc kCommandOverhead": "the leader alone seals batches",
     "command.cc kLockOverhead": "likewise",
     "command.cc kTxnOpOverhead": "likewise",

@@ -9,13 +9,15 @@
 #include <set>
 
 #include "bindings/cpp/src/process/fork.h"
+#include "lockcore/base/limits.h"
 #include "rpc/loop/uv_event_port.h"
 
 namespace holdfast::client {
 namespace {
 
 constexpr std::chrono::milliseconds kExitPatience{2000};
-constexpr std::chrono::milliseconds kLongestPause{200};  // the shortest lease outlasts it
+constexpr std::chrono::milliseconds kLongestPause{200};
+static_assert(kLongestPause.count() < base::kMinLeaseTtlMs / 2, "every lease outlasts the pause");
 
 struct Engines {
   std::mutex mutex;

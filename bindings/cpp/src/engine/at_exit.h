@@ -5,6 +5,7 @@
 // waits, and exit() would end the thread in the middle: the lock stayed held until its lease ended.
 // So exit() waits, but no longer than kExitPatience, until every engine that runs owes nothing.
 // It does so after the destructors of the program's global objects, which may give locks back too.
+// Then the engines pause while Cap'n Proto 1 destroys its static objects: see ConstantNode.
 #pragma once
 
 #include "bindings/cpp/src/engine/engine.h"

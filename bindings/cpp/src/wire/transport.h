@@ -18,6 +18,7 @@
 
 #include "bindings/cpp/src/core/messages.h"
 #include "bindings/cpp/src/wire/link_setup.h"
+#include "lockcore/locks/codec.h"
 #include "rpc/holdfast.capnp.h"
 #include "rpc/loop/uv_event_port.h"
 #include "rpc/net/connection.h"
@@ -161,7 +162,7 @@ class Transport {
   std::vector<Flight> flights_;
   std::vector<Event> events_;
   // As codec::scratch(), which exit() in a callback frees before global grants are released.
-  std::vector<capnp::word> scratch_ = std::vector<capnp::word>(8192);
+  std::vector<capnp::word> scratch_ = std::vector<capnp::word>(locks::codec::kScratchWords);
 };
 
 }  // namespace holdfast::client
