@@ -164,6 +164,25 @@ int end_slowly(const std::string& name, void (*&handler)()) {
   return 0;
 }
 
+// The child is forked in that handler. It must hold nothing, and be able to connect anew.
+int fork_at_exit(const std::string& name, void (*&handler)()) {
+  static const int kOwnDescriptors = loop_descriptors();
+  static auto* const cell = new Cell(Cell::connect({.request_timeout = 20s}));
+  static auto* const grant = new holdfast::Grant(*cell->lock(name, {}, 60s).acquire());
+  handler = [] {
+    const pid_t child = fork();
+    if (child == 0) {
+      if (grant->held() || loop_descriptors() != kOwnDescriptors) _exit(1);
+      Cell own = Cell::connect({.request_timeout = 20s});
+      _exit(own.verify(grant->lock(), grant->token()) ? kChildStatus : 2);
+    }
+    int status = 0;
+    waitpid(child, &status, 0);
+    std::printf("%d\n", WIFEXITED(status) ? WEXITSTATUS(status) : -1);
+  };
+  return 0;
+}
+
 thread_local bool exits_after_write = false;
 
 // As a signal's handler does when the signal arrives just as a call wakes the library's thread.
@@ -192,6 +211,8 @@ int main(int argc, char** argv) {
   if (scene == "gives-up" && argc == 3) return give_up_and_exit(argv[2]);
   if (scene == "ends-late" && argc == 3) return end_slowly(argv[2], late_at_exit);
   if (scene == "ends-last" && argc == 3) return end_slowly(argv[2], last_at_exit);
+  if (scene == "forks-late" && argc == 3) return fork_at_exit(argv[2], late_at_exit);
+  if (scene == "forks-last" && argc == 3) return fork_at_exit(argv[2], last_at_exit);
   if (scene == "exits-within" && argc == 3) return exit_within_a_call(argv[2]);
   if (scene == "exits-in-callback" && argc == 3) return exit_in_a_callback(argv[2]);
   if (scene == "name") return own_name();

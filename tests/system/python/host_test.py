@@ -38,6 +38,11 @@ def test_a_program_may_go_on_after_the_destructors_of_the_libraries(daemons, nam
     assert run(daemons, scene, name) == ["ok", "granted"]
 
 
+@pytest.mark.parametrize("scene", ["forks-late", "forks-last"])
+def test_a_child_that_is_forked_after_those_destructors_holds_nothing(daemons, name, scene):
+    assert run(daemons, scene, name) == ["7"]
+
+
 @pytest.mark.parametrize("scene", ["exits-within", "exits-in-callback"])
 def test_an_exit_in_a_call_or_in_its_callback_ends_the_program(daemons, name, scene):
     assert run(daemons, scene, name, MALLOC_PERTURB_="85") == []

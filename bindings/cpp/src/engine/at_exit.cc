@@ -3,6 +3,7 @@
 #include <capnp/common.h>
 #include <kj/async.h>
 #include <openssl/crypto.h>
+#include <pthread.h>
 
 #include <array>
 #include <cstdlib>
@@ -86,6 +87,7 @@ struct AtExit {
     on_exit(mend_and_resume, nullptr);
     constant_nodes = new std::array<ConstantNode, 4>{
         {{kj::READY_NOW}, {kj::NEVER_DONE}, {kj::_::yield()}, {kj::_::yieldHarder()}}};
+    pthread_atfork(nullptr, nullptr, mend_nodes);  // a child may be forked before that handler runs
   }
   ~AtExit() { settle_and_pause(); }
 };

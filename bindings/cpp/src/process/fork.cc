@@ -24,10 +24,7 @@ struct Descriptors {
 };
 
 // Never destroyed: threads may outlive all static objects.
-Descriptors& descriptors() {
-  static Descriptors& all = *new Descriptors;
-  return all;
-}
+Descriptors& descriptors = *new Descriptors;
 
 std::atomic<uint64_t> forks{0};
 
@@ -38,29 +35,26 @@ ino_t socket_inode(int fd) {
 }
 
 void hold_for_fork() {
-  descriptors().of_openssl.lock();
-  descriptors().mutex.lock();
+  descriptors.of_openssl.lock();
+  descriptors.mutex.lock();
 }
 
 void let_go_after_fork() {
-  descriptors().mutex.unlock();
-  descriptors().of_openssl.unlock();
+  descriptors.mutex.unlock();
+  descriptors.of_openssl.unlock();
 }
 
 void drop_inherited() {
   ++forks;
-  Descriptors& all = descriptors();
-  for (const int fd : all.of_loops) close(fd);
-  for (const auto& [fd, inode] : all.sockets) {
+  for (const int fd : descriptors.of_loops) close(fd);
+  for (const auto& [fd, inode] : descriptors.sockets) {
     if (socket_inode(fd) == inode) close(fd);
   }
-  all.of_loops.clear();
-  all.sockets.clear();
+  descriptors.of_loops.clear();
+  descriptors.sockets.clear();
   let_go_after_fork();
 }
 
-// Made when the library is loaded: ThreadSanitizer can't see the guard of a local static.
-[[maybe_unused]] const Descriptors& made_early = descriptors();
 const int fork_watch = pthread_atfork(hold_for_fork, let_go_after_fork, drop_inherited);
 
 // A program that has closed its standard output must not print into our connection.
@@ -80,17 +74,17 @@ uint64_t fork_count() {
 }
 
 std::unique_lock<std::mutex> without_fork() {
-  return std::unique_lock(descriptors().of_openssl);
+  return std::unique_lock(descriptors.of_openssl);
 }
 
 ClosedInChild::ClosedInChild(std::vector<int> own) : descriptors_(std::move(own)) {
-  const std::lock_guard lock(descriptors().mutex);
-  descriptors().of_loops.insert(descriptors_.begin(), descriptors_.end());
+  const std::lock_guard lock(descriptors.mutex);
+  descriptors.of_loops.insert(descriptors_.begin(), descriptors_.end());
 }
 
 ClosedInChild::~ClosedInChild() {
-  const std::lock_guard lock(descriptors().mutex);
-  for (const int fd : descriptors_) descriptors().of_loops.erase(fd);
+  const std::lock_guard lock(descriptors.mutex);
+  for (const int fd : descriptors_) descriptors.of_loops.erase(fd);
 }
 
 // The linker sends every socket() of this library here (--wrap=socket), also those of the RPC
@@ -99,10 +93,16 @@ int system_socket(int family, int type, int protocol) asm("__real_socket");
 int noted_socket(int family, int type, int protocol) asm("__wrap_socket");
 
 int noted_socket(int family, int type, int protocol) {
-  const std::lock_guard lock(descriptors().mutex);
+  const std::lock_guard lock(descriptors.mutex);
   const int fd = above_standard_streams(system_socket(family, type, protocol));
-  if (fd >= 0) descriptors().sockets[fd] = socket_inode(fd);
+  if (fd >= 0) descriptors.sockets[fd] = socket_inode(fd);
   return fd;
+}
+
+// In place of glibc's, which drops a library's handlers during exit(), while locks may be held.
+int add_handlers(void (*)(), void (*)(), void (*)(), void* library) asm("__register_atfork");
+extern "C" int pthread_atfork(void (*before)(), void (*parent)(), void (*child)()) noexcept {
+  return add_handlers(before, parent, child, nullptr);
 }
 
 }  // namespace holdfast::client
