@@ -50,10 +50,9 @@ def edited_copy_of_the_release(tmp_path_factory):
     return tree
 
 
-def run_file(tree, path, folder):
+def run_file(tree, path, folder, env):
     """(the last run of pytest, the cases that ran again, the skipped ones with their reasons)"""
     report = folder / "cases.xml"
-    env = {**os.environ, "HOLDFAST_BUILD": str(tree / "tested"), "PYTHONPATH": str(UNPACKED)}
 
     def run(*options):
         return subprocess.run(
@@ -81,8 +80,10 @@ def fixture_runs(request, tree, tmp_path_factory):
     """A future for each chosen file. They mostly wait, so several run at once."""
     paths = [item.callspec.params["path"] for item in request.session.items
              if item.module is request.module and not item.get_closest_marker("skip")]
+    # Not on the pool's threads: pytest removes a variable of its own after each case.
+    env = {**os.environ, "HOLDFAST_BUILD": str(tree / "tested"), "PYTHONPATH": str(UNPACKED)}
     pool = ThreadPoolExecutor(int(os.environ.get("HOLDFAST_JOBS", 1)) + 1)
-    yield {path: pool.submit(run_file, tree, path, tmp_path_factory.mktemp("run"))
+    yield {path: pool.submit(run_file, tree, path, tmp_path_factory.mktemp("run"), env)
            for path in paths}
     pool.shutdown(cancel_futures=True)
 
