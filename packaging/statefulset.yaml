@@ -4,7 +4,7 @@
 #   HOLDFAST_ENDPOINTS=holdfast-0.holdfast:7420,holdfast-1.holdfast:7420,holdfast-2.holdfast:7420
 # Programs that use HTTP take the Service of ready pods, from any namespace:
 #   HOLDFAST_ENDPOINTS=holdfast-client.NAMESPACE.svc:7420
-# Changing `replicas` doesn't change the cell: see docs/grow.md.
+# Changing `replicas` doesn't change the cell: see docs/membership.md.
 #
 # docs/install.md says how to update the pods, and how to bring back a pod that lost its volume.
 # For TLS, make the secret as it says, and take "#tls " off the lines below.

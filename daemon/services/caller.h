@@ -48,7 +48,7 @@ inline void blame_expired_ca(base::Error& error) {
   if (error.code != base::ErrorCode::kUnauthenticated) return;
   error.message =
       "the CA that signed this client's certificate has expired: the client can still renew and "
-      "release. Exchange the CA, as docs/close.md tells";
+      "release. Exchange the CA, as docs/security.md tells";
 }
 
 }  // namespace holdfast::daemon

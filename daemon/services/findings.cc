@@ -215,7 +215,7 @@ void judge_links(const Facts& facts, Verdicts& out) {
       out.of_member(
              peer, kNodeRefused, "is away: refused: " + link.view.refusal,
              "Correct what the reason names. If the node has lost its data, replace it under a new "
-             "id, as docs/grow.md says.")
+             "id, as docs/membership.md says.")
           .peer = peer;
     } else if (is_silent || keeps_failing(link)) {
       std::string why = link.why_away.empty() ? "nothing arrives" : link.why_away;
@@ -453,7 +453,7 @@ void judge_certificate(const Facts& facts, Verdicts& out) {
   out.of_node(left_ms < 0 ? kCertificateExpired : kCertificateExpiring,
               fmt::format("needs a new certificate: its certificate or its CA {} on {}",
                           left_ms < 0 ? "expired" : "expires", rpc::utc_text(*due_ms)),
-              "Replace it, and those of clients that are as old, as docs/close.md says.");
+              "Replace it, and those of clients that are as old, as docs/security.md says.");
 }
 
 constexpr FindingKind kOpenCell{
@@ -470,7 +470,7 @@ void judge_access(const Facts& facts, Verdicts& out) {
                             requires_tls                          ? "rules"
                             : tls.mode == rpc::TlsMode::kOptional ? "rules, and doesn't require TLS"
                                                                   : "TLS and rules"),
-                "Set up TLS and rules, as docs/close.md says.");
+                "Set up TLS and rules, as docs/security.md says.");
   } else if (tls.listens_beyond_loopback && !requires_tls) {
     out.of_node(kOpenCell, "listens beyond loopback and doesn't require TLS",
                 "Set tls = \"required\".");

@@ -282,7 +282,7 @@ class FindingMerge {
                           : fmt::format("node {} is away: {}", node.id, node.away),
         "Start it, or repair the network on the way to it. If it has ended, its log says why. If "
         "it has moved or is gone for good, use member update or member replace, as "
-        "docs/grow.md says."};
+        "docs/membership.md says."};
   }
 
   void add_link(uint64_t from, const NodeFinding& link) {

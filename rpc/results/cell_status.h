@@ -31,7 +31,7 @@ constexpr const char* kFullNodeAdvice =
 // Why a link between nodes is down ends in these words if a certificate is banned.
 constexpr const char* kBanRefusal = " is banned";
 constexpr const char* kBannedNodeAdvice =
-    "Give the banned node a new certificate, as docs/close.md says, or remove it from the cell.";
+    "Give the banned node a new certificate, as docs/security.md says, or remove it from the cell.";
 
 // A finding as its node reports it.
 struct NodeFinding {

@@ -32,7 +32,7 @@ std::optional<Finding> lack_of_redundancy(const std::vector<Member>& members) {
       "no_redundancy", severity::kWarning, 0,
       fmt::format("the cell survives no failure: that takes 3 voters, and it has {}", voters),
       learner == members.end()
-          ? "Add a third node, as docs/grow.md says."
+          ? "Add a third node, as docs/membership.md says."
           : fmt::format("Node {0} is a learner: `lockctl member promote {0}` lets it vote.",
                         learner->id)};
 }

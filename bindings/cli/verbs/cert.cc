@@ -128,7 +128,7 @@ Issued read_ca(const CertOptions& options) {
   if (const int64_t end_ms = end_of(*ca.certificate); end_ms < wall_now_ms()) {
     throw rpc::TlsFileError(fmt::format(
         "the CA in '{}' expired on {}, and so would all that it signs: make a new one with "
-        "`lockctl cert ca --out DIR`, and exchange it as docs/close.md tells",
+        "`lockctl cert ca --out DIR`, and exchange it as docs/security.md tells",
         directory.string(), rpc::utc_text(end_ms)));
   }
   return ca;

@@ -76,7 +76,7 @@ void check_folders_are_new(const InitOptions& options, const Founders& founders)
     if (!exists(std::filesystem::symlink_status(options.folder(name), ignored))) continue;
     throw Failure(kExitNo, "conflict",
                   fmt::format("'{}' exists already, and nothing was written. For another cell, "
-                              "give --out another directory; to add a node, see docs/grow.md",
+                              "give --out another directory; to add a node, see docs/membership.md",
                               options.folder(name)));
   }
 }

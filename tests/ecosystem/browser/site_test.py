@@ -102,7 +102,7 @@ def test_the_search_works_without_a_server(site):
                              ("holdfast_finding", {"metrics.html"}),
                              ("fencing token", {"fences.html"}),
                              ("kill-grace", {"lockctl-run.1.html"}),
-                             ("tls", {"tls.html", "close.html"}),
+                             ("tls", {"tls.html", "security.html"}),
                              ("prometheus", {"monitor.html"}),
                              ("health check", {"#health-checks-probes-and-metrics"}),
                              ("extend lock", {"#how-do-i-extend-a-lock"}),

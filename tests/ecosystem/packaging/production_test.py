@@ -1,4 +1,4 @@
-"""production.md, close.md, grow.md and backup.md, word for word, on hosts that begin empty."""
+"""production.md, security.md, membership.md and backup.md, word for word, on empty hosts."""
 
 import json
 import re
@@ -16,8 +16,8 @@ FOUNDERS = ["lock1", "lock2", "lock3"]
 # portable_test.py follows the archive's form of step 1.
 ON_HOST, ON_CLIENT, INIT, COPY, SECURE, KEEP, *LATER = (
     block for block in blocks_of("docs/production.md", "sh") if "setup.sh" not in block)
-CHOOSE, PREPARE, JOIN, REPLACE, NEW_DISK = blocks_of("docs/grow.md", "sh")
-LOCKED_OUT, SEND, *ROTATE, REVOKE = blocks_of("docs/close.md", "sh")
+CHOOSE, PREPARE, JOIN, REPLACE, NEW_DISK = blocks_of("docs/membership.md", "sh")
+LOCKED_OUT, SEND, *ROTATE, REVOKE = blocks_of("docs/security.md", "sh")
 NEW_HOST, IDS, RESTORE, BAN_AGAIN = blocks_of("docs/backup.md", "sh")
 WORKER_WORKS = "ssh billing@app1 lockctl run billing/ledger -- true\n"
 

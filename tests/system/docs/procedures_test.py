@@ -135,7 +135,7 @@ def test_a_cell_that_was_started_before_it_was_configured_is_kept_and_grows(mach
 def test_a_dead_node_is_replaced(machines):
     machines.found(*MACHINES[:3])
     machines.kill("lock2")
-    (steps,) = blocks("grow.md", "### Replace node 2")
+    (steps,) = blocks("membership.md", "### Replace node 2")
     for line in steps:
         machines.type(line)
     assert "lock4:7420" in machines.members() and "lock2:7420" not in machines.members()
@@ -143,7 +143,7 @@ def test_a_dead_node_is_replaced(machines):
 
 def test_three_nodes_become_five(machines):
     machines.found(*MACHINES[:3])
-    for line in blocks("grow.md", "### Grow from three nodes to five")[0]:
+    for line in blocks("membership.md", "### Grow from three nodes to five")[0]:
         machines.type(line)
     assert machines.members().count(" yes ") == 5
 
