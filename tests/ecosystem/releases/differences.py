@@ -15,9 +15,6 @@ class Edit(NamedTuple):
 
 DIFFERENCES: dict[str, list[Edit]] = {
     # -- what is not promised ----------------------------------------------------------------------
-    "openapi.json has more meanings and examples. Each answer is still checked by the old one.": [
-        Edit("system/http/http_sessions_test.py", '"/v1/openapi.json").ok() == OPENAPI',
-             '"/v1/openapi.json").ok()["paths"].keys() == OPENAPI["paths"].keys()')],
     "--version names the commit of this build, which has a history. The release's copy has none.": [
         Edit("system/lockctl/lockctl_usage_test.py", '[0-9a-f]{7,}\\)" if commit else "")',
              '[0-9a-f]{7,}\\)")')],
