@@ -121,7 +121,7 @@ def page(source: pathlib.Path) -> str:
     api = json.loads(source.read_text(encoding="utf-8"))
     components = api["components"]
     lines = ["# HTTP reference", api["info"]["description"],
-             "Read [the rules that a client keeps](../http.md#the-rules-that-a-client-keeps) "
+             "Read [Writing a client](../http.md#writing-a-client) "
              "first. Every node serves this description at `/v1/openapi.json`.", "## Routes"]
     for path, methods in api["paths"].items():
         for method, operation in methods.items():
