@@ -63,8 +63,8 @@ def run_doxygen(headers: pathlib.Path, scratch: pathlib.Path) -> None:
 
 def page(source: pathlib.Path) -> str:
     lines = ["# C++ reference", "All names are in the namespace `holdfast`. The "
-             "[API guide](../api.md) has examples, and [Compiling C++](../clients.md#compiling-c) "
-             "the flags."]
+             "[C++ guide](../cpp.md) has examples, and explains how to "
+             "[compile and link](../cpp.md#compile-and-link)."]
     for header in sorted(source.parent.glob("*.h"), key=lambda each: (each != source, each)):
         if header.name == "spare.h":  # programs never use it
             continue

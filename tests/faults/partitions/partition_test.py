@@ -15,7 +15,7 @@ from load import Load, true_ns
 
 LONG = 10 if os.environ.get("HOLDFAST_LONG") else 1
 GOES_ON = 15  # seconds: many elections' worth, for a busy machine
-MOST_PATIENCE = 30  # seconds: docs/clients.md
+MOST_PATIENCE = 30  # seconds: docs/internals/library.md
 TTL_MS = 1000
 needs_network = pytest.mark.needs("networks")
 

@@ -1,4 +1,4 @@
-"""The examples of docs/api.md print what it shows, in Python and in C++."""
+"""The examples of the Python and C++ guides print what they show, and clients.md's recipes work."""
 
 import re
 import subprocess
@@ -9,11 +9,19 @@ import pytest
 import pages
 from cell import ROOT, Cell
 
-PAGE = "docs/api.md"
-PYTHON_FRAME, *PYTHON = pages.blocks_of(PAGE, "python")
-CPP_FRAME, *CPP = pages.blocks_of(PAGE, "cpp")
-PRINTED = pages.blocks_of(PAGE, "text")
-EXAMPLES = range(len(PRINTED))
+MARK = "  // Example:\n"
+
+
+def examples_of(page, language):
+    """(code, output) for each block that the page follows with its output."""
+    return re.findall(rf"^```{language}\n([^`]*)^```\n\n```text\n([^`]*)^```$",
+                      (ROOT / page).read_text(encoding="utf-8"), re.MULTILINE)
+
+
+PYTHON = examples_of("docs/python.md", "python")
+(FIRST_PROGRAM, FIRST_OUTPUT), *LATER = examples_of("docs/cpp.md", "cpp")
+CPP_FRAME, _, FIRST_BODY = FIRST_PROGRAM.removesuffix("}\n").partition(MARK)
+CPP = [(FIRST_BODY, FIRST_OUTPUT), *LATER]
 
 
 @pytest.fixture(name="env", scope="module")
@@ -32,26 +40,50 @@ def run(command, folder, env):
 
 @pytest.fixture(name="program", scope="module")
 def fixture_program(env, tmp_path_factory):
-    """All examples in one program, which compiles in a sixth of the time. EXAMPLE chooses."""
+    """All examples in one program, which compiles much faster than each alone. EXAMPLE chooses."""
     folder = tmp_path_factory.mktemp("cpp")
     branches = "".join(f'if (std::getenv("EXAMPLE") == std::string("{n}")) {{\n{example}}}\n'
-                       for n, example in enumerate(CPP))
-    (folder / "example.cc").write_text(CPP_FRAME.replace("// The example goes here.", branches))
-    build = re.search(r"`(g\+\+ [^`]*)`", (ROOT / PAGE).read_text(encoding="utf-8"))[1]
+                       for n, (example, _) in enumerate(CPP))
+    (folder / "example.cc").write_text(CPP_FRAME + branches + "}\n")
+    build = re.search(r"`(g\+\+ [^`]*)`", (ROOT / "docs/cpp.md").read_text(encoding="utf-8"))[1]
     run(["sh", "-c", build + " -Wall -Wextra"], folder, env)
     return folder / "a.out"
 
 
-def test_each_example_is_there_in_both_languages():
-    assert len(PYTHON) == len(CPP) == len(PRINTED) > 0
+def test_no_example_is_overlooked():
+    # system/python/docs_test.py runs the Python examples that show no output.
+    assert len(PYTHON) == len(pages.blocks_of("docs/python.md", "text")) > 0
+    assert len(CPP) == len(pages.blocks_of("docs/cpp.md", "cpp"))
+    assert {output for _, output in CPP} - {output for _, output in PYTHON} == set()
 
 
-@pytest.mark.parametrize("n", EXAMPLES)
+@pytest.mark.parametrize("n", range(len(PYTHON)))
 def test_the_python_example_prints_what_the_page_shows(n, env, tmp_path):
-    source = PYTHON_FRAME.replace("# The example goes here.", PYTHON[n])
-    assert run([sys.executable, "-B", "-c", source], tmp_path, env) == PRINTED[n]
+    source, output = PYTHON[n]
+    assert run([sys.executable, "-B", "-c", source], tmp_path, env) == output
 
 
-@pytest.mark.parametrize("n", EXAMPLES)
+@pytest.mark.parametrize("n", range(len(CPP)))
 def test_the_cpp_example_prints_what_the_page_shows(n, program, env, tmp_path):
-    assert run([program], tmp_path, {**env, "EXAMPLE": str(n)}) == PRINTED[n]
+    assert run([program], tmp_path, {**env, "EXAMPLE": str(n)}) == CPP[n][1]
+
+
+def test_the_staging_configuration_takes_no_lock_in_production(env, tmp_path):
+    (shown,) = [text for text in pages.blocks_of("docs/clients.md", "toml") if "staging" in text]
+    production = env["HOLDFAST_ENDPOINTS"]
+    user = {name: value for name, value in env.items() if name != "HOLDFAST_ENDPOINTS"}
+    (tmp_path / "holdfast").mkdir()
+
+    def run_job(address, cell_id, *options):
+        (tmp_path / "holdfast/client.toml").write_text(
+            re.sub(r"(?<=cell:)\w+", cell_id, shown.replace("staging-lock:7420", address)))
+        return subprocess.run(["lockctl", *options, "run", "job", "--", "true"], check=False,
+                              env={**user, "XDG_CONFIG_HOME": str(tmp_path)},
+                              timeout=120).returncode
+
+    with Cell(nodes=1) as staging:
+        staging.wait_leader()
+        status = run(["lockctl", "--endpoints", staging.endpoints, "status"], tmp_path, env)
+        staging_id = re.search(r"\b[0-9a-f]{16}\b", status.splitlines()[0])[0]
+        assert run_job(staging.endpoints, staging_id) == 0
+        assert run_job(production, staging_id, "--timeout", "2s") == 69

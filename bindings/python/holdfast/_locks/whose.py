@@ -1,4 +1,4 @@
-"""Whose grant it is. docs/clients.md has the rule, and docs/internals/library.md a table.
+"""Whose grant it is. docs/python.md has the rule, and docs/internals/library.md a table.
 
 Claim._is_callers() is that rule, and decides on re-entry, AlreadyHeld and Deadlock.
 Claims.meant() decides which grant a lock object's `held`, `token` and release() mean.
