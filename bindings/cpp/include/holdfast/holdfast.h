@@ -731,6 +731,7 @@ class HOLDFAST_API Grant {
   void release_async(Finished done);
   // Calls back once if the hold is lost: with its lease, at its max_hold, or by an administrator's
   // force, which the next renewal reveals. It never begins after a release or the destructor.
+  // A grant has one such callback: a second call replaces the first callback.
   void on_lost(std::function<void(const Error& why)> callback);
 
  private:
