@@ -6,8 +6,8 @@
 #   HOLDFAST_ENDPOINTS=holdfast-client.NAMESPACE.svc:7420
 # Changing `replicas` doesn't change the cell: see docs/membership.md.
 #
-# docs/install.md says how to update the pods, and how to bring back a pod that lost its volume.
-# For TLS, make the secret as it says, and take "#tls " off the lines below.
+# docs/kubernetes.md explains how to update the pods and how to replace a pod that lost its volume.
+# For TLS, create the Secret as described there, and remove "#tls " from the lines below.
 apiVersion: v1
 kind: Service
 metadata:

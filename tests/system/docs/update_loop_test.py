@@ -1,11 +1,11 @@
-"""The loop of install.md that updates pods, on a real cell whose pods all seem ready."""
+"""The loop of kubernetes.md that updates pods, on a real cell whose pods all seem ready."""
 
 import subprocess
 
 import pages
 from cell import wait_for
 
-LOOP, PAST_A_WARNING = pages.blocks_of("docs/install.md", "sh")
+LOOP, PAST_A_WARNING = pages.blocks_of("docs/kubernetes.md", "sh")
 LENIENT = LOOP.replace("lockctl status --check", PAST_A_WARNING.strip())
 # Only a test that expects the loop to go on needs all of its tries, and pauses between them.
 IMPATIENT = "sleep() { :; }; seq() { command seq 12; }"
