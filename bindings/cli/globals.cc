@@ -32,11 +32,12 @@ bool means_json(const std::string& typed) {
 
 void GlobalFlags::add_to(CLI::App& app) {
   add_text(&app, "--endpoints", endpoints_,
-           "HOST[:PORT], URL or unix:PATH, separated by commas; cell:ID bars other cells (env "
-           "HOLDFAST_ENDPOINTS; else client.toml, the local socket, 127.0.0.1:7420)")
+           "HOST[:PORT], URL or unix:PATH, separated by commas; cell:ID rejects nodes of "
+           "other cells (env HOLDFAST_ENDPOINTS; else client.toml, the local socket, "
+           "127.0.0.1:7420)")
       .type_name("LIST");
   add_flag(&app, "--local", globals_.local,
-           "Use this machine's socket, whatever files and variables say")
+           "Use this machine's unix socket, ignoring configured endpoints")
       .excludes("--endpoints");
   add_text(&app, "--cacert", globals_.cacert, "The cell's CA: use TLS (env HOLDFAST_CACERT)")
       .type_name("FILE");
@@ -52,7 +53,7 @@ void GlobalFlags::add_to(CLI::App& app) {
   app.add_flag("-v,--verbose", globals_.verbose, "Say what happens; status: show all columns");
   app.add_flag("--no-pager", globals_.no_pager, "Don't show long lists in $PAGER");
   add_choice(&app, "--color", color_, {"auto", "always", "never"},
-             "Whether headings stand out (auto: on a terminal)");
+             "Whether to highlight headings (auto: on a terminal)");
   app.set_version_flag("--version", base::version_line("lockctl"), "Print the version");
 }
 

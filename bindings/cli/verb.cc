@@ -414,7 +414,8 @@ void add_acquire_options(CLI::App* app, AcquireOptions& options) {
 }
 
 void add_ttl_option(CLI::App* app, std::optional<std::chrono::milliseconds>& ttl) {
-  add_duration(app, "--ttl", ttl, "How long the lease outlives its last renewal (10s)", kTtlRange);
+  add_duration(app, "--ttl", ttl, "The lease expires this long after its last renewal (10s)",
+               kTtlRange);
 }
 
 std::chrono::milliseconds checked_ttl(const std::optional<std::chrono::milliseconds>& ttl) {

@@ -74,21 +74,19 @@ CommandLine read_flags(int argc, const char* const* argv, std::vector<Problem>& 
     option->multi_option_policy(setting.key == "listen" ? CLI::MultiOptionPolicy::TakeAll
                                                         : CLI::MultiOptionPolicy::Throw);
   }
-  app.add_flag(
-      "--force-new-cell", line.force_new_cell,
-      "Make a new cell of this node alone, because the majority is lost for good. All leases end. "
-      "Once, by hand: see the manual's backup.md");
+  app.add_flag("--force-new-cell", line.force_new_cell,
+               "After the permanent loss of a majority, create a new cell of this node alone. All "
+               "leases are closed. Use it once, manually: see the manual's backup.md");
   app.add_option(
          "--lost", line.lost,
-         "With --force-new-cell: these nodes are lost for good, though their names can't be "
-         "looked up")
+         "With --force-new-cell: treat these nodes as permanently lost, even if their host names "
+         "don't resolve")
       ->type_name("ID,...")
       ->delimiter(',')
       ->check(CLI::PositiveNumber);
-  app.add_flag(
-      "--give-up-cell", line.give_up_cell,
-      "Move this node's cell of one aside, with all its data, and exit. Once, by hand: see the "
-      "manual's install.md");
+  app.add_flag("--give-up-cell", line.give_up_cell,
+               "Abandon this node's single-node cell: move its data aside, and exit. Use it once, "
+               "manually: see the manual's install.md");
   app.add_flag("--check-config", line.check_config,
                "Check the configuration, print what is in effect and exit");
   app.add_flag("--version", line.version, "Print the version and exit");

@@ -33,20 +33,22 @@ constexpr std::array<Setting, 24> kSettings{{
     {"advertise", SettingKind::kText, "HOST:PORT",
      "Where others reach this node (default: its address in --cluster, else the first --listen)"},
     {"cluster", SettingKind::kList, "ID=HOST:PORT,...",
-     "All 1, 3 or 5 nodes that found the cell, the same list on each (default: this node alone)"},
+     "The 1, 3 or 5 nodes that bootstrap the cell, the same list on each (default: this node "
+     "alone)"},
     {"join", SettingKind::kList, "HOST:PORT,...",
-     "Nodes of a living cell, which takes this one in as a learner if its data directory is empty"},
+     "Nodes of an existing cell, which this node joins as a learner if its data directory is "
+     "empty"},
     {"http", SettingKind::kText, "HOST:PORT",
      "Serve /metrics, /livez and /readyz there, to whoever may reach it (default: nowhere)"},
     {"http-api", SettingKind::kBoolean, "true|false",
-     "Answer HTTP requests for locks, and serve the console, where it listens (default true)"},
+     "Serve the HTTP API and the console on the --listen addresses (default true)"},
     {"http-hosts", SettingKind::kList, "NAME,...",
      "More names that an HTTP request without TLS may have as its Host, such as a load balancer's"},
     {"max-connections", SettingKind::kNumber, "N",
      "Connections of clients that may be open at once (default 20000)"},
     {"tls", SettingKind::kText, "MODE",
-     "off, optional (TLS and plain on one port) or required; a running cell takes each step on all "
-     "nodes before the next (default off)"},
+     "off, optional (TLS and plaintext on one port) or required; in a running cell, move all "
+     "nodes to one mode before the next (default off)"},
     {"cacert", SettingKind::kText, "FILE", "The cell's CA certificate for mTLS, or several"},
     {"cert", SettingKind::kText, "FILE", "This node's certificate, from `lockctl cert node`"},
     {"key", SettingKind::kText, "FILE", "Its private key"},
@@ -59,8 +61,8 @@ constexpr std::array<Setting, 24> kSettings{{
     {"election", SettingKind::kDuration, "DURATION",
      "How long to wait for the leader before an election; at least 4 heartbeats (default 500ms)"},
     {"log-slots", SettingKind::kNumber, "N",
-     "Slots of the log to keep for nodes that were away; 4 times as many while a node needs them "
-     "(default 100000)"},
+     "Log entries to retain so that nodes can catch up after an outage; 4 times as many "
+     "while a node needs them (default 100000)"},
     {"log-bytes", SettingKind::kNumber, "BYTES", "The same limit in bytes (default 67108864)"},
     {"scrub-interval", SettingKind::kDuration, "DURATION",
      "The time between two checks of the databases for corruption (default 6h)"},

@@ -127,11 +127,12 @@ void add_bench(Verbs& verbs) {
   add_choice(app, "--workload", options->load.workload,
              {"pairs", "handoff", "renew", "expiry", "watch", "mixed"},
              "What an operation is (pairs)");
-  add_count(app, "--clients", options->load.clients, 1, 100'000, "How many at once (64)");
+  add_count(app, "--clients", options->load.clients, 1, 100'000,
+            "The number of concurrent clients (64)");
   add_count(app, "--connections", options->load.connections, 1, 256,
             "How many connections the clients share (1)");
   add_count(app, "--locks", options->load.locks, 1, 1'000'000,
-            "pairs: choose among so many (one for each client)");
+            "pairs: the number of locks to choose from (one for each client)");
   add_flag(app, "--batch", options->load.batch,
            "renew: one call for all leases of a connection, as the library does by itself");
   add_duration(app, "--duration", options->duration, "How long to measure (5s)");

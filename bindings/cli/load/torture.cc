@@ -306,19 +306,19 @@ int torture(Context& context, const TortureArgs& options) {
 void add_torture(Verbs& verbs) {
   auto options = std::make_shared<TortureArgs>();
   CLI::App* app = verbs.add(
-      "torture", "Have clients fight for locks, and check that the cell keeps its promises",
-      "Each of the clients acquires and releases locks of the run's own, exclusive and shared.\n"
-      "It checks that no two clients are certain of conflicting holds at once, that no token comes "
-      "twice, and that no certain holder meets a greater token. Break things\n"
-      "meanwhile: kill nodes, part networks, stop processes. Exit 0: all was kept; 1: a promise\n"
-      "was broken, told on stderr; 69: nothing was granted.\n"
+      "torture", "Check mutual exclusion with clients that compete for locks",
+      "Each client acquires and releases exclusive and shared test locks. The test checks\n"
+      "that no two clients consider conflicting locks valid at once, that no token is issued\n"
+      "twice, and that no valid holder encounters a higher token. Inject faults meanwhile:\n"
+      "kill nodes, partition the network, stop processes. Exit 0: no violation; 1: a\n"
+      "violation, reported on stderr; 69: nothing was granted.\n"
       "\nExample:\n"
       "  lockctl torture --duration 1m --clients 20");
   add_duration(app, "--duration", options->duration, "How long (10s)");
   add_count(app, "--clients", options->clients, 2, kMaxClients,
             "How many, each with a thread (10)");
   add_text(app, "--history", options->history,
-           "Write what the clients saw to this file, for a checker of histories")
+           "Write what the clients saw to this file, for an external consistency checker")
       .type_name("FILE");
   verbs.on(app, [options](Context& context) { return torture(context, *options); });
 }

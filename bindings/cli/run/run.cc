@@ -190,19 +190,22 @@ void add_run_options(CLI::App* app, RunOptions& options) {
                "From SIGTERM to SIGKILL (a quarter of the TTL, at most 2s)");
   add_choice(app, "--end-leftovers", options.end_leftovers,
              {"group", "all", "none", "readers", "wait"},
-             "What to end after CMD (group, all, none), or to await (readers of its pipes; "
-             "wait: every process, even gpg-agent, ssh's ControlPersist or a restarted server)");
+             "Which background processes to terminate after CMD exits (group, all, none), "
+             "or to wait for (readers: those that read its pipes; wait: every process, "
+             "even gpg-agent, ssh's ControlPersist or a restarted server)");
   add_choice(app, "--signal-to", options.signal_to, {"group", "command"},
-             "Who gets a SIGTERM, SIGINT or SIGQUIT that lockctl gets (group)");
+             "Where to forward SIGTERM, SIGINT and SIGQUIT (group)");
   group_options(app, kEndHeading, {"--kill-grace", "--end-leftovers", "--signal-to"});
   add_duration(app, "--ride-out", options.ride_out,
-               "Pause CMD for up to so long, and don't end it. Unsafe with docker run and "
-               "ssh -tt: their work isn't paused. For a batch job, try a long --ttl first",
+               "If the lease can't be renewed, pause CMD for up to this long instead of "
+               "terminating it. Unsafe with docker run and ssh -tt: their work isn't paused. "
+               "For a batch job, try a long --ttl first",
                "of at most 7d");
   add_text_or_empty(app, "--on-jeopardy", options.on_jeopardy,
-                    "Run by /bin/sh when the renewal is overdue, CMD paused, all safe, or lost")
+                    "A shell command to run when a renewal is overdue, the job is paused, the "
+                    "lease is safe again, or it is lost")
       .type_name("CMD");
-  group_options(app, "When the cell is away", {"--ttl", "--ride-out", "--on-jeopardy"});
+  group_options(app, "When the cell is unreachable", {"--ttl", "--ride-out", "--on-jeopardy"});
   group_options(app, kWaitHeading, {"--no-wait", "--wait"});
 }
 
@@ -210,8 +213,9 @@ namespace {
 
 constexpr char kDetails[] =
     "Waits for the lock, runs CMD, and releases the lock. CMD finds its fencing token in\n"
-    "HOLDFAST_TOKEN. If the lock can't be kept, CMD and all that it started are ended before the\n"
-    "lock can pass on. `man lockctl-run` has the variables, the signals and the limits.\n"
+    "HOLDFAST_TOKEN. If the lock can't be kept, CMD and all that it started are terminated\n"
+    "before another client can acquire the lock. `man lockctl-run` has the variables, the\n"
+    "signals and the limits.\n"
     "\n"
     "Exit: CMD's status; 1 not acquired (-E); 69 cell unreachable; 76 lock lost; 126 CMD can't be\n"
     "run; 127 CMD not found.\n"
@@ -231,14 +235,14 @@ void add_run(Verbs& verbs) {
   auto options = std::make_shared<RunOptions>();
   CLI::App* app = verbs.add("run", "Run a command while holding a lock", kDetails);
   add_acquire_options(app, options->acquire);
-  add_more_locks(app, options->acquire.more_locks, "Also this lock, together with LOCK");
+  add_more_locks(app, options->acquire.more_locks, "Also acquire this lock, atomically with LOCK");
   add_count(app, "-E,--not-acquired", options->not_acquired, 0, 255,
             "Exit code if -n or -w did not get it (1)")
       .type_name("CODE");
   add_duration(app, "--at-least", options->at_least,
                "Keep the lock this long after its grant, even if CMD ends earlier",
                "of at most 7d");
-  add_duration(app, "--max-hold", options->max_hold, "End CMD after so long, and exit 76");
+  add_duration(app, "--max-hold", options->max_hold, "Terminate CMD after this long, and exit 76");
   add_run_options(app, *options);
   group_options(app, "What to hold",
                 {"--shared", "--mode", "--permits", "--capacity", "--reason", "--with"});

@@ -37,7 +37,8 @@ base::RuleKey checked_key(const std::string& who, const std::string& prefix) {
 void add_who(CLI::App* app, std::string& who) {
   add_text(app, "WHO", who,
            "alice, uri:URI, dns:HOST, unix:alice, @billing, @unix:ops, cert:FINGERPRINT, "
-           "@tls:any (all with a certificate), or * (strangers too)")
+           "@tls:any (all with a certificate), or * (everyone, even unauthenticated "
+           "clients)")
       .required();
 }
 
@@ -73,7 +74,7 @@ void add_set(Verbs& verbs, CLI::App* group) {
   static const std::vector<std::string> kRights = {"none", "read", "use", "admin"};
   auto options = std::make_shared<RuleOptions>();
   CLI::App* app = verbs.add_under(
-      group, "set", "Give somebody a right below a prefix",
+      group, "set", "Set a client's permission for a prefix",
       "read: show, why, history, watch, get. use: also acquire, elect, put, txn. admin: also\n"
       "release-force, drain, quota, semaphore, and the rules below the prefix. The longest prefix\n"
       "decides; '' is the whole cell. `none` at '' bans a name, a group or a certificate. Only\n"
@@ -127,9 +128,12 @@ std::string rule_to_json(const Rule& rule) {
 }
 
 void add_list(Verbs& verbs, CLI::App* group) {
-  CLI::App* app = verbs.add_under(group, "ls", "List the rules",
-                                  "You see the rules that apply to you, and those that reach what\n"
-                                  "you administer.\n\nExample:\n  lockctl acl ls");
+  CLI::App* app = verbs.add_under(
+      group, "ls", "List the rules",
+      "You see the rules that apply to you, and those that affect the prefixes that you\n"
+      "administer.\n"
+      "\nExample:\n"
+      "  lockctl acl ls");
   verbs.on(app, [](Context& context) {
     const Rules rules = context.connect().rules();
     Table table({"WHO", "PREFIX", "RIGHT", "BY"});
@@ -236,12 +240,13 @@ bool would_lock_out(const Context& context, Cell& cell, const Rules& rules) {
 void add_enable(Verbs& verbs, CLI::App* group) {
   auto force = std::make_shared<bool>(false);
   CLI::App* app = verbs.add_under(
-      group, "enable", "Switch the rules on",
-      "All nodes must require TLS, unless the cell has one node. You must be an administrator by\n"
-      "the rules. Everybody who holds or waits for a lock, or did in the last 7 days, must keep\n"
-      "the right to use it. Else it says what is missing, and exits 1. A busy cell's history is\n"
-      "shorter than 7 days: it says how far back it could see.\n"
-      "\nExample:\n  lockctl acl enable");
+      group, "enable", "Start enforcing the access rules",
+      "All nodes must require TLS, unless the cell has one node. The rules must make you an\n"
+      "administrator. Everybody who holds or waits for a lock, or did in the last 7 days,\n"
+      "must keep the right to use it. Else it says what is missing, and exits 1. A busy\n"
+      "cell's history is shorter than 7 days: it says how far back it could see.\n"
+      "\nExample:\n"
+      "  lockctl acl enable");
   add_flag(app, "--force", *force, "Also if present or recent users lose their right");
   verbs.on(app, [force](Context& context) {
     Cell cell = context.connect();

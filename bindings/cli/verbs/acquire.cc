@@ -182,9 +182,9 @@ void add_acquire(Verbs& verbs) {
   CLI::App* app = verbs.add(
       "acquire", "Take a lock for a script that renews the lease itself",
       "Prints lease=... token=... deadline=... (unix ms), and for a semaphore\n"
-      "permit_numbers=... too. Without --lease a lease is opened.\n"
-      "Nobody renews it: do so before the deadline, or the lock passes on. `run` does all of that\n"
-      "for you.\n"
+      "permit_numbers=... too. Without --lease a lease is opened. The lease is not renewed\n"
+      "automatically: renew it before the deadline, or the lock is released. `run` does all\n"
+      "of that for you.\n"
       "\nExample:\n"
       "  grant=$(lockctl acquire --ttl 1m billing/ledger) || exit\n"
       "  eval \"$grant\"\n"

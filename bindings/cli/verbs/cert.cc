@@ -275,9 +275,10 @@ void add_cert(Verbs& verbs) {
                       "  lockctl cert client alice --group billing");
   CLI::App* app = verbs.add_under(
       group, "ca", "Make a cell's CA: ca.crt and ca.key",
-      "Every node and client gets ca.crt. Keep ca.key away from all of them: its owner can take\n"
-      "any name. Exit 1 if the directory has a CA already.\n"
-      "\nExample:\n  lockctl cert ca --out certs");
+      "Every node and client gets ca.crt. Keep ca.key away from all of them: whoever has it\n"
+      "can impersonate any node or client. Exit 1 if the directory has a CA already.\n"
+      "\nExample:\n"
+      "  lockctl cert ca --out certs");
   add_maker(verbs, app, Subject::Kind::kCa, make_ca);
 
   app = verbs.add_under(
@@ -290,8 +291,10 @@ void add_cert(Verbs& verbs) {
 
   app = verbs.add_under(
       group, "client", "Make a client's certificate: NAME.crt and NAME.key",
-      "Rules know the client as NAME, and each group as @G. The files replace older ones.\n"
-      "\nExample:\n  lockctl cert client alice --group billing --out certs");
+      "Access rules refer to the client as NAME, and each group as @G. The files replace\n"
+      "older ones.\n"
+      "\nExample:\n"
+      "  lockctl cert client alice --group billing --out certs");
   options = add_maker(verbs, app, Subject::Kind::kClient, make_client);
   add_text(app, "NAME", options->subject.name, "Up to 64 bytes, without a colon").required();
   add_texts(app, "--group", options->subject.groups, "A group of the client; may be repeated")

@@ -170,13 +170,13 @@ int check(Context& context, bool deep) {
 
 void add_check(Verbs& verbs) {
   auto deep = std::make_shared<bool>(false);
-  CLI::App* app =
-      verbs.add("check", "Compare the state of all nodes at one slot",
-                "Exit 1 if a node that answers has another state than the others, or a corrupt\n"
-                "database, or if the endpoints belong to more than one cell. The cell serves on\n"
-                "meanwhile.\n"
-                "\nExample:\n"
-                "  lockctl check --deep");
+  CLI::App* app = verbs.add(
+      "check", "Compare the state of all nodes at the same log position",
+      "Exit 1 if a node that answers has another state than the others, or a corrupt\n"
+      "database, or if the endpoints belong to more than one cell. The cell keeps serving\n"
+      "clients meanwhile.\n"
+      "\nExample:\n"
+      "  lockctl check --deep");
   add_flag(app, "--deep", *deep, "Look at every page and row of the databases as well");
   verbs.on(app, [deep](Context& context) { return check(context, *deep); });
 }

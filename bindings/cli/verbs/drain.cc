@@ -62,9 +62,9 @@ void add_drain(Verbs& verbs) {
   auto options = std::make_shared<DrainArgs>();
   CLI::App* app = verbs.add(
       "drain", "Stop granting locks under a prefix",
-      "Holders keep their locks. Tries fail. Waiters keep waiting, and are served in order after "
-      "--end. An\n"
-      "upgrade waits as well. Waiters see the reason. The history records it with your name.\n"
+      "Holders keep their locks. Non-blocking acquires fail. Waiters keep waiting, and are\n"
+      "served in order after --end. A holder that upgrades its lock mode waits as well.\n"
+      "Waiters see the reason. The history records it with your name.\n"
       "\nExample:\n"
       "  lockctl drain billing/ --reason 'moving to new disks'\n"
       "  lockctl drain --end billing/");

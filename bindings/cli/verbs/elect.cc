@@ -53,13 +53,14 @@ int lead(Context& context, const RunOptions& options) {
 }
 
 constexpr char kElectDetails[] =
-    "Waits to be the one leader of NAME. With a CMD, runs it while leading, with all that `run`\n"
-    "promises, and resigns when it ends; HOLDFAST_TOKEN is the term. Without a CMD, prints that it "
-    "leads. It then resigns at a signal, or exits 76 if the lease is lost.\n"
-    "--value is what `observe` and `show -o json` tell of the leader. While it stands by, it\n"
-    "ignores SIGHUP, SIGUSR1 and SIGUSR2, and waits through outages of any length.\n"
-    "Give a service --end-leftovers group. It can crash with status 0, as when a thread of Java\n"
-    "or Python throws, and would stay leader for as long as a helper has its pipe as input.\n"
+    "Waits to be the one leader of NAME. With a CMD, runs it while leading, with the same\n"
+    "guarantees as `run`, and resigns when it exits; HOLDFAST_TOKEN is the term. Without a\n"
+    "CMD, prints that it leads. It then resigns at a signal, or exits 76 if the lease is\n"
+    "lost. --value is published to `observe` and `show -o json`. While it stands by, it\n"
+    "ignores SIGHUP, SIGUSR1 and SIGUSR2, and waits through outages of any length. Use\n"
+    "--end-leftovers group for a service. A service can crash with status 0, as after an\n"
+    "uncaught exception in a Java or Python thread, and lockctl would otherwise remain the\n"
+    "leader for as long as a helper process reads from one of the service's pipes.\n"
     "\nExamples:\n"
     "  lockctl elect jobs/scheduler --value host-1:8080 --end-leftovers group \\\n"
     "    -- ./scheduler\n"

@@ -113,12 +113,12 @@ void add_history(Verbs& verbs) {
       "  lockctl history --since 2025-12-26T14:00:00+01:00\n"
       "  lockctl history billing/ledger --since 1234 -f");
   add_text(app, "LOCK", options->lock,
-           "Of this lock or key alone; with a / at its end, of all under it");
+           "Show only this lock or key; with a trailing /, everything under that prefix");
   add_text(app, "--since", options->since,
-           "From this revision on, so long ago (2h), or from this date and time (local, if "
-           "it has no zone)")
+           "Start at this revision, this long ago (2h), or at this date and time (local, "
+           "if it has no zone)")
       .type_name("REV|DUR|TIME");
-  add_flag(app, "-f,--follow", options->follow, "Go on with what happens from now on");
+  add_flag(app, "-f,--follow", options->follow, "Continue to print new events");
   verbs.on(app, [options](Context& context) { return history(context, *options); });
 }
 

@@ -226,7 +226,8 @@ void add_init(Verbs& verbs) {
       "start the cell; docs/production.md explains them. It contacts no host and overwrites\n"
       "nothing: exit 1 if one of the folders exists.\n"
       "\nExample:\n  lockctl init lock1 lock2 lock3");
-  add_texts(app, "HOST", options->hosts, "1, 3 or 5 of HOST[:PORT], as clients dial them (7420)")
+  add_texts(app, "HOST", options->hosts,
+            "1, 3 or 5 of HOST[:PORT], as clients will connect to them (default port 7420)")
       .required();
   add_text(app, "--out", options->out, "Where to write the folders (holdfast-cell)")
       .type_name("DIR");

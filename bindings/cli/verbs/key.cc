@@ -55,8 +55,9 @@ void add_get(Verbs& verbs, CLI::App* group) {
   add_flag(app, "--raw", options->raw, "The bytes of the value alone, without a line end");
   add_flag(app, "--stale", options->stale,
            "From whichever node answers, also without a majority; -v says how old");
-  add_flag(app, "--anywhere", options->anywhere,
-           "From whichever node answers, as new as the leader's answer would be")
+  add_flag(
+      app, "--anywhere", options->anywhere,
+      "From whichever node answers, after it has checked with the leader that it is up to date")
       .excludes("--stale");
   verbs.on(app, [options](Context& context) { return get(context, *options); });
 }
@@ -178,8 +179,9 @@ void add_key_ls(Verbs& verbs, CLI::App* group) {
   add_prefix(app, options->prefix, "Only keys whose names begin with it");
   add_flag(app, "--stale", options->stale,
            "From whichever node answers, also without a majority; -v says how old");
-  add_flag(app, "--anywhere", options->anywhere,
-           "From whichever node answers, as new as the leader's answer would be")
+  add_flag(
+      app, "--anywhere", options->anywhere,
+      "From whichever node answers, after it has checked with the leader that it is up to date")
       .excludes("--stale");
   verbs.on(app, [options](Context& context) { return ls(context, *options); });
 }

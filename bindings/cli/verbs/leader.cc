@@ -48,10 +48,11 @@ void add_leader(Verbs& verbs) {
   auto to = std::make_shared<uint64_t>(0);
   CLI::App* app = verbs.add_under(
       group, "transfer", "Have the leader hand over to another voter",
-      "To the voter with this id, or else to the one that is furthest; prints who leads then.\n"
-      "Locks and leases stay as they are, and clients follow by themselves. Refused (exit 1, with\n"
-      "the reason) if that voter doesn't answer or is behind.\n"
-      "\nExample:\n  lockctl leader transfer 2");
+      "To the voter with this id, or else to the most up-to-date one; prints the new leader.\n"
+      "Locks and leases stay as they are, and clients follow by themselves. Refused (exit 1,\n"
+      "with the reason) if that voter doesn't answer or is behind.\n"
+      "\nExample:\n"
+      "  lockctl leader transfer 2");
   add_count(app, "ID", *to, 1, UINT32_MAX, "The voter that is to lead").type_name("");
   verbs.on(app, [to](Context& context) { return transfer(context, *to); });
 }

@@ -104,13 +104,13 @@ int renew(Context& context, const RenewOptions& options) {
 
 void add_renew(Verbs& verbs, CLI::App* group) {
   auto options = std::make_shared<RenewOptions>();
-  CLI::App* app =
-      verbs.add_under(group, "renew", "Renew a lease, once or again and again",
-                      "With --every it goes on until the script that started it has ended, or a\n"
-                      "signal ends it; it exits 76 when the lease is gone. A third of the TTL is\n"
-                      "a good pace. Started by setsid, it outlives the script.\n"
-                      "\nExample:\n"
-                      "  lockctl lease renew \"$lease\" --every 3s &");
+  CLI::App* app = verbs.add_under(
+      group, "renew", "Renew a lease, once or again and again",
+      "With --every it goes on until the script that started it has ended, or a signal ends\n"
+      "it; it exits 76 when the lease is gone. A third of the TTL is a suitable interval.\n"
+      "Started by setsid, it outlives the script.\n"
+      "\nExample:\n"
+      "  lockctl lease renew \"$lease\" --every 3s &");
   add_text(app, "ID", options->lease, "The lease").type_name("").required();
   add_duration(app, "--every", options->every, "Keep renewing, at this interval");
   add_count(app, "--while", options->while_pid, 1, INT_MAX,

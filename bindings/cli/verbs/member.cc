@@ -189,15 +189,16 @@ void add_replace(Verbs& verbs, CLI::App* group) {
   auto options = std::make_shared<ReplaceOptions>();
   CLI::App* app = verbs.add_under(
       group, "replace", "Put a new node in the place of one that is dead or lost its disk",
-      "Adds NEW as a learner, waits until it has caught up, promotes it, and removes OLD; or, if\n"
-      "NEW comes to OLD's address, removes OLD first. NEW has an id that no node of the cell ever\n"
-      "had, an empty data directory, and is started with --join, before or after. The same\n"
-      "command continues what was interrupted.\n"
-      "\nExample:\n  lockctl member replace 2 4=10.0.0.4:7420");
-  add_count(app, "OLD", options->old, 1, UINT32_MAX, "The id of the node that goes")
+      "Adds NEW as a learner, waits until it has caught up, promotes it, and removes OLD; or,\n"
+      "if NEW has the same address as OLD, removes OLD first. NEW has an id that no node of\n"
+      "the cell ever had, an empty data directory, and is started with --join, before or\n"
+      "after. If it is interrupted, run it again to continue.\n"
+      "\nExample:\n"
+      "  lockctl member replace 2 4=10.0.0.4:7420");
+  add_count(app, "OLD", options->old, 1, UINT32_MAX, "The id of the node to remove")
       .type_name("")
       .required();
-  add_text(app, "NEW", options->named, "The one that comes: ID=HOST:PORT").type_name("").required();
+  add_text(app, "NEW", options->named, "The node to add: ID=HOST:PORT").type_name("").required();
   add_duration(app, "-w,--wait", options->wait, "How long NEW may take to catch up (default 10m)");
   verbs.on(app, [options](Context& context) { return replace(context, *options); });
 }
@@ -249,8 +250,9 @@ void add_member(Verbs& verbs) {
       "\nExample:\n  lockctl member add 4=10.0.0.4:7420");
   add_named(verbs, group, "add", "Add a node as a learner, which doesn't vote",
             "Its id must be one that no node of the cell ever had. Start it with an empty data\n"
-            "directory and --join; without rules, a node that does so adds itself.\n"
-            "\nExample:\n  lockctl member add 4=10.0.0.4:7420",
+            "directory and --join; unless access control is enabled, such a node adds itself.\n"
+            "\nExample:\n"
+            "  lockctl member add 4=10.0.0.4:7420",
             &Cell::add_member);
   add_by_id(verbs, group, "promote", "Make a learner a voter, once it has caught up",
             "Refused as long as it hasn't joined or is too far behind, and says how far.\n"

@@ -43,13 +43,14 @@ void print_members(Output& out, const CellStatus& status, int64_t asked_ms) {
 void add_members(Verbs& verbs) {
   CLI::App* app = verbs.add(
       "members", "Show the cell's voters and learners, and their lag",
-      "LAG is how many chosen slots a node hasn't applied yet. A node that doesn't answer is "
-      "`unreachable`. LOG and STATE are the sizes of its databases.\n"
-      "CLOCK is by how much its clock runs faster than the leader's. LEVEL is the feature\n"
-      "level that its version knows; the cell's own is in the first line.\n"
-      "With TLS, the fingerprint of each node's certificate follows the table.\n"
-      "Exit 1 if the endpoints belong to more than one cell: each is shown by itself.\n"
-      "\nExample:\n  lockctl members -o json");
+      "LAG is how many committed log entries a node hasn't applied yet. A node that doesn't\n"
+      "answer is `unreachable`. LOG and STATE are the sizes of its databases. CLOCK is by how\n"
+      "much its clock runs faster than the leader's. LEVEL is the feature level that its\n"
+      "version knows; the cell's own is in the first line. With TLS, the fingerprint of each\n"
+      "node's certificate follows the table. Exit 1 if the endpoints belong to more than one\n"
+      "cell: each is shown by itself.\n"
+      "\nExample:\n"
+      "  lockctl members -o json");
   verbs.on(app, [](Context& context) {
     const int64_t asked_ms = wall_now_ms();
     const CellStatus status = context.connect().status();

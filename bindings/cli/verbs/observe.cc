@@ -23,10 +23,10 @@ std::string line_of(const std::optional<Leader>& leader) {
 void add_observe(Verbs& verbs) {
   auto name = std::make_shared<std::string>();
   CLI::App* app = verbs.add(
-      "observe", "Follow who leads, from now on, until ended",
-      "One line for the present leader and for each change: another leader, another value of the\n"
-      "same one, or that nobody leads. With -o json, one object a line: name and leader, null\n"
-      "for a vacancy.\n"
+      "observe", "Print an election's leader, and then each change",
+      "One line for the present leader and for each change: another leader, a new value from\n"
+      "the same leader, or that nobody leads. With -o json, one object a line: name and\n"
+      "leader, null for a vacancy.\n"
       "\nExample:\n"
       "  lockctl observe jobs/scheduler");
   add_name(app, *name, "What is led");

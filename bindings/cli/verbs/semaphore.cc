@@ -18,7 +18,7 @@ void add_capacity_set(Verbs& verbs, CLI::App* group) {
   };
   auto options = std::make_shared<Options>();
   CLI::App* app = verbs.add_under(
-      group, "set", "Set the capacity, whatever number the clients give",
+      group, "set", "Set the capacity, overriding the one that the clients specify",
       "A higher capacity lets waiters in at once. With a lower one the holders stay, and nobody\n"
       "is let in until enough of them have left.\n"
       "\nExample:\n"
@@ -38,7 +38,7 @@ void add_capacity_set(Verbs& verbs, CLI::App* group) {
 void add_reset(Verbs& verbs, CLI::App* group) {
   auto name = std::make_shared<std::string>();
   CLI::App* app = verbs.add_under(
-      group, "reset", "Let the clients' own number count again",
+      group, "reset", "Go back to the capacity that the clients specify",
       "While it is in use the semaphore keeps the capacity that was set, and a client with\n"
       "another number is refused. Exit 1 if none was set.\n"
       "\nExample:\n"

@@ -116,15 +116,17 @@ void add_save(Verbs& verbs, CLI::App* group) {
   auto path = std::make_shared<std::string>();
   CLI::App* app = verbs.add_under(
       group, "save", "Save the whole state of the running cell into a file",
-      "The cell serves on. The file is checked, and has its name only when it is whole.\n"
-      "It holds the secrets of leases: keep it as you keep the data directories.\n"
-      "Links are followed. A pipe or a device gets the backup after it was checked.\n"
+      "The cell keeps serving clients. The backup is verified, and is renamed to FILE only\n"
+      "when it is complete. It contains lease secrets, so protect it like the data\n"
+      "directories. Symbolic links are followed. A pipe or a device gets the backup after it\n"
+      "was checked.\n"
       "\nExample:\n"
       "  lockctl snapshot save /backup/cell-$(date +%F).hf");
   add_text(app, "FILE", *path, "Where to; replaced if it is there. -: the standard output")
       .required();
   auto keeps_room = std::make_shared<bool>();
-  add_flag(app, "--keep-room", *keeps_room, "Exit 73 if the backup would leave its disk low");
+  add_flag(app, "--keep-room", *keeps_room,
+           "Exit 73 if the backup would leave too little free disk space");
   verbs.on(app, [path, keeps_room](Context& context) { return save(context, *path, *keeps_room); });
 }
 
@@ -255,9 +257,9 @@ void add_restore(Verbs& verbs, CLI::App* group) {
   auto options = std::make_shared<RestoreOptions>();
   CLI::App* app = verbs.add_under(
       group, "restore", "Restore a backup, as a new cell",
-      "Needs no cell, and no node of the old one may run any more. Makes the data directories\n"
-      "of a new cell: DIR itself for one node, DIR/ID for each of several. All leases are\n"
-      "ended, and revisions jump so far that no token comes twice.\n"
+      "Needs no cell, and all nodes of the old cell must be stopped permanently. Makes the\n"
+      "data directories of a new cell: DIR itself for one node, DIR/ID for each of several.\n"
+      "All leases are closed, and revisions skip ahead so that no token is issued twice.\n"
       "\nExample:\n"
       "  lockctl snapshot restore cell.hf --data-dir new \\\n"
       "    --cluster 1=lock1:7420,2=lock2:7420,3=lock3:7420");

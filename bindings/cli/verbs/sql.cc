@@ -76,9 +76,9 @@ void add_sql(Verbs& verbs) {
   CLI::App* app = verbs.add(
       "sql", "Query a node's database in SQL",
       "One SELECT over the tables leases, locks, holds, waiters, keys, events, client,\n"
-      "event_owner and meta of the node that is reached first: of another with --endpoints. It\n"
-      "answers without a majority, too. Nothing can be changed, and secrets read as NULL. With\n"
-      "-o json, one object a row, integers as strings.\n"
+      "event_owner and meta on the first reachable node; choose a node with --endpoints. It\n"
+      "answers without a majority, too. Nothing can be changed, and secrets read as NULL.\n"
+      "With -o json, one object a row, integers as strings.\n"
       "\nThe tables have lease ids as decimal numbers, and values as blobs. The views\n"
       "shown_leases, shown_locks, shown_holds, shown_waiters, shown_keys and shown_events have\n"
       "ids in hex and values as text, as all other verbs do. By hand, that is printf('%x', lease)\n"

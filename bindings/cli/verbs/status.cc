@@ -84,16 +84,17 @@ void add_status(Verbs& verbs) {
       "status", "Show the cell's nodes: who leads, who lags, what is wrong",
       "The first line names the cell, and says how many more voters may fail. Below the table\n"
       "are the findings: what is wrong, and what to do.\n"
-      "\nLAG is how many slots a node hasn't applied yet. CLOCK is by how much its clock runs\n"
-      "faster than the leader's. Exit 69 if none of them leads, and 1 if the endpoints belong to\n"
-      "more than one cell: each is shown by itself.\n"
+      "\nLAG is how many log entries a node hasn't applied yet. CLOCK is by how much its clock\n"
+      "runs faster than the leader's. Exit 69 if none of them leads, and 1 if the endpoints\n"
+      "belong to more than one cell: each is shown by itself.\n"
       "\nWith -v it says where its endpoints come from, and shows more columns. LEVEL is the\n"
       "feature level that a node's version knows; the cell's own, in the first line, is raised by\n"
       "`member upgrade`. LOG and STATE are the sizes of its databases, FREE the space on its\n"
       "disk; only an administrator sees them.\n"
-      "\nExample:\n  lockctl status -o json");
+      "\nExample:\n"
+      "  lockctl status -o json");
   auto check = std::make_shared<bool>(false);
-  add_flag(app, "--check", *check, "Exit 1 if there is a finding that is more than a note");
+  add_flag(app, "--check", *check, "Exit 1 if any finding is critical or a warning");
   verbs.on(app, [check](Context& context) {
     if (context.globals.verbose) tell_location(context);
     const int64_t asked_ms = wall_now_ms();

@@ -212,14 +212,14 @@ void add_top(Verbs& verbs) {
   auto options = std::make_shared<TopArgs>();
   CLI::App* app = verbs.add(
       "top", "Show, live, what goes on: nodes, contended locks, longest waits, busiest owners",
-      "On a terminal the view is renewed until q or Ctrl-C; elsewhere it is printed again each\n"
-      "time. It waits through an outage.\n"
-      "It shows the leader's database, a moment old. With -o json, one object each time.\n"
+      "On a terminal the view is refreshed until q or Ctrl-C; elsewhere it is printed again\n"
+      "each time. It waits through an outage. It reads the leader's database, which lags\n"
+      "slightly. With -o json, one object each time.\n"
       "\nExamples:\n"
       "  lockctl top\n"
       "  lockctl top --times 1 -o json");
   add_duration(app, "--every", options->every, "How often (2s)");
-  add_count(app, "--times", options->times, 1, 1'000'000, "So many times, then end");
+  add_count(app, "--times", options->times, 1, 1'000'000, "Exit after this many refreshes");
   verbs.on(app, [options](Context& context) {
     Top(context, *options).run();
     return kExitDone;

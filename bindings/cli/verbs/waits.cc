@@ -64,7 +64,7 @@ void add_waits(Verbs& verbs) {
       "chain behind it, see `lockctl why`.\n"
       "\nExample:\n"
       "  lockctl waits billing/");
-  add_prefix(app, *prefix, "Only of locks whose names begin with it");
+  add_prefix(app, *prefix, "Only locks whose names begin with it");
   verbs.on(app, [prefix](Context& context) { return waits(context, *prefix); });
 }
 
