@@ -21,7 +21,7 @@ function headline({ status, failure }) {
     warn: () => "The cell serves, but needs attention.",
     bad: () => text(sentence(status.findings[0].message)),
   }[gradeOf(status.findings)]();
-  const cell = status.cell ? `Cell ${status.cell}` : "The cell is not founded yet";
+  const cell = status.cell ? `Cell ${status.cell}` : "The cell is not bootstrapped yet";
   const margin = status.mayFail === 0 ? "no more nodes may fail"
     : `${status.mayFail} more ${status.mayFail === 1 ? "node" : "nodes"} may fail`;
   // A node without a leader can't know the margin: the others may serve.
@@ -49,9 +49,11 @@ function findingItem({ code, severity, node, message, advice }, isHeadline) {
 
 function origin({ status, identity, seenAt, staleMs }) {
   const since = Date.now() - seenAt;
-  const caller = identity.name === "*" ? "a caller without a name" : text(identity.name);
-  return quiet(`Node ${status.answeredBy} answered `, caller,
+  const isAnonymous = identity.name === "*";
+  const caller = isAnonymous ? "your" : [text(identity.name), "'s"];
+  return quiet(`Node ${status.answeredBy} answered `, caller, " request",
     since < 1000 ? " just now. " : ` ${duration(since)} ago. `,
+    isAnonymous && "You are not authenticated. ",
     staleMs !== null && `Its data is ${duration(staleMs + since)} old, and may be out of date.`);
 }
 
@@ -74,7 +76,7 @@ function nodeRow(node, findings) {
     text(node.address), node.role === "leader" ? element("b", {}, "leader") : node.role];
   if (node.role === "unreachable") return [...known, "-", "-", "-", "-", "-"];
   const left = certificateLeft(node);
-  const certificate = left > 0 ? `ends in ${duration(left)}` : "expired";
+  const certificate = left > 0 ? `expires in ${duration(left)}` : "expired";
   return [...known, `${node.lag}`,
     node.disk.size > 0 ? `${bytes(node.disk.free)} of ${bytes(node.disk.size)}` : "-",
     node.clock.known ? `${node.clock.ppm > 0 ? "+" : ""}${node.clock.ppm} ppm` : "-",

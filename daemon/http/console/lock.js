@@ -21,7 +21,7 @@ function claimed(lock, { mode, permits }) {
 
 function holders(lock) {
   const mode = (holder) => (
-    holder.permitNumbers ? `number ${holder.permitNumbers.join(", ")}` : claimed(lock, holder));
+    holder.permitNumbers ? `permit ${holder.permitNumbers.join(", ")}` : claimed(lock, holder));
   const rows = lock.holders.slice(0, ROWS).map((holder) => [
     holder.kept ? "kept for its minimum hold" : text(who(holder)), text(holder.owner.program),
     text(holder.owner.reason), duration(holder.ageMs), mode(holder), holder.token]);
@@ -38,7 +38,7 @@ function queue(lock) {
   const rows = lock.waiters.slice(0, ROWS).map((waiter) => [`${waiter.position}`,
     text(who(waiter)), text(waiter.owner.reason), duration(waiter.ageMs), claimed(lock, waiter)]);
   return section("Queue", lockctl("show", lock.name),
-    table(["Place", "Waiter", "Reason", "Waits for", "Mode"], rows),
+    table(["Position", "Waiter", "Reason", "Waiting for", "Mode"], rows),
     shownOf(lock.waiters, lock.waiterCount));
 }
 

@@ -27,7 +27,7 @@ const isSilence = (error) => error instanceof TypeError || error instanceof DOME
 async function look() {
   const status = await get("status");
   // Behind a balancer or `lockctl console`, another node may answer than served this page.
-  if (!status.findings) throw new Error("An older node answers now. Load the page again.");
+  if (!status.findings) throw new Error("The responding node runs an older version. Reload.");
   const next = { status, identity: await get("whoami"), staleMs: null };
   const read = async (route, query = {}) => {
     if (status.leader) return get(route, query);
@@ -40,7 +40,7 @@ async function look() {
   } catch (error) {
     // The findings stay on the page: they may say why the other reads fail.
     if (!(error instanceof Refusal) && !isSilence(error)) throw error;
-    const message = isSilence(error) ? "The node does not answer about locks." : error.message;
+    const message = isSilence(error) ? "The node didn't respond to lock queries." : error.message;
     next.sections = [nodes(status), element("section", {}, quiet(message))];
   }
   return { ...next, seenAt: Date.now() };

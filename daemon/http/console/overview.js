@@ -32,11 +32,11 @@ function policyTables({ items }) {
   const capacities = items.filter((policy) => "capacity" in policy);
   return [
     drains.length > 0 && section("Drains", "lockctl drain --ls", table(
-      ["Prefix", "For", "By", "Reason"],
+      ["Prefix", "Drained for", "By", "Reason"],
       drains.map((one) => [text(one.prefix), duration(one.ageMs), text(one.by),
         text(one.reason)]))),
     quotas.length > 0 && section("Quotas", "lockctl quota ls", table(
-      ["Of", "Used", "Reason"],
+      ["Prefix or owner", "Used", "Reason"],
       quotas.map((one) => [text("owner" in one ? `owner ${one.owner}` : one.prefix), used(one),
         text(one.reason)]))),
     capacities.length > 0 && section("Capacities", "lockctl semaphore ls", table(

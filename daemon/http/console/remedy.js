@@ -30,10 +30,11 @@ export function remedyFor(name) {
     const isNew = (holder) => !offers.some((offer) => offer.token === holder.token);
     return offers.length > 0 && element("section", { "data-key": "remedy" },
       element("h2", {}, "If it is stuck"),
-      quiet("End the holder's process first. Its hold then ends within its TTL. After a forced "
-        + "release the holder may go on writing, unless a fence stops it."),
+      quiet("Terminate the holder's process first. Its lock is then released within its TTL. "
+        + "After a forced release, the holder can continue to write unless the resource checks "
+        + "fencing tokens."),
       offers.map((offer) => element("div", { class: "offer" },
-        element("p", {}, "To end the hold of ", text(offer.victim), ":"),
+        element("p", {}, "To forcibly release the hold of ", text(offer.victim), ":"),
         element("p", {}, command(offer.line)),
         element("p", { class: "warn" }, caution(offer, lock, why)))),
       lock.holders.slice(0, HOLDS).some(isNew) && quiet("The lock has a new holder. ",

@@ -39,6 +39,6 @@ export function timeline(lock, events, now) {
   });
   const key = (kind) => [element("svg", { class: "key", "aria-hidden": true },
     element("rect", { class: kind, width: "100%", height: "100%", rx: 2 })), kind];
-  return [table(["Who", `The last ${duration(now - begin)}`, "Waited", "Held", "End"], rows),
+  return [table(["Who", `The last ${duration(now - begin)}`, "Waited", "Held", "Status"], rows),
     rows.length > 0 && quiet(key("waited"), key("held"))];
 }
