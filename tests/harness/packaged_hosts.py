@@ -58,7 +58,7 @@ done
 """,
     "systemctl": """
 case $* in
-  "stop holdfastd" | "restart --no-block holdfastd") service holdfastd "$1" ;;
+  "start holdfastd" | "stop holdfastd" | "restart --no-block holdfastd") service holdfastd "$1" ;;
   "enable --now "*) grep -q ^WantedBy= "$SOURCE/packaging/$3"; touch "/run/$3" ;;
   "start "*)
     unit=$(sed -z 's/\\\\\\n//g; s/@bindir@/\\/usr\\/bin/g; s/%%/%/g; s/\\$\\$/$/g' \\

@@ -16,7 +16,7 @@ FOUNDERS = ["lock1", "lock2", "lock3"]
 # portable_test.py follows the archive's form of step 1.
 ON_HOST, ON_CLIENT, INIT, COPY, SECURE, KEEP, *LATER = (
     block for block in blocks_of("docs/production.md", "sh") if "setup.sh" not in block)
-CHOOSE, PREPARE, JOIN, REPLACE, NEW_DISK = blocks_of("docs/membership.md", "sh")
+TAKE_OUT, PUT_BACK, CHOOSE, PREPARE, JOIN, REPLACE, NEW_DISK = blocks_of("docs/membership.md", "sh")
 LOCKED_OUT, SEND, *ROTATE, REVOKE = blocks_of("docs/security.md", "sh")
 NEW_HOST, IDS, RESTORE, BAN_AGAIN = blocks_of("docs/backup.md", "sh")
 WORKER_WORKS = "ssh billing@app1 lockctl run billing/ledger -- true\n"
@@ -124,6 +124,26 @@ def test_empty_hosts_become_a_secure_cell_which_lives_through_every_procedure(tm
         hosts.run(f"lockctl verify kept {token}")
         await_health(hosts)
         check_revoking_and_restoring(hosts)
+
+
+def test_maintenance_stops_a_node_only_while_the_cell_can_spare_one(tmp_path):
+    with empty_hosts(tmp_path, *FOUNDERS) as hosts:
+        install(hosts, *FOUNDERS)
+        hosts.run(INIT + COPY + SECURE + KEEP)
+        await_health(hosts)
+        hosts.run("lockctl leader transfer 2")
+        token = json.loads(hosts.run("lockctl -o json acquire kept --ttl 1h"))["token"]
+
+        hosts.run("systemctl stop holdfastd", "lock3")
+        gives_up = "sleep() { [ $((++polls)) -lt 20 ] || exit 3; }\n"
+        assert hosts.attempt(gives_up + TAKE_OUT).returncode == 3
+        hosts.run("service holdfastd status", "lock2")
+        hosts.run("systemctl start holdfastd", "lock3")
+
+        while_stopped = ("if ssh root@lock2 service holdfastd status; then exit 1; fi\n"
+                         "lockctl run other -- true\n")
+        hosts.run(TAKE_OUT + while_stopped + PUT_BACK + f"lockctl verify kept {token}")
+        assert json.loads(hosts.run("lockctl -o json status"))["mayFail"] == 1
 
 
 def test_a_single_host_follows_the_printed_commands_and_can_grow(tmp_path):
