@@ -7,6 +7,7 @@ import signal
 
 import pytest
 
+import pages
 from cell import ROOT, binary
 from roots import Root
 from tools import run
@@ -164,3 +165,32 @@ def test_an_upgrade_after_a_rollback_starts_the_timer_if_it_is_enabled(host, ins
     host.run(install)
     assert host.shows("ActiveState", timer) == "active"
     host.run(f"systemctl disable --now {timer}")
+
+
+@pytest.mark.parametrize("setting", ["Type=notify\nTimeoutStartSec=3", "WatchdogSec=3"])
+def test_the_drop_in_of_the_election_guide_stops_a_restart_loop(host, setting):
+    unit, override = pages.blocks_of("docs/election.md", "ini")
+    unit = unit.replace("/usr/local/bin/", "/root/")
+    units = "holdfast-a", "holdfast-b"
+    host.run("""echo '#!/bin/sh
+                  while sleep 0.5; do systemd-notify READY=1 WATCHDOG=1; done' >/root/scheduler
+                chmod +x /root/scheduler""")
+    for name in units:
+        host.run(f"cat >/etc/systemd/system/{name}.service <<'END'\n{unit}END")
+        drop_in(host, name, f"[Service]\n{setting}")
+    both = " ".join(units)
+    try:
+        host.run(f"systemctl daemon-reload; systemctl --no-block start {both}")
+        for name in units:
+            host.wait_until(f"test $(systemctl show --value --property NRestarts {name}) -ge 2")
+        host.run(f"systemctl stop {both}")
+        for name in units:
+            drop_in(host, name, f"[Service]\n{setting}\n{override}")
+        host.run(f"systemctl start {both}")
+        host.wait_until("lockctl waits | grep jobs/scheduler")
+        started = [host.shows("MainPID", name) for name in units]
+        host.run("sleep 5")  # longer than both timeouts
+        assert [(host.shows("ActiveState", name), host.shows("MainPID", name))
+                for name in units] == [("active", pid) for pid in started]
+    finally:
+        host.run(f"systemctl stop {both}")

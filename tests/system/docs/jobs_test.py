@@ -87,7 +87,7 @@ def test_the_election_page_prints_what_it_shows(env, tmp_path):
 
 
 def test_the_command_of_the_unit_resigns_after_a_crash_with_status_0(env, tmp_path):
-    (unit,) = pages.blocks_of("docs/election.md", "ini")
+    unit, _ = pages.blocks_of("docs/election.md", "ini")
     line = re.search(r"^ExecStart=/usr/bin/(.*)", unit.replace("\\\n", ""), re.MULTILINE)[1]
     line = line.replace("/usr/local/bin/scheduler", "bash -c 'exec 3> >(exec sleep 99)'")
     assert shell(f"timeout 20 {line}", tmp_path, env).returncode == 0
@@ -97,7 +97,7 @@ def test_the_command_of_the_unit_fails_over_when_it_is_stopped(cell, env, tmp_pa
     def leader():
         return cell.lockctl("-o", "json", "show", "jobs/scheduler").stdout
 
-    (unit,) = pages.blocks_of("docs/election.md", "ini")
+    unit, _ = pages.blocks_of("docs/election.md", "ini")
     line = re.search(r"^ExecStart=/usr/bin/(.*)", unit.replace("\\\n", ""), re.MULTILINE)[1]
     line = line.replace("/usr/local/bin/scheduler", "sh -c 'touch %H; exec sleep infinity'")
     env = as_a_service(cell, tmp_path, env)
