@@ -1,4 +1,4 @@
-"""The FAQ's ways to remove a waiter, on a program with cell.lock() and on lockctl run."""
+"""The manual's ways to remove a waiter, on a program with cell.lock() and on lockctl run."""
 
 import os
 import signal
