@@ -106,6 +106,14 @@ def test_the_search_works_without_a_server(site):
                              ("prometheus", {"monitor.html"}),
                              ("health check", {"#health-checks-probes-and-metrics"}),
                              ("extend lock", {"#how-do-i-extend-a-lock"}),
+                             ("choosing a TTL", {"ttl.html"}),
+                             ("known limitations", {"known-limitations.html"}),
+                             ("staging production", {"#separate-staging-from-production"}),
+                             ("drain maintenance", {"#drain-locks-for-maintenance"}),
+                             ("sql columns", {"locks.html"}),
+                             ("WatchdogSec", {"election.html"}),
+                             ("migrate from Redis", {"porting.html"}),
+                             ("advisory locks", {"porting.html"}),
                              *((words, {"faq.html"}) for words in ASKED)):
             browser.driver.get(f"{site.as_uri()}/search.html?q={urllib.parse.quote(words)}")
             wait_for(lambda: has_found(pages), f"{pages} among the first results for {words}")
