@@ -5,4 +5,5 @@ lockctl_sources += files(
   'process_group.cc',
   'process_tree.cc',
   'process_tree_pause.cc',
+  'shared_process_set.cc',
 )

@@ -37,7 +37,7 @@ bool lists_only(std::string_view list, pid_t one, pid_t other) {
 
 }  // namespace
 
-ProcessTree::ProcessTree() : session_(getsid(0)) {
+ProcessTree::ProcessTree() : session_(getsid(0)), steps_(kMaxProcesses) {
   std::random_device random;
   mark_ = "HOLDFAST_RUN_" + std::to_string(uint64_t{random()} << 32U | random()) + "=1";
   // The first process of a container adopts everybody's orphans.
@@ -70,6 +70,10 @@ ProcessTree::Process* ProcessTree::find(std::vector<Process>& list, pid_t pid) {
   return found != list.end() && found->info.pid == pid ? &*found : nullptr;
 }
 
+bool ProcessTree::is_command(const ProcessInfo& process) const {
+  return process.pid == group_.id() && process.started == started_;
+}
+
 void ProcessTree::look() {
   if (started_ == 0) return;
   earlier_.swap(processes_);
@@ -88,9 +92,8 @@ void ProcessTree::look() {
     }
     const bool in_group = group_exists && info->group == group_.id();
     const bool adopted = adopter_ != 0 && info->parent == adopter_;
-    const bool is_command = *pid == group_.id() && info->started == started_;
     if (info->name() == kGuardName || info->name() == kWatchGuardName) process.role = Role::guard;
-    if (process.role == Role::stranger && (is_command || in_group || adopted)) {
+    if (process.role == Role::stranger && (is_command(*info) || in_group || adopted)) {
       process.role = Role::member;
     }
     processes_.push_back(process);
@@ -156,6 +159,31 @@ void ProcessTree::note_adopted() {
   if (!lists_only(*children, getpid(), group_.id())) look();
 }
 
+void ProcessTree::record_steps() {
+  look();
+  record_steps_of_last_look();
+}
+
+// A child that a step has started since the previous call is a step too.
+void ProcessTree::record_steps_of_last_look() {
+  for (bool grew = true; std::exchange(grew, false);) {
+    for (Process& process : processes_) {
+      if (process.role != Role::member || process.is_recorded_step) continue;
+      const Process* parent = find(processes_, process.info.parent);
+      const bool is_child_of_step = parent != nullptr && parent->is_recorded_step;
+      if (!is_command(process.info) && !is_child_of_step) continue;
+      steps_.add(process.info);
+      process.is_recorded_step = true;
+      grew = true;
+    }
+  }
+}
+
+void ProcessTree::forget_steps() {
+  steps_.clear();
+  for (Process& process : processes_) process.is_recorded_step = false;
+}
+
 ProcessTree::Census ProcessTree::count(Reach reach) {
   if (reach == Reach::none) return {};
   const Census census = count_once(reach);
@@ -211,7 +239,7 @@ void ProcessTree::terminate(Reach reach) {
   if (reach == Reach::none) return;
   // Before any signal: a parent that dies no longer leads to its children. And the processes that
   // a handler of TERM starts to clean up must not get the TERM.
-  if (reach != Reach::group) look();
+  if (reach != Reach::group) record_steps();
   find_nested_runs();
   group_.terminate();
   if (reach == Reach::group) return;
@@ -229,6 +257,7 @@ void ProcessTree::kill(Reach reach) {
   for (Process& process : processes_) process.signalled = false;
   signal_outside_group(SIGKILL, reach);
   look();
+  record_steps_of_last_look();
   look_for_marks();
   signal_outside_group(SIGKILL, reach);
 }

@@ -12,6 +12,10 @@
 // A nested run, which is a member with a run's guard, decides by its own lease whether its command
 // may run. So the processes below it are stopped and killed with the others, but never continued.
 //
+// A step is a member that was still a descendant of CMD, by its parent links, when lockctl began to
+// stop the job. CMD may have been waiting for it. Afterwards a step under `sudo su app -c` looks
+// like a daemon: both are orphans in a session of their own.
+//
 // Without a usable /proc the tree is CMD's process group. Only the constructor, running() and
 // resume() allocate; the rest is async-signal-safe, since the guard process uses it too.
 #pragma once
@@ -23,6 +27,7 @@
 #include <vector>
 
 #include "bindings/cli/guard/process_group.h"
+#include "bindings/cli/guard/shared_process_set.h"
 #include "bindings/cli/process/proc_files.h"
 
 namespace holdfast::cli {
@@ -48,6 +53,12 @@ class ProcessTree {
   void forget_adopter() { adopter_ = 0; }
   // Remembers the adopted members, for the time when lockctl is gone. Cheap if none has come.
   void note_adopted();
+
+  // Records the steps. Call it before passing on a signal that may kill their parents; terminate()
+  // and kill_paused() record them by themselves. lockctl and the guard share the record.
+  void record_steps();
+  void forget_steps();
+  bool is_step(const ProcessInfo& member) const { return steps_.may_contain(member); }
 
   struct Census {
     size_t running = 0;
@@ -90,6 +101,7 @@ class ProcessTree {
     ProcessInfo info;
     Role role = Role::stranger;
     bool signalled = false;  // since the last look
+    bool is_recorded_step = false;
     bool is_nested_run = false;
     bool is_nested_guard = false;
     bool is_below_run = false;  // a nested run has started it, or the run that it guards
@@ -99,6 +111,8 @@ class ProcessTree {
   void look();
   void look_for_marks();
   void add_relatives();
+  bool is_command(const ProcessInfo& process) const;
+  void record_steps_of_last_look();
   Census count_once(Reach reach);
   void signal_outside_group(int number, Reach reach);
   void find_nested_runs();
@@ -116,6 +130,7 @@ class ProcessTree {
   std::vector<Process> earlier_;
   std::vector<const Process*> by_age_;  // the oldest first, after look_closely()
   bool stood_still_ = false;            // at the last look of pause()
+  SharedProcessSet steps_;
 };
 
 }  // namespace holdfast::cli

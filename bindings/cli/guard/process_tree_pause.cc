@@ -101,6 +101,7 @@ std::vector<ProcessInfo> ProcessTree::resume() {
 
 void ProcessTree::kill_paused() {
   pause(0);
+  record_steps_of_last_look();
   std::ranges::reverse(by_age_);  // children first
   for (const Process* process : by_age_) {
     const bool is_outside = process->role == Role::member && process->info.group != group_.id();

@@ -135,6 +135,11 @@ Reach Leftovers::take_stock() {
   return reach;
 }
 
+bool Leftovers::abandons(const ProcessInfo& survivor) const {
+  if (tree_.is_within(Reach::session, survivor)) return false;
+  return was_told_to_give_up_ || (policy_.option == EndLeftovers::none && !tree_.is_step(survivor));
+}
+
 // -- the reports ----------------------------------------------------------------------------------
 
 void Leftovers::note_ended(const ProcessInfo& process) {
@@ -167,9 +172,9 @@ void Leftovers::report_overdue(const Verdict& verdict) {
 
 void Leftovers::report_survivors(const Processes& survivors, bool keeps_lock, bool has_command) {
   Processes daemons;
-  if (keeps_lock && !has_command && !has_offered_to_give_up_ && !gives_up_daemons()) {
+  if (keeps_lock && !has_command && !has_offered_to_give_up_) {
     std::ranges::copy_if(survivors, std::back_inserter(daemons), [this](const ProcessInfo& each) {
-      return !tree_.is_within(Reach::session, each) && !send_signal(each, 0);
+      return !tree_.is_within(Reach::session, each) && !abandons(each) && !send_signal(each, 0);
     });
   }
   if (survivors.empty() || (keeps_lock && !survivors_.empty() && daemons.empty())) return;
@@ -178,10 +183,10 @@ void Leftovers::report_survivors(const Processes& survivors, bool keeps_lock, bo
                                    : "it goes on without the lock, and may still write";
   if (!daemons.empty()) {
     has_offered_to_give_up_ = true;
-    outcome += fmt::format(
-        "; to give up {}, which may still write, send lockctl SIGTERM or SIGINT now, or use "
-        "--end-leftovers none",
-        named(daemons));
+    outcome += fmt::format("; to give up {}, which may still write, send lockctl SIGTERM now",
+                           named(daemons));
+    const auto is_step = [this](const ProcessInfo& each) { return tree_.is_step(each); };
+    if (std::ranges::none_of(daemons, is_step)) outcome += ", or use --end-leftovers none";
   }
   note(context_, fmt::format("can't end {}: another user's, or stuck in the kernel; {}",
                              named(survivors), outcome));

@@ -36,12 +36,11 @@ class Leftovers {
   // once if it can't be. After CMD's end it also says, once, how to give up the daemons among them.
   void report_survivors(const std::vector<ProcessInfo>& survivors, bool keeps_lock,
                         bool has_command = false);
-  // lockctl has got SIGINT, SIGQUIT or SIGTERM.
-  void note_stop() { was_told_to_give_up_ = has_offered_to_give_up_; }
-  // Whether the lock is no longer kept for another user's processes outside of CMD's session.
-  bool gives_up_daemons() const {
-    return was_told_to_give_up_ || policy_.option == EndLeftovers::none;
-  }
+  // Only SIGTERM accepts that offer. Ctrl-C doesn't, because people press it repeatedly.
+  void note_sigterm() { was_told_to_give_up_ = has_offered_to_give_up_; }
+  // Whether the lock is no longer kept for this process, which belongs to another user. That needs
+  // a process outside of CMD's session, and SIGTERM or, unless it is a step, --end-leftovers none.
+  bool abandons(const ProcessInfo& survivor) const;
 
   // Names the processes that were ended, and those that go on without the lock.
   void report() const;

@@ -146,6 +146,7 @@ void Supervisor::wait() {
 
 void Supervisor::step() {
   acquisition_.clear_fd();
+  forget_steps_after_reload();
   take_signals();  // in which we may be stopped for a while
   const int64_t now = rpc::boottime_now().ns;
   relay_.step(now);
@@ -181,8 +182,13 @@ void Supervisor::take_signals() {
 }
 
 void Supervisor::forward(int number) {
-  if (asks_to_end(number) && number != SIGHUP) leftovers_.note_stop();
+  if (number == SIGTERM) leftovers_.note_sigterm();
   if (guard_.is_paused() && on_signal_in_pause(number)) return;
+  // Any other signal may kill CMD, even one that is meant as a reload.
+  if (!leader_ended_ && number != SIGWINCH && number != SIGTSTP) {
+    tree_.record_steps();
+    steps_recorded_at_ = rpc::boottime_now().ns;
+  }
   if (number == SIGHUP) {
     hangup_at_ = rpc::boottime_now().ns;  // it may as well be a reload
     leftovers_.note_hangup();
@@ -208,6 +214,17 @@ void Supervisor::forward(int number) {
   }
   relay_.pass_on(number, is_from_terminal, rpc::boottime_now().ns);
   if (number == SIGTSTP && leader_ended_) stop_with_leftovers();
+}
+
+// A signal such as SIGHUP didn't stop the job if CMD has survived it for the grace. A process that
+// was a step then may have become a daemon by the time the job is stopped.
+void Supervisor::forget_steps_after_reload() {
+  if (!steps_recorded_at_ || leader_ended_ || stop_signal_ != 0 || terminated_) return;
+  if (rpc::boottime_now().ns - *steps_recorded_at_ <= graces_.grace_ns) return;
+  const auto command = read_process(leader_);
+  if (!command || !command->running || guard_.has_begun_ending()) return;
+  tree_.forget_steps();
+  steps_recorded_at_.reset();
 }
 
 void Supervisor::reap() {
@@ -350,15 +367,20 @@ void Supervisor::clear_up(int64_t now) {
 }
 
 // A process that has outlived its KILL may write yet. Only another user's process is given up:
-// outside of CMD's group when the lease is lost, and outside of its session when the user says so.
+// outside of CMD's group when the lease is lost, and outside of its session when the user says so
+// (Leftovers::abandons()).
 bool Supervisor::is_done_ending(int64_t now) {
   const ProcessTree::Census census = tree_.count(reach_);
   if (census.is_empty() || now <= kill_at_ + kSecondNs) return leader_ended_ && census.is_empty();
+  const std::vector<ProcessInfo> survivors = tree_.running(reach_);
   bool waits = !leader_ended_ || census.running > 0;
   if (!waits && census.untouchable > 0 && acquisition_.has_lease()) {
-    waits = !leftovers_.gives_up_daemons() || !tree_.count(Reach::session).is_empty();
+    const auto is_abandoned = [this](const ProcessInfo& each) { return leftovers_.abandons(each); };
+    // A scan misses a process that forks and exits meanwhile, so an empty one proves nothing.
+    waits = survivors.empty() || !std::ranges::all_of(survivors, is_abandoned) ||
+            !tree_.count(Reach::session).is_empty();
   }
-  leftovers_.report_survivors(tree_.running(reach_), waits, !leader_ended_);
+  leftovers_.report_survivors(survivors, waits, !leader_ended_);
   return !waits;
 }
 

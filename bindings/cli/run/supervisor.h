@@ -72,6 +72,7 @@ class Supervisor {
 
   void take_signals();
   void forward(int signal_number);
+  void forget_steps_after_reload();
   void reap();
   void on_ended(int wait_status);
   void on_stopped(int signal_number);
@@ -122,6 +123,8 @@ class Supervisor {
   int stop_signal_ = 0;               // the last SIGINT, SIGQUIT or SIGTERM that lockctl has got
   std::optional<int64_t> hangup_at_;  // its last SIGHUP
   bool got_ctrl_c_ = false;           // lockctl itself has
+  // When forward() last recorded the steps; nullopt once they are forgotten.
+  std::optional<int64_t> steps_recorded_at_;
   Outcome outcome_;
 
   Leftovers leftovers_;

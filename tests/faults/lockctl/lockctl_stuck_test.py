@@ -13,7 +13,7 @@ import pytest
 
 from cell import wait_for
 from cell_fixtures import cell_fixture
-from shell import running, traced
+from shell import children, running, traced
 
 LOST = 76
 OTHER_USER = "setpriv --reuid 65534 --regid 65534 --clear-groups"
@@ -91,6 +91,22 @@ def test_the_lock_outlasts_a_step_that_lockctl_can_not_end(shell, start, cause):
 
 
 DAEMON = f"{OTHER_USER} setsid -f sh -c 'echo $$; exec cat <&3' 2>&-;"
+# As `sudo su app -c`: the step has a session of its own, and its parent dies of a signal. The
+# parent doesn't change its user, so lockctl can kill it.
+STEP = f"setsid -fw {OTHER_USER} sh -c 'echo $$; exec cat <&3' 2>&-;"
+NONE = ["--end-leftovers", "none"]
+
+
+def wait_until_adopted(job, pid):
+    wait_for(lambda: pid in children(job), "lockctl adopts the orphan")
+
+
+def parent_of(pid):
+    return int(subprocess.check_output(["ps", "-o", "ppid=", "-p", str(pid)]))
+
+
+def read_report(job):
+    return next(line for line in job.stderr if "can't end" in line)
 
 
 @pytest.mark.needs("other users", "capabilities")
@@ -99,6 +115,7 @@ def test_another_users_daemon_is_given_up_when_lockctl_is_told_to(shell, start, 
     options = ["--end-leftovers", "none"] if way == "option" else []
     job = start("deploy", f"{DAEMON} sleep 99", "--kill-grace", "100ms", *options, without="kill")
     daemon = int(job.stdout.readline())
+    wait_until_adopted(job, daemon)
     job.terminate()
     if way == "signal":
         report = job.stderr.readline()
@@ -118,12 +135,69 @@ def test_a_step_keeps_the_lock_beside_a_daemon_that_is_given_up(shell, start, op
                 "--kill-grace", "100ms", *options, without="kill")
     pids = [int(job.stdout.readline()) for _ in range(2)]
     step, daemon = sorted(pids, key=lambda pid: os.getsid(pid) == pid)
+    wait_until_adopted(job, daemon)
     job.terminate()
     assert "can't end" in job.stderr.readline()
     job.terminate()
     outlast(shell, "both", 1000)
     os.kill(step, signal.SIGKILL)
     assert job.wait(15) == 128 + signal.SIGTERM and running(daemon)
+
+
+@pytest.mark.needs("other users", "capabilities")
+@pytest.mark.parametrize("options", [[], NONE], ids=["default", "none"])
+def test_only_sigterm_after_the_report_abandons_a_step(shell, start, options):
+    job = start("keys", f"{STEP} true", "--kill-grace", "100ms", *options, without="kill")
+    step = int(job.stdout.readline())
+    job.terminate()
+    report = read_report(job)
+    assert "SIGTERM" in report and "SIGINT" not in report and "--end-leftovers" not in report
+    for number in signal.SIGINT, signal.SIGQUIT, signal.SIGHUP, signal.SIGINT:
+        job.send_signal(number)
+    outlast(shell, "keys", 1000)
+    job.terminate()
+    job.wait(15)
+    assert running(step) and not shell.holders("keys")
+
+
+@pytest.mark.needs("other users", "capabilities")
+@pytest.mark.parametrize("cause", ["SIGTERM", "SIGINT", "SIGHUP", "SIGUSR1", "max-hold", "no grace",
+                                   "guard"])
+def test_end_leftovers_none_abandons_a_daemon_but_not_a_step(shell, start, cause):
+    script = DAEMON.replace("echo", "echo daemon") + STEP.replace("echo", "echo step") + "true"
+    job = start("step", script, *NONE, "--ttl", "1m",
+                "--kill-grace", "0s" if cause == "no grace" else "100ms",
+                "--max-hold", "1h" if cause.startswith("SIG") else "5s", without="kill")
+    pids = dict(job.stdout.readline().split() for _ in range(2))
+    daemon, step = int(pids["daemon"]), int(pids["step"])
+    wait_until_adopted(job, daemon)
+    if cause.startswith("SIG"):
+        job.send_signal(getattr(signal, cause))
+    elif cause == "guard":  # it sends the first signal while lockctl is stopped
+        job.send_signal(signal.SIGSTOP)
+        wait_until_adopted(job, step)
+        job.send_signal(signal.SIGCONT)
+    assert f"to give up cat (pid {step}), which" in read_report(job)
+    outlast(shell, "step", 500)
+    os.kill(step, signal.SIGKILL)
+    job.wait(15)
+    assert running(daemon) and not shell.holders("step")
+
+
+@pytest.mark.needs("other users", "capabilities")
+@pytest.mark.parametrize("cause", ["SIGHUP", "SIGTERM"])
+def test_a_step_that_loses_its_parent_later_is_a_daemon_only_after_a_reload(shell, start, cause):
+    # The subshell and `setsid` ignore the signal, and the command reports it.
+    script = f"trap 'echo got' HUP TERM; (trap '' HUP TERM; {STEP}) & while :; do sleep 0.1; done"
+    job = start("late", script, *NONE, "--kill-grace", "100ms", without="kill")
+    step = int(job.stdout.readline())
+    job.send_signal(getattr(signal, cause))
+    assert job.stdout.readline() == "got\n"
+    outlast(shell, "late", 200)
+    os.kill(parent_of(step), signal.SIGKILL)
+    wait_until_adopted(job, step)
+    job.send_signal(signal.SIGUSR1)  # which kills the command
+    assert ("keeping the lock" if cause == "SIGTERM" else "without the lock") in read_report(job)
 
 
 @pytest.mark.needs("tracing")
