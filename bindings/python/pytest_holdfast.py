@@ -20,11 +20,14 @@ _SHARED = "_holdfast_cell"  # the attribute of the configuration that has that c
 _started: set[str] = set()  # the endpoints of this plug-in's cells
 
 
-def _start(nodes: int, patch: pytest.MonkeyPatch) -> LocalCell:
+def _start(nodes: int, patch: pytest.MonkeyPatch, config: pytest.Config) -> LocalCell:
     from holdfast.testing import LocalCell
 
-    for name in "CACERT", "CERT", "KEY":  # the real cell's; load_dotenv() would fill a gap again
-        patch.setenv(f"HOLDFAST_{name}", "")
+    # These belong to the real cell. They become empty, because load_dotenv() would set a missing
+    # variable again. Programs may take "" for a path, so by default an unset one stays unset.
+    for name in "HOLDFAST_CACERT", "HOLDFAST_CERT", "HOLDFAST_KEY":
+        if name in os.environ or config.getini(_AT_START):
+            patch.setenv(name, "")
     cell = LocalCell(nodes)
     patch.setenv("HOLDFAST_ENDPOINTS", cell.endpoints)
     _started.add(cell.endpoints)
@@ -55,7 +58,7 @@ def _cell_of_test(nodes: int, request: pytest.FixtureRequest,
     early = _unaimed()
     for each in () if hasattr(request.config, _SHARED) else early:
         request.node.add_report_section("setup", "holdfast", each._made_at)
-    with _start(nodes, patch) as cell:
+    with _start(nodes, patch, request.config) as cell:
         yield cell
     for each in set(_unaimed()).difference(early):
         each._made_at = None  # it has used the fixture's cell
@@ -78,7 +81,7 @@ def pytest_configure(config: pytest.Config) -> None:
         raise pytest.UsageError(f"{places}: this holdfast.Cell was made before {_AT_START} could "
                                 "act, and may use your real cell. Connect later")
     config.add_cleanup((patch := pytest.MonkeyPatch()).undo)
-    config.add_cleanup((cell := _start(1, patch)).close)
+    config.add_cleanup((cell := _start(1, patch, config)).close)
     setattr(config, _SHARED, cell)
     _refuse_other_cells(patch)
 

@@ -106,6 +106,17 @@ def test_the_real_cells_certificates_stay_out_if_a_program_has_them_as_defaults(
     assert "1 passed" in run({"pytest.ini": SETTING, "conftest.py": conftest, "a_test.py": example})
 
 
+@pytest.mark.parametrize("setting, unset", [("[pytest]", None), (SETTING, "")])
+def test_unset_tls_variables_become_empty_only_with_the_setting(run, setting, unset):
+    assert "2 passed" in run({"pytest.ini": setting, "test_it.py": f"""import os, pytest
+@pytest.mark.parametrize("fixture", ["holdfast_cell", "holdfast_cell3"])
+def test_it(request, fixture):
+    request.getfixturevalue(fixture)
+    assert os.getenv("HOLDFAST_CACERT") == ""
+    assert os.getenv("HOLDFAST_CERT") == os.getenv("HOLDFAST_KEY") == {unset!r}
+"""}, HOLDFAST_CACERT="the real cell's")
+
+
 @pytest.mark.parametrize("setting", ["[pytest]", SETTING])
 def test_a_tests_own_endpoints_end_with_it(run, setting):
     assert "2 passed" in run({"pytest.ini": setting, "test_it.py": """import os
