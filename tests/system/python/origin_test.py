@@ -58,6 +58,22 @@ def step(generator):
 
 # -- generators ------------------------------------------------------------------------------------
 
+def test_a_compiled_generator_owns_its_grant_and_no_other_one(lock, monkeypatch):
+    monkeypatch.setattr(origin._holdfast, "generator_of", lambda frame: None)  # as under Nuitka
+
+    def stream(acquires):
+        if acquires:
+            assert lock.acquire()
+        yield lock.owned
+        yield lock.owned
+        lock.release()
+        yield lock.owned
+
+    holder = stream(acquires=True)
+    assert step(holder)
+    assert not step(stream(acquires=False))
+    assert [step(holder), step(holder)] == [True, False]
+
 
 @TRACERS
 @pytest.mark.parametrize("end", [list, next])

@@ -7,6 +7,7 @@ from typing import Any, Generic, Protocol, TypeVar
 
 from holdfast import _holdfast
 from holdfast._locks.holdings import Holdings
+from holdfast._locks.origin import GeneratorId
 from holdfast._locks.whose import settle_doubts
 from holdfast._runtime.agent import Agent
 from holdfast._runtime.errors import Deadlock, failures_about
@@ -25,7 +26,7 @@ G = TypeVar("G", bound=_Leavable)
 
 class Attempt(Generic[G]):
     def __init__(self, holdings: Holdings, agent: Agent, asker: Agent | None = None,
-                 for_body: bool = False, asked_in: int | None = None) -> None:
+                 for_body: bool = False, asked_in: GeneratorId | None = None) -> None:
         self.holdings = holdings
         self.agent = agent
         self.asker = None if asker is None or asker.owner == agent.owner else asker

@@ -11,7 +11,7 @@ from holdfast._locks.attempt import Attempt
 from holdfast._locks.grant import Grant, Leaving
 from holdfast._locks.holdings import Holdings
 from holdfast._locks.modes import Mode, check_mode
-from holdfast._locks.origin import Caller, Origin
+from holdfast._locks.origin import Caller, GeneratorId, Origin
 from holdfast._locks.sites import this_site
 from holdfast._locks.whose import Claims, Use, noting_asker, unclear
 from holdfast._runtime.agent import Agent, this_agent
@@ -60,7 +60,7 @@ class Lock(ProcessBound):
         self._timeout = timeout
         self._reentrant = reentrant
         self._asker: Agent | None = None
-        self._asked_in: int | None = None
+        self._asked_in: GeneratorId | None = None
         # As in Grant, no mutex guards these. The dicts keep their order.
         self._waits: set[_holdfast.Request] = set()
         self._claims: Claims[Grant] = Claims(self._name)

@@ -19,6 +19,9 @@ from holdfast._runtime.agent import this_task
 
 _GENERATOR = inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
 
+# Identifies a generator: its number, or the frame of a compiled one.
+GeneratorId = int | FrameType
+
 
 class _Series:
     """Marks of which each was set in a context that had all the earlier ones."""
@@ -61,10 +64,10 @@ class _Name(str):
     number: int
 
 
-def _number_of(frame: FrameType) -> int:
+def _id_of(frame: FrameType) -> GeneratorId:
     """The generator's own, as long as the program leaves its name alone: see _Name."""
     if (generator := _holdfast.generator_of(frame)) is None:
-        return _holdfast.new_agent()
+        return frame  # a generator compiled by Nuitka has a frame, but no link back from it
     name = generator.__qualname__
     if not isinstance(name, _Name) or name.address != id(generator):
         name = _Name(name)
@@ -76,24 +79,24 @@ def _number_of(frame: FrameType) -> int:
 class Caller:
     """The generators in which the caller runs. It walks the stack at most once."""
 
-    _found: list[int] | None = None
+    _found: list[GeneratorId] | None = None
 
-    def generators(self) -> list[int]:
+    def generators(self) -> list[GeneratorId]:
         if self._found is None:
-            self._found = [_number_of(frame) for frame in _suspendable_frames()]
+            self._found = [_id_of(frame) for frame in _suspendable_frames()]
         return self._found
 
 
 class Origin:
     """Where the program calls the library now. `in_body`: a `with` statement will release."""
 
-    def __init__(self, in_body: bool = False, asked_in: int | None = None) -> None:
+    def __init__(self, in_body: bool = False, asked_in: GeneratorId | None = None) -> None:
         self.in_body = in_body
         self.asked_in = asked_in  # the generator in which a task gave acquire() to this helper
         # The innermost one, and those that use it as a context manager.
-        self.generators: list[int] = []
+        self.generators: list[GeneratorId] = []
         for frame in _suspendable_frames():
-            self.generators.append(_number_of(frame))
+            self.generators.append(_id_of(frame))
             if not _is_context_manager(frame):
                 break
         # No framework lends these agents to one request after the other, except in generators.

@@ -22,7 +22,7 @@ from typing import Any, Generic, NamedTuple, TypeVar, cast
 
 from holdfast import _holdfast
 from holdfast._locks.handed import is_with_another
-from holdfast._locks.origin import Caller, Mark, Origin, is_in_context
+from holdfast._locks.origin import Caller, GeneratorId, Mark, Origin, is_in_context
 from holdfast._runtime.agent import Agent, this_agent
 from holdfast._runtime.errors import Error, InvalidArgument, LockError, NotHeld, failures_about
 from holdfast._runtime.process import ProcessBound
@@ -212,7 +212,7 @@ class Claims(Generic[C]):
         self._claims: dict[C, None] = {}  # until they are released, or lost and forgotten
         # By thread, job, task or greenlet.
         self._pasts: weakref.WeakKeyDictionary[object, _Past] = weakref.WeakKeyDictionary()
-        self._failed: dict[int, None] = {}  # generators
+        self._failed: dict[GeneratorId, None] = {}
         self._has_warned = False
 
     def unreleased(self) -> list[C]:
