@@ -7,6 +7,8 @@ What older files had when this began is in lint.txt and clang_tidy.txt, as `PATH
 `PATH` alone where nothing is looked at: that much may stay, and nothing may come. So the answer
 needs no history, and is the same in a shallow clone. --write takes what is there now for allowed.
 
+mypy checks the source, and not the tests. A linter that aborts fails the run.
+
 clang-tidy is slow. So it looks only at the files that have changed since the previous release; at
 all of them in a tree without that history. What it said of a file is remembered by the file's
 content, as ccache does it with objects.
@@ -33,9 +35,14 @@ CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME", pathlib.Path.home() / ".ca
 COMPLAINT = re.compile(r"^([^\s:][^:\n]*):(\d+):(?:\d+:)? (?!note)(.*)$", re.MULTILINE)
 SCRIPT = re.compile(r"#!.*\b(python3|bash|sh)\b")
 KINDS = {".cc": "cpp", ".h": "cpp", ".py": "python3", ".js": "js", ".mjs": "js", ".sh": "sh"}
-PYTHON_PATH = ("tests", "tests/harness", "tests/tidy", "bindings/python")
+PYTHON_PATH = ("bindings/python", "packaging/portable", "packaging/site", "packaging/wheel")
+TESTS = ("tests/", "debian/tests/")
 
 Complaint = collections.namedtuple("Complaint", "path line code text")
+
+
+class Aborted(Exception):
+    """A tool didn't finish its work, so the absence of complaints proves nothing."""
 
 
 def code_of(text):
@@ -44,17 +51,25 @@ def code_of(text):
     return last[1] if last else text.split()[0]
 
 
-def complaints_in(output, directory=ROOT):
+def complaints_in(output, directory=""):
     """What a linter printed, with paths below the root."""
     for path, line, text in COMPLAINT.findall(output):
-        path = os.path.relpath(os.path.normpath(os.path.join(directory, path)), ROOT)
+        path = os.path.relpath(os.path.normpath(os.path.join(ROOT, directory, path)), ROOT)
         yield Complaint(path, int(line), code_of(text), text)
 
 
-def run(*command, **options):
-    """All that it printed. It fails by complaining, so its exit status says nothing more."""
-    done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                          cwd=ROOT, check=False, **options)
+def run(*command, complains_with=None, **options):
+    """All that it printed. Raises Aborted unless it exits with 0, or prints a complaint and exits
+    with the status `complains_with`. That status alone isn't enough: a crash often has it too."""
+    name = " ".join(map(str, command[:3]))
+    try:
+        done = subprocess.run(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                              stderr=subprocess.STDOUT, text=True, cwd=ROOT, check=False, **options)
+    except OSError as error:
+        raise Aborted(f"`{name} ...` could not be started: {error}") from error
+    has_complained = done.returncode == complains_with and COMPLAINT.search(done.stdout)
+    if done.returncode != 0 and not has_complained:
+        raise Aborted(f"`{name} ...` aborted with status {done.returncode}:\n{done.stdout}")
     return done.stdout
 
 
@@ -79,25 +94,40 @@ def eslint(paths):
     """Only Debian's own Node finds Debian's modules by itself."""
     return complaints_in(run("eslint", "--no-eslintrc", "--no-ignore", "-f", "unix", "--config",
                              pathlib.Path(__file__).with_name("eslint.json"), *paths,
+                             complains_with=1,
                              env={**os.environ, "NODE_PATH": "/usr/share/nodejs"}))
+
+
+def clang_format(paths):
+    return complaints_in(run("clang-format", "--dry-run", *paths))
+
+
+def shellcheck(paths):
+    """Notes are not complaints, so they must not change the exit status either."""
+    return complaints_in(run("shellcheck", "-f", "gcc", "--severity=warning", *paths,
+                             complains_with=1))
+
+
+def flake8(paths):
+    return complaints_in(run("/usr/bin/python3", "-m", "flake8", "--isolated", "--exit-zero",
+                             f"--max-line-length={tidy.MAX_COLUMNS}", *paths))
+
+
+def mypy(paths):
+    return complaints_in(run("/usr/bin/python3", "-m", "mypy", "--cache-dir", CACHE / "mypy",
+                             "--ignore-missing-imports", "--explicit-package-bases",
+                             "--scripts-are-modules", "--namespace-packages", "--no-error-summary",
+                             "--disallow-untyped-defs", *paths, complains_with=1,
+                             env={**os.environ, "MYPYPATH": ":".join(PYTHON_PATH)}))
 
 
 def quick(files):
     """Complaints of all linters but clang-tidy."""
-    yield from complaints_in(run("clang-format", "--dry-run", *files["cpp"]))
-    yield from complaints_in(run("shellcheck", "-f", "gcc", *files["bash"], *files["sh"]))
-    if files["js"]:
-        yield from eslint(files["js"])
-    yield from complaints_in(run("/usr/bin/python3", "-m", "flake8", "--isolated",
-                                 f"--max-line-length={tidy.MAX_COLUMNS}", *files["python3"]))
-    # Of modules with one name, as conftest is, it takes one at a time.
-    alone = [path for path in files["python3"] if path.endswith("conftest.py")]
-    for group in ([path for path in files["python3"] if path not in alone], *([p] for p in alone)):
-        output = run("/usr/bin/python3", "-m", "mypy", "--cache-dir", CACHE / "mypy",
-                     "--ignore-missing-imports", "--explicit-package-bases",
-                     "--scripts-are-modules", "--namespace-packages", "--no-error-summary", *group,
-                     env={**os.environ, "MYPYPATH": ":".join(PYTHON_PATH)})
-        yield from (found for found in complaints_in(output) if found.path in group)
+    python_source = [path for path in files["python3"] if not path.startswith(TESTS)]
+    for linter, paths in ((clang_format, files["cpp"]), (shellcheck, files["bash"] + files["sh"]),
+                          (eslint, files["js"]), (flake8, files["python3"]), (mypy, python_source)):
+        if paths:
+            yield from linter(paths)
 
 
 # -- clang-tidy ------------------------------------------------------------------------------------
@@ -106,8 +136,9 @@ def quick(files):
 def changed_since_release(files: list[str]) -> list[str]:
     """Those of the files whose content the previous release doesn't have, under any name."""
     commit = (ROOT / "tests/data/releases.txt").read_text(encoding="utf-8").split()[-2]
-    released = set(re.findall(r"blob (\w+)", run("git", "ls-tree", "-r", commit)))
-    if not released:
+    try:
+        released = set(re.findall(r"blob (\w+)", run("git", "ls-tree", "-r", commit)))
+    except Aborted:  # the tree lacks that history
         return files
     settings, *contents = run("git", "hash-object", ".clang-tidy", *files).split()
     return [file for file, content in zip(files, contents, strict=True)
@@ -149,21 +180,21 @@ class ClangTidy:
         """Complaints about files that were compiled in one go, or anything that they include."""
         flags = self.commands[paths[0]][0]
         program = self.build / f"lint-{hashlib.sha256(paths[0].encode()).hexdigest()[:16]}.cpp"
-        program.write_text("".join(f'#include "{ROOT / path}"\n' for path in paths), "utf-8")
+        program.write_text("".join(f'#include "{ROOT / path}"  // NOLINT(bugprone-*)\n'
+                                   for path in paths), "utf-8")
         try:
             output = run("clang-tidy", "--quiet", f"--config-file={ROOT / '.clang-tidy'}", program,
                          "--", "-x", "c++", *flags, "-Wno-everything", f"-I{self.build}",
-                         f"-working-directory={self.build}")
+                         f"-working-directory={self.build}", complains_with=1)
         finally:
             program.unlink()
-        return [found for found in complaints_in(output, self.build)
-                if found.path != os.path.relpath(program, ROOT)]
+        return list(complaints_in(output, self.build))
 
     def compile_alone(self, files: list[str]) -> Iterator[Complaint]:
         """Compiled together, a file may lean on another one's includes. In build/quick it can't."""
         for path in sorted({re.sub(r"\.h$", ".cc", file) for file in files} & self.commands.keys()):
             output = run("env", "-C", self.build, "c++", "-fsyntax-only", "-w",
-                         *self.commands[path][0], ROOT / path)
+                         *self.commands[path][0], ROOT / path, complains_with=1)
             yield from complaints_in(output, self.build)
 
     def remember(self, paths, found):
@@ -251,4 +282,7 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    try:
+        sys.exit(main())
+    except Aborted as aborted:
+        sys.exit(f"lint.py: {aborted}")

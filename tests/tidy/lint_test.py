@@ -1,8 +1,25 @@
 """What the linters may let through: no more than what is allowed, whatever history there is."""
 
+import itertools
+import os
 import pathlib
+import re
+import shutil
+import subprocess
+
+import pytest
 
 import lint
+import tidy
+
+BUILD = pathlib.Path(os.environ.get("HOLDFAST_BUILD", lint.ROOT / "build/release")).resolve()
+PLANTED = {  # suffix -> a line with an error, and the linter's code for it
+    ".cc": ("int  planted;", "-Wclang-format-violations"),
+    ".js": ("planted();", "Error"),
+    ".py": ("PLANTED: str = 1+ 1", "E225"),
+    ".sh": ("cd planted", "SC2164"),
+}
+SAME_LANGUAGE = {".h": ".cc", ".mjs": ".js"}
 
 
 def complaint(path, line, text):
@@ -41,12 +58,6 @@ def test_scripts_without_a_suffix_are_found_by_their_first_line():
     assert "packaging/jobs.sh" in found["sh"] and "tests/harness/skip.h" in found["cpp"]
 
 
-def test_eslint_runs_and_complains(tmp_path):
-    (tmp_path / "a.js").write_text("missing();\n", encoding="utf-8")
-    (found,) = lint.eslint([tmp_path / "a.js"])
-    assert "'missing' is not defined" in found.text
-
-
 def test_clang_tidy_looks_at_what_the_previous_release_does_not_have(tmp_path, monkeypatch):
     monkeypatch.setattr(lint, "ROOT", tmp_path)
     (tmp_path / "tests/data").mkdir(parents=True)
@@ -60,3 +71,142 @@ def test_clang_tidy_looks_at_what_the_previous_release_does_not_have(tmp_path, m
     assert lint.changed_since_release(files) == ["edited.cc", "new.cc"]
     (tmp_path / ".clang-tidy").write_text("other checks")
     assert lint.changed_since_release(files) == files
+
+
+# -- planted errors --------------------------------------------------------------------------------
+
+
+def language_of(path):
+    """The usual suffix of the file's language. It doesn't rely on lint.sources()."""
+    if path.suffix in PLANTED or path.suffix in SAME_LANGUAGE:
+        return SAME_LANGUAGE.get(path.suffix, path.suffix)
+    with open(path, "rb") as file:
+        interpreter = re.match(rb"#!.*(python3|sh)\b", file.readline())
+    if interpreter and os.access(path, os.X_OK):
+        return ".py" if interpreter[1] == b"python3" else ".sh"
+    return None
+
+
+@pytest.fixture(name="tree")
+def fixture_tree(tmp_path, monkeypatch):
+    """Points lint.py at a tree with the names of all real source files, and returns their
+    languages. The files keep only their opening `#` comments, so the linters need little CPU."""
+    root, languages = tmp_path / "tree", {}
+    for name in tidy.list_files(lint.ROOT):
+        real, copy = lint.ROOT / name, root / name
+        if name.startswith(tidy.NOT_OURS) or "/corpus/" in name:
+            continue
+        copy.parent.mkdir(parents=True, exist_ok=True)
+        if name.startswith(".clang-"):
+            shutil.copy(real, copy)
+        elif language := language_of(real):
+            languages[name] = language
+            lines = real.read_text(encoding="utf-8").splitlines(keepends=True)
+            opening = itertools.takewhile(lambda line: line.startswith(("#!", "# ")), lines)
+            copy.write_text("".join(opening), encoding="utf-8")
+            shutil.copymode(real, copy)
+    monkeypatch.setattr(lint, "ROOT", root)
+    monkeypatch.setattr(lint, "CACHE", tmp_path / "cache")
+    return languages
+
+
+def plant(name, line):
+    with open(lint.ROOT / name, "a", encoding="utf-8") as file:
+        print(line, file=file)
+
+
+def failed_run(monkeypatch, capsys, *arguments):
+    """(path, code) of each complaint with which lint.py fails."""
+    monkeypatch.setattr("sys.argv", ["lint.py", *arguments])
+    assert lint.main() == 1
+    return {(each.path, each.code) for each in lint.complaints_in(capsys.readouterr().out)}
+
+
+def test_an_error_is_caught_in_every_file_and_a_type_error_only_in_the_source(tree, monkeypatch,
+                                                                              capsys):
+    for name, language in tree.items():
+        plant(name, PLANTED[language][0])
+    found = failed_run(monkeypatch, capsys)
+    assert set(tree.values()) == set(PLANTED)
+    assert {(name, PLANTED[language][1]) for name, language in tree.items()} - found == set()
+    source = {name for name, language in tree.items()
+              if language == ".py" and "tests" not in pathlib.PurePath(name).parts}
+    assert "packaging/make_image.py" in source
+    assert {name for name, code in found if code == "assignment"} == source
+
+
+@pytest.fixture(name="changed_file")
+def fixture_changed_file(tree):
+    """Gives the tree the real compile commands and a release. Returns a file changed since."""
+    for real in BUILD / "compile_commands.json", *BUILD.glob("**/*-unity*.cpp"):
+        copy = lint.ROOT / "build/release" / real.relative_to(BUILD)
+        copy.parent.mkdir(parents=True, exist_ok=True)
+        text = real.read_text(encoding="utf-8")
+        copy.write_text(text.replace(f"{BUILD.parents[1]}/", f"{lint.ROOT}/"), encoding="utf-8")
+    plant("packaging/jobs.sh", "echo 1")
+    plant("tests/data/releases.txt", "HEAD 1")
+    lint.run("sh", "-ec", "git init; git add .; git -c user.name=a -c user.email=a@b commit -m a")
+    name = "bindings/cli/run/leftovers.cc"
+    plant(name, "bool planted(int number) { return number == number; }")
+    return name
+
+
+def test_clang_tidy_catches_a_planted_error_also_after_it_has_crashed(changed_file, tmp_path,
+                                                                      monkeypatch, capsys):
+    arguments = "--clang-tidy", str(lint.ROOT / "build/release")
+    with monkeypatch.context() as patch:
+        fake(patch, tmp_path, "clang-tidy",
+             f'[ "$1" != --version ] || exec {shutil.which("clang-tidy")} --version; kill -9 $$')
+        with pytest.raises(lint.Aborted, match="clang-tidy"):
+            failed_run(patch, capsys, *arguments)
+    assert failed_run(monkeypatch, capsys, *arguments) == {
+        (changed_file, "misc-redundant-expression")}
+
+
+def test_mandoc_catches_a_planted_error_in_every_page(tmp_path):
+    pages = [shutil.copy(page, tmp_path) for page in lint.ROOT.glob("man/*.[1-8]")]
+    for page in pages:
+        plant(page, ".Zz planted")
+    done = check_manual_pages(*pages)
+    assert done.returncode == 1 and done.stdout.count(".Zz planted") == len(pages) > 0
+
+
+# -- linters that abort ----------------------------------------------------------------------------
+
+
+def fake(monkeypatch, directory, tool, script):
+    (directory / tool).write_text(f"#!/bin/sh\n{script}\n", encoding="utf-8")
+    (directory / tool).chmod(0o755)
+    monkeypatch.setenv("PATH", str(directory), prepend=":")
+
+
+def check_manual_pages(*pages):
+    return subprocess.run([pathlib.Path(__file__).with_name("manual_pages.sh"), *pages],
+                          capture_output=True, text=True, check=False)
+
+
+ABORTS = pytest.mark.parametrize("script", [
+    "exit 1", "echo out of memory >&2; exit 1", "echo a:1:1: E1 allowed; exit 6", "kill -9 $$"])
+
+
+@ABORTS
+@pytest.mark.parametrize("tool", ["clang-format", "shellcheck", "eslint", "flake8", "mypy"])
+def test_a_linter_that_aborts_fails_the_run(tool, script, tmp_path, monkeypatch):
+    fake(monkeypatch, tmp_path, tool, script)
+    (tmp_path / f"{tool}.py").write_text(f"import os; os.execlp({tool!r}, {tool!r})")
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))  # for those that run as `python3 -m`
+    with pytest.raises(lint.Aborted, match=tool):
+        getattr(lint, tool.replace("-", "_"))(["a"])
+
+
+@ABORTS
+def test_the_check_of_the_manual_pages_fails_if_mandoc_aborts(script, tmp_path, monkeypatch):
+    fake(monkeypatch, tmp_path, "mandoc", script)
+    assert check_manual_pages("a.1").returncode == 1
+
+
+def test_lint_py_reports_an_abort_and_exits_with_1(tmp_path, monkeypatch):
+    fake(monkeypatch, tmp_path, "clang-format", "echo out of memory; exit 1")
+    done = subprocess.run(["/usr/bin/python3", "-B", lint.__file__], capture_output=True, text=True,
+                          check=False)
+    assert done.returncode == 1 and "aborted with status 1:\nout of memory" in done.stderr

@@ -3,6 +3,7 @@
 import graphlib
 import os
 import re
+import shutil
 import subprocess
 
 from python_fixtures import PACKAGE
@@ -57,8 +58,8 @@ FINE = re.compile(r"""holdfast\._holdfast\.(
     (\w+Row | FailureArgs | Wish)[ ]is[ ]not[ ]present[ ]at[ ]runtime)""", re.VERBOSE)
 
 
-def run(*args, cwd):
-    env = {**os.environ, "PYTHONPATH": str(PACKAGE), "MYPYPATH": str(PACKAGE)}
+def run(*args, cwd, package=PACKAGE):
+    env = {**os.environ, "PYTHONPATH": str(package), "MYPYPATH": str(package)}
     return subprocess.run(["/usr/bin/python3", "-B", "-m", *args], cwd=cwd, env=env,
                           capture_output=True, text=True, timeout=120, check=False)
 
@@ -68,8 +69,14 @@ def mypy(*args, cwd):
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-def test_the_package_is_clean_under_mypy_strict(tmp_path):
+def test_the_package_is_clean_under_mypy_strict_until_an_error_is_planted(tmp_path):
     mypy("--strict", "-p", "holdfast", cwd=tmp_path)
+    # In the same directory, so that mypy's cache makes the second run cheap.
+    copy = shutil.copytree(PACKAGE / "holdfast", tmp_path / "planted/holdfast")
+    with open(copy / "testing.py", "a", encoding="utf-8") as file:
+        file.write("def planted(): pass\n")
+    done = run("mypy", "--strict", "-p", "holdfast", cwd=tmp_path, package=copy.parent)
+    assert done.returncode == 1 and re.search(r"testing\.py.*no-untyped-def", done.stdout), done
 
 
 def test_a_program_that_uses_it_is_clean_under_mypy_strict(tmp_path):
