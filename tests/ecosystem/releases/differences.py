@@ -14,6 +14,13 @@ class Edit(NamedTuple):
 
 
 DIFFERENCES: dict[str, list[Edit]] = {
+    # -- wrong results that were corrected ---------------------------------------------------------
+    "--end-leftovers none abandons a daemon only if its parent had exited before the signal.": [
+        Edit("faults/lockctl/lockctl_stuck_test.py", "import running,",
+             "import children, running,"),
+        Edit("faults/lockctl/lockctl_stuck_test.py", "daemon = int(job.stdout.readline())",
+             "daemon = int(job.stdout.readline())\n"
+             "    wait_for(lambda: daemon in children(job), 'lockctl adopts the orphan')")],
     # -- what is not promised ----------------------------------------------------------------------
     "openapi.json has clearer descriptions. Each response is still checked by the old one.": [
         Edit("system/http/http_sessions_test.py", '"/v1/openapi.json").ok() == OPENAPI',
