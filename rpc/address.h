@@ -54,15 +54,4 @@ std::optional<Address> parse_reachable(std::string_view text, std::string& why);
 // The items between commas, without white space and line ends around them. Some may be empty.
 std::vector<std::string> split_list(std::string_view list);
 
-// The item cell:ID, with which locate() ends the endpoints. A host named "cell" is shorter there.
-inline bool is_cell_item(const std::string& located) {
-  return located.starts_with("cell:") && located.size() == 21;
-}
-// Removes the item, and returns its id. Empty: there is none.
-inline std::string take_named_cell(std::vector<std::string>& located) {
-  std::string id = is_cell_item(located.back()) ? located.back().substr(5) : "";
-  std::erase_if(located, is_cell_item);
-  return id;
-}
-
 }  // namespace holdfast::rpc

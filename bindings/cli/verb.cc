@@ -5,6 +5,8 @@
 #include <charconv>
 #include <filesystem>
 #include <limits>
+#include <mutex>
+#include <set>
 
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/not_acquired.h"
@@ -55,6 +57,14 @@ void check(const char* name, const std::optional<base::Error>& error) {
   if (error) throw CLI::ValidationError(name, error->message);
 }
 
+// A verb may locate the cell several times, and from several threads.
+void warn_once(const Context& context, const std::string& message) {
+  static std::mutex mutex;
+  static std::set<std::string> printed;
+  const std::lock_guard lock(mutex);
+  if (printed.insert(message).second) note(context, "warning: " + message);
+}
+
 }  // namespace
 
 CellOptions Context::cell_options() const {
@@ -64,6 +74,7 @@ CellOptions Context::cell_options() const {
   options.key_may_be_readable = globals.key_may_be_readable;
   options.request_timeout = globals.timeout;
   options.program = "lockctl";
+  set_warning_handler(options, [this](const std::string& message) { warn_once(*this, message); });
   return options;
 }
 

@@ -16,6 +16,8 @@
 #include "rpc/net/dial.h"
 #include "rpc/net/listener.h"
 #include "rpc/net/tls_handshake.h"
+#include "rpc/results/endpoints.h"
+#include "rpc/results/later_fields.h"
 #include "rpc/tls/credentials.h"
 
 namespace holdfast::cli {
@@ -66,8 +68,8 @@ kj::Promise<std::string> whole_answer(kj::Own<rpc::BufferedStream> node) {
 class ConsoleRelay final : private kj::TaskSet::ErrorHandler {
  public:
   ConsoleRelay(rpc::UvEventPort& port, const Location& location) : port_(port), tasks_(*this) {
-    for (const std::string& endpoint : location.endpoints) {
-      if (rpc::is_cell_item(endpoint)) continue;
+    const auto endpoints = rpc::later_fields<rpc::Endpoints>(location);
+    for (const std::string& endpoint : endpoints.addresses) {
       std::string why;
       nodes_.push_back(rpc::parse_address(endpoint, why).value());  // connecting has checked them
     }

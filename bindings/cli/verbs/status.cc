@@ -10,7 +10,9 @@
 #include "bindings/cli/text/node_text.h"
 #include "bindings/cli/text/text.h"
 #include "bindings/cli/verb.h"
-#include "rpc/address.h"
+#include "lockcore/base/kinship.h"
+#include "rpc/results/endpoints.h"
+#include "rpc/results/later_fields.h"
 #include "rpc/tls/certificate.h"
 
 namespace holdfast::cli {
@@ -101,10 +103,10 @@ void add_status(Verbs& verbs) {
     // Without cell:ID, so that a stray node is shown too.
     CellOptions options = context.cell_options();
     const Location location = locate(options);
-    options.endpoints = location.endpoints;
+    const auto [addresses, named] = rpc::later_fields<rpc::Endpoints>(location);
+    options.endpoints = addresses;
     options.tls = location.tls;
     options.key_may_be_readable = location.key_may_be_readable;
-    const std::string named = rpc::take_named_cell(options.endpoints);
     const CellStatus status = Cell::connect(options).status();
     const uint64_t leader = leader_of(status);
     if (context.globals.json) {
@@ -114,10 +116,12 @@ void add_status(Verbs& verbs) {
                   [&](const CellStatus& cell) { print_status(context, cell, asked_ms); });
     }
     require_one_cell(context.out, status);
-    if (!status.cell.empty() && !status.cell.starts_with(named.substr(0, 8))) {  // see kinship.h
+    if (named && !status.cell.empty() &&
+        !base::are_kin(*named, base::CellId{std::stoull(status.cell, nullptr, 16)})) {
       context.out.flush();
       throw Failure(kExitUnreachable, "unavailable",
-                    "cell " + status.cell + " answers, but the endpoints name cell " + named);
+                    fmt::format("cell {} answers, but the endpoints name cell {:016x}", status.cell,
+                                named->value));
     }
     const auto is_note = [](const Finding& finding) { return finding.severity == "note"; };
     if (*check && !std::ranges::all_of(findings_of(status), is_note)) return kExitNo;

@@ -44,9 +44,11 @@ void acquire_through(Lock lock, const RequestPtr& request, std::optional<nanosec
 
 // -- cells ----------------------------------------------------------------------------------------
 
+// Appends the library's warnings to `warnings`.
 Cell connect(std::vector<std::string> endpoints, milliseconds timeout, std::string program,
-             const std::vector<std::string>& tls, bool key_may_be_readable) {
+             const std::vector<std::string>& tls, bool key_may_be_readable, py::list warnings) {
   CellOptions options;
+  set_warning_handler(options, [&](const std::string& message) { warnings.append(message); });
   options.tls = {tls.at(0), tls.at(1), tls.at(2)};
   options.key_may_be_readable = key_may_be_readable;
   options.endpoints = std::move(endpoints);

@@ -4,6 +4,7 @@ take, and names and balancers, are in tests/ecosystem/packages."""
 import json
 import multiprocessing
 import subprocess
+import sys
 import urllib.request
 
 import pytest
@@ -60,8 +61,36 @@ def test_a_job_inherits_the_item_of_client_toml_and_none_is_added(cell, stray, t
         return done.stdout.strip() or done.returncode
     assert inherited(item, stray.endpoints, cell.endpoints) == (
         f"{stray.endpoints},{cell.endpoints},{item}")
+    for pasted in item.replace(":", " "), item.replace(":", "="):
+        assert inherited(pasted, cell.endpoints) == f"{cell.endpoints},{item}"
     assert inherited(cell.endpoints) == cell.endpoints
     assert inherited(item) == inherited(cell.endpoints, "cell:abc") == 78
+
+
+@pytest.mark.parametrize("line, item", [
+    ('cell = "3ec47da2b179e6e1"', "cell:3ec47da2b179e6e1"), ("cell-id = 1", "cell:ID"),
+    ("cell = 3ec47da2b179e6e1", "cell:ID"), ("cell 3ec47da2b179e6e1", "cell:ID")])
+def test_a_key_cell_in_client_toml_is_refused_with_the_right_form(cell, tmp_path, line, item):
+    (tmp_path / "holdfast").mkdir()
+    (tmp_path / "holdfast/client.toml").write_text(f'endpoints = "{cell.endpoints}"\n{line}\n')
+    done = lockctl("ls", env={"XDG_CONFIG_HOME": str(tmp_path), "HOLDFAST_ENDPOINTS": ""})
+    assert done.returncode == 78 and "client.toml:2: " in done.stderr
+    assert f'endpoints = ["HOST:PORT", "{item}"]' in done.stderr
+
+
+@pytest.mark.needs("networks")
+def test_the_warning_about_a_bare_id_is_a_json_note_and_a_log_record():
+    bare, offline = "3ec47da2b179e6e1", ["unshare", "-n"]
+    done = lockctl("-o", "json", "--timeout=100ms", "--endpoints", bare, "status", under=offline)
+    note, error = map(json.loads, done.stderr.splitlines())
+    assert f"write cell:{bare}" in note["note"]["message"] and "error" in error
+    program = ("import holdfast, logging; logging.basicConfig(); "
+               f"holdfast.connect([{bare!r}]).close()")
+    done = subprocess.run([*offline, sys.executable, "-B", "-c", program], capture_output=True,
+                          cwd=binary("bindings/cli/lockctl").parents[1] / "python", text=True,
+                          check=True)
+    (line,) = done.stderr.splitlines()
+    assert line.startswith("WARNING:holdfast:") and f"write cell:{bare}" in line
 
 
 def test_a_socket_beside_the_item_stays_in_use_with_a_certificate(ca):

@@ -163,7 +163,8 @@ struct EventsQuery {
 
 struct CellOptions {
   // HOST:PORT or unix:PATH; one node that can be reached is enough. Empty: see locate().
-  // With the item cell:ID no other cell is used; locate() puts it last.
+  // With the item cell:ID no other cell is used; locate() puts it last. "cell ID" and cell=ID
+  // mean the same.
   std::vector<std::string> endpoints = {};
   milliseconds request_timeout{5000};  // of every request but a waiting acquire
   std::string program = {};            // shown as the owner's program; empty: this process's name
@@ -171,6 +172,10 @@ struct CellOptions {
   alignas(8) bool key_may_be_readable = false;  // use a key file that everybody may read
   Spare<4> spare = {};
 };
+// locate() and Cell::connect() call the handler, on the caller's thread, for each setting that is
+// valid but probably a mistake. Without a handler they print the warning on stderr.
+HOLDFAST_API void set_warning_handler(CellOptions& options,
+                                      std::function<void(const std::string& message)> handler);
 
 // Where Cell::connect() looks for the cell, and with which files.
 struct Location {

@@ -11,7 +11,8 @@
 #include "lockcore/base/lease_text.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/locks/validate.h"
-#include "rpc/address.h"
+#include "rpc/results/endpoints.h"
+#include "rpc/results/later_fields.h"
 
 namespace holdfast {
 namespace detail {
@@ -81,10 +82,9 @@ namespace {
 
 using base::Duration;
 
-client::Options core_options(const CellOptions& options, Location& location) {
-  client::Options to{.named_cell =
-                         std::stoull("0" + rpc::take_named_cell(location.endpoints), nullptr, 16)};
-  to.endpoints = location.endpoints;
+client::Options core_options(const CellOptions& options, const Location& location) {
+  const auto [addresses, cell] = rpc::later_fields<rpc::Endpoints>(location);
+  client::Options to{.endpoints = addresses, .named_cell = cell ? cell->value : 0};
   if (options.request_timeout.count() <= 0) {
     throw Error(Code::invalid_argument, "the request timeout must be above 0");
   }
@@ -98,7 +98,7 @@ client::Options core_options(const CellOptions& options, Location& location) {
 Cell::Cell(std::shared_ptr<detail::CellState> state) : state_(std::move(state)) {}
 
 Cell Cell::connect(CellOptions options) {
-  Location location = locate(options);
+  const Location location = locate(options);
   client::Options of_core = core_options(options, location);
   return Cell(client::make_process_bound<detail::CellState>(
       std::move(of_core), client::link_setup(location), options.program));

@@ -9,12 +9,16 @@
 namespace holdfast::client {
 namespace {
 
+constexpr std::string_view kSpace = " \t\r\n";
+constexpr std::string_view kCellIdAdvice = "name the cell by the 16 hex digits of lockctl status";
+
 bool is_digits(std::string_view text) {
   return !text.empty() && text.find_first_not_of("0123456789") == text.npos;
 }
 
 bool has_scheme_or_port(std::string_view word) {
   if (word.starts_with("unix:") || word.starts_with("cell:")) return true;
+  if (word.starts_with("cell=")) return true;
   if (word.find("://") != word.npos) return true;
   const size_t colon = word.rfind(':');
   return colon != word.npos && word.find('/') == word.npos && is_digits(word.substr(colon + 1));
@@ -28,14 +32,31 @@ bool remove_scheme(std::string_view& text, std::string_view scheme) {
   return true;
 }
 
+// The ID, if the text begins with "cell ID" or "cell=ID". The console prints "Cell ID".
+std::optional<std::string_view> pasted_cell_id(std::string_view text) {
+  if (!remove_scheme(text, "cell")) return std::nullopt;
+  const size_t begin = text.find_first_not_of(std::string(kSpace) + "=");
+  if (begin == 0 || begin == text.npos) return std::nullopt;
+  const std::string_view id = text.substr(begin, text.find_first_of(kSpace, begin) - begin);
+  return looks_like_cell_id(id) ? std::optional(id) : std::nullopt;
+}
+
 }  // namespace
 
+bool looks_like_cell_id(std::string_view text) {
+  return text.size() == 16 && text.find_first_not_of("0123456789abcdefABCDEF") == text.npos;
+}
+
 std::vector<std::string> split_endpoints(std::string_view list) {
-  constexpr std::string_view kSpace = " \t\r\n";
   std::vector<std::string> endpoints;
   for (const std::string& item : rpc::split_list(list)) {
     for (size_t done = 0; done < item.size();) {
       const size_t begin = item.find_first_not_of(kSpace, done);
+      if (const auto id = pasted_cell_id(std::string_view(item).substr(begin))) {
+        endpoints.push_back(fmt::format("cell:{}", *id));
+        done = item.find(*id, begin) + id->size();
+        continue;
+      }
       const size_t end = item.find_first_of(kSpace, begin);
       const std::string word = item.substr(begin, end - begin);
       if (done != 0 && endpoints.back().starts_with("unix:") && !has_scheme_or_port(word)) {
@@ -62,13 +83,14 @@ std::optional<GivenEndpoint> parse_endpoint(std::string_view text, std::string& 
   }
   if (text.starts_with("cell:") && !rpc::parse_address(text.substr(0, text.find('/')), why)) {
     const std::string id(text.substr(5));
-    const bool is_hex =
-        id.size() == 16 && id.find_first_not_of("0123456789abcdefABCDEF") == id.npos;
     const bool is_port = is_digits(id) && id.starts_with("00000000000");
-    if (!is_hex || is_port) return refuse("name the cell by the 16 hex digits of lockctl status");
+    if (!looks_like_cell_id(id) || is_port) return refuse(kCellIdAdvice);
     why.clear();
-    return GivenEndpoint{.address = fmt::format("cell:{:016x}", std::stoull(id, nullptr, 16))};
+    given.cell = base::CellId{std::stoull(id, nullptr, 16)};
+    return given;
   }
+  // split_endpoints() has rewritten this form if its ID is valid.
+  if (std::string_view rest = text; remove_scheme(rest, "cell=")) return refuse(kCellIdAdvice);
   if (text.find('@') != text.npos) {
     why = "an endpoint has no user or password before an @: a certificate proves a client's name";
     return std::nullopt;

@@ -8,16 +8,22 @@
 #include <string_view>
 #include <vector>
 
+#include "lockcore/base/ids.h"
+
 namespace holdfast::client {
 
 struct GivenEndpoint {
   enum class Scheme : uint8_t { kNone, kHttp, kHttps };
   Scheme scheme = Scheme::kNone;
-  std::string address;  // HOST:PORT, unix:PATH or cell:ID
+  std::string address;                    // HOST:PORT or unix:PATH
+  std::optional<base::CellId> cell = {};  // set instead of an address, for cell:ID
 };
 
+// Whether the text is 16 hex digits, as `lockctl status` prints a cell's ID.
+bool looks_like_cell_id(std::string_view text);
+
 // Splits at commas and white space. But a socket's path may have spaces: it ends at a comma, or
-// before a word with a scheme or a port.
+// before a word with a scheme or a port. "cell ID" and "cell=ID" are returned as cell:ID.
 std::vector<std::string> split_endpoints(std::string_view list);
 
 // Reads [http://|https://]HOST[:PORT][/], unix:PATH or cell:ID. nullopt: `why` says what is wrong.

@@ -19,7 +19,7 @@ struct LinkSetup {
   bool never_plain = false;                       // the client was given a CA
 };
 
-// Loads the TLS files. Throws Error.
+// Loads the TLS files. `location` is a result of locate(). Throws Error.
 LinkSetup link_setup(const Location& location);
 
 }  // namespace holdfast::client

@@ -8,11 +8,13 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <cstdio>
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
 #include <fstream>
 #include <functional>
+#include <sstream>
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -21,7 +23,8 @@
 #include "bindings/cpp/src/wire/endpoints.h"
 #include "bindings/cpp/src/wire/tls_files.h"
 #include "lockcore/base/nearest.h"
-#include "rpc/address.h"
+#include "rpc/results/endpoints.h"
+#include "rpc/results/later_fields.h"
 #include "rpc/typed_text.h"
 
 namespace holdfast {
@@ -30,6 +33,19 @@ namespace {
 constexpr const char* kMachineClientFile = "/etc/holdfast/client.toml";
 constexpr const char* kMachineSocket = "/run/holdfast/holdfast.sock";
 constexpr const char* kDefaultEndpoint = "127.0.0.1:7420";
+
+// Behind a CellOptions.
+struct CellCallbacks {
+  std::function<void(const std::string&)> on_warning;
+};
+
+void warn(const CellOptions& options, const std::string& message) {
+  if (const auto handler = rpc::later_fields<CellCallbacks>(options).on_warning) {
+    handler(message);
+  } else {
+    std::fprintf(stderr, "holdfast: %s\n", message.c_str());
+  }
+}
 
 // A setuid program doesn't let its caller choose the cell, or the key.
 std::string variable(const char* name) {
@@ -45,6 +61,21 @@ bool variable_is_true(const char* name) {
 }
 
 // -- client.toml ----------------------------------------------------------------------------------
+
+// For a file that gives the cell's ID as a key of its own.
+std::string cell_key_advice(const std::string& value) {
+  return fmt::format(
+      R"(the cell's ID belongs in the endpoints: write endpoints = ["HOST:PORT", "cell:{}"])",
+      client::looks_like_cell_id(value) ? value : "ID");
+}
+
+// `number` starts at 1.
+bool line_begins_with_cell(const std::string& contents, size_t number) {
+  std::istringstream lines(contents);
+  std::string line;
+  for (size_t i = 0; i < number; ++i) std::getline(lines, line);
+  return rpc::strip_space(line).starts_with("cell");
+}
 
 // `place` is "FILE:LINE".
 std::vector<std::string> read_endpoints(const toml::node& value, const std::string& place) {
@@ -72,6 +103,10 @@ void read_key(Location& to, const std::string& key, const toml::node& value,
       throw client::bad_setup(fmt::format("{}: write {} = true", place, key));
     to.key_may_be_readable = value.value_or(false);
     return;
+  }
+  if (key.starts_with("cell")) {
+    throw client::bad_setup(fmt::format("{}: unknown key '{}': {}", place, key,
+                                        cell_key_advice(value.value_or(std::string()))));
   }
   FileName* file = key == "cacert" ? &to.tls.cacert
                    : key == "cert" ? &to.tls.cert
@@ -139,8 +174,12 @@ Location read_client_file(const std::string& path) {
                fmt::format("{}:{}", path, key.source().begin.line));
     }
   } catch (const toml::parse_error& wrong) {
-    throw client::bad_setup(fmt::format("{}:{}: not valid TOML: {}", path,
-                                        wrong.source().begin.line, wrong.description()));
+    const size_t line = wrong.source().begin.line;
+    // An ID that was pasted without quotes is a syntax error.
+    const std::string advice =
+        line_begins_with_cell(*contents, line) ? "; " + cell_key_advice({}) : "";
+    throw client::bad_setup(
+        fmt::format("{}:{}: not valid TOML: {}{}", path, line, wrong.description(), advice));
   }
   return read;
 }
@@ -203,55 +242,68 @@ void complete(Location& found, const Location& place) {
 }
 
 // The CA alone decides whether the client uses TLS. So a scheme must agree with it.
-std::string address_to_dial(const std::string& endpoint, bool has_ca) {
+client::GivenEndpoint checked_endpoint(const std::string& endpoint, bool has_ca) {
   using Scheme = client::GivenEndpoint::Scheme;
   std::string why;
   const auto given = client::parse_endpoint(endpoint, why);
   if (!given) throw Error(Code::invalid_argument, why);
-  if (given->scheme != (has_ca ? Scheme::kHttp : Scheme::kHttps)) return given->address;
+  if (given->scheme != (has_ca ? Scheme::kHttp : Scheme::kHttps)) return *given;
   why = has_ca ? "http:// means no TLS, but a CA is given: write https://" + given->address
                : "https:// needs the cell's CA: give cacert, or set HOLDFAST_CACERT";
   throw Error(Code::invalid_argument, fmt::format("endpoint '{}': {}", endpoint, why));
 }
 
-std::vector<std::string> addresses_to_dial(const Location& found) {
-  std::vector<std::string> addresses;
+std::string cell_item(base::CellId cell) {
+  return fmt::format("cell:{:016x}", cell.value);
+}
+
+rpc::Endpoints parse_endpoints(const Location& found, const CellOptions& options) {
+  rpc::Endpoints parsed;
+  std::vector<std::string> cell_items;
   for (const std::string& list : found.endpoints) {
     const std::vector<std::string> endpoints = client::split_endpoints(list);
     if (endpoints.empty()) {
       throw Error(Code::invalid_argument, "an endpoint is empty: write HOST:PORT or unix:PATH");
     }
     for (const std::string& endpoint : endpoints) {
-      addresses.push_back(address_to_dial(endpoint, !found.tls.cacert.empty()));
+      const client::GivenEndpoint given = checked_endpoint(endpoint, !found.tls.cacert.empty());
+      if (given.cell) {
+        parsed.cell = given.cell;
+        cell_items.push_back(cell_item(*given.cell));
+      } else {
+        parsed.addresses.push_back(given.address);
+      }
+      if (client::looks_like_cell_id(endpoint)) {
+        warn(options, fmt::format("the endpoint {0} looks like a cell ID, but is used as a host "
+                                  "name: to pin the cell, write cell:{0}",
+                                  endpoint));
+      }
     }
   }
-  const auto first =
-      std::stable_partition(addresses.begin(), addresses.end(), std::not_fn(rpc::is_cell_item));
-  const std::vector<std::string> items(first, addresses.end());
-  if (items.empty()) return addresses;
-  const std::string list = fmt::format("{}", fmt::join(items, " and "));
-  if (std::ranges::count(items, items.front()) != std::ssize(items)) {
+  if (!parsed.cell) return parsed;
+  const std::string list = fmt::format("{}", fmt::join(cell_items, " and "));
+  if (std::ranges::count(cell_items, cell_items.front()) != std::ssize(cell_items)) {
     throw Error(Code::invalid_argument, "the endpoints name two cells, " + list + ": keep one");
   }
-  if (items.size() == addresses.size()) {
+  if (parsed.addresses.empty()) {
     throw Error(Code::invalid_argument, "no endpoint is beside " + list + ": add HOST:PORT");
   }
-  addresses.erase(first + 1, addresses.end());
-  return addresses;
+  return parsed;
 }
 
 // A3: a client is its unix user on a socket, and its certificate's name on TCP. Leases belong to
 // one name, so a change of leader must not change the way. With a certificate the client uses TCP.
-void keep_one_name(Location& found) {
+void keep_one_name(std::vector<std::string>& addresses, const TlsOptions& tls) {
   const auto is_socket = [](const std::string& each) { return each.starts_with("unix:"); };
-  const auto is_tcp = [&](const auto& each) {
-    return !is_socket(each) && !rpc::is_cell_item(each);
-  };
-  if (found.tls.cert.empty() || std::ranges::none_of(found.endpoints, is_tcp)) return;
-  std::erase_if(found.endpoints, is_socket);
+  if (tls.cert.empty() || std::ranges::all_of(addresses, is_socket)) return;
+  std::erase_if(addresses, is_socket);
 }
 
 }  // namespace
+
+void set_warning_handler(CellOptions& options, std::function<void(const std::string&)> handler) {
+  options.spare.more = std::make_shared<CellCallbacks>(CellCallbacks{std::move(handler)});
+}
 
 std::string local_endpoint() {
   const std::string path = living_socket();
@@ -275,17 +327,23 @@ Location locate(const CellOptions& options) {
   for (const std::string& path : client_files()) {
     if (found.endpoints.empty()) complete(found, read_client_file(path));
   }
+  rpc::Endpoints parsed;
   try {
-    found.endpoints = addresses_to_dial(found);
+    parsed = parse_endpoints(found, options);
   } catch (const Error& wrong) {
     if (is_named) throw;
     throw client::bad_setup(fmt::format("{}: {}", found.source, wrong.what()));
   }
-  keep_one_name(found);
-  if (!found.endpoints.empty()) return found;
-  const std::string path = living_socket();
-  found.endpoints = {path.empty() ? kDefaultEndpoint : "unix:" + path};
-  found.source = path.empty() ? "the default" : "this machine's socket";
+  keep_one_name(parsed.addresses, found.tls);
+  if (parsed.addresses.empty()) {
+    const std::string path = living_socket();
+    parsed.addresses = {path.empty() ? kDefaultEndpoint : "unix:" + path};
+    found.source = path.empty() ? "the default" : "this machine's socket";
+  }
+  // Programs pass the public list on to other clients, so it includes the ID.
+  found.endpoints = parsed.addresses;
+  if (parsed.cell) found.endpoints.push_back(cell_item(*parsed.cell));
+  found.spare.more = std::make_shared<rpc::Endpoints>(std::move(parsed));
   return found;
 }
 

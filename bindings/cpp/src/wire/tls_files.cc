@@ -6,6 +6,8 @@
 
 #include "bindings/cpp/src/process/fork.h"
 #include "bindings/cpp/src/wire/link_setup.h"
+#include "rpc/results/endpoints.h"
+#include "rpc/results/later_fields.h"
 #include "rpc/tls/certificate.h"
 
 namespace holdfast::client {
@@ -57,9 +59,10 @@ std::shared_ptr<rpc::Credentials> load_credentials(const TlsOptions& options,
 }
 
 LinkSetup link_setup(const Location& location) {
+  const auto endpoints = rpc::later_fields<rpc::Endpoints>(location);
   LinkSetup setup;
   setup.only_sockets = std::ranges::all_of(
-      location.endpoints, [](const std::string& each) { return each.starts_with("unix:"); });
+      endpoints.addresses, [](const std::string& each) { return each.starts_with("unix:"); });
   setup.never_plain = !location.tls.cacert.empty();
   // The socket is the way back in: a spoilt certificate must not bar it.
   if (!setup.only_sockets) {

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import os
 import sys
 import threading
@@ -78,9 +79,12 @@ class Cell(Connection):
 
     def _connect(self) -> None:
         endpoints, timeout_ms, files, key_may_be_readable = self._settings
+        warnings: list[str] = []
         with failures_about():
             self._native = _holdfast.connect(endpoints, timeout_ms, _program(), files,
-                                             key_may_be_readable)
+                                             key_may_be_readable, warnings)
+        for warning in warnings:
+            logging.getLogger("holdfast").warning("%s", warning)
         self._events = Events()
         self._sessions: weakref.WeakSet[Session] = weakref.WeakSet()
         self._is_for_workers = is_fork_server()
