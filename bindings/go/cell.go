@@ -75,6 +75,10 @@ func newCell(config Config) (*cell, error) {
 		if e.url.Scheme == "http" && e.socket == "" && hasTLS {
 			c.log.write(e.url.Redacted() + " is used without TLS, although TLS is configured: write https://")
 		}
+		if bareCellID.MatchString(text) {
+			c.log.write("the endpoint " + text + " looks like a cell ID, but is used as a host name: " +
+				"to pin the cell, write cell:" + text)
+		}
 		c.endpoints = append(c.endpoints, e)
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())

@@ -43,9 +43,10 @@ type Config struct {
 func (c Config) withEnvironment() Config {
 	given := c.Endpoints
 	if c.Endpoints = nil; len(given) == 0 {
-		c.Endpoints = splitEndpoints(os.Getenv("HOLDFAST_ENDPOINTS"))
+		c.Endpoints = splitEndpoints(withCanonicalCell(os.Getenv("HOLDFAST_ENDPOINTS")))
 	}
 	for _, each := range given {
+		each = withCanonicalCell(each)
 		if strings.HasPrefix(each, "unix:") && !strings.Contains(each[len("unix:"):], ":") {
 			c.Endpoints = append(c.Endpoints, each) // a path may have spaces and commas
 		} else {

@@ -19,7 +19,14 @@ const (
 )
 
 // After "cell:" comes a port, which makes it a host, or an id, or a mistake.
-var cellItem = regexp.MustCompile(`^cell:(?:(0*\d{1,5})(?:/|$)|([0-9a-fA-F]{16})$|)`)
+// A "cell=" that withCanonicalCell has left is a mistake too.
+var cellItem = regexp.MustCompile(`^cell:(?:(0*\d{1,5})(?:/|$)|([0-9a-fA-F]{16})$|)|^(?i:cell=)`)
+
+var (
+	// pastedCell matches "cell ID" and "cell=ID". The console prints "Cell ID".
+	pastedCell = regexp.MustCompile(`(?i)(^|[,\s\pZ])cell[=\s\pZ]+([0-9a-f]{16})($|[,\s\pZ])`)
+	bareCellID = regexp.MustCompile(`^[0-9a-fA-F]{16}$`)
+)
 
 // endpoint is one entry of Config.Endpoints, with its addresses.
 type endpoint struct {
@@ -38,6 +45,14 @@ type endpoint struct {
 type target struct {
 	*endpoint
 	address string
+}
+
+// withCanonicalCell rewrites "cell ID" and "cell=ID" in a list of endpoints as cell:ID.
+func withCanonicalCell(list string) string {
+	for pastedCell.MatchString(list) { // one pass skips a match that shares its separator
+		list = pastedCell.ReplaceAllString(list, "${1}cell:${2}${3}")
+	}
+	return list
 }
 
 // takeCell parts the addresses from the id that cell:ID names, which is empty if there is none.

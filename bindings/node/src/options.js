@@ -9,6 +9,8 @@ const LONGEST_HOLD_MS = 365 * 86400000;
 const CONFIG_KEYS = ["endpoints", "endpoint", "ca", "cacert", "cert", "key", "logger"];
 const NUMBER_KEYS = ["ttlMs", "timeoutMs", "minHoldMs", "maxHoldMs", "capacity", "permits"];
 const LOCK_KEYS = [...NUMBER_KEYS, "names", "shared", "reason", "signal"];
+// "cell ID" and "cell=ID" mean cell:ID. The console prints "Cell ID".
+const PASTED_CELL = /(?<![^,\s])cell[=\s]+([0-9a-f]{16})(?![^,\s])/gi;
 
 /**
  * Takes the keys in any letter case. The exact spelling wins.
@@ -44,13 +46,18 @@ function readConfig(given) {
   for (const complaint of unknown) log.warn(complaint);
   const { env } = process;
   const list = String(endpoints || "") || String(endpoint || "") || env.HOLDFAST_ENDPOINTS || "";
-  const words = String(list).split(/[,\s]+/).filter(Boolean);
-  const items = words.filter((word) => /^cell:(?!0*\d{1,5}(\/|$))/.test(word)); // else it is a host
+  const words = String(list).replace(PASTED_CELL, "cell:$1").split(/[,\s]+/).filter(Boolean);
+  const items = words.filter((word) =>
+    /^cell:(?!0*\d{1,5}(\/|$))/.test(word) || /^cell=/i.test(word)); // else it is a host
   const [named = ""] = /(?<=^cell:)[0-9a-f]{16}$/.exec(String(items[0]).toLowerCase()) || [];
   const wrong = items.find((item) => !named || item.toLowerCase() !== `cell:${named}`);
   if (wrong) throw invalid(`${JSON.stringify(wrong)}: name one cell, by its 16 hex digits`);
   const texts = words.filter((word) => !items.includes(word));
   if (!texts.length) throw invalid("no endpoints: pass HOST:PORT, or set HOLDFAST_ENDPOINTS");
+  for (const id of texts.filter((text) => /^[0-9a-f]{16}$/i.test(text))) {
+    log.warn(`the endpoint ${id} looks like a cell ID, but is used as a host name: ` +
+      `to pin the cell, write cell:${id}`);
+  }
   const pems = [
     ca || cacert || env.HOLDFAST_CACERT, cert || env.HOLDFAST_CERT, key || env.HOLDFAST_KEY];
   return { endpoints: texts, named, pems, log };

@@ -71,6 +71,22 @@ CELLS = [
         "{plain},cell:0000000000000000", "unix:{socket} cell:x,{plain}"]),
 ]
 
+# The ID as people paste it from `lockctl status` or from the console.
+PASTED = [
+    *(Row(outcome, text.replace("ITEM", form + cell))
+      for outcome, cell in [(OK, "{ID}"), (FAILED, "{foreign}")]
+      for form in ["cell ", "cell=", "Cell \t", "cell = "]
+      for text in ["{plain},ITEM", "ITEM {plain}"]),
+    Row(OK, "cell {id} cell {id} cell={id},{plain},cell:{id}"),
+    *(Row(apart(outcome, outcome) | {"java": REFUSED}, text) for outcome, text in [
+        (OK, "unix:{socket} cell {id}"), (OK, "unix:{socket} cell={id}"),
+        (FAILED, "unix:{socket} cell {foreign}")]),
+    *(Row(REFUSED, text) for text in [
+        "cell {id}", "cell={id}", "{plain} cell {id} cell {foreign}",
+        "{plain},cell={id},cell:{foreign}", "{plain},cell=", "{plain},cell={id:.15}",
+        "{plain},cell={id}0", "{plain},cell=7420", "{plain},cell 0000000000000000"]),
+]
+
 # {ca} is an intermediate one below {root}.
 FILES = [
     *(with_files(OK, *(form.replace("PEM", name) for name in ("ca", "cert", "key"))) for form in [
@@ -170,8 +186,8 @@ def fixture_places(file_of):
         yield places
 
 
-@pytest.mark.parametrize("table", [ENDPOINTS, CELLS, FILES],
-                         ids=["endpoints", "cells", "files"])
+@pytest.mark.parametrize("table", [ENDPOINTS, CELLS, PASTED, FILES],
+                         ids=["endpoints", "cells", "pasted", "files"])
 def test_each_row_has_its_outcome(client, probe, places, file_of, table):
     trials = {}
     for expected, endpoints, *files in table:
@@ -191,6 +207,25 @@ def test_the_variables_are_read_in_the_same_way(probe, places, file_of):
     (line,), _ = probe([Row(OK, "")], HOLDFAST_ENDPOINTS=endpoints, HOLDFAST_CERT=both,
                        HOLDFAST_KEY=both, HOLDFAST_CACERT=file_of("{ca}"))
     assert line.split()[0] == OK, line
+
+
+def test_a_pasted_id_in_the_variable_pins_the_cell(probe, places):
+    for expected, item in (OK, "cell {id}"), (FAILED, "cell {foreign}"), (FAILED, "cell={foreign}"):
+        endpoints = ("{plain}," + item).format(**places)
+        (line,), _ = probe([Row(expected, "")], HOLDFAST_ENDPOINTS=endpoints)
+        assert line.split()[0] == expected, (item, line)
+
+
+@pytest.mark.needs("mounts")
+def test_a_bare_id_is_a_host_name_and_gets_one_warning(probe, places, tmp_path):
+    bare, port = "3ec47da2b179e6e1", places["plain"].split(":")[1]
+    (tmp_path / "hosts").write_text(f"{places['host']} {bare}\n")
+    under = ["unshare", "-m", "sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"',
+             tmp_path / "hosts"]
+    for endpoints, warnings in (f"{places['plain']},{bare}", 1), (f"{bare}:{port}", 0):
+        (line,), stderr = probe([Row(OK, endpoints)], under=under)
+        assert line.split()[0] == OK, line
+        assert (line + stderr).count(f"write cell:{bare}") == warnings, (line, stderr)
 
 
 def test_http_beside_a_ca_is_never_passed_over_in_silence(probe, places, file_of):

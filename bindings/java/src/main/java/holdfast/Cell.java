@@ -1,7 +1,6 @@
 package holdfast;
 
 import java.io.IOException;
-import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 
@@ -38,8 +37,7 @@ final class Cell {
   Cell(Config config, Log log) {
     this.log = log;
     credentials = new Credentials(config);
-    var texts = new ArrayList<>(List.of(String.join(",", config.endpoints).split("[,\\s]+")));
-    texts.remove("");
+    List<String> texts = Endpoint.split(config.endpoints);
     String named = Endpoint.takeCell(texts);
     List<Endpoint> endpoints = Endpoint.parse(texts, credentials.current() != null, log);
     router = new Router(endpoints, credentials, named);

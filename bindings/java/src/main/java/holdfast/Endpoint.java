@@ -5,6 +5,7 @@ import java.net.InetAddress;
 import java.net.URI;
 import java.net.UnknownHostException;
 import java.net.http.HttpRequest;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Locale;
 import java.util.concurrent.CompletableFuture;
@@ -55,9 +56,19 @@ final class Endpoint {
     targets = List.of(new Target(this, isName ? "" : host));
   }
 
+  /** Splits at commas and white space. "cell ID" and "cell=ID", in any case, become cell:ID. */
+  static List<String> split(List<String> lists) {
+    String all = String.join(",", lists)
+        .replaceAll("(?i)(?<![^,\\s])cell[=\\s]+(\\p{XDigit}{16})(?![^,\\s])", "cell:$1");
+    var texts = new ArrayList<>(List.of(all.split("[,\\s]+")));
+    texts.remove("");
+    return texts;
+  }
+
   /** Removes cell:ID from the texts, and gives the id or "". With a port, "cell" is a host. */
   static String takeCell(List<String> texts) {
-    var items = texts.stream().filter(text -> text.matches("cell:(?!0*\\d{1,5}(/|$)).*")).toList();
+    var items = texts.stream()
+        .filter(text -> text.matches("(cell:(?!0*\\d{1,5}(/|$))|(?i:cell=)).*")).toList();
     for (String item : items) {
       if (!item.matches("cell:\\p{XDigit}{16}") || !item.equalsIgnoreCase(items.get(0))) {
         throw new IllegalArgumentException(item + ": name one cell, by its 16 hex digits");
@@ -79,6 +90,9 @@ final class Endpoint {
     all.stream().filter(each -> hasTls && !each.usesTls())
         .map(each -> each.origin(each.uri.getHost()))
         .forEach(url -> log.warn(url + " goes without TLS, although TLS is set up: use https://"));
+    texts.stream().filter(text -> text.matches("\\p{XDigit}{16}"))
+        .forEach(id -> log.warn("the endpoint " + id + " looks like a cell ID, but is used as a"
+            + " host name: to pin the cell, write cell:" + id));
     return all;
   }
 
