@@ -79,16 +79,10 @@ bool tells_of_failed_read(const std::string& verdict) {
 // were seen, in the middle of a commit.
 constexpr int kStepsBetweenYields = 1500;
 constexpr auto kRest = std::chrono::microseconds(200);  // several times what those steps take
-
-int let_others_go_first(void* easy_until) {
-  using Steady = std::chrono::steady_clock;
-  if (Steady::now() < *static_cast<const Steady::time_point*>(easy_until)) {
-    std::this_thread::sleep_for(kRest);
-  } else {
-    std::this_thread::yield();
-  }
-  return 0;  // go on
-}
+// A yield to the event loop returns within microseconds, but one to a busy process takes a whole
+// time slice. A write that has waited this long in its yields is on a busy host, and stops
+// yielding.
+constexpr auto kLongestYieldWait = std::chrono::milliseconds(50);
 
 }  // namespace
 
@@ -161,7 +155,23 @@ void Connection::open(Options options) {
 }
 
 void Connection::give_way() {
-  sqlite3_progress_handler(db_, kStepsBetweenYields, &let_others_go_first, &easy_until_);
+  const auto let_others_go_first = [](void* self) -> int {
+    auto& connection = *static_cast<Connection*>(self);
+    const auto now = std::chrono::steady_clock::now();
+    if (now < connection.easy_until_) {
+      std::this_thread::sleep_for(kRest);
+    } else if (now < connection.yield_until_ && connection.yielded_for_ < kLongestYieldWait) {
+      std::this_thread::yield();
+      connection.yielded_for_ += std::chrono::steady_clock::now() - now;
+    }
+    return 0;  // go on
+  };
+  sqlite3_progress_handler(db_, kStepsBetweenYields, let_others_go_first, this);
+}
+
+void Connection::yield_until(std::chrono::steady_clock::time_point until) {
+  yield_until_ = until;
+  yielded_for_ = {};
 }
 
 void Connection::stop_at(const std::atomic<bool>& stop) {

@@ -67,8 +67,10 @@ class Connection {
   void read_main_file(uint64_t offset, std::span<char> into);
   // Whether a page is in it as it is said to be.
   bool main_file_has(const PageSum& page);
-  // From now on its thread, which works in bulk, lets others go first again and again.
+  // From now on its thread, which works in bulk, lets others go first again and again, within
+  // the periods that yield_until() and go_easy_until() set.
   void give_way();
+  void yield_until(std::chrono::steady_clock::time_point until);  // once for each write
   // From now on what it does ends with an error once `stop` is set.
   void stop_at(const std::atomic<bool>& stop);
   // Until then it works only a fifth of the time.
@@ -112,6 +114,8 @@ class Connection {
   const std::string path_;
   sqlite3* db_ = nullptr;
   std::chrono::steady_clock::time_point easy_until_;
+  std::chrono::steady_clock::time_point yield_until_;
+  std::chrono::steady_clock::duration yielded_for_{};  // since yield_until()
   bool failed_ = false;
   uint64_t wal_bytes_ = 0;
   uint64_t wal_frames_;

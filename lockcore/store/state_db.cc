@@ -236,6 +236,8 @@ struct StateDb::Impl {
   }
 
   // -- writing -----------------------------------------------------------------------------------
+  void yield_until(std::chrono::steady_clock::time_point until) { db_.yield_until(until); }
+
   void write(const base::StateWrite& changes) {
     db_.require_usable();
     HF_ASSERT(changes.meta.applied >= meta_.row.applied);
@@ -412,6 +414,10 @@ base::StateRows StateDb::load() {
 
 std::optional<std::string> StateDb::verify() {
   return impl_->verify();
+}
+
+void StateDb::yield_until(std::chrono::steady_clock::time_point until) {
+  impl_->yield_until(until);
 }
 
 void StateDb::write(const base::StateWrite& changes) {

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <atomic>
+#include <chrono>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -35,6 +36,8 @@ class StateDb {
   void write(const base::StateWrite& changes);  // one transaction; prunes a bounded bit of history
   uint64_t bytes() const;                       // of the file and its WAL
   uint64_t events() const;                      // in the history
+  // Until then, the next write frequently yields the processor, unless the host is busy.
+  void yield_until(std::chrono::steady_clock::time_point until);
 
   FileUse use() const;
   // The next write() deletes old events as if the history could take only so many bytes.

@@ -28,6 +28,9 @@ constexpr auto kIdleTime = std::chrono::milliseconds(50);
 constexpr uint64_t kClosingBytes = 64 * 1024 * 1024;  // of state.db's WAL
 // While rows of the log are looked at: between two slices, none of which holds up a commit by much.
 constexpr auto kVerifyPause = std::chrono::milliseconds(1);
+// A write to state.db stops yielding the processor at this age. On a busy host each yield costs a
+// whole time slice, so a large write would starve, and be reported as a stalled disk.
+constexpr auto kLongestYielding = std::chrono::seconds(1);
 
 struct LogRead {
   uint64_t id = 0;
@@ -273,8 +276,9 @@ struct WriterThreads::Impl {
   }
 
   // -- what the state thread does ----------------------------------------------------------------
-  void write_state(base::StateWrite& write) {
+  void write_state(base::StateWrite& write, Clock::time_point queued_at) {
     StateDb& state = keeper->state();
+    state.yield_until(queued_at + kLongestYielding);
     const SpaceReserve::Space room = space ? space->space() : SpaceReserve::Space{};
     keeper->checkpoint_if_due(room.is_short);  // writes that queued up must not add up in the WAL
     if (room.is_short) state.shrink_history(share_of_disk(room.size));
@@ -399,8 +403,8 @@ void WriterThreads::read_log(uint64_t id, base::Slot from, base::Slot to, size_t
 }
 
 void WriterThreads::write_state(base::StateWrite write) {
-  impl_->queue_state(
-      [impl = impl_.get(), write = std::move(write)]() mutable { impl->write_state(write); });
+  impl_->queue_state([impl = impl_.get(), write = std::move(write),
+                      queued_at = Clock::now()]() mutable { impl->write_state(write, queued_at); });
 }
 
 void WriterThreads::run_after_record(std::function<void()> task) {

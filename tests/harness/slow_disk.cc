@@ -1,7 +1,8 @@
 // For LD_PRELOAD: each sync takes as many milliseconds as the file named by SLOW_DISK says. The
 // number may change during a sync, and without the file the disk is as fast as ever.
 // SLOW_STATVFS does the same for the question how much room the disk has, and SLOW_HANDSHAKE for
-// each step of a TLS handshake.
+// each step of a TLS handshake. SLOW_YIELD delays sched_yield(), as the other processes of a busy
+// host do.
 #include <dlfcn.h>
 #include <sys/statvfs.h>
 #include <sys/syscall.h>
@@ -43,6 +44,11 @@ extern "C" int statvfs(const char* path, struct statvfs* room) noexcept {
 extern "C" int SSL_do_handshake(void* session) {  // NOLINT(readability-identifier-naming)
   wait_as("SLOW_HANDSHAKE");
   return reinterpret_cast<int (*)(void*)>(dlsym(RTLD_NEXT, "SSL_do_handshake"))(session);
+}
+
+extern "C" int sched_yield() noexcept {
+  wait_as("SLOW_YIELD");
+  return static_cast<int>(syscall(SYS_sched_yield));
 }
 
 extern "C" int fsync(int file) {

@@ -1,9 +1,10 @@
 """G11 on real daemons: slow disks make a slow cell, and cost no holder its lock."""
+import json
 import time
 
 import pytest
 
-from cell import wait_for
+from cell import Cell, preloading, wait_for
 from slow_disks import FOR_EVER, cell_with_disks, set_sync_ms
 
 RESIGNS = "its disk has not finished a write"
@@ -83,3 +84,20 @@ def test_an_idle_leader_whose_disk_hangs_makes_way():
         assert put(shell).wait(70) == 0
         assert cell.wait_leader(other_than=leader, timeout=70) not in hung
         assert job.poll() is None
+
+
+def test_the_state_writer_does_not_starve_on_a_host_where_each_yield_takes_long():
+    """Recording these keys takes hundreds of yields if the writer never stops yielding."""
+    with Cell(nodes=1, start=False) as cell:
+        delay = cell.directory / "yield-ms"
+        cell.nodes[1].env = {**preloading("tests/harness/libslow_disk.so"),
+                             "SLOW_YIELD": str(delay)}
+        cell.start()
+        cell.wait_leader()
+        delay.write_text("1000")
+        for batch in range(50):
+            puts = [["put", f"{batch}/{i}", "v"] for i in range(120)]
+            done = cell.lockctl("txn", input=json.dumps({"then": puts}))
+            assert done.returncode == 0, done.stderr
+        cell.wait_recorded()
+        delay.unlink()
