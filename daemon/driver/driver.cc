@@ -556,6 +556,7 @@ void Driver::add_disk_facts(DiskFacts& disk, base::Instant now) {
 }
 
 void Driver::add_facts(Facts& facts, base::Instant now) {
+  if (joiner_ != nullptr) facts.is_joining = true;
   facts.awaited_dialler = peers_.awaited_dialler(node_.replica().leader());
   history_.complete(facts, awake_since(now), now);
   for (LinkFacts& link : facts.links) {

@@ -30,12 +30,16 @@ Facts gather_facts(NodeAccess& access) {
   const paxos::Hello hello = replica.hello();
   Facts facts;
   facts.self = hello.node;
+  facts.address = hello.address;
   facts.config = replica.config();
   facts.level = hello.level;
   facts.election = hello.election;
   facts.wall_ms = static_cast<int64_t>(wall_clock_ms());
   facts.is_founded = replica.founding() == base::FoundingState::kFounded;
   facts.waiting_for = replica.waiting_for();
+  const base::Member* self = facts.config.find(facts.self);
+  facts.is_joining =
+      self != nullptr && !self->voter && node.table().config().find(facts.self) == nullptr;
   facts.has_leader = replica.role() == paxos::Role::kLeader ? node.active() : !!replica.leader();
   if (node.active()) facts.leads_in = replica.ballot();
   facts.applied = node.table().meta().applied;

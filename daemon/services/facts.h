@@ -55,6 +55,7 @@ constexpr auto kStartWindow = base::Duration::from_ms(600'000);
 
 struct Facts {
   base::NodeId self;
+  std::string address;  // that it advertises
   base::Config config;
   base::FeatureLevel level;  // of this build
   base::Duration election;
@@ -62,6 +63,9 @@ struct Facts {
 
   bool is_founded = false;
   std::string waiting_for;
+  // It was started with --join, and has not yet applied the log up to its own addition. Until then
+  // it doesn't know whether the cell has access rules.
+  bool is_joining = false;
   bool has_leader = false;  // it follows one, or is the active leader
   base::Ballot leads_in;    // none: it isn't the active leader
   base::NodeId awaited_dialler;

@@ -134,7 +134,12 @@ std::string no_leader_text(const Facts& facts) {
 }
 
 void judge_leader(const Facts& facts, Verdicts& out) {
-  if (!facts.is_founded) {
+  if (!facts.is_founded && facts.is_joining) {
+    out.of_node(kNotFounded, "has not joined its cell yet: waiting for " + facts.waiting_for,
+                fmt::format("If the cell has access rules, run `lockctl member add {}={}` as an "
+                            "administrator. Otherwise the node's log says why it can't join.",
+                            facts.self.value, facts.address));
+  } else if (!facts.is_founded) {
     out.of_node(kNotFounded,
                 "is in a cell that isn't founded yet: waiting for " + facts.waiting_for,
                 "Start all nodes of a new cell once, with the same list in their setting cluster.");
@@ -463,7 +468,10 @@ constexpr FindingKind kPlainConnections{.code = "plain_connections", .severity =
 void judge_access(const Facts& facts, Verdicts& out) {
   const TlsFacts& tls = facts.tls;
   const bool requires_tls = tls.mode == rpc::TlsMode::kRequired;
-  if (tls.listens_beyond_loopback && !tls.has_rules) {
+  // Rules need TLS, so a joining node without TLS already knows that its cell has none.
+  const bool knows_rules = !facts.is_joining || tls.mode == rpc::TlsMode::kOff;
+  const bool may_be_open = tls.listens_beyond_loopback && knows_rules;
+  if (may_be_open && !tls.has_rules) {
     out.of_node(kOpenCell,
                 fmt::format("listens beyond loopback without {}: anybody who reaches its port may "
                             "take and end any lock",
@@ -471,7 +479,7 @@ void judge_access(const Facts& facts, Verdicts& out) {
                             : tls.mode == rpc::TlsMode::kOptional ? "rules, and doesn't require TLS"
                                                                   : "TLS and rules"),
                 "Set up TLS and rules, as docs/security.md says.");
-  } else if (tls.listens_beyond_loopback && !requires_tls) {
+  } else if (may_be_open && !requires_tls) {
     out.of_node(kOpenCell, "listens beyond loopback and doesn't require TLS",
                 "Set tls = \"required\".");
   }

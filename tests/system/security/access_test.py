@@ -6,6 +6,7 @@ import subprocess
 
 import pytest
 
+import network
 from cell import binary, wait_for
 from secured import DAY, SecuredCell, clock_ahead, flags, holdfast, lockctl
 
@@ -220,3 +221,26 @@ def test_enabling_checks_tls_the_administrator_and_the_users(ca):
         office.admin("member", "add", f"4={cell.nodes[4].address}")
         cell.wait_logged(4, "member of a founded cell")
         assert office.admin("check")
+
+
+@pytest.mark.needs("networks")
+def test_a_node_that_waits_for_member_add_says_so_and_is_not_called_open(ca):
+    with network.Network(1, 2, "client") as net, net.inside("client"), SecuredCell(
+            ca, nodes=1, network=net, files=ca.node(net.address(1), net.address(2))) as cell:
+        cell.change("acl", "set", "admin", "", "admin")
+        cell.change("acl", "enable", "--force")
+        cell.join(2)
+        node = cell.nodes[2]
+        add = ["member", "add", f"2={node.address}"]
+        cell.wait_logged(2, "not_founded")
+        status = json.loads(cell.lockctl("-o", "json", "status", endpoints=node.address).stdout)
+        found = {each["code"]: each for each in status["findings"]}
+        assert "open_cell" not in found and not cell.value(2, "finding", code="open_cell")
+        for advice in found["not_founded"]["advice"], node.logged("not_founded")[0]["advice"]:
+            assert f"`lockctl {' '.join(add)}`" in advice and "new cell" not in advice
+
+        cell.change(*add)
+        wait_for(lambda: cell.value(2, "rules_enabled") == 1, "the node has caught up")
+        assert not node.logged("open_cell")
+        cell.change("acl", "disable")
+        cell.wait_logged(2, "open_cell")

@@ -131,6 +131,9 @@ const Row kRows[] = {
     {"certificate_expired@1 1", [](Facts& f) { add_certificate(f, 30, -1); }},
     {"tls_files_faulty@1 1", [](Facts& f) { f.tls.files_are_faulty = true; }},
     {"open_cell@1 1", [](Facts& f) { f.tls.listens_beyond_loopback = true; }},
+    {"open_cell@1 1", [](Facts& f) { f.tls.listens_beyond_loopback = f.is_joining = true; }},
+    {"1", [](Facts& f) { f.tls.listens_beyond_loopback = f.is_joining = true;
+                         f.tls.mode = rpc::TlsMode::kRequired; }},
     {"plain_connections@1 1", [](Facts& f) { f.tls.plain_hosts.emplace_back(); }},
 };
 // clang-format on
