@@ -103,12 +103,46 @@ Membership change_when_ready(Context& context, steady_clock::time_point until,
   }
 }
 
-// Whether the new node is yet to become a voter. Where the old one is gone already, an even number
-// of voters says that one is missing.
-bool takes_a_vote(const NodeStatus* old, const Membership& now, uint64_t next) {
-  const auto is_next = [next](const Member& member) { return member.id == next && member.voter; };
-  if (std::ranges::any_of(now.members, is_next)) return false;
-  return old != nullptr ? old->voter : std::ranges::count_if(now.members, &Member::voter) % 2 == 0;
+// The configuration doesn't record whether a removed node voted, but the history does, in the notes
+// of lockcore/node/member_changes.cc. False if the history doesn't reach back to the node's
+// addition.
+bool was_never_promoted(Cell& cell, uint64_t id) {
+  const std::string added = fmt::format("node {} at ", id);
+  const std::string promoted = fmt::format("node {} is a voter", id);
+  bool is_learner = false;
+  const auto take = [&](const Event& event) {
+    if (event.type != "member") return;
+    if (event.note.starts_with(added)) is_learner = true;
+    if (event.note.starts_with(promoted)) is_learner = false;
+  };
+  cell.read_history({}, take, /*on_gap=*/[&] { is_learner = false; });
+  return is_learner;
+}
+
+const Member* find(const Membership& membership, uint64_t id) {
+  const auto at = std::ranges::find(membership.members, id, &Member::id);
+  return at == membership.members.end() ? nullptr : &*at;
+}
+
+// Whether the old node is or was a voter. `now` comes from the leader. A status can't tell: a
+// removed node is listed there, without a vote, for as long as it still responds.
+bool had_vote(Cell& cell, const Membership& now, uint64_t old) {
+  const Member* member = find(now, old);
+  return member != nullptr ? member->voter : !was_never_promoted(cell, old);
+}
+
+Membership promote_in_place_of(Cell& cell, uint64_t next, uint64_t old) {
+  try {
+    return cell.promote_member(next);
+  } catch (const Error& error) {
+    const std::pair<std::string, std::string> voter_limit{"limit", "voters"};
+    if (std::ranges::count(error.detail(), voter_limit) == 0) throw;
+    throw Error(error.code(),
+                fmt::format("{}: remove node {} first, with `lockctl member remove {}`, and then "
+                            "repeat this command. Until then node {} is a learner",
+                            error.what(), old, old, next),
+                error.detail());
+  }
 }
 
 // The cell refuses a second member at one address, in these words
@@ -151,9 +185,9 @@ int replace(Context& context, const ReplaceOptions& options) {
   const CellStatus status = cell.status();
   const NodeStatus* old = find(status, options.old);
   const auto settled = [&] { return std::min(until, steady_clock::now() + kSettled); };
-  const auto remove_old = [&] {
+  const auto remove_old = [&](steady_clock::time_point retry_until) {
     const Membership left =
-        change_when_ready(context, settled(), [&] { return cell.remove_member(options.old); });
+        change_when_ready(context, retry_until, [&] { return cell.remove_member(options.old); });
     tell("node " + std::to_string(options.old) + " is removed");
     return left;
   };
@@ -162,7 +196,8 @@ int replace(Context& context, const ReplaceOptions& options) {
                              [&] { return cell.add_member(next.id, next.address); });
   };
   bool is_gone = old == nullptr;
-  if (is_gone) remove_old();  // says so, or that it never was a member
+  if (is_gone) remove_old(settled());  // says so, or that it never was a member
+  std::optional<bool> old_voted;
   Membership membership;
   try {
     membership = add_next();
@@ -170,16 +205,28 @@ int replace(Context& context, const ReplaceOptions& options) {
     if (is_gone || !is_address_of(options.old, error)) throw;
     // The same machine with a new disk: the old node can't be up, or won't be for long. Without it
     // the cell bears as many failures as with a voter that is dead.
-    remove_old();
+    old_voted = old->voter;
+    // Nothing has changed so far, so only an explicit --wait makes it wait for long.
+    remove_old(options.wait ? until : settled());
     is_gone = true;
     membership = add_next();
   }
-  if (takes_a_vote(old, membership, next.id)) {
-    std::ranges::for_each(start_advice(next, membership), tell);
-    membership = change_when_ready(context, until, [&] { return cell.promote_member(next.id); });
-    tell("node " + id + " is a voter");
+  const Member* added = find(membership, next.id);
+  if (added == nullptr || !added->voter) {
+    if (!old_voted) old_voted = had_vote(cell, membership, options.old);
+    if (*old_voted) {
+      std::ranges::for_each(start_advice(next, membership), tell);
+      membership = change_when_ready(
+          context, until, [&] { return promote_in_place_of(cell, next.id, options.old); });
+      tell("node " + id + " is a voter");
+    } else {
+      tell(
+          fmt::format("node {0} remains a learner, as node {1} was; to make it a voter, run: "
+                      "lockctl member promote {0}",
+                      next.id, options.old));
+    }
   }
-  if (!is_gone) membership = remove_old();
+  if (!is_gone) membership = remove_old(std::max(until, steady_clock::now() + kSettled));
   print(context, membership);
   remind_of_ban(context, status, options.old);
   return kExitDone;
@@ -192,14 +239,16 @@ void add_replace(Verbs& verbs, CLI::App* group) {
       "Adds NEW as a learner, waits until it has caught up, promotes it, and removes OLD; or,\n"
       "if NEW has the same address as OLD, removes OLD first. NEW has an id that no node of\n"
       "the cell ever had, an empty data directory, and is started with --join, before or\n"
-      "after. If it is interrupted, run it again to continue.\n"
+      "after. If it is interrupted, run it again to continue. If OLD is a learner, NEW remains\n"
+      "one. A cell has at most seven voters, so with seven, remove OLD first.\n"
       "\nExample:\n"
       "  lockctl member replace 2 4=10.0.0.4:7420");
   add_count(app, "OLD", options->old, 1, UINT32_MAX, "The id of the node to remove")
       .type_name("")
       .required();
   add_text(app, "NEW", options->named, "The node to add: ID=HOST:PORT").type_name("").required();
-  add_duration(app, "-w,--wait", options->wait, "How long NEW may take to catch up (default 10m)");
+  add_duration(app, "-w,--wait", options->wait,
+               "How long to wait for NEW to catch up, and to retry refused steps (default 10m)");
   verbs.on(app, [options](Context& context) { return replace(context, *options); });
 }
 

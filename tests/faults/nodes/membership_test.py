@@ -2,6 +2,9 @@
 
 import json
 import re
+import time
+
+import pytest
 
 from cell import Cell, own_address, wait_for
 from cell_fixtures import cell_fixture
@@ -226,6 +229,68 @@ def test_a_replacement_that_was_interrupted_after_the_removal_is_continued(cell)
     # What is wrong with the new one is said before anything is removed.
     assert "never used again" in refused(cell, 2, "member", "replace", 4, f"{lost}={address}")
     assert len(voters(cell)) == 3
+
+
+def test_with_seven_voters_a_replacement_says_to_remove_first():
+    with Cell(nodes=5, args=["--election", "3s"]) as cell:
+        add_voter(cell, 6)
+        add_voter(cell, 7)
+        old = next(i for i in cell.nodes if i != cell.wait_leader())
+        cell.join(8)
+        replace = ["-q", "member", "replace", old, f"8={cell.nodes[8].address}"]
+        first = cell.lockctl(*replace)
+        assert first.returncode != 0 and f"`lockctl member remove {old}`" in first.stderr
+        cell.change("member", "remove", old)
+        done(cell, *replace)
+        assert voters(cell) == sorted(set(cell.nodes) - {old})
+
+
+def test_a_replacement_promotes_although_the_removed_node_still_responds(cell):
+    """The old node is restarted without its data, so it responds but is not a voter."""
+    old = next(i for i in cell.nodes if i != cell.wait_leader())
+    cell.change("member", "remove", old)
+    cell.wait_exit(old)
+    cell.wipe(old)
+    cell.nodes[old].joins = f"{own_address()}:7299"
+    cell.start(old)
+    cell.join(4)
+    wait_for(lambda: cell.node_status(old), "the removed node is in the status")
+    done(cell, "member", "replace", old, f"4={cell.nodes[4].address}")
+    assert voters(cell) == sorted({1, 2, 3, 4} - {old})
+
+
+def test_a_replacement_promotes_after_a_removal_that_left_an_odd_number_of_voters(cell):
+    add_voter(cell, 4)
+    cell.change("member", "remove", 4)
+    cell.wait_exit(4)
+    cell.join(5)
+    done(cell, "member", "replace", 4, f"5={cell.nodes[5].address}")
+    assert voters(cell) == [1, 2, 3, 5]
+
+
+@pytest.mark.parametrize("nodes", [1, 2])
+def test_the_replacement_of_a_learner_remains_a_learner_when_the_command_is_repeated(nodes):
+    with Cell(nodes=1) as cell:
+        if nodes == 2:
+            add_voter(cell, 2)
+        cell.change("member", "add", f"4={own_address()}:7299")
+        cell.join(5)
+        for _ in range(2):
+            said = cell.lockctl("member", "replace", 4, f"5={cell.nodes[5].address}")
+            assert said.returncode == 0 and "lockctl member promote 5" in said.stderr, said.stderr
+            assert voters(cell) == list(range(1, nodes + 1))
+
+
+def test_a_replacement_retries_a_refused_removal_for_its_wait_and_reports_the_refusal(cell):
+    old, down = set(cell.nodes) - {cell.wait_leader()}
+    cell.kill(down)
+    wait_for(lambda: (cell.status() or {}).get("mayFail") == 0, "the leader misses the node")
+    began = time.monotonic()
+    why = refused(cell, 1, "-q", "member", "replace", old, f"4={cell.nodes[old].address}",
+                  "--wait", "7s")
+    assert time.monotonic() - began >= 7
+    assert "the cell would stop" in why and f"node {down} does not answer" in why
+    assert voters(cell) == [1, 2, 3]
 
 
 def test_a_newcomer_that_mends_isnt_made_a_voter(tmp_path):
