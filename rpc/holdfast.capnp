@@ -182,12 +182,14 @@ interface Cell {
       -> (policies :List(PolicyInfo), error :Cmd.Error, capacities :List(PolicyInfo));
   # All drains and quotas, and the capacities that administrators set (in `limits.locks`).
 
-  leader @17 (address :Text) -> (cell :Cell, node :Operator, error :Cmd.Error);
+  leader @17 (address :Text) -> (cell :Cell, node :Operator, error :Cmd.Error, keepsEarlier :Bool);
   # The leader's capabilities, by way of this node and under the caller's name: for a client that
   # can't reach the leader itself. With an `address`, those of the member that the cell knows there.
   # They stay with that node, which answers `notLeader` when it leads no more. Their calls fail with
-  # an exception of type `disconnected` when the way to it breaks. Ask again then: that also ends
-  # the capabilities that this connection got for the same node before.
+  # an exception of type `disconnected` when the way to it breaks. Ask again then, or when its
+  # responses are overdue. Earlier capabilities work until they are dropped, but a connection has at
+  # most three sets for one node: beyond that, and at the node's `max-connections`, the newest is
+  # replaced. Nodes before 0.6.0 always replace the earlier set, and leave `keepsEarlier` false.
 
   whoami @18 () -> (caller :Caller, expired :Bool);
   # As whom this node takes the calls on this capability.

@@ -47,6 +47,9 @@ constexpr size_t kMaxConnections = 20'000;
 constexpr size_t kPlacesForPeers = 64;
 constexpr int64_t kPeersOnlyTimeoutMs = 1'000;
 constexpr int64_t kFirstMessageTimeoutMs = 10'000;
+// Connections that a node relays for one client to one member: an overdue one, its successor, and
+// one for a second address of that member.
+constexpr size_t kMaxRelayedPerMember = 3;
 // Connections accepted in one turn of the loop: the others' turn comes in between.
 constexpr int kAcceptsPerTurn = 64;
 constexpr int64_t kAcceptPauseMs = 200;  // after running out of descriptors

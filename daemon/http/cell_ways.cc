@@ -25,7 +25,8 @@ class SharedConnection final : public rpc::ConnectionHandle {
   size_t partial_bytes() const override { return 0; }
   bool for_peers_only() const override { return false; }
   void admit_peer(rpc::MessageNetwork::OnTold) override {}
-  bool take_another_place() override { return true; }  // the way has taken it
+  // The way has taken the place already.
+  std::shared_ptr<void> take_lasting_place() override { return std::make_shared<bool>(); }
   void close(const std::string&) override {}
 
  private:

@@ -1,5 +1,6 @@
 #include "daemon/services/relay.h"
 
+#include <capnp/membrane.h>
 #include <kj/debug.h>
 
 #include <algorithm>
@@ -10,6 +11,7 @@
 #include <fmt/format.h>
 
 #include "daemon/gate/gate.h"
+#include "rpc/limits.h"
 #include "rpc/wire/convert.h"
 #include "rpc/wire/proof_convert.h"
 
@@ -29,7 +31,36 @@ std::variant<base::Member, base::Error> member_asked_for(const NodeAccess& acces
   return base::Error{base::ErrorCode::kInvalidArgument, "the cell has no member there", {}};
 }
 
+// Reports when a client no longer uses a connection. A membrane wraps the capabilities that are
+// handed to the client, and all that it gets through them. Each of them, and each call under way,
+// holds a reference to the membrane's policy. This policy intercepts nothing.
+class DropWatch final : public capnp::MembranePolicy, public kj::Refcounted {
+ public:
+  using Target = capnp::Capability::Client;
+
+  explicit DropWatch(kj::Own<kj::PromiseFulfiller<void>> dropped) : dropped_(kj::mv(dropped)) {}
+  ~DropWatch() noexcept(false) override { dropped_->fulfill(); }
+  KJ_DISALLOW_COPY(DropWatch);
+
+  kj::Maybe<Target> inboundCall(uint64_t, uint16_t, Target) override { return nullptr; }
+  kj::Maybe<Target> outboundCall(uint64_t, uint16_t, Target) override { return nullptr; }
+  kj::Own<capnp::MembranePolicy> addRef() override { return kj::addRef(*this); }
+
+ private:
+  kj::Own<kj::PromiseFulfiller<void>> dropped_;
+};
+
 }  // namespace
+
+void Relay::Way::close() {
+  opening.cancel("the client has asked anew");
+  client = nullptr;
+  place = nullptr;
+}
+
+kj::Promise<void> Relay::Way::close_after(kj::Promise<void> event) {
+  return event.then([this] { close(); }).eagerlyEvaluate(nullptr);
+}
 
 Relay::Relay(NodeAccess& access, std::shared_ptr<const Caller> caller,
              std::shared_ptr<rpc::ConnectionHandle> connection)
@@ -56,15 +87,16 @@ kj::Promise<void> Relay::answer(Context context, const std::function<void(Result
   auto dialled = access_.gate()->dial_member(member.id);
   if (!dialled) why = fmt::format("node {} has not answered yet", member.id.value);
   if (!dialled) return refuse({base::ErrorCode::kUnavailable, why, {}});
-  if (!ways_.contains(member.id) && !connection_->take_another_place()) {
+  std::shared_ptr<void> place = find_place(member.id);
+  if (place == nullptr) {
     return refuse({base::ErrorCode::kUnavailable,
                    fmt::format("this node has as many connections as it may have, {}",
                                access_.max_connections()),
                    {}});
   }
-  Way& way = ways_[member.id];
-  way.opening.cancel("the client has asked anew");
-  way.client = nullptr;
+  Way& way = ways_.emplace_front();
+  way.member = member.id;
+  way.place = std::move(place);
   return way.opening.wrap(open(way, kj::mv(*dialled), context))
       .catch_([context](kj::Exception&& exception) mutable {
         const base::Error away{
@@ -74,17 +106,51 @@ kj::Promise<void> Relay::answer(Context context, const std::function<void(Result
       });
 }
 
+// A place for one more connection to that member. At a limit it is the place of another connection
+// of this client, which closes. Null: there is none.
+std::shared_ptr<void> Relay::find_place(base::NodeId member) {
+  ways_.remove_if([](const Way& way) { return way.place == nullptr; });
+  // The client waits on its oldest connection, and has given the newer ones up.
+  auto replaced = std::ranges::find(ways_, member, &Way::member);
+  const auto count = static_cast<size_t>(std::ranges::count(ways_, member, &Way::member));
+  if (count < rpc::kMaxRelayedPerMember) {
+    if (auto place = connection_->take_lasting_place()) return place;
+    // Renewals go to the leader, so a connection to it is never closed for one to another member.
+    const base::NodeId leader = access_.node().replica().leader();
+    const auto spare = std::ranges::find_if(
+        ways_, [=](const Way& way) { return way.member != leader && way.member != member; });
+    if (spare != ways_.end()) replaced = spare;
+  }
+  if (replaced == ways_.end()) return nullptr;
+  std::shared_ptr<void> place = replaced->place;
+  replaced->close();
+  return place;
+}
+
 kj::Promise<void> Relay::open(Way& way, kj::Promise<kj::Own<rpc::BufferedStream>> dialled,
                               Context context) {
+  auto dropped = kj::newPromiseAndFulfiller<void>();
+  way.closes_when_dropped = way.close_after(kj::mv(dropped.promise));
+  // If the attempt fails or is cancelled, this is the last reference.
+  auto watch = kj::refcounted<DropWatch>(kj::mv(dropped.fulfiller));
+
   Gate& gate = *access_.gate();
-  return dialled.then([this, &gate, &way, context](kj::Own<rpc::BufferedStream> stream) {
-    const std::string why = gate.refuse_as_node(stream->proof());
-    if (!why.empty()) {
-      kj::throwFatalException(KJ_EXCEPTION(FAILED, "the member is refused", why));
-    }
-    way.client = kj::heap<rpc::Client>(kj::mv(stream));
-    return enter(way, context);
-  });
+  return dialled
+      .then([this, &gate, &way, context](kj::Own<rpc::BufferedStream> stream) {
+        const std::string why = gate.refuse_as_node(stream->proof());
+        if (!why.empty()) {
+          kj::throwFatalException(KJ_EXCEPTION(FAILED, "the member is refused", why));
+        }
+        way.client = kj::heap<rpc::Client>(kj::mv(stream));
+        return enter(way, context);
+      })
+      .then([&way, context, watch = kj::mv(watch)]() mutable {
+        auto results = context.getResults();
+        results.setCell(capnp::membrane(results.getCell(), watch->addRef()));
+        results.setNode(capnp::membrane(results.getNode(), kj::mv(watch)));
+        results.setKeepsEarlier(true);
+        way.closes_when_broken = way.close_after(way.client->on_disconnect());
+      });
 }
 
 kj::Promise<void> Relay::enter(Way& way, Context context) {

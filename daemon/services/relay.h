@@ -3,12 +3,15 @@
 // The relay dials the member and gets capabilities for the caller, and Cap'n Proto forwards the
 // calls on them. Each client has connections of its own, which end with the client's: so the member
 // applies its limits to each client, and notices when one is gone (drop_on_disconnect).
+//
+// A client whose responses are late asks for a new connection, and keeps waiting on the old one
+// (G11). So a connection stays open until the client has dropped all of its capabilities.
 #pragma once
 
 #include <kj/async.h>
 
 #include <functional>
-#include <map>
+#include <list>
 #include <memory>
 
 #include "daemon/services/caller.h"
@@ -31,11 +34,20 @@ class Relay {
   kj::Promise<void> answer(Context context, const std::function<void(Results)>& give_own);
 
  private:
+  // One connection to a member.
   struct Way {
-    kj::Own<rpc::Client> client;  // null: it is being dialled
+    void close();
+    kj::Promise<void> close_after(kj::Promise<void> event);
+
+    base::NodeId member;
+    std::shared_ptr<void> place;  // counts against max-connections; null: closed
+    kj::Own<rpc::Client> client;  // null: it is being dialled, or closed
     kj::Canceler opening;
+    kj::Promise<void> closes_when_dropped = nullptr;
+    kj::Promise<void> closes_when_broken = nullptr;
   };
 
+  std::shared_ptr<void> find_place(base::NodeId member);
   kj::Promise<void> open(Way& way, kj::Promise<kj::Own<rpc::BufferedStream>> dialled,
                          Context context);
   kj::Promise<void> enter(Way& way, Context context);
@@ -43,7 +55,7 @@ class Relay {
   NodeAccess& access_;
   const std::shared_ptr<const Caller> caller_;
   const std::shared_ptr<rpc::ConnectionHandle> connection_;
-  std::map<base::NodeId, Way> ways_;
+  std::list<Way> ways_;  // the newest first
 };
 
 // As whom the calls count that the connection of `sender` passes on for `claimed`.

@@ -29,6 +29,7 @@ prepare() {
       install_packages languages
       command -v npm >/dev/null || install_packages npm
       unpack haproxy nginx ;;
+    */balancer_test.py) unpack haproxy nginx libnginx-mod-stream ;;
     */dev_test.py) ;;
     ecosystem/packaging/*) install_packages wheel image shipped ${HOLDFAST_LONG:+fresh-root} ;;
     ecosystem/prometheus/*)

@@ -41,7 +41,6 @@ class Server::Accepted {
   kj::Promise<void> run();
   void admit_peer(MessageNetwork::OnTold on_told);
   void close(const std::string& reason);
-  bool take_another_place();
   std::shared_ptr<void> take_lasting_place() const;
   MessageNetwork* network() { return network_ ? &*network_ : nullptr; }
   size_t queued_bytes() const { return stream_->queued_bytes(); }
@@ -55,7 +54,6 @@ class Server::Accepted {
   void report_end();
 
   Server& server_;
-  size_t other_places_ = 0;
   bool speaks_http_ = false;
   std::shared_ptr<Handle> handle_;
   // Outlives the stream and the network, which fulfill it too.
@@ -86,9 +84,6 @@ class Server::Handle final : public ConnectionHandle {
   MessageNetwork* network() override {
     return accepted_ == nullptr ? nullptr : accepted_->network();
   }
-  bool take_another_place() override {
-    return accepted_ != nullptr && accepted_->take_another_place();
-  }
   std::shared_ptr<void> take_lasting_place() override {
     return accepted_ == nullptr ? nullptr : accepted_->take_lasting_place();
   }
@@ -116,7 +111,6 @@ Server::Accepted::Accepted(Server& server, kj::Own<BufferedStream> stream,
 Server::Accepted::~Accepted() noexcept(false) {
   handle_->accepted_ = nullptr;
   --server_.counts_.open;
-  server_.other_places_ -= other_places_;
   if (server_.places() < server_.limits_.max_connections) server_.told_full_ = false;
 }
 
@@ -195,13 +189,6 @@ void Server::Accepted::admit_peer(MessageNetwork::OnTold on_told) {
   network_->set_max_frame_bytes(kMaxPeerFrameBytes);
   set_patience(KJ_ASSERT_NONNULL(stream_->getFd()), kPeerKeepaliveIdleS, kPeerKeepaliveIntervalS,
                kPeerUserTimeoutMs);
-}
-
-bool Server::Accepted::take_another_place() {
-  if (server_.places() >= server_.limits_.max_connections) return false;
-  ++other_places_;
-  ++server_.other_places_;
-  return true;
 }
 
 std::shared_ptr<void> Server::Accepted::take_lasting_place() const {

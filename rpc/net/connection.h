@@ -44,10 +44,7 @@ class ConnectionHandle {
   // To tell and be told one way. Null: it has ended, or carries no messages.
   virtual MessageNetwork* network() { return nullptr; }
   // For a connection that a service makes on this one's behalf: it counts against max_connections
-  // until this one ends. False: there is no room.
-  virtual bool take_another_place() { return false; }
-  // The same for one that may outlive this connection: it counts as long as the result lives. Null:
-  // there is no room.
+  // as long as the result lives. Null: there is no room.
   virtual std::shared_ptr<void> take_lasting_place() { return nullptr; }
   // Ends it at the end of this turn, and tells people why.
   virtual void close(const std::string& reason) = 0;
@@ -110,7 +107,7 @@ class Server : private kj::TaskSet::ErrorHandler {
 
   void taskFailed(kj::Exception&& exception) override;
   void tell(Severity severity, std::string text);
-  size_t places() const { return counts_.open + other_places_ + lasting_places_.use_count() - 1; }
+  size_t places() const { return counts_.open + lasting_places_.use_count() - 1; }
 
   UvEventPort& port_;
   Bootstrap bootstrap_;
@@ -119,7 +116,6 @@ class Server : private kj::TaskSet::ErrorHandler {
   NoticeSink notices_;
   const ServerLimits limits_;
   Counts counts_;
-  size_t other_places_ = 0;  // see take_another_place()
   // Each copy of this pointer is a place, see take_lasting_place().
   const std::shared_ptr<bool> lasting_places_ = std::make_shared<bool>();
   bool told_full_ = false;   // people know that max_connections was reached

@@ -14,6 +14,7 @@ class LateProxy:
     def __init__(self, target: str) -> None:
         self.delay_s = 0.0  # of what the target sends from now on; it may only grow
         self.accepted = 0
+        self._spared = 0  # so many of the first connections are never late or dead
         self._dead = 0  # so many of the first connections carry nothing
         self._target = target.rsplit(":", 1)
         self._listener = socket.create_server((own_address(), 0))
@@ -31,6 +32,10 @@ class LateProxy:
         self._loop.call_soon_threadsafe(self._ends.set)
         self._thread.join()
         self._loop.close()
+
+    def spare_connections(self) -> None:
+        """Later faults leave the connections so far alone, such as those between the nodes."""
+        self._spared = self.accepted
 
     def forget_connections(self) -> None:
         """As a firewall does. New connections work."""
@@ -53,13 +58,13 @@ class LateProxy:
         async def copy(source: asyncio.StreamReader, sink: asyncio.StreamWriter) -> None:
             with contextlib.suppress(OSError):
                 while data := await source.read(65536):
-                    if number <= self._dead:
+                    if self._spared < number <= self._dead:
                         continue
-                    if sink is writer and self.delay_s:
+                    if sink is writer and self.delay_s and number > self._spared:
                         self._loop.call_later(self.delay_s, sink.write, data)
                     else:
                         sink.write(data)
-            if number > self._dead:
+            if not self._spared < number <= self._dead:
                 sink.close()
 
         with contextlib.closing(writer), contextlib.suppress(OSError):

@@ -2,7 +2,9 @@
 
 #include <algorithm>
 
+#include "lockcore/base/mutant.h"
 #include "lockcore/node/leader_news.h"
+#include "rpc/limits.h"
 #include "tests/sim/service.h"
 
 namespace holdfast::sim {
@@ -68,6 +70,7 @@ void Connection::begin() {
 
 void Connection::begin_beside(const Connection& other) {
   may_ask_relay_ = false;
+  is_lifeline_ = true;
   way_ = other.way_;
   ++attempts_;
   other.relay_ != nullptr ? dial_through(other.relay_) : dial();
@@ -92,7 +95,8 @@ void Connection::ask_relay(const std::shared_ptr<Connection>& relay) {
 
 // A relay that is cut off may refuse in truth. Its silence is the harder case.
 void Connection::dial_through(const std::shared_ptr<Connection>& relay) {
-  const int64_t distance = network_.link_of(host_).distance_ms * kMs;
+  const int64_t distance =
+      network_.link_of(host_).distance_ms * kMs + relay->lateness(relay->to_node_);
   network_.world_.after(network_.delay() + distance, [this, relay, self = shared_from_this()] {
     if (!is_connecting()) return;
     if (relay->client_.expired() || relay->way_ == Way::kStray) return end_attempt();
@@ -106,8 +110,27 @@ void Connection::dial_through(const std::shared_ptr<Connection>& relay) {
     way_ = Way::kDetour;
     relay_ = relay;
     std::erase_if(relay->riders_, [](const auto& rider) { return rider.expired(); });
+    if (!is_lifeline_) relay->make_room_for(*this);
     relay->riders_.push_back(self);
     accept();
+  });
+}
+
+// As daemon/services/relay.cc: at its bound, a relay closes the client's newest connection to that
+// member. The responses that it has already passed on still arrive.
+void Connection::make_room_for(const Connection& rider) {
+  std::vector<std::shared_ptr<Connection>> to_member;
+  for (const auto& each : riders_) {
+    const auto other = each.lock();
+    const bool is_open = other && !other->broken_ && !other->is_replaced_;
+    if (is_open && !other->is_lifeline_ && other->node() == rider.node())
+      to_member.push_back(other);
+  }
+  const size_t bound = HF_MUTANT(relay_closes_old_connection) ? 1 : rpc::kMaxRelayedPerMember;
+  if (to_member.size() < bound) return;
+  to_member.back()->is_replaced_ = true;
+  network_.world_.after(lateness(to_client_), [replaced = to_member.back()] {
+    replaced->cut("replaced by the relay", /*silently=*/false);
   });
 }
 
@@ -126,7 +149,8 @@ void Connection::accept() {
     name_ = ++network_.last_name_;
   }
   transfer(to_client_, [this] {
-    if (const auto client = client_.lock()) client->on_connected(id_, relay_ != nullptr);
+    const auto route = relay_ != nullptr ? client::Route::kRelayed : client::Route::kDirect;
+    if (const auto client = client_.lock()) client->on_connected(id_, route);
   });
 }
 

@@ -49,7 +49,7 @@ struct ClientLink {
 // The end at the client. Nothing comes any more after on_disconnected(), or after its close().
 class ConnectionEvents {
  public:
-  virtual void on_connected(client::ConnectionId connection, bool is_relayed) = 0;
+  virtual void on_connected(client::ConnectionId connection, client::Route route) = 0;
   virtual void on_needs_relay(client::ConnectionId connection) = 0;
   virtual void on_progress(client::ConnectionId connection) = 0;
   virtual void on_disconnected(client::ConnectionId connection, const std::string& why) = 0;
@@ -100,6 +100,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   bool is_connecting() const { return !broken_ && !is_accepted_ && !client_.expired(); }
   void dial();
   void dial_through(const std::shared_ptr<Connection>& relay);
+  void make_room_for(const Connection& rider);
   void need_relay();
   void accept();
   void end_attempt();
@@ -128,6 +129,8 @@ class Connection : public std::enable_shared_from_this<Connection> {
   int attempts_ = 0;  // to connect, that are under way
   bool may_ask_relay_ = true;
   bool awaits_relay_ = false;
+  bool is_lifeline_ = false;  // through a relay, it is a connection of its own to that node
+  bool is_replaced_ = false;  // by its relay
   bool is_accepted_ = false;
   int epoch_ = 0;                                  // see Network::epoch()
   std::shared_ptr<Connection> relay_;              // its node passes this connection's calls on

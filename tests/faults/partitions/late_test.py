@@ -1,5 +1,6 @@
 """A connection to a living leader suddenly answers late, or dies without a word (G11)."""
 
+import contextlib
 import os
 import subprocess
 import time
@@ -8,7 +9,7 @@ import pytest
 
 from cell import Cell, wait_for
 from late_proxy import LateProxy
-from secured import holdfast
+from secured import Ca, SecuredCell, holdfast
 
 TTL = 10
 
@@ -45,6 +46,27 @@ def test_a_dead_connection_costs_no_lock_and_no_release(proxy):
         proxy.forget_connections()
         grant.release()
         assert not client.describe("job").holders
+
+
+@pytest.mark.parametrize("delay_s", [2, 5])
+def test_a_relayed_holder_keeps_its_lock_when_the_leader_responds_late(tmp_path, delay_s):
+    """In a cell with TLS, the user of a unix socket reaches the leader only through that node."""
+    cell = SecuredCell(Ca(tmp_path), args=["--election", "3s"])
+    with contextlib.ExitStack() as stack:
+        proxies = {i: stack.enter_context(LateProxy(cell.nodes[i].address)) for i in cell.nodes}
+        for i, proxy in proxies.items():
+            cell.nodes[i].listed = proxy.address
+            cell.more_args[i] = ["--advertise", proxy.address]
+        stack.enter_context(cell)
+        cell.wait_caught_up()
+        to_leader = proxies[cell.wait_leader()]
+        to_leader.spare_connections()
+        with holdfast.connect(cell.socket(cell.follower()), timeout=30) as client:
+            grant = client.lock("job", ttl=TTL).acquire()
+            accepted, to_leader.delay_s = to_leader.accepted, delay_s
+            hold_for(grant, 2 * TTL)
+            assert grant.held
+            assert to_leader.accepted > accepted  # the relay was asked for a new connection
 
 
 @pytest.mark.needs("ss")

@@ -84,11 +84,11 @@ void LibraryProcess::on_needs_relay(client::ConnectionId connection) {
   });
 }
 
-void LibraryProcess::on_connected(client::ConnectionId connection, bool is_relayed) {
-  handle([this, connection, is_relayed] {
+void LibraryProcess::on_connected(client::ConnectionId connection, client::Route route) {
+  handle([this, connection, route] {
     if (!open_.contains(connection)) return;
     with_core([&](client::Core& core, base::Instant now, client::Effects& fx) {
-      core.on_connected(connection, now, fx, is_relayed);
+      core.on_connected(connection, now, fx, route);
     });
   });
 }

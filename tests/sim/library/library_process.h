@@ -77,7 +77,7 @@ class LibraryProcess final : public ConnectionEvents,
   // Killed: the system closes its connections. Or vanished with its machine.
   void die(bool vanish);
 
-  void on_connected(client::ConnectionId connection, bool is_relayed) override;
+  void on_connected(client::ConnectionId connection, client::Route route) override;
   void on_needs_relay(client::ConnectionId connection) override;
   void on_progress(client::ConnectionId connection) override;
   void on_disconnected(client::ConnectionId connection, const std::string& why) override;

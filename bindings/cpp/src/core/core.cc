@@ -176,8 +176,8 @@ void Core::shut_down(Instant now, Effects& fx) {
 
 // -- events ---------------------------------------------------------------------------------------
 
-void Core::on_connected(ConnectionId connection, Instant now, Effects& fx, bool is_relayed) {
-  sending::on_connected(begin_event(now), connection, is_relayed, fx);
+void Core::on_connected(ConnectionId connection, Instant now, Effects& fx, Route route) {
+  sending::on_connected(begin_event(now), connection, route, fx);
   end_event(fx);
 }
 

@@ -143,7 +143,7 @@ class Core {
 
   // -- events -------------------------------------------------------------------------------------
   void on_connected(ConnectionId connection, base::Instant now, Effects& fx,
-                    bool is_relayed = false);
+                    Route route = Route::kDirect);
   // The dial has failed, is slow, or isn't allowed. At most once for a connection. The answer is an
   // Effects::Relay, and more may follow. `only_local`: only a unix socket's node may be one (A3).
   void on_needs_relay(ConnectionId connection, bool only_local, base::Instant now, Effects& fx);

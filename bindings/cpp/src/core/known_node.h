@@ -36,6 +36,11 @@ struct KnownNode {
   bool is_waiting() const { return wait_until != base::kNever; }
   // From when on an answer to a status question is due. kNever: none is under way.
   base::Instant owes_since() const { return std::min(asked ? asked_at : base::kNever, wait_until); }
+  // The transport doesn't say which of the relays that were asked has made the connection. A node
+  // before 0.6.0 doesn't count: see Router::ping_relays().
+  bool may_be_relayed_by(uint32_t relay) const {
+    return relaying.route == Route::kRelayed && std::ranges::count(relaying.asked, relay) > 0;
+  }
 
   std::string address;
   // Stands for the member that the cell lists at this address, while another member answers
@@ -66,7 +71,7 @@ struct KnownNode {
     base::Instant next_at = base::kNever;  // one more is asked then; kNever: none is needed
     bool only_local = false;               // see Core::on_needs_relay
     bool waits_for_naming = false;         // none is asked unless others name it as the leader
-    bool is_used = false;                  // the connection goes through one of them
+    Route route = Route::kDirect;          // once it is up
   } relaying = {};
   std::vector<uint32_t> failed_relays = {};  // since this node last answered; the newest last
 

@@ -31,6 +31,14 @@ using SessionId = uint64_t;     // never reused; 0: none
 using HoldId = uint64_t;        // never reused; 0: none
 using CallId = uint64_t;        // an op, as the core names it; never reused; 0: none
 
+// How a connection reaches its node.
+enum class Route : uint8_t {
+  kDirect,
+  kRelayed,
+  // By a node before 0.6.0, which closes this connection when it is asked for another one.
+  kRelayedByOlderNode,
+};
+
 class Certainty;
 class Hold;
 

@@ -219,12 +219,12 @@ void Router::close_all(Effects& fx) {
   seeking_ = false;
 }
 
-void Router::on_connected(ConnectionId connection, Instant now, bool is_relayed) {
+void Router::on_connected(ConnectionId connection, Instant now, Route route) {
   std::optional<uint32_t> index = node_of(connection);
   if (!index) return;
   Node& node = nodes_[*index];
   node.state = Node::State::kUp;
-  node.relaying.is_used = is_relayed;
+  node.relaying.route = route;
   node.backoff = {};
   node.last_error.clear();
   node.patience.on_heard(now);

@@ -17,6 +17,24 @@
 // one leads. A slow answer is thus never taken for a failure. Doubt is quick, and costs little.
 // patience.h says when the client dials anew, and when it closes a silent connection.
 //
+// A connection to a node is in one of these states. known_node.h has the fields.
+//
+//   state        marked by            meaning                        event             next state
+//   -----------  -------------------  -----------------------------  ----------------  ----------
+//   idle         kIdle                nothing has needed the node    connect()         connecting
+//   connecting   kConnecting          a dial races with the relays   on_connected()    up
+//   up           kUp                  its cell isn't known yet       on_status()       shown
+//   shown        is_shown()           it may take calls              on_asked()        questioned
+//   questioned   asked, is_waiting()  a ping or a long poll is open  on_status()       shown
+//                                                                    on_overdue()      kept
+//   kept         a copy in kept_      overdue, but still in use      on_heard()        as before
+//                                     while the node is redialled    close_kept()      closed
+//   backing off  kBackingOff          the last connection failed     connect()         connecting
+//
+// fail() leads from any state to backing off. An overdue connection that is only connecting, or
+// whose node has a kept one already, is closed instead of kept. A relayed connection has the same
+// states, and also closes with the connection to its relay.
+//
 // The nodes that a client was given may all leave the cell one day, and the last of them goes soon
 // after it has handed over. So the client knows the members in time: whoever leads is asked for
 // them once it has answered something, and again when a renewal's answer tells of a newer
@@ -114,7 +132,7 @@ class Router {
   // Nobody needs a leader any more.
   void rest() { seeking_ = false; }
   void set_needs(const Needs& needs) { needs_ = needs; }
-  void on_connected(ConnectionId connection, base::Instant now, bool is_relayed = false);
+  void on_connected(ConnectionId connection, base::Instant now, Route route = Route::kDirect);
   void on_needs_relay(ConnectionId connection, bool only_local, base::Instant now, Effects& fx);
   void on_disconnected(ConnectionId connection, const std::string& why, base::Instant now);
   void on_turned_away(ConnectionId connection, const Failure& why, base::Instant now);
@@ -187,6 +205,7 @@ class Router {
   // router_relays.cc
   uint32_t choose_relay(uint32_t target) const;
   void ask_relay(uint32_t target, base::Instant now, Effects& fx);
+  void ping_relays(base::Instant now);
   base::Instant next_relay_at(uint32_t target) const;
   static void note_failed_relays(Node& target);
 

@@ -25,7 +25,11 @@ Instant Router::overdue_at(uint32_t index) const {
                        ? silence(node.was_silent ? Of::kDialAfterSilence : Of::kDial, {})
                        : silence(is_named(index) ? Of::kLeader : Of::kOther, node.owes_since());
   if (needs_.has_lifeline) silent.leases_end = kNever;
-  if (node.connection == presumed_leader()) silent.upload_bytes = needs_.upload_bytes;
+  // A relay's connection carries the leader's uploads too.
+  const Node* leader = presumed_node();
+  if (leader != nullptr && (leader == &node || leader->may_be_relayed_by(index))) {
+    silent.upload_bytes = needs_.upload_bytes;
+  }
   silent.is_mid_answer = node.is_mid_answer;
   return node.patience.overdue_at(silent);
 }

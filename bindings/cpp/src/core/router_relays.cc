@@ -35,7 +35,8 @@ uint32_t Router::choose_relay(uint32_t target) const {
   uint32_t best = kNoNode;
   for (uint32_t i = 0; i < nodes_.size(); ++i) {
     const Node& node = nodes_[i];
-    if (node.state != Node::State::kUp || !node.is_trusted || node.relaying.is_used) continue;
+    if (node.state != Node::State::kUp || !node.is_trusted) continue;
+    if (node.relaying.route != Route::kDirect) continue;
     if (relaying.only_local && !node.address.starts_with("unix:")) continue;
     if (HF_MUTANT(detour_sticks)) return i;
     if (std::ranges::count(relaying.asked, i) > 0) continue;
@@ -66,6 +67,19 @@ void Router::allow_relay(uint32_t target, base::Instant now, Effects& fx) {
 base::Instant Router::next_relay_at(uint32_t target) const {
   const bool is_useful = is_named(target) && choose_relay(target) != kNoNode;
   return is_useful ? nodes_[target].relaying.next_at : base::kNever;
+}
+
+// G11: a leader may seem silent because its relay is dead. A long poll would leave the relay's
+// connection unsuspected for kNewsWaitMs, so the search begins with a ping there.
+//
+// A relay before 0.6.0 gets no ping. It closes the old connection when it is asked for a new one,
+// so reconnecting sooner would lose more leases to responses that are only late.
+void Router::ping_relays(base::Instant now) {
+  if (HF_MUTANT(relay_not_pinged)) return;
+  for (uint32_t i = 0; i < nodes_.size(); ++i) {
+    const auto is_relayed = [i](const Node& node) { return node.may_be_relayed_by(i); };
+    if (std::ranges::any_of(nodes_, is_relayed)) nodes_[i].ping_at = now;
+  }
 }
 
 void Router::note_failed_relays(Node& target) {

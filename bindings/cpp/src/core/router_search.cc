@@ -24,6 +24,7 @@ void Router::seek(Instant now, Effects& fx) {
     if (node.is_waiting() && node.seen_news != kSeenNoLeader) node.ping_at = now;
     if (node.seen_news != 0) node.seen_news = kSeenNoLeader;
   }
+  ping_relays(now);
   // A node that names itself active and yet refuses must not be asked without a pause.
   next_round_ = last_round_.ns == 0 ? now : std::max(now, last_round_ + kMinRound);
   if (next_round_ <= now) round(now, fx);
@@ -40,7 +41,7 @@ void Router::round(Instant now, Effects& fx) {
       on_overdue(i, now, fx);
     } else if (node.state == Node::State::kConnecting) {
       ask_relay(i, now, fx);
-    } else if (node.seen_news == 0 || node.is_waiting()) {
+    } else if (node.seen_news == 0 || node.is_waiting() || node.ping_at <= now) {
       questions_.push_back({i});
     } else {
       questions_.push_back({i, {.wait_ms = kNewsWaitMs, .seen_news = node.seen_news}});

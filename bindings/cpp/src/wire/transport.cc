@@ -169,7 +169,7 @@ void Transport::deliver(Event& event, Core& core, base::Instant now, Effects& fx
   if (auto* arrived = std::get_if<Arrived>(&event)) {
     core.on_response(arrived->request, std::move(arrived->response), now, fx);
   } else if (auto* connected = std::get_if<Connected>(&event)) {
-    core.on_connected(connected->connection, now, fx, connected->is_relayed);
+    core.on_connected(connected->connection, now, fx, connected->route);
   } else if (auto* need = std::get_if<NeedsRelay>(&event)) {
     core.on_needs_relay(need->connection, need->only_local, now, fx);
   } else if (auto* progress = std::get_if<Progress>(&event)) {

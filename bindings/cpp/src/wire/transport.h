@@ -32,7 +32,7 @@ class Transport {
  public:
   struct Connected {
     ConnectionId connection = 0;
-    bool is_relayed = false;
+    Route route = Route::kDirect;
   };
   struct NeedsRelay {  // see Core::on_needs_relay
     ConnectionId connection = 0;
@@ -74,6 +74,7 @@ class Transport {
     ConnectionId carrier = 0;
     wire::Cell::Client cell = nullptr;
     wire::Operator::Client operated = nullptr;
+    Route route = Route::kDirect;
   };
   // The dial and the relays of a link that isn't up yet. The first way wins.
   struct Race {

@@ -247,7 +247,10 @@ kj::Promise<Transport::Way> Transport::pass_through(ConnectionId carrier,
   request.setAddress(address);
   return request.send().then([this, carrier](auto&& results) -> kj::Promise<Way> {
     if (!links_.contains(carrier)) return link_ended("the node in between is gone");
-    if (!results.hasError()) return Way{{}, carrier, results.getCell(), results.getNode()};
+    if (!results.hasError()) {
+      const Route route = results.getKeepsEarlier() ? Route::kRelayed : Route::kRelayedByOlderNode;
+      return Way{{}, carrier, results.getCell(), results.getNode(), route};
+    }
     const base::Error error = rpc::read_error(results.getError());
     const kj::Exception refused = rpc::refused_entry(error.code, error.message);
     return rpc::read_refused_entry(refused) ? kj::cp(refused) : link_ended(error.message);
@@ -260,7 +263,7 @@ kj::Promise<void> Transport::ride(ConnectionId id, Link& link, Way way) {
   link.is_relayed = true;
   link.cell = kj::mv(way.cell);
   link.operated = kj::mv(way.operated);
-  add_event(Connected{id, /*is_relayed=*/true});
+  add_event(Connected{id, way.route});
   return kj::NEVER_DONE;
 }
 

@@ -16,14 +16,17 @@ struct CutOff : Script {
     accept_all();
     connecting = {to_leader};
   }
-  void answer(uint64_t id, uint64_t leader) {
+  void answer(uint64_t id, uint64_t leader, uint64_t news = 0) {
     advance(1);
     const auto asked = std::ranges::find(sent, open.at(members[id - 1].address), &Sent::connection);
-    respond(asked->request, StatusResponse{.node = {.id = id},
-                                           .cell = 1,
-                                           .leader = leader,
-                                           .leader_address = "a:1",
-                                           .members = members});
+    StatusResponse status{.node = {.id = id},
+                          .cell = 1,
+                          .active = id == leader,
+                          .leader = leader,
+                          .leader_address = "a:1",
+                          .members = members};
+    status.news = news;
+    respond(asked->request, status);
   }
   void need_relay(bool only_local = false) {
     with([&](Effects& fx) { core.on_needs_relay(connecting.at(0).first, only_local, now, fx); });
@@ -67,6 +70,33 @@ TEST_CASE_FIXTURE(CutOff, "relays: a socket's user goes only through the local n
   need_relay(/*only_local=*/true);
   advance(1500);
   CHECK(relays == Addresses{"unix:/d"});
+}
+
+TEST_CASE_FIXTURE(CutOff, "relays: a silent leader's relay gets a ping, unless it is of 0.5.0") {
+  Route route = Route::kRelayed;
+  SUBCASE("a relay that keeps the old connection") {}
+  SUBCASE("an older one") {
+    route = Route::kRelayedByOlderNode;
+  }
+  answer(3, /*leader=*/0, /*news=*/5);
+  answer(2, /*leader=*/1, /*news=*/5);
+  need_relay();
+  REQUIRE(relays == Addresses{"b:1"});
+  open["a:1"] = std::exchange(connecting, {}).front().first;
+  with([&](Effects& fx) { core.on_connected(open["a:1"], now, fx, route); });
+  answer(1, /*leader=*/1, /*news=*/5);
+  REQUIRE(core.router().leader() == open["a:1"]);
+
+  advance(1500);  // the read gets no response
+  REQUIRE(core.router().leader() == 0);
+  const auto is_pinged = [this](const std::string& address) {
+    return std::ranges::any_of(sent, [&](const Sent& one) {
+      const auto* status = std::get_if<StatusRequest>(&one.body);
+      return one.connection == open[address] && status != nullptr && status->wait_ms == 0;
+    });
+  };
+  CHECK(is_pinged("b:1") == (route == Route::kRelayed));
+  CHECK(!is_pinged("c:1"));
 }
 
 }  // namespace holdfast::client

@@ -136,8 +136,8 @@ void ask_nodes(CoreState& s, Effects& fx) {
   }
 }
 
-void on_connected(CoreState& s, ConnectionId connection, bool is_relayed, Effects& fx) {
-  if (!s.lifeline.is(connection)) return s.router.on_connected(connection, s.now, is_relayed);
+void on_connected(CoreState& s, ConnectionId connection, Route route, Effects& fx) {
+  if (!s.lifeline.is(connection)) return s.router.on_connected(connection, s.now, route);
   s.lifeline.on_connected(s.now);
   ask_at(s, connection, {kNoNode}, {}, fx);
 }

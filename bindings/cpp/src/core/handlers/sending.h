@@ -12,7 +12,7 @@ void choose_cell(CoreState& s, Effects& fx);
 void send_queued(CoreState& s, Effects& fx);
 // Seeks a leader if one is needed, and sends the status questions of the router and the surveys.
 void ask_nodes(CoreState& s, Effects& fx);
-void on_connected(CoreState& s, ConnectionId connection, bool is_relayed, Effects& fx);
+void on_connected(CoreState& s, ConnectionId connection, Route route, Effects& fx);
 // These two do nothing unless the connection is a kept one (patience.h).
 void on_heard(CoreState& s, ConnectionId connection, Effects& fx);
 void close_kept(CoreState& s, ConnectionId connection, Effects& fx);

@@ -1,0 +1,87 @@
+"""Behind a real TCP load balancer, default leases survive the death of any one host (G11)."""
+
+import contextlib
+import socket
+import subprocess
+import time
+
+import pytest
+
+import network
+from cell import ROOT, wait_for
+from pages import blocks_of
+from secured import Ca, SecuredCell, holdfast
+
+pytestmark = pytest.mark.needs("networks")
+
+TTL = 10
+HOLDERS = 12
+PORT = 7420
+TOOLS = ROOT / "build/tools/usr"  # ./dev test unpacks the balancers there
+
+
+def command_of(kind, cell, directory):
+    """The balancer, with the settings that the manual shows."""
+    (settings,) = blocks_of("docs/clients.md", kind)
+    for i, node in cell.nodes.items():
+        health_port = cell.http_address(i).rpartition(":")[2]
+        settings = settings.replace(f"lock{i}:7420 check port 7430",
+                                    f"{node.address} check port {health_port}")
+        settings = settings.replace(f"lock{i}:7420", node.address)
+    file = directory / f"{kind}.conf"
+    if kind == "haproxy":
+        file.write_text(settings)
+        return [TOOLS / "sbin/haproxy", "-db", "-f", file]
+    file.write_text(f"load_module {TOOLS}/lib/nginx/modules/ngx_stream_module.so; daemon off; "
+                    f"master_process off; pid {file}.pid; events {{}} {settings}")
+    return [TOOLS / "sbin/nginx", "-e", f"{file}.log", "-c", file]
+
+
+@contextlib.contextmanager
+def behind_balancer(kind, mode, directory):
+    """Gives the network, the cell, and a function that connects a new client. The calling thread
+    is on the host "user", which reaches nothing but the balancer."""
+    ca = Ca(directory / "ca")
+    with (network.Network(1, 2, 3, "client", "balancer", "user") as net,
+          SecuredCell(ca, mode, files=ca.node(*map(net.address, (1, 2, 3, "balancer"))),
+                      network=net) as cell):
+        cell.wait_caught_up()
+        net.isolate("user", *cell.nodes)
+        address = net.address("balancer")
+
+        def listens():
+            with contextlib.suppress(OSError), socket.create_connection((address, PORT), 1):
+                return True
+
+        with (subprocess.Popen([*net.enter("balancer"), *command_of(kind, cell, directory)]) as lb,
+              net.inside("user"), contextlib.ExitStack() as clients):
+            clients.callback(lb.kill)
+            wait_for(listens, f"{kind} listens")
+            yield net, cell, lambda: clients.enter_context(
+                holdfast.connect(f"{address}:{PORT}", tls=cell.admin))
+
+
+@pytest.mark.parametrize("dying", ["follower", "leader"])
+@pytest.mark.parametrize("mode", ["off", "required"])
+@pytest.mark.parametrize("kind", ["nginx", "haproxy"])
+def test_holders_survive_the_death_of_a_host(tmp_path, kind, mode, dying):
+    with behind_balancer(kind, mode, tmp_path) as (net, cell, connect):
+        # A client that connects through a follower takes a quarter of a second longer. That spreads
+        # the renewals, so the death meets some holder at its worst moment.
+        grants = [connect().lock(f"job-{i}", ttl=TTL).acquire(timeout=30) for i in range(HOLDERS)]
+        net.isolate(cell.follower() if dying == "follower" else cell.wait_leader())
+        until = time.monotonic() + 1.2 * TTL
+        wait_for(lambda: time.monotonic() > until or not all(grant.held for grant in grants),
+                 "a TTL has passed", 3 * TTL, interval=0.1)
+        assert [grant.held for grant in grants] == [True] * HOLDERS
+
+
+def test_a_release_succeeds_when_the_host_of_its_relay_has_died(tmp_path):
+    with behind_balancer("haproxy", "off", tmp_path) as (net, cell, connect):
+        # The balancer takes turns, so each node has one of these clients.
+        grants = [connect().lock(f"job-{i}", ttl=60).acquire(timeout=30) for i in cell.nodes]
+        dead = cell.follower()
+        net.isolate(dead)
+        for grant in grants:
+            grant.release()
+        assert not any(connect().describe(f"job-{i}").holders for i in cell.nodes)
