@@ -132,6 +132,7 @@ struct Message {
       recorded @24 :UInt64;
       mends @49 :Bool;
       isReceiving @53 :Bool;
+      failsDiskTest @55 :Bool;
     }
     reject @25 :Cmd.Ballot;     # promised
     fetch :group {

@@ -55,6 +55,7 @@ struct ActiveLeader {
     locks::Reconfigure body;
     base::Slot slot;
     base::Principal by;
+    base::Instant decided_at;
   };
   std::optional<PendingChange> change;
 

@@ -93,6 +93,10 @@ struct View {
     const auto view = peer(id);
     return view ? view->address : std::string();
   }
+  paxos::DiskState disk_of(NodeId id, Instant since) const {
+    if (HF_MUTANT(stalled_node_counts)) return paxos::DiskState::kWorks;
+    return replica.disk_state(id, since, now);
+  }
   // Why this node's vote can't be counted on; empty: it can.
   std::string why_no_vote(NodeId id) const {
     switch (replica.presence(id, now)) {
@@ -126,7 +130,10 @@ struct View {
     std::string others;
     for (const Member& member : next.members) {
       if (!member.voter) continue;
-      const std::string why_not = why_no_vote(member.id);
+      std::string why_not = why_no_vote(member.id);
+      if (why_not.empty() && disk_of(member.id, now) == paxos::DiskState::kStalled) {
+        why_not = name(member.id) + " has a stalled disk: its writes don't complete";
+      }
       voting += why_not.empty();
       if (!why_not.empty()) others += (others.empty() ? "" : "; ") + why_not;
     }
@@ -135,6 +142,14 @@ struct View {
     return refuse(ErrorCode::kConflict, "the cell would stop: of its " +
                                             count_of(next.voters(), "voter") + " then, " +
                                             std::to_string(needed) + " must vote, and " + others);
+  }
+  // Each node of a majority of `next` owes no write, or has completed one since then.
+  bool has_majority_written(const Config& next, Instant since) const {
+    const auto written = std::ranges::count_if(next.members, [&](const Member& member) {
+      return member.voter && replica.presence(member.id, now) == paxos::Presence::kVotes &&
+             disk_of(member.id, since) == paxos::DiskState::kWorks;
+    });
+    return static_cast<size_t>(written) > next.voters() / 2;
   }
 };
 
@@ -335,6 +350,10 @@ std::optional<Error> Node::State::refuse_level(base::FeatureLevel needed) const 
                {{"needed", level}, {"level", has}, {"lack", lack}}};
 }
 
+void Node::on_disk_test(bool fails) {
+  state_->replica.on_disk_test(fails);
+}
+
 void Node::on_admin(ClientRef ref, AdminRequest request, Instant now, Effects& fx) {
   State& state = *state_;
   state.follow_role(fx);
@@ -434,7 +453,8 @@ void Node::State::decide_change(const AdminCall& call, Instant now, Effects& fx)
   }
   const AdminProof proof = proof_in(call.request);
   if (!proof.certificate.empty()) decided.note += " (" + proof.certificate + ")";
-  leader->change = {{call.ref}, {std::move(decided.next), std::move(decided.note)}, {}, proof.by};
+  leader->change = {
+      {call.ref}, {std::move(decided.next), std::move(decided.note)}, {}, proof.by, now};
 }
 
 void Node::State::propose_change(Instant now, WallClock wall, Effects& fx) {
@@ -446,6 +466,12 @@ void Node::State::propose_change(Instant now, WallClock wall, Effects& fx) {
     if (auto error = view.refuse_lost_majority(next)) {
       answer_all(leader->change->callers, {0, std::move(*error), {}, {}}, fx);
       leader->change.reset();
+      return;
+    }
+    // A disk that has just stopped looks like a slow one. Within seconds it either completes its
+    // write or counts as stalled, so the change waits for that.
+    if (!view.has_majority_written(next, leader->change->decided_at) &&
+        !HF_MUTANT(fresh_stall_overlooked)) {
       return;
     }
   }

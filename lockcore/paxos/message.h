@@ -122,8 +122,9 @@ struct HeartbeatReply {
   base::Slot chosen_upto;  // what the answerer knows chosen: the leader's view of lag
   base::Slot applied;
   base::Slot recorded;
-  bool mends = false;         // P11: it neither promises nor accepts
-  bool is_receiving = false;  // unasked: a long message is still arriving (members/slow_link.h)
+  bool mends = false;            // P11: it neither promises nor accepts
+  bool is_receiving = false;     // unasked: a long message is still arriving (members/slow_link.h)
+  bool fails_disk_test = false;  // see Replica::on_disk_test(); an older build doesn't say
 };
 // Your ballot is below my promise.
 struct Reject {

@@ -182,6 +182,7 @@ struct Fill {
     out.setRecorded(it.recorded.value);
     out.setMends(it.mends);
     out.setIsReceiving(it.is_receiving);
+    out.setFailsDiskTest(it.fails_disk_test);
   }
   void operator()(const paxos::Reject& it) {
     ballot(it.ballot);
@@ -298,7 +299,8 @@ std::optional<paxos::Message> read_kind(Wire::Reader from, std::string& why) {
                                    {it.getApplied()},
                                    {it.getRecorded()},
                                    it.getMends(),
-                                   it.getIsReceiving()};
+                                   it.getIsReceiving(),
+                                   it.getFailsDiskTest()};
     }
     case Wire::REJECT: return paxos::Reject{ballot, read_ballot(from.getReject())};
     case Wire::FETCH: {

@@ -36,7 +36,8 @@ Leader::Leader(const Options& options, const Membership& members, const Acceptor
       proposer_(ballot_, reported, log),
       rounds_(options, members.electorate(), members.own_index(), now),
       fan_out_(options, members.own_index()),
-      stalls_(options, members, gate, log, proposer_, now) {
+      stalls_(options, members, gate, log, proposer_, now),
+      writes_(members.self()) {
   for (const Peer& peer : members.peers()) {
     if (const std::optional<size_t> index = members.electorate().index_of(peer.id)) {
       followers_.push_back({peer.id, *index, log.chosen_upto()});
@@ -97,6 +98,33 @@ void Leader::on_written(base::Instant now) {
 void Leader::count_vote(base::Slot slot, size_t voter, base::Instant now) {
   if (!proposer_.count_vote(slot, voter, members_.electorate())) return;
   fan_out_.on_chosen(slot, log_.find(slot)->votes, voter, now - gate_.oldest().value_or(now));
+}
+
+// -- the members' disks ---------------------------------------------------------------------------
+
+WriteWatch::Sample Leader::sample_disk(base::NodeId member) const {
+  const Peer* peer = members_.find(member);
+  if (peer == nullptr) return {gate_.durable().value, !gate_.idle()};  // this node
+  // A node doesn't vote for the slots that it fetches, and a learner fetches all of them.
+  const base::Slot stored = std::max(peer->accepted, peer->recorded);
+  const base::Slot given =
+      members_.is_voter(member) ? proposer_.proposed_upto() : log_.chosen_upto();
+  return {stored.value, stored < given};
+}
+
+void Leader::watch_disks(base::Instant now) {
+  writes_.note(members_.self(), sample_disk(members_.self()), now);
+  for (const Peer& peer : members_.peers()) {
+    if (members_.presence(peer.id, now) == Presence::kVotes) {
+      writes_.note(peer.id, sample_disk(peer.id), now);
+    } else {
+      writes_.forget(peer.id);
+    }
+  }
+}
+
+DiskState Leader::disk_state(base::NodeId member, base::Instant since, base::Instant now) const {
+  return writes_.judge(member, sample_disk(member), since, now);
 }
 
 // -- confirm rounds -------------------------------------------------------------------------------
@@ -224,6 +252,7 @@ void Leader::send_round(base::Instant now, Effects& fx) {
     if (peer.connected && !members_.is_voter(peer.id)) send_heartbeat(peer.id, fx);
   }
   fan_out_.on_heartbeat(proposer_.proposed_upto());
+  watch_disks(now);
 }
 
 void Leader::answer_reads(base::Instant now, Effects& fx) {

@@ -1,8 +1,8 @@
 // Leader: all that a node does only while it leads. One object serves one ballot, and stepping down
 // destroys it, so nothing of an old ballot is ever resumed (P1).
 //
-// Proposer, ConfirmRounds, FanOut, StallWatch, ReadIndexServer and Transfer make the decisions.
-// Leader sends the messages that follow from them, and repeats the lost ones.
+// Proposer, ConfirmRounds, FanOut, StallWatch, WriteWatch, ReadIndexServer and Transfer make the
+// decisions. Leader sends the messages that follow from them, and repeats the lost ones.
 #pragma once
 
 #include <cstddef>
@@ -19,6 +19,7 @@
 #include "lockcore/paxos/consensus/read_index.h"
 #include "lockcore/paxos/consensus/stall_watch.h"
 #include "lockcore/paxos/consensus/transfer.h"
+#include "lockcore/paxos/consensus/write_watch.h"
 #include "lockcore/paxos/effects.h"
 #include "lockcore/paxos/log/log.h"
 #include "lockcore/paxos/members/membership.h"
@@ -41,6 +42,8 @@ class Leader {
   // A test write (L4) fills one.
   uint64_t slots_to_fill(base::Instant now) const;
   const StallWatch& stalls() const { return stalls_; }
+  // Of a member, or of this node. See WriteWatch::judge().
+  DiskState disk_state(base::NodeId member, base::Instant since, base::Instant now) const;
   void on_accepted(Peer& from, const Accepted& message, base::Instant now);
   void on_written(base::Instant now);
 
@@ -85,6 +88,8 @@ class Leader {
   FanOut::Progress sent() const;
   void count_vote(base::Slot slot, size_t voter, base::Instant now);
   void await_votes(Follower& follower, base::Instant now);
+  WriteWatch::Sample sample_disk(base::NodeId member) const;
+  void watch_disks(base::Instant now);
   void give_up_transfer(std::string_view why, Effects& fx);
 
   void send_proposals(base::Instant now, Effects& fx);
@@ -107,6 +112,7 @@ class Leader {
   ConfirmRounds rounds_;
   FanOut fan_out_;
   StallWatch stalls_;
+  WriteWatch writes_;
   ReadIndexServer reads_;
   std::optional<Transfer> transfer_;
   std::vector<Follower> followers_;

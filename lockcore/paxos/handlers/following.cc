@@ -22,7 +22,10 @@ void learn_chosen(ReplicaState& s, const base::Ballot& ballot, base::Slot upto) 
 
 HeartbeatReply heartbeat_reply(const ReplicaState& s, const base::Ballot& ballot,
                                base::Confirm echo) {
-  return {ballot, echo, s.log.chosen_upto(), s.log.applied(), s.log.recorded(), s.mends()};
+  HeartbeatReply reply{ballot, echo, s.log.chosen_upto(), s.log.applied(), s.log.recorded()};
+  reply.mends = s.mends();
+  reply.fails_disk_test = s.fails_disk_test;
+  return reply;
 }
 
 bool admit_leader(ReplicaState& s, const Peer& from, const base::Ballot& ballot, Effects& fx) {

@@ -48,6 +48,7 @@ class WriteGate {
   bool written(base::WriteId id, base::Instant now, Effects& fx);
 
   base::WriteId last() const { return last_; }  // the newest one, opened or handed over
+  base::WriteId durable() const { return durable_; }
   bool is_durable(base::WriteId id) const { return id <= durable_; }
   bool idle() const { return sealed_.empty(); }  // nothing is with the writer
   const DurableFacts& facts() const { return durable_facts_; }

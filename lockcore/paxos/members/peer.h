@@ -35,6 +35,7 @@ struct Peer {
   // -- its answers to this node as the leader
   base::Instant heard_at = base::kNever;  // its last answer in the current ballot
   bool mends = false;                     // P11, as of that answer
+  bool fails_disk_test = false;           // as of that answer
   base::Slot accepted, chosen, applied, recorded;
 
   // -- its answers to ClockQuery

@@ -100,8 +100,9 @@ bool same(const paxos::Heartbeat& a, const paxos::Heartbeat& b) {
          std::tie(b.ballot, b.chosen_upto, b.confirm);
 }
 bool same(const paxos::HeartbeatReply& a, const paxos::HeartbeatReply& b) {
-  return std::tie(a.ballot, a.confirm, a.chosen_upto, a.applied, a.recorded, a.mends) ==
-         std::tie(b.ballot, b.confirm, b.chosen_upto, b.applied, b.recorded, b.mends);
+  return std::tie(a.ballot, a.confirm, a.chosen_upto, a.applied, a.recorded, a.mends,
+                  a.fails_disk_test) == std::tie(b.ballot, b.confirm, b.chosen_upto, b.applied,
+                                                 b.recorded, b.mends, b.fails_disk_test);
 }
 bool same(const paxos::Reject& a, const paxos::Reject& b) {
   return std::tie(a.ballot, a.promised) == std::tie(b.ballot, b.promised);

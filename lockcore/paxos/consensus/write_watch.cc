@@ -1,0 +1,50 @@
+#include "lockcore/paxos/consensus/write_watch.h"
+
+#include <algorithm>
+
+#include "lockcore/paxos/log/write_gate.h"
+
+namespace holdfast::paxos {
+
+namespace {
+
+// A learner shows its progress only by its record, which takes two writes in a row, and each may
+// wait for the one before it.
+constexpr int64_t kWritesUntilStalled = 4;
+// A learner also waits for up to a second before it records.
+constexpr auto kLeastStall = kLongestHiccup + base::Duration::from_ms(1'000);
+
+}  // namespace
+
+void WriteWatch::Progress::advance(Sample sample, base::Instant now) {
+  if (sample.stored > stored) {
+    took = now - std::min(owes_since, now);
+    stored = sample.stored;
+    stored_at = now;
+    owes_since = base::kNever;
+  }
+  owes_since = sample.owes ? std::min(owes_since, now) : base::kNever;
+}
+
+void WriteWatch::note(base::NodeId member, Sample sample, base::Instant now) {
+  progress_.try_emplace(member, Progress{sample.stored}).first->second.advance(sample, now);
+}
+
+DiskState WriteWatch::judge(base::NodeId member, Sample sample, base::Instant since,
+                            base::Instant now) const {
+  if (!sample.owes) return DiskState::kWorks;
+  const auto noted = progress_.find(member);
+  if (noted == progress_.end()) return DiskState::kUnknown;
+  Progress progress = noted->second;
+  progress.advance(sample, now);
+
+  // A member that has just joined has no previous write. Its disk may be as slow as the leader's.
+  const auto own = progress_.find(self_);
+  base::Duration usual = progress.took;
+  if (own != progress_.end()) usual = std::max(usual, own->second.took);
+  const base::Duration limit = std::clamp(usual * kWritesUntilStalled, kLeastStall, kLongestWrite);
+  if (now - progress.owes_since > limit) return DiskState::kStalled;
+  return progress.stored_at >= since ? DiskState::kWorks : DiskState::kUnknown;
+}
+
+}  // namespace holdfast::paxos

@@ -1,0 +1,49 @@
+// WriteWatch: the leader's view of whether each member's disk completes its writes. One object
+// serves one ballot. Membership changes ask it, so that no new majority needs a hung disk (P9).
+//
+// A node with a hung disk still responds to heartbeats, so only its progress tells. A member *owes*
+// a write while it has not stored everything that it was given. It is stalled when it owes one, and
+// has stored nothing for much longer than its previous write took. A member that owes nothing is
+// never stalled, however long the cell has been idle, and neither is one that is steadily slow.
+#pragma once
+
+#include <cstdint>
+#include <map>
+
+#include "lockcore/base/ids.h"
+#include "lockcore/base/time.h"
+#include "lockcore/paxos/status.h"
+
+namespace holdfast::paxos {
+
+class WriteWatch {
+ public:
+  // How far one member's disk has come.
+  struct Sample {
+    uint64_t stored = 0;  // grows with each completed write
+    bool owes = false;
+  };
+
+  explicit WriteWatch(base::NodeId self) : self_(self) {}
+
+  void note(base::NodeId member, Sample sample, base::Instant now);
+  // The member is unreachable. That time says nothing about its disk.
+  void forget(base::NodeId member) { progress_.erase(member); }
+  // Only a write that has completed at `since` or later shows that the disk works.
+  DiskState judge(base::NodeId member, Sample sample, base::Instant since, base::Instant now) const;
+
+ private:
+  struct Progress {
+    void advance(Sample sample, base::Instant now);
+
+    uint64_t stored = 0;
+    base::Instant stored_at = {};             // when `stored` last grew; 0: not yet
+    base::Instant owes_since = base::kNever;  // or since `stored_at`; kNever: it owes nothing
+    base::Duration took = {};                 // the last write that it owed
+  };
+
+  base::NodeId self_;
+  std::map<base::NodeId, Progress> progress_;
+};
+
+}  // namespace holdfast::paxos

@@ -1,0 +1,85 @@
+"""A membership change never makes a majority that needs a hung disk (P9)."""
+
+import json
+
+import pytest
+
+from cell import preloading, wait_for
+from slow_disks import FOR_EVER, cell_with_disks, set_sync_ms
+
+ELECTION = ("--election", "2s")
+
+
+def voters(cell):
+    members = wait_for(cell.members, "the members are listed")
+    return {i for i, member in members.items() if member["role"] not in ("learner", "joining")}
+
+
+def refusal(cell, *change):
+    """The message with which the cell refuses that change."""
+    done = cell.lockctl("-o", "json", "--timeout", "30s", "member", *change, timeout=90)
+    assert done.returncode != 0
+    error = json.loads(done.stderr.splitlines()[-1])["error"]
+    assert error["code"] == "conflict", error
+    return error["message"]
+
+
+def write(cell):
+    done = cell.lockctl("--timeout", "30s", "key", "put", "a", "b", timeout=60)
+    assert done.returncode == 0, done.stderr
+
+
+def add_learner(cell, i):
+    cell.env.update(preloading("tests/harness/libslow_disk.so"),
+                    SLOW_DISK=str(cell.directory / f"sync-{i}"))
+    cell.join(i)
+    cell.change("--timeout", "60s", "member", "add", f"{i}={cell.nodes[i].address}")
+    cell.wait_learner(i)
+
+
+@pytest.mark.parametrize("noticed_by", ["a write", "the status"])
+@pytest.mark.parametrize("role", ["follower", "leader"])
+def test_only_the_node_with_the_hung_disk_can_be_removed(role, noticed_by):
+    with cell_with_disks(3, *ELECTION) as (cell, _, leader):
+        cell.wait_recorded()
+        follower, removed = (i for i in cell.nodes if i != leader)
+        hung = leader if role == "leader" else follower
+        set_sync_ms(cell, [hung], FOR_EVER)
+        if noticed_by == "a write":
+            write(cell)
+        else:  # the cell is idle, and the node finds out by a test write
+            wait_for(lambda: f"node {hung} has a stalled disk" in cell.lockctl("status").stdout,
+                     "the status reports the disk", timeout=30, interval=0.2)
+        assert f"node {hung} has a stalled disk" in refusal(cell, "remove", removed)
+        write(cell)
+        cell.change("--timeout", "30s", "member", "remove", hung)
+        write(cell)
+        assert voters(cell) == {1, 2, 3} - {hung}
+
+
+def test_a_replacement_waits_until_the_disk_of_its_learner_works():
+    with cell_with_disks(3, *ELECTION) as (cell, shell, leader):
+        add_learner(cell, 4)
+        cell.wait_recorded()
+        dead = next(i for i in (1, 2, 3) if i != leader)
+        cell.kill(dead)
+        set_sync_ms(cell, [4], FOR_EVER)
+        write(cell)
+        replace = ("replace", dead, f"4={cell.nodes[4].address}")
+        assert "node 4 has a stalled disk" in refusal(cell, *replace, "--wait", "6s")
+        write(cell)
+        set_sync_ms(cell, [4], 0)
+        cell.change("--timeout", "30s", "member", *replace)
+        assert voters(cell) == {1, 2, 3, 4} - {dead}
+
+
+def test_a_voter_can_be_removed_beside_a_disk_that_is_only_slow():
+    with cell_with_disks(3, *ELECTION) as (cell, _, leader):
+        cell.wait_recorded()
+        slow, removed = (i for i in cell.nodes if i != leader)
+        set_sync_ms(cell, [slow], 1500)
+        for _ in range(5):
+            write(cell)
+        cell.change("--timeout", "30s", "member", "remove", removed)
+        write(cell)
+        assert voters(cell) == {leader, slow}
