@@ -29,7 +29,10 @@ class BadDay {
     const uint64_t of_clients = random_.below(30);
     if (of_clients < 4) return late_at_any_ttl();
     if (of_clients < 5) return dead_connections();
-    if (of_clients < 10) late_answers();
+    if (of_clients < 10) return late_answers();
+    if (of_clients < 12) return late_failover();
+    if (of_clients < 15) return membership_change();
+    if (of_clients < 16) dead_relay();
   }
 
  private:
@@ -239,6 +242,10 @@ class BadDay {
   void begin_at_any_ttl(int64_t least_ttl_ms) {
     const bool is_relayed = random_.chance(0.4);
     const int64_t ttl_ms = between(least_ttl_ms, random_.chance(0.7) ? 10'000 : 30'000);
+    begin_with_ttl(ttl_ms, is_relayed);
+  }
+
+  void begin_with_ttl(int64_t ttl_ms, bool is_relayed) {
     after_ms_ = between(0, ttl_ms) + (is_relayed ? ttl_ms + 8'000 : 0);
     begin(is_relayed ? three_or_five() : any_size(), after_ms_ + 3 * ttl_ms);
     o_.holder_ttl_ms = ttl_ms;
@@ -254,10 +261,53 @@ class BadDay {
 
   // A firewall forgets its connections. That excuses no loss.
   void dead_connections() {
-    begin_at_any_ttl(10'000);  // unless another node names the leader, the client waits 3 s
-    o_.most_gap_ms = 12'000;   // the busy program has a long lease, and is in no hurry
+    begin_at_any_ttl(8'000);  // unless another node names the leader, the client waits 3 s
+    o_.most_gap_ms = 12'000;  // the busy program has a long lease, and is in no hurry
     add(FaultKind::kClientMute, kEverybody, 0, after_ms_,
         random_.chance(0.5) ? kEverybody : node(0));
+  }
+
+  // The same at its worst: the TTL is short, and the connections to all relays are dead too.
+  void dead_relay() {
+    begin_with_ttl(between(8'000, 8'500), /*is_relayed=*/true);
+    o_.most_gap_ms = 12'000;
+    add(FaultKind::kClientMute, kEverybody, 0, after_ms_, kEverybody);
+  }
+
+  // The leader fails while responses are up to a fifth of the TTL late.
+  void late_failover() {
+    constexpr auto kTtlMs = static_cast<int64_t>(base::kDefaultLeaseTtlMs);
+    begin(three_or_five(), 4 * kTtlMs);
+    o_.holder_ttl_ms = kTtlMs;
+    o_.quiet_ms += base::kMinCheckpointTtlMs;  // see Holders::stop()
+    const int64_t ms = random_.chance(0.5) ? kTtlMs / 5 : between(kTtlMs / 10, kTtlMs / 5);
+    const int64_t late_after_ms = between(0, kTtlMs);
+    add(FaultKind::kClientLate, kEverybody, ms, late_after_ms, kEverybody);
+    const FaultKind kind = random_.chance(0.5) ? FaultKind::kCrash : FaultKind::kPause;
+    add(kind, node(0), 0, between(0, 2 * kTtlMs));
+  }
+
+  // The operator removes a voter or adds one, while disks hang or are slow and a node may be down.
+  void membership_change() {
+    const int64_t slow_ms = random_.chance(0.3) ? between(100, 6'000) : 0;
+    begin(three_or_five(), 30'000 + 60 * slow_ms);
+    o_.quiet_ms += base::kMinCheckpointTtlMs;  // the long lease may be lost, and must then expire
+    o_.holder_ttl_ms = static_cast<int64_t>(base::kDefaultLeaseTtlMs);
+    o_.spares = between(0, 1);
+    const Targets spare = o_.spares != 0 ? Targets{1} << (o_.nodes + 1) : 0;
+    const int64_t asked_after_ms = between(1'000, random_.chance(0.5) ? 3'000 : 12'000);
+    if (slow_ms != 0) {
+      add(FaultKind::kSlow, some_disks() | (random_.chance(0.7) ? spare : 0), slow_ms);
+    } else if (spare != 0 && random_.chance(0.6)) {
+      add(FaultKind::kStall, spare, 0, asked_after_ms + between(0, 500));  // it may have joined
+    } else {
+      add(FaultKind::kStall, one_node());
+    }
+    for (int64_t rank = 1; rank <= o_.nodes / 2; ++rank) {
+      if (random_.chance(0.35)) add(FaultKind::kCrash, node(rank));
+    }
+    const Targets who = spare != 0 ? spare : node(between(0, o_.nodes - 1));
+    add(spare != 0 ? FaultKind::kAdd : FaultKind::kRemove, who, 0, asked_after_ms);
   }
 
   // A follower returns just before the leader dies, and would need longer than a TTL to catch up.

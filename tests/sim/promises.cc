@@ -24,9 +24,15 @@ constexpr int64_t kNoticeMs = 1'000;  // two election timeouts
 constexpr int64_t kFindMs = 1'000, kFindByDetourMs = 4'000;
 constexpr int64_t kLeisureMs = 5'000;  // with a long lease, it waits so long for a silent node
 constexpr int64_t kTripsToFind = 4;    // it asks who leads, dials that node, asks it, and renews
+constexpr int64_t kQuickFailoverMs = 2 * kNoticeMs + kFindMs;
+constexpr int64_t kLateInFailoverParts = 5;  // of a TTL
 
 Targets bit_of(int64_t node) {
   return Targets{1} << node;
+}
+
+bool is_change(const Fault& fault) {
+  return fault.kind == FaultKind::kAdd || fault.kind == FaultKind::kRemove;
 }
 
 double share_of_step(int64_t allowed_ms) {
@@ -37,8 +43,9 @@ double share_of_step(int64_t allowed_ms) {
 
 // -- the faults at one moment ---------------------------------------------------------------------
 
-Conditions::Conditions(const Faults& faults, int64_t size, int64_t at_ms) : count(size) {
-  for (int64_t id = 1; id <= count; ++id) nodes[id].hears = bit_of(count + 1) - 2;
+Conditions::Conditions(const Faults& faults, int64_t size, Targets voting, int64_t at_ms)
+    : count(size), voters(voting) {
+  for (int64_t id = 1; id <= count; ++id) nodes[id].hears = (voters & bit_of(id)) != 0 ? voters : 0;
   for (const Fault& fault : faults) {
     // What was sent at the end of a delay is still under way for that long.
     const bool delays = fault.kind == FaultKind::kClientLate && at_ms >= fault.at_ms &&
@@ -66,8 +73,8 @@ Conditions::Conditions(const Faults& faults, int64_t size, int64_t at_ms) : coun
   }
 }
 
-bool Conditions::is_majority(Targets voters) const {
-  return std::popcount(voters) > count / 2;
+bool Conditions::is_majority(Targets among) const {
+  return std::popcount(among & voters) > std::popcount(voters) / 2;
 }
 
 int64_t Conditions::majority_write_ms(Targets among) const {
@@ -75,8 +82,9 @@ int64_t Conditions::majority_write_ms(Targets among) const {
   for (int64_t id = 1; id <= count; ++id) {
     times[id - 1] = (among & bit_of(id)) != 0 ? nodes[id].write_ms : kNeverMs;
   }
-  std::nth_element(times.begin(), times.begin() + count / 2, times.begin() + count);
-  return times[count / 2];
+  const int last_needed = std::popcount(voters) / 2;
+  std::nth_element(times.begin(), times.begin() + last_needed, times.begin() + count);
+  return times[last_needed];
 }
 
 // Any node that hears a majority may run, also if another one hears faster disks.
@@ -131,15 +139,15 @@ bool Promises::may_resign() const {
   const int64_t within_ms = std::max(ms / kTimesFaster, ms - kDeadDiskMs);
   // A leader that hangs proposes no more, so the last votes are as old as its stall.
   return could_do_better(within_ms, now_, now_) ||
-         could_do_better(within_ms, Conditions(faults_, now_.count, now_ms_ - kOldNewsMs), now_) ||
-         could_do_better(within_ms, now_, Conditions(faults_, now_.count, now_ms_ - ms));
+         could_do_better(within_ms, conditions_at(now_ms_ - kOldNewsMs), now_) ||
+         could_do_better(within_ms, now_, conditions_at(now_ms_ - ms));
 }
 
 bool Promises::must_resign() const {
   const int64_t ms = now_.stalled_for_ms[leader_] - kHiccupMs - kNoticeMs;
   if (ms <= 0) return false;
   // The leader takes a while to know that a voter is out of its reach.
-  const Conditions earlier(faults_, now_.count, now_ms_ - kOutOfReachMs);
+  const Conditions earlier = conditions_at(now_ms_ - kOutOfReachMs);
   return earlier.nodes[leader_].hears == now_.nodes[leader_].hears &&
          could_do_better(ms / (2 * kTimesFaster) - bulk_ms(), now_, now_);
 }
@@ -184,12 +192,29 @@ Promises::Promises(World& world, Cluster& cluster, const Options& options, Fault
       faults_(std::move(faults)),
       begins_at_(world.now()) {}
 
+Conditions Promises::conditions_at(int64_t at_ms) const {
+  Targets voters = 0;
+  for (const base::Member& member : cluster_.config().members) {
+    if (member.voter) voters |= bit_of(static_cast<int64_t>(member.id.value));
+  }
+  return {faults_, options_.machines(), voters, at_ms};
+}
+
+void Promises::stop() {
+  if (std::exchange(stopped_, true) || now_.count == 0) return;
+  for (const Fault& fault : faults_) {
+    if (is_change(fault)) check_change_is_made(fault);
+  }
+}
+
 void Promises::step() {
   if (stopped_) return;
   world_.after(kStepMs * kMs, [this] { step(); });
   now_ms_ = (world_.now() - begins_at_) / kMs;
-  const Conditions before = std::exchange(now_, Conditions(faults_, options_.nodes, now_ms_));
+  const Conditions before = std::exchange(now_, conditions_at(now_ms_));
   note_causes(before);
+  const bool is_reconfigured = config_ != cluster_.config().version;
+  config_ = cluster_.config().version;
   bool is_active = false, is_new = false;
   for (const auto& machine : cluster_.machines()) {
     if (!machine->up() || !machine->node()->active()) continue;
@@ -200,14 +225,15 @@ void Promises::step() {
   }
   if (ballot_) leader_ = static_cast<int64_t>(ballot_.node.value);
   if (now_ms_ < kCalmStartMs + kHoldersReadyMs) return;
+  if (now_.voters != before.voters) check_new_voters();
   const bool is_excused = election_used_ || now_ms_ <= may_elect_until_ms_;
   if (!is_excused && (is_new || (!is_active && now_ms_ > cut_until_ms_))) {
     return world_.fail("the leader steps down, although no other node could do better (G11)");
   }
   const bool has_leader = is_active && !is_new && now_.is_majority(now_.nodes[leader_].hears);
   // When round trips grow at once, a candidate hears no answer in time.
-  const bool has_changed =
-      now_.nodes != before.nodes || (!has_leader && now_.round_trip_ms > before.round_trip_ms);
+  const bool has_changed = now_.nodes != before.nodes || is_reconfigured ||
+                           (!has_leader && now_.round_trip_ms > before.round_trip_ms);
   if (is_outage(has_leader, has_changed)) note_outage();
   if (dead_ && is_new && election_used_) dead_ = {dead_->ttl_ms};  // L1
   if (now_ms_ > outages_.back().until_ms) check_progress();
@@ -221,7 +247,7 @@ void Promises::note_causes(const Conditions& before) {
     if (now_ms_ > cut_until_ms_) cut_since_ms_ = now_ms_;
     cut_until_ms_ = noticed_ms;
   }
-  bool has_cause = now_.nodes[leader_].is_down || may_resign();
+  bool has_cause = now_.nodes[leader_].is_down || may_resign() || is_reconfiguring();
   // P14: the leader resumes, unless another node has had the time to write a ballot.
   for (int64_t id = 1; id <= now_.count && now_ms_ <= cut_until_ms_; ++id) {
     const bool can_run = id != leader_ && now_.is_majority(now_.nodes[id].hears);
@@ -236,6 +262,38 @@ void Promises::note_causes(const Conditions& before) {
     has_cause |= (election_used_ || now_ms_ <= may_elect_until_ms_) && is_candidate(id);
   }
   if (has_cause) may_elect_until_ms_ = std::max(may_elect_until_ms_, noticed_ms);
+}
+
+// P9: each membership change ends the ballot, and a leader hands over before it is removed.
+bool Promises::is_reconfiguring() const {
+  const Machine& leader = *cluster_.machines()[leader_ - 1];
+  const base::ConfigVersion chosen = cluster_.config().version;
+  if (chosen != config_ || (leader.up() && leader.node()->replica().config().version != chosen)) {
+    return true;
+  }
+  return std::ranges::any_of(faults_, [this](const Fault& fault) {
+    return fault.kind == FaultKind::kRemove && (fault.who & bit_of(leader_)) != 0 &&
+           now_ms_ >= fault.at_ms;
+  });
+}
+
+// The busy program writes all the time, so a stall that began a second ago has left a write undone.
+void Promises::check_new_voters() {
+  if (now_.next_write_ms() != kNeverMs) return;
+  if (conditions_at(now_ms_ - kNoticeMs).next_write_ms() != kNeverMs) return;
+  world_.fail("a membership change leaves the cell without a majority that can write (P9)");
+}
+
+// At the end of the day. The operator has asked again and again.
+void Promises::check_change_is_made(const Fault& asked) {
+  const bool adds = asked.kind == FaultKind::kAdd;
+  const Targets wanted = adds ? now_.voters | asked.who : now_.voters & ~asked.who;
+  if (wanted == now_.voters || now_.next_write_ms() == kNeverMs) return;
+  const Conditions after(faults_, now_.count, wanted, now_ms_);
+  // A new node needs its disk to join.
+  const bool can_join = !adds || after.nodes[std::countr_zero(asked.who)].write_ms != kNeverMs;
+  if (!can_join || after.next_write_ms() == kNeverMs) return;
+  world_.fail("a membership change is refused, although the new majority can write (P9)");
 }
 
 bool Promises::is_candidate(int64_t id) const {
@@ -272,6 +330,7 @@ void Promises::note_outage() {
   const int64_t find_ms = now_.nodes[leader_].serves_clients ? kFindMs : kFindByDetourMs;
   const int64_t found_ms = now_ms_ + find_ms + now_.round_trip_ms;
   outages_.back().until_ms = std::max(outages_.back().until_ms, found_ms);
+  outages_.back().is_failover &= now_.nodes[leader_].hears == 0;
   answer_used_ = 0;
 }
 
@@ -300,7 +359,7 @@ void Promises::on_lease_lost(const std::string& holder, int64_t ttl_ms) {
   // Only the time since the lease's last renewal counts.
   int64_t longest_ms = 0, delay_ms = 0;
   for (int64_t at_ms = now_ms_ - ttl_ms; at_ms <= now_ms_; at_ms += kStepMs) {
-    const Conditions then(faults_, now_.count, at_ms);
+    const Conditions then = conditions_at(at_ms);
     if (then.client_delay_ms == 0) continue;
     delay_ms = std::max(delay_ms, then.client_delay_ms);
     longest_ms = std::max(longest_ms, then.client_delay_ms + then.round_trip_ms + kConfirmMs);
@@ -308,7 +367,11 @@ void Promises::on_lease_lost(const std::string& holder, int64_t ttl_ms) {
   for (const Outage& outage : outages_) {
     // The refusals of a leader without a majority arrive late too.
     if (outage.until_ms == 0 || outage.until_ms + delay_ms + ttl_ms < now_ms_) continue;
-    longest_ms = std::max(longest_ms, outage.until_ms - outage.since_ms + kTripsToFind * delay_ms);
+    const int64_t outage_ms = outage.until_ms - outage.since_ms;
+    // G11 covers a failover on fast disks and links, with responses up to a fifth of the TTL late.
+    const bool is_covered = outage.is_failover && outage_ms <= kQuickFailoverMs &&
+                            delay_ms <= ttl_ms / kLateInFailoverParts;
+    longest_ms = std::max(longest_ms, outage_ms + (is_covered ? 0 : kTripsToFind * delay_ms));
   }
   if (longest_ms > outlasts_ms) return world_.trace(holder + " may lose its lease");
   world_.fail(holder + " is healthy, and loses its lease; the faults excuse an outage of " +
