@@ -12,7 +12,7 @@ ELECTION = ("--election", "2s")
 
 def voters(cell):
     members = wait_for(cell.members, "the members are listed")
-    return {i for i, member in members.items() if member["role"] not in ("learner", "joining")}
+    return {i for i, member in members.items() if member["voter"]}
 
 
 def refusal(cell, *change):

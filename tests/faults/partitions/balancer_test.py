@@ -15,6 +15,7 @@ from secured import Ca, SecuredCell, holdfast
 pytestmark = pytest.mark.needs("networks")
 
 TTL = 10
+LONG_POLL = 2
 HOLDERS = 12
 PORT = 7420
 TOOLS = ROOT / "build/tools/usr"  # ./dev test unpacks the balancers there
@@ -80,8 +81,8 @@ def test_a_release_succeeds_when_the_host_of_its_relay_has_died(tmp_path):
     with behind_balancer("haproxy", "off", tmp_path) as (net, cell, connect):
         # The balancer takes turns, so each node has one of these clients.
         grants = [connect().lock(f"job-{i}", ttl=60).acquire(timeout=30) for i in cell.nodes]
-        dead = cell.follower()
-        net.isolate(dead)
+        time.sleep(LONG_POLL + 1)  # a poll left from the first search would cause a ping anyway
+        net.isolate(cell.follower())
         for grant in grants:
             grant.release()
         assert not any(connect().describe(f"job-{i}").holders for i in cell.nodes)
