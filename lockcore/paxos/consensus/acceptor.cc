@@ -49,6 +49,12 @@ void Acceptor::withdraw_to(const base::Ballot& earlier) {
 }
 
 void Acceptor::answer_prepare(base::NodeId from, const Prepare& message, Effects& fx) {
+  // A candidate repeats its Prepare on each new link. A Promise that still waits for the disk will
+  // use that link too, and a second copy would only occupy it.
+  const bool is_repeated = answered_.ballot == message.ballot && answered_.from == message.from;
+  if (is_repeated && !gate_.is_durable(answered_.after)) return;
+  answered_ = {message.ballot, message.from, gate_.last()};
+
   Promise reply{message.ballot, log_.first_retained(), log_.chosen_upto(), {}, message.from, {}};
   size_t bytes = 0;
   size_t max_bytes = message_bytes_;

@@ -50,6 +50,12 @@ class Acceptor {
   base::Ballot promised_;
   base::Ballot written_;  // the promise that went to the disk; >= promised_
   uint64_t highest_round_;
+  // The last Prepare that was answered, and the write for which its Promise had to wait.
+  struct Answered {
+    base::Ballot ballot;
+    base::Slot from;
+    base::WriteId after;
+  } answered_;
   mutable base::Ballot checked_promised_;  // at the last check_invariants()
 };
 
