@@ -75,16 +75,16 @@ TEST_CASE("paxos: a promise reports rows that are still with the writer, and wai
 }
 
 TEST_CASE("paxos: a repeated promise waits for everything handed over before it") {
-  // P2. The first copy of the promise may be lost; the second is as good only if it is as durable.
+  // P2. A repeated Prepare must not get an earlier Promise, and the one that waits serves both.
   Cell cell(3);
   const Ballot ballot{5, NodeId{1}};
   cell.say(1, 2, Prepare{ballot, Slot{1}});
   cell.say(1, 2, Prepare{ballot, Slot{1}});
   CHECK(cell.count<Promise>() == 0);
   cell.flush(2);
-  CHECK(cell.count<Promise>(2, 1) == 2);
-  cell.say(1, 2, Prepare{ballot, Slot{1}});
-  CHECK(cell.count<Promise>(2, 1) == 3);  // nothing is outstanding: at once
+  CHECK(cell.count<Promise>(2, 1) == 1);
+  cell.say(1, 2, Prepare{ballot, Slot{1}});  // that Promise may have been lost
+  CHECK(cell.count<Promise>(2, 1) == 2);  // nothing is outstanding: at once
 }
 
 TEST_CASE("paxos: an accept is not told before it is durable, and raises the promise with it") {
