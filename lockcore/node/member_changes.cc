@@ -94,7 +94,10 @@ struct View {
     return view ? view->address : std::string();
   }
   paxos::DiskState disk_of(NodeId id, Instant since) const {
-    if (HF_MUTANT(stalled_node_counts)) return paxos::DiskState::kWorks;
+    // A node that mends stores nothing either, which would hide the second of these bugs.
+    if (HF_MUTANT(stalled_node_counts) || HF_MUTANT(mending_node_counts)) {
+      return paxos::DiskState::kWorks;
+    }
     return replica.disk_state(id, since, now);
   }
   // Why this node's vote can't be counted on; empty: it can.

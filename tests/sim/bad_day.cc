@@ -297,7 +297,8 @@ class BadDay {
     const Targets spare = o_.spares != 0 ? Targets{1} << (o_.nodes + 1) : 0;
     const int64_t asked_after_ms = between(1'000, random_.chance(0.5) ? 3'000 : 12'000);
     if (slow_ms != 0) {
-      add(FaultKind::kSlow, some_disks() | (random_.chance(0.7) ? spare : 0), slow_ms);
+      const Targets slow = some_disks();
+      add(FaultKind::kSlow, slow | (random_.chance(0.7) ? spare : 0), slow_ms);
     } else if (spare != 0 && random_.chance(0.6)) {
       add(FaultKind::kStall, spare, 0, asked_after_ms + between(0, 500));  // it may have joined
     } else {
