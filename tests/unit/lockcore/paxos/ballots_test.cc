@@ -84,7 +84,7 @@ TEST_CASE("paxos: a repeated promise waits for everything handed over before it"
   cell.flush(2);
   CHECK(cell.count<Promise>(2, 1) == 1);
   cell.say(1, 2, Prepare{ballot, Slot{1}});  // that Promise may have been lost
-  CHECK(cell.count<Promise>(2, 1) == 2);  // nothing is outstanding: at once
+  CHECK(cell.count<Promise>(2, 1) == 2);     // nothing is outstanding: at once
 }
 
 TEST_CASE("paxos: an accept is not told before it is durable, and raises the promise with it") {
