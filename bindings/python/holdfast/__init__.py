@@ -10,8 +10,9 @@
 A grant is held for certain as long as `held` says so: until its `remaining` time is over, and then
 the library says that it is lost, with or without a network. Its `deadline`, a reading of
 CLOCK_BOOTTIME, comes somewhat earlier, since NTP may slow that clock down. Nothing closes the gap
-between checking and acting: hand the token to what you write to. Durations are seconds. All objects
-may be used from several threads; only the locks of Cell.lock(), and their Cell, work after a fork.
+between checking and acting: hand the token to what you write to. All objects may be used from
+several threads; only the locks of Cell.lock(), and their Cell, work after a fork. A duration that
+you pass is a number of seconds or a datetime.timedelta, and one that you get back is in seconds.
 
 A Session also makes barriers, latches, parties, counters and queues. `only_one` runs a function in
 one place at a time. `holdfast.testing` starts cells for tests; `holdfast.tooz` and

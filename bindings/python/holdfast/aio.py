@@ -27,6 +27,7 @@ from holdfast._aio.steps import Done, Facade, awaited, drive
 from holdfast._aio.watch import Observer, Watch
 from holdfast._locks.modes import Mode
 from holdfast._runtime.agent import awaiting_agent
+from holdfast._runtime.durations import Duration
 from holdfast._runtime.keys import Bytes, Compare
 from holdfast._runtime.steps import steps_of
 
@@ -37,7 +38,7 @@ __all__ = ["Barrier", "Cell", "Counter", "DoubleBarrier", "Election", "Grant", "
            "Observer", "Party", "Queue", "Session", "Watch", "connect"]
 
 
-def connect(endpoints: str | Iterable[str] | None = None, *, timeout: float = 5.0,
+def connect(endpoints: str | Iterable[str] | None = None, *, timeout: Duration = 5.0,
             tls: holdfast.TLS | None = None) -> Cell:
     """A connection, as holdfast.connect(). Use it in `async with`, or await its close()."""
     return Cell(holdfast.connect(endpoints, timeout=timeout, tls=tls))
@@ -46,28 +47,28 @@ def connect(endpoints: str | Iterable[str] | None = None, *, timeout: float = 5.
 class Cell(Facade[holdfast.Cell]):
     """Made by connect(), as holdfast.Cell."""
 
-    def lock(self, name: str, mode: Mode = "exclusive", timeout: float | None = None,
-             reentrant: bool = False, reason: str | None = None, max_hold: float | None = None,
-             ttl: float = 10.0) -> Lock:
+    def lock(self, name: str, mode: Mode = "exclusive", timeout: Duration | None = None,
+             reentrant: bool = False, reason: str | None = None, max_hold: Duration | None = None,
+             ttl: Duration = 10.0) -> Lock:
         """A lock object for the life of the program. It can be made before a loop runs."""
         return Lock(self._inner.lock(name, mode, timeout, reentrant, reason, max_hold, ttl))
 
-    def shared_lock(self, name: str, timeout: float | None = None, reentrant: bool = False,
-                    reason: str | None = None, max_hold: float | None = None,
-                    ttl: float = 10.0) -> Lock:
+    def shared_lock(self, name: str, timeout: Duration | None = None, reentrant: bool = False,
+                    reason: str | None = None, max_hold: Duration | None = None,
+                    ttl: Duration = 10.0) -> Lock:
         return Lock(self._inner.shared_lock(name, timeout, reentrant, reason, max_hold, ttl))
 
-    def semaphore(self, name: str, capacity: int, permits: int = 1, timeout: float | None = None,
-                  reentrant: bool = False, reason: str | None = None, max_hold: float | None = None,
-                  ttl: float = 10.0) -> Lock:
+    def semaphore(self, name: str, capacity: int, permits: int = 1, timeout: Duration | None = None,
+                  reentrant: bool = False, reason: str | None = None,
+                  max_hold: Duration | None = None, ttl: Duration = 10.0) -> Lock:
         return Lock(self._inner.semaphore(name, capacity, permits, timeout, reentrant, reason,
                                           max_hold, ttl))
 
-    def session(self, ttl: float = 10.0, lock_delay: float = 0.0, reason: str | None = None,
+    def session(self, ttl: Duration = 10.0, lock_delay: Duration = 0.0, reason: str | None = None,
                 on_jeopardy: Callable[[float], object] | None = None,
                 on_lost: Callable[[holdfast.Error], object] | None = None,
                 drop_on_disconnect: bool = False, secret: str | None = None,
-                lease: str | None = None, renew: bool = True, ride_out: float = 0.0,
+                lease: str | None = None, renew: bool = True, ride_out: Duration = 0.0,
                 on_suspended: Callable[[], object] | None = None,
                 on_resumed: Callable[[], object] | None = None) -> _Opening:
         """Opens a session, in `async with` or by `await`.
@@ -163,18 +164,18 @@ class Session(Facade[holdfast.Session]):
     def deadline(self) -> float:
         return self._inner.deadline
 
-    def lock(self, name: str, mode: Mode = "exclusive", timeout: float | None = None,
+    def lock(self, name: str, mode: Mode = "exclusive", timeout: Duration | None = None,
              reentrant: bool = False, reason: str | None = None,
-             max_hold: float | None = None) -> Lock:
+             max_hold: Duration | None = None) -> Lock:
         return Lock(self._inner.lock(name, mode, timeout, reentrant, reason, max_hold))
 
-    def shared_lock(self, name: str, timeout: float | None = None, reentrant: bool = False,
-                    reason: str | None = None, max_hold: float | None = None) -> Lock:
+    def shared_lock(self, name: str, timeout: Duration | None = None, reentrant: bool = False,
+                    reason: str | None = None, max_hold: Duration | None = None) -> Lock:
         return Lock(self._inner.shared_lock(name, timeout, reentrant, reason, max_hold))
 
-    def semaphore(self, name: str, capacity: int, permits: int = 1, timeout: float | None = None,
+    def semaphore(self, name: str, capacity: int, permits: int = 1, timeout: Duration | None = None,
                   reentrant: bool = False, reason: str | None = None,
-                  max_hold: float | None = None) -> Lock:
+                  max_hold: Duration | None = None) -> Lock:
         return Lock(self._inner.semaphore(name, capacity, permits, timeout, reentrant, reason,
                                           max_hold))
 
@@ -200,7 +201,7 @@ class Session(Facade[holdfast.Session]):
         return Queue(self._inner.queue(name))
 
     async def acquire_all(self, locks: Iterable[tuple[str, Mode] | str],
-                          timeout: float | None = None) -> tuple[Grant, ...] | None:
+                          timeout: Duration | None = None) -> tuple[Grant, ...] | None:
         """All of these locks or none."""
         grants = await drive(self._inner._acquire_all(locks, timeout, awaiting_agent()))
         return None if grants is None else tuple(facade_of(grant) for grant in grants)

@@ -30,6 +30,7 @@ import warnings
 from collections.abc import Callable
 
 import holdfast
+from holdfast._runtime.durations import Duration, in_seconds
 from holdfast._runtime.sockets import connections_of, hang_up
 
 __all__ = ["LocalCell"]
@@ -92,9 +93,9 @@ class LocalCell:
             return leader if leader in awake else None
         return None
 
-    def wait_leader(self, timeout: float = _PATIENCE) -> int:
+    def wait_leader(self, timeout: Duration = _PATIENCE) -> int:
         """Waits until a node leads, and returns it. Unavailable: none did in time."""
-        return self._wait(self.leader, "no node leads", timeout)
+        return self._wait(self.leader, "no node leads", in_seconds("timeout", timeout))
 
     def log(self, node: int) -> str:
         """What this node has logged so far, over all its starts."""

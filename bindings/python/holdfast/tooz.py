@@ -38,6 +38,7 @@ import tooz  # type: ignore[import]
 from tooz import coordination, locking, utils
 
 import holdfast
+from holdfast._runtime.durations import Duration, in_seconds
 
 __all__ = ["HoldfastDriver", "HoldfastLock"]
 
@@ -73,8 +74,9 @@ def _as_tooz_errors() -> Iterator[None]:
 
 
 def _seconds(options: dict[str, Any], name: str, default: float) -> float:
+    value = options.get(name, default)
     try:
-        return float(options.get(name, default))
+        return float(value if isinstance(value, str) else in_seconds(name, value))
     except ValueError:
         raise tooz.ToozError(f"{name} is a number of seconds, not {options[name]!r}") from None
 
@@ -94,13 +96,16 @@ class HoldfastLock(locking.Lock):  # type: ignore[misc]
         self._mutex = threading.Lock()
         self._grants: list[tuple[threading.Thread, holdfast.Grant]] = []  # and who got them
 
-    def acquire(self, blocking: bool | float = True, shared: bool = False,
-                timeout: float | None = None) -> bool:
-        """`blocking` may be a number of seconds to wait."""
+    def acquire(self, blocking: bool | Duration = True, shared: bool = False,
+                timeout: Duration | None = None) -> bool:
+        """`blocking` may be a number of seconds to wait, or a timedelta."""
+        if isinstance(blocking, datetime.timedelta):
+            blocking = blocking.total_seconds()
         waits, seconds = utils.convert_blocking(blocking)
         limit = 0 if not waits else timeout if seconds is None else seconds
+        until = None if limit is None else time.monotonic() + in_seconds("timeout", limit)
         with _as_tooz_errors():
-            grant = self._acquire(shared, None if limit is None else time.monotonic() + limit)
+            grant = self._acquire(shared, until)
         if grant is None:
             return False
         with self._mutex:
@@ -381,8 +386,9 @@ class HoldfastDriver(coordination.CoordinationDriverCachedRunWatchers,  # type: 
 
     # -- leaders and locks -------------------------------------------------------------------------
 
-    def run_watchers(self, timeout: float | None = None) -> list[object]:
-        results: list[object] = super().run_watchers(timeout)
+    def run_watchers(self, timeout: Duration | None = None) -> list[object]:
+        seconds = None if timeout is None else in_seconds("timeout", timeout)
+        results: list[object] = super().run_watchers(seconds)
         self.run_elect_coordinator()
         return results
 

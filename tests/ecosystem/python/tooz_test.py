@@ -5,6 +5,7 @@ import re
 import select
 import subprocess
 import time
+from datetime import timedelta
 
 import pytest
 
@@ -52,6 +53,18 @@ def test_toozs_own_suite_passes(tmp_path):
     print(done.stdout)
     # One needs a private hook of some drivers, one a member that times out while it lives.
     assert re.search(r"\d\d passed, 2 skipped", done.stdout), done.stdout
+
+
+def test_a_duration_may_be_a_timedelta(start, local, name):
+    brief = timedelta(milliseconds=20)
+    coordinator = coordination.get_coordinator(f"holdfast://{local.endpoints}/{name}", b"one",
+                                               timeout=timedelta(minutes=10))
+    assert coordinator._ttl == 600
+    with start(b"two").get_lock(b"lock"):
+        rival = start(b"three")
+        assert not rival.get_lock(b"lock").acquire(brief)
+        assert not rival.get_lock(b"lock").acquire(timeout=brief)
+        assert rival.run_watchers(brief) == []
 
 
 def test_a_coordinator_that_lost_its_lease_joins_again_and_does_not_keep_its_locks(start, local):

@@ -14,6 +14,7 @@ from holdfast._locks.modes import Mode
 from holdfast._locks.sites import this_site
 from holdfast._locks.whose import Use, noting_asker
 from holdfast._runtime.agent import Agent, awaiting_agent
+from holdfast._runtime.durations import Duration
 from holdfast._runtime.errors import Unavailable
 from holdfast._runtime.events import Loss
 
@@ -76,10 +77,10 @@ class Grant(Facade[holdfast.Grant]):
         self._inner.hand_over()
         return self
 
-    async def convert(self, mode: Mode, timeout: float | None = None) -> bool:
+    async def convert(self, mode: Mode, timeout: Duration | None = None) -> bool:
         return await drive(self._inner._convert(mode, timeout, awaiting_agent()))
 
-    async def upgrade(self, timeout: float | None = None) -> bool:
+    async def upgrade(self, timeout: Duration | None = None) -> bool:
         return await self.convert("exclusive", timeout)
 
     async def downgrade(self) -> None:
@@ -122,7 +123,7 @@ class Lock(Facade[holdfast.Lock]):
 
     @noting_asker
     async def acquire(self, blocking: bool = True,
-                      timeout: float | None = None) -> Grant | Literal[False]:
+                      timeout: Duration | None = None) -> Grant | Literal[False]:
         """False: surely not acquired, now or later. The same holds after a cancellation."""
         grant = await drive(self._inner._acquire(blocking, timeout, awaiting_agent()))
         return False if grant is None else facade_of(grant)
@@ -150,7 +151,7 @@ class Lock(Facade[holdfast.Lock]):
     locked = awaited(holdfast.Lock.locked)
     info = awaited(holdfast.Lock.info)
 
-    async def upgrade(self, timeout: float | None = None) -> bool:
+    async def upgrade(self, timeout: Duration | None = None) -> bool:
         return await self._current(Use.CHANGE).upgrade(timeout)
 
     async def downgrade(self) -> None:
@@ -188,7 +189,7 @@ class Election(Facade[holdfast.Election]):
         return self._inner.leading
 
     async def campaign(self, value: bytes = b"",
-                       timeout: float | None = None) -> Grant | Literal[False]:
+                       timeout: Duration | None = None) -> Grant | Literal[False]:
         """Waits to be the leader. False: surely not elected, now or later."""
         grant = await drive(self._inner._campaign(value, timeout, awaiting_agent()))
         return False if grant is None else facade_of(grant)

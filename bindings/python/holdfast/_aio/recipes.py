@@ -7,6 +7,7 @@ from typing import TypeVar
 import holdfast
 from holdfast._aio.steps import Facade, awaited, drive
 from holdfast._recipes import base, queue
+from holdfast._runtime.durations import Duration
 
 Inner = TypeVar("Inner", bound=base.Recipe)
 
@@ -73,7 +74,7 @@ class Queue(_Recipe[holdfast.Queue]):
     get = awaited(holdfast.Queue.get)
     size = awaited(holdfast.Queue.size)
 
-    def take(self, timeout: float | None = None) -> Take:
+    def take(self, timeout: Duration | None = None) -> Take:
         """For `async with`."""
         return Take(self._inner.take(timeout))
 

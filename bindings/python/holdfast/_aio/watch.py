@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import holdfast
 from holdfast._aio.steps import Done, Facade, drive
+from holdfast._runtime.durations import Duration
 from holdfast._runtime.errors import InvalidArgument, failures_about
 from holdfast._runtime.steps import Steps, Wait, steps_of
 from holdfast._runtime.values import Event, Leader, leader
@@ -75,7 +76,7 @@ class Watch(_Stream[holdfast.Watch]):
             raise InvalidArgument("this watch has not begun yet: await it first")
         return self._inner.revision
 
-    async def next(self, timeout: float | None = None) -> Event | None:
+    async def next(self, timeout: Duration | None = None) -> Event | None:
         """The next event; None: none came in time, or the watch is closed."""
         inner = await drive(self._begun())
         return None if inner is None else await drive(steps_of(holdfast.Watch.next)(inner, timeout))

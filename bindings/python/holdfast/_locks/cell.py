@@ -19,10 +19,11 @@ from holdfast._locks.session import Session
 from holdfast._locks.whose import programs_line
 from holdfast._runtime import green
 from holdfast._runtime.connection import Connection
-from holdfast._runtime.durations import milliseconds
+from holdfast._runtime.durations import Duration, milliseconds
 from holdfast._runtime.errors import Error, InvalidArgument, failures_about
 from holdfast._runtime.events import Events
 from holdfast._runtime.exit import close_at_exit
+from holdfast._runtime.keys import as_text
 from holdfast._runtime.process import is_fork_server
 from holdfast._runtime.steps import Steps, answer, blocking, confirmed, run
 from holdfast._runtime.tls import TLS, Identity, file_names, identity
@@ -43,7 +44,7 @@ if TYPE_CHECKING:
 _mutexes: dict[int, threading.RLock] = {}
 
 
-def connect(endpoints: str | Iterable[str] | None = None, *, timeout: float = 5.0,
+def connect(endpoints: str | Iterable[str] | None = None, *, timeout: Duration = 5.0,
             tls: TLS | None = None) -> Cell:
     """A connection to the cell at these endpoints: "host:7421,host:7422" or a list of such.
 
@@ -57,7 +58,11 @@ def connect(endpoints: str | Iterable[str] | None = None, *, timeout: float = 5.
     if endpoints is None:
         return Cell([], timeout, tls)
     if not isinstance(endpoints, str):
-        endpoints = ",".join(endpoints)
+        try:
+            endpoints = ",".join(endpoints)
+        except TypeError as error:
+            raise TypeError("argument 'endpoints' must be a str such as 'host:7420', or a list of "
+                            f"them: {error}") from None
     addresses = [address for each in endpoints.split(",") if (address := each.strip())]
     if not addresses:
         raise InvalidArgument("no endpoint was given; for the defaults, give None")
@@ -67,10 +72,10 @@ def connect(endpoints: str | Iterable[str] | None = None, *, timeout: float = 5.
 class Cell(Connection):
     """Finds and follows the leader, reconnects, retries. Make one and share it among threads."""
 
-    def __init__(self, endpoints: list[str], timeout: float, tls: TLS | None = None) -> None:
+    def __init__(self, endpoints: list[str], timeout: Duration, tls: TLS | None = None) -> None:
         self._closed = True  # nothing to close yet
-        self._settings = (endpoints, milliseconds("a timeout", timeout), file_names(tls),
-                          tls is not None and tls.key_may_be_readable)
+        self._settings = (endpoints, milliseconds("a timeout", timeout, "timeout"),
+                          file_names(tls), tls is not None and tls.key_may_be_readable)
         self._makes_locks = False
         self._made_at = None if endpoints else programs_line()[0]  # for pytest_holdfast
         # At most one. Weak, because it refers to the cell.
@@ -100,9 +105,9 @@ class Cell(Connection):
                     self._connect()
         super()._check_process()
 
-    def lock(self, name: str, mode: Mode = "exclusive", timeout: float | None = None,
-             reentrant: bool = False, reason: str | None = None, max_hold: float | None = None,
-             ttl: float = 10.0) -> Lock:
+    def lock(self, name: str, mode: Mode = "exclusive", timeout: Duration | None = None,
+             reentrant: bool = False, reason: str | None = None, max_hold: Duration | None = None,
+             ttl: Duration = 10.0) -> Lock:
         """A lock object for the life of the program. Its arguments are those of Session.lock().
 
         The cell opens a session with this `ttl` at the first acquire, and a new one after a loss
@@ -111,24 +116,24 @@ class Cell(Connection):
         """
         return self._make_lock(lock_wish(name, mode, reason, max_hold), timeout, reentrant, ttl)
 
-    def shared_lock(self, name: str, timeout: float | None = None, reentrant: bool = False,
-                    reason: str | None = None, max_hold: float | None = None,
-                    ttl: float = 10.0) -> Lock:
+    def shared_lock(self, name: str, timeout: Duration | None = None, reentrant: bool = False,
+                    reason: str | None = None, max_hold: Duration | None = None,
+                    ttl: Duration = 10.0) -> Lock:
         """As Session.shared_lock(), for the life of the program; see lock()."""
         return self.lock(name, "shared", timeout, reentrant, reason, max_hold, ttl)
 
-    def semaphore(self, name: str, capacity: int, permits: int = 1, timeout: float | None = None,
-                  reentrant: bool = False, reason: str | None = None, max_hold: float | None = None,
-                  ttl: float = 10.0) -> Lock:
+    def semaphore(self, name: str, capacity: int, permits: int = 1, timeout: Duration | None = None,
+                  reentrant: bool = False, reason: str | None = None,
+                  max_hold: Duration | None = None, ttl: Duration = 10.0) -> Lock:
         """As Session.semaphore(), for the life of the program; see lock()."""
         wish = semaphore_wish(name, capacity, permits, reason, max_hold)
         return self._make_lock(wish, timeout, reentrant, ttl)
 
-    def _make_lock(self, wish: _holdfast.Wish, timeout: float | None, reentrant: bool,
-                   ttl: float) -> Lock:
+    def _make_lock(self, wish: _holdfast.Wish, timeout: Duration | None, reentrant: bool,
+                   ttl: Duration) -> Lock:
         self._makes_locks = True
         self._check_process()
-        ttl_ms = milliseconds("a ttl", ttl)
+        ttl_ms = milliseconds("a ttl", ttl, "ttl")
         with failures_about(wish[0]):
             self._native.check(wish, ttl_ms)
 
@@ -141,11 +146,11 @@ class Cell(Connection):
         return Lock(holdings, start, wish, timeout, reentrant)
 
     @blocking
-    def session(self, ttl: float = 10.0, lock_delay: float = 0.0, reason: str | None = None,
+    def session(self, ttl: Duration = 10.0, lock_delay: Duration = 0.0, reason: str | None = None,
                 on_jeopardy: Callable[[float], object] | None = None,
                 on_lost: Callable[[Error], object] | None = None,
                 drop_on_disconnect: bool = False, secret: str | None = None,
-                lease: str | None = None, renew: bool = True, ride_out: float = 0.0,
+                lease: str | None = None, renew: bool = True, ride_out: Duration = 0.0,
                 on_suspended: Callable[[], object] | None = None,
                 on_resumed: Callable[[], object] | None = None) -> Steps[Session]:
         """Opens a lease that is renewed in the background until the session is closed or lost.
@@ -175,10 +180,11 @@ class Cell(Connection):
         """
         self._check_process()
         session = Session(self, on_jeopardy, on_lost, on_suspended, on_resumed)
-        yield from session._open(milliseconds("a ttl", ttl),
-                                 milliseconds("a lock-delay", lock_delay), reason or "",
-                                 drop_on_disconnect, lease or "", secret or "", renew,
-                                 milliseconds("ride_out", ride_out))
+        yield from session._open(milliseconds("a ttl", ttl, "ttl"),
+                                 milliseconds("a lock-delay", lock_delay, "lock_delay"),
+                                 as_text("reason", reason or ""), drop_on_disconnect,
+                                 as_text("lease", lease or ""), as_text("secret", secret or ""),
+                                 renew, milliseconds("ride_out", ride_out, "ride_out"))
         self._sessions.add(session)
         return session
 
@@ -226,7 +232,8 @@ class Cell(Connection):
         """
         self._check_process()
         with failures_about(name, token):
-            yield from answer(self._native.force_release(name, checked_token(token), reason))
+            yield from answer(self._native.force_release(name, checked_token(token),
+                                                         as_text("reason", reason)))
 
     @blocking
     def set_capacity(self, name: str, capacity: int, reason: str) -> Steps[None]:
@@ -234,7 +241,7 @@ class Cell(Connection):
         self._check_process()
         check_count("capacity", capacity)
         with failures_about(name):
-            yield from answer(self._native.set_capacity(name, capacity, reason))
+            yield from answer(self._native.set_capacity(name, capacity, as_text("reason", reason)))
 
     @blocking
     def reset_capacity(self, name: str) -> Steps[bool]:

@@ -9,7 +9,7 @@ from holdfast._locks.attempt import Attempt
 from holdfast._locks.grant import Grant
 from holdfast._locks.holdings import Holdings
 from holdfast._runtime.agent import Agent, this_agent
-from holdfast._runtime.durations import wait_ns
+from holdfast._runtime.durations import Duration, wait_ns
 from holdfast._runtime.errors import NotHeld, failures_about
 from holdfast._runtime.keys import as_bytes
 from holdfast._runtime.process import ProcessBound
@@ -35,7 +35,8 @@ class Election(ProcessBound):
     def name(self) -> str:
         return self._name
 
-    def campaign(self, value: bytes = b"", timeout: float | None = None) -> Grant | Literal[False]:
+    def campaign(self, value: bytes = b"",
+                 timeout: Duration | None = None) -> Grant | Literal[False]:
         """Waits to be the leader, at most `timeout` seconds; 0 tries. Leading already, proclaims.
 
         False: surely not elected, now or later.
@@ -43,7 +44,8 @@ class Election(ProcessBound):
         grant = run(self._campaign(value, timeout, this_agent()))
         return grant or False
 
-    def _campaign(self, value: bytes, timeout: float | None, agent: Agent) -> Steps[Grant | None]:
+    def _campaign(self, value: bytes, timeout: Duration | None,
+                  agent: Agent) -> Steps[Grant | None]:
         self._check_process()
         limit = wait_ns(timeout)
         wish = self._wish(as_bytes(value))

@@ -15,7 +15,7 @@ from holdfast._locks.modes import Mode, check_mode
 from holdfast._locks.origin import Origin
 from holdfast._locks.whose import Claim, Claims
 from holdfast._runtime.agent import Agent, this_agent
-from holdfast._runtime.durations import wait_ns
+from holdfast._runtime.durations import Duration, wait_ns
 from holdfast._runtime.entering import entering
 from holdfast._runtime.errors import Error, LockLost, NotHeld, failures_about
 from holdfast._runtime.events import Loss
@@ -108,7 +108,7 @@ class Grant(Claim):
         return self._loss()
 
     @blocking
-    def wait_held(self, timeout: float | None = None) -> Steps[bool]:
+    def wait_held(self, timeout: Duration | None = None) -> Steps[bool]:
         """True as soon as it is held: at once, or when its suspended session resumes.
 
         False: the time is up. LockLost: it is lost. NotHeld: it was released.
@@ -135,7 +135,7 @@ class Grant(Claim):
         self._give_to(None)
         return self
 
-    def convert(self, mode: Mode, timeout: float | None = None) -> bool:
+    def convert(self, mode: Mode, timeout: Duration | None = None) -> bool:
         """Gives the hold another mode in place.
 
         To a weaker one at once, and the token stays. To any other as soon as nobody else's hold is
@@ -144,7 +144,7 @@ class Grant(Claim):
         """
         return run(self._convert(mode, timeout, this_agent()))
 
-    def upgrade(self, timeout: float | None = None) -> bool:
+    def upgrade(self, timeout: Duration | None = None) -> bool:
         """To exclusive; see convert()."""
         return self.convert("exclusive", timeout)
 
@@ -202,7 +202,7 @@ class Grant(Claim):
 
     # -- converting --------------------------------------------------------------------------------
 
-    def _convert(self, mode: Mode, timeout: float | None, agent: Agent) -> Steps[bool]:
+    def _convert(self, mode: Mode, timeout: Duration | None, agent: Agent) -> Steps[bool]:
         self._check_process()
         check_mode(mode)
         limit = wait_ns(timeout)

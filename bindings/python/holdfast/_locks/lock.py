@@ -15,7 +15,7 @@ from holdfast._locks.origin import Caller, GeneratorId, Origin
 from holdfast._locks.sites import this_site
 from holdfast._locks.whose import Claims, Use, noting_asker, unclear
 from holdfast._runtime.agent import Agent, this_agent
-from holdfast._runtime.durations import wait_ns
+from holdfast._runtime.durations import Duration, in_seconds, wait_ns
 from holdfast._runtime.entering import entering
 from holdfast._runtime.errors import (
     AlreadyHeld,
@@ -49,7 +49,7 @@ class Lock(ProcessBound):
     """
 
     def __init__(self, holdings: Holdings, start: Start, wish: _holdfast.Wish,
-                 timeout: float | None, reentrant: bool) -> None:
+                 timeout: Duration | None, reentrant: bool) -> None:
         super().__init__()
         wait_ns(timeout)
         self._holdings = holdings
@@ -57,7 +57,7 @@ class Lock(ProcessBound):
         self._wish = wish
         self._name = wish[0]
         self._mode = cast(Mode, wish[1])
-        self._timeout = timeout
+        self._timeout = None if timeout is None else in_seconds("timeout", timeout)
         self._reentrant = reentrant
         self._asker: Agent | None = None
         self._asked_in: GeneratorId | None = None
@@ -90,7 +90,7 @@ class Lock(ProcessBound):
 
     @noting_asker
     def acquire(self, blocking: bool = True,
-                timeout: float | None = None) -> Grant | Literal[False]:
+                timeout: Duration | None = None) -> Grant | Literal[False]:
         """Waits for the lock: for ever, or `timeout` seconds, or as long as the object says.
 
         False: surely not acquired, now or later. A timeout of 0 tries, as blocking=False does:
@@ -110,14 +110,15 @@ class Lock(ProcessBound):
         for request in list(self._waits):
             request.cancel()
 
-    def _acquire(self, blocking: bool, timeout: float | None, agent: Agent) -> Steps[Grant | None]:
+    def _acquire(self, blocking: bool, timeout: Duration | None,
+                 agent: Agent) -> Steps[Grant | None]:
         self._check_process()
         attempt: Attempt[Grant] = Attempt(self._holdings, agent, self._asker,
                                           asked_in=self._asked_in)
         return attempt.or_nothing(self._obtain(attempt, blocking, timeout))
 
     def _obtain(self, attempt: Attempt[Grant], blocking: bool = True,
-                timeout: float | None = None) -> Steps[Grant | None]:
+                timeout: Duration | None = None) -> Steps[Grant | None]:
         try:
             if not blocking and timeout is not None:
                 raise InvalidArgument("a timeout means waiting, which blocking=False excludes")
@@ -244,7 +245,7 @@ class Lock(ProcessBound):
             if not missing_ok:
                 raise
 
-    def upgrade(self, timeout: float | None = None) -> bool:
+    def upgrade(self, timeout: Duration | None = None) -> bool:
         """Makes this object's shared hold exclusive, ahead of all who wait; its token changes.
 
         False: the time is up, and the shared hold is as it was. Deadlock, at once: another holder

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, ParamSpec, Protocol, TypeVar, overload
 from holdfast._locks.cell import Cell, connect
 from holdfast._locks.lock import Lock
 from holdfast._runtime.agent import Agent, awaiting_agent, this_agent
-from holdfast._runtime.durations import wait_ns
+from holdfast._runtime.durations import Duration, in_seconds, wait_ns
 from holdfast._runtime.errors import Error, InvalidArgument, Timeout, Unavailable
 
 if TYPE_CHECKING:
@@ -37,7 +37,8 @@ class _Decorator(Protocol):
     def __call__(self, function: Callable[P, R]) -> Callable[P, R | None]: ...
 
 
-def only_one(name: str, wait: float | None = 0, cell: Cell | aio.Cell | None = None) -> _Decorator:
+def only_one(name: str, wait: Duration | None = 0,
+             cell: Cell | aio.Cell | None = None) -> _Decorator:
     """Decorates a function: a call runs under the lock `name`, or returns None if that is taken.
 
     >>> @holdfast.only_one("nightly")
@@ -63,14 +64,15 @@ def only_one(name: str, wait: float | None = 0, cell: Cell | aio.Cell | None = N
     connection: Any = getattr(cell, "_inner", cell)
     if cell is not None and not isinstance(connection, Cell):
         raise InvalidArgument(f"{cell!r} is no cell: give the result of holdfast.connect()")
-    wait_ns(wait)
+    seconds = None if wait is None else in_seconds("wait", wait)
+    wait_ns(seconds)
 
     def decorate(function: Callable[..., Any]) -> Any:
         if _is_generator(function):
             raise _unguarded(function)
         is_async = any(map(inspect.iscoroutinefunction, (function, type(function).__call__)))
         guard = _guard_awaited if is_async else _guard
-        return functools.wraps(function)(guard(function, name, wait, connection))
+        return functools.wraps(function)(guard(function, name, seconds, connection))
 
     return decorate
 

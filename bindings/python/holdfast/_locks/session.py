@@ -22,7 +22,7 @@ from holdfast._recipes.queue import Queue
 from holdfast._recipes.turn import Lookout
 from holdfast._runtime.agent import Agent, this_agent
 from holdfast._runtime.connection import Connection
-from holdfast._runtime.durations import milliseconds, wait_ns
+from holdfast._runtime.durations import Duration, milliseconds, wait_ns
 from holdfast._runtime.errors import Error, InvalidArgument, LeaseLost, failures_about
 from holdfast._runtime.events import tell_from_finalizer
 from holdfast._runtime.keys import Bytes
@@ -128,9 +128,9 @@ class Session(Holdings):
         self._check_process()
         return self._native.deadline
 
-    def lock(self, name: str, mode: Mode = "exclusive", timeout: float | None = None,
+    def lock(self, name: str, mode: Mode = "exclusive", timeout: Duration | None = None,
              reentrant: bool = False, reason: str | None = None,
-             max_hold: float | None = None) -> Lock:
+             max_hold: Duration | None = None) -> Lock:
         """A lock object. Two of one name contend, also in one session.
 
         `mode`: "exclusive", "shared", or the rarer "protected-write", "concurrent-write",
@@ -143,21 +143,21 @@ class Session(Holdings):
         """
         return self._make_lock(lock_wish(name, mode, reason, max_hold), timeout, reentrant)
 
-    def _make_lock(self, wish: _holdfast.Wish, timeout: float | None, reentrant: bool) -> Lock:
+    def _make_lock(self, wish: _holdfast.Wish, timeout: Duration | None, reentrant: bool) -> Lock:
         self._check_process()
         self._must_live()
         with failures_about(wish[0]):
             self._native.check(wish)
         return Lock(self, self._native.acquire, wish, timeout, reentrant)
 
-    def shared_lock(self, name: str, timeout: float | None = None, reentrant: bool = False,
-                    reason: str | None = None, max_hold: float | None = None) -> Lock:
+    def shared_lock(self, name: str, timeout: Duration | None = None, reentrant: bool = False,
+                    reason: str | None = None, max_hold: Duration | None = None) -> Lock:
         """Held by any number at once, but not together with an exclusive holder."""
         return self.lock(name, "shared", timeout, reentrant, reason, max_hold)
 
-    def semaphore(self, name: str, capacity: int, permits: int = 1, timeout: float | None = None,
+    def semaphore(self, name: str, capacity: int, permits: int = 1, timeout: Duration | None = None,
                   reentrant: bool = False, reason: str | None = None,
-                  max_hold: float | None = None) -> Lock:
+                  max_hold: Duration | None = None) -> Lock:
         """`permits` of `capacity`, on which all who use the name at one time must agree.
 
         Served in order: a small request waits behind a large one.
@@ -172,7 +172,7 @@ class Session(Holdings):
         return Election(self, self._native, name)
 
     def acquire_all(self, locks: Iterable[tuple[str, Mode] | str],
-                    timeout: float | None = None) -> tuple[Grant, ...] | None:
+                    timeout: Duration | None = None) -> tuple[Grant, ...] | None:
         """All of these locks or none: names, or pairs of name and mode; up to 64.
 
         While it waits none is held. The grants come in the order of the locks. None: surely not
@@ -180,7 +180,7 @@ class Session(Holdings):
         """
         return run(self._acquire_all(locks, timeout, this_agent()))
 
-    def _acquire_all(self, locks: Iterable[tuple[str, Mode] | str], timeout: float | None,
+    def _acquire_all(self, locks: Iterable[tuple[str, Mode] | str], timeout: Duration | None,
                      agent: Agent) -> Steps[tuple[Grant, ...] | None]:
         self._check_process()
         limit = wait_ns(timeout)
@@ -206,12 +206,12 @@ class Session(Holdings):
             yield from answer(self._native.renew())
 
     @blocking
-    def set_ttl(self, seconds: float) -> Steps[None]:
+    def set_ttl(self, seconds: Duration) -> Steps[None]:
         """Changes the ttl and renews. A shorter one counts at once, also if the call fails."""
         self._check_process()
         self._must_live()
         with failures_about():
-            yield from answer(self._native.set_ttl(milliseconds("a ttl", seconds)))
+            yield from answer(self._native.set_ttl(milliseconds("a ttl", seconds, "seconds")))
 
     @blocking
     def close(self) -> Steps[None]:

@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from holdfast import _holdfast
 from holdfast._recipes.base import Recipe, exists, insist, unchanged, undo, unique, whole_number
 from holdfast._recipes.host import Session
-from holdfast._runtime.durations import Deadline
+from holdfast._runtime.durations import Deadline, Duration
 from holdfast._runtime.errors import InvalidArgument
 from holdfast._runtime.keys import Compare, KeyValue, Operation
 from holdfast._runtime.steps import Steps, blocking
@@ -63,7 +63,7 @@ class DoubleBarrier(Recipe):
         self._inside = False
 
     @blocking
-    def enter(self, timeout: float | None = None) -> Steps[bool]:
+    def enter(self, timeout: Duration | None = None) -> Steps[bool]:
         """Waits until `n` members have entered. A later one passes while any of them is inside.
 
         False: the time is up, and this member doesn't count any more. Nor does a member whose
@@ -97,7 +97,7 @@ class DoubleBarrier(Recipe):
                 self._round = None
 
     @blocking
-    def leave(self, timeout: float | None = None) -> Steps[bool]:
+    def leave(self, timeout: Duration | None = None) -> Steps[bool]:
         """Leaves, and waits until all members have left or lost their sessions.
 
         False: the time is up. This member has left; call it again to wait on.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from holdfast._recipes.base import Recipe, exists, unchanged, whole_number
 from holdfast._recipes.host import Session
-from holdfast._runtime.durations import Deadline
+from holdfast._runtime.durations import Deadline, Duration
 from holdfast._runtime.errors import Compacted, InvalidArgument
 from holdfast._runtime.keys import Compare, KeyValue, Operation
 from holdfast._runtime.steps import Steps, blocking, steps_of
@@ -40,7 +40,7 @@ class Barrier(Recipe):
         return (yield from self._txn([exists(key)], [("delete", key)]))
 
     @blocking
-    def wait(self, timeout: float | None = None) -> Steps[bool]:
+    def wait(self, timeout: Duration | None = None) -> Steps[bool]:
         """Waits until it doesn't stand. False: the time is up."""
         deadline, key = Deadline(timeout), self._prefix + "up"
         first = yield from self._get(key)
@@ -95,7 +95,7 @@ class Latch(Recipe):
         return self._missing((yield from self._get(self._key)))
 
     @blocking
-    def wait(self, timeout: float | None = None) -> Steps[bool]:
+    def wait(self, timeout: Duration | None = None) -> Steps[bool]:
         """Waits until it opens, also if its key is removed at once. False: the time is up."""
         last: tuple[KeyValue | None, int] | None = None  # the key and the revision of a look
         has_opened = False

@@ -15,7 +15,7 @@ from collections.abc import Callable
 from holdfast import _holdfast
 from holdfast._recipes.base import Recipe, exists, insist, unchanged, undo, unique
 from holdfast._recipes.turn import Turn
-from holdfast._runtime.durations import Deadline
+from holdfast._runtime.durations import Deadline, Duration
 from holdfast._runtime.entering import entering
 from holdfast._runtime.errors import ResourceExhausted
 from holdfast._runtime.keys import Bytes, Compare, KeyValue, Operation, as_bytes
@@ -50,7 +50,7 @@ class Queue(Recipe):
         yield from self._txn([], [("put-sequential", self._prefix + "entries/", as_bytes(value))])
 
     @blocking
-    def get(self, timeout: float | None = None) -> Steps[bytes | None]:
+    def get(self, timeout: Duration | None = None) -> Steps[bytes | None]:
         """Removes the first entry and returns it; waits for one. None: the time is up.
 
         A call that is cancelled or interrupted leaves the entry in the queue, unless a quota is
@@ -87,7 +87,7 @@ class Queue(Recipe):
         self._cleanup([], [("delete", receipt)]).start()
         return entry.value
 
-    def take(self, timeout: float | None = None) -> Take:
+    def take(self, timeout: Duration | None = None) -> Take:
         """Lends the first entry to the body of `with`; waits for one. None: the time is up.
 
         The entry is removed when the body ends. It returns to the front of the queue if the body
@@ -164,7 +164,7 @@ class Queue(Recipe):
 class Take:
     """Made by Queue.take(). Lends the first entry of a queue to the body of `with`."""
 
-    def __init__(self, queue: Queue, timeout: float | None) -> None:
+    def __init__(self, queue: Queue, timeout: Duration | None) -> None:
         self._queue = queue
         self._timeout = timeout
         self._attempts = 0

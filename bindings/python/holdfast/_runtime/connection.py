@@ -48,7 +48,7 @@ class Connection(KeyCalls):
         after, max_age_ms = 0, 0
         if isinstance(since, timedelta):
             # 0 would be all there is.
-            max_age_ms = max(milliseconds("an age", since.total_seconds()), 1)
+            max_age_ms = max(milliseconds("an age", since, "since"), 1)
         elif since is not None:
             check_revision(since)
             after = max(since - 1, 0)

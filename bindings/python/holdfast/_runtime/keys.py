@@ -179,7 +179,7 @@ class KeyCalls(ProcessBound):
         """
         self._check_process()
         with failures_about():
-            yield from answer(self._native.drain(prefix, reason))
+            yield from answer(self._native.drain(prefix, as_text("reason", reason)))
 
     @blocking
     def undrain(self, prefix: str) -> Steps[bool]:
@@ -209,7 +209,8 @@ class KeyCalls(ProcessBound):
             if not isinstance(limit, int) or not 0 <= limit < 1 << 63:
                 raise InvalidArgument(f"a limit is a whole number, 0 for none, not {limit!r}")
         with failures_about():
-            yield from answer(self._native.set_quota(*_subject(prefix, owner), limits, reason))
+            yield from answer(self._native.set_quota(*_subject(prefix, owner), limits,
+                                                     as_text("reason", reason)))
 
     @blocking
     def end_quota(self, *, prefix: str | None = None, owner: str | None = None) -> Steps[bool]:
@@ -259,6 +260,13 @@ def as_bytes(value: object) -> bytes:
     if isinstance(value, (bytes, bytearray, memoryview)):
         return bytes(value)
     raise InvalidArgument(f"a value is bytes or str, not {type(value).__name__}")
+
+
+def as_text(argument: str, value: object) -> str:
+    """For a string that is not a name. The extension module can't tell which argument is wrong."""
+    if not isinstance(value, str):
+        raise TypeError(f"argument {argument!r} is a str, not {type(value).__name__}")
+    return value
 
 
 def _lease(lease: object) -> str:

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from holdfast import _holdfast
-from holdfast._runtime.durations import wait_ns
+from holdfast._runtime.durations import Duration, wait_ns
 from holdfast._runtime.errors import failures_about
 from holdfast._runtime.process import ProcessBound
 from holdfast._runtime.steps import Steps, T, Wait, blocking, run
@@ -34,7 +34,7 @@ class Watch(ProcessBound):
         return self._native.revision
 
     @blocking
-    def next(self, timeout: float | None = None) -> Steps[Event | None]:
+    def next(self, timeout: Duration | None = None) -> Steps[Event | None]:
         """The next event; None: none came in time, or the watch is closed.
 
         Compacted: this reader fell so far behind that the history doesn't reach back to it.
