@@ -3,7 +3,11 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
+import logging
+import numbers
 from collections.abc import Callable
+from datetime import timedelta
 from typing import TYPE_CHECKING, Literal, cast
 
 from holdfast import _holdfast
@@ -13,7 +17,7 @@ from holdfast._locks.holdings import Holdings
 from holdfast._locks.modes import Mode, check_mode
 from holdfast._locks.origin import Caller, GeneratorId, Origin
 from holdfast._locks.sites import this_site
-from holdfast._locks.whose import Claims, Use, noting_asker, unclear
+from holdfast._locks.whose import Claims, Use, noting_asker, programs_line, unclear
 from holdfast._runtime.agent import Agent, this_agent
 from holdfast._runtime.durations import Duration, in_seconds, wait_ns
 from holdfast._runtime.entering import entering
@@ -37,6 +41,10 @@ __all__ = ["Grant", "Lock", "Mode", "check_mode"]
 
 # Begins an acquire. The numbers are the timeout in ns, and the agent.
 Start = Callable[[_holdfast.Request, "_holdfast.Wish", int | None, int], None]
+
+# Counts the calls like acquire(5). Only the first in a process is logged, because a program may
+# make a new lock object for each call.
+_misplaced_timeouts = itertools.count()
 
 
 class Lock(ProcessBound):
@@ -94,7 +102,8 @@ class Lock(ProcessBound):
         """Waits for the lock: for ever, or `timeout` seconds, or as long as the object says.
 
         False: surely not acquired, now or later. A timeout of 0 tries, as blocking=False does:
-        it never enters the queue.
+        it never enters the queue. As with threading.Lock, the first argument is not the timeout:
+        acquire(5) means blocking=True, and logs a warning once. Write acquire(timeout=5).
         """
         grant = run(self._acquire(blocking, timeout, this_agent()))
         return grant or False
@@ -113,6 +122,8 @@ class Lock(ProcessBound):
     def _acquire(self, blocking: bool, timeout: Duration | None,
                  agent: Agent) -> Steps[Grant | None]:
         self._check_process()
+        if blocking is not True:
+            _warn_if_duration(blocking, self._name)
         attempt: Attempt[Grant] = Attempt(self._holdings, agent, self._asker,
                                           asked_in=self._asked_in)
         return attempt.or_nothing(self._obtain(attempt, blocking, timeout))
@@ -310,3 +321,11 @@ class Lock(ProcessBound):
         if not grant._turns:
             raise grant._why_over()
         return grant
+
+
+def _warn_if_duration(blocking: object, lock: str) -> None:
+    if (blocking and blocking != 1 and isinstance(blocking, (numbers.Number, timedelta))
+            and next(_misplaced_timeouts) == 0):
+        logging.getLogger("holdfast").warning(
+            "%s: acquire(%r) doesn't limit the wait for %r, because the first argument is "
+            "`blocking`. Write acquire(timeout=%r)", programs_line()[0], blocking, lock, blocking)
