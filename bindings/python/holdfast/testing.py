@@ -2,9 +2,8 @@
 
 >>> from holdfast.testing import LocalCell
 >>> with LocalCell(nodes=1) as local, holdfast.connect(local.endpoints) as cell:
-...     session = cell.session()
-...     grant = session.lock("ledger").acquire()
-...     local.expire(session)
+...     grant = cell.lock("ledger").acquire()
+...     local.expire(grant)
 ...     grant.held
 False
 
@@ -15,10 +14,10 @@ nodes, and point $HOLDFAST_ENDPOINTS at it. Set `holdfast_cell_at_start`: see do
 from __future__ import annotations
 
 import contextlib
-import inspect
 import json
 import os
 import pathlib
+import re
 import secrets
 import shutil
 import signal
@@ -28,10 +27,17 @@ import tempfile
 import time
 import warnings
 from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
 
 import holdfast
 from holdfast._runtime.durations import Duration, in_seconds
+from holdfast._runtime.errors import failures_about
+from holdfast._runtime.exit import open_cells
 from holdfast._runtime.sockets import connections_of, hang_up
+from holdfast._runtime.steps import answer, run
+
+if TYPE_CHECKING:
+    from holdfast import aio
 
 __all__ = ["LocalCell"]
 
@@ -40,6 +46,10 @@ _MOST_NODES = 7
 # Leads the daemons' process group. Its input ends with the test process, however that one ends.
 # The kernel then sends SIGHUP to the group if one of the daemons is paused.
 _CLEANER = 'trap "" HUP; read -r _; rm -rf -- "$0"; kill -KILL 0'
+_CELL_ID = re.compile(r"\bcell[:=\s]+[0-9a-f]{16}\b", re.IGNORECASE)
+
+# HOST:PORT of the nodes of every LocalCell that this process has started, also of closed ones.
+_local_addresses: set[str] = set()
 
 
 class LocalCell:
@@ -62,6 +72,7 @@ class LocalCell:
         self._holdfastd = _program("holdfastd", "daemon")
         self._pid = os.getpid()
         self._addresses = dict(enumerate(_free_addresses(nodes), 1))
+        _local_addresses.update(map(self._endpoint, self._addresses))
         self._daemons: dict[int, subprocess.Popen[bytes]] = {}
         self._paused: set[int] = set()
         self._directory = pathlib.Path(tempfile.mkdtemp(prefix="holdfast-cell-"))
@@ -159,24 +170,32 @@ class LocalCell:
             for copy in chosen:
                 hang_up(copy)
 
-    def expire(self, session: holdfast.Session | str) -> None:
-        """Ends a session, or the lease with this id, now and as if its TTL had passed.
+    def expire(self, session: holdfast.Session | holdfast.Grant | aio.Session | aio.Grant | str
+               ) -> None:
+        """Expires a lease now, as if its TTL had passed: a session's, a grant's, or one by its id.
 
-        Its locks pass on after its lock-delay, and its keys go. A Session of this process knows of
-        the loss when this returns; any other learns of it at its next renewal. The history shows a
-        closed lease, with this method as the reason.
+        All locks under the lease pass on after its lock-delay, and its keys are deleted. Locks from
+        one Cell's lock() share a lease if they have the same `ttl`. The history shows a closed
+        lease, with this method as the reason.
+
+        When this returns, `held` is false for the lease's grants in this process, provided that
+        their Cell can reach the nodes. Callbacks and `grant.lost` follow on another thread. Other
+        processes learn of the loss at their next renewal.
+
+        Does nothing for a lease that no longer exists, or for a grant that is released or lost.
+        NotHeld: the grant reports `held`, but this cell doesn't have it.
         """
-        lease = session if isinstance(session, str) else session.lease
+        target: Any = getattr(session, "_inner", session)  # of holdfast.aio
         reason = "LocalCell.expire()"
         with holdfast.connect(self.endpoints, timeout=_PATIENCE) as cell:
+            if (lease := self._lease_of(target, cell)) is None:
+                return
             # No lock-delay follows a close, but one follows a forced release.
             for hold in self._holds_with_delay(cell, lease):
                 with contextlib.suppress(holdfast.NotHeld):
                     cell.force_release(hold.lock, hold.token, reason)
         self._lockctl("lease", "close", lease, "--reason", reason)
-        if not isinstance(session, str) and not inspect.iscoroutinefunction(session.renew):
-            with contextlib.suppress(holdfast.LeaseLost):
-                session.renew()
+        self._notify_holders(lease)
 
     # -- the end -----------------------------------------------------------------------------------
 
@@ -229,6 +248,44 @@ class LocalCell:
             time.sleep(0.01)
         return found
 
+    def _lease_of(self, target: holdfast.Session | holdfast.Grant | str,
+                  cell: holdfast.Cell) -> str | None:
+        """None: the grant is released or lost."""
+        if isinstance(target, str):
+            return target
+        if isinstance(target, holdfast.Session):
+            return target.lease
+        if not isinstance(target, holdfast.Grant):
+            raise TypeError("argument 'session' must be a session, a grant or a lease's id, not "
+                            f"{type(target).__name__}")
+        # Two new cells issue the same tokens.
+        if not self._is_for_another(target._holdings._cell):
+            for holder in cell.describe(target.lock).holders:
+                if holder.token == target.token:
+                    return holder.lease
+        if target.held:
+            raise holdfast.NotHeld(f"token {target.token} doesn't hold {target.lock!r} in {self!r}",
+                                   lock=target.lock, token=target.token)
+        return None
+
+    def _notify_holders(self, lease: str) -> None:
+        """Makes this process renew the lease, and so find out that it no longer exists."""
+        cells = [cell for cell in open_cells() if not self._is_for_another(cell)]
+        renewals = [session._native.renew for cell in cells for session in list(cell._sessions)
+                    if session.lease == lease]
+        if not renewals:
+            # The library doesn't expose the sessions behind Cell.lock(), but can renew all at once.
+            renewals = [cell._native.renew for cell in cells if cell._holdings]
+        for renew in renewals:
+            # The test may have cut a client off on purpose.
+            with contextlib.suppress(holdfast.Error), failures_about():
+                run(answer(renew()))
+
+    def _is_for_another(self, cell: Any) -> bool:
+        """The holdfast.Cell was given the endpoints of another LocalCell."""
+        return _is_local(cell._endpoints) and _addresses_in(cell._endpoints).isdisjoint(
+            map(self._endpoint, self._addresses))
+
     def _holds_with_delay(self, cell: holdfast.Cell, lease: str) -> tuple[holdfast.Hold, ...]:
         # Only the record has a lease's lock-delay, and it may be a moment behind.
         while holds := next((each.holds for each in cell.leases() if each.lease == lease), ()):
@@ -249,6 +306,17 @@ class LocalCell:
             return None
         error = holdfast.InvalidArgument if done.returncode == 2 else holdfast.Unavailable
         raise error(f"lockctl {' '.join(arguments)}: {done.stderr.strip()}")
+
+
+def _is_local(endpoints: str) -> bool:
+    """The endpoints consist of nodes that a LocalCell of this process has started."""
+    addresses = _addresses_in(endpoints)
+    return bool(addresses) and addresses <= _local_addresses
+
+
+def _addresses_in(endpoints: str) -> set[str]:
+    items = _CELL_ID.sub("", endpoints).replace(",", " ").split()
+    return {item.removeprefix("http://").removesuffix("/") for item in items}
 
 
 def _program(name: str, built_in: str) -> str:

@@ -128,6 +128,7 @@ void define_cell(py::module_& module) {
       {"open_session", entry<open_session>},
       {"check", entry<check_cell_wish>},
       {"acquire", entry<acquire_in_cell>},
+      {"renew", entry<started<&Cell::renew_async, Cell>>},
       {"describe", entry<started<&Cell::describe_async, Cell, Text>>},
       {"locks", entry<started<&Cell::locks_async, Cell, Text>>},
       {"leases", entry<started<&Cell::leases_async, Cell>>},

@@ -453,7 +453,7 @@ def test_a_taker_that_lost_its_session_does_not_remove_anothers_entry(new, local
     with pytest.raises(holdfast.LeaseLost), taker.queue(name).take():
         second = threads(take_and_fail)
         waiting(1)
-        local.expire(taker.lease)  # the taker doesn't know yet
+        local._lockctl("lease", "close", taker.lease, "--reason", "a test")  # unknown to the taker
         assert taken.wait(LONG)
     done.set()
     assert isinstance(second.exception(LONG), KeyError) and queue.get(0) == b"entry"

@@ -1,5 +1,6 @@
 """holdfast.testing.LocalCell, and the fixtures that pytest finds by their entry point."""
 
+import asyncio
 import contextlib
 import os
 import pathlib
@@ -12,6 +13,7 @@ import pytest
 
 import holdfast
 from cell import binary, wait_for
+from holdfast import aio
 from holdfast._runtime import sockets as _sockets
 from holdfast.testing import LocalCell
 
@@ -91,6 +93,86 @@ def test_an_expired_session_is_lost_and_its_locks_and_keys_go(local, threads):
         assert cell.leases() == []
 
 
+# With a TTL of an hour, no regular renewal reveals the loss during a test.
+HOLDERS = {
+    "Cell.lock": lambda cell: cell.lock("a", ttl=3600).acquire(),
+    "Cell.semaphore": lambda cell: cell.semaphore("a", 2, ttl=3600).acquire(),
+    "Session.lock": lambda cell: cell.session(3600).lock("a").acquire(),
+    "ride_out": lambda cell: cell.session(3600, ride_out=3600).lock("a").acquire(),
+    "lock_delay": lambda cell: cell.session(3600, lock_delay=60).lock("a").acquire(),
+    "election": lambda cell: cell.session(3600).election("a").campaign(),
+}
+
+
+@pytest.mark.parametrize("holder", HOLDERS)
+@pytest.mark.parametrize("by", ["grant", "lease id"])
+def test_a_holder_knows_of_its_loss_when_expire_returns(local, holder, by):
+    with connect(local) as cell, connect(local) as other:
+        kept = other.lock("b", ttl=3600).acquire()
+        grant = HOLDERS[holder](cell)
+        local.expire(grant if by == "grant" else other.describe("a").holders[0].lease)
+        assert not grant.held and not other.describe("a").holders and kept.held
+        assert isinstance(grant.lost.result(30), holdfast.Error)
+        local.expire(grant)
+        with pytest.raises(holdfast.LockLost):
+            grant.release()
+
+
+def test_a_holder_in_asyncio_knows_too(local):
+    async def main():
+        async with aio.connect(local.endpoints, timeout=60) as cell:
+            session = await cell.session(3600)
+            own = await cell.lock("a", ttl=3600).acquire()
+            sessions = await session.lock("b").acquire()
+            local.expire(own)
+            assert not own.held and sessions.held
+            local.expire(session)
+            assert not sessions.held and not session.alive
+
+    asyncio.run(main())
+
+
+def test_a_holder_knows_also_if_client_toml_names_the_cell(local, tmp_path, monkeypatch):
+    (tmp_path / "holdfast").mkdir()
+    (tmp_path / "holdfast/client.toml").write_text(f'endpoints = ["{local.endpoints}"]')
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
+    with holdfast.connect(timeout=60) as cell:
+        grant = cell.lock("a", ttl=3600).acquire()
+        local.expire(grant)
+        assert not grant.held
+
+
+def test_expiring_a_grant_loses_the_grants_of_its_lease_and_no_others(local):
+    with connect(local) as cell:
+        lock = cell.shared_lock("a", ttl=3600)
+        apart = cell.shared_lock("a", ttl=7200).acquire()
+        grant, sibling = lock.acquire(), cell.lock("b", ttl=3600).acquire()
+        local.expire(grant)
+        assert not grant.held and not sibling.held and cell.verify("a", apart.token)
+        with lock as again:
+            local.expire(grant)
+            assert again.held and apart.held
+
+
+def test_expiring_a_session_renews_no_other(local):
+    with connect(local) as cell, cell.lock("a"):
+        manual = cell.session(3600, renew=False)
+        deadline = manual.deadline
+        local.expire(cell.session(3600))
+        assert manual.deadline == deadline
+
+
+def test_expire_leaves_the_clients_of_another_local_cell_alone(local):
+    with LocalCell(1) as second, connect(local) as cell, connect(second) as apart:
+        grant, twin = (each.lock("a", ttl=3600).acquire() for each in (cell, apart))
+        deadline = twin.deadline
+        with pytest.raises(holdfast.NotHeld, match="doesn't hold 'a'"):
+            local.expire(twin)
+        assert grant.held and grant.token == twin.token
+        local.expire(grant)
+        assert twin.deadline == deadline
+
+
 def test_a_lock_delay_follows_an_expiry(local):
     with connect(local) as cell:
         session = cell.session(ttl=3600, lock_delay=60)
@@ -129,6 +211,8 @@ def test_wrong_calls_say_what_is_right(local):
         local.kill(0)
     with pytest.raises(holdfast.InvalidArgument):
         local.expire("no id")
+    with pytest.raises(TypeError, match="a session, a grant or a lease's id, not bool"):
+        local.expire(False)
     local.kill(1)
     with pytest.raises(holdfast.InvalidArgument, match=r"start\(1\) first"):
         local.pause(1)

@@ -84,6 +84,8 @@ class Cell(Connection):
 
     def _connect(self) -> None:
         endpoints, timeout_ms, files, key_may_be_readable = self._settings
+        # For holdfast.testing. Empty if client.toml or the defaults provide them.
+        self._endpoints = ",".join(endpoints) or os.environ.get("HOLDFAST_ENDPOINTS", "")
         warnings: list[str] = []
         with failures_about():
             self._native = _holdfast.connect(endpoints, timeout_ms, _program(), files,

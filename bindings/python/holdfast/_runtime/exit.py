@@ -11,6 +11,8 @@ from typing import Any, Protocol
 
 
 class Cell(Protocol):
+    _closed: bool
+
     @property
     def _foreign(self) -> bool: ...
 
@@ -36,6 +38,11 @@ def close_at_exit(cell: Cell) -> None:
         # A worker drops its finalizers when it starts, and may have connected before that.
         _follows_workers = True
         util.register_after_fork(_add_finalizer, lambda add: add())
+
+
+def open_cells() -> list[Any]:
+    """The holdfast.Cell objects of this process that are not closed."""
+    return [cell for cell in list(_open_cells) if not cell._closed]
 
 
 @atexit.register
