@@ -1,26 +1,89 @@
 """pytest's fixtures for programs that use Holdfast. pytest finds them by an entry point.
 
-This module is outside the package because every run of pytest imports it: only the tests that ask
-for a cell load Holdfast.
+This module is outside the package because every run of pytest imports it. Its functions import
+Holdfast themselves, so that only the tests that ask for a cell load it.
+
+Warnings for the summary are attached to the tests' reports as sections, because pytest-xdist sends
+the reports of its workers to the process that prints the summary.
 """
 
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
 if TYPE_CHECKING:
+    from holdfast import Cell
     from holdfast.testing import LocalCell
 
 _AT_START = "holdfast_cell_at_start"
-_SHARED = "_holdfast_cell"  # the attribute of the configuration that has that cell
-_started: set[str] = set()  # the endpoints of this plug-in's cells
 
 
-def _start(nodes: int, patch: pytest.MonkeyPatch, config: pytest.Config) -> LocalCell:
+class _SharedCell:
+    """The cell of holdfast_cell_at_start, and the checks that tests use no real cell instead.
+
+    It is registered as a plugin, under the name of the setting.
+    """
+
+    def __init__(self, local: LocalCell) -> None:
+        self.local = local
+        self.warnings: set[str] = set()  # not attached to a report yet
+
+    def check_connection(self, cell: Cell) -> None:
+        from holdfast.testing import _is_local
+
+        if _is_local(cell._endpoints):
+            return
+        if cell._made_at is not None:  # connect() got no endpoints
+            named = os.environ.get("HOLDFAST_ENDPOINTS")
+            pytest.fail(f"HOLDFAST_ENDPOINTS is {named!r}, and names no cell of these tests. With "
+                        f"{_AT_START}, leave it as it is, or give connect() the endpoints")
+        self.warnings.add(f"holdfast.connect() was given {cell._endpoints!r}. No test started that "
+                          "cell, so it may be your real one. In tests, use HOLDFAST_ENDPOINTS")
+
+    def pytest_collection_finish(self) -> None:
+        named = os.environ.get("HOLDFAST_ENDPOINTS")
+        if named != self.local.endpoints:
+            raise pytest.UsageError(f"an import has changed HOLDFAST_ENDPOINTS to {named!r}, so "
+                                    f"tests may use your real cell. With {_AT_START}, leave it as "
+                                    "it is")
+
+    @pytest.hookimpl(trylast=True)  # after the fixtures' teardown, which may connect too
+    def pytest_runtest_teardown(self, item: pytest.Item) -> None:
+        while self.warnings:
+            item.add_report_section("teardown", "holdfast", self.warnings.pop())
+
+
+def _shared_cell(config: pytest.Config) -> _SharedCell | None:
+    """None without holdfast_cell_at_start."""
+    shared: _SharedCell | None = config.pluginmanager.get_plugin(_AT_START)
+    return shared
+
+
+def _start_shared_cell(config: pytest.Config) -> None:
+    from holdfast._locks.cell import connect_hooks
+    from holdfast._runtime.exit import open_cells
+
+    if places := ", ".join(_early_connections()):
+        raise pytest.UsageError(f"{places}: this holdfast.Cell was made before {_AT_START} could "
+                                "act, and may use your real cell. Connect later")
+    patch = pytest.MonkeyPatch()
+    config.add_cleanup(patch.undo)
+    shared = _SharedCell(_start_cell(1, patch, config))
+    config.add_cleanup(shared.local.close)
+    config.pluginmanager.register(shared, _AT_START)
+
+    for cell in open_cells():  # those of other plugins
+        shared.check_connection(cell)
+    connect_hooks.append(shared.check_connection)
+    config.add_cleanup(lambda: connect_hooks.remove(shared.check_connection))
+
+
+def _start_cell(nodes: int, patch: pytest.MonkeyPatch, config: pytest.Config) -> LocalCell:
+    """Starts a cell, and points the environment at it."""
     from holdfast.testing import LocalCell
 
     # These belong to the real cell. They become empty, because load_dotenv() would set a missing
@@ -28,40 +91,27 @@ def _start(nodes: int, patch: pytest.MonkeyPatch, config: pytest.Config) -> Loca
     for name in "HOLDFAST_CACERT", "HOLDFAST_CERT", "HOLDFAST_KEY":
         if name in os.environ or config.getini(_AT_START):
             patch.setenv(name, "")
-    cell = LocalCell(nodes)
-    patch.setenv("HOLDFAST_ENDPOINTS", cell.endpoints)
-    _started.add(cell.endpoints)
-    return cell
+    local = LocalCell(nodes)
+    patch.setenv("HOLDFAST_ENDPOINTS", local.endpoints)
+    return local
 
 
-def _refuse_other_cells(patch: pytest.MonkeyPatch) -> None:
-    from holdfast import Cell
-
-    def connect(cell: Cell, unchecked: Callable[[Cell], None] = Cell._connect) -> None:
-        if not cell._settings[0] and (named := os.getenv("HOLDFAST_ENDPOINTS")) not in _started:
-            pytest.fail(f"HOLDFAST_ENDPOINTS is {named!r}, and names no cell of these tests. With "
-                        f"{_AT_START}, leave it as it is, or give connect() the endpoints")
-        unchecked(cell)
-
-    patch.setattr(Cell, "_connect", connect)
+def _start_cell_for_test(nodes: int, request: pytest.FixtureRequest,
+                         patch: pytest.MonkeyPatch) -> LocalCell:
+    for place in _early_connections():
+        request.node.add_report_section(
+            "setup", "holdfast", f"{place}: this holdfast.Cell was made before the fixture, and "
+                                 f"may use your real cell. Set {_AT_START} = true")
+    return _start_cell(nodes, patch, request.config)
 
 
-def _unaimed() -> list[Any]:
-    """The open connections that were made without explicit endpoints."""
-    from holdfast._runtime.exit import _open_cells
+def _early_connections() -> list[str]:
+    """FILE:LINE of each open Cell whose default endpoints were not those of a LocalCell."""
+    from holdfast._runtime.exit import open_cells
+    from holdfast.testing import _is_local
 
-    return [each for each in list[Any](_open_cells) if each._made_at and not each._closed]
-
-
-def _cell_of_test(nodes: int, request: pytest.FixtureRequest,
-                  patch: pytest.MonkeyPatch) -> Iterator[LocalCell]:
-    early = _unaimed()
-    for each in () if hasattr(request.config, _SHARED) else early:
-        request.node.add_report_section("setup", "holdfast", each._made_at)
-    with _start(nodes, patch, request.config) as cell:
-        yield cell
-    for each in set(_unaimed()).difference(early):
-        each._made_at = None  # it has used the fixture's cell
+    return sorted(cell._made_at for cell in open_cells()
+                  if cell._made_at is not None and not _is_local(cell._endpoints))
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -75,47 +125,41 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> Iterator[None]
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    if not config.getini(_AT_START) or hasattr(config, _SHARED):
-        return
-    if places := ", ".join(sorted(each._made_at for each in _unaimed())):
-        raise pytest.UsageError(f"{places}: this holdfast.Cell was made before {_AT_START} could "
-                                "act, and may use your real cell. Connect later")
-    config.add_cleanup((patch := pytest.MonkeyPatch()).undo)
-    config.add_cleanup((cell := _start(1, patch, config)).close)
-    setattr(config, _SHARED, cell)
-    _refuse_other_cells(patch)
+    """If a conftest.py loads this module, it is too late for the hook above."""
+    if config.getini(_AT_START) and _shared_cell(config) is None:
+        _start_shared_cell(config)
 
 
-def pytest_collection_finish(session: pytest.Session) -> None:
-    shared, named = getattr(session.config, _SHARED, None), os.environ.get("HOLDFAST_ENDPOINTS")
-    if shared is not None and named != shared.endpoints:
-        raise pytest.UsageError(f"an import has changed HOLDFAST_ENDPOINTS to {named!r}, so tests "
-                                f"may use your real cell. With {_AT_START}, leave it as it is")
-
-
-def pytest_terminal_summary(terminalreporter: Any) -> None:
-    for place in sorted({text for reports in terminalreporter.stats.values() for report in reports
-                         for title, text in getattr(report, "sections", ())
-                         if title == "Captured holdfast setup"}):
-        terminalreporter.line(f"{place}: this holdfast.Cell was made before the fixture, and may "
-                              f"use your real cell. Set {_AT_START} = true", yellow=True)
+def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:
+    shared = _shared_cell(config)
+    warnings = set() if shared is None else set(shared.warnings)
+    for reports in terminalreporter.stats.values():
+        for report in reports:
+            for title, text in getattr(report, "sections", ()):
+                if title.startswith("Captured holdfast "):
+                    warnings.add(text)
+    for warning in sorted(warnings):
+        terminalreporter.line(warning, yellow=True)
 
 
 @pytest.fixture
 def holdfast_cell(request: pytest.FixtureRequest,
                   monkeypatch: pytest.MonkeyPatch) -> Iterator[LocalCell]:
     """A LocalCell of one node in $HOLDFAST_ENDPOINTS: that of holdfast_cell_at_start, or new."""
-    if (shared := getattr(request.config, _SHARED, None)) is None:
-        yield from _cell_of_test(1, request, monkeypatch)
+    shared = _shared_cell(request.config)
+    if shared is None:
+        with _start_cell_for_test(1, request, monkeypatch) as local:
+            yield local
     else:
-        monkeypatch.setenv("HOLDFAST_ENDPOINTS", shared.endpoints)
-        yield shared
-        shared.start(1)  # the test may have killed or paused it
-        shared.resume(1)
+        monkeypatch.setenv("HOLDFAST_ENDPOINTS", shared.local.endpoints)
+        yield shared.local
+        shared.local.start(1)  # the test may have killed or paused it
+        shared.local.resume(1)
 
 
 @pytest.fixture
 def holdfast_cell3(request: pytest.FixtureRequest,
                    monkeypatch: pytest.MonkeyPatch) -> Iterator[LocalCell]:
     """A new holdfast.testing.LocalCell of three nodes. $HOLDFAST_ENDPOINTS names it."""
-    yield from _cell_of_test(3, request, monkeypatch)
+    with _start_cell_for_test(3, request, monkeypatch) as local:
+        yield local

@@ -2,6 +2,7 @@
 
 import asyncio
 import inspect
+import re
 import subprocess
 import sys
 from unittest import mock
@@ -98,6 +99,49 @@ def test_it(monkeypatch):
     {module}.connect()
 """}, status=pytest.ExitCode.TESTS_FAILED)
     assert "names no cell of these tests" in said
+
+
+def other_cells(said):
+    return re.findall(r"^holdfast\.connect\(\) was given '(.*)'\. No test started", said, re.M)
+
+
+@pytest.mark.parametrize("options", [[], ["-p", "store"], ["--collect-only"]], ids=str)
+def test_with_the_setting_the_summary_names_a_cell_from_the_programs_settings(run, local, options):
+    said = run({"pytest.ini": SETTING,
+                "store.py": f"import holdfast\ncell = holdfast.connect({local.endpoints!r})",
+                "test_it.py": "import store\ndef test_it(): pass"}, "--disable-warnings", *options)
+    assert other_cells(said) == [local.endpoints] and "store.py" not in said
+
+
+def test_the_summary_names_each_other_cell_once_and_none_that_a_test_started(run):
+    said = run({"pytest.ini": SETTING, "test_it.py": """import os, holdfast.aio, pytest
+from holdfast.testing import LocalCell
+
+@pytest.mark.parametrize("module", [holdfast, holdfast.aio])
+def test_others(module):
+    module.connect("unix:real")
+
+def test_mixed(holdfast_cell):
+    holdfast.connect([holdfast_cell.endpoints, "unix:more"]).close()
+
+def test_started(holdfast_cell3, monkeypatch):
+    first, second, _ = holdfast_cell3.endpoints.split(",")
+    holdfast.connect(os.environ["HOLDFAST_ENDPOINTS"])
+    holdfast.connect([first, "cell:3ec47da2b179e6e1"])
+    holdfast.connect(f"http://{second}/ {first} cell 3ec47da2b179e6e1")
+    with LocalCell(1) as own:
+        monkeypatch.setenv("HOLDFAST_ENDPOINTS", own.endpoints)
+        holdfast.connect()
+    holdfast.connect(own.endpoints)
+"""})
+    assert [each.split(",")[-1] for each in other_cells(said)] == ["unix:more", "unix:real"]
+    assert "4 passed" in said
+
+
+def test_without_the_setting_explicit_endpoints_cause_no_warning(run):
+    said = run({"test_it.py": "import holdfast\n"
+                              "def test_it(holdfast_cell): holdfast.connect('unix:real')"})
+    assert "1 passed" in said and "unix:real" not in said
 
 
 def test_the_real_cells_certificates_stay_out_if_a_program_has_them_as_defaults(run):

@@ -43,6 +43,9 @@ if TYPE_CHECKING:
 
 _mutexes: dict[int, threading.RLock] = {}
 
+# For pytest_holdfast. Each is called before a Cell connects, and may raise to prevent that.
+connect_hooks: list[Callable[[Cell], None]] = []
+
 
 def connect(endpoints: str | Iterable[str] | None = None, *, timeout: Duration = 5.0,
             tls: TLS | None = None) -> Cell:
@@ -86,6 +89,8 @@ class Cell(Connection):
         endpoints, timeout_ms, files, key_may_be_readable = self._settings
         # For holdfast.testing. Empty if client.toml or the defaults provide them.
         self._endpoints = ",".join(endpoints) or os.environ.get("HOLDFAST_ENDPOINTS", "")
+        for hook in connect_hooks:
+            hook(self)
         warnings: list[str] = []
         with failures_about():
             self._native = _holdfast.connect(endpoints, timeout_ms, _program(), files,
