@@ -64,6 +64,11 @@ def test_the_pages_example_passes(run):
     assert "1 passed" in said
 
 
+def test_the_pages_example_of_a_busy_lock_passes(run):
+    (example,) = pages.blocks_of(PAGE, "py")
+    assert "1 passed" in run({"pytest.ini": SETTING, "test_it.py": example})
+
+
 def test_with_the_setting_even_a_conftest_misses_the_real_cell(run, local, tmp_path):
     with holdfast.connect(local.endpoints, timeout=60) as real:
         real.put("balance", "1000")
