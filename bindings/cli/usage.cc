@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <cstdlib>
 #include <cstring>
+#include <string_view>
 
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/text/text.h"
@@ -75,9 +76,39 @@ bool names_options(const CLI::App& app, const std::string& word) {
 }
 
 std::string did_you_mean(const std::string& word, const Words& candidates) {
-  if (word == "help") return "; did you mean '--help'?";
   const auto near = base::nearest(word, candidates);
   return near ? "; did you mean '" + *near + "'?" : "";
+}
+
+// Verbs that users know from other tools, such as etcdctl, and that no edit distance would find.
+struct Synonym {
+  std::string_view typed;
+  std::string_view meant;
+};
+constexpr Synonym kSynonyms[] = {
+    {"lockctl lock", "'run' or 'acquire'"},
+    {"lockctl unlock", "'release' or 'release-force'"},
+    {"lockctl version", "'--version'"},
+    {"lockctl undrain", "'drain --end'"},
+    {"lockctl get", "'key get'"},
+    {"lockctl put", "'key put'"},
+    {"lockctl del", "'key del'"},
+    {"lockctl member list", "'lockctl members'"},
+    {"lockctl member ls", "'lockctl members'"},
+    {"lockctl lease grant", "'open'"},
+    {"lockctl lease keep-alive", "'renew'"},
+    {"lockctl lease revoke", "'close'"},
+};
+
+std::string suggest_verb(const CLI::App& app, const std::string& word) {
+  const Words verbs = names_of(children(app));
+  if (word == "help") return "; did you mean '--help'?";
+  if (word == "list" && std::ranges::count(verbs, "ls") != 0) return "; did you mean 'ls'?";
+  const std::string typed = path_of(app) + " " + word;
+  for (const Synonym& synonym : kSynonyms) {
+    if (synonym.typed == typed) return "; did you mean " + std::string(synonym.meant) + "?";
+  }
+  return did_you_mean(word, verbs);
 }
 
 std::string unknown_option(const CLI::App& app, const std::string& word) {
@@ -158,8 +189,8 @@ void check_verbs(const CLI::App& app, const Words& typed) {
   const auto verb = std::find_if(verbs.begin(), verbs.end(),
                                  [&](const CLI::App* known) { return known->get_name() == word; });
   if (verb == verbs.end()) {
-    throw UsageError("unknown verb '" + printable(word) + "'" +
-                     did_you_mean(word, names_of(verbs)) + where_to_look(app));
+    throw UsageError("unknown verb '" + printable(word) + "'" + suggest_verb(app, word) +
+                     where_to_look(app));
   }
   check_verbs(**verb, Words(typed.begin() + static_cast<ptrdiff_t>(at) + 1, typed.end()));
 }
