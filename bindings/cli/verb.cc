@@ -137,6 +137,14 @@ void warn_about_name(const Context& context, std::string_view name) {
   for (const std::string& warning : warnings_about(name)) note(context, warning);
 }
 
+void warn_about_prefix(const Context& context, const std::string& prefix,
+                       const std::string& effect) {
+  if (prefix.empty() || prefix.ends_with('/')) return;
+  const std::string shown = shown_name(prefix);
+  note_unless_quiet(context, "warning: the prefix '" + shown + "' has no trailing slash, so " +
+                                 effect + " whose name begins with it, such as '" + shown + "0'");
+}
+
 CLI::App* Verbs::add_under(CLI::App* parent, const char* name, const char* description,
                            const char* details_and_example) {
   CLI::App* verb = parent->add_subcommand(name, description);

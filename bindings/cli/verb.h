@@ -52,6 +52,10 @@ void note(const Context& context, const std::string& message);
 // The same, unless -q.
 void note_unless_quiet(const Context& context, const std::string& message);
 void warn_about_name(const Context& context, std::string_view name);  // notes of warnings_about()
+// Unless -q: a prefix without a trailing slash also matches longer names. `effect` is a clause such
+// as "this drains every lock".
+void warn_about_prefix(const Context& context, const std::string& prefix,
+                       const std::string& effect);
 
 // Returns the exit code; throws Failure or holdfast::Error.
 using Action = std::function<int(Context&)>;

@@ -53,6 +53,7 @@ int drain(Context& context, const DrainArgs& options) {
          "warning: the prefix is empty, so this drains the whole cell; to end that: "
          "lockctl drain --end ''");
   }
+  warn_about_prefix(context, *options.prefix, "this drains every lock");
   return kExitDone;
 }
 
@@ -65,6 +66,8 @@ void add_drain(Verbs& verbs) {
       "Holders keep their locks. Non-blocking acquires fail. Waiters keep waiting, and are\n"
       "served in order after --end. A holder that upgrades its lock mode waits as well.\n"
       "Waiters see the reason. The history records it with your name.\n"
+      "\nPREFIX is compared as a plain string, so rig1 also drains rig10. End it with a slash to\n"
+      "drain only the locks below it.\n"
       "\nExample:\n"
       "  lockctl drain billing/ --reason 'moving to new disks'\n"
       "  lockctl drain --end billing/");

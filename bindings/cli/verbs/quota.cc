@@ -40,6 +40,8 @@ void add_quota_set(Verbs& verbs, CLI::App* group) {
   CLI::App* app = verbs.add_under(
       group, "set", "Set a quota, or replace it",
       "Existing locks and keys stay. A request beyond the quota is refused.\n"
+      "\nPREFIX is compared as a plain string, so rig1 also limits rig10. End it with a slash to\n"
+      "limit only the names below it.\n"
       "\nExample:\n"
       "  lockctl quota set --owner ci --leases 100 --locks 1000 --reason 'shared cell'");
   add_subject(app, options->subject);
@@ -58,6 +60,9 @@ void add_quota_set(Verbs& verbs, CLI::App* group) {
       note(context,
            "warning: the prefix is empty, so this quota limits the whole cell; to end that: "
            "lockctl quota rm --prefix ''");
+    }
+    if (const auto& prefix = options->subject.prefix) {
+      warn_about_prefix(context, *prefix, "this quota limits every lock and key");
     }
     return kExitDone;
   });

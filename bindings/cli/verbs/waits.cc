@@ -33,13 +33,9 @@ std::string blocked_by(const LockInfo& lock, size_t waiter) {
   return text;
 }
 
-int waits(Context& context, const std::string& prefix) {
+void print_waits(Output& out, const std::vector<LockInfo>& locks) {
   Table table({"LOCK", "POS", "MODE", "WAITING", "WAITER", "WAITS FOR"});
-  for (const LockInfo& lock : context.connect().waited_locks(prefix)) {
-    if (context.globals.json) {
-      context.out.line(to_json(lock));
-      continue;
-    }
+  for (const LockInfo& lock : locks) {
     for (size_t i = 0; i < lock.waiters.size(); ++i) {
       const Waiter& waiter = lock.waiters[i];
       table.row({shown_name(lock.name), std::to_string(waiter.position), waiter.mode,
@@ -47,9 +43,24 @@ int waits(Context& context, const std::string& prefix) {
                  blocked_by(lock, i)});
     }
   }
-  if (context.globals.json) return kExitDone;
-  context.out.page();
-  table.print(context.out);
+  out.page();
+  table.print(out);
+}
+
+int waits(Context& context, const std::string& prefix) {
+  const std::vector<LockInfo> locks = context.connect().waited_locks(prefix);
+  if (context.globals.json) {
+    for (const LockInfo& lock : locks) context.out.line(to_json(lock));
+  } else {
+    print_waits(context.out, locks);
+  }
+  context.out.finish();  // a pager would hide the notes
+  for (const LockInfo& lock : locks) {
+    if (lock.waiters.size() >= lock.waiter_count) continue;
+    note(context, "the queue of '" + shown_name(lock.name) + "' is truncated: only the first " +
+                      std::to_string(lock.waiters.size()) + " of its " +
+                      std::to_string(lock.waiter_count) + " waiters are shown");
+  }
   return kExitDone;
 }
 
@@ -62,6 +73,7 @@ void add_waits(Verbs& verbs) {
       "One line for each waiter of each lock, in the order of the queues. With -o json, each line "
       "is one lock with waiters, as `show` prints it. For one lock or lease, and for the whole\n"
       "chain behind it, see `lockctl why`.\n"
+      "\nA queue that doesn't fit in one response is truncated, and a note on stderr says so.\n"
       "\nExample:\n"
       "  lockctl waits billing/");
   add_prefix(app, *prefix, "Only locks whose names begin with it");

@@ -1,5 +1,6 @@
 """What lockctl tells of the past, of what happens, of who waits and of who leads."""
 
+import concurrent.futures
 import contextlib
 import json
 import os
@@ -13,6 +14,7 @@ import pytest
 
 from cell import Cell, binary, own_address, wait_for
 from cell_fixtures import cell_fixture
+from http_api import Api
 from shell import Shell, children, error_of, guard_of, running
 from terminal import Terminal
 
@@ -445,6 +447,31 @@ def test_who_is_not_elected_is_told(shell):
 
 
 # -- top and torture -------------------------------------------------------------------------------
+
+
+def test_waits_says_when_a_queue_is_truncated():
+    long, count = "long\u202e", 1000  # with these reasons, more than fit in a response
+    with Cell(nodes=1) as own, Shell(own.endpoints) as shell:
+        api = Api(own.nodes[own.wait_leader()].address)
+        api.open().acquire(long, "short").ok()
+        api.open().queue("short")
+
+        def wait(_):
+            api.open().queue(long, reason="r" * 1024)
+
+        with concurrent.futures.ThreadPoolExecutor(32) as pool:
+            list(pool.map(wait, range(count)))
+        done = shell.run("waits")
+        shown = sum(line.startswith("long") for line in done.stdout.splitlines())
+        assert done.returncode == DONE and 0 < shown < count
+        assert len(done.stdout.splitlines()) == 1 + shown + 1  # with the header and `short`
+        said = (rf"the queue of 'long\u202e' is truncated: only the first {shown} of its {count} "
+                "waiters are shown")
+        assert done.stderr == f"lockctl: {said}\n"
+        in_json = shell.run("-q", "-o", "json", "waits", "long")
+        assert len(json.loads(in_json.stdout)["waiters"]) == shown
+        assert json.loads(in_json.stderr) == {"note": {"message": said}}
+        assert shell.run("waits", "short").stderr == ""
 
 
 def test_top_shows_who_waits_and_who_holds(shell):

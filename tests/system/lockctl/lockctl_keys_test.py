@@ -203,6 +203,27 @@ def test_a_drain_or_a_quota_of_the_empty_prefix_warns_of_the_whole_cell(shell):
             assert "the whole cell" in done.stderr if prefix == "" else done.stderr == ""
 
 
+@pytest.mark.parametrize("begin, end, effect", [
+    (["drain"], ["drain", "--end"], "this drains every lock"),
+    (["quota", "set", "--locks", 999, "--prefix"], ["quota", "rm", "--prefix"],
+     "this quota limits every lock and key")], ids=["drain", "quota"])
+def test_a_prefix_without_a_slash_warns_of_longer_names(shell, begin, end, effect):
+    def stderr(prefix, *flags):
+        done = shell.run(*flags, *begin, prefix, "--reason", "a test")
+        ended = shell.run(*end, prefix)
+        assert (done.returncode, done.stdout) == (DONE, "")
+        assert ended.returncode == DONE and "slash" not in ended.stderr
+        return done.stderr
+
+    warning = (f"warning: the prefix 'rig1' has no trailing slash, so {effect} whose name begins "
+               "with it, such as 'rig10'")
+    assert stderr("rig1") == f"lockctl: {warning}\n"
+    assert json.loads(stderr("rig1", "-o", "json")) == {"note": {"message": warning}}
+    assert stderr("rig1", "-q") == stderr("rig1/") == ""
+    assert "slash" not in stderr("")
+    assert r"the prefix 'a\u202eb' has" in stderr("a\u202eb")
+
+
 def test_a_drain_needs_a_prefix_and_a_reason(shell):
     assert shell.code("drain", "d/") == USAGE
     assert shell.code("drain") == USAGE
