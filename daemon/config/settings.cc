@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <cctype>
 #include <cstring>
+#include <sstream>
+#include <utility>
 
 #include <fmt/format.h>
 #include <CLI/CLI.hpp>
@@ -43,6 +45,40 @@ void report_unknown_flags(const std::vector<std::string>& extras, std::vector<Pr
   }
 }
 
+constexpr size_t kHelpColumns = 80;
+constexpr size_t kDescriptionColumn = 28;
+
+// `start`, followed by the words of `text` from column `indent` on, wrapped at kHelpColumns.
+std::string help_paragraph(const std::string& text, size_t indent = 0, std::string start = "") {
+  std::string done;
+  std::string line = std::move(start);
+  if (!line.empty() && line.size() + 2 > indent) done += std::exchange(line, "") + "\n";
+  std::istringstream words(text);
+  for (std::string word; words >> word;) {
+    if (line.size() + 1 + word.size() > kHelpColumns) done += std::exchange(line, "") + "\n";
+    line.resize(line.size() > indent ? line.size() + 1 : indent, ' ');
+    line += word;
+  }
+  return done + line + "\n";
+}
+
+// CLI11's own help doesn't wrap, and adds the names of validators to those of values.
+std::string help_page(const CLI::App& app) {
+  std::string page = help_paragraph(app.get_description());
+  page += "Usage: holdfastd [OPTIONS]\n\nOptions:\n";
+  for (const CLI::Option* option : app.get_options()) {
+    std::string label = "  ";
+    for (const std::string& name : option->get_snames()) label += "-" + name + ",";
+    label += "--" + option->get_lnames().front();
+    if (option->get_items_expected_min() > 0) {
+      const std::string& value = option->get_option_text();
+      label += " " + (value.empty() ? option->get_type_name() : value);
+    }
+    page += help_paragraph(option->get_description(), kDescriptionColumn, label);
+  }
+  return page + "\n" + help_paragraph(app.get_footer());
+}
+
 }  // namespace
 
 CommandLine read_flags(int argc, const char* const* argv, std::vector<Problem>& problems) {
@@ -51,7 +87,6 @@ CommandLine read_flags(int argc, const char* const* argv, std::vector<Problem>& 
                "holdfastd");
   app.allow_extras();
   app.set_help_flag("-h,--help", "Print this and exit");
-  app.get_formatter()->column_width(34);
   app.footer(
       "Every flag but the last five is also an environment variable (HOLDFASTD_DATA_DIR)\n"
       "and, --config aside, a key of the configuration file (data-dir).\n"
@@ -82,6 +117,7 @@ CommandLine read_flags(int argc, const char* const* argv, std::vector<Problem>& 
          "With --force-new-cell: treat these nodes as permanently lost, even if their host names "
          "don't resolve")
       ->type_name("ID,...")
+      ->option_text("ID,...")
       ->delimiter(',')
       ->check(CLI::PositiveNumber);
   app.add_flag("--give-up-cell", line.give_up_cell,
@@ -93,7 +129,7 @@ CommandLine read_flags(int argc, const char* const* argv, std::vector<Problem>& 
   try {
     app.parse(argc, argv);
   } catch (const CLI::CallForHelp&) {
-    line.help = app.help();
+    line.help = help_page(app);
     return line;
   } catch (const CLI::ArgumentMismatch& error) {
     problems.push_back(

@@ -1,6 +1,7 @@
 """Flags, environment and file: what beats what, and what is said about mistakes."""
 
 import os
+import re
 import subprocess
 import tomllib
 
@@ -316,3 +317,14 @@ def test_help_and_version_go_to_stdout():
         assert "--join" in done.stdout and "--http" in done.stdout
     done = holdfastd("--version")
     assert done.returncode == 0 and done.stdout.startswith("holdfastd ")
+
+
+def test_help_is_wrapped_and_names_values_plainly():
+    text = holdfastd("--help").stdout
+    assert max(map(len, text.splitlines())) <= 80
+    values = dict(re.findall(r"^  (--[a-z-]+)((?: \S+)*)", text, re.MULTILINE))
+    assert [values[flag] for flag in ("--lost", "--id", "--listen", "--check-config")] == [
+        " ID,...", " N", " HOST:PORT|unix:PATH", ""]
+    assert ("--name NAME This node's name, for people (default node-ID) --data-dir DIR Where the "
+            "cell's state lives (default /var/lib/holdfast as root, else $XDG_STATE_HOME/holdfast)"
+            ) in " ".join(text.split())
