@@ -2,6 +2,7 @@
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <memory>
+#include <sstream>
 
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/usage.h"
@@ -33,7 +34,10 @@ Values values_of(const CLI::Option& option) {
   Values values;
   // As add_choice() left them: "one|other".
   const std::string& text = option.get_option_text();
-  if (text.find('|') != std::string::npos) values.choices = CLI::detail::split(text, '|');
+  if (text.find('|') != std::string::npos) {
+    std::istringstream choices(text);
+    for (std::string choice; std::getline(choices, choice, '|');) values.choices.push_back(choice);
+  }
   const std::string kind = option.get_positional() ? option.get_name() : option.get_type_name();
   if (kind == "FILE") values.paths = "files";
   if (kind == "DIR") values.paths = "directories";
