@@ -206,18 +206,25 @@ PendingAcquire Lock::acquire_async(std::optional<nanoseconds> timeout, Done done
 std::future<std::optional<Grant>> Lock::acquire_async(std::optional<nanoseconds> timeout) {
   auto promise = std::make_shared<std::promise<std::optional<Grant>>>();
   auto future = promise->get_future();
+  auto fulfil = [promise](std::optional<Grant> grant, const Error* error) {
+    if (error == nullptr) promise->set_value(std::move(grant));
+    if (error != nullptr) promise->set_exception(std::make_exception_ptr(*error));
+    *promise = {};  // may free the result
+  };
+#ifdef __GLIBCXX__
   // A program's ThreadSanitizer sees get() wait for the third word of libstdc++'s shared state. It
   // must hear that we set that word, and overlook the promise's own work, which it sees in part.
   void** shared = nullptr;
   std::memcpy(&shared, static_cast<const void*>(&future), sizeof shared);
-  acquire_async(timeout, [promise, word = shared + 2](auto grant, const Error* error) {
+  acquire_async(timeout, [fulfil, word = shared + 2](auto grant, const Error* error) {
     HF_TELL_SANITIZER(__tsan_release, word);
     HF_TELL_SANITIZER(AnnotateIgnoreWritesBegin, __FILE__, __LINE__);
-    if (error == nullptr) promise->set_value(std::move(grant));
-    if (error != nullptr) promise->set_exception(std::make_exception_ptr(*error));
-    *promise = {};  // may free the result
+    fulfil(std::move(grant), error);
     HF_TELL_SANITIZER(AnnotateIgnoreWritesEnd, __FILE__, __LINE__);
   });
+#else
+  acquire_async(timeout, std::move(fulfil));
+#endif
   return future;
 }
 
