@@ -112,6 +112,12 @@ if missing.length() > 0
   error('Libraries or tools are missing, or older than meson.build says. On Debian: apt install '
     + ' '.join(missing))
 endif
+# Each major version needs its own workarounds, which docs/internals/workarounds.md lists.
+capnp_major = capnp_dep.version().split('.')[0]
+if capnp_major not in ['0', '1']
+  error('Cap\'n Proto @0@ is not supported: Holdfast needs a version from 0.9.2 to 1.x. '.format(
+    capnp_dep.version()) + 'Install one, and put it first in PATH and PKG_CONFIG_PATH.')
+endif
 
 # Where installed programs look for libholdfast, besides the system's places. Distributions want
 # no such path below /usr.

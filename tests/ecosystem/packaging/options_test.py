@@ -1,13 +1,14 @@
 """Meson's options, as a packager uses them."""
 
 import os
+import pathlib
 import re
 import sys
 
 import pytest
 
 from cell import ROOT
-from tools import attempt, introspect
+from tools import attempt, introspect, run
 
 
 def configure(build, *options, **env):
@@ -38,3 +39,30 @@ def test_missing_libraries_are_named_by_their_debian_packages(tmp_path):
                      PKG_CONFIG_LIBDIR=str(tmp_path), CMAKE="false")
     (packages,) = re.findall(r"ERROR: .* apt install (.*)", done.stdout)
     assert "libuv1-dev" in packages.split() and "libspdlog-dev" not in packages.split()
+
+
+def configure_with_capnp(version, folder):
+    """The installed Cap'n Proto claims to have this version."""
+    for name in "capnp", "capnp-rpc", "kj", "kj-async":
+        real = pathlib.Path(run("pkg-config", "--variable=pcfiledir", name).strip()) / f"{name}.pc"
+        text = real.read_text(encoding="utf-8")
+        text = text.replace(run("pkg-config", "--modversion", name).strip(), version)
+        (folder / real.name).write_text(text, encoding="utf-8")
+    return configure(folder / "build", "-Ddaemon=false", "-Dpython=false", "-Dquick=true",
+                     PKG_CONFIG_PATH=str(folder))
+
+
+@pytest.mark.parametrize("version, has_workaround", [("0.9.2", False), ("1.1.0", True)])
+def test_the_exit_workaround_is_compiled_only_for_capnp_1(tmp_path, version, has_workaround):
+    done = configure_with_capnp(version, tmp_path)
+    assert done.returncode == 0, done.stdout
+    commands = (tmp_path / "build/compile_commands.json").read_text(encoding="utf-8")
+    assert "at_exit.cc" in commands and ("capnp1_exit.cc" in commands) == has_workaround
+
+
+@pytest.mark.parametrize("version", ["2.0-dev", "10.0.0"])
+def test_an_unknown_major_version_of_capnp_is_rejected(tmp_path, version):
+    done = configure_with_capnp(version, tmp_path)
+    assert done.returncode != 0
+    assert (f"Cap'n Proto {version} is not supported: Holdfast needs a version from 0.9.2 to 1.x"
+            in done.stdout)

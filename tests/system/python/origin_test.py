@@ -130,6 +130,17 @@ def test_a_generator_stays_the_holder_when_a_debugger_comes_and_when_it_is_dropp
     assert not grant.held
 
 
+def test_a_generator_that_runs_the_event_loop_is_not_the_origin_of_its_callbacks():
+    def runs(loop):
+        found = loop.create_future()
+        loop.call_soon(lambda: found.set_result(origin.Origin()))
+        yield loop.run_until_complete(found), origin.Origin()
+
+    with contextlib.closing(asyncio.new_event_loop()) as loop:
+        of_callback, of_generator = next(runs(loop))
+    assert of_generator.generators and not of_callback.generators
+
+
 def test_an_acquire_walks_the_stack_as_often_beside_many_holders(session, name, monkeypatch):
     lock = session.shared_lock(name)
     walk, walks, holders = origin._suspendable_frames, [], []

@@ -5,14 +5,13 @@
 // waits, and exit() would end the thread in the middle: the lock stayed held until its lease ended.
 // So exit() waits, but no longer than kExitPatience, until every engine that runs owes nothing.
 // It does so after the destructors of the program's global objects, which may give locks back too.
-// Then the engines pause while Cap'n Proto 1 destroys its static objects: see ConstantNode.
 #pragma once
 
 #include "bindings/cpp/src/engine/engine.h"
 
 namespace holdfast::client {
 
-// On the engine's own thread; it waits out a pause. Without a loop the engine is about to end.
+// On the engine's own thread. Without a loop the engine is about to end.
 // exit() posts there and takes no engine's mutex, since a signal may have interrupted its holder.
 void note_running(Engine& engine, rpc::EventLoop* loop);
 void note_ended(Engine& engine);  // it has no promise left

@@ -56,7 +56,7 @@ def is_in_context(mark: Mark | None) -> bool:
 class _Name(str):
     """A generator's __qualname__, with the same text. It carries the generator's number.
 
-    docs/internals/library.md says why. A generator that is renamed after its start loses the
+    docs/internals/workarounds.md says why. A generator that is renamed after its start loses the
     number. If the name is copied to a function, a later generator at this address inherits it.
     """
 
