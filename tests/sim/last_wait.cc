@@ -158,8 +158,8 @@ void LastWait::wait_out_force() {
     if (is_taken()) holder_->stop();
   });
   if (random_.chance(0.7)) {
-    holder_->with_core([&](client::Core& core, base::Instant, client::Effects&) {
-      core.renew_every(session_, base::Duration::from_ms(options_.ttl_ms / 20));
+    holder_->with_core([&](client::Core& core, base::Instant now, client::Effects&) {
+      core.renew_every(session_, base::Duration::from_ms(options_.ttl_ms / 20), now);
     });
   }
   acquire(waiter_, {.ttl_ms = kPatientTtlMs});

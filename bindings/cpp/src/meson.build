@@ -2,6 +2,7 @@
 client_inc = include_directories('../include')
 core_sources = files(
   'core/agents.cc',
+  'core/causes.cc',
   'core/cell_choice.cc',
   'core/core.cc',
   'core/handlers/acquiring.cc',
@@ -11,6 +12,7 @@ core_sources = files(
   'core/handlers/leasing.cc',
   'core/handlers/releasing.cc',
   'core/handlers/renewing.cc',
+  'core/handlers/reporting.cc',
   'core/handlers/responses.cc',
   'core/handlers/sending.cc',
   'core/handlers/stopping.cc',

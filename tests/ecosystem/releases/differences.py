@@ -25,9 +25,9 @@ DIFFERENCES: dict[str, list[Edit]] = {
     "openapi.json has clearer descriptions. Each response is still checked by the old one.": [
         Edit("system/http/http_sessions_test.py", '"/v1/openapi.json").ok() == OPENAPI',
              '"/v1/openapi.json").ok()["paths"].keys() == OPENAPI["paths"].keys()')],
-    "The library may export functions that the release's record doesn't list.": [
+    "The library may export functions and enums that the release's record doesn't list.": [
         Edit("system/python/interface_test.py", '("function", "field", "value"))\n    assert not',
-             '("field", "value"))\n    assert not')],
+             '("field",))\n    assert not')],
     "--version names the commit of this build, which has a history. The release's copy has none.": [
         Edit("system/lockctl/lockctl_usage_test.py", '[0-9a-f]{7,}\\)" if commit else "")',
              '[0-9a-f]{7,}\\)")')],

@@ -252,9 +252,9 @@ void LibraryClient::on_opened(client::Outcome&& outcome, bool adopted, bool by_h
   });
   if (ride_out.ns == 0) return;
   // As `lockctl run` has it.
-  user_->process->with_core([&](client::Core& core, base::Instant, client::Effects&) {
+  user_->process->with_core([&](client::Core& core, base::Instant now, client::Effects&) {
     core.set_end_note(session->id, "exit 0");
-    if (random_.chance(0.5)) core.renew_every(session->id, session->ttl / 10);
+    if (random_.chance(0.5)) core.renew_every(session->id, session->ttl / 10, now);
   });
 }
 

@@ -101,6 +101,13 @@ class HOLDFAST_API Error : public std::runtime_error {
   std::vector<std::pair<std::string, std::string>> detail_;
 };
 
+// The severity of a log record. See Cell::on_log().
+enum class LogLevel {
+  debug,    // connection attempts and retries
+  info,     // leader changes, recoveries, and losses that reach an on_lost callback
+  warning,  // overdue renewals, suspensions, and all other losses
+};
+
 // A reading of CLOCK_BOOTTIME, early enough however NTP slews that clock until then.
 struct Deadline {
   nanoseconds boottime{0};
@@ -526,6 +533,13 @@ class HOLDFAST_API Cell {
   void force_release_async(std::string_view name, uint64_t token, std::string reason,
                            Finished done);
 
+  // Calls back with each log record of this level or a higher one. The text is one line of UTF-8,
+  // and is valid only during the call. Unlike other callbacks, this one runs on a separate thread
+  // and may block: records are then queued, up to 1000, and further ones are dropped and counted.
+  // A second call replaces the callback. close() waits up to 250 ms for the remaining records, and
+  // then discards them. A call that is under way may outlast it.
+  void on_log(LogLevel level, std::function<void(LogLevel level, std::string_view text)> callback);
+
   // Closes every session and ends the thread. Also done when the last handle goes.
   void close();
 
@@ -619,6 +633,9 @@ class HOLDFAST_API Session {
   bool alive() const;      // certainly alive now, by the local deadline
   bool suspended() const;  // past that deadline, and not lost yet; see SessionOptions::ride_out
   bool over() const;       // neither: lost, closed or detached
+  // Why the session was lost, why its renewal is overdue, or why its close is still unconfirmed, as
+  // text for people. Otherwise empty. It waits up to 200 ms for the cell's thread.
+  std::string loss_cause() const;
   // The callback for each suspension, and for each return from one. It replaces an earlier one.
   void on_suspended(std::function<void()> callback);
   void on_resumed(std::function<void()> callback);
@@ -703,6 +720,7 @@ class HOLDFAST_API Grant {
   std::vector<uint32_t> permit_numbers() const;
   bool held() const;  // certainly held now, by the local deadline
   bool over() const;  // lost or released. In a suspended session a grant is neither held nor over.
+  std::string loss_cause() const;  // as Session::loss_cause(); also for max_hold and force
   // True as soon as it is held; false at the timeout. Errors: lock_lost, not_held.
   bool wait_held(std::optional<nanoseconds> timeout = std::nullopt);
   void wait_held_async(std::optional<nanoseconds> timeout, Callback<bool> done);

@@ -8,6 +8,7 @@
 #include "bindings/cpp/src/api/reading.h"
 #include "bindings/cpp/src/core/lease_time.h"
 #include "bindings/cpp/src/wire/link_setup.h"
+#include "bindings/cpp/src/wire/log_setting.h"
 #include "lockcore/base/lease_text.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/locks/validate.h"
@@ -18,10 +19,10 @@ namespace holdfast {
 namespace detail {
 
 CellState::CellState(client::Options options, client::LinkSetup links,
-                     const std::string& own_program)
+                     const std::string& own_program, std::optional<LogLevel> stderr_level)
     : sessions(*this, options.request_timeout),
       engine(std::make_unique<Engine>(std::move(options), client::seed_from_system(),
-                                      std::move(links))),
+                                      std::move(links), stderr_level)),
       program(client::owner_field(own_program)) {}
 
 CellState::~CellState() {
@@ -101,7 +102,8 @@ Cell Cell::connect(CellOptions options) {
   const Location location = locate(options);
   client::Options of_core = core_options(options, location);
   return Cell(client::make_process_bound<detail::CellState>(
-      std::move(of_core), client::link_setup(location), options.program));
+      std::move(of_core), client::link_setup(location), options.program,
+      client::stderr_log_level(options)));
 }
 
 void Cell::close() {

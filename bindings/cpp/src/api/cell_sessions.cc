@@ -37,8 +37,7 @@ void CellSessions::provide(uint64_t ttl_ms, const std::shared_ptr<Wait>& wait, A
   slot.parked.push_back({wait, std::move(asks), std::move(then), now});
   // A try ends a moment after its open would fail, since that failure says more.
   const base::Duration least = wait->tries ? request_timeout_ + kRetryPause : kLeastTimeToOpen;
-  fail_at(std::max(wait->until, now + least), wait,
-          {Code::unavailable, "no active leader answered in time to open a session"});
+  time_out_at(std::max(wait->until, now + least), wait);
   open(ttl_ms);
 }
 
@@ -163,6 +162,19 @@ void CellSessions::fail_at(base::Instant at, const std::shared_ptr<Wait>& wait,
   if (at == base::kNever) return;
   cell_.engine->call_at(at, [weak = std::weak_ptr(wait), failure] {
     if (const auto late = weak.lock()) late->cell->sessions.fail(*late, failure);
+  });
+}
+
+// The message describes the endpoints as they are when the time is up.
+void CellSessions::time_out_at(base::Instant at, const std::shared_ptr<Wait>& wait) {
+  if (at == base::kNever) return;
+  cell_.engine->call_at(at, [weak = std::weak_ptr(wait), since = rpc::boottime_now()] {
+    const auto late = weak.lock();
+    if (late == nullptr) return;
+    const std::string cause = late->cell->engine->core().outage_cause(since, rpc::boottime_now());
+    late->cell->sessions.fail(
+        *late,
+        {Code::unavailable, "no active leader answered in time to open a session (" + cause + ")"});
   });
 }
 

@@ -74,6 +74,7 @@ class CellSessions {
   void cancel_if_unwanted(const Slot& slot);  // its open
   void on_exit();
   void fail_at(base::Instant at, const std::shared_ptr<Wait>& wait, const client::Failure& failure);
+  void time_out_at(base::Instant at, const std::shared_ptr<Wait>& wait);
 
   CellState& cell_;
   const base::Duration request_timeout_;

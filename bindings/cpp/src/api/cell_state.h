@@ -46,7 +46,8 @@ base::LeaseId lease_named(std::string_view text);  // throws invalid_argument
 struct Feed;
 
 struct CellState : std::enable_shared_from_this<CellState> {
-  CellState(client::Options options, client::LinkSetup links, const std::string& program);
+  CellState(client::Options options, client::LinkSetup links, const std::string& program,
+            std::optional<LogLevel> stderr_level);
   ~CellState();
 
   // Starts a call: begin(core, ref, now, effects), on the engine's thread; `done` gets its outcome
@@ -196,6 +197,7 @@ struct GrantState {
   const std::shared_ptr<client::Hold> hold;
   std::atomic<bool> released{false};
   std::atomic<bool> was_lost{false};  // as its release has said
+  std::string release_error;          // what it has said; written once, before was_lost
 };
 
 template <class Begin>

@@ -5,6 +5,7 @@
 #include <cstring>
 
 #include "bindings/cpp/src/api/cell_state.h"
+#include "bindings/cpp/src/api/loss_forwarder.h"
 
 namespace holdfast {
 
@@ -121,7 +122,7 @@ void begin_acquire(Acquiring acquiring) {
       });
 }
 
-void fail_not_held(const GrantState& grant, const char* why, const Finished& done) {
+void fail_not_held(const GrantState& grant, const std::string& why, const Finished& done) {
   const Error error(Code::not_held, "'" + grant.lock->name + "' " + why);
   if (done) done(&error);
 }
@@ -129,7 +130,9 @@ void fail_not_held(const GrantState& grant, const char* why, const Finished& don
 // Gives the hold back, once; `done` may be empty.
 void release_grant(const std::shared_ptr<GrantState>& grant, Finished done) {
   if (grant->released.exchange(true)) {
-    return fail_not_held(*grant, grant->was_lost ? "was lost" : "was released already", done);
+    const std::string why =
+        grant->was_lost ? "was lost (" + grant->release_error + ")" : "was released already";
+    return fail_not_held(*grant, why, done);
   }
   const Instant asked_at = rpc::boottime_now();
   const bool was_lost = grant->hold->left(asked_at).ns == 0;
@@ -140,13 +143,21 @@ void release_grant(const std::shared_ptr<GrantState>& grant, Finished done) {
     if (was_lost) grant->lock->add_loser(holding.mapped().asker);
   }
   Engine& engine = *grant->cell().engine;
-  auto release = [&engine, grant, asked_at](Finished taken) {
+  auto release = [&engine, grant, asked_at, was_lost](Finished taken) {
     grant->session->watchers.erase(grant->hold->facts.id);
+    grant->hold->set_has_loss_handler(false);
+    // After a pause the program may see the deadline first. The log must still name this lock.
+    if (was_lost && !engine.stopping()) {
+      engine.with_core([](Core& core, Instant now, Effects& fx) { core.check_deadlines(now, fx); });
+    }
     const bool is_awaited = taken != nullptr;
     auto note_loss = [weak = std::weak_ptr(grant), tell = std::move(taken)](const Error* error) {
       const auto lost =
           error != nullptr && error->code() == Code::lock_lost ? weak.lock() : nullptr;
-      if (lost) lost->was_lost = true;
+      if (lost) {
+        lost->release_error = error->what();
+        lost->was_lost = true;
+      }
       tell(error);
     };
     const Ref ref = is_awaited ? engine.expect(report(std::move(note_loss))) : 0;
@@ -167,9 +178,11 @@ bool tell_if_held(const GrantState& grant, Instant until, const Callback<bool>& 
     const auto loss = grant.hold->loss();
     const bool is_given_back = grant.released || grant.session->closed || !grant.cell().is_open();
     const std::string name = "'" + grant.lock->name + "'";
+    const std::string lost = client::with_cause(
+        name + " was lost", grant.cell().engine->core().loss_cause(*grant.hold, now));
     const Error error = loss            ? to_error(*loss)
                         : is_given_back ? Error(Code::not_held, name + " was released already")
-                                        : Error(Code::lock_lost, name + " was lost");
+                                        : Error(Code::lock_lost, lost);
     done(std::nullopt, &error);
     return true;
   }
@@ -425,10 +438,13 @@ void Grant::release_async(Finished done) {
 }
 
 void Grant::on_lost(std::function<void(const Error& why)> callback) {
-  unmoved(state_)->cell().run([state = state_, callback = detail::or_ignore(std::move(callback))] {
+  const bool is_handler = detail::handles_loss(callback);
+  unmoved(state_)->cell().run([state = state_, is_handler,
+                               callback = detail::or_ignore(std::move(callback))] {
     detail::SessionState& session = *state->session;
     if (state->released || session.closed) return;
     if (const auto loss = state->hold->loss()) return callback(detail::to_error(*loss));
+    state->hold->set_has_loss_handler(is_handler);
     // A release removes the watcher only on this thread, which may be telling of a loss by then.
     session.watchers[state->hold->facts.id] = [weak = std::weak_ptr(state), callback](auto& why) {
       if (const auto grant = weak.lock(); grant && !grant->released) callback(why);

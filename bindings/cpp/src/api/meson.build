@@ -2,6 +2,7 @@ library_sources += files(
   'admin.cc',
   'cell.cc',
   'cell_sessions.cc',
+  'diagnostics.cc',
   'errors.cc',
   'history.cc',
   'keys.cc',

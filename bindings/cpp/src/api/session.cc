@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "bindings/cpp/src/api/cell_state.h"
+#include "bindings/cpp/src/api/loss_forwarder.h"
 #include "bindings/cpp/src/core/lease_time.h"
 #include "lockcore/base/lease_text.h"
 #include "lockcore/locks/validate.h"
@@ -28,6 +29,7 @@ std::shared_ptr<SessionState> SessionState::watching(const std::shared_ptr<CellS
                                                      SessionOptions options,
                                                      const client::Opened& opened) {
   auto state = client::make_process_bound<SessionState>(cell, std::move(options), opened);
+  if (handles_loss(state->options.on_lost)) cell->engine->core().note_loss_handler(state->id);
   cell->engine->watch_session(opened.session,
                               [weak = std::weak_ptr(state)](const client::SessionEvent& event) {
                                 if (auto session = weak.lock()) session->on_event(event);
@@ -164,8 +166,9 @@ void Session::renew_every(milliseconds interval) {
   if (interval.count() <= 0) throw Error(Code::invalid_argument, "an interval must be above 0");
   const auto ms = std::min(static_cast<uint64_t>(interval.count()), base::kMaxLeaseTtlMs);
   state_->cell->run([state = state_, ms] {
-    state->cell->engine->with_core(
-        [&](Core& core, Instant, Effects&) { core.renew_every(state->id, client::ttl_of(ms)); });
+    state->cell->engine->with_core([&](Core& core, Instant now, Effects&) {
+      core.renew_every(state->id, client::ttl_of(ms), now);
+    });
   });
 }
 
@@ -221,7 +224,10 @@ void Session::close() {
 
 OpenedLease Session::detach() {
   state_->cell->check_fork();
-  if (!state_->certainty->end()) throw Error(Code::lease_lost, "the session is over");
+  if (!state_->certainty->end()) {
+    const std::string cause = state_->closed ? "" : loss_cause();
+    throw Error(Code::lease_lost, client::with_cause("the session is over", cause));
+  }
   state_->closed = true;
   detail::CallEnd end;
   auto detaching = [&] {

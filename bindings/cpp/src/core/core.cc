@@ -10,6 +10,7 @@
 #include "bindings/cpp/src/core/handlers/leasing.h"
 #include "bindings/cpp/src/core/handlers/releasing.h"
 #include "bindings/cpp/src/core/handlers/renewing.h"
+#include "bindings/cpp/src/core/handlers/reporting.h"
 #include "bindings/cpp/src/core/handlers/responses.h"
 #include "bindings/cpp/src/core/handlers/sending.h"
 #include "bindings/cpp/src/core/handlers/stopping.h"
@@ -19,12 +20,26 @@ namespace holdfast::client {
 
 using base::Instant;
 
+namespace {
+
+void lose_overdue(CoreState& s, Effects& fx) {
+  leasing::watch_sessions(s, fx);
+  for (const auto& hold : s.holds.take_overdue(s.now, fx)) releasing::give_back(s, 0, *hold, fx);
+}
+
+}  // namespace
+
 Core::Core(Options options, uint64_t seed)
     : state_(std::make_unique<CoreState>(std::move(options), seed)) {}
 
 Core::~Core() = default;
 
 CoreState& Core::begin_event(Instant now) {
+  // The driver calls on_timer() at next_timer(). If it is late, this process did not run.
+  if (now - state_->now >= kShortestPause) {
+    const Instant due = std::max(next_timer(), state_->now);
+    if (due <= now - kShortestPause) state_->causes.on_pause(due, now);
+  }
   state_->now = now;
   state_->calls.recycle();
   state_->sessions.recycle();
@@ -97,13 +112,17 @@ void Core::set_ttl(Ref ref, SessionId session, uint64_t ttl_ms, Instant now, Eff
   end_event(fx);
 }
 
-void Core::renew_every(SessionId id, base::Duration interval) {
-  Sessions& sessions = state_->sessions;
+void Core::renew_every(SessionId id, base::Duration interval, Instant now) {
+  Sessions& sessions = begin_event(now).sessions;
   if (Session* session = sessions.find_alive(id)) sessions.renew_every(*session, interval);
 }
 
 void Core::set_end_note(SessionId id, std::string note) {
   if (Session* session = state_->sessions.find_alive(id)) session->end_note = std::move(note);
+}
+
+void Core::note_loss_handler(SessionId id) {
+  if (Session* session = state_->sessions.find_alive(id)) session->has_loss_handler = true;
 }
 
 void Core::cancel(CallId call, Instant now, Effects& fx) {
@@ -177,7 +196,9 @@ void Core::shut_down(Instant now, Effects& fx) {
 // -- events ---------------------------------------------------------------------------------------
 
 void Core::on_connected(ConnectionId connection, Instant now, Effects& fx, Route route) {
-  sending::on_connected(begin_event(now), connection, route, fx);
+  CoreState& s = begin_event(now);
+  reporting::on_connected(s, connection, route, fx);
+  sending::on_connected(s, connection, route, fx);
   end_event(fx);
 }
 
@@ -200,6 +221,7 @@ void Core::on_progress(ConnectionId connection, Instant now, Effects& fx) {
 void Core::on_disconnected(ConnectionId connection, const std::string& why, Instant now,
                            Effects& fx) {
   CoreState& s = begin_event(now);
+  reporting::on_disconnected(s, connection, why, fx);
   sending::close_kept(s, connection, fx);
   s.router.on_disconnected(connection, why, now);
   if (s.lifeline.is(connection)) s.lifeline.on_disconnected(now);
@@ -208,7 +230,9 @@ void Core::on_disconnected(ConnectionId connection, const std::string& why, Inst
 }
 
 void Core::on_turned_away(ConnectionId connection, const Failure& why, Instant now, Effects& fx) {
-  sending::on_turned_away(begin_event(now), connection, why, fx);
+  CoreState& s = begin_event(now);
+  reporting::on_disconnected(s, connection, why.message, fx);
+  sending::on_turned_away(s, connection, why, fx);
   end_event(fx);
 }
 
@@ -226,10 +250,18 @@ void Core::on_timer(Instant now, Effects& fx) {
   while (Op* op = s.calls.due(now)) {
     op->deadline <= now ? deadlines::on_deadline(s, *op, fx) : s.outbox.resubmit(*op);
   }
-  leasing::watch_sessions(s, fx);
-  for (const auto& hold : s.holds.take_overdue(now, fx)) releasing::give_back(s, 0, *hold, fx);
+  lose_overdue(s, fx);
   s.router.on_timer(s.outbox.load(), now, fx);
   end_event(fx);
+}
+
+void Core::check_deadlines(Instant now, Effects& fx) {
+  lose_overdue(begin_event(now), fx);
+  end_event(fx);
+}
+
+void Core::on_slow_callback(Instant began, Instant now) {
+  state_->causes.on_slow_callback(began, now);
 }
 
 Instant Core::next_timer() const {
@@ -252,6 +284,27 @@ bool Core::owes() {
 bool Core::was_sent(CallId call) {
   const Op* op = state_->calls.find(call);
   return op != nullptr && op->attempts > 0;
+}
+
+// A closed session stays known until the cell has confirmed the close.
+std::string Core::loss_cause(SessionId id, Instant now) {
+  CoreState& s = *state_;
+  if (std::string cause = s.causes.of_loss(id); !cause.empty()) return cause;
+  const Session* session = s.sessions.find(id);
+  if (session == nullptr) return {};
+  if (!session->alive) return s.causes.of_outage(session->good_sent, now);
+  // A renewal is sent after a third of the TTL at the latest.
+  const bool is_overdue = now - session->good_sent > session->ttl * 2 / 5;
+  return is_overdue ? s.causes.of_late_renewal(*session, now) : "";
+}
+
+std::string Core::loss_cause(const Hold& hold, Instant now) {
+  if (hold.loss()) return hold.loss_cause();
+  return state_->holds.keeps(hold) ? loss_cause(hold.session(), now) : "";
+}
+
+std::string Core::outage_cause(Instant since, Instant now) const {
+  return state_->causes.of_outage(since, now);
 }
 
 const Session* Core::session(SessionId id) {

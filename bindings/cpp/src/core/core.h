@@ -114,9 +114,11 @@ class Core {
   // Changes the TTL, and then renews. Renewed.
   void set_ttl(Ref ref, SessionId session, uint64_t ttl_ms, base::Instant now, Effects& fx);
   // From now on the session is renewed at least this often.
-  void renew_every(SessionId session, base::Duration interval);
+  void renew_every(SessionId session, base::Duration interval, base::Instant now);
   // The note that the session's later releases and its close leave in the history.
   void set_end_note(SessionId session, std::string note);
+  // The program has an on_lost callback for the session, so its loss is logged as info.
+  void note_loss_handler(SessionId session);
   // Ends an acquire, convert or read with `cancelled`; does nothing if it is over. An acquire that
   // went ahead takes its open with it, which ends with `unavailable`.
   void cancel(CallId call, base::Instant now, Effects& fx);
@@ -158,10 +160,20 @@ class Core {
   void on_response(RequestId request, Response response, base::Instant now, Effects& fx);
   void on_timer(base::Instant now, Effects& fx);
   base::Instant next_timer() const;
+  // The part of on_timer() that loses sessions and holds. After a pause of the process, the program
+  // may see a deadline pass before the timer fires.
+  void check_deadlines(base::Instant now, Effects& fx);
+  // The driver has spent the time since `began` in the program's callbacks.
+  void on_slow_callback(base::Instant began, base::Instant now);
 
   // -- what is known ------------------------------------------------------------------------------
   bool owes();  // the cell doesn't know yet of a lock or a lease that was given back
   bool was_sent(CallId call);
+  // For people. Why the session or the hold is lost, or is about to be; empty if it is healthy.
+  std::string loss_cause(SessionId session, base::Instant now);
+  std::string loss_cause(const Hold& hold, base::Instant now);
+  // For people. Each endpoint and its error, for a call that began at `since`.
+  std::string outage_cause(base::Instant since, base::Instant now) const;
   const Session* session(SessionId id);
   const Router& router() const;
   size_t under_way() const;

@@ -1,5 +1,7 @@
 #include "bindings/cpp/src/core/holds.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <set>
 #include <utility>
@@ -16,7 +18,9 @@ using base::kNever;
 
 namespace {
 
-Failure failure_of(const Hold& hold, Code code, const char* what) {
+constexpr size_t kMaxLoggedNames = 3;
+
+Failure failure_of(const Hold& hold, Code code, const std::string& what) {
   return {code, "'" + hold.facts.lock + "' " + what, {}};
 }
 
@@ -25,6 +29,10 @@ Failure closed_with_session(const Hold& hold) {
 }
 
 }  // namespace
+
+std::string loss_record(const std::string& lock, base::Token token, std::string_view cause) {
+  return fmt::format("lost '{}' with token {}: {}", lock, token.value, cause);
+}
 
 // The certainty ends at the max_hold by the clock, also while the timer has not fired yet.
 Hold::Hold(Facts own_facts, base::Token token, base::Mode mode, const Claimant& claimant)
@@ -45,10 +53,16 @@ std::optional<Failure> Hold::loss() const {
     return failure_of(*this, Code::lock_lost, "was held for longer than its max_hold");
   }
   if (stage_ == Stage::kSessionLost) {
-    return Failure{Code::lock_lost, "the lock was lost with its session", {}};
+    return Failure{Code::lock_lost, "the lock was lost with its session: " + *session_loss_, {}};
   }
   if (loss_ == Loss::kForced) return failure_of(*this, Code::lock_lost, "was taken away by force");
   return std::nullopt;
+}
+
+std::string Hold::loss_cause() const {
+  if (is_overdue()) return "it was held for longer than its max_hold";
+  if (stage_ == Stage::kSessionLost) return *session_loss_;
+  return loss_ == Loss::kForced ? kByForce : "";
 }
 
 // -- beginning and ending -------------------------------------------------------------------------
@@ -70,6 +84,8 @@ std::shared_ptr<Hold> Holds::add(Hold::Facts facts, base::Token token, base::Mod
 void Holds::lose(Hold& hold, Hold::Loss loss, Effects& fx) {
   hold.certainty_.end();
   hold.loss_ = loss;
+  fx.log(hold.has_loss_handler_ ? LogLevel::info : LogLevel::warning,
+         loss_record(hold.facts.lock, hold.token(), hold.loss_cause()));
   fx.session_events.push_back({hold.session(), HoldLost{hold.facts.id, *hold.loss()}});
 }
 
@@ -84,16 +100,42 @@ void Holds::forget(Hold& hold, Hold::Stage stage) {
   holds_.at(hold.session()).erase(hold.facts.id);
 }
 
-void Holds::end_session(SessionId session, bool is_closed, Effects& fx) {
+void Holds::end_session(SessionId session, const Failure* loss, Effects& fx) {
+  const bool is_closed = loss == nullptr;
+  const auto cause = is_closed ? nullptr : std::make_shared<const std::string>(loss->message);
   const OfSession& kept = holds_[session];
   while (!kept.empty()) {
     const std::shared_ptr<Hold> hold = kept.begin()->second;
+    hold->session_loss_ = cause;
     forget(*hold, is_closed ? Hold::Stage::kSessionClosed : Hold::Stage::kSessionLost);
     if (const Ref ref = std::exchange(hold->release_, std::nullopt).value_or(0); ref != 0) {
       fx.completions.push_back({ref, is_closed ? closed_with_session(*hold) : *hold->loss()});
     }
   }
   holds_.erase(session);
+}
+
+// -- for the log ----------------------------------------------------------------------------------
+
+std::string Holds::names_of(SessionId session) const {
+  const auto kept = holds_.find(session);
+  if (kept == holds_.end()) return {};
+  std::string names;
+  size_t count = 0;
+  for (const auto& [id, hold] : kept->second) {
+    if (count == kMaxLoggedNames) {
+      return fmt::format("{} and {} more", names, kept->second.size() - count);
+    }
+    names += fmt::format("{}'{}'", count++ == 0 ? "" : ", ", hold->facts.lock);
+  }
+  return names;
+}
+
+bool Holds::all_have_loss_handlers(SessionId session) const {
+  const auto kept = holds_.find(session);
+  if (kept == holds_.end() || kept->second.empty()) return false;
+  return std::ranges::all_of(kept->second,
+                             [](const auto& each) { return each.second->has_loss_handler_; });
 }
 
 // -- owners ---------------------------------------------------------------------------------------
@@ -127,7 +169,7 @@ std::optional<Failure> Holds::refuse_conversion(const Hold& hold, Instant now) c
     return failure_of(hold, Code::not_held, "was released already");
   }
   if (!keeps(hold) || hold.loss_ != Hold::Loss::kNone || hold.facts.ends <= now) {
-    return failure_of(hold, Code::lock_lost, "was lost");
+    return failure_of(hold, Code::lock_lost, with_cause("was lost", hold.loss_cause()));
   }
   if (hold.conversion_ == 0) return std::nullopt;
   return failure_of(hold, Code::invalid_argument, "waits for another mode already");
@@ -146,11 +188,14 @@ void Holds::end_conversion(const std::shared_ptr<Hold>& hold) {
 
 // -- giving back ----------------------------------------------------------------------------------
 
-std::optional<Failure> Holds::release(Hold& hold, Instant asked_at) {
+std::optional<Failure> Holds::release(Hold& hold, Instant asked_at, Effects& fx) {
   hold.certainty_.end();
   // The program may have seen the max_hold pass before the timer fired.
   const bool is_late = hold.facts.ends <= asked_at && !HF_MUTANT(late_release_succeeds);
-  if (is_late && keeps(hold) && hold.loss_ == Hold::Loss::kNone) hold.loss_ = Hold::Loss::kOverdue;
+  if (is_late && keeps(hold) && hold.loss_ == Hold::Loss::kNone) {
+    hold.loss_ = Hold::Loss::kOverdue;
+    fx.log(LogLevel::warning, loss_record(hold.facts.lock, hold.token(), hold.loss_cause()));
+  }
   if (hold.is_overdue() && !hold.facts.terms.release_by_hand) return hold.loss();
   switch (hold.stage_) {
     case Hold::Stage::kKept: return std::nullopt;

@@ -32,6 +32,10 @@ struct HoldTerms {
   uint64_t object = 0;           // names the Lock that acquires; an agent holds it once. 0: none
 };
 
+constexpr const char* kByForce = "it was taken away by force";
+// The log's text for a hold that is lost while its session lives on.
+std::string loss_record(const std::string& lock, base::Token token, std::string_view cause);
+
 // One grant. The core shares it with the program's handle.
 class Hold {
  public:
@@ -60,6 +64,8 @@ class Hold {
   SessionId session() const { return claimant_.session; }
   base::AgentId agent_at_cell() const { return claimant_.at_cell; }
   std::optional<Failure> loss() const;  // why the hold is lost; nothing: it isn't
+  std::string loss_cause() const;       // the same without the lock's name; empty: it isn't
+  void set_has_loss_handler(bool has) { has_loss_handler_ = has; }  // an on_lost callback
   bool is_overdue() const { return loss_ == Loss::kOverdue; }
 
  private:
@@ -75,6 +81,8 @@ class Hold {
   Claimant claimant_;
   Loss loss_ = Loss::kNone;
   Stage stage_ = Stage::kKept;
+  bool has_loss_handler_ = false;
+  std::shared_ptr<const std::string> session_loss_;  // its cause, in the stage kSessionLost
   uint32_t losses_checked_ = 0;  // the lease's count of losses when the cell last confirmed it
   CallId conversion_ = 0;        // under way
   std::optional<Ref> release_;   // the caller of a release that waits for the conversion
@@ -102,7 +110,11 @@ class Holds {
                             const Claimant& claimant);
   bool is_held_by(uint64_t object, base::AgentId owner) const;
   void hand_over(Hold& hold, base::AgentId owner);
-  void end_session(SessionId session, bool is_closed, Effects& fx);
+  void end_session(SessionId session, const Failure* loss, Effects& fx);  // null: it was closed
+
+  // -- for the log --------------------------------------------------------------------------------
+  std::string names_of(SessionId session) const;         // "'a', 'b', 'c' and 2 more"
+  bool all_have_loss_handlers(SessionId session) const;  // false if it has no hold
 
   // -- converting ---------------------------------------------------------------------------------
   std::optional<Failure> refuse_conversion(const Hold& hold, base::Instant now) const;
@@ -115,7 +127,7 @@ class Holds {
 
   // -- giving back --------------------------------------------------------------------------------
   // The program released the hold at `asked_at`. Returns the answer if the release has failed.
-  std::optional<Failure> release(Hold& hold, base::Instant asked_at);
+  std::optional<Failure> release(Hold& hold, base::Instant asked_at, Effects& fx);
   bool keeps(const Hold& hold) const { return hold.stage_ == Hold::Stage::kKept; }
   // Returns 0, and forgets the hold: its token goes back now. Or returns the conversion that has to
   // end first, because until then nobody knows the token.

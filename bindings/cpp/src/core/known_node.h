@@ -91,6 +91,7 @@ struct KnownNode {
   bool was_silent = false;         // the last connection was overdue
   bool was_mute = false;           // although something had accepted it
   std::string last_error;          // why it couldn't be reached; empty: it could
+  std::string earlier_error;       // the same, but kept until the node has answered
   std::string stranger;            // says which other cell answered here; empty: none did
   std::optional<Failure> refusal;  // how the last attempt ended, if TLS or a ban ended it
 };

@@ -46,6 +46,15 @@ Failure cell_closed() {
   return {Code::cancelled, "the connection to the cell was closed", {{"connection", "closed"}}};
 }
 
+std::string with_cause(std::string text, std::string_view cause) {
+  if (!cause.empty()) text.append(": ").append(cause);
+  return text;
+}
+
+std::string with_address(const std::string& address, const std::string& error) {
+  return error.starts_with(address) ? error : address + ": " + error;
+}
+
 std::optional<std::string> detail_of(const base::Error& error, std::string_view name) {
   for (const auto& [key, value] : error.detail) {
     if (key == name) return value;

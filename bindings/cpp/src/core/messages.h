@@ -51,6 +51,10 @@ struct Failure {
 Failure to_failure(const base::Error& error);
 Failure lock_lost(const std::string& why);
 Failure cell_closed();
+// "text: cause", or only the text if the cause is empty.
+std::string with_cause(std::string text, std::string_view cause);
+// "address: error". The system's errors may begin with the address already.
+std::string with_address(const std::string& address, const std::string& error);
 std::optional<std::string> detail_of(const base::Error& error, std::string_view name);
 std::optional<uint64_t> number_in(const base::Error& error, std::string_view name);  // likewise
 
@@ -305,11 +309,16 @@ struct Effects {
     ConnectionId connection = 0;
     RequestId request = 0;
   };
+  struct LogRecord {
+    LogLevel level = LogLevel::debug;
+    std::string text;  // not escaped yet
+  };
   std::vector<Connect> connects;
   std::vector<Relay> relays;
   std::vector<Send> sends;
   std::vector<Drop> drops;
   std::vector<ConnectionId> closes;
+  std::vector<LogRecord> log_records;
   std::vector<Completion> completions;
   std::vector<SessionEvent> session_events;
   bool shut_down = false;  // all is said: the driver may end
@@ -317,12 +326,14 @@ struct Effects {
   void complete(Ref ref, Outcome&& outcome) {
     if (ref != 0) completions.push_back({ref, std::move(outcome)});
   }
+  void log(LogLevel level, std::string text) { log_records.push_back({level, std::move(text)}); }
   void clear() {
     connects.clear();
     relays.clear();
     sends.clear();
     drops.clear();
     closes.clear();
+    log_records.clear();
     completions.clear();
     session_events.clear();
     shut_down = false;

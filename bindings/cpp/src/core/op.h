@@ -110,6 +110,7 @@ struct Op {
   bool wait = false;                 // its answer may take for ever
   bool deadline_until_sent = false;  // the deadline falls away with the first sending
   bool heard = false;                // the cell has applied the command, and read its OpId
+  bool is_of_lost_hold = false;      // kRelease: the hold's loss has been logged already
   uint32_t losses = 0;  // kAcquire: so many losses of its session are known to be of other grants
   CallId check = 0;     // kAcquire: its last GrantCheck
 

@@ -71,23 +71,29 @@ std::string Router::complaint(Instant now) const {
   std::string text = objection_;
   for (const Node& node : nodes_) {
     if (node.claims_lead && !objection_.empty()) continue;
+    // While a leader is known nobody asks the other nodes, so only their errors mean anything.
+    if (leader() != 0 && node.connection != leader() && node.last_error.empty()) continue;
     if (!text.empty()) text += "; ";
-    if (!node.stranger.empty() && !node.is_shown()) {
-      text += node.stranger;
-      continue;
-    }
-    // What the system said may begin with the address.
-    if (!node.last_error.starts_with(node.address)) text += node.address + ": ";
-    if (node.state == Node::State::kUp) {
-      // Who has answered so far is asked again and again: the last answer may be on its way.
-      const Duration patience = node.answered ? kPingWait : Duration{};
-      const bool is_silent = node.owes_since() <= now - patience;
-      text += is_silent ? "no answer" : "knows no active leader";
-    } else {
-      text += node.last_error.empty() ? "not reached" : node.last_error;
-    }
+    const bool is_stranger = !node.stranger.empty() && !node.is_shown();
+    text += is_stranger ? node.stranger : with_address(node.address, condition_of(node, now));
   }
   return text;
+}
+
+std::string Router::condition_of(const Node& node, Instant now) const {
+  if (node.state != Node::State::kUp) {
+    return node.last_error.empty() ? "not reached" : node.last_error;
+  }
+  // With TLS 1.3, each new connection is up for a moment before the node rejects a certificate.
+  if (!node.answered && !node.was_silent && !node.earlier_error.empty()) {
+    return "no answer yet, after: " + node.earlier_error;
+  }
+  // Who has answered so far is asked again and again: the last answer may be on its way.
+  const Duration patience = node.answered ? kPingWait : Duration{};
+  if (node.owes_since() <= now - patience) return "no answer";
+  if (node.connection == leader()) return "is the leader";
+  if (node.names != kNoNode) return "names " + nodes_[node.names].address + " as the leader";
+  return "knows no active leader";
 }
 
 std::optional<Failure> Router::refusal() const {
@@ -182,6 +188,7 @@ void Router::connect(uint32_t index, Instant now, Effects& fx) {
   node.seen_news = 0;
   // After a detour that failed, the address is tried again: it may be the member's by now.
   node.is_detour = node.is_displaced || (!node.stranger.empty() && !node.is_detour);
+  fx.log(LogLevel::debug, "connecting to " + node.address);
   fx.connects.push_back({node.connection, node.address, node.is_detour, 0, node.turn});
 }
 
@@ -193,7 +200,7 @@ void Router::fail(Node& node, const std::string& why, Instant now) {
   node.names = kNoNode;
   node.is_absent = !node.answered;
   node.failed_at = now;
-  node.last_error = why;
+  node.last_error = node.earlier_error = why;
   note_failed_relays(node);
   node.refusal.reset();
   // Growing waits are for a cell that is gone altogether. While others answer, this one is as

@@ -210,6 +210,7 @@ class Router {
   static void note_failed_relays(Node& target);
 
   // router.cc
+  std::string condition_of(const Node& node, base::Instant now) const;
   uint32_t find_and_keep(uint64_t id, const std::string& address, uint64_t cell);
   void fail(Node& node, const std::string& why, base::Instant now);
   bool is_own_cell(uint64_t cell) const;

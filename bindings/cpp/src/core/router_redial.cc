@@ -44,6 +44,7 @@ void Router::on_overdue(uint32_t index, Instant now, Effects& fx) {
   const bool is_kept = may_keep && kept_.try_emplace(index, node).second;
   (is_kept ? newly_kept_ : fx.closes).push_back(node.connection);
   fail(node, is_up ? "does not answer" : "connecting timed out", now);
+  fx.log(LogLevel::debug, "no connection to " + with_address(node.address, node.last_error));
   node.was_silent = true;
   node.was_mute = is_up;
 }

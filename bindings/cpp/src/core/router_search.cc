@@ -18,6 +18,9 @@ void Router::seek(Instant now, Effects& fx) {
   if (leader_ != kNoNode || seeking_) return;
   seeking_ = true;
   seeking_since_ = now;
+  fx.log(LogLevel::debug, doubted_ == kNoNode ? "searching for the leader"
+                                              : "searching for the leader, since " +
+                                                    nodes_[doubted_].address + " does not respond");
   for (Node& node : nodes_) {
     node.names = kNoNode;
     // The former leader may lead still. That is no news to a question of an earlier search.
@@ -113,6 +116,7 @@ bool Router::admit(uint32_t index, const StatusResponse& status, Instant now, Ef
   node.names = kNoNode;
   node.ping_at = kNever;
   node.refusal.reset();
+  node.earlier_error.clear();
   node.id = status.node.id;
   node.seen_news = status.news;
   node.cell = {status.cell,           status.revision, status.ballot,
@@ -150,6 +154,7 @@ bool Router::admit(uint32_t index, const StatusResponse& status, Instant now, Ef
     node.answered = false;  // so it is absent, and no choice of a cell waits for it
   }
   fx.closes.push_back(node.connection);
+  fx.log(LogLevel::debug, node.stranger);
   fail(node, node.stranger, now);
   return false;
 }

@@ -48,7 +48,10 @@ struct AtExit {
     // OpenSSL's own exit handler would run before those objects release their locks over TLS.
     OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
   }
-  ~AtExit() { settle_engines(); }
+  ~AtExit() {
+    settle_engines();
+    flush_stderr_log();
+  }
 };
 const AtExit at_exit;
 

@@ -12,6 +12,7 @@
 #include <system_error>
 #include <utility>
 
+#include "bindings/cpp/src/core/causes.h"
 #include "bindings/cpp/src/engine/at_exit.h"
 #include "bindings/cpp/src/process/descriptors.h"
 #include "bindings/cpp/src/process/fork.h"
@@ -78,8 +79,9 @@ struct Engine::Outside {
   std::vector<Transport::Event> events;
 };
 
-Engine::Engine(Options options, uint64_t seed, LinkSetup links)
-    : links_(std::move(links)), core_(std::move(options), seed) {}
+Engine::Engine(Options options, uint64_t seed, LinkSetup links,
+               std::optional<LogLevel> stderr_level)
+    : links_(std::move(links)), log_(stderr_level), core_(std::move(options), seed) {}
 
 Engine::~Engine() {
   if (!on_thread()) stop();
@@ -152,6 +154,7 @@ void Engine::serve() {
   }
   // What other threads had posted just before hears that it comes too late.
   loop.port().poll();
+  log_.close();
 }
 
 std::unique_lock<std::mutex> Engine::lock_if_running() {
@@ -257,6 +260,8 @@ void Engine::call_at(Instant at, std::function<void()> alarm) {
 
 void Engine::carry_out() {
   outside_->transport.carry_out(effects_);
+  for (const Effects::LogRecord& record : effects_.log_records)
+    log_.write(record.level, record.text);
   for (SessionEvent& event : effects_.session_events) deliveries_.emplace_back(std::move(event));
   for (Completion& completion : effects_.completions) {
     deliveries_.emplace_back(std::move(completion));
@@ -271,8 +276,9 @@ void Engine::carry_out() {
 
 // Callbacks may call the core again, which appends: one loop, never one inside the other.
 void Engine::deliver() noexcept {
-  if (delivering_) return;
+  if (delivering_ || deliveries_.empty()) return;
   delivering_ = true;
+  const Instant began = event_time_;
   while (delivered_ < deliveries_.size()) {
     auto delivery = std::move(deliveries_[delivered_++]);
     if (auto* completion = std::get_if<Completion>(&delivery)) {
@@ -291,6 +297,8 @@ void Engine::deliver() noexcept {
   deliveries_.clear();
   delivered_ = 0;
   delivering_ = false;
+  const Instant now = rpc::boottime_now();
+  if (now - began >= kShortestPause) core_.on_slow_callback(began, now);
 }
 
 Ref Engine::expect(Done done) {

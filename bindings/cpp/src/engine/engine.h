@@ -10,11 +10,13 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <thread>
 #include <unordered_map>
 #include <vector>
 
 #include "bindings/cpp/src/core/core.h"
+#include "bindings/cpp/src/engine/client_log.h"
 #include "bindings/cpp/src/wire/link_setup.h"
 #include "rpc/loop/boottime.h"
 
@@ -29,7 +31,8 @@ class Engine {
   using Done = std::function<void(Outcome&&)>;
   using OnSession = std::function<void(const SessionEvent&)>;
 
-  Engine(Options options, uint64_t seed, LinkSetup links = {});
+  Engine(Options options, uint64_t seed, LinkSetup links = {},
+         std::optional<LogLevel> stderr_level = {});
   // From another thread: shuts down, and waits for it. From its own: shuts down by itself, later;
   // use retire() then.
   ~Engine();
@@ -41,6 +44,7 @@ class Engine {
   // Shuts the core down and waits until the thread has ended. Twice is fine.
   void stop();
 
+  ClientLog& log() { return log_; }
   bool on_thread() const { return std::this_thread::get_id() == thread_id_; }
   // Runs work(arguments...) on the engine's thread: at once if this is it, else soon. Starts the
   // thread if need be. False: the engine has stopped, and `work` will not run. Only then does the
@@ -70,11 +74,12 @@ class Engine {
   auto with_core(Event event) {
     Effects& fx = effects_;
     fx.clear();
+    event_time_ = rpc::boottime_now();
     if constexpr (std::is_void_v<decltype(event(core_, base::Instant{}, fx))>) {
-      event(core_, rpc::boottime_now(), fx);
+      event(core_, event_time_, fx);
       carry_out();
     } else {
-      auto result = event(core_, rpc::boottime_now(), fx);
+      auto result = event(core_, event_time_, fx);
       carry_out();
       return result;
     }
@@ -106,8 +111,10 @@ class Engine {
   struct Outside;
 
   const LinkSetup links_;
+  ClientLog log_;
   Core core_;
   Effects effects_;
+  base::Instant event_time_;    // of the core's latest event
   Outside* outside_ = nullptr;  // while the thread serves
   std::vector<Done> calls_;     // by ref - 1
   std::vector<Ref> free_refs_;

@@ -1,6 +1,7 @@
 // Where the cell is, and with which files a client proves its name: from the caller, the
 // environment, client.toml, or this machine's socket.
 #include <holdfast/holdfast.h>
+#include <strings.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -21,6 +22,7 @@
 #include <toml++/toml.h>
 
 #include "bindings/cpp/src/wire/endpoints.h"
+#include "bindings/cpp/src/wire/log_setting.h"
 #include "bindings/cpp/src/wire/tls_files.h"
 #include "lockcore/base/nearest.h"
 #include "rpc/results/endpoints.h"
@@ -303,6 +305,17 @@ void keep_one_name(std::vector<std::string>& addresses, const TlsOptions& tls) {
 
 void set_warning_handler(CellOptions& options, std::function<void(const std::string&)> handler) {
   options.spare.more = std::make_shared<CellCallbacks>(CellCallbacks{std::move(handler)});
+}
+
+std::optional<LogLevel> client::stderr_log_level(const CellOptions& options) {
+  const std::string value = variable("HOLDFAST_LOG");
+  if (strcasecmp(value.c_str(), "debug") == 0) return LogLevel::debug;
+  if (strcasecmp(value.c_str(), "info") == 0) return LogLevel::info;
+  if (strcasecmp(value.c_str(), "warning") == 0) return LogLevel::warning;
+  if (!value.empty()) {
+    warn(options, fmt::format("HOLDFAST_LOG={:?} is ignored: write warning, info or debug", value));
+  }
+  return std::nullopt;
 }
 
 std::string local_endpoint() {

@@ -124,14 +124,15 @@ TEST_CASE("redial: a leader's address is kept, although the client knows it by a
 }
 
 TEST_CASE_FIXTURE(Stage, "redial: a session that renews often does so also without answers") {
-  core.renew_every(begin_session(), ttl_of(500));
+  const SessionId session = begin_session();
+  core.renew_every(session, ttl_of(500), now);
   run(3100);
   CHECK(count<RenewRequest>() == 6);
 }
 
 TEST_CASE_FIXTURE(Stage, "redial: after a renewal a lost member is dialled, now and then") {
   const SessionId session = begin_session();
-  core.renew_every(session, ttl_of(500));
+  core.renew_every(session, ttl_of(500), now);
   const auto renew_for = [this](int64_t ms) {
     for (const base::Instant end = now + ttl_of(ms); now < end;) {
       respond(await<RenewRequest>().request, RenewResponse{{true}});

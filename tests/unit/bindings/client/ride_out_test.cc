@@ -160,7 +160,7 @@ TEST_CASE_FIXTURE(Riding, "ride-out: a release waits for the outcome") {
 }
 
 TEST_CASE_FIXTURE(Riding, "session: a program can have more renewals, and a note at its end") {
-  core.renew_every(session, base::Duration::from_ms(500));
+  core.renew_every(session, base::Duration::from_ms(500), now);
   core.set_end_note(session, "exit status 3");
   renew(1, 0);
   const base::Instant before = now;

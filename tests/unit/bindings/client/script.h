@@ -217,6 +217,7 @@ class Script {
   std::vector<Sent> sent;                     // and neither answered nor dropped
   std::map<Ref, Outcome> outcomes;
   std::vector<SessionEvent> events;
+  std::vector<Effects::LogRecord> log;
   std::map<uint64_t, std::shared_ptr<Hold>> holds;  // by their first tokens
   std::set<ConnectionId> detours;
   std::vector<std::string> relays;  // that were asked, in order; empty: there was none
@@ -256,6 +257,7 @@ class Script {
       open.merge(older);
       std::erase_if(connecting, [&](const auto& entry) { return entry.first == connection; });
     }
+    for (auto& record : fx.log_records) log.push_back(std::move(record));
     for (auto& event : fx.session_events) events.push_back(std::move(event));
     for (auto& completion : fx.completions) {
       CHECK_MESSAGE(!completed(completion.ref), "a call was completed twice");

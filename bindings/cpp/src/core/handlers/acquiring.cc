@@ -157,7 +157,8 @@ void cancel_ahead(CoreState& s, Op& first, Effects& fx) {
   Op* open = s.calls.find(first.find<Ahead>()->open);
   if (open == nullptr || open->ref == 0) return;
   if (first.attempts == 0) return s.finish(first, fx);  // the session may serve a later wait
-  leasing::give_up_open(s, *open, {Code::unavailable, "the session was not opened in time"}, fx);
+  leasing::give_up_open(
+      s, *open, {Code::unavailable, s.with_outage("the session was not opened in time")}, fx);
 }
 
 void give_up_first(CoreState& s, Session& session, Effects& fx) {
@@ -218,6 +219,7 @@ void on_grant_checked(CoreState& s, Op& op, const Response& response, Effects& f
   if (!verified->valid) {
     const std::string& lock = acquire->body<locks::Acquire>().locks[check.index].name;
     const Failure why{Code::lock_lost, "'" + lock + "' was granted, and then taken away by force"};
+    fx.log(LogLevel::warning, loss_record(lock, check.tokens[check.index], kByForce));
     if (acquire->ref != 0) give_up(s, *acquire, {why});  // that gives its other locks back
   } else if (++check.index < check.tokens.size()) {
     check_grant(s, *acquire, std::move(check));
@@ -238,7 +240,7 @@ void on_error(CoreState& s, Op& op, const base::Error& error, Effects& fx) {
   if (is_busy && !op.wait) return s.conclude(op, NotAcquired{}, fx);
   if (op.kind == OpKind::kConvert && error.code == ErrorCode::kNotHeld) {
     s.holds.take_away(*s.waits.of(op).hold, fx);
-    return s.conclude(op, lock_lost(error.message), fx);
+    return s.conclude(op, lock_lost(error.message + " (" + kByForce + ")"), fx);
   }
   s.conclude(op, to_failure(error), fx);
 }

@@ -4,9 +4,14 @@
 
 namespace holdfast::client {
 
+std::string CoreState::with_outage(const std::string& message) const {
+  return message + " (" + causes.of_outage(now - options.request_timeout, now) + ")";
+}
+
 Session* CoreState::living(SessionId id, Ref ref, Effects& fx) {
   if (Session* session = sessions.find_alive(id)) return session;
-  fx.complete(ref, Failure{Code::lease_lost, "the session is over"});
+  fx.complete(ref,
+              Failure{Code::lease_lost, with_cause("the session is over", causes.of_loss(id))});
   return nullptr;
 }
 

@@ -4,11 +4,12 @@
 // Among the handlers, calls go one way:
 //
 //   responses, deadlines, stopping -> sending, adopting, releasing -> acquiring, renewing
-//   -> leasing
+//   -> leasing -> reporting
 #pragma once
 
 #include <utility>
 
+#include "bindings/cpp/src/core/causes.h"
 #include "bindings/cpp/src/core/core.h"
 #include "bindings/cpp/src/core/sessions.h"
 #include "bindings/cpp/src/core/surveys.h"
@@ -35,6 +36,8 @@ struct CoreState {
   Agents agents{random};                              // the numbers of agents and holders
   Waits waits{calls, outbox, agents, options.crowd};  // acquires that are kept back
   Holds holds{agents};                                // whether a grant is still held (G4)
+  Causes causes{router};                              // explanations of errors and losses
+  uint64_t reported_leader = 0;  // the node that the log last named as the leader
 
   struct Stop {
     base::Instant until = base::kNever;  // kNever: the core isn't shutting down
@@ -43,6 +46,8 @@ struct CoreState {
   } stop;
 
   base::Instant timeout() const { return now + options.request_timeout; }  // of an ordinary call
+  // Appends each endpoint and its error to the message of a call that has run out of time.
+  std::string with_outage(const std::string& message) const;
   // The session, if it lives. Otherwise this completes the call with lease_lost.
   Session* living(SessionId id, Ref ref, Effects& fx);
 

@@ -24,8 +24,7 @@ Failure out_of_time(const CoreState& s, const Op& op) {
   const ConnectionId leader = is_transfer ? node->connection : s.router.leader();
   if (leader == 0 ||
       (op.in_flight != 0 && op.connection != leader && !s.lifeline.is(op.connection))) {
-    return {Code::unavailable,
-            "no active leader was found in time (" + s.router.complaint(s.now) + ")" + unknown};
+    return {Code::unavailable, s.with_outage("no active leader was found in time") + unknown};
   }
   const std::string& address = node->address;
   return {op.is_mutation() ? Code::unavailable : Code::timeout,

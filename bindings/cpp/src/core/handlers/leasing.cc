@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "bindings/cpp/src/core/handlers/reporting.h"
 #include "lockcore/base/mutant.h"
 
 namespace holdfast::client::leasing {
@@ -16,7 +17,8 @@ void end_session(CoreState& s, Session& session, SessionEvent event, Effects& fx
   const bool has_ops = session.users > 0;
   s.sessions.retain(session.id);
   s.sessions.end(session);
-  s.holds.end_session(session.id, std::holds_alternative<Closed>(event.what), fx);
+  const Lost* lost = std::get_if<Lost>(&event.what);
+  s.holds.end_session(session.id, lost != nullptr ? &lost->why : nullptr, fx);
   fx.session_events.push_back(std::move(event));
   if (!has_ops) return;
   s.calls.for_each([&](Op& op) {
@@ -141,7 +143,7 @@ void give_up_opened(CoreState& s, Op& op, Effects& fx) {
   const locks::LeaseOpened& lease = op.find<Opening>()->lease;
   const base::Instant until = surely_over(s, ttl_of(lease.ttl_ms));
   s.submit(OpKind::kClose, 0, 0, until, locks::CloseLease{lease.lease, {}});
-  s.conclude(op, Failure{Code::unavailable, "the lease was opened too late"}, fx);
+  s.conclude(op, Failure{Code::unavailable, s.with_outage("the lease was opened too late")}, fx);
 }
 
 void close(CoreState& s, Ref ref, const LeaseName& name, std::string note, Effects& fx) {
@@ -170,15 +172,25 @@ void detach(CoreState& s, SessionId id, Effects& fx) {
 // The core doesn't close a lost lease, because its locks would pass on at once. The lease has to
 // expire: then the lock-delay shields the holder's last writes, and no other process that counts on
 // the lease loses it early.
-void lose(CoreState& s, SessionId id, const Failure& why, Effects& fx) {
-  if (Session* session = s.sessions.find_alive(id)) abandon(s, *session, {id, Lost{why}}, why, fx);
+void lose(CoreState& s, SessionId id, Failure why, Effects& fx) {
+  Session* session = s.sessions.find_alive(id);
+  if (session == nullptr) return;
+  // Past the deadline, the cause is whatever kept the renewals from succeeding.
+  if (session->deadline <= s.now) {
+    why.message = with_cause(std::move(why.message), s.causes.of_late_renewal(*session, s.now));
+  }
+  reporting::on_lost(s, *session, why, fx);
+  s.causes.on_lost(id, why.message);
+  abandon(s, *session, {id, Lost{why}}, why, fx);
 }
 
 void watch_sessions(CoreState& s, Effects& fx) {
   while (const Session* session = s.sessions.take_watched(s.now)) {
     if (session->deadline > s.now) {
+      reporting::on_jeopardy(s, *session, fx);
       fx.session_events.push_back({session->id, Jeopardy{session->deadline - s.now}});
     } else if (session->lost_at() > s.now) {
+      reporting::on_suspended(s, *session, fx);
       fx.session_events.push_back({session->id, Suspended{}});
     } else {
       lose(s, session->id, {Code::lease_lost, "the lease was not renewed in time"}, fx);

@@ -17,7 +17,7 @@ void give_up_open(CoreState& s, Op& op, Failure why, Effects& fx);
 void close(CoreState& s, Ref ref, const LeaseName& name, std::string note, Effects& fx);
 void detach(CoreState& s, SessionId id, Effects& fx);
 // Does nothing if the session has ended, or if `id` is 0.
-void lose(CoreState& s, SessionId id, const Failure& why, Effects& fx);
+void lose(CoreState& s, SessionId id, Failure why, Effects& fx);
 // Reports the sessions that are in jeopardy, and suspends or loses those that are past their
 // deadline.
 void watch_sessions(CoreState& s, Effects& fx);

@@ -6,7 +6,7 @@
 namespace holdfast::client::releasing {
 
 void release(CoreState& s, Ref ref, Hold& hold, base::Instant asked_at, Effects& fx) {
-  if (auto failure = s.holds.release(hold, asked_at)) {
+  if (auto failure = s.holds.release(hold, asked_at, fx)) {
     fx.complete(std::exchange(ref, 0), std::move(*failure));
   }
   if (s.holds.keeps(hold)) give_back(s, ref, hold, fx);
@@ -20,8 +20,10 @@ void give_back(CoreState& s, Ref ref, Hold& hold, Effects& fx) {
         op, {.lease = session.lease, .agent = hold.agent_at_cell(), .locks = {{hold.facts.lock}}});
     return acquiring::cancel(s, op, fx);
   }
-  submit(s, ref, session.id,
-         {session.lease, hold.facts.lock, hold.token(), hold.is_overdue(), session.end_note});
+  Op& op =
+      submit(s, ref, session.id,
+             {session.lease, hold.facts.lock, hold.token(), hold.is_overdue(), session.end_note});
+  op.is_of_lost_hold = hold.loss().has_value();
 }
 
 void release_converted(CoreState& s, Effects& fx) {
@@ -30,19 +32,19 @@ void release_converted(CoreState& s, Effects& fx) {
     if (s.holds.keeps(*hold)) {
       give_back(s, ref, *hold, fx);
     } else if (ref != 0) {  // its session has ended in this event
-      fx.complete(ref, *s.holds.release(*hold, {}));
+      fx.complete(ref, *s.holds.release(*hold, {}, fx));
     }
   }
   if (!releases.empty()) s.waits.submit_settled();
 }
 
 // G12: in a session that rides out, the caller waits to hear whether the lock was its own.
-void submit(CoreState& s, Ref ref, SessionId id, locks::Release body) {
+Op& submit(CoreState& s, Ref ref, SessionId id, locks::Release body) {
   const Session* session = s.sessions.find(id);
   const bool rides_out = session != nullptr && session->ride_out.ns > 0;
   const base::Instant until =
       rides_out ? s.timeout() + session->ttl + session->ride_out : s.timeout();
-  s.submit(OpKind::kRelease, ref, id, ref != 0 ? until : base::kNever, std::move(body));
+  return s.submit(OpKind::kRelease, ref, id, ref != 0 ? until : base::kNever, std::move(body));
 }
 
 void on_error(CoreState& s, Op& op, const base::Error& error, Effects& fx) {
@@ -60,7 +62,11 @@ void on_error(CoreState& s, Op& op, const base::Error& error, Effects& fx) {
   const bool is_adopted = detail_of(error, "adopted").has_value();
   if (is_lease_over && s.now < session->deadline && !is_adopted) return s.conclude(op, Done{}, fx);
   // The core releases a grant once. So somebody else has ended this hold.
-  s.conclude(op, lock_lost(error.message), fx);
+  if (is_lease_over) return s.conclude(op, lock_lost(error.message), fx);
+  const auto& release = op.body<locks::Release>();
+  if (!op.is_of_lost_hold)
+    fx.log(LogLevel::warning, loss_record(release.lock, release.token, kByForce));
+  s.conclude(op, lock_lost(error.message + " (" + kByForce + ")"), fx);
 }
 
 }  // namespace holdfast::client::releasing

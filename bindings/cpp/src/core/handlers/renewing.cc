@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "bindings/cpp/src/core/handlers/leasing.h"
+#include "bindings/cpp/src/core/handlers/reporting.h"
 #include "lockcore/base/mutant.h"
 
 namespace holdfast::client::renewing {
@@ -23,6 +24,14 @@ void check_holds(CoreState& s, Request question, Check check) {
   if (check.doubts.empty()) return;
   Op& op = s.submit(OpKind::kCheck, 0, 0, s.timeout(), std::move(question));
   op.context = std::move(check);
+}
+
+// Returns whether the deadline moved.
+bool count_renewal(CoreState& s, Session& session, base::Instant sent, Effects& fx) {
+  const bool was_overdue = session.jeopardy_told;
+  if (!s.sessions.on_renewed(session, sent, s.now)) return false;
+  if (was_overdue) reporting::on_recovered(s, session, fx);
+  return true;
 }
 
 // The response says that the session's lease, its entry `i`, is alive.
@@ -46,7 +55,7 @@ void extend(CoreState& s, Session& session, const RenewResponse& response, size_
     open.renewal = sent;
     return check();
   }
-  if (!s.sessions.on_renewed(session, sent, s.now)) return;
+  if (!count_renewal(s, session, sent, fx)) return;
   // A7: the lease was opened before the cell knew names. Its secret proves that it is ours.
   const bool is_unnamed = i < response.unnamed.size() && response.unnamed[i];
   if (is_unnamed && s.sessions.begin_claim(session, s.now, s.timeout())) {
@@ -66,7 +75,7 @@ void extend_checked(CoreState& s, const Check& check, const LeaseInfo& lease, Ef
   if (!check.renewal || session == nullptr || session->is_suspended) return;
   const bool is_cut = lease.holds.size() < lease.hold_count;
   if (!is_cut && !s.holds.doubts(session->id, {{}, first.losses}, *check.renewal).empty()) return;
-  if (!s.sessions.on_renewed(*session, *check.renewal, s.now)) return;
+  if (!count_renewal(s, *session, *check.renewal, fx)) return;
   fx.session_events.push_back({session->id, DeadlineMoved{session->deadline}});
 }
 
@@ -113,7 +122,10 @@ void on_renewed(CoreState& s, Op& op, const RenewResponse& response, base::Insta
   if (renewal == nullptr) {  // of a bare lease
     if (response.has_one_alive()) return s.conclude(op, Renewed{{}, sent}, fx);
     if (response.refusal) return s.conclude(op, to_failure(*response.refusal), fx);
-    return s.conclude(op, Failure{Code::lease_not_found, "the lease is not there any more"}, fx);
+    return s.conclude(op,
+                      Failure{Code::lease_not_found,
+                              "the lease is not there any more (it expired or was closed)"},
+                      fx);
   }
   for (size_t i = 0; i < renewal->sessions.size(); ++i) {
     Session* session = s.sessions.find_alive(renewal->sessions[i]);
@@ -124,8 +136,9 @@ void on_renewed(CoreState& s, Op& op, const RenewResponse& response, base::Insta
       extend(s, *session, response, i, sent, fx);
     } else {
       const std::string why =
-          response.refusal ? "the cell refuses to renew the lease: " + response.refusal->message
-                           : "the cell says that the lease is not there any more";
+          response.refusal
+              ? "the cell refuses to renew the lease: " + response.refusal->message
+              : "the cell says that the lease is not there any more (it expired or was closed)";
       leasing::lose(s, session->id, {Code::lease_lost, why}, fx);
     }
   }

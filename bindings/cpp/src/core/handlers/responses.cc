@@ -7,6 +7,7 @@
 #include "bindings/cpp/src/core/handlers/leasing.h"
 #include "bindings/cpp/src/core/handlers/releasing.h"
 #include "bindings/cpp/src/core/handlers/renewing.h"
+#include "bindings/cpp/src/core/handlers/reporting.h"
 #include "bindings/cpp/src/core/handlers/sending.h"
 #include "lockcore/base/mutant.h"
 
@@ -144,7 +145,9 @@ void on_unknown_client(CoreState& s, Op& op, const base::Error& error, Effects& 
       is_unused || op.attempts == 1 || op.kind == OpKind::kRelease || op.kind == OpKind::kClose;
   const bool needs_old_id = op.kind == OpKind::kCancelWait || op.kind == OpKind::kForget;
   if (is_harmless && !needs_old_id && op.is_wanted()) return s.outbox.resubmit_as_new(op);
-  fail(s, op, {Code::unavailable, "the cell has forgotten this client; the outcome is unknown"},
+  fail(s, op,
+       {Code::unavailable,
+        s.with_outage("the cell has forgotten this client; the outcome is unknown")},
        fx);
 }
 
@@ -247,6 +250,19 @@ void on_renewed(CoreState& s, Op& op, const RenewResponse& response, Effects& fx
   renewing::on_renewed(s, op, response, sent, fx);
 }
 
+// No caller sees these errors, so they are logged, and kept as a possible cause of a later failure.
+void report_if_retried(CoreState& s, const Op& op, const base::Error* error,
+                       const Response& response, ConnectionId from, Effects& fx) {
+  const bool is_own = op.ref == 0 && (op.kind == OpKind::kRenew || op.kind == OpKind::kRegister);
+  if (error != nullptr) {
+    const bool is_passing =
+        error->code == ErrorCode::kNotLeader || error->code == ErrorCode::kUnavailable;
+    if (is_own || is_passing) reporting::on_rejected(s, from, error->message, fx);
+  } else if (const auto* failed = std::get_if<CallFailed>(&response); failed && is_own) {
+    reporting::on_rejected(s, from, failed->message, fx);
+  }
+}
+
 // The result of a read goes to the caller as it is.
 void on_result(CoreState& s, Op& op, Response& response, Effects& fx) {
   const auto pass_on = [&]<class Result>(Result& result) {
@@ -265,6 +281,7 @@ void on_response(CoreState& s, Op& op, Response& response, Effects& fx) {
   auto* answer = std::get_if<locks::Answer>(&response);
   const base::Error* error =
       answer != nullptr ? std::get_if<base::Error>(answer) : std::get_if<base::Error>(&response);
+  report_if_retried(s, op, error, response, from, fx);
   if (op.kind == OpKind::kRenew) s.lifeline.on_renewal_answered();
   if (s.lifeline.is(from)) {
     from = on_lifeline_response(s, op, response, from, fx);

@@ -4,6 +4,7 @@
 
 #include "bindings/cpp/src/core/handlers/leasing.h"
 #include "bindings/cpp/src/core/handlers/renewing.h"
+#include "bindings/cpp/src/core/handlers/reporting.h"
 #include "lockcore/base/mutant.h"
 
 namespace holdfast::client::sending {
@@ -58,10 +59,12 @@ void fail_if_refused(CoreState& s, Effects& fx) {
 // client id and leases mean nothing there, or they are somebody else's.
 void leave_cell(CoreState& s, Effects& fx) {
   s.sessions.for_each_alive([&](const Session& session) {
-    leasing::lose(s, session.id, {Code::lease_lost, "another cell answers at its addresses"}, fx);
+    leasing::lose(s, session.id,
+                  {Code::lease_lost, s.with_outage("another cell answers at its addresses")}, fx);
   });
   s.numbers.set_client({});
-  const Failure gone{Code::unavailable, "another cell answers now; the outcome is unknown"};
+  const Failure gone{Code::unavailable,
+                     s.with_outage("another cell answers now; the outcome is unknown")};
   s.calls.for_each([&](Op& op) {
     const bool is_unsent_open = op.kind == OpKind::kOpen && op.number() == 0;
     if (!is_unsent_open && op.kind != OpKind::kRead && !op.is_for_anybody())
@@ -93,6 +96,7 @@ void choose_cell(CoreState& s, Effects& fx) {
 void send_queued(CoreState& s, Effects& fx) {
   const ConnectionId leader = s.router.leader();
   if (leader != 0 && s.outbox.turn_to(leader) && !HF_MUTANT(left_with_the_former)) {
+    reporting::on_leader(s, fx);
     // G11: a node may have two addresses. The answers of its renewals may be about to arrive.
     const bool is_same_node = !s.outbox.turn_to_node(s.router.presumed_node()->id);
     requeue_in_flight(s, fx, [&](const Op& op) {

@@ -1,0 +1,82 @@
+#include "bindings/cpp/src/core/handlers/reporting.h"
+
+#include <fmt/format.h>
+
+#include "lockcore/base/lease_text.h"
+
+namespace holdfast::client::reporting {
+
+namespace {
+
+// "lease 1f4 with 'a', 'b'"
+std::string subject(const CoreState& s, const Session& session) {
+  const std::string lease = "lease " + base::lease_text(session.lease);
+  const std::string locks = s.holds.names_of(session.id);
+  return fmt::format("{} with {}", lease, locks.empty() ? "no lock" : locks);
+}
+
+// The lifeline and kept connections aren't in the router's list.
+std::string address_of(const CoreState& s, ConnectionId connection) {
+  if (const auto index = s.router.node_of(connection)) return s.router.nodes()[*index].address;
+  const KnownNode* leader = s.router.presumed_node();
+  const bool is_to_leader = s.lifeline.is(connection) || connection == s.router.presumed_leader();
+  return leader != nullptr && is_to_leader ? leader->address : "a node";
+}
+
+}  // namespace
+
+// -- leases and holds -----------------------------------------------------------------------------
+
+void on_jeopardy(CoreState& s, const Session& session, Effects& fx) {
+  fx.log(LogLevel::warning, fmt::format("renewal is overdue for {}, {} left: {}",
+                                        subject(s, session), seconds_text(session.deadline - s.now),
+                                        s.causes.of_late_renewal(session, s.now)));
+}
+
+void on_suspended(CoreState& s, const Session& session, Effects& fx) {
+  fx.log(LogLevel::warning, fmt::format("suspended {} for up to {}: {}", subject(s, session),
+                                        seconds_text(session.lost_at() - s.now),
+                                        s.causes.of_late_renewal(session, s.now)));
+}
+
+void on_recovered(CoreState& s, const Session& session, Effects& fx) {
+  fx.log(LogLevel::info, fmt::format("recovered {}: a renewal succeeded", subject(s, session)));
+}
+
+void on_lost(CoreState& s, const Session& session, const Failure& why, Effects& fx) {
+  const bool is_handled = session.has_loss_handler || s.holds.all_have_loss_handlers(session.id);
+  fx.log(is_handled ? LogLevel::info : LogLevel::warning,
+         fmt::format("lost {}: {}", subject(s, session), why.message));
+}
+
+// -- nodes ----------------------------------------------------------------------------------------
+
+void on_leader(CoreState& s, Effects& fx) {
+  const KnownNode& leader = *s.router.presumed_node();
+  const uint64_t before = std::exchange(s.reported_leader, leader.id);
+  const std::string node = fmt::format("node {} at {}", leader.id, leader.address);
+  if (before == 0) {
+    fx.log(LogLevel::debug, "the leader is " + node);
+  } else if (before == leader.id) {
+    fx.log(LogLevel::info, "reconnected to the leader, " + node);
+  } else {
+    fx.log(LogLevel::info, fmt::format("the leader has changed from node {} to {}", before, node));
+  }
+}
+
+void on_connected(CoreState& s, ConnectionId connection, Route route, Effects& fx) {
+  fx.log(LogLevel::debug, fmt::format("connected to {}{}", address_of(s, connection),
+                                      route == Route::kDirect ? "" : " through another node"));
+}
+
+void on_disconnected(CoreState& s, ConnectionId connection, const std::string& why, Effects& fx) {
+  fx.log(LogLevel::debug, "no connection to " + with_address(address_of(s, connection), why));
+}
+
+void on_rejected(CoreState& s, ConnectionId connection, const std::string& why, Effects& fx) {
+  std::string text = with_address(address_of(s, connection), why);
+  fx.log(LogLevel::debug, "will retry a request after an error from " + text);
+  s.causes.on_error(std::move(text), s.now);
+}
+
+}  // namespace holdfast::client::reporting
