@@ -346,8 +346,7 @@ void Supervisor::clear_up(int64_t now) {
   if (has_only_the_guard()) {
     finished_ = true;
     if (knows_of_pause_ && now >= times_.kill_at && outcome_.status == 0) {
-      end_early(kExitLost, kLost, "the paused command was continued, and finished without its lock",
-                now);
+      end_unrenewed("the paused command was continued, and finished without its lock", now);
     }
     return;
   }
@@ -407,11 +406,11 @@ void Supervisor::follow_guard(int64_t now) {
   if (!knows_of_pause_ && acquisition_.ends_by_max_hold() && now >= newest_times().term_at) {
     return end_early(kExitLost, "timeout", kHeldForMaxHold, now);
   }
-  end_early(kExitLost, kLost,
-            knows_of_pause_ ? "the lease could not be renewed; the paused command was killed"
-                            : "the lease was not renewed in time, since lockctl was stopped; the "
-                              "command was ended",
-            now);
+  end_unrenewed(knows_of_pause_
+                    ? "the lease could not be renewed; the paused command was killed"
+                    : "the lease was not renewed in time, since lockctl was stopped; the "
+                      "command was ended",
+                now);
 }
 
 // Somebody killed it. If there can't be a new one, CMD is ended: it must not run where nothing
@@ -463,14 +462,18 @@ void Supervisor::watch_lease(int64_t now) {
   } else if (now >= times_.term_at && acquisition_.ends_by_max_hold()) {
     end_early(kExitLost, "timeout", kHeldForMaxHold, now);
   } else if (now >= times_.term_at && knows_of_pause_) {
-    end_early(kExitLost, kLost, "the lease could not be renewed; killing the paused command", now);
+    end_unrenewed("the lease could not be renewed; killing the paused command", now);
   } else if (now >= times_.term_at) {
-    end_early(kExitLost, kLost,
-              "the lease could not be renewed and is about to end; ending the command", now);
+    end_unrenewed("the lease could not be renewed and is about to end; ending the command", now);
   }
 }
 
-void Supervisor::end_early(int exit, const std::string& code, const std::string& why, int64_t now) {
+void Supervisor::end_unrenewed(const std::string& why, int64_t now) {
+  end_early(kExitLost, kLost, why, now, /*adds_cause=*/true);
+}
+
+void Supervisor::end_early(int exit, const std::string& code, const std::string& why, int64_t now,
+                           bool adds_cause) {
   if (outcome_.ended_early) return;
   const std::string own_end = awaits_leftovers_ ? "; the command's " + outcome_.note : "";
   outcome_ = {.status = exit,
@@ -478,8 +481,10 @@ void Supervisor::end_early(int exit, const std::string& code, const std::string&
               .note = "ended by lockctl: " + why.substr(0, why.rfind(';')) + own_end};
   set_reach(Reach::all);
   if (!terminated_) begin_ending(now);
-  context_.complain(code, why);
+  if (!adds_cause) context_.complain(code, why);
   if (exit == kExitLost) hook_.tell(JeopardyHook::State::lost, acquisition_.deadline());
+  // Last, since finding the cause waits for the cell's thread.
+  if (adds_cause) context_.complain(code, acquisition_.with_cause(why));
 }
 
 }  // namespace holdfast::cli

@@ -95,7 +95,9 @@ class Supervisor {
   EndTimes guard_times() const;
   EndTimes newest_times() const;
   void watch_lease(int64_t now);
-  void end_early(int exit, const std::string& code, const std::string& why, int64_t now);
+  void end_unrenewed(const std::string& why, int64_t now);  // says why the renewals fail
+  void end_early(int exit, const std::string& code, const std::string& why, int64_t now,
+                 bool adds_cause = false);
 
   // supervisor_pause.cc
   bool ride_out(int64_t now);

@@ -21,8 +21,9 @@ bool Supervisor::ride_out(int64_t now) {
       hook_.tell(JeopardyHook::State::suspended, acquisition_.deadline());
       const auto most = std::chrono::nanoseconds(graces_.ride_out_ns);
       note_unless_quiet(context_,
-                        "the lease could not be renewed; the command is paused for up to " +
-                            format_duration(std::chrono::duration_cast<milliseconds>(most)));
+                        acquisition_.with_cause(
+                            "the lease could not be renewed; the command is paused for up to " +
+                            format_duration(std::chrono::duration_cast<milliseconds>(most))));
     }
   }
   // The clock anew: pausing takes time.
@@ -67,9 +68,8 @@ bool Supervisor::on_signal_in_pause(int number) {
   const bool is_hangup =
       number == SIGHUP && (signals_.came_from_kernel() || terminal_.is_hangup(signals_.sender()));
   if (number != SIGTERM && number != SIGINT && number != SIGQUIT && !is_hangup) return false;
-  end_early(kExitLost, kLost,
-            "lockctl was told to end while the lease was uncertain; killing the paused command",
-            rpc::boottime_now().ns);
+  end_unrenewed("lockctl was told to end while the lease was uncertain; killing the paused command",
+                rpc::boottime_now().ns);
   outcome_.interrupted = number == SIGINT && signals_.came_from_kernel();
   return true;
 }

@@ -223,6 +223,11 @@ std::optional<Error> Acquisition::lost() const {
   return state_->lost;
 }
 
+std::string Acquisition::with_cause(const std::string& message) const {
+  const std::string cause = session().loss_cause();
+  return cause.empty() ? message : message + ": " + cause;
+}
+
 bool Acquisition::has_lease() const {
   const std::scoped_lock guard(state_->mutex);
   return state_->session && !state_->session->over();
@@ -322,8 +327,8 @@ void Acquisition::release(milliseconds patience) {
   for (auto& answer : answers) {
     if (answer.wait_for(rides_out ? patience : lease_ends.remaining()) !=
         std::future_status::ready) {
-      if (rides_out) throw Error(Code::unavailable, "no leader answered in time");
-      throw Error(Code::lock_lost, "the lease was not renewed in time");
+      if (rides_out) throw Error(Code::unavailable, with_cause("no leader answered in time"));
+      throw Error(Code::lock_lost, with_cause("the lease was not renewed in time"));
     }
     if (const auto error = answer.get()) throw Error(*error);
   }
@@ -334,7 +339,8 @@ void Acquisition::close_and_keep() {
   const std::vector<uint64_t> held = tokens();
   for (size_t i = 0; i < held.size(); ++i) {
     if (cell_.verify(wishes[i].name, held[i])) continue;
-    throw Error(Code::lock_lost, "'" + wishes[i].name + "' was lost");
+    throw Error(Code::lock_lost, "'" + wishes[i].name +
+                                     "' was lost: the cell says that its token no longer holds it");
   }
   session().close();
 }

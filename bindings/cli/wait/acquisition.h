@@ -40,7 +40,8 @@ class Acquisition {
   // What went wrong, if anything did: the acquire, or the lease since.
   std::optional<Error> failure() const;
   void rethrow() const;
-  std::optional<Error> lost() const;    // the lease or the lock is not certainly ours any more
+  std::optional<Error> lost() const;  // the lease or the lock is not certainly ours any more
+  std::string with_cause(const std::string& message) const;  // appends why renewals fail
   bool has_lease() const;               // it is renewed or suspended, even if a lock is lost
   bool in_jeopardy() const;             // the renewal is overdue
   Deadline deadline() const;            // of the newest renewal, for people and other programs
