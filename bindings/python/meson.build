@@ -29,6 +29,7 @@ extension_sources = files(
   'src/guarded.cc',
   'src/history.cc',
   'src/keys.cc',
+  'src/log.cc',
   'src/methods.cc',
   'src/module.cc',
   'src/pending.cc',

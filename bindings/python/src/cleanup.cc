@@ -53,7 +53,8 @@ void Cleanup::start() {
 
 void Cleanup::send() {
   if (!session_.alive()) {
-    const Error over(Code::lease_lost, "the session is over");
+    const std::string cause = session_.loss_cause();
+    const Error over(Code::lease_lost, "the session is over" + (cause.empty() ? "" : ": " + cause));
     return finish({}, &over);
   }
   auto on_answer = [self = shared_from_this()](std::optional<TxnResult> result,

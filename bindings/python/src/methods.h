@@ -18,7 +18,7 @@
 
 namespace holdfast::python {
 
-constexpr size_t kMaxArguments = 11;  // with a method's object
+constexpr size_t kMaxArguments = 12;  // with a method's object
 
 // A reference that isn't const is to an object of the extension's classes.
 template <class Parameter>

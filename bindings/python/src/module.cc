@@ -11,12 +11,14 @@
 #include <thread>
 #include <vector>
 
+#include "bindings/cpp/src/api/loss_forwarder.h"
 #include "bindings/python/src/errors.h"
 #include "bindings/python/src/events.h"
 #include "bindings/python/src/fence.h"
 #include "bindings/python/src/guarded.h"
 #include "bindings/python/src/history.h"
 #include "bindings/python/src/keys.h"
+#include "bindings/python/src/log.h"
 #include "bindings/python/src/methods.h"
 #include "bindings/python/src/pending.h"
 #include "bindings/python/src/request.h"
@@ -59,8 +61,8 @@ Cell connect(std::vector<std::string> endpoints, milliseconds timeout, std::stri
 
 PendingPtr open_session(Cell& cell, milliseconds ttl, milliseconds lock_delay, Text reason,
                         bool drop_on_disconnect, Text lease, Text secret, bool renew,
-                        milliseconds ride_out, const std::shared_ptr<Events>& events,
-                        uint64_t key) {
+                        milliseconds ride_out, const std::shared_ptr<Events>& events, uint64_t key,
+                        bool has_on_lost) {
   SessionOptions options;
   options.drop_on_disconnect = drop_on_disconnect;
   options.renew_by_hand = !renew;
@@ -74,6 +76,7 @@ PendingPtr open_session(Cell& cell, milliseconds ttl, milliseconds lock_delay, T
     events->jeopardy(key, Deadline{Deadline::now().boottime + left});
   };
   options.on_lost = [events, key](const Error& why) { events->lost(key, why); };
+  if (!has_on_lost) options.on_lost = detail::LossForwarder{std::move(options.on_lost)};
   const Finisher done;
   auto opened = [events, key, done](std::optional<Session> session, const Error* error) {
     if (session) {
@@ -180,6 +183,7 @@ void define_session(py::module_& module) {
       {"set_ttl", entry<started<&Session::set_ttl_async, Session, milliseconds>>},
       {"close", entry<started<&Session::close_async, Session>>},
       {"detach", entry<detach_session>},
+      {"loss_cause", entry<&Session::loss_cause>},
   };
   const Methods getters{
       {"lease", entry<&Session::lease>},       {"secret", entry<&Session::secret>},
@@ -205,7 +209,7 @@ void convert(Grant& grant, const RequestPtr& request, Mode mode, std::optional<n
 }
 
 void tell_loss(Grant& grant, const std::shared_ptr<Events>& events, uint64_t key) {
-  grant.on_lost([events, key](const Error& why) { events->lost(key, why); });
+  grant.on_lost(detail::LossForwarder{[events, key](const Error& why) { events->lost(key, why); }});
 }
 
 void define_grant(py::module_& module) {
@@ -215,6 +219,7 @@ void define_grant(py::module_& module) {
       {"hand_over", entry<&Grant::hand_over>},
       {"wait_held", entry<started<&Grant::wait_held_async, Grant, std::optional<nanoseconds>>>},
       {"tell_loss", entry<tell_loss>},
+      {"loss_cause", entry<&Grant::loss_cause>},
       {"set_value", entry<started<&Grant::set_value_async, Grant, std::string>>},
   };
   const Methods getters{
@@ -271,6 +276,7 @@ PYBIND11_MODULE(_holdfast, module) {
   define_pending(module);
   define_request(module);
   define_events(module);
+  define_log(module);
   define_watches(module);
   define_cell(module);
   define_session(module);

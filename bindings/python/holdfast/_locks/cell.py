@@ -24,6 +24,7 @@ from holdfast._runtime.errors import Error, InvalidArgument, failures_about
 from holdfast._runtime.events import Events
 from holdfast._runtime.exit import close_at_exit
 from holdfast._runtime.keys import as_text
+from holdfast._runtime.log import Log
 from holdfast._runtime.process import is_fork_server
 from holdfast._runtime.steps import Steps, answer, blocking, confirmed, run
 from holdfast._runtime.tls import TLS, Identity, file_names, identity
@@ -98,6 +99,7 @@ class Cell(Connection):
         for warning in warnings:
             logging.getLogger("holdfast").warning("%s", warning)
         self._events = Events()
+        self._log = Log(self._native)
         self._sessions: weakref.WeakSet[Session] = weakref.WeakSet()
         self._is_for_workers = is_fork_server()
         super().__init__()
@@ -105,6 +107,13 @@ class Cell(Connection):
         close_at_exit(self)
 
     def _check_process(self) -> None:
+        """Precedes every request."""
+        if self._forks != _holdfast.count_forks():
+            self._follow_fork()
+        if self._log.needs_start:
+            self._log.start()
+
+    def _follow_fork(self) -> None:
         """A forked worker connects anew if the Cell has made a lock, or is a fork server's."""
         if (self._makes_locks or self._is_for_workers) and self._foreign and not self._closed:
             with _mutex():
@@ -139,7 +148,7 @@ class Cell(Connection):
     def _make_lock(self, wish: _holdfast.Wish, timeout: Duration | None, reentrant: bool,
                    ttl: Duration) -> Lock:
         self._makes_locks = True
-        self._check_process()
+        self._follow_fork()
         ttl_ms = milliseconds("a ttl", ttl, "ttl")
         with failures_about(wish[0]):
             self._native.check(wish, ttl_ms)
@@ -278,7 +287,7 @@ class Cell(Connection):
         else:
             run(self._close_aside())
 
-    def _close_now(self) -> None:
+    def _close_now(self, *, flush_log: bool = True) -> None:
         """Stops the calling thread, for a second or so if the cell doesn't answer."""
         alive = self._begin_closing()
         try:
@@ -286,6 +295,7 @@ class Cell(Connection):
                 self._native.close()
         finally:
             self._end_closing(alive)
+            self._log.close(wait=flush_log)
 
     def _close_aside(self) -> Steps[None]:
         alive = self._begin_closing()
@@ -294,9 +304,10 @@ class Cell(Connection):
                 yield from confirmed(self._native.close_aside())
         finally:
             self._end_closing(alive)
+            self._log.close(wait=False)
 
     def _begin_closing(self) -> list[Holdings]:
-        self._check_process()
+        self._follow_fork()
         return [each for each in (*self._sessions, *self._holdings.values()) if not each._is_over]
 
     def _end_closing(self, alive: list[Holdings]) -> None:

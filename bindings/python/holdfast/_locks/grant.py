@@ -17,7 +17,7 @@ from holdfast._locks.whose import Claim, Claims
 from holdfast._runtime.agent import Agent, this_agent
 from holdfast._runtime.durations import Duration, wait_ns
 from holdfast._runtime.entering import entering
-from holdfast._runtime.errors import Error, LockLost, NotHeld, failures_about
+from holdfast._runtime.errors import Error, LockLost, NotHeld, failures_about, with_cause
 from holdfast._runtime.events import Loss
 from holdfast._runtime.steps import (
     Steps,
@@ -195,7 +195,7 @@ class Grant(Claim):
         if turn is None or self._holdings._ends[:1] == [None]:
             raise self._why_over()
         if not self.held:
-            raise LockLost(f"{self._lock!r} was lost", lock=self._lock, token=self._native.token)
+            raise self._lost_error()
         if not self._is_callers(agent):
             self._give_to(agent)
         self._add_turn(turn, Origin(in_body=True), agent)
@@ -263,10 +263,15 @@ class Grant(Claim):
         if self._turns and (claims := self._claims()) is not None:
             claims.on_releasing(self)
 
+    def _lost_error(self) -> LockLost:
+        cause = self._native.loss_cause() or str(self._lost_reason or "")
+        return LockLost(with_cause(f"{self._lock!r} was lost", cause), lock=self._lock,
+                        token=self._native.token)
+
     def _why_over(self) -> NotHeld:
         """The error for a grant that was given back before."""
         if self._lost_reason is not None:
-            return LockLost(f"{self._lock!r} was lost", lock=self._lock, token=self._native.token)
+            return self._lost_error()
         return NotHeld(f"{self._lock!r} was released already", lock=self._lock,
                        token=self._native.token)
 
@@ -277,8 +282,7 @@ class Grant(Claim):
             if not stops:
                 yield from self._outlast_suspension()
             if self._native.over:
-                raise LockLost(f"{self._lock!r} was lost", lock=self._lock,
-                               token=self._native.token)
+                raise self._lost_error()
             return
         try:
             with failures_about(self._lock, self._native.token):

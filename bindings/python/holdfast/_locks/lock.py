@@ -153,8 +153,9 @@ class Lock(ProcessBound):
         if (own is not None and self._reentrant and own._native.over
                 and not self._holdings._is_over):
             # With a new grant, the code around this call would go on as if nothing had happened.
-            raise LockLost(f"{self._name!r} was lost: release it before you acquire it again",
-                           lock=self._name)
+            cause = own._native.loss_cause()
+            raise LockLost(f"{self._name!r} was lost: release it before you acquire it again"
+                           + (f" ({cause})" if cause else ""), lock=self._name)
         if own is not None and not own._native.over:
             if self._reentrant:
                 attempt.grants.append(own)

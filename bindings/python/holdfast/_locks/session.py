@@ -23,7 +23,7 @@ from holdfast._recipes.turn import Lookout
 from holdfast._runtime.agent import Agent, this_agent
 from holdfast._runtime.connection import Connection
 from holdfast._runtime.durations import Duration, milliseconds, wait_ns
-from holdfast._runtime.errors import Error, InvalidArgument, LeaseLost, failures_about
+from holdfast._runtime.errors import Error, InvalidArgument, LeaseLost, failures_about, with_cause
 from holdfast._runtime.events import tell_from_finalizer
 from holdfast._runtime.keys import Bytes
 from holdfast._runtime.steps import (
@@ -73,7 +73,7 @@ class Session(Holdings):
         with failures_about():
             self._native = yield from answer(self._cell._native.open_session(
                 ttl_ms, lock_delay_ms, reason, drop_on_disconnect, lease, secret, renew,
-                ride_out_ms, events.queue, events.register(self)))
+                ride_out_ms, events.queue, events.register(self), self._lost_callback is not None))
         _cells[id(self)] = self._cell
 
     def __del__(self, cells: dict[int, Connection] = _cells) -> None:
@@ -260,7 +260,12 @@ class Session(Holdings):
 
     def _must_live(self) -> None:
         if self._is_over:
-            raise LeaseLost("the session is over")
+            raise self._over("the session is over")
+
+    def _over(self, message: str) -> LeaseLost:
+        """The error for a call on a session that is lost or closed."""
+        is_closed = self._foreign or self._ends[:1] == [None]
+        return LeaseLost(message if is_closed else with_cause(message, self._native.loss_cause()))
 
     # -- recipes: each kind has names of its own, apart from locks and keys ------------------------
 

@@ -18,7 +18,7 @@ from holdfast import _holdfast
 from holdfast._recipes.host import Session
 from holdfast._recipes.turn import Turn
 from holdfast._runtime.durations import Deadline
-from holdfast._runtime.errors import Compacted, InvalidArgument, LeaseLost, failures_about
+from holdfast._runtime.errors import Compacted, InvalidArgument, failures_about
 from holdfast._runtime.keys import (
     Compare,
     KeyCalls,
@@ -108,7 +108,7 @@ class Recipe:
         """LeaseLost: the session is over. It asks no node."""
         lease = self._session.lease  # raises Forked in a child
         if self._session._is_over:
-            raise LeaseLost(f"the session with the lease {lease} is over")
+            raise self._session._over(f"the session with the lease {lease} is over")
 
     def _renew(self) -> Steps[None]:
         """LeaseLost: the cell has ended the lease."""

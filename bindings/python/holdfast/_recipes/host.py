@@ -6,6 +6,7 @@ from typing import Any, Protocol
 
 from holdfast import _holdfast
 from holdfast._runtime.connection import Connection
+from holdfast._runtime.errors import LeaseLost
 from holdfast._runtime.keys import Leased
 
 
@@ -21,6 +22,8 @@ class Session(Leased, Protocol):
 
     @property
     def _is_over(self) -> bool: ...
+
+    def _over(self, message: str) -> LeaseLost: ...
 
     def lock(self, name: str) -> object: ...
 

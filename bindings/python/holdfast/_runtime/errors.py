@@ -151,6 +151,10 @@ def _cycle(detail: Sequence[tuple[str, str]]) -> tuple[CycleStep, ...]:
                  for lock, lease, token, owner in zip(*columns))
 
 
+def with_cause(message: str, cause: str) -> str:
+    return f"{message}: {cause}" if cause else message
+
+
 def from_native(failure: _holdfast.FailureArgs, lock: str | None = None,
                 token: int | None = None) -> Error:
     """The exception for what the extension module tells of a failure."""

@@ -9,6 +9,8 @@ import threading
 import weakref
 from typing import Any, Protocol
 
+from holdfast._runtime import log
+
 
 class Cell(Protocol):
     _closed: bool
@@ -16,7 +18,7 @@ class Cell(Protocol):
     @property
     def _foreign(self) -> bool: ...
 
-    def _close_now(self) -> None: ...
+    def _close_now(self, *, flush_log: bool = True) -> None: ...
 
 
 # multiprocessing runs the finalizers of a higher priority first, and they may still use a cell.
@@ -50,7 +52,8 @@ def _close_all() -> None:
     """Also, no thread of ours outlives the interpreter."""
     for cell in list(_open_cells):
         if not cell._foreign:
-            cell._close_now()
+            cell._close_now(flush_log=False)
+    log.flush_at_exit()
 
 
 def _add_finalizer() -> None:

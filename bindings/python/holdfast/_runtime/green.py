@@ -47,10 +47,38 @@ def this_greenlet() -> Any:
 def thread_or_greenlet(work: Callable[[], None], name: str) -> Any:
     """A daemon that is not started yet. Where gevent has patched threading, a thread is a greenlet
     and lives on in a forked child, but can't end there without an error."""
-    monkey = sys.modules.get("gevent.monkey")
-    if monkey is not None and monkey.is_module_patched("threading"):
+    if _is_patched_by_gevent():
         return sys.modules["gevent"].Greenlet(work)
     return threading.Thread(target=work, name=name, daemon=True)
+
+
+def _is_patched_by_gevent() -> bool:
+    monkey = sys.modules.get("gevent.monkey")
+    return monkey is not None and bool(monkey.is_module_patched("threading"))
+
+
+def is_patched() -> bool:
+    """gevent or eventlet has replaced threads and their locks with green ones."""
+    patcher = sys.modules.get("eventlet.patcher")
+    return _is_patched_by_gevent() or (patcher is not None and patcher.is_monkey_patched("thread"))
+
+
+def spawn(work: Callable[[], None]) -> None:
+    """Starts a greenlet. Only if is_patched()."""
+    sys.modules["gevent" if _is_patched_by_gevent() else "eventlet"].spawn(work)
+
+
+def wait_in_background(pending: _holdfast.Pending[T]) -> T:
+    """For a greenlet of spawn() that waits all the time. It doesn't keep gevent's hub running."""
+    if not _is_patched_by_gevent():
+        _wait_under_eventlet(pending, None)
+    elif not pending.done:
+        own = sys.modules["gevent"].get_hub()
+        bell = _holdfast.new_bell()
+        pending.ring(bell, 0)
+        with own.loop.io(bell.fd, _READABLE, ref=False) as watcher:
+            own.wait(watcher)
+    return pending.result()
 
 
 def wait(pending: _holdfast.Pending[Any], timeout_ns: int | None) -> bool:

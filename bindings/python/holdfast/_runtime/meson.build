@@ -10,6 +10,7 @@ folder_files = files(
   'exit.py',
   'green.py',
   'keys.py',
+  'log.py',
   'process.py',
   'sockets.py',
   'steps.py',

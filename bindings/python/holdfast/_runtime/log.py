@@ -1,0 +1,173 @@
+"""Passes a cell's log records to the logger `holdfast.client`.
+
+A thread of its own does that, so a handler that blocks delays no loss notification. Where gevent or
+eventlet has patched threading, a greenlet does it, because the handlers' locks are then green too.
+"""
+
+from __future__ import annotations
+
+import _thread
+import contextlib
+import logging
+import signal
+import threading
+import time
+
+from holdfast import _holdfast
+from holdfast._runtime import green
+from holdfast._runtime.errors import Error, failures_about
+from holdfast._runtime.process import ProcessBound
+
+_logger = logging.getLogger("holdfast.client")
+_logger.addHandler(logging.NullHandler())
+
+# How long a blocked handler may delay close(), and then the program's exit.
+_FLUSH_WAIT_NS = 250_000_000
+
+_closing: set[_Reader] = set()  # of closed cells; they may still have records
+
+
+class Log:
+    """The log of one cell."""
+
+    def __init__(self, cell: _holdfast.Cell) -> None:
+        self.needs_start = True
+        self._cell = cell
+        self._readers: dict[None, _Reader] = {}  # at most one
+
+    def start(self) -> None:
+        """Called at the first request, so that a program that only connects has no thread."""
+        reader = _GreenReader() if green.is_patched() else _ThreadReader()
+        if self._readers.setdefault(None, reader) is not reader:
+            return
+        self.needs_start = False
+        reader.records.subscribe(self._cell)
+        try:
+            reader.start()
+        except RuntimeError:  # at the limit of threads, or at exit; the next request tries again
+            reader.records.close()
+            self._readers.clear()
+            self.needs_start = True
+
+    def close(self, *, wait: bool) -> None:
+        """Lets the reader exit after the remaining records."""
+        self.needs_start = False
+        reader = self._readers.pop(None, None)
+        if reader is None:
+            return
+        reader.records.close()
+        _closing.add(reader)
+        if wait and isinstance(reader, _ThreadReader):
+            reader.flush(_FLUSH_WAIT_NS)
+        _forget_finished()
+
+
+def flush_at_exit() -> None:
+    """Waits briefly for the handlers, and keeps a blocked one from blocking the exit."""
+    until = time.monotonic_ns() + _FLUSH_WAIT_NS
+    _forget_finished()
+    if all([reader.flush(max(until - time.monotonic_ns(), 0)) for reader in list(_closing)]):
+        return
+    # logging.shutdown() runs next, and would wait for ever for the lock that our reader holds.
+    logger: logging.Logger | None = _logger
+    while logger is not None:
+        for handler in logger.handlers:
+            handler.createLock()
+        logger = logger.parent
+
+
+def _forget_finished() -> None:
+    _closing.difference_update([reader for reader in list(_closing)
+                                if reader._foreign or reader.records.drained.done])
+
+
+class _Reader(ProcessBound):
+    def __init__(self) -> None:
+        super().__init__()
+        self.records = _holdfast.new_log_records()
+
+    def start(self) -> None:
+        raise NotImplementedError
+
+    def flush(self, timeout_ns: int) -> bool:
+        """After the records are closed. False: a handler is still running."""
+        raise NotImplementedError
+
+    def _take(self) -> list[tuple[int, str]]:
+        return [record for record in self.records.take() if _logger.isEnabledFor(record[0])]
+
+
+class _ThreadReader(_Reader):
+    """It waits on a thread that `threading` doesn't list, since programs may join all that it does.
+
+    `logging` would add such a thread to the list for good. So each batch of records is handled on a
+    short-lived ordinary thread.
+    """
+
+    def start(self) -> None:
+        # The thread inherits the mask. It must not take a signal that the program blocks later.
+        before = signal.pthread_sigmask(signal.SIG_BLOCK, ())
+        try:
+            signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
+            _thread.start_new_thread(self._run, ())
+        finally:
+            signal.pthread_sigmask(signal.SIG_SETMASK, before)
+
+    def flush(self, timeout_ns: int) -> bool:
+        self.records.drained.wait(timeout_ns)
+        return self.records.drained.done
+
+    def _run(self) -> None:
+        while True:
+            ready = self.records.ready()
+            ready.wait(None)
+            if not ready.result():
+                return
+            if batch := self._take():
+                _handle_on_thread(batch)
+
+
+class _GreenReader(_Reader):
+    _is_handling = False
+
+    def start(self) -> None:
+        green.spawn(self._run)
+
+    def flush(self, timeout_ns: int) -> bool:
+        """In the caller: a switch to the hub would also resume greenlets that have lost locks."""
+        if self._is_handling:
+            return False
+        _handle(self._take())
+        return True
+
+    def _run(self) -> None:
+        # Forked: a child has its parent's greenlets. ResourceExhausted: no descriptor is left.
+        with contextlib.suppress(Error), failures_about():
+            while green.wait_in_background(self.records.ready()):
+                self._is_handling = True
+                _handle(self._take())
+                self._is_handling = False
+
+
+def _handle_on_thread(batch: list[tuple[int, str]]) -> None:
+    done = _thread.allocate_lock()
+    done.acquire()
+
+    def handle() -> None:
+        try:
+            _handle(batch)
+        finally:
+            done.release()
+
+    try:
+        threading.Thread(target=handle, name="holdfast-log", daemon=True).start()
+    except RuntimeError:  # at the limit of threads, or at exit
+        handle()
+    done.acquire()
+
+
+def _handle(batch: list[tuple[int, str]]) -> None:
+    for level, text in batch:
+        # A handler reports its own errors. One that raises must not end the log.
+        with contextlib.suppress(Exception):
+            _logger.log(level, "%s", text)
