@@ -32,7 +32,8 @@ class BadDay {
     if (of_clients < 10) return late_answers();
     if (of_clients < 12) return late_failover();
     if (of_clients < 15) return membership_change();
-    if (of_clients < 16) dead_relay();
+    if (of_clients < 16) return dead_relay();
+    if (of_clients < 17) far_failover();
   }
 
  private:
@@ -285,6 +286,17 @@ class BadDay {
     add(FaultKind::kClientLate, kEverybody, ms, late_after_ms, kEverybody);
     const FaultKind kind = random_.chance(0.5) ? FaultKind::kCrash : FaultKind::kPause;
     add(kind, node(0), 0, between(0, 2 * kTtlMs));
+  }
+
+  // The leader is paused, and round trips grow to almost a second before a follower probes.
+  void far_failover() {
+    begin(three_or_five(), 20'000);
+    o_.quiet_ms += base::kMinCheckpointTtlMs;  // the long lease may be lost, and must then expire
+    const int64_t paused_after_ms = between(0, 4'000);
+    const int64_t far_after_ms = paused_after_ms + between(0, 400);
+    const int64_t delay_ms = between(400, 490);
+    add(FaultKind::kPause, node(0), 0, paused_after_ms);
+    add(FaultKind::kFar, 0, delay_ms, far_after_ms);
   }
 
   // The operator removes a voter or adds one, while disks hang or are slow and a node may be down.

@@ -312,10 +312,8 @@ bool Promises::is_outage(bool has_leader, bool has_changed) {
   if (!election_used_ || has_changed) election_used_ = 0;
   *election_used_ += share_of_step(election_ms());
   // Rivals and probes that come too early cost a little more, and a laggard behind bulk much more.
-  // A silent node's last round trip may make a far candidate give up its first ballots too soon.
-  const double tolerance = now_.round_trip_ms != 0 && !now_.nodes[leader_].is_down ? 3 : 1.3;
   const bool is_overdue =
-      *election_used_ > tolerance && now_ms_ > outages_.back().since_ms + 4 * kNoticeMs;
+      *election_used_ > 1.3 && now_ms_ > outages_.back().since_ms + 4 * kNoticeMs;
   if (is_overdue && options_.bulk_writes == 0) {
     world_.fail("the cell elects no leader, although a majority can write (G5)");
   }

@@ -87,10 +87,15 @@ void ElectionTimer::raise_patience(base::Duration wanted) {
       std::clamp(wanted, patience_, std::max(kLongestPatience, election_ * kPatientElections));
 }
 
-void ElectionTimer::on_ballot_durable(base::Duration round_trip, base::Instant now) {
+void ElectionTimer::on_ballot_durable(base::Instant now) {
   ballot_write_ = now - ballot_started_at_;
-  if (!HF_MUTANT(round_trip_unheeded)) raise_patience(round_trip * 2);
   deadline_ = now + patience_;
+}
+
+void ElectionTimer::allow_for(base::Duration round_trip) {
+  const base::Duration before = patience_;
+  if (!HF_MUTANT(round_trip_unheeded)) raise_patience(round_trip * 2);
+  deadline_ = deadline_ + (patience_ - before);
 }
 
 void ElectionTimer::on_ballot_timed_out() {

@@ -39,7 +39,9 @@ class ElectionTimer {
   // time, and is an election timeout again once a leader is found.
   base::Duration patience() const { return patience_; }
   void on_ballot_started(base::Instant now);
-  void on_ballot_durable(base::Duration round_trip, base::Instant now);  // to a quorum
+  void on_ballot_durable(base::Instant now);
+  // Raises the patience to two round trips to a quorum, and postpones the deadline by as much.
+  void allow_for(base::Duration round_trip);
   void on_ballot_timed_out();
   void on_outbid();  // after restart()
   void on_election_won(base::Instant now);

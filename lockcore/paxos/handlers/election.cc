@@ -24,11 +24,18 @@ bool can_start_from_handover(const ReplicaState& s) {
 }
 
 // How long the nearest quorum takes to answer. Zero: not known.
+//
+// Each peer gets a ClockQuery once per election timeout. One that has stopped responding is left
+// out: a paused leader's last round trip may date from before the network became slow.
 base::Duration quorum_round_trip(const ReplicaState& s) {
   std::vector<base::Duration> trips{base::Duration{}};  // this node's own
   for (const Peer& peer : s.members.peers()) {
     const bool is_known = peer.connected && peer.echoed != base::Instant{};
-    if (is_known && s.members.is_voter(peer.id)) trips.push_back(peer.replied_at - peer.echoed);
+    const bool responds =
+        s.now - peer.replied_at < s.options.election * 2 || HF_MUTANT(silent_voter_seems_near);
+    if (is_known && responds && s.members.is_voter(peer.id)) {
+      trips.push_back(peer.replied_at - peer.echoed);
+    }
   }
   std::ranges::sort(trips);
   return trips[std::min(trips.size(), s.members.electorate().quorum()) - 1];
@@ -69,6 +76,10 @@ void on_timeout(ReplicaState& s, Effects& fx) {
     if (!phase1->has_sent_prepares() && !HF_MUTANT(slow_ballot_given_up)) {
       return s.timer.set_deadline(s.now + s.options.election);
     }
+    // When the ballot began, the measured round trips could be older than the probe's. By now each
+    // supporter has also answered a ClockQuery that was sent after the probe.
+    s.timer.allow_for(quorum_round_trip(s));
+    if (s.now < s.timer.deadline()) return;
     s.timer.on_ballot_timed_out();
     s.roles.step_down("", s.now, fx);
   }
@@ -178,7 +189,7 @@ void on_written(ReplicaState& s, Effects& fx) {
   Phase1* phase1 = s.roles.candidate();
   if (phase1 == nullptr || phase1->has_sent_prepares()) return;
   if (!phase1->is_ballot_durable(s.gate)) return;
-  s.timer.on_ballot_durable(quorum_round_trip(s), s.now);
+  s.timer.on_ballot_durable(s.now);
   phase1->send_prepares(s.members, s.now, fx);
   try_to_lead(s, *phase1, fx);  // a single voter's own promise is a quorum
 }

@@ -100,6 +100,7 @@ constexpr std::array kOfBadDays = std::to_array<Mutant>({
     {"slow_candidates_duel", "P7", 1600, "candidates with slow disks outbid each other for ever"},
     {"laggard_holds_up_election", "P7", 1600, "the cell waits while its candidate catches up"},
     {"round_trip_unheeded", "P7", 4000, "a candidate gives up before a round trip is over"},
+    {"silent_voter_seems_near", "P7", 4000, "a candidate goes by a paused node's old round trip"},
     {"renewed_after_checkpoint", "L5", 1600, "the renewal of a long lease needs the disks"},
 });
 

@@ -25,6 +25,10 @@ class DistantLinks {
   DistantLinks(Cell& cell, int64_t delay_ms)
       : cell_(cell), delay_(base::Duration::from_ms(delay_ms)) {}
 
+  void set_delay(int64_t ms) { delay_ = base::Duration::from_ms(ms); }
+  // The node's messages are lost, but its links stay up.
+  void silence(uint64_t id) { silent_ = id; }
+
   void run(int64_t ms) {
     constexpr int64_t kStepMs = 10;
     for (; ms > 0; ms -= kStepMs) {
@@ -36,6 +40,7 @@ class DistantLinks {
       cell_.tick_due();
       for (uint64_t id = 1; id <= cell_.size(); ++id) cell_.flush(id);
       for (Envelope& sent : std::exchange(cell_.mail, {})) {
+        if (sent.from == silent_ || sent.to == silent_) continue;
         under_way_.emplace_back(cell_.now() + delay_, std::move(sent));
       }
     }
@@ -44,6 +49,7 @@ class DistantLinks {
  private:
   Cell& cell_;
   base::Duration delay_;
+  uint64_t silent_ = 0;
   std::deque<std::pair<base::Instant, Envelope>> under_way_;
 };
 
@@ -73,6 +79,43 @@ TEST_CASE("paxos: a node whose timeout is below a round trip doesn't keep the ce
   DistantLinks links(cell, 400);
   links.run(25'000);
   check_leads_on(cell, links);
+}
+
+TEST_CASE("paxos: the first ballot succeeds if round trips jump just before the probe") {
+  for (const int64_t delay_ms : {300, 480}) {
+    // The leader falls silent at each phase of the ClockQuery rounds.
+    for (int64_t silent_at_ms = 1'000; silent_at_ms < 1'500; silent_at_ms += 50) {
+      CAPTURE(delay_ms);
+      CAPTURE(silent_at_ms);
+      Cell cell(3, Cell::Start::kFounded, static_cast<uint64_t>(silent_at_ms));
+      cell.elect(1);
+      const uint64_t round = cell[1].ballot().round;
+      DistantLinks links(cell, 0);
+      links.run(silent_at_ms);
+      links.silence(1);
+      links.run(450);
+      links.set_delay(delay_ms);
+      links.run(5'000);
+      REQUIRE(cell.leader() > 1);
+      CHECK(cell[cell.leader()].ballot().round == round + 1);
+    }
+  }
+}
+
+TEST_CASE("paxos: on a fast network a candidate that hears nothing gives up after one timeout") {
+  Cell cell(3);
+  cell.elect(1);
+  DistantLinks links(cell, 0);
+  links.run(1'000);
+  links.silence(1);
+  const auto asks = [&cell](uint64_t id) { return cell[id].role() == Role::kCandidate; };
+  for (int step = 0; step < 200 && !asks(2) && !asks(3); ++step) links.run(10);
+  const uint64_t candidate = asks(2) ? 2 : 3;
+  links.silence(candidate);
+  links.run(480);
+  CHECK(asks(candidate));
+  links.run(40);
+  CHECK_FALSE(asks(candidate));
 }
 
 TEST_CASE("paxos: followers wait for a leader that beats more slowly than their timeout") {
