@@ -133,6 +133,7 @@ struct Message {
       mends @49 :Bool;
       isReceiving @53 :Bool;
       failsDiskTest @55 :Bool;
+      lastWriteMs @56 :UInt32;  # 0: an older build doesn't say
     }
     reject @25 :Cmd.Ballot;     # promised
     fetch :group {

@@ -74,6 +74,13 @@ std::optional<Error> refuse_address(const Config& config, NodeId id, const std::
   return std::nullopt;
 }
 
+// Whether the voters of a new configuration could commit.
+struct Majority {
+  std::optional<Error> refusal;
+  // Each node of a majority owes no write, or has completed one since the given time.
+  bool has_written = false;
+};
+
 // What a leader knows of those who vote and learn, as of now.
 struct View {
   const paxos::Replica& replica;
@@ -127,32 +134,26 @@ struct View {
     }
     return names;
   }
-  // Enough of the voters of `next` vote now: else the change would be the cell's last.
-  std::optional<Error> refuse_lost_majority(const Config& next) const {
-    size_t voting = 0;
+  // Enough of the voters of `next` must vote now: else the change would be the cell's last.
+  Majority majority_of(const Config& next, Instant since) const {
+    size_t voting = 0, written = 0;
     std::string others;
     for (const Member& member : next.members) {
       if (!member.voter) continue;
+      const paxos::DiskState disk = disk_of(member.id, since);
       std::string why_not = why_no_vote(member.id);
-      if (why_not.empty() && disk_of(member.id, now) == paxos::DiskState::kStalled) {
+      if (why_not.empty() && disk == paxos::DiskState::kStalled) {
         why_not = name(member.id) + " has a stalled disk: its writes don't complete";
       }
       voting += why_not.empty();
+      written += why_not.empty() && disk == paxos::DiskState::kWorks;
       if (!why_not.empty()) others += (others.empty() ? "" : "; ") + why_not;
     }
     const size_t needed = next.voters() / 2 + 1;
-    if (voting >= needed) return std::nullopt;
-    return refuse(ErrorCode::kConflict, "the cell would stop: of its " +
-                                            count_of(next.voters(), "voter") + " then, " +
-                                            std::to_string(needed) + " must vote, and " + others);
-  }
-  // Each node of a majority of `next` owes no write, or has completed one since then.
-  bool has_majority_written(const Config& next, Instant since) const {
-    const auto written = std::ranges::count_if(next.members, [&](const Member& member) {
-      return member.voter && replica.presence(member.id, now) == paxos::Presence::kVotes &&
-             disk_of(member.id, since) == paxos::DiskState::kWorks;
-    });
-    return static_cast<size_t>(written) > next.voters() / 2;
+    if (voting >= needed) return {std::nullopt, written >= needed};
+    return {refuse(ErrorCode::kConflict, "the cell would stop: of its " +
+                                             count_of(next.voters(), "voter") + " then, " +
+                                             std::to_string(needed) + " must vote, and " + others)};
   }
 };
 
@@ -237,7 +238,7 @@ Decision decide(const Config& now, const PromoteMember& request, const View& vie
   }
   member.voter = true;
   change.note = name(request.id) + " is a voter";
-  if (auto error = view.refuse_lost_majority(change.next)) return *error;
+  if (auto error = view.majority_of(change.next, view.now).refusal) return *error;
   return change;
 }
 
@@ -267,7 +268,7 @@ Decision decide(const Config& now, const RemoveMember& request, const View& view
   }
   change.note = name(request.id) + " is removed";
   if (voter) {
-    if (auto error = view.refuse_lost_majority(change.next)) return *error;
+    if (auto error = view.majority_of(change.next, view.now).refusal) return *error;
   }
   return change;
 }
@@ -466,17 +467,15 @@ void Node::State::propose_change(Instant now, WallClock wall, Effects& fx) {
   if (next.voters() != replica.config().voters()) {
     // It may have been decided a while ago: the log had no room, or the process stood still.
     const View view{replica, options.paxos.self, options.paxos.level, now};
-    if (auto error = view.refuse_lost_majority(next)) {
-      answer_all(leader->change->callers, {0, std::move(*error), {}, {}}, fx);
+    Majority majority = view.majority_of(next, leader->change->decided_at);
+    if (majority.refusal) {
+      answer_all(leader->change->callers, {0, std::move(majority.refusal), {}, {}}, fx);
       leader->change.reset();
       return;
     }
     // A disk that has just stopped looks like a slow one. Within seconds it either completes its
     // write or counts as stalled, so the change waits for that.
-    if (!view.has_majority_written(next, leader->change->decided_at) &&
-        !HF_MUTANT(fresh_stall_overlooked)) {
-      return;
-    }
+    if (!majority.has_written && !HF_MUTANT(fresh_stall_overlooked)) return;
   }
   locks::Batch batch{cell_time_ms(now), wall.ms, {}};
   batch.commands.push_back(locks::Command{{}, leader->change->body, leader->change->by});

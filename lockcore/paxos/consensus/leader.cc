@@ -104,12 +104,14 @@ void Leader::count_vote(base::Slot slot, size_t voter, base::Instant now) {
 
 WriteWatch::Sample Leader::sample_disk(base::NodeId member) const {
   const Peer* peer = members_.find(member);
-  if (peer == nullptr) return {gate_.durable().value, !gate_.idle()};  // this node
+  if (peer == nullptr) {  // this node
+    return {gate_.durable().value, !gate_.idle(), gate_.last_write()};
+  }
   // A node doesn't vote for the slots that it fetches, and a learner fetches all of them.
   const base::Slot stored = std::max(peer->accepted, peer->recorded);
   const base::Slot given =
       members_.is_voter(member) ? proposer_.proposed_upto() : log_.chosen_upto();
-  return {stored.value, stored < given};
+  return {stored.value, stored < given, peer->last_write};
 }
 
 void Leader::watch_disks(base::Instant now) {

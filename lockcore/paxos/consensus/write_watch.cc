@@ -23,6 +23,7 @@ void WriteWatch::Progress::advance(Sample sample, base::Instant now) {
     stored_at = now;
     owes_since = base::kNever;
   }
+  reported = sample.last_write;
   owes_since = sample.owes ? std::min(owes_since, now) : base::kNever;
 }
 
@@ -38,9 +39,9 @@ DiskState WriteWatch::judge(base::NodeId member, Sample sample, base::Instant si
   Progress progress = noted->second;
   progress.advance(sample, now);
 
-  // A member that has just joined has no previous write. Its disk may be as slow as the leader's.
+  // A member of an older build reports no write. Its disk may be as slow as the leader's.
   const auto own = progress_.find(self_);
-  base::Duration usual = progress.took;
+  base::Duration usual = std::max(progress.took, progress.reported);
   if (own != progress_.end()) usual = std::max(usual, own->second.took);
   const base::Duration limit = std::clamp(usual * kWritesUntilStalled, kLeastStall, kLongestWrite);
   if (now - progress.owes_since > limit) return DiskState::kStalled;

@@ -5,6 +5,10 @@
 // a write while it has not stored everything that it was given. It is stalled when it owes one, and
 // has stored nothing for much longer than its previous write took. A member that owes nothing is
 // never stalled, however long the cell has been idle, and neither is one that is steadily slow.
+//
+// Each member reports how long its previous write took, because a new ballot has timed none yet.
+// Counter-example: a follower's fsync takes 3 s, and one change directly follows another. Its first
+// vote in the new ballot waits for the write of its promise, and so arrives only after 6 s.
 #pragma once
 
 #include <cstdint>
@@ -22,6 +26,7 @@ class WriteWatch {
   struct Sample {
     uint64_t stored = 0;  // grows with each completed write
     bool owes = false;
+    base::Duration last_write = {};  // as the member has measured it; 0: it doesn't say
   };
 
   explicit WriteWatch(base::NodeId self) : self_(self) {}
@@ -40,6 +45,7 @@ class WriteWatch {
     base::Instant stored_at = {};             // when `stored` last grew; 0: not yet
     base::Instant owes_since = base::kNever;  // or since `stored_at`; kNever: it owes nothing
     base::Duration took = {};                 // the last write that it owed
+    base::Duration reported = {};             // Sample::last_write
   };
 
   base::NodeId self_;

@@ -65,7 +65,8 @@ bool WriteGate::written(base::WriteId id, base::Instant now, Effects& fx) {
   HF_ASSERT(id <= last_);
   HF_ASSERT(!open_ || id < open_->id);
   durable_ = id;
-  if (now - std::max(sealed_.front().at, written_at_) <= stall_timeout_) slow_since_ = now;
+  last_write_ = std::max(now - std::max(sealed_.front().at, written_at_), base::Duration{});
+  if (last_write_ <= stall_timeout_) slow_since_ = now;
   written_at_ = now;
   while (!sealed_.empty() && sealed_.front().id <= id) {
     durable_facts_ = sealed_.front().facts;

@@ -54,6 +54,8 @@ class WriteGate {
   const DurableFacts& facts() const { return durable_facts_; }
   // When the oldest write that is still with the writer was handed over.
   std::optional<base::Instant> oldest() const;
+  // How long the disk worked on the last completed write, without its time in the queue.
+  base::Duration last_write() const { return last_write_; }
   // A write has taken so long that the node can't count on its disk.
   bool is_stalled(base::Instant now) const;
   bool is_dead(base::Instant now) const { return now - oldest().value_or(now) > kLongestWrite; }
@@ -84,6 +86,7 @@ class WriteGate {
   std::deque<Sealed> sealed_;  // by id, all above durable_
   std::deque<Held> held_;      // by `after`, all above durable_
   base::Instant written_at_;
+  base::Duration last_write_;
   base::Instant slow_since_;  // since then, no write was quick and the disk was hardly idle
   base::WriteId last_;
   base::WriteId durable_;                         // <= last_

@@ -36,6 +36,7 @@ struct Peer {
   base::Instant heard_at = base::kNever;  // its last answer in the current ballot
   bool mends = false;                     // P11, as of that answer
   bool fails_disk_test = false;           // as of that answer
+  base::Duration last_write;              // as of that answer
   base::Slot accepted, chosen, applied, recorded;
 
   // -- its answers to ClockQuery

@@ -83,3 +83,14 @@ def test_a_voter_can_be_removed_beside_a_disk_that_is_only_slow():
         cell.change("--timeout", "30s", "member", "remove", removed)
         write(cell)
         assert voters(cell) == {leader, slow}
+
+
+def test_a_slow_disk_is_not_mistaken_for_a_hung_one_directly_after_another_change():
+    with cell_with_disks(5, *ELECTION) as (cell, _, leader):
+        cell.wait_recorded()
+        slow, *removed = (i for i in cell.nodes if i != leader)
+        set_sync_ms(cell, [slow], 3000)
+        write(cell)  # the slow node's promise and next vote queue behind this write
+        for i in removed:  # only the last majority needs the slow node
+            cell.change("--timeout", "40s", "member", "remove", i)
+        assert voters(cell) == {leader, slow}

@@ -12,9 +12,11 @@ Bench::Bench(uint32_t nodes, const std::vector<base::FeatureLevel>& levels, size
     : lost([](uint32_t, uint32_t, const paxos::Message&) { return false; }),
       disk_stalled(nodes, false),
       disk_lags(nodes, false),
+      fsync_ms(nodes, 0),
       record_stalled(nodes, false),
       effects_(nodes),
       writes_(nodes),
+      fsyncs_(nodes),
       records_(nodes) {
   for (uint32_t i = 0; i < nodes; ++i) {
     Options options;
@@ -91,8 +93,14 @@ bool Bench::write_one() {
   for (uint32_t i = 0; i < nodes_.size(); ++i) {
     if (writes_[i].empty() || disk_stalled[i]) continue;
     if (disk_lags[i] && writes_[i].size() <= 2) continue;
-    const base::WriteId id = writes_[i].front();
-    writes_[i].pop_front();
+    Fsync& fsync = fsyncs_[i];
+    if (!fsync.upto) {
+      fsync.upto = fsync_ms[i] == 0 ? writes_[i].front() : writes_[i].back();
+      fsync.ends_at = now_ + base::Duration::from_ms(fsync_ms[i]);
+    }
+    if (now_ < fsync.ends_at) continue;
+    const base::WriteId id = std::exchange(fsync.upto, {});
+    std::erase_if(writes_[i], [id](base::WriteId each) { return each <= id; });
     nodes_[i]->on_written(id, now_, effects_[i]);
     turn(i);
     return true;

@@ -60,6 +60,8 @@ class Bench {
   std::vector<bool> disk_stalled;
   // Nodes whose last two writes never end before another has come.
   std::vector<bool> disk_lags;
+  // How long each node's fsync of log.db takes. Writes that arrive meanwhile share the next one.
+  std::vector<int64_t> fsync_ms;
   // Nodes whose state.db is busy with something else: what they record waits.
   std::vector<bool> record_stalled;
   std::vector<base::StateWrite> recorded;   // of node 0
@@ -71,6 +73,10 @@ class Bench {
     uint32_t from, to;
     paxos::Message message;
   };
+  struct Fsync {
+    base::WriteId upto;  // 0: none is in progress
+    base::Instant ends_at;
+  };
   void carry_out(uint32_t index);
   bool deliver_one();
   bool write_one();
@@ -79,6 +85,7 @@ class Bench {
   std::vector<std::unique_ptr<Node>> nodes_;
   std::vector<Effects> effects_;
   std::vector<std::deque<base::WriteId>> writes_;
+  std::vector<Fsync> fsyncs_;
   std::vector<base::Slot> records_;  // handed over through here, unanswered; 0: none
   std::deque<InFlight> network_;
   ClientRef next_ref_ = 1;

@@ -75,6 +75,43 @@ TEST_CASE("node: a voter that mends is none of those without whom the cell would
   CHECK(why.find("node " + std::to_string(mends + 1) + " mends damage") != std::string::npos);
 }
 
+TEST_CASE("node: a new ballot tells a slow disk from a hung one") {
+  // The follower's first vote in the ballot waits for the write of its promise.
+  for (const int64_t fsync_ms : {3'000, 10'000}) {
+    for (const bool is_transfer : {false, true}) {
+      for (const bool hangs : {false, true}) {
+        CAPTURE(fsync_ms);
+        CAPTURE(is_transfer);
+        CAPTURE(hangs);
+        Bench bench(3);
+        uint32_t leader = bench.elect(), removed = (leader + 1) % 3;
+        const uint32_t slow = (leader + 2) % 3;
+        bench.fsync_ms[slow] = fsync_ms;
+        bench.register_client(leader);
+        bench.pass_ms(fsync_ms - 500);
+        bench.register_client(leader);
+        bench.pass_ms(600);
+        bench.disk_stalled[slow] = hangs;
+
+        AdminRequest first = UpdateMember{NodeId{removed + 1}, "there:1"};
+        if (is_transfer) first = TransferLeader{NodeId{removed + 1}};
+        REQUIRE(refusals(bench, leader, {first})[0] == "");
+        if (is_transfer) std::swap(leader, removed);
+        const ClientRef ref = bench.admin(leader, RemoveMember{NodeId{removed + 1}});
+        bench.pass_ms(4 * fsync_ms + 500);
+
+        REQUIRE(bench.answers.admin.contains(ref));
+        const std::optional<base::Error>& error = bench.answers.admin.at(ref).error;
+        const std::string why = error ? error->message : "";
+        CAPTURE(why);
+        CHECK(error.has_value() == hangs);
+        const std::string stalled = "node " + std::to_string(slow + 1) + " has a stalled disk";
+        CHECK((why.find(stalled) != std::string::npos) == hangs);
+      }
+    }
+  }
+}
+
 TEST_CASE("node: whoever comes to another member's address is told how to take its place") {
   Bench bench(3);
   const uint32_t leader = bench.elect();

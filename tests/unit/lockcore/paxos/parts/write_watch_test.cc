@@ -54,6 +54,15 @@ TEST_CASE_FIXTURE(DiskBench, "write watch: a slow disk gets four times its last 
   CHECK(after_owing_for(200) == DiskState::kStalled);
 }
 
+TEST_CASE_FIXTURE(DiskBench, "write watch: a new ballot goes by the write that a member reports") {
+  const WriteWatch::Sample sample{stored, /*owes=*/true, base::Duration::from_ms(3'000)};
+  writes.note(kNode2, sample, now);
+  pass(11'900);
+  CHECK(writes.judge(kNode2, sample, now, now) == DiskState::kUnknown);
+  pass(200);
+  CHECK(writes.judge(kNode2, sample, now, now) == DiskState::kStalled);
+}
+
 TEST_CASE_FIXTURE(DiskBench, "write watch: a disk that is behind works if it makes progress") {
   const base::Instant asked_at = now;
   CHECK(after_owing_for(2'000) == DiskState::kUnknown);
