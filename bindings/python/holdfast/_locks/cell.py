@@ -216,7 +216,8 @@ class Cell(Connection):
         """The locks whose names begin with `prefix` that are held or waited for."""
         self._check_process()
         with failures_about():
-            return [lock_info(row) for row in (yield from answer(self._native.locks(prefix)))]
+            rows = yield from answer(self._native.locks(as_text("prefix", prefix)))
+        return [lock_info(row) for row in rows]
 
     @blocking
     def leases(self) -> Steps[list[LeaseInfo]]:
@@ -230,14 +231,15 @@ class Cell(Connection):
         """One lock, also a free one."""
         self._check_process()
         with failures_about(name):
-            return lock_info((yield from answer(self._native.describe(name))))
+            return lock_info((yield from answer(self._native.describe(as_text("name", name)))))
 
     @blocking
     def verify(self, name: str, token: int) -> Steps[bool]:
         """That token holds that lock now, by the cell's word."""
         self._check_process()
         with failures_about(name, token):
-            return (yield from answer(self._native.verify(name, checked_token(token))))
+            return (yield from answer(self._native.verify(as_text("name", name),
+                                                          checked_token(token))))
 
     @blocking
     def force_release(self, name: str, token: int, reason: str) -> Steps[None]:
@@ -248,7 +250,8 @@ class Cell(Connection):
         """
         self._check_process()
         with failures_about(name, token):
-            yield from answer(self._native.force_release(name, checked_token(token),
+            yield from answer(self._native.force_release(as_text("name", name),
+                                                         checked_token(token),
                                                          as_text("reason", reason)))
 
     @blocking
@@ -257,21 +260,22 @@ class Cell(Connection):
         self._check_process()
         check_count("capacity", capacity)
         with failures_about(name):
-            yield from answer(self._native.set_capacity(name, capacity, as_text("reason", reason)))
+            yield from answer(self._native.set_capacity(as_text("name", name), capacity,
+                                                        as_text("reason", reason)))
 
     @blocking
     def reset_capacity(self, name: str) -> Steps[bool]:
         """Lets the clients' own number count again. False: no capacity was set."""
         self._check_process()
         with failures_about(name):
-            return (yield from answer(self._native.reset_capacity(name)))
+            return (yield from answer(self._native.reset_capacity(as_text("name", name))))
 
     @blocking
     def why(self, name: str) -> Steps[Why]:
         """Who is in the way of who would want this lock now, and who is in their way."""
         self._check_process()
         with failures_about(name):
-            return why((yield from answer(self._native.why(name))))
+            return why((yield from answer(self._native.why(as_text("name", name)))))
 
     @blocking
     def status(self) -> Steps[CellStatus]:

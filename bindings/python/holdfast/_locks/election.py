@@ -11,7 +11,7 @@ from holdfast._locks.holdings import Holdings
 from holdfast._runtime.agent import Agent, this_agent
 from holdfast._runtime.durations import Duration, wait_ns
 from holdfast._runtime.errors import NotHeld, failures_about
-from holdfast._runtime.keys import as_bytes
+from holdfast._runtime.keys import as_bytes, as_text
 from holdfast._runtime.process import ProcessBound
 from holdfast._runtime.steps import Steps, answer, blocking, run
 from holdfast._runtime.values import Leader, leader
@@ -24,7 +24,7 @@ class Election(ProcessBound):
     def __init__(self, session: Holdings, native: _holdfast.Session, name: str) -> None:
         super().__init__()
         self._session = session
-        self._name = name
+        self._name = as_text("name", name)
         self._native = native
         with failures_about(name):
             native.check(self._wish(b""))

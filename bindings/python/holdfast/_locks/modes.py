@@ -31,15 +31,16 @@ def check_count(what: str, count: int) -> None:
 def lock_wish(name: str, mode: Mode, reason: str | None,
               max_hold: Duration | None) -> _holdfast.Wish:
     check_mode(mode)
-    return name, mode, as_text("reason", reason or ""), 0, 1, None, _max_hold_ms(max_hold)
+    return (as_text("name", name), mode, as_text("reason", reason or ""), 0, 1, None,
+            _max_hold_ms(max_hold))
 
 
 def semaphore_wish(name: str, capacity: int, permits: int, reason: str | None,
                    max_hold: Duration | None) -> _holdfast.Wish:
     check_count("capacity", capacity)
     check_count("permits", permits)
-    return (name, "shared", as_text("reason", reason or ""), capacity, permits, None,
-            _max_hold_ms(max_hold))
+    return (as_text("name", name), "shared", as_text("reason", reason or ""), capacity, permits,
+            None, _max_hold_ms(max_hold))
 
 
 def _max_hold_ms(max_hold: Duration | None) -> int:

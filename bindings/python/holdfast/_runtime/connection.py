@@ -8,7 +8,7 @@ from holdfast import _holdfast
 from holdfast._runtime.durations import milliseconds
 from holdfast._runtime.errors import InvalidArgument, failures_about
 from holdfast._runtime.events import Events
-from holdfast._runtime.keys import KeyCalls
+from holdfast._runtime.keys import KeyCalls, as_text
 from holdfast._runtime.steps import Steps, answer, blocking
 from holdfast._runtime.values import Event, event
 from holdfast._runtime.watch import Watch
@@ -34,7 +34,7 @@ class Connection(KeyCalls):
         if from_revision is not None:
             check_revision(from_revision)
         with failures_about():
-            return self._native.watch(prefix, from_revision)
+            return self._native.watch(as_text("prefix", prefix), from_revision)
 
     @blocking
     def history(self, name: str | None = None,
@@ -53,7 +53,8 @@ class Connection(KeyCalls):
             check_revision(since)
             after = max(since - 1, 0)
         with failures_about(name):
-            rows = yield from answer(self._native.history(name or "", after, max_age_ms))
+            rows = yield from answer(self._native.history(as_text("name", name or ""), after,
+                                                          max_age_ms))
         return [event(row) for row in rows]
 
 

@@ -116,7 +116,8 @@ class KeyCalls(ProcessBound):
         """The key, and the cell's revision when it was read."""
         self._check_process()
         with failures_about():
-            row, revision = yield from answer(self._native.get(key, stale, anywhere))
+            row, revision = yield from answer(self._native.get(as_text("key", key), stale,
+                                                               anywhere))
         return None if row is None else _pair(row), revision
 
     @blocking
@@ -125,7 +126,7 @@ class KeyCalls(ProcessBound):
         """The keys whose names begin with `prefix`, ascending."""
         self._check_process()
         with failures_about():
-            rows = yield from answer(self._native.keys(prefix, stale, anywhere))
+            rows = yield from answer(self._native.keys(as_text("prefix", prefix), stale, anywhere))
         return [_pair(row) for row in rows]
 
     @blocking
@@ -140,7 +141,7 @@ class KeyCalls(ProcessBound):
         """
         self._check_process()
         guards = [] if guard is None else [_compare(guard)]
-        operation = ("put", key, as_bytes(value), _lease(lease), sequential)
+        operation = ("put", as_text("key", key), as_bytes(value), _lease(lease), sequential)
         with failures_about():
             return _pair((yield from answer(self._native.put(guards, operation))))
 
@@ -149,7 +150,8 @@ class KeyCalls(ProcessBound):
         """False: there was no such key."""
         self._check_process()
         with failures_about():
-            row = yield from answer(self._native.txn([], [("delete", key, b"", "", False)], []))
+            operation = "delete", as_text("key", key), b"", "", False
+            row = yield from answer(self._native.txn([], [operation], []))
         return row["results"][0] is True
 
     @blocking
@@ -179,14 +181,15 @@ class KeyCalls(ProcessBound):
         """
         self._check_process()
         with failures_about():
-            yield from answer(self._native.drain(prefix, as_text("reason", reason)))
+            yield from answer(self._native.drain(as_text("prefix", prefix),
+                                                 as_text("reason", reason)))
 
     @blocking
     def undrain(self, prefix: str) -> Steps[bool]:
         """Ends a drain: those who wait are served, in their order. False: there was none."""
         self._check_process()
         with failures_about():
-            return (yield from answer(self._native.undrain(prefix)))
+            return (yield from answer(self._native.undrain(as_text("prefix", prefix))))
 
     @blocking
     def drains(self) -> Steps[list[Drain]]:
@@ -248,9 +251,9 @@ def operation_rows(operations: Sequence[Operation]) -> list[_holdfast.OperationR
 def _subject(prefix: str | None, owner: str | None) -> tuple[bool, str]:
     """Whether it is an owner, and the name."""
     if prefix is not None and owner is None:
-        return False, prefix
+        return False, as_text("prefix", prefix)
     if owner is not None and prefix is None:
-        return True, owner
+        return True, as_text("owner", owner)
     raise InvalidArgument("a quota is of a prefix or of an owner: give one of them")
 
 
@@ -263,9 +266,10 @@ def as_bytes(value: object) -> bytes:
 
 
 def as_text(argument: str, value: object) -> str:
-    """For a string that is not a name. The extension module can't tell which argument is wrong."""
+    """The extension module checks the type too, but can't tell which argument is wrong."""
     if not isinstance(value, str):
-        raise TypeError(f"argument {argument!r} is a str, not {type(value).__name__}")
+        raise TypeError(f"a name or another text is a str, not {type(value).__name__} "
+                        f"(argument {argument!r})")
     return value
 
 
