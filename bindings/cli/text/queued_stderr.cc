@@ -4,6 +4,7 @@
 #include <poll.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <csignal>
 #include <string_view>
@@ -31,10 +32,13 @@ void write_to_stderr(std::string_view text) {
   }
 }
 
-// A caller may read the pipe only after our exit. With more room, neither waits for the other.
+// A caller may read the pipe only after our exit. With more room, neither waits for the other. Each
+// blocked writer needs a page of its own, and the client's log may be waiting too.
 void widen_stderr_pipe() {
+  constexpr int kLeastPipeBytes = 64 * 1024;
   const int size = fcntl(STDERR_FILENO, F_GETPIPE_SZ);
-  if (size > 0) fcntl(STDERR_FILENO, F_SETPIPE_SZ, size + 1);  // rounds up to twice the size
+  // The kernel rounds up to a power of two.
+  if (size > 0) fcntl(STDERR_FILENO, F_SETPIPE_SZ, std::max(size + 1, kLeastPipeBytes));
 }
 
 }  // namespace

@@ -168,7 +168,7 @@ def test_dropped_records_are_counted(local, name):
 def fixture_full_pipe():
     """The writing end of a pipe that nobody reads."""
     reading, writing = os.pipe()
-    os.write(writing, b"x" * fcntl.fcntl(writing, fcntl.F_GETPIPE_SZ))
+    os.write(writing, b"x" * fcntl.fcntl(writing, fcntl.F_SETPIPE_SZ, 4096))
     yield writing
     os.close(reading)
     os.close(writing)
