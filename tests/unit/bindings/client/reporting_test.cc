@@ -163,6 +163,13 @@ TEST_CASE_FIXTURE(Reporting, "client log: a release that discovers a forced rele
   CHECK(texts(LogLevel::warning) == Texts{"lost 'l' with token 7: it was taken away by force"});
 }
 
+TEST_CASE_FIXTURE(Reporting, "client log: a release that discovers a lost lease names its lock") {
+  release(2, session, 7);
+  respond(find<locks::Release>().request,
+          locks::Answer(base::Error{base::ErrorCode::kLeaseNotFound, "no such lease", {}}));
+  CHECK(texts(LogLevel::warning) == Texts{"lost " + kLease + ": no such lease"});
+}
+
 TEST_CASE_FIXTURE(Reporting, "client log: max_hold is a warning, though the session has on_lost") {
   core.note_loss_handler(session);
   hold(session, 8, {.max_hold_ms = 1000});

@@ -9,10 +9,17 @@ namespace holdfast::client::reporting {
 namespace {
 
 // "lease 1f4 with 'a', 'b'"
-std::string subject(const CoreState& s, const Session& session) {
+std::string subject(CoreState& s, const Session& session) {
   const std::string lease = "lease " + base::lease_text(session.lease);
-  const std::string locks = s.holds.names_of(session.id);
-  return fmt::format("{} with {}", lease, locks.empty() ? "no lock" : locks);
+  std::string names = s.holds.names_of(session.id);
+  // The program's last lock is at stake until the cell has confirmed its release.
+  if (names.empty() && session.users > 0) {
+    s.calls.for_each([&](const Op& op) {
+      if (op.session != session.id || op.kind != OpKind::kRelease) return;
+      names = "'" + op.body<locks::Release>().lock + "'";
+    });
+  }
+  return fmt::format("{} with {}", lease, names.empty() ? "no lock" : names);
 }
 
 // The lifeline and kept connections aren't in the router's list.
