@@ -65,6 +65,9 @@ class Stage {
     o_.record_ms = 5'000;
     o_.in_batch = between(1, 4);
     o_.unapplied = std::max<int64_t>(o_.unapplied, 20);
+    // A node fetches as little as one slot per round trip here. The checkpoints of many short
+    // leases would fill the log faster than that, even after the faults have ended.
+    if (o_.clients > 10) o_.checkpoints = 0;
   }
 
   void restarts_amid_exchanges() {
