@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <unordered_map>
 #include <utility>
 
 #include "lockcore/base/ids.h"
@@ -51,6 +52,10 @@ class World {
   // Every part draws from a stream of its own: a fault more or less, or a client, changes as little
   // as it can of what the others draw, and so a failure survives while its schedule is shrunk.
   base::Random stream(std::string_view part, uint64_t index = 0) const;
+
+  // By the ID of a library's client: the most requests that it has had outstanding at once. The
+  // clients report it for StateChecker, which can't see it in a node's state.
+  std::unordered_map<uint64_t, size_t> most_outstanding;
 
  private:
   TaskQueue queue_;

@@ -216,14 +216,17 @@ void StateChecker::look_at_all(base::NodeId node, const locks::LockTable& table)
 }
 
 // Clients say which answers came: else those of one that waits for long would pile up behind its
-// wait, until it may ask for nothing more.
+// wait, until it may ask for nothing more. But a client can't acknowledge an answer that it doesn't
+// have: the commands that it sent during an outage may all be applied at once.
 void StateChecker::check_answers(base::NodeId node, const base::StateRows& rows) {
   constexpr size_t kMost = 100;
   std::unordered_map<uint64_t, size_t> kept;
   for (const base::AnswerRow& answer : rows.answers) {
-    if (++kept[answer.key.client.value] <= kMost) continue;
-    return world_.fail(name(node) + " keeps more than " + std::to_string(kMost) +
-                       " answers for client " + std::to_string(answer.key.client.value));
+    const uint64_t client = answer.key.client.value;
+    const size_t most = kMost + world_.most_outstanding[client];
+    if (++kept[client] <= most) continue;
+    return world_.fail(name(node) + " keeps more than " + std::to_string(most) +
+                       " answers for client " + std::to_string(client));
   }
 }
 

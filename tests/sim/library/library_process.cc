@@ -166,6 +166,10 @@ void LibraryProcess::carry_out() {
   for (const auto& send : fx.sends) {
     const bool is_question = std::holds_alternative<client::StatusRequest>(*send.body);
     if (is_question) questions_[send.request] = send.connection;
+    if (const auto* command = std::get_if<locks::Command>(send.body)) {
+      size_t& most = world_.most_outstanding[command->op.client.value];
+      most = std::max(most, core_.under_way());
+    }
     const auto connection = open_.find(send.connection);
     if (connection != open_.end()) connection->second->send(send.request, *send.body);
   }

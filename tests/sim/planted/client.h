@@ -72,6 +72,7 @@ constexpr std::array kOfTheLibrary = std::to_array<Mutant>({
     {"first_taken_by_another", "G7", 200, "an acquire gets the answer of the one that went ahead"},
     {"ticket_is_good_again", "G7", 1600, "a late copy registers its forgotten client anew"},
     {"retry_takes_new_number", "G7", 50, "a retry has a number of its own"},
+    {"answers_unacknowledged", "G7", 1600, "answers pile up at the cell behind a long wait"},
     {"tells_what_it_hasnt", "G7", 50, "the cell is told that all answers have come"},
     {"left_with_the_former", "G5", 800, "what the former leader had isn't asked of the new one"},
     {"new_members_unheard", "G5", 400, "the library isn't told of nodes that come"},

@@ -21,7 +21,7 @@ void Numbers::give(locks::OpId& id) {
   id.lowest_unanswered = HF_MUTANT(tells_what_it_hasnt) ? id.number : *unanswered_.begin();
   std::erase_if(to_tell_, [&](uint64_t number) { return number < id.lowest_unanswered; });
   const auto untold = to_tell_.begin() + std::min<std::ptrdiff_t>(std::ssize(to_tell_), kMaxTold);
-  id.answered.assign(to_tell_.begin(), untold);
+  if (!HF_MUTANT(answers_unacknowledged)) id.answered.assign(to_tell_.begin(), untold);
   to_tell_.erase(to_tell_.begin(), untold);
 }
 
