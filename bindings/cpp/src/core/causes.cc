@@ -50,7 +50,7 @@ Duration Causes::paused_since(Instant since) const {
 }
 
 std::string Causes::of_outage(Instant since, Instant now) const {
-  const std::string endpoints = router_.complaint(now);
+  std::string endpoints = router_.complaint(now);
   if (last_error_.empty() || last_error_at_ < since) return endpoints;
   return fmt::format("{}; last error response from {}", endpoints, last_error_);
 }
