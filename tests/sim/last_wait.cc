@@ -127,6 +127,9 @@ void LastWait::wait_out_expiry() {
   // is alone, and hasn't noticed yet.
   const int64_t written_ms = 2 * (options_.max_delay_us + options_.max_fsync_us) / 1'000;
   run_until(is_granted, delay_ms * 98 / 100 - written_ms);
+  // A new client may wait a second for an endpoint that has left the cell. It needs its session
+  // first, because a cell of two voters has no leader while they are separated.
+  run_until([this] { return session_ != 0; }, options_.quiet_ms);
   change_leaders();
   if (!run_until(is_granted, options_.quiet_ms)) {
     world_.fail("a lock stays free although somebody waits for it");
