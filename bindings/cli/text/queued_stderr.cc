@@ -1,36 +1,20 @@
 #include "bindings/cli/text/queued_stderr.h"
 
 #include <fcntl.h>
-#include <poll.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <cerrno>
 #include <csignal>
 #include <string_view>
 #include <system_error>
 #include <utility>
 
+#include "bindings/cpp/src/process/standard_error.h"
+
 namespace holdfast::cli {
 namespace {
 
 constexpr std::chrono::milliseconds kStuckAfter{100};
-
-// One write if possible, so that lines of several processes don't mix. There is no place to report
-// a failure.
-void write_to_stderr(std::string_view text) {
-  while (!text.empty()) {
-    const ssize_t written = write(STDERR_FILENO, text.data(), text.size());
-    if (written > 0) {
-      text.remove_prefix(static_cast<size_t>(written));
-    } else if (written < 0 && (errno == EAGAIN || errno == EINTR)) {
-      pollfd room{STDERR_FILENO, POLLOUT, 0};  // the command may have set O_NONBLOCK
-      poll(&room, 1, -1);
-    } else {
-      return;
-    }
-  }
-}
 
 // A caller may read the pipe only after our exit. With more room, neither waits for the other. Each
 // blocked writer needs a page of its own, and the client's log may be waiting too.
@@ -59,7 +43,7 @@ QueuedStderr::~QueuedStderr() {
 }
 
 void QueuedStderr::write(std::string line) {
-  current_ != nullptr ? current_->push(std::move(line)) : write_to_stderr(line);
+  current_ != nullptr ? current_->push(std::move(line)) : client::write_to_stderr(line);
 }
 
 bool QueuedStderr::flush_within(std::chrono::nanoseconds patience) {
@@ -95,7 +79,7 @@ void QueuedStderr::write_until_closed() {
     lines_.pop_front();
     is_writing_ = true;
     guard.unlock();
-    write_to_stderr(line);
+    client::write_to_stderr(line);
     guard.lock();
     is_writing_ = false;
     changed_.notify_all();

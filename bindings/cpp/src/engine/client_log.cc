@@ -1,15 +1,13 @@
 #include "bindings/cpp/src/engine/client_log.h"
 
 #include <fmt/format.h>
-#include <poll.h>
-#include <unistd.h>
 
-#include <cerrno>
 #include <chrono>
 #include <string>
 #include <utility>
 
 #include "bindings/cpp/src/process/fork.h"
+#include "bindings/cpp/src/process/standard_error.h"
 
 namespace holdfast::client {
 
@@ -40,21 +38,9 @@ std::string utc_text(std::chrono::system_clock::time_point at) {
                      time.subseconds().count());
 }
 
-// Without stdio, whose lock would block the program's own output and exit() behind a full pipe.
 void write_entry_to_stderr(const LogQueue::Entry& entry) {
-  const std::string line =
-      fmt::format("{} holdfast {}: {}\n", utc_text(entry.at), level_name(entry.level), entry.text);
-  for (std::string_view rest = line; !rest.empty();) {
-    const ssize_t written = ::write(STDERR_FILENO, rest.data(), rest.size());
-    if (written > 0) {
-      rest.remove_prefix(static_cast<size_t>(written));
-    } else if (written < 0 && (errno == EAGAIN || errno == EINTR)) {
-      pollfd room{STDERR_FILENO, POLLOUT, 0};
-      poll(&room, 1, -1);
-    } else {
-      return;
-    }
-  }
+  write_to_stderr(
+      fmt::format("{} holdfast {}: {}\n", utc_text(entry.at), level_name(entry.level), entry.text));
 }
 
 // All cells share it. A forked child starts with an empty one.
