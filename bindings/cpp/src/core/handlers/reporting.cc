@@ -13,7 +13,7 @@ std::string subject(CoreState& s, const Session& session) {
   const std::string lease = "lease " + base::lease_text(session.lease);
   std::string names = s.holds.names_of(session.id);
   // The program's last lock is at stake until the cell has confirmed its release.
-  if (names.empty() && session.users > 0) {
+  if (names.empty() && session.users > 0 && s.calls.count(OpKind::kRelease) > 0) {
     s.calls.for_each([&](const Op& op) {
       if (op.session != session.id || op.kind != OpKind::kRelease) return;
       names = "'" + op.body<locks::Release>().lock + "'";
