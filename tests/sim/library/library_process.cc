@@ -152,6 +152,9 @@ Way LibraryProcess::way_to(const client::Effects::Connect& connect) const {
 void LibraryProcess::carry_out() {
   client::Effects& fx = effects_;
   if (++events_ % kInvariantsEvery == 0) core_.check_invariants();
+  if (world_.tracing()) {
+    for (const auto& record : fx.log_records) world_.trace(name() + ": " + record.text);
+  }
   for (const auto& connect : fx.connects) {
     const auto opened = connections_->open(weak_from_this(), host_, connect.connection,
                                            connect.address, way_to(connect));
