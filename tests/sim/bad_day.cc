@@ -33,7 +33,8 @@ class BadDay {
     if (of_clients < 12) return late_failover();
     if (of_clients < 15) return membership_change();
     if (of_clients < 16) return dead_relay();
-    if (of_clients < 17) far_failover();
+    if (of_clients < 17) return far_failover();
+    if (of_clients < 18) late_relay();
   }
 
  private:
@@ -273,6 +274,17 @@ class BadDay {
     begin_with_ttl(between(8'000, 8'500), /*is_relayed=*/true);
     o_.most_gap_ms = 12'000;
     add(FaultKind::kClientMute, kEverybody, 0, after_ms_, kEverybody);
+  }
+
+  // A waiter needs a new relayed connection, which takes longer than an ordinary dial may.
+  void late_relay() {
+    begin(three_or_five(), 55'000);
+    o_.dead_holder = 1;
+    o_.most_gap_ms = 0;
+    o_.quiet_ms += base::kMinCheckpointTtlMs;  // the long lease may be lost, and must then expire
+    add(FaultKind::kClientLost, kEverybody, 0, 0, node(0));
+    const int64_t ms = between(4'000, 6'400);
+    add(FaultKind::kClientLate, kEverybody, ms, between(0, 2'000), kEverybody);
   }
 
   // The leader fails while responses are up to a fifth of the TTL late.

@@ -25,7 +25,8 @@ static_assert(kMaxLinkWait < kForgetOverdue);
 Duration limit_of(Silence::Of kind) {
   switch (kind) {
     case Silence::Of::kDial:
-    case Silence::Of::kDialAfterSilence: return kConnectTimeout;
+    case Silence::Of::kDialAfterSilence:
+    case Silence::Of::kRelayedDial: return kConnectTimeout;
     case Silence::Of::kLeader: return kDeafToLeader;
     case Silence::Of::kLifeline: return kLifelineSilence;
     case Silence::Of::kOther: break;
@@ -86,6 +87,9 @@ Duration Patience::link_wait(const Silence& silence) const {
   if (silence.of == Silence::Of::kDialAfterSilence) doubled = 1;
   wait = std::min(wait * (int64_t{1} << doubled), kMaxLinkWait) +
          std::max(silence.farthest, round_trip()) * 2;
+  // The first response may be as late as the connection was. Otherwise each slow relayed connection
+  // would be closed just before it could be used.
+  if (connect_time_ && !quickest_) wait = std::max(wait, *connect_time_ * 3 / 2);
   if (silence.leases_end == kNever) return wait;
   return std::min(wait, (silence.leases_end - silence.since) / 2);
 }

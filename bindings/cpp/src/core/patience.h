@@ -41,6 +41,7 @@ struct Silence {
   enum class Of : uint8_t {
     kDial,
     kDialAfterSilence,  // the last connection to that node was overdue
+    kRelayedDial,       // a relay was asked for a node that others name as the leader
     kLeader,            // other nodes name this one as the leader
     kLifeline,
     kOther,

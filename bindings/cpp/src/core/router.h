@@ -198,6 +198,7 @@ class Router {
   void accept_leader(uint32_t node, const Load& load, base::Instant now);
 
   // router_redial.cc
+  Silence::Of kind_of_dial(uint32_t node) const;
   base::Instant overdue_at(uint32_t node) const;
   void on_overdue(uint32_t node, base::Instant now, Effects& fx);
   Kept::iterator find_kept(ConnectionId connection);

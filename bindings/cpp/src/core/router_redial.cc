@@ -18,11 +18,20 @@ Silence Router::silence(Silence::Of kind, Instant since) const {
   return silence;
 }
 
+// G5: a node that others name as the leader is running, so its relay may only be late. Unlike other
+// dials, this one gets more time after each timeout.
+Silence::Of Router::kind_of_dial(uint32_t index) const {
+  const Node& node = nodes_[index];
+  const bool is_relayed = is_named(index) && !node.relaying.asked.empty();
+  if (is_relayed && !HF_MUTANT(relayed_dial_stays_hasty)) return Silence::Of::kRelayedDial;
+  return node.was_silent ? Silence::Of::kDialAfterSilence : Silence::Of::kDial;
+}
+
 Instant Router::overdue_at(uint32_t index) const {
   using Of = Silence::Of;
   const Node& node = nodes_[index];
   Silence silent = node.state == Node::State::kConnecting
-                       ? silence(node.was_silent ? Of::kDialAfterSilence : Of::kDial, {})
+                       ? silence(kind_of_dial(index), {})
                        : silence(is_named(index) ? Of::kLeader : Of::kOther, node.owes_since());
   if (needs_.has_lifeline) silent.leases_end = kNever;
   // A relay's connection carries the leader's uploads too.
@@ -38,7 +47,7 @@ Instant Router::overdue_at(uint32_t index) const {
 void Router::on_overdue(uint32_t index, Instant now, Effects& fx) {
   Node& node = nodes_[index];
   const bool is_up = node.state == Node::State::kUp;
-  if (is_up) node.patience.on_overdue(now);
+  if (is_up || kind_of_dial(index) == Silence::Of::kRelayedDial) node.patience.on_overdue(now);
   const bool may_keep = is_up && !HF_MUTANT(late_answer_thrown_away) &&
                         (index == doubted_ || !HF_MUTANT(late_relay_thrown_away));
   const bool is_kept = may_keep && kept_.try_emplace(index, node).second;

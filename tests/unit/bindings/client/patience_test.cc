@@ -29,11 +29,12 @@ TEST_CASE("patience: when a connection is overdue") {
       {kLeader, 1000, 3000, 6000},
       {kLeader, 5000, 60'000, 90'000},
       {kOther, 3000, 3000, 6000},
-      // Doubling, up to 30 s, and never for a dial.
+      // Doubling, up to 30 s, and for a dial only if it is relayed.
       {.of = kLeader, .overdue_ms = 2000, .overdue_before = 2},
       {.of = kLeader, .overdue_ms = 16'000, .overdue_before = 9},
       {.of = kOther, .overdue_ms = 30'000, .overdue_before = 9},
       {.of = kDial, .overdue_ms = 2000, .overdue_before = 9},
+      {.of = kRelayedDial, .overdue_ms = 8000, .overdue_before = 2},
       // Long and thin links.
       {.of = kLeader, .overdue_ms = 1100, .round_trip_ms = 300},
       {.of = kLeader, .overdue_ms = 3500, .round_trip_ms = 6000},
@@ -65,6 +66,16 @@ TEST_CASE("patience: when a connection is overdue") {
     silence.since = base::kNever;
     CHECK(patience.overdue_at(silence) == base::kNever);
   }
+}
+
+TEST_CASE("patience: the first response may be as late as the connection was") {
+  const auto at = [](int64_t ms) { return base::Instant{base::Duration::from_ms(ms).ns}; };
+  Patience patience;
+  patience.on_dialled(at(1000));
+  patience.on_heard(at(7000));
+  CHECK(patience.overdue_at({Silence::Of::kLeader, at(7000)}) == at(16'000));
+  patience.on_answer(base::Duration{}, at(7000));
+  CHECK(patience.overdue_at({Silence::Of::kLeader, at(7000)}) == at(7500));
 }
 
 TEST_CASE_FIXTURE(Stage, "patience: arriving bytes are a sign of life") {
