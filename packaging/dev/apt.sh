@@ -2,18 +2,43 @@
 # shellcheck shell=bash disable=SC2154  # ./dev sets the variables that its parts share
 
 tools="$root/build/tools"    # servers, unpacked: their packages would start them as services
+apt_wait_left=900            # seconds, for all calls; a new VM's automatic updates take minutes
 
-# apt_as_root ARGUMENT...: shows a line of apt-get's output now and then.
+# apt_as_root ARGUMENT...: shows a line of apt-get's output now and then, and retries while another
+# process holds one of apt's locks. DPkg::Lock::Timeout is not enough: it covers neither the lock of
+# the package lists nor that of the downloads, and in a pipe apt-get waits without a message.
 apt_as_root() {
-  local log sudo=() status=0
+  local log sudo=() status=1 pause=1
   [[ $EUID -eq 0 ]] || sudo=(sudo)
   log="$(mktemp)"
-  logged "$log" "${sudo[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -q "$@" || status=1
+  while :; do
+    logged "$log" "${sudo[@]}" env LC_ALL=C DEBIAN_FRONTEND=noninteractive apt-get -q "$@" &&
+      { status=0; break; }
+    grep -q '^E: Could not get lock' "$log" || break
+    [[ $apt_wait_left -gt 0 ]] || { say "apt's lock is still held; giving up"; break; }
+    say "waiting for another process to release apt's lock, for up to" \
+      "$(((apt_wait_left + 59) / 60)) min"
+    sleep "$pause"
+    apt_wait_left=$((apt_wait_left - pause))
+    pause=$((pause < 15 ? pause * 2 : 30))
+  done
   rm -f "$log"
   return "$status"
 }
 
-may_be_root() { [[ $EUID -eq 0 ]] || command -v sudo >/dev/null; }
+# Tries sudo only once, so that a user whom it refuses isn't asked for a password again.
+may_be_root() {
+  [[ $EUID -ne 0 ]] || return 0
+  if [[ -z ${why_not_root+known} ]]; then
+    why_not_root=''
+    if ! command -v sudo >/dev/null; then
+      why_not_root="not root and no sudo"
+    elif ! sudo env >/dev/null; then
+      why_not_root="not root and sudo refused"
+    fi
+  fi
+  [[ -z $why_not_root ]]
+}
 
 # One dead source fails the update, although the lists of all others have arrived.
 update_lists() {
@@ -50,21 +75,27 @@ missing_of() {
   done
 }
 
-install_missing() {
+# try_install PACKAGE...: if it fails, apt_command is what root would have to run.
+try_install() {
   local missing
   mapfile -t missing < <(missing_of "$@")
   [[ ${#missing[@]} -gt 0 ]] || return 0
   local install=(install -y --no-remove --no-install-recommends "${missing[@]}")
-  local why="not root and no sudo"
   if may_be_root; then
     say "installing ${missing[*]}"
     update_lists
     apt_as_root "${install[@]}" && return
-    why="apt-get failed"
   fi
-  die "$why; run this as root, and then try again:
-  apt-get update; apt-get ${install[*]}"
+  apt_command="apt-get update; apt-get ${install[*]}"
+  return 1
 }
+
+die_with_apt_command() {
+  die "${why_not_root:-apt-get failed}; run this as root, and then try again:
+  $apt_command"
+}
+
+install_missing() { try_install "$@" || die_with_apt_command; }
 
 # unpack PACKAGE...: puts their files into build/tools, and installs only the libraries they need.
 unpack() {

@@ -45,16 +45,41 @@ build() {
 # Each build links lockctl anew if a library's archive was updated.
 setup_release() { configure "$release" "${release_options[@]}" -Dstatic_lockctl=auto; }
 
+# ./dev up works without these, and the tests that need one are skipped. conda-forge's environment
+# lacks them too.
+optional_packages=(e2fsprogs faketime iproute2 mandoc nftables python3-tooz)
+
+# do_without_apt GROUP...: finds another way after apt couldn't install the groups, or exits.
+# shellcheck disable=SC2046  # a package's name has no space
+do_without_apt() {
+  local package missing needed=''
+  missing="$(missing_of $(packages_of "$@"))"
+  for package in $missing; do
+    [[ " ${optional_packages[*]} " == *" $package "* ]] || needed=1
+  done
+  if may_be_root; then
+    # The failure may be temporary, so a tree that the system can build is not given up for it.
+    [[ -n $(missing_of $(packages_of build)) ]] || die_with_apt_command
+  elif [[ -z $needed ]]; then
+    say "$why_not_root; continuing without ${missing//$'\n'/ }"
+    return
+  fi
+  local reason="can't install the missing packages: ${why_not_root:-apt-get failed}"
+  can_use_conda || die "$reason.
+$(other_ways)
+Or run this as root, and then try again:
+  $apt_command"
+  use_conda "$reason"
+}
+
 # configure_release GROUP...: with the system's compiler and libraries, or else with conda-forge's.
 # The groups of packages are installed together with those of the build.
 # shellcheck disable=SC2120  # other parts name groups
 configure_release() {
   # shellcheck disable=SC2046  # a package's name has no space
+  if uses_apt && ! try_install $(packages_of build "$@"); then do_without_apt build "$@"; fi
   if uses_conda; then
     use_conda "packaging/environment.yml has changed, or its environment is gone"
-  elif ! (install_packages build "$@"); then
-    has_micromamba && [[ -n $(missing_of $(packages_of build)) ]] || exit 1
-    use_conda "apt can't install the libraries"
   elif ! command -v meson >/dev/null || ! command -v ninja >/dev/null; then
     use_conda "this system has no Meson or no Ninja, and no apt with recent packages"
   elif ! (setup_release); then

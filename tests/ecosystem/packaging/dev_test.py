@@ -1,6 +1,9 @@
-"""./dev on other people's machines: little memory, a dead apt source, no sudo, no apt."""
+"""./dev on other people's machines: little memory, a dead apt source, no sudo, no apt, no Linux."""
 
+import fcntl
 import os
+import pathlib
+import re
 import shutil
 import subprocess
 
@@ -86,6 +89,7 @@ STAND_INS = {
     "ninja": 'echo "ninja $*" >>"$HOME/calls"',
     "sudo": 'exec "$@"'}
 TOOLS = "awk bash cat dirname env grep ln mkdir mktemp readlink rm sh sha256sum tail tee touch"
+WAYS_WITHOUT_APT = "micromamba", " mamba or conda", "docker run"
 
 
 @pytest.fixture(name="home")
@@ -104,9 +108,10 @@ def fixture_home(tmp_path):
     return home
 
 
-def as_a_user(home, *command):
+def as_a_user(home, *command, **variables):
     """Bash takes EUID from the environment."""
-    return attempt(*command, env={"PATH": str(home / "bin"), "HOME": str(home), "EUID": "1000"})
+    return attempt(*command, env={"PATH": str(home / "bin"), "HOME": str(home), "EUID": "1000",
+                                  **variables})
 
 
 def calls(home):
@@ -128,6 +133,7 @@ def test_the_advice_installs_all_that_is_missing(home, obstacle):
     done = as_a_user(home, home / "dev", "up")
     advice = done.stdout.splitlines()[-1]
     assert done.returncode == 1 and set(advice.split()) >= packages_of("build", "run")
+    assert all(way in done.stdout for way in WAYS_WITHOUT_APT), done.stdout
     (home / "broken").unlink(missing_ok=True)
     assert as_a_user(home, "sh", "-c", advice).returncode == 0
     assert as_a_user(home, home / "dev", "bench").returncode == 0
@@ -139,7 +145,7 @@ def stand_in(home, name, script):
 
 
 # Its environment has a Meson and a Ninja that tell which they are.
-MICROMAMBA = """echo "micromamba $*" >>"$HOME/calls"
+MICROMAMBA = """echo "${0##*/} $*" >>"$HOME/calls"
                 mkdir -p "$4/bin"
                 for tool in meson ninja; do
                   printf '#!/bin/sh\\necho "conda-%s $*" >>"$HOME/calls"' $tool >"$4/bin/$tool"
@@ -182,6 +188,7 @@ def test_a_system_without_the_libraries_is_told_what_it_needs(home, glibc, advic
     stand_in(home, "getconf", f"echo glibc {glibc}")
     done = as_a_user(home, home / "dev", "up")
     assert done.returncode == 1 and advice in done.stdout
+    assert "docker run" in done.stdout and "docs/install.md" in done.stdout
 
 
 @pytest.mark.parametrize("flag", ["--peers", "--distance"])
@@ -242,3 +249,131 @@ def test_a_clone_gets_no_dependencies_of_a_clone_with_a_space_in_its_path(tmp_pa
                         ROOT / "packaging/dev/build.sh"], cwd=root, check=True,
                        env={"PATH": os.environ["PATH"], "CCACHE_DIR": tmp_path / "cache"})
     assert "first" not in (tmp_path / "second/unity.d").read_text()
+
+
+# -- conda-forge, and users without root -----------------------------------------------------------
+
+
+@pytest.mark.parametrize("on_path, variable, chosen", [
+    (["micromamba", "mamba", "conda"], "", "micromamba"),
+    (["mamba", "conda"], "CONDA_EXE", "mamba"),
+    (["conda"], "", "conda"),
+    (["conda"], "MAMBA_EXE", "elsewhere"),
+    ([], "CONDA_EXE", "elsewhere")])
+def test_any_of_the_three_programs_creates_the_environment(
+        home: pathlib.Path, on_path: list[str], variable: str, chosen: str) -> None:
+    (home / "bin/sudo").unlink()
+    for name in *on_path, "elsewhere":
+        stand_in(home, name, MICROMAMBA)
+    variables = {"MAMBA_EXE": "/uninstalled/micromamba", variable or "X": f"{home}/bin/elsewhere"}
+    as_a_user(home, home / "dev", "sim", **variables)
+    created, *_, built = calls(home).splitlines()
+    assert created.startswith(f"{chosen} create --yes --prefix ") and "conda-ninja" in built
+    listed = (ROOT / "packaging/environment.yml").read_text("utf-8").partition("dependencies:")[2]
+    assert (created.partition(" --override-channels --channel conda-forge ")[2].split()
+            == re.findall(r"^ *- ([^#\n]*[^#\s])", listed, re.MULTILINE))
+
+
+def test_an_environment_that_failed_halfway_is_created_again(home: pathlib.Path) -> None:
+    (home / "bin/sudo").unlink()
+    stand_in(home, "conda", f"{MICROMAMBA}; echo CondaHTTPError; exit 1")
+    done = as_a_user(home, home / "dev", "sim")
+    assert "CondaHTTPError" in done.stdout and "dev: conda failed" in done.stdout
+    stand_in(home, "conda", MICROMAMBA)
+    as_a_user(home, home / "dev", "sim")
+    assert calls(home).count("conda create") == 2 and "conda-ninja" in calls(home)
+
+
+def lack(home: pathlib.Path, *missing: str) -> None:
+    """All other packages are installed, and the tests pass with either Python."""
+    present = packages_of("build", "run", "test") - {*missing}
+    write(home, {"present": "\n".join(f"installed {package}, ," for package in present),
+                 "tests/run.py": "", "calls": ""})
+    stand_in(home, "micromamba", f'{MICROMAMBA}; ln -s {PYTHON} "$4/bin/python3"')
+
+
+@pytest.mark.parametrize("has_sudo", [False, True])
+@pytest.mark.parametrize("missing, uses_conda", [(["python3-pytest"], True),
+                                                 (["faketime", "iproute2"], False)])
+def test_the_tests_run_without_root_if_only_their_packages_are_missing(
+        home: pathlib.Path, has_sudo: bool, missing: list[str], uses_conda: bool) -> None:
+    lack(home, *missing)
+    stand_in(home, "sudo", 'echo sudo >>"$HOME/calls"; exit 1')
+    if not has_sudo:
+        (home / "bin/sudo").unlink()
+    done = as_a_user(home, home / "dev", "test")
+    assert done.returncode == 0, done.stdout
+    assert ("conda-meson" in calls(home)) == uses_conda
+    assert ("continuing without iproute2 faketime" in done.stdout) != uses_conda
+    assert calls(home).splitlines().count("sudo") == has_sudo  # each may ask for a password
+
+
+@pytest.mark.parametrize("missing", ["python3-pytest", "faketime"])
+def test_a_failure_of_apt_costs_neither_the_tree_nor_a_test(home: pathlib.Path,
+                                                            missing: str) -> None:
+    lack(home, missing)
+    write(home, {"broken": "", "build/release/build.ninja": ""})
+    done = as_a_user(home, home / "dev", "test")
+    assert done.returncode == 1 and done.stdout.endswith(f" {missing}\n"), done.stdout
+    assert (home / "build/release/build.ninja").exists()
+
+
+# -- apt's locks -----------------------------------------------------------------------------------
+
+
+@pytest.mark.skipif(not shutil.which("apt-get"), reason="needs apt-get")
+@pytest.mark.parametrize("lock", ["state/lists/lock", "dpkg/lock-frontend", "cache/archives/lock"])
+def test_it_waits_for_each_lock_of_the_real_apt(home: pathlib.Path, tmp_path: pathlib.Path,
+                                                lock: str) -> None:
+    """This apt has directories of its own, a repository with one package, and no dpkg."""
+    apt = tmp_path / "apt"
+    write(apt, {
+        "conf": f'Dir::State "{apt}/state"; Dir::State::status "{apt}/dpkg/status";\n'
+                f'Dir::Cache "{apt}/cache"; Dir::Etc "{apt}/etc"; Dir::Log "{apt}/log";\n'
+                'Dir::Bin::dpkg "/bin/true";',
+        "etc/sources.list": f"deb [trusted=yes] copy:{apt}/repository ./",
+        "repository/one.deb": ""})
+    write(apt, {"repository/Packages": "Package: one\nVersion: 1\nArchitecture: all\nSize: 1\n"
+                "Filename: one.deb\nSHA256: " + run("sha256sum", apt / "repository/one.deb")[:64]})
+    for directory in "state/lists/partial", "cache/archives/partial", "dpkg", "log":
+        (apt / directory).mkdir(parents=True)
+    (apt / "dpkg/status").touch()
+    write(home, {"packaging/debian-packages.txt": "[build]\none"})
+    stand_in(home, "apt-get", f'APT_CONFIG={apt}/conf exec {shutil.which("apt-get")} "$@"')
+    stand_in(home, "sleep", f"exec {shutil.which('sleep')} 0.1")
+    held = (apt / lock).open("w")
+    fcntl.lockf(held, fcntl.LOCK_EX)
+    with held, subprocess.Popen(
+            [home / "dev", "bench"], env={"PATH": str(home / "bin"), "HOME": str(home)},
+            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as dev:
+        assert dev.stdout
+        assert any("waiting for another process" in line for line in dev.stdout)
+        held.close()
+        said = dev.stdout.read()
+    assert dev.returncode == 0 and "failed" not in said, said
+
+
+def test_the_wait_for_apt_is_bounded(home: pathlib.Path) -> None:
+    stand_in(home, "apt-get", '[ "$LC_ALL" = C ] && echo "E: Could not get lock /a."; exit 100')
+    stand_in(home, "sleep", 'echo "$1" >>"$HOME/calls"')
+    done = as_a_user(home, home / "dev", "up")
+    assert done.returncode == 1 and "lock is still held; giving up" in done.stdout, done.stdout
+    assert "for up to 15 min" in done.stdout and sum(map(int, calls(home).split())) // 60 == 15
+
+
+# -- other operating systems -----------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("uname, ostype", [("Darwin", "linux"), ("FreeBSD", "freebsd14.1")])
+def test_another_system_gets_the_help_and_a_container(home: pathlib.Path, uname: str,
+                                                      ostype: str) -> None:
+    stand_in(home, "uname", f"echo {uname}")
+    shutil.rmtree(home / "packaging/dev")  # macOS's bash need not be able to parse the parts
+    for command in "up", "test":
+        done = as_a_user(home, home / "dev", command, OSTYPE=ostype)
+        assert done.returncode == 1 and "Holdfast needs Linux" in done.stdout, done.stdout
+    stand_in(home, "docker", 'echo "$4"')
+    advice = re.findall("docker run .*", done.stdout)[0]
+    assert as_a_user(home, "sh", "-c", advice).stdout == f"{home}:/holdfast\n"
+    done = as_a_user(home, home / "dev", "help", OSTYPE=ostype)
+    assert done.returncode == 0 and done.stdout.startswith("usage: ")
