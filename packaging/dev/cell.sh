@@ -9,12 +9,18 @@ founders=1=127.0.0.1:7421,2=127.0.0.1:7422,3=127.0.0.1:7423
 
 lockctl() { "$release/bindings/cli/lockctl" --endpoints "$endpoints" "$@"; }
 
+# Prints the data directory on the command line of process PID.
+data_dir_of() {
+  { tr '\0' '\n' <"/proc/$1/cmdline"; } 2>/dev/null |
+    awk 'previous == "--data-dir" { print } { previous = $0 }'
+}
+
 # Prints the pid of daemon ID if it runs. A pid file may be stale and its number another process's
-# by now: the data directory on the command line tells.
+# by now: the data directory tells. The clone may have been reached by another path at the start.
 pid_of() {
-  local pid
-  pid="$(cat "$cell/$1.pid" 2>/dev/null)" && [[ -n $pid ]] || return 1
-  { tr '\0' '\n' <"/proc/$pid/cmdline"; } 2>/dev/null | grep -qxF -- "$cell/$1" || return 1
+  local pid dir
+  pid="$(cat "$cell/$1.pid" 2>/dev/null)" && dir="$(data_dir_of "$pid")" || return 1
+  [[ $dir == "$cell/$1" || $dir == /* && $dir -ef $cell/$1 ]] || return 1
   echo "$pid"
 }
 
@@ -26,18 +32,27 @@ count_running() {
   echo "$count"
 }
 
-# check_port ID PORT: fails if anyone but our own daemon ID listens there.
+# is_taken PORT: whether a socket listens there, on 127.0.0.1 or on all addresses. The kernel's
+# tables need no tool. They have addresses in hexadecimal, and the state 0A for listening.
+is_taken() {
+  grep -qsE "^ *[0-9]+: (0+|(0+FFFF0000)?0100007F):$(printf %04X "$1") [0:]+ 0A " /proc/net/tcp{,6}
+}
+
+# Fails if the port is taken, and names the process if ss can tell.
 check_port() {
-  local id=$1 port=$2 own listener holder
-  command -v ss >/dev/null || return 0    # then the daemon says that its port is taken
-  own="$(pid_of "$id" || true)"
-  listener="$(ss -H -ltnp "sport = :$port" |
-    awk -v p=":$port" '$4 == "127.0.0.1" p || $4 == "0.0.0.0" p || $4 == "*" p || $4 == "[::]" p')"
-  [[ -n $listener ]] || return 0
-  [[ -z $own || $listener != *"pid=$own,"* ]] || return 0
-  holder="$(sed -nE 's/.*users:\(\("([^"]*)",pid=([0-9]+).*/pid \2 (\1)/p' <<<"$listener" |
-    head -1)"
-  die "port $port is taken by ${holder:-a process of another user}; end it, then try again"
+  local port=$1 listener dir
+  is_taken "$port" || return 0
+  listener="$(ss -H -ltnp "sport = :$port" 2>/dev/null |
+    grep -E " (127\.0\.0\.1|0\.0\.0\.0|\*|\[::.*\]):$port ")" || true
+  [[ $listener =~ users:\(\(\"([^\"]*)\",pid=([0-9]+) ]] ||
+    die "port $port is taken by another process; end it, then try again.
+If it is the cell of another clone, run ./dev down there."
+  local holder="pid ${BASH_REMATCH[2]} (${BASH_REMATCH[1]})"
+  dir="$(data_dir_of "${BASH_REMATCH[2]}")" || true
+  [[ $dir == */build/cell/[1-3] && $dir != "$cell"/* ]] ||
+    die "port $port is taken by $holder; end it, then try again"
+  die "port $port is taken by $holder, the cell of another clone;
+run ./dev down in ${dir%/build/cell/*}, then try again"
 }
 
 start_daemon() {
@@ -55,17 +70,23 @@ show_log() {
   tail -n 20 "$cell/$1.log" >&2
 }
 
-# Waits until the cell names a leader; a daemon that ends meanwhile is told with its last words.
+# If a daemon has exited, shows its log, stops the others and fails.
+check_daemons() {
+  local id
+  for id in "${!ports[@]}"; do
+    kill -0 "$(cat "$cell/$id.pid")" 2>/dev/null ||
+      { show_log "$id"; stop_cell; die "daemon $id has ended"; }
+  done
+}
+
 await_leader() {
-  local id deadline=$((SECONDS + 30))
+  local deadline=$((SECONDS + 30))
   until lockctl --timeout 1s -o json status 2>/dev/null | grep -q '"leader" *: *"\?[1-9]'; do
-    for id in "${!ports[@]}"; do
-      kill -0 "$(cat "$cell/$id.pid")" 2>/dev/null ||
-        { show_log "$id"; die "daemon $id has ended"; }
-    done
+    check_daemons
     [[ $SECONDS -lt $deadline ]] || { show_log 1; die "no leader within 30 s"; }
     sleep 0.1
   done
+  check_daemons    # the leader may be another clone's, which took the ports after check_port
 }
 
 stop_cell() {
@@ -99,8 +120,9 @@ cmd_up() {
     say "the cell runs already, from this build"
   else
     for id in "${!ports[@]}"; do
-      check_port "$id" "${ports[$id]}"
-      check_port "$id" "${http_ports[$id]}"
+      ! pid_of "$id" >/dev/null || continue    # it holds its ports itself
+      check_port "${ports[$id]}"
+      check_port "${http_ports[$id]}"
     done
     if [[ $(count_running) -gt 0 ]]; then
       say "stopping what runs of it, to start it from this build"

@@ -9,7 +9,7 @@ import subprocess
 
 import pytest
 
-from cell import ROOT
+from cell import ROOT, binary
 from tools import PYTHON, attempt, packages_of, run
 
 GIB = 1 << 30
@@ -377,3 +377,68 @@ def test_another_system_gets_the_help_and_a_container(home: pathlib.Path, uname:
     assert as_a_user(home, "sh", "-c", advice).stdout == f"{home}:/holdfast\n"
     done = as_a_user(home, home / "dev", "help", OSTYPE=ostype)
     assert done.returncode == 0 and done.stdout.startswith("usage: ")
+
+
+# -- the cell's ports ------------------------------------------------------------------------------
+
+
+def in_two_clones(home: pathlib.Path, script: str, *tools: str) -> str:
+    """Runs the script in namespaces of its own, beside the built clones `first` and `second`."""
+    lack(home)
+    for tool in "setsid", "sleep", "tr", *tools:
+        (home / "bin" / tool).symlink_to(shutil.which(tool) or tool)
+    for clone in home / "first", home / "second":
+        shutil.copytree(home / "packaging", clone / "packaging")
+        shutil.copy(home / "dev", clone)
+        for program in "daemon/holdfastd", "bindings/cli/lockctl":
+            (clone / "build/release" / program).parent.mkdir(parents=True)
+            (clone / "build/release" / program).symlink_to(binary(program).resolve())
+    return run("unshare", "--net", "--pid", "--kill-child", "--mount-proc", "bash", "-ec",
+               f"ip link set lo up; PATH=$HOME/bin; {script}", cwd=home, timeout=120,
+               env={"PATH": os.environ["PATH"], "HOME": str(home)})
+
+
+@pytest.mark.needs("namespaces", "ss")
+@pytest.mark.parametrize("tools", [[], ["ss"]])
+def test_a_second_clone_leaves_the_cell_of_the_first_alone(home: pathlib.Path,
+                                                           tools: list[str]) -> None:
+    said = in_two_clones(home, """first/dev up >/dev/null 2>&1
+        second/dev up || echo "status $?"
+        for id in 1 2 3; do cat first/build/cell/$id.pid >second/build/cell/$id.pid; done
+        second/dev down
+        ln -s first link; link/dev up >/dev/null 2>&1; link/dev down""", *tools)
+    assert "port 7421 is taken" in said and "status 1" in said and "hello" not in said, said
+    assert f"./dev down {f'in {home}/first,' if tools else 'there'}" in said
+    assert "no daemon of this tree runs" in said and "stopped 3 daemons" in said
+
+
+@pytest.mark.needs("namespaces", "ss")
+@pytest.mark.parametrize("host, tools, is_taken", [
+    ("127.0.0.1", ["ss"], True), ("0.0.0.0", [], True), ("127.0.0.2", [], False)])
+def test_a_port_of_another_program_is_reported(home: pathlib.Path, host: str, tools: list[str],
+                                               is_taken: bool) -> None:
+    write(home, {"listen.py": "import socket, subprocess\n"
+                              f"with socket.create_server(({host!r}, 7433)):\n"
+                              "    print('status', subprocess.call(['first/dev', 'up']))"})
+    said = in_two_clones(home, f"{PYTHON} listen.py", *tools)
+    assert f"status {is_taken:d}" in said and ("port 7433 is taken" in said) == is_taken, said
+    assert ("(python3)" in said) == bool(tools)
+
+
+@pytest.mark.needs("namespaces")
+def test_a_clone_that_loses_the_race_for_the_ports_fails(home: pathlib.Path) -> None:
+    """The first clone starts after the second has checked the ports, and before it looks for a
+    leader."""
+    write(home, {"late": """#!/bin/sh
+        [ $2 = 1 ] || exec sleep 100
+        first/dev up >/dev/null 2>&1; echo 'the address is in use'""",
+                 "patient": """#!/bin/sh
+        while kill -0 $(cat second/build/cell/1.pid); do sleep 0.1; done
+        exec first/build/release/bindings/cli/lockctl "$@" """})
+    for script in "late", "patient":
+        (home / script).chmod(0o755)
+    said = in_two_clones(home, """ln -sf "$PWD/late" second/build/release/daemon/holdfastd
+        ln -sf "$PWD/patient" second/build/release/bindings/cli/lockctl
+        second/dev up || first/dev down""")
+    assert "the address is in use" in said and "daemon 1 has ended" in said, said
+    assert "hello" not in said and "stopped 3 daemons" in said
