@@ -112,6 +112,7 @@ stop_cell() {
 cmd_up() {
   [[ $# -eq 0 ]] || { usage >&2; exit 2; }
   configure_release run
+  estimate up
   build "$release" daemon/holdfastd bindings/cli/lockctl
   local id stamp
   mkdir -p "$cell"

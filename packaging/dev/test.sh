@@ -57,6 +57,7 @@ cmd_test() {
     esac
   done
   configure_release run test    # its description says which tests there are
+  [[ $# -gt 0 ]] || estimate test
   local run=("$python" -B "$root/tests/run.py")
   needs="$("${run[@]}" --needs "$@")"
   for word in $needs; do prepare "$word"; done

@@ -379,6 +379,29 @@ def test_another_system_gets_the_help_and_a_container(home: pathlib.Path, uname:
     assert done.returncode == 0 and done.stdout.startswith("usage: ")
 
 
+# -- the estimate ----------------------------------------------------------------------------------
+
+
+def estimate(home: pathlib.Path, *arguments: str, cores: int = 2) -> int:
+    """The minutes that ./dev predicts before it compiles, or 0."""
+    write(home, {"packaging/jobs.sh": f"#!/bin/sh\necho {cores}",
+                 "tests/run.py": "import sys\nif '--needs' not in sys.argv: print('compiling')"})
+    stand_in(home, "ninja", "echo compiling; exit 1")
+    before, found, _ = as_a_user(home, home / "dev", *arguments).stdout.partition("compiling")
+    assert found, before
+    return sum(map(int, re.findall(r"rough estimate: .* (\d+) minutes", before)))
+
+
+def test_only_a_first_build_gets_an_estimate(home: pathlib.Path) -> None:
+    up, both = estimate(home, "up"), estimate(home, "test")
+    assert 0 < estimate(home, "up", cores=64) < up and estimate(home, "up", cores=1) == 2 * up
+    write(home, {"build/release/daemon/holdfastd": ""})
+    assert estimate(home, "up") == 0 and estimate(home, "test") == both - up > 0
+    assert estimate(home, "test", "paxos") == 0
+    write(home, {"build/release/tests/sim/holdfast_sim": ""})
+    assert estimate(home, "test") == 0
+
+
 # -- the cell's ports ------------------------------------------------------------------------------
 
 
