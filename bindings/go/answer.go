@@ -57,7 +57,8 @@ type answer struct {
 	Results        []answer
 	Error          *Error
 
-	sent time.Duration // when the try began that got this answer
+	sent    time.Duration // when the try began that got this answer
+	foreign error         // set in a batch's result that comes from another cell
 }
 
 func (a *answer) deadline() time.Duration {
@@ -78,19 +79,26 @@ var finalCodes = map[string]int{
 }
 
 // readAnswer fails unless the body is the word of the session's own cell, and settles the request.
-func readAnswer(r request, status int, body []byte) (*answer, error) {
+// wrongCell is the result of checking the response's Holdfast-Cell header.
+func readAnswer(r request, status int, body []byte, wrongCell error) (*answer, error) {
 	got := &answer{}
-	if r.method == http.MethodDelete && status == http.StatusNoContent {
-		return got, nil
+	err := json.Unmarshal(body, got)
+	if r.path == batchPath && len(got.Results) > 0 {
+		// If the whole response failed, the renewer would conclude that the address rejects batches.
+		for i := range got.Results {
+			got.Results[i].foreign = checkOrigin(got.Results[i].Error, wrongCell)
+		}
+	} else if foreign := checkOrigin(got.Error, wrongCell); foreign != nil {
+		return nil, foreign
 	}
-	switch err := json.Unmarshal(body, got); {
+	switch {
+	case r.method == http.MethodDelete && status == http.StatusNoContent:
+		return got, nil
 	case err != nil:
 	case got.Error == nil:
 		if status/100 == 2 && (got.ValidForMs > 0 || r.method == http.MethodGet || r.path == batchPath) {
 			return got, nil
 		}
-	case got.Error.isFromAnotherCell():
-		return nil, got.Error
 	case finalCodes[got.Error.Code] == status:
 		return got, nil
 	case got.Error.Code != "":
@@ -99,13 +107,27 @@ func readAnswer(r request, status int, body []byte) (*answer, error) {
 	return nil, fmt.Errorf("HTTP %d: %.200q", status, body)
 }
 
-func (e *Error) isFromAnotherCell() bool {
-	return strings.HasPrefix(e.Message, "the session belongs to cell ")
+// checkOrigin returns a foreignCellError for a response from another cell. That error wraps the
+// response's own error, if there is one, so that errors.As finds it.
+func checkOrigin(refusal *Error, wrongCell error) error {
+	switch {
+	case refusal == nil:
+		return wrongCell
+	case strings.HasPrefix(refusal.Message, "the session belongs to cell "):
+		// Nodes before 0.6.0 send no Holdfast-Cell header, and a proxy may remove it.
+		return &foreignCellError{refusal}
+	case wrongCell != nil:
+		return &foreignCellError{because(wrongCell, refusal)}
+	}
+	return nil
 }
 
 // checkRenewal fails for a refusal: another node, or a renewed certificate, may do better.
 func checkRenewal(got *answer) error {
-	if got.Error != nil && (got.Error.Code != "leaseNotFound" || got.Error.isFromAnotherCell()) {
+	if got.foreign != nil {
+		return got.foreign
+	}
+	if got.Error != nil && got.Error.Code != "leaseNotFound" {
 		return got.Error
 	}
 	if got.Error == nil && got.ValidForMs <= 0 {

@@ -49,6 +49,8 @@ type request struct {
 	givesUp      bool                // when every address refuses TLS
 	// Only for a request that opens a session. It gets the answers that don't count.
 	unused func(*answer)
+
+	acceptsAnyCell bool // the Holdfast-Cell header isn't checked
 }
 
 func newCell(config Config) (*cell, error) {
@@ -64,7 +66,8 @@ func newCell(config Config) (*cell, error) {
 		return nil, fmt.Errorf("holdfast: %w", err)
 	}
 	c := &cell{openings: make(chan struct{}, maxOpenings), starts: make(chan struct{}, maxStarts),
-		pool: pool{credentials: credentials}, log: newLogger(config), owner: thisProcess(), named: named}
+		log: newLogger(config), owner: thisProcess(), named: named}
+	c.pool = pool{credentials: credentials, checkID: c.checkID}
 	c.renewer = newRenewer(c, credentials)
 	hasTLS := credentials.current() != nil
 	for _, text := range addresses {

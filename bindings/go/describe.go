@@ -33,6 +33,7 @@ func (c *Client) Describe(ctx context.Context, name string) (LockInfo, error) {
 	defer cancel()
 	got, err := c.cell.askOrGiveUp(ctx, request{
 		method: http.MethodGet, path: "/v1/lock?name=" + url.QueryEscape(name), ttl: defaultTTL,
+		acceptsAnyCell: true,
 		check: func(got *answer) error {
 			if got.Error == nil && got.Name != name { // a gateway's {} must not read as "free"
 				return errors.New("the answer doesn't describe the lock")

@@ -33,6 +33,13 @@ func (e *causedError) Error() string        { return e.kind.Error() + ": " + e.c
 func (e *causedError) Is(target error) bool { return errors.Is(e.kind, target) }
 func (e *causedError) Unwrap() error        { return e.cause }
 
+// foreignCellError marks a response from a cell other than the client's own. Such a response counts
+// as no response from that address.
+type foreignCellError struct{ cause error }
+
+func (e *foreignCellError) Error() string { return e.cause.Error() }
+func (e *foreignCellError) Unwrap() error { return e.cause }
+
 func hasCode(err error, code string) bool {
 	refusal, ok := err.(*Error)
 	return ok && refusal.Code == code

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,6 +27,7 @@ var header = http.Header{"Content-Type": {"application/json"}}
 // pool makes single tries, and keeps their connections. The renewer has a pool to itself.
 type pool struct {
 	credentials *credentials
+	checkID     func(cellID string) error
 	answeredAt  atomic.Int64
 
 	mutex sync.Mutex
@@ -57,27 +59,40 @@ func isHungUp(ctx context.Context) bool { return ctx.Err() == context.Canceled }
 // try sends a request once. An answer that fails the request's check comes with an error.
 func (p *pool) try(ctx context.Context, t target, r request) (*answer, error) {
 	sent := now()
-	status, text, err := p.exchange(ctx, t, r)
+	response, text, err := p.exchange(ctx, t, r)
 	if err != nil && ctx.Err() != nil { // it must not look like the end of the caller's context
 		return nil, fmt.Errorf("%s: no answer", t.url.Host)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", t.url.Host, err)
 	}
-	got, err := readAnswer(r, status, text)
+	var wrongCell error
+	origin := cellInHeader(response.Header)
+	if origin != "" && !r.acceptsAnyCell {
+		wrongCell = p.checkID(origin)
+	}
+	got, err := readAnswer(r, response.StatusCode, text, wrongCell)
 	if err == nil {
 		if got.sent = sent; r.check != nil {
 			err = r.check(got)
 		}
 	}
 	if err != nil {
-		return got, &answerError{t.url.Host, status, err}
+		return got, &answerError{t.url.Host, response.StatusCode, err}
 	}
 	p.answeredAt.Store(int64(now()))
 	return got, nil
 }
 
-func (p *pool) exchange(ctx context.Context, t target, r request) (int, []byte, error) {
+// cellInHeader returns the ID of the responding node's cell, or "" if the header has none.
+func cellInHeader(h http.Header) string {
+	if id := h.Get("Holdfast-Cell"); bareCellID.MatchString(id) {
+		return strings.ToLower(id)
+	}
+	return ""
+}
+
+func (p *pool) exchange(ctx context.Context, t target, r request) (*http.Response, []byte, error) {
 	var text []byte
 	if r.body != nil {
 		text, _ = json.Marshal(r.body) // it has only strings, numbers and lists
@@ -85,7 +100,7 @@ func (p *pool) exchange(ctx context.Context, t target, r request) (int, []byte, 
 	conn := p.take(t)
 	call, err := http.NewRequestWithContext(ctx, r.method, conn.url+r.path, bytes.NewReader(text))
 	if err != nil {
-		return 0, nil, err
+		return nil, nil, err
 	}
 	call.Host, call.Header = t.url.Host, header
 	response, err := conn.RoundTrip(call)
@@ -95,10 +110,10 @@ func (p *pool) exchange(ctx context.Context, t target, r request) (int, []byte, 
 	}
 	if err != nil {
 		conn.CloseIdleConnections() // from Go 1.23 on, a dial outlasts its request
-		return 0, nil, err
+		return nil, nil, err
 	}
 	p.giveBack(ctx, conn)
-	return response.StatusCode, text, nil
+	return response, text, nil
 }
 
 // take passes over the connections that began with other certificates.

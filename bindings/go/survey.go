@@ -2,9 +2,9 @@ package holdfast
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
-	"regexp"
 	"strings"
 	"time"
 )
@@ -33,14 +33,17 @@ func (c *cell) checkFamily(id string) error {
 	if strings.HasPrefix(id, c.named[:len(c.named)/2]) {
 		return nil
 	}
-	return fmt.Errorf("a node belongs to cell %.16s, but the endpoints name cell %s", id, c.named)
+	return &foreignCellError{
+		fmt.Errorf("a node belongs to cell %.16s, but the endpoints name cell %s", id, c.named)}
 }
 
-// That error, and what a node of another cell may say to a request.
-var strangersWords = regexp.MustCompile(` belongs to cell |unknownHost|unauthenticated`)
-
+// mayBeStranger also counts the errors with which a node rejects a client before it reads the
+// request, because they may come without the node's cell ID.
 func (c *cell) mayBeStranger(err error) bool {
-	return c.named != "" && err != nil && strangersWords.MatchString(err.Error())
+	var foreign *foreignCellError
+	var refusal *Error
+	return c.named != "" && (errors.As(err, &foreign) || errors.As(err, &refusal) &&
+		(refusal.Code == "unknownHost" || refusal.Code == "unauthenticated"))
 }
 
 // checkID fails for another cell than the client's own.
@@ -50,7 +53,7 @@ func (c *cell) checkID(id string) error {
 	if err := c.checkFamily(id); err != nil || c.id == "" || c.id == id {
 		return err
 	}
-	return twoCells(c.id, id)
+	return &foreignCellError{twoCells(c.id, id)}
 }
 
 // confirm makes id the client's cell for life, unless the endpoints show another.
