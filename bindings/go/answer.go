@@ -18,12 +18,14 @@ type change struct {
 	Wait   any           `json:"wait,omitempty"`
 	WaitMs int64         `json:"waitMs,omitempty"`
 	Reason string        `json:"reason,omitempty"`
+	Value  any           `json:"value,omitempty"`
 	Lock   string        `json:"lock,omitempty"`
 	Token  uint64        `json:"token,string,omitempty"`
 }
 
 type lockRequest struct {
 	Name     string `json:"name"`
+	Kind     string `json:"kind,omitempty"`
 	Mode     string `json:"mode,omitempty"`
 	Permits  int    `json:"permits"`
 	Capacity int    `json:"capacity,omitempty"`
@@ -51,13 +53,19 @@ type answer struct {
 	HoldCount      int
 	Cell           string
 	Nodes          []struct{}
-	Name           string
+	Name, Kind     string
+	Value          string
+	ValueBase64    []byte
 	Holders        []holder
 	WaiterCount    int
+	Revision, Upto string
+	Items          []struct{}
+	More           bool
 	Results        []answer
 	Error          *Error
 
 	sent    time.Duration // when the try began that got this answer
+	origin  string        // the ID of the responding node's cell, or empty if that is unknown
 	foreign error         // set in a batch's result that comes from another cell
 }
 
@@ -75,7 +83,7 @@ var finalCodes = map[string]int{
 	"invalidArgument": 400, "permissionDenied": 403, "unauthenticated": 403, "notFound": 404,
 	"wouldBlock": 409, "lockDelay": 409, "deadlock": 409, "notHeld": 409, "cancelled": 409,
 	"conflict": 409, "leaseNotFound": 410, "tooLarge": 413, "unknownHost": 421, "queued": 423,
-	"resourceExhausted": 429, "internal": 500, "unsupported": 501,
+	"resourceExhausted": 429, "internal": 500, "unsupported": 501, "compacted": 410,
 }
 
 // readAnswer fails unless the body is the word of the session's own cell, and settles the request.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"sync"
 	"time"
 )
@@ -51,6 +52,19 @@ type request struct {
 	unused func(*answer)
 
 	acceptsAnyCell bool // the Holdfast-Cell header isn't checked
+	needsOrigin    bool // if that header is missing, the address is asked for its cell
+	leavesNoOrphan bool // all attempts are cancelled when the request returns
+}
+
+// withWait returns the request for one attempt, which the node may keep open for that long.
+func (r request) withWait(wait time.Duration) request {
+	if r.method == http.MethodGet {
+		r.path += fmt.Sprintf("&waitMs=%d", wait.Milliseconds())
+	} else {
+		body := *r.body.(*change)
+		body.WaitMs, r.body = wait.Milliseconds(), &body
+	}
+	return r
 }
 
 func newCell(config Config) (*cell, error) {

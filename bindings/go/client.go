@@ -45,7 +45,8 @@ func (c *Client) TryLock(ctx context.Context, name string, opts ...Option) (*Gra
 	return c.lock(ctx, name, false, opts)
 }
 
-// Close ends all waits and holds. It gives the cell 10 s; what is left then expires by itself.
+// Close ends all waits, observers and holds. It gives the cell 10 s; what is left then expires by
+// itself.
 func (c *Client) Close() error {
 	c.mutex.Lock()
 	c.cancel()
@@ -77,6 +78,10 @@ func (c *Client) lock(ctx context.Context, name string, wait bool, opts []Option
 	if err != nil {
 		return nil, err
 	}
+	return c.acquire(ctx, o, wait)
+}
+
+func (c *Client) acquire(ctx context.Context, o *options, wait bool) (*Grant, error) {
 	if !c.enter() {
 		return nil, ErrClosed
 	}

@@ -23,33 +23,49 @@ type Holder struct {
 // Describe says who holds a lock, and how many wait for it. That may change at once, so only a
 // [Grant] allows a write. It returns [ErrUnavailable] if the cell doesn't answer for 30 s.
 func (c *Client) Describe(ctx context.Context, name string) (LockInfo, error) {
+	asked := lockRead(name)
+	asked.acceptsAnyCell = true
+	var info LockInfo
+	err := c.read(ctx, name, func(ctx context.Context) error {
+		got, err := c.cell.askOrGiveUp(ctx, asked)
+		if err != nil {
+			return err
+		}
+		info.Waiters = got.WaiterCount
+		for _, h := range got.Holders {
+			info.Holders = append(info.Holders, Holder{h.Token, h.Owner.Owner, h.Owner.Reason})
+		}
+		return nil
+	})
+	return info, err
+}
+
+// read runs a call that needs no session. Close cancels the call, which then returns ErrClosed.
+func (c *Client) read(ctx context.Context, name string, call func(context.Context) error) error {
 	if err := checkName(name); err != nil {
-		return LockInfo{}, err
+		return err
 	}
 	if c.ctx.Err() != nil {
-		return LockInfo{}, ErrClosed
+		return ErrClosed
 	}
 	ctx, cancel := untilEither(ctx, c.ctx)
 	defer cancel()
-	got, err := c.cell.askOrGiveUp(ctx, request{
+	err := call(ctx)
+	if err != nil && c.ctx.Err() != nil {
+		return ErrClosed
+	}
+	return err
+}
+
+// lockRead is the request for the state of one lock.
+func lockRead(name string) request {
+	return request{
 		method: http.MethodGet, path: "/v1/lock?name=" + url.QueryEscape(name), ttl: defaultTTL,
-		acceptsAnyCell: true,
 		check: func(got *answer) error {
 			if got.Error == nil && got.Name != name { // a gateway's {} must not read as "free"
 				return errors.New("the answer doesn't describe the lock")
 			}
 			return nil
 		},
-	})
-	if err != nil && c.ctx.Err() != nil {
-		return LockInfo{}, ErrClosed
 	}
-	if err != nil {
-		return LockInfo{}, err
-	}
-	info := LockInfo{Waiters: got.WaiterCount}
-	for _, h := range got.Holders {
-		info.Holders = append(info.Holders, Holder{h.Token, h.Owner.Owner, h.Owner.Reason})
-	}
-	return info, nil
 }

@@ -2,6 +2,7 @@ package holdfast
 
 import (
 	"container/list"
+	"context"
 	"errors"
 	"sync"
 	"syscall"
@@ -20,7 +21,7 @@ type descriptors struct {
 	mutex      sync.Mutex
 	tries      list.List // of *raceTry, under way
 	orphans    []*raceTry
-	waiters    list.List // the oldest first
+	waiters    list.List // of *Session and *observer, the oldest first
 	shortUntil time.Duration
 	quietUntil time.Duration
 }
@@ -85,8 +86,18 @@ func (d *descriptors) stopGivingWay() {
 	d.quietUntil = 0
 }
 
+// nextWait says how long the node may keep the waiter's next request. While descriptors are short,
+// most waiters sleep here instead.
+func (d *descriptors) nextWait(ctx context.Context, waiter any, most time.Duration) time.Duration {
+	if d.mayPollLong(waiter) {
+		return most
+	}
+	sleep(ctx, jitter(pollEvery))
+	return shortWait
+}
+
 // mayPollLong is true if the waiter may occupy a connection while it waits.
-func (d *descriptors) mayPollLong(waiter *Session) bool {
+func (d *descriptors) mayPollLong(waiter any) bool {
 	d.mutex.Lock()
 	defer d.mutex.Unlock()
 	each := d.waiters.Front()

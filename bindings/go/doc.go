@@ -10,6 +10,9 @@
 //	defer g.Release()
 //	return write(g.Context(), g.Token())
 //
+// For leader election, [Client.Campaign] waits to be elected and returns a Grant too.
+// [Client.Leader] returns the current leader, and [Client.Observe] follows its changes.
+//
 // The layers, from the top: a Client gives each hold a [Session] of its own. A Session keeps one
 // lease and its deadline. One renewer renews all leases, in batches and on its own connections.
 // Every other request is a race of overlapping tries. A pool makes one try, and the cell knows which

@@ -11,7 +11,7 @@ const (
 	longestMaxHold = 365 * 24 * time.Hour
 )
 
-// An Option changes what [Client.Lock] and [Client.TryLock] ask for.
+// An Option changes what [Client.Lock], [Client.TryLock] and [Client.Campaign] ask for.
 type Option func(*options)
 
 type options struct {
@@ -21,6 +21,8 @@ type options struct {
 	capacity, permits int
 	reason            string
 	maxHold           time.Duration
+	kind              string // of the first name; empty lets the cell infer it
+	value             any    // of a candidate, in its JSON form
 }
 
 // WithTTL says how long the lock outlives a holder that dies: 500 ms to a day, by default 10 s.
@@ -89,6 +91,6 @@ func (o *options) body(wait bool) *change {
 			locks[i].Mode = "shared"
 		}
 	}
-	locks[0].Capacity, locks[0].Permits = o.capacity, o.permits
-	return &change{Locks: locks, Wait: wait, Reason: o.reason}
+	locks[0].Kind, locks[0].Capacity, locks[0].Permits = o.kind, o.capacity, o.permits
+	return &change{Locks: locks, Wait: wait, Reason: o.reason, Value: o.value}
 }

@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"context"
 	"hash/maphash"
 	"sync"
 	"time"
@@ -28,6 +29,14 @@ func pause(earlierTries int, ttl time.Duration) time.Duration {
 		most *= 2
 	}
 	return jitter(shorter(most, beat(ttl)))
+}
+
+// sleep returns early if ctx is cancelled.
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
 }
 
 func shorter(a, b time.Duration) time.Duration {

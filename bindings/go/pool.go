@@ -73,7 +73,7 @@ func (p *pool) try(ctx context.Context, t target, r request) (*answer, error) {
 	}
 	got, err := readAnswer(r, response.StatusCode, text, wrongCell)
 	if err == nil {
-		if got.sent = sent; r.check != nil {
+		if got.sent, got.origin = sent, origin; r.check != nil {
 			err = r.check(got)
 		}
 	}

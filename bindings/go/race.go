@@ -120,11 +120,13 @@ func (r *race) send(ctx context.Context, t *raceTry) {
 	defer t.hangUp()
 	c, asked := r.cell, r.request
 	if t.wait > 0 {
-		body := *r.body.(*change)
-		body.WaitMs, asked.body = t.wait.Milliseconds(), &body
+		asked = asked.withWait(t.wait)
 	}
 	leave := c.descriptors.enter(&c.descriptors.tries, t)
 	got, err := c.pool.try(ctx, t.target, asked)
+	if err == nil && r.needsOrigin && got.origin == "" {
+		got.origin, err = c.askForOrigin(ctx, t.target)
+	}
 	leave()
 	counts := false
 	select {
@@ -165,7 +167,7 @@ func (r *race) refusedEverywhere() (refusal error) {
 // lease of an opening must be closed.
 func (r *race) leaveOrphans() {
 	for t := range r.underWay {
-		if t.wait > shortWait {
+		if t.wait > shortWait || r.leavesNoOrphan {
 			t.hangUp()
 		} else {
 			r.cell.descriptors.addOrphan(t)

@@ -107,7 +107,7 @@ func (s *Session) acquire(ctx context.Context, asked *change) ([]hold, error) {
 	asked.Seq = s.seq.Add(1)
 	d := &s.lease.cell.descriptors
 	defer d.enter(&d.waiters, s)()
-	for wait := shortWait; ; wait = s.nextWait(ctx) {
+	for wait := shortWait; ; wait = d.nextWait(ctx, s, shorter(s.lease.ttl/3, longestWait)) {
 		got, err := s.lease.post(ctx, "/acquire", asked, wait)
 		if err != nil {
 			return nil, err
@@ -117,19 +117,6 @@ func (s *Session) acquire(ctx context.Context, asked *change) ([]hold, error) {
 			return got.Granted, nil
 		}
 	}
-}
-
-// nextWait says how long the node may keep the next request. While descriptors are short, most
-// waiters sleep here instead.
-func (s *Session) nextWait(ctx context.Context) time.Duration {
-	if s.lease.cell.descriptors.mayPollLong(s) {
-		return shorter(s.lease.ttl/3, longestWait)
-	}
-	select {
-	case <-time.After(jitter(pollEvery)):
-	case <-ctx.Done():
-	}
-	return shortWait
 }
 
 func (s *Session) release(ctx context.Context, holds []hold) error {

@@ -16,6 +16,8 @@ const (
 	surveyAfterAMajority = 250 * time.Millisecond // most addresses show this cell
 )
 
+var statusRequest = request{method: http.MethodGet, path: "/v1/status?stale=true"}
+
 // survey asks every address for its cell, before a client takes its first lock. Two cells would
 // grant the same locks, so a client that sees two uses neither.
 type survey struct {
@@ -54,6 +56,27 @@ func (c *cell) checkID(id string) error {
 		return err
 	}
 	return &foreignCellError{twoCells(c.id, id)}
+}
+
+// askForOrigin identifies the cell behind an address whose response had no Holdfast-Cell header,
+// and fails if that is another cell. It is best effort, because a proxy may not forward the route:
+// without a status, it returns an empty ID and no error.
+func (c *cell) askForOrigin(ctx context.Context, t target) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, surveyWithin)
+	defer cancel()
+	asked := statusRequest
+	asked.acceptsAnyCell = true
+	got, err := c.pool.try(ctx, t, asked)
+	if err != nil && isHungUp(ctx) { // a shortage of descriptors must not skip the check
+		return "", err
+	}
+	if got == nil || got.Cell == "" {
+		return "", nil
+	}
+	if err := c.checkID(got.Cell); err != nil {
+		return "", &answerError{t.url.Host, http.StatusOK, err}
+	}
+	return got.Cell, nil
 }
 
 // confirm makes id the client's cell for life, unless the endpoints show another.
@@ -110,7 +133,7 @@ func (c *cell) findOtherCell(id string) error {
 	answers := make(chan *answer, len(targets))
 	for _, t := range targets {
 		go func(t target) {
-			got, _ := c.pool.try(ctx, t, request{method: http.MethodGet, path: "/v1/status?stale=true"})
+			got, _ := c.pool.try(ctx, t, statusRequest)
 			answers <- got
 		}(t)
 	}

@@ -1,11 +1,31 @@
-"""What only the Go package has: a program's own tls.Config."""
+"""What only the Go package has: a program's own tls.Config, contexts, and error types."""
 
 import shutil
 
 import installed
+import pages
+from cell import Cell
+
+IMPORTS = 'package readme\nimport ("context"; "log"; "holdfast")\n'
 
 
 def test_a_config_that_offers_http2_works_behind_a_proxy_that_speaks_it(commands, cell):
     folder = commands("go")[0][0].parent
     shutil.copy(installed.DRIVERS / "offers_http2.go", folder)
     installed.run("go", "run", "offers_http2.go", cell.nodes[1].address, cwd=folder)
+
+
+def test_the_cases_that_are_written_in_go_pass(commands, cell):
+    folder = commands("go")[0][0].parent
+    shutil.copy(installed.DRIVERS / "go_client_test.go", folder)
+    with Cell(nodes=1) as unrelated:
+        unrelated.wait_leader(timeout=60)
+        installed.run("go", "test", "-vet=off", "-parallel=8", "go_client_test.go", cwd=folder,
+                      NODE=cell.nodes[1].address, UNRELATED_NODE=unrelated.endpoints)
+
+
+def test_the_election_examples_of_the_readme_compile(commands):
+    folder = commands("go")[0][0].parent
+    _, campaign, observe = pages.blocks_of("bindings/go/README.md", "go")
+    (folder / "readme.go").write_text(IMPORTS + campaign + observe, encoding="utf-8")
+    installed.run("go", "build", "readme.go", cwd=folder)

@@ -21,6 +21,7 @@ var (
 	client          *holdfast.Client
 	session         *holdfast.Session
 	grants, cancels sync.Map
+	steps           sync.Map // of the observers that wait for `next`
 )
 
 type callKey struct{}
@@ -41,8 +42,13 @@ func options(given map[string]string) (all []holdfast.Option) {
 	return all
 }
 
-func lock(ctx context.Context, id string, given map[string]string) (any, error) {
+func lock(ctx context.Context, id, verb string, given map[string]string) (any, error) {
 	take := client.Lock
+	if verb == "campaign" {
+		take = func(ctx context.Context, name string, all ...holdfast.Option) (*holdfast.Grant, error) {
+			return client.Campaign(ctx, name, given["value"], all...)
+		}
+	}
 	if ms, err := strconv.Atoi(given["timeout"]); err == nil && ms == 0 {
 		take = client.TryLock
 	} else if err == nil {
@@ -74,6 +80,33 @@ func describe(ctx context.Context, name string) (any, error) {
 	return text, err
 }
 
+func state(leader *holdfast.Leader) string {
+	if leader == nil {
+		return "vacant"
+	}
+	return fmt.Sprintf("%d x%x x%x %s %d",
+		leader.Token, leader.Value, leader.Value, leader.Owner.Host, leader.Owner.PID)
+}
+
+func stepsOf(id string) chan struct{} {
+	found, _ := steps.LoadOrStore(id, make(chan struct{}, 1000))
+	return found.(chan struct{})
+}
+
+func observe(ctx context.Context, id string, given map[string]string) error {
+	count := 0
+	return client.Observe(ctx, given["name"], func(leader *holdfast.Leader) {
+		count++
+		fmt.Printf("%s/%d ok %s\n", id, count, state(leader))
+		if given["step"] != "" {
+			select {
+			case <-stepsOf(id):
+			case <-ctx.Done():
+			}
+		}
+	})
+}
+
 func logf(format string, args ...any) {
 	fmt.Println("log ok", fmt.Sprintf(format, args...))
 	switch os.Getenv("DRIVER_LOGGER") {
@@ -88,8 +121,15 @@ func run(ctx context.Context, id, verb string, given map[string]string) (result 
 	found, _ := grants.Load(given["of"])
 	g, _ := found.(*holdfast.Grant)
 	switch verb {
-	case "lock":
-		return lock(ctx, id, given)
+	case "lock", "campaign":
+		return lock(ctx, id, verb, given)
+	case "leader":
+		leader, err := client.Leader(ctx, given["name"])
+		return state(leader), err
+	case "observe":
+		err = observe(ctx, id, given)
+	case "next":
+		stepsOf(given["of"]) <- struct{}{}
 	case "describe":
 		return describe(ctx, given["name"])
 	case "context":

@@ -1,0 +1,152 @@
+package holdfast
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+)
+
+const (
+	// No key begins with a slash, so this page is empty, and it needs no right to any name.
+	cursorPath = "/v1/keys?prefix=%2F&limit=1"
+	// This many events fit into maxAnswerBytes, even if JSON escapes every byte of their values.
+	eventsPerPoll = 16
+)
+
+// Observe calls onChange with the current leader of name, and again whenever the leader or its
+// value changes. The argument is nil while there is no leader, and is otherwise what
+// [Client.Leader] returns.
+//
+// Observe blocks, and calls onChange in the caller's goroutine. After each change it reads the
+// latest state, so it may skip a state that is brief or that passes while onChange runs. It never
+// reports an older term after a newer one. While the client's cell is unavailable, Observe keeps
+// retrying and doesn't call onChange.
+//
+// The error is never nil. It matches ctx.Err() once ctx is done, and [ErrClosed] once the client is
+// closed. It is an [Error] if the cell rejects the request, as for an invalid name or a missing
+// permission. Before the first call of onChange, it can also be [ErrUnavailable], if TLS is refused
+// or a new client's endpoints lead to two cells.
+func (c *Client) Observe(ctx context.Context, name string, onChange func(*Leader)) error {
+	o := &observer{client: c, name: name, onChange: onChange}
+	return c.read(ctx, name, o.run)
+}
+
+// observer is the state of one call of Observe. It uses events only as a signal to read the lock.
+type observer struct {
+	client   *Client
+	name     string
+	onChange func(*Leader)
+
+	hasReported bool
+	last        Leader // zero for a vacancy
+	newestTerm  uint64
+}
+
+func (o *observer) run(ctx context.Context) error {
+	d := &o.client.cell.descriptors
+	defer d.enter(&d.waiters, o)()
+	for {
+		began := now()
+		if err := o.follow(ctx); err != nil && !hasCode(err, "compacted") {
+			return err
+		}
+		sleep(ctx, began+shortWait-now()) // don't spin if each new cursor is behind at once
+	}
+}
+
+// follow takes a cursor, and reports changes until it needs a new one. It returns nil if the cursor
+// has fallen behind, since a new cursor is cheaper than reading the backlog.
+func (o *observer) follow(ctx context.Context) error {
+	// The cursor comes first, so that any change after the read of the lock has a later revision.
+	cursor, err := o.newCursor(ctx)
+	if err != nil {
+		return err
+	}
+	for mayHaveChanged := true; ; {
+		if mayHaveChanged {
+			if err := o.report(ctx); err != nil {
+				return err
+			}
+		}
+		page, err := o.poll(ctx, cursor)
+		if err != nil || page.More {
+			return err
+		}
+		if page.Upto == cursor {
+			sleep(ctx, page.sent+shortWait-now()) // don't spin if a proxy responds without waiting
+		}
+		cursor, mayHaveChanged = page.Upto, len(page.Items) > 0
+	}
+}
+
+func (o *observer) newCursor(ctx context.Context) (string, error) {
+	got, err := o.ask(ctx, request{method: http.MethodGet, path: cursorPath, ttl: defaultTTL,
+		check: func(got *answer) error { return checkCursor(got, got.Revision) }})
+	if err != nil {
+		return "", err
+	}
+	return got.Revision, nil
+}
+
+func (o *observer) poll(ctx context.Context, cursor string) (*answer, error) {
+	return o.ask(ctx, request{
+		method: http.MethodGet, ttl: defaultTTL,
+		path: fmt.Sprintf("/v1/events?name=%s&after=%s&limit=%d",
+			url.QueryEscape(o.name), url.QueryEscape(cursor), eventsPerPoll),
+		wait:  o.client.cell.descriptors.nextWait(ctx, o, longestWait),
+		check: func(got *answer) error { return checkCursor(got, got.Upto) },
+	})
+}
+
+func checkCursor(got *answer, cursor string) error {
+	if got.Error == nil && cursor == "" {
+		return errors.New("the response has no revision")
+	}
+	return nil
+}
+
+// report reads the lock, and calls onChange if its state differs from the last one reported.
+func (o *observer) report(ctx context.Context) error {
+	asked := lockRead(o.name)
+	checkLock, newestTerm := asked.check, o.newestTerm
+	asked.check = func(got *answer) error {
+		// Reads are linearizable, but without the header one can come from a restored copy of the cell.
+		if got.Kind == electionKind && len(got.Holders) > 0 && got.Holders[0].Token < newestTerm {
+			return errors.New("the response describes an earlier term")
+		}
+		return checkLock(got)
+	}
+	got, err := o.ask(ctx, asked)
+	if err != nil {
+		return err
+	}
+	var state Leader
+	leader := got.leader()
+	if leader != nil {
+		state, o.newestTerm = *leader, leader.Token
+	}
+	if o.hasReported && state.Token == o.last.Token && state.Value == o.last.Value {
+		return nil
+	}
+	o.hasReported, o.last = true, state
+	o.onChange(leader)
+	return nil
+}
+
+// ask retries a read until the client's own cell responds. That cell's refusal is an error.
+func (o *observer) ask(ctx context.Context, r request) (*answer, error) {
+	r.needsOrigin, r.leavesNoOrphan = true, true
+	// At the start, a TLS error points to the configuration. Later it is part of an outage.
+	r.givesUp = !o.hasReported
+	c := o.client.cell
+	got, err := c.ask(ctx, o.client.ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	if got.Error != nil {
+		return nil, got.Error
+	}
+	return got, c.confirmOrigin(ctx, got)
+}

@@ -1,0 +1,219 @@
+// The Go client's own idioms: contexts, callbacks and error types. go_test.py runs these tests with
+// the address of a node in NODE, and that of an unrelated cell's node in UNRELATED_NODE.
+package holdfast_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"holdfast"
+)
+
+const (
+	cellHeader = "Holdfast-Cell"
+	otherCell  = "0123456789abcdef"
+)
+
+var node, unrelatedNode = os.Getenv("NODE"), os.Getenv("UNRELATED_NODE")
+
+// This compiles only while Error has exactly these fields, which unkeyed literals rely on.
+var _ = holdfast.Error(struct{ Code, Message string }{})
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+// begin returns a context that limits how long a failing test takes.
+func begin(t *testing.T) context.Context {
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+func connect(t *testing.T, endpoints ...string) *holdfast.Client {
+	c := must(holdfast.Connect(holdfast.Config{Endpoints: endpoints, Logf: func(string, ...any) {}}))
+	t.Cleanup(func() { c.Close() })
+	return c
+}
+
+func codeOf(err error) string {
+	var refusal *holdfast.Error
+	if errors.As(err, &refusal) {
+		return refusal.Code
+	}
+	return ""
+}
+
+func proxy(t *testing.T, handle http.HandlerFunc) string {
+	server := httptest.NewServer(handle)
+	t.Cleanup(server.Close)
+	return server.URL
+}
+
+// forward passes on none of the node's headers, so its cell is as anonymous as one of 0.5.0.
+func forward(w http.ResponseWriter, r *http.Request, to string) {
+	body := must(io.ReadAll(r.Body))
+	asked := must(http.NewRequestWithContext(
+		r.Context(), r.Method, "http://"+to+r.RequestURI, strings.NewReader(string(body))))
+	asked.Header.Set("Content-Type", "application/json")
+	response, err := http.DefaultClient.Do(asked)
+	if err != nil {
+		w.WriteHeader(http.StatusBadGateway)
+		return
+	}
+	defer response.Body.Close()
+	w.WriteHeader(response.StatusCode)
+	io.Copy(w, response.Body)
+}
+
+func pinOf(address string) string {
+	response := must(http.Get("http://" + address + "/v1/status"))
+	defer response.Body.Close()
+	var status struct{ Cell string }
+	must(0, json.NewDecoder(response.Body).Decode(&status))
+	return "cell:" + status.Cell
+}
+
+func TestAValueKeepsItsBytesAndATermOutlivesTheContextOfItsCampaign(t *testing.T) {
+	ctx, c := begin(t), connect(t, node)
+	for _, value := range []string{"", "a\x00ü\"<\uFFFD", "\xff\x00\xfe", "\xed\xa0\x80"} {
+		waiting, cancel := context.WithCancel(ctx)
+		g := must(c.Campaign(waiting, t.Name(), value, holdfast.WithReason("why")))
+		cancel()
+		got := must(c.Leader(ctx, t.Name()))
+		if got == nil || got.Value != value || got.Token != g.Token() || got.Reason != "why" ||
+			got.Owner.PID != os.Getpid() || g.Context().Err() != nil {
+			t.Fatalf("%q gave %+v, and the grant's context has %v", value, got, g.Context().Err())
+		}
+		must(0, g.Release())
+		if got := must(c.Leader(ctx, t.Name())); got != nil {
+			t.Fatalf("%+v leads after resigning", got)
+		}
+	}
+}
+
+func TestCampaignRejectsTheOptionsOfOtherKindsOfLock(t *testing.T) {
+	ctx, c := begin(t), connect(t, node)
+	for _, option := range []holdfast.Option{holdfast.WithShared(), holdfast.WithNames("other"),
+		holdfast.WithCapacity(2), holdfast.WithPermits(2)} {
+		_, err := c.Campaign(ctx, t.Name(), "", option)
+		if codeOf(err) != "invalidArgument" || !strings.Contains(err.Error(), "Campaign") {
+			t.Error(err)
+		}
+	}
+}
+
+func TestTheCallbackMayUseTheClientChangeItsArgumentAndCancel(t *testing.T) {
+	ctx, cancel := context.WithCancel(begin(t))
+	defer cancel()
+	c := connect(t, node)
+	var g *holdfast.Grant
+	var seen []string
+	err := c.Observe(ctx, t.Name(), func(leader *holdfast.Leader) {
+		if leader != nil {
+			seen = append(seen, leader.Value)
+			*leader = holdfast.Leader{} // would hide the next vacancy, if the observer shared it
+			must(0, g.Release())
+		} else if seen = append(seen, "vacant"); g == nil {
+			g = must(c.Campaign(ctx, t.Name(), "a"))
+		} else {
+			cancel()
+		}
+	})
+	if !errors.Is(err, context.Canceled) || fmt.Sprint(seen) != "[vacant a vacant]" {
+		t.Fatal(err, seen)
+	}
+}
+
+func TestTheErrorOfObserveSaysWhyItReturned(t *testing.T) {
+	ctx, c := begin(t), connect(t, node)
+	ignore := func(*holdfast.Leader) {}
+	if err := c.Observe(ctx, "a//b", ignore); codeOf(err) != "invalidArgument" {
+		t.Error(err)
+	}
+	brief, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
+	defer cancel()
+	if err := c.Observe(brief, t.Name(), ignore); !errors.Is(err, context.DeadlineExceeded) {
+		t.Error(err)
+	}
+	err := c.Observe(ctx, t.Name(), func(*holdfast.Leader) { c.Close() })
+	if !errors.Is(err, holdfast.ErrClosed) {
+		t.Error(err)
+	}
+	if _, err := c.Leader(ctx, t.Name()); !errors.Is(err, holdfast.ErrClosed) {
+		t.Error(err)
+	}
+}
+
+func TestWithoutTheHeaderAReadAsksTheAddressForItsCell(t *testing.T) {
+	ctx := begin(t)
+	must(connect(t, node).Campaign(ctx, t.Name(), "own"))
+	own := proxy(t, func(w http.ResponseWriter, r *http.Request) { forward(w, r, node) })
+	other := proxy(t, func(w http.ResponseWriter, r *http.Request) { forward(w, r, unrelatedNode) })
+	withoutStatus := proxy(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/v1/status" {
+			http.NotFound(w, r)
+		} else {
+			forward(w, r, node)
+		}
+	})
+	for _, endpoints := range [][]string{{other, own, pinOf(node)}, {withoutStatus, pinOf(node)}} {
+		if got := must(connect(t, endpoints...).Leader(ctx, t.Name())); got == nil {
+			t.Errorf("%v shows a vacancy", endpoints)
+		}
+	}
+	if _, err := connect(t, other, own).Leader(ctx, t.Name()); !errors.Is(err, holdfast.ErrUnavailable) {
+		t.Errorf("two cells gave %v", err)
+	}
+}
+
+func TestALossToAForeignCellStillWrapsThatCellsError(t *testing.T) {
+	const reworded = `{"error":{"code":"leaseNotFound","message":"reworded"}}`
+	for name, respond := range map[string]http.HandlerFunc{
+		"text": func(w http.ResponseWriter, r *http.Request) { forward(w, r, unrelatedNode) },
+		"header": func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set(cellHeader, otherCell)
+			fmt.Fprint(w, `{"results":[`+reworded+`]}`)
+		},
+	} {
+		respond := respond
+		t.Run(name, func(t *testing.T) {
+			ctx := begin(t)
+			var isForeign atomic.Bool
+			var batches, singles atomic.Int32
+			c := connect(t, proxy(t, func(w http.ResponseWriter, r *http.Request) {
+				switch {
+				case !isForeign.Load() || !strings.HasSuffix(r.URL.Path, "/renew"):
+					forward(w, r, node)
+				case r.URL.Path == "/v1/renew":
+					batches.Add(1)
+					respond(w, r)
+				default:
+					singles.Add(1)
+				}
+			}))
+			g := must(c.Lock(ctx, t.Name(), holdfast.WithTTL(4*time.Second)))
+			isForeign.Store(true)
+			<-g.Context().Done()
+			err := g.Release()
+			if !errors.Is(err, holdfast.ErrLost) || codeOf(err) != "leaseNotFound" ||
+				!strings.Contains(err.Error(), "before the deadline") || singles.Load() > 0 {
+				t.Fatalf("%v, after %d batches and %d single renewals", err, batches.Load(), singles.Load())
+			}
+		})
+	}
+}
