@@ -1,18 +1,23 @@
 import holdfast.Client;
 import holdfast.Grant;
 import holdfast.Holdfast;
+import holdfast.Leader;
 import holdfast.LockLostException;
 import holdfast.LockOptions;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
+import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashMap;
+import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ForkJoinPool;
+import java.util.concurrent.Semaphore;
 import java.util.concurrent.locks.LockSupport;
 import java.util.logging.Logger;
 
@@ -22,6 +27,7 @@ public final class Driver {
   private static final Client CLIENT = Client.connect();
   private static final Map<String, Grant> GRANTS = new ConcurrentHashMap<>();
   private static final Map<String, Thread> THREADS = new ConcurrentHashMap<>();
+  private static final Map<String, Semaphore> STEPS = new ConcurrentHashMap<>();
   private static volatile Holdfast session;
 
   private static Logger logger(String kind) {
@@ -81,12 +87,35 @@ public final class Driver {
         ? CLIENT.tryLock(name, ms(given.get("timeout")), options(given)).orElse(null)
         : given.containsKey("async")
         ? CLIENT.lockAsync(name, options(given)).get() : CLIENT.lock(name, options(given));
-    if (grant == null) {
-      return null;
-    }
+    return grant == null ? null : keep(id, grant);
+  }
+
+  private static String keep(String id, Grant grant) {
     GRANTS.put(id, grant);
     grant.lost().thenRun(() -> System.out.println(id + "/lost ok"));
     return grant.token() + " " + grant.permitNumbers().toString().replaceAll("[\\[\\],]", "");
+  }
+
+  private static String state(Optional<Leader> state) {
+    return state.map(leader -> "%d x%s x%s %s %d".formatted(leader.token(),
+        HexFormat.of().formatHex(leader.valueBytes()),
+        HexFormat.of().formatHex(leader.value().getBytes(StandardCharsets.UTF_8)),
+        leader.owner().host(), leader.owner().pid())).orElse("vacant");
+  }
+
+  private static Semaphore steps(String id) {
+    return STEPS.computeIfAbsent(id, unknown -> new Semaphore(0));
+  }
+
+  private static String observe(String id, Map<String, String> given) throws Exception {
+    try (var observer = CLIENT.observe(given.get("name"))) {
+      for (int number = 1; ; number++) {
+        System.out.println(id + "/" + number + " ok " + state(observer.next()));
+        if (given.containsKey("step")) {
+          steps(id).acquire();
+        }
+      }
+    }
   }
 
   /** While one callback blocks, any thread that touches the same future may run the next. */
@@ -108,6 +137,15 @@ public final class Driver {
         return lock(id, given);
       case "describe":
         return describe(given.get("name"));
+      case "campaign":
+        return keep(id, CLIENT.campaign(given.get("name"), given.get("value"), options(given)));
+      case "leader":
+        return state(CLIENT.leader(given.get("name")));
+      case "observe":
+        return observe(id, given);
+      case "next":
+        steps(given.get("of")).release();
+        return "";
       case "hog":
         for (int i = 0; i < 1000; i++) {
           ForkJoinPool.commonPool().execute(Driver::sleepForGood);

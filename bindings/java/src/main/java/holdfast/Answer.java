@@ -13,7 +13,7 @@ record Answer(Map<?, ?> fields, long sentMs) {
       Map.entry(404, List.of("notFound")),
       Map.entry(409,
           List.of("wouldBlock", "lockDelay", "deadlock", "notHeld", "cancelled", "conflict")),
-      Map.entry(410, List.of("leaseNotFound")),
+      Map.entry(410, List.of("leaseNotFound", "compacted")),
       Map.entry(413, List.of("tooLarge")),
       Map.entry(421, List.of("unknownHost")),
       Map.entry(423, List.of("queued")),
@@ -21,10 +21,15 @@ record Answer(Map<?, ?> fields, long sentMs) {
       Map.entry(500, List.of("internal")),
       Map.entry(501, List.of("unsupported")));
 
+  /** With these a proxy rejects a route that it doesn't forward. */
+  private static final List<Integer> BLOCKED_STATUSES = List.of(401, 403, 404, 405);
+
+  static final Answer EMPTY = new Answer(Map.of(), 0);
+
   record Hold(String lock, String token, List<Integer> permitNumbers) {}
 
   /** The failure of a try that has reached an HTTP server. */
-  static final class Unusable extends IOException {
+  static class Unusable extends IOException {
     private static final long serialVersionUID = 1;
 
     /** The HTTP status. It is 0 if a node has understood the request. */
@@ -40,14 +45,24 @@ record Answer(Map<?, ?> fields, long sentMs) {
     }
   }
 
-  /** Throws unless the text is the word of the session's own cell, and settles the request. */
-  static Answer read(Request request, int status, String text, long sentMs) throws Unusable {
-    var answer = new Answer(Json.readObject(text), sentMs);
+  /** The failure of an attempt that has reached a node of another cell. */
+  static final class Foreign extends Unusable {
+    private static final long serialVersionUID = 1;
+
+    Foreign(String message) {
+      super(message);
+    }
+  }
+
+  /** Throws unless the response comes from the client's own cell, and settles the request. */
+  static Answer read(Request request, Transport.Response response, long sentMs) throws Unusable {
+    var answer = new Answer(Json.readObject(response.body()), sentMs);
+    answer.requireOwnCell(request, response);
+    int status = response.status();
     HoldfastException error = answer.error();
     boolean counts;
     if (error != null) {
-      counts = FINAL_CODES.getOrDefault(status, List.of()).contains(error.code)
-          && !answer.isOfAnotherCell();
+      counts = FINAL_CODES.getOrDefault(status, List.of()).contains(error.code);
     } else if (request.method.equals("DELETE")) {
       counts = status == 204;
     } else if (request.body.get("sessions") instanceof List<?> sessions) {
@@ -58,10 +73,11 @@ record Answer(Map<?, ?> fields, long sentMs) {
     if (counts) {
       return answer;
     }
-    String start = text.substring(0, Math.min(text.length(), 300));
+    if (request.isOptional && BLOCKED_STATUSES.contains(status)) {
+      return EMPTY;
+    }
     boolean isOutage = HoldfastException.hasCode(error, "unavailable", "resourceExhausted");
-    throw new Unusable(
-        "HTTP " + status + ": " + start.replaceAll("[^ -~]+", " ").trim(), isOutage ? 0 : status);
+    throw new Unusable(summaryOf(response), isOutage ? 0 : status);
   }
 
   /** Null if there is none. */
@@ -122,7 +138,30 @@ record Answer(Map<?, ?> fields, long sentMs) {
     return new Answer(value instanceof Map<?, ?> object ? object : Map.of(), sentMs);
   }
 
+  private void requireOwnCell(Request request, Transport.Response response) throws Foreign {
+    String cell = response.cell();
+    for (String shown : List.of(cell, cellId(), text("cell"))) {
+      String flaw = shown.isEmpty() ? null : request.checkCell.apply(shown);
+      if (flaw != null) {
+        throw new Foreign(flaw);
+      }
+    }
+    List<String> owners = request.cellsOfSessions();
+    List<Answer> results = list("results").isEmpty() ? List.of(this) : objects("results");
+    if (!owners.isEmpty() && (cell.isEmpty()
+        ? results.stream().allMatch(Answer::isOfAnotherCell) : !owners.contains(cell))) {
+      HoldfastException first = results.get(0) == this ? null : results.get(0).error();
+      throw new Foreign(first == null ? summaryOf(response) : first.getMessage());
+    }
+  }
+
+  /** Without the Holdfast-Cell header, as from a node of 0.5.0, only the message shows this. */
   private boolean isOfAnotherCell() {
-    return error().getMessage().contains(": the session belongs to cell ");
+    return object("error").text("message").startsWith("the session belongs to cell ");
+  }
+
+  private static String summaryOf(Transport.Response response) {
+    String start = response.body().substring(0, Math.min(response.body().length(), 300));
+    return "HTTP " + response.status() + ": " + start.replaceAll("[^ -~]+", " ").trim();
   }
 }

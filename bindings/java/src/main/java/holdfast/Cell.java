@@ -16,8 +16,9 @@ final class Cell {
   static {
     // Loading a class from a folder needs a free descriptor, and the JVM tries only once.
     List.of(Answer.class, BatchSupport.class, Grant.class, HoldfastException.class, Json.class,
-        Lease.class, LockInfo.class, LockLostException.class, Pace.class, Race.class, Renewal.class,
-        Request.class, Session.class, Survey.class, ThisProcess.class, Transport.class, Try.class)
+        Leader.class, Lease.class, LockInfo.class, LockLostException.class, Observer.class,
+        Pace.class, Race.class, Reads.class, Renewal.class, Request.class, Session.class,
+        Survey.class, ThisProcess.class, Transport.class, Try.class)
         .forEach(Class::getNestMembers);
   }
 
@@ -58,6 +59,15 @@ final class Cell {
   CompletableFuture<Answer> ask(Request request, Scope caller) {
     return request.isLongWait() ? race(request, caller)
         : briefRequests.run(caller, Pace.beatMs(request.ttlMs), () -> race(request, caller));
+  }
+
+  /** For a read that only the client's own cell may answer. It first determines that cell. */
+  CompletableFuture<Answer> askOwn(Request request, Scope caller) {
+    request.checkCell = this::checkId;
+    return id != null ? ask(request, caller) : Survey.findCell(this, caller)
+        .thenCompose(found -> found.isEmpty()
+            ? CompletableFuture.completedFuture(null) : confirm(found, caller))
+        .thenCompose(done -> ask(request, caller));
   }
 
   /** For the requests that open and close sessions. */

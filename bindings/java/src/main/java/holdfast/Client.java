@@ -4,15 +4,14 @@ import static holdfast.HoldfastException.hasCode;
 import static java.util.concurrent.CompletableFuture.completedFuture;
 import static java.util.concurrent.CompletableFuture.failedFuture;
 
-import java.net.URLEncoder;
-import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.List;
-import java.util.Map;
+import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executor;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Function;
 
 /**
  * Takes locks from one cell. All threads may share it. Each hold has a session to itself, so two
@@ -90,25 +89,40 @@ public final class Client implements AutoCloseable {
 
   /** Says who holds the lock, and how many wait. It needs no session, and gives the cell 30 s. */
   public LockInfo describe(String name) throws HoldfastException, InterruptedException {
-    if (!StandardCharsets.UTF_8.newEncoder().canEncode(name)) {
-      throw new HoldfastException("invalidArgument", "the name must be valid Unicode", null);
-    }
-    String query = URLEncoder.encode(name, StandardCharsets.UTF_8).replace("+", "%20");
-    var request = new Request("GET", "/v1/lock?name=" + query, Map.of(), LockOptions.USUAL_TTL_MS);
-    request.failsOnTls = true;
-    request.check = answer -> answer.error() != null || answer.text("name").equals(name)
-        ? null : "the answer doesn't describe the lock";
-    var call = new Scope();
-    try {
-      Answer answer = Loop.await(Loop.start(() -> cell
-          .within(Cell.OPEN_WITHIN_MS, new Scope(scope, call)).run(own -> cell.ask(request, own))));
-      if (answer.error() != null) {
-        throw answer.error();
-      }
-      return LockInfo.of(answer);
-    } finally {
-      Loop.MAIN.execute(() -> call.end(HoldfastException.closed()));
-    }
+    Request request = Reads.lock(name);
+    return LockInfo.of(read(call -> cell.ask(request, call)));
+  }
+
+  /** Waits until this caller leads the election, and publishes the value for its term. */
+  public Grant campaign(String name, String value) throws HoldfastException, InterruptedException {
+    return campaign(name, value, LockOptions.defaults());
+  }
+
+  /**
+   * Waits until this caller leads the election, and publishes the value for its term. Closing the
+   * grant resigns, and {@link Grant#lost} completes if leadership is lost. An interrupt withdraws
+   * the candidate.
+   *
+   * @throws IllegalArgumentException if the options are for a shared lock, several names or a
+   *     semaphore
+   */
+  public Grant campaign(String name, String value, LockOptions options)
+      throws HoldfastException, InterruptedException {
+    return lock(name, options.forElection(value));
+  }
+
+  /**
+   * Returns the current leader of the election, or nothing if there is none. It needs no session,
+   * reads only from the client's own cell, and gives that cell 30 s to respond.
+   */
+  public Optional<Leader> leader(String name) throws HoldfastException, InterruptedException {
+    Request request = Reads.lock(name);
+    return Leader.of(read(call -> cell.askOwn(request, call)));
+  }
+
+  /** Returns an observer of the election. It sends nothing until {@link Observer#next}. */
+  public Observer observe(String name) {
+    return new Observer(cell, scope, Objects.requireNonNull(name, "name"));
   }
 
   /** Ends all waits and holds. It gives the cell 10 s; what is left then expires by itself. */
@@ -122,6 +136,11 @@ public final class Client implements AutoCloseable {
 
   static long millisOf(Duration timeout) {
     return Math.max(0, Math.min(TimeUnit.MILLISECONDS.convert(timeout), FOR_EVER_MS));
+  }
+
+  private Answer read(Function<Scope, CompletableFuture<Answer>> request)
+      throws HoldfastException, InterruptedException {
+    return Reads.await(call -> cell.within(Cell.OPEN_WITHIN_MS, call).run(request), scope);
   }
 
   private Optional<Grant> await(String name, LockOptions options, long timeoutMs)

@@ -83,8 +83,7 @@ final class Connections {
     }
     respondedAtMs = Clock.nowMs();
     try {
-      attempt.answer.complete(
-          Answer.read(attempt.request, response.status(), response.body(), attempt.sentMs));
+      attempt.answer.complete(Answer.read(attempt.request, response, attempt.sentMs));
     } catch (Answer.Unusable unusable) {
       attempt.answer.completeExceptionally(unusable);
     }

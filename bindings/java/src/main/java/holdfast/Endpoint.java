@@ -127,7 +127,8 @@ final class Endpoint {
     // Java's client lets nobody set Host. A URL with one address keeps its name, for virtual hosts,
     // but only while DNS works: the JDK looks the name up for each request.
     boolean keepsName = isUrl && targets.size() == 1 && Clock.nowMs() < dnsWorksUntilMs;
-    String url = origin(keepsName ? uri.getHost() : address) + uri.getRawPath() + request.path;
+    String url =
+        origin(keepsName ? uri.getHost() : address) + uri.getRawPath() + request.pathAndQuery();
     return CompletableFuture.completedFuture(url).thenApply(text -> HttpRequest
         .newBuilder(URI.create(text)).header("Content-Type", "application/json")
         .method(request.method, HttpRequest.BodyPublishers.ofString(request.text())).build());

@@ -67,7 +67,8 @@ final class Lease {
     var body = Map.of(
         "ttlMs", terms.ttlMs(), "minHoldMs", terms.minHoldMs(), "owner", ThisProcess.OWNER);
     var request = new Request("POST", "/v1/sessions", body, terms.ttlMs());
-    request.check = answer -> checkOpening(cell, answer);
+    request.check = Lease::checkOpening;
+    request.checkCell = cell::checkId;
     request.failsOnTls = true;
     request.unused = answer -> deleteUnused(cell, answer, terms);
     return cell.within(Cell.OPEN_WITHIN_MS, caller).run(scope -> cell.askInTurn(request, scope))
@@ -179,12 +180,9 @@ final class Lease {
     }
   }
 
-  private static String checkOpening(Cell cell, Answer answer) {
-    if (answer.error() != null) {
-      return null;
-    }
-    return Clock.nowMs() >= answer.deadlineMs()
-        ? "the answer took longer than the TTL allows" : cell.checkId(answer.cellId());
+  private static String checkOpening(Answer answer) {
+    return answer.error() == null && Clock.nowMs() >= answer.deadlineMs()
+        ? "the answer took longer than the TTL allows" : null;
   }
 
   /** Tries only briefly. The lease is empty, and would expire by itself. */

@@ -18,6 +18,7 @@ public final class LockOptions {
   private int permits = 1;
   private String reason = "";
   private long maxHoldMs;
+  private String value; // only for an election
 
   private LockOptions() {}
 
@@ -80,7 +81,19 @@ public final class LockOptions {
     return terms;
   }
 
+  LockOptions forElection(String value) {
+    if (!mode.equals("exclusive") || !names.isEmpty() || capacity != 0 || permits != 1) {
+      throw new IllegalArgumentException("an election has one name and one leader:"
+          + " shared, withNames, withCapacity and withPermits don't apply to campaign");
+    }
+    return changed(copy -> copy.value = Objects.requireNonNull(value, "value"));
+  }
+
   Map<String, Object> body(String name, boolean wait) {
+    if (value != null) {
+      return Map.of("locks", List.of(Map.of("name", name, "kind", "election")), "value", value,
+          "wait", wait, "reason", reason);
+    }
     var locks = new ArrayList<Object>();
     locks.add(Map.of("name", name, "mode", mode, "capacity", capacity, "permits", permits));
     names.forEach(each -> locks.add(Map.of("name", each, "mode", mode)));
@@ -96,6 +109,7 @@ public final class LockOptions {
     copy.permits = permits;
     copy.reason = reason;
     copy.maxHoldMs = maxHoldMs;
+    copy.value = value;
     change.accept(copy);
     return copy;
   }

@@ -1,12 +1,15 @@
 package holdfast;
 
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.function.Consumer;
 import java.util.function.Function;
 
 /** A request, and how its tries are paced and judged. */
 final class Request {
+  private static final String SESSION_PATH = "/v1/sessions/";
+
   final String method;
   final String path;
   final Map<String, ?> body;
@@ -18,8 +21,14 @@ final class Request {
   /** Says why an answer counts as none, or gives null. */
   Function<Answer, String> check = answer -> null;
 
+  /** Says why a response from the cell with this ID counts as none, or gives null. */
+  Function<String, String> checkCell = id -> null;
+
   /** It fails at once if TLS is refused, and no address can be reached. */
   boolean failsOnTls;
+
+  /** If a proxy rejects the route, that counts as an empty answer. */
+  boolean isOptional;
 
   /** Only for a request that opens a session. It gets the answers that don't count. */
   Consumer<Answer> unused;
@@ -32,8 +41,21 @@ final class Request {
     waitMs = body.get("waitMs") instanceof Long wait ? wait : 0;
   }
 
+  /** A GET has no body, so its waitMs goes into the query. */
+  String pathAndQuery() {
+    return method.equals("GET") && waitMs > 0 ? path + "&waitMs=" + waitMs : path;
+  }
+
   String text() {
     return method.equals("POST") ? Json.write(body) : "";
+  }
+
+  /** A session's ID begins with the ID of its cell. */
+  List<String> cellsOfSessions() {
+    List<?> ids = body.get("sessions") instanceof List<?> batch ? batch
+        : path.startsWith(SESSION_PATH) ? List.of(path.substring(SESSION_PATH.length()))
+        : List.of();
+    return ids.stream().map(id -> id.toString().split("-", 2)[0]).toList();
   }
 
   boolean isLongWait() {
@@ -43,6 +65,9 @@ final class Request {
   Request withShortWait() {
     var changed = new HashMap<String, Object>(body);
     changed.replace("waitMs", Pace.SHORT_WAIT_MS);
-    return new Request(method, path, changed, ttlMs);
+    var retry = new Request(method, path, changed, ttlMs);
+    retry.checkCell = checkCell;
+    retry.isOptional = isOptional;
+    return retry;
   }
 }

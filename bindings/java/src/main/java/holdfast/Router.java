@@ -22,7 +22,7 @@ final class Router {
   /** For all requests but the renewer's. */
   final Connections connections;
 
-  /** The acquires that are under way, the oldest first. */
+  /** The acquires that are under way and the observers that are waiting, the oldest first. */
   final Set<Object> waiters = new LinkedHashSet<>();
 
   /** The failure of the last try, unless an answer has come since. */
@@ -33,6 +33,7 @@ final class Router {
   private Target preferred;
   private long answeredAtMs = Long.MIN_VALUE;
   private boolean isSilent;
+  private boolean hasMetStranger; // since the last answer
   private double retries = MAX_RETRIES;
   private long refilledAtMs;
   private long shortageUntilMs;
@@ -50,10 +51,11 @@ final class Router {
         : "a node belongs to cell " + id + ", but the endpoints name cell " + named;
   }
 
-  /** True for that complaint, and for what a node of another cell may say to a request. */
-  boolean mayBeStranger(Throwable error) {
-    return !named.isEmpty()
-        && String.valueOf(error).matches("(?s).*( belongs to cell |unknownHost|unauthenticated).*");
+  /** True for another cell's response, and for a rejection that may come from another cell. */
+  private boolean mayBeStranger(Try attempt, Throwable error) {
+    Answer answer = attempt.answer.exceptionally(failed -> null).getNow(null);
+    return !named.isEmpty() && (error instanceof Answer.Foreign || answer != null
+        && HoldfastException.hasCode(answer.error(), "unknownHost", "unauthenticated"));
   }
 
   List<Target> targets() {
@@ -113,6 +115,7 @@ final class Router {
       renewedAtMs.put(preferred, answeredAtMs);
     }
     isSilent = false;
+    hasMetStranger = false;
     lastFailure = null;
     retries += attempt.hasMissed ? 0 : 1; // else slow answers would each bring a handshake
   }
@@ -131,11 +134,12 @@ final class Router {
     if (error == Try.HUNG_UP) {
       return;
     }
-    if (mayBeStranger(error)) {
+    if (mayBeStranger(attempt, error)) {
       pool.closeIdle(); // a balancer may give a new connection to another node
+      hasMetStranger = true;
       lastFailure = error;
     }
-    lastFailure = mayBeStranger(lastFailure) ? lastFailure : error; // it says more
+    lastFailure = hasMetStranger ? lastFailure : error; // it says more
     if (Transport.lacksDescriptors(error)) {
       // Waiters give way to renewals. They keep their places in the cell's queues.
       shortageUntilMs = Clock.nowMs() + SHORTAGE_MS;

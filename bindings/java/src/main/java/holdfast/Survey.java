@@ -15,7 +15,8 @@ final class Survey {
   private static final long WITHIN_MS = 3000;
   private static final long WITH_MEMBERS_MS = 1000; // the cell has a member for each address
   private static final long AFTER_A_MAJORITY_MS = 250; // most addresses show this cell
-  private static final Request STATUS = new Request("GET", "/v1/status?stale=true", Map.of(), 0);
+  private static final String STATUS_PATH = "/v1/status?stale=true";
+  private static final Request STATUS = new Request("GET", STATUS_PATH, Map.of(), 0);
 
   private final String id;
   private final Router router;
@@ -38,6 +39,17 @@ final class Survey {
             done -> cell.within(WITHIN_MS, cell.scope).run(new Survey(id, cell.router)::askAll));
   }
 
+  /** Finds a cell without opening a session. Gives "" if the request for the status is rejected. */
+  static CompletableFuture<String> findCell(Cell cell, Scope caller) {
+    var request = new Request("GET", STATUS_PATH, Map.of(), LockOptions.USUAL_TTL_MS);
+    request.failsOnTls = true;
+    request.isOptional = true;
+    request.checkCell = cell::checkId;
+    request.check = status -> "".equals(status.fields().get("cell"))
+        ? "the node belongs to no cell yet" : null;
+    return cell.ask(request, caller).thenApply(status -> status.text("cell"));
+  }
+
   static String twoCells(String one, String other) {
     return "the endpoints show two cells, " + one + " and " + other
         + ": stop the wrong one, or make a new client if the cell was replaced";
@@ -56,7 +68,7 @@ final class Survey {
     Try attempt = router.connections.send(target, STATUS);
     scope.onEnd(attempt::hangUp);
     return attempt.answer.handle((got, silent) -> got != null
-        && router.checkFamily(got.text("cell")) == null ? got : new Answer(Map.of(), 0));
+        && router.checkFamily(got.text("cell")) == null ? got : Answer.EMPTY);
   }
 
   private CompletableFuture<Void> judge(Answer status, Scope scope) {

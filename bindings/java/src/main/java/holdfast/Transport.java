@@ -13,6 +13,8 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executor;
 import java.util.concurrent.Future;
 import java.util.concurrent.FutureTask;
+import java.util.function.Predicate;
+import java.util.regex.Pattern;
 import javax.net.ssl.SNIHostName;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.SSLParameters;
@@ -27,8 +29,11 @@ import javax.net.ssl.SSLParameters;
  */
 final class Transport {
   private static final int MAX_THREADS = 16;
+  private static final Predicate<String> IS_CELL_ID =
+      Pattern.compile("[0-9a-f]{16}").asMatchPredicate();
 
-  record Response(int status, String body) {}
+  /** The cell is empty unless the response has a valid Holdfast-Cell header. */
+  record Response(int status, String cell, String body) {}
 
   private final SSLContext context;
   private final NamedContext named; // or null
@@ -124,7 +129,9 @@ final class Transport {
         response.completeExceptionally(named.refusal());
       }
       var body = BodyHandlers.ofString().apply(head);
-      body.getBody().thenAccept(text -> response.complete(new Response(head.statusCode(), text)));
+      String cell = head.headers().firstValue("Holdfast-Cell").filter(IS_CELL_ID).orElse("");
+      body.getBody()
+          .thenAccept(text -> response.complete(new Response(head.statusCode(), cell, text)));
       return body;
     };
   }

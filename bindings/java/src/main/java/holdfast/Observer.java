@@ -1,0 +1,144 @@
+package holdfast;
+
+import static holdfast.HoldfastException.hasCode;
+
+import java.util.Optional;
+import java.util.concurrent.CancellationException;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.locks.ReentrantLock;
+
+/**
+ * Follows the leader of one election. {@link Client#observe} creates it.
+ *
+ * <p>It contacts the cell only during a call of {@link #next}, and queues nothing in between. A
+ * slow reader therefore skips states, but never sees an older term after a newer one. Any thread
+ * may use it. Concurrent calls of {@code next} take turns, and each state goes to one of them.
+ */
+public final class Observer implements AutoCloseable {
+  private static final long LONG_POLL_MS = 5000; // an unresponsive node is noticed soon after this
+  private static final long POLL_EVERY_MS = 1000; // without a long poll, or after a server error
+
+  private final Cell cell;
+  private final Scope clientScope;
+  private final String name;
+  private final Scope scope = new Scope();
+  private final ReentrantLock reading = new ReentrantLock(); // guards the fields below
+  private String cursor; // null if a new one is needed
+  private boolean mayHaveChanged;
+  private boolean hasReported;
+  private Optional<Leader> reported = Optional.empty();
+  private long newestTerm;
+
+  Observer(Cell cell, Scope clientScope, String name) {
+    this.cell = cell;
+    this.clientScope = clientScope;
+    this.name = name;
+  }
+
+  /**
+   * Returns the current state on the first call. Each later call waits until the state differs from
+   * the one returned last: there is a new leader, a new value, or a vacancy. While the cell is
+   * unreachable, it retries without a time limit.
+   *
+   * @return the leader, or nothing if there is none
+   * @throws HoldfastException with the code closed if the observer or its client is closed, or if
+   *     retrying can't help, for example with invalidArgument or permissionDenied
+   * @throws InterruptedException if the thread is interrupted; the observer remains usable
+   */
+  public Optional<Leader> next() throws HoldfastException, InterruptedException {
+    reading.lockInterruptibly();
+    try {
+      Loop.MAIN.execute(() -> cell.router.waiters.add(this));
+      while (true) {
+        try {
+          if (advance()) {
+            return reported;
+          }
+        } catch (HoldfastException error) {
+          recover(error);
+        }
+      }
+    } finally {
+      Loop.MAIN.execute(() -> cell.router.waiters.remove(this));
+      reading.unlock();
+    }
+  }
+
+  /** Closes the observer's connection. A call of {@link #next} that is waiting then throws. */
+  @Override
+  public void close() {
+    Loop.MAIN.execute(
+        () -> scope.end(new HoldfastException("closed", "the observer is closed", null)));
+  }
+
+  /** Makes one request. True if it has found a state to report. */
+  private boolean advance() throws HoldfastException, InterruptedException {
+    if (cursor == null) {
+      // The cursor comes before the read of the lock, so that no change falls between the two.
+      cursor = read(Reads.cursor(name)).text("revision");
+      mayHaveChanged = true;
+    } else if (mayHaveChanged) {
+      return readState();
+    } else {
+      Answer events = pollEvents();
+      // A new cell's cursor is 0, for which the cell never reports that events were compacted.
+      mayHaveChanged = !events.list("items").isEmpty() || cursor.equals("0");
+      boolean isBehind = mayHaveChanged && Boolean.TRUE.equals(events.fields().get("more"));
+      cursor = isBehind ? null : events.text("upto");
+    }
+    return false;
+  }
+
+  private boolean readState() throws HoldfastException, InterruptedException {
+    Request request = Reads.lock(name);
+    long known = newestTerm;
+    var describes = request.check;
+    // Reads are linearizable, but without the Holdfast-Cell header one may reach another cell.
+    request.check = lock -> termOf(lock) != 0 && termOf(lock) < known
+        ? "the response shows an older term than " + known : describes.apply(lock);
+    Answer lock = read(request);
+    Optional<Leader> leader = Leader.of(lock);
+    final boolean isNews = !hasReported || !leader.equals(reported);
+    newestTerm = Math.max(newestTerm, termOf(lock));
+    mayHaveChanged = false;
+    hasReported = true;
+    reported = leader;
+    return isNews;
+  }
+
+  /** While descriptors are short, it gives up its long poll as a waiting acquire does. */
+  private Answer pollEvents() throws HoldfastException, InterruptedException {
+    Request waiting = Reads.events(name, cursor, LONG_POLL_MS);
+    Request brief = Reads.events(name, cursor, 0);
+    return Reads.await(call -> cell.router.mayWaitLong(this) ? cell.askOwn(waiting, call)
+        : pause(call).thenCompose(done -> cell.askOwn(brief, call)), clientScope, scope);
+  }
+
+  private Answer read(Request request) throws HoldfastException, InterruptedException {
+    request.failsOnTls = !hasReported; // later it may be a certificate that is being replaced
+    return Reads.await(call -> cell.askOwn(request, call), clientScope, scope);
+  }
+
+  private void recover(HoldfastException error) throws HoldfastException, InterruptedException {
+    if (hasCode(error, "compacted")) {
+      cursor = null;
+    } else if (hasCode(error, "resourceExhausted", "internal")) {
+      Reads.await(Observer::pause, clientScope, scope);
+    } else {
+      throw error;
+    }
+  }
+
+  /** Gives an empty answer after a while, or as soon as the scope ends. */
+  private static CompletableFuture<Answer> pause(Scope call) {
+    var over = new CompletableFuture<Answer>();
+    new Scope(call).endAfter(Pace.jitter(POLL_EVERY_MS), CancellationException::new)
+        .onEnd(() -> over.complete(Answer.EMPTY));
+    return over;
+  }
+
+  /** 0 unless an election has a leader. The first token of a shared lock may also decrease. */
+  private static long termOf(Answer lock) {
+    return lock.text("kind").equals("election") ? Leader.of(lock).map(Leader::token).orElse(0L) : 0;
+  }
+}
