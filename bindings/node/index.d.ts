@@ -1,5 +1,7 @@
 // The package's interface. README.md has examples.
 
+/// <reference lib="es2018.asynciterable" />
+
 /**
  * HOST:PORT, URLs or unix:PATH, of nodes or of a load balancer. A name with several addresses means
  * all of them. With the item cell:ID, no other cell is used.
@@ -53,6 +55,15 @@ export interface LockOptions {
   maxHoldMs?: number;
 }
 
+/** An election has one name and one leader, so the other options of a lock are rejected. */
+export type CampaignOptions =
+  Pick<LockOptions, "ttlMs" | "signal" | "timeoutMs" | "reason" | "minHoldMs" | "maxHoldMs">;
+
+export interface ReadOptions {
+  /** Cancels the call, which then rejects with the signal's reason. */
+  signal?: AbortSignal;
+}
+
 /** A process, as it describes itself. */
 export interface Owner {
   readonly host: string;
@@ -74,6 +85,26 @@ export interface LockInfo {
   readonly holders: readonly Holder[];
   /** How many wait for it. */
   readonly waiters: number;
+}
+
+/** The leader of an election. */
+export interface Leader {
+  /** The value that it has published, decoded as UTF-8. Invalid bytes become U+FFFD. */
+  readonly value: string;
+  /** The exact bytes of the value, since other clients can publish binary values. */
+  readonly valueBytes: Uint8Array;
+  /** The fencing token of its grant, which is greater in each later term. */
+  readonly token: bigint;
+  readonly owner: Owner;
+}
+
+/** The states of an election: its leader, or null while it has none. It can be iterated once. */
+export interface Observer extends AsyncIterable<Leader | null> {
+  /** Waits for the next state, and keeps the process alive meanwhile. */
+  next(): Promise<IteratorResult<Leader | null, void>>;
+  /** Stops observing, as `break` does. A pending `next()` resolves as done. */
+  return(): Promise<IteratorResult<Leader | null, void>>;
+  [Symbol.asyncIterator](): Observer;
 }
 
 /** One hold of a lock, or of several that were taken together. */
@@ -106,7 +137,20 @@ export interface Client {
   withLock<T>(
     name: string, options: LockOptions, work: (grant: Grant) => T | PromiseLike<T>): Promise<T>;
   /** Tells who holds the lock. Rejects with `unavailable` if the cell is silent for 30 s. */
-  describe(name: string, options?: { signal?: AbortSignal }): Promise<LockInfo>;
+  describe(name: string, options?: ReadOptions): Promise<LockInfo>;
+  /**
+   * Waits until elected, as `lock` waits, and publishes `value`. Releasing the grant resigns, and
+   * its signal aborts when the leadership is lost.
+   */
+  campaign(name: string, value: string, options?: CampaignOptions): Promise<Grant>;
+  /** Gives null if there is no leader. Rejects with `unavailable` after 30 s without a response. */
+  leader(name: string, options?: ReadOptions): Promise<Leader | null>;
+  /**
+   * Yields the current state, and then each change of the token or the value. It may skip a
+   * short-lived state, but never yields an older term after a newer one. It retries through
+   * outages, and throws if the signal aborts, the client is closed or the cell rejects the read.
+   */
+  observe(name: string, options?: ReadOptions): Observer;
   /** Ends all waits and holds. It gives the cell 10 s; what is left then expires by itself. */
   close(): Promise<void>;
 }

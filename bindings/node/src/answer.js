@@ -7,6 +7,7 @@ const { HoldfastError } = require("./errors.js");
  * @typedef {{lock: string, token: string, permitNumbers?: number[]}} Hold
  * @typedef {{token: string, owner: import("../index").Owner & {reason: string}}} Holder
  * @typedef {import("./connections.js").Response} Response
+ * @typedef {(id: string) => Error | undefined} CheckId Gives an error for another cell's ID.
  *
  * @typedef {object} Answer The fields of all the answers that this package reads.
  * @property {number} sent when the try began that got this answer
@@ -20,6 +21,12 @@ const { HoldfastError } = require("./errors.js");
  * @property {string} [name]
  * @property {Holder[]} [holders]
  * @property {number} [waiterCount]
+ * @property {string | null} [value]
+ * @property {string} [valueBase64]
+ * @property {unknown[]} [items]
+ * @property {boolean} [more]
+ * @property {string} [revision]
+ * @property {string} [upto]
  * @property {Error} [error]
  */
 
@@ -27,8 +34,8 @@ const { HoldfastError } = require("./errors.js");
 const FINAL_CODES = new Map(Object.entries({
   invalidArgument: 400, permissionDenied: 403, unauthenticated: 403, notFound: 404,
   wouldBlock: 409, lockDelay: 409, deadlock: 409, notHeld: 409, cancelled: 409, conflict: 409,
-  leaseNotFound: 410, tooLarge: 413, unknownHost: 421, queued: 423, resourceExhausted: 429,
-  internal: 500, unsupported: 501,
+  leaseNotFound: 410, compacted: 410, tooLarge: 413, unknownHost: 421, queued: 423,
+  resourceExhausted: 429, internal: 500, unsupported: 501,
 }));
 /** These statuses don't say whether the server knows the route. */
 const TRANSIENT_STATUSES = [408, 429, 500, 502, 503, 504];
@@ -38,6 +45,9 @@ class BadAnswer extends Error {}
 
 /** The status says that the request has failed, but not that the cell is unavailable. */
 class BadStatus extends BadAnswer {}
+
+/** The response comes from another cell than the client's own, and counts as no response. */
+class OtherCell extends BadAnswer {}
 
 /** @param {string} text */
 function objectIn(text) {
@@ -51,8 +61,26 @@ function objectIn(text) {
 /** @param {string} text */
 const excerpt = (text) => text.slice(0, 300).replace(/[^ -~]+/g, " ").trim();
 
-/** @param {{message: unknown}} error */
-const isOtherCell = ({ message }) => String(message).startsWith("the session belongs to cell ");
+/**
+ * Gives "" unless the value is a cell's ID.
+ * @param {unknown} value
+ */
+const cellIdIn = (value) => (/^(?!0+$)[0-9a-f]{16}$/.test(String(value)) ? String(value) : "");
+
+/**
+ * Gives an error if the response, or one result of a batch, comes from another cell.
+ * @param {Response} response
+ * @param {CheckId | undefined} checkId
+ * @param {{message: unknown}} [refusal]
+ * @param {() => string} [quote] gives the refusal as an error message shows it
+ */
+function otherCell({ cell }, checkId, refusal, quote) {
+  // A node of 0.5.0 sends no header, and a proxy may strip it.
+  if (refusal && quote && String(refusal.message).startsWith("the session belongs to cell ")) {
+    return new OtherCell(quote());
+  }
+  return cell && checkId ? checkId(cell) : undefined;
+}
 
 /**
  * Gives the code of an error that a node has written.
@@ -65,22 +93,26 @@ function codeIn(text) {
 
 /** @param {Response} response */
 function badAnswer({ status, text }) {
-  const Kind = status === 503 && codeIn(text) ? BadAnswer : BadStatus;
-  return new Kind(`HTTP ${status}: ${excerpt(text)}`);
+  const code = codeIn(text);
+  const Kind = status === 503 && code ? BadAnswer : BadStatus;
+  return Object.assign(new Kind(`HTTP ${status}: ${excerpt(text)}`), code && { code });
 }
 
 /**
  * Throws unless the response comes from the session's own cell, and settles the request.
  * @param {string} method
  * @param {Response} response
+ * @param {CheckId} [checkId] without it, any cell may respond to a read
  * @returns {Answer}
  */
-function readAnswer(method, response) {
+function readAnswer(method, response, checkId) {
   const { status, text, sent } = response;
   const answer = { validForMs: 0, holds: [], ...objectIn(text), sent };
+  const foreign = otherCell(response, checkId, answer.error, () => badAnswer(response).message);
+  if (foreign) throw foreign;
   if (answer.error) {
     const { code, message } = answer.error;
-    if (FINAL_CODES.get(code) === status && !isOtherCell(answer.error)) {
+    if (FINAL_CODES.get(code) === status) {
       return { ...answer, error: new HoldfastError({ code, message }) };
     }
   } else if (method === "DELETE" ? status === 204
@@ -94,24 +126,32 @@ function readAnswer(method, response) {
  * Gives a result for each session of POST /v1/renew, or null if the server refuses that route.
  * @param {Response} response
  * @param {number} count
+ * @param {CheckId} checkId
  * @returns {Answer[] | null}
  */
-function readBatch(response, count) {
+function readBatch(response, count, checkId) {
   const { status, text, sent } = response;
+  const { results } = objectIn(text);
+  const hasResults = status === 200 && Array.isArray(results) && results.length === count;
+  const foreign = !hasResults && otherCell(response, checkId);
+  if (foreign) throw foreign;
   const refusesCaller = [403, 421].includes(status) && codeIn(text);
   if (refusesCaller || TRANSIENT_STATUSES.includes(status)) throw badAnswer(response);
-  const { results } = objectIn(text);
-  if (status !== 200 || !Array.isArray(results) || results.length !== count) return null;
+  if (!hasResults) return null;
   return results.map((result) => {
     const answer = { ...result, sent };
     const { error, validForMs, holds } = answer;
-    if (error && FINAL_CODES.has(error.code) && !isOtherCell(error)) {
+    const quote = () => excerpt(JSON.stringify(result));
+    const foreign = otherCell(response, checkId, error, quote);
+    if (foreign) {
+      answer.error = foreign;
+    } else if (error && FINAL_CODES.has(error.code)) {
       answer.error = new HoldfastError(error);
     } else if (error || !Number.isFinite(validForMs) || validForMs <= 0 || !Array.isArray(holds)) {
-      answer.error = new BadAnswer(excerpt(JSON.stringify(result)));
+      answer.error = new BadAnswer(quote());
     }
     return answer;
   });
 }
 
-module.exports = { BadAnswer, BadStatus, readAnswer, readBatch };
+module.exports = { BadAnswer, BadStatus, OtherCell, cellIdIn, readAnswer, readBatch };

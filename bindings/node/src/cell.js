@@ -1,12 +1,13 @@
 // Sends requests to the endpoints, and knows which cell they belong to.
 "use strict";
 
-const { abortable, scoped } = require("./abort.js");
+const { abortable, scoped, sleep } = require("./abort.js");
+const { OtherCell } = require("./answer.js");
 const { Credentials } = require("./credentials.js");
 const { Endpoint } = require("./endpoint.js");
 const { closed, unavailable } = require("./errors.js");
-const { SHORT_WAIT_MS, beatMs } = require("./pace.js");
-const { Race } = require("./race.js");
+const { SHORT_WAIT_MS, beatMs, jitter } = require("./pace.js");
+const { Race, waitMsOf } = require("./race.js");
 const { Renewer } = require("./renewer.js");
 const { Router } = require("./router.js");
 const { survey, twoCells } = require("./survey.js");
@@ -18,6 +19,10 @@ const CLOSE_WITHIN_MS = 10000;
 // a handshake, so a larger burst would delay the renewals.
 const MAX_OPENINGS = 64;
 const MAX_BURST = 128;
+const LONGEST_WAIT_MS = 5000;
+// While descriptors are short, only the oldest waiters keep a connection. The others poll.
+const MAX_CONNECTED_WAITERS = 8;
+const POLL_EVERY_MS = 1000;
 
 /** @typedef {import("./race.js").Request} Request */
 
@@ -32,9 +37,10 @@ class Cell {
     }
     this.log = log;
     this.credentials = credentials;
-    this.router = new Router(endpoints, credentials, named);
+    /** @type {Router} */
+    this.router = new Router(endpoints, credentials, named, (id) => this.checkId(id));
     this.renewer = new Renewer(this.router, credentials, log);
-    /** @type {Set<object>} the sessions that are in an acquire, the oldest first */
+    /** @type {Set<object>} the acquires and observers that are waiting, the oldest first */
     this.waiters = new Set();
     this._closing = new AbortController();
     /** Aborts with the client, and ends all requests. */
@@ -63,8 +69,9 @@ class Cell {
 
   /** @param {string} id gets an error unless it has the first half of the named cell's */
   checkFamily(id) {
-    return id.startsWith(this.router.named.slice(0, 8)) ? undefined
-      : new Error(`a node belongs to cell ${id}, but the endpoints name cell ${this.router.named}`);
+    const { named } = this.router;
+    return id.startsWith(named.slice(0, 8)) ? undefined
+      : new OtherCell(`a node belongs to cell ${id}, but the endpoints name cell ${named}`);
   }
 
   /**
@@ -100,8 +107,35 @@ class Cell {
    */
   ask(request, signal) {
     const race = () => this._race(request, signal);
-    const { waitMs = 0 } = request.body || {};
-    return waitMs > SHORT_WAIT_MS ? race() : this._burst.run(signal, race, beatMs(request.ttlMs));
+    return waitMsOf(request) > SHORT_WAIT_MS
+      ? race() : this._burst.run(signal, race, beatMs(request.ttlMs));
+  }
+
+  /**
+   * Reads from the client's own cell. If it has none yet, the read establishes it as a lock would.
+   * @param {Request} request
+   * @param {AbortSignal} signal
+   */
+  async read(request, signal) {
+    const answer = await this.ask({ ...request, isElectionRead: true }, signal);
+    if (answer.cell && !answer.error) await this.confirm(answer.cell, signal);
+    return answer;
+  }
+
+  /**
+   * Gives the wait of a waiter's next long poll, once that may be sent.
+   * @param {object} waiter
+   * @param {number} leftMs until the waiter gives up
+   * @param {number} longestMs
+   * @param {(AbortSignal | undefined)[]} signals
+   */
+  async nextWaitMs(waiter, leftMs, longestMs, signals) {
+    if (this.router.isShortOfDescriptors() &&
+        [...this.waiters].indexOf(waiter) >= MAX_CONNECTED_WAITERS) {
+      await sleep(Math.min(jitter(POLL_EVERY_MS), leftMs), signals);
+      return SHORT_WAIT_MS;
+    }
+    return Math.max(SHORT_WAIT_MS, Math.ceil(Math.min(leftMs, longestMs, LONGEST_WAIT_MS)));
   }
 
   /**

@@ -1,15 +1,9 @@
 // The numbered changes of one lease. The caller makes one at a time.
 "use strict";
 
-const { sleep } = require("./abort.js");
 const { now } = require("./clock.js");
 const { hasCode } = require("./errors.js");
-const { SHORT_WAIT_MS, jitter } = require("./pace.js");
-
-const LONGEST_WAIT_MS = 5000;
-// While descriptors are short, only the oldest waiters keep a connection. The others poll.
-const MAX_CONNECTED_WAITERS = 8;
-const POLL_EVERY_MS = 1000;
+const { SHORT_WAIT_MS } = require("./pace.js");
 
 /** @typedef {import("./answer.js").Hold} Hold */
 
@@ -88,14 +82,10 @@ class Changes {
    * @param {number} until
    * @param {AbortSignal} [signal]
    */
-  async _nextWaitMs(until, signal) {
-    const { cell: { router, waiters }, terms: { ttlMs } } = this.lease;
+  _nextWaitMs(until, signal) {
+    const { cell, terms: { ttlMs } } = this.lease;
     const leftMs = Math.max(until - now(), 0);
-    if (router.isShortOfDescriptors() && [...waiters].indexOf(this) >= MAX_CONNECTED_WAITERS) {
-      await sleep(Math.min(jitter(POLL_EVERY_MS), leftMs), [signal, this.lease.signal]);
-      return SHORT_WAIT_MS;
-    }
-    return Math.max(SHORT_WAIT_MS, Math.ceil(Math.min(leftMs, ttlMs / 3, LONGEST_WAIT_MS)));
+    return cell.nextWaitMs(this, leftMs, ttlMs / 3, [signal, this.lease.signal]);
   }
 }
 

@@ -5,16 +5,21 @@ const { scoped } = require("./abort.js");
 const { Cell } = require("./cell.js");
 const { now } = require("./clock.js");
 const { describe } = require("./describe.js");
+const { leader, observe } = require("./election.js");
 const { HoldfastError, closed, hasCode, invalid } = require("./errors.js");
 const { Grant } = require("./grant.js");
-const { readConfig, readLockOptions } = require("./options.js");
+const { readCampaignOptions, readConfig, readLockOptions, readSignal } = require("./options.js");
 const { Pool } = require("./pool.js");
 
 // The cell itself ends a wait at its timeout. A silent cell gets this much longer.
 const TIMEOUT_GRACE_MS = 500;
 const SHORTEST_PATIENCE_MS = 2000;
 
-/** @typedef {import("../index").LockOptions} LockOptions */
+/**
+ * @typedef {import("../index").LockOptions} LockOptions
+ * @typedef {import("../index").ReadOptions} ReadOptions
+ * @typedef {ReturnType<typeof readLockOptions>} Call
+ */
 
 class Client {
   /** @param {import("../index").Config | import("../index").Endpoints} config */
@@ -29,11 +34,7 @@ class Client {
    * @param {LockOptions} options
    */
   async lock(name, options = {}) {
-    const call = readLockOptions(name, options, Infinity);
-    const grant = await this._lock(call);
-    if (grant) return grant;
-    const message = `the lock ${JSON.stringify(name)} is still taken after ${call.timeoutMs} ms`;
-    throw new HoldfastError({ code: "timeout", message });
+    return this._lockOrThrow(name, readLockOptions(name, options, Infinity));
   }
 
   /**
@@ -74,12 +75,48 @@ class Client {
     return describe(this._cell, name, [signal, this._closing.signal]);
   }
 
+  /**
+   * @param {string} name
+   * @param {string} value
+   * @param {import("../index").CampaignOptions} options
+   */
+  async campaign(name, value, options = {}) {
+    return this._lockOrThrow(name, readCampaignOptions(name, value, options));
+  }
+
+  /**
+   * @param {string} name
+   * @param {ReadOptions} options
+   */
+  async leader(name, options = {}) {
+    return leader(this._cell, name, [readSignal(options), this._closing.signal]);
+  }
+
+  /**
+   * @param {string} name
+   * @param {ReadOptions} options
+   */
+  observe(name, options = {}) {
+    return observe(this._cell, name, options, this._closing.signal);
+  }
+
   async close() {
     this._closing.abort(closed());
     await this._pool.close();
   }
 
-  /** @param {ReturnType<typeof readLockOptions>} call */
+  /**
+   * @param {string} name
+   * @param {Call} call
+   */
+  async _lockOrThrow(name, call) {
+    const grant = await this._lock(call);
+    if (grant) return grant;
+    const message = `the lock ${JSON.stringify(name)} is still taken after ${call.timeoutMs} ms`;
+    throw new HoldfastError({ code: "timeout", message });
+  }
+
+  /** @param {Call} call */
   async _lock({ terms, asked, timeoutMs, maxHoldMs, signal }) {
     const until = now() + timeoutMs;
     const limit = asked.wait

@@ -4,7 +4,7 @@
 const http = require("node:http");
 const https = require("node:https");
 const { setImmediate } = require("node:timers");
-const { BadAnswer } = require("./answer.js");
+const { BadAnswer, cellIdIn } = require("./answer.js");
 const { now } = require("./clock.js");
 
 const LONGEST_TRY_MS = 30000;
@@ -18,7 +18,8 @@ const POOL = { keepAlive: true, maxFreeSockets: 192, timeout: 60000 };
 /**
  * @typedef {import("./endpoint.js").Target} Target
  * @typedef {{method: string, path: string, body?: object}} Message
- * @typedef {{status: number, text: string, sent: number}} Response
+ * @typedef {{status: number, text: string, sent: number, cell: string}} Response The cell is
+ *   that of the header Holdfast-Cell, or empty.
  *
  * @typedef {object} Try One HTTP request.
  * @property {Target} target
@@ -154,7 +155,8 @@ class Connections {
         });
         response.on("end", () => {
           this.respondedAt = now();
-          resolve({ status: Number(response.statusCode), text, sent });
+          const cell = cellIdIn(response.headers["holdfast-cell"]);
+          resolve({ status: Number(response.statusCode), text, sent, cell });
         });
       });
     });

@@ -4,7 +4,28 @@
 const { scoped } = require("./abort.js");
 const { OPEN_WITHIN_MS } = require("./cell.js");
 const { invalid } = require("./errors.js");
-const { DEFAULT_TTL_MS } = require("./options.js");
+const { DEFAULT_TTL_MS, isText } = require("./options.js");
+
+/**
+ * @param {string} name
+ * @returns {import("./race.js").Request}
+ */
+function lockRequest(name) {
+  if (!isText(name)) throw invalid("a lock's name must be a string of valid Unicode");
+  return {
+    method: "GET",
+    path: `/v1/lock?name=${encodeURIComponent(name)}`,
+    ttlMs: DEFAULT_TTL_MS,
+    failsOnTls: true,
+    // A gateway's empty answer must not pass for a free lock.
+    check: (answer) =>
+      (answer.error || answer.name === name ? undefined : new Error("the answer names no lock")),
+  };
+}
+
+/** @param {import("./answer.js").Holder} holder */
+const holderOf = ({ token, owner: { host, pid, program, user, name = "", reason } }) =>
+  ({ token: BigInt(token), owner: { host, pid, program, user, name }, reason });
 
 /**
  * @param {import("./cell.js").Cell} cell
@@ -13,25 +34,11 @@ const { DEFAULT_TTL_MS } = require("./options.js");
  * @returns {Promise<import("../index").LockInfo>}
  */
 async function describe(cell, name, signals) {
-  if (typeof name !== "string" || /\p{Cs}/u.test(name)) {
-    throw invalid("a lock's name must be a string of valid Unicode");
-  }
-  const found = await scoped(signals, (signal) => cell.ask({
-    method: "GET",
-    path: `/v1/lock?name=${encodeURIComponent(name)}`,
-    ttlMs: DEFAULT_TTL_MS,
-    failsOnTls: true,
-    // A gateway's empty answer must not pass for a free lock.
-    check: (answer) =>
-      (answer.error || answer.name === name ? undefined : new Error("the answer names no lock")),
-  }, signal), cell.within(OPEN_WITHIN_MS));
-  const { error, holders = [], waiterCount = 0 } = found;
+  const request = { ...lockRequest(name), takesAnyCell: true };
+  const { error, holders = [], waiterCount = 0 } =
+    await scoped(signals, (signal) => cell.ask(request, signal), cell.within(OPEN_WITHIN_MS));
   if (error) throw error;
-  return {
-    holders: holders.map(({ token, owner: { host, pid, program, user, name = "", reason } }) =>
-      ({ token: BigInt(token), owner: { host, pid, program, user, name }, reason })),
-    waiters: waiterCount,
-  };
+  return { holders: holders.map(holderOf), waiters: waiterCount };
 }
 
-module.exports = { describe };
+module.exports = { describe, holderOf, lockRequest };

@@ -1,4 +1,4 @@
-// Locks from a Holdfast cell, over its HTTP API. index.d.ts describes the interface.
+// Locks and elections from a Holdfast cell, over its HTTP API. index.d.ts describes the interface.
 //
 // The layers, from the top: a Client gives each hold a Session of its own. A Session makes the
 // changes of one Lease, which keeps the deadline. A Cell runs a Race of tries for each change, and

@@ -1,4 +1,4 @@
-// Reads the arguments of connect() and lock(), also as plain JavaScript may spell them.
+// Reads the arguments of connect() and of the client's methods, as plain JavaScript may spell them.
 "use strict";
 
 const { invalid } = require("./errors.js");
@@ -83,8 +83,44 @@ function readLockOptions(name, options, defaultTimeoutMs) {
   if (!Array.isArray(names)) throw invalid("names must be an array");
   const mode = shared && !/^(false|0)$/i.test(shared) ? "shared" : undefined;
   const locks = [{ name, mode, capacity, permits }, ...names.map((each) => ({ name: each, mode }))];
+  /** @type {{locks: Record<string, unknown>[], reason?: string, wait: boolean}} */
   const asked = { locks, reason, wait: timeoutMs > 0 };
   return { terms: { ttlMs, minHoldMs }, asked, timeoutMs, maxHoldMs, signal };
 }
 
-module.exports = { DEFAULT_TTL_MS, numberIn, readConfig, readLockOptions };
+/**
+ * A lone surrogate has no encoding in UTF-8.
+ * @param {unknown} value
+ */
+const isText = (value) => typeof value === "string" && !/\p{Cs}/u.test(value);
+
+/**
+ * @param {string} name
+ * @param {string} value
+ * @param {import("../index").CampaignOptions} options
+ */
+function readCampaignOptions(name, value, options) {
+  if (!isText(value)) {
+    throw invalid("the value in campaign(name, value, options) must be a string of valid Unicode");
+  }
+  const call = readLockOptions(name, options, Infinity);
+  const [{ mode, capacity, permits }, further] = call.asked.locks;
+  for (const [key, given] of Object.entries({ shared: mode, capacity, permits, names: further })) {
+    if (given) throw invalid(`an election has one name and one leader: remove the option ${key}`);
+  }
+  return { ...call, asked: { ...call.asked, locks: [{ name, kind: "election" }], value } };
+}
+
+/**
+ * @param {import("../index").ReadOptions} options
+ * @returns {AbortSignal | undefined}
+ */
+function readSignal(options) {
+  const { known, unknown } = readKeys(options, ["signal"]);
+  if (unknown.length > 0) throw invalid(unknown[0]);
+  return known.signal;
+}
+
+module.exports = {
+  DEFAULT_TTL_MS, isText, numberIn, readCampaignOptions, readConfig, readLockOptions, readSignal,
+};

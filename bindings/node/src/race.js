@@ -3,10 +3,12 @@
 
 const { setImmediate } = require("node:timers");
 const { onAbort } = require("./abort.js");
-const { BadAnswer, readAnswer } = require("./answer.js");
+const { BadAnswer, cellIdIn, readAnswer } = require("./answer.js");
 const { now } = require("./clock.js");
 const { hasCode, unavailable } = require("./errors.js");
 const { SHORT_WAIT_MS, beatMs, jitter, pauseMs } = require("./pace.js");
+const { ANONYMOUS_REFUSALS } = require("./router.js");
+const { STATUS, statusIn } = require("./survey.js");
 
 // A caller that leaves sooner than this says nothing about the node.
 const SHORTEST_PATIENCE_MS = 20;
@@ -20,12 +22,19 @@ const TLS_REFUSAL = /^ERR_(SSL|TLS)_|CERT|SIGNATURE|^EPROTO$/;
  * @property {string} method
  * @property {string} path
  * @property {{waitMs?: number, [field: string]: unknown}} [body]
+ * @property {number} [waitMs] for a long poll without a body. It is appended to the query.
  * @property {number} ttlMs
+ * @property {boolean} [takesAnyCell] the responding node's cell isn't checked
+ * @property {boolean} [isElectionRead] no session ties it to a cell, so its answer gets the field
+ *   `cell`. Cancelling it closes its connections.
  * @property {boolean} [failsOnTls] it fails at once if TLS is refused everywhere
  * @property {(answer: Answer) => Error | undefined} [check] an answer that fails it counts as none
  * @property {(answer: Answer) => void} [unused] only for a request that opens a session. It gets
  *   the answers that don't count.
  */
+
+/** @param {Request} request */
+const waitMsOf = ({ body, waitMs }) => waitMs || (body && body.waitMs) || 0;
 
 class Race {
   /**
@@ -40,7 +49,7 @@ class Race {
     this._resolve = resolve;
     this._reject = reject;
     this._beatMs = beatMs(request.ttlMs);
-    this._waitMs = (request.body && request.body.waitMs) || 0;
+    this._waitMs = waitMsOf(request);
     /** @type {Set<Try>} */
     this._underWay = new Set();
     /** @type {Try | undefined} */
@@ -62,6 +71,7 @@ class Race {
       const { sent = Infinity } = this._latest || {};
       const isLate = now() > sent + this._waitMs + SHORTEST_PATIENCE_MS;
       if (isLate && this._router.answeredAt <= sent) this._reportOverdue();
+      if (this._request.isElectionRead) for (const attempt of this._underWay) attempt.hangUp();
       this._end();
       this._reject(signal.reason);
     });
@@ -86,14 +96,20 @@ class Race {
     const [router, previous] = [this._router, this._latest];
     // A quick answer pays for the next waiter's retry.
     if (previous) this._waitMs = Math.min(this._waitMs, SHORT_WAIT_MS);
-    const { method, path, body } = this._request;
-    const attempt = router.connections.send(router.choose(previous && previous.target),
-      { method, path, body: this._waitMs ? { ...body, waitMs: this._waitMs } : body });
+    const attempt =
+      router.connections.send(router.choose(previous && previous.target), this._message());
     attempt.isLongWait = this._waitMs > SHORT_WAIT_MS;
     this._underWay.add(this._latest = attempt);
     this._beginAfter(this._waitMs + (previous ? jitter(this._beatMs) : this._beatMs));
-    attempt.response.then((response) => this._onAnswer(attempt, readAnswer(method, response)))
+    attempt.response.then((response) => this._onResponse(attempt, response))
       .catch((error) => this._onFailure(attempt, error));
+  }
+
+  _message() {
+    const [{ method, path, body }, waitMs] = [this._request, this._waitMs];
+    if (!waitMs) return { method, path, body };
+    return body ? { method, path, body: { ...body, waitMs } }
+      : { method, path: `${path}&waitMs=${waitMs}` };
   }
 
   /** @param {number} ms */
@@ -114,15 +130,43 @@ class Race {
 
   /**
    * @param {Try} attempt
+   * @param {import("./connections.js").Response} response
+   */
+  async _onResponse(attempt, response) {
+    const [{ method, takesAnyCell, isElectionRead }, { checkId }] = [this._request, this._router];
+    const answer = readAnswer(method, response, takesAnyCell ? undefined : checkId);
+    if (isElectionRead && !this._isOver) {
+      answer.cell = response.cell || await this._askForCell(attempt.target);
+      const foreign = answer.cell && checkId(answer.cell);
+      if (foreign) throw foreign;
+    }
+    this._onAnswer(attempt, answer);
+  }
+
+  /**
+   * Stands in for the header that a node of 0.5.0 doesn't send. It is only best effort: behind a
+   * balancer, another node may respond. Gives "" if the response names no cell.
+   * @param {import("./endpoint.js").Target} target
+   */
+  async _askForCell(target) {
+    const attempt = this._router.connections.send(target, STATUS);
+    this._underWay.add(attempt);
+    const status = statusIn(await attempt.response.finally(() => this._underWay.delete(attempt)));
+    return cellIdIn(status && status.cell);
+  }
+
+  /**
+   * @param {Try} attempt
    * @param {Answer} answer
    */
   _onAnswer(attempt, answer) {
     const { check, unused } = this._request;
     const flaw = check && check(answer);
     if ((flaw || this._isOver) && unused) unused(answer);
+    if (flaw instanceof BadAnswer) throw flaw;
     if (flaw) throw new BadAnswer(flaw.message, { cause: flaw });
     if (this._isOver) return;
-    const codes = ["unknownHost", "unauthenticated", ...(unused ? ["permissionDenied"] : [])];
+    const codes = [...ANONYMOUS_REFUSALS, ...(unused ? ["permissionDenied"] : [])];
     if (hasCode(answer.error, ...codes) && this._takeChance()) {
       this._router.connections.closeIdle();
       throw answer.error;
@@ -173,4 +217,4 @@ class Race {
   }
 }
 
-module.exports = { Race };
+module.exports = { Race, waitMsOf };

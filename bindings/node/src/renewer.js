@@ -251,7 +251,9 @@ class Renewer {
    */
   _onResponse(renewal, response) {
     const { attempt, attempt: { target }, leases, tokens, isBatch, isProbe } = renewal;
-    const results = isBatch ? readBatch(response, leases.length) : [readAnswer("POST", response)];
+    const { checkId } = this._router;
+    const results = isBatch
+      ? readBatch(response, leases.length, checkId) : [readAnswer("POST", response, checkId)];
     if (!results) {
       this._current.delete(renewal);
       for (const lease of leases) if (lease.renewal === renewal) lease.renewal = undefined;

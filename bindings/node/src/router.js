@@ -1,14 +1,15 @@
 // Chooses the address of each try, and learns from the outcome of all tries.
 "use strict";
 
+const { OtherCell } = require("./answer.js");
 const { now } = require("./clock.js");
 const { Connections, HungUp, lacksDescriptors } = require("./connections.js");
 const { RetryBudget } = require("./pace.js");
 
 const SHORTAGE_LASTS_MS = 60000;
 const MAX_ORPHANS = 64;
-// The error of Cell.checkFamily(), and what a node of another cell may say to a request.
-const STRANGER = / belongs to cell |unknownHost|unauthenticated/;
+// A node of another cell may reject a request with these, without naming its cell.
+const ANONYMOUS_REFUSALS = ["unknownHost", "unauthenticated"];
 
 /**
  * @typedef {import("./connections.js").Try} Try
@@ -20,9 +21,11 @@ class Router {
    * @param {import("./endpoint.js").Endpoint[]} endpoints
    * @param {import("./credentials.js").Credentials} credentials
    * @param {string} named by cell:ID, or empty
+   * @param {import("./answer.js").CheckId} checkId
    */
-  constructor(endpoints, credentials, named) {
+  constructor(endpoints, credentials, named, checkId) {
     this.named = named;
+    this.checkId = checkId;
     this.endpoints = endpoints;
     /** For all requests but the renewer's. */
     this.connections = new Connections(credentials);
@@ -35,13 +38,14 @@ class Router {
     this._isSilent = false;
     this._shortageEndsAt = -Infinity;
     this._givesWayUntil = -Infinity;
-    /** @type {Try[]} */
-    this._orphans = [];
+    /** @type {Set<Try>} the oldest first */
+    this._orphans = new Set();
   }
 
   /** @param {Error & {code?: string}} [error] */
   mayBeStranger(error) {
-    return !!this.named && !!error && STRANGER.test(`${error.code} ${error.message}`);
+    if (!this.named || !error) return false;
+    return ANONYMOUS_REFUSALS.includes(String(error.code)) || error instanceof OtherCell;
   }
 
   targets() {
@@ -118,7 +122,7 @@ class Router {
   onFailure(attempt, error, connections = this.connections) {
     if (error instanceof HungUp) return;
     // A balancer may give a new connection to another node.
-    if (this.mayBeStranger(error)) connections.closeIdle();
+    if (this.mayBeStranger(error) || error instanceof OtherCell) connections.closeIdle();
     const saysLess = this.mayBeStranger(this.lastFailure) && !this.mayBeStranger(error);
     if (!saysLess) this.lastFailure = error;
     if (lacksDescriptors(error)) this._freeDescriptors();
@@ -130,9 +134,15 @@ class Router {
    * @param {Try} attempt
    */
   keepOrphan(attempt) {
+    if (!this.connections.tries.has(attempt)) return; // its connection may serve another by now
     attempt.unref();
-    this._orphans = [attempt, ...this._orphans].filter((each) => this.connections.tries.has(each));
-    for (const oldest of this._orphans.splice(MAX_ORPHANS)) oldest.hangUp();
+    this._orphans.add(attempt);
+    const forget = () => this._orphans.delete(attempt);
+    attempt.response.then(forget, forget);
+    if (this._orphans.size <= MAX_ORPHANS) return;
+    const [oldest] = this._orphans;
+    this._orphans.delete(oldest);
+    oldest.hangUp();
   }
 
   /** @param {Try} attempt */
@@ -151,4 +161,4 @@ class Router {
   }
 }
 
-module.exports = { Router };
+module.exports = { ANONYMOUS_REFUSALS, Router };

@@ -3,7 +3,7 @@
 "use strict";
 
 const { abortable, onAbort, scoped } = require("./abort.js");
-const { readAnswer } = require("./answer.js");
+const { OtherCell, readAnswer } = require("./answer.js");
 
 // For so long a silent endpoint delays the first lock.
 const WITHIN_MS = 3000;
@@ -16,8 +16,17 @@ const STATUS = { method: "GET", path: "/v1/status?stale=true" };
  * @param {string} other
  */
 function twoCells(one, other) {
-  return new Error(`the endpoints show two cells, ${one} and ${other}: stop the wrong one, or ` +
-    "make a new client if the cell was replaced");
+  return new OtherCell(`the endpoints show two cells, ${one} and ${other}: stop the wrong one, ` +
+    "or make a new client if the cell was replaced");
+}
+
+/** @param {import("./connections.js").Response} response to STATUS, which a gateway may reject */
+function statusIn(response) {
+  try {
+    return readAnswer("GET", response);
+  } catch {
+    return undefined;
+  }
 }
 
 /**
@@ -40,7 +49,7 @@ async function survey(cell, id) {
     Promise.all(targets.map(async (target) => {
       const { response, hangUp } = cell.router.connections.send(target, STATUS);
       onAbort(signal, hangUp);
-      const status = await response.then((got) => readAnswer("GET", got)).catch(() => undefined);
+      const status = await response.then(statusIn, () => undefined);
       if (!status || !status.cell || cell.checkFamily(status.cell)) return;
       if (status.cell !== id) throw twoCells(id, status.cell);
       agreeing += 1;
@@ -49,4 +58,4 @@ async function survey(cell, id) {
     })));
 }
 
-module.exports = { survey, twoCells };
+module.exports = { STATUS, statusIn, survey, twoCells };

@@ -11,10 +11,12 @@ PRELUDE = 'const assert = require("node:assert/strict"), { connect } = require("
 
 @pytest.fixture(name="run")
 def fixture_run(commands, cell):
-    """Runs the body of an async function. HOLDFAST_ENDPOINTS leads nowhere; CELL names the cell."""
+    """Runs the body of an async function, which must complete before the event loop is empty.
+    HOLDFAST_ENDPOINTS leads nowhere; CELL names the cell."""
     def run(body, **env):
         return installed.run(
-            "node", "-e", f"{PRELUDE} (async ({{ CELL, CA }}) => {{ {body} }})(process.env)",
+            "node", "-e", f"{PRELUDE} process.exitCode = 13; (async ({{ CELL, CA }}) => {{ {body} "
+            "})(process.env).then(() => { process.exitCode = 0; })",
             cwd=commands("node")[0][1].parent, HOLDFAST_ENDPOINTS=f"{own_address()}:7299",
             CELL=cell.endpoints, **env)
     return run
@@ -35,7 +37,7 @@ def test_connect_understands_other_spellings_and_warns_of_unknown_keys(run, tmp_
         }
         await assert.rejects(connect({ endpoints: CELL, caCert: CA }).lock("a", { timeoutMs: 1 }));
         connect({ password: "secret" });
-        process.exit();""", CA=str(Ca(tmp_path).file))
+        process.exit(0);""", CA=str(Ca(tmp_path).file))
     assert 'no option "password"' in said and said.count("no option") == 1 and "secret" not in said
 
 

@@ -1,4 +1,5 @@
 // The Node package behind the commands that driver.py describes.
+import { EventEmitter, on } from "node:events";
 import { readdirSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { Session, connect } from "holdfast";
@@ -18,26 +19,50 @@ const logger = process.env.DRIVER_LOGGER && {
 const client = connect({ logger });
 const grants = new Map();
 const cancels = new Map();
+const steps = new EventEmitter().setMaxListeners(0);
 let session;
 
 const number = (text) => text && Number(text);
 
+const hex = (value) => `x${Buffer.from(value).toString("hex")}`;
+
+function stateOf(leader) {
+  if (!leader) return "vacant";
+  const { token, valueBytes, value, owner } = leader;
+  return [token, hex(valueBytes), hex(value), owner.host, owner.pid].join(" ");
+}
+
+async function acquire(given, id, call) {
+  const grant = await call({
+    signal: cancels.get(id).signal, ttlMs: number(given.ttl), timeoutMs: number(given.timeout),
+    shared: !!given.shared, names: given.also && [given.also], capacity: number(given.capacity),
+    permits: number(given.permits), reason: given.reason, minHoldMs: number(given.min_hold),
+    maxHoldMs: number(given.max_hold),
+  });
+  if (!grant) return null;
+  grants.set(id, grant);
+  grant.signal.onabort = () => {
+    if (grant.signal.reason.code === "leaseLost") console.log(`${id}/lost ok`);
+  };
+  return [grant.token, ...grant.permitNumbers].join(" ");
+}
+
 const verbs = {
-  async lock(given, id) {
-    const options = {
-      signal: cancels.get(id).signal, ttlMs: number(given.ttl), timeoutMs: number(given.timeout),
-      shared: !!given.shared, names: given.also && [given.also], capacity: number(given.capacity),
-      permits: number(given.permits), reason: given.reason, minHoldMs: number(given.min_hold),
-      maxHoldMs: number(given.max_hold),
-    };
-    const grant = await client[given.timeout ? "tryLock" : "lock"](given.name, options);
-    if (!grant) return null;
-    grants.set(id, grant);
-    grant.signal.onabort = () => {
-      if (grant.signal.reason.code === "leaseLost") console.log(`${id}/lost ok`);
-    };
-    return [grant.token, ...grant.permitNumbers].join(" ");
+  lock: (given, id) => acquire(given, id, (options) =>
+    client[given.timeout ? "tryLock" : "lock"](given.name, options)),
+  campaign: (given, id) =>
+    acquire(given, id, (options) => client.campaign(given.name, given.value, options)),
+  leader: ({ name }, id) => client.leader(name, { signal: cancels.get(id).signal }).then(stateOf),
+  async observe({ name, step }, id) {
+    const { signal } = cancels.get(id);
+    const permits = step && on(steps, id, { signal });
+    let count = 0;
+    for await (const leader of client.observe(name, { signal })) {
+      console.log(`${id}/${++count} ok ${stateOf(leader)}`);
+      if (permits) await permits.next();
+    }
   },
+  next: ({ of }) => steps.emit(of),
   with_lock: ({ name, ttl }) => client.withLock(name, { ttlMs: number(ttl) }, ({ signal }) =>
     new Promise((resolve) => signal.addEventListener("abort", resolve))),
   async describe({ name }, id) {

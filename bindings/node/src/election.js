@@ -1,0 +1,160 @@
+// Reads and follows the leader of an election. That needs no session.
+"use strict";
+
+const { Buffer } = require("node:buffer");
+const { scoped, sleep } = require("./abort.js");
+const { OPEN_WITHIN_MS } = require("./cell.js");
+const { now } = require("./clock.js");
+const { holderOf, lockRequest } = require("./describe.js");
+const { hasCode } = require("./errors.js");
+const { DEFAULT_TTL_MS, readSignal } = require("./options.js");
+const { pauseMs } = require("./pace.js");
+
+const MAX_EVENTS = 16; // they only trigger a read of the lock, and each may carry a large value
+const LONGEST_PAUSE_MS = 1000;
+
+/**
+ * @typedef {import("./answer.js").Answer} Answer
+ * @typedef {import("./cell.js").Cell} Cell
+ * @typedef {import("../index").ReadOptions} ReadOptions
+ */
+
+/** @param {Answer} lock */
+function leaderOf({ error, holders = [], value, valueBase64 }) {
+  if (error) throw error;
+  if (holders.length === 0) return null;
+  const { token, owner } = holderOf(holders[0]);
+  const valueBytes = valueBase64 ? Buffer.from(valueBase64, "base64") : Buffer.from(value || "");
+  return { value: valueBytes.toString(), valueBytes, token, owner };
+}
+
+/**
+ * @param {Cell} cell
+ * @param {string} name
+ * @param {(AbortSignal | undefined)[]} signals
+ */
+async function leader(cell, name, signals) {
+  const request = lockRequest(name);
+  return leaderOf(
+    await scoped(signals, (signal) => cell.read(request, signal), cell.within(OPEN_WITHIN_MS)));
+}
+
+/**
+ * A gateway's empty response must not pass for a page, and an overloaded node is retried.
+ * @param {"revision" | "upto"} field
+ * @returns {(answer: Answer) => Error | undefined}
+ */
+const checkPage = (field) => ({ error, items, [field]: cursor }) => {
+  if (error) return hasCode(error, "resourceExhausted") ? error : undefined;
+  const isPage = Array.isArray(items) && /^\d+$/.test(String(cursor));
+  return isPage ? undefined : new Error(`the response has no ${field}`);
+};
+
+/**
+ * The reads of one observer. They are linearizable, and each begins after the previous one has
+ * completed, so no read shows an older term than an earlier one did.
+ */
+class Watch {
+  /**
+   * @param {Cell} cell
+   * @param {string} name
+   * @param {(AbortSignal | undefined)[]} signals
+   */
+  constructor(cell, name, signals) {
+    this._cell = cell;
+    this._lockRequest = lockRequest(name);
+    this._name = encodeURIComponent(name);
+    this._signals = signals;
+    /** @type {string | undefined} the last read of the lock reflects all events up to this one */
+    this._cursor = undefined;
+    this._hasConnected = false;
+    this._earlyResponses = 0;
+  }
+
+  async readLeader() {
+    // A lock's own revision is that of its last change, which may have been compacted long ago.
+    if (this._cursor === undefined) {
+      const path = `/v1/keys?prefix=${this._name}&limit=1`;
+      const { error, revision } = await this._read({ path, check: checkPage("revision") });
+      if (error) throw error;
+      this._cursor = revision;
+    }
+    return leaderOf(await this._read(this._lockRequest));
+  }
+
+  /** Resolves when the lock may have changed. */
+  async waitForChange() {
+    this._cell.waiters.add(this);
+    try {
+      for (let hasEvents = false; !hasEvents && this._cursor !== undefined;) {
+        hasEvents = await this._poll();
+      }
+    } finally {
+      this._cell.waiters.delete(this);
+    }
+  }
+
+  async _poll() {
+    const waitMs = await this._cell.nextWaitMs(this, Infinity, Infinity, this._signals);
+    const path = `/v1/events?name=${this._name}&after=${this._cursor}&limit=${MAX_EVENTS}`;
+    const began = now();
+    const { error, items = [], upto, more } =
+      await this._read({ path, waitMs, check: checkPage("upto") });
+    if (error && !hasCode(error, "compacted")) throw error;
+    // Only the current state matters, so a new cursor skips any backlog.
+    this._cursor = error || more ? undefined : upto;
+    if (items.length > 0 || now() >= began + waitMs) this._earlyResponses = 0;
+    else await sleep(pauseMs(this._earlyResponses++, LONGEST_PAUSE_MS), this._signals);
+    return items.length > 0;
+  }
+
+  /** @param {Pick<import("./race.js").Request, "path" | "waitMs" | "check">} fields */
+  async _read(fields) {
+    // At first a TLS error means a wrong configuration. Later it may be a certificate rotation.
+    const request = {
+      ...fields, method: "GET", ttlMs: DEFAULT_TTL_MS, failsOnTls: !this._hasConnected,
+    };
+    const answer = await scoped(this._signals, (signal) => this._cell.read(request, signal));
+    this._hasConnected = true;
+    return answer;
+  }
+}
+
+/**
+ * Sends requests only while a next() is pending, so nothing queues up for a slow reader.
+ * @param {Cell} cell
+ * @param {string} name
+ * @param {ReadOptions} options
+ * @param {AbortSignal} closing of the client
+ * @returns {import("../index").Observer}
+ */
+function observe(cell, name, options, closing) {
+  const returning = new AbortController();
+  async function* follow() {
+    const watch = new Watch(cell, name, [returning.signal, readSignal(options), closing]);
+    try {
+      for (let last; ; await watch.waitForChange()) {
+        const current = await watch.readLeader();
+        const state = current && `${current.token} ${current.valueBytes.toString("base64")}`;
+        if (state !== last) yield current;
+        last = state;
+      }
+    } catch (error) {
+      if (!returning.signal.aborted) throw error;
+    }
+  }
+  const states = follow();
+  return {
+    next: () => states.next(),
+    // A generator's own return() would queue behind a pending next(), until the leader changes.
+    return() {
+      returning.abort();
+      return states.return();
+    },
+    [Symbol.asyncIterator]() {
+      return this;
+    },
+  };
+}
+
+module.exports = { leader, observe };

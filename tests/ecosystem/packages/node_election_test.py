@@ -1,0 +1,131 @@
+"""Elections in Node's own idioms: async iterators, signals, and the event loop."""
+
+import itertools
+import json
+
+import pytest
+
+from cell_fixtures import cell_fixture
+from gateway import Gateway
+from node_test import fixture_run  # noqa: F401
+
+cell = cell_fixture(nodes=1, scope="module")
+stray = cell_fixture(nodes=1, scope="module")
+
+# polled() resolves to the socket of the next long poll, once the poll has been sent.
+POLLED = """const http = require("node:http"), { once } = require("node:events");
+    const send = http.request;
+    const polled = () => new Promise((resolve) => {
+      http.request = (options) => {
+        const request = send(options);
+        if (/events/.test(options.path)) request.on("finish", () => resolve(request.socket));
+        return request;
+      };
+    });"""
+
+
+def test_an_observer_yields_each_term_and_vacancy(run):
+    run("""const client = connect(CELL), observer = client.observe("terms");
+        assert.deepEqual(await observer.next(), { value: null, done: false });
+        for (const value of ["", "\\uFEFFü"]) {
+          const next = observer.next(), grant = await client.campaign("terms", value);
+          const { value: leader } = await next;
+          assert.deepEqual([leader.value, leader.valueBytes, leader.token, leader.owner.pid],
+                           [value, Buffer.from(value), grant.token, process.pid]);
+          assert.deepEqual(await client.leader("terms"), leader);
+          await assert.rejects(client.campaign("terms", "", { timeoutMs: 1 }), { code: "timeout" });
+          await grant.release();
+          assert.equal((await observer.next()).value, null);
+        }""")
+
+
+def test_wrong_arguments_are_rejected_by_name(run):
+    run("""const client = connect(CELL);
+        const rejects = (call, message) =>
+          assert.rejects(call, { code: "invalidArgument", message });
+        for (const value of [undefined, 7, { ttlMs: 500 }, "\\uD800"]) {
+          await rejects(client.campaign("wrong", value), /value/);
+        }
+        for (const wrong of [{ shared: true }, { names: ["b"] }, { capacity: 2 }, { permits: 2 }]) {
+          await rejects(client.campaign("wrong", "a", wrong), RegExp(Object.keys(wrong)[0]));
+        }
+        await rejects(client.leader("wrong", { timeoutMs: 1 }), /timeoutMs/);
+        await rejects(client.observe("wrong", { timeoutMs: 1 }).next(), /timeoutMs/);
+        await rejects(client.observe(7).next(), /name/);
+        await client.campaign("wrong", "a", { shared: false, names: [] });""")
+
+
+@pytest.mark.parametrize("stop, outcome", [
+    ("observer.return()", "done"), ("controller.abort({ code: 'mine' })", "mine"),
+    ("client.close()", "closed")])
+def test_stopping_an_observer_closes_the_connection_of_a_pending_next(run, stop, outcome):
+    run(POLLED + """const client = connect(CELL), controller = new AbortController();
+        const observer = client.observe("stopped", { signal: controller.signal });
+        await observer.next();
+        const polling = polled();
+        const next = observer.next().then(({ done }) => done && "done", ({ code }) => code);
+        const socket = await polling;
+        await %s;
+        assert.equal(await next, "%s");
+        assert(socket.destroyed);
+        assert.equal((await observer.next()).done, true);""" % (stop, outcome))
+
+
+def test_an_observer_keeps_the_process_alive_only_while_it_is_awaited(run):
+    """The process must exit although one observer is left open, and another left by `break`."""
+    run(POLLED + """const client = connect(CELL);
+        await client.observe("alive").next();
+        for await (const leader of client.observe("alive")) {
+          if (leader) break;
+          polled().then(() => setTimeout(() => client.campaign("alive", "a"), 200).unref());
+        }""")
+
+
+def test_a_response_without_the_header_is_checked_by_the_status_of_its_address(
+        run, cell, stray, api, stack):
+    """The gateways strip the header. The client's own stops responding after the first state."""
+    api.open().hold({"name": "headless", "kind": "election"}, value="own")
+    own, other, spare = (stack.enter_context(Gateway(of.endpoints)) for of in (cell, stray, cell))
+    own.rule = lambda step, forward: None if step.startswith("events") else forward()
+    session = api.open()
+
+    def elect_then_forward(step, forward):
+        if step.startswith("events") and not session.holds():
+            session.hold({"name": "headless/2", "kind": "election"}, value="later")
+        return forward()
+    spare.rule = elect_then_forward
+    run("""const { OWN, OTHER, SPARE, PIN } = process.env;
+        assert.equal((await connect([OTHER, OWN, PIN]).leader("headless")).value, "own");
+        await assert.rejects(connect([OTHER, OWN]).leader("headless"), /two cells/);
+        await assert.rejects(connect([OTHER, OWN]).observe("headless").next(), /two cells/);
+        const observer = connect([OWN, OTHER, SPARE, PIN]).observe("headless/2");
+        assert.equal((await observer.next()).value, null);
+        assert.equal((await observer.next()).value.value, "later");""",
+        OWN=own.address, OTHER=other.address, SPARE=spare.address,
+        PIN="cell:" + cell.status()["cell"])
+
+
+def test_a_proxy_needs_to_forward_neither_the_header_nor_the_status(run, cell, stack):
+    gateway = stack.enter_context(Gateway(cell.endpoints))
+    gateway.rule = lambda step, forward: (404, b"") if step.startswith("status") else forward()
+    run("""assert.equal(await connect(process.env.GATEWAY).leader("unchecked"), null);""",
+        GATEWAY=f"{gateway.address},cell:{cell.status()['cell']}")
+
+
+@pytest.mark.parametrize("status, body", [
+    (200, {"upto": "1", "items": [], "more": False}),
+    (410, {"error": {"code": "compacted", "message": "gone"}})])
+def test_an_observer_backs_off_from_polls_that_return_at_once(run, cell, stack, status, body):
+    gateway, polls = stack.enter_context(Gateway(cell.endpoints)), itertools.count()
+
+    def rule(step, forward):
+        if not step.startswith("events"):
+            return forward()
+        next(polls)
+        return status, json.dumps(body).encode()
+    gateway.rule = rule
+    run("""const observer = connect(process.env.GATEWAY).observe("early");
+        await observer.next();
+        setTimeout(() => observer.return(), 500);
+        assert.equal((await observer.next()).done, true);""", GATEWAY=gateway.address)
+    assert next(polls) <= 12
