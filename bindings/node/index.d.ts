@@ -107,8 +107,15 @@ export interface Observer extends AsyncIterable<Leader | null> {
   [Symbol.asyncIterator](): Observer;
 }
 
-/** One hold of a lock, or of several that were taken together. */
-export interface Grant {
+/** `AsyncDisposable` in a project whose types declare `Symbol.asyncDispose`, and else nothing. */
+type Disposal = SymbolConstructor extends { readonly asyncDispose: infer Key }
+  ? { [key in Key & symbol]: () => Promise<void> } : {};
+
+/**
+ * One hold of a lock, or of several that were taken together. `await using` releases it, and throws
+ * `leaseLost` if the lock was lost, unless the program has already called `release()`.
+ */
+export interface Grant extends Disposal {
   /** The fencing token of the first name. Give it to what you write to. */
   readonly token: bigint;
   /** The token of each name. */
@@ -126,8 +133,11 @@ export interface Grant {
   release(): Promise<void>;
 }
 
-/** Share one. Each hold has a session to itself, so tasks exclude each other as machines do. */
-export interface Client {
+/**
+ * Share one. Each hold has a session to itself, so tasks exclude each other as machines do.
+ * `await using` closes it.
+ */
+export interface Client extends Disposal {
   /** Waits for the lock. Rejects with `unavailable` if the cell opens no session for 30 s. */
   lock(name: string, options?: LockOptions): Promise<Grant>;
   /** Gives null if the lock is taken, or still is after `timeoutMs`. */
@@ -155,7 +165,10 @@ export interface Client {
   close(): Promise<void>;
 }
 
-/** Checks the configuration. It sends nothing: the first lock does. */
+/**
+ * Checks the configuration. It sends nothing: the first lock does. Renewals and other background
+ * work run in the AsyncLocalStorage context of this call.
+ */
 export function connect(config?: Config | Endpoints): Client;
 
 export class HoldfastError extends Error {
@@ -177,3 +190,5 @@ export class Session {
   /** If no node answers within 10 s, the lease expires by itself. */
   close(): Promise<void>;
 }
+
+export {}; // without this line, Disposal would be exported too

@@ -7,17 +7,25 @@ const LONGEST_TIMER_MS = 2 ** 31 - 1;
 const listeners = new WeakMap();
 
 /**
+ * Inside onAbort(), this closure would retain the first listener for as long as the signal lives.
+ * @param {AbortSignal} signal
+ */
+function startListening(signal) {
+  /** @type {Set<() => void>} */
+  const all = new Set();
+  listeners.set(signal, all);
+  signal.addEventListener("abort", () => all.forEach((each) => each()), { once: true });
+  return all;
+}
+
+/**
  * Adds only one listener to a signal, since Node warns at eleven.
  * @param {AbortSignal} signal
  * @param {() => void} listener
  * @returns {() => void} removes the listener
  */
 function onAbort(signal, listener) {
-  const all = listeners.get(signal) || new Set();
-  if (!listeners.has(signal)) {
-    listeners.set(signal, all);
-    signal.addEventListener("abort", () => all.forEach((each) => each()), { once: true });
-  }
+  const all = listeners.get(signal) || startListening(signal);
   if (signal.aborted) listener();
   else all.add(listener);
   return () => all.delete(listener);

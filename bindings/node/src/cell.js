@@ -3,6 +3,7 @@
 
 const { abortable, scoped, sleep } = require("./abort.js");
 const { OtherCell } = require("./answer.js");
+const { captureContext } = require("./context.js");
 const { Credentials } = require("./credentials.js");
 const { Endpoint } = require("./endpoint.js");
 const { closed, unavailable } = require("./errors.js");
@@ -39,7 +40,9 @@ class Cell {
     this.credentials = credentials;
     /** @type {Router} */
     this.router = new Router(endpoints, credentials, named, (id) => this.checkId(id));
-    this.renewer = new Renewer(this.router, credentials, log);
+    /** Runs work that doesn't belong to one caller. */
+    this.inBackground = captureContext();
+    this._renewer = new Renewer(this.router, credentials, log);
     /** @type {Set<object>} the acquires and observers that are waiting, the oldest first */
     this.waiters = new Set();
     this._closing = new AbortController();
@@ -54,9 +57,19 @@ class Cell {
 
   close() {
     this._closing.abort(closed());
-    this.renewer.close();
+    this._renewer.close();
     this.router.connections.close();
     this.log.flush();
+  }
+
+  /** @param {import("./lease.js").Lease} lease is renewed until it ends */
+  renew(lease) {
+    this.inBackground(() => this._renewer.add(lease));
+  }
+
+  /** @param {number} time */
+  wakeRenewerBy(time) {
+    this.inBackground(() => this._renewer.wakeBy(time));
   }
 
   /**
@@ -90,12 +103,12 @@ class Cell {
    */
   async confirm(id, signal) {
     // The survey outlasts an impatient caller.
-    this._survey = this._survey || survey(this, id).then(
+    this._survey = this._survey || this.inBackground(() => survey(this, id).then(
       () => { this._id = id; },
       (error) => {
         this._survey = undefined;
         throw unavailable(error);
-      });
+      }));
     await abortable(this._survey, signal);
     if (this.checkId(id)) throw unavailable(this.checkId(id));
   }

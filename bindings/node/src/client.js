@@ -5,10 +5,13 @@ const { scoped } = require("./abort.js");
 const { Cell } = require("./cell.js");
 const { now } = require("./clock.js");
 const { describe } = require("./describe.js");
+const { makeDisposable } = require("./dispose.js");
 const { leader, observe } = require("./election.js");
 const { HoldfastError, closed, hasCode, invalid } = require("./errors.js");
-const { Grant } = require("./grant.js");
-const { readCampaignOptions, readConfig, readLockOptions, readSignal } = require("./options.js");
+const { Grant, releaseAfterWork } = require("./grant.js");
+const {
+  readCampaignOptions, readConfig, readLockOptions, readSignal, warnOfBareOption,
+} = require("./options.js");
 const { Pool } = require("./pool.js");
 
 // The cell itself ends a wait at its timeout. A silent cell gets this much longer.
@@ -34,6 +37,7 @@ class Client {
    * @param {LockOptions} options
    */
   async lock(name, options = {}) {
+    warnOfBareOption(this._cell.log, "lock", options);
     return this._lockOrThrow(name, readLockOptions(name, options, Infinity));
   }
 
@@ -42,37 +46,36 @@ class Client {
    * @param {LockOptions} options
    */
   async tryLock(name, options = {}) {
+    warnOfBareOption(this._cell.log, "tryLock", options);
     return this._lock(readLockOptions(name, options, 0));
   }
 
   /**
    * @template T
    * @param {string} name
-   * @param {LockOptions | ((grant: Grant) => T)} options
+   * @param {LockOptions | ((grant: Grant) => T)} [options]
    * @param {(grant: Grant) => T} [work]
    * @returns {Promise<Awaited<T>>}
    */
-  async withLock(name, options, work) {
+  async withLock(name, options = {}, work) {
+    warnOfBareOption(this._cell.log, "withLock", typeof options === "function" ? work : options);
     if (typeof options === "function") return this.withLock(name, {}, options);
     if (typeof work !== "function") throw invalid("withLock needs a function to run");
-    const grant = await this.lock(name, options);
+    const grant = await this._lockOrThrow(name, readLockOptions(name, options, Infinity));
     try {
       return await work(grant);
     } finally {
-      // A loss counts more than the error that it has caused in the work. An unanswered release
-      // spoils nothing: the work ended under the lock.
-      await grant.release().catch((error) => {
-        if (hasCode(error, "leaseLost")) throw error;
-      });
+      await releaseAfterWork(grant);
     }
   }
 
   /**
    * @param {string} name
-   * @param {{signal?: AbortSignal}} options
+   * @param {ReadOptions} options
    */
-  async describe(name, { signal } = {}) {
-    return describe(this._cell, name, [signal, this._closing.signal]);
+  async describe(name, options = {}) {
+    warnOfBareOption(this._cell.log, "describe", options);
+    return describe(this._cell, name, [options.signal, this._closing.signal]);
   }
 
   /**
@@ -81,6 +84,7 @@ class Client {
    * @param {import("../index").CampaignOptions} options
    */
   async campaign(name, value, options = {}) {
+    warnOfBareOption(this._cell.log, "campaign", options);
     return this._lockOrThrow(name, readCampaignOptions(name, value, options));
   }
 
@@ -89,6 +93,7 @@ class Client {
    * @param {ReadOptions} options
    */
   async leader(name, options = {}) {
+    warnOfBareOption(this._cell.log, "leader", options);
     return leader(this._cell, name, [readSignal(options), this._closing.signal]);
   }
 
@@ -97,6 +102,7 @@ class Client {
    * @param {ReadOptions} options
    */
   observe(name, options = {}) {
+    warnOfBareOption(this._cell.log, "observe", options);
     return observe(this._cell, name, options, this._closing.signal);
   }
 
@@ -147,5 +153,7 @@ class Client {
     }, limit);
   }
 }
+
+makeDisposable(Client, (client) => client.close());
 
 module.exports = { Client };

@@ -6,6 +6,7 @@ const https = require("node:https");
 const { setImmediate } = require("node:timers");
 const { BadAnswer, cellIdIn } = require("./answer.js");
 const { now } = require("./clock.js");
+const { captureContext } = require("./context.js");
 
 const LONGEST_TRY_MS = 30000;
 const MAX_ANSWER_LENGTH = 8 << 20;
@@ -44,8 +45,9 @@ class Connections {
     this.tries = new Set();
     this._credentials = credentials;
     this._context = credentials.current();
-    this._plain = new http.Agent(POOL);
-    this._secure = new https.Agent({ ...POOL, secureContext: this._context });
+    this._inBackground = captureContext();
+    this._plain = this._newAgent(http);
+    this._secure = this._newAgent(https, { secureContext: this._context });
     this.respondedAt = -Infinity;
     this._handshakes = 0;
     /** @type {Set<() => void>} */
@@ -65,8 +67,9 @@ class Connections {
    * @param {() => void} send
    */
   whenReady(send) {
-    if (this.isReady()) send();
-    else this._deferred.add(send);
+    if (this.isReady()) return send();
+    const asCaller = captureContext(); // another caller's handshake has scheduled that turn
+    this._deferred.add(() => asCaller(send));
   }
 
   /**
@@ -133,9 +136,22 @@ class Connections {
       this._secure.maxFreeSockets = 0;
       this.closeIdle();
       this._context = this._credentials.current();
-      this._secure = new https.Agent({ ...POOL, secureContext: this._context });
+      this._secure = this._newAgent(https, { secureContext: this._context });
     }
     return this._secure;
+  }
+
+  /**
+   * A pooled socket and its idle timer outlive the request for which they are created.
+   * @param {{Agent: any}} protocol
+   * @param {object} [options]
+   */
+  _newAgent({ Agent }, options) {
+    const agent = new Agent({ ...POOL, ...options });
+    const create = agent.createConnection.bind(agent);
+    agent.createConnection = (/** @type {unknown[]} */ ...given) =>
+      this._inBackground(() => create(...given));
+    return agent;
   }
 
   /**

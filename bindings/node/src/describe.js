@@ -35,8 +35,9 @@ const holderOf = ({ token, owner: { host, pid, program, user, name = "", reason 
  */
 async function describe(cell, name, signals) {
   const request = { ...lockRequest(name), takesAnyCell: true };
-  const { error, holders = [], waiterCount = 0 } =
+  const found =
     await scoped(signals, (signal) => cell.ask(request, signal), cell.within(OPEN_WITHIN_MS));
+  const { error, holders = [], waiterCount = 0 } = found;
   if (error) throw error;
   return { holders: holders.map(holderOf), waiters: waiterCount };
 }

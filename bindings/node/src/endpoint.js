@@ -4,6 +4,7 @@
 const { lookup } = require("node:dns/promises");
 const { isIP } = require("node:net");
 const { now } = require("./clock.js");
+const { captureContext } = require("./context.js");
 const { invalid } = require("./errors.js");
 
 const DEFAULT_PORT = "7420";
@@ -61,13 +62,14 @@ class Endpoint {
     /** @type {Target[]} */
     this._targets = [new Target(this, this._host)];
     this._resolveAt = this._socketPath || isIP(this._host) ? Infinity : -Infinity;
+    this._inBackground = captureContext();
     /** Settles when the latest look-up has ended. */
     this.resolved = Promise.resolve();
   }
 
   /** Never waits for DNS, because a renewal must not. It gives the last known addresses. */
   targets() {
-    if (now() >= this._resolveAt) this.resolved = this._resolve();
+    if (now() >= this._resolveAt) this.resolved = this._inBackground(() => this._resolve());
     return this._targets;
   }
 

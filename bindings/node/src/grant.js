@@ -4,6 +4,7 @@
 const { abortable, onAbort, scoped } = require("./abort.js");
 const { CLOSE_WITHIN_MS } = require("./cell.js");
 const { now } = require("./clock.js");
+const { makeDisposable } = require("./dispose.js");
 const { HoldfastError, hasCode, lost, unavailable } = require("./errors.js");
 
 class Grant {
@@ -25,7 +26,7 @@ class Grant {
     const { lease } = session;
     if (maxHoldMs) {
       lease.endsAt = now() + maxHoldMs;
-      lease.cell.renewer.wakeBy(lease.endsAt);
+      lease.cell.wakeRenewerBy(lease.endsAt);
     }
     this._unlink = onAbort(lease.signal, () => {
       this._ending.abort(lease.signal.reason);
@@ -91,4 +92,20 @@ class Grant {
   }
 }
 
-module.exports = { Grant };
+/**
+ * Releases at the end of `withLock` or of an `await using` block.
+ * @param {Grant} grant
+ */
+async function releaseAfterWork(grant) {
+  // A loss counts more than the error that it has caused in the work. An unanswered release
+  // spoils nothing: the work ended under the lock.
+  await grant.release().catch((error) => {
+    if (hasCode(error, "leaseLost")) throw error;
+  });
+}
+
+// A program that has called release() has received the outcome there.
+makeDisposable(Grant, (grant) =>
+  (grant._released ? grant._released.catch(() => {}) : releaseAfterWork(grant)));
+
+module.exports = { Grant, releaseAfterWork };

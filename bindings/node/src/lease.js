@@ -44,8 +44,9 @@ const checkRenewal = ({ error }) => (hasCode(error, "leaseNotFound") ? undefined
 function deleteUnused(cell, opened, ttlMs) {
   if (!opened.session || cell.checkId(cellIdOf(opened))) return;
   const request = { method: "DELETE", path: `/v1/sessions/${opened.session}`, ttlMs };
-  scoped([cell.signal], (signal) => cell.askInTurn(request, signal), cell.within(CLOSE_WITHIN_MS))
-    .catch(() => {});
+  const limit = cell.within(CLOSE_WITHIN_MS);
+  cell.inBackground(() => scoped([cell.signal], (signal) => cell.askInTurn(request, signal), limit)
+    .catch(() => {}));
 }
 
 class Lease {
@@ -72,7 +73,7 @@ class Lease {
     }, patient), cell.within(OPEN_WITHIN_MS));
     if (opened.error) throw opened.error;
     const lease = new Lease(cell, terms, opened, forOneHold);
-    cell.renewer.add(lease);
+    cell.renew(lease);
     try {
       await cell.confirm(cellIdOf(opened), signal);
     } catch (error) {
@@ -180,7 +181,7 @@ class Lease {
     this.deadline = sent + validForMs;
     // G11: with a long TTL, a later renewal would need the cell's disks.
     this.renewAt = sent + (ttlMs < 60000 ? ttlMs / 3 : Math.min(ttlMs / 5, 48000));
-    this.cell.renewer.wakeBy(this.renewAt);
+    this.cell.wakeRenewerBy(this.renewAt);
   }
 
   /**

@@ -2,6 +2,7 @@
 "use strict";
 
 const { now } = require("./clock.js");
+const { captureContext } = require("./context.js");
 
 const WINDOW_MS = 10000;
 const MAX_LOSSES = 10;
@@ -10,6 +11,9 @@ class Log {
   /** @param {import("../index").Logger} logger */
   constructor(logger) {
     this._logger = logger;
+    this._inBackground = captureContext();
+    /** @type {Set<string>} */
+    this._warnedOf = new Set();
     this._overdueAt = -Infinity;
     this._losses = 0;
     /** @type {ReturnType<typeof setTimeout> | undefined} */
@@ -26,6 +30,17 @@ class Log {
     }
   }
 
+  /**
+   * For a mistake that a program may repeat with every call.
+   * @param {string} mistake
+   * @param {string} text
+   */
+  warnOnce(mistake, text) {
+    if (this._warnedOf.has(mistake)) return;
+    this._warnedOf.add(mistake);
+    this.warn(text);
+  }
+
   /** @param {Error} [cause] */
   overdue(cause) {
     if (now() < this._overdueAt + WINDOW_MS) return;
@@ -39,7 +54,7 @@ class Log {
    */
   lost({ lock, token }, cause) {
     if (this._losses === 0) {
-      this._window = setTimeout(() => this.flush(), WINDOW_MS);
+      this._window = this._inBackground(() => setTimeout(() => this.flush(), WINDOW_MS));
       this._window.unref();
     }
     if (++this._losses > MAX_LOSSES) return;

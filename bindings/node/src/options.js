@@ -121,6 +121,27 @@ function readSignal(options) {
   return known.signal;
 }
 
+/**
+ * Other libraries take a TTL or a signal where this one takes an object.
+ * @param {Log} log
+ * @param {string} method
+ * @param {unknown} options
+ */
+function warnOfBareOption(log, method, options) {
+  const isSignal = options instanceof AbortSignal;
+  if (!isSignal && typeof options !== "number" && typeof options !== "bigint") return;
+  const before = method === "campaign" ? "name, value" : "name";
+  const after = method === "withLock" ? ", work" : "";
+  const call = (/** @type {string} */ fields) => `${method}(${before}, { ${fields} }${after})`;
+  const forNumber = ["describe", "leader", "observe"].includes(method)
+    ? call(`signal: AbortSignal.timeout(${options})`)
+    : `${call(`ttlMs: ${options}`)} for a TTL, or use timeoutMs to limit the wait`;
+  const [what, advice] = isSignal ? ["a signal", call("signal")] : ["a number", forNumber];
+  log.warnOnce(`${method} ${what}`,
+    `${method}() ignores ${what} in place of its options: write ${advice}`);
+}
+
 module.exports = {
   DEFAULT_TTL_MS, isText, numberIn, readCampaignOptions, readConfig, readLockOptions, readSignal,
+  warnOfBareOption,
 };

@@ -51,7 +51,7 @@ class Pool {
   keepIdle(session) {
     if (!this._open.has(session)) return;
     const idleMs = Math.min(session.lease.terms.ttlMs, LONGEST_IDLE_MS);
-    const timer = setTimeout(() => this.discard(session), idleMs);
+    const timer = this._cell.inBackground(() => setTimeout(() => this.discard(session), idleMs));
     timer.unref();
     this._idle.set(session, timer);
     this._byAge.push(session);
@@ -68,12 +68,13 @@ class Pool {
     if (this._idle.delete(session)) this._byAge.splice(this._byAge.indexOf(session), 1);
     const { lease } = session;
     lease.end(lost(closed()));
-    const deletion = scoped([this._cell.signal], async (signal) => {
+    /** @type {Promise<unknown>} */
+    const deletion = this._cell.inBackground(() => scoped([this._cell.signal], async (signal) => {
       // A grant that nobody saw must not stay for the minimum hold.
       if (lease.terms.minHoldMs > 0 && lease.tokens.size === 0) await session.withdraw(signal);
       await session.delete(signal);
     }, this._cell.within(lease.terms.ttlMs)) // then it has expired
-      .catch((error) => error).finally(() => this._deletions.delete(deletion));
+      .catch((error) => error).finally(() => this._deletions.delete(deletion)));
     this._deletions.add(deletion);
     return deletion;
   }

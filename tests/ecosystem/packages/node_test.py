@@ -1,5 +1,7 @@
 """What only the Node package has: two kinds of modules, untyped arguments, and one event loop."""
 
+import json
+
 import pytest
 
 import installed
@@ -96,3 +98,116 @@ def test_a_client_renews_after_fake_timers(commands, cell, when):
       await client.close();
     })(process.env)""", cwd=commands("node")[0][1].parent, HOLDFAST_ENDPOINTS=cell.endpoints,
                   WHEN=when)
+
+
+def test_a_number_or_a_signal_as_options_gets_one_warning_and_is_ignored(run):
+    run("""const said = [];
+        const client = connect({ endpoints: CELL, logger: (line) => said.push(line) });
+        const calls = {
+          "lock(name, X)": async (x) => (await client.lock("bare", x)).release(),
+          "tryLock(name, X)": async (x) => (await client.tryLock("bare", x)).release(),
+          "withLock(name, X, work)": (x) => client.withLock("bare", x, () => {}),
+          "campaign(name, value, X)": async (x) => (await client.campaign("b", "", x)).release(),
+          "describe(name, X)": (x) => client.describe("bare", x),
+          "leader(name, X)": (x) => client.leader("bare", x),
+          "observe(name, X)": (x) => client.observe("bare", x).next(),
+        };
+        const controller = new AbortController(), { signal } = controller;
+        for (const [form, call] of Object.entries(calls)) {
+          for (const given of [undefined, { signal }, controller, 7, 7, signal]) await call(given);
+          const fixed = /^(describe|leader|observe)/.test(form) ? "signal: AbortSignal.timeout(7)"
+            : "ttlMs: 7"; // as a TTL, 7 would be rejected
+          const shown = said.splice(0).map((line) => /options: write (.*? }.*?\\))/.exec(line)[1]);
+          assert.deepEqual(shown, [fixed, "signal"].map((each) => form.replace("X", `{ ${each} }`)));
+        }""")
+
+
+def test_disposal_releases_a_grant_reports_its_loss_once_and_closes_a_client(run):
+    run("""const client = connect({ endpoints: CELL, logger() {} });
+        const dispose = (object) => object[Symbol.asyncDispose]();
+        const lostGrant = async () => {
+          const grant = await client.lock("disposed", { maxHoldMs: 1 });
+          while (grant.held) await new Promise(setImmediate);
+          return grant;
+        };
+        await assert.rejects(dispose(await lostGrant()), { code: "leaseLost" });
+        const handled = await lostGrant();
+        await assert.rejects(handled.release(), { code: "leaseLost" });
+        await dispose(handled);
+        for (const isReleasing of [false, true]) {
+          const grant = await client.lock("disposed");
+          if (isReleasing) grant.release();
+          await dispose(grant);
+          assert.deepEqual((await client.describe("disposed")).holders, []);
+          await dispose(grant);
+        }
+        const left = await client.lock("disposed");
+        await dispose(client);
+        assert(!left.held && await connect(CELL).tryLock("disposed"));""")
+
+
+def test_the_package_defines_the_disposal_symbol_where_node_lacks_it(commands):
+    installed.run("node", "-e", """globalThis.Symbol = { for: Symbol.for };
+      const client = require("holdfast").connect("localhost");
+      require("node:assert").equal(typeof client[Symbol.for("nodejs.asyncDispose")], "function");
+      require("node:assert").equal(Symbol.asyncDispose, Symbol.for("nodejs.asyncDispose"));""",
+                  cwd=commands("node")[0][1].parent)
+
+
+@pytest.mark.parametrize("use", [
+    "const fake: Omit<Grant, Extract<keyof Grant, string>> = {};",
+    """declare global { interface SymbolConstructor { readonly asyncDispose: unique symbol } }
+       const all: { [Symbol.asyncDispose](): PromiseLike<void> }[] = [{} as Grant, connect()];"""],
+    ids=["without", "with"])
+def test_the_types_compile_with_and_without_the_disposal_symbol(commands, use):
+    folder = commands("node")[0][1].parent
+    (folder / "use.ts").write_text("""import { connect, Grant } from "holdfast";
+        declare global { interface AbortSignal {} }
+        async () => { for await (const leader of connect().observe("a")) leader?.value.length; };
+        """ + use, encoding="utf-8")
+    (folder / "tsconfig.json").write_text(json.dumps({"files": ["use.ts"], "compilerOptions": {
+        "noEmit": True, "strict": True, "lib": ["es2015"], "types": []}}), encoding="utf-8")
+    installed.run("tsc", cwd=folder)
+
+
+def test_background_work_runs_in_the_context_of_connect_and_retains_no_other(run):
+    """An idle connection refers to its last request, so a later request reuses them all."""
+    run("""const http = require("node:http"), send = http.request, seen = new Set();
+        const storage = new (require("node:async_hooks").AsyncLocalStorage)();
+        const sleep = require("node:timers/promises").setTimeout;
+        const who = () => storage.getStore().who;
+        http.request = (options) => {
+          const step = options.method === "DELETE" ? "close" : /\\w+(?=$|\\?)/.exec(options.path);
+          seen.add(`${step} ${who()}`);
+          return send(options);
+        };
+        const client = storage.run({ who: "client" },
+          () => connect({ endpoints: CELL, logger() {} }));
+        const request = async (store, work) => {
+          await storage.run(store, work);
+          return new WeakRef(store);
+        };
+        const first = await request({ who: "request" }, async () => {
+          await client.withLock("context", { ttlMs: 3000 }, async () => {
+            assert.equal(who(), "request");
+            await sleep(1200);
+          });
+          const grant = await client.lock("context", { ttlMs: 60000, maxHoldMs: 1 });
+          while (grant.held);
+          assert.equal(who(), "request");
+          await client.withLock("context", { ttlMs: 600000 }, () => {});
+          for await (const leader of client.observe("context")) if (!leader) break;
+          assert.equal(who(), "request");
+        });
+        const contextsOf = (step) => [...seen].filter((each) => each.startsWith(step + " "));
+        assert.deepEqual(["renew", "status", "close", "acquire", "release"].flatMap(contextsOf), [
+          "renew client", "status client", "close client", "acquire request", "release request"]);
+        require("node:v8").setFlagsFromString("--expose-gc");
+        const gc = require("node:vm").runInNewContext("gc");
+        for (let round = 0; first.deref(); round++) {
+          assert(round < 10, "the first request's context is retained");
+          await request({ who: "later" }, () =>
+            Promise.all(Array.from({ length: 8 }, () => client.describe("context"))));
+          await sleep(10);
+          gc();
+        }""")

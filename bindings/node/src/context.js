@@ -1,0 +1,16 @@
+// Keeps the work that callers share out of each caller's AsyncLocalStorage context.
+"use strict";
+
+const { AsyncResource } = require("node:async_hooks");
+
+/**
+ * Gives a function that runs work in the current context. The parts of a client call this in their
+ * constructors, and so capture the context of connect().
+ * @returns {<T>(work: () => T) => T}
+ */
+function captureContext() {
+  const resource = new AsyncResource("Holdfast");
+  return (work) => resource.runInAsyncScope(work);
+}
+
+module.exports = { captureContext };
