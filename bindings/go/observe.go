@@ -48,11 +48,16 @@ func (o *observer) run(ctx context.Context) error {
 	d := &o.client.cell.descriptors
 	defer d.enter(&d.waiters, o)()
 	for {
+		// The pauses count from here, so they apply only if a new cursor is behind at once.
 		began := now()
-		if err := o.follow(ctx); err != nil && !hasCode(err, "compacted") {
+		switch err := o.follow(ctx); {
+		case err == nil:
+			sleep(ctx, began+shortWait-now())
+		case hasCode(err, "compacted"):
+			sleep(ctx, began+beat(defaultTTL)-now())
+		default:
 			return err
 		}
-		sleep(ctx, began+shortWait-now()) // don't spin if each new cursor is behind at once
 	}
 }
 
