@@ -26,9 +26,6 @@ const (
 
 var node, unrelatedNode = os.Getenv("NODE"), os.Getenv("UNRELATED_NODE")
 
-// This compiles only while Error has exactly these fields, which unkeyed literals rely on.
-var _ = holdfast.Error(struct{ Code, Message string }{})
-
 func must[T any](value T, err error) T {
 	if err != nil {
 		panic(err)
@@ -106,6 +103,15 @@ func TestAValueKeepsItsBytesAndATermOutlivesTheContextOfItsCampaign(t *testing.T
 	}
 }
 
+func TestCampaignFailsForAValueThatIsTooLarge(t *testing.T) {
+	ctx, c := begin(t), connect(t, node)
+	for _, size := range []int{64<<10 + 1, 8 << 20} {
+		if _, err := c.Campaign(ctx, t.Name(), strings.Repeat("x", size)); codeOf(err) == "" {
+			t.Errorf("%d bytes gave %v", size, err)
+		}
+	}
+}
+
 func TestCampaignRejectsTheOptionsOfOtherKindsOfLock(t *testing.T) {
 	ctx, c := begin(t), connect(t, node)
 	for _, option := range []holdfast.Option{holdfast.WithShared(), holdfast.WithNames("other"),
@@ -176,8 +182,16 @@ func TestWithoutTheHeaderAReadAsksTheAddressForItsCell(t *testing.T) {
 			t.Errorf("%v shows a vacancy", endpoints)
 		}
 	}
-	if _, err := connect(t, other, own).Leader(ctx, t.Name()); !errors.Is(err, holdfast.ErrUnavailable) {
+	_, err := connect(t, other, own).Leader(ctx, t.Name())
+	if !errors.Is(err, holdfast.ErrUnavailable) {
 		t.Errorf("two cells gave %v", err)
+	}
+}
+
+func TestErrorKeepsTheTwoFieldsThatUnkeyedLiteralsRelyOn(t *testing.T) {
+	got := fmt.Sprintf("%+v", holdfast.Error{Code: "a", Message: "b"})
+	if got != "{Code:a Message:b}" {
+		t.Error(got)
 	}
 }
 
@@ -194,13 +208,12 @@ func TestALossToAForeignCellStillWrapsThatCellsError(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			ctx := begin(t)
 			var isForeign atomic.Bool
-			var batches, singles atomic.Int32
+			var singles atomic.Int32
 			c := connect(t, proxy(t, func(w http.ResponseWriter, r *http.Request) {
 				switch {
 				case !isForeign.Load() || !strings.HasSuffix(r.URL.Path, "/renew"):
 					forward(w, r, node)
 				case r.URL.Path == "/v1/renew":
-					batches.Add(1)
 					respond(w, r)
 				default:
 					singles.Add(1)
@@ -212,7 +225,7 @@ func TestALossToAForeignCellStillWrapsThatCellsError(t *testing.T) {
 			err := g.Release()
 			if !errors.Is(err, holdfast.ErrLost) || codeOf(err) != "leaseNotFound" ||
 				!strings.Contains(err.Error(), "before the deadline") || singles.Load() > 0 {
-				t.Fatalf("%v, after %d batches and %d single renewals", err, batches.Load(), singles.Load())
+				t.Fatalf("%v, after %d single renewals", err, singles.Load())
 			}
 		})
 	}
