@@ -9,13 +9,14 @@ import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionStage;
 import java.util.concurrent.Executor;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Function;
 
 /**
  * Takes locks from one cell. All threads may share it. Each hold has a session to itself, so two
- * threads exclude each other as two machines do, and no lock is reentrant.
+ * threads exclude each other as two machines do. Only {@link #reentrantLock} is reentrant.
  *
  * <p>An interrupt ends a wait at once. A call fails with the code unavailable if the cell opens no
  * session for 30 s.
@@ -82,9 +83,53 @@ public final class Client implements AutoCloseable {
     return await(name, options, millisOf(timeout));
   }
 
-  /** Waits without a thread. To give up, cancel the future, or give it a timeout. */
+  /**
+   * Waits without a thread. The caller must release the grant, so prefer {@link #withLockAsync}.
+   *
+   * <p>To give up, call {@code cancel} or {@code orTimeout} on <em>this</em> future, as in {@code
+   * lockAsync(...).orTimeout(...).thenCompose(work)}. A timeout on a derived future, as in {@code
+   * lockAsync(...).thenCompose(work).orTimeout(...)}, doesn't cancel the wait: the grant arrives
+   * later, no stage runs, and the lock stays held until the client is closed. {@code get(timeout)}
+   * cancels nothing either.
+   */
   public CompletableFuture<Grant> lockAsync(String name, LockOptions options) {
     return start(name, options, FOR_EVER_MS, Loop.BLOCKING);
+  }
+
+  /**
+   * Acquires the lock without blocking, calls {@code work}, and releases the lock when the stage
+   * that {@code work} returns is complete. The work is called on a thread of the library that has
+   * nothing else to do, so it may block.
+   *
+   * <p>The returned future completes after the release, with the outcome of the work. Work that
+   * throws or returns null has failed. If the lock was lost, the future fails with {@link
+   * LockLostException}, which is added as a suppressed exception if the work has failed too. A loss
+   * doesn't stop the work: watch {@link Grant#lost}. {@link #close} counts as a loss, or fails the
+   * future with the code closed if the lock has not been granted yet.
+   *
+   * <p>If you cancel or complete the returned future before the grant, for example with {@code
+   * orTimeout}, the wait is cancelled and the work never starts. Work that has started is not
+   * cancelled, and keeps the lock until its stage is complete. A timeout on a derived future
+   * cancels nothing: the work still runs, and the lock is then released. Don't put a timeout on the
+   * stage that the work returns, because the lock would be released while the work continues.
+   */
+  public <T> CompletableFuture<T> withLockAsync(String name, LockOptions options,
+      Function<? super Grant, ? extends CompletionStage<T>> work) {
+    return new LockedWork<T>(work).runAfter(lockAsync(name, options));
+  }
+
+  /** Returns a new reentrant, exclusive lock with the default options. */
+  public DistributedLock reentrantLock(String name) {
+    return reentrantLock(name, LockOptions.defaults());
+  }
+
+  /**
+   * Returns a new {@link java.util.concurrent.locks.Lock} that acquires the lock with these
+   * options. It is reentrant per object, so keep the object and share it among your threads.
+   */
+  public DistributedLock reentrantLock(String name, LockOptions options) {
+    return new DistributedLock(this, cell.log, Objects.requireNonNull(name, "name"),
+        Objects.requireNonNull(options, "options"));
   }
 
   /** Says who holds the lock, and how many wait. It needs no session, and gives the cell 30 s. */
@@ -120,7 +165,7 @@ public final class Client implements AutoCloseable {
     return Leader.of(read(call -> cell.askOwn(request, call)));
   }
 
-  /** Returns an observer of the election. It sends nothing until {@link Observer#next}. */
+  /** Returns an observer of the election. It sends nothing until you call its next(). */
   public Observer observe(String name) {
     return new Observer(cell, scope, Objects.requireNonNull(name, "name"));
   }
@@ -152,15 +197,20 @@ public final class Client implements AutoCloseable {
     try {
       return Optional.ofNullable(Loop.await(result));
     } catch (InterruptedException interrupted) {
-      if (!result.cancel(false)) {
-        result.thenAcceptAsync(Client::abandon, Loop.MAIN);
-      }
+      giveUp(result);
       throw interrupted;
     }
   }
 
+  /** Cancels the wait, or releases a grant that has arrived meanwhile. */
+  static void giveUp(CompletableFuture<Grant> result) {
+    if (!result.cancel(false)) {
+      result.thenAcceptAsync(Client::abandon, Loop.MAIN);
+    }
+  }
+
   /** The future gives null if the lock stays taken. It is completed on `completing`. */
-  private CompletableFuture<Grant> start(
+  CompletableFuture<Grant> start(
       String name, LockOptions options, long timeoutMs, Executor completing) {
     var wish = new Session.Wish(options.body(name, timeoutMs > 0), timeoutMs);
     var result = new CompletableFuture<Grant>();

@@ -82,6 +82,12 @@ public final class Grant implements AutoCloseable {
     }
   }
 
+  /** Only after held() has returned false. */
+  LockLostException whyNotHeld() {
+    return new LockLostException(lease.whyEnded() instanceof LockLostException loss
+        ? loss.getCause() : new IllegalStateException("its grant has been released"));
+  }
+
   /** For a grant that the program never saw. */
   void abandon() {
     lease.tokens.clear();

@@ -20,6 +20,8 @@ import java.util.function.Supplier;
 /** The package's threads. All clients share them, and they end when there is nothing to do. */
 final class Loop {
   private static final long IDLE_MS = 1000;
+  // A delay near Long.MAX_VALUE ns can overflow in the JDK's queue, and hold up tasks that are due.
+  private static final long LONGEST_DELAY_MS = TimeUnit.DAYS.toMillis(100 * 365);
   private static final DelayQueue<RunnableScheduledFuture<?>> URGENT = new DelayQueue<>();
   private static final ScheduledThreadPoolExecutor TIMERS = timers();
 
@@ -39,7 +41,7 @@ final class Loop {
   private Loop() {}
 
   static Future<?> after(long ms, Runnable task) {
-    return TIMERS.schedule(task, ms, TimeUnit.MILLISECONDS);
+    return TIMERS.schedule(task, Math.min(ms, LONGEST_DELAY_MS), TimeUnit.MILLISECONDS);
   }
 
   /** Once due, the task overtakes all others: renewals must not queue behind a burst of calls. */

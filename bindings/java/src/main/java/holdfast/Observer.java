@@ -64,7 +64,7 @@ public final class Observer implements AutoCloseable {
     }
   }
 
-  /** Closes the observer's connection. A call of {@link #next} that is waiting then throws. */
+  /** Closes the observer's connection. A call of next() that is waiting then throws. */
   @Override
   public void close() {
     Loop.MAIN.execute(

@@ -1,5 +1,5 @@
 /**
- * Locks from a Holdfast cell, over its HTTP API. Begin with {@link holdfast.Client}.
+ * Locks and elections from a Holdfast cell, over its HTTP API. Begin with {@link holdfast.Client}.
  *
  * <p>The layers, from the top: a Client gives each hold a Session of its own. A Session makes the
  * changes of one Lease, which keeps the deadline. One Renewer renews all leases. For any other

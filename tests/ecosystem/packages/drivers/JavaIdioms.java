@@ -1,0 +1,468 @@
+import static java.util.concurrent.CompletableFuture.completedFuture;
+import static java.util.concurrent.CompletableFuture.failedFuture;
+import static java.util.concurrent.TimeUnit.DAYS;
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+import static java.util.concurrent.TimeUnit.NANOSECONDS;
+import static java.util.concurrent.TimeUnit.SECONDS;
+
+import holdfast.Client;
+import holdfast.DistributedLock;
+import holdfast.Grant;
+import holdfast.HoldfastException;
+import holdfast.Leader;
+import holdfast.LockLostException;
+import holdfast.LockOptions;
+import holdfast.Observer;
+import java.io.BufferedReader;
+import java.io.InputStreamReader;
+import java.io.UncheckedIOException;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Objects;
+import java.util.Optional;
+import java.util.concurrent.Callable;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionStage;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.ForkJoinPool;
+import java.util.concurrent.Future;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.Semaphore;
+import java.util.concurrent.TimeoutException;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.locks.LockSupport;
+import java.util.function.Consumer;
+import java.util.function.Function;
+
+/** The cases of java_idioms_test.py. Each public method is one, and is a verb of driver.py. */
+final class JavaIdioms {
+  private static final long PATIENCE_S = 30;
+  // No case passes because a lease expires.
+  private static final LockOptions OPTIONS = LockOptions.defaults().withTtl(Duration.ofMinutes(10));
+  private static final LockOptions SOON_LOST = OPTIONS.withMaxHold(Duration.ofMillis(300));
+  private static final Client RIVAL = Client.connect();
+
+  private final Client client = Client.connect();
+  private final String name;
+  private final DistributedLock lock;
+  private int counter; // guarded by lock
+
+  private interface Action {
+    void run() throws Exception;
+  }
+
+  /** A call on a thread of its own. */
+  private static final class Task<T> extends FutureTask<T> {
+    final Thread thread = new Thread(this);
+
+    Task(Callable<T> call) {
+      super(call);
+      thread.start();
+    }
+  }
+
+  private JavaIdioms(String name) {
+    this.name = name;
+    lock = client.reentrantLock(name, OPTIONS);
+  }
+
+  // -- withLockAsync ------------------------------------------------------------------------------
+
+  public void workRunsUnderTheLockWhichIsFreeWhenTheFutureCompletes() throws Exception {
+    // Both callbacks block on the client, so they would hang on its own thread.
+    var result = withLock(grant -> completedFuture(holders().equals(List.of(grant.token()))))
+        .thenApply(wasHeld -> List.of(wasHeld, holders()));
+    expect(List.of(true, List.of()), get(result));
+  }
+
+  public void workNeverStartsIfTheFutureCompletesBeforeTheGrant() throws Exception {
+    var starts = new AtomicInteger();
+    Grant first = RIVAL.lock(name, OPTIONS);
+    for (var giveUp : List.<Consumer<CompletableFuture<Integer>>>of(each -> each.cancel(true),
+        each -> each.orTimeout(1, MILLISECONDS), each -> each.completeOnTimeout(0, 1, MILLISECONDS),
+        each -> each.complete(0))) {
+      var result = withLock(grant -> completedFuture(starts.incrementAndGet()));
+      awaitWaiters(1);
+      giveUp.accept(result);
+      awaitWaiters(0);
+    }
+    first.close();
+    expect(List.of(), holders());
+    expect(0, starts.get());
+  }
+
+  public void cancellingAtAnyMomentLeavesNoGrant() throws Exception {
+    for (int i = 0; i < 60; i++) {
+      var result = withLock(grant -> completedFuture(0));
+      LockSupport.parkNanos(i * 200_000L);
+      result.cancel(true);
+    }
+    expectFree();
+  }
+
+  public void timeoutOfDerivedFutureStillReleasesTheLock() throws Exception {
+    Grant first = RIVAL.lock(name, OPTIONS);
+    var result = withLock(grant -> completedFuture("done"));
+    awaitWaiters(1);
+    failure(TimeoutException.class, result.thenApply(String::length).orTimeout(1, MILLISECONDS));
+    first.close();
+    expect("done", get(result));
+    expect(List.of(), holders());
+  }
+
+  public void startedWorkKeepsTheLockUntilItsStageIsComplete() throws Exception {
+    var started = new CompletableFuture<Grant>();
+    var stage = new CompletableFuture<Void>();
+    var result = withLock(grant -> {
+      started.complete(grant);
+      return stage.minimalCompletionStage();
+    });
+    final Grant grant = get(started);
+    failure(TimeoutException.class, result.orTimeout(1, MILLISECONDS));
+    expect(Optional.empty(), RIVAL.tryLock(name, Duration.ofMillis(300)));
+    expect(true, grant.held());
+    stage.complete(null);
+    expectFree();
+  }
+
+  public void failedWorkReleasesTheLock() throws Exception {
+    var error = new LinkageError();
+    expect(error, failure(Error.class, withLock(grant -> failedFuture(error))));
+    expect(error, failure(Error.class, withLock(grant -> {
+      throw error;
+    })));
+    failure(NullPointerException.class, withLock(grant -> null));
+    expect(List.of(), holders());
+  }
+
+  public void lossFailsTheFutureOrIsSuppressedByTheFailureOfTheWork() throws Exception {
+    failure(LockLostException.class, client.withLockAsync(name, SOON_LOST, Grant::lost));
+    var own = failure(ArithmeticException.class, client.withLockAsync(name, SOON_LOST,
+        grant -> grant.lost().thenCompose(loss -> failedFuture(new ArithmeticException()))));
+    expect(LockLostException.class, own.getSuppressed()[0].getClass());
+    failure(LockLostException.class, client.withLockAsync(name, SOON_LOST,
+        grant -> grant.lost().thenCompose(CompletableFuture::failedFuture)));
+  }
+
+  public void closingTheClientFailsRunningAndWaitingWork() throws Exception {
+    var started = new CompletableFuture<Void>();
+    final var running = withLock(grant -> {
+      started.complete(null);
+      return grant.lost();
+    });
+    get(started);
+    var waiting = withLock(grant -> completedFuture(0));
+    awaitWaiters(1);
+    client.close();
+    expect("closed", failure(HoldfastException.class, waiting).code);
+    expect("closed", failure(HoldfastException.class, withLock(Grant::lost)).code);
+    failure(LockLostException.class, running);
+  }
+
+  // -- reentrantLock ------------------------------------------------------------------------------
+
+  public void lockIsReentrantPerObjectAndOwnedByOneThread() throws Exception {
+    lock.lock();
+    final long token = lock.grant().token();
+    lock.lockInterruptibly();
+    expect(true, lock.tryLock() && lock.tryLock(0, SECONDS));
+    expect(false, client.reentrantLock(name).tryLock());
+    expect(false, get(new Task<>(lock::tryLock)));
+    failure(IllegalMonitorStateException.class, new Task<>(lock::grant));
+    get(new Task<>(() -> thrown(IllegalMonitorStateException.class, lock::unlock)));
+    for (int i = 0; i < 4; i++) {
+      expect(List.of(token), holders());
+      lock.unlock();
+    }
+    expect(List.of(), holders());
+    thrown(IllegalMonitorStateException.class, lock::unlock);
+    thrown(UnsupportedOperationException.class, lock::newCondition);
+  }
+
+  public void threadsThatShareTheObjectExcludeEachOtherInSharedModeToo() throws Exception {
+    DistributedLock shared = client.reentrantLock(name, OPTIONS.shared());
+    final Grant reader = RIVAL.lock(name, OPTIONS.shared());
+    var tasks = new ArrayList<Task<Void>>();
+    for (int i = 0; i < 12; i++) {
+      tasks.add(new Task<>(() -> {
+        shared.lock();
+        int before = counter;
+        expect(List.of(reader.token(), shared.grant().token()), holders());
+        counter = before + 1;
+        shared.unlock();
+        return null;
+      }));
+    }
+    for (var task : tasks) {
+      get(task);
+    }
+    expect(12, counter);
+    reader.close();
+  }
+
+  public void interruptedLockKeepsItsPlaceAndTheInterruptStatus() throws Exception {
+    final Grant first = RIVAL.lock(name, OPTIONS);
+    var waiter = new Task<>(() -> {
+      lock.lock();
+      long token = lock.grant().token();
+      lock.unlock();
+      return Thread.interrupted() ? token : Long.MAX_VALUE;
+    });
+    awaitWaiters(1);
+    final var later = RIVAL.lockAsync(name, OPTIONS);
+    awaitWaiters(2);
+    waiter.thread.interrupt();
+    expect(false, client.reentrantLock(name).tryLock(200, MILLISECONDS));
+    first.close();
+    try (Grant last = get(later)) {
+      expect(true, get(waiter) < last.token());
+    }
+  }
+
+  public void interruptStatusOnEntryAffectsOnlyTheInterruptibleMethods() throws Exception {
+    for (int holds = 0; holds < 2; holds++) {
+      for (var call : List.<Action>of(lock::lockInterruptibly, () -> lock.tryLock(0, SECONDS))) {
+        Thread.currentThread().interrupt();
+        thrown(InterruptedException.class, call);
+        expect(false, Thread.interrupted());
+      }
+      Thread.currentThread().interrupt();
+      expect(true, lock.tryLock() && Thread.interrupted());
+    }
+    Thread.currentThread().interrupt();
+    lock.unlock();
+    lock.unlock();
+    expect(true, Thread.interrupted());
+    expect(List.of(), holders());
+  }
+
+  public void interruptWithdrawsTheWaiter() throws Exception {
+    Grant first = RIVAL.lock(name, OPTIONS);
+    for (var call : List.<Action>of(
+        lock::lockInterruptibly, () -> lock.tryLock(Long.MAX_VALUE, DAYS))) {
+      var waiter = new Task<>(
+          () -> thrown(InterruptedException.class, call) != null && !Thread.interrupted());
+      awaitWaiters(1);
+      waiter.thread.interrupt();
+      expect(true, get(waiter));
+      awaitWaiters(0);
+    }
+    first.close();
+    expect(true, lock.tryLock());
+  }
+
+  public void interruptAtAnyMomentLeavesNoGrant() throws Exception {
+    for (int i = 0; i < 60; i++) {
+      var task = new Task<>(() -> {
+        try {
+          lock.lockInterruptibly();
+          lock.unlock();
+        } catch (InterruptedException interrupted) {
+          thrown(IllegalMonitorStateException.class, lock::grant);
+        }
+        return null;
+      });
+      LockSupport.parkNanos(i * 200_000L);
+      task.thread.interrupt();
+      get(task);
+    }
+    expectFree();
+  }
+
+  public void everyTimeoutGetsFreeLocksAndOnlyThose() throws Exception {
+    for (long ns : new long[] {Long.MIN_VALUE, -1, 0, 1, 999_999, 300_000_000}) {
+      expect(true, lock.tryLock(ns, NANOSECONDS));
+      lock.unlock();
+      final Grant taken = RIVAL.lock(name, OPTIONS);
+      long beganNs = System.nanoTime();
+      expect(false, lock.tryLock(ns, NANOSECONDS));
+      expect(true, System.nanoTime() - beganNs >= ns);
+      awaitWaiters(0);
+      taken.close();
+    }
+    expect(true, lock.tryLock(Long.MAX_VALUE, DAYS));
+  }
+
+  public void oneTimeoutCoversOtherThreadsAndTheCell() throws Exception {
+    final Grant taken = RIVAL.lock(name, OPTIONS);
+    var first = new Task<>(() -> lock.tryLock(3, SECONDS));
+    awaitWaiters(1);
+    long beganNs = System.nanoTime();
+    expect(false, lock.tryLock(3, SECONDS));
+    expect(false, get(first));
+    long tookMs = NANOSECONDS.toMillis(System.nanoTime() - beganNs);
+    expect("in time", tookMs >= 3000 && tookMs < 5500 ? "in time" : tookMs);
+    taken.close();
+  }
+
+  public void unreachableCellIsTimeoutAndRejectionIsError() throws Exception {
+    try (var lonely = Client.connect(List.of(System.getenv("DEAD_ENDPOINT")))) {
+      expect(false, lonely.reentrantLock(name).tryLock(1, MILLISECONDS));
+    }
+    DistributedLock invalid = client.reentrantLock("");
+    expect("invalidArgument", codeOf(invalid::lock));
+    expect("invalidArgument", codeOf(() -> invalid.tryLock(1, NANOSECONDS)));
+    thrown(IllegalMonitorStateException.class, invalid::unlock);
+    client.close();
+    expect("closed", codeOf(lock::lock));
+  }
+
+  public void lossFailsReentryAndTheOutermostUnlockAndLeavesTheObjectUsable() throws Exception {
+    DistributedLock brief =
+        client.reentrantLock(name, OPTIONS.withMaxHold(Duration.ofMillis(1500)));
+    brief.lock();
+    brief.lock();
+    get(brief.grant().lost());
+    for (var call : List.<Action>of(
+        brief::lock, brief::lockInterruptibly, brief::tryLock, () -> brief.tryLock(1, SECONDS))) {
+      expect("leaseLost", codeOf(call));
+    }
+    brief.unlock();
+    final long token = brief.grant().token();
+    expect("leaseLost", codeOf(brief::unlock));
+    thrown(IllegalMonitorStateException.class, brief::unlock);
+    expect(true, get(new Task<>(() -> {
+      brief.lock();
+      return brief.grant().token() > token;
+    })));
+  }
+
+  public void waitingPoolThreadRunsNoOtherTask() throws Exception {
+    var otherWorker = new Semaphore(0);
+    var isBusy = new CompletableFuture<Void>();
+    ForkJoinPool.commonPool().execute(() -> {
+      isBusy.complete(null);
+      otherWorker.acquireUninterruptibly();
+    });
+    get(isBusy);
+    final Grant first = RIVAL.lock(name, OPTIONS);
+    var forked = new CompletableFuture<CompletableFuture<Boolean>>();
+    CompletableFuture.runAsync(() -> {
+      forked.complete(CompletableFuture.supplyAsync(lock::tryLock));
+      lock.lock();
+      lock.unlock();
+    });
+    awaitWaiters(1);
+    otherWorker.release();
+    expect(false, get(get(forked)));
+    first.close();
+  }
+
+  // -- observe ------------------------------------------------------------------------------------
+
+  public void closingTheObserverUnblocksNext() throws Exception {
+    Observer observer = client.observe(name);
+    expect(Optional.empty(), observer.next());
+    var waiter = new Task<>(observer::next);
+    awaitBlocked(waiter);
+    observer.close();
+    expect("closed", failure(HoldfastException.class, waiter).code);
+    expect("closed", thrown(HoldfastException.class, observer::next).code);
+    observer.close();
+  }
+
+  public void interruptedObserverRemainsUsable() throws Exception {
+    try (Observer observer = client.observe(name)) {
+      Thread.currentThread().interrupt();
+      thrown(InterruptedException.class, observer::next);
+      expect(Optional.empty(), observer.next());
+      var waiter = new Task<>(observer::next);
+      awaitBlocked(waiter);
+      waiter.thread.interrupt();
+      failure(InterruptedException.class, waiter);
+      Grant grant = client.campaign(name, "a", OPTIONS);
+      Leader leader = get(new Task<>(observer::next)).orElseThrow();
+      expect(grant.token(), leader.token());
+      leader.valueBytes()[0] = 0;
+      expect(client.leader(name), Optional.of(leader));
+    }
+  }
+
+  // -- helpers ------------------------------------------------------------------------------------
+
+  private <T> CompletableFuture<T> withLock(Function<Grant, CompletionStage<T>> work) {
+    return client.withLockAsync(name, OPTIONS, work);
+  }
+
+  private List<Long> holders() {
+    try {
+      return RIVAL.describe(name).holders().stream().map(holder -> holder.token()).toList();
+    } catch (HoldfastException | InterruptedException error) {
+      throw new AssertionError(error);
+    }
+  }
+
+  private void expectFree() throws Exception {
+    RIVAL.tryLock(name, Duration.ofSeconds(PATIENCE_S), OPTIONS).orElseThrow().close();
+  }
+
+  private void awaitWaiters(int count) throws Exception {
+    await(() -> RIVAL.describe(name).waiters() == count, count + " waiters");
+  }
+
+  private static void awaitBlocked(Task<?> task) throws Exception {
+    await(() -> task.thread.getState() == Thread.State.WAITING, "a blocked thread");
+  }
+
+  private static void await(Callable<Boolean> condition, String what) throws Exception {
+    long beganNs = System.nanoTime();
+    while (!condition.call()) {
+      if (System.nanoTime() - beganNs > SECONDS.toNanos(PATIENCE_S)) {
+        throw new AssertionError("timed out waiting for " + what);
+      }
+      Thread.sleep(10);
+    }
+  }
+
+  private static <T> T get(Future<T> future) throws Exception {
+    return future.get(PATIENCE_S, SECONDS);
+  }
+
+  private static void expect(Object expected, Object actual) {
+    if (!Objects.equals(expected, actual)) {
+      throw new AssertionError("expected " + expected + ", but got " + actual);
+    }
+  }
+
+  private static <T extends Throwable> T thrown(Class<T> type, Action action) {
+    try {
+      action.run();
+    } catch (Exception error) {
+      if (type.isInstance(error)) {
+        return type.cast(error);
+      }
+      throw new AssertionError("expected " + type + ", but got " + error, error);
+    }
+    throw new AssertionError("expected " + type);
+  }
+
+  private static <T extends Throwable> T failure(Class<T> type, Future<?> future) {
+    return type.cast(thrown(ExecutionException.class, () -> get(future)).getCause());
+  }
+
+  private static String codeOf(Action action) {
+    return ((HoldfastException) thrown(UncheckedIOException.class, action).getCause()).code;
+  }
+
+  private static String outcome(String method) {
+    var idioms = new JavaIdioms(method);
+    try {
+      JavaIdioms.class.getMethod(method).invoke(idioms);
+      return "ok";
+    } catch (ReflectiveOperationException error) {
+      error.printStackTrace();
+      return "failed " + error.getCause();
+    } finally {
+      idioms.client.close();
+    }
+  }
+
+  /** Gives each case a thread. */
+  public static void main(String[] args) {
+    new BufferedReader(new InputStreamReader(System.in)).lines().forEach(line -> {
+      String[] words = line.split(" ");
+      new Thread(() -> System.out.println(words[0] + " " + outcome(words[1]))).start();
+    });
+  }
+}
