@@ -101,8 +101,10 @@ class Watch {
     const { error, items = [], upto, more } =
       await this._read({ path, waitMs, check: checkPage("upto") });
     if (error && !hasCode(error, "compacted")) throw error;
-    // Only the current state matters, so a new cursor skips any backlog.
-    this._cursor = error || more ? undefined : upto;
+    // After the cursor 0 of an empty cell, a node omits compacted events without an error.
+    const mayHaveGap = error || (this._cursor === "0" && upto !== "0");
+    // Only the current state matters, so a new cursor also skips any backlog.
+    this._cursor = mayHaveGap || more ? undefined : upto;
     if (items.length > 0 || now() >= began + waitMs) this._earlyResponses = 0;
     else await sleep(pauseMs(this._earlyResponses++, LONGEST_PAUSE_MS), this._signals);
     return items.length > 0;

@@ -129,3 +129,22 @@ def test_an_observer_backs_off_from_polls_that_return_at_once(run, cell, stack, 
         setTimeout(() => observer.return(), 500);
         assert.equal((await observer.next()).done, true);""", GATEWAY=gateway.address)
     assert next(polls) <= 12
+
+
+def test_an_observer_of_an_empty_cell_finds_a_leader_whose_grant_was_compacted(run, api, stack):
+    """A poll with after=0 gets what is left of the history, and never the error `compacted`."""
+    gateway, session = stack.enter_context(Gateway(api.address)), api.open()
+    revisions = iter(["0"])
+
+    def rule(step, forward):
+        if step.startswith("keys") and (revision := next(revisions, None)):
+            return 200, json.dumps({"revision": revision, "items": [], "more": False}).encode()
+        if "&after=0&" not in step:
+            return forward()
+        session.hold({"name": "gap", "kind": "election"}, value="unseen")
+        page = {"upto": api.get("keys").body["revision"], "items": [], "more": False}
+        return 200, json.dumps(page).encode()
+    gateway.rule = rule
+    run("""const observer = connect(process.env.GATEWAY).observe("gap");
+        assert.equal((await observer.next()).value, null);
+        assert.equal((await observer.next()).value?.value, "unseen");""", GATEWAY=gateway.address)
