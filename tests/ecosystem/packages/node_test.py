@@ -9,6 +9,7 @@ from cell import own_address
 from secured import Ca
 
 PRELUDE = 'const assert = require("node:assert/strict"), { connect } = require("holdfast");'
+WATCHDOG = 'setTimeout(() => assert.fail("still running after 90 s"), 90000).unref();'
 
 
 @pytest.fixture(name="run")
@@ -17,8 +18,9 @@ def fixture_run(commands, cell):
     HOLDFAST_ENDPOINTS leads nowhere; CELL names the cell."""
     def run(body, **env):
         return installed.run(
-            "node", "-e", f"{PRELUDE} process.exitCode = 13; (async ({{ CELL, CA }}) => {{ {body} "
-            "})(process.env).then(() => { process.exitCode = 0; })",
+            "node", "-e", f"{PRELUDE} {WATCHDOG} process.exitCode = 13;"
+            f"(async ({{ CELL, CA }}) => {{ {body} }})(process.env)"
+            ".then(() => { process.exitCode = 0; })",
             cwd=commands("node")[0][1].parent, HOLDFAST_ENDPOINTS=f"{own_address()}:7299",
             CELL=cell.endpoints, **env)
     return run
@@ -118,7 +120,7 @@ def test_a_number_or_a_signal_as_options_gets_one_warning_and_is_ignored(run):
           const fixed = /^(describe|leader|observe)/.test(form) ? "signal: AbortSignal.timeout(7)"
             : "ttlMs: 7"; // as a TTL, 7 would be rejected
           const shown = said.splice(0).map((line) => /options: write (.*? }.*?\\))/.exec(line)[1]);
-          assert.deepEqual(shown, [fixed, "signal"].map((each) => form.replace("X", `{ ${each} }`)));
+          assert.deepEqual(shown, [fixed, "signal"].map((key) => form.replace("X", `{ ${key} }`)));
         }""")
 
 
