@@ -82,7 +82,8 @@ func (o *observer) follow(ctx context.Context) error {
 		if page.Upto == cursor {
 			sleep(ctx, page.sent+shortWait-now()) // don't spin if a proxy responds without waiting
 		}
-		cursor, mayHaveChanged = page.Upto, len(page.Items) > 0
+		// A new cell's revision is 0, and a poll after 0 omits compacted events without an error.
+		cursor, mayHaveChanged = page.Upto, len(page.Items) > 0 || cursor == "0"
 	}
 }
 

@@ -165,6 +165,31 @@ func TestTheErrorOfObserveSaysWhyItReturned(t *testing.T) {
 	}
 }
 
+func TestAnObserverOfANewCellFindsALeaderWhoseEventsWereCompacted(t *testing.T) {
+	ctx, cancel := context.WithCancel(begin(t))
+	defer cancel()
+	c := connect(t, proxy(t, func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/v1/keys":
+			fmt.Fprint(w, `{"revision":"0","items":[],"more":false}`)
+		case "/v1/events":
+			fmt.Fprint(w, `{"upto":"9","items":[],"more":false}`)
+		default:
+			forward(w, r, node)
+		}
+	}))
+	err := c.Observe(ctx, t.Name(), func(leader *holdfast.Leader) {
+		if leader == nil {
+			must(c.Campaign(ctx, t.Name(), ""))
+		} else {
+			cancel()
+		}
+	})
+	if !errors.Is(err, context.Canceled) {
+		t.Fatal(err)
+	}
+}
+
 func TestWithoutTheHeaderAReadAsksTheAddressForItsCell(t *testing.T) {
 	ctx := begin(t)
 	must(connect(t, node).Campaign(ctx, t.Name(), "own"))
