@@ -122,8 +122,10 @@ kj::Promise<void> Api::serve(rpc::BufferedStream& stream,
   const auto lane = std::make_shared<AnswerQueue::Lane>(AnswerQueue::Lane{connection});
   const auto respond = [this, lane](Request request) { return answer(lane, std::move(request)); };
   const auto must_end = [connection] { return is_near_expiry(connection->proof()); };
-  return serve_connection(timer_, stream,
-                          {.answer = respond, .refuse = refuse_bytes, .must_end = must_end});
+  const auto cell = [this] { return service_.view().cell; };
+  return serve_connection(
+      timer_, stream,
+      {.answer = respond, .refuse = refuse_bytes, .must_end = must_end, .cell = cell});
 }
 
 // For each request, because a ban also reaches connections that are open.

@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include <ctime>
+#include <iterator>
 #include <utility>
 
 #include "daemon/http/parser.h"
@@ -41,7 +42,7 @@ std::string_view reason_phrase(unsigned status) {
   }
 }
 
-std::string head_of(const Answer& answer) {
+std::string head_of(const Answer& answer, uint64_t cell) {
   thread_local std::pair<std::time_t, std::string> date;
   if (const std::time_t now = std::time(nullptr); now != date.first) {
     date = {now, fmt::format("{:%a, %d %b %Y %H:%M:%S}", fmt::gmtime(now))};
@@ -54,6 +55,7 @@ std::string head_of(const Answer& answer) {
     head.append("Content-Type: ").append(answer.type).append("\r\nContent-Length: ");
     head.append(std::to_string(answer.body.size())) += "\r\n";
   }
+  if (cell != 0) fmt::format_to(std::back_inserter(head), "Holdfast-Cell: {:016x}\r\n", cell);
   if (!answer.header.empty()) head += answer.header + "\r\n";
   if (answer.ends_connection) head += "Connection: close\r\n";
   return std::move(head += "Cache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\n\r\n");
@@ -134,7 +136,7 @@ class Connection final : private rpc::BufferedStream::Sink {
 
   kj::Promise<void> send(const Answer& answer, bool with_body) {
     if (answer.status == 0) return close();
-    queue(head_of(answer));
+    queue(head_of(answer, site_.cell()));
     if (with_body) queue(answer.body);
     if (answer.ends_connection) return close();
     if (stream_.input().size() == 0) return next_request();

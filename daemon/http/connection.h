@@ -21,6 +21,9 @@ struct Site {
   int64_t arrival_ms = kRequestArrivalMs;
   int64_t idle_ms = kIdleConnectionMs;
   std::function<bool()> must_end = [] { return false; };  // asked before each answer
+  // For the header Holdfast-Cell; 0 omits it. Asked when the answer is sent, because a node may
+  // join a cell while a request is open.
+  std::function<uint64_t()> cell = [] { return uint64_t{0}; };
 };
 
 // Resolves when the stream may be closed. The stream must outlive the promise.
