@@ -6,6 +6,7 @@
 // said and applied with what is durable.
 #pragma once
 
+#include <algorithm>
 #include <deque>
 #include <functional>
 #include <map>
@@ -163,5 +164,14 @@ base::Entry entry(uint64_t slot, base::Ballot ballot, const std::string& value,
                   base::EntryKind kind = base::EntryKind::kCommands);
 // The address of a node in these tests.
 std::string address(uint64_t id);
+
+inline bool contains(const std::string& text, const std::string& part) {
+  return text.find(part) != std::string::npos;
+}
+// Whether the node has logged a notice with these words.
+inline bool told(Cell& cell, uint64_t id, const std::string& words) {
+  return std::ranges::any_of(cell.node(id).notices,
+                             [&](const std::string& notice) { return contains(notice, words); });
+}
 
 }  // namespace holdfast::paxos::test

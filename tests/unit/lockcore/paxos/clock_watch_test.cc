@@ -2,8 +2,6 @@
 // and doesn't lead.
 #include <doctest/doctest.h>
 
-#include <algorithm>
-
 #include "tests/unit/lockcore/paxos/cell.h"
 
 using namespace holdfast;
@@ -31,12 +29,6 @@ void run(Cell& cell, int64_t ms, int64_t delay_ms = 0) {
     if (delay_ms == 0) cell.settle();
     cell.pass(kStep);
   }
-}
-
-bool told(Cell& cell, uint64_t id, const char* words) {
-  return std::ranges::any_of(cell.node(id).notices, [words](const std::string& notice) {
-    return notice.find(words) != std::string::npos;
-  });
 }
 
 ClockVerdict verdict(Cell& cell, uint64_t id) {

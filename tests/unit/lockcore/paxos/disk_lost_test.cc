@@ -11,14 +11,6 @@ using base::FoundingState;
 using base::NodeId;
 using base::Slot;
 
-namespace {
-
-bool contains(const std::string& text, const std::string& part) {
-  return text.find(part) != std::string::npos;
-}
-
-}  // namespace
-
 TEST_CASE("paxos: a wiped voter is refused, ends, and remembers that it may never vote") {
   Cell cell(3);
   cell.elect(1);

@@ -11,14 +11,6 @@ using base::Confirm;
 using base::FoundingState;
 using base::Slot;
 
-namespace {
-
-bool contains(const std::string& text, const std::string& part) {
-  return text.find(part) != std::string::npos;
-}
-
-}  // namespace
-
 TEST_CASE("paxos: three empty nodes found one cell, and elect a leader") {
   Cell cell(3, Cell::Start::kEmpty);
   cell.settle();

@@ -3,8 +3,6 @@
 // takes a damaged row's place is chosen.
 #include <doctest/doctest.h>
 
-#include <algorithm>
-
 #include "tests/unit/lockcore/paxos/cell.h"
 
 using namespace holdfast;
@@ -16,7 +14,7 @@ using base::Slot;
 
 namespace {
 
-void heartbeat(Cell& cell, uint64_t leader) {
+void send_heartbeat(Cell& cell, uint64_t leader) {
   cell.pass(51);
   cell.tick(leader);
 }
@@ -37,12 +35,6 @@ void live_on(Cell& cell) {
   }
 }
 
-bool told(Cell& cell, uint64_t id, const std::string& what) {
-  return std::ranges::any_of(cell.node(id).notices, [&](const std::string& notice) {
-    return notice.find(what) != std::string::npos;
-  });
-}
-
 }  // namespace
 
 TEST_CASE("paxos: a node with a damaged row votes again once a chosen value stands in its place") {
@@ -53,7 +45,7 @@ TEST_CASE("paxos: a node with a damaged row votes again once a chosen value stan
   cell.restart(3);
   CHECK(cell[3].mending() == Slot{3});
   CHECK(told(cell, 3, "neither promises nor accepts"));
-  heartbeat(cell, 1);
+  send_heartbeat(cell, 1);
   while (cell.deliver_if(everything) > 0) continue;
   // The value has come, but is not durable.
   CHECK(cell[3].chosen_upto() == Slot{5});
@@ -85,7 +77,7 @@ TEST_CASE("paxos: a node that mends accepts nothing, but gives the leader its wo
     cell.drop_if(is<Fetch>(3, 1));
     cell.flush(3);
     cell.deliver_if(is<HeartbeatReply>(3, 1));
-    heartbeat(cell, 1);
+    send_heartbeat(cell, 1);
   }
   CHECK(cell[3].mending() == Slot{3});
   CHECK(cell[1].confirmed() >= counter);
@@ -125,7 +117,7 @@ TEST_CASE("paxos: a damaged row that a quorum counts on is not forgotten") {
 TEST_CASE("paxos: a node that mends asks the others by itself: without its vote nobody may lead") {
   Cell cell(3);
   fill(cell);
-  heartbeat(cell, 1);  // 2 hears that all is chosen
+  send_heartbeat(cell, 1);  // 2 hears that all is chosen
   cell.settle();
   cell.crash(1);
   cell.crash(3);
@@ -171,7 +163,7 @@ TEST_CASE("paxos: a node without a record doesn't vote on what its log no longer
   cell.say(2, 3, Prepare{Ballot{50, NodeId{2}}, Slot{1}});
   cell.flush(3);
   CHECK(cell.count<Promise>(3) == 0);
-  heartbeat(cell, 1);
+  send_heartbeat(cell, 1);
   cell.settle();
   // It has all of it again, but not in state.db, and the log doesn't keep what it had trimmed.
   CHECK(cell.value_at(3, 5) == "d");
@@ -200,7 +192,7 @@ TEST_CASE("paxos: without a record, a log that was never trimmed says all there 
 TEST_CASE("paxos: a node that mends isn't handed over to, and keeps nobody from leading") {
   Cell cell(3);
   fill(cell);
-  heartbeat(cell, 1);
+  send_heartbeat(cell, 1);
   cell.settle();  // 2 hears that all is chosen
   cell.crash(3);
   cell.damage(3, 5);
@@ -243,7 +235,7 @@ TEST_CASE("paxos: a node that mends isn't counted on, whatever it answers") {
 TEST_CASE("paxos: an older build says that it mends when it is asked for its clock") {
   Cell cell(3);
   fill(cell);
-  heartbeat(cell, 1);
+  send_heartbeat(cell, 1);
   cell.settle();
   REQUIRE(cell[1].presence(NodeId{3}, cell.now()) == Presence::kVotes);
   cell.pass(600);

@@ -31,7 +31,7 @@ void run(Cell& cell, const std::vector<int64_t>& ahead_ms, int64_t delay_ms = 0)
   }
 }
 
-size_t told(Cell& cell, uint64_t id, const char* words) {
+size_t times_told(Cell& cell, uint64_t id, const char* words) {
   return static_cast<size_t>(std::ranges::count_if(
       cell.node(id).notices,
       [words](const std::string& notice) { return notice.find(words) != std::string::npos; }));
@@ -48,13 +48,13 @@ TEST_CASE(
   run(cell, {0, 3'600'000, -300});
   CHECK(cell[1].clock().wall_trouble == "node 2's is 3600.0 s ahead");
   CHECK(cell[2].clock().wall_trouble == "node 1's is 3600.0 s behind, node 3's is 3600.3 s behind");
-  CHECK(told(cell, 1, "wall clocks differ, node 2's is 3600.0 s ahead") == 1);
+  CHECK(times_told(cell, 1, "wall clocks differ, node 2's is 3600.0 s ahead") == 1);
   run(cell, {0, 800, 0});  // not told as well again yet: it may hover about a second
   CHECK_FALSE(cell[1].clock().wall_trouble.empty());
   run(cell, {0, 0, 0});
   CHECK(cell[1].clock().wall_trouble.empty());
-  CHECK(told(cell, 1, "node 2's wall clock agrees with this one's again") == 1);
-  CHECK(told(cell, 1, "wall clocks differ") == 1);
+  CHECK(times_told(cell, 1, "node 2's wall clock agrees with this one's again") == 1);
+  CHECK(times_told(cell, 1, "wall clocks differ") == 1);
 }
 
 TEST_CASE("wall clocks: a slow network accuses nobody") {
