@@ -1,12 +1,14 @@
 fs = import('fs')
-# Unit tests are not optimized, since it is the code under test that takes their time. The quick
+# Tests are hardly optimized, since it is the code under test that takes their time. The quick
 # tree runs them far more often than it compiles them.
 unoptimized = sanitized or is_quick ? [] : ['optimization=0']
-# Files of tests are compiled eight at once: they change one at a time, and repeat their local names.
-in_eights = together.length() == 0 ? [] : ['unity=on', 'unity_size=8']
-quickly = in_eights + unoptimized
-# Property tests compute much themselves.
-for_many_seeds = in_eights + (sanitized ? [] : ['optimization=1'])
+# For unit tests. Where there are many templates, -Og compiles faster than -O0, which generates code
+# for each of their small functions.
+quickly = is_quick ? [] : together + ['optimization=g']
+# Sanitizers need more memory, so the compiler gets eight files at a time.
+if sanitized and not is_quick
+  quickly = ['unity=on', 'unity_size=8']
+endif
 
 # Each folder adds its programs here, as PATH: {'run': [PROGRAM, ARGUMENTS], 'depends': [...]}.
 all_tests = {}

@@ -24,4 +24,4 @@ locks_tests = executable('locks_tests',
   ),
   dependencies: [locks_dep, doctest_main_dep], include_directories: root_inc,
   implicit_include_directories: false,
-  override_options: for_many_seeds)
+  override_options: quickly)

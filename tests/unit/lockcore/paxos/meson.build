@@ -34,4 +34,4 @@ paxos_tests = executable('paxos_tests',
     'witness.cc',
     dependencies: [paxos_dep, doctest_main_dep], include_directories: root_inc,
     implicit_include_directories: false,
-  override_options: for_many_seeds)
+  override_options: quickly)
