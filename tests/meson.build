@@ -29,8 +29,8 @@ if run_command(python, '-c', 'import pytest', check: false).returncode() != 0
     'Python with -Dpython_interpreter.')
 endif
 pytest = ['-B', '-m', 'pytest', '-q', '-p', 'no:cacheprovider']
-needed_in = {'packages': sleeping_clock, 'python': python_programs, 'releases': python_programs,
-  'lockctl': host_program, 'sim': holdfast_sim, 'bench': crowd}
+needed_in = {'packages': [sleeping_clock, candidate], 'python': python_programs,
+  'releases': python_programs, 'lockctl': host_program, 'sim': holdfast_sim, 'bench': crowd}
 foreach file : run_command('sh', '-c', 'find * -name "[a-z]*_test.py" | LC_ALL=C sort',
     check: true).stdout().split()
   # One run has all files of the packages, so each package is built once.

@@ -28,7 +28,9 @@ prepare() {
     ecosystem/packages | */http_clients_test.py)
       install_packages languages
       command -v npm >/dev/null || install_packages npm
-      unpack haproxy nginx ;;
+      unpack haproxy nginx
+      # The long election runs against the previous release, and needs no older one.
+      [[ -z ${HOLDFAST_LONG-} ]] || HOLDFAST_LONG='' prepare_releases ;;
     */balancer_test.py) unpack haproxy nginx libnginx-mod-stream ;;
     */dev_test.py) ;;
     ecosystem/packaging/*) install_packages wheel image shipped ${HOLDFAST_LONG:+fresh-root} ;;

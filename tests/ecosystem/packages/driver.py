@@ -4,6 +4,11 @@ A command is a line `ID VERB NAME=VALUE...`, and all commands run at the same ti
 `ID KIND TEXT`, with the kind ok, busy, cancelled, lost or failed. A grant that is lost says
 `ID/lost ok`. Times are in ms.
 
+`campaign` is answered like `lock`, and `leader` with a state: `vacant`, or the token, the value's
+bytes, the value as the client decodes it, and the owner's host and pid. Both values are in hex,
+after an `x`. `observe` says `ID/1 ok STATE`, `ID/2 ok STATE` and so on, and is answered when the
+observation is over. With `step=1`, it blocks after each state until it gets `next of=ID`.
+
 With DRIVER_LOGGER, the client's logger says `log ok TEXT`. The variable's value is what the logger
 does: prints, throws or hangs.
 """
@@ -17,6 +22,16 @@ import threading
 
 PATIENCE_S = 90
 Reply = collections.namedtuple("Reply", "kind text")
+Leader = collections.namedtuple("Leader", "token value text host pid")
+
+
+def leader_in(state):
+    """None for a vacancy."""
+    if state == "vacant":
+        return None
+    token, value, text, host, pid = state.split(" ")
+    return Leader(token, bytes.fromhex(value[1:]), bytes.fromhex(text[1:]).decode(errors="replace"),
+                  host, int(pid))
 
 
 class Call:
@@ -52,6 +67,34 @@ class Call:
 
     def cancel(self):
         self.driver.call("cancel", of=self.id).ok()
+
+
+class Observation(Call):
+    def __init__(self, driver, number):
+        super().__init__(driver, number)
+        self._taken = 0
+
+    @property
+    def is_over(self):
+        return self.driver.future(self.id).done()
+
+    def _state(self, number):
+        return self.driver.future(f"{self.id}/{number}")
+
+    def states(self):
+        """All that it has yielded so far."""
+        futures = map(self._state, itertools.count(1))
+        arrived = itertools.takewhile(lambda each: each.done(), futures)
+        return [leader_in(each.result().text) for each in arrived]
+
+    def next(self, timeout=PATIENCE_S):
+        """Waits for the first state that next() hasn't returned yet."""
+        self._taken += 1
+        state = self._state(self._taken)
+        concurrent.futures.wait([state, self.driver.future(self.id)], timeout,
+                                concurrent.futures.FIRST_COMPLETED)
+        assert state.done(), self.reply() if self.is_over else f"nothing after {self.states()}"
+        return leader_in(state.result().text)
 
 
 class Driver:
@@ -90,6 +133,15 @@ class Driver:
         call = self.lock(name, **options)
         call.ok()
         return call
+
+    def campaign(self, name, value, **options):
+        return self.call("campaign", name=name, value=value, **options)
+
+    def leader(self, name):
+        return leader_in(self.call("leader", name=name).ok())
+
+    def observe(self, name, **options):
+        return Observation(self, self.call("observe", name=name, **options).id)
 
     def _read(self):
         for line in self.process.stdout:

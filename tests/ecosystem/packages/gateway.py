@@ -14,17 +14,20 @@ BATCH = "/v1/renew"
 class Gateway(http.server.ThreadingHTTPServer):
     """`rule(step, forward)` returns a status and a body, or None to hang up. The step is open,
     DELETE or the end of the path. forward() gives the node's answer; it takes another node too.
-    `batch_rule`, if it is set, decides in its place for POST /v1/renew."""
+    `batch_rule`, if it is set, decides in its place for POST /v1/renew. Unless
+    `names_cell` is set, it drops the header Holdfast-Cell, which nodes of 0.5.0 don't send."""
 
     request_queue_size = 1024
 
-    def __init__(self, node):
+    def __init__(self, node, names_cell=False):
         super().__init__((own_address(), 0), Handler)
         self.node, self.address = node, "{}:{}".format(*self.server_address)
         self.rule = lambda step, forward: forward()
         self.batch_rule = None
+        self.names_cell = names_cell
         self.steps, self.paths = [], []
         self.connections = []  # all that it has accepted
+        self.last_paths = {}  # by connection
         self.forgotten = set()
         self.closed = threading.Event()
         threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
@@ -65,20 +68,26 @@ class Handler(http.server.BaseHTTPRequestHandler):
         step = "DELETE" if self.command == "DELETE" else "open" if last == "sessions" else last
         self.server.steps.append(step)
         self.server.paths.append(self.path)
+        self.server.last_paths[self.connection] = self.path
+        cell = None  # of the node that responded last
         rule = (self.path == BATCH and self.server.batch_rule) or self.server.rule
         if self.connection in self.server.forgotten:
             rule = self.server.hang
 
         def forward(node=self.server.node):
+            nonlocal cell
             with contextlib.closing(http.client.HTTPConnection(node, timeout=60)) as to:
                 to.request(self.command, self.path, body, {"Content-Type": "application/json"})
                 response = to.getresponse()
+                cell = response.headers["Holdfast-Cell"]
                 return response.status, response.read()
         if (answer := rule(step, forward)) is None:
             self.close_connection = True
             return
         self.send_response(answer[0])
         self.send_header("Content-Length", str(len(answer[1])))
+        if cell and self.server.names_cell:
+            self.send_header("Holdfast-Cell", cell)
         self.end_headers()
         self.wfile.write(answer[1])
 

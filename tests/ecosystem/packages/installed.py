@@ -74,3 +74,16 @@ def java(folder):
     run("javac", "-cp", jar, "-d", ".", DRIVERS / "Driver.java", "First.java", cwd=folder)
     command = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", f"{jar}:{folder}"]
     return [*command, "Driver"], [*command, "First"]
+
+
+def beside(driver, source):
+    """Builds a program against the package that this driver uses, and returns its command."""
+    *runner, program = driver
+    if source.suffix == ".java":
+        classes = runner[runner.index("-cp") + 1]
+        run("javac", "-cp", classes, "-d", ".", source, cwd=classes.split(":")[-1])
+        return [*runner, source.stem]
+    if source.suffix == ".mjs":
+        return [*runner, shutil.copy(source, program.parent)]
+    run("go", "build", shutil.copy(source, program.parent), cwd=program.parent)
+    return [program.parent / source.stem]

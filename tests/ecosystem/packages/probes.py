@@ -5,11 +5,10 @@ the environment. The probe connects, takes the lock, and prints one line: `ok`, 
 connect) or `failed` (later), with all that the error shows.
 """
 
-import shutil
 import sys
 
 from cell import binary
-from installed import DRIVERS, run
+from installed import DRIVERS, beside
 
 NATIVE = ("lockctl", "cpp", "python")
 PACKAGES = ("go", "node", "java")
@@ -28,12 +27,5 @@ def native(client):
 
 def of_package(language, driver):
     """It is built beside the driver, whose command is given."""
-    *runner, program = driver
-    if language == "java":
-        classes = runner[runner.index("-cp") + 1]
-        run("javac", "-cp", classes, "-d", ".", DRIVERS / "Probe.java", cwd=classes.split(":")[-1])
-        return [*runner, "Probe"]
-    if language == "node":
-        return [*runner, shutil.copy(DRIVERS / "probe.mjs", program.parent)]
-    run("go", "build", shutil.copy(DRIVERS / "probe.go", program.parent), cwd=program.parent)
-    return [program.parent / "probe"]
+    source = {"go": "probe.go", "node": "probe.mjs", "java": "Probe.java"}[language]
+    return beside(driver, DRIVERS / source)
