@@ -43,6 +43,7 @@ TESTS = {
     "debian/": "ecosystem/packaging",
     "dev": "ecosystem/packaging/dev_test.py",
     "docs/": "system/docs system/python/docs_test.py tidy/tidy.py",
+    "docs/election.md": "system/docs ecosystem/packages/election_page_test.py tidy/tidy.py",
     "docs/http.md": "system/http/http_sessions_test.py tidy/tidy.py",
     "docs/reference.md": "system/python/reference_test.py tidy/tidy.py",
     "docs/your-tests.md": "ecosystem/packages/your_tests_test.py system/python/pytest_plugin*",
