@@ -76,7 +76,7 @@ def test_cmake_finds_the_library_in_a_moved_prefix(root, tmp_path):
     prefix = installed(root, "include/holdfast/holdfast.h").parents[2]
     (tmp_path / "first.cc").write_text(
         "#include <holdfast/holdfast.h>\nint main() { return holdfast::version().empty(); }\n")
-    (tmp_path / "CMakeLists.txt").write_text("""cmake_minimum_required(VERSION 3.19)
+    (tmp_path / "CMakeLists.txt").write_text("""cmake_minimum_required(VERSION 3.21)
 project(first CXX)
 set(CMAKE_CXX_STANDARD 11)
 foreach(wanted 99 0.1...0.4)
@@ -89,8 +89,12 @@ find_package(holdfast 0.4 REQUIRED)
 find_package(holdfast REQUIRED)
 add_executable(first first.cc)
 target_link_libraries(first PRIVATE holdfast::holdfast)
+install(IMPORTED_RUNTIME_ARTIFACTS holdfast::holdfast LIBRARY DESTINATION lib)
 """)
     run("cmake", "-G", "Ninja", "-S", tmp_path, "-B", tmp_path, f"-DCMAKE_PREFIX_PATH={prefix}")
     commands = run("ninja", "-v", "-C", tmp_path)
     assert f"{prefix}/include" in commands and str(installed(root, "libholdfast.so")) in commands
     run(tmp_path / "first")
+    run("cmake", "--install", tmp_path, "--prefix", tmp_path / "shipped")
+    shipped = (tmp_path / "shipped/lib/libholdfast.so.1").resolve(strict=True)
+    assert shipped.is_relative_to(tmp_path.resolve())
