@@ -22,9 +22,39 @@ is_ours() { case $(readlink "$1") in "$top"/*) ;; *) false ;; esac; }
 # Prints where the system looks for one of our files. Every zsh looks below /usr/local.
 place_of() { case $1 in share/zsh/*) echo "/usr/local/$1" ;; *) echo "/usr/$1" ;; esac; }
 
+# is_this_one PROGRAM: it leads to the installed program of that name, or to this archive's.
+is_this_one() {
+  case $(readlink -m -- "$1") in
+    "$(readlink -m "/usr/bin/${1##*/}")" | "$(pwd -P)/bin/${1##*/}") ;;
+    *) false ;;
+  esac
+}
+
+# refuse_if_shadowed NAME: by a program that comes before /usr/bin in this PATH or the usual one.
+refuse_if_shadowed() {
+  rest=/usr/local/sbin:/usr/local/bin:$PATH:/usr/bin:
+  while directory=${rest%%:*} rest=${rest#*:} && [ "${directory%/}" != /usr/bin ]; do
+    other=$directory/$1
+    [ ! -f "$other" ] || [ ! -x "$other" ] || is_this_one "$other" ||
+      refuse "$other is of another installation, and would shadow /usr/bin/$1"
+  done
+}
+
+# A unit or a drop-in in these directories overrides ours. That is fine if it starts our daemon.
+refuse_if_unit_is_shadowed() {
+  setting=$(for file in /usr/local/lib/systemd/system/holdfastd.service \
+    /run/systemd/system/holdfastd.service /etc/systemd/system/holdfastd.service \
+    /etc/systemd/system/holdfastd.service.d/*.conf; do
+    grep -sH '^ExecStart *=.' "$file" || true
+  done | tail -n 1)
+  other=$(echo "${setting#*=}" | tr -d '"' | tr ' ' '\n' | grep -m 1 '^/.*/holdfastd$') || return 0
+  [ -d "$other" ] || is_this_one "$other" ||
+    refuse "${setting%%:*} starts $other, which is of another installation"
+}
+
 copy_folder() {
   # Only the archive's own files: a trial may have left data or keys beside them.
-  set -- BUNDLED LICENSE bin lib licenses setup.sh share
+  set -- BUNDLED LICENSE README.md bin include lib licenses setup.sh share
   # Two builds of one version get two folders.
   name=$version-$(find "$@" -type f -exec sha256sum {} + | LC_ALL=C sort | sha256sum | cut -c 1-8)
   if [ ! -d "$top/$name" ]; then
@@ -39,20 +69,31 @@ copy_folder() {
   mv -T $top/next $top/current
 }
 
+# Fails if the daemon exits at once.
 start_service() {
-  systemctl daemon-reload
+  systemctl daemon-reload || return
   # The timer fails when its file is removed, and stays so.
   ! systemctl --quiet is-enabled holdfast-backup.timer || systemctl start holdfast-backup.timer
   case $(systemctl show --value --property ActiveState holdfastd) in
     active | activating | reloading) ;;
     *) systemctl --quiet is-enabled holdfastd || return 0 ;;
   esac
+  old=$(systemctl show --property InvocationID holdfastd)
   # A start ends only when the cell has a leader, and that may need other hosts.
-  systemctl --no-block restart holdfastd
-  [ "$is_node" = false ] || return 0
-  # A new cell of one needs nobody else, and the next command may want a lock at once.
-  for _ in $(seq 100); do
-    [ -n "$(systemctl show --value --property Job holdfastd)" ] || break
+  systemctl --no-block restart holdfastd || return
+  # In tenths of a second. A new cell of one needs nobody else, and the next command may want a lock
+  # at once. Any other daemon is only watched for long enough to see it reject its settings or data.
+  patience=30
+  [ "$is_node" = true ] || patience=100
+  for _ in $(seq 1000); do
+    state=$(systemctl show --property InvocationID,Job,SubState holdfastd | sort | tr '\n' ' ')
+    case $state in
+      *" Job= SubState=running " | *" Job= SubState=reload"*) break ;;
+      *" Job= "*) return 1 ;;
+      "$old "*) ;;    # the old daemon is still stopping
+      *SubState=auto-restart*) return 1 ;;
+      *) [ $((patience -= 1)) -gt 0 ] || break ;;
+    esac
     sleep 0.1
   done
 }
@@ -72,12 +113,18 @@ case $role in
 esac
 [ "$(id -u)" = 0 ] || refuse "run it as root"
 version=$(bin/holdfastd --version) || refuse "the programs don't run here: they need glibc 2.34 \
-and GCC 11's libstdc++, and a file system that allows programs"
+and GCC 11's libstdc++, and a file system that allows programs. This host needs the archive for \
+$(uname -m)"
 version=$(echo "$version" | cut -d ' ' -f 2)
 for file in $linked bin/holdfastd; do
   place=$(place_of "$file")
   [ ! -e "$place" ] || is_ours "$place" || refuse "$place is of another installation"
 done
+refuse_if_shadowed lockctl
+if [ "$role" = node ]; then
+  refuse_if_shadowed holdfastd
+  refuse_if_unit_is_shadowed
+fi
 
 copy_folder
 if [ "$role" = node ]; then
@@ -92,5 +139,10 @@ for file in $linked; do
   mkdir -p "${place%/*}"
   is_ours "$place" || ln -sfn "$top/current/$file" "$place"
 done
-[ "$role" = client ] || [ ! -d /run/systemd/system ] || start_service
+if [ "$role" = node ] && [ -d /run/systemd/system ] && ! start_service; then
+  journalctl --quiet --no-pager --lines 10 --unit holdfastd >&2 || true
+  echo "setup.sh: Holdfast $version is installed in $top/$name, but holdfastd failed to start." \
+    "Fix the cause (see journalctl -u holdfastd), and run this script again." >&2
+  exit 1
+fi
 echo "setup.sh: this host now has Holdfast $version as a $role, in $top/$name."

@@ -167,6 +167,23 @@ def test_an_upgrade_after_a_rollback_starts_the_timer_if_it_is_enabled(host, ins
     host.run(f"systemctl disable --now {timer}")
 
 
+@pytest.mark.parametrize("setting", ["Environment=HOLDFASTD_TLS=required",
+                                     "ExecStart=\nExecStart=false", "ExecStart=\nExecStart=true"],
+                         ids=["stays stopped", "restarts for ever", "exits with 0"])
+def test_the_archives_setup_fails_if_the_daemon_exits_at_once(host, setting):
+    drop_in(host, "holdfastd", f"[Service]\n{setting}")
+    start = f"is_node=true\n{SETUP}start_service"
+    assert [host.attempt(start).returncode for _ in ("was running", "had failed")] == [1, 1]
+    host.run(f"rm -r /etc/systemd/system/holdfastd.service.d\n{start}")
+
+
+def test_the_archives_setup_does_not_wait_for_a_quorum(host):
+    drop_in(host, "holdfastd", "[Service]\nEnvironment=HOLDFASTD_ID=1 HOLDFASTD_CLUSTER="
+            + ",".join(f"{i}=127.0.0.{i}:7420" for i in (1, 2, 3)))
+    host.run(f"is_node=true\n{SETUP}start_service")
+    assert host.shows("SubState") == "start"
+
+
 @pytest.mark.parametrize("setting", ["Type=notify\nTimeoutStartSec=3", "WatchdogSec=3"])
 def test_the_drop_in_of_the_election_guide_stops_a_restart_loop(host, setting):
     unit, override = pages.blocks_of("docs/election.md", "ini")
