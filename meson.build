@@ -125,8 +125,10 @@ install_rpath = get_option('prefix') == '/usr' ? '' : get_option('prefix') / get
 doc_dir = get_option('datadir') / 'doc/holdfast'
 capnp_imports = '-I' + capnp_dep.get_variable('includedir', default_value: '/usr/include')
 root_inc = include_directories('.')
+# ./dev dist replaces or removes this path. To add one, patchelf would move .dynamic out of RELRO.
 bundled_dep = declare_dependency(link_whole: not get_option('bundled') ? [] : static_library(
-  'holdfast_bundled', 'packaging/portable/own_openssl.cc', dependencies: openssl_dep, pic: true))
+  'holdfast_bundled', 'packaging/portable/own_openssl.cc', dependencies: openssl_dep, pic: true),
+  link_args: get_option('bundled') ? ['-Wl,-rpath,$ORIGIN'] : [])
 
 subdir('lockcore')
 subdir('rpc/results')

@@ -58,7 +58,7 @@ TESTS = {
     "packaging/completions/": "system/lockctl/lockctl_completion_test.py",
     "packaging/dev/": "ecosystem/packaging/dev_test.py",
     "packaging/jobs.sh": "ecosystem/packaging/dev_test.py",
-    "packaging/portable/": "ecosystem/packaging/portable_test.py",
+    "packaging/portable/": "ecosystem/packaging/portable*",
     "packaging/prometheus/": "ecosystem/prometheus",
     "packaging/site/": "ecosystem/browser/site_test.py",
     "rpc/": "unit/rpc",

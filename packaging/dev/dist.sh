@@ -1,8 +1,6 @@
 # Part of ./dev: makes what a release offers for download, for systems other than this one too.
 # shellcheck shell=bash disable=SC2154  # ./dev sets the variables that its parts share
 
-# Its trees have the options of build/release, and lie as deep. So ccache knows their objects.
-bundled_options=(-Dbundled=true -Dstatic_lockctl=enabled)
 other_pythons=(3.12 3.13 3.14)
 staged="$root/build/staged"    # the artefacts' folders, and in `done` the artefacts
 
@@ -12,18 +10,39 @@ portable() {
     die "$1 failed"
 }
 
+# Sets `sysroot`, and `bundled_options` for the trees that are built against it.
+prepare_sysroot() {
+  local kind=native
+  [[ $1 == "$(dpkg --print-architecture)" ]] || kind=cross
+  sysroot="$root/build/sysroot-$1"
+  say "updating the libraries to bundle (log: build/sysroot-$1.log)"
+  apt-get indextargets 'Origin: Debian' | grep bookworm-security >/dev/null || ! may_be_root ||
+    update_lists
+  logged "$sysroot.log" portable sysroot.py "$1" "$sysroot" "$(count_jobs)" || exit
+  # CI doesn't compile with these flags or for arm64, so it can't keep them free of warnings.
+  bundled_options=("--$kind-file=$sysroot/meson.ini" -Dbundled=true -Dstatic_lockctl=enabled
+    -Dwerror=false)
+}
+
+# pack_directory NAME: of $staged. Only the files' names and contents reach the tarball.
+pack_directory() {
+  tar -C "$staged" --format=gnu --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 \
+    --numeric-owner --mode=u=rwX,go=rX,a-s -cf - "$1" | gzip -n >"$staged/done/$1.tar.gz"
+}
+
+# dist_archive ARCHITECTURE MACHINE
 dist_archive() {
-  local tree="$root/build/bundled" name version
+  local tree="$root/build/bundled-$1" name="holdfast-$version-linux-$2"
+  # Every tree starts empty, and relies on ccache. An updated package's headers may be older than
+  # the objects, so Ninja would keep those.
+  rm -rf "$tree"
   configure "$tree" "${release_options[@]}" "${bundled_options[@]}" -Dtests=disabled \
-    -Dpython=false --prefix=/usr
+    -Dpython=false --prefix=/usr --libdir=lib
   build "$tree"
   say "making the archive"
   meson install -C "$tree" --quiet --no-rebuild --destdir "$staged/installed"
-  read -r _ version _ < <("$tree/daemon/holdfastd" --version)
-  name="holdfast-$version-linux-$(uname -m)"
-  portable make_archive.py "$version" "$tree" "$staged/installed" "$staged/$name"
-  tar -C "$staged" --sort=name --owner=0 --group=0 --numeric-owner --mode=u=rwX,go=rX,a-s \
-    -czf "$staged/done/$name.tar.gz" "$name"
+  portable make_archive.py "$version" "$sysroot" "$tree" "$staged/installed" "$staged/$name"
+  pack_directory "$name"
 }
 
 # build_extension VERSION: for that Python of conda-forge. Adds its tree and its Python to `others`.
@@ -32,7 +51,9 @@ build_extension() {
   dir="$(environment_dir "python-$1")"
   # Debian 12's Meson asks a Python for distutils, which only setuptools still has.
   create_environment "$dir" "python=$1" "python_abi=$1=*_cp${1/./}" pybind11=3.1 setuptools
-  configure_for_python "$tree" "$dir/bin/python3" -Ddaemon=false -Dclients=false
+  rm -rf "$tree"
+  configure_for_python "$tree" "$dir/bin/python3" "${bundled_options[@]}" -Ddaemon=false \
+    -Dclients=false
   build "$tree" python_package
   others+=("$tree" "$dir/bin/python3")
 }
@@ -50,46 +71,93 @@ audit_wheels() {
 }
 
 dist_wheels() {
-  local version others=()
-  build_wheel "$staged/wheel" "${bundled_options[@]}"
+  local each others=()
+  build_wheel "$staged/wheel" "${bundled_options[@]@Q}"
   if has_micromamba; then
-    for version in "${other_pythons[@]}"; do build_extension "$version"; done
+    for each in "${other_pythons[@]}"; do build_extension "$each"; done
   fi
   say "making the manylinux wheels"
-  portable make_wheels.py "$staged"/wheel/*.whl "$root/build/wheel" "$staged/done" "${others[@]}"
+  portable make_wheels.py "$staged"/wheel/*.whl "$sysroot" "$root/build/wheel" "$staged/done" \
+    "${others[@]}"
   if has_micromamba; then audit_wheels; else
     say "without micromamba there is no wheel for Python ${other_pythons[*]}, and no auditwheel"
   fi
 }
 
 dist_packages() {
-  say "making the npm package and the jar"
+  say "making the Go module, the npm package and the jar"
+  install -D -m 644 -t "$staged/holdfast-go-$version" "$root"/bindings/go/{*.go,go.mod,README.md} \
+    "$root/LICENSE"
+  pack_directory "holdfast-go-$version"
   cp -R "$root/bindings/node" "$root/bindings/java" "$staged"
   rm -rf "$staged/java/target"
   cp "$root/LICENSE" "$staged/node"
   install -D -m 644 -t "$staged/java/target/classes/META-INF" "$root/LICENSE"
+  chmod -R u=rwX,go=rX "$staged/node" "$staged/java"
   logged "$staged/npm.log" env -C "$staged/node" npm pack --offline --no-update-notifier --silent \
     --pack-destination "$staged/done" || die "npm pack failed"
   logged "$staged/maven.log" env -C "$staged/java" mvn --offline --batch-mode --quiet \
-    -Dmaven.repo.local=/usr/share/maven-repo compiler:compile jar:jar || die "Maven failed"
+    -Dmaven.repo.local=/usr/share/maven-repo -Dproject.build.outputTimestamp="$SOURCE_DATE_EPOCH" \
+    compiler:compile jar:jar || die "Maven failed"
   cp "$staged"/java/target/*.jar "$staged/done"
 }
 
+# Prints the time of the commit, or of the release if the tree has no git.
+source_date() {
+  if [[ -e $root/.git ]]; then
+    git -C "$root" log -1 --no-show-signature --format=%ct
+  else
+    dpkg-parsechangelog --file "$root/debian/changelog" --show-field Timestamp
+  fi
+}
+
+# Moves the new files to build/portable, where those of other architectures stay if they are of the
+# same version and commit.
+publish() {
+  local out="$root/build/portable" origin
+  origin="$version $("$root/packaging/commit.sh" || true)"
+  grep -qsxFe "$origin" "$out.origin" || rm -rf "$out"
+  mkdir -p "$out"
+  echo "$origin" >"$out.origin"
+  mv "$staged"/done/* "$out"
+  portable make_index.py "$version" "$out"
+  rm -rf "$staged"
+  printf '%s\n' "$out"/*
+}
+
 cmd_dist() {
-  [[ $# -eq 0 ]] || { usage >&2; exit 2; }
+  [[ ${1-} != --arch=* ]] || set -- --arch "${1#*=}" "${@:2}"
+  [[ $# -eq 0 || $# -eq 2 && $1 == --arch ]] || { usage >&2; exit 2; }
+  local architecture machine version sysroot bundled_options
+  case ${2-$HOSTTYPE} in
+    amd64 | x86_64 | x86-64) architecture=amd64 machine=x86_64 ;;
+    arm64 | aarch64) architecture=arm64 machine=aarch64 ;;
+    *) echo "dev: dist builds for amd64 and arm64, not for '${2-$HOSTTYPE}'" >&2; exit 2 ;;
+  esac
   if ! uses_apt || ! grep -qs '^12\.' /etc/debian_version; then
     die "dist needs Debian 12 and its packages: a newer system's libraries need a newer glibc"
   fi
-  install_packages build wheel dist
-  command -v npm >/dev/null || install_packages npm
+  if [[ $machine == "$HOSTTYPE" ]]; then
+    install_packages build wheel dist
+    command -v npm >/dev/null || install_packages npm
+  else
+    [[ $architecture == arm64 ]] || die "dist cross-builds only for arm64"
+    install_packages build dist-arm64
+  fi
+  version="$(sed -n "s/^  version: '\(.*\)',$/\1/p" "$root/meson.build")"
+  SOURCE_DATE_EPOCH="${SOURCE_DATE_EPOCH:-$(source_date)}"
+  export SOURCE_DATE_EPOCH
+  # The release files must not depend on the environment of whoever builds them.
+  unset CFLAGS CPPFLAGS CXXFLAGS LDFLAGS CPATH C_INCLUDE_PATH CPLUS_INCLUDE_PATH LIBRARY_PATH \
+    LD_LIBRARY_PATH LD_RUN_PATH PKG_CONFIG_PATH CMAKE_PREFIX_PATH GZIP TAR_OPTIONS
   umask 022
-  rm -rf "$staged" "$root/build/portable"
-  mkdir -p "$staged/done"
-  dist_archive
-  dist_wheels
-  dist_packages
-  (cd "$staged/done" && sha256sum -- * >../SHA256SUMS && mv ../SHA256SUMS .)
-  mv "$staged/done" "$root/build/portable"
   rm -rf "$staged"
-  printf '%s\n' "$root"/build/portable/*
+  mkdir -p "$staged/done"
+  prepare_sysroot "$architecture"
+  dist_archive "$architecture" "$machine"
+  if [[ $machine == "$HOSTTYPE" ]]; then
+    dist_wheels
+    dist_packages
+  fi
+  publish
 }

@@ -32,13 +32,19 @@ def needed_by(binary: Path) -> list[str]:
             if not OF_SYSTEM.fullmatch(soname)]
 
 
-def bundle(binaries: list[Path], folder: Path) -> list[Path]:
-    """Copies the libraries of these binaries into the folder. Returns the files that it copied."""
-    loaded = output("ldd", *binaries)
-    if missing := re.findall(r"(\S+) => not found", loaded):
-        sys.exit(f"this machine lacks {', '.join(sorted(set(missing)))}")
-    origins = {soname: Path(file) for soname, file in re.findall(r"(\S+) => (/.*) \(0x", loaded)
-               if not OF_SYSTEM.fullmatch(soname)}
+def bundle(binaries: list[Path], folder: Path, *search: Path) -> list[Path]:
+    """Copies the libraries of these binaries from the directories `search` into the folder.
+    Returns the files that it copied."""
+    origins: dict[str, Path] = {}
+    pending = list(binaries)
+    while pending:
+        binary = pending.pop()
+        for soname in set(needed_by(binary)) - origins.keys():
+            found = [each / soname for each in search if (each / soname).exists()]
+            if not found:
+                sys.exit(f"{binary.name} needs {soname}, which is not in the sysroot")
+            origins[soname] = found[0]
+            pending.append(found[0])
     folder.mkdir(parents=True, exist_ok=True)
     for soname, file in origins.items():
         copy = Path(shutil.copyfile(file, folder / private_name(soname)))
@@ -51,17 +57,23 @@ def bundle(binaries: list[Path], folder: Path) -> list[Path]:
 def redirect(binary: Path, folder: Path, soname: str = "") -> None:
     """Makes the binary load the private libraries in that folder, and checks it."""
     binary.chmod(0o755)
-    output("strip", "--strip-unneeded", binary)  # first: strip can damage what patchelf wrote
+    machine = "aarch64" if "AArch64" in output("readelf", "--file-header", binary) else "x86_64"
+    # First: strip can damage what patchelf wrote.
+    output(f"{machine}-linux-gnu-strip", "--strip-unneeded", binary)
     use_older_wait(binary)
+    needed = needed_by(binary)
     # One change in each call: patchelf 0.14 mixes up several.
-    for name in needed_by(binary):
+    for name in needed:
         output("patchelf", "--replace-needed", name, private_name(name), binary)
     if soname:
         output("patchelf", "--set-soname", soname, binary)
-    way = os.path.relpath(folder, binary.parent)
-    # RPATH, not RUNPATH: then the program's own path counts too. conda's Python finds its newer
-    # libstdc++ by that, which an extension that is imported after ours may need.
-    output("patchelf", "--force-rpath", "--set-rpath", f"$ORIGIN/{way}", binary)
+    if needed:
+        way = os.path.relpath(folder, binary.parent)
+        # RPATH, not RUNPATH: then the program's own path counts too. conda's Python finds its newer
+        # libstdc++ by that, which an extension that is imported after ours may need.
+        output("patchelf", "--force-rpath", "--set-rpath", f"$ORIGIN/{way}", binary)
+    else:  # a copy in another directory must not load libraries from beside it
+        output("patchelf", "--remove-rpath", binary)
     check_floor(binary)
 
 
@@ -83,7 +95,7 @@ def use_older_wait(binary: Path) -> None:
     """Binds std::condition_variable::wait to the version that GCC 11 has too.
 
     GCC 12 gave it a new version only so that pthread_cancel can unwind through it, and Holdfast
-    cancels no thread. Debian's spdlog needs it as well, so no flag of our own build would do.
+    cancels no thread. No compiler flag selects the older version.
     """
     if [symbol for symbol, version in imports_of(binary) if version == NEW_WAIT] != [WAIT]:
         return

@@ -1,6 +1,6 @@
 """Fills the archive's folder from an installation with the prefix /usr.
 
-usage: make_archive.py VERSION BUILD INSTALLED FOLDER
+usage: make_archive.py VERSION SYSROOT BUILD INSTALLED FOLDER
 """
 
 import re
@@ -8,14 +8,17 @@ import shutil
 import sys
 from pathlib import Path
 
+import checks
 import libraries
 import notices
 
 # In the installation -> in the archive.
 CONTENTS = {path: path for path in (
-    "bin", "lib/systemd", "lib/sysusers.d", "share/bash-completion", "share/fish", "share/holdfast",
-    "share/man", "share/doc/holdfast/manual", "share/doc/holdfast/examples")} | {
+    "bin", "include", "lib", "share/bash-completion", "share/fish", "share/holdfast", "share/man",
+    "share/doc/holdfast/manual", "share/doc/holdfast/examples")} | {
     "share/zsh/vendor-completions": "share/zsh/site-functions"}
+# In this directory -> in the archive. Meson's holdfast.pc demands the bundled libraries' packages.
+TEMPLATES = {"README.md.in": "README.md", "holdfast.pc.in": "lib/pkgconfig/holdfast.pc"}
 
 CODE_OR_LINK = re.compile(r"^ *```.*?^ *```|\[([^][]*)\]\((?![a-z]+:)([^)#\s]+)[^)\s]*\)",
                           re.M | re.S)
@@ -33,15 +36,24 @@ def unlink_sources(manual: Path) -> None:
         page.write_text(CODE_OR_LINK.sub(text_for, text), encoding="utf-8")
 
 
-def main(version: str, build: Path, installed: Path, folder: Path) -> None:
+def main(version: str, sysroot: Path, build: Path, installed: Path, folder: Path) -> None:
+    checks.check_commands(build)
     for source, target in CONTENTS.items():
-        shutil.copytree(installed / "usr" / source, folder / target,
-                        ignore=shutil.ignore_patterns("cpp", "python"))  # examples for libraries
+        shutil.copytree(installed / "usr" / source, folder / target, symlinks=True,
+                        ignore=shutil.ignore_patterns("python"))  # its examples need a wheel
     unlink_sources(folder / "share/doc/holdfast/manual")
     shutil.copy(Path(__file__).with_name("setup.sh"), folder)
-    copied = libraries.bundle(sorted(folder.glob("bin/*")), folder / "lib/holdfast")
-    notices.write(folder, version,
-                  notices.debian_parts(copied + notices.headers_of(build, of_extension=False)))
+    for source, target in TEMPLATES.items():
+        text = Path(__file__).with_name(source).read_text(encoding="utf-8")
+        (folder / target).write_text(text.replace("@version@", version), encoding="utf-8")
+    library = (folder / "lib/libholdfast.so").resolve()
+    copied = libraries.bundle([library, *folder.glob("bin/*")], folder / "lib/holdfast",
+                              *sysroot.glob("usr/lib/*-linux-gnu"))
+    checks.check_hardening(folder)
+    checks.check_self_contained(folder / "bin/lockctl")
+    checks.check_isolated(library)
+    inputs = copied + notices.inputs_of(build, of_extension=False)
+    notices.write(folder, version, notices.debian_parts(inputs, sysroot))
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
-"""Turns the wheel for Debian's libraries into manylinux wheels, one for each Python.
+"""Turns the wheel that was built against the sysroot into manylinux wheels, one for each Python.
 
-usage: make_wheels.py WHEEL BUILD OUT [OTHER-BUILD OTHER-PYTHON]...
+usage: make_wheels.py WHEEL SYSROOT BUILD OUT [OTHER-BUILD OTHER-PYTHON]...
 
 BUILD made the wheel. Each other build has the extension module for another Python.
 """
@@ -12,11 +12,14 @@ import sys
 import tempfile
 from pathlib import Path
 
+import checks
 import libraries
 import notices
 from holdfast_backend import pack
 
 PLATFORM = "manylinux_{}_{}_{}".format(*libraries.FLOOR["GLIBC"], platform.machine())
+# PyPI has an unrelated holdfast, but accepts no local version. So our pin can't resolve to it.
+LOCAL_LABEL = "+bundled"
 ASK_PYBIND11 = """
 from importlib.metadata import distribution
 found = distribution("pybind11")
@@ -33,22 +36,36 @@ def write_wheel(root: Path, version: str, parts: list[notices.Part], out: Path) 
     (info / "WHEEL").write_text(re.sub(r"(?m)^Tag: .*", f"Tag: {tag}", text), encoding="utf-8")
     shutil.rmtree(info / "licenses", ignore_errors=True)
     notices.write(info, version, parts)
-    pack(root, out / f"holdfast-{version}-{tag}.whl")
+    checks.check_hardening(root)
+    pack(root, out / f"holdfast-{version}{LOCAL_LABEL}-{tag}.whl")
 
 
-def main(root: Path, wheel: Path, build: Path, out: Path, *others: Path) -> None:
+def add_label(root: Path, version: str) -> None:
+    (info,) = root.glob("*.dist-info")
+    text = (info / "METADATA").read_text(encoding="utf-8")
+    (info / "METADATA").write_text(
+        re.sub(r"(?m)^Version: .*", f"Version: {version}{LOCAL_LABEL}", text, count=1), "utf-8")
+    info.rename(root / f"holdfast-{version}{LOCAL_LABEL}.dist-info")
+
+
+def main(root: Path, wheel: Path, sysroot: Path, build: Path, out: Path, *others: Path) -> None:
+    for tree in build, *others[::2]:
+        checks.check_commands(tree)
     version = wheel.name.split("-")[1]
     shutil.unpack_archive(wheel, root, "zip")
+    add_label(root, version)
     package = root / "holdfast"
     (own,) = package.glob("lib/libholdfast.so.*")
     (extension,) = package.glob("*.so")
-    copied = libraries.bundle([extension, *package.glob("bin/*")], own.parent)
-    parts = notices.debian_parts([file for file in copied if not file.samefile(own)]
-                                 + notices.headers_of(build, of_extension=False))
+    checks.check_isolated(own)
+    copied = libraries.bundle([extension, *package.glob("bin/*")], own.parent, own.parent,
+                              *sysroot.glob("usr/lib/*-linux-gnu"))
+    copied.remove(own)
     own.unlink()
+    parts = notices.debian_parts(copied + notices.inputs_of(build, of_extension=False), sysroot)
     (package / "lib/needs.txt").write_text("", encoding="utf-8")
-    write_wheel(root, version,
-                parts + notices.debian_parts(notices.headers_of(build, of_extension=True)), out)
+    of_extension = notices.debian_parts(notices.inputs_of(build, of_extension=True), sysroot)
+    write_wheel(root, version, parts + of_extension, out)
 
     for other, python in zip(others[::2], others[1::2]):
         extension.unlink()

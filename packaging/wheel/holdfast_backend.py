@@ -22,6 +22,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import time
 import warnings
 import zipfile
 from collections.abc import Iterator
@@ -163,6 +164,10 @@ def pack(root: Path, wheel: Path) -> None:
         digest = base64.urlsafe_b64encode(hashlib.sha256(file.read_bytes()).digest()).rstrip(b"=")
         rows.append(f"{file.relative_to(root)},sha256={digest.decode()},{file.stat().st_size}\n")
     record.write_text("".join(rows) + f"{record.relative_to(root)},,\n", encoding="utf-8")
-    with zipfile.ZipFile(wheel, "w", zipfile.ZIP_DEFLATED) as archive:
+    # ZIP has no dates before 1980.
+    date = time.gmtime(max(int(os.environ.get("SOURCE_DATE_EPOCH") or time.time()), 315532800))
+    with zipfile.ZipFile(wheel, "w") as archive:
         for file in (*files, record):
-            archive.write(file, file.relative_to(root))
+            entry = zipfile.ZipInfo(str(file.relative_to(root)), date[:6])
+            entry.external_attr = (0o100755 if file.stat().st_mode & 0o100 else 0o100644) << 16
+            archive.writestr(entry, file.read_bytes(), zipfile.ZIP_DEFLATED)

@@ -4,6 +4,7 @@ It needs root, micromamba, the Debian mirror, and HOLDFAST_LONG=1:
 ./dev test --long portable_test.py
 """
 
+import hashlib
 import json
 import os
 import pathlib
@@ -15,8 +16,8 @@ import zipfile
 
 import pytest
 
-from cell import ROOT
-from pages import blocks_of, steps_of
+from cell import ROOT, Cell, wait_for
+from pages import blocks_of, shape, steps_of
 from roots import APT, Floor, Root, conda_environment
 from tools import LOCAL_CELL, PYTHON, attempt, run, version
 
@@ -64,6 +65,7 @@ lockctl acl enable >/dev/null
 @pytest.fixture(name="dist", scope="module")
 def fixture_dist():
     run(ROOT / "dev", "dist", timeout=5000)
+    run(ROOT / "dev", "dist", "--arch", "arm64", timeout=5000)
     return ROOT / "build/portable"
 
 
@@ -72,9 +74,14 @@ def fixture_archive(dist):
     return dist / f"holdfast-{version()}-linux-{os.uname().machine}.tar.gz"
 
 
+@pytest.fixture(name="arm_archive", scope="module")
+def fixture_arm_archive(dist):
+    return dist / f"holdfast-{version()}-linux-aarch64.tar.gz"
+
+
 def wheel_for(dist, python):
-    tag = "cp" + python.replace(".", "")
-    return dist / f"holdfast-{version()}-{tag}-{tag}-manylinux_2_34_{os.uname().machine}.whl"
+    tag = "cp{0}-cp{0}-manylinux_2_34_{1}".format(python.replace(".", ""), os.uname().machine)
+    return dist / f"holdfast-{version()}+bundled-{tag}.whl"
 
 
 def furnished(root):
@@ -119,36 +126,81 @@ def files_in(artefact):
         return {each.name: packed.extractfile(each).read() for each in packed if each.isfile()}
 
 
-def test_the_sums_cover_all_artefacts(dist, archive):
-    names = {archive.name, f"holdfast-{version()}.tgz", f"holdfast-{version()}.jar",
+def test_the_sums_cover_all_artefacts(dist, archive, arm_archive):
+    names = {archive.name, arm_archive.name, f"holdfast-go-{version()}.tar.gz",
+             *(f"holdfast-{version()}.{kind}" for kind in ("cdx.json", "jar", "tgz")),
              *(wheel_for(dist, python).name for python in PYTHONS)}
     assert {file.name for file in dist.iterdir()} == names | {"SHA256SUMS"}
     assert set(run("sha256sum", "--check", "SHA256SUMS", cwd=dist).splitlines()) == {
         f"{name}: OK" for name in names}
 
 
+def bundled_in(files):
+    """The directory of the file BUNDLED, and its versions by name."""
+    (name,) = (name for name in files if name.endswith("/BUNDLED"))
+    return name.removesuffix("BUNDLED"), dict(re.findall(r"(?m)^(\S+) (\d\S*)$",
+                                                         files[name].decode()))
+
+
 def test_each_artefact_has_its_licences_and_no_path_of_the_tree(dist):
-    for artefact in dist.glob("holdfast-*"):
+    for artefact in set(dist.glob("holdfast-*")) - set(dist.glob("*.json")):
         files = files_in(artefact)
         assert (ROOT / "LICENSE").read_bytes() in files.values(), artefact
         assert not [name for name, data in files.items() if bytes(ROOT / "build") in data]
-        if artefact.suffix in (".jar", ".tgz"):
+        if "linux" not in artefact.name:
             continue
-        (folder,) = (name.removesuffix("BUNDLED") for name in files if name.endswith("/BUNDLED"))
-        parts = re.findall(r"^(\S+) \d\S*$", files[folder + "BUNDLED"].decode(), re.MULTILINE)
-        # Some are shared libraries, and some only headers.
-        assert {"openssl", "sqlite3", "capnproto", "cli11", "xxhash"} <= set(parts)
+        folder, parts = bundled_in(files)
+        # Static libraries, shared ones, and mere headers.
+        assert {"openssl", "sqlite3", "capnproto", "libuv1", "fmtlib", "mimalloc", "cli11",
+                "tomlplusplus", "xxhash"} <= set(parts)
         assert ("pybind11" in parts) == (artefact.suffix == ".whl")
         assert all(files[f"{folder}licenses/{part}"] for part in parts)
 
 
-def test_the_check_of_the_floor_names_a_newer_symbol(tmp_path):
-    (tmp_path / "new.cc").write_text("#include <stdlib.h>\nint main() { return arc4random(); }\n")
-    run("g++", "new.cc", cwd=tmp_path)
-    done = attempt(PYTHON, "-B", "-c", "import libraries as it; it.bundle([it.Path('a.out')], "
-                   "it.Path('lib'))", cwd=tmp_path,
-                   env=os.environ | {"PYTHONPATH": str(ROOT / "packaging/portable")})
-    assert done.returncode == 1 and "arc4random@GLIBC_2.36" in done.stdout
+def test_the_sbom_has_what_each_file_bundles(dist):
+    sbom = json.loads((dist / f"holdfast-{version()}.cdx.json").read_text("utf-8"))
+    libraries = {each["bom-ref"]: (each["name"], each["version"]) for each in sbom["components"]}
+    needs = {each["ref"]: each["dependsOn"] for each in sbom["dependencies"]}
+    described = {each["name"]: each for each in sbom["metadata"]["component"]["components"]}
+    assert len(list(dist.glob("*linux*"))) == 2 + len(PYTHONS)
+    for file in dist.glob("*linux*"):
+        assert dict(map(libraries.get, needs[file.name])) == bundled_in(files_in(file))[1]
+        assert described[file.name]["hashes"][0]["content"] == hashlib.sha256(
+            file.read_bytes()).hexdigest()
+
+
+def test_the_binaries_have_the_newest_openssl(dist):
+    offered = re.search(r"Candidate: (\S+)", run("apt-cache", "policy", "libssl-dev"))[1]
+    for file in dist.glob("*linux*"):
+        files = files_in(file)
+        listed = bundled_in(files)[1]["openssl"]
+        run("dpkg", "--compare-versions", listed, "ge", offered)
+        inside = [set(re.findall(rb"\0(3\.0\.\d+)\0", data)) for name, data in files.items()
+                  if re.search(r"/(bin/\w+|libholdfast\S*\.so\S*)$", name)]
+        assert inside == [{listed.partition("-")[0].encode()}] * 3
+
+
+def test_a_build_in_another_directory_gives_the_same_files(dist, tmp_path):
+    """The copy shares ccache with this tree, unless CCACHE_DISABLE=1 is set."""
+    copy = tmp_path / "a/deeper/clone"
+    copy.mkdir(parents=True)
+    run("sh", "-ec", """umask 077
+        git ls-files -z --cached --others --exclude-standard |
+          tar --null -T - --ignore-failed-read -cf - | tar -C "$1" -xmf - --no-same-permissions
+        echo "gitdir: $(git rev-parse --absolute-git-dir)" >"$1/.git"
+        TZ=Asia/Tokyo LC_ALL=C "$1/dev" dist""", "sh", copy, cwd=ROOT, timeout=5000)
+    ours, theirs = ({line for line in (each / "SHA256SUMS").read_text("ascii").splitlines()
+                     if not re.search(r"aarch64|\.json", line)}
+                    for each in (dist, copy / "build/portable"))
+    assert ours == theirs
+    shutil.rmtree(copy)
+
+
+def test_lockctl_works_as_a_single_file(floor, archive):
+    (program,) = (data for name, data in files_in(archive).items() if name.endswith("/bin/lockctl"))
+    (floor.path / "copied").write_bytes(program)
+    assert version() in floor.run("chmod +x /copied; /copied --version")
+    assert "PATH)" not in run("readelf", "--dynamic", floor.path / "copied")
 
 
 def test_the_archive_runs_a_secure_cell_for_any_user_through_links(root, archive):
@@ -173,7 +225,7 @@ def test_the_first_lock_of_the_manual(floor, archive):
 
 
 def test_the_archives_libraries_have_names_of_their_own(archive):
-    names = [pathlib.Path(name).name for name in files_in(archive) if ".so" in name]
+    names = [pathlib.Path(name).name for name in files_in(archive) if "/lib/holdfast/" in name]
     known = run("/sbin/ldconfig", "--print-cache").split()
     assert names and not set(names) & set(known)
 
@@ -218,6 +270,188 @@ def test_a_wheel_works_with_the_python_of_debian_13(debian13, dist):
     debian13.run(f"""OPENSSL_CONF=/dev/null {APT} install python3-venv python3-greenlet
                      echo {shlex.quote(FOREIGN_OPENSSL)} >/usr/lib/ssl/openssl.cnf""")
     check_wheel(debian13, PYTHON, wheel_for(dist, "3.13"), "greenlet")
+
+
+def test_importing_a_wheel_leaves_the_openssl_of_the_application_alone(dist, tmp_path):
+    shutil.unpack_archive(wheel_for(dist, "3.11"), tmp_path, "zip")
+    (tmp_path / "policy.cnf").write_text("""openssl_conf = init\n[init]\nssl_conf = ssl
+        [ssl]\nsystem_default = policy\n[policy]\nCiphersuites = TLS_AES_256_GCM_SHA384\n""")
+    program = """import holdfast, ssl; print(*(each["name"] for each in
+        ssl.create_default_context().get_ciphers() if each["protocol"] == "TLSv1.3"))"""
+    # The preload stands for a server that is linked with OpenSSL, such as uWSGI.
+    assert run(PYTHON, "-c", program, cwd=tmp_path, env={
+        "OPENSSL_CONF": "policy.cnf", "LD_PRELOAD": "libssl.so.3"}) == "TLS_AES_256_GCM_SHA384\n"
+
+
+# -- The READMEs' examples, on a system that has the release files and no checkout ----------------
+
+OTHER_COPIES = "libssl.so.3 libcapnp-rpc-1.1.0.so libuv.so.1 libfmt.so.10 libtomlplusplus.so.3"
+UNPACK = "cp /release/* .; tar -xzf holdfast-*-x86_64.tar.gz; PATH=$(echo $PWD/*/bin):$PATH\n"
+ONE_NODE = """holdfastd --data-dir data --listen 127.0.0.1:7420 2>log & node=$!
+              trap 'kill $node; wait' EXIT
+              export HOLDFAST_ENDPOINTS=127.0.0.1:7420
+              lockctl --timeout 60s leader >/dev/null\n"""
+
+
+@pytest.fixture(name="workstation", scope="module")
+def fixture_workstation(dist, tmp_path_factory):
+    root = Root(tmp_path_factory.mktemp("workstation"), "trixie")
+    packages = """cmake g++ golang-go make pkgconf python3-venv
+                  libcapnp-1.1.0 libfmt10 libtomlplusplus3t64 libuv1t64""".replace("\n", "")
+    root.download(packages)
+    with root.without_init():
+        root.run(f"{APT} install {packages}")
+    root.put(dist.iterdir(), "release")
+    yield from furnished(root)
+
+
+def saved(name, text):
+    return f"printf %s {shlex.quote(text)} >{name}\n"
+
+
+def manual_block(word):
+    text = (ROOT / "docs/install.md").read_text("utf-8")
+    (block,) = (each for each in re.findall(r"```sh\n(.*?)```", text, re.DOTALL) if word in each)
+    return block
+
+
+def build_first_cc():
+    readme = (ROOT / "README.md").read_text("utf-8")
+    return (saved("first.cc", *blocks_of("README.md", "cpp")) + manual_block("PKG_CONFIG_PATH")
+            + re.search(r"`(g\+\+ [^`]*)`", readme)[1] + "\n")
+
+
+def test_the_readmes_lockctl_session_runs(workstation):
+    steps = steps_of("README.md")
+    # In a shell of its own, whose `wait` doesn't wait for the daemon.
+    said = as_ada(workstation, UNPACK + ONE_NODE + saved("session", "".join(
+        command for command, _ in steps)) + "bash -e session")
+    assert shape(said) == shape("".join(output for _, output in steps))
+
+
+def test_the_readmes_python_example_runs_and_a_frozen_requirement_has_the_label(workstation):
+    install = next(command for command, _ in steps_of("docs/install.md") if "--no-index" in command)
+    said = as_ada(workstation, UNPACK + ONE_NODE + saved("first.py", *blocks_of(
+        "README.md", "python")) + f"""
+        export OPENSSL_CONF=/dev/null    # for Python's own
+        python3 -m venv venv
+        {install.replace("build/portable", "/release")}
+        . venv/bin/activate
+        pip install --quiet --no-index holdfast=={version()} holdfast=={version()}+bundled
+        pip freeze; python -c 'import holdfast; print(holdfast.__version__)'; python first.py""")
+    assert re.search(rf"\nholdfast=={version()}\+bundled\n{version()}\ntoken \d+\n$", said), said
+
+
+def test_the_readmes_go_example_runs(workstation):
+    said = as_ada(workstation, UNPACK + ONE_NODE + "mkdir app; cd app; cp ../*.tar.gz .\n"
+                  + saved("main.go", blocks_of("bindings/go/README.md", "go")[0])
+                  + f"go mod init app\n{manual_block('go mod edit')}CGO_ENABLED=0 go run .")
+    assert re.search(r"\ntoken \d+\n$", said), said
+
+
+def test_the_readmes_cpp_example_runs_also_beside_other_copies_of_the_libraries(workstation):
+    said = as_ada(workstation, UNPACK + SECURE_CELL + build_first_cc() + f"""./a.out
+        LD_PRELOAD='{OTHER_COPIES}' LD_BIND_NOW=1 LD_DEBUG=bindings LD_DEBUG_OUTPUT=bound ./a.out
+        grep -h libholdfast bound.* | c++filt""")
+    assert re.search(r"(token \d+\n){2}", said), said[:2000]
+    bindings = re.findall(r"binding file (\S+) .* to (\S+) .* symbol `(.*)'", said)
+    assert len(bindings) > 100
+    ours = {"a.out", "libholdfast.so.1", "libc.so.6", "libstdc++.so.6", "libgcc_s.so.1",
+            "libm.so.6", "ld-linux-x86-64.so.2"}
+    # All C++ libraries share the standard library's templates.
+    assert not [(*files, symbol) for *files, symbol in bindings
+                if not set(map(os.path.basename, files)) <= ours
+                and ("std::" not in symbol or re.search(r"(capnp|fmt|kj|toml)::", symbol))]
+
+
+def test_cmake_ships_the_library_from_a_moved_archive(workstation):
+    project = f"""cmake_minimum_required(VERSION 3.21)\nproject(first CXX)
+        set(CMAKE_INSTALL_RPATH $ORIGIN/../lib)
+        add_executable(first first.cc)\n{blocks_of("docs/cpp.md", "cmake")[0]}
+        install(TARGETS first)
+        install(IMPORTED_RUNTIME_ARTIFACTS holdfast::holdfast LIBRARY DESTINATION lib)\n"""
+    said = as_ada(workstation, UNPACK + ONE_NODE + saved("CMakeLists.txt", project)
+                  + saved("first.cc", *blocks_of("README.md", "cpp")) + """
+        mv holdfast-*-x86_64 'any where'
+        eval "set -- $(PKG_CONFIG_PATH="$PWD/any where/lib/pkgconfig" pkg-config --cflags holdfast)"
+        test -f "${1#-I}/holdfast/holdfast.h"
+        cmake -B build -DCMAKE_PREFIX_PATH="$PWD/any where"; cmake --build build
+        cmake --install build --prefix shipped
+        rm -r 'any where' build; shipped/bin/first""")
+    assert re.search(r"\ntoken \d+\n$", said), said
+
+
+def test_the_readme_of_the_archive_is_right(workstation, archive):
+    (readme,) = (data.decode() for name, data in files_in(archive).items()
+                 if name.partition("/")[2] == "README.md")
+    links = " ".join(re.findall(r"\]\((.*?)\)", readme))
+    script = "".join(re.findall(r"```sh\n(.*?)```", readme, re.DOTALL))
+    said = as_ada(workstation, f"tar -xf /release/{archive.name}; cd *; ls {links} >/dev/null\n"
+                  f"trap 'kill $!; wait' EXIT\n{script}test -x a.out")
+    assert "hi" in said.splitlines() and f"# Holdfast {version()}\n" in readme
+
+
+# -- arm64, under emulation ------------------------------------------------------------------------
+
+def programs_of(archive, directory, emulator=""):
+    """Returns a directory with scripts that start the archive's programs."""
+    directory.mkdir()
+    run("tar", "-C", directory, "--strip-components=1", "-xf", archive)
+    for name in "holdfastd", "lockctl":
+        (directory / name).write_text(f'#!/bin/sh\nexec {emulator} "{directory}/bin/{name}" "$@"\n')
+        (directory / name).chmod(0o755)
+    return directory
+
+
+def test_arm64_and_x86_nodes_share_a_cell_their_data_and_backups(archive, arm_archive, tmp_path):
+    x86 = programs_of(archive, tmp_path / "x86")
+    arm = programs_of(arm_archive, tmp_path / "arm", "qemu-aarch64 -L /usr/aarch64-linux-gnu")
+    assert "AArch64" in run("readelf", "--file-header", arm / "lib/libholdfast.so")
+
+    def lockctl(programs, *words):
+        return run(programs / "lockctl", "--timeout", "60s", *words, cwd=tmp_path, env=cell.env)
+
+    def start(*programs):
+        for node, its in zip(cell.nodes.values(), programs):
+            node.program = its / "holdfastd"
+        cell.start()
+
+    with Cell(nodes=3, start=False) as cell:
+        hosts = {node.address.partition(":")[0] for node in cell.nodes.values()}
+        lockctl(arm, "cert", "ca")
+        for prefix, whom in ("HOLDFASTD", ["node", *hosts]), ("HOLDFAST", ["client", "ada"]):
+            made = json.loads(lockctl(arm, "-o", "json", "cert", *whom, "--out", tmp_path))
+            cell.env |= {f"{prefix}_CACERT": str(tmp_path / "ca.crt"),
+                         f"{prefix}_CERT": made["file"], f"{prefix}_KEY": made["keyFile"]}
+        cell.env |= {"HOLDFASTD_TLS": "required", "HOLDFAST_ENDPOINTS": cell.endpoints}
+        start(arm, arm, x86)
+        lockctl(arm, "key", "put", "kept", "größe")
+        tokens = []
+        for stopped in 3, 1:  # the quorum is two arm64 nodes, and then one of each
+            lockctl(x86, "key", "put", f"before/{stopped}", "x")
+            assert cell.stop(stopped, timeout=60) == 0
+            tokens.append(int(lockctl(x86, "run", "job", "--", "sh", "-c", "echo $HOLDFAST_TOKEN")))
+            cell.start(stopped)
+        assert tokens[0] < tokens[1]
+        wait_for(lambda: attempt(x86 / "lockctl", "check", env=cell.env).returncode == 0,
+                 "equal digests", timeout=120, interval=1)
+
+        for i in cell.nodes:
+            cell.stop(i, timeout=60)
+        start(x86, x86, arm)  # each opens the other's data directory
+        assert lockctl(arm, "key", "get", "kept") == "größe\n"
+
+        for saver, node, restorer in (arm, 3, x86), (x86, 1, arm):
+            cell.env["HOLDFAST_ENDPOINTS"] = cell.nodes[node].address
+            lockctl(saver, "snapshot", "save", f"{node}.hf")
+            with Cell(nodes=1, start=False) as restored:
+                only = restored.nodes[1]
+                lockctl(restorer, "snapshot", "restore", f"{node}.hf", "--data-dir", only.data_dir,
+                        "--cluster", restored.founders)
+                only.program = restorer / "holdfastd"
+                restored.start()
+                assert run(x86 / "lockctl", "--endpoints", restored.endpoints, "--timeout", "60s",
+                           "key", "get", "kept") == "größe\n"
 
 
 # -- production.md and upgrade.md, under systemd ---------------------------------------------------
@@ -295,3 +529,24 @@ def test_a_client_gets_no_daemon_and_another_installation_is_left_alone(host):
     assert host.run("find /opt -name '*.key'") == ""
     for command in "command -v holdfastd", "systemctl cat holdfastd", "id holdfast":
         assert host.attempt(command).returncode != 0
+
+
+def test_setup_refuses_to_be_shadowed_and_fails_if_the_daemon_does(host):
+    unit = "/etc/systemd/system/holdfastd.service"
+    starts = "printf '[Service]\\nExecStart=\\nExecStart={}\\n' >{}".format
+    for named, make in (("/usr/local/bin/holdfastd", "cp /bin/true /usr/local/bin/holdfastd"),
+                        ("/srv/lockctl", "cp /bin/true /srv/lockctl; PATH=/srv:$PATH"),
+                        (unit, starts("/srv/holdfastd --id 1", unit))):
+        refused = host.attempt(f"cd /root; {make}\n{ON_HOST}")
+        assert refused.returncode == 1 and named in refused.stdout, refused.stdout
+        host.run(f"test ! -e /opt/holdfast; rm {named}")
+
+    # None of these is another installation.
+    host.run(f"""ln -s /usr/bin/lockctl /usr/local/bin; cp /bin/true /srv/holdfastd
+                 mkdir {unit}.d /etc/holdfast; {starts("/usr/bin/holdfastd", f"{unit}.d/own.conf")}
+                 echo 'lissten = 1' >/etc/holdfast/holdfastd.toml""")
+    again = f"cd /root; PATH=$(echo $PWD/*/bin):$PATH:/srv\n{ON_HOST}"
+    failed = host.attempt(again)
+    assert failed.returncode == 1 and "holdfastd failed to start" in failed.stdout, failed.stdout
+    host.run(f"""rm /etc/holdfast/holdfastd.toml\n{again}lockctl run a -- true
+                 cd /opt/holdfast/current; ls -L include/holdfast/holdfast.h lib/libholdfast.so""")
