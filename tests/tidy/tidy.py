@@ -63,8 +63,8 @@ IMPURE_HEADER = re.compile(
 
 TOP_LEVEL = {
     ".ci", ".clang-format", ".clang-tidy", ".gitattributes", ".gitignore", "ARCHITECTURE.md",
-    "CHANGELOG.md", "CONTRIBUTING.md", "LICENSE", "README.md", "bindings", "daemon", "debian",
-    "dev", "docs", "lockcore", "man", "meson.build", "meson_options.txt", "packaging",
+    "CHANGELOG.md", "CONTRIBUTING.md", "LICENSE", "README.md", "SECURITY.md", "bindings", "daemon",
+    "debian", "dev", "docs", "lockcore", "man", "meson.build", "meson_options.txt", "packaging",
     "pyproject.toml", "rpc", "tests",
 }
 NOT_OURS = ("tests/bench/peers/",)  # drivers of other lock services, kept as they came
