@@ -127,14 +127,17 @@ def unpack(sysroot: Sysroot, work: Path) -> dict[str, dict[str, str]]:
     return packages
 
 
-def prefix_maps(seen_from: Path, *directories: Path) -> list[str]:
+def path_flags(seen_from: Path, *directories: Path) -> list[str]:
     """Makes __FILE__ the relative path that it is under ccache, so both give the same object."""
-    return [f"-ffile-prefix-map={each}={os.path.relpath(each, seen_from)}" for each in directories]
+    # GCC would resolve `..` in a header's path only if the absolute path turns out shorter.
+    return ["-fno-canonical-system-headers",
+            *(f"-ffile-prefix-map={each}={os.path.relpath(each, seen_from)}"
+              for each in directories)]
 
 
 def rebuild(sysroot: Sysroot, source: Path, how: Rebuilt, jobs: str) -> None:
     tree = source / "holdfast-build"
-    flags = shlex.join(["-O2", *COMPILER_FLAGS, *prefix_maps(tree, source, sysroot.path)])
+    flags = shlex.join(["-O2", *COMPILER_FLAGS, *path_flags(tree, source, sysroot.path)])
     run("cmake", "-S", source, "-B", tree, "-G", "Ninja", "--no-warn-unused-cli",
         "-DCMAKE_SYSTEM_NAME=Linux", f"-DCMAKE_SYSTEM_PROCESSOR={sysroot.machine}",
         "-DCMAKE_BUILD_TYPE=None", "-DCMAKE_POSITION_INDEPENDENT_CODE=ON", "-DBUILD_TESTING=OFF",
@@ -155,7 +158,7 @@ def adapt_pkgconfig(sysroot: Sysroot) -> None:
         if file.stem == "tomlplusplus":  # without its flags, toml++ is a header-only library
             text = re.sub(r"(?m)^(Libs|Cflags):.*", "", text)
         if file.stem == "pybind11":
-            text = re.sub(r"(?m)^Cflags:.*", "Cflags: -I${pcfiledir}/../../../python", text)
+            text = re.sub(r"(?m)^Cflags:.*", "", text) + f'Cflags: "-I{sysroot.path}/python"\n'
         file.write_text(re.sub(r"-luv\b", "-luv_a", text), encoding="utf-8")
 
 
@@ -168,7 +171,7 @@ def write_machine_file(sysroot: Sysroot) -> None:
     # Meson's trees are next to the sysroot.
     compiler = array(*COMPILER_FLAGS, search, "-isystem", headers,
                      "-isystem", headers / sysroot.triplet,
-                     *prefix_maps(sysroot.path.with_name("tree"), sysroot.path))
+                     *path_flags(sysroot.path.with_name("tree"), sysroot.path))
     (sysroot.path / "meson.ini").write_text(f"""\
 [binaries]
 cpp = {array("ccache", f"{sysroot.triplet}-g++")}
