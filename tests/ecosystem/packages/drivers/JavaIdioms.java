@@ -10,9 +10,9 @@ import holdfast.DistributedLock;
 import holdfast.Grant;
 import holdfast.HoldfastException;
 import holdfast.Leader;
+import holdfast.LeaderObserver;
 import holdfast.LockLostException;
 import holdfast.LockOptions;
-import holdfast.Observer;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.io.UncheckedIOException;
@@ -352,7 +352,7 @@ final class JavaIdioms {
   // -- observe ------------------------------------------------------------------------------------
 
   public void closingTheObserverUnblocksNext() throws Exception {
-    Observer observer = client.observe(name);
+    LeaderObserver observer = client.observe(name);
     expect(Optional.empty(), observer.next());
     var waiter = new Task<>(observer::next);
     awaitBlocked(waiter);
@@ -363,7 +363,7 @@ final class JavaIdioms {
   }
 
   public void interruptedObserverRemainsUsable() throws Exception {
-    try (Observer observer = client.observe(name)) {
+    try (LeaderObserver observer = client.observe(name)) {
       Thread.currentThread().interrupt();
       thrown(InterruptedException.class, observer::next);
       expect(Optional.empty(), observer.next());

@@ -16,8 +16,8 @@ final class Cell {
   static {
     // Loading a class from a folder needs a free descriptor, and the JVM tries only once.
     List.of(Answer.class, BatchSupport.class, DistributedLock.class, Grant.class,
-        HoldfastException.class, Json.class, Leader.class, Lease.class, LockInfo.class,
-        LockLostException.class, LockedWork.class, Observer.class, Pace.class, Race.class,
+        HoldfastException.class, Json.class, Leader.class, LeaderObserver.class, Lease.class,
+        LockInfo.class, LockLostException.class, LockedWork.class, Pace.class, Race.class,
         Reads.class, Renewal.class, Request.class, Session.class, Survey.class, ThisProcess.class,
         Transport.class, Try.class)
         .forEach(Class::getNestMembers);

@@ -166,8 +166,8 @@ public final class Client implements AutoCloseable {
   }
 
   /** Returns an observer of the election. It sends nothing until you call its next(). */
-  public Observer observe(String name) {
-    return new Observer(cell, scope, Objects.requireNonNull(name, "name"));
+  public LeaderObserver observe(String name) {
+    return new LeaderObserver(cell, scope, Objects.requireNonNull(name, "name"));
   }
 
   /** Ends all waits and holds. It gives the cell 10 s; what is left then expires by itself. */

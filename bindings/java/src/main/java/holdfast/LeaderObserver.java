@@ -14,7 +14,7 @@ import java.util.concurrent.locks.ReentrantLock;
  * slow reader therefore skips states, but never sees an older term after a newer one. Any thread
  * may use it. Concurrent calls of {@code next} take turns, and each state goes to one of them.
  */
-public final class Observer implements AutoCloseable {
+public final class LeaderObserver implements AutoCloseable {
   private static final long LONG_POLL_MS = 5000; // an unresponsive node is noticed soon after this
   private static final long POLL_EVERY_MS = 1000; // without a long poll, or after a server error
 
@@ -29,7 +29,7 @@ public final class Observer implements AutoCloseable {
   private Optional<Leader> reported = Optional.empty();
   private long newestTerm;
 
-  Observer(Cell cell, Scope clientScope, String name) {
+  LeaderObserver(Cell cell, Scope clientScope, String name) {
     this.cell = cell;
     this.clientScope = clientScope;
     this.name = name;
@@ -123,7 +123,7 @@ public final class Observer implements AutoCloseable {
     if (hasCode(error, "compacted")) {
       cursor = null;
     } else if (hasCode(error, "resourceExhausted", "internal")) {
-      Reads.await(Observer::pause, clientScope, scope);
+      Reads.await(LeaderObserver::pause, clientScope, scope);
     } else {
       throw error;
     }
