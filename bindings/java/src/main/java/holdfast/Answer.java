@@ -4,8 +4,11 @@ import java.io.IOException;
 import java.util.List;
 import java.util.Map;
 
-/** An answer of the cell. It was asked for at sentMs. */
-record Answer(Map<?, ?> fields, long sentMs) {
+/**
+ * An answer of the cell. It was asked for at sentMs. The origin is the ID of the responding node's
+ * cell, or empty if that is unknown.
+ */
+record Answer(Map<?, ?> fields, long sentMs, String origin) {
   /** The cell's own refusals. A gateway may send the same statuses with other bodies. */
   private static final Map<Integer, List<String>> FINAL_CODES = Map.ofEntries(
       Map.entry(400, List.of("invalidArgument")),
@@ -21,10 +24,7 @@ record Answer(Map<?, ?> fields, long sentMs) {
       Map.entry(500, List.of("internal")),
       Map.entry(501, List.of("unsupported")));
 
-  /** With these a proxy rejects a route that it doesn't forward. */
-  private static final List<Integer> BLOCKED_STATUSES = List.of(401, 403, 404, 405);
-
-  static final Answer EMPTY = new Answer(Map.of(), 0);
+  static final Answer EMPTY = new Answer(Map.of(), 0, "");
 
   record Hold(String lock, String token, List<Integer> permitNumbers) {}
 
@@ -56,7 +56,7 @@ record Answer(Map<?, ?> fields, long sentMs) {
 
   /** Throws unless the response comes from the client's own cell, and settles the request. */
   static Answer read(Request request, Transport.Response response, long sentMs) throws Unusable {
-    var answer = new Answer(Json.readObject(response.body()), sentMs);
+    var answer = new Answer(Json.readObject(response.body()), sentMs, response.cell());
     answer.requireOwnCell(request, response);
     int status = response.status();
     HoldfastException error = answer.error();
@@ -72,9 +72,6 @@ record Answer(Map<?, ?> fields, long sentMs) {
     }
     if (counts) {
       return answer;
-    }
-    if (request.isOptional && BLOCKED_STATUSES.contains(status)) {
-      return EMPTY;
     }
     boolean isOutage = HoldfastException.hasCode(error, "unavailable", "resourceExhausted");
     throw new Unusable(summaryOf(response), isOutage ? 0 : status);
@@ -135,7 +132,7 @@ record Answer(Map<?, ?> fields, long sentMs) {
   }
 
   private Answer part(Object value) {
-    return new Answer(value instanceof Map<?, ?> object ? object : Map.of(), sentMs);
+    return new Answer(value instanceof Map<?, ?> object ? object : Map.of(), sentMs, origin);
   }
 
   private void requireOwnCell(Request request, Transport.Response response) throws Foreign {

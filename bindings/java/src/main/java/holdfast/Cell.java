@@ -62,13 +62,14 @@ final class Cell {
         : briefRequests.run(caller, Pace.beatMs(request.ttlMs), () -> race(request, caller));
   }
 
-  /** For a read that only the client's own cell may answer. It first determines that cell. */
+  /** For a read that only the client's own cell may answer. The first one establishes that cell. */
   CompletableFuture<Answer> askOwn(Request request, Scope caller) {
     request.checkCell = this::checkId;
-    return id != null ? ask(request, caller) : Survey.findCell(this, caller)
-        .thenCompose(found -> found.isEmpty()
-            ? CompletableFuture.completedFuture(null) : confirm(found, caller))
-        .thenCompose(done -> ask(request, caller));
+    request.needsOrigin = true;
+    return ask(request, caller).thenCompose(answer ->
+        answer.origin().isEmpty() || answer.error() != null
+            ? CompletableFuture.completedFuture(answer)
+            : confirm(answer.origin(), caller).thenApply(done -> answer));
   }
 
   /** For the requests that open and close sessions. */

@@ -16,7 +16,7 @@ import java.util.concurrent.locks.ReentrantLock;
  */
 public final class LeaderObserver implements AutoCloseable {
   private static final long LONG_POLL_MS = 5000; // an unresponsive node is noticed soon after this
-  private static final long POLL_EVERY_MS = 1000; // without a long poll, or after a server error
+  private static final long POLL_EVERY_MS = 1000; // without a long poll, or after an error
 
   private final Cell cell;
   private final Scope clientScope;
@@ -85,6 +85,9 @@ public final class LeaderObserver implements AutoCloseable {
       mayHaveChanged = !events.list("items").isEmpty() || cursor.equals("0");
       boolean isBehind = mayHaveChanged && Boolean.TRUE.equals(events.fields().get("more"));
       cursor = isBehind ? null : events.text("upto");
+      if (events.list("items").isEmpty()) { // don't spin if a proxy responds without waiting
+        sleep(events.sentMs() + Pace.SHORT_WAIT_MS - Clock.nowMs());
+      }
     }
     return false;
   }
@@ -111,7 +114,8 @@ public final class LeaderObserver implements AutoCloseable {
     Request waiting = Reads.events(name, cursor, LONG_POLL_MS);
     Request brief = Reads.events(name, cursor, 0);
     return Reads.await(call -> cell.router.mayWaitLong(this) ? cell.askOwn(waiting, call)
-        : pause(call).thenCompose(done -> cell.askOwn(brief, call)), clientScope, scope);
+        : pause(Pace.jitter(POLL_EVERY_MS), call).thenCompose(done -> cell.askOwn(brief, call)),
+        clientScope, scope);
   }
 
   private Answer read(Request request) throws HoldfastException, InterruptedException {
@@ -122,17 +126,22 @@ public final class LeaderObserver implements AutoCloseable {
   private void recover(HoldfastException error) throws HoldfastException, InterruptedException {
     if (hasCode(error, "compacted")) {
       cursor = null;
-    } else if (hasCode(error, "resourceExhausted", "internal")) {
-      Reads.await(LeaderObserver::pause, clientScope, scope);
-    } else {
+    } else if (!hasCode(error, "resourceExhausted")) {
       throw error;
+    }
+    sleep(Pace.jitter(POLL_EVERY_MS));
+  }
+
+  private void sleep(long ms) throws HoldfastException, InterruptedException {
+    if (ms > 0) {
+      Reads.await(call -> pause(ms, call), clientScope, scope);
     }
   }
 
-  /** Gives an empty answer after a while, or as soon as the scope ends. */
-  private static CompletableFuture<Answer> pause(Scope call) {
+  /** Gives an empty answer after that time, or as soon as the scope ends. */
+  private static CompletableFuture<Answer> pause(long ms, Scope call) {
     var over = new CompletableFuture<Answer>();
-    new Scope(call).endAfter(Pace.jitter(POLL_EVERY_MS), CancellationException::new)
+    new Scope(call).endAfter(ms, CancellationException::new)
         .onEnd(() -> over.complete(Answer.EMPTY));
     return over;
   }

@@ -76,10 +76,33 @@ final class Race {
     beginAfter(attempt.request.waitMs + (isRetry ? Pace.jitter(beatMs) : beatMs));
     attempt.answer.whenComplete((answer, error) -> {
       underWay.remove(attempt);
-      if (error == null) {
-        onAnswer(attempt, answer);
-      } else {
+      if (error != null) {
         onFailure(attempt, error);
+      } else if (request.needsOrigin && answer.origin().isEmpty() && !result.isDone()) {
+        askForOrigin(attempt, answer);
+      } else {
+        onAnswer(attempt, answer);
+      }
+    });
+  }
+
+  /**
+   * Stands in for the header that a node of 0.5.0 doesn't send. It is best effort, because a proxy
+   * may not forward the route: without a status, the answer counts.
+   */
+  private void askForOrigin(Try attempt, Answer answer) {
+    Try status = Survey.askForStatus(router, attempt.target);
+    underWay.add(status);
+    status.answer.whenComplete((got, error) -> {
+      underWay.remove(status);
+      String origin = got == null ? "" : got.text("cell");
+      String flaw = origin.isEmpty() ? null : request.checkCell.apply(origin);
+      if (flaw != null) {
+        onFailure(attempt, new Answer.Foreign(flaw));
+      } else if (error == Try.HUNG_UP || Transport.lacksDescriptors(error)) {
+        onFailure(attempt, error); // a shortage of descriptors must not skip the check
+      } else {
+        onAnswer(attempt, new Answer(answer.fields(), answer.sentMs(), origin));
       }
     });
   }

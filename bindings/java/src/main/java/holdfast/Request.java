@@ -27,8 +27,8 @@ final class Request {
   /** It fails at once if TLS is refused, and no address can be reached. */
   boolean failsOnTls;
 
-  /** If a proxy rejects the route, that counts as an empty answer. */
-  boolean isOptional;
+  /** If a response has no Holdfast-Cell header, its address is asked for its cell. */
+  boolean needsOrigin;
 
   /** Only for a request that opens a session. It gets the answers that don't count. */
   Consumer<Answer> unused;
@@ -67,7 +67,6 @@ final class Request {
     changed.replace("waitMs", Pace.SHORT_WAIT_MS);
     var retry = new Request(method, path, changed, ttlMs);
     retry.checkCell = checkCell;
-    retry.isOptional = isOptional;
     return retry;
   }
 }

@@ -134,8 +134,10 @@ final class Router {
     if (error == Try.HUNG_UP) {
       return;
     }
-    if (mayBeStranger(attempt, error)) {
+    if (error instanceof Answer.Foreign || mayBeStranger(attempt, error)) {
       pool.closeIdle(); // a balancer may give a new connection to another node
+    }
+    if (mayBeStranger(attempt, error)) {
       hasMetStranger = true;
       lastFailure = error;
     }

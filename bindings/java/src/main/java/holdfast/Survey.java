@@ -15,8 +15,7 @@ final class Survey {
   private static final long WITHIN_MS = 3000;
   private static final long WITH_MEMBERS_MS = 1000; // the cell has a member for each address
   private static final long AFTER_A_MAJORITY_MS = 250; // most addresses show this cell
-  private static final String STATUS_PATH = "/v1/status?stale=true";
-  private static final Request STATUS = new Request("GET", STATUS_PATH, Map.of(), 0);
+  private static final Request STATUS = new Request("GET", "/v1/status?stale=true", Map.of(), 0);
 
   private final String id;
   private final Router router;
@@ -39,15 +38,11 @@ final class Survey {
             done -> cell.within(WITHIN_MS, cell.scope).run(new Survey(id, cell.router)::askAll));
   }
 
-  /** Finds a cell without opening a session. Gives "" if the request for the status is rejected. */
-  static CompletableFuture<String> findCell(Cell cell, Scope caller) {
-    var request = new Request("GET", STATUS_PATH, Map.of(), LockOptions.USUAL_TTL_MS);
-    request.failsOnTls = true;
-    request.isOptional = true;
-    request.checkCell = cell::checkId;
-    request.check = status -> "".equals(status.fields().get("cell"))
-        ? "the node belongs to no cell yet" : null;
-    return cell.ask(request, caller).thenApply(status -> status.text("cell"));
+  /** Asks one address for its status, with a time limit that doesn't count as a hang-up. */
+  static Try askForStatus(Router router, Endpoint.Target target) {
+    Try attempt = router.connections.send(target, STATUS);
+    attempt.scope.endAfter(WITHIN_MS, CancellationException::new);
+    return attempt;
   }
 
   static String twoCells(String one, String other) {
