@@ -169,7 +169,7 @@ func (c *cell) noteOverdue(p *pool, t target, sent time.Duration) {
 }
 
 func (c *cell) noteFailure(p *pool, t target, err error, movesOn bool) {
-	if c.mayBeStranger(err) {
+	if isForeign(err) || c.mayBeStranger(err) {
 		p.closeIdle() // a balancer may give a new connection to another node
 	}
 	if isOutOfDescriptors(err) {

@@ -40,6 +40,11 @@ type foreignCellError struct{ cause error }
 func (e *foreignCellError) Error() string { return e.cause.Error() }
 func (e *foreignCellError) Unwrap() error { return e.cause }
 
+func isForeign(err error) bool {
+	var foreign *foreignCellError
+	return errors.As(err, &foreign)
+}
+
 func hasCode(err error, code string) bool {
 	refusal, ok := err.(*Error)
 	return ok && refusal.Code == code

@@ -79,7 +79,7 @@ func (o *observer) follow(ctx context.Context) error {
 		if err != nil || page.More {
 			return err
 		}
-		if page.Upto == cursor {
+		if len(page.Items) == 0 {
 			sleep(ctx, page.sent+shortWait-now()) // don't spin if a proxy responds without waiting
 		}
 		// A new cell's revision is 0, and a poll after 0 omits compacted events without an error.

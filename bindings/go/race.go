@@ -124,8 +124,12 @@ func (r *race) send(ctx context.Context, t *raceTry) {
 	}
 	leave := c.descriptors.enter(&c.descriptors.tries, t)
 	got, err := c.pool.try(ctx, t.target, asked)
-	if err == nil && r.needsOrigin && got.origin == "" {
-		got.origin, err = c.askForOrigin(ctx, t.target)
+	// Also after a failed check, because only a foreign cell's error closes the connection.
+	if got != nil && r.needsOrigin && got.origin == "" {
+		var originErr error
+		if got.origin, originErr = c.askForOrigin(ctx, t.target); originErr != nil {
+			err = originErr
+		}
 	}
 	leave()
 	counts := false

@@ -42,9 +42,8 @@ func (c *cell) checkFamily(id string) error {
 // mayBeStranger also counts the errors with which a node rejects a client before it reads the
 // request, because they may come without the node's cell ID.
 func (c *cell) mayBeStranger(err error) bool {
-	var foreign *foreignCellError
 	var refusal *Error
-	return c.named != "" && (errors.As(err, &foreign) || errors.As(err, &refusal) &&
+	return c.named != "" && (isForeign(err) || errors.As(err, &refusal) &&
 		(refusal.Code == "unknownHost" || refusal.Code == "unauthenticated"))
 }
 
@@ -67,8 +66,8 @@ func (c *cell) askForOrigin(ctx context.Context, t target) (string, error) {
 	asked := statusRequest
 	asked.acceptsAnyCell = true
 	got, err := c.pool.try(ctx, t, asked)
-	if err != nil && isHungUp(ctx) { // a shortage of descriptors must not skip the check
-		return "", err
+	if err != nil && (isHungUp(ctx) || isOutOfDescriptors(err)) {
+		return "", err // a shortage of descriptors must not skip the check
 	}
 	if got == nil || got.Cell == "" {
 		return "", nil
