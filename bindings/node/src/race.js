@@ -5,10 +5,11 @@ const { setImmediate } = require("node:timers");
 const { onAbort } = require("./abort.js");
 const { BadAnswer, cellIdIn, readAnswer } = require("./answer.js");
 const { now } = require("./clock.js");
+const { HungUp, lacksDescriptors } = require("./connections.js");
 const { hasCode, unavailable } = require("./errors.js");
 const { SHORT_WAIT_MS, beatMs, jitter, pauseMs } = require("./pace.js");
 const { ANONYMOUS_REFUSALS } = require("./router.js");
-const { STATUS, statusIn } = require("./survey.js");
+const { STATUS, WITHIN_MS, statusIn } = require("./survey.js");
 
 // A caller that leaves sooner than this says nothing about the node.
 const SHORTEST_PATIENCE_MS = 20;
@@ -145,13 +146,26 @@ class Race {
 
   /**
    * Stands in for the header that a node of 0.5.0 doesn't send. It is only best effort: behind a
-   * balancer, another node may respond. Gives "" if the response names no cell.
+   * balancer, another node may respond. Gives "" if no status arrives in time.
    * @param {import("./endpoint.js").Target} target
    */
   async _askForCell(target) {
     const attempt = this._router.connections.send(target, STATUS);
     this._underWay.add(attempt);
-    const status = statusIn(await attempt.response.finally(() => this._underWay.delete(attempt)));
+    let isLate = false;
+    const timer = setTimeout(() => {
+      isLate = true;
+      attempt.hangUp();
+    }, WITHIN_MS);
+    timer.unref();
+    const response = await attempt.response.catch((error) => {
+      // A shortage of descriptors must not skip the check.
+      if (lacksDescriptors(error) || (error instanceof HungUp && !isLate)) throw error;
+    }).finally(() => {
+      clearTimeout(timer);
+      this._underWay.delete(attempt);
+    });
+    const status = response && statusIn(response);
     return cellIdIn(status && status.cell);
   }
 

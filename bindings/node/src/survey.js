@@ -58,4 +58,4 @@ async function survey(cell, id) {
     })));
 }
 
-module.exports = { STATUS, statusIn, survey, twoCells };
+module.exports = { STATUS, WITHIN_MS, statusIn, survey, twoCells };
