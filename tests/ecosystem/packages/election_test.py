@@ -6,6 +6,7 @@ The other candidates are Python's, which can also change its value during a term
 import collections
 import os
 import queue
+import re
 import select
 import socket
 import threading
@@ -172,6 +173,40 @@ def test_an_observer_waits_in_a_long_poll_whatever_happens_to_other_names(
     python.campaign(b"a")
     assert observation.next().value == b"a"
     assert asked(gateway, "events") + asked(gateway, "lock") < 15, gateway.steps
+
+
+def test_an_observer_pauses_after_polls_that_return_at_once(start, gateway):
+    """A proxy may drop waitMs. Meanwhile, changes to other names advance the cursor."""
+    polls = collections.defaultdict(list)  # their times, by name
+
+    def rule(step, forward):
+        if route_of(step) != "events":
+            return forward()
+        name = re.search(r"name=(\w+)", step)[1]
+        polls[name].append(time.monotonic())
+        if name == "compacted":
+            return 410, b'{"error":{"code":"compacted","message":"gone"}}'
+        upto = 1 if name == "idle" else len(polls[name])
+        return 200, b'{"upto":"%d","items":[],"more":false}' % upto
+    gateway.rule = rule
+    client = start(gateway.address)
+    observations = [client.observe(name) for name in ("idle", "busy", "compacted")]
+    wait_for(lambda: len(polls) == 3 and all(times and times[-1] > times[0] + 3
+                                             for times in polls.values()), "they keep polling", 60)
+    assert len(polls["compacted"]) < 9 + 2 * (time.monotonic() - polls["compacted"][0])
+    for name, times in list(polls.items()):
+        # Node's first pauses are shorter. A delayed poll may arrive just before the next one.
+        assert all(third - first > 0.09 for first, third in zip(times[4:], times[6:])), name
+    assert [each.states() for each in observations] == [[None]] * 3
+
+
+def test_an_internal_error_is_not_retried(start, gateway, name):
+    client, internal = start(gateway.address), b'{"error":{"code":"internal","message":"a bug"}}'
+    for route in "events", "keys", "lock":
+        gateway.rule = lambda step, forward, route=route: (
+            (500, internal) if route_of(step) == route else forward())
+        assert "a bug" in client.observe(name).reply(20).text
+    assert "a bug" in client.call("leader", name=name).reply(20).text
 
 
 def test_a_change_right_after_a_read_is_not_missed(start, cell, gateway, name, rival):
@@ -424,6 +459,80 @@ def test_an_observer_waits_while_its_address_leads_to_another_cell(start, stray,
     gateway.rule = lambda step, forward: forward()
     assert observation.next().value == b"changed"
     assert b"changed".hex() in leader.ok()
+
+
+def test_a_client_that_knows_its_cell_checks_each_response_without_the_header(
+        start, cell, stray, split, name, stack):
+    own, other = (stack.enter_context(Gateway(each.endpoints)) for each in (cell, stray))
+    client = start(f"{own.address},{other.address},cell:{cell.status()['cell']}")
+    assert client.leader(name).value == b"own"
+    own.rule = lambda *_: UNAVAILABLE
+    leader, observation = client.call("leader", name=name), client.observe(name)
+    wait_for(lambda: observation.states() or min(asked(other, "lock"), asked(other, "keys")) > 1,
+             "both retry after the stray's response", 60)
+    split.proclaim(b"changed")
+    own.rule = lambda step, forward: forward()
+    assert observation.next().value == b"changed" and b"changed".hex() in leader.ok()
+
+
+def test_reads_succeed_although_the_status_is_unavailable(start, gateway, name):
+    """With the header, a client doesn't ask for it. Without, it asks with a time limit."""
+    def fail_status(outcome):
+        gateway.rule = lambda step, forward: outcome() if route_of(step) == "status" else forward()
+    fail_status(lambda: UNAVAILABLE)
+    client = start(gateway.address)
+    assert client.observe(name, step=1).next(20) is None and client.leader(name) is None
+    assert not asked(gateway, "status")
+
+    gateway.names_cell = False
+    for outcome in lambda: (404, b""), lambda: UNAVAILABLE, lambda: None, gateway.hang:
+        fail_status(outcome)
+        gateway.steps.clear()
+        assert client.call("leader", name=name).reply(20) == ("ok", "vacant")
+        assert asked(gateway, "status")
+
+
+@pytest.mark.usefixtures("split")
+@pytest.mark.parametrize("names_cell", [True, False], ids=["header", "no header"])
+def test_an_unpinned_client_closes_connections_that_lead_to_another_cell(start, stray, gateway,
+                                                                         name, names_cell):
+    """As behind a TCP load balancer, the open connections lead to the stray, and new ones don't."""
+    gateway.names_cell, renewals = names_cell, []
+    gateway.hang = lambda step, forward: forward(stray.endpoints)  # for the forgotten connections
+    client = start(gateway.address)
+    grant = client.hold(name + "/held", ttl=5000)
+    gateway.forget_connections()
+    assert b"own".hex() in client.call("leader", name=name).reply(20).text
+    gateway.forget_connections()
+    assert client.lock(name + "/next", ttl=600_000, timeout=20_000).reply().kind == "ok"
+
+    def rule(step, forward):
+        if step == "renew":
+            renewals.append(step)
+            gateway.forget_connections()
+        return forward()
+    gateway.rule = rule
+    wait_for(lambda: len(renewals) > 1 or grant.lost.done(), "it renews on a new connection")
+    assert grant.held()
+
+
+def test_an_older_term_of_another_cell_also_closes_the_connection(start, stray, gateway, split,
+                                                                  name):
+    """The response fails the check of its term too, but that alone would keep the connection."""
+    def older(_, forward):
+        status, body = forward(stray.endpoints)
+        return status, re.sub(rb'"token":"\d+"', b'"token":"1"', body)
+    gateway.names_cell, gateway.hang = False, older
+    observation = start(gateway.address).observe(name)
+    assert observation.next().value == b"own"
+
+    def rule(step, forward):
+        if route_of(step) == "status" and not gateway.forgotten:  # it follows the poll
+            gateway.forget_connections()
+        return forward()
+    gateway.rule = rule
+    split.proclaim(b"changed")
+    assert observation.next(20).value == b"changed"
 
 
 @pytest.mark.parametrize("told_by", ["header", "text"])

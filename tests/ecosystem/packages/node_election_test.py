@@ -1,6 +1,5 @@
 """Elections in Node's own idioms: async iterators, signals, and the event loop."""
 
-import itertools
 import json
 
 import pytest
@@ -103,32 +102,6 @@ def test_a_response_without_the_header_is_checked_by_the_status_of_its_address(
         assert.equal((await observer.next()).value.value, "later");""",
         OWN=own.address, OTHER=other.address, SPARE=spare.address,
         PIN="cell:" + cell.status()["cell"])
-
-
-def test_a_proxy_needs_to_forward_neither_the_header_nor_the_status(run, cell, stack):
-    gateway = stack.enter_context(Gateway(cell.endpoints))
-    gateway.rule = lambda step, forward: (404, b"") if step.startswith("status") else forward()
-    run("""assert.equal(await connect(process.env.GATEWAY).leader("unchecked"), null);""",
-        GATEWAY=f"{gateway.address},cell:{cell.status()['cell']}")
-
-
-@pytest.mark.parametrize("status, body", [
-    (200, {"upto": "1", "items": [], "more": False}),
-    (410, {"error": {"code": "compacted", "message": "gone"}})])
-def test_an_observer_backs_off_from_polls_that_return_at_once(run, cell, stack, status, body):
-    gateway, polls = stack.enter_context(Gateway(cell.endpoints)), itertools.count()
-
-    def rule(step, forward):
-        if not step.startswith("events"):
-            return forward()
-        next(polls)
-        return status, json.dumps(body).encode()
-    gateway.rule = rule
-    run("""const observer = connect(process.env.GATEWAY).observe("early");
-        await observer.next();
-        setTimeout(() => observer.return(), 500);
-        assert.equal((await observer.next()).done, true);""", GATEWAY=gateway.address)
-    assert next(polls) <= 12
 
 
 def test_an_observer_of_an_empty_cell_finds_a_leader_whose_grant_was_compacted(run, api, stack):
