@@ -183,8 +183,9 @@ def test_terms_never_overlap_and_all_observers_end_on_the_leader(commands, stack
     node_faults = itertools.cycle([("kill", True), ("pause", True), ("pause", False),
                                    ("kill", False), ("pause", True)])
     followers, token = itertools.cycle(cell.nodes), 0
-    # Each fault takes a TTL. To the cell, all killed clients are alike.
-    for fault, count in [(signal.SIGKILL, 6 if IS_LONG else 2), (signal.SIGSTOP, 6)]:
+    # Each fault takes a TTL, so only the long form kills and pauses each of the six clients.
+    for fault, count in [(signal.SIGKILL, 6 if IS_LONG else 1),
+                         (signal.SIGSTOP, 6 if IS_LONG else 2)]:
         deposed = set()
         while len(deposed) < count:
             leader = contest.await_leader(token)
@@ -198,9 +199,11 @@ def test_terms_never_overlap_and_all_observers_end_on_the_leader(commands, stack
                 node = next(each for each in followers if each != node)
             contest.depose(leader, fault, node, node_fault)
             deposed.add(leader.who)
-    for _ in contest.candidates:  # each hands over once more, after it has recovered
+    yet_to_lead = {*NATIVE, *PACKAGES}
+    while yet_to_lead:  # each leads and hands over, after it has recovered
         leader = contest.await_leader(token)
         token = leader.term.token
+        yet_to_lead.discard(leader.who)
         leader.resign()
     contest.await_leader(token)
     contest.run_until(contest.all_see_the_leader, "all observers see the leader")

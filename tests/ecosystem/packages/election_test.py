@@ -26,8 +26,10 @@ from secured import Ca, SecuredCell, holdfast, variables
 cell = cell_fixture(nodes=1, scope="module")
 stray = cell_fixture(nodes=1, scope="module")
 UNAVAILABLE = 503, b'{"error":{"code":"unavailable","message":"no leader is known"}}'
+IS_LONG = bool(os.environ.get("HOLDFAST_LONG"))
 # A call that needs a session gives up after 30 s. An observer must not.
-OUTAGE_S = 35 if os.environ.get("HOLDFAST_LONG") else 2
+OUTAGE_S = 35 if IS_LONG else 2
+only_long = pytest.mark.skipif(not IS_LONG, reason="only with ./dev test --long")
 
 
 def route_of(step):
@@ -299,6 +301,7 @@ def test_an_observer_survives_an_outage_without_spinning(start_all, cell, name, 
     assert [each.next().value for each in running + late] == [b"a"] * 6
 
 
+@only_long  # the contest also pauses and kills nodes
 def test_an_observer_leaves_a_node_that_is_paused_or_killed(start_all, name, rival, stack):
     three = stack.enter_context(Cell(nodes=3))
     nodes, python = apis(three), rival(three)
@@ -384,6 +387,7 @@ def test_an_observer_survives_compaction(start_all, stack):
     assert max(asked(gateway, "lock") for gateway in gateways.values()) < 5
 
 
+@only_long
 def test_observers_leave_descriptors_for_renewals(start_all, cell, name, rival, stack):
     gateways = [stack.enter_context(Gateway(cell.endpoints, names_cell=True)) for _ in PACKAGES]
     clients = start_all(*(each.address for each in gateways), under=["prlimit", "--nofile=48"])
@@ -493,7 +497,8 @@ def test_reads_succeed_although_the_status_is_unavailable(start, gateway, name):
 
 
 @pytest.mark.usefixtures("split")
-@pytest.mark.parametrize("names_cell", [True, False], ids=["header", "no header"])
+@pytest.mark.parametrize("names_cell", [True, pytest.param(False, marks=only_long)],
+                         ids=["header", "no header"])
 def test_an_unpinned_client_closes_connections_that_lead_to_another_cell(start, stray, gateway,
                                                                          name, names_cell):
     """As behind a TCP load balancer, the open connections lead to the stray, and new ones don't."""
