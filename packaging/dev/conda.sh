@@ -17,8 +17,7 @@ conda_program() {
   return 1
 }
 
-# Also true with only mamba or conda.
-has_micromamba() { conda_program >/dev/null; }
+has_conda_program() { conda_program >/dev/null; }
 
 fits_conda() { [[ $HOSTTYPE == x86_64 ]] && ! is_glibc_below 2.34; }
 
@@ -60,7 +59,9 @@ build_environment_dir() {
 }
 
 # Another clone may have created the environment already.
-can_use_conda() { [[ -e $(build_environment_dir)/complete ]] || { fits_conda && has_micromamba; }; }
+can_use_conda() {
+  [[ -e $(build_environment_dir)/complete ]] || { fits_conda && has_conda_program; }
+}
 
 # Prints how to build without the system's packages.
 other_ways() {

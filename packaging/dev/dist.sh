@@ -73,14 +73,15 @@ audit_wheels() {
 dist_wheels() {
   local each others=()
   build_wheel "$staged/wheel" "${bundled_options[@]@Q}"
-  if has_micromamba; then
+  if has_conda_program; then
     for each in "${other_pythons[@]}"; do build_extension "$each"; done
   fi
   say "making the manylinux wheels"
   portable make_wheels.py "$staged"/wheel/*.whl "$sysroot" "$root/build/wheel" "$staged/done" \
     "${others[@]}"
-  if has_micromamba; then audit_wheels; else
-    say "without micromamba there is no wheel for Python ${other_pythons[*]}, and no auditwheel"
+  if has_conda_program; then audit_wheels; else
+    say "without micromamba, mamba or conda there is no wheel for Python ${other_pythons[*]}," \
+      "and no auditwheel"
   fi
 }
 
