@@ -18,6 +18,7 @@ import java.io.InputStreamReader;
 import java.io.UncheckedIOException;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
@@ -74,6 +75,14 @@ final class JavaIdioms {
     var result = withLock(grant -> completedFuture(holders().equals(List.of(grant.token()))))
         .thenApply(wasHeld -> List.of(wasHeld, holders()));
     expect(List.of(true, List.of()), get(result));
+  }
+
+  public void workHasItsOwnThreadSoThatLateInterruptsReachNoOtherWork() throws Exception {
+    var threads = new HashSet<Thread>();
+    for (int i = 0; i < 20; i++) {
+      Thread thread = get(withLock(grant -> completedFuture(Thread.currentThread())));
+      expect(true, threads.add(thread) && thread.isDaemon());
+    }
   }
 
   public void workNeverStartsIfTheFutureCompletesBeforeTheGrant() throws Exception {

@@ -98,8 +98,8 @@ public final class Client implements AutoCloseable {
 
   /**
    * Acquires the lock without blocking, calls {@code work}, and releases the lock when the stage
-   * that {@code work} returns is complete. The work is called on a thread of the library that has
-   * nothing else to do, so it may block.
+   * that {@code work} returns is complete. The work is called on a new thread that is never reused,
+   * so it may block. That is a daemon thread, which doesn't keep the JVM running.
    *
    * <p>The returned future completes after the release, with the outcome of the work. Work that
    * throws or returns null has failed. If the lock was lost, the future fails with {@link

@@ -27,7 +27,7 @@ final class LockedWork<T> {
       } else {
         start(grant);
       }
-    }, Loop.BLOCKING);
+    }, Loop.NEW_THREAD);
     return result;
   }
 

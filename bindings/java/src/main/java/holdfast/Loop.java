@@ -32,6 +32,9 @@ final class Loop {
   static final Executor BLOCKING = new ThreadPoolExecutor(0, Integer.MAX_VALUE, IDLE_MS,
       TimeUnit.MILLISECONDS, new SynchronousQueue<>(), daemons("holdfast-blocking"));
 
+  /** For users' code that may interrupt its thread later, when a pool would have reused it. */
+  static final Executor NEW_THREAD = task -> daemons("holdfast-work").newThread(task).start();
+
   /** For the work of the HTTP clients. */
   static final Workers HTTP = new Workers(fixed(4, "holdfast-http"));
 
