@@ -98,8 +98,11 @@ export interface Leader {
   readonly owner: Owner;
 }
 
-/** The states of an election: its leader, or null while it has none. It can be iterated once. */
-export interface Observer extends AsyncIterable<Leader | null> {
+/**
+ * The states of an election: its leader, or null while it has none. It can be iterated once.
+ * `await using` stops it.
+ */
+export interface Observer extends AsyncIterable<Leader | null>, Disposal {
   /** Waits for the next state, and keeps the process alive meanwhile. */
   next(): Promise<IteratorResult<Leader | null, void>>;
   /** Stops observing, as `break` does. A pending `next()` resolves as done. */

@@ -10,7 +10,7 @@ const { leader, observe } = require("./election.js");
 const { HoldfastError, closed, hasCode, invalid } = require("./errors.js");
 const { Grant, releaseAfterWork } = require("./grant.js");
 const {
-  readCampaignOptions, readConfig, readLockOptions, readSignal, warnOfBareOption,
+  checkOptions, readCampaignOptions, readConfig, readLockOptions, readSignal,
 } = require("./options.js");
 const { Pool } = require("./pool.js");
 
@@ -37,7 +37,7 @@ class Client {
    * @param {LockOptions} options
    */
   async lock(name, options = {}) {
-    warnOfBareOption(this._cell.log, "lock", options);
+    options = checkOptions(this._cell.log, "lock", options);
     return this._lockOrThrow(name, readLockOptions(name, options, Infinity));
   }
 
@@ -46,7 +46,7 @@ class Client {
    * @param {LockOptions} options
    */
   async tryLock(name, options = {}) {
-    warnOfBareOption(this._cell.log, "tryLock", options);
+    options = checkOptions(this._cell.log, "tryLock", options);
     return this._lock(readLockOptions(name, options, 0));
   }
 
@@ -58,8 +58,14 @@ class Client {
    * @returns {Promise<Awaited<T>>}
    */
   async withLock(name, options = {}, work) {
-    warnOfBareOption(this._cell.log, "withLock", typeof options === "function" ? work : options);
-    if (typeof options === "function") return this.withLock(name, {}, options);
+    if (typeof options === "function") {
+      if (work) {
+        this._cell.log.warnOnce("withLock order",
+          "withLock() ignores an argument after its function: write withLock(name, options, work)");
+      }
+      return this.withLock(name, {}, options);
+    }
+    options = checkOptions(this._cell.log, "withLock", options);
     if (typeof work !== "function") throw invalid("withLock needs a function to run");
     const grant = await this._lockOrThrow(name, readLockOptions(name, options, Infinity));
     try {
@@ -74,7 +80,7 @@ class Client {
    * @param {ReadOptions} options
    */
   async describe(name, options = {}) {
-    warnOfBareOption(this._cell.log, "describe", options);
+    options = checkOptions(this._cell.log, "describe", options);
     return describe(this._cell, name, [options.signal, this._closing.signal]);
   }
 
@@ -84,7 +90,7 @@ class Client {
    * @param {import("../index").CampaignOptions} options
    */
   async campaign(name, value, options = {}) {
-    warnOfBareOption(this._cell.log, "campaign", options);
+    options = checkOptions(this._cell.log, "campaign", options);
     return this._lockOrThrow(name, readCampaignOptions(name, value, options));
   }
 
@@ -93,7 +99,7 @@ class Client {
    * @param {ReadOptions} options
    */
   async leader(name, options = {}) {
-    warnOfBareOption(this._cell.log, "leader", options);
+    options = checkOptions(this._cell.log, "leader", options);
     return leader(this._cell, name, [readSignal(options), this._closing.signal]);
   }
 
@@ -102,7 +108,7 @@ class Client {
    * @param {ReadOptions} options
    */
   observe(name, options = {}) {
-    warnOfBareOption(this._cell.log, "observe", options);
+    options = checkOptions(this._cell.log, "observe", options);
     return observe(this._cell, name, options, this._closing.signal);
   }
 

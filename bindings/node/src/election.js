@@ -6,6 +6,7 @@ const { scoped, sleep } = require("./abort.js");
 const { OPEN_WITHIN_MS } = require("./cell.js");
 const { now } = require("./clock.js");
 const { holderOf, lockRequest } = require("./describe.js");
+const { makeDisposable } = require("./dispose.js");
 const { hasCode } = require("./errors.js");
 const { DEFAULT_TTL_MS, readSignal } = require("./options.js");
 const { pauseMs } = require("./pace.js");
@@ -146,7 +147,8 @@ function observe(cell, name, options, closing) {
     }
   }
   const states = follow();
-  return {
+  /** @type {import("../index").Observer} */
+  const observer = {
     next: () => states.next(),
     // A generator's own return() would queue behind a pending next(), until the leader changes.
     return() {
@@ -157,6 +159,8 @@ function observe(cell, name, options, closing) {
       return this;
     },
   };
+  makeDisposable({ prototype: observer }, async () => { await observer.return(); });
+  return observer;
 }
 
 module.exports = { leader, observe };

@@ -122,26 +122,44 @@ function readSignal(options) {
 }
 
 /**
- * Other libraries take a TTL or a signal where this one takes an object.
- * @param {Log} log
  * @param {string} method
  * @param {unknown} options
+ * @returns {[what: string, advice: string] | undefined}
  */
-function warnOfBareOption(log, method, options) {
-  const isSignal = options instanceof AbortSignal;
-  if (!isSignal && typeof options !== "number" && typeof options !== "bigint") return;
+function mistakeIn(method, options) {
   const before = method === "campaign" ? "name, value" : "name";
   const after = method === "withLock" ? ", work" : "";
   const call = (/** @type {string} */ fields) => `${method}(${before}, { ${fields} }${after})`;
-  const forNumber = ["describe", "leader", "observe"].includes(method)
-    ? call(`signal: AbortSignal.timeout(${options})`)
-    : `${call(`ttlMs: ${options}`)} for a TTL, or use timeoutMs to limit the wait`;
-  const [what, advice] = isSignal ? ["a signal", call("signal")] : ["a number", forNumber];
-  log.warnOnce(`${method} ${what}`,
-    `${method}() ignores ${what} in place of its options: write ${advice}`);
+  if (options instanceof AbortSignal) return ["a signal", call("signal")];
+  if (typeof options === "number" || typeof options === "bigint") {
+    return ["a number", ["describe", "leader", "observe"].includes(method)
+      ? call(`signal: AbortSignal.timeout(${options})`)
+      : `${call(`ttlMs: ${options}`)} for a TTL, or use timeoutMs to limit the wait`];
+  }
+  if (typeof options !== "function") return undefined;
+  if (method === "observe") return ["a function", "for await (const leader of observe(name))"];
+  return ["a function", method === "lock" ? "withLock(name, work)" : `await ${method}(${before})`];
+}
+
+/**
+ * Other libraries take a TTL, a signal or a callback where this one takes an object. This warns of
+ * those, and gives the options to use.
+ * @template {object} T
+ * @param {Log} log
+ * @param {string} method
+ * @param {T} options
+ * @returns {Partial<T>}
+ */
+function checkOptions(log, method, options) {
+  const [what, advice] = mistakeIn(method, options) || [];
+  if (what) {
+    log.warnOnce(`${method} ${what}`,
+      `${method}() ignores ${what} in place of its options: write ${advice}`);
+  }
+  return options instanceof AbortSignal ? {} : options; // its `reason` would pass for the option
 }
 
 module.exports = {
-  DEFAULT_TTL_MS, isText, numberIn, readCampaignOptions, readConfig, readLockOptions, readSignal,
-  warnOfBareOption,
+  DEFAULT_TTL_MS, checkOptions, isText, numberIn, readCampaignOptions, readConfig, readLockOptions,
+  readSignal,
 };

@@ -124,6 +124,32 @@ def test_a_number_or_a_signal_as_options_gets_one_warning_and_is_ignored(run):
         }""")
 
 
+def test_a_bare_signal_gives_no_reason_and_misplaced_callbacks_get_a_warning(run):
+    run("""const said = [];
+        const client = connect({ endpoints: CELL, logger: (line) => said.push(line) });
+        const reason = async () => (await client.describe("misplaced")).holders[0].reason;
+        const signal = AbortSignal.abort("a reason");
+        assert.equal(await client.withLock("misplaced", signal, reason), "");
+        said.length = 0;
+        await client.withLock("misplaced", reason, undefined);
+        for (let n = 0; n < 2; n++) {
+          assert.equal(await client.withLock("misplaced", reason, { reason: "late" }), "");
+          await (await client.lock("misplaced", assert.fail)).release();
+          await client.observe("misplaced", assert.fail).next();
+        }
+        assert.deepEqual(said.map((line) => line.split(": write ")[1]), [
+          "withLock(name, options, work)", "withLock(name, work)",
+          "for await (const leader of observe(name))"]);""")
+
+
+def test_disposal_stops_an_observer(run):
+    run("""const observer = connect(CELL).observe("disposed observer");
+        await observer.next();
+        const pending = observer.next();
+        await observer[Symbol.asyncDispose]();
+        assert((await pending).done);""")
+
+
 def test_disposal_releases_a_grant_reports_its_loss_once_and_closes_a_client(run):
     run("""const client = connect({ endpoints: CELL, logger() {} });
         const dispose = (object) => object[Symbol.asyncDispose]();
@@ -159,7 +185,8 @@ def test_the_package_defines_the_disposal_symbol_where_node_lacks_it(commands):
 @pytest.mark.parametrize("use", [
     "const fake: Omit<Grant, Extract<keyof Grant, string>> = {};",
     """declare global { interface SymbolConstructor { readonly asyncDispose: unique symbol } }
-       const all: { [Symbol.asyncDispose](): PromiseLike<void> }[] = [{} as Grant, connect()];"""],
+       const all: { [Symbol.asyncDispose](): PromiseLike<void> }[] =
+         [{} as Grant, connect(), connect().observe("a")];"""],
     ids=["without", "with"])
 def test_the_types_compile_with_and_without_the_disposal_symbol(commands, use):
     folder = commands("node")[0][1].parent
