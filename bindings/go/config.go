@@ -35,8 +35,8 @@ type Config struct {
 	// TLS is used instead of those files.
 	TLS *tls.Config
 
-	// Logf gets a line for an overdue renewal, a lost lock and a doubtful setting. The default is
-	// log.Printf. No lock suffers if it blocks or panics.
+	// Logf gets a line for an overdue renewal, a lost lock, an observer without a response and a
+	// doubtful setting. The default is log.Printf. No lock suffers if it blocks or panics.
 	Logf func(format string, args ...any)
 }
 

@@ -47,6 +47,17 @@ func (l *logger) overdue(cause error) {
 	}
 }
 
+func (l *logger) unanswered(election string, cause error) {
+	why := "no answer"
+	if cause != nil {
+		why = cause.Error()
+	}
+	l.mutex.Lock()
+	defer l.mutex.Unlock()
+	l.enqueue(fmt.Sprintf("the observer of %q has had no response for %.0f s: %s",
+		election, giveUpAfter.Seconds(), why))
+}
+
 func (l *logger) lost(h hold, cause error) {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()

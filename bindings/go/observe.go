@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"time"
 )
 
 const (
@@ -22,7 +23,7 @@ const (
 // Observe blocks, and calls onChange in the caller's goroutine. After each change it reads the
 // latest state, so it may skip a state that is brief or that passes while onChange runs. It never
 // reports an older term after a newer one. While the client's cell is unavailable, Observe keeps
-// retrying and doesn't call onChange.
+// retrying and doesn't call onChange. It logs one warning after 30 s without a response.
 //
 // The error is never nil. It matches ctx.Err() once ctx is done, and [ErrClosed] once the client is
 // closed. It is an [Error] if the cell rejects the request, as for an invalid name or a missing
@@ -147,6 +148,7 @@ func (o *observer) ask(ctx context.Context, r request) (*answer, error) {
 	// At the start, a TLS error points to the configuration. Later it is part of an outage.
 	r.givesUp = !o.hasReported
 	c := o.client.cell
+	defer time.AfterFunc(giveUpAfter, func() { c.log.unanswered(o.name, c.lastFailure()) }).Stop()
 	got, err := c.ask(ctx, o.client.ctx, r)
 	if err != nil {
 		return nil, err

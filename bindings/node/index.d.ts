@@ -162,6 +162,7 @@ export interface Client extends Disposal {
    * Yields the current state, and then each change of the token or the value. It may skip a
    * short-lived state, but never yields an older term after a newer one. It retries through
    * outages, and throws if the signal aborts, the client is closed or the cell rejects the read.
+   * It logs one warning after 30 s without a response.
    */
   observe(name: string, options?: ReadOptions): Observer;
   /** Ends all waits and holds. It gives the cell 10 s; what is left then expires by itself. */

@@ -41,14 +41,13 @@ async function leader(cell, name, signals) {
 }
 
 /**
- * A gateway's empty response must not pass for a page, and an overloaded node is retried.
+ * A gateway's empty response must not pass for a page.
  * @param {"revision" | "upto"} field
  * @returns {(answer: Answer) => Error | undefined}
  */
 const checkPage = (field) => ({ error, items, [field]: cursor }) => {
-  if (error) return hasCode(error, "resourceExhausted") ? error : undefined;
   const isPage = Array.isArray(items) && /^\d+$/.test(String(cursor));
-  return isPage ? undefined : new Error(`the response has no ${field}`);
+  return error || isPage ? undefined : new Error(`the response has no ${field}`);
 };
 
 /**
@@ -65,6 +64,7 @@ class Watch {
     this._cell = cell;
     this._lockRequest = lockRequest(name);
     this._name = encodeURIComponent(name);
+    this._warn = () => cell.log.unanswered(name, OPEN_WITHIN_MS, cell.router.lastFailure);
     this._signals = signals;
     /** @type {string | undefined} the last read of the lock reflects all events up to this one */
     this._cursor = undefined;
@@ -117,7 +117,9 @@ class Watch {
     const request = {
       ...fields, method: "GET", ttlMs: DEFAULT_TTL_MS, failsOnTls: !this._hasConnected,
     };
-    const answer = await scoped(this._signals, (signal) => this._cell.read(request, signal));
+    const warning = setTimeout(this._warn, OPEN_WITHIN_MS);
+    const answer = await scoped(this._signals, (signal) => this._cell.read(request, signal))
+      .finally(() => clearTimeout(warning));
     this._hasConnected = true;
     return answer;
   }

@@ -49,6 +49,16 @@ class Log {
   }
 
   /**
+   * @param {string} election
+   * @param {number} ms
+   * @param {Error} [cause]
+   */
+  unanswered(election, ms, cause) {
+    this.warn(`the observer of ${JSON.stringify(election)} has had no response for ` +
+      `${ms / 1000} s: ${cause ? cause.message : "no answer"}`);
+  }
+
+  /**
    * @param {import("./answer.js").Hold} hold
    * @param {Error} cause
    */

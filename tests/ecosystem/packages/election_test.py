@@ -76,8 +76,8 @@ def fixture_gateway(cell, stack):
 @pytest.fixture(name="start_all")
 def fixture_start_all(commands, stack):
     """start_all(*endpoints): a driver of each language, for cases that take long."""
-    def start_all(*endpoints, under=()):
-        return [stack.enter_context(Driver([*under, *commands(language)[0]], each))
+    def start_all(*endpoints, under=(), env=None):
+        return [stack.enter_context(Driver([*under, *commands(language)[0]], each, env))
                 for language, each in zip(PACKAGES, endpoints, strict=True)]
     return start_all
 
@@ -202,13 +202,22 @@ def test_an_observer_pauses_after_polls_that_return_at_once(start, gateway):
     assert [each.states() for each in observations] == [[None]] * 3
 
 
-def test_an_internal_error_is_not_retried(start, gateway, name):
-    client, internal = start(gateway.address), b'{"error":{"code":"internal","message":"a bug"}}'
-    for route in "events", "keys", "lock":
-        gateway.rule = lambda step, forward, route=route: (
-            (500, internal) if route_of(step) == route else forward())
-        assert "a bug" in client.observe(name).reply(20).text
-    assert "a bug" in client.call("leader", name=name).reply(20).text
+def test_a_final_error_is_not_retried(start, gateway, name):
+    client = start(gateway.address)
+    for status, code in (500, b"internal"), (429, b"resourceExhausted"):
+        error = status, b'{"error":{"code":"%s","message":"it is final"}}' % code
+        for route in "events", "keys", "lock":
+            gateway.rule = lambda step, forward, route=route, error=error: (
+                error if route_of(step) == route else forward())
+            assert "it is final" in client.observe(name).reply(20).text
+        assert "it is final" in client.call("leader", name=name).reply(20).text
+
+
+def test_an_observer_retries_after_a_temporary_limit(start, gateway, name):
+    limits = [(429, b"a proxy's rate limit"),
+              (503, b'{"error":{"code":"resourceExhausted","message":"busy"}}')]
+    gateway.rule = lambda step, forward: limits.pop() if limits else forward()
+    assert start(gateway.address).observe(name).next() is None and not limits
 
 
 def test_a_change_right_after_a_read_is_not_missed(start, cell, gateway, name, rival):
@@ -299,6 +308,27 @@ def test_an_observer_survives_an_outage_without_spinning(start_all, cell, name, 
         assert len(gateway.steps) < 50 * OUTAGE_S
         gateway.rule = lambda step, forward: forward()
     assert [each.next().value for each in running + late] == [b"a"] * 6
+
+
+@only_long
+def test_an_observer_warns_once_if_its_cell_does_not_respond(start_all, cell, stray, name):
+    """The clients that reach their cell stay silent, with an idle election and a slow reader."""
+    pin, env = f"cell:{cell.status()['cell']}", {"DRIVER_LOGGER": "prints"}
+    healthy, misled = (start_all(*[f"{each.endpoints},{pin}"] * 3, env=env)
+                       for each in (cell, stray))
+    for client in healthy:
+        assert client.observe(name).next() is client.observe(name, step=1).next() is None
+    for client in misled:
+        client.observe(name + "/cancelled").cancel()
+    observations = [client.observe("misled") for client in misled]
+    wait_for(lambda: all(client.logged for client in misled), "each has warned", 45)
+    time.sleep(3)  # for further warnings
+    for client in misled:
+        (line,) = client.logged
+        assert line.startswith('holdfast: the observer of "misled" has had no response for 30 s: ')
+        assert f"belongs to cell {stray.status()['cell']}" in line
+    assert not any(client.logged for client in healthy)
+    assert not any(each.is_over for each in observations)
 
 
 @only_long  # the contest also pauses and kills nodes

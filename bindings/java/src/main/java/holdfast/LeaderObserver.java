@@ -5,6 +5,7 @@ import static holdfast.HoldfastException.hasCode;
 import java.util.Optional;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Future;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
@@ -16,7 +17,7 @@ import java.util.concurrent.locks.ReentrantLock;
  */
 public final class LeaderObserver implements AutoCloseable {
   private static final long LONG_POLL_MS = 5000; // an unresponsive node is noticed soon after this
-  private static final long POLL_EVERY_MS = 1000; // without a long poll, or after an error
+  private static final long POLL_EVERY_MS = 1000; // without a long poll, or after compaction
 
   private final Cell cell;
   private final Scope clientScope;
@@ -38,7 +39,7 @@ public final class LeaderObserver implements AutoCloseable {
   /**
    * Returns the current state on the first call. Each later call waits until the state differs from
    * the one returned last: there is a new leader, a new value, or a vacancy. While the cell is
-   * unreachable, it retries without a time limit.
+   * unreachable, it retries without a time limit, and logs one warning after 30 s.
    *
    * @return the leader, or nothing if there is none
    * @throws HoldfastException with the code closed if the observer or its client is closed, or if
@@ -113,22 +114,28 @@ public final class LeaderObserver implements AutoCloseable {
   private Answer pollEvents() throws HoldfastException, InterruptedException {
     Request waiting = Reads.events(name, cursor, LONG_POLL_MS);
     Request brief = Reads.events(name, cursor, 0);
-    return Reads.await(call -> cell.router.mayWaitLong(this) ? cell.askOwn(waiting, call)
-        : pause(Pace.jitter(POLL_EVERY_MS), call).thenCompose(done -> cell.askOwn(brief, call)),
+    return Reads.await(call -> cell.router.mayWaitLong(this) ? ask(waiting, call)
+        : pause(Pace.jitter(POLL_EVERY_MS), call).thenCompose(done -> ask(brief, call)),
         clientScope, scope);
   }
 
   private Answer read(Request request) throws HoldfastException, InterruptedException {
     request.failsOnTls = !hasReported; // later it may be a certificate that is being replaced
-    return Reads.await(call -> cell.askOwn(request, call), clientScope, scope);
+    return Reads.await(call -> ask(request, call), clientScope, scope);
+  }
+
+  private CompletableFuture<Answer> ask(Request request, Scope call) {
+    Future<?> warning = Loop.after(Cell.OPEN_WITHIN_MS,
+        () -> cell.log.unanswered(name, Cell.OPEN_WITHIN_MS, cell.router.lastFailure));
+    call.onEnd(() -> warning.cancel(false));
+    return cell.askOwn(request, call);
   }
 
   private void recover(HoldfastException error) throws HoldfastException, InterruptedException {
-    if (hasCode(error, "compacted")) {
-      cursor = null;
-    } else if (!hasCode(error, "resourceExhausted")) {
+    if (!hasCode(error, "compacted")) {
       throw error;
     }
+    cursor = null;
     sleep(Pace.jitter(POLL_EVERY_MS));
   }
 

@@ -48,6 +48,11 @@ final class Log {
     }
   }
 
+  void unanswered(String election, long ms, Throwable cause) {
+    enqueue("the observer of " + Json.write(election) + " has had no response for " + ms / 1000
+        + " s: " + (cause == null ? "no answer" : HoldfastException.describe(cause)));
+  }
+
   void lost(Answer.Hold hold, Throwable cause) {
     if (losses++ == 0) {
       window = Loop.after(WINDOW_MS, this::endWindow);
