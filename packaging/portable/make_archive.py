@@ -36,12 +36,20 @@ def unlink_sources(manual: Path) -> None:
         page.write_text(CODE_OR_LINK.sub(text_for, text), encoding="utf-8")
 
 
+def copy_top_pages(folder: Path) -> None:
+    """The manual links to them as ../NAME. In the archive, `docs` is named `manual`."""
+    for name in "CHANGELOG.md", "SECURITY.md":
+        text = (Path(__file__).parents[2] / name).read_text(encoding="utf-8")
+        (folder / name).write_text(text.replace("](docs/", "](manual/"), encoding="utf-8")
+
+
 def main(version: str, sysroot: Path, build: Path, installed: Path, folder: Path) -> None:
     checks.check_commands(build)
     for source, target in CONTENTS.items():
         shutil.copytree(installed / "usr" / source, folder / target, symlinks=True,
                         ignore=shutil.ignore_patterns("python"))  # its examples need a wheel
-    unlink_sources(folder / "share/doc/holdfast/manual")
+    copy_top_pages(folder / "share/doc/holdfast")
+    unlink_sources(folder / "share/doc/holdfast")
     shutil.copy(Path(__file__).with_name("setup.sh"), folder)
     for source, target in TEMPLATES.items():
         text = Path(__file__).with_name(source).read_text(encoding="utf-8")
