@@ -366,10 +366,8 @@ def test_the_readmes_cpp_example_runs_also_beside_other_copies_of_the_libraries(
 
 def test_cmake_ships_the_library_from_a_moved_archive(workstation):
     project = f"""cmake_minimum_required(VERSION 3.21)\nproject(first CXX)
-        set(CMAKE_INSTALL_RPATH $ORIGIN/../lib)
         add_executable(first first.cc)\n{blocks_of("docs/cpp.md", "cmake")[0]}
-        install(TARGETS first)
-        install(IMPORTED_RUNTIME_ARTIFACTS holdfast::holdfast LIBRARY DESTINATION lib)\n"""
+        {blocks_of("docs/install.md", "cmake")[0]}"""
     said = as_ada(workstation, UNPACK + ONE_NODE + saved("CMakeLists.txt", project)
                   + saved("first.cc", *blocks_of("README.md", "cpp")) + """
         mv holdfast-*-x86_64 'any where'
