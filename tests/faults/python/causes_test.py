@@ -79,7 +79,10 @@ def test_a_paused_process(hold):
         holder.send_signal(signal.SIGSTOP)
         assert cell.lockctl("run", "ledger", "--", "true", timeout=LONG).returncode == 0
         holder.send_signal(signal.SIGCONT)
-        assert "this process was paused for at least" in last_words(holder)
+        # The signal may arrive before the callback that delivered the grant has returned. The
+        # client then can't tell a pause from a slow callback, and names both.
+        assert re.search("this process was paused(, or a callback blocked the cell's thread,)? "
+                         "for at least", last_words(holder))
 
 
 @pytest.mark.needs("networks")
