@@ -33,8 +33,12 @@ needed_in = {'packages': [sleeping_clock, candidate], 'python': python_programs,
   'releases': python_programs, 'lockctl': host_program, 'sim': holdfast_sim, 'bench': crowd}
 foreach file : run_command('sh', '-c', 'find * -name "[a-z]*_test.py" | LC_ALL=C sort',
     check: true).stdout().split()
-  # One run has all files of the packages, so each package is built once.
-  name = 'tests' / (fs.parent(file) == 'ecosystem/packages' ? fs.parent(file) : file)
+  name = 'tests' / file
+  # Each run of pytest builds the three packages, so their files share runs. A single run would
+  # outlast all other tests.
+  if fs.parent(file) == 'ecosystem/packages'
+    name = 'tests/ecosystem/packages' + (file.contains('election') ? ', elections' : '')
+  endif
   arguments = name in all_tests ? all_tests[name]['run'][1] : pytest
   all_tests += {name: {'run': [python, arguments + files(file)],
     'depends': [harness_programs, needed_in.get(fs.name(fs.parent(file)), [])]}}

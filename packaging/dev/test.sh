@@ -25,7 +25,7 @@ prepare() {
     sim/compilers_test.py) install_packages fuzz ;;    # for clang
     */site_test.py) install_packages browser docs ;;
     ecosystem/browser/*) install_packages browser ;;
-    ecosystem/packages | */http_clients_test.py)
+    ecosystem/packages* | */http_clients_test.py)
       install_packages languages
       command -v npm >/dev/null || install_packages npm
       unpack haproxy nginx
