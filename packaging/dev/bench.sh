@@ -7,7 +7,8 @@ cmd_bench() {
     exec "$release/tests/bench/micro/limits_bench"
   fi
   local arguments=() other
-  local programs=(tests/bench/{crowd,failover_probe,fill_leases,http_pairs,long_queue})
+  local programs=(tests/bench/{acquire_latency,crowd,failover_probe,fill_leases,http_pairs})
+  programs+=(tests/bench/long_queue)
   while [[ $# -gt 0 ]]; do
     [[ $1 != --against=* ]] || set -- --against "${1#*=}" "${@:2}"
     [[ $1 != --peers ]] || install_packages peers
@@ -17,6 +18,8 @@ cmd_bench() {
       unpack etcd-server
       PATH+=":$tools/usr/bin"
     fi
+    # Without --peers or --only, the rows for Go, Node and Java are skipped.
+    [[ ! $1 =~ ^--(peers|distance)$|(^|[-,=])(go|node|java)- ]] || install_packages languages
     if [[ $1 == *-holds* || ($1 == --crowds && ${2--} == -*) ]]; then
       install_packages test languages
       command -v npm >/dev/null || install_packages npm

@@ -11,7 +11,7 @@ import tempfile
 from collections.abc import Iterator, Sequence
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "harness"))
-from cell import Cell, binary  # noqa: E402
+from cell import ROOT, Cell, binary  # noqa: E402
 from guardian import undone_by  # noqa: E402
 
 
@@ -20,6 +20,13 @@ def folder_in_memory() -> Iterator[pathlib.Path]:
     folder = pathlib.Path(tempfile.mkdtemp(prefix="holdfast-bench-", dir="/dev/shm"))
     with undone_by(["rm", "-rf", folder]):
         yield folder
+
+
+def leader_last(cell: Cell) -> str:
+    """All endpoints, as the benchmark gives them to a client: a follower is the first."""
+    leader = cell.wait_leader()
+    endpoints = dict(zip(cell.nodes, cell.endpoints.split(","), strict=True))
+    return ",".join(endpoints[node] for node in sorted(endpoints, key=lambda node: node == leader))
 
 
 @dataclasses.dataclass(frozen=True)
@@ -36,6 +43,17 @@ class Build:
         """Its title is the commit, if `./dev release` has built it."""
         is_release = directory.parents[1].name == "releases"
         return cls(directory, directory.parent.name if is_release else "other")
+
+    @property
+    def source(self) -> pathlib.Path:
+        """The tree that has this build's Go, Node and Java clients."""
+        if self == Build.own():
+            return ROOT
+        info = json.loads((self.directory / "meson-info/meson-info.json").read_bytes())
+        source = pathlib.Path(info["directories"]["source"])
+        if not source.is_dir():
+            raise RuntimeError(f"{self.directory} was built from {source}, which no longer exists")
+        return source
 
     @property
     def daemon(self) -> str:

@@ -18,7 +18,7 @@ import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
 
-from builds import binary
+from builds import binary, leader_last
 from cell import wait_for
 from holdfast_service import HoldfastService, resident_mb
 from package_crowds import LANGUAGES, through_failovers
@@ -85,7 +85,7 @@ class Helpers(contextlib.ExitStack):
 
     def start(self, service: HoldfastService, program: str, count: int) -> None:
         process = self.enter_context(subprocess.Popen(
-            [binary(program), service.cell.endpoints, str(count)], stdin=subprocess.PIPE,
+            [binary(program), leader_last(service.cell), str(count)], stdin=subprocess.PIPE,
             stdout=subprocess.PIPE, bufsize=0, env=service.environment(), preexec_fn=lift_limit))
         self.callback(process.kill)
         self.processes.append(process)
@@ -158,13 +158,13 @@ def failover(service: HoldfastService, crowd: Helpers, name: str,
 
 def leases(service: HoldfastService, count: int) -> Figures:
     leader = Leader(service)
-    service.run("tests/bench/fill_leases", service.cell.endpoints, count, 1)
+    service.run("tests/bench/fill_leases", leader_last(service.cell), count, 1)
     yield from leader.times_and_memory("they open and take a lock")
 
 
 def locks(service: HoldfastService, count: int) -> Figures:
     leader = Leader(service)
-    service.run("tests/bench/fill_leases", service.cell.endpoints, LEASES_OF_LOCKS,
+    service.run("tests/bench/fill_leases", leader_last(service.cell), LEASES_OF_LOCKS,
                 count // LEASES_OF_LOCKS)
     yield from leader.times_and_memory(f"{LEASES_OF_LOCKS} leases take them")
 

@@ -1,7 +1,9 @@
-"""The client of `./dev bench --distance`: distance_steps.py holdfast|etcd LOCKCTL LEADER FOLLOWER
+"""The client of `./dev bench --distance`:
+distance_steps.py holdfast|etcd LOCKCTL COMMANDS LEADER FOLLOWER
 
 For each line of input it prints the seconds of each step, as JSON. lockctl, the library and etcdctl
-find the cell and their TLS files in the environment. The two addresses are for HTTP.
+find the cell and their TLS files in the environment. The two addresses are for HTTP. COMMANDS is
+a JSON object with the command of each client of languages.py, which exits when this process does.
 """
 
 import http.client
@@ -17,8 +19,10 @@ from collections.abc import Callable
 from typing import Any
 
 import holdfast
+from languages import SteppedClient, warm_up
 
 SAMPLES = 3
+WARM_UP_S = 3  # when the latency jumps, a client may stop using the leader for a second
 Steps = dict[str, Callable[[], object]]
 
 
@@ -110,9 +114,13 @@ def seconds_of(step: Callable[[], object]) -> float:
     return time.monotonic() - began
 
 
-def main(service: str, lockctl: str, *addresses: str) -> None:
+def main(service: str, lockctl: str, commands: str, *addresses: str) -> None:
     steps = etcd_steps(*addresses) if service == "etcd" else holdfast_steps(lockctl, *addresses)
+    clients = {name: SteppedClient(command) for name, command in json.loads(commands).items()}
+    steps = {name: client.pair for name, client in clients.items()} | steps
     for _ in sys.stdin:
+        if clients:
+            warm_up(list(clients.values()), WARM_UP_S)
         print(json.dumps({name: statistics.median(seconds_of(step) for _ in range(SAMPLES))
                           for name, step in steps.items()}), flush=True)
 

@@ -91,6 +91,7 @@ class Fault:
     nodes: int = 3
     load: str = "none"  # of fault_clients.py
     disk: str = ""  # its size, if it is small; etcd's log alone would fill it
+    gap_under_s: float = 0  # the target for the longest gap in grants, if there is one
 
 
 FAULTS = {fault.name: fault for fault in (
@@ -111,7 +112,7 @@ FAULTS = {fault.name: fault for fault in (
     Fault("thin-list", "listings of 1.2 MB at 4 Mbit/s", lambda s: s.thin_link("4mbit"),
           load="list"),
     Fault("thin-watch", "watches of 1.2 MB at 1 Mbit/s", lambda s: s.thin_link("1mbit"),
-          load="watch"),
+          load="watch", gap_under_s=1.5),
     Fault("thin-put", "250 puts of 60 kB at once at 10 Mbit/s", lambda s: s.thin_link("10mbit"),
           load="put"),
     Fault("far", "round trips of 0.6 to 0.7 s; a new client for each grant", Scene.far_clients,

@@ -16,7 +16,7 @@ import threading
 import time
 from collections.abc import Iterable, Sequence
 
-from builds import Build, Cell, CellOfBuild
+from builds import Build, Cell, CellOfBuild, leader_last
 from abilities import why_not
 from cell import wait_for
 from fault_rows import FAULTS, Scene
@@ -95,7 +95,7 @@ class Trial:
                    if self.build else [str(self.directory / "peers/etcdfaults")])
         log = cell.directory / "clients.log"
         clients = subprocess.Popen(
-            [*cell.network.enter("client"), *program, cell.endpoints, str(HOLDERS), fault.load],
+            [*cell.network.enter("client"), *program, leader_last(cell), str(HOLDERS), fault.load],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
             stderr=stack.enter_context(log.open("w")),
             env=self.build.environment() if self.build else None)
@@ -147,12 +147,20 @@ def summarize(said: Sequence[tuple[float, str]], began: float, healed: float) ->
             "keys": sum(int(line.split()[1]) for _, line in during if line.startswith("done"))}
 
 
+def misses_target(result: dict) -> bool:
+    """Only this tree's build has targets."""
+    limit = FAULTS[result["fault"]].gap_under_s
+    return result["service"] == Build.own().title and bool(
+        result["lost"] or (limit and result["gapSeconds"] >= limit))
+
+
 def in_words(result: dict | None) -> str:
     if result is None or "failed" in result:
         return "FAILED" if result else "-"
     has_keys = FAULTS[result["fault"]].load not in ("none", "connect")
     keys = f", {result['keys']} keys" if has_keys else ""
-    return f"{result['lost']} lost, {result['gapSeconds']:.1f} s{keys}"
+    return f"{result['lost']} lost, {result['gapSeconds']:.1f} s{keys}" + (
+        ": MISS" if misses_target(result) else "")
 
 
 def print_results(results: list[dict], versions: dict[str, str], seconds: float,
@@ -193,5 +201,4 @@ def measure_faults(directory: pathlib.Path, names: Iterable[str], against: pathl
                   in_words(result), result.get("failed", ""), file=sys.stderr)
     finally:
         print_results(results, versions, seconds, output)
-    return int(any("failed" in result or (result["service"] == builds[0].title and result["lost"])
-                   for result in results))
+    return int(any("failed" in result or misses_target(result) for result in results))

@@ -1,55 +1,114 @@
-// Acquire+release pairs by the Go package: go_pairs ENDPOINT WORKERS SECONDS
-// The workers share one client, and each has its own lock. Prints pairs a second, and
-// the allocations of a pair.
+// The benchmark's Go client. languages.py describes its arguments and its output.
 package main
 
 import (
+	"bufio"
 	"context"
+	"encoding/json"
 	"fmt"
 	"log"
 	"os"
 	"runtime"
+	"sort"
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"holdfast"
 )
 
-func must[T any](value T, err error) T {
+func check(err error) {
 	if err != nil {
 		log.Fatal(err)
 	}
+}
+
+func must[T any](value T, err error) T {
+	check(err)
 	return value
 }
 
-func main() {
-	if len(os.Args) != 4 {
-		log.Fatal("usage: go_pairs ENDPOINT WORKERS SECONDS")
-	}
-	client := must(holdfast.Connect(holdfast.Config{Endpoints: os.Args[1:2]}))
-	defer client.Close()
-	duration := must(time.ParseDuration(os.Args[3] + "s"))
-	warm := time.Now().Add(time.Second)
-	var pairs, all atomic.Int64
-	var workers sync.WaitGroup
-	for i := must(strconv.Atoi(os.Args[2])); i > 0; i-- {
-		workers.Add(1)
-		go func(name string) {
-			defer workers.Done()
-			for since := time.Since(warm); since < duration; since = time.Since(warm) {
-				if all.Add(1); since >= 0 {
-					pairs.Add(1)
-				}
-				if err := must(client.Lock(context.Background(), name)).Release(); err != nil {
-					log.Fatal(err)
-				}
-			}
-		}(fmt.Sprintf("bench/%d/%d", os.Getpid(), i))
-	}
-	workers.Wait()
+func lockName(worker int) string {
+	return fmt.Sprintf("bench/%d/%d", os.Getpid(), worker)
+}
+
+func cpuTime() time.Duration {
+	var usage syscall.Rusage
+	check(syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+}
+
+func allocations() uint64 {
 	var memory runtime.MemStats
 	runtime.ReadMemStats(&memory)
-	fmt.Println(float64(pairs.Load())/duration.Seconds(), memory.Mallocs/uint64(all.Load()))
+	return memory.Mallocs
+}
+
+func step(client *holdfast.Client) {
+	for input := bufio.NewScanner(os.Stdin); input.Scan(); {
+		grant := must(client.Lock(context.Background(), lockName(0)))
+		fmt.Println("acquired")
+		check(grant.Release())
+		fmt.Println("released")
+	}
+}
+
+func load(client *holdfast.Client, workers int, warmUp, duration time.Duration) {
+	var measuring, stopping atomic.Bool
+	var running sync.WaitGroup
+	latencies := make([][]time.Duration, workers) // of each worker's acquires
+	for worker := range latencies {
+		running.Add(1)
+		go func(name string, own *[]time.Duration) {
+			defer running.Done()
+			for !stopping.Load() {
+				began := time.Now()
+				grant := must(client.Lock(context.Background(), name))
+				took := time.Since(began)
+				check(grant.Release())
+				if measuring.Load() {
+					*own = append(*own, took)
+				}
+			}
+		}(lockName(worker), &latencies[worker])
+	}
+	time.Sleep(warmUp)
+	allocated, cpu, began := allocations(), cpuTime(), time.Now()
+	measuring.Store(true)
+	time.Sleep(duration)
+	measuring.Store(false)
+	elapsed := time.Since(began)
+	cpu, allocated = cpuTime()-cpu, allocations()-allocated
+	stopping.Store(true)
+	running.Wait()
+
+	var all []time.Duration
+	for _, own := range latencies {
+		all = append(all, own...)
+	}
+	if len(all) == 0 {
+		log.Fatal("no pair was completed")
+	}
+	sort.Slice(all, func(a, b int) bool { return all[a] < all[b] })
+	pairs := float64(len(all))
+	check(json.NewEncoder(os.Stdout).Encode(map[string]float64{
+		"pairs_s":     pairs / elapsed.Seconds(),
+		"cpu_us":      float64(cpu.Microseconds()) / pairs,
+		"p50_ms":      all[len(all)/2].Seconds() * 1000,
+		"p99_ms":      all[len(all)*99/100].Seconds() * 1000,
+		"allocations": float64(allocated) / pairs,
+	}))
+}
+
+func main() {
+	client := must(holdfast.Connect(holdfast.Config{}))
+	if len(os.Args) == 1 {
+		step(client)
+		return
+	}
+	defer client.Close()
+	load(client, must(strconv.Atoi(os.Args[1])), must(time.ParseDuration(os.Args[2]+"s")),
+		must(time.ParseDuration(os.Args[3]+"s")))
 }

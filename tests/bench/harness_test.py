@@ -12,8 +12,9 @@ import threading
 import pytest
 
 from builds import Build
+from cell import wait_for
 from crowds import Helpers, judge
-from fault_trials import summarize
+from fault_trials import misses_target, summarize
 from holdfast_service import HoldfastService
 from report import Result, table
 from rows import ROWS
@@ -31,7 +32,7 @@ def result(name, commit="d46a1d6", **samples):
 
 
 def test_two_builds_take_turns_and_a_peer_takes_its_rounds_between_them():
-    rows = [ROW[name] for name in ("pairs-1", "tail-1", "run", "transfer")]
+    rows = [ROW[name] for name in ("acquire-1-p50", "acquire-1-p99", "run", "transfer")]
     stages = plan(rows, 2, 1, ("holdfast", "against", "zk"))
     pairs, run, transfer = rows[:2], rows[2:3], rows[3:]
     assert stages == [
@@ -49,8 +50,13 @@ def test_two_builds_take_turns_and_a_peer_takes_its_rounds_between_them():
     ("run", "d46a1d6", 64, 32, "MISS d46a1d6"),
     ("pairs-64", "d46a1d6", 85, 100, "MISS d46a1d6"),  # no aim, but worse than it was
     ("memory-100000", "d46a1d6", 81, 100, "MISS limit"),
-    ("tmpfs-tail-1", "d46a1d6", 2.9, 2, "PASS"),
-    ("tail-1", "d46a1d6", 9, 2, ""),  # that is the disk's
+    ("acquire-1-p50", "d46a1d6", 9, 2, "MISS d46a1d6"),
+    ("acquire-1-p99", "d46a1d6", 9, 2, ""),  # that is the disk's
+    ("tls-go-64", "51942ad", 199, 100, "MISS 51942ad"),
+    ("tls-go-64", "0059cf4", 95, 100, "PASS"),
+    ("tls-java-64", "51942ad", 199, 100, "MISS 51942ad"),
+    ("fleet-64", "51942ad", 95, 100, "PASS"),
+    ("node-failover-stop", "51942ad", 900, 650, "MISS 51942ad"),
 ])
 def test_a_row_is_judged_by_its_aim_and_its_limit(name, commit, ours, theirs, verdict):
     assert result(name, commit, holdfast=[ours], against=[theirs]).verdict_text() == verdict
@@ -95,6 +101,15 @@ def test_a_gap_in_grants_ends_with_the_fault_but_a_later_loss_counts():
     assert summarize([], 10, 30)["gapSeconds"] == 20
 
 
+def test_a_fault_misses_its_target_with_a_lost_lock_or_too_long_a_gap():
+    def misses(fault, lost, gap, service="Holdfast"):
+        return misses_target({"fault": fault, "service": service, "lost": lost, "gapSeconds": gap})
+
+    assert misses("thin-watch", 0, 1.5) and misses("stall-all", 1, 0.1)
+    assert not misses("thin-watch", 0, 1.4) and not misses("stall-all", 0, 20)
+    assert not misses("thin-watch", 5, 9, service="etcd")
+
+
 def worker_that(does):
     if does == "dies":
         signal.raise_signal(signal.SIGKILL)
@@ -118,6 +133,35 @@ def test_the_faults_reach_the_disks_and_the_links(tmp_path):
     assert done.returncode == 0, done.stderr
     assert [row["gapSeconds"] > 1.5 for row in json.loads(done.stdout)["rows"]] == [True, True]
     assert not list(tmp_path.iterdir())
+
+
+def test_a_client_gets_its_own_builds_package_and_the_leader_last(tmp_path, monkeypatch):
+    source = tmp_path / "other"
+    for path, text in {
+        "build/meson-info/meson-info.json": json.dumps({"directories": {"source": str(source)}}),
+        "bindings/node/src/client.js": "the other package",
+        "node": '#!/bin/sh\necho "$(cat "${1%/*}/node_modules/holdfast/src/client.js")" '
+                '"$HOLDFAST_ENDPOINTS" >&2; exit 1',
+    }.items():
+        (source / path).parent.mkdir(parents=True, exist_ok=True)
+        (source / path).write_text(text, encoding="utf-8")
+    (source / "node").chmod(0o755)
+    monkeypatch.setenv("PATH", str(source), prepend=":")
+    for part in "bindings", "daemon":
+        (source / "build" / part).symlink_to(Build.own().directory / part)
+    service = HoldfastService(tmp_path, 1, Build(source / "build", "other"))
+    assert [service.lacks(ROW[name]) for name in ("node-64", "go-64")] == ["", "go client"]
+    try:
+        service.start()
+        cell = service.cell
+        if cell.wait_leader() != 1:
+            cell.change("leader", "transfer", 1)
+        wait_for(lambda: cell.leader() == 1, "node 1 leads")
+        endpoints = ",".join(cell.nodes[node].address for node in (2, 3, 1))
+        with pytest.raises(RuntimeError, match=f"the other package {endpoints}$"):
+            service.measure(ROW["node-64"])
+    finally:
+        service.stop()
 
 
 def test_the_other_build_runs_its_own_programs_and_a_failed_row_spares_the_rest(tmp_path):

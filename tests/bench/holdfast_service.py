@@ -1,7 +1,6 @@
 """A cell of three daemons under measurement: started, loaded, hurt, and ended."""
 
 import contextlib
-import functools
 import json
 import os
 import pathlib
@@ -12,9 +11,10 @@ import subprocess
 import sys
 import time
 
-from builds import Build, CellOfBuild, binary, folder_in_memory
+from builds import Build, CellOfBuild, binary, folder_in_memory, leader_last
 from cell import wait_for
-from rows import FLEET
+from languages import WARM_UP_S, SteppedClient, client_command, has_client, warm_up
+from rows import FLEET, Row
 from timing import command_ms
 
 PYTHON_PROBES = pathlib.Path(__file__).with_name("python_probes.py")
@@ -41,6 +41,14 @@ class HoldfastService:
 
     def version(self):
         return self.build.version()
+
+    def lacks(self, row: Row) -> str:
+        """What this build would need for the row, if anything."""
+        if row.needs and not self.build.has_flag(row.needs):
+            return row.needs
+        if row.language and not has_client(self.build, row.language):
+            return f"{row.language} client"
+        return ""
 
     def start(self, args=(), setting=""):
         shutil.rmtree(self.directory, ignore_errors=True)
@@ -69,7 +77,8 @@ class HoldfastService:
         if self.cell is None or self.setting != row.setting:
             self.stop()
             self.start(setting=row.setting)
-        samples = (getattr(self, row.method)(row.samples, *row.arguments) if row.method else
+        arguments = (row.language, *row.arguments) if row.language else row.arguments
+        samples = (getattr(self, row.method)(row.samples, *arguments) if row.method else
                    [self.of_load(row)])
         self.wait_recorded()  # or the next row would pay for this one
         return samples
@@ -80,8 +89,6 @@ class HoldfastService:
 
     def of_load(self, row):
         result = self.once(row.load, lambda: self.bench(row.load))
-        if row.figure == "tail":
-            return result["p99Us"] / result["p50Us"]
         return result[row.figure] / (1 if row.is_rate else 1000)
 
     def once(self, key, run):
@@ -94,7 +101,7 @@ class HoldfastService:
     def bench(self, load, seconds=None):
         seconds = seconds or self.seconds
         done = self.cell.lockctl("-o", "json", "bench", "--duration", f"{seconds}s", *load,
-                                 timeout=seconds + 200)
+                                 timeout=seconds + 200, endpoints=leader_last(self.cell))
         if done.returncode != 0:
             raise RuntimeError(f"lockctl bench failed: {done.stderr.strip()}")
         result = json.loads(done.stdout)
@@ -105,21 +112,28 @@ class HoldfastService:
     # -- other clients -----------------------------------------------------------------------------
 
     def http_pairs(self, _):
-        leader = self.cell.nodes[self.cell.wait_leader()].address
         return [self.once("http", lambda: float(self.run(
-            "tests/bench/http_pairs", "holdfast", leader, HTTP_CLIENTS, self.seconds)))]
+            "tests/bench/http_pairs", "holdfast", leader_last(self.cell), HTTP_CLIENTS,
+            self.seconds)))]
 
     def http_cost(self, samples):
         by_rpc = self.once(FLEET, lambda: self.bench(FLEET))
         return [by_rpc["opsPerSecond"] / self.http_pairs(samples)[0]]
 
-    def go_pairs(self, _: int, workers: int, column: int = 0) -> list[float]:
-        leader = self.cell.nodes[self.cell.wait_leader()].address
-        program = build_go_pairs(self.directory.with_name("go-pairs"))
-        return [float(self.run(program, leader, workers, self.seconds).split()[column])]
+    def acquire_latency(self, _: int, clients: int, figure: str) -> list[float]:
+        return [self.once("latency", lambda: json.loads(self.run(
+            "tests/bench/acquire_latency", leader_last(self.cell), clients, self.seconds)))[figure]]
+
+    def client_pairs(self, _: int, language: str, workers: int, figure: str) -> list[float]:
+        command = *self.client(language), workers, WARM_UP_S[language], self.seconds
+        figures = self.once(
+            language, lambda: json.loads(self.run(*command, env=self.client_environment())))
+        if not figures["pairs_s"]:
+            raise RuntimeError("no pair was completed")
+        return [figures[figure]]
 
     def run_true(self, _):
-        return [command_ms([self.build.lockctl, "--endpoints", self.cell.endpoints, "run", "x",
+        return [command_ms([self.build.lockctl, "--endpoints", leader_last(self.cell), "run", "x",
                             "--", "true"], self.seconds)]
 
     def python_pair(self, _):
@@ -127,17 +141,18 @@ class HoldfastService:
 
     # -- when the leader goes ----------------------------------------------------------------------
 
-    def failover_kill(self, samples):
+    def failover_kill(self, samples, language=""):
         def revive(leader):
-            self.cell.nodes[leader].process.wait()
+            self.cell.kill(leader)  # it still runs if the client failed before the signal
             self.cell.start(leader)
 
-        return self.fail_over(samples, signal.SIGKILL, revive)
+        return self.fail_over(samples, signal.SIGKILL, revive, language)
 
-    def failover_stop(self, samples):
-        return self.fail_over(samples, signal.SIGSTOP, self.cell.resume)
+    def failover_stop(self, samples, language=""):
+        return self.fail_over(samples, signal.SIGSTOP, self.cell.resume, language)
 
-    def fail_over(self, samples, sign, revive):
+    def fail_over(self, samples, sign, revive, language):
+        command = self.client(language) if language else None
         self.start_load()
         taken = []
         for _ in range(samples):
@@ -145,24 +160,31 @@ class HoldfastService:
             leader = self.cell.wait_leader()
             pid = self.cell.nodes[leader].process.pid
             try:
-                taken.append(float(self.run("tests/bench/failover_probe", self.cell.endpoints,
-                                            pid, int(sign))))
+                taken.append(self.gap_ms(command, pid, sign) if command else float(self.run(
+                    "tests/bench/failover_probe", leader_last(self.cell), pid, int(sign))))
             finally:
                 revive(leader)
         self.stop_load()
         return taken
+
+    def gap_ms(self, command: list[str], leader_pid: int, sign: signal.Signals) -> float:
+        """Does what failover_probe does, with a client of languages.py."""
+        with SteppedClient(command, self.client_environment()) as client:
+            warm_up([client], 1)
+            os.kill(leader_pid, sign)
+            return client.pair() * 1000
 
     def transfer(self, samples):
         self.start_load()
         taken = []
         for _ in range(samples):
             self.wait_settled()
-            taken.append(float(self.run("tests/bench/failover_probe", self.cell.endpoints)))
+            taken.append(float(self.run("tests/bench/failover_probe", leader_last(self.cell))))
         self.stop_load()
         return taken
 
     def start_load(self):
-        command = [self.build.lockctl, "--endpoints", self.cell.endpoints, "-q",
+        command = [self.build.lockctl, "--endpoints", leader_last(self.cell), "-q",
                    "bench", "--clients", BACKGROUND_CLIENTS, "--duration", "1h"]
         self.load = subprocess.Popen(list(map(str, command)), stdin=subprocess.DEVNULL,
                                      stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
@@ -277,28 +299,24 @@ class HoldfastService:
     def environment(self) -> dict[str, str]:
         return self.build.environment() | self.cell.client_env
 
+    def client_environment(self) -> dict[str, str]:
+        return self.environment() | {"HOLDFAST_ENDPOINTS": leader_last(self.cell)}
+
+    def client(self, language: str) -> list[str]:
+        return client_command(self.build, language, self.directory.with_name("clients"))
+
     def probe(self, name, *args):
-        return [float(self.run(sys.executable, "-B", PYTHON_PROBES, name, self.cell.endpoints,
+        return [float(self.run(sys.executable, "-B", PYTHON_PROBES, name, leader_last(self.cell),
                                *args))]
 
-    def run(self, program, *args):
+    def run(self, program, *args, env=None):
         """A helper program of this tree, or any by its full path, with the build's library."""
         done = subprocess.run([str(binary(program)), *map(str, args)], stdin=subprocess.DEVNULL,
                               capture_output=True, text=True, check=False, timeout=600,
-                              env=self.environment())
+                              env=env or self.environment())
         if done.returncode != 0:
             raise RuntimeError(f"{program} failed: {done.stderr.strip()}")
         return done.stdout
-
-
-@functools.cache
-def build_go_pairs(folder: pathlib.Path) -> pathlib.Path:
-    """With this tree's package, also for another build's daemons."""
-    source = pathlib.Path(__file__).resolve().with_name("go_pairs.go")
-    folder.mkdir(parents=True, exist_ok=True)
-    subprocess.run(["go", "build", "-o", folder, source], check=True,
-                   cwd=source.parents[2] / "bindings/go", env={**os.environ, "GOPROXY": "off"})
-    return folder / "go_pairs"
 
 
 def resident_mb(pid):

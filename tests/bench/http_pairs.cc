@@ -1,7 +1,8 @@
 // Acquire+release pairs over HTTP: each client has its own connection, session and lock. It puts
 // the same load on etcd's JSON gateway, as a guarded put and a delete. Prints pairs a second.
 //
-// usage: http_pairs holdfast|etcd IPV4:PORT CLIENTS SECONDS
+// usage: http_pairs holdfast|etcd IPV4:PORT,... CLIENTS SECONDS
+// The clients are assigned to the addresses in turn.
 #include <arpa/inet.h>
 #include <fmt/format.h>
 #include <netinet/tcp.h>
@@ -13,6 +14,8 @@
 #include <string>
 #include <string_view>
 #include <vector>
+
+#include "tests/bench/endpoints.h"
 
 namespace {
 
@@ -110,12 +113,14 @@ class Client {
 }  // namespace
 
 int main(int argc, char** argv) {
-  if (argc != 5) die("usage: http_pairs holdfast|etcd IPV4:PORT CLIENTS SECONDS");
+  if (argc != 5) die("usage: http_pairs holdfast|etcd IPV4:PORT,... CLIENTS SECONDS");
+  const auto addresses = split_endpoints(argv[2]);
   std::vector<Client> clients;
   std::vector<pollfd> watched;
   for (int i = 0; i < std::stoi(argv[3]); ++i) {
+    const std::string& address = addresses.at(clients.size() % addresses.size());
     watched.push_back(
-        {clients.emplace_back(std::string_view(argv[1]) == "etcd", argv[2], i).fd(), POLLIN, 0});
+        {clients.emplace_back(std::string_view(argv[1]) == "etcd", address, i).fd(), POLLIN, 0});
   }
   using Clock = std::chrono::steady_clock;
   const int seconds = std::stoi(argv[4]);

@@ -119,26 +119,30 @@ class PeerService:
     def figures(self, work):
         if work == "gateway":
             return {"pairs_s": subprocess.check_output(
-                [binary("tests/bench/http_pairs"), "etcd", self.leader(), str(HTTP_CLIENTS),
+                [binary("tests/bench/http_pairs"), "etcd", self.leader_last(), str(HTTP_CLIENTS),
                  str(self.seconds)])}
         if work == "etcdctl":
-            return {"ms": command_ms(["etcdctl", "--endpoints", self.leader(), "lock", "x", "true"],
-                                     self.seconds)}
+            return {"ms": command_ms(
+                ["etcdctl", "--endpoints", self.leader_last(), "lock", "x", "true"], self.seconds)}
         if work == "kazoo":
             return {"us": subprocess.check_output(
-                [sys.executable, "-B", PYTHON_PROBES, "kazoo_pair", self.leader(),
+                [sys.executable, "-B", PYTHON_PROBES, "kazoo_pair", self.leader_last(),
                  str(self.seconds)])}
         figures = json.loads(self.peers("bench", self.name, work))
-        if "pair_p50_us" in figures:
-            figures["tail"] = figures["pair_p99_us"] / figures["pair_p50_us"]
+        if figures.get("pairs_s"):
+            figures["p50_ms"] = figures["acq_p50_us"] / 1000
+            figures["p99_ms"] = figures["acq_p99_us"] / 1000
+            figures["cpu_us"] = figures["drv_cpu_s"] * 1e6 / (figures["pairs_s"] * figures["secs"])
         return figures
 
-    def leader(self):
+    def leader_last(self) -> str:
+        """All endpoints. The drivers in peers/ put them in this order themselves."""
         leads = {"etcd": etcd_leads, "zk": zookeeper_leads}[self.name]
-        for address in (self.directory / "data" / self.name / "eps").read_text().strip().split(","):
+        addresses = (self.directory / "data" / self.name / "eps").read_text().strip().split(",")
+        for address in addresses:
             host, port = address.split(":")
             if leads(host, int(port)):
-                return address
+                return ",".join([*(other for other in addresses if other != address), address])
         raise RuntimeError(f"no node of {self.title} leads")
 
     def peers(self, *args):

@@ -46,7 +46,7 @@ def holdfast_pair(endpoints: str, duration_s: str) -> float:
 
 def kazoo_pair(endpoints: str, duration_s: str) -> float:
     from kazoo.client import KazooClient
-    client = KazooClient(endpoints)
+    client = KazooClient(endpoints, randomize_hosts=False)
     client.start()
     try:
         return processor_us(pair_of(client.Lock("/bench-python")), float(duration_s))

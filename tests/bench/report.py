@@ -7,8 +7,6 @@ import pathlib
 import re
 import statistics
 
-from rows import AIMS_ARE_AGAINST
-
 PEER_TITLES = {"etcd": "etcd", "zk": "ZooKeeper"}
 AS_GOOD = 0.9  # two runs of one build differ by so much
 
@@ -18,7 +16,9 @@ def figure(value, unit):
         return "-"
     if unit == "s":
         return f"{value:.2f} s"
-    if unit in ("ms", "x", "MB", "%") and value < 10:
+    if unit == "ms" and value < 10:
+        return f"{value:.2f} ms"
+    if unit in ("x", "MB", "%") and value < 10:
         return f"{value:.1f} {unit}"
     if unit == "1/s":
         return f"{value:,.0f}/s".replace(",", " ")
@@ -56,7 +56,9 @@ class Result:
             return getattr(self.row, "times_" + other)
         if self.row.unit == "x" or not self.against:
             return 0  # a quotient grows when its divisor gets better, so only its limit counts
-        return (self.against == AIMS_ARE_AGAINST and self.row.times_before) or AS_GOOD
+        if self.row.is_noisy:
+            return 0
+        return (self.against == self.row.before and self.row.times_before) or AS_GOOD
 
     def checks(self):
         """By what the row is judged, and whether it has passed."""

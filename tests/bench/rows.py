@@ -5,8 +5,10 @@ limit of their own. Beside another commit, each row must be as good as it was th
 """
 
 import dataclasses
+from typing import Any
 
-AIMS_ARE_AGAINST = "d46a1d6"  # the commit to which `times_before` refers
+RELEASE_0_5 = "51942ad"
+TITLES = {"go": "Go", "node": "Node", "java": "Java", "python": "Python"}
 
 
 @dataclasses.dataclass(frozen=True)
@@ -14,12 +16,13 @@ class Row:
     name: str
     what: str
     unit: str
-    # How Holdfast is measured: arguments of `lockctl bench` and which of its figures it is (a rate,
-    # us, or "tail" for p99 over p50), or a method of HoldfastService.
+    # How Holdfast is measured: arguments of `lockctl bench` and which of its figures it is (a rate
+    # or us), or a method of HoldfastService.
     load: tuple = ()
     figure: str = "opsPerSecond"
     method: str = ""
     arguments: tuple = ()  # of the method
+    language: str = ""  # of its client in languages.py; the method gets it before the arguments
     setting: str = ""  # of both sides. "secured": mTLS and rules; "tmpfs": data in memory
     needs: str = ""  # a flag that the daemon of an older commit may lack
     group: str = ""  # neighbours of one group share a run, or a filled cell
@@ -31,7 +34,9 @@ class Row:
     times_etcd: float = 0
     times_zk: float = 0
     times_before: float = 0
+    before: str = "d46a1d6"  # the commit to which `times_before` refers
     at_most: float = 0
+    is_noisy: bool = False  # too much so to be judged against another commit
     slow: bool = False  # it has a number of rounds of its own
     samples: int = 1  # of one round
 
@@ -67,41 +72,62 @@ def _pairs(clients, times_etcd, times_zk, times_before=0):
                times_before=times_before)
 
 
-def _with_tail(pairs):
-    return pairs, Row(pairs.name.replace("pairs", "tail"), "their p99: times their p50", "x",
-                      load=pairs.load, figure="tail", group=pairs.group, etcd=pairs.etcd,
-                      zk=pairs.zk, metric="tail")
+def _percentiles(name: str, what: str, clients: int, **how: Any) -> list[Row]:
+    """An acquire's p50 and p99, from one run."""
+    return [Row(f"{name}-{share}", f"{what}, {clients} at once: {share} of an acquire", "ms",
+                arguments=(clients, f"{share}_ms"), metric=f"{share}_ms", group=name,
+                is_noisy=share == "p99", **how) for share in ("p50", "p99")]
 
 
-def _tail_on_tmpfs(clients: int) -> Row:
-    """Only this tail has a limit: a shared disk stalls under any three writers that sync."""
-    return dataclasses.replace(
-        _with_tail(_pairs(clients, 0, 0))[1], name=f"tmpfs-tail-{clients}", setting="tmpfs",
-        what=f"on a tmpfs, {clients} at once: p99 of a pair, times its p50", group="", zk="",
-        at_most=3)
+def _latency(clients: int) -> list[Row]:
+    return _percentiles(f"acquire-{clients}", "C++", clients, method="acquire_latency",
+                        etcd=f"pairs-{clients}", zk=f"pairs-{clients}")
 
 
-def _go(workers: int) -> Row:
-    return Row(f"go-{workers}", f"Go package; concurrency.Mutex: {workers} at once", "1/s",
-               method="go_pairs", arguments=(workers,), needs="--http-api",
-               etcd=f"mutex-{workers}", metric="pairs_s")
+def _latency_on_tmpfs(clients: int) -> list[Row]:
+    """Only these have an aim: a shared disk stalls under any three writers that sync."""
+    return _percentiles(f"tmpfs-acquire-{clients}", "C++ on a tmpfs", clients, setting="tmpfs",
+                        method="acquire_latency", etcd=f"pairs-{clients}", times_etcd=1)
+
+
+def _client(language: str, workers: int, times_before: float = 0) -> list[Row]:
+    """The rate and the CPU time, from one run. Go also has a peer, concurrency.Mutex."""
+    name, title = f"{language}-{workers}", TITLES[language]
+    how = {"method": "client_pairs", "language": language,
+           "etcd": f"mutex-{workers}" if language == "go" else ""}
+    return [Row(name, f"{title}, {workers} at once: pairs", "1/s", arguments=(workers, "pairs_s"),
+                metric="pairs_s", group=name, times_before=times_before, before=RELEASE_0_5, **how),
+            Row(f"{name}-cpu", f"{title}, {workers} at once: the client's CPU time for a pair",
+                "us", arguments=(workers, "cpu_us"), metric="cpu_us", group=name, **how),
+            *(_percentiles(name, title, workers, **how) if language == "go" else ())]
+
+
+def _failovers(language: str) -> list[Row]:
+    return [Row(f"{language}-failover-{name}",
+                f"{TITLES[language]}: {sign} of the leader to the next acquire", "ms",
+                method=f"failover_{name}", language=language, slow=True, samples=5)
+            for name, sign in (("kill", "kill -9"), ("stop", "SIGSTOP"))]
 
 
 def _secured(row: Row) -> Row:
+    aims = {"times_etcd": 0, "times_zk": 0, "times_before": row.times_before if row.language else 0}
+    if row.name == "go-64":
+        aims |= {"times_etcd": 2.5, "times_before": 2}
     return dataclasses.replace(
         row, name=f"tls-{row.name}", what=f"{row.name} with mTLS and rules", setting="secured",
-        needs=row.needs or "--tls", group="", zk="", times_zk=0, times_before=0,
-        times_etcd=2 if row.name == "go-64" else 0)
+        needs=row.needs or "--tls", group=f"tls-{row.group}", zk="", **aims)
 
 
 FLEET = ("--workload", "pairs", "--clients", 64, "--connections", 64)
 
-_SECURED_TOO = "pairs-1", "pairs-64", "pairs-512", "fleet-64", "go-1", "go-64", "renew-64"
+_SECURED_TOO = "pairs-1", "pairs-64", "pairs-512", "fleet-64", "renew-64"
 
 _OPEN = (
-    *_with_tail(_pairs(1, 3, 1.5, 1.2)),
-    *_with_tail(_pairs(64, 9, 2)),
+    _pairs(1, 3, 1.5, 1.2),
+    _pairs(64, 9, 2),
     _pairs(512, 8, 1.5),
+    *_latency(1),
+    *_latency(64),
     # A session of ZooKeeper always has its own connection.
     Row("fleet-64", "pairs, 64 clients with a connection each", "1/s", load=FLEET, group="fleet",
         etcd="fleet-64", zk="pairs-64", metric="pairs_s", times_etcd=5.5, times_before=1.3),
@@ -109,10 +135,13 @@ _OPEN = (
         group="fleet", etcd="gateway", metric="pairs_s", times_etcd=3),
     Row("http-cost", "the rate by RPC: times that over HTTP", "x", method="http_cost",
         needs="--http-api", group="fleet", at_most=1 / 0.6),
-    _go(1),
-    _go(64),
-    Row("go-allocations", "allocations of the Go package for a pair", "", method="go_pairs",
-        arguments=(1, 1), needs="--http-api", at_most=145),
+    *_client("go", 1),
+    Row("go-allocations", "allocations of the Go package for a pair", "", method="client_pairs",
+        language="go", arguments=(1, "allocations"), group="go-1", at_most=145),
+    *_client("go", 64),
+    *_client("python", 64),
+    *_client("node", 64, times_before=2),
+    *_client("java", 64, times_before=2),
     Row("handoff-100", "handoffs of one lock, 100 waiters", "1/s",
         load=("--workload", "handoff", "--clients", 100, "--connections", 1),
         etcd="handoff-100", zk="handoff-100", metric="handoffs_s", times_etcd=8, times_zk=3),
@@ -120,10 +149,11 @@ _OPEN = (
         etcd="etcdctl", metric="ms", times_before=1.5),
     Row("python", "processor time of a Python client for a pair; kazoo's", "us",
         method="python_pair", zk="kazoo", metric="us"),
-    # etcd's pipelined keepalive stream, ZooKeeper's pings: what they have.
+    # etcd's pipelined keepalive stream, ZooKeeper's pings: what they have. All three systems have
+    # the same number of renewals in flight.
     Row("renew-64", "renewals, a lease a call, 64 at once", "1/s",
         load=("--workload", "renew", "--clients", 64, "--connections", 1), group="renew",
-        etcd="renew-batch", zk="renew-batch", metric="renew_s", times_etcd=2, times_before=2),
+        etcd="renew-64", zk="renew-64", metric="renew_s", times_etcd=2, times_before=2),
     Row("renew-batch", "renewals, 1000 sessions of one process", "1/s",
         load=("--workload", "renew", "--batch", "--clients", 1000, "--connections", 1),
         group="renew", etcd="renew-batch", zk="renew-batch", metric="renew_s", times_etcd=5),
@@ -145,6 +175,9 @@ _OPEN = (
     Row("failover-stop", "SIGSTOP of the leader to the next acquire", "ms",
         method="failover_stop", etcd="failover-stop", zk="failover-stop", metric="unavail_ms",
         at_most=1200, slow=True, samples=5),
+    *_failovers("go"),
+    *_failovers("node"),
+    *_failovers("java"),
     Row("transfer", "a leader hands over: the slowest acquire meanwhile", "ms",
         method="transfer", at_most=50, slow=True, samples=5),
     Row("memory-1000000", "resident leader, 10 000 leases with 100 locks", "MB",
@@ -157,5 +190,7 @@ _OPEN = (
         method="latency_beside_snapshot", group="snapshot", at_most=2, slow=True),
 )
 
-ROWS = (*_OPEN, *(_secured(row) for row in _OPEN if row.name in _SECURED_TOO),
-        _tail_on_tmpfs(1), _tail_on_tmpfs(64))
+ROWS = (*_OPEN,
+        *(_secured(row) for row in _OPEN if row.name in _SECURED_TOO or (
+            row.method == "client_pairs" and row.name != "go-allocations")),
+        *_latency_on_tmpfs(1), *_latency_on_tmpfs(64))
