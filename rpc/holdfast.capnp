@@ -115,7 +115,9 @@ interface Cell {
       -> (locks :List(LockInfo), more :Bool, error :Cmd.Error);
   # Locks whose names begin with prefix, ascending, above `after`. Pages: go on from the last name.
 
-  lease @5 (id :UInt64, stale :Bool) -> (lease :LeaseInfo, error :Cmd.Error);
+  lease @5 (id :UInt64, stale :Bool, lowPriority :Bool) -> (lease :LeaseInfo, error :Cmd.Error);
+  # A stale read completes a renewal over HTTP, so it overtakes other reads, unless `lowPriority`.
+
   leases @6 (after :UInt64, limit :UInt32, stale :Bool)
       -> (leases :List(LeaseInfo), more :Bool, error :Cmd.Error);
 
@@ -264,11 +266,14 @@ interface ClientRecord {
   # call that comes after this, and nobody else may believe in it before that is over. Renew it
   # meanwhile. A hold is taken up by acquiring it alone and as it is held, and gets a new token.
 
-  command @12 (command :Cmd.Command, showLease :UInt64) -> (answer :Cmd.Answer, lease :LeaseInfo);
+  command @12 (command :Cmd.Command, showLease :UInt64, returnsQueued :Bool)
+      -> (answer :Cmd.Answer, lease :LeaseInfo, queued :Bool);
   # Any command that a client may send, as the log has it. Commands from feature level 4 on have no
   # method of their own. A node that lacks this method throws `unimplemented`.
   # `lease`: what a stale Cell.lease of `showLease` would say right after the answer. Null if that
   # is an error or has many holds, or if the node is older.
+  # `returnsQueued`: if the command joins a lock's queue, the call returns at once, with `queued`
+  # and no answer. The command keeps its place. Nodes before 0.6.0 ignore this parameter.
 }
 
 struct Told {

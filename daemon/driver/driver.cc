@@ -461,6 +461,9 @@ bool Driver::answer_calls() {
   for (const node::CommandReply& reply : fx_.replies) {
     if (Call* call = calls_.take(reply.ref)) call->on_reply(reply);
   }
+  for (const node::ClientRef ref : fx_.queued) {
+    if (Call* call = calls_.find(ref)) call->on_queued();
+  }
   for (const node::RenewReply& reply : fx_.renewals) {
     if (Call* call = calls_.take(reply.ref)) call->on_reply(reply);
   }
@@ -470,7 +473,7 @@ bool Driver::answer_calls() {
   for (const node::AdminReply& reply : fx_.admin) {
     if (Call* call = calls_.take(reply.ref)) call->on_reply(reply);
   }
-  return !fx_.replies.empty() || !fx_.renewals.empty() || !fx_.reads.empty();
+  return !fx_.replies.empty() || !fx_.queued.empty() || !fx_.renewals.empty() || !fx_.reads.empty();
 }
 
 void Driver::end_refused(const std::string& reason, const char* event) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "daemon/http/batch.h"
 #include "daemon/http/connection.h"
 #include "daemon/http/console/console_files.h"
 #include "daemon/http/guard.h"
@@ -43,6 +44,7 @@ constexpr Route kRoutes[] = {
     {"POST", "/v1/sessions/{session}/renew", post_renew},
     {"POST", "/v1/sessions/{session}/cancel", post_cancel},
     {"POST", "/v1/sessions/{session}/txn", post_txn},
+    {"POST", "/v1/batch", post_batch},
     {"POST", "/v1/renew", post_renewals},
     {"POST", "/v1/sessions", post_session},
     {"DELETE", "/v1/sessions/{session}", delete_session},
@@ -115,6 +117,15 @@ kj::Promise<Outcome> run_route(const Route& route, Exchange& exchange) {
   }
 }
 
+// Only for a caller who was let in, and who may therefore read all addresses in /v1/status.
+Answer naming_leader(const CellView& view, Answer answer) {
+  const auto leader = std::ranges::find(view.members, view.leader, &base::Member::id);
+  if (view.leader == view.self || leader == view.members.end()) return answer;
+  const auto is_visible = [](char letter) { return letter > ' ' && letter < '\x7f'; };
+  if (std::ranges::all_of(leader->address, is_visible)) answer.leader = leader->address;
+  return answer;
+}
+
 }  // namespace
 
 kj::Promise<void> Api::serve(rpc::BufferedStream& stream,
@@ -148,20 +159,23 @@ std::optional<Answer> Api::refuse_caller(const rpc::ConnectionHandle& connection
 kj::Promise<Answer> Api::answer(const std::shared_ptr<AnswerQueue::Lane>& lane, Request request) {
   if (auto refusal = refuse_caller(*lane->connection, request)) return std::move(*refusal);
   const Route* route = route_of(request.path);
-  if (auto refusal = refuse_route(route, request)) return std::move(*refusal);
-  const size_t bytes = request.body.size();
+  if (auto refusal = refuse_route(route, request)) {
+    return naming_leader(service_.view(), std::move(*refusal));
+  }
+  // Even a small batch starts the work of dozens of requests, so it always waits for its turn.
+  const size_t bytes = route->handler == post_batch ? kMaxBatchBodyBytes : request.body.size();
   auto exchange = kj::heap<Exchange>(timer_, service_, ways_, lane, std::move(request));
   if (route->handler == post_renewals) exchange->make_urgent();  // also the reading of its body
   auto outcome =
       exchange->in_turn(bytes, [route, &called = *exchange] { return run_route(*route, called); });
   return outcome
       .then(
-          [](Outcome&& done) {
-            auto* error = std::get_if<base::Error>(&done);
-            return error == nullptr ? std::get<Answer>(std::move(done)) : error_answer(*error);
+          [this](Outcome&& done) {
+            return naming_leader(service_.view(), answer_of(std::move(done)));
           },
-          [](kj::Exception&& bug) {
-            return error_answer(500, "internal", bug.getDescription().cStr());
+          [this](kj::Exception&& bug) {
+            return naming_leader(service_.view(),
+                                 error_answer(500, "internal", bug.getDescription().cStr()));
           })
       .attach(kj::mv(exchange));
 }

@@ -56,6 +56,7 @@ std::string head_of(const Answer& answer, uint64_t cell) {
     head.append(std::to_string(answer.body.size())) += "\r\n";
   }
   if (cell != 0) fmt::format_to(std::back_inserter(head), "Holdfast-Cell: {:016x}\r\n", cell);
+  if (!answer.leader.empty()) head.append("Holdfast-Leader: ").append(answer.leader) += "\r\n";
   if (!answer.header.empty()) head += answer.header + "\r\n";
   if (answer.ends_connection) head += "Connection: close\r\n";
   return std::move(head += "Cache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\n\r\n");

@@ -29,9 +29,18 @@ class Exchange {
         service_(service),
         ways_(ways),
         lane_(std::move(lane)),
-        request_(std::move(request)) {}
+        request_(std::move(request)),
+        bytes_(request_.body.size()) {}
+  // For one change of a batch, with about so many bytes. It has no request of its own.
+  Exchange(const Exchange& batch, size_t bytes)
+      : timer_(batch.timer_),
+        service_(batch.service_),
+        ways_(batch.ways_),
+        lane_(batch.lane_),
+        bytes_(bytes) {}
 
   const Request& request() const { return request_; }
+  size_t bytes() const { return bytes_; }  // of what it asks
   const std::string& peer() const { return lane_->connection->peer(); }
   const ClientService& service() const { return service_; }
   kj::Timer& timer() { return timer_; }
@@ -41,7 +50,7 @@ class Exchange {
   kj::Promise<Outcome> ask(Whom whom, int64_t wait_ms, CellWays::Attempt attempt);
   // As CellWays::call().
   kj::Promise<Outcome> ask_once(base::NodeId member, const CellWays::Attempt& attempt) {
-    const size_t bytes = request_.body.size() + further_calls_ * kBytesPerCall;
+    const size_t bytes = bytes_ + further_calls_ * kBytesPerCall;
     return ways_.call(*lane_->connection, member, bytes, attempt);
   }
   // An attempt may have so many further calls open at once.
@@ -60,7 +69,8 @@ class Exchange {
   ClientService& service_;
   CellWays& ways_;
   std::shared_ptr<AnswerQueue::Lane> lane_;
-  const Request request_;
+  const Request request_ = {};
+  const size_t bytes_;
   CellWays::Attempt attempt_;
   size_t further_calls_ = 0;
   std::optional<kj::TimePoint> failing_since_;

@@ -7,6 +7,7 @@ http_parser_lib = static_library('holdfast_http_parser', 'parser.cc',
 http_deps = [rpc_dep, json_dep]
 http_lib = static_library('holdfast_http', results_sources,
   'api.cc',
+  'batch.cc',
   'cell_ways.cc',
   'changes.cc',
   'connection.cc',

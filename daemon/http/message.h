@@ -49,6 +49,7 @@ struct Answer {
   std::string_view type = "text/plain; charset=utf-8";
   std::string header = {};  // one more, such as "Allow: GET"
   bool ends_connection = false;
+  std::string leader = {};  // for the header Holdfast-Leader
 };
 
 }  // namespace holdfast::daemon::http

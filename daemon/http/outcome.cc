@@ -64,4 +64,9 @@ Answer error_answer(const base::Error& error) {
   return json_answer(out, status_for(error));
 }
 
+Answer answer_of(Outcome&& outcome) {
+  const auto* error = std::get_if<base::Error>(&outcome);
+  return error == nullptr ? std::get<Answer>(std::move(outcome)) : error_answer(*error);
+}
+
 }  // namespace holdfast::daemon::http

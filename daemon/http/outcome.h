@@ -18,6 +18,7 @@ Answer json_answer(rpc::JsonWriter& object, unsigned status = 200);
 // For what only HTTP can have wrong.
 Answer error_answer(unsigned status, std::string_view code, std::string_view message);
 Answer error_answer(const base::Error& error);
+Answer answer_of(Outcome&& outcome);
 
 inline base::Error unavailable(std::string why) {
   return {base::ErrorCode::kUnavailable, std::move(why), {}};

@@ -53,29 +53,18 @@ base::Error unfitting_answer() {
 // -- single calls ---------------------------------------------------------------------------------
 
 kj::Promise<CommandResponse> send_and_show(CellOfWay& cell, const locks::Command& command,
-                                           base::LeaseId shown) {
+                                           base::LeaseId shown, bool returns_queued = false) {
   const capnp::MessageSize size{locks::command_bytes(command) / sizeof(capnp::word), 0};
   auto request = cell.record_of(command.op.client).commandRequest(size);
   locks::codec::fill_command(command, request.initCommand());
   request.setShowLease(shown.value);
+  request.setReturnsQueued(returns_queued);
   return request.send();
 }
 
 kj::Promise<locks::Answer> send_command(CellOfWay& cell, const locks::Command& command) {
   return send_and_show(cell, command, {}).then([](CommandResponse&& results) {
     return rpc::read_answer(results.getAnswer());
-  });
-}
-
-kj::Promise<Refusal> send_renewal(wire::Cell::Client& cell, const SessionId& session) {
-  auto request = cell.renewRequest(kSmallRequest);
-  request.initLeases(1).set(0, session.lease.value);
-  request.setClient(session.client.value);
-  return request.send().then([lease = session.lease](auto&& results) -> Refusal {
-    if (results.hasError()) return rpc::read_error(results.getError());
-    if (results.hasRefusal()) return rpc::read_error(results.getRefusal());
-    if (results.getAlive().size() == 1 && results.getAlive()[0]) return std::nullopt;
-    return locks::lease_not_found(lease);
   });
 }
 
@@ -186,10 +175,12 @@ bool answer_fits(const locks::Body& body, const locks::Answer& answer) {
 // Renews, makes the change if there is one, and reads what the session holds then.
 class SessionCall {
  public:
-  SessionCall(Exchange& exchange, const SessionId& session, std::optional<Change> change)
+  SessionCall(Exchange& exchange, const SessionId& session, std::optional<Change> change,
+              BatchRoom* batch)
       : exchange_(exchange),
         session_(session),
         change_(std::move(change)),
+        batch_(batch),
         wait_until_(exchange.timer().now() + wait_ms() * kj::MILLISECONDS) {}
 
   int64_t wait_ms() const { return change_ ? change_->wait_ms : 0; }
@@ -198,7 +189,7 @@ class SessionCall {
     if (auto refusal = refuse_other_cell(exchange_, session_)) return Outcome(*refusal);
     answer_.reset();
     is_lease_shown_ = false;
-    auto renewal = send_renewal(cell, session_);
+    auto renewal = send_renewal(cell);
     std::optional<kj::Promise<CommandResponse>> sent;
     if (change_ && !must_wait_for_renewal()) sent = send_change(cell);
     return renewal.then([this, &cell,
@@ -226,8 +217,34 @@ class SessionCall {
     return body_as<locks::Txn>() || exchange_.service().view().has_rules;
   }
 
+  kj::Promise<Refusal> send_renewal(wire::Cell::Client& cell) {
+    auto request = cell.renewRequest(kSmallRequest);
+    request.initLeases(1).set(0, session_.lease.value);
+    request.setClient(session_.client.value);
+    return request.send().then([this](auto&& results) -> Refusal {
+      if (results.hasError()) return rpc::read_error(results.getError());
+      if (results.hasRefusal()) return rpc::read_error(results.getRefusal());
+      if (results.getHolds().size() == 1) hold_count_ = results.getHolds()[0];
+      if (results.getAlive().size() == 1 && results.getAlive()[0]) return std::nullopt;
+      return locks::lease_not_found(session_.lease);
+    });
+  }
+
   kj::Promise<CommandResponse> send_change(CellOfWay& cell) const {
-    return send_and_show(cell, change_->command, session_.lease);
+    return send_and_show(cell, change_->command, session_.lease,
+                         batch_ != nullptr && wait_ms() != 0);
+  }
+
+  kj::Promise<LeaseResponse> read_lease(CellOfWay& cell) const {
+    return read_own_lease(cell, session_, /*has_priority=*/batch_ == nullptr);
+  }
+
+  // False: the batch has no room for this session's holds.
+  bool take_room() {
+    if (batch_ == nullptr || has_room_) return true;
+    if (batch_->holds >= BatchRoom::kMaxHolds) return false;
+    batch_->holds += hold_count_;
+    return has_room_ = true;
   }
 
   // A8: a hold that the rules have come to forbid stops renewals. Its holder may give it back.
@@ -235,7 +252,7 @@ class SessionCall {
     return sent
         .then([this, &cell](CommandResponse&& results) {
           answer_ = rpc::read_answer(results.getAnswer());
-          return send_renewal(cell, session_);
+          return send_renewal(cell);
         })
         .then([this, &cell](Refusal&& again) -> kj::Promise<Outcome> {
           if (again) return Outcome(*again);
@@ -245,7 +262,7 @@ class SessionCall {
 
   kj::Promise<Outcome> await(CellOfWay& cell, kj::Promise<CommandResponse> sent) {
     auto settled = sent.then([this](CommandResponse&& results) {
-      answer_ = rpc::read_answer(results.getAnswer());
+      if (!results.getQueued()) answer_ = rpc::read_answer(results.getAnswer());
       is_lease_shown_ = results.hasLease();
       if (is_lease_shown_) lease_ = rpc::lease_info(results.getLease());
     });
@@ -255,13 +272,13 @@ class SessionCall {
 
   // `queued` promises a place. On a slow disk the command may not have one yet at that time.
   kj::Promise<void> when_queued(CellOfWay& cell, kj::TimePoint at) {
-    return exchange_.timer()
-        .atTime(at)
-        .then([this, &cell] { return read_own_lease(cell, session_); })
-        .then([this, &cell](LeaseResponse&& read) -> kj::Promise<void> {
-          if (read.hasError() || read.getLease().getWaits() != 0) return kj::READY_NOW;
-          return when_queued(cell, exchange_.timer().now() + kLookForWaitEvery);
-        });
+    return exchange_.timer().atTime(at).then([this, &cell]() -> kj::Promise<void> {
+      if (!take_room()) return kj::READY_NOW;  // read_holds() reports that
+      return read_lease(cell).then([this, &cell](LeaseResponse&& read) -> kj::Promise<void> {
+        if (read.hasError() || read.getLease().getWaits() != 0) return kj::READY_NOW;
+        return when_queued(cell, exchange_.timer().now() + kLookForWaitEvery);
+      });
+    });
   }
 
   Refusal refusal_of_change() const {
@@ -301,12 +318,13 @@ class SessionCall {
 
   kj::Promise<Outcome> read_holds(CellOfWay& cell) {
     if (auto refusal = refusal_of_change()) return refuse_change(cell, *refusal);
-    const size_t own_bytes =
-        exchange_.request().body.size() + (answer_ ? locks::answer_bytes(*answer_) : 0);
+    const size_t own_bytes = exchange_.bytes() + (answer_ ? locks::answer_bytes(*answer_) : 0);
     if (is_lease_shown_) {
       return exchange_.in_turn(own_bytes, [this, &cell] { return check_grants(cell, 0); });
     }
-    return read_own_lease(cell, session_).then([this, &cell, own_bytes](LeaseResponse&& read) {
+    // As an Answer, since Exchange::ask() would retry the error.
+    if (!take_room()) return Outcome(error_answer(BatchRoom::refusal()));
+    return read_lease(cell).then([this, &cell, own_bytes](LeaseResponse&& read) {
       const size_t bytes = own_bytes + read.totalSize().wordCount * sizeof(capnp::word);
       return exchange_.in_turn(bytes, [this, &cell, read = kj::mv(read)]() -> kj::Promise<Outcome> {
         if (read.hasError()) return Outcome(rpc::read_error(read.getError()));
@@ -362,18 +380,21 @@ class SessionCall {
   Exchange& exchange_;
   const SessionId session_;
   const std::optional<Change> change_;
+  BatchRoom* const batch_;  // null: it is a request of its own
   const kj::TimePoint wait_until_;
+  uint32_t hold_count_ = 0;  // by the renewal
+  bool has_room_ = false;
   std::optional<locks::Answer> answer_;  // to the change, in this attempt
   LeaseInfo lease_;
   bool is_lease_shown_ = false;  // it came with the answer, which saves a follower a round trip
 };
 
 kj::Promise<Outcome> call_session(Exchange& exchange, const SessionId& session,
-                                  std::optional<Change> change) {
+                                  std::optional<Change> change, BatchRoom* batch = nullptr) {
   if (auto refusal = change ? locks::validate(change->command) : Refusal())
     return Outcome(*refusal);
-  exchange.make_urgent();  // each answer renews the session
-  const auto call = std::make_shared<SessionCall>(exchange, session, std::move(change));
+  if (batch == nullptr) exchange.make_urgent();  // each answer renews the session
+  const auto call = std::make_shared<SessionCall>(exchange, session, std::move(change), batch);
   return exchange.ask(Exchange::Whom::kLeader, call->wait_ms(),
                       [call](CellOfWay& cell) { return call->attempt(cell); });
 }
@@ -407,6 +428,19 @@ kj::Promise<Outcome> attempt_close(CellOfWay& cell, const SessionId& session) {
 
 }  // namespace
 
+base::Error BatchRoom::refusal() {
+  return unavailable(
+      "the response has no room for this session's holds; the outcome is unknown: send the same "
+      "change again, alone");
+}
+
+kj::Promise<Outcome> change_in_batch(Exchange& exchange, const SessionId& session, Change change,
+                                     BatchRoom& room) {
+  // The leader reports a queued acquire itself. This wait is for a leader of release 0.5.
+  change.wait_ms = std::min(change.wait_ms, kShortestWaitMs);
+  return call_session(exchange, session, std::move(change), &room);
+}
+
 rpc::JsonValue body_of(const Exchange& exchange) {
   const Query none(exchange.request().query, {});
   const std::string& body = exchange.request().body;
@@ -426,10 +460,12 @@ Refusal refuse_other_cell(const Exchange& exchange, const SessionId& session) {
                      {}};
 }
 
-kj::Promise<LeaseResponse> read_own_lease(wire::Cell::Client& cell, const SessionId& session) {
+kj::Promise<LeaseResponse> read_own_lease(wire::Cell::Client& cell, const SessionId& session,
+                                          bool has_priority) {
   auto request = cell.leaseRequest(kSmallRequest);
   request.setId(session.lease.value);
   request.setStale(true);
+  request.setLowPriority(!has_priority);
   return request.send();
 }
 

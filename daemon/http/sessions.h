@@ -1,6 +1,7 @@
 // The routes that change something. Each goes through ClientRecord.command.
 #pragma once
 
+#include <cstddef>
 #include <string_view>
 
 #include "daemon/http/changes.h"
@@ -21,6 +22,19 @@ Handler post_cancel;
 Handler post_txn;
 Handler delete_session;
 
+// What the changes of one batch share. Each result lists its session's holds. Those that must be
+// read separately are counted, so that a batch takes little more memory than a single request.
+struct BatchRoom {
+  static constexpr size_t kMaxHolds = 8192;
+  static base::Error refusal();
+
+  size_t holds = 0;
+};
+
+// Makes a change as its own route does, but without priority, and without waiting in a queue.
+kj::Promise<Outcome> change_in_batch(Exchange& exchange, const SessionId& session, Change change,
+                                     BatchRoom& room);
+
 // The steps that they share with the renewal of many sessions.
 
 using LeaseResponse = capnp::Response<wire::Cell::LeaseResults>;
@@ -29,7 +43,8 @@ rpc::JsonValue body_of(const Exchange& exchange);
 locks::Refusal refuse_other_cell(const Exchange& exchange, const SessionId& session);
 // Only after this node has answered the same request as the leader. It has applied the change by
 // then, so a stale read is new enough, and saves a confirm round.
-kj::Promise<LeaseResponse> read_own_lease(wire::Cell::Client& cell, const SessionId& session);
+kj::Promise<LeaseResponse> read_own_lease(wire::Cell::Client& cell, const SessionId& session,
+                                          bool has_priority = true);
 // The fields that say for how long the session is valid, and what it holds.
 void write_renewal(rpc::JsonWriter& out, const SessionId& session, const LeaseInfo& lease);
 

@@ -22,6 +22,8 @@ class Call {
   virtual void on_reply(const node::AdminReply&) {
     HF_ASSERT(false && "asked nothing of the kind");
   }
+  // Before the reply: its command is in a lock's queue.
+  virtual void on_queued() {}
 
  protected:
   ~Call() = default;
@@ -41,12 +43,18 @@ class CallTable {
     return (static_cast<uint64_t>(++slots_[index].generation) << 32) | index;
   }
 
-  // The call of this name, whose name ends with this; null if it is gone.
-  Call* take(node::ClientRef ref) {
+  // The call of this name; null if it is gone.
+  Call* find(node::ClientRef ref) const {
     auto index = static_cast<uint32_t>(ref);
     if (index >= slots_.size() || slots_[index].generation != ref >> 32) return nullptr;
-    Call* call = slots_[index].call;
+    return slots_[index].call;
+  }
+
+  // The same, and its name ends with this.
+  Call* take(node::ClientRef ref) {
+    Call* call = find(ref);
     if (call == nullptr) return nullptr;
+    auto index = static_cast<uint32_t>(ref);
     slots_[index].call = nullptr;
     free_.push_back(index);
     return call;

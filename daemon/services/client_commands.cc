@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include <functional>
 #include <optional>
 #include <utility>
 #include <variant>
@@ -91,9 +92,10 @@ locks::Refusal refuse_rules_without_tls(const NodeAccess& access) {
 }
 
 // read() gives the command. Then filled(answer, results) may add a capability to the results.
+// `queued` is as in wait_for_node().
 template <class Context, class ReadIt, class Filled>
 kj::Promise<void> propose(const Scope& scope, Context context, ReadIt read, capnp::MessageSize size,
-                          Filled filled) {
+                          Filled filled, std::function<void()> queued = nullptr) {
   NodeAccess& access = scope.connection->access;
   auto tell = [context, size, filled = std::move(filled)](const locks::Answer& answer) mutable {
     auto results = context.getResults(size);
@@ -118,7 +120,7 @@ kj::Promise<void> propose(const Scope& scope, Context context, ReadIt read, capn
   };
   return wait_for_node<node::CommandReply>(
       access, [&](node::ClientRef ref) { access.command(ref, std::move(*command)); },
-      std::move(done));
+      std::move(done), std::move(queued));
 }
 
 // For a method that has the parameter `op`. read_body(parameters) gives the rest.
@@ -190,13 +192,22 @@ class ClientRecordServer final : public Timed<wire::ClientRecord, &CallStats::cl
       return codec::read_command(context.getParams().getCommand(), codec::From::kClient);
     };
     const base::LeaseId shown{context.getParams().getShowLease()};
-    return propose(scope_, context, read, shown ? capnp::MessageSize{128, 0} : kSmallAnswer,
-                   [this, shown](const locks::Answer&, auto& results) {
-                     if (!shown) return;
-                     const node::Node& node = access_.node();
-                     const Reader reader(node.table(), *scope_.connection->caller);
-                     show_lease(node, reader, shown, results);
-                   });
+    const auto size = shown ? capnp::MessageSize{128, 0} : kSmallAnswer;
+    const auto show = [this, shown](CommandResults::Builder results) {
+      if (!shown) return;
+      const node::Node& node = access_.node();
+      show_lease(node, Reader(node.table(), *scope_.connection->caller), shown, results);
+    };
+    std::function<void()> queued;
+    if (context.getParams().getReturnsQueued()) {
+      queued = [context, size, show]() mutable {
+        context.getResults(size).setQueued(true);
+        show(context.getResults());
+      };
+    }
+    return propose(
+        scope_, context, read, size, [show](const locks::Answer&, auto& results) { show(results); },
+        std::move(queued));
   }
 
   // The methods of the first release, which took one kind of command each.

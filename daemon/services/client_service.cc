@@ -74,7 +74,8 @@ class CellServer final : public Timed<wire::Cell, &CallStats::cell> {
     const auto asked = context.getParams();
     if (!asked.getStale()) return read(context, fill_lease, by_leader(context));
     if (access_.node().table().holds_of({asked.getId()}) > kFewHolds) {
-      return read(context, fill_lease, ReadBy::kStaleState, urgent_lane_);
+      return read(context, fill_lease, ReadBy::kStaleState,
+                  asked.getLowPriority() ? lane_ : urgent_lane_);
     }
     context.initResults(capnp::MessageSize{128, 0});
     fill_results(context, fill_lease);

@@ -120,6 +120,7 @@ void Node::State::tell_applied(const locks::Batch* own, Instant now, Effects& fx
   if (own != nullptr && !table.ended_leases().empty()) hold_back_closes(*own, now);
   for (const locks::Reply& reply : applied_scratch.replies) tell(reply, fx);
   if (own == nullptr) return;
+  tell_queued(*own, fx);
   leader->slice_under_way =
       leader->slice_under_way && std::ranges::none_of(own->commands, [](const auto& command) {
         return std::holds_alternative<locks::AdvanceTime>(command.body);
@@ -135,6 +136,15 @@ void Node::State::tell(const locks::Reply& reply, Effects& fx) {
   leader->operations.take(base::AnswerKey{reply.client, reply.number}, [&](ClientRef ref) {
     base::append_result(fx.replies, [&] { return CommandReply{ref, reply.answer}; });
   });
+}
+
+void Node::State::tell_queued(const locks::Batch& batch, Effects& fx) const {
+  for (const locks::Command& command : batch.commands) {
+    const base::AnswerKey key{command.op.client, command.op.number};
+    if (may_wait(command) && table.op_state(key.client, key.number) == locks::OpState::kWaiting) {
+      leader->operations.list(key, fx.queued);
+    }
+  }
 }
 
 // G5: a client that has given its open up doesn't know the lease, and can't close it. An acquire

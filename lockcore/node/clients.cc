@@ -215,11 +215,13 @@ void Node::State::take_command(ClientRef ref, locks::Command&& command, Effects&
   }
   const Tickets::Entry* ticket = leader->tickets.find(key.client);
   if (ticket != nullptr && !ticket->is_for(command.by)) return look_up(ref, std::move(command), fx);
+  const OpState state = table.op_state(key.client, key.number);
+  if (state == OpState::kWaiting) fx.queued.push_back(ref);
   if (leader->operations.contains(key)) {
     leader->operations.add(key, ref);  // a retry: the same answer goes to both
     return;
   }
-  switch (table.op_state(key.client, key.number)) {
+  switch (state) {
     case OpState::kWaiting: leader->operations.add(key, ref); return;
     case OpState::kNew: propose_command(ref, std::move(command), fx); return;
     case OpState::kUnknownClient:

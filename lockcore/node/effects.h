@@ -72,6 +72,8 @@ const base::Error* error_of(const Reply& reply) {
 struct Effects {
   paxos::Effects paxos;  // messages, writes to log.db, reads of it, notices
   std::vector<CommandReply> replies;
+  // Calls whose command is in a lock's queue. Each still gets its reply, possibly in this turn.
+  std::vector<ClientRef> queued;
   std::vector<RenewReply> renewals;
   std::vector<ReadReply> reads;
   std::vector<AdminReply> admin;

@@ -16,6 +16,7 @@ using base::Instant;
 void Effects::clear() {
   paxos.clear();
   replies.clear();
+  queued.clear();
   renewals.clear();
   reads.clear();
   admin.clear();

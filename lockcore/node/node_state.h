@@ -43,6 +43,7 @@ struct Node::State {
   void end_cancelled_opens(const locks::Batch& batch, base::Instant now);
   void hold_back_closes(const locks::Batch& batch, base::Instant now);
   void tell(const locks::Reply& reply, Effects& fx);
+  void tell_queued(const locks::Batch& batch, Effects& fx) const;
   void checkpoint(base::Instant now);
   std::optional<uint64_t> next_time_to_propose_ms() const;  // cell time
   base::Instant next_time_to_propose() const;               // the same; kNever: none

@@ -23,6 +23,11 @@ void OperationWaits::drop(ClientRef ref) {
   keys_.erase(it);
 }
 
+void OperationWaits::list(const base::AnswerKey& key, std::vector<ClientRef>& to) const {
+  const auto [first, last] = refs_.equal_range(key);
+  for (auto it = first; it != last; ++it) to.push_back(it->second);
+}
+
 void OperationWaits::take(const base::AnswerKey& key, const std::function<void(ClientRef)>& visit) {
   const auto [first, last] = refs_.equal_range(key);
   for (auto it = first; it != last; ++it) {

@@ -31,6 +31,8 @@ class OperationWaits {
   bool contains(const base::AnswerKey& key) const { return refs_.contains(key); }
   void add(const base::AnswerKey& key, ClientRef ref);
   void drop(ClientRef ref);
+  // Appends everybody who waits for `key`.
+  void list(const base::AnswerKey& key, std::vector<ClientRef>& to) const;
   // Removes and visits everybody who waits for `key`.
   void take(const base::AnswerKey& key, const std::function<void(ClientRef)>& visit);
   void take_all(const std::function<void(ClientRef)>& visit);

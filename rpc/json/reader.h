@@ -53,6 +53,9 @@ class JsonPlace {
   std::optional<JsonPlace> field(std::string_view name) const;
   JsonPlace required(std::string_view name) const;
 
+  // The same value, with errors that read as if it were the whole text.
+  JsonPlace as_root() const { return {*value_, what_}; }
+
   [[noreturn]] void must_be(const std::string& wanted) const;
   [[noreturn]] void refuse(const std::string& why) const;
 

@@ -93,8 +93,9 @@ def parsed(response):
 class Api:
     """One node's API. Each request has a connection of its own."""
 
-    def __init__(self, address, tls=None):
-        self.address = address
+    def __init__(self, address, tls=None, is_checked=True):
+        """Without `is_checked`, it skips the check against openapi.json, which is slow."""
+        self.address, self.is_checked = address, is_checked
         self.context = None
         if tls:
             self.context = ssl.create_default_context(cafile=tls.cacert)
@@ -119,7 +120,8 @@ class Api:
         assert answer.headers["Cache-Control"] == "no-store"
         assert answer.headers["X-Content-Type-Options"] == "nosniff"
         assert not [name for name in answer.headers if name.lower().startswith("access-control")]
-        check_against_openapi(method, target, answer)
+        if self.is_checked:
+            check_against_openapi(method, target, answer)
         return answer
 
     def send(self, *request, **more):
@@ -141,6 +143,11 @@ class Api:
         """The result for each of these sessions."""
         return self.send("POST", "/v1/renew", {"sessions": ids}).ok()["results"]
 
+    def batch(self, *changes):
+        """The result of each of these changes, as an Answer without headers."""
+        results = self.send("POST", "/v1/batch", {"changes": changes}).ok()["results"]
+        return [Answer(each["status"], each["body"], None) for each in results]
+
     def wait_waiters(self, name, count=1):
         wait_for(lambda: self.get("lock", name=name).ok()["waiterCount"] == count,
                  f"{count} wait for {name}")
@@ -151,13 +158,13 @@ class Session:
         self.api, self.opened = api, opened
         self.id, self.lease = opened["session"], opened["lease"]
         self.path = "/v1/sessions/" + self.id
-        self._numbers = itertools.count(1)
+        self.numbers = itertools.count(1)
         self._last = None
 
     def post(self, verb, via=None, **body):
         """Counts by itself, unless `seq` is given."""
         if verb != "renew":
-            body.setdefault("seq", next(self._numbers))
+            body.setdefault("seq", next(self.numbers))
             self._last = verb, body
         return (via or self.api).send("POST", f"{self.path}/{verb}", body)
 
@@ -181,6 +188,17 @@ class Session:
 
     def close(self, via=None):
         return (via or self.api).send("DELETE", self.path)
+
+
+def acquiring(session, *names, **more):
+    """A change for Api.batch(), with the session's next `seq`."""
+    return {"session": session.id, "acquire": {
+        "seq": next(session.numbers), "locks": [{"name": name} for name in names], **more}}
+
+
+def releasing(session, name, token):
+    return {"session": session.id,
+            "release": {"seq": next(session.numbers), "lock": name, "token": token}}
 
 
 def apis(cell):

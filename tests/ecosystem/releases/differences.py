@@ -22,9 +22,9 @@ DIFFERENCES: dict[str, list[Edit]] = {
              "daemon = int(job.stdout.readline())\n"
              "    wait_for(lambda: daemon in children(job), 'lockctl adopts the orphan')")],
     # -- what is not promised ----------------------------------------------------------------------
-    "openapi.json has clearer descriptions. Each response is still checked by the old one.": [
+    "openapi.json has more routes and clearer descriptions. The old one still checks responses.": [
         Edit("system/http/http_sessions_test.py", '"/v1/openapi.json").ok() == OPENAPI',
-             '"/v1/openapi.json").ok()["paths"].keys() == OPENAPI["paths"].keys()')],
+             '"/v1/openapi.json").ok()["paths"].keys() >= OPENAPI["paths"].keys()')],
     "The library may export functions and enums that the release's record doesn't list.": [
         Edit("system/python/interface_test.py", '("function", "field", "value"))\n    assert not',
              '("field",))\n    assert not')],

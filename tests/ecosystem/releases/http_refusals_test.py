@@ -9,7 +9,7 @@ import itertools
 import pytest
 
 from cell import wait_for
-from http_api import Api
+from http_api import Api, acquiring
 from released import PREVIOUS, build_of
 from secured import Ca, SecuredCell
 
@@ -86,3 +86,17 @@ def test_neither_a_stranger_nor_a_banned_holder_releases(holder, ca):
     holder.set_right("", "none")
     assert holder.release(holder.kept).code == DENIED
     assert holder.history() == before
+
+
+def test_a_batch_is_refused_and_queued_as_single_requests_are(holder):
+    api = holder.session.api
+    if api.address == holder.cell.nodes[OLDER].address:
+        api.is_checked = False
+        assert api.once("POST", "/v1/batch", {"changes": []}).code == (404, "notFound")
+        return
+    holder.set_right(holder.lost, "read")
+    results = api.batch(acquiring(holder.session, holder.kept + "free"),
+                        acquiring(api.open(), holder.kept + "x"),
+                        acquiring(api.open(), holder.kept + "y"))
+    assert [each.code for each in results] == [DENIED, (423, "queued"), (200, None)]
+    assert api.get("lock", name=holder.kept + "free").ok()["holders"] == []

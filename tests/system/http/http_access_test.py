@@ -5,7 +5,7 @@ import json
 import pytest
 
 from cell import wait_for
-from http_api import ROUTES, Api
+from http_api import ROUTES, Api, acquiring
 from secured import Ca, SecuredCell, holdfast
 
 CALLERS = ("nobody", "reader", "user", "other")
@@ -18,6 +18,8 @@ TABLE = {
     ("POST", "/v1/renew"): ("hhyh", {"sessions": ["SESSION"]}, "validForMs"),
     ("POST", SESSION + "/acquire"): ("nnyn", {"seq": 2, "locks": [{"name": "a/y"}]}, ""),
     ("POST", SESSION + "/release"): ("nnyn", {"seq": 2, "lock": "a/x", "token": "TOKEN"}, ""),
+    ("POST", "/v1/batch"): ("hhyh", {"changes": [
+        {"session": "SESSION", "acquire": {"seq": 2, "locks": [{"name": "a/y"}]}}]}, "validForMs"),
     ("POST", SESSION + "/cancel"): ("nnyn", {"seq": 2}, ""),
     ("POST", SESSION + "/txn"): ("nnyn", {"seq": 2, "then": [["put", "a/k", ""]]}, ""),
     ("DELETE", SESSION): ("nnyn", "", ""),
@@ -101,6 +103,19 @@ def test_among_many_sessions_each_has_its_own_refusal(office):
     assert api.renew(foreign.id, closed.id, own.id) == [each.body for each in alone]
 
 
+def test_in_a_batch_each_change_has_its_own_refusal(office):
+    api = office.by["user"]
+    foreign, own = office.by["other"].open(), api.open()
+    foreign.queue("a/waited")
+    results = api.batch({"session": foreign.id,
+                         "acquire": {"seq": 1, "locks": [{"name": "a/waited"}]}},
+                        acquiring(api.open(), "b/forbidden"), acquiring(own, "a/waited"),
+                        acquiring(api.open(), "a/batched"))
+    assert [each.status for each in results] == [403, 403, 423, 200]
+    for each in foreign, own:
+        each.close().ok()
+
+
 def test_the_leader_sees_the_callers_name_and_no_header_gives_one(office):
     forged = {"X-Forwarded-User": "admin", "Authorization": "Basic YWRtaW46", "Host": "any.test"}
     assert office.by["other"].send("GET", "/v1/whoami", None, forged).ok()["name"] == "other"
@@ -113,6 +128,7 @@ def test_the_leader_sees_the_callers_name_and_no_header_gives_one(office):
 def test_plain_http_is_told_that_tls_is_required(office):
     answer = Api(office.address).get("status")
     assert answer.code == (403, "unauthenticated") and "TLS" in answer.message
+    assert "Holdfast-Leader" not in answer.headers
 
 
 def test_a_holder_that_lost_its_right_may_release_and_a_banned_one_nothing(office):

@@ -1,4 +1,4 @@
-"""Holdfast-Cell names the cell whose state a response comes from."""
+"""Holdfast-Cell names the cell that a response comes from, and Holdfast-Leader its leader."""
 
 import pytest
 
@@ -22,10 +22,12 @@ def fixture_own(cell):
 
 @pytest.mark.parametrize("method, path", sorted(ROUTES))
 def test_each_route_names_the_cell_on_the_leader_and_on_a_follower(cell, own, method, path):
-    for api in apis(cell)[:2]:
+    leader, follower, _ = apis(cell)
+    for api, named in (leader, None), (follower, [leader.address]):
         session = api.open()
         answer = api.send(method, path.format(session=session.id), {} if method == "POST" else None)
         assert cell_in(answer) == own == session.id.partition("-")[0]
+        assert answer.headers.get_all("Holdfast-Leader") == named
 
 
 def test_errors_and_long_polls_name_the_cell(cell, own):
@@ -45,6 +47,8 @@ def test_errors_and_long_polls_name_the_cell(cell, own):
         answers.append(read_answer(connection))
     assert [each.status for each in answers] == [200, 404, 403, 405, 409, 410, 421, 423, 400]
     assert {cell_in(each) for each in answers} == {own}
+    assert [each.status for each in answers if "Holdfast-Leader" not in each.headers] == [
+        403, 421, 400]
 
 
 def test_a_node_that_requires_tls_names_its_cell_when_it_rejects_a_client(ca):

@@ -6,7 +6,8 @@ import time
 
 import pytest
 
-from http_api import apis
+from cell import wait_for
+from http_api import acquiring, apis
 
 
 @pytest.mark.parametrize("fault", ["kill", "pause"])
@@ -57,6 +58,7 @@ def test_without_a_leader_only_stale_reads_are_answered(cell):
     with concurrent.futures.ThreadPoolExecutor(len(requests)) as pool:
         answers = list(pool.map(lambda request: api.once(*request), requests))
     assert {answer.code for answer in answers} == {(503, "unavailable")}
+    assert {answer.headers["Holdfast-Leader"] for answer in answers} == {None}
     assert 2.9 < time.monotonic() - began < 20
     assert api.get("status").ok()["leader"] == 0
     for route, name in ("lock", "a"), ("why", "a"), ("key", "k"):
@@ -81,3 +83,23 @@ def test_a_callers_connections_share_one_way_to_the_leader(cell):
         assert len(os.listdir(folder)) <= before + 5
         holder.close()
         assert {each.result().status for each in waiting} <= {200, 423}
+
+
+@pytest.mark.parametrize("fault", ["kill", "pause"])
+def test_a_batch_and_the_header_follow_the_leader(cell, fault):
+    leader, one, other = apis(cell)
+    holder, waiter = one.open(), one.open()
+    changes = acquiring(holder, "a"), acquiring(waiter, "a")
+    token = one.batch(changes[0])[0].ok()["granted"][0]["token"]
+    assert one.get("whoami").headers["Holdfast-Leader"] == leader.address
+    lost = cell.wait_leader()
+    getattr(cell, fault)(lost)
+
+    def without_503():
+        results = one.batch(*changes)
+        return all(each.status != 503 for each in results) and results
+    granted, queued = wait_for(without_503, "a new leader executes the batch", 60)
+    assert granted.ok()["granted"][0]["token"] == token and queued.code == (423, "queued")
+    successor = cell.nodes[cell.wait_leader(other_than=lost)].address
+    assert {api.get("lock", name="a").headers["Holdfast-Leader"] for api in (one, other)} == {
+        successor, None}
