@@ -266,7 +266,7 @@ interface ClientRecord {
   # call that comes after this, and nobody else may believe in it before that is over. Renew it
   # meanwhile. A hold is taken up by acquiring it alone and as it is held, and gets a new token.
 
-  command @12 (command :Cmd.Command, showLease :UInt64, returnsQueued :Bool)
+  command @12 (command :Cmd.Command, showLease :UInt64, returnsQueued :Bool, isEarly :Bool)
       -> (answer :Cmd.Answer, lease :LeaseInfo, queued :Bool);
   # Any command that a client may send, as the log has it. Commands from feature level 4 on have no
   # method of their own. A node that lacks this method throws `unimplemented`.
@@ -274,6 +274,8 @@ interface ClientRecord {
   # is an error or has many holds, or if the node is older.
   # `returnsQueued`: if the command joins a lock's queue, the call returns at once, with `queued`
   # and no answer. The command keeps its place. Nodes before 0.6.0 ignore this parameter.
+  # `isEarly`: an acquire that must not take effect if the rules forbid the renewal of its lease. If
+  # the leader can't rule that out, it answers `unavailable`. Nodes before 0.6.0 ignore it too.
 }
 
 struct Told {

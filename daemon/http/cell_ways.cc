@@ -120,7 +120,8 @@ std::shared_ptr<CellWays::Way> CellWays::find_or_open(rpc::ConnectionHandle& con
   }
   auto way = std::make_shared<Way>();
   way->member = member;
-  if (member != service_.view().self) {
+  way->cell.is_local = member == service_.view().self;
+  if (!way->cell.is_local) {
     way->place = connection.take_lasting_place();
     if (way->place == nullptr) return nullptr;
   }

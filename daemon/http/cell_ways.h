@@ -33,6 +33,7 @@ struct CellOfWay {
   wire::ClientRecord::Client& record_of(base::ClientId client);
 
   wire::Cell::Client capability = nullptr;
+  bool is_local = false;  // it is this node's own
   std::map<base::ClientId, wire::ClientRecord::Client> records;
 };
 

@@ -52,18 +52,15 @@ base::Error unfitting_answer() {
 
 // -- single calls ---------------------------------------------------------------------------------
 
-kj::Promise<CommandResponse> send_and_show(CellOfWay& cell, const locks::Command& command,
-                                           base::LeaseId shown, bool returns_queued = false) {
+auto command_request(CellOfWay& cell, const locks::Command& command) {
   const capnp::MessageSize size{locks::command_bytes(command) / sizeof(capnp::word), 0};
   auto request = cell.record_of(command.op.client).commandRequest(size);
   locks::codec::fill_command(command, request.initCommand());
-  request.setShowLease(shown.value);
-  request.setReturnsQueued(returns_queued);
-  return request.send();
+  return request;
 }
 
 kj::Promise<locks::Answer> send_command(CellOfWay& cell, const locks::Command& command) {
-  return send_and_show(cell, command, {}).then([](CommandResponse&& results) {
+  return command_request(cell, command).send().then([](CommandResponse&& results) {
     return rpc::read_answer(results.getAnswer());
   });
 }
@@ -191,7 +188,12 @@ class SessionCall {
     is_lease_shown_ = false;
     auto renewal = send_renewal(cell);
     std::optional<kj::Promise<CommandResponse>> sent;
-    if (change_ && !must_wait_for_renewal()) sent = send_change(cell);
+    if (change_ && !must_wait_for_renewal()) {
+      sent = send_change(cell);
+    } else if (may_go_early(cell)) {
+      went_early_ = true;
+      sent = send_change(cell, /*is_early=*/true);
+    }
     return renewal.then([this, &cell,
                          sent = kj::mv(sent)](Refusal&& refusal) mutable -> kj::Promise<Outcome> {
       if (refusal && refusal->code == ErrorCode::kPermissionDenied && body_as<locks::Release>()) {
@@ -217,6 +219,13 @@ class SessionCall {
     return body_as<locks::Txn>() || exchange_.service().view().has_rules;
   }
 
+  // The leader can make that check itself when it proposes an acquire (A8). If it then turns the
+  // acquire down, the next attempt waits. Another node may be too old to know `isEarly`.
+  bool may_go_early(const CellOfWay& cell) const {
+    return body_as<locks::Acquire>() && !went_early_ && cell.is_local &&
+           exchange_.service().view().takes_early_acquires;
+  }
+
   kj::Promise<Refusal> send_renewal(wire::Cell::Client& cell) {
     auto request = cell.renewRequest(kSmallRequest);
     request.initLeases(1).set(0, session_.lease.value);
@@ -230,9 +239,12 @@ class SessionCall {
     });
   }
 
-  kj::Promise<CommandResponse> send_change(CellOfWay& cell) const {
-    return send_and_show(cell, change_->command, session_.lease,
-                         batch_ != nullptr && wait_ms() != 0);
+  kj::Promise<CommandResponse> send_change(CellOfWay& cell, bool is_early = false) const {
+    auto request = command_request(cell, change_->command);
+    request.setShowLease(session_.lease.value);
+    request.setReturnsQueued(batch_ != nullptr && wait_ms() != 0);
+    request.setIsEarly(is_early);
+    return request.send();
   }
 
   kj::Promise<LeaseResponse> read_lease(CellOfWay& cell) const {
@@ -384,6 +396,7 @@ class SessionCall {
   const kj::TimePoint wait_until_;
   uint32_t hold_count_ = 0;  // by the renewal
   bool has_room_ = false;
+  bool went_early_ = false;
   std::optional<locks::Answer> answer_;  // to the change, in this attempt
   LeaseInfo lease_;
   bool is_lease_shown_ = false;  // it came with the answer, which saves a follower a round trip

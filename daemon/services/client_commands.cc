@@ -189,7 +189,9 @@ class ClientRecordServer final : public Timed<wire::ClientRecord, &CallStats::cl
   // Takes every command. A new command needs nothing in this file.
   kj::Promise<void> command(CommandContext context) override {
     const auto read = [&context] {
-      return codec::read_command(context.getParams().getCommand(), codec::From::kClient);
+      auto command = codec::read_command(context.getParams().getCommand(), codec::From::kClient);
+      command.is_early = context.getParams().getIsEarly();
+      return command;
     };
     const base::LeaseId shown{context.getParams().getShowLease()};
     const auto size = shown ? capnp::MessageSize{128, 0} : kSmallAnswer;

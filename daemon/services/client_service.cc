@@ -315,7 +315,11 @@ void ClientService::check_entry(const rpc::ConnectionHandle& connection) const {
 CellView ClientService::view() const {
   const paxos::Replica& replica = state_->access.node().replica();
   const base::Config& config = replica.config();
-  return {config.cell.value, state_->identity.id, replica.leader(), state_->access.rules_enabled(),
+  return {config.cell.value,
+          state_->identity.id,
+          replica.leader(),
+          state_->access.rules_enabled(),
+          state_->access.node().takes_early_acquires(),
           config.members.empty() ? state_->identity.cluster : config.members};
 }
 

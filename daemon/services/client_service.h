@@ -29,6 +29,7 @@ struct CellView {
   base::NodeId self;
   base::NodeId leader;  // none: unknown
   bool has_rules = false;
+  bool takes_early_acquires = false;  // as the active leader (A8)
   const std::vector<base::Member>& members;
 };
 

@@ -415,6 +415,9 @@ struct Command {
   OpId op;
   Body body;
   base::Principal by = {};  // the node that took the call has proven it; nobody below kRulesLevel
+  // A8: an acquire that was sent before its lease's renewal was confirmed. It is only for the
+  // leader that takes the call: the log doesn't have it, so apply() must not read it.
+  bool is_early = false;
 };
 
 // The value of one slot. Times are the proposing leader's.

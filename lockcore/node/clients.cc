@@ -291,6 +291,31 @@ void Node::State::propose_command(ClientRef ref, locks::Command&& command, Effec
   leader->batcher.add(std::move(command));
 }
 
+bool Node::takes_early_acquires() const {
+  return state_->is_active() && state_->takes_early_acquires();
+}
+
+// A8: if this leader was deposed, its table may lack a revocation. But then that revocation and the
+// next leader's NewLeader have taken two slots, and what is proposed there can't be recovered.
+bool Node::State::takes_early_acquires() const {
+  return replica.next_slot() <= table.meta().applied.next().next();
+}
+
+// When the batch is sealed, because only then is its slot known.
+void Node::State::drop_early_acquires(locks::Batch& batch, Effects& fx) {
+  std::erase_if(batch.commands, [&](const locks::Command& command) {
+    const auto* acquire = std::get_if<locks::Acquire>(&command.body);
+    if (acquire == nullptr || !command.is_early) return false;
+    const bool is_allowed =
+        !table.refuse_renewal(acquire->lease, command.by) || HF_MUTANT(early_acquire_unchecked);
+    if (is_allowed && takes_early_acquires()) return false;
+    tell({command.op.client, command.op.number,
+          Error{ErrorCode::kUnavailable, "the acquire must wait for its lease's renewal", {}}},
+         fx);
+    return true;
+  });
+}
+
 // Answers all that waited for a confirm round which is through by now.
 void Node::State::answer_confirmed(Instant now, Effects& fx) {
   if (!is_active()) return;

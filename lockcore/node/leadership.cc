@@ -210,6 +210,7 @@ void Node::State::seal_batches(Instant now, WallClock wall, Effects& fx) {
     if (leader->force_sealed_ms) return;  // L7: its outcome decides what time it is
     locks::Batch batch = leader->batcher.seal(cell_time_ms(now), wall.ms);
     drop_growth(batch, fx);
+    drop_early_acquires(batch, fx);
     if (batch.commands.empty()) continue;
     if (has_force(batch)) leader->force_sealed_ms = batch.cell_time_ms;
     batch.level = replica.config().level;

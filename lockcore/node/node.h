@@ -136,6 +136,8 @@ class Node {
   const paxos::Replica& replica() const;
   bool active() const;             // leads, and its NewLeader is applied
   base::Error not_leader() const;  // what it answers while it isn't
+  // A8: a command with `is_early` could be proposed in the next slot.
+  bool takes_early_acquires() const;
   base::Slot recorded() const;
   // Milliseconds left by this leader's clock, nullopt: not the active leader, or no such lease.
   std::optional<int64_t> remaining_ms(base::LeaseId lease, base::Instant now) const;

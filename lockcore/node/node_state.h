@@ -111,6 +111,8 @@ struct Node::State {
   std::optional<base::Error> refuse_growth(const locks::Body& body) const;
   // Takes such commands out of a batch that is being sealed, and answers them.
   void drop_growth(locks::Batch& batch, Effects& fx);
+  bool takes_early_acquires() const;
+  void drop_early_acquires(locks::Batch& batch, Effects& fx);
   void propose_change(base::Instant now, WallClock wall, Effects& fx);
   void on_reconfigured(base::Slot slot, base::Instant now, Effects& fx);
 

@@ -16,7 +16,8 @@ constexpr size_t kUnderWay = 3;
 constexpr uint64_t kTold =
     20;  // of so many operations before it, a command says which were answered
 constexpr size_t kRemembered = 8;
-constexpr uint32_t kOwnCapacity = 3;  // what the clients say of the semaphore
+constexpr uint64_t kEarlyAttempts = 6;  // then it is sent as any other, so that it gets an answer
+constexpr uint32_t kOwnCapacity = 3;    // what the clients say of the semaphore
 
 const std::string kStolen = "cert:" + std::string(64, 'a');
 const std::array<base::Principal, 6> kPrincipals = {{
@@ -65,6 +66,7 @@ Tenant::Tenant(World& world, Cluster& cluster, ReadChecker& reads, Tenancy& tena
       index_(index),
       host_(index % std::max(options.client_count(), 1u)),
       random_(world.stream("tenant", index)),
+      earliness_(world.stream("early acquires", index)),
       has_intruder_(world.stream("has intruder").chance(0.25)),
       intrusions_(world.stream("intrusions")),
       bystander_{kPrincipals[0]},
@@ -264,7 +266,13 @@ void Tenant::issue(locks::Body body) {
     }
     remember(tenancy_.commands, command);
   }
-  operations_.emplace(serial, Operation{std::move(command)});
+  Operation operation{std::move(command)};
+  const auto* acquire = std::get_if<locks::Acquire>(&operation.command.body);
+  if (acquire != nullptr && earliness_.chance(0.5)) {
+    operation.command.is_early = true;
+    operation.is_forbidden = forbids_renewal(acquire->lease, operation.command.by);
+  }
+  operations_.emplace(serial, std::move(operation));
   send(serial);
 }
 
@@ -277,6 +285,7 @@ uint32_t Tenant::some_node() {
 void Tenant::send(uint64_t serial) {
   Operation& operation = operations_.at(serial);
   const uint64_t attempt = ++operation.attempt;
+  if (attempt > kEarlyAttempts) operation.command.is_early = false;
   cluster_.command(host_, some_node(), operation.command,
                    [=, this](const CallResult& result) { on_result(serial, attempt, result); });
   world_.after(700 * kMs, [=, this] { on_result(serial, attempt, {}); });
@@ -287,6 +296,10 @@ void Tenant::on_result(uint64_t serial, uint64_t attempt, const CallResult& resu
   if (found == operations_.end() || world_.failed()) return;
   if (!is_no_answer(result)) {
     const locks::Command command = std::move(found->second.command);
+    if (command.is_early && std::holds_alternative<locks::Granted>(*result.answer) &&
+        found->second.is_forbidden()) {
+      world_.fail("a lease that may not be renewed was granted an early " + text_of(command));
+    }
     operations_.erase(found);
     return on_answer(command, *result.answer);
   }
@@ -331,11 +344,15 @@ std::function<bool()> Tenant::settled(std::function<bool(const locks::SimpleMode
   };
 }
 
+std::function<bool()> Tenant::forbids_renewal(base::LeaseId lease,
+                                              const base::Principal& by) const {
+  return settled([=](const locks::SimpleModel& model) { return model.forbids_renewal(lease, by); });
+}
+
 void Tenant::renew() {
   const base::LeaseId lease = some_lease();
   const base::Principal by = principal();
-  const auto is_forbidden =
-      settled([=](const locks::SimpleModel& model) { return model.forbids_renewal(lease, by); });
+  const auto is_forbidden = forbids_renewal(lease, by);
   cluster_.renew(host_, some_node(), {{lease}, client_, 0, by},
                  [=, this](const CallResult& result) {
                    if (!result.renewal || result.renewal->error) return;

@@ -3,7 +3,8 @@
 //
 // The model oracle judges every command. A tenant itself checks the two answers that don't go
 // through the log: a renewal, and a stranger's copy of an operation. Once a change of the rules was
-// answered, neither may succeed against it.
+// answered, neither may succeed against it. Nor may an early acquire (A8), whose flag isn't in the
+// log.
 //
 // In some runs the first tenant also plays a bystander, which only renews a lease, and an intruder
 // whose commands on that lease are all refused. The ending oracle checks that they have no effect.
@@ -46,6 +47,7 @@ class Tenant {
   struct Operation {
     locks::Command command;
     uint64_t attempt = 0;
+    std::function<bool()> is_forbidden = nullptr;  // of an early acquire: its renewal
   };
 
   void act();
@@ -78,6 +80,7 @@ class Tenant {
   // Gives a function that says whether `holds` is still true, and was so ever since a change of
   // rights that was answered before now.
   std::function<bool()> settled(std::function<bool(const locks::SimpleModel&)> holds) const;
+  std::function<bool()> forbids_renewal(base::LeaseId lease, const base::Principal& by) const;
 
   World& world_;
   Cluster& cluster_;
@@ -87,6 +90,7 @@ class Tenant {
   const uint32_t index_;
   const uint32_t host_;  // whose network it shares
   base::Random random_;
+  base::Random earliness_;
   bool draining_ = false;
 
   const bool has_intruder_;  // the same for all tenants of a run

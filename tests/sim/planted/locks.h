@@ -131,6 +131,7 @@ constexpr std::array kOfTenants = std::to_array<Mutant>({
     {"forbidden_wait_goes_on", "A8", 800, "a wait outlives the right to its lock"},
     {"banned_lease_is_renewed", "A8", 800, "an empty lease outlives the ban of its owner"},
     {"forbidden_hold_is_renewed", "A8", 800, "a lease is renewed that holds what it may not use"},
+    {"early_acquire_unchecked", "A8", 800, "a lease that may not be renewed gets another lock"},
     {"refused_renewal_counts", "A8", 800, "a refused renewal moves the deadline"},
     {"orelse_unchecked", "A9", 800, "only the first branch of a transaction is checked"},
     {"expired_gets_more", "A11", 800, "an expired certificate gets new locks"},

@@ -1,5 +1,6 @@
 """Who may call each route of the HTTP API, with certificates and rules, through a follower."""
 
+import concurrent.futures
 import json
 
 import pytest
@@ -143,6 +144,41 @@ def test_a_holder_that_lost_its_right_may_release_and_a_banned_one_nothing(offic
     office.admin("acl", "set", "leaver", "", "none")
     assert session.post("renew").status == 403
     wait_for(lambda: office.by["leaver"].get("whoami").status == 403, "the follower knows the ban")
+
+
+@pytest.mark.parametrize("is_batched", [False, True])
+def test_the_leader_grants_nothing_to_a_holder_that_lost_its_right(office, is_batched):
+    name = f"loser{is_batched:d}"
+    office.admin("acl", "set", name, f"{name}/", "use")
+    api = Api(office.cell.nodes[office.cell.wait_leader()].address, office.ca.client(name))
+    session = api.open()
+    session.hold(f"{name}/x")
+    office.admin("acl", "set", name, f"{name}/x", "read")
+    refused = (api.batch(acquiring(session, f"{name}/y"))[0] if is_batched
+               else session.acquire(f"{name}/y"))
+    assert refused.code == (403, "permissionDenied")
+    assert api.open().acquire(f"{name}/y", wait=False).status == 200
+
+
+def test_the_leader_proposes_an_acquire_before_its_renewal_is_confirmed(office):
+    with SecuredCell(office.ca, args=["--election", "30s"]) as cell:
+        cell.change("acl", "set", "admin", "", "admin")
+        wait_for(lambda: cell.lockctl("acl", "enable").returncode == 0, "the rules are enabled")
+        leader = cell.wait_leader()
+        session = Api(cell.nodes[leader].address, cell.admin).open()
+        followers = cell.nodes.keys() - {leader}
+        before = cell.value(leader, "proposal_batch_commands_sum")
+        for i in followers:
+            cell.pause(i)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            token = pool.submit(session.hold, "a")
+            try:
+                wait_for(lambda: cell.value(leader, "proposal_batch_commands_sum") > before,
+                         "the acquire is proposed")
+            finally:
+                for i in followers:
+                    cell.resume(i)
+            assert {"a": token.result()} == session.holds()
 
 
 def test_a_successor_frees_the_lock_of_a_banned_certificate_but_gets_no_more_time(office):

@@ -64,6 +64,7 @@ void Bench::carry_out(uint32_t index) {
   for (auto& reply : fx.replies) {
     CHECK(answers.commands.emplace(reply.ref, std::move(reply.answer)).second);
   }
+  answers.queued.insert(fx.queued.begin(), fx.queued.end());
   for (auto& reply : fx.renewals) CHECK(answers.renewals.emplace(reply.ref, reply).second);
   for (auto& reply : fx.reads) CHECK(answers.reads.emplace(reply.ref, reply).second);
   for (auto& reply : fx.admin) CHECK(answers.admin.emplace(reply.ref, reply).second);

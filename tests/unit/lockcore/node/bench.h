@@ -6,6 +6,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -15,6 +16,7 @@ namespace holdfast::node::test {
 
 struct Answers {
   std::map<ClientRef, locks::Answer> commands;
+  std::set<ClientRef> queued;
   std::map<ClientRef, RenewReply> renewals;
   std::map<ClientRef, ReadReply> reads;
   std::map<ClientRef, AdminReply> admin;
