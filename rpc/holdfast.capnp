@@ -134,7 +134,7 @@ interface Cell {
   # Does this token hold this lock now? Linearizable.
 
   events @9 (name :Text, exact :Bool, after :UInt64, fromNow :Bool, maxAgeMs :UInt64, limit :UInt32,
-             waitMs :UInt32, stale :Bool)
+             waitMs :UInt32, stale :Bool, maxBytes :UInt32)
       -> (events :List(Event), upto :UInt64, revision :UInt64, error :Cmd.Error);
   # The log of what happened, read as one reads Kafka's: the events with a revision above `after`
   # whose lock or key is `name` (not exact: begins with it; "": all, leases too), oldest first.
@@ -147,6 +147,8 @@ interface Cell {
   # and one that comes back after an outage goes on where it was, on any node.
   # error `compacted`: what follows `after` is not kept any more; detail "oldest" is the first
   # revision that may be. stale: any node answers, from what it knows, instead of the leader.
+  # maxBytes, if not 0: the events take about this many bytes at most, but the first one is sent
+  # whatever its size. Nodes before 0.6.0 ignore it.
 
   sql @10 (query :Text, limit :UInt32)
       -> (columns :List(Text), rows :List(SqlRow), more :Bool, error :Cmd.Error,

@@ -52,6 +52,9 @@ store::EventsQuery query_of(wire::Cell::EventsParams::Reader asked) {
   query.limit = kMaxEvents;
   if (asked.getLimit() != 0) query.limit = std::min<size_t>(asked.getLimit(), kMaxEvents);
   query.max_bytes = kMaxEventsBytes;
+  if (asked.getMaxBytes() != 0) {
+    query.max_bytes = std::min<size_t>(asked.getMaxBytes(), kMaxEventsBytes);
+  }
   return query;
 }
 
@@ -122,13 +125,18 @@ class EventsCall final : public Call, private EventPoll {
     return query_.exact ? reader.rights().refuse(base::Right::kRead, query_.name) : std::nullopt;
   }
 
+  // `bytes` includes the event that would be added next.
+  bool is_full(const base::EventRows& events, size_t bytes) const {
+    return events.size() == query_.limit || (bytes > query_.max_bytes && !events.empty());
+  }
+
   void look() {
     const locks::LockTable& table = access_.node().table();
     const Reader reader(table, *caller_);
     if (auto refusal = refusal_for(reader)) return refuse(*refusal);
     const base::Revision newest = table.meta().revision;
     if (from_now_) return answer({}, newest);
-    if (query_.after < table.events_floor()) return read_record();
+    if (query_.after < table.events_floor()) return read_record(reader);
     base::EventRows events;
     base::Revision upto = std::max(query_.after, newest);
     size_t bytes = 0;
@@ -137,7 +145,7 @@ class EventsCall final : public Call, private EventPoll {
                            event.at_wall_ms >= query_.since_wall_ms && reader.may_see(event);
       if (!matches) return true;
       bytes += rpc::wire_bytes(event);
-      if (events.size() == query_.limit || (bytes > query_.max_bytes && !events.empty())) {
+      if (is_full(events, bytes)) {
         upto = events.back().revision;
         return false;
       }
@@ -152,8 +160,14 @@ class EventsCall final : public Call, private EventPoll {
     answer(events, upto);
   }
 
-  void read_record() {
-    reading_ = access_.ask_record(query_, [this](store::StateAnswer&& answered) {
+  void read_record(const Reader& reader) {
+    store::EventsQuery query = query_;
+    // Hidden events must not use up a small page, or the client would never ask for a larger one.
+    if (query.max_bytes < kMaxEventsBytes && !reader.rights().may_read(query.name)) {
+      query.limit = kMaxEvents;
+      query.max_bytes = kMaxEventsBytes;
+    }
+    reading_ = access_.ask_record(std::move(query), [this](store::StateAnswer&& answered) {
       reading_ = 0;
       in_turn([this, page = std::move(answered)] { take(page); });
     });
@@ -169,8 +183,12 @@ class EventsCall final : public Call, private EventPoll {
     const Reader reader(access_.node().table(), *caller_);
     if (auto refusal = refusal_for(reader)) return refuse(*refusal);
     base::EventRows events;
+    size_t bytes = 0;
     for (const base::EventRow& event : page.events) {
-      if (reader.may_see(event)) events.push_back(reader.without_unreadable(event));
+      if (!reader.may_see(event)) continue;
+      bytes += rpc::wire_bytes(event);
+      if (is_full(events, bytes)) return answer(events, events.back().revision);
+      events.push_back(reader.without_unreadable(event));
     }
     answer(events, page.upto);
   }
