@@ -14,7 +14,9 @@
 //   until a lease or a call needs the leader, up to 5 s, since a crowd's dials would bury a node.
 // - link_wait(): what a thin or long link may need, since a new connection that answers first makes
 //   a large transfer begin again. It doubles each time that the node was overdue, but takes at most
-//   half of the time that a lease has left.
+//   half of the time that a lease has left. For a dial it doubles only once, unless the dial goes
+//   through a relay to a node that others name as the leader. A connection's first response gets at
+//   least 1.5 times as long as the dial took.
 //
 // Router and Lifeline carry the rule out for their connections.
 #pragma once
