@@ -21,6 +21,7 @@ core_sources = files(
   'core/messages.cc',
   'core/numbers.cc',
   'core/outbox.cc',
+  'core/page_sizer.cc',
   'core/patience.cc',
   'core/router.cc',
   'core/router_redial.cc',

@@ -1,6 +1,10 @@
-"""A holder behind a thin link moves bulk: all of it arrives, and the lock stays held (G11)."""
+"""A holder behind a thin link moves bulk: all of it arrives, and the lock stays held (G11).
+
+A watch that catches up on such a link doesn't block the acquires of its client.
+"""
 
 import asyncio
+import itertools
 import os
 import subprocess
 import sys
@@ -8,7 +12,7 @@ import sys
 import pytest
 
 import network
-from cell import HARNESS
+from cell import HARNESS, Cell
 from secured import Ca, SecuredCell, variables
 
 pytestmark = pytest.mark.needs("networks")
@@ -51,6 +55,30 @@ def test_bulk_arrives_and_costs_no_lease(tmp_path, work, mode, is_detour):
                    "HOLDFAST_ENDPOINTS": cell.endpoints, "PYTHONPATH": str(HARNESS)}
             subprocess.run([*net.enter("client"), sys.executable, "-B", __file__, work], env=env,
                            timeout=90, check=True)
+
+
+def test_an_acquire_does_not_wait_for_a_full_page_of_its_clients_watch() -> None:
+    """Counts bytes instead of seconds. A full page has 512 KiB, and takes this link over 4 s."""
+    import holdfast
+    written = [(f"keys/{i}", b"x" * size) for i, size in enumerate([10] * 50 + [20_000] * 28)]
+    with (network.Network(1, "client") as net, Cell(1, network=net) as cell, net.inside("client"),
+          holdfast.connect(cell.endpoints, timeout=60) as client,
+          client.session(ttl=60) as session):
+        for key, value in written:
+            client.put(key, value)
+        net.tc("add", "client", *THIN)
+        lock = session.lock("free")
+        calls = itertools.cycle([lock.acquire, lock.release])
+        seen: list[tuple[str, bytes]] = []
+        with client.watch("keys/", from_revision=1) as watch:
+            while len(seen) < len(written):
+                next(calls)()
+                arrived = 0
+                while event := watch.next(0):
+                    seen.append((event.name, event.value))
+                    arrived += len(event.value)
+                assert arrived < 480_000
+        assert seen == written
 
 
 if __name__ == "__main__":

@@ -14,6 +14,7 @@
 #include <mutex>
 #include <set>
 #include <string>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -77,8 +78,8 @@ struct CellState : std::enable_shared_from_this<CellState> {
   const uint64_t forks = client::fork_count();
   const std::string program;
 
-  // engine: those that readers of the same name share
-  std::map<std::pair<std::string, bool>, std::weak_ptr<Feed>> feeds;
+  // engine: those that readers of the same name share; by `name`, `exact` and `is_observer`
+  std::map<std::tuple<std::string, bool, bool>, std::weak_ptr<Feed>> feeds;
   size_t prune_feeds_at = 64;  // engine: when to drop those that are gone
   void prune_feeds();
 

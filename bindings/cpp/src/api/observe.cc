@@ -87,9 +87,10 @@ Observer Cell::observe(std::string_view name) {
 void Cell::observe_async(std::string_view name, Callback<Observer> done) {
   // The lock is read after the watch has begun, so that nothing falls between the two.
   auto on_watch = [cell = *this, done = detail::or_ignore(std::move(done))](
-                      std::optional<Watch> watched, const Error* failure) mutable {
+                      std::optional<std::shared_ptr<detail::WatchState>> watched,
+                      const Error* failure) mutable {
     if (!watched) return done(std::nullopt, failure);
-    auto state = client::make_process_bound<detail::ObserverState>(watched->state_);
+    auto state = client::make_process_bound<detail::ObserverState>(Watch(*watched).state_);
     auto on_lock = [state, done](std::optional<LockInfo> lock, const Error* error) {
       if (!lock) return done(std::nullopt, error);
       state->leader = detail::leader_of(*lock);
@@ -98,7 +99,9 @@ void Cell::observe_async(std::string_view name, Callback<Observer> done) {
     };
     cell.describe_async(state->watch->name, std::move(on_lock));
   };
-  watch_async(name, std::nullopt, true, std::move(on_watch));
+  auto watch = client::make_process_bound<detail::WatchState>(state_, std::string(name), true);
+  watch->is_observer = true;
+  detail::begin_from_now(std::move(watch), std::move(on_watch));
 }
 
 Observer::Observer(std::shared_ptr<detail::ObserverState> state) : state_(std::move(state)) {}

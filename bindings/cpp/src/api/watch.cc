@@ -41,6 +41,7 @@ void Feed::ask() {
   request.query.after = cursor;
   request.wait_ms = kPollMs;
   request.stale = true;  // any node's answer is true: what is told has been chosen
+  request.sizer = sizer;
   const Ref ref = engine.expect(
       [self = shared_from_this()](Outcome&& outcome) { self->on_page(std::move(outcome)); });
   call = engine.with_core([&](Core& core, Instant now, Effects& fx) {
@@ -83,6 +84,12 @@ WatchState::~WatchState() {
   cell->engine->run([gone = std::move(feed)] { gone->leave(nullptr); });
 }
 
+std::shared_ptr<Feed> WatchState::make_feed(uint64_t after) const {
+  auto made = std::make_shared<Feed>(*cell->engine, name, exact, after);
+  if (!is_observer) made->sizer = std::make_shared<client::PageSizer>();
+  return made;
+}
+
 void WatchState::begin(uint64_t after, bool shares) {
   if (cell->engine->stopping()) return fail(to_error(client::cell_closed()));
   {
@@ -92,14 +99,14 @@ void WatchState::begin(uint64_t after, bool shares) {
     stopped = false;
   }
   if (!shares) {
-    std::make_shared<Feed>(*cell->engine, name, exact, after)->join(shared_from_this());
+    make_feed(after)->join(shared_from_this());
     return;
   }
   cell->prune_feeds();
-  std::weak_ptr<Feed>& known = cell->feeds[{name, exact}];
+  std::weak_ptr<Feed>& known = cell->feeds[{name, exact, is_observer}];
   std::shared_ptr<Feed> shared = known.lock();
   if (shared == nullptr) {
-    shared = std::make_shared<Feed>(*cell->engine, name, exact, after);
+    shared = make_feed(after);
     known = shared;
   } else if (shared->cursor > after) {
     // What the others were told meanwhile came before this watch did.
@@ -234,6 +241,15 @@ void WatchState::close() {
   });
 }
 
+void begin_from_now(std::shared_ptr<WatchState> watch, Callback<std::shared_ptr<WatchState>> done) {
+  auto begin = [watch](const EventsPage& now) {
+    watch->begin(now.upto, true);
+    return watch;
+  };
+  watch->cell->start(reading(client::EventsRequest{.from_now = true}),
+                     report_as<EventsPage>(std::move(done), std::move(begin)));
+}
+
 }  // namespace detail
 
 // -- the public handles ---------------------------------------------------------------------------
@@ -267,12 +283,9 @@ void Cell::watch_async(std::string_view prefix, std::optional<uint64_t> from_rev
     begin_watch(state, from_revision);
     return detail::or_ignore(std::move(done))(Watch(std::move(state)), nullptr);
   }
-  auto begin = [state](const EventsPage& now) {
-    state->begin(now.upto, true);
-    return Watch(state);
-  };
-  state_->start(detail::reading(client::EventsRequest{.from_now = true}),
-                detail::report_as<EventsPage>(std::move(done), std::move(begin)));
+  using State = std::shared_ptr<detail::WatchState>;
+  const auto to_handle = [](State begun) { return Watch(std::move(begun)); };
+  detail::begin_from_now(std::move(state), detail::converting<State>(std::move(done), to_handle));
 }
 
 Watch Cell::watch_each(std::string_view prefix, std::function<void(const Event&)> on_event,

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "bindings/cpp/src/api/cell_state.h"
+#include "bindings/cpp/src/core/page_sizer.h"
 
 namespace holdfast::detail {
 
@@ -35,6 +36,7 @@ struct Feed : std::enable_shared_from_this<Feed> {
   uint64_t cursor;          // everything through it was handed to the readers
   client::CallId call = 0;  // the question under way
   std::vector<std::weak_ptr<WatchState>> readers;
+  std::shared_ptr<client::PageSizer> sizer;  // null: pages are as large as the node allows
 };
 
 struct WatchState : std::enable_shared_from_this<WatchState> {
@@ -52,6 +54,7 @@ struct WatchState : std::enable_shared_from_this<WatchState> {
 
   // On the engine's thread.
   void begin(uint64_t after, bool shares);
+  std::shared_ptr<Feed> make_feed(uint64_t after) const;
   void take(const EventsPage& page);
   void call_back(const EventsPage& page);
   void fail(const Error& why);
@@ -60,6 +63,9 @@ struct WatchState : std::enable_shared_from_this<WatchState> {
   const std::shared_ptr<CellState> cell;
   const std::string name;
   const bool exact;
+  // Set before it begins. An observer gets full pages: it would report a vacancy if a small page
+  // ended between a release and the next grant.
+  bool is_observer = false;
   // Set before it begins. With `on_event` nothing is queued.
   std::function<void(const Event&)> on_event;
   std::function<void(const Error&)> on_end;
@@ -77,5 +83,8 @@ struct WatchState : std::enable_shared_from_this<WatchState> {
   std::vector<std::function<void()>> ready_callbacks;
   std::optional<Error> error;  // told once the queue is empty
 };
+
+// Begins the watch at the cell's present revision.
+void begin_from_now(std::shared_ptr<WatchState> watch, Callback<std::shared_ptr<WatchState>> done);
 
 }  // namespace holdfast::detail

@@ -41,6 +41,7 @@ enum class Route : uint8_t {
 
 class Certainty;
 class Hold;
+class PageSizer;
 
 // A failed call. Becomes a holdfast::Error where callers see it.
 struct Failure {
@@ -94,6 +95,9 @@ struct EventsRequest {
   bool from_now = false;
   uint32_t wait_ms = 0;  // not 0: until there is something, however long the cell is away
   bool stale = false;
+  uint32_t max_bytes = 0;  // 0: the node's own limit
+  // Of a watch. With it, the core sets `max_bytes` and `query.limit` for each attempt.
+  std::shared_ptr<PageSizer> sizer = {};
 };
 struct SqlRequest {
   std::string query;

@@ -148,6 +148,11 @@ struct Op {
   bool is_given_up() const { return std::holds_alternative<GivenUp>(context); }
   bool is_wanted() const { return !is_given_up() || std::get<GivenUp>(context).is_wanted; }
 
+  PageSizer* sizer() const {  // null: the op is not a watch's request for a page
+    const auto* events = std::get_if<EventsRequest>(&request);
+    return events != nullptr ? events->sizer.get() : nullptr;
+  }
+
   // Of mutations.
   locks::Command& command() { return std::get<locks::Command>(request); }
   template <class Body>

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "bindings/cpp/src/core/page_sizer.h"
+
 namespace holdfast::client {
 
 using base::Instant;
@@ -104,6 +106,16 @@ bool Outbox::may_send(const Op& op, Instant now) {
   return false;
 }
 
+void Outbox::size_page(Op& watch) {
+  const std::optional<uint32_t> node = router_.node_of(watch.connection);
+  const auto round_trip = node ? router_.nodes()[*node].patience.round_trip() : base::Duration{};
+  const PageSizer::Limits limits =
+      watch.sizer()->on_request(watch.connection, round_trip, watches_);
+  auto& request = std::get<EventsRequest>(watch.request);
+  request.max_bytes = limits.bytes;
+  request.query.limit = limits.events;
+}
+
 void Outbox::transmit(Op& op, ConnectionId connection, base::Duration patience, Instant now,
                       Effects& fx) {
   HF_ASSERT(op.in_flight == 0);
@@ -119,6 +131,10 @@ void Outbox::transmit(Op& op, ConnectionId connection, base::Duration patience, 
   op.in_flight = (++last_request_ << kSlotBits) | op.slot;
   fx.sends.push_back({connection, op.in_flight, &op.request});
   reads_ += op.may_get_large_answer();
+  if (op.sizer() != nullptr) {
+    ++watches_;
+    size_page(op);
+  }
   if (op.kind == OpKind::kRenew) lifeline_.on_renewal_sent(connection, patience, now);
   if (op.is_mutation()) {
     op.bytes = locks::command_bytes(op.command());
@@ -137,6 +153,7 @@ void Outbox::land(Op& op) {
   op.in_flight = 0;
   op.connection = 0;
   reads_ -= op.may_get_large_answer();
+  watches_ -= op.sizer() != nullptr;
   if (!op.wait) bytes_ -= op.bytes;
   burst_bytes_ = 0;
   if (op.is_for_anybody()) return;
@@ -154,16 +171,19 @@ void Outbox::check_invariants() const {
   size_t queued = 0;
   size_t in_flight = 0;
   size_t numbered = 0;
+  size_t watches = 0;
   size_t bytes = 0;
   calls_.for_each([&](const Op& op) {
     HF_ASSERT(!op.queued || op.in_flight == 0);
     queued += op.queued;
     in_flight += op.in_flight != 0 && !op.is_for_anybody();
     numbered += op.number() != 0;
+    watches += op.in_flight != 0 && op.sizer() != nullptr;
     if (op.in_flight != 0 && !op.wait) bytes += op.bytes;
   });
   HF_ASSERT(queued == queued_);
   HF_ASSERT(bytes == bytes_);
+  HF_ASSERT(watches == watches_);
   HF_ASSERT(in_flight == waiting_ + ordinary_);
   HF_ASSERT(giving_ + using_ <= ordinary_);
   HF_ASSERT(numbered == numbers_.unanswered());

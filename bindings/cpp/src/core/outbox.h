@@ -66,6 +66,7 @@ class Outbox {
   void send(Queue& queue, ConnectionId connection, base::Instant now, Effects& fx);
   bool name_lease_by_open(Op& acquire, base::Instant now);
   bool may_send(const Op& op, base::Instant now);
+  void size_page(Op& watch);
 
   Calls& calls_;
   Numbers& numbers_;
@@ -93,6 +94,7 @@ class Outbox {
   size_t bytes_ = 0;        // of both
   size_t burst_bytes_ = 0;  // of all commands since the last answer, queued acquires too
   size_t reads_ = 0;        // in flight to any node: their answers may be large
+  size_t watches_ = 0;      // those of them that have a PageSizer
   CallId held_write_ = 0;   // the first that waits for kMaxBytesUnderWay; 0: none
   uint64_t last_request_ = 0;
 };

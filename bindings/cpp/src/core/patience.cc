@@ -15,9 +15,6 @@ namespace {
 // An answer that takes longer tells of a stopped or crowded node, not of its distance.
 constexpr Duration kMaxRoundTrip = Duration::from_ms(1500);
 constexpr Duration kMaxSpare = Duration::from_ms(5000);
-// What a byte takes at 1 Mbit/s. A node can't answer before the requests have arrived, and a tunnel
-// or a proxy hides how far they have come.
-constexpr Duration kThinLinkPerByte{8'000};
 constexpr int kMaxDoublings = 5;
 constexpr Duration kMaxLinkWait = Duration::from_ms(30'000);
 static_assert(kMaxLinkWait < kForgetOverdue);
@@ -78,6 +75,8 @@ Duration Patience::least_wait(const Silence& silence) const {
 Duration Patience::link_wait(const Silence& silence) const {
   // A full link loses packets, and TCP pauses before it sends them again.
   Duration wait = silence.is_mid_answer ? kDeadConnection : limit_of(silence.of);
+  // A node can't answer before the requests have arrived, and a tunnel or a proxy hides how far
+  // they have come.
   if (!HF_MUTANT(upload_gets_no_time)) {
     wait = wait + kThinLinkPerByte * static_cast<int64_t>(silence.upload_bytes) * 2;
   }

@@ -35,6 +35,8 @@ constexpr base::Duration kDeafToLeader = base::Duration::from_ms(500);
 constexpr base::Duration kLifelineSilence = base::Duration::from_ms(1000);
 constexpr base::Duration kDeadConnection = base::Duration::from_ms(3000);
 
+constexpr base::Duration kThinLinkPerByte{8'000};  // what a byte takes at 1 Mbit/s
+
 // Only time undoes the doubling. An answer doesn't: each new connection answers its first question.
 constexpr base::Duration kForgetOverdue = base::Duration::from_ms(60'000);
 

@@ -371,6 +371,7 @@ struct Transport::Call {
     request.setFromNow(events.from_now);
     request.setMaxAgeMs(static_cast<uint64_t>(events.query.max_age.count()));
     request.setLimit(events.query.limit);
+    request.setMaxBytes(events.max_bytes);
     request.setWaitMs(events.wait_ms);
     request.setStale(events.stale);
     return then(request.send(), [](auto&& results) { return events_page(results); });

@@ -117,6 +117,30 @@ TEST_CASE_FIXTURE(WatchTest, "watch: a slow reader gets the rest from the cell, 
   CHECK_FALSE(slow.next(50ms).has_value());
 }
 
+TEST_CASE_FIXTURE(WatchTest, "watch: events and transactions that are larger than a page arrive") {
+  std::vector<std::pair<std::string, size_t>> written;
+  for (const size_t bytes : {10, 60'000, 60'000, 10, 20'000, 20'000, 10, 60'000}) {
+    written.emplace_back("k/" + std::to_string(written.size()), bytes);
+  }
+  Watch live = cell.watch("k/");
+  std::vector<TxnOp> puts;
+  for (const auto& [key, bytes] : written) puts.push_back(TxnOp::put(key, std::string(bytes, 'x')));
+  cell.txn({}, puts);
+  const auto check = [&](Watch watch) {
+    for (const auto& [key, bytes] : written) {
+      const auto event = watch.next(10s);
+      REQUIRE(event.has_value());
+      CHECK(event->name == key);
+      CHECK(event->value.size() == bytes);
+    }
+    CHECK_FALSE(watch.next(50ms).has_value());
+  };
+  check(live);
+  node.stop();
+  node.start();
+  check(cell.watch("k/", 1));
+}
+
 TEST_CASE_FIXTURE(WatchTest, "history: page by page it is what a watch told") {
   Watch watch = cell.watch("h");
   for (int i = 0; i < 10; ++i) use("h");
@@ -166,6 +190,30 @@ TEST_CASE_FIXTURE(WatchTest, "observe: leaders, their values, vacancies") {
   CHECK(cell.leader("jobs")->value == "host-1, ready");
   grant->release();
   CHECK_FALSE(seen.next(10s)->leader.has_value());
+}
+
+TEST_CASE_FIXTURE(WatchTest,
+                  "observe: a handover to a leader with a large value is not a vacancy") {
+  Cell candidates = Cell::connect({.endpoints = {node.endpoint()}});
+  Session first = candidates.open_session();
+  Session second = candidates.open_session();
+  const std::string large(60'000, 'x');
+  auto grant = first.election("jobs", "first").acquire();
+  auto next =
+      std::async(std::launch::async, [&] { return second.election("jobs", large).acquire(); });
+  while (cell.describe("jobs").waiters.empty()) std::this_thread::yield();
+
+  const Watch same_name = cell.watch("jobs", std::nullopt, true);
+  Observer seen = cell.observe("jobs");
+  CHECK(seen.next(10s)->leader->value == "first");
+  // Keeps a second page from arriving until the first has been read.
+  std::promise<void> read;
+  seen.when_ready([was_read = read.get_future().share()] { was_read.wait_for(10s); });
+  grant->release();
+  const auto leader = seen.next(10s)->leader;
+  read.set_value();
+  REQUIRE(leader.has_value());
+  CHECK(leader->value == large);
 }
 
 TEST_CASE_FIXTURE(WatchTest, "why: in words, and as a tree") {

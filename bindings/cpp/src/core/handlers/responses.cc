@@ -9,6 +9,7 @@
 #include "bindings/cpp/src/core/handlers/renewing.h"
 #include "bindings/cpp/src/core/handlers/reporting.h"
 #include "bindings/cpp/src/core/handlers/sending.h"
+#include "bindings/cpp/src/core/page_sizer.h"
 #include "lockcore/base/mutant.h"
 
 namespace holdfast::client::responses {
@@ -265,6 +266,9 @@ void report_if_retried(CoreState& s, const Op& op, const base::Error* error,
 
 // The result of a read goes to the caller as it is.
 void on_result(CoreState& s, Op& op, Response& response, Effects& fx) {
+  if (const auto* page = std::get_if<EventsPage>(&response); page && op.sizer() != nullptr) {
+    op.sizer()->on_page(*page, s.now - op.last_sent);
+  }
   const auto pass_on = [&]<class Result>(Result& result) {
     if constexpr (std::is_constructible_v<Outcome, Result>) complete(op, std::move(result), fx);
   };

@@ -1,0 +1,47 @@
+#include "bindings/cpp/src/core/page_sizer.h"
+
+#include <algorithm>
+
+#include "bindings/cpp/src/core/patience.h"
+
+namespace holdfast::client {
+
+namespace {
+
+// A lower bound on what the node counts.
+size_t page_bytes(const EventsPage& page) {
+  size_t bytes = 0;
+  for (const Event& event : page.events) {
+    const Owner& owner = event.owner;
+    bytes += kMinEventBytes + event.name.size() + event.value.size() + event.note.size() +
+             owner.host.size() + owner.boot_id.size() + owner.program.size() + owner.user.size() +
+             owner.reason.size() + owner.version.size();
+  }
+  return bytes;
+}
+
+}  // namespace
+
+PageSizer::Limits PageSizer::on_request(ConnectionId connection, base::Duration round_trip,
+                                        size_t watches) {
+  if (connection != connection_) *this = {};
+  connection_ = connection;
+  const auto target_ns = static_cast<uint64_t>((kPageTime + round_trip * kPageRoundTrips).ns);
+  const auto took_ns = static_cast<uint64_t>(std::max<int64_t>(last_took_.ns, 1));
+  const uint64_t measured =
+      std::min<uint64_t>(last_bytes_ * target_ns / took_ns, last_bytes_ * kMaxPageGrowth);
+  const uint64_t assumed = target_ns / kThinLinkPerByte.ns / watches;
+  asked_bytes_ = std::max<uint64_t>({measured, assumed, kMinPageBytes});
+  return {static_cast<uint32_t>(asked_bytes_),
+          static_cast<uint32_t>(std::max<size_t>(asked_bytes_ / event_bytes_, 1))};
+}
+
+void PageSizer::on_page(const EventsPage& page, base::Duration took) {
+  last_bytes_ = page_bytes(page);
+  last_took_ = took;
+  // Every node sends the first event, whatever its size.
+  if (page.events.size() > 1 && last_bytes_ > asked_bytes_) node_ignores_bytes_ = true;
+  if (node_ignores_bytes_ && !page.events.empty()) event_bytes_ = last_bytes_ / page.events.size();
+}
+
+}  // namespace holdfast::client
