@@ -1,7 +1,35 @@
-// What Node 18's AbortSignal lacks: many listeners, several parents, and a timeout that can end.
+// Cancellation: scopes with many listeners, several parents, and a timeout that can be cleared.
 "use strict";
 
 const LONGEST_TIMER_MS = 2 ** 31 - 1;
+
+/**
+ * The client's own AbortController and AbortSignal in one. Each request needs several, and Node's
+ * are expensive to create and to abort. A program never sees a Scope.
+ */
+class Scope {
+  constructor() {
+    this.aborted = false;
+    /** @type {any} */
+    this.reason = undefined;
+    /** @type {Set<() => void>} */
+    this.listeners = new Set();
+  }
+
+  /** @param {unknown} [reason] defaults to an AbortError: a polyfill's signal may have none */
+  abort(reason = Object(AbortSignal).abort().reason) {
+    if (this.aborted) return;
+    this.aborted = true;
+    this.reason = reason;
+    for (const listener of this.listeners) listener();
+  }
+
+  throwIfAborted() {
+    if (this.aborted) throw this.reason;
+  }
+}
+
+/** @typedef {Scope | AbortSignal | undefined} Parent A scope, or the program's optional signal. */
 
 /** @type {WeakMap<AbortSignal, Set<() => void>>} */
 const listeners = new WeakMap();
@@ -20,31 +48,32 @@ function startListening(signal) {
 
 /**
  * Adds only one listener to a signal, since Node warns at eleven.
- * @param {AbortSignal} signal
+ * @param {Scope | AbortSignal} signal
  * @param {() => void} listener
  * @returns {() => void} removes the listener
  */
 function onAbort(signal, listener) {
-  const all = listeners.get(signal) || startListening(signal);
+  const all = signal instanceof Scope
+    ? signal.listeners : listeners.get(signal) || startListening(signal);
   if (signal.aborted) listener();
   else all.add(listener);
   return () => all.delete(listener);
 }
 
 /**
- * Gives `work` a signal that aborts with any parent, at the limit, and when `work` has ended.
+ * Gives `work` a scope that aborts with any parent, at the limit, and when `work` has ended.
  * @template T
- * @param {(AbortSignal | undefined)[]} parents
- * @param {(signal: AbortSignal) => Promise<T>} work
+ * @param {Parent[]} parents
+ * @param {(scope: Scope) => Promise<T>} work
  * @param {{ms: number, error: () => unknown}} [limit]
  */
 async function scoped(parents, work, limit) {
-  const scope = new AbortController();
+  const scope = new Scope();
   const removers = parents.map((each) => each && onAbort(each, () => scope.abort(each.reason)));
   const timer = limit && limit.ms <= LONGEST_TIMER_MS
     ? setTimeout(() => scope.abort(limit.error()), limit.ms) : undefined;
   try {
-    return await work(scope.signal);
+    return await work(scope);
   } finally {
     clearTimeout(timer);
     removers.forEach((remove) => remove && remove());
@@ -56,7 +85,7 @@ async function scoped(parents, work, limit) {
  * Settles as `promise` does, or rejects as soon as the signal aborts.
  * @template T
  * @param {Promise<T>} promise
- * @param {AbortSignal} signal
+ * @param {Scope} signal
  * @returns {Promise<T>}
  */
 function abortable(promise, signal) {
@@ -69,11 +98,11 @@ function abortable(promise, signal) {
 /**
  * Resolves after that time, or as soon as a signal aborts.
  * @param {number} ms
- * @param {(AbortSignal | undefined)[]} signals
+ * @param {Parent[]} signals
  */
 function sleep(ms, signals) {
   return scoped(signals, (scope) => new Promise((resolve) => onAbort(scope, () => resolve(null))),
     { ms, error: () => null });
 }
 
-module.exports = { abortable, onAbort, scoped, sleep };
+module.exports = { Scope, abortable, onAbort, scoped, sleep };

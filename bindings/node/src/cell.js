@@ -1,7 +1,7 @@
 // Sends requests to the endpoints, and knows which cell they belong to.
 "use strict";
 
-const { abortable, scoped, sleep } = require("./abort.js");
+const { Scope, abortable, scoped, sleep } = require("./abort.js");
 const { OtherCell } = require("./answer.js");
 const { captureContext } = require("./context.js");
 const { Credentials } = require("./credentials.js");
@@ -45,9 +45,8 @@ class Cell {
     this._renewer = new Renewer(this.router, credentials, log);
     /** @type {Set<object>} the acquires and observers that are waiting, the oldest first */
     this.waiters = new Set();
-    this._closing = new AbortController();
     /** Aborts with the client, and ends all requests. */
-    this.signal = this._closing.signal;
+    this.signal = new Scope();
     this._openings = new Turns(MAX_OPENINGS);
     this._burst = new Turns(MAX_BURST);
     /** @type {Promise<void> | undefined} */
@@ -56,7 +55,7 @@ class Cell {
   }
 
   close() {
-    this._closing.abort(closed());
+    this.signal.abort(closed());
     this._renewer.close();
     this.router.connections.close();
     this.log.flush();
@@ -99,7 +98,7 @@ class Cell {
   /**
    * Makes `id` the client's cell for life, unless the endpoints show another.
    * @param {string} id
-   * @param {AbortSignal} signal
+   * @param {Scope} signal
    */
   async confirm(id, signal) {
     // The survey outlasts an impatient caller.
@@ -116,7 +115,7 @@ class Cell {
   /**
    * Sends overlapping tries until the cell answers one, or the signal aborts.
    * @param {Request} request
-   * @param {AbortSignal} signal
+   * @param {Scope} signal
    */
   ask(request, signal) {
     const race = () => this._race(request, signal);
@@ -127,7 +126,7 @@ class Cell {
   /**
    * Reads from the client's own cell. If it has none yet, the read establishes it as a lock would.
    * @param {Request} request
-   * @param {AbortSignal} signal
+   * @param {Scope} signal
    */
   async read(request, signal) {
     const answer = await this.ask({ ...request, isElectionRead: true }, signal);
@@ -140,7 +139,7 @@ class Cell {
    * @param {object} waiter
    * @param {number} leftMs until the waiter gives up
    * @param {number} longestMs
-   * @param {(AbortSignal | undefined)[]} signals
+   * @param {import("./abort.js").Parent[]} signals
    */
   async nextWaitMs(waiter, leftMs, longestMs, signals) {
     if (this.router.isShortOfDescriptors() &&
@@ -154,7 +153,7 @@ class Cell {
   /**
    * For the requests that open and close sessions.
    * @param {Request} request
-   * @param {AbortSignal} signal
+   * @param {Scope} signal
    */
   askInTurn(request, signal) {
     return this._openings.run(signal, () => this._race(request, signal));
@@ -162,7 +161,7 @@ class Cell {
 
   /**
    * @param {Request} request
-   * @param {AbortSignal} signal
+   * @param {Scope} signal
    * @returns {Promise<import("./answer.js").Answer>}
    */
   _race(request, signal) {

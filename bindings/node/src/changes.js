@@ -5,7 +5,10 @@ const { now } = require("./clock.js");
 const { hasCode } = require("./errors.js");
 const { SHORT_WAIT_MS } = require("./pace.js");
 
-/** @typedef {import("./answer.js").Hold} Hold */
+/**
+ * @typedef {import("./abort.js").Scope} Scope
+ * @typedef {import("./answer.js").Hold} Hold
+ */
 
 class Changes {
   /** @param {import("./lease.js").Lease} lease */
@@ -19,7 +22,7 @@ class Changes {
    * unknown then, and after any error but the cell's refusal.
    * @param {object} asked
    * @param {number} until
-   * @param {AbortSignal} [signal]
+   * @param {Scope} [signal]
    * @param {() => void} [onQueued]
    */
   async acquire(asked, until, signal, onQueued) {
@@ -43,7 +46,7 @@ class Changes {
 
   /**
    * @param {Hold[]} holds
-   * @param {AbortSignal} [signal]
+   * @param {Scope} [signal]
    */
   async release(holds, signal) {
     for (const { token } of holds) this.lease.tokens.delete(token);
@@ -55,7 +58,7 @@ class Changes {
   /**
    * Ends the wait of an abandoned acquire, and gives back what that was granted meanwhile. It also
    * works after the lease's deadline.
-   * @param {AbortSignal} signal
+   * @param {Scope} signal
    */
   async withdraw(signal) {
     const { cell, path, terms: { ttlMs }, tokens } = this.lease;
@@ -70,7 +73,7 @@ class Changes {
     }
   }
 
-  /** @param {AbortSignal} signal */
+  /** @param {Scope} signal */
   async delete(signal) {
     const { cell, path, terms: { ttlMs } } = this.lease;
     const { error } = await cell.askInTurn({ method: "DELETE", path, ttlMs }, signal);
@@ -80,7 +83,7 @@ class Changes {
   /**
    * Gives the wait of an acquire's next request, once that may be sent.
    * @param {number} until
-   * @param {AbortSignal} [signal]
+   * @param {Scope} [signal]
    */
   _nextWaitMs(until, signal) {
     const { cell, terms: { ttlMs } } = this.lease;

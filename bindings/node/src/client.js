@@ -1,7 +1,7 @@
 // The shared client. It gives each hold a session to itself.
 "use strict";
 
-const { scoped } = require("./abort.js");
+const { Scope, scoped } = require("./abort.js");
 const { Cell } = require("./cell.js");
 const { now } = require("./clock.js");
 const { describe } = require("./describe.js");
@@ -29,7 +29,7 @@ class Client {
   constructor(config) {
     this._cell = new Cell(readConfig(config));
     this._pool = new Pool(this._cell);
-    this._closing = new AbortController();
+    this._closing = new Scope();
   }
 
   /**
@@ -81,7 +81,7 @@ class Client {
    */
   async describe(name, options = {}) {
     options = checkOptions(this._cell.log, "describe", options);
-    return describe(this._cell, name, [options.signal, this._closing.signal]);
+    return describe(this._cell, name, [options.signal, this._closing]);
   }
 
   /**
@@ -100,7 +100,7 @@ class Client {
    */
   async leader(name, options = {}) {
     options = checkOptions(this._cell.log, "leader", options);
-    return leader(this._cell, name, [readSignal(options), this._closing.signal]);
+    return leader(this._cell, name, [readSignal(options), this._closing]);
   }
 
   /**
@@ -109,7 +109,7 @@ class Client {
    */
   observe(name, options = {}) {
     options = checkOptions(this._cell.log, "observe", options);
-    return observe(this._cell, name, options, this._closing.signal);
+    return observe(this._cell, name, options, this._closing);
   }
 
   async close() {
@@ -134,7 +134,7 @@ class Client {
     const limit = asked.wait
       ? this._cell.within(Math.max(timeoutMs + TIMEOUT_GRACE_MS, SHORTEST_PATIENCE_MS)) : undefined;
     let wasQueued = false;
-    return scoped([signal, this._closing.signal], async (scope) => {
+    return scoped([signal, this._closing], async (scope) => {
       for (;;) {
         scope.throwIfAborted();
         const session = await this._pool.take(terms, scope);

@@ -30,7 +30,7 @@ const holderOf = ({ token, owner: { host, pid, program, user, name = "", reason 
 /**
  * @param {import("./cell.js").Cell} cell
  * @param {string} name
- * @param {(AbortSignal | undefined)[]} signals
+ * @param {import("./abort.js").Parent[]} signals
  * @returns {Promise<import("../index").LockInfo>}
  */
 async function describe(cell, name, signals) {

@@ -2,7 +2,7 @@
 "use strict";
 
 const { Buffer } = require("node:buffer");
-const { scoped, sleep } = require("./abort.js");
+const { Scope, scoped, sleep } = require("./abort.js");
 const { OPEN_WITHIN_MS } = require("./cell.js");
 const { now } = require("./clock.js");
 const { holderOf, lockRequest } = require("./describe.js");
@@ -32,7 +32,7 @@ function leaderOf({ error, holders = [], value, valueBase64 }) {
 /**
  * @param {Cell} cell
  * @param {string} name
- * @param {(AbortSignal | undefined)[]} signals
+ * @param {import("./abort.js").Parent[]} signals
  */
 async function leader(cell, name, signals) {
   const request = lockRequest(name);
@@ -58,7 +58,7 @@ class Watch {
   /**
    * @param {Cell} cell
    * @param {string} name
-   * @param {(AbortSignal | undefined)[]} signals
+   * @param {import("./abort.js").Parent[]} signals
    */
   constructor(cell, name, signals) {
     this._cell = cell;
@@ -130,13 +130,13 @@ class Watch {
  * @param {Cell} cell
  * @param {string} name
  * @param {ReadOptions} options
- * @param {AbortSignal} closing of the client
+ * @param {Scope} closing of the client
  * @returns {import("../index").Observer}
  */
 function observe(cell, name, options, closing) {
-  const returning = new AbortController();
+  const returning = new Scope();
   async function* follow() {
-    const watch = new Watch(cell, name, [returning.signal, readSignal(options), closing]);
+    const watch = new Watch(cell, name, [returning, readSignal(options), closing]);
     try {
       for (let last; ; await watch.waitForChange()) {
         const current = await watch.readLeader();
@@ -145,7 +145,7 @@ function observe(cell, name, options, closing) {
         last = state;
       }
     } catch (error) {
-      if (!returning.signal.aborted) throw error;
+      if (!returning.aborted) throw error;
     }
   }
   const states = follow();

@@ -77,7 +77,7 @@ class Grant {
     this._session.lease.cell.log.lost(this._holds[0], error.cause);
   }
 
-  /** @param {AbortSignal} signal */
+  /** @param {import("./abort.js").Scope} signal */
   async _send(signal) {
     const session = this._session;
     if (session.lease.terms.minHoldMs === 0) {

@@ -1,7 +1,7 @@
 // A lease, which knows until when its holds are certain. The renewer keeps it alive.
 "use strict";
 
-const { scoped } = require("./abort.js");
+const { Scope, scoped } = require("./abort.js");
 const { CLOSE_WITHIN_MS, OPEN_WITHIN_MS } = require("./cell.js");
 const { now } = require("./clock.js");
 const { closed, hasCode, invalid, lost } = require("./errors.js");
@@ -53,7 +53,7 @@ class Lease {
   /**
    * @param {Cell} cell
    * @param {Terms} terms
-   * @param {AbortSignal} signal
+   * @param {Scope} signal
    * @param {boolean} forOneHold then the lease ends when one of its locks is taken away
    */
   static async open(cell, terms, signal, forOneHold) {
@@ -98,10 +98,8 @@ class Lease {
     this.path = `/v1/sessions/${opened.session}`;
     /** @type {Set<string>} of the holds that the program was given */
     this.tokens = new Set();
-    this._ending = new AbortController();
     /** Aborts when the lease ends. */
-    this.signal = this._ending.signal;
-    this._hasEnded = false; // signal.aborted is too slow for a scan of thousands of leases
+    this.signal = new Scope();
     /** True if it has ended because no renewal was answered. */
     this.timedOut = false;
     this._forOneHold = forOneHold;
@@ -121,7 +119,7 @@ class Lease {
   }
 
   isAlive(at = now()) {
-    if (this._hasEnded) return false;
+    if (this.signal.aborted) return false;
     if (this.endsAt <= Math.min(at, this.deadline)) {
       this.end(lost(new Error("the maximum hold is over")));
     } else if (at >= this.deadline) {
@@ -130,7 +128,7 @@ class Lease {
       this.timedOut = true;
       this.end(lost(new Error(why, { cause })));
     }
-    return !this._hasEnded;
+    return !this.signal.aborted;
   }
 
   /**
@@ -138,15 +136,14 @@ class Lease {
    * @param {Error} reason
    */
   end(reason) {
-    this._hasEnded = true;
-    this._ending.abort(reason);
+    this.signal.abort(reason);
   }
 
   /**
    * Sends a request, which also renews the lease. "queued" is an answer, not an error.
    * @param {string} route
    * @param {{waitMs?: number, [field: string]: unknown}} body
-   * @param {AbortSignal} [signal]
+   * @param {Scope} [signal]
    */
   async post(route, body, signal) {
     const known = [...this.tokens];

@@ -26,7 +26,7 @@ class Pool {
 
   /**
    * @param {import("./lease.js").Terms} terms
-   * @param {AbortSignal} signal
+   * @param {import("./abort.js").Scope} signal
    */
   async take(terms, signal) {
     const files = this._cell.credentials.current();

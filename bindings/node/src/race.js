@@ -64,7 +64,7 @@ class Race {
     this._timer = undefined;
   }
 
-  /** @param {AbortSignal} signal */
+  /** @param {import("./abort.js").Scope} signal */
   run(signal) {
     onAbort(signal, () => {
       if (this._isOver) return;

@@ -2,7 +2,7 @@
 // same locks, so a client that sees two uses neither.
 "use strict";
 
-const { abortable, onAbort, scoped } = require("./abort.js");
+const { Scope, abortable, onAbort, scoped } = require("./abort.js");
 const { OtherCell, readAnswer } = require("./answer.js");
 
 // For so long a silent endpoint delays the first lock.
@@ -41,11 +41,11 @@ async function survey(cell, id) {
   const targets = cell.router.targets();
   if (targets.length === 1) return;
 
-  const patience = new AbortController();
+  const patience = new Scope();
   const endAfter = (/** @type {number} */ ms) => setTimeout(() => patience.abort(), ms).unref();
   let agreeing = 0;
   endAfter(WITHIN_MS);
-  await scoped([cell.signal, patience.signal], (signal) =>
+  await scoped([cell.signal, patience], (signal) =>
     Promise.all(targets.map(async (target) => {
       const { response, hangUp } = cell.router.connections.send(target, STATUS);
       onAbort(signal, hangUp);

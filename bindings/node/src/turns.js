@@ -3,6 +3,8 @@
 
 const { onAbort } = require("./abort.js");
 
+/** @typedef {import("./abort.js").Scope} Scope */
+
 class Turns {
   /** @param {number} count */
   constructor(count) {
@@ -12,7 +14,7 @@ class Turns {
   }
 
   /**
-   * @param {AbortSignal} signal
+   * @param {Scope} signal
    * @returns {Promise<void>}
    */
   take(signal) {
@@ -42,7 +44,7 @@ class Turns {
 
   /**
    * @template T
-   * @param {AbortSignal} signal
+   * @param {Scope} signal
    * @param {() => Promise<T>} work
    * @param {number} [longestMs] after so long, the work goes on without its turn
    */
