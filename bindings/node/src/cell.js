@@ -103,7 +103,7 @@ class Cell {
   async confirm(id, signal) {
     // The survey outlasts an impatient caller.
     this._survey = this._survey || this.inBackground(() => survey(this, id).then(
-      () => { this._id = id; },
+      () => { this._id = this.router.hint.cell = id; },
       (error) => {
         this._survey = undefined;
         throw unavailable(error);

@@ -30,8 +30,10 @@ class Changes {
     const { waiters } = this.lease.cell;
     waiters.add(this);
     try {
-      for (let waitMs = SHORT_WAIT_MS; ; waitMs = await this._nextWaitMs(until, signal)) {
-        const { granted } = await this.lease.post("/acquire", { ...asked, seq, waitMs }, signal);
+      for (let isPoll = false; ; isPoll = true) {
+        const waitMs = isPoll ? await this._nextWaitMs(until, signal) : SHORT_WAIT_MS;
+        const body = { ...asked, seq, waitMs };
+        const { granted } = await this.lease.post("acquire", body, signal, isPoll);
         if (granted) {
           for (const { token } of granted) this.lease.tokens.add(token);
           return granted;
@@ -51,7 +53,7 @@ class Changes {
   async release(holds, signal) {
     for (const { token } of holds) this.lease.tokens.delete(token);
     for (const { lock, token } of holds) {
-      await this.lease.post("/release", { seq: ++this._seq, lock, token }, signal);
+      await this.lease.post("release", { seq: ++this._seq, lock, token }, signal);
     }
   }
 

@@ -19,8 +19,13 @@ const POOL = { keepAlive: true, maxFreeSockets: 192, timeout: 60000 };
 /**
  * @typedef {import("./endpoint.js").Target} Target
  * @typedef {{method: string, path: string, body?: object}} Message
- * @typedef {{status: number, text: string, sent: number, cell: string}} Response The cell is
- *   that of the header Holdfast-Cell, or empty.
+ *
+ * @typedef {object} Response
+ * @property {number} status
+ * @property {string} text
+ * @property {number} sent
+ * @property {string} cell the header Holdfast-Cell, or empty
+ * @property {string} leader the header Holdfast-Leader, or empty
  *
  * @typedef {object} Try One HTTP request.
  * @property {Target} target
@@ -30,6 +35,7 @@ const POOL = { keepAlive: true, maxFreeSockets: 192, timeout: 60000 };
  * @property {() => void} unref lets the process exit without the response
  * @property {boolean} hasMissed it was overdue, or has failed
  * @property {boolean} isLongWait the node keeps it on purpose
+ * @property {boolean} isHinted it went to the leader instead of the preferred target
  */
 
 /** The failure of a try that the client itself has ended. */
@@ -39,11 +45,15 @@ class HungUp extends Error {}
 const lacksDescriptors = ({ code }) => code === "EMFILE" || code === "ENFILE";
 
 class Connections {
-  /** @param {import("./credentials.js").Credentials} credentials */
-  constructor(credentials) {
+  /**
+   * @param {import("./credentials.js").Credentials} credentials
+   * @param {import("./hint.js").LeaderHint} hint sees every response
+   */
+  constructor(credentials, hint) {
     /** @type {Set<Try>} */
     this.tries = new Set();
     this._credentials = credentials;
+    this._hint = hint;
     this._context = credentials.current();
     this._inBackground = captureContext();
     this._plain = this._newAgent(http);
@@ -96,12 +106,14 @@ class Connections {
     };
     const timer = setTimeout(hangUp, LONGEST_TRY_MS);
     timer.unref();
-    const response = this._read(request, sent).finally(() => {
+    const response = this._read(request, target, sent).finally(() => {
       clearTimeout(timer);
       this.tries.delete(attempt);
     });
     /** @type {Try} */
-    const attempt = { target, sent, response, hangUp, unref, hasMissed: false, isLongWait: false };
+    const attempt = {
+      target, sent, response, hangUp, unref, hasMissed: false, isLongWait: false, isHinted: false,
+    };
     this.tries.add(attempt);
     request.end(body && JSON.stringify(body));
     return attempt;
@@ -156,10 +168,11 @@ class Connections {
 
   /**
    * @param {import("node:http").ClientRequest} request
+   * @param {Target} target
    * @param {number} sent
    * @returns {Promise<Response>}
    */
-  _read(request, sent) {
+  _read(request, target, sent) {
     return new Promise((resolve, reject) => {
       request.on("error", reject);
       request.on("response", (/** @type {import("node:http").IncomingMessage} */ response) => {
@@ -172,7 +185,10 @@ class Connections {
         response.on("end", () => {
           this.respondedAt = now();
           const cell = cellIdIn(response.headers["holdfast-cell"]);
-          resolve({ status: Number(response.statusCode), text, sent, cell });
+          const leader = response.headers["holdfast-leader"] || "";
+          const received = { status: Number(response.statusCode), text, sent, cell, leader };
+          this._hint.onResponse(target, received);
+          resolve(received);
         });
       });
     });

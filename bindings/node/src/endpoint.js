@@ -30,6 +30,9 @@ class Target {
   }
 }
 
+/** @param {URL} url */
+const hostOf = (url) => url.hostname.replace(/^\[|\]$/g, "");
+
 /**
  * @param {string} text
  * @param {boolean} hasTls
@@ -56,7 +59,7 @@ class Endpoint {
   constructor(text, hasTls) {
     this._socketPath = text.startsWith("unix:") ? text.slice("unix:".length) : undefined;
     this._url = urlOf(this._socketPath ? "http://localhost" : text, hasTls);
-    this._host = this._url.hostname.replace(/^\[|\]$/g, "");
+    this._host = hostOf(this._url);
     this.hasTls = this._url.protocol === "https:";
     this.isPlainTcp = !this.hasTls && !this._socketPath;
     /** @type {Target[]} */
@@ -71,6 +74,20 @@ class Endpoint {
   targets() {
     if (now() >= this._resolveAt) this.resolved = this._inBackground(() => this._resolve());
     return this._targets;
+  }
+
+  /**
+   * Gives the targets that a node's address refers to, by their name or by their IP address.
+   * @param {string} hostAndPort
+   */
+  targetsAt(hostAndPort) {
+    try {
+      const url = new URL(`${this._url.protocol}//${hostAndPort}`);
+      if (this._socketPath || url.port !== this._url.port) return [];
+      return this.targets().filter(({ address }) => [this._host, address].includes(hostOf(url)));
+    } catch {
+      return []; // it is malformed
+    }
   }
 
   /**

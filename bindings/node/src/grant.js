@@ -86,7 +86,7 @@ class Grant {
       return;
     }
     // Only the end of its lease leaves a lock in its minimum hold. The renewal finds a loss.
-    await session.lease.post("/renew", {}, signal);
+    await session.lease.post("renew", {}, signal);
     const error = await abortable(this._pool.discard(session), signal);
     if (error) throw error;
   }

@@ -141,15 +141,17 @@ class Lease {
 
   /**
    * Sends a request, which also renews the lease. "queued" is an answer, not an error.
-   * @param {string} route
+   * @param {"acquire" | "release" | "renew"} kind
    * @param {{waitMs?: number, [field: string]: unknown}} body
    * @param {Scope} [signal]
+   * @param {boolean} [isPoll] it repeats an acquire that is queued
    */
-  async post(route, body, signal) {
+  async post(kind, body, signal, isPoll) {
     const known = [...this.tokens];
     const request = {
-      method: "POST", path: this.path + route, body, ttlMs: this.terms.ttlMs,
-      check: route === "/renew" ? checkRenewal : undefined,
+      method: "POST", path: `${this.path}/${kind}`, body, ttlMs: this.terms.ttlMs,
+      check: kind === "renew" ? checkRenewal : undefined,
+      change: kind === "renew" || isPoll ? undefined : { session: this.id, kind },
     };
     const answer = await scoped([this.signal, signal], (scope) => this.cell.ask(request, scope));
     const isRefusal = answer.error && !hasCode(answer.error, "queued", "leaseNotFound");

@@ -25,6 +25,8 @@ const TLS_REFUSAL = /^ERR_(SSL|TLS)_|CERT|SIGNATURE|^EPROTO$/;
  * @property {{waitMs?: number, [field: string]: unknown}} [body]
  * @property {number} [waitMs] for a long poll without a body. It is appended to the query.
  * @property {number} ttlMs
+ * @property {{session?: string, kind: string}} [change] only for the first request of an acquire
+ *   or a release, whose first attempt follows the leader hint
  * @property {boolean} [takesAnyCell] the responding node's cell isn't checked
  * @property {boolean} [isElectionRead] no session ties it to a cell, so its answer gets the field
  *   `cell`. Cancelling it closes its connections.
@@ -69,9 +71,9 @@ class Race {
     onAbort(signal, () => {
       if (this._isOver) return;
       // Else callers with short deadlines would all begin at the same silent node.
-      const { sent = Infinity } = this._latest || {};
+      const { sent = Infinity, isHinted = false } = this._latest || {};
       const isLate = now() > sent + this._waitMs + SHORTEST_PATIENCE_MS;
-      if (isLate && this._router.answeredAt <= sent) this._reportOverdue();
+      if (isHinted || (isLate && this._router.answeredAt <= sent)) this._reportOverdue();
       if (this._request.isElectionRead) for (const attempt of this._underWay) attempt.hangUp();
       this._end();
       this._reject(signal.reason);
@@ -82,7 +84,7 @@ class Race {
   _begin() {
     if (this._isOver) return;
     this._reportOverdue();
-    if (!this._router.admits(!!this._latest)) return this._beginAfter(jitter(this._beatMs));
+    if (!this._router.admits(!!this._previous())) return this._beginAfter(jitter(this._beatMs));
     this._router.connections.whenReady(() => {
       try {
         if (!this._isOver) this._send();
@@ -93,17 +95,28 @@ class Race {
     });
   }
 
+  /** Gives the attempt that the next one retries. A hinted attempt is extra, and doesn't count. */
+  _previous() {
+    return this._latest && !this._latest.isHinted ? this._latest : undefined;
+  }
+
   _send() {
-    const [router, previous] = [this._router, this._latest];
+    const [router, previous] = [this._router, this._previous()];
     // A quick answer pays for the next waiter's retry.
     if (previous) this._waitMs = Math.min(this._waitMs, SHORT_WAIT_MS);
-    const attempt =
-      router.connections.send(router.choose(previous && previous.target), this._message());
+    const attempt = this._request.change && !this._latest ? router.sendFirst(this._message())
+      : router.connections.send(router.choose(previous && previous.target), this._message());
     attempt.isLongWait = this._waitMs > SHORT_WAIT_MS;
+    this._beginAfter(this._waitMs + this._patienceMs(attempt));
     this._underWay.add(this._latest = attempt);
-    this._beginAfter(this._waitMs + (previous ? jitter(this._beatMs) : this._beatMs));
     attempt.response.then((response) => this._onResponse(attempt, response))
       .catch((error) => this._onFailure(attempt, error));
+  }
+
+  /** @param {Try} attempt the one that follows `_latest` */
+  _patienceMs({ isHinted }) {
+    if (isHinted) return Math.min(this._beatMs, this._router.hint.patienceMs);
+    return this._previous() ? jitter(this._beatMs) : this._beatMs;
   }
 
   _message() {
@@ -181,7 +194,7 @@ class Race {
     if (flaw) throw new BadAnswer(flaw.message, { cause: flaw });
     if (this._isOver) return;
     const codes = [...ANONYMOUS_REFUSALS, ...(unused ? ["permissionDenied"] : [])];
-    if (hasCode(answer.error, ...codes) && this._takeChance()) {
+    if (hasCode(answer.error, ...codes) && (attempt.isHinted || this._takeChance())) {
       this._router.connections.closeIdle();
       throw answer.error;
     }
@@ -205,7 +218,7 @@ class Race {
       this._end();
       this._reject(unavailable(refusal));
     } else if (attempt === this._latest && this._timer) {
-      this._beginAfter(pauseMs(this._pauses++, this._beatMs));
+      this._beginAfter(attempt.isHinted ? 0 : pauseMs(this._pauses++, this._beatMs));
     }
   }
 

@@ -72,7 +72,7 @@ class Renewer {
   constructor(router, credentials, log) {
     this._router = router;
     this._log = log;
-    this._connections = new Connections(credentials);
+    this._connections = new Connections(credentials, router.hint);
     /** @type {Set<Lease>} */
     this._leases = new Set();
     /** @type {Lease[]} the most urgent is last */

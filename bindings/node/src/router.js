@@ -4,6 +4,7 @@
 const { OtherCell } = require("./answer.js");
 const { now } = require("./clock.js");
 const { Connections, HungUp, lacksDescriptors } = require("./connections.js");
+const { LeaderHint } = require("./hint.js");
 const { RetryBudget } = require("./pace.js");
 
 const SHORTAGE_LASTS_MS = 60000;
@@ -27,8 +28,10 @@ class Router {
     this.named = named;
     this.checkId = checkId;
     this.endpoints = endpoints;
+    /** @type {LeaderHint} */
+    this.hint = new LeaderHint(this);
     /** For all requests but the renewer's. */
-    this.connections = new Connections(credentials);
+    this.connections = new Connections(credentials, this.hint);
     /** @type {Error | undefined} of the last try, unless an answer has come since */
     this.lastFailure = undefined;
     this.answeredAt = -Infinity;
@@ -62,6 +65,22 @@ class Router {
     return all[all[at] === avoided ? (at + 1) % all.length : at];
   }
 
+  /** Gives the target for the first attempt of an acquire or a release. */
+  chooseFirst() {
+    return this.hint.target() || this.choose();
+  }
+
+  /**
+   * Sends such a first attempt. Unless it goes to the preferred target, its outcome affects only
+   * the hint, and never the routing of renewals.
+   * @param {import("./connections.js").Message} message
+   */
+  sendFirst(message) {
+    const attempt = this.connections.send(this.chooseFirst(), message);
+    attempt.isHinted = attempt.target !== this.choose();
+    return attempt;
+  }
+
   /** @param {boolean} isRetry */
   admits(isRetry) {
     if (this.isGivingWay()) return false;
@@ -93,12 +112,13 @@ class Router {
    * @param {Try} attempt
    * @param {boolean} hasRenewed a read or a refusal may come from a node that renews nothing
    */
-  onAnswer({ target, hasMissed }, hasRenewed) {
-    if (hasRenewed) [this._preferred, target.renewedAt] = [target, now()];
+  onAnswer({ target, hasMissed, isHinted }, hasRenewed) {
     this._isSilent = false;
     if (!hasMissed) this._budget.earn(); // more tries would make slow answers slower
-    this.answeredAt = now();
     this.lastFailure = undefined;
+    if (isHinted) return;
+    this.answeredAt = now();
+    if (hasRenewed) [this._preferred, target.renewedAt] = [target, this.answeredAt];
   }
 
   /**
@@ -107,11 +127,14 @@ class Router {
    * @param {Connections} connections its pool
    */
   onOverdue(attempt, connections) {
-    // A firewall that has forgotten this connection has forgotten the idle ones too.
-    if (connections.respondedAt <= attempt.sent) connections.closeIdle();
-    if (this.answeredAt <= attempt.sent) this._isSilent = true;
-    // A node that answers other tries is only busy, and the next one would need new connections.
-    if (attempt.target.renewedAt <= attempt.sent) this._moveOn(attempt);
+    this.hint.drop(attempt.target);
+    if (!attempt.isHinted) {
+      // A firewall that has forgotten this connection has forgotten the idle ones too.
+      if (connections.respondedAt <= attempt.sent) connections.closeIdle();
+      if (this.answeredAt <= attempt.sent) this._isSilent = true;
+      // A node that answers other tries is only busy, and the next one would need new connections.
+      if (attempt.target.renewedAt <= attempt.sent) this._moveOn(attempt);
+    }
     attempt.hasMissed = true;
   }
 
@@ -121,6 +144,7 @@ class Router {
    */
   onFailure(attempt, error, connections = this.connections) {
     if (error instanceof HungUp) return;
+    this.hint.drop(attempt.target);
     // A balancer may give a new connection to another node.
     if (this.mayBeStranger(error) || error instanceof OtherCell) connections.closeIdle();
     const saysLess = this.mayBeStranger(this.lastFailure) && !this.mayBeStranger(error);
@@ -147,7 +171,7 @@ class Router {
 
   /** @param {Try} attempt */
   _moveOn(attempt) {
-    if (!attempt.hasMissed) this._preferred = this.choose(attempt.target);
+    if (!attempt.hasMissed && !attempt.isHinted) this._preferred = this.choose(attempt.target);
     attempt.hasMissed = true;
   }
 

@@ -1,0 +1,114 @@
+// Finds the leader among the client's own targets, so that changes needn't pass through a follower.
+//
+// A hint is only a shortcut. It is verified before it is used, and dropped at the first doubt.
+"use strict";
+
+const { now } = require("./clock.js");
+const { captureContext } = require("./context.js");
+const { STATUS, WITHIN_MS, statusIn } = require("./survey.js");
+
+// A follower notices a frozen leader after about 650 ms, and a hint must not delay the failover.
+const PATIENCE_MS = 250;
+const FIRST_PAUSE_MS = 1000;
+const LONGEST_PAUSE_MS = 30000;
+
+/**
+ * @typedef {import("./connections.js").Response} Response
+ * @typedef {import("./endpoint.js").Target} Target
+ */
+
+class LeaderHint {
+  /** @param {import("./router.js").Router} router */
+  constructor(router) {
+    /** The ID of the client's cell. There is no hint until that is established. */
+    this.cell = "";
+    /** How long the hinted target may take to respond, in addition to a request's own wait. */
+    this.patienceMs = PATIENCE_MS;
+    this._router = router;
+    this._inBackground = captureContext();
+    /** @type {{address: string, target: Target} | undefined} */
+    this._leader = undefined;
+    this._isChecking = false;
+    /** The consecutive failed checks of one address. */
+    this._failed = { address: "", count: 0 };
+    this._pausedAt = -Infinity;
+  }
+
+  /** Gives the leader's target, if there is a hint. */
+  target() {
+    const target = this._leader && this._leader.target;
+    if (target && !target.endpoint.targets().includes(target)) this.drop(target); // DNS has changed
+    return this._leader && target;
+  }
+
+  /**
+   * Drops the hint if it is this target.
+   * @param {Target} target
+   */
+  drop(target) {
+    if (!this._leader || this._leader.target !== target) return;
+    this._leader = undefined;
+    this._pausedAt = now();
+  }
+
+  /**
+   * Takes every response that the client receives.
+   * @param {Target} source
+   * @param {Response} response
+   */
+  onResponse(source, response) {
+    const { cell, leader: address } = response;
+    if (!address || !this.cell || (cell && cell !== this.cell)) return;
+    if (this._leader && this._leader.address === address) return;
+    this.drop(source);
+    if (this._mayCheck(address)) this._inBackground(() => this._check(address));
+  }
+
+  /** @param {string} address */
+  _mayCheck(address) {
+    if (this._isChecking || this._router.isShortOfDescriptors()) return false;
+    const doublings = Math.max(this._failuresOf(address) - 1, 0);
+    return now() >= this._pausedAt + Math.min(FIRST_PAUSE_MS * 2 ** doublings, LONGEST_PAUSE_MS);
+  }
+
+  /** @param {string} address */
+  _failuresOf(address) {
+    return this._failed.address === address ? this._failed.count : 0;
+  }
+
+  /** @param {string} address */
+  async _check(address) {
+    const [began, failures] = [now(), this._failuresOf(address)];
+    // Only configured endpoints are dialled. The addresses of one name take turns.
+    const targets = this._router.endpoints.flatMap((endpoint) => endpoint.targetsAt(address));
+    const target = targets[failures % targets.length];
+    this._isChecking = true;
+    const isVerified = target && await this._verify(target, address).catch(() => false);
+    this._isChecking = false;
+    this._failed = { address, count: isVerified ? 0 : failures + 1 };
+    if (isVerified) {
+      this._leader = { address, target };
+      this.patienceMs = PATIENCE_MS + now() - began;
+    } else {
+      this._pausedAt = now();
+    }
+  }
+
+  /**
+   * Uses the pool of the changes, which leaves a connection open for them.
+   * @param {Target} target
+   * @param {string} address
+   */
+  async _verify(target, address) {
+    const attempt = this._router.connections.send(target, STATUS);
+    attempt.unref();
+    const timer = setTimeout(attempt.hangUp, WITHIN_MS);
+    timer.unref();
+    const response = await attempt.response.finally(() => clearTimeout(timer));
+    const status = statusIn(response);
+    const namesAnother = response.leader && response.leader !== address;
+    return !!status && status.cell === this.cell && !namesAnother;
+  }
+}
+
+module.exports = { LeaderHint };
