@@ -154,4 +154,25 @@ function readBatch(response, count, checkId) {
   });
 }
 
-module.exports = { BadAnswer, BadStatus, OtherCell, cellIdIn, readAnswer, readBatch };
+/**
+ * Gives the response that each change of POST /v1/batch would have received alone, or null if the
+ * server refuses the batch. Throws if the batch has failed.
+ * @param {Response} response
+ * @param {number} count
+ * @param {CheckId} checkId
+ * @returns {Response[] | null}
+ */
+function splitBatch(response, count, checkId) {
+  const foreign = otherCell(response, checkId);
+  if (foreign) throw foreign;
+  // Only a node's own 503 is a failure: HAProxy also sends 503 for a path that it doesn't route.
+  if (response.status === 503 && codeIn(response.text)) throw badAnswer(response);
+  const { results } = objectIn(response.text);
+  if (response.status !== 200 || !Array.isArray(results) || results.length !== count) return null;
+  return results.map((result) => {
+    const { status, body = {} } = Object(result);
+    return { ...response, status: status >= 200 ? status : NaN, text: JSON.stringify(body) };
+  });
+}
+
+module.exports = { BadAnswer, BadStatus, OtherCell, cellIdIn, readAnswer, readBatch, splitBatch };

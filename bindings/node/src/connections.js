@@ -18,7 +18,7 @@ const POOL = { keepAlive: true, maxFreeSockets: 192, timeout: 60000 };
 
 /**
  * @typedef {import("./endpoint.js").Target} Target
- * @typedef {{method: string, path: string, body?: object}} Message
+ * @typedef {{method: string, path: string, body?: object | string}} Message A string is JSON.
  *
  * @typedef {object} Response
  * @property {number} status
@@ -36,6 +36,8 @@ const POOL = { keepAlive: true, maxFreeSockets: 192, timeout: 60000 };
  * @property {boolean} hasMissed it was overdue, or has failed
  * @property {boolean} isLongWait the node keeps it on purpose
  * @property {boolean} isHinted it went to the leader instead of the preferred target
+ * @property {boolean} isBatch it carries several changes
+ * @property {number} users how many requests still want its response
  */
 
 /** The failure of a try that the client itself has ended. */
@@ -113,9 +115,10 @@ class Connections {
     /** @type {Try} */
     const attempt = {
       target, sent, response, hangUp, unref, hasMissed: false, isLongWait: false, isHinted: false,
+      isBatch: false, users: 1,
     };
     this.tries.add(attempt);
-    request.end(body && JSON.stringify(body));
+    request.end(typeof body === "object" ? JSON.stringify(body) : body);
     return attempt;
   }
 

@@ -27,6 +27,8 @@ class Target {
     this.probedAt = -Infinity;
     /** How often in a row a batch has failed, and a single renewal right after it has not. */
     this.strikes = 0;
+    /** When it last refused POST /v1/batch. */
+    this.refusedChangesAt = -Infinity;
   }
 }
 

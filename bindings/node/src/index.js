@@ -3,7 +3,7 @@
 // The layers, from the top: a Client gives each hold a Session of its own. A Session makes the
 // changes of one Lease, which keeps the deadline. A Cell runs a Race of tries for each change, and
 // has one Renewer for all leases. Both ask the Router for an address, and send over Connections.
-// A change's first attempt follows the Router's LeaderHint.
+// A change's first attempt follows the Router's LeaderHint, and its Batcher may combine several.
 "use strict";
 
 const { Client } = require("./client.js");

@@ -26,7 +26,7 @@ const TLS_REFUSAL = /^ERR_(SSL|TLS)_|CERT|SIGNATURE|^EPROTO$/;
  * @property {number} [waitMs] for a long poll without a body. It is appended to the query.
  * @property {number} ttlMs
  * @property {{session?: string, kind: string}} [change] only for the first request of an acquire
- *   or a release, whose first attempt follows the leader hint
+ *   or a release, whose first attempt follows the leader hint, and may be batched
  * @property {boolean} [takesAnyCell] the responding node's cell isn't checked
  * @property {boolean} [isElectionRead] no session ties it to a cell, so its answer gets the field
  *   `cell`. Cancelling it closes its connections.
@@ -81,18 +81,45 @@ class Race {
     this._begin();
   }
 
+  sendAlone() {
+    this._router.connections.whenReady(() => this._unlessOver(() => this._send()));
+  }
+
+  /**
+   * Waits for an attempt's response, and schedules the next attempt in case that is late.
+   * @param {Try} attempt
+   * @param {Promise<import("./connections.js").Response | null>} response null for a refused batch
+   */
+  follow(attempt, response) {
+    this._beginAfter(this._waitMs + this._patienceMs(attempt));
+    this._underWay.add(this._latest = attempt);
+    response.then((got) => (got ? this._onResponse(attempt, got) : this._onRefusedBatch(attempt)))
+      .catch((error) => this._onFailure(attempt, error));
+  }
+
   _begin() {
     if (this._isOver) return;
     this._reportOverdue();
-    if (!this._router.admits(!!this._previous())) return this._beginAfter(jitter(this._beatMs));
-    this._router.connections.whenReady(() => {
-      try {
-        if (!this._isOver) this._send();
-      } catch (error) {
-        this._end(); // such as a body that JSON can't write
-        this._reject(error);
-      }
+    const [router, previous, { change, body }] = [this._router, this._previous(), this._request];
+    router.batcher.forget(this);
+    // One failed batch would exhaust the retry budget, although its changes have dialled nothing.
+    const isRetry = !!previous && !previous.isBatch;
+    if (!router.admits(isRetry)) return this._beginAfter(jitter(this._beatMs));
+    this._unlessOver(() => {
+      const isBatched = change && !this._latest &&
+        router.batcher.offer(this, { session: change.session, [change.kind]: body });
+      if (!isBatched) this.sendAlone();
     });
+  }
+
+  /** @param {() => void} step may throw, as for a body that JSON can't write */
+  _unlessOver(step) {
+    try {
+      if (!this._isOver) step();
+    } catch (error) {
+      this._end();
+      this._reject(error);
+    }
   }
 
   /** Gives the attempt that the next one retries. A hinted attempt is extra, and doesn't count. */
@@ -107,10 +134,7 @@ class Race {
     const attempt = this._request.change && !this._latest ? router.sendFirst(this._message())
       : router.connections.send(router.choose(previous && previous.target), this._message());
     attempt.isLongWait = this._waitMs > SHORT_WAIT_MS;
-    this._beginAfter(this._waitMs + this._patienceMs(attempt));
-    this._underWay.add(this._latest = attempt);
-    attempt.response.then((response) => this._onResponse(attempt, response))
-      .catch((error) => this._onFailure(attempt, error));
+    this.follow(attempt, attempt.response);
   }
 
   /** @param {Try} attempt the one that follows `_latest` */
@@ -222,8 +246,21 @@ class Race {
     }
   }
 
+  /**
+   * Starts over as if the batch had not been sent, unless a retry is already on its way.
+   * @param {Try} attempt
+   */
+  _onRefusedBatch(attempt) {
+    this._underWay.delete(attempt);
+    if (attempt !== this._latest || !this._timer) return;
+    clearTimeout(this._timer);
+    this._latest = undefined;
+    this.sendAlone();
+  }
+
   _end() {
     this._isOver = true;
+    this._router.batcher.forget(this);
     clearTimeout(this._timer);
     for (const attempt of this._underWay) {
       if (attempt.isLongWait) attempt.hangUp();

@@ -2,6 +2,7 @@
 "use strict";
 
 const { OtherCell } = require("./answer.js");
+const { Batcher } = require("./batcher.js");
 const { now } = require("./clock.js");
 const { Connections, HungUp, lacksDescriptors } = require("./connections.js");
 const { LeaderHint } = require("./hint.js");
@@ -30,6 +31,8 @@ class Router {
     this.endpoints = endpoints;
     /** @type {LeaderHint} */
     this.hint = new LeaderHint(this);
+    /** @type {Batcher} */
+    this.batcher = new Batcher(this);
     /** For all requests but the renewer's. */
     this.connections = new Connections(credentials, this.hint);
     /** @type {Error | undefined} of the last try, unless an answer has come since */
@@ -159,6 +162,7 @@ class Router {
    */
   keepOrphan(attempt) {
     if (!this.connections.tries.has(attempt)) return; // its connection may serve another by now
+    if (--attempt.users > 0) return;
     attempt.unref();
     this._orphans.add(attempt);
     const forget = () => this._orphans.delete(attempt);
