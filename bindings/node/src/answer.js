@@ -19,6 +19,7 @@ const { HoldfastError } = require("./errors.js");
  * @property {string} [cell]
  * @property {unknown[]} [nodes]
  * @property {string} [name]
+ * @property {string} [kind]
  * @property {Holder[]} [holders]
  * @property {number} [waiterCount]
  * @property {string | null} [value]

@@ -51,6 +51,13 @@ const checkPage = (field) => ({ error, items, [field]: cursor }) => {
 };
 
 /**
+ * Gives 0 unless the lock is an election with a leader.
+ * @param {Answer} lock
+ */
+const termOf = ({ kind, holders: [holder] = [] }) =>
+  BigInt(kind === "election" && holder ? holder.token : 0);
+
+/**
  * The reads of one observer. They are linearizable, and each begins after the previous one has
  * completed, so no read shows an older term than an earlier one did.
  */
@@ -68,6 +75,7 @@ class Watch {
     this._signals = signals;
     /** @type {string | undefined} the last read of the lock reflects all events up to this one */
     this._cursor = undefined;
+    this._newestTerm = 0n;
     this._hasConnected = false;
     this._earlyResponses = 0;
   }
@@ -80,7 +88,10 @@ class Watch {
       if (error) throw error;
       this._cursor = revision;
     }
-    return leaderOf(await this._read(this._lockRequest));
+    const { path } = this._lockRequest;
+    const lock = await this._read({ path, check: (answer) => this._checkLock(answer) });
+    this._newestTerm = termOf(lock) || this._newestTerm;
+    return leaderOf(lock);
   }
 
   /** Resolves when the lock may have changed. */
@@ -93,6 +104,16 @@ class Watch {
     } finally {
       this._cell.waiters.delete(this);
     }
+  }
+
+  /**
+   * Without the header Holdfast-Cell, a response can come from a restored copy of the cell.
+   * @param {Answer} lock
+   */
+  _checkLock(lock) {
+    const [term, { check }] = [termOf(lock), this._lockRequest];
+    if (term && term < this._newestTerm) return new Error("the response describes an earlier term");
+    return check && check(lock);
   }
 
   async _poll() {

@@ -121,3 +121,24 @@ def test_an_observer_of_an_empty_cell_finds_a_leader_whose_grant_was_compacted(r
     run("""const observer = connect(process.env.GATEWAY).observe("gap");
         assert.equal((await observer.next()).value, null);
         assert.equal((await observer.next()).value?.value, "unseen");""", GATEWAY=gateway.address)
+
+
+def test_an_observer_rejects_a_response_with_an_older_term(run, api, stack):
+    """Without the header, a restored copy of the cell could have sent it."""
+    gateway = stack.enter_context(Gateway(api.address))
+    api.open().hold({"name": "older", "kind": "election"}, value="own")
+    terms = [("2", "first"), ("1", "stale"), ("3", "next")]
+
+    def rule(step, forward):
+        if step.startswith("events"):
+            return 200, json.dumps({"upto": "1", "items": [{}], "more": False}).encode()
+        status, body = forward()
+        if not step.startswith("lock"):
+            return status, body
+        lock = json.loads(body)
+        lock["holders"][0]["token"], lock["value"] = terms.pop(0) if len(terms) > 1 else terms[0]
+        return status, json.dumps(lock).encode()
+    gateway.rule = rule
+    run("""const observer = connect(process.env.GATEWAY).observe("older");
+        assert.equal((await observer.next()).value.value, "first");
+        assert.equal((await observer.next()).value.value, "next");""", GATEWAY=gateway.address)
