@@ -3,6 +3,7 @@
 
 const { Scope, abortable, scoped, sleep } = require("./abort.js");
 const { OtherCell } = require("./answer.js");
+const { now } = require("./clock.js");
 const { captureContext } = require("./context.js");
 const { Credentials } = require("./credentials.js");
 const { Endpoint } = require("./endpoint.js");
@@ -144,7 +145,13 @@ class Cell {
   async nextWaitMs(waiter, leftMs, longestMs, signals) {
     if (this.router.isShortOfDescriptors() &&
         [...this.waiters].indexOf(waiter) >= MAX_CONNECTED_WAITERS) {
-      await sleep(Math.min(jitter(POLL_EVERY_MS), leftMs), signals);
+      const until = now() + leftMs;
+      // Polls would take each descriptor that comes free, and other requests have time limits.
+      const mustYield = () => this.router.starved.size > 0 && now() < until &&
+        !signals.some((signal) => signal && signal.aborted);
+      do {
+        await sleep(Math.min(jitter(POLL_EVERY_MS), Math.max(until - now(), 0)), signals);
+      } while (mustYield());
       return SHORT_WAIT_MS;
     }
     return Math.max(SHORT_WAIT_MS, Math.ceil(Math.min(leftMs, longestMs, LONGEST_WAIT_MS)));

@@ -237,6 +237,8 @@ class Race {
     this._underWay.delete(attempt);
     this._router.onFailure(attempt, error);
     this._failures.set(attempt.target, error);
+    const isPoll = this._waitMs > 0 && !this._request.change;
+    if (lacksDescriptors(error) && !isPoll) this._router.starved.add(this);
     const refusal = this._request.failsOnTls && this._refusedEverywhere();
     if (refusal && !this._takeChance()) {
       this._end();
@@ -261,6 +263,7 @@ class Race {
   _end() {
     this._isOver = true;
     this._router.batcher.forget(this);
+    this._router.starved.delete(this);
     clearTimeout(this._timer);
     for (const attempt of this._underWay) {
       if (attempt.isLongWait) attempt.hangUp();

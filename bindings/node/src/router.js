@@ -38,6 +38,8 @@ class Router {
     /** @type {Error | undefined} of the last try, unless an answer has come since */
     this.lastFailure = undefined;
     this.answeredAt = -Infinity;
+    /** @type {Set<object>} unfinished requests, other than polls, that have lacked a descriptor */
+    this.starved = new Set();
     /** @type {Target | undefined} */
     this._preferred = undefined;
     this._budget = new RetryBudget();

@@ -240,3 +240,36 @@ def test_background_work_runs_in_the_context_of_connect_and_retains_no_other(run
           await sleep(10);
           gc();
         }""")
+
+
+@pytest.mark.parametrize("starved", ["/v1/sessions", "/release"])
+def test_polling_waiters_yield_their_descriptors_to_other_requests(run, starved):
+    """Here the polls of the younger waiters leave no descriptor, until they have paused for longer
+    than their usual interval."""
+    run("""const http = require("node:http"), send = http.request;
+        const sleep = require("node:timers/promises").setTimeout;
+        const client = connect({ endpoints: CELL, logger() {} }), ttlMs = 600000;
+        const queue = async (count, reason, total) => {
+          const waiters = Array.from({ length: count },
+            () => client.withLock("short", { ttlMs, reason, shared: true }, () => {}));
+          while ((await client.describe("short")).waiters < total) await sleep(20);
+          return waiters;
+        };
+        const holder = await client.lock("short", { ttlMs });
+        const waiters = [...await queue(8, "older", 8), ...await queue(8, "younger", 16)];
+        let polledAt = performance.now();
+        http.request = (options) => {
+          const request = send(options), { end } = request;
+          if (options.path.endsWith(process.env.STARVED) && performance.now() < polledAt + 1500) {
+            request.destroy(Object.assign(new Error("no descriptor"), { code: "EMFILE" }));
+          }
+          request.end = (body) => {
+            if (/younger/.test(body)) polledAt = performance.now();
+            return end.call(request, body);
+          };
+          return request;
+        };
+        await (await client.lock("short/other", { ttlMs })).release();
+        http.request = send;
+        await holder.release();
+        await Promise.all(waiters);""", STARVED=starved)
