@@ -273,3 +273,58 @@ def test_polling_waiters_yield_their_descriptors_to_other_requests(run, starved)
         http.request = send;
         await holder.release();
         await Promise.all(waiters);""", STARVED=starved)
+
+
+def test_a_batch_runs_in_the_context_of_connect_and_its_changes_retry_in_their_own(run):
+    """The batch fails. One caller's change has no JSON, which must not affect the others."""
+    run("""const http = require("node:http"), send = http.request, seen = new Set();
+        const storage = new (require("node:async_hooks").AsyncLocalStorage)();
+        const client = storage.run("client", () => connect({ endpoints: CELL, logger() {} }));
+        const names = Array.from({ length: 12 }, (_, n) => `batched/${n}`), ttlMs = 600000;
+        const lock = (name, reason) =>
+          storage.run(name, () => client.lock(name, { ttlMs, reason }));
+        for (const grant of await Promise.all(names.map((name) => lock(name)))) {
+          await grant.release();
+        }
+        http.request = (options) => {
+          const request = send(options), { end } = request, context = storage.getStore();
+          if (options.path === "/v1/batch") {
+            seen.add(`batch ${context}`);
+            request.destroy(new Error("lost"));
+          }
+          request.end = (body) => {
+            if (/acquire$/.test(options.path)) seen.add(JSON.parse(body).locks[0].name === context);
+            return end.call(request, body);
+          };
+          return request;
+        };
+        await Promise.all(names.map((name, n) =>
+          (n === 8 ? assert.rejects(lock(name, 1n), TypeError) : lock(name))));
+        assert.deepEqual(seen, new Set([true, "batch client"]));""")
+
+
+def test_a_batch_that_all_callers_have_left_lets_the_process_exit(run):
+    """The batch is never written, so it gets no response."""
+    run("""const http = require("node:http"), send = http.request;
+        const client = connect(CELL), controller = new AbortController();
+        const names = Array.from({ length: 8 }, (_, n) => `left/${n}`), ttlMs = 600000;
+        for (const grant of await Promise.all(names.map((name) => client.lock(name, { ttlMs })))) {
+          await grant.release();
+        }
+        let batch;
+        http.request = (options) => {
+          const request = send(options);
+          if (options.path !== "/v1/batch") return request;
+          request.end = () => setImmediate(() => controller.abort());
+          return batch = request;
+        };
+        const { signal } = controller;
+        await Promise.allSettled(names.map((name) => client.lock(name, { ttlMs, signal })));
+        assert(batch);
+        process.on("exit", () => { if (batch.destroyed) process.exitCode = 1; });""")
+
+
+def test_a_signal_without_a_reason_cancels_with_an_abort_error(run):
+    """The polyfills for older versions of Node have such signals."""
+    run("""const signal = Object.assign(new EventTarget(), { aborted: true });
+        await assert.rejects(connect(CELL).lock("a", { signal }), { name: "AbortError" });""")
