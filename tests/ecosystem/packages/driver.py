@@ -15,6 +15,7 @@ does: prints, throws or hangs.
 
 import collections
 import concurrent.futures
+import contextlib
 import itertools
 import os
 import subprocess
@@ -48,6 +49,10 @@ class Call:
         return self.reply().text
 
     @property
+    def is_over(self):
+        return self.driver.future(self.id).done()
+
+    @property
     def token(self):
         return self.ok().split()[0]
 
@@ -73,10 +78,6 @@ class Observation(Call):
     def __init__(self, driver, number):
         super().__init__(driver, number)
         self._taken = 0
-
-    @property
-    def is_over(self):
-        return self.driver.future(self.id).done()
 
     def _state(self, number):
         return self.driver.future(f"{self.id}/{number}")
@@ -105,7 +106,8 @@ class Driver:
         self.logged = []
         self._numbers = itertools.count(1)
         self._futures = collections.defaultdict(concurrent.futures.Future)
-        self._mutex, self._writing = threading.Lock(), threading.Lock()
+        self._mutex, self._writing = threading.Lock(), threading.RLock()
+        self._flushes = True
         threading.Thread(target=self._read, daemon=True).start()
 
     def __enter__(self):
@@ -123,8 +125,19 @@ class Driver:
         call = Call(self, next(self._numbers))
         words = [call.id, verb, *(f"{name}={value}" for name, value in given.items())]
         with self._writing:
-            print(*words, file=self.process.stdin, flush=True)
+            print(*words, file=self.process.stdin, flush=self._flushes)
         return call
+
+    @contextlib.contextmanager
+    def together(self):
+        """The commands of this block reach the driver at its end, so that they begin together."""
+        with self._writing:
+            self._flushes = False
+            try:
+                yield
+            finally:
+                self._flushes = True
+                self.process.stdin.flush()
 
     def lock(self, name, **options):
         return self.call("lock", name=name, **options)

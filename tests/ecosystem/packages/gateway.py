@@ -1,34 +1,123 @@
 """An HTTP proxy whose test decides what becomes of each request."""
 
 import _thread
+import collections
+import concurrent.futures
 import contextlib
+import dataclasses
+import functools
 import http.client
 import http.server
+import json
 import threading
+import time
 
 from cell import own_address
 
 BATCH = "/v1/renew"
+CHANGES = "/v1/batch"
+VERBS = "acquire", "release"
+UNAVAILABLE = 503, b'{"error":{"code":"unavailable","message":"no leader is known"}}'
+
+
+@dataclasses.dataclass
+class Change:
+    """One attempt of an acquire or a release. All attempts of a change compare equal."""
+    session: str
+    verb: str
+    body: dict  # without waitMs
+    is_batched: bool = dataclasses.field(compare=False)
+    arrived: float = dataclasses.field(compare=False, default_factory=time.monotonic)
+
+    @property
+    def lock(self):
+        return self.body.get("lock") or self.body["locks"][0]["name"]
+
+
+def changes_in(path, body):
+    if path == CHANGES:
+        items = json.loads(body)["changes"]
+    elif (words := path.split("/"))[-1] in VERBS:
+        items = [{"session": words[-2], words[-1]: json.loads(body)}]
+    else:
+        return []
+    return [Change(item["session"], verb,
+                   {name: value for name, value in item[verb].items() if name != "waitMs"},
+                   is_batched=path == CHANGES)
+            for item in items for verb in VERBS if verb in item]
+
+
+def results_in(answer):
+    assert answer[0] == 200, answer
+    return json.loads(answer[1])["results"]
+
+
+def with_results(results):
+    return 200, json.dumps({"results": results}).encode()
+
+
+class Refused(Exception):
+    """The node has rejected a batch as a whole. The argument is its response."""
+
+
+def decide_each(rule, items, forward):
+    """Applies a rule to each change of a batch, concurrently, as if each had come alone. The batch
+    is as late as its latest change, and shares the fate of one that is lost or gets a proxy's
+    error page."""
+    def forward_one(item, *node):
+        answer = forward(*node, body=json.dumps({"changes": [item]}))
+        if answer[0] != 200:
+            raise Refused(answer)
+        (result,) = results_in(answer)
+        return result["status"], json.dumps(result["body"]).encode()
+
+    def decide(item, decision):
+        try:
+            (verb,) = item.keys() & VERBS
+            decision.set_result(rule(verb, functools.partial(forward_one, item)))
+        except Exception as error:
+            decision.set_exception(error)
+
+    decisions, results = [concurrent.futures.Future() for _ in items], []
+    for each in zip(items, decisions):
+        _thread.start_new_thread(decide, each)
+    for decision in decisions:
+        try:
+            if (answer := decision.result()) is None:
+                return None
+            results.append({"status": answer[0], "body": json.loads(answer[1])})
+        except Refused as refused:
+            return refused.args[0]
+        except json.JSONDecodeError:
+            return answer
+    return with_results(results)
 
 
 class Gateway(http.server.ThreadingHTTPServer):
     """`rule(step, forward)` returns a status and a body, or None to hang up. The step is open,
     DELETE or the end of the path. forward() gives the node's answer; it takes another node too.
     `batch_rule`, if it is set, decides in its place for POST /v1/renew. Unless
-    `names_cell` is set, it drops the header Holdfast-Cell, which nodes of 0.5.0 don't send."""
+    `names_cell` is set, it drops the header Holdfast-Cell, which nodes of 0.5.0 don't send.
+
+    `rule` decides on each change of a POST /v1/batch separately, and `steps` lists each of them.
+    `change_rule(changes, forward)`, if it is set, decides in its place for whole requests with
+    acquires or releases. `leaders` translates the header Holdfast-Leader, which is dropped if its
+    address isn't a key. `tls` has an SSLContext for the clients, and one for the node."""
 
     request_queue_size = 1024
 
-    def __init__(self, node, names_cell=False):
+    def __init__(self, node, names_cell=False, tls=None):
         super().__init__((own_address(), 0), Handler)
         self.node, self.address = node, "{}:{}".format(*self.server_address)
         self.rule = lambda step, forward: forward()
-        self.batch_rule = None
-        self.names_cell = names_cell
+        self.batch_rule = self.change_rule = None
+        self.names_cell, self.leaders, self.tls = names_cell, {}, tls
         self.steps, self.paths = [], []
+        self.changes, self.batches = [], []
         self.connections = []  # all that it has accepted
         self.last_paths = {}  # by connection
         self.forgotten = set()
+        self._idle = collections.defaultdict(list)  # connections, by node
         self.closed = threading.Event()
         threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
 
@@ -44,6 +133,27 @@ class Gateway(http.server.ThreadingHTTPServer):
     def forget_connections(self):
         """The open connections go silent, as after a firewall's failover. New ones work."""
         self.forgotten = set(self.connections)
+
+    def get_request(self):
+        connection, peer = super().get_request()
+        if self.tls:
+            connection = self.tls[0].wrap_socket(connection, server_side=True,
+                                                 do_handshake_on_connect=False)
+        return connection, peer
+
+    @contextlib.contextmanager
+    def connect(self, node):
+        """Only TLS connections are reused, because a handshake for each request is too slow."""
+        if not self.tls:
+            with contextlib.closing(http.client.HTTPConnection(node, timeout=60)) as connection:
+                yield connection
+            return
+        try:
+            connection = self._idle[node].pop()
+        except IndexError:
+            connection = http.client.HTTPSConnection(node, timeout=60, context=self.tls[1])
+        yield connection
+        self._idle[node].append(connection)
 
     def verify_request(self, request, _):
         self.connections.append(request)
@@ -66,28 +176,42 @@ class Handler(http.server.BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         last = self.path.rpartition("/")[2]
         step = "DELETE" if self.command == "DELETE" else "open" if last == "sessions" else last
-        self.server.steps.append(step)
+        changes = changes_in(self.path, body)
+        self.server.steps += [change.verb for change in changes] or [step]
         self.server.paths.append(self.path)
         self.server.last_paths[self.connection] = self.path
-        cell = None  # of the node that responded last
+        self.server.changes += changes
+        if self.path == CHANGES:
+            self.server.batches.append(changes)
+        cell = leader = None  # according to the node that responded last
         rule = (self.path == BATCH and self.server.batch_rule) or self.server.rule
+        change_rule = self.server.change_rule
         if self.connection in self.server.forgotten:
-            rule = self.server.hang
+            rule, change_rule = self.server.hang, None
 
-        def forward(node=self.server.node):
-            nonlocal cell
-            with contextlib.closing(http.client.HTTPConnection(node, timeout=60)) as to:
+        def forward(node=self.server.node, body=body):
+            nonlocal cell, leader
+            with self.server.connect(node) as to:
                 to.request(self.command, self.path, body, {"Content-Type": "application/json"})
                 response = to.getresponse()
                 cell = response.headers["Holdfast-Cell"]
+                leader = self.server.leaders.get(response.headers["Holdfast-Leader"])
                 return response.status, response.read()
-        if (answer := rule(step, forward)) is None:
+        if changes and change_rule:
+            answer = change_rule(changes, forward)
+        elif self.path == CHANGES:
+            answer = decide_each(rule, json.loads(body)["changes"], forward)
+        else:
+            answer = rule(step, forward)
+        if answer is None:
             self.close_connection = True
             return
         self.send_response(answer[0])
         self.send_header("Content-Length", str(len(answer[1])))
         if cell and self.server.names_cell:
             self.send_header("Holdfast-Cell", cell)
+        if leader:
+            self.send_header("Holdfast-Leader", leader)
         self.end_headers()
         self.wfile.write(answer[1])
 
@@ -95,3 +219,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def log_message(self, *_):
         pass
+
+
+def in_front_of(cell, stack, tls=None):
+    """A gateway for each node, by the node's ID. Each names the leader by its gateway."""
+    gateways = {i: stack.enter_context(Gateway(node.address, names_cell=True, tls=tls))
+                for i, node in cell.nodes.items()}
+    for gateway in gateways.values():
+        gateway.leaders = {each.node: each.address for each in gateways.values()}
+    return gateways

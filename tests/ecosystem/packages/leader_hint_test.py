@@ -1,0 +1,292 @@
+"""A client sends first attempts to the leader that a follower names, if it is one of its endpoints.
+
+On a busy machine any attempt may be overdue, which rightly changes the route. A test of a route
+therefore waits for one undisturbed round, which a client with the wrong behaviour never has.
+"""
+
+import itertools
+import time
+
+import pytest
+
+from batch_test import Busy
+from cell import wait_for
+from cell_fixtures import cell_fixture
+from gateway import UNAVAILABLE, VERBS, Gateway, in_front_of
+from http_api import Api
+from locks_test import holders
+
+stray = cell_fixture(nodes=1, scope="module")
+fragile_cell = cell_fixture(nodes=3, args=["--election", "1s"])
+TTL_MS = 600_000
+
+
+class Routes:
+    """A gateway for each node, and a log of what arrives where. Only the first endpoint serves
+    openings, renewals and reads of locks, so the client's preference always returns to it."""
+
+    def __init__(self, cell, stack, start, name):
+        self.cell, self.name, self._start = cell, name, start
+        self.gateways = in_front_of(cell, stack)
+        self.leader = self.gateways[cell.wait_leader(timeout=60)]
+        self.follower, self.other = (each for each in self.gateways.values()
+                                     if each is not self.leader)
+        self.first = self.client = None
+        self.faults = {}  # rules, by gateway and kind of request
+        self.log = []  # of the kind, the gateway and the time
+        for gateway in self.gateways.values():
+            gateway.rule = lambda step, forward, at=gateway: self._rule(at, step, forward)
+
+    def _rule(self, gateway, step, forward):
+        kind = ("change" if step in VERBS else "read" if step.startswith("lock?")
+                else step if step in ("open", "renew", "cancel", "DELETE") else "check")
+        self.log.append((kind, gateway, time.monotonic()))
+        if kind in ("open", "renew", "read") and self.first not in (gateway, None):
+            return UNAVAILABLE
+        fault = self.faults.get((gateway, kind))
+        return fault(forward) if fault else forward()
+
+    def start(self, *order, env=None):
+        order = order or (self.follower, self.other, self.leader)
+        self.first = order[0]
+        self.client = self._start(",".join(each.address for each in order), env)
+        return self.client
+
+    def name_as_leader(self, address):
+        """The followers give this address for any leader. None: they give none."""
+        for gateway in self.gateways.values():
+            gateway.leaders = {node.address: address for node in self.cell.nodes.values()}
+
+    def arrivals(self, kind, since=0):
+        return [gateway for each, gateway, _ in self.log[since:] if each == kind]
+
+    def pair(self):
+        """Returns where its changes arrived."""
+        since = len(self.log)
+        self.client.hold(self.name, ttl=TTL_MS).release().ok()
+        return self.arrivals("change", since)
+
+    def read(self):
+        since = len(self.log)
+        self.client.call("describe", name=self.name).ok()
+        return self.arrivals("read", since)
+
+    def await_hint(self):
+        """Until changes go to the leader, while the client still prefers its first endpoint."""
+        wait_for(lambda: self.pair() == [self.leader] * 2 and self.read() == [self.first],
+                 lambda: f"changes go to {self.leader.address}: {self}", 60)
+
+    def checks(self, since):
+        return [at for kind, gateway, at in self.log[since:]
+                if kind == "check" and gateway is self.leader]
+
+    def __repr__(self):
+        return str([(kind, gateway.address) for kind, gateway, _ in self.log[-20:]])
+
+
+@pytest.fixture(name="routes")
+def fixture_routes(cell, stack, start, name):
+    return Routes(cell, stack, start, name)
+
+
+@pytest.mark.parametrize("place", [0, 1, 2])
+def test_changes_go_to_the_leader_and_renewals_stay_with_the_first_endpoint(routes, name, place):
+    order = [routes.follower, routes.other]
+    order.insert(place, routes.leader)
+    routes.start(*order).hold(name + "/renewed", ttl=4000)
+    routes.await_hint()
+
+    def renews_at_the_first():
+        if routes.pair() != [routes.leader] * 2:
+            return False
+        since = len(routes.log)
+        return wait_for(lambda: routes.arrivals("renew", since), "a renewal")[0] is order[0]
+    wait_for(renews_at_the_first, routes.__repr__, 30)
+
+
+def test_the_address_that_a_node_names_matches_the_endpoint_of_the_leader(start, routes, name):
+    """Here the header is the node's own, and the client reaches the leader directly."""
+    follower, leader = routes.follower, routes.leader.node
+    routes.name_as_leader(None)
+    follower.leaders[leader] = leader
+    for endpoint in leader, f"http://{leader}/":
+        def bypasses_the_follower(endpoint=endpoint):
+            """A new client, because one whose attempt was overdue may prefer the leader."""
+            routes.client = start(f"{follower.address},{endpoint}")
+            wait_for(lambda: not routes.pair(), "no change goes through the follower")
+            return routes.read() == [follower]
+        wait_for(bypasses_the_follower, "reads still go through the follower", 30)
+
+
+def test_an_address_that_is_not_among_the_endpoints_is_never_dialled(routes, stack):
+    unlisted = stack.enter_context(Gateway(routes.leader.node, names_cell=True))
+    routes.name_as_leader(None)
+    routes.start()
+    for named in unlisted.address, f"http://{unlisted.address}", "no address at all", ":", "[":
+        routes.name_as_leader(named)
+        for _ in range(3):
+            routes.pair()
+    routes.name_as_leader(routes.leader.address)
+    routes.await_hint()
+    assert not unlisted.connections
+
+
+def first_attempts_at(gateway, routes, since):
+    """The changes that arrived there after that time, and nowhere else before."""
+    everywhere = sorted((each for at in routes.gateways.values() for each in at.changes),
+                        key=lambda each: each.arrived)
+    return [each for each in gateway.changes
+            if each.arrived > since and everywhere[everywhere.index(each)] is each]
+
+
+def begin_without_a_hint(routes, **how):
+    """The first lock makes the client ask all its endpoints for their cells."""
+    routes.name_as_leader(None)
+    routes.start(**how)
+    routes.pair()
+    wait_for(lambda: routes.checks(0), "the survey reaches the leader")
+    return len(routes.log), time.monotonic()
+
+
+@pytest.mark.parametrize("names_cell", [True, False])
+def test_another_cell_at_the_named_address_gets_no_change(routes, stray, names_cell):
+    since, began = begin_without_a_hint(routes)
+    routes.leader.names_cell = names_cell
+    for kind in "check", "change":
+        routes.faults[routes.leader, kind] = lambda forward: forward(stray.endpoints)
+    routes.name_as_leader(routes.leader.address)
+    wait_for(lambda: routes.pair() and len(routes.checks(since)) >= 2, "it checks again", 60)
+    assert not first_attempts_at(routes.leader, routes, began)
+
+
+def test_an_unreachable_leader_is_checked_ever_more_rarely_and_without_a_warning(routes):
+    since, began = begin_without_a_hint(routes, env={"DRIVER_LOGGER": "prints"})
+    for kind in "check", "change":
+        routes.faults[routes.leader, kind] = lambda forward: None
+    routes.name_as_leader(routes.leader.address)
+
+    def pauses():
+        """An HTTP library may repeat a GET at once when its connection is closed."""
+        gaps = [later - earlier for earlier, later in itertools.pairwise(routes.checks(since))]
+        assert len(gaps) < 6, gaps
+        return [gap for gap in gaps if gap > 0.9]
+    wait_for(lambda: routes.pair() and len(pauses()) >= 2, "it checks three times", 60)
+    assert pauses()[1] > 1.9
+    assert not first_attempts_at(routes.leader, routes, began) and not routes.client.logged
+
+
+def test_a_check_without_a_response_delays_no_change_and_is_the_only_one(routes):
+    since, began = begin_without_a_hint(routes)
+    routes.faults[routes.leader, "check"] = routes.leader.hang
+    routes.name_as_leader(routes.leader.address)
+    wait_for(lambda: routes.pair() and routes.checks(since), "it checks the leader", 60)
+    for _ in range(10):
+        routes.pair()
+    assert len(routes.checks(since)) <= 1 + (time.monotonic() - began)
+    assert not first_attempts_at(routes.leader, routes, began)
+
+
+def hinted_attempt(routes, fault, start_call):
+    """Returns the call, the attempt that met the fault at the leader, and the time before both.
+    Checks get no response from then on, so that a dropped hint can't come back."""
+    def meets_the_fault():
+        routes.faults.clear()
+        routes.await_hint()
+        routes.faults = {(routes.leader, "change"): fault,
+                         (routes.leader, "check"): routes.leader.hang}
+        began, call = time.monotonic(), start_call()
+        wait_for(lambda: call.is_over or first_attempts_at(routes.leader, routes, began),
+                 "the acquire is sent", 60, 0.002)
+        if attempts := first_attempts_at(routes.leader, routes, began):
+            return call, attempts[0], began
+        return call.release().ok() and None
+    return wait_for(meets_the_fault, "an attempt is hinted", 60)
+
+
+@pytest.mark.parametrize("fault", ["lost", "unavailable", "foreign", "overdue", "abandoned"])
+def test_one_bad_attempt_drops_the_hint(routes, stray, api, name, fault):
+    client = routes.start()
+    rule = {"lost": lambda forward: forward() and None, "unavailable": lambda _: UNAVAILABLE,
+            "foreign": lambda forward: forward(stray.endpoints)}.get(fault, routes.leader.hang)
+    call, attempt, began = hinted_attempt(
+        routes, rule, lambda: client.lock(name + "/2", ttl=TTL_MS, capacity=2))
+    if fault == "abandoned":
+        call.cancel()
+        assert call.reply().kind in ("cancelled", "ok")  # the retry may have been faster
+    else:
+        assert [call.token] == [each["token"] for each in holders(api, name + "/2")]
+        assert attempt in routes.follower.changes  # equal but for waitMs
+    for _ in range(3):
+        routes.pair()
+    assert first_attempts_at(routes.leader, routes, began) == [attempt]
+
+
+def test_a_hinted_attempt_is_overdue_sooner_than_others_and_the_hint_returns(routes, name):
+    """Others are overdue after 1.1 s, which is longer than a follower needs for a failover."""
+    client = routes.start()
+
+    def is_retried_soon():
+        call, attempt, began = hinted_attempt(routes, routes.leader.hang,
+                                              lambda: client.lock(name, ttl=TTL_MS))
+        call.ok()
+        call.release().ok()
+        return any(each == attempt and each.arrived < began + 1 for each in routes.follower.changes)
+    wait_for(is_retried_soon, "a retry arrives within a second", 30)
+    routes.faults.clear()
+    routes.await_hint()
+
+
+def test_batches_go_to_the_leader_and_a_lost_one_drops_the_hint(routes, api, name):
+    busy = Busy(routes.start(), routes.leader, api, name + "/busy")
+    lost = []
+
+    def lose_batches(changes, forward):
+        if not changes[0].is_batched:
+            return forward()
+        routes.faults[routes.leader, "check"] = routes.leader.hang
+        lost.extend(changes)
+        return forward() and None
+
+    def loses_a_batch():
+        routes.leader.change_rule = None
+        busy.open_sessions()
+        routes.await_hint()
+        routes.leader.change_rule = lose_batches
+        busy.pairs()
+        return lost
+    wait_for(loses_a_batch, "a batch arrives at the leader", 60)
+    routes.leader.change_rule = None
+    assert all(each in routes.follower.changes for each in lost)
+    began = time.monotonic()
+    routes.pair()
+    assert not first_attempts_at(routes.leader, routes, began)
+
+
+def test_the_hint_follows_a_new_leader(routes, cell):
+    routes.start()
+    routes.await_hint()
+    (successor,) = (i for i, each in routes.gateways.items() if each is routes.other)
+    cell.change("leader", "transfer", successor)
+    routes.leader = routes.other
+    routes.await_hint()
+
+
+@pytest.mark.parametrize("fault", ["kill", "pause"])
+def test_locks_are_kept_and_changes_go_on_when_the_leader_fails(
+        fragile_cell, stack, start, name, fault):
+    cell, routes = fragile_cell, Routes(fragile_cell, stack, start, name)
+    grant = routes.start().hold(name + "/kept", ttl=8000)
+    routes.await_hint()
+    (failed,) = (i for i, each in routes.gateways.items() if each is routes.leader)
+    getattr(cell, fault)(failed)
+    routes.pair()
+    routes.leader = routes.gateways[cell.wait_leader(other_than=failed, timeout=60)]
+    routes.await_hint()
+
+    statuses = []
+    routes.faults[routes.first, "renew"] = lambda forward: (
+        statuses.append((answer := forward())[0]) or answer)
+    wait_for(lambda: 200 in statuses, "a renewal reaches the new leader")
+    assert grant.held() and not grant.lost.done()
+    assert Api(routes.leader.node).get("verify", name=name + "/kept", token=grant.token).ok()
+    grant.release().ok()
