@@ -165,7 +165,7 @@ def test_a_lightly_loaded_client_sends_no_batch_and_a_busy_one_does(busy):
     for _ in range(10):
         busy.pairs(3)
     assert not busy.gateway.batches
-    busy.gateway.change_rule = lambda changes, forward: forward()
+    busy.gateway.change_rule = lambda changes, forward: forward()  # whole batches are faster
     busy.open_sessions(100)
     wait_for(lambda: busy.pairs(100) or busy.gateway.batches, "it sends a batch", 60)
 
@@ -328,14 +328,18 @@ def test_nodes_of_the_previous_release_get_single_changes(start, name, stack):
     api = apis(old)[-1]
     gateway = stack.enter_context(Gateway(api.address))
     busy = Busy(start(gateway.address), gateway, api, name)
-    trap = busy.catch()
-    refusal, refused_at = trap.forward(), time.monotonic()
-    assert refusal[0] == 404
-    trap.respond(refusal)
-    trap.allow_retries()
-    for change, call in zip(trap.changes, trap.calls):
-        assert [call.token] == tokens_of(api, change)
-    check_pause(busy, refused_at)
+    statuses = []
+
+    def note_batches(changes, forward):
+        answer = forward()
+        if changes[0].is_batched:
+            statuses.append(answer[0])
+        return answer
+    gateway.change_rule = note_batches
+    wait_for(lambda: busy.pairs() or statuses, "it sends a batch", 60)
+    assert set(statuses) == {404}
+    check_pause(busy, gateway.batches[0][0].arrived)
+    assert len(api.get("locks", prefix=name).ok()["items"]) == 1  # the one that Busy holds
 
 
 def test_a_deadline_counts_from_when_the_batch_was_sent(busy):
