@@ -4,6 +4,7 @@ On a busy machine any attempt may be overdue, which rightly changes the route. A
 therefore waits for one undisturbed round, which a client with the wrong behaviour never has.
 """
 
+import functools
 import itertools
 import time
 
@@ -93,15 +94,19 @@ def fixture_routes(cell, stack, start, name):
 def test_changes_go_to_the_leader_and_renewals_stay_with_the_first_endpoint(routes, name, place):
     order = [routes.follower, routes.other]
     order.insert(place, routes.leader)
-    routes.start(*order).hold(name + "/renewed", ttl=4000)
+    routes.start(*order)
     routes.await_hint()
+    routes.client.hold(name + "/renewed", ttl=4000)
 
     def renews_at_the_first():
-        if routes.pair() != [routes.leader] * 2:
-            return False
-        since = len(routes.log)
-        return wait_for(lambda: routes.arrivals("renew", since), "a renewal")[0] is order[0]
-    wait_for(renews_at_the_first, routes.__repr__, 30)
+        """Twice, because the first renewal may be the retry of one that went elsewhere."""
+        began = len(routes.log)
+        for _ in range(2):
+            if routes.pair() != [routes.leader] * 2:
+                return False
+            wait_for(functools.partial(routes.arrivals, "renew", len(routes.log)), "a renewal")
+        return set(routes.arrivals("renew", began)) == {order[0]}
+    wait_for(renews_at_the_first, routes.__repr__, 60)
 
 
 def test_the_address_that_a_node_names_matches_the_endpoint_of_the_leader(start, routes, name):
@@ -199,7 +204,9 @@ def hinted_attempt(routes, fault, start_call):
                  "the acquire is sent", 60, 0.002)
         if attempts := first_attempts_at(routes.leader, routes, began):
             return call, attempts[0], began
-        return call.release().ok() and None
+        call.ok()
+        call.release().ok()
+        return None
     return wait_for(meets_the_fault, "an attempt is hinted", 60)
 
 
@@ -256,7 +263,9 @@ def test_batches_go_to_the_leader_and_a_lost_one_drops_the_hint(routes, api, nam
         return lost
     wait_for(loses_a_batch, "a batch arrives at the leader", 60)
     routes.leader.change_rule = None
-    assert all(each in routes.follower.changes for each in lost)
+    alone = [each for at in routes.gateways.values() for each in at.changes if not each.is_batched]
+    assert all(each in alone for each in lost)
+    routes.read()  # an overdue retry may have changed the preferred endpoint
     began = time.monotonic()
     routes.pair()
     assert not first_attempts_at(routes.leader, routes, began)
