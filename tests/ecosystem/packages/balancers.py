@@ -30,7 +30,8 @@ def unpacked(program):
 
 @contextlib.contextmanager
 def balancer(kind, cell, directory):
-    """Gives its address. `kind` is haproxy, nginx, or plain_nginx with nginx's own defaults."""
+    """Gives its address. `kind` is haproxy, nginx, or plain_nginx with nginx's own defaults.
+    nginx logs the batches of changes in KIND.conf.batches."""
     host, port = own_address(), next(_ports)
     file = directory / f"{kind}.conf"
     if kind == "haproxy":
@@ -45,7 +46,8 @@ def balancer(kind, cell, directory):
                         for use in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
         file.write_text(f"daemon off; master_process off; pid {file}.pid; "
                         "worker_rlimit_nofile 16000; events { worker_connections 8000; } "
-                        f"http {{ access_log off; {paths} {settings} }}")
+                        "http { map $uri $is_batch { /v1/batch 1; } "
+                        f"access_log {file}.batches combined if=$is_batch; {paths} {settings} }}")
         command = [unpacked("nginx"), "-e", f"{file}.log", "-c", file]
 
     def listens():

@@ -1,5 +1,6 @@
 """All three packages, directly and behind each balancer, while nodes stop, die and restart. Holders
 must keep their locks. Contenders fight for one lock meanwhile, and torture's checker judges them.
+Each client also takes and releases locks in bursts, so that it has batches in flight.
 """
 
 import concurrent.futures
@@ -52,6 +53,17 @@ def contend(client, recorder, stopping):
         recorder.unknown("release", last_held, reply.kind, token=call.token, **what)
 
 
+def take_in_bursts(client, who, stopping):
+    while not stopping.wait(0.5):
+        with client.together():
+            calls = [client.lock(f"{who}/burst/{n}") for n in range(12)]
+        assert all(call.token and call.held() for call in calls), who
+        with client.together():
+            releases = [call.release() for call in calls]
+        for release in releases:
+            assert release.reply().kind != "lost", (who, release.reply())
+
+
 def outages(cell):
     for role in "follower", "leader":
         leader = cell.wait_leader()
@@ -99,9 +111,11 @@ def test_no_healthy_holder_loses_its_lock(commands, stack, tmp_path, kinds, outa
         grants |= {name: call for name, call in calls.items() if call.token}
 
     written, stopping = io.StringIO(), threading.Event()
-    with concurrent.futures.ThreadPoolExecutor(len(clients)) as pool:
+    with concurrent.futures.ThreadPoolExecutor(2 * len(clients)) as pool:
         contenders = [pool.submit(contend, client, Recorder(who, written), stopping)
                       for who, client in clients.items()]
+        contenders += [pool.submit(take_in_bursts, client, who, stopping)
+                       for who, client in clients.items()]
         try:
             for outage in itertools.islice(outages(cell), outage_count):
                 lost = [name for name, grant in grants.items() if grant.lost.done()]
@@ -111,6 +125,7 @@ def test_no_healthy_holder_loses_its_lock(commands, stack, tmp_path, kinds, outa
             stopping.set()
     for contender in contenders:
         contender.result()
+    assert (tmp_path / f"{kinds[0]}.conf.batches").read_text(), "no batch passed through nginx"
 
     api = apis(cell)[0]
     for name, grant in grants.items():
