@@ -67,6 +67,8 @@ type answer struct {
 	sent    time.Duration // when the try began that got this answer
 	origin  string        // the ID of the responding node's cell, or empty if that is unknown
 	foreign error         // set in a batch's result that comes from another cell
+
+	namedLeader string // the address in the Holdfast-Leader header, which only a follower sends
 }
 
 func (a *answer) deadline() time.Duration {

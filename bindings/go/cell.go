@@ -26,6 +26,8 @@ type cell struct {
 	openings    chan struct{}
 	starts      chan struct{}
 	pool        pool // for all requests but the renewer's
+	hint        leaderHint
+	batcher     *batcher
 	budget      retryBudget
 	descriptors descriptors
 	renewer     *renewer
@@ -50,6 +52,9 @@ type request struct {
 	givesUp      bool                // when every address refuses TLS
 	// Only for a request that opens a session. It gets the answers that don't count.
 	unused func(*answer)
+	// Only for the first request of an acquire or a release. Its first attempt may be sent to the
+	// leader, and may be part of a batch.
+	session string
 
 	acceptsAnyCell bool // the Holdfast-Cell header isn't checked
 	needsOrigin    bool // if that header is missing, the address is asked for its cell
@@ -81,7 +86,8 @@ func newCell(config Config) (*cell, error) {
 	}
 	c := &cell{openings: make(chan struct{}, maxOpenings), starts: make(chan struct{}, maxStarts),
 		log: newLogger(config), owner: thisProcess(), named: named}
-	c.pool = pool{credentials: credentials, checkID: c.checkID}
+	c.pool = pool{credentials: credentials, checkID: c.checkID, hint: &c.hint}
+	c.hint.cell, c.batcher = c, newBatcher(c)
 	c.renewer = newRenewer(c, credentials)
 	hasTLS := credentials.current() != nil
 	for _, text := range addresses {
@@ -165,10 +171,12 @@ func (c *cell) noteAnswer(t target, hasRenewed bool) {
 func (c *cell) noteOverdue(p *pool, t target, sent time.Duration) {
 	c.budget.noteOverdue(sent)
 	p.noteOverdue(sent)
+	c.hint.drop(t)
 	c.moveOnFrom(t, sent)
 }
 
 func (c *cell) noteFailure(p *pool, t target, err error, movesOn bool) {
+	c.hint.drop(t)
 	if isForeign(err) || c.mayBeStranger(err) {
 		p.closeIdle() // a balancer may give a new connection to another node
 	}

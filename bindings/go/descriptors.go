@@ -74,6 +74,12 @@ func (d *descriptors) giveWay(until time.Duration) {
 	}
 }
 
+func (d *descriptors) isShort() bool {
+	d.mutex.Lock()
+	defer d.mutex.Unlock()
+	return now() < d.shortUntil
+}
+
 func (d *descriptors) isGivingWay() bool {
 	d.mutex.Lock()
 	defer d.mutex.Unlock()

@@ -121,6 +121,18 @@ func (e *endpoint) targets(ctx context.Context, all []target) []target {
 	return all
 }
 
+// isCurrent is false once the endpoint's name no longer resolves to the address.
+func (t target) isCurrent() bool {
+	t.mutex.Lock()
+	defer t.mutex.Unlock()
+	for _, address := range t.addresses {
+		if address == t.address {
+			return true
+		}
+	}
+	return false
+}
+
 func (e *endpoint) resolve(ctx context.Context) {
 	addresses, err := net.DefaultResolver.LookupHost(ctx, e.url.Hostname())
 	sort.Strings(addresses)

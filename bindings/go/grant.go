@@ -115,7 +115,9 @@ func (g *Grant) sendRelease() error {
 	var err error
 	if s.lease.minHold > 0 {
 		// Only the end of its lease leaves a lock in its minimum hold. The renewal finds a loss.
-		_, err = s.lease.post(ctx, "/renew", fields{}, 0)
+		r := s.lease.request("/renew", fields{})
+		r.check = checkRenewal
+		_, err = s.lease.post(ctx, r)
 		if err == nil {
 			s.lease.end(ErrClosed)
 			err = s.delete(ctx)

@@ -193,16 +193,13 @@ func (l *lease) knownTokens() (known []uint64) {
 	return known
 }
 
+func (l *lease) request(route string, body any) request {
+	return request{method: http.MethodPost, path: sessionPath(l.id) + route, body: body, ttl: l.ttl}
+}
+
 // post sends a request, which also renews the lease. "queued" is an answer, not an error.
-func (l *lease) post(
-	ctx context.Context, route string, body any, wait time.Duration,
-) (*answer, error) {
+func (l *lease) post(ctx context.Context, r request) (*answer, error) {
 	known := l.knownTokens()
-	r := request{method: http.MethodPost, path: sessionPath(l.id) + route, body: body,
-		ttl: l.ttl, wait: wait}
-	if route == "/renew" {
-		r.check = checkRenewal
-	}
 	got, err := l.cell.ask(ctx, l.ctx, r)
 	if err == nil {
 		return got, l.apply(known, got)

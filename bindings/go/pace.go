@@ -79,6 +79,16 @@ func (b *retryBudget) noteAnswer(isTimely bool) {
 	}
 }
 
+// noteHintedAnswer leaves answeredAt alone. Otherwise the leader's responses would keep callers
+// with short deadlines from ever moving on from an unresponsive preferred target.
+func (b *retryBudget) noteHintedAnswer(isTimely bool) {
+	b.mutex.Lock()
+	defer b.mutex.Unlock()
+	if b.silent = false; isTimely {
+		b.fullAt -= retryEvery
+	}
+}
+
 // noteOverdue is true if no answer at all has come since the try was sent.
 func (b *retryBudget) noteOverdue(sent time.Duration) bool {
 	b.mutex.Lock()

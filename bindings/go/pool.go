@@ -28,6 +28,7 @@ var header = http.Header{"Content-Type": {"application/json"}}
 type pool struct {
 	credentials *credentials
 	checkID     func(cellID string) error
+	hint        *leaderHint
 	answeredAt  atomic.Int64
 
 	mutex sync.Mutex
@@ -41,6 +42,19 @@ type connection struct {
 	to  target
 	url string
 	tls *tls.Config
+}
+
+// encoded is the body of a request that is already JSON.
+type encoded []byte
+
+// response is an HTTP response whose body hasn't been interpreted yet.
+type response struct {
+	status      int
+	body        []byte
+	sent        time.Duration
+	origin      string // from the Holdfast-Cell header
+	wrongCell   error  // the result of checking it
+	namedLeader string // from the Holdfast-Leader header
 }
 
 // answerError is the failure of a try that has reached an HTTP server.
@@ -58,27 +72,48 @@ func isHungUp(ctx context.Context) bool { return ctx.Err() == context.Canceled }
 
 // try sends a request once. An answer that fails the request's check comes with an error.
 func (p *pool) try(ctx context.Context, t target, r request) (*answer, error) {
+	got, err := p.fetch(ctx, t, r)
+	if err != nil {
+		return nil, err
+	}
+	return p.read(t, r, got)
+}
+
+// fetch is the first half of try. It fails only if no response arrives.
+func (p *pool) fetch(ctx context.Context, t target, r request) (response, error) {
 	sent := now()
-	response, text, err := p.exchange(ctx, t, r)
+	head, text, err := p.exchange(ctx, t, r)
 	if err != nil && ctx.Err() != nil { // it must not look like the end of the caller's context
-		return nil, fmt.Errorf("%s: no answer", t.url.Host)
+		return response{}, fmt.Errorf("%s: no answer", t.url.Host)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", t.url.Host, err)
+		return response{}, fmt.Errorf("%s: %w", t.url.Host, err)
 	}
-	var wrongCell error
-	origin := cellInHeader(response.Header)
-	if origin != "" && !r.acceptsAnyCell {
-		wrongCell = p.checkID(origin)
+	got := response{status: head.StatusCode, body: text, sent: sent,
+		origin: cellInHeader(head.Header), namedLeader: head.Header.Get("Holdfast-Leader")}
+	if got.origin != "" {
+		got.wrongCell = p.checkID(got.origin)
 	}
-	got, err := readAnswer(r, response.StatusCode, text, wrongCell)
+	if got.namedLeader != "" && got.wrongCell == nil {
+		p.hint.noteLeader(t, got.namedLeader)
+	}
+	return got, nil
+}
+
+// read is the second half of try. It also reads each result of a batch.
+func (p *pool) read(t target, r request, from response) (*answer, error) {
+	if r.acceptsAnyCell {
+		from.wrongCell = nil
+	}
+	got, err := readAnswer(r, from.status, from.body, from.wrongCell)
 	if err == nil {
-		if got.sent, got.origin = sent, origin; r.check != nil {
+		got.sent, got.origin, got.namedLeader = from.sent, from.origin, from.namedLeader
+		if r.check != nil {
 			err = r.check(got)
 		}
 	}
 	if err != nil {
-		return got, &answerError{t.url.Host, response.StatusCode, err}
+		return got, &answerError{t.url.Host, from.status, err}
 	}
 	p.answeredAt.Store(int64(now()))
 	return got, nil
@@ -93,8 +128,8 @@ func cellInHeader(h http.Header) string {
 }
 
 func (p *pool) exchange(ctx context.Context, t target, r request) (*http.Response, []byte, error) {
-	var text []byte
-	if r.body != nil {
+	text, isEncoded := r.body.(encoded)
+	if r.body != nil && !isEncoded {
 		text, _ = json.Marshal(r.body) // it has only strings, numbers and lists
 	}
 	conn := p.take(t)

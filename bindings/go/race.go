@@ -23,12 +23,16 @@ type race struct {
 	last     target
 	current  *raceTry // the last try, until it fails or is overdue
 	nextAt   time.Duration
+
+	mayBatch, mayUseHint bool // for the next attempt
 }
 
 type raceTry struct {
 	target
 	sent, wait, overdueAt time.Duration
 	hangUp                context.CancelFunc
+	isFirst               bool // of a change, so the batcher counts it
+	isHinted              bool // its outcome must not change the preferred target
 }
 
 type outcome struct {
@@ -42,6 +46,7 @@ type outcome struct {
 func (c *cell) race(ctx, other context.Context, asked request) (*answer, error) {
 	r := &race{request: asked, cell: c, over: make(chan struct{}), outcomes: make(chan outcome),
 		failures: map[target]error{}, underWay: map[*raceTry]bool{}}
+	r.mayBatch, r.mayUseHint = r.session != "", r.session != ""
 	defer close(r.over)
 	defer r.leaveOrphans()
 	for ctx.Err() == nil && other.Err() == nil {
@@ -62,8 +67,7 @@ func (c *cell) race(ctx, other context.Context, asked request) (*answer, error) 
 				c.pool.closeIdle()
 			}
 			if delete(r.underWay, got.try); got.err == nil {
-				c.budget.noteAnswer(got.try == r.current)
-				c.noteAnswer(got.try.target, got.answer.ValidForMs > 0)
+				r.noteAnswer(got)
 				return got.answer, nil
 			}
 			r.noteFailure(got)
@@ -72,10 +76,8 @@ func (c *cell) race(ctx, other context.Context, asked request) (*answer, error) 
 			}
 		}
 	}
-	// Else calls with short deadlines would all begin and end at the same silent node.
-	t := r.current
-	if t != nil && now() > t.sent+t.wait+shortestSilence && c.budget.noteOverdue(t.sent) {
-		c.noteOverdue(&c.pool, t.target, t.sent)
+	if r.current != nil {
+		r.noteAbandoned(r.current)
 	}
 	if ctx.Err() == nil {
 		ctx = other
@@ -97,23 +99,41 @@ func (r *race) doubts(refusal *Error) bool {
 func (r *race) tryNext() {
 	c := r.cell
 	if r.current != nil {
-		c.noteOverdue(&c.pool, r.current.target, r.current.sent)
+		r.noteOverdue(r.current)
 		r.current = nil
 	}
 	if c.descriptors.isGivingWay() || !c.budget.take(r.count == 0) {
 		r.nextAt = now() + jitter(beat(r.ttl))
 		return
 	}
-	t, patience := &raceTry{target: c.choose(r.last), sent: now(), wait: r.wait}, beat(r.ttl)
+	t := r.newTry()
+	r.current, r.nextAt, r.underWay[t] = t, t.overdueAt, true
+	if t.isFirst && c.batcher.admit(r, t) {
+		return
+	}
+	var ctx context.Context
+	ctx, t.hangUp = context.WithTimeout(c.ctx, tryWithin)
+	go r.send(ctx, t)
+}
+
+// newTry chooses the target of the next attempt, and the time when it is overdue.
+func (r *race) newTry() *raceTry {
+	t := &raceTry{target: r.cell.choose(r.last), sent: now(), wait: r.wait, isFirst: r.mayBatch}
+	patience := beat(r.ttl)
 	if r.count > 0 {
 		t.wait, patience = shorter(r.wait, shortWait), jitter(patience)
 	}
+	if r.mayUseHint {
+		if leader, most := r.cell.hint.current(); leader != (target{}) && leader != t.target {
+			t.target, t.isHinted, patience = leader, true, shorter(patience, most)
+		}
+	}
+	if !t.isHinted { // after a hinted attempt, the race begins as it would without a hint
+		r.count, r.last = r.count+1, t.target
+	}
+	r.mayBatch, r.mayUseHint = false, false
 	t.overdueAt = t.sent + t.wait + patience
-	var ctx context.Context
-	ctx, t.hangUp = context.WithTimeout(c.ctx, tryWithin)
-	r.count, r.last, r.current, r.nextAt = r.count+1, t.target, t, t.overdueAt
-	r.underWay[t] = true
-	go r.send(ctx, t)
+	return t
 }
 
 func (r *race) send(ctx context.Context, t *raceTry) {
@@ -132,24 +152,67 @@ func (r *race) send(ctx context.Context, t *raceTry) {
 		}
 	}
 	leave()
+	r.deliver(outcome{t, got, err, isHungUp(ctx)})
+}
+
+// deliver passes an attempt's outcome to the goroutine that runs the race.
+func (r *race) deliver(got outcome) {
+	if got.try.isFirst {
+		r.cell.batcher.noteOutcome()
+	}
 	counts := false
 	select {
-	case r.outcomes <- outcome{t, got, err, isHungUp(ctx)}:
-		counts = err == nil
+	case r.outcomes <- got:
+		counts = got.err == nil
 	case <-r.over:
 	}
-	if !counts && got != nil && r.unused != nil {
-		r.unused(got)
+	if !counts && got.answer != nil && r.unused != nil {
+		r.unused(got.answer)
+	}
+}
+
+func (r *race) noteAnswer(got outcome) {
+	c, t := r.cell, got.try
+	if t.isHinted {
+		c.budget.noteHintedAnswer(t == r.current)
+	} else {
+		c.budget.noteAnswer(t == r.current)
+	}
+	c.noteAnswer(t.target, got.answer.ValidForMs > 0 && !t.isHinted)
+}
+
+func (r *race) noteOverdue(t *raceTry) {
+	if c := r.cell; t.isHinted {
+		c.hint.drop(t.target)
+		c.pool.noteOverdue(t.sent)
+	} else {
+		c.noteOverdue(&c.pool, t.target, t.sent)
+	}
+}
+
+// noteAbandoned keeps calls with short deadlines from all failing at the same unresponsive node.
+func (r *race) noteAbandoned(t *raceTry) {
+	if c := r.cell; t.isHinted {
+		c.hint.drop(t.target)
+	} else if now() > t.sent+t.wait+shortestSilence && c.budget.noteOverdue(t.sent) {
+		c.noteOverdue(&c.pool, t.target, t.sent)
 	}
 }
 
 func (r *race) noteFailure(got outcome) {
-	if !got.hungUp {
-		r.failures[got.try.target] = got.err
-		r.cell.noteFailure(&r.cell.pool, got.try.target, got.err, got.try == r.current)
+	t, isRefusedBatch := got.try, got.err == errBatchRefused
+	if !got.hungUp && !isRefusedBatch {
+		r.failures[t.target] = got.err
+		r.cell.noteFailure(&r.cell.pool, t.target, got.err, t == r.current && !t.isHinted)
 	}
-	if got.try == r.current {
-		r.current, r.nextAt = nil, now()+pause(r.count-1, r.ttl)
+	if t != r.current {
+		return
+	}
+	r.current, r.nextAt = nil, now()
+	if isRefusedBatch { // it says nothing about the change or the node, so the race begins again
+		r.count, r.last, r.mayUseHint = 0, target{}, true
+	} else if !t.isHinted {
+		r.nextAt += pause(r.count-1, r.ttl)
 	}
 }
 

@@ -52,7 +52,7 @@ type entry struct {
 }
 
 func newRenewer(c *cell, credentials *credentials) *renewer {
-	r := &renewer{cell: c, pool: pool{credentials: credentials, checkID: c.checkID},
+	r := &renewer{cell: c, pool: pool{credentials: credentials, checkID: c.checkID, hint: &c.hint},
 		tries: map[*renewal]bool{}, routes: map[target]route{}}
 	r.timer = time.AfterFunc(time.Hour, r.scan)
 	r.timer.Stop()

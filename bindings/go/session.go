@@ -107,8 +107,10 @@ func (s *Session) acquire(ctx context.Context, asked *change) ([]hold, error) {
 	asked.Seq = s.seq.Add(1)
 	d := &s.lease.cell.descriptors
 	defer d.enter(&d.waiters, s)()
-	for wait := shortWait; ; wait = d.nextWait(ctx, s, shorter(s.lease.ttl/3, longestWait)) {
-		got, err := s.lease.post(ctx, "/acquire", asked, wait)
+	r := s.lease.request("/acquire", asked)
+	r.session, r.wait = s.lease.id, shortWait
+	for {
+		got, err := s.lease.post(ctx, r)
 		if err != nil {
 			return nil, err
 		}
@@ -116,13 +118,16 @@ func (s *Session) acquire(ctx context.Context, asked *change) ([]hold, error) {
 			s.lease.setHeld(got.Granted, true)
 			return got.Granted, nil
 		}
+		r.session, r.wait = "", d.nextWait(ctx, s, shorter(s.lease.ttl/3, longestWait))
 	}
 }
 
 func (s *Session) release(ctx context.Context, holds []hold) error {
 	s.lease.setHeld(holds, false)
 	for _, h := range holds {
-		if _, err := s.lease.post(ctx, "/release", s.releaseBody(h), 0); err != nil {
+		r := s.lease.request("/release", s.releaseBody(h))
+		r.session = s.lease.id
+		if _, err := s.lease.post(ctx, r); err != nil {
 			return err
 		}
 	}
@@ -137,9 +142,7 @@ func (s *Session) releaseBody(h hold) *change {
 // It also works after the lease's deadline.
 func (s *Session) withdraw(ctx context.Context) error {
 	l := s.lease
-	r := request{method: http.MethodPost, path: sessionPath(l.id) + "/cancel", ttl: l.ttl,
-		body: &change{Seq: s.seq.Add(1)}}
-	got, err := l.cell.ask(ctx, ctx, r)
+	got, err := l.cell.ask(ctx, ctx, l.request("/cancel", &change{Seq: s.seq.Add(1)}))
 	if err != nil {
 		return err
 	}
@@ -150,8 +153,7 @@ func (s *Session) withdraw(ctx context.Context) error {
 		if l.knows(h.Token) {
 			continue
 		}
-		r.path, r.body = sessionPath(l.id)+"/release", s.releaseBody(h)
-		released, err := l.cell.ask(ctx, ctx, r)
+		released, err := l.cell.ask(ctx, ctx, l.request("/release", s.releaseBody(h)))
 		if err != nil {
 			return err
 		}

@@ -47,6 +47,13 @@ func (c *cell) mayBeStranger(err error) bool {
 		(refusal.Code == "unknownHost" || refusal.Code == "unauthenticated"))
 }
 
+// confirmedID is empty until a survey has confirmed the client's cell.
+func (c *cell) confirmedID() string {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	return c.id
+}
+
 // checkID fails for another cell than the client's own.
 func (c *cell) checkID(id string) error {
 	c.mutex.Lock()

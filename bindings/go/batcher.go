@@ -1,0 +1,193 @@
+package holdfast
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"path"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	changesPath = "/v1/batch"
+	// While fewer first attempts than this are in flight, each is sent alone.
+	batchFrom       = 4
+	maxChanges      = 64
+	maxChangesBytes = 64 << 10
+)
+
+// errBatchRefused tells a race to send its change alone. No caller sees it.
+var errBatchRefused = errors.New("the address doesn't accept batches")
+
+// batcher combines the first attempts of concurrent changes into one request. It only carries
+// them: each change keeps its own race, which decides when the attempt is overdue, and retries it.
+type batcher struct {
+	cell     *cell
+	inFlight atomic.Int32 // first attempts without an outcome, whether alone or in a batch
+
+	mutex        sync.Mutex
+	pending      map[target]*batch
+	refusedUntil map[target]time.Duration
+}
+
+// batch is one request to /v1/batch. It is immutable once it is no longer pending.
+type batch struct {
+	members []member
+	items   []byte // the JSON of the members' changes, separated by commas
+	ctx     context.Context
+	cancel  context.CancelFunc
+	wanted  atomic.Int32 // by this many members
+}
+
+type member struct {
+	race *race
+	try  *raceTry
+}
+
+func newBatcher(c *cell) *batcher {
+	return &batcher{cell: c, pending: map[target]*batch{}, refusedUntil: map[target]time.Duration{}}
+}
+
+// admit counts a first attempt as in flight, until noteOutcome. It returns true if a batch will
+// carry the attempt, and false if the race must send it alone.
+func (b *batcher) admit(r *race, t *raceTry) bool {
+	if b.inFlight.Add(1) <= batchFrom {
+		return false
+	}
+	item := batchItem(r.request)
+	b.mutex.Lock()
+	defer b.mutex.Unlock()
+	next := b.pending[t.target]
+	if len(item) > maxChangesBytes || t.sent < b.refusedUntil[t.target] ||
+		next != nil && next.has(r.session) {
+		return false
+	}
+	if next == nil || len(next.members) == maxChanges || len(next.items)+len(item) > maxChangesBytes {
+		next = &batch{}
+		next.ctx, next.cancel = context.WithTimeout(b.cell.ctx, tryWithin)
+		b.pending[t.target] = next
+		go b.send(t.target, next)
+	}
+	next.add(member{r, t}, item)
+	return true
+}
+
+func (b *batcher) noteOutcome() { b.inFlight.Add(-1) }
+
+func batchItem(r request) []byte {
+	item := struct {
+		Session string `json:"session"`
+		Acquire any    `json:"acquire,omitempty"`
+		Release any    `json:"release,omitempty"`
+	}{Session: r.session}
+	if path.Base(r.path) == "acquire" {
+		item.Acquire = r.body
+	} else {
+		item.Release = r.body
+	}
+	text, _ := json.Marshal(&item) // it has only strings, numbers and lists
+	return text
+}
+
+// has is true only if a retry has overtaken a pending first attempt. The cell would reject the
+// session's next change in the same batch.
+func (b *batch) has(session string) bool {
+	for _, m := range b.members {
+		if m.race.session == session {
+			return true
+		}
+	}
+	return false
+}
+
+func (b *batch) add(m member, item []byte) {
+	if len(b.members) > 0 {
+		b.items = append(b.items, ',')
+	}
+	b.members, b.items = append(b.members, m), append(b.items, item...)
+	b.wanted.Add(1)
+	m.try.hangUp = func() { // one member must not cancel the request for the others
+		if b.wanted.Add(-1) == 0 {
+			b.cancel()
+		}
+	}
+}
+
+// send waits for no timer and for no response, but only for the goroutines that are ready to run.
+// Those that one response has woken thus share the next request.
+func (b *batcher) send(to target, full *batch) {
+	defer full.cancel()
+	runtime.Gosched()
+	b.mutex.Lock()
+	if b.pending[to] == full {
+		delete(b.pending, to)
+	}
+	b.mutex.Unlock()
+
+	if only := full.members[0]; len(full.members) == 1 {
+		only.race.send(full.ctx, only.try)
+		return
+	}
+	for i, got := range b.exchange(to, full) {
+		full.members[i].race.deliver(got)
+	}
+}
+
+// exchange sends a batch, and returns the outcome of each member.
+func (b *batcher) exchange(to target, full *batch) []outcome {
+	c := b.cell
+	whole := &raceTry{target: to, overdueAt: full.members[0].try.overdueAt, hangUp: full.cancel}
+	body := encoded(`{"changes":[` + string(full.items) + `]}`)
+	leave := c.descriptors.enter(&c.descriptors.tries, whole)
+	got, err := c.pool.fetch(full.ctx, to,
+		request{method: http.MethodPost, path: changesPath, body: body})
+	leave()
+
+	var results []response
+	if err == nil {
+		results, err = splitResults(got, len(full.members))
+	}
+	if err == errBatchRefused {
+		b.mutex.Lock()
+		b.refusedUntil[to] = now() + probeEvery
+		b.mutex.Unlock()
+	}
+	outcomes := make([]outcome, len(full.members))
+	for i, m := range full.members {
+		outcomes[i] = outcome{try: m.try, err: err, hungUp: isHungUp(full.ctx)}
+		if err == nil {
+			outcomes[i].answer, outcomes[i].err = c.pool.read(to, m.race.request, results[i])
+		}
+	}
+	return outcomes
+}
+
+// splitResults returns, for each change, the response that it would have received alone.
+func splitResults(whole response, changes int) ([]response, error) {
+	var body struct {
+		Error   *Error
+		Results []struct {
+			Status int
+			Body   json.RawMessage
+		}
+	}
+	isValid := json.Unmarshal(whole.body, &body) == nil
+	hasResults := isValid && whole.status == http.StatusOK && len(body.Results) == changes
+	isUnavailable := isValid && whole.status == http.StatusServiceUnavailable &&
+		body.Error != nil && body.Error.Code == "unavailable"
+	if !hasResults && !isUnavailable && whole.wrongCell == nil {
+		// Also for a proxy's own 503, which is how haproxy rejects a path that it doesn't route.
+		return nil, errBatchRefused
+	}
+	results := make([]response, changes)
+	for i := range results {
+		if results[i] = whole; hasResults {
+			results[i].status, results[i].body = body.Results[i].Status, body.Results[i].Body
+		}
+	}
+	return results, nil
+}

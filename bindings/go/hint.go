@@ -1,0 +1,111 @@
+package holdfast
+
+import (
+	"context"
+	"net"
+	"strings"
+	"sync"
+	"time"
+)
+
+const (
+	// A follower notices a frozen leader after about 650 ms, and the client must not take longer.
+	hintPatience      = 250 * time.Millisecond
+	firstCheckPause   = time.Second
+	longestCheckPause = 30 * time.Second
+)
+
+// leaderHint knows which of the client's targets is the leader, so that the first attempt of a
+// change needn't pass through a follower. It is separate from the preferred target, which routes
+// the renewals and all retries, so a wrong hint costs a change at most one attempt.
+type leaderHint struct {
+	cell *cell
+
+	mutex      sync.Mutex
+	target     target        // zero while there is no hint
+	patience   time.Duration // of an attempt that is sent there
+	isChecking bool
+	pausedAt   time.Duration // by the last drop or failed check
+	failed     target        // of the last check, unless it succeeded
+	backoff    time.Duration // the pause before that target is checked again
+}
+
+// current returns a zero target if there is no hint.
+func (h *leaderHint) current() (_ target, patience time.Duration) {
+	h.mutex.Lock()
+	defer h.mutex.Unlock()
+	if h.target != (target{}) && !h.target.isCurrent() {
+		h.dropLocked(h.target)
+	}
+	return h.target, h.patience
+}
+
+// drop forgets the hint if it is t.
+func (h *leaderHint) drop(t target) {
+	h.mutex.Lock()
+	defer h.mutex.Unlock()
+	h.dropLocked(t)
+}
+
+func (h *leaderHint) dropLocked(t target) {
+	if h.target == t {
+		h.target, h.pausedAt = target{}, now()
+	}
+}
+
+// noteLeader takes the Holdfast-Leader header of a response from the client's own cell.
+func (h *leaderHint) noteLeader(from target, address string) {
+	h.drop(from) // the leader itself names no leader
+	named, isConfigured := h.findTarget(address)
+	cellID := h.cell.confirmedID()
+	if !isConfigured || cellID == "" || h.cell.descriptors.isShort() {
+		return
+	}
+	h.mutex.Lock()
+	defer h.mutex.Unlock()
+	pause := firstCheckPause
+	if named == h.failed {
+		pause = h.backoff
+	}
+	if named != h.target && !h.isChecking && now() >= h.pausedAt+pause {
+		h.isChecking = true
+		go h.check(named, cellID)
+	}
+}
+
+// findTarget looks only among the endpoints: a response must not make the client connect to an
+// address that the user didn't configure.
+func (h *leaderHint) findTarget(address string) (target, bool) {
+	host, port, err := net.SplitHostPort(address)
+	if err != nil {
+		return target{}, false
+	}
+	for _, t := range h.cell.targets(make([]target, 0, 8)) {
+		if t.socket == "" && t.port == port &&
+			(strings.EqualFold(t.address, host) || strings.EqualFold(t.url.Hostname(), host)) {
+			return t, true
+		}
+	}
+	return target{}, false
+}
+
+// check makes t the hint if the client's own cell responds there, and names no other leader. It
+// leaves a connection in the pool for the first change.
+func (h *leaderHint) check(t target, cellID string) {
+	ctx, cancel := context.WithTimeout(h.cell.ctx, surveyWithin)
+	defer cancel()
+	began := now()
+	got, err := h.cell.pool.try(ctx, t, statusRequest)
+
+	h.mutex.Lock()
+	defer h.mutex.Unlock()
+	h.isChecking = false
+	switch {
+	case err == nil && got.Cell == cellID && got.namedLeader == "":
+		h.target, h.patience, h.failed = t, hintPatience+now()-began, target{}
+	case t == h.failed:
+		h.pausedAt, h.backoff = now(), shorter(2*h.backoff, longestCheckPause)
+	default:
+		h.pausedAt, h.backoff, h.failed = now(), firstCheckPause, t
+	}
+}
