@@ -61,6 +61,9 @@ type request struct {
 	leavesNoOrphan bool // all attempts are cancelled when the request returns
 }
 
+// isPoll is true for the requests of an observer or a queued acquire that wait for news.
+func (r request) isPoll() bool { return r.wait > 0 && r.session == "" }
+
 // withWait returns the request for one attempt, which the node may keep open for that long.
 func (r request) withWait(wait time.Duration) request {
 	if r.method == http.MethodGet {

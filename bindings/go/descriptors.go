@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -24,6 +25,8 @@ type descriptors struct {
 	waiters    list.List // of *Session and *observer, the oldest first
 	shortUntil time.Duration
 	quietUntil time.Duration
+
+	starved atomic.Int32 // races that the polls make way for: see race.setStarved
 }
 
 func isOutOfDescriptors(err error) bool {

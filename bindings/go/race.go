@@ -25,6 +25,7 @@ type race struct {
 	nextAt   time.Duration
 
 	mayBatch, mayUseHint bool // for the next attempt
+	isStarved            bool
 }
 
 type raceTry struct {
@@ -49,6 +50,7 @@ func (c *cell) race(ctx, other context.Context, asked request) (*answer, error) 
 	r.mayBatch, r.mayUseHint = r.session != "", r.session != ""
 	defer close(r.over)
 	defer r.leaveOrphans()
+	defer r.setStarved(false)
 	for ctx.Err() == nil && other.Err() == nil {
 		if now() >= r.nextAt {
 			r.tryNext()
@@ -102,7 +104,7 @@ func (r *race) tryNext() {
 		r.noteOverdue(r.current)
 		r.current = nil
 	}
-	if c.descriptors.isGivingWay() || !c.budget.take(r.count == 0) {
+	if r.mustGiveWay() || !c.budget.take(r.count == 0) {
 		r.nextAt = now() + jitter(beat(r.ttl))
 		return
 	}
@@ -114,6 +116,24 @@ func (r *race) tryNext() {
 	var ctx context.Context
 	ctx, t.hangUp = context.WithTimeout(c.ctx, tryWithin)
 	go r.send(ctx, t)
+}
+
+// mustGiveWay is true while others need the file descriptors more. The few waiters that may poll
+// long during a shortage give way only to the renewer.
+func (r *race) mustGiveWay() bool {
+	d := &r.cell.descriptors
+	return d.isGivingWay() || r.isPoll() && r.wait <= shortWait && d.starved.Load() > 0
+}
+
+// setStarved records whether the last attempt lacked a file descriptor. Many polls would take each
+// one that comes free, and the retry budget too. They can wait, since a waiter keeps its place.
+func (r *race) setStarved(isStarved bool) {
+	if isStarved && !r.isStarved {
+		r.cell.descriptors.starved.Add(1)
+	} else if !isStarved && r.isStarved {
+		r.cell.descriptors.starved.Add(-1)
+	}
+	r.isStarved = isStarved
 }
 
 // newTry chooses the target of the next attempt, and the time when it is overdue.
@@ -201,6 +221,7 @@ func (r *race) noteAbandoned(t *raceTry) {
 
 func (r *race) noteFailure(got outcome) {
 	t, isRefusedBatch := got.try, got.err == errBatchRefused
+	r.setStarved(!r.isPoll() && (got.hungUp || isOutOfDescriptors(got.err)))
 	if !got.hungUp && !isRefusedBatch {
 		r.failures[t.target] = got.err
 		r.cell.noteFailure(&r.cell.pool, t.target, got.err, t == r.current && !t.isHinted)

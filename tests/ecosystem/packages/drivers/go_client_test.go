@@ -11,8 +11,12 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"os/exec"
+	"path"
 	"strings"
+	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -253,5 +257,50 @@ func TestALossToAForeignCellStillWrapsThatCellsError(t *testing.T) {
 				t.Fatalf("%v, after %d single renewals", err, singles.Load())
 			}
 		})
+	}
+}
+
+// The waiters' polls alone would occupy every descriptor, and each later call needs a session.
+func TestPollsLeaveDescriptorsForOpeningSessions(t *testing.T) {
+	const waiters = 600
+	ctx := begin(t)
+	if address := os.Getenv("CROWDED_CELL"); address != "" { // in the child process
+		must(0, syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: 48, Max: 48}))
+		c, failures := connect(t, address), make(chan error)
+		for i := 0; i < waiters; i++ {
+			go func() {
+				_, err := c.Lock(ctx, "taken", holdfast.WithTTL(time.Hour))
+				failures <- err
+			}()
+			time.Sleep(5 * time.Millisecond) // so that the first ones poll before the last arrive
+		}
+		t.Fatal(<-failures)
+	}
+
+	var opened, queued atomic.Int32
+	var isQueued sync.Map
+	ctx, stopChild := context.WithCancel(ctx)
+	defer stopChild()
+	child := exec.CommandContext(ctx, os.Args[0], "-test.run=^"+t.Name()+"$")
+	child.Env = append(os.Environ(), "CROWDED_CELL="+proxy(t, func(w http.ResponseWriter, r *http.Request) {
+		switch path.Base(r.URL.Path) {
+		case "sessions":
+			fmt.Fprintf(w, `{"session":"%s-%d","validForMs":3600000}`, otherCell, opened.Add(1))
+		case "renew":
+			fmt.Fprint(w, `{"results":[{"validForMs":3600000}]}`)
+		case "acquire":
+			if _, isPoll := isQueued.LoadOrStore(r.URL.Path, true); isPoll {
+				time.Sleep(700 * time.Millisecond)
+			} else if queued.Add(1) == waiters {
+				stopChild()
+			}
+			w.WriteHeader(http.StatusLocked)
+			fmt.Fprint(w, `{"error":{"code":"queued"},"validForMs":3600000}`)
+		default:
+			http.NotFound(w, r)
+		}
+	}))
+	if output, _ := child.CombinedOutput(); queued.Load() < waiters {
+		t.Fatalf("%d calls opened a session, and %d queued: %s", opened.Load(), queued.Load(), output)
 	}
 }
