@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"container/list"
 	"context"
 	"errors"
 	"sync"
@@ -21,6 +22,7 @@ type Client struct {
 	mutex sync.Mutex
 	idle  map[terms][]*Session // the most recently used one is last
 	held  map[*Session]bool
+	calls list.List // of context.CancelFunc: Close cancels the calls that are under way
 }
 
 // Connect checks the configuration. It sends nothing: the first lock does.
@@ -50,6 +52,9 @@ func (c *Client) TryLock(ctx context.Context, name string, opts ...Option) (*Gra
 func (c *Client) Close() error {
 	c.mutex.Lock()
 	c.cancel()
+	for call := c.calls.Front(); call != nil; call = call.Next() {
+		call.Value.(context.CancelFunc)()
+	}
 	for s := range c.held {
 		s.lease.end(because(ErrLost, ErrClosed))
 		c.discard(s, false)
@@ -86,7 +91,7 @@ func (c *Client) acquire(ctx context.Context, o *options, wait bool) (*Grant, er
 		return nil, ErrClosed
 	}
 	defer c.pending.Done()
-	ctx, cancel := untilEither(ctx, c.ctx)
+	ctx, cancel := c.untilClosed(ctx)
 	defer cancel()
 	for {
 		g, err := c.attempt(ctx, o, wait)
@@ -107,6 +112,23 @@ func (c *Client) enter() bool {
 	}
 	c.pending.Add(1)
 	return true
+}
+
+// untilClosed returns a child of ctx that Close cancels too. It needs no goroutine.
+func (c *Client) untilClosed(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	if c.ctx.Err() != nil {
+		cancel()
+	}
+	call := c.calls.PushBack(cancel)
+	return ctx, func() {
+		cancel()
+		c.mutex.Lock()
+		defer c.mutex.Unlock()
+		c.calls.Remove(call)
+	}
 }
 
 func (c *Client) attempt(ctx context.Context, o *options, wait bool) (*Grant, error) {

@@ -48,7 +48,7 @@ func (c *Client) read(ctx context.Context, name string, call func(context.Contex
 	if c.ctx.Err() != nil {
 		return ErrClosed
 	}
-	ctx, cancel := untilEither(ctx, c.ctx)
+	ctx, cancel := c.untilClosed(ctx)
 	defer cancel()
 	err := call(ctx)
 	if err != nil && c.ctx.Err() != nil {

@@ -86,7 +86,7 @@ func (d *descriptors) isShort() bool {
 func (d *descriptors) isGivingWay() bool {
 	d.mutex.Lock()
 	defer d.mutex.Unlock()
-	return now() < d.quietUntil
+	return d.quietUntil != 0 && now() < d.quietUntil
 }
 
 func (d *descriptors) stopGivingWay() {

@@ -255,16 +255,3 @@ func (l *lease) dropMissing(known []uint64, got *answer) {
 		}
 	}
 }
-
-// untilEither gives a child of ctx that also ends with other.
-func untilEither(ctx, other context.Context) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancel(ctx)
-	go func() {
-		select {
-		case <-other.Done():
-			cancel()
-		case <-ctx.Done():
-		}
-	}()
-	return ctx, cancel
-}

@@ -16,8 +16,8 @@ type race struct {
 	cell     *cell
 	over     chan struct{}
 	outcomes chan outcome
-	failures map[target]error
-	underWay map[*raceTry]bool
+	failures map[target]error // nil until the first one
+	tries    []*raceTry       // without an outcome
 	count    int
 	doubted  int
 	last     target
@@ -45,8 +45,7 @@ type outcome struct {
 
 // race returns the first answer, or fails when one of the two contexts ends.
 func (c *cell) race(ctx, other context.Context, asked request) (*answer, error) {
-	r := &race{request: asked, cell: c, over: make(chan struct{}), outcomes: make(chan outcome),
-		failures: map[target]error{}, underWay: map[*raceTry]bool{}}
+	r := &race{request: asked, cell: c, over: make(chan struct{}), outcomes: make(chan outcome)}
 	r.mayBatch, r.mayUseHint = r.session != "", r.session != ""
 	defer close(r.over)
 	defer r.leaveOrphans()
@@ -68,7 +67,7 @@ func (c *cell) race(ctx, other context.Context, asked request) (*answer, error) 
 				got.err = got.answer.Error
 				c.pool.closeIdle()
 			}
-			if delete(r.underWay, got.try); got.err == nil {
+			if r.remove(got.try); got.err == nil {
 				r.noteAnswer(got)
 				return got.answer, nil
 			}
@@ -109,7 +108,7 @@ func (r *race) tryNext() {
 		return
 	}
 	t := r.newTry()
-	r.current, r.nextAt, r.underWay[t] = t, t.overdueAt, true
+	r.current, r.nextAt, r.tries = t, t.overdueAt, append(r.tries, t)
 	if t.isFirst && c.batcher.admit(r, t) {
 		return
 	}
@@ -191,6 +190,15 @@ func (r *race) deliver(got outcome) {
 	}
 }
 
+func (r *race) remove(t *raceTry) {
+	for i, each := range r.tries {
+		if each == t {
+			r.tries = append(r.tries[:i], r.tries[i+1:]...)
+			return
+		}
+	}
+}
+
 func (r *race) noteAnswer(got outcome) {
 	c, t := r.cell, got.try
 	if t.isHinted {
@@ -223,6 +231,9 @@ func (r *race) noteFailure(got outcome) {
 	t, isRefusedBatch := got.try, got.err == errBatchRefused
 	r.setStarved(!r.isPoll() && (got.hungUp || isOutOfDescriptors(got.err)))
 	if !got.hungUp && !isRefusedBatch {
+		if r.failures == nil {
+			r.failures = map[target]error{}
+		}
 		r.failures[t.target] = got.err
 		r.cell.noteFailure(&r.cell.pool, t.target, got.err, t == r.current && !t.isHinted)
 	}
@@ -254,7 +265,7 @@ func (r *race) refusedEverywhere() (refusal error) {
 // leaveOrphans lets short tries finish. A hang-up would cost the next request a handshake, and the
 // lease of an opening must be closed.
 func (r *race) leaveOrphans() {
-	for t := range r.underWay {
+	for _, t := range r.tries {
 		if t.wait > shortWait || r.leavesNoOrphan {
 			t.hangUp()
 		} else {
