@@ -25,6 +25,7 @@ type race struct {
 	nextAt   time.Duration
 
 	mayBatch, mayUseHint bool // for the next attempt
+	wasBatched           bool // the last attempt
 	isStarved            bool
 }
 
@@ -63,7 +64,7 @@ func (c *cell) race(ctx, other context.Context, asked request) (*answer, error) 
 		case <-timer.C:
 		case got := <-r.outcomes:
 			timer.Stop()
-			if got.err == nil && got.answer.Error != nil && r.doubts(got.answer.Error) {
+			if got.err == nil && got.answer.Error != nil && r.doubts(got.try, got.answer.Error) {
 				got.err = got.answer.Error
 				c.pool.closeIdle()
 			}
@@ -92,9 +93,10 @@ func (r *race) takeChance() bool {
 	return r.cell.named != "" && r.doubted <= len(r.cell.targets(nil))+3
 }
 
-func (r *race) doubts(refusal *Error) bool {
+// doubts is true if another address may not refuse. A hint must never make a call fail.
+func (r *race) doubts(t *raceTry, refusal *Error) bool {
 	return (refusal.Code == "unknownHost" || refusal.Code == "unauthenticated" ||
-		refusal.Code == "permissionDenied" && r.unused != nil) && r.takeChance()
+		refusal.Code == "permissionDenied" && r.unused != nil) && (t.isHinted || r.takeChance())
 }
 
 func (r *race) tryNext() {
@@ -103,13 +105,14 @@ func (r *race) tryNext() {
 		r.noteOverdue(r.current)
 		r.current = nil
 	}
-	if r.mustGiveWay() || !c.budget.take(r.count == 0) {
+	// The first retry after a batch is free, or one lost response would exhaust the budget.
+	if r.mustGiveWay() || !c.budget.take(r.count == 0 || r.wasBatched) {
 		r.nextAt = now() + jitter(beat(r.ttl))
 		return
 	}
 	t := r.newTry()
 	r.current, r.nextAt, r.tries = t, t.overdueAt, append(r.tries, t)
-	if t.isFirst && c.batcher.admit(r, t) {
+	if r.wasBatched = t.isFirst && c.batcher.admit(r, t); r.wasBatched {
 		return
 	}
 	var ctx context.Context

@@ -260,6 +260,52 @@ func TestALossToAForeignCellStillWrapsThatCellsError(t *testing.T) {
 	}
 }
 
+func TestImpatientCallersLeaveAFrozenFollowerWhileTheLeaderRespondsToChanges(t *testing.T) {
+	ctx := begin(t)
+	var isFrozen, leaderGotRead atomic.Bool
+	leader := proxy(t, func(w http.ResponseWriter, r *http.Request) {
+		switch path.Base(r.URL.Path) {
+		case "release":
+			isFrozen.Store(true)
+		case "lock":
+			leaderGotRead.Store(true)
+		}
+		forward(w, r, node)
+	})
+	follower := proxy(t, func(w http.ResponseWriter, r *http.Request) {
+		if isFrozen.Load() {
+			io.Copy(io.Discard, r.Body) // or the server wouldn't notice that the client has left
+			<-r.Context().Done()
+			return
+		}
+		w.Header().Set("Holdfast-Leader", strings.TrimPrefix(leader, "http://"))
+		forward(w, r, node)
+	})
+	c := connect(t, follower, leader)
+	pair := func() error {
+		g, err := c.Lock(ctx, t.Name(), holdfast.WithTTL(time.Hour))
+		if err != nil {
+			return err
+		}
+		return g.Release()
+	}
+	for !isFrozen.Load() {
+		must(0, pair())
+	}
+	go func() {
+		for pair() == nil {
+		}
+	}()
+	for calls := 0; !leaderGotRead.Load(); calls++ {
+		if calls == 8 {
+			t.Fatal("every read went to the frozen follower")
+		}
+		brief, cancel := context.WithTimeout(ctx, 300*time.Millisecond) // too brief to be overdue
+		c.Describe(brief, t.Name())
+		cancel()
+	}
+}
+
 // The waiters' polls alone would occupy every descriptor, and each later call needs a session.
 func TestPollsLeaveDescriptorsForOpeningSessions(t *testing.T) {
 	const waiters = 600
@@ -282,7 +328,7 @@ func TestPollsLeaveDescriptorsForOpeningSessions(t *testing.T) {
 	ctx, stopChild := context.WithCancel(ctx)
 	defer stopChild()
 	child := exec.CommandContext(ctx, os.Args[0], "-test.run=^"+t.Name()+"$")
-	child.Env = append(os.Environ(), "CROWDED_CELL="+proxy(t, func(w http.ResponseWriter, r *http.Request) {
+	cell := proxy(t, func(w http.ResponseWriter, r *http.Request) {
 		switch path.Base(r.URL.Path) {
 		case "sessions":
 			fmt.Fprintf(w, `{"session":"%s-%d","validForMs":3600000}`, otherCell, opened.Add(1))
@@ -299,7 +345,8 @@ func TestPollsLeaveDescriptorsForOpeningSessions(t *testing.T) {
 		default:
 			http.NotFound(w, r)
 		}
-	}))
+	})
+	child.Env = append(os.Environ(), "CROWDED_CELL="+cell)
 	if output, _ := child.CombinedOutput(); queued.Load() < waiters {
 		t.Fatalf("%d calls opened a session, and %d queued: %s", opened.Load(), queued.Load(), output)
 	}
