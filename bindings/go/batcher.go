@@ -121,8 +121,14 @@ func (b *batch) add(m member, item []byte) {
 // Those that one response has woken thus share the next request.
 func (b *batcher) send(to target, full *batch) {
 	defer full.cancel()
-	runtime.Gosched()
 	b.mutex.Lock()
+	// One yield isn't enough: the scheduler may resume this goroutine ahead of others that are ready.
+	for seen := 0; seen < len(full.members) && b.pending[to] == full; {
+		seen = len(full.members)
+		b.mutex.Unlock()
+		runtime.Gosched()
+		b.mutex.Lock()
+	}
 	if b.pending[to] == full {
 		delete(b.pending, to)
 	}
