@@ -3,6 +3,7 @@ package holdfast;
 import java.io.IOException;
 import java.util.List;
 import java.util.Map;
+import java.util.function.Supplier;
 
 /**
  * An answer of the cell. It was asked for at sentMs. The origin is the ID of the responding node's
@@ -57,24 +58,35 @@ record Answer(Map<?, ?> fields, long sentMs, String origin) {
   /** Throws unless the response comes from the client's own cell, and settles the request. */
   static Answer read(Request request, Transport.Response response, long sentMs) throws Unusable {
     var answer = new Answer(Json.readObject(response.body()), sentMs, response.cell());
-    answer.requireOwnCell(request, response);
-    int status = response.status();
-    HoldfastException error = answer.error();
+    return answer.accept(request, response.status(), response::body);
+  }
+
+  /** Reads this result of a batch as if it were the response to the single request. */
+  Answer readResult(Request request) throws Unusable {
+    Answer body = object("body");
+    return body.accept(request, (int) number("status"), () -> Json.write(body.fields));
+  }
+
+  private Answer accept(Request request, int status, Supplier<String> text) throws Unusable {
+    requireOwnCell(request, () -> summaryOf(status, text.get()));
+    HoldfastException error = error();
     boolean counts;
     if (error != null) {
       counts = FINAL_CODES.getOrDefault(status, List.of()).contains(error.code);
     } else if (request.method.equals("DELETE")) {
       counts = status == 204;
     } else if (request.body.get("sessions") instanceof List<?> sessions) {
-      counts = status == 200 && answer.list("results").size() == sessions.size();
+      counts = status == 200 && list("results").size() == sessions.size();
+    } else if (request.body.get("changes") instanceof List<?> changes) {
+      counts = status == 200 && list("results").size() == changes.size();
     } else {
-      counts = status / 100 == 2 && (answer.renews() || request.method.equals("GET"));
+      counts = status / 100 == 2 && (renews() || request.method.equals("GET"));
     }
     if (counts) {
-      return answer;
+      return this;
     }
     boolean isOutage = HoldfastException.hasCode(error, "unavailable", "resourceExhausted");
-    throw new Unusable(summaryOf(response), isOutage ? 0 : status);
+    throw new Unusable(summaryOf(status, text.get()), isOutage ? 0 : status);
   }
 
   /** Null if there is none. */
@@ -135,9 +147,8 @@ record Answer(Map<?, ?> fields, long sentMs, String origin) {
     return new Answer(value instanceof Map<?, ?> object ? object : Map.of(), sentMs, origin);
   }
 
-  private void requireOwnCell(Request request, Transport.Response response) throws Foreign {
-    String cell = response.cell();
-    for (String shown : List.of(cell, cellId(), text("cell"))) {
+  private void requireOwnCell(Request request, Supplier<String> summary) throws Foreign {
+    for (String shown : List.of(origin, cellId(), text("cell"))) {
       String flaw = shown.isEmpty() ? null : request.checkCell.apply(shown);
       if (flaw != null) {
         throw new Foreign(flaw);
@@ -145,10 +156,10 @@ record Answer(Map<?, ?> fields, long sentMs, String origin) {
     }
     List<String> owners = request.cellsOfSessions();
     List<Answer> results = list("results").isEmpty() ? List.of(this) : objects("results");
-    if (!owners.isEmpty() && (cell.isEmpty()
-        ? results.stream().allMatch(Answer::isOfAnotherCell) : !owners.contains(cell))) {
+    if (!owners.isEmpty() && (origin.isEmpty()
+        ? results.stream().allMatch(Answer::isOfAnotherCell) : !owners.contains(origin))) {
       HoldfastException first = results.get(0) == this ? null : results.get(0).error();
-      throw new Foreign(first == null ? summaryOf(response) : first.getMessage());
+      throw new Foreign(first == null ? summary.get() : first.getMessage());
     }
   }
 
@@ -157,8 +168,8 @@ record Answer(Map<?, ?> fields, long sentMs, String origin) {
     return object("error").text("message").startsWith("the session belongs to cell ");
   }
 
-  private static String summaryOf(Transport.Response response) {
-    String start = response.body().substring(0, Math.min(response.body().length(), 300));
-    return "HTTP " + response.status() + ": " + start.replaceAll("[^ -~]+", " ").trim();
+  private static String summaryOf(int status, String body) {
+    String start = body.substring(0, Math.min(body.length(), 300));
+    return "HTTP " + status + ": " + start.replaceAll("[^ -~]+", " ").trim();
   }
 }

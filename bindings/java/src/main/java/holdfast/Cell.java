@@ -15,7 +15,7 @@ final class Cell {
 
   static {
     // Loading a class from a folder needs a free descriptor, and the JVM tries only once.
-    List.of(Answer.class, BatchSupport.class, DistributedLock.class, Grant.class,
+    List.of(Answer.class, Batch.class, BatchSupport.class, DistributedLock.class, Grant.class,
         HoldfastException.class, Json.class, Leader.class, LeaderObserver.class, Lease.class,
         LockInfo.class, LockLostException.class, LockedWork.class, Pace.class, Race.class,
         Reads.class, Renewal.class, Request.class, Session.class, Survey.class, ThisProcess.class,
@@ -42,7 +42,7 @@ final class Cell {
     List<String> texts = Endpoint.split(config.endpoints);
     String named = Endpoint.takeCell(texts);
     List<Endpoint> endpoints = Endpoint.parse(texts, credentials.current() != null, log);
-    router = new Router(endpoints, credentials, named);
+    router = new Router(endpoints, credentials, named, () -> id);
     renewer = new Renewer(router, credentials, log);
   }
 

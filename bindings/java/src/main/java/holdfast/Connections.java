@@ -19,20 +19,28 @@ final class Connections {
   private final Credentials credentials;
   private final Workers workers;
   private final Executor loop;
+  private final LeaderHint hint;
   private final Map<String, Transport> transports = new HashMap<>(); // by the name for TLS
   private final Set<Try> underWay = new HashSet<>();
   private long respondedAtMs = Long.MIN_VALUE;
   private boolean isClosed;
 
-  Connections(Credentials credentials, Endpoint first, Workers workers, Executor loop) {
+  Connections(Credentials credentials, Endpoint first, Workers workers, Executor loop,
+      LeaderHint hint) {
     this.credentials = credentials;
     this.workers = workers;
     this.loop = loop;
+    this.hint = hint;
     transportFor(first); // the first one takes long to build, and would hold up the loop
   }
 
   Try send(Target target, Request request) {
-    var attempt = new Try(target, request);
+    return send(new Try(target, request));
+  }
+
+  Try send(Try attempt) {
+    final Target target = attempt.target;
+    final Request request = attempt.request;
     Scope scope = attempt.scope.endAfter(LONGEST_TRY_MS, () -> Try.HUNG_UP);
     underWay.add(attempt);
     if (isClosed) {
@@ -75,17 +83,17 @@ final class Connections {
 
   private void finish(Try attempt, Transport.Response response, Throwable error) {
     underWay.remove(attempt);
-    attempt.hangUp();
     if (error != null) {
-      attempt.answer.completeExceptionally(error == Try.HUNG_UP ? error
+      attempt.fail(error == Try.HUNG_UP ? error
           : new IOException(attempt.target + ": " + HoldfastException.describe(error), error));
       return;
     }
     respondedAtMs = Clock.nowMs();
+    hint.onResponse(attempt.target, response);
     try {
-      attempt.answer.complete(Answer.read(attempt.request, response, attempt.sentMs));
+      attempt.succeed(Answer.read(attempt.request, response, attempt.sentMs));
     } catch (Answer.Unusable unusable) {
-      attempt.answer.completeExceptionally(unusable);
+      attempt.fail(unusable);
     }
   }
 

@@ -19,6 +19,16 @@ final class Endpoint {
 
   /** One address of an endpoint. It is empty while the name has none. */
   record Target(Endpoint endpoint, String address) {
+    /** True if a member with this HOST:PORT in the cell's configuration is at this target. */
+    boolean isAt(String member) {
+      String suffix = ":" + (endpoint.port >= 0 ? endpoint.port : endpoint.usesTls() ? 443 : 80);
+      if (address.isEmpty() || !member.endsWith(suffix)) {
+        return false;
+      }
+      String host = normalized(member.substring(0, member.length() - suffix.length()));
+      return host.equals(normalized(address)) || host.equals(normalized(endpoint.uri.getHost()));
+    }
+
     @Override
     public String toString() {
       return endpoint.origin(address.isEmpty() ? endpoint.uri.getHost() : address);
@@ -136,6 +146,16 @@ final class Endpoint {
 
   private String origin(String host) {
     return scheme + "://" + host + (port < 0 ? "" : ":" + port);
+  }
+
+  /** An IPv6 address has many spellings. With its brackets, it is never looked up in DNS. */
+  private static String normalized(String host) {
+    try {
+      return host.startsWith("[") && host.endsWith("]")
+          ? InetAddress.getByName(host).getHostAddress() : host.toLowerCase(Locale.ROOT);
+    } catch (UnknownHostException malformed) {
+      return host;
+    }
   }
 
   private List<Target> lookUp() {

@@ -128,13 +128,24 @@ final class Lease {
     return isInTime;
   }
 
-  /** Sends a request, which also renews the lease. "queued" is an answer, not an error. */
+  /** Sends the first request of an acquire or a release. */
+  CompletableFuture<Answer> beginChange(String route, Map<String, ?> body, Scope caller) {
+    var request = new Request("POST", path + route, body, terms.ttlMs());
+    request.beginsChange = true;
+    return ask(request, caller);
+  }
+
   CompletableFuture<Answer> post(String route, Map<String, ?> body, Scope caller) {
-    Set<String> known = Set.copyOf(tokens);
     var request = new Request("POST", path + route, body, terms.ttlMs());
     if (route.equals("/renew")) {
       request.check = answer -> answer.settlesRenewal() ? null : answer.error().getMessage();
     }
+    return ask(request, caller);
+  }
+
+  /** Sends a request, which also renews the lease. "queued" is an answer, not an error. */
+  private CompletableFuture<Answer> ask(Request request, Scope caller) {
+    Set<String> known = Set.copyOf(tokens);
     return new Scope(scope, caller).run(own -> cell.ask(request, own)).thenCompose(answer -> {
       HoldfastException error = answer.error();
       if (error != null && !HoldfastException.hasCode(error, "queued", "leaseNotFound")) {

@@ -43,6 +43,9 @@ final class Race {
   CompletableFuture<Answer> run(Scope scope) {
     scope.onEnd(() -> {
       timer.cancel(false);
+      if (!result.isDone() && latest != null && latest.isUnderWay() && request.beginsChange) {
+        router.hint.dropIfAt(latest.target);
+      }
       // Else callers with short deadlines would all begin at the same silent node.
       if (!result.isDone() && latest != null && !router.hasAnswerSince(latest)
           && Clock.nowMs() > latest.sentMs + latest.request.waitMs + SHORTEST_PATIENCE_MS) {
@@ -63,17 +66,20 @@ final class Race {
       return;
     }
     reportOverdue();
-    boolean isRetry = latest != null;
-    if (!router.admits(isRetry)) {
+    boolean isRetry = previous() != null;
+    // One lost batch has more changes than the budget has retries.
+    if (!router.admits(isRetry && latest.carrier == null)) {
       beginAfter(Pace.jitter(beatMs));
       return;
     }
     // A retry waits only briefly, because its answer pays for the next waiter's retry.
-    Try attempt = router.connections.send(
-        router.choose(latest), isRetry ? request.withShortWait() : request);
+    Try attempt = latest == null && request.beginsChange ? router.sendFirst(request)
+        : router.connections.send(
+            router.choose(previous()), isRetry ? request.withShortWait() : request);
     latest = attempt;
     underWay.add(attempt);
-    beginAfter(attempt.request.waitMs + (isRetry ? Pace.jitter(beatMs) : beatMs));
+    long patienceMs = attempt.isHinted ? router.hint.patienceMs(beatMs) : beatMs;
+    beginAfter(attempt.request.waitMs + (isRetry ? Pace.jitter(patienceMs) : patienceMs));
     attempt.answer.whenComplete((answer, error) -> {
       underWay.remove(attempt);
       if (error != null) {
@@ -84,6 +90,11 @@ final class Race {
         onAnswer(attempt, answer);
       }
     });
+  }
+
+  /** The attempt that the next one retries, or null. A hinted attempt is an extra one. */
+  private Try previous() {
+    return latest == null || latest.isHinted ? null : latest;
   }
 
   /**
@@ -112,7 +123,7 @@ final class Race {
     boolean isPending = latest != null && latest.isUnderWay();
     long sinceMs = latest == null ? beganMs : latest.sentMs + latest.request.waitMs;
     return Clock.nowMs() < sinceMs + MAX_BEATS_BEHIND * beatMs && (isPending
-        ? Loop.HTTP.isBehind() : router.connections.wouldAddToBacklog(router.choose(latest)));
+        ? Loop.HTTP.isBehind() : router.connections.wouldAddToBacklog(router.choose(previous())));
   }
 
   private void beginAfter(long ms) {
@@ -144,6 +155,9 @@ final class Race {
     }
     if (flaw != null) {
       onFailure(attempt, new Answer.Unusable(flaw));
+    } else if (attempt.isHinted
+        && HoldfastException.hasCode(answer.error(), "unknownHost", "unauthenticated")) {
+      onFailure(attempt, answer.error()); // the preferred target may still accept this client
     } else if (doubts(answer.error())) {
       router.connections.closeIdle();
       onFailure(attempt, answer.error());
@@ -168,10 +182,17 @@ final class Race {
     if (result.isDone()) {
       return;
     }
+    if (error == Batch.REFUSED) {
+      if (attempt == latest) {
+        latest = null; // the node has not seen the change, so it begins again
+        begin();
+      }
+      return;
+    }
     router.onFailure(attempt, error, router.connections);
     failures.put(attempt.target, error);
     if (attempt == latest) {
-      beginAfter(Pace.pauseMs(pauses++, beatMs));
+      beginAfter(attempt.isHinted ? 0 : Pace.pauseMs(pauses++, beatMs));
     }
     // If TLS is refused and no target can be reached, waiting won't help.
     List<Throwable> all = router.targets().stream().map(failures::get).toList();

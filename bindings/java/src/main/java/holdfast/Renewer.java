@@ -60,8 +60,8 @@ final class Renewer {
   Renewer(Router router, Credentials credentials, Log log) {
     this.router = router;
     this.log = log;
-    connections = new Connections(
-        credentials, router.endpoints.get(0), Loop.RENEWALS, task -> Loop.urgentlyAfter(0, task));
+    connections = new Connections(credentials, router.endpoints.get(0), Loop.RENEWALS,
+        task -> Loop.urgentlyAfter(0, task), router.hint);
   }
 
   /** Renews the lease until it ends. */

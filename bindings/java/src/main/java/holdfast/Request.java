@@ -30,6 +30,9 @@ final class Request {
   /** If a response has no Holdfast-Cell header, its address is asked for its cell. */
   boolean needsOrigin;
 
+  /** It begins an acquire or a release, so its first attempt may be hinted and batched. */
+  boolean beginsChange;
+
   /** Only for a request that opens a session. It gets the answers that don't count. */
   Consumer<Answer> unused;
 
@@ -48,6 +51,13 @@ final class Request {
 
   String text() {
     return method.equals("POST") ? Json.write(body) : "";
+  }
+
+  /** This change as an entry of POST /v1/batch. */
+  Map<String, ?> inBatch() {
+    int slash = path.lastIndexOf('/');
+    return Map.of(
+        "session", path.substring(SESSION_PATH.length(), slash), path.substring(slash + 1), body);
   }
 
   /** A session's ID begins with the ID of its cell. */

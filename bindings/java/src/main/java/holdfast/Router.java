@@ -6,6 +6,7 @@ import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.function.Supplier;
 
 /** Learns from all tries of a client where the next one should go, and whether it may start. */
 final class Router {
@@ -22,12 +23,15 @@ final class Router {
   /** For all requests but the renewer's. */
   final Connections connections;
 
+  final LeaderHint hint;
+
   /** The acquires that are under way and the observers that are waiting, the oldest first. */
   final Set<Object> waiters = new LinkedHashSet<>();
 
   /** The failure of the last try, unless an answer has come since. */
   volatile Throwable lastFailure;
 
+  private final Batcher batcher;
   private final Set<Try> orphans = new LinkedHashSet<>();
   private final Map<Target, Long> renewedAtMs = new HashMap<>();
   private Target preferred;
@@ -39,10 +43,12 @@ final class Router {
   private long shortageUntilMs;
   private long givesWayUntilMs;
 
-  Router(List<Endpoint> endpoints, Credentials credentials, String named) {
+  Router(List<Endpoint> endpoints, Credentials credentials, String named, Supplier<String> cellId) {
     this.named = named;
     this.endpoints = endpoints;
-    connections = new Connections(credentials, endpoints.get(0), Loop.HTTP, Loop.MAIN);
+    hint = new LeaderHint(this, cellId);
+    connections = new Connections(credentials, endpoints.get(0), Loop.HTTP, Loop.MAIN, hint);
+    batcher = new Batcher(connections);
   }
 
   /** Says what is wrong with an id that lacks the first half of the named cell's, or gives null. */
@@ -68,6 +74,16 @@ final class Router {
     int at = preferred == null ? 0 : Math.max(indexOf(preferred, all), 0);
     boolean movesOn = previous != null && indexOf(previous.target, all) == at;
     return all.get((movesOn ? at + 1 : at) % all.size());
+  }
+
+  /** Sends the first attempt of a change: to the leader if that is known, and maybe in a batch. */
+  Try sendFirst(Request request) {
+    Target usual = choose(null);
+    Target leader = hint.target();
+    var attempt = new Try(leader == null ? usual : leader, request);
+    attempt.isHinted = !attempt.target.equals(usual);
+    batcher.send(attempt);
+    return attempt;
   }
 
   /** Charges the budget for a retry, and for every try while the cell is silent. */
@@ -97,9 +113,13 @@ final class Router {
     givesWayUntilMs = 0;
   }
 
+  boolean isShortOfDescriptors() {
+    return Clock.nowMs() < shortageUntilMs;
+  }
+
   /** While descriptors are short, only the oldest waiters keep a connection each. */
   boolean mayWaitLong(Object waiter) {
-    return Clock.nowMs() >= shortageUntilMs
+    return !isShortOfDescriptors()
         || waiters.stream().limit(LONG_WAITS_IN_A_SHORTAGE).anyMatch(waiter::equals);
   }
 
@@ -109,10 +129,12 @@ final class Router {
 
   /** A node that refuses, or that only answers a read, may be of no use for renewals. */
   void onAnswer(Try attempt, boolean hasRenewed) {
-    answeredAtMs = Clock.nowMs();
-    if (hasRenewed) {
-      preferred = attempt.target;
-      renewedAtMs.put(preferred, answeredAtMs);
+    if (!attempt.isHinted) {
+      answeredAtMs = Clock.nowMs();
+      if (hasRenewed) {
+        preferred = attempt.target;
+        renewedAtMs.put(preferred, answeredAtMs);
+      }
     }
     isSilent = false;
     hasMetStranger = false;
@@ -121,17 +143,26 @@ final class Router {
   }
 
   void onOverdue(Try attempt, Connections pool) {
+    hint.dropIfAt(attempt.target);
+    if (attempt.isHinted) {
+      attempt.miss(); // it says nothing about the preferred target
+      return;
+    }
     isSilent |= !hasAnswerSince(attempt);
     pool.dialAnewAfter(attempt);
     // An address that has answered since is only slow, and another one would cost handshakes.
     if (renewedAtMs.getOrDefault(attempt.target, Long.MIN_VALUE) <= attempt.sentMs) {
       moveOn(attempt);
     }
-    attempt.hasMissed = true;
+    attempt.miss();
   }
 
   void onFailure(Try attempt, Throwable error, Connections pool) {
     if (error == Try.HUNG_UP) {
+      return;
+    }
+    hint.dropIfAt(attempt.target);
+    if (attempt.isHinted && !Transport.lacksDescriptors(error)) {
       return;
     }
     if (error instanceof Answer.Foreign || mayBeStranger(attempt, error)) {
@@ -163,7 +194,7 @@ final class Router {
 
   private void moveOn(Try attempt) {
     if (!attempt.hasMissed) {
-      attempt.hasMissed = true;
+      attempt.miss();
       preferred = choose(attempt);
     }
   }

@@ -42,7 +42,8 @@ final class Session {
     body.put("seq", ++seq);
     var result = new CompletableFuture<List<Hold>>();
     router.waiters.add(wish);
-    poll(wish, body, 0, scope, result); // briefly, so that a silent node doesn't delay a free lock
+    body.put("waitMs", Pace.SHORT_WAIT_MS); // so that a silent node doesn't delay a free lock
+    pollAfter(lease.beginChange("/acquire", body, scope), wish, body, scope, result);
     return result.whenComplete((holds, error) -> router.waiters.remove(wish));
   }
 
@@ -50,7 +51,7 @@ final class Session {
     holds.forEach(hold -> lease.tokens.remove(hold.token()));
     CompletableFuture<?> all = CompletableFuture.completedFuture(null);
     for (Hold hold : holds) {
-      all = all.thenCompose(done -> lease.post("/release", releaseBody(hold), scope));
+      all = all.thenCompose(done -> lease.beginChange("/release", releaseBody(hold), scope));
     }
     return all;
   }
@@ -79,7 +80,13 @@ final class Session {
   private void poll(Wish wish, Map<String, Object> body, long waitMs, Scope scope,
       CompletableFuture<List<Hold>> result) {
     body.put("waitMs", Math.max(Pace.SHORT_WAIT_MS, waitMs));
-    lease.post("/acquire", body, scope).thenAccept(answer -> {
+    pollAfter(lease.post("/acquire", body, scope), wish, body, scope, result);
+  }
+
+  /** Completes the result, or polls again if the response says that the acquire is queued. */
+  private void pollAfter(CompletableFuture<Answer> response, Wish wish, Map<String, Object> body,
+      Scope scope, CompletableFuture<List<Hold>> result) {
+    response.thenAccept(answer -> {
       List<Hold> granted = answer.holds("granted");
       long leftMs = wish.untilMs - Clock.nowMs();
       wish.wasQueued |= granted.isEmpty();

@@ -32,8 +32,11 @@ final class Transport {
   private static final Predicate<String> IS_CELL_ID =
       Pattern.compile("[0-9a-f]{16}").asMatchPredicate();
 
-  /** The cell is empty unless the response has a valid Holdfast-Cell header. */
-  record Response(int status, String cell, String body) {}
+  /**
+   * The cell is empty unless the response has a valid Holdfast-Cell header. The leader is the
+   * value of Holdfast-Leader, or empty.
+   */
+  record Response(int status, String cell, String leader, String body) {}
 
   private final SSLContext context;
   private final NamedContext named; // or null
@@ -130,8 +133,9 @@ final class Transport {
       }
       var body = BodyHandlers.ofString().apply(head);
       String cell = head.headers().firstValue("Holdfast-Cell").filter(IS_CELL_ID).orElse("");
-      body.getBody()
-          .thenAccept(text -> response.complete(new Response(head.statusCode(), cell, text)));
+      String leader = head.headers().firstValue("Holdfast-Leader").orElse("");
+      body.getBody().thenAccept(
+          text -> response.complete(new Response(head.statusCode(), cell, leader, text)));
       return body;
     };
   }

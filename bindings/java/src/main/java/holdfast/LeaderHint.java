@@ -1,0 +1,88 @@
+package holdfast;
+
+import holdfast.Endpoint.Target;
+import java.util.function.Supplier;
+
+/**
+ * Knows which of the client's own targets is the leader, where a change needs the fewest round
+ * trips. Followers name it in their responses. A wrong hint costs only time, because every node
+ * accepts every request.
+ */
+final class LeaderHint {
+  // A follower notices a frozen leader after about 650 ms, and the client must not be slower.
+  private static final long PATIENCE_MS = 250;
+  private static final long FIRST_PAUSE_MS = 1000;
+  private static final long LONGEST_PAUSE_MS = 30_000;
+
+  private final Router router;
+  private final Supplier<String> cellId; // gives null until the client has established its cell
+  private Target leader; // or null
+  private long checkTookMs;
+  private boolean isChecking;
+  private long pausedAtMs = Long.MIN_VALUE;
+  private Target unreachable; // it failed the latest check, or null
+  private long unreachablePauseMs;
+
+  LeaderHint(Router router, Supplier<String> cellId) {
+    this.router = router;
+    this.cellId = cellId;
+  }
+
+  /** Null without a hint, and if the leader's name no longer resolves to its address. */
+  Target target() {
+    return leader != null && leader.endpoint().targets().contains(leader) ? leader : null;
+  }
+
+  /** How long an attempt at the leader may take, apart from its wait, before it is overdue. */
+  long patienceMs(long usualMs) {
+    return Math.min(usualMs, PATIENCE_MS + checkTookMs);
+  }
+
+  void onResponse(Target from, Transport.Response response) {
+    String id = cellId.get();
+    boolean isOwnCell = id != null && (response.cell().isEmpty() || response.cell().equals(id));
+    if (response.leader().isEmpty() || !isOwnCell) {
+      return;
+    }
+    Target named = router.targets().stream()
+        .filter(each -> each.isAt(response.leader())).findFirst().orElse(null);
+    if (!from.equals(named)) {
+      dropIfAt(from);
+    }
+    if (named != null && !named.equals(leader) && mayCheck(named)) {
+      check(named, id);
+    }
+  }
+
+  /** For a target that has failed an attempt, or may have. */
+  void dropIfAt(Target target) {
+    if (target.equals(leader)) {
+      leader = null;
+      pausedAtMs = Clock.nowMs();
+    }
+  }
+
+  private boolean mayCheck(Target target) {
+    long pauseMs = target.equals(unreachable) ? unreachablePauseMs : FIRST_PAUSE_MS;
+    return !isChecking && Clock.nowMs() >= pausedAtMs + pauseMs && !router.isShortOfDescriptors();
+  }
+
+  /** No caller waits for this, so a leader behind a firewall delays nobody. */
+  private void check(Target target, String id) {
+    isChecking = true;
+    Try attempt = Survey.askForStatus(router, target);
+    attempt.answer.whenComplete((status, error) -> {
+      isChecking = false;
+      if (status != null && status.text("cell").equals(id)) {
+        leader = target;
+        checkTookMs = Clock.nowMs() - attempt.sentMs;
+        unreachable = null;
+      } else {
+        pausedAtMs = Clock.nowMs();
+        unreachablePauseMs = target.equals(unreachable)
+            ? Math.min(2 * unreachablePauseMs, LONGEST_PAUSE_MS) : FIRST_PAUSE_MS;
+        unreachable = target;
+      }
+    });
+  }
+}
