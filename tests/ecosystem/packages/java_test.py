@@ -5,6 +5,7 @@ import os
 import socket
 import ssl
 import threading
+import time
 
 import pytest
 
@@ -111,3 +112,24 @@ def test_a_holder_outlasts_the_name_in_its_url(start, api, name, tmp_path):
     hosts.write_text("")
     with pytest.raises(TimeoutError):
         grant.lost.result(6)
+
+
+def test_waiters_stop_polling_while_an_opening_lacks_a_descriptor(start, api, name, stack):
+    """An opening fails after 30 s, whereas a waiter keeps its place in the queue without a poll."""
+    gateway = stack.enter_context(Gateway(api.address))
+    client = start(gateway.address, under=["prlimit", "--nofile=48"])
+    holder = client.hold(name, ttl=600_000)
+    calls = [client.lock(name, ttl=600_000, shared=1) for _ in range(12)]
+    wait_for(lambda: client.call("describe", name=name).ok().startswith("12 "), "all are queued")
+    polled_at, may_open = [time.monotonic()], threading.Event()
+
+    def rule(step, forward):
+        if step == "acquire":
+            polled_at.append(time.monotonic())
+        return (step != "open" or may_open.wait(60)) and forward()
+    gateway.rule = rule
+    calls += [client.lock(name, ttl=600_000, shared=1) for _ in range(40)]
+    wait_for(lambda: time.monotonic() > polled_at[-1] + 6, "no poll for longer than one lasts")
+    may_open.set()
+    holder.release().ok()
+    assert all(call.token for call in calls)

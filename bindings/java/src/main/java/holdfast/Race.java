@@ -43,6 +43,7 @@ final class Race {
   CompletableFuture<Answer> run(Scope scope) {
     scope.onEnd(() -> {
       timer.cancel(false);
+      router.precedence.onFinished(request);
       if (!result.isDone() && latest != null && latest.isUnderWay() && request.beginsChange) {
         router.hint.dropIfAt(latest.target);
       }
@@ -68,7 +69,7 @@ final class Race {
     reportOverdue();
     boolean isRetry = previous() != null;
     // One lost batch has more changes than the budget has retries.
-    if (!router.admits(isRetry && latest.carrier == null)) {
+    if (!router.admits(request, isRetry && latest.carrier == null)) {
       beginAfter(Pace.jitter(beatMs));
       return;
     }
@@ -190,6 +191,9 @@ final class Race {
       return;
     }
     router.onFailure(attempt, error, router.connections);
+    if (Transport.lacksDescriptors(error)) {
+      router.precedence.onLackOfDescriptors(request);
+    }
     failures.put(attempt.target, error);
     if (attempt == latest) {
       beginAfter(attempt.isHinted ? 0 : Pace.pauseMs(pauses++, beatMs));

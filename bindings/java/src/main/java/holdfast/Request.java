@@ -68,6 +68,10 @@ final class Request {
     return ids.stream().map(id -> id.toString().split("-", 2)[0]).toList();
   }
 
+  boolean isAcquire() {
+    return path.startsWith(SESSION_PATH) && path.endsWith("/acquire");
+  }
+
   boolean isLongWait() {
     return waitMs > Pace.SHORT_WAIT_MS;
   }

@@ -28,6 +28,8 @@ final class Router {
   /** The acquires that are under way and the observers that are waiting, the oldest first. */
   final Set<Object> waiters = new LinkedHashSet<>();
 
+  final Precedence precedence = new Precedence();
+
   /** The failure of the last try, unless an answer has come since. */
   volatile Throwable lastFailure;
 
@@ -87,12 +89,12 @@ final class Router {
   }
 
   /** Charges the budget for a retry, and for every try while the cell is silent. */
-  boolean admits(boolean isRetry) {
+  boolean admits(Request request, boolean isRetry) {
     long nowMs = Clock.nowMs();
     retries = Math.min(retries + (nowMs - refilledAtMs) * RETRIES_PER_MS, MAX_RETRIES);
     refilledAtMs = nowMs;
     int cost = isRetry || isSilent ? 1 : 0;
-    if (retries < cost || isGivingWay()) {
+    if (retries < cost || isGivingWay() || precedence.postpones(request)) {
       return false;
     }
     retries -= cost;
