@@ -84,7 +84,8 @@ final class Connections {
   private void finish(Try attempt, Transport.Response response, Throwable error) {
     underWay.remove(attempt);
     if (error != null) {
-      attempt.fail(error == Try.HUNG_UP ? error
+      // The JDK's report of our own cancellation may overtake the scope's reason.
+      attempt.fail(attempt.scope.reason() == Try.HUNG_UP ? Try.HUNG_UP
           : new IOException(attempt.target + ": " + HoldfastException.describe(error), error));
       return;
     }
