@@ -69,6 +69,7 @@ type answer struct {
 	foreign error         // set in a batch's result that comes from another cell
 
 	namedLeader string // the address in the Holdfast-Leader header, which only a follower sends
+	isHinted    bool   // it comes from the leader hint instead of the preferred target
 }
 
 func (a *answer) deadline() time.Duration {

@@ -70,6 +70,7 @@ func (c *cell) race(ctx, other context.Context, asked request) (*answer, error) 
 			}
 			if r.remove(got.try); got.err == nil {
 				r.noteAnswer(got)
+				got.answer.isHinted = got.try.isHinted
 				return got.answer, nil
 			}
 			r.noteFailure(got)

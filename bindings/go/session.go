@@ -118,7 +118,11 @@ func (s *Session) acquire(ctx context.Context, asked *change) ([]hold, error) {
 			s.lease.setHeld(got.Granted, true)
 			return got.Granted, nil
 		}
-		r.session, r.wait = "", d.nextWait(ctx, s, shorter(s.lease.ttl/3, longestWait))
+		most := shorter(s.lease.ttl/3, longestWait)
+		if got.isHinted { // the poll goes to the preferred target, which may be unresponsive
+			most = shortWait
+		}
+		r.session, r.wait = "", d.nextWait(ctx, s, most)
 	}
 }
 

@@ -11,6 +11,7 @@ const { HoldfastError } = require("./errors.js");
  *
  * @typedef {object} Answer The fields of all the answers that this package reads.
  * @property {number} sent when the try began that got this answer
+ * @property {boolean} [isHinted] it comes from the leader hint instead of the preferred target
  * @property {number} validForMs
  * @property {Hold[]} holds
  * @property {number} [holdCount]

@@ -30,16 +30,18 @@ class Changes {
     const { waiters } = this.lease.cell;
     waiters.add(this);
     try {
-      for (let isPoll = false; ; isPoll = true) {
-        const waitMs = isPoll ? await this._nextWaitMs(until, signal) : SHORT_WAIT_MS;
+      for (let isPoll = false, waitMs = SHORT_WAIT_MS; ; isPoll = true) {
         const body = { ...asked, seq, waitMs };
-        const { granted } = await this.lease.post("acquire", body, signal, isPoll);
+        const { granted, isHinted } = await this.lease.post("acquire", body, signal, isPoll);
         if (granted) {
           for (const { token } of granted) this.lease.tokens.add(token);
           return granted;
         }
         if (onQueued) onQueued();
         if (now() >= until) return null;
+        // The poll goes to the preferred target, which may be unresponsive if the leader responded.
+        const longestMs = isHinted ? SHORT_WAIT_MS : this.lease.terms.ttlMs / 3;
+        waitMs = await this._nextWaitMs(until, longestMs, signal);
       }
     } finally {
       waiters.delete(this);
@@ -85,12 +87,12 @@ class Changes {
   /**
    * Gives the wait of an acquire's next request, once that may be sent.
    * @param {number} until
+   * @param {number} longestMs
    * @param {Scope} [signal]
    */
-  _nextWaitMs(until, signal) {
-    const { cell, terms: { ttlMs } } = this.lease;
+  _nextWaitMs(until, longestMs, signal) {
     const leftMs = Math.max(until - now(), 0);
-    return cell.nextWaitMs(this, leftMs, ttlMs / 3, [signal, this.lease.signal]);
+    return this.lease.cell.nextWaitMs(this, leftMs, longestMs, [signal, this.lease.signal]);
   }
 }
 

@@ -225,6 +225,7 @@ class Race {
     this._underWay.delete(attempt);
     this._router.onAnswer(attempt, answer.validForMs > 0);
     this._end();
+    answer.isHinted = attempt.isHinted;
     this._resolve(answer);
   }
 

@@ -27,6 +27,7 @@ class Change:
     verb: str
     body: dict  # without waitMs
     is_batched: bool = dataclasses.field(compare=False)
+    wait_ms: int = dataclasses.field(compare=False)
     arrived: float = dataclasses.field(compare=False, default_factory=time.monotonic)
 
     @property
@@ -43,7 +44,7 @@ def changes_in(path, body):
         return []
     return [Change(item["session"], verb,
                    {name: value for name, value in item[verb].items() if name != "waitMs"},
-                   is_batched=path == CHANGES)
+                   is_batched=path == CHANGES, wait_ms=item[verb].get("waitMs", 0))
             for item in items for verb in VERBS if verb in item]
 
 

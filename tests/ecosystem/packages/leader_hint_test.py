@@ -243,6 +243,21 @@ def test_a_hinted_attempt_is_overdue_sooner_than_others_and_the_hint_returns(rou
     routes.await_hint()
 
 
+def test_a_waiter_that_the_leader_queued_starts_no_long_poll_at_a_frozen_follower(
+        routes, name: str) -> None:
+    """It would learn of its grant only when that poll is overdue, after 6 s."""
+    client, frozen = routes.start(), routes.follower
+    holder = routes.client.hold(name + "/taken", ttl=TTL_MS)
+    routes.await_hint()
+    routes.faults[frozen, "change"] = frozen.hang
+    since = len(frozen.changes)
+    waiter = client.lock(name + "/taken", ttl=TTL_MS)
+    wait_for(lambda: frozen.changes[since:], "the waiter polls the follower", 60)
+    assert frozen.changes[since].wait_ms <= 100
+    holder.release().ok()
+    assert waiter.token
+
+
 def test_batches_go_to_the_leader_and_a_lost_one_drops_the_hint(routes, api, name):
     busy = Busy(routes.start(), routes.leader, api, name + "/busy")
     lost = []

@@ -7,9 +7,10 @@ import java.util.function.Supplier;
 
 /**
  * An answer of the cell. It was asked for at sentMs. The origin is the ID of the responding node's
- * cell, or empty if that is unknown.
+ * cell, or empty if that is unknown. A hinted answer comes from the leader hint instead of the
+ * preferred target.
  */
-record Answer(Map<?, ?> fields, long sentMs, String origin) {
+record Answer(Map<?, ?> fields, long sentMs, String origin, boolean isHinted) {
   /** The cell's own refusals. A gateway may send the same statuses with other bodies. */
   private static final Map<Integer, List<String>> FINAL_CODES = Map.ofEntries(
       Map.entry(400, List.of("invalidArgument")),
@@ -53,6 +54,14 @@ record Answer(Map<?, ?> fields, long sentMs, String origin) {
     Foreign(String message) {
       super(message);
     }
+  }
+
+  Answer(Map<?, ?> fields, long sentMs, String origin) {
+    this(fields, sentMs, origin, false);
+  }
+
+  Answer asHinted() {
+    return new Answer(fields, sentMs, origin, true);
   }
 
   /** Throws unless the response comes from the client's own cell, and settles the request. */

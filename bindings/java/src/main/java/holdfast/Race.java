@@ -164,7 +164,7 @@ final class Race {
       onFailure(attempt, answer.error());
     } else if (!result.isDone()) {
       router.onAnswer(attempt, answer.renews());
-      result.complete(answer);
+      result.complete(attempt.isHinted ? answer.asHinted() : answer);
     }
   }
 

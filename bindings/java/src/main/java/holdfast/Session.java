@@ -94,7 +94,9 @@ final class Session {
         granted.forEach(hold -> lease.tokens.add(hold.token()));
         result.complete(granted);
       } else if (router.mayWaitLong(wish)) {
-        long longestMs = Math.min(lease.terms.ttlMs() / 3, LONGEST_WAIT_MS);
+        // The poll goes to the preferred target, which may be unresponsive if the leader responded.
+        long longestMs = answer.isHinted()
+            ? Pace.SHORT_WAIT_MS : Math.min(lease.terms.ttlMs() / 3, LONGEST_WAIT_MS);
         poll(wish, body, Math.min(leftMs, longestMs), scope, result);
       } else {
         new Scope(scope, lease.scope)
