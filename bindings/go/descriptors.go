@@ -15,6 +15,10 @@ const (
 	longPollsInAShortage = 8
 	maxOrphans           = 64
 	rightOfWayBeats      = 10 // or until a renewal is answered
+
+	// Polls yield to starved requests, except for the first pollWindow of each pollCycle.
+	pollCycle  = 6 * time.Second
+	pollWindow = time.Second // a postponed poll asks again within this time
 )
 
 // descriptors knows the connections that a client can do without.
@@ -87,6 +91,13 @@ func (d *descriptors) isGivingWay() bool {
 	d.mutex.Lock()
 	defer d.mutex.Unlock()
 	return d.quietUntil != 0 && now() < d.quietUntil
+}
+
+// postponesPolls is true while a request is starved, except in a recurring window. Without that
+// window, continuous load would keep a waiter from ever learning of its grant. All polls share it,
+// so that starved requests have the remaining time to themselves, however many waiters there are.
+func (d *descriptors) postponesPolls() bool {
+	return d.starved.Load() > 0 && now()%pollCycle >= pollWindow
 }
 
 func (d *descriptors) stopGivingWay() {

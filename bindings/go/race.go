@@ -125,7 +125,7 @@ func (r *race) tryNext() {
 // long during a shortage give way only to the renewer.
 func (r *race) mustGiveWay() bool {
 	d := &r.cell.descriptors
-	return d.isGivingWay() || r.isPoll() && r.wait <= shortWait && d.starved.Load() > 0
+	return d.isGivingWay() || r.isPoll() && r.wait <= shortWait && d.postponesPolls()
 }
 
 // setStarved records whether the last attempt lacked a file descriptor. Many polls would take each

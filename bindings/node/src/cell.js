@@ -147,7 +147,7 @@ class Cell {
         [...this.waiters].indexOf(waiter) >= MAX_CONNECTED_WAITERS) {
       const until = now() + leftMs;
       // Polls would take each descriptor that comes free, and other requests have time limits.
-      const mustYield = () => this.router.starved.size > 0 && now() < until &&
+      const mustYield = () => this.router.postponesPolls() && now() < until &&
         !signals.some((signal) => signal && signal.aborted);
       do {
         await sleep(Math.min(jitter(POLL_EVERY_MS), Math.max(until - now(), 0)), signals);

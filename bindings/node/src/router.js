@@ -9,6 +9,9 @@ const { LeaderHint } = require("./hint.js");
 const { RetryBudget } = require("./pace.js");
 
 const SHORTAGE_LASTS_MS = 60000;
+// Polls yield to starved requests, except for the first POLL_WINDOW_MS of each POLL_CYCLE_MS.
+const POLL_CYCLE_MS = 6000;
+const POLL_WINDOW_MS = 1000; // a postponed poll asks again within this time
 const MAX_ORPHANS = 64;
 // A node of another cell may reject a request with these, without naming its cell.
 const ANONYMOUS_REFUSALS = ["unknownHost", "unauthenticated"];
@@ -107,6 +110,15 @@ class Router {
 
   stopGivingWay() {
     this._givesWayUntil = -Infinity;
+  }
+
+  /**
+   * True while a request is starved, except in a recurring window. Without that window, continuous
+   * load would keep a waiter from ever learning of its grant. All polls share it, so that starved
+   * requests have the remaining time to themselves, however many waiters there are.
+   */
+  postponesPolls() {
+    return this.starved.size > 0 && now() % POLL_CYCLE_MS >= POLL_WINDOW_MS;
   }
 
   isShortOfDescriptors() {

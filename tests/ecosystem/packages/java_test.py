@@ -5,12 +5,11 @@ import os
 import socket
 import ssl
 import threading
-import time
 
 import pytest
 
 from cell import own_address, wait_for
-from gateway import Gateway
+from gateway import UNAVAILABLE, Change, Gateway
 from locks_test import holders
 from secured import Ca
 
@@ -114,22 +113,32 @@ def test_a_holder_outlasts_the_name_in_its_url(start, api, name, tmp_path):
         grant.lost.result(6)
 
 
-def test_waiters_stop_polling_while_an_opening_lacks_a_descriptor(start, api, name, stack):
+def test_waiters_poll_rarely_while_an_opening_lacks_a_descriptor(start, api, name, stack):
     """An opening fails after 30 s, whereas a waiter keeps its place in the queue without a poll."""
     gateway = stack.enter_context(Gateway(api.address))
     client = start(gateway.address, under=["prlimit", "--nofile=48"])
     holder = client.hold(name, ttl=600_000)
     calls = [client.lock(name, ttl=600_000, shared=1) for _ in range(12)]
     wait_for(lambda: client.call("describe", name=name).ok().startswith("12 "), "all are queued")
-    polled_at, may_open = [time.monotonic()], threading.Event()
+    wait_for(lambda: len({each.session for each in gateway.changes if each.wait_ms > 100}) == 12,
+             "all have started a long poll")
+    since, is_short = len(gateway.changes), threading.Event()
 
-    def rule(step, forward):
-        if step == "acquire":
-            polled_at.append(time.monotonic())
-        return (step != "open" or may_open.wait(60)) and forward()
-    gateway.rule = rule
+    def short_polls() -> list[Change]:
+        return [each for each in gateway.changes[since:] if each.wait_ms <= 100]
+
+    def pauses() -> list[float]:
+        polls = sorted((each.session, each.arrived) for each in short_polls())
+        return [later - earlier for (one, earlier), (other, later) in itertools.pairwise(polls)
+                if one == other]
+
+    # The openings take all descriptors. Then they fail quickly, so the starved ones never finish.
+    gateway.rule = lambda step, forward: (
+        is_short.wait(60) and UNAVAILABLE if step == "open" else forward())
     calls += [client.lock(name, ttl=600_000, shared=1) for _ in range(40)]
-    wait_for(lambda: time.monotonic() > polled_at[-1] + 6, "no poll for longer than one lasts")
-    may_open.set()
+    wait_for(short_polls, "descriptors are short")
+    is_short.set()
+    wait_for(lambda: max(pauses(), default=0) > 3, "a waiter pauses, and then polls again", 25)
+    gateway.rule = lambda step, forward: forward()
     holder.release().ok()
     assert all(call.token for call in calls)

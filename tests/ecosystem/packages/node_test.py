@@ -275,6 +275,29 @@ def test_polling_waiters_yield_their_descriptors_to_other_requests(run, starved)
         await Promise.all(waiters);""", STARVED=starved)
 
 
+def test_waiters_learn_of_their_grants_while_another_request_stays_starved(run) -> None:
+    run("""const http = require("node:http"), send = http.request;
+        const sleep = require("node:timers/promises").setTimeout;
+        const client = connect({ endpoints: CELL, logger() {} }), ttlMs = 600000;
+        const holder = await client.lock("granted", { ttlMs });
+        const waiters = Array.from({ length: 16 },
+          () => client.lock("granted", { ttlMs, shared: true }));
+        while ((await client.describe("granted")).waiters < 16) await sleep(20);
+        http.request = (options) => {
+          const request = send(options);
+          if (options.path === "/v1/sessions") {
+            request.destroy(Object.assign(new Error("no descriptor"), { code: "EMFILE" }));
+          }
+          return request;
+        };
+        const starved = client.lock("granted/other", { ttlMs }); // it rejects after 30 s
+        await sleep(2000); // the younger waiters lose their long polls
+        await holder.release();
+        const grants = await Promise.race([Promise.all(waiters), starved]);
+        http.request = send;
+        await Promise.all([...grants, await starved].map((grant) => grant.release()));""")
+
+
 def test_a_batch_runs_in_the_context_of_connect_and_its_changes_retry_in_their_own(run):
     """The batch fails. One caller's change has no JSON, which must not affect the others."""
     run("""const http = require("node:http"), send = http.request, seen = new Set();

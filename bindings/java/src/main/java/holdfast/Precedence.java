@@ -8,26 +8,31 @@ import java.util.Set;
  * new change may have a timeout, whereas a waiter keeps its place in the queue without a poll.
  */
 final class Precedence {
-  // The unfinished requests of which an attempt has lacked a descriptor.
-  private final Set<Request> openings = new HashSet<>();
-  private final Set<Request> changes = new HashSet<>();
+  // Polls yield to starved requests, except for the first POLL_WINDOW_MS of each POLL_CYCLE_MS.
+  private static final long POLL_CYCLE_MS = 6000;
+  private static final long POLL_WINDOW_MS = 1000; // a postponed poll asks again within this time
+
+  // The unfinished requests, other than polls, of which an attempt has lacked a descriptor.
+  private final Set<Request> starved = new HashSet<>();
 
   void onLackOfDescriptors(Request request) {
-    if (request.unused != null) {
-      openings.add(request);
-    } else if (request.beginsChange) {
-      changes.add(request);
+    if (!request.isPoll()) {
+      starved.add(request);
     }
   }
 
   void onFinished(Request request) {
-    openings.remove(request);
-    changes.remove(request);
+    starved.remove(request);
   }
 
-  /** All acquires wait for starved openings, and polls also wait for starved changes. */
+  /**
+   * True for a short poll while a request is starved, except in a recurring window. Without that
+   * window, continuous load would keep a waiter from ever learning of its grant. All polls share
+   * it, so that starved requests have the remaining time to themselves, however many waiters there
+   * are. The long polls of the oldest waiters are never postponed.
+   */
   boolean postpones(Request request) {
-    return (!openings.isEmpty() || !changes.isEmpty() && !request.beginsChange)
-        && request.isAcquire();
+    return !starved.isEmpty() && request.isPoll() && !request.isLongWait()
+        && Math.floorMod(Clock.nowMs(), POLL_CYCLE_MS) >= POLL_WINDOW_MS;
   }
 }

@@ -68,8 +68,9 @@ final class Request {
     return ids.stream().map(id -> id.toString().split("-", 2)[0]).toList();
   }
 
-  boolean isAcquire() {
-    return path.startsWith(SESSION_PATH) && path.endsWith("/acquire");
+  /** True for the requests with which an observer or a queued acquire waits for news. */
+  boolean isPoll() {
+    return body.containsKey("waitMs") && !beginsChange;
   }
 
   boolean isLongWait() {
