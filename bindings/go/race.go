@@ -216,7 +216,6 @@ func (r *race) noteAnswer(got outcome) {
 func (r *race) noteOverdue(t *raceTry) {
 	if c := r.cell; t.isHinted {
 		c.hint.drop(t.target)
-		c.pool.noteOverdue(t.sent)
 	} else {
 		c.noteOverdue(&c.pool, t.target, t.sent)
 	}
