@@ -27,7 +27,7 @@ var errBatchRefused = errors.New("the address doesn't accept batches")
 // them: each change keeps its own race, which decides when the attempt is overdue, and retries it.
 type batcher struct {
 	cell     *cell
-	inFlight atomic.Int32 // first attempts without an outcome, whether alone or in a batch
+	inFlight atomic.Int32 // first attempts that their races still wait for, alone or in a batch
 
 	mutex        sync.Mutex
 	pending      map[target]*batch
@@ -52,8 +52,8 @@ func newBatcher(c *cell) *batcher {
 	return &batcher{cell: c, pending: map[target]*batch{}, refusedUntil: map[target]time.Duration{}}
 }
 
-// admit counts a first attempt as in flight, until noteOutcome. It returns true if a batch will
-// carry the attempt, and false if the race must send it alone.
+// admit counts a first attempt as in flight, until race.leaveFlight. It returns true if a batch
+// will carry the attempt, and false if the race must send it alone.
 func (b *batcher) admit(r *race, t *raceTry) bool {
 	if b.inFlight.Add(1) <= batchFrom {
 		return false
@@ -75,8 +75,6 @@ func (b *batcher) admit(r *race, t *raceTry) bool {
 	next.add(member{r, t}, item)
 	return true
 }
-
-func (b *batcher) noteOutcome() { b.inFlight.Add(-1) }
 
 func batchItem(r request) []byte {
 	item := struct {
@@ -137,6 +135,9 @@ func (b *batcher) send(to target, full *batch) {
 	if only := full.members[0]; len(full.members) == 1 {
 		only.race.send(full.ctx, only.try)
 		return
+	}
+	for _, m := range full.members {
+		m.try.isBatched.Store(true)
 	}
 	for i, got := range b.exchange(to, full) {
 		full.members[i].race.deliver(got)

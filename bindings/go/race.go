@@ -3,6 +3,7 @@ package holdfast
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 )
 
@@ -22,10 +23,11 @@ type race struct {
 	doubted  int
 	last     target
 	current  *raceTry // the last try, until it fails or is overdue
+	latest   *raceTry // the last try, whatever became of it
 	nextAt   time.Duration
 
 	mayBatch, mayUseHint bool // for the next attempt
-	wasBatched           bool // the last attempt
+	isInFlight           bool // the batcher counts the first attempt
 	isStarved            bool
 }
 
@@ -33,8 +35,9 @@ type raceTry struct {
 	target
 	sent, wait, overdueAt time.Duration
 	hangUp                context.CancelFunc
-	isFirst               bool // of a change, so the batcher counts it
-	isHinted              bool // its outcome must not change the preferred target
+	isFirst               bool        // of a change, so the batcher counts it
+	isHinted              bool        // its outcome must not change the preferred target
+	isBatched             atomic.Bool // it was sent together with other changes
 }
 
 type outcome struct {
@@ -51,6 +54,7 @@ func (c *cell) race(ctx, other context.Context, asked request) (*answer, error) 
 	defer close(r.over)
 	defer r.leaveOrphans()
 	defer r.setStarved(false)
+	defer r.leaveFlight()
 	for ctx.Err() == nil && other.Err() == nil {
 		if now() >= r.nextAt {
 			r.tryNext()
@@ -102,23 +106,33 @@ func (r *race) doubts(t *raceTry, refusal *Error) bool {
 
 func (r *race) tryNext() {
 	c := r.cell
+	r.leaveFlight()
 	if r.current != nil {
 		r.noteOverdue(r.current)
 		r.current = nil
 	}
 	// The first retry after a batch is free, or one lost response would exhaust the budget.
-	if r.mustGiveWay() || !c.budget.take(r.count == 0 || r.wasBatched) {
+	if r.mustGiveWay() || !c.budget.take(r.count == 0 || r.latest.isBatched.Load()) {
 		r.nextAt = now() + jitter(beat(r.ttl))
 		return
 	}
 	t := r.newTry()
-	r.current, r.nextAt, r.tries = t, t.overdueAt, append(r.tries, t)
-	if r.wasBatched = t.isFirst && c.batcher.admit(r, t); r.wasBatched {
+	r.current, r.latest, r.nextAt, r.tries = t, t, t.overdueAt, append(r.tries, t)
+	if r.isInFlight = t.isFirst; t.isFirst && c.batcher.admit(r, t) {
 		return
 	}
 	var ctx context.Context
 	ctx, t.hangUp = context.WithTimeout(c.ctx, tryWithin)
 	go r.send(ctx, t)
+}
+
+// leaveFlight stops counting the first attempt, even if it continues. Otherwise a few overdue or
+// abandoned attempts would make a lightly loaded client send batches.
+func (r *race) leaveFlight() {
+	if r.isInFlight {
+		r.isInFlight = false
+		r.cell.batcher.inFlight.Add(-1)
+	}
 }
 
 // mustGiveWay is true while others need the file descriptors more. The few waiters that may poll
@@ -180,9 +194,6 @@ func (r *race) send(ctx context.Context, t *raceTry) {
 
 // deliver passes an attempt's outcome to the goroutine that runs the race.
 func (r *race) deliver(got outcome) {
-	if got.try.isFirst {
-		r.cell.batcher.noteOutcome()
-	}
 	counts := false
 	select {
 	case r.outcomes <- got:

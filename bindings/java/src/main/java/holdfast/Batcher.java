@@ -4,8 +4,10 @@ import holdfast.Endpoint.Target;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.HashMap;
+import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 
 /**
  * Sends the first attempts of concurrent changes together, because the JDK's cost per request
@@ -21,21 +23,26 @@ final class Batcher {
   private final Connections connections;
   private final Map<Target, Long> pausedUntilMs = new HashMap<>();
   private final List<Try> pending = new ArrayList<>(); // all for the same target
+  private final Set<Try> inFlight = new LinkedHashSet<>(); // including the pending ones
   private int pendingBytes;
-  private int inFlight; // changes, including the pending ones
 
   Batcher(Connections connections) {
     this.connections = connections;
   }
 
   void send(Try attempt) {
-    if (inFlight < MAX_ALONE || isPaused(attempt.target)) {
+    if (!isBusy() || isPaused(attempt.target)) {
       connections.send(attempt);
     } else {
       add(attempt);
     }
-    inFlight++;
-    attempt.scope.onEnd(() -> inFlight--);
+    inFlight.add(attempt);
+    attempt.scope.onEnd(() -> inFlight.remove(attempt));
+  }
+
+  /** Overdue attempts don't count, or a few would make a lightly loaded client send batches. */
+  private boolean isBusy() {
+    return inFlight.stream().filter(each -> !each.hasMissed).limit(MAX_ALONE).count() == MAX_ALONE;
   }
 
   private boolean isPaused(Target target) {
