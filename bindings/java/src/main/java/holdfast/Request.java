@@ -63,6 +63,8 @@ final class Request {
   /** A session's ID begins with the ID of its cell. */
   List<String> cellsOfSessions() {
     List<?> ids = body.get("sessions") instanceof List<?> batch ? batch
+        : body.get("changes") instanceof List<?> changes
+            ? changes.stream().map(each -> ((Map<?, ?>) each).get("session")).toList()
         : path.startsWith(SESSION_PATH) ? List.of(path.substring(SESSION_PATH.length()))
         : List.of();
     return ids.stream().map(id -> id.toString().split("-", 2)[0]).toList();
