@@ -25,9 +25,10 @@ type leaderHint struct {
 	target     target        // zero while there is no hint
 	patience   time.Duration // of an attempt that is sent there
 	isChecking bool
-	pausedAt   time.Duration // by the last drop or failed check
-	failed     target        // of the last check, unless it succeeded
-	backoff    time.Duration // the pause before that target is checked again
+	pausedAt   time.Duration // by the last drop or failed check, or 0 before the first
+	failed     string        // the address of the last check, unless it succeeded
+	failures   int           // consecutive failed checks of that address
+	backoff    time.Duration // the pause before that address is checked again
 }
 
 // current returns a zero target if there is no hint.
@@ -56,42 +57,47 @@ func (h *leaderHint) dropLocked(t target) {
 // noteLeader takes the Holdfast-Leader header of a response from the client's own cell.
 func (h *leaderHint) noteLeader(from target, address string) {
 	h.drop(from) // the leader itself names no leader
-	named, isConfigured := h.findTarget(address)
+	named := h.findTargets(address, make([]target, 0, 8))
 	cellID := h.cell.confirmedID()
-	if !isConfigured || cellID == "" || h.cell.descriptors.isShort() {
+	if len(named) == 0 || cellID == "" || h.cell.descriptors.isShort() {
 		return
 	}
 	h.mutex.Lock()
 	defer h.mutex.Unlock()
-	pause := firstCheckPause
-	if named == h.failed {
-		pause = h.backoff
+	for _, t := range named {
+		if t == h.target {
+			return
+		}
 	}
-	if named != h.target && !h.isChecking && now() >= h.pausedAt+pause {
+	pause, failures := firstCheckPause, 0
+	if address == h.failed {
+		pause, failures = h.backoff, h.failures
+	}
+	if !h.isChecking && (h.pausedAt == 0 || now() >= h.pausedAt+pause) {
 		h.isChecking = true
-		go h.check(named, cellID)
+		go h.check(named[failures%len(named)], address, cellID) // the addresses of a name take turns
 	}
 }
 
-// findTarget looks only among the endpoints: a response must not make the client connect to an
-// address that the user didn't configure.
-func (h *leaderHint) findTarget(address string) (target, bool) {
+// findTargets looks only among the endpoints: a response must not make the client connect to an
+// address that the user didn't configure. It appends to found.
+func (h *leaderHint) findTargets(address string, found []target) []target {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
-		return target{}, false
+		return found
 	}
 	for _, t := range h.cell.targets(make([]target, 0, 8)) {
 		if t.socket == "" && t.port == port &&
 			(strings.EqualFold(t.address, host) || strings.EqualFold(t.url.Hostname(), host)) {
-			return t, true
+			found = append(found, t)
 		}
 	}
-	return target{}, false
+	return found
 }
 
 // check makes t the hint if the client's own cell responds there, and names no other leader. It
 // leaves a connection in the pool for the first change.
-func (h *leaderHint) check(t target, cellID string) {
+func (h *leaderHint) check(t target, address, cellID string) {
 	ctx, cancel := context.WithTimeout(h.cell.ctx, surveyWithin)
 	defer cancel()
 	began := now()
@@ -102,10 +108,11 @@ func (h *leaderHint) check(t target, cellID string) {
 	h.isChecking = false
 	switch {
 	case err == nil && got.Cell == cellID && got.namedLeader == "":
-		h.target, h.patience, h.failed = t, hintPatience+now()-began, target{}
-	case t == h.failed:
+		h.target, h.patience, h.failed = t, hintPatience+now()-began, ""
+	case address == h.failed:
+		h.failures++
 		h.pausedAt, h.backoff = now(), shorter(2*h.backoff, longestCheckPause)
 	default:
-		h.pausedAt, h.backoff, h.failed = now(), firstCheckPause, t
+		h.pausedAt, h.backoff, h.failed, h.failures = now(), firstCheckPause, address, 1
 	}
 }

@@ -164,6 +164,16 @@ def test_another_cell_at_the_named_address_gets_no_change(routes, stray, names_c
     assert not first_attempts_at(routes.leader, routes, began)
 
 
+def test_a_node_that_names_another_leader_in_its_check_gets_no_change(routes) -> None:
+    """The follower's information is out of date: it names the other follower."""
+    since, began = begin_without_a_hint(routes)
+    routes.name_as_leader(routes.other.address)
+    routes.other.leaders[routes.leader.node] = "unlisted:7420"
+    wait_for(lambda: routes.pair() and routes.arrivals("check", since).count(routes.other) >= 3,
+             "it checks again", 60)
+    assert not first_attempts_at(routes.other, routes, began)
+
+
 def test_an_unreachable_leader_is_checked_ever_more_rarely_and_without_a_warning(routes):
     since, began = begin_without_a_hint(routes, env={"DRIVER_LOGGER": "prints"})
     for kind in "check", "change":

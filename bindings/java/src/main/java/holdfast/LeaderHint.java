@@ -1,6 +1,7 @@
 package holdfast;
 
 import holdfast.Endpoint.Target;
+import java.util.List;
 import java.util.function.Supplier;
 
 /**
@@ -18,9 +19,11 @@ final class LeaderHint {
   private final Supplier<String> cellId; // gives null until the client has established its cell
   private Target leader; // or null
   private long checkTookMs;
-  private boolean isChecking;
+  private Target checking; // or null
+  private boolean namesAnother; // that target, since its check began
   private long pausedAtMs = Long.MIN_VALUE;
-  private Target unreachable; // it failed the latest check, or null
+  private String unreachable; // the address that failed the latest check, or null
+  private int failures; // consecutive failed checks of that address
   private long unreachablePauseMs;
 
   LeaderHint(Router router, Supplier<String> cellId) {
@@ -44,13 +47,15 @@ final class LeaderHint {
     if (response.leader().isEmpty() || !isOwnCell) {
       return;
     }
-    Target named = router.targets().stream()
-        .filter(each -> each.isAt(response.leader())).findFirst().orElse(null);
-    if (!from.equals(named)) {
+    String address = response.leader();
+    List<Target> named = router.targets().stream().filter(each -> each.isAt(address)).toList();
+    if (!named.contains(from)) {
       dropIfAt(from);
+      namesAnother |= from.equals(checking);
     }
-    if (named != null && !named.equals(leader) && mayCheck(named)) {
-      check(named, id);
+    if (!named.isEmpty() && (leader == null || !named.contains(leader)) && mayCheck(address)) {
+      int turn = address.equals(unreachable) ? failures : 0; // the addresses of a name take turns
+      check(named.get(turn % named.size()), address, id);
     }
   }
 
@@ -62,26 +67,29 @@ final class LeaderHint {
     }
   }
 
-  private boolean mayCheck(Target target) {
-    long pauseMs = target.equals(unreachable) ? unreachablePauseMs : FIRST_PAUSE_MS;
-    return !isChecking && Clock.nowMs() >= pausedAtMs + pauseMs && !router.isShortOfDescriptors();
+  private boolean mayCheck(String address) {
+    long pauseMs = address.equals(unreachable) ? unreachablePauseMs : FIRST_PAUSE_MS;
+    return checking == null && Clock.nowMs() >= pausedAtMs + pauseMs
+        && !router.isShortOfDescriptors();
   }
 
   /** No caller waits for this, so a leader behind a firewall delays nobody. */
-  private void check(Target target, String id) {
-    isChecking = true;
+  private void check(Target target, String address, String id) {
+    checking = target;
+    namesAnother = false;
     Try attempt = Survey.askForStatus(router, target);
     attempt.answer.whenComplete((status, error) -> {
-      isChecking = false;
-      if (status != null && status.text("cell").equals(id)) {
+      checking = null;
+      if (status != null && status.text("cell").equals(id) && !namesAnother) {
         leader = target;
         checkTookMs = Clock.nowMs() - attempt.sentMs;
         unreachable = null;
       } else {
         pausedAtMs = Clock.nowMs();
-        unreachablePauseMs = target.equals(unreachable)
+        failures = address.equals(unreachable) ? failures + 1 : 1;
+        unreachablePauseMs = failures > 1
             ? Math.min(2 * unreachablePauseMs, LONGEST_PAUSE_MS) : FIRST_PAUSE_MS;
-        unreachable = target;
+        unreachable = address;
       }
     });
   }
