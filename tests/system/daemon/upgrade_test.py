@@ -5,7 +5,6 @@ The older build is holdfastd at feature level 1 (older_holdfastd.cc). What it do
 adoption of leases.
 """
 
-import json
 import os
 import subprocess
 import sys
@@ -19,10 +18,16 @@ from upgrades import install, levels
 OLDER, NEWER = "tests/harness/older_holdfastd", "daemon/holdfastd"
 TOO_OLD = 78
 
+# Nobody renews the lease before it is adopted, so it is opened only after Python has started.
 ADOPT = """
-import sys, holdfast
+import json, subprocess, sys, holdfast
+endpoints, lockctl = sys.argv[1:]
+cell = holdfast.connect(endpoints)
+opened = json.loads(subprocess.check_output(
+    [lockctl, "--endpoints", endpoints, "--timeout", "30s", "-o", "json",
+     "lease", "open", "--ttl", "4s"]))
 try:
-    holdfast.connect(sys.argv[1]).session(lease=sys.argv[2], secret=sys.argv[3]).close()
+    cell.session(lease=opened["lease"], secret=opened["secret"]).close()
 except holdfast.Error as error:
     print(error.code, error)
 """
@@ -40,10 +45,9 @@ def older_cell():
 
 def adopt(cell):
     """Another process adopts a lease: why it can't, or ""."""
-    opened = json.loads(cell.lockctl("-o", "json", "lease", "open", "--ttl", "4s").stdout)
     package = binary("bindings/python/holdfast/__init__.py").parents[1]
     return subprocess.run(
-        [sys.executable, "-B", "-c", ADOPT, cell.endpoints, opened["lease"], opened["secret"]],
+        [sys.executable, "-B", "-c", ADOPT, cell.endpoints, binary("bindings/cli/lockctl")],
         env={**os.environ, "PYTHONPATH": str(package)}, stdout=subprocess.PIPE, text=True,
         timeout=60, check=True).stdout
 
