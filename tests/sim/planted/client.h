@@ -52,6 +52,7 @@ constexpr std::array kOfTheLibrary = std::to_array<Mutant>({
     {"late_lifeline_thrown_away", "G11", 3200, "so is the lifeline"},
     {"relay_closes_old_connection", "G11", 3200, "a relay closes a connection that is only late"},
     {"relayed_dial_stays_hasty", "G5", 3200, "a late relay never gets the time to connect"},
+    {"search_through_dead_leader", "G11", 3200, "a dead leader stays the relay to the other nodes"},
     {"relay_not_pinged", "G11", 3200, "a dead relay is suspected only after a long poll"},
     {"renewals_behind_bulk", "G11", 1600, "renewals have no connection of their own"},
     {"last_bytes_hide_failover", "G11", 3200, "a stopped leader counts while its bytes arrive"},

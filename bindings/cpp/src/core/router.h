@@ -207,6 +207,7 @@ class Router {
   uint32_t choose_relay(uint32_t target) const;
   void ask_relay(uint32_t target, base::Instant now, Effects& fx);
   void ping_relays(base::Instant now);
+  void close_relayed_by_doubted(base::Instant now, Effects& fx);
   base::Instant next_relay_at(uint32_t target) const;
   static void note_failed_relays(Node& target);
 

@@ -82,6 +82,20 @@ void Router::ping_relays(base::Instant now) {
   }
 }
 
+// G11: a relay may have become the leader since it connected the client to other nodes. If its host
+// has died, the search would wait on those connections for news that can't arrive. They carry no
+// renewals, so closing them discards no late response that could save a lease.
+void Router::close_relayed_by_doubted(base::Instant now, Effects& fx) {
+  if (HF_MUTANT(search_through_dead_leader)) return;
+  for (uint32_t i = 0; i < nodes_.size(); ++i) {
+    Node& node = nodes_[i];
+    if (!node.may_be_relayed_by(doubted_)) continue;
+    std::erase_if(questions_, [i](const Question& question) { return question.node == i; });
+    fx.closes.push_back(node.connection);
+    fail(node, "its relay does not respond", now);
+  }
+}
+
 void Router::note_failed_relays(Node& target) {
   for (const uint32_t relay : target.relaying.asked) {
     std::erase(target.failed_relays, relay);

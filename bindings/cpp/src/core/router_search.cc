@@ -27,6 +27,7 @@ void Router::seek(Instant now, Effects& fx) {
     if (node.is_waiting() && node.seen_news != kSeenNoLeader) node.ping_at = now;
     if (node.seen_news != 0) node.seen_news = kSeenNoLeader;
   }
+  close_relayed_by_doubted(now, fx);
   ping_relays(now);
   // A node that names itself active and yet refuses must not be asked without a pause.
   next_round_ = last_round_.ns == 0 ? now : std::max(now, last_round_ + kMinRound);

@@ -99,4 +99,23 @@ TEST_CASE_FIXTURE(CutOff, "relays: a silent leader's relay gets a ping, unless i
   CHECK(!is_pinged("c:1"));
 }
 
+TEST_CASE_FIXTURE(CutOff, "relays: a node that is reached through a silent leader is redialled") {
+  answer(2, /*leader=*/1);
+  need_relay();
+  open["a:1"] = std::exchange(connecting, {}).front().first;
+  const ConnectionId relayed = open["a:1"], direct = open["c:1"];
+  with([&](Effects& fx) { core.on_connected(relayed, now, fx, Route::kRelayed); });
+  answer(1, /*leader=*/0);
+  advance(50);
+  answer(2, /*leader=*/2);
+  REQUIRE(core.router().leader() == open["b:1"]);
+  REQUIRE(core.router().node_of(relayed));
+
+  advance(1500);  // the read gets no response
+  CHECK(!core.router().node_of(relayed));
+  CHECK(core.router().node_of(direct));
+  REQUIRE(connecting.size() == 1);
+  CHECK(connecting.front().second == "a:1");
+}
+
 }  // namespace holdfast::client
