@@ -69,7 +69,7 @@ def fixture_in_each_language(commands, api, name, stack):
     """Runs each scenario with a Service of each language. `then` are further endpoints."""
     resource.setrlimit(resource.RLIMIT_NOFILE, [resource.getrlimit(resource.RLIMIT_NOFILE)[1]] * 2)
 
-    def run(*scenarios, then="", under=()):
+    def run(*scenarios, then="", under=(), in_turn=False):
         runs = {}
         for language, (n, scenario) in itertools.product(LANGUAGES, enumerate(scenarios)):
             gateway = stack.enter_context(Gateway(api.address))
@@ -77,7 +77,7 @@ def fixture_in_each_language(commands, api, name, stack):
                 Driver([*under, *commands(language)[0]], f"{gateway.address},{then}"))
             client.call("threads").ok()
             runs[language, n] = scenario, Service(client, gateway, f"{name}/{language}{n}")
-        with concurrent.futures.ThreadPoolExecutor(len(runs)) as pool:
+        with concurrent.futures.ThreadPoolExecutor(1 if in_turn else len(runs)) as pool:
             outcomes = {who: pool.submit(*each) for who, each in runs.items()}
         if errors := {who: each.exception() for who, each in outcomes.items() if each.exception()}:
             raise AssertionError(errors) from next(iter(errors.values()))
@@ -178,7 +178,8 @@ def test_openings_and_their_retries_are_bounded_in_a_stall(in_each_language):
         dialled = service.stall(4, lambda: calls.extend(service.lock() for _ in range(150)))
         assert dialled <= 64 + 32 + 10 * (time.monotonic() - began)
         assert all(call.token for call in calls)
-    in_each_language(scenario)
+    # Three such bursts at once can keep the gateways busy for longer than an opening's 30 s.
+    in_each_language(scenario, in_turn=True)
 
 
 def test_older_nodes_get_single_renewals_until_they_are_upgraded(in_each_language):
