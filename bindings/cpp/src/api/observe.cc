@@ -101,7 +101,7 @@ void Cell::observe_async(std::string_view name, Callback<Observer> done) {
   };
   auto watch = client::make_process_bound<detail::WatchState>(state_, std::string(name), true);
   watch->is_observer = true;
-  detail::begin_from_now(std::move(watch), std::move(on_watch));
+  detail::begin_from_now(watch, std::move(on_watch));
 }
 
 Observer::Observer(std::shared_ptr<detail::ObserverState> state) : state_(std::move(state)) {}

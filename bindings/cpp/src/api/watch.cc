@@ -241,7 +241,8 @@ void WatchState::close() {
   });
 }
 
-void begin_from_now(std::shared_ptr<WatchState> watch, Callback<std::shared_ptr<WatchState>> done) {
+void begin_from_now(const std::shared_ptr<WatchState>& watch,
+                    Callback<std::shared_ptr<WatchState>> done) {
   auto begin = [watch](const EventsPage& now) {
     watch->begin(now.upto, true);
     return watch;
@@ -285,7 +286,7 @@ void Cell::watch_async(std::string_view prefix, std::optional<uint64_t> from_rev
   }
   using State = std::shared_ptr<detail::WatchState>;
   const auto to_handle = [](State begun) { return Watch(std::move(begun)); };
-  detail::begin_from_now(std::move(state), detail::converting<State>(std::move(done), to_handle));
+  detail::begin_from_now(state, detail::converting<State>(std::move(done), to_handle));
 }
 
 Watch Cell::watch_each(std::string_view prefix, std::function<void(const Event&)> on_event,

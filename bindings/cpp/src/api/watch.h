@@ -85,6 +85,7 @@ struct WatchState : std::enable_shared_from_this<WatchState> {
 };
 
 // Begins the watch at the cell's present revision.
-void begin_from_now(std::shared_ptr<WatchState> watch, Callback<std::shared_ptr<WatchState>> done);
+void begin_from_now(const std::shared_ptr<WatchState>& watch,
+                    Callback<std::shared_ptr<WatchState>> done);
 
 }  // namespace holdfast::detail
