@@ -290,7 +290,7 @@ UNPACK = "cp /release/* .; tar -xzf holdfast-*-x86_64.tar.gz; PATH=$(echo $PWD/*
 ONE_NODE = """holdfastd --data-dir data --listen 127.0.0.1:7420 2>log & node=$!
               trap 'kill $node; wait' EXIT
               export HOLDFAST_ENDPOINTS=127.0.0.1:7420
-              lockctl --timeout 60s leader >/dev/null\n"""
+              lockctl --timeout 60s ls >/dev/null\n"""
 
 
 @pytest.fixture(name="workstation", scope="module")
