@@ -54,7 +54,9 @@ def contend(client, recorder, stopping):
 
 
 def take_in_bursts(client, who, stopping):
-    while not stopping.wait(0.5):
+    """The pauses leave CPU time for the nodes, which share this machine with nine clients."""
+    draw = random.Random(who)
+    while not stopping.wait(draw.uniform(0, 6)):
         with client.together():
             calls = [client.lock(f"{who}/burst/{n}") for n in range(12)]
         assert all(call.token and call.held() for call in calls), who
@@ -88,9 +90,12 @@ def outages(cell):
 
 
 def wait_ready(cell):
+    """A resumed node reports ready until it notices that it lags. If the next outage began then,
+    two of the three nodes would be impaired at once."""
     for i in cell.nodes:
         cell.wait_logged(i, "serving HTTP", 60)
         wait_for(lambda i=i: cell.ask(i, "/readyz")[0] == 200, f"node {i} is ready", 60)
+    cell.wait_caught_up(60)
 
 
 # By default nginx takes a node out for 10 s after one error, so a rolling restart leaves it none.
