@@ -5,6 +5,7 @@ With --needs it only prints those trees, and the tests with their suites, for ./
 
 import argparse
 import compileall
+import contextlib
 import functools
 import os
 import pathlib
@@ -96,6 +97,10 @@ def chosen_in(tree: str, choices: set[Choice]) -> list[Test]:
     return [test for test in tests_in(tree) if test.name in names]
 
 
+def targets_of(tree: str, choices: set[Choice]) -> list[str]:
+    return sorted({target for test in chosen_in(tree, choices) for target in test.targets})
+
+
 def build(tree: str, targets: list[str]) -> None:
     if not targets:
         return
@@ -104,6 +109,20 @@ def build(tree: str, targets: list[str]) -> None:
         sys.exit(f"dev: building build/{tree} failed")
     # The tests write no bytecode, so each of their programs would compile the package anew.
     compileall.compile_dir(folder / "bindings/python", quiet=1)
+
+
+@contextlib.contextmanager
+def building_ahead(tree: str, choices: set[Choice]) -> Iterator[None]:
+    """Compiles with the CPU time that waiting tests leave idle. build() later finishes the tree and
+    reports any errors. Linux may share the CPUs between sessions first, so `nice` isn't enough."""
+    script = 'echo 19 >/proc/self/autogroup; exec setpriv --pdeathsig TERM nice -n 19 "$@"'
+    ninja = ["ninja", "-C", str(ROOT / "build" / tree), "-j", "1", *targets_of(tree, choices)]
+    with subprocess.Popen(["sh", "-c", script, "sh", *ninja], start_new_session=True,
+                          stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
+        try:
+            yield
+        finally:
+            process.terminate()
 
 
 def run(tree: str, choices: set[Choice]) -> Iterator[pathlib.Path]:
@@ -162,14 +181,15 @@ def main(options: argparse.Namespace) -> int:
     kept.mkdir(parents=True)
     minutes = []
     for tree, choices in plan.items():
-        targets = sorted({target for test in chosen_in(tree, choices) for target in test.targets})
-        if tree == "release" and not options.names and REST in options.parts:
-            targets = ["all"]  # the benchmarks must keep compiling
+        has_rest = tree == "release" and not options.names and REST in options.parts
+        targets = ["all"] if has_rest else targets_of(tree, choices)  # benchmarks must compile too
         begun = time.monotonic()
         build(tree, targets)
         built = time.monotonic()
-        for number, log in enumerate(run(tree, choices)):
-            shutil.copy(log, kept / f"{tree}-{number}.json")
+        builds_ahead = has_rest and int(count_jobs()) > 2  # unless memory is short
+        with building_ahead("asan", plan["asan"]) if builds_ahead else contextlib.nullcontext():
+            for number, log in enumerate(run(tree, choices)):
+                shutil.copy(log, kept / f"{tree}-{number}.json")
         minutes.append(f"build/{tree}: built in {(built - begun) / 60:.1f} min, "
                        f"tested in {(time.monotonic() - built) / 60:.1f}")
     # --rest adds to the run before it, so the end of CI's log tells of both.
