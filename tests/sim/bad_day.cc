@@ -34,7 +34,8 @@ class BadDay {
     if (of_clients < 15) return membership_change();
     if (of_clients < 16) return dead_relay();
     if (of_clients < 17) return far_failover();
-    if (of_clients < 18) late_relay();
+    if (of_clients < 18) return late_relay();
+    if (of_clients < 19) frozen_behind_balancer();
   }
 
  private:
@@ -285,6 +286,18 @@ class BadDay {
     add(FaultKind::kClientLost, kEverybody, 0, 0, node(0));
     const int64_t ms = between(4'000, 6'400);
     add(FaultKind::kClientLate, kEverybody, ms, between(0, 2'000), kEverybody);
+  }
+
+  // A node freezes, and a load balancer routes up to five of a holder's reconnects to it.
+  void frozen_behind_balancer() {
+    constexpr auto kTtlMs = static_cast<int64_t>(base::kDefaultLeaseTtlMs);
+    begin(three_or_five(), 3 * kTtlMs);
+    o_.holder_ttl_ms = kTtlMs;
+    o_.quiet_ms += base::kMinCheckpointTtlMs;  // see Holders::stop()
+    o_.most_gap_ms = 12'000;                   // see dead_connections()
+    o_.balancer_streak = between(1, 6);
+    const int64_t after_ms = between(0, kTtlMs);
+    add(FaultKind::kPause, one_node(), 0, after_ms);
   }
 
   // The leader fails while responses are up to a fifth of the TTL late.

@@ -115,6 +115,7 @@ constexpr std::array kOfTheWorkload = std::to_array<Field>({
     {"many_records", &Options::many_records},
     {"holders", &Options::holders},
     {"aliases", &Options::aliases},
+    {"balancer_streak", &Options::balancer_streak},
     {"holder_ttl_ms", &Options::holder_ttl_ms},
     {"most_gap_ms", &Options::most_gap_ms},
     {"dead_holder", &Options::dead_holder},

@@ -156,6 +156,9 @@ struct Options {
   int64_t most_gap_ms = 0;    // between answers to a busy program, without faults; 0: there is none
   int64_t dead_holder = 0;    // 1: one more holder dies, and a program waits for its lock
   int64_t bulk_writes = 0;    // large values that one program has under way at all times
+  // If not 0, programs reach only a load balancer. It routes this many consecutive connections of
+  // a program to one node, and then moves on to the next node.
+  int64_t balancer_streak = 0;
   // One more program is behind a link of its own (ClientLink), if that has a width.
   int64_t remote_width = 0;
   int64_t remote_ms = 0;

@@ -24,6 +24,7 @@ core_sources = files(
   'core/page_sizer.cc',
   'core/patience.cc',
   'core/router.cc',
+  'core/router_attempts.cc',
   'core/router_redial.cc',
   'core/router_relays.cc',
   'core/router_search.cc',

@@ -1,4 +1,4 @@
-"""Behind a real TCP load balancer, default leases survive the death of any one host (G11)."""
+"""Behind a real TCP load balancer, default leases survive one dead host or frozen node (G11)."""
 
 import contextlib
 import socket
@@ -21,9 +21,12 @@ PORT = 7420
 TOOLS = ROOT / "build/tools/usr"  # ./dev test unpacks the balancers there
 
 
-def command_of(kind, cell, directory):
-    """The balancer, with the settings that the manual shows."""
+def command_of(kind, cell, directory, first_routes):
+    """The balancer, with the settings that the manual shows. nginx routes its first connections to
+    the nodes in `first_routes`."""
     (settings,) = blocks_of("docs/clients.md", kind)
+    servers = "".join(f"server lock{i}:7420;" for i in first_routes)
+    settings = settings.replace("upstream holdfast {", "upstream holdfast {" + servers)
     for i, node in cell.nodes.items():
         health_port = cell.http_address(i).rpartition(":")[2]
         settings = settings.replace(f"lock{i}:7420 check port 7430",
@@ -39,7 +42,7 @@ def command_of(kind, cell, directory):
 
 
 @contextlib.contextmanager
-def behind_balancer(kind, mode, directory):
+def behind_balancer(kind, mode, directory, first_routes=()):
     """Gives the network, the cell, and a function that connects a new client. The calling thread
     is on the host "user", which reaches nothing but the balancer."""
     ca = Ca(directory / "ca")
@@ -54,12 +57,20 @@ def behind_balancer(kind, mode, directory):
             with contextlib.suppress(OSError), socket.create_connection((address, PORT), 1):
                 return True
 
-        with (subprocess.Popen([*net.enter("balancer"), *command_of(kind, cell, directory)]) as lb,
+        command = command_of(kind, cell, directory, first_routes)
+        with (subprocess.Popen([*net.enter("balancer"), *command]) as lb,
               net.inside("user"), contextlib.ExitStack() as clients):
             clients.callback(lb.kill)
             wait_for(listens, f"{kind} listens")
             yield net, cell, lambda: clients.enter_context(
                 holdfast.connect(f"{address}:{PORT}", tls=cell.admin))
+
+
+def held_after_a_ttl(grants):
+    until = time.monotonic() + 1.2 * TTL
+    wait_for(lambda: time.monotonic() > until or not all(grant.held for grant in grants),
+             "a TTL has passed", 3 * TTL, interval=0.1)
+    return [grant.held for grant in grants]
 
 
 @pytest.mark.parametrize("dying", ["follower", "leader"])
@@ -71,10 +82,17 @@ def test_holders_survive_the_death_of_a_host(tmp_path, kind, mode, dying):
         # the renewals, so the death meets some holder at its worst moment.
         grants = [connect().lock(f"job-{i}", ttl=TTL).acquire(timeout=30) for i in range(HOLDERS)]
         net.isolate(cell.follower() if dying == "follower" else cell.wait_leader())
-        until = time.monotonic() + 1.2 * TTL
-        wait_for(lambda: time.monotonic() > until or not all(grant.held for grant in grants),
-                 "a TTL has passed", 3 * TTL, interval=0.1)
-        assert [grant.held for grant in grants] == [True] * HOLDERS
+        assert held_after_a_ttl(grants) == [True] * HOLDERS
+
+
+@pytest.mark.parametrize("mode, leader", [("off", 1), ("required", 3)])
+def test_a_holder_survives_reconnects_that_are_routed_to_a_frozen_node(tmp_path, mode, leader):
+    # Node 3 gets the check that nginx listens, the holder's connection, and two reconnects.
+    with behind_balancer("nginx", mode, tmp_path, first_routes=[3] * 4) as (_, cell, connect):
+        cell.change("leader", "transfer", leader)
+        grant = connect().lock("job", ttl=TTL).acquire(timeout=30)
+        cell.pause(3)
+        assert held_after_a_ttl([grant]) == [True]
 
 
 def test_a_release_succeeds_when_the_host_of_its_relay_has_died(tmp_path):

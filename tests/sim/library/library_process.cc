@@ -11,6 +11,7 @@ namespace {
 // first takes its turn.
 constexpr base::Duration kLate = base::Duration::from_ms(100);
 constexpr uint64_t kInvariantsEvery = 8;  // events of the core
+constexpr const char* kBalancer = "balancer:1";
 
 bool draws_lookalike(const Options& options, uint64_t seed) {
   base::Random random(seed + 1);
@@ -24,6 +25,7 @@ client::Options core_options(const Options& options, bool has_lookalike, uint64_
     const bool has_tunnel = has_lookalike || options.aliases != 0;
     core.endpoints.push_back((has_tunnel ? kTunnel : "") + first_address({node}));
   }
+  if (options.balancer_streak != 0) core.endpoints = {kBalancer};
   if (options.crowd != 0) core.crowd = static_cast<size_t>(options.crowd);
   core.request_timeout = base::Duration::from_ms(options.request_timeout_ms);
   return core;
@@ -144,8 +146,15 @@ void LibraryProcess::on_timer() {
 
 // -- what it does ---------------------------------------------------------------------------------
 
+std::string LibraryProcess::route(const std::string& address) {
+  if (address != kBalancer) return address;
+  const int64_t turn = host_ + balanced_++ / options_.balancer_streak;
+  return first_address({static_cast<uint32_t>(turn % options_.nodes + 1)});
+}
+
 Way LibraryProcess::way_to(const client::Effects::Connect& connect) const {
   if (connect.through_others) return Way::kDetour;
+  if (options_.balancer_streak != 0 && connect.address != kBalancer) return Way::kDetour;
   return has_lookalike_ && !connect.address.starts_with(kTunnel) ? Way::kOtherCell : Way::kDirect;
 }
 
@@ -157,7 +166,7 @@ void LibraryProcess::carry_out() {
   }
   for (const auto& connect : fx.connects) {
     const auto opened = connections_->open(weak_from_this(), host_, connect.connection,
-                                           connect.address, way_to(connect));
+                                           route(connect.address), way_to(connect));
     open_[connect.connection] = opened;
     open_.contains(connect.beside) ? opened->begin_beside(*open_.at(connect.beside))
                                    : opened->begin();

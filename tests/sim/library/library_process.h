@@ -93,6 +93,7 @@ class LibraryProcess final : public ConnectionEvents,
   using Delivery = std::variant<client::Completion, client::SessionEvent>;
   // As an event of this process, once it gets to it.
   void handle(std::function<void()> what);
+  std::string route(const std::string& address);  // replaces the load balancer's by a node's
   Way way_to(const client::Effects::Connect& connect) const;
   void carry_out();
   void forget_questions(client::ConnectionId connection);
@@ -111,6 +112,7 @@ class LibraryProcess final : public ConnectionEvents,
   client::Core core_;
   uint64_t outlived_cell_ = 0;
   uint64_t events_ = 0;
+  int64_t balanced_ = 0;  // connections to the load balancer so far
   client::Effects effects_;
   std::map<client::ConnectionId, std::shared_ptr<Connection>> open_;
   // Of who leads, and how a node is: not answered yet, and by which connection.

@@ -59,6 +59,7 @@ constexpr std::array kOfTheLibrary = std::to_array<Mutant>({
     {"late_open_is_not_renewed", "G11", 1600, "a lease that slow disks open late is given up"},
     {"slow_open_abandoned", "G11", 3200, "an open gets only a call's timeout, whatever the wait"},
     {"detour_sticks", "G11", 3200, "the same relay is asked again, though it is cut off too"},
+    {"one_attempt_at_a_time", "G11", 3200, "each reconnect to a load balancer waits for a timeout"},
     // -- what it tells, and sees through
     {"wait_left_behind", "G7", 50, "a wait isn't cancelled before its caller is told no"},
     {"unknown_told_as_no", "G7", 400, "a cancelling that isn't answered is told as no"},

@@ -222,11 +222,13 @@ void Router::close_all(Effects& fx) {
     node.asked = false;
   }
   for (const auto& [index, kept] : std::exchange(kept_, {})) fx.closes.push_back(kept.connection);
+  for (uint32_t i = 0; i < configured_; ++i) close_attempts(i, fx);
   lose_leader();
   seeking_ = false;
 }
 
 void Router::on_connected(ConnectionId connection, Instant now, Route route) {
+  resume_attempt(connection);
   std::optional<uint32_t> index = node_of(connection);
   if (!index) return;
   Node& node = nodes_[*index];
@@ -240,10 +242,12 @@ void Router::on_connected(ConnectionId connection, Instant now, Route route) {
 }
 
 void Router::on_disconnected(ConnectionId connection, const std::string& why, Instant now) {
+  forget_attempt(connection);
   if (std::optional<uint32_t> index = node_of(connection)) fail(nodes_[*index], why, now);
 }
 
 void Router::on_turned_away(ConnectionId connection, const Failure& why, Instant now) {
+  forget_attempt(connection);
   const std::optional<uint32_t> index = node_of(connection);
   if (!index) return;
   Node& node = nodes_[*index];

@@ -33,7 +33,8 @@
 //
 // fail() leads from any state to backing off. An overdue connection that is only connecting, or
 // whose node has a kept one already, is closed instead of kept. A relayed connection has the same
-// states, and also closes with the connection to its relay.
+// states, and also closes with the connection to its relay. A connection to a load balancer that
+// is connecting or up may also be set aside while another is tried (router_attempts.cc).
 //
 // The nodes that a client was given may all leave the cell one day, and the last of them goes soon
 // after it has handed over. So the client knows the members in time: whoever leads is asked for
@@ -76,6 +77,7 @@ constexpr uint64_t kSeenNoLeader = 1;  // as StatusRequest::seen_news: any leade
 constexpr base::Duration kLostMemberPause = base::Duration::from_ms(3000);
 // Of so many dials in a row that miss the named cell, only the last is followed by a long pause.
 constexpr uint32_t kQuickTurns = 4;
+constexpr size_t kMaxAttempts = 8;  // overlapping connection attempts to one endpoint
 constexpr size_t kMaxNodes = 32;
 // Hints followed in a row without an answer from a leader: two confused nodes can't play ping-pong.
 constexpr int kMaxHops = 2;
@@ -153,7 +155,7 @@ class Router {
   // Before each answer, or part of one. A kept connection replaces the one that was dialled anew.
   void on_heard(ConnectionId connection, base::Instant now, Effects& fx);
   void close_kept(ConnectionId connection, Effects& fx);  // if it is one
-  void close_replaced(Effects& fx);  // after each event: kept ones whose successors have answered
+  void close_replaced(Effects& fx);  // after each event: kept or set aside, and no longer needed
   std::vector<ConnectionId> take_newly_kept() { return std::exchange(newly_kept_, {}); }
   void dial_lost_members(base::Instant now, Effects& fx);  // after a renewal's answer
   void on_answer(ConnectionId connection, base::Duration took, base::Instant now);
@@ -184,6 +186,7 @@ class Router {
 
  private:
   using Kept = std::map<uint32_t, Node>;  // by index: the node as it was when it became overdue
+  using Attempts = std::multimap<uint32_t, Node>;  // likewise, when its attempt was set aside
 
   // router_search.cc
   void round(base::Instant now, Effects& fx);
@@ -202,6 +205,15 @@ class Router {
   base::Instant overdue_at(uint32_t node) const;
   void on_overdue(uint32_t node, base::Instant now, Effects& fx);
   Kept::iterator find_kept(ConnectionId connection);
+
+  // router_attempts.cc
+  bool may_be_balancer(uint32_t node) const;
+  base::Instant next_attempt_at(uint32_t node) const;
+  void set_attempt_aside(uint32_t node);
+  Attempts::iterator find_attempt(ConnectionId connection);
+  void resume_attempt(ConnectionId connection);  // if it was set aside
+  void forget_attempt(ConnectionId connection);  // likewise
+  void close_attempts(uint32_t node, Effects& fx);
 
   // router_relays.cc
   uint32_t choose_relay(uint32_t target) const;
@@ -231,6 +243,7 @@ class Router {
   base::Random& random_;
   std::vector<Node> nodes_;
   Kept kept_;
+  Attempts set_aside_;
   std::vector<ConnectionId> newly_kept_;
   std::vector<Question> questions_;
   uint32_t leader_ = kNoNode;

@@ -52,6 +52,7 @@ void Router::on_overdue(uint32_t index, Instant now, Effects& fx) {
                         (index == doubted_ || !HF_MUTANT(late_relay_thrown_away));
   const bool is_kept = may_keep && kept_.try_emplace(index, node).second;
   (is_kept ? newly_kept_ : fx.closes).push_back(node.connection);
+  close_attempts(index, fx);
   fail(node, is_up ? "does not answer" : "connecting timed out", now);
   fx.log(LogLevel::debug, "no connection to " + with_address(node.address, node.last_error));
   node.was_silent = true;
@@ -63,6 +64,7 @@ Router::Kept::iterator Router::find_kept(ConnectionId connection) {
 }
 
 void Router::on_heard(ConnectionId connection, Instant now, Effects& fx) {
+  resume_attempt(connection);
   const auto kept = find_kept(connection);
   if (kept == kept_.end()) return;
   Node& node = nodes_[kept->first];
@@ -88,6 +90,9 @@ void Router::close_replaced(Effects& fx) {
     // Behind a balancer, a follower may answer the new dial. That is no answer of the leader.
     const bool is_replaced = node.is_shown() && (index != doubted_ || node.id == kept.id);
     if (is_replaced) close_kept(kept.connection, fx);
+  }
+  for (uint32_t i = 0; i < configured_ && !set_aside_.empty(); ++i) {
+    if (nodes_[i].is_shown() || leader() != 0) close_attempts(i, fx);
   }
 }
 

@@ -43,6 +43,8 @@ void Router::round(Instant now, Effects& fx) {
       node.relaying.waits_for_naming = expects_news();
     } else if (overdue_at(i) <= now) {
       on_overdue(i, now, fx);
+    } else if (next_attempt_at(i) <= now) {
+      set_attempt_aside(i);
     } else if (node.state == Node::State::kConnecting) {
       ask_relay(i, now, fx);
     } else if (node.seen_news == 0 || node.is_waiting() || node.ping_at <= now) {
@@ -69,9 +71,9 @@ Instant Router::due_at(uint32_t index) const {
   const Node& node = nodes_[index];
   if (node.connection == 0) return node.keep ? redial_at(index) : kNever;
   if (node.state == Node::State::kConnecting) {
-    return std::min(overdue_at(index), next_relay_at(index));
+    return std::min({overdue_at(index), next_attempt_at(index), next_relay_at(index)});
   }
-  if (node.asked) return overdue_at(index);
+  if (node.asked) return std::min(overdue_at(index), next_attempt_at(index));
   return node.is_waiting() ? std::min(node.ping_at, overdue_at(index)) : seeking_since_;
 }
 

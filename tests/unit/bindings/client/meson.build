@@ -1,6 +1,7 @@
 client_tests = executable('client_tests',
   'acquire_test.cc',
   'adoption_test.cc',
+  'attempts_test.cc',
   'cell_choice_test.cc',
   'convert_test.cc',
   'core_holds_test.cc',

@@ -220,6 +220,7 @@ class Script {
   std::vector<Effects::LogRecord> log;
   std::map<uint64_t, std::shared_ptr<Hold>> holds;  // by their first tokens
   std::set<ConnectionId> detours;
+  std::set<ConnectionId> closed;    // by the core
   std::vector<std::string> relays;  // that were asked, in order; empty: there was none
   bool shut_down = false;
   uint64_t cell = 1;            // whose nodes answer
@@ -251,6 +252,7 @@ class Script {
       std::erase_if(sent, [&](const Sent& one) { return one.request == effect.request; });
     }
     for (ConnectionId connection : fx.closes) {
+      closed.insert(connection);
       std::erase_if(sent, [&](const Sent& one) { return one.connection == connection; });
       std::erase_if(older, [&](const auto& entry) { return entry.second == connection; });
       std::erase_if(open, [&](const auto& entry) { return entry.second == connection; });

@@ -1,0 +1,74 @@
+// Router: overlapping connection attempts to an endpoint that may be a load balancer.
+//
+// G11: a frozen node's host still accepts connections, so a load balancer may route each new one
+// to it. A lease has no time for several timeouts in a row, and a shorter timeout would never let
+// a slow connection succeed. So an unanswered attempt is set aside, still open, and the next one
+// starts. The first to get a response becomes the endpoint's connection.
+#include <algorithm>
+#include <utility>
+
+#include "bindings/cpp/src/core/router.h"
+#include "lockcore/base/mutant.h"
+
+namespace holdfast::client {
+
+using base::Instant;
+using base::kNever;
+
+// A member's own address always leads to the same node, so more attempts would only add to its
+// load. Until the members are known, several endpoints are assumed to be their addresses.
+bool Router::may_be_balancer(uint32_t index) const {
+  const std::string& address = nodes_[index].address;
+  if (!was_given(index) || address.starts_with("unix:")) return false;
+  return cell_.id == 0 ? configured_ == 1 : cell_.members.size() > 1 && !cell_.lists(address);
+}
+
+// Attempts overlap only after a timeout at this endpoint, and while no other node responds.
+Instant Router::next_attempt_at(uint32_t index) const {
+  const Node& node = nodes_[index];
+  if (!node.was_silent || !node.patience.is_accepted() || node.answered) return kNever;
+  if (!may_be_balancer(index) || set_aside_.count(index) + 1 >= kMaxAttempts) return kNever;
+  const Instant accepted_at = node.patience.heard_at();
+  const bool has_other_node = std::ranges::any_of(nodes_, [accepted_at](const Node& other) {
+    return other.is_shown() && other.owes_since() > accepted_at;
+  });
+  if (has_other_node || HF_MUTANT(one_attempt_at_a_time)) return kNever;
+  return accepted_at + kPatience + node.patience.round_trip();
+}
+
+// The next round of the search connects again.
+void Router::set_attempt_aside(uint32_t index) {
+  Node& node = nodes_[index];
+  set_aside_.emplace(index, node);
+  node.state = Node::State::kIdle;
+  node.connection = 0;
+  node.asked = false;
+  node.relaying = {};
+  node.last_error = node.earlier_error;
+}
+
+Router::Attempts::iterator Router::find_attempt(ConnectionId connection) {
+  return std::ranges::find(set_aside_, connection,
+                           [](auto& each) { return each.second.connection; });
+}
+
+// The current attempt is set aside in turn, because a completed handshake is not yet a response.
+void Router::resume_attempt(ConnectionId connection) {
+  const auto attempt = find_attempt(connection);
+  if (attempt == set_aside_.end()) return;
+  std::swap(nodes_[attempt->first], attempt->second);
+  if (attempt->second.connection == 0) set_aside_.erase(attempt);
+}
+
+void Router::forget_attempt(ConnectionId connection) {
+  const auto attempt = find_attempt(connection);
+  if (attempt != set_aside_.end()) set_aside_.erase(attempt);
+}
+
+void Router::close_attempts(uint32_t index, Effects& fx) {
+  while (const auto attempt = set_aside_.extract(index)) {
+    fx.closes.push_back(attempt.mapped().connection);
+  }
+}
+
+}  // namespace holdfast::client

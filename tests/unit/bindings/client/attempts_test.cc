@@ -1,0 +1,110 @@
+// Overlapping connection attempts to a load balancer that may route them to a frozen node (G11).
+#include "tests/unit/bindings/client/stage.h"
+
+namespace holdfast::client {
+
+namespace {
+
+// A client with a pending read, whose endpoint accepts connections but doesn't respond. The first
+// connection has timed out.
+struct Balanced : Script {
+  explicit Balanced(bool tls) : Script({"balancer:1"}, 60'000), has_tls(tls) {
+    with([&](Effects& fx) { core.read(1, DescribeRequest{"l"}, now, fx); });
+    run_until_attempts(2);
+    attempts.erase(attempts.begin());
+  }
+
+  void run(int64_t ms) {
+    for (; ms > 0; ms -= 10) {
+      advance(10);
+      for (const auto& wanted : std::exchange(connecting, {})) {
+        const ConnectionId id = attempts.emplace_back(wanted.first);
+        with([&](Effects& fx) {
+          has_tls ? core.on_progress(id, now, fx) : core.on_connected(id, now, fx);
+        });
+      }
+    }
+  }
+  void run_until_attempts(size_t count) {
+    for (int i = 0; i < 2000 && attempts.size() < count; ++i) run(10);
+    REQUIRE(attempts.size() == count);
+  }
+  void finish_handshake(ConnectionId id) {
+    if (has_tls) with([&](Effects& fx) { core.on_connected(id, now, fx); });
+  }
+  void respond_as_leader(ConnectionId id) {
+    const auto asked = std::ranges::find(sent, id, &Sent::connection);
+    REQUIRE(asked != sent.end());
+    respond(asked->request, StatusResponse{.node = {.id = 1}, .cell = 1, .active = true});
+  }
+  size_t open_attempts() const {
+    return std::ranges::count_if(attempts, [this](auto id) { return !closed.contains(id); });
+  }
+
+  const bool has_tls;
+  std::vector<ConnectionId> attempts;
+};
+
+}  // namespace
+
+TEST_CASE("attempts: the first to get a response is used, and the others are closed") {
+  for (const bool has_tls : {false, true}) {
+    for (size_t winner = 0; winner < 5; ++winner) {
+      Balanced s(has_tls);
+      s.run(2000);
+      REQUIRE(s.open_attempts() == 5);
+      s.finish_handshake(s.attempts[winner]);
+      s.finish_handshake(s.attempts[(winner + 1) % 5]);
+      s.respond_as_leader(s.attempts[winner]);
+      CHECK(s.find<DescribeRequest>().connection == s.attempts[winner]);
+      CHECK(s.open_attempts() == 1);
+    }
+  }
+}
+
+TEST_CASE("attempts: their number is limited, and all time out with the last one") {
+  for (const bool has_tls : {false, true}) {
+    Balanced s(has_tls);
+    s.run(6000);
+    CHECK(s.open_attempts() == kMaxAttempts);
+    s.run_until_attempts(kMaxAttempts + 1);
+    CHECK(s.open_attempts() == 1);
+  }
+}
+
+TEST_CASE("attempts: one that fails leaves the others open") {
+  for (const size_t failing : {0, 2}) {
+    Balanced s(/*tls=*/true);
+    s.run_until_attempts(3);
+    s.with([&](Effects& fx) { s.core.on_disconnected(s.attempts[failing], "reset", s.now, fx); });
+    s.finish_handshake(s.attempts[1]);
+    s.respond_as_leader(s.attempts[1]);
+    CHECK(s.core.router().leader() == s.attempts[1]);
+    CHECK(!s.closed.contains(s.attempts[failing]));  // the router has forgotten it
+  }
+}
+
+TEST_CASE("attempts: a shutdown closes them") {
+  Balanced s(/*tls=*/true);
+  s.run_until_attempts(3);
+  s.with([&](Effects& fx) { s.core.shut_down(s.now, fx); });
+  CHECK(s.open_attempts() == 0);
+}
+
+TEST_CASE("attempts: they don't overlap at a member's address, or while another node responds") {
+  const auto connections_to_a = [](std::vector<std::string> endpoints, std::string_view stopped) {
+    Stage s(std::move(endpoints));
+    s.begin_session();
+    s.elect(0);
+    for (const char name : stopped) s.nodes[name].is_stopped = true;
+    const int before = s.nodes['a'].dialled;
+    s.run_until([&] { return s.nodes['a'].dialled > before; });
+    s.run(600);
+    return s.nodes['a'].dialled - before;
+  };
+  CHECK(connections_to_a({"a:2"}, "abc") == 2);
+  CHECK(connections_to_a({"a:1"}, "abc") == 1);
+  CHECK(connections_to_a({"a:2"}, "a") == 1);
+}
+
+}  // namespace holdfast::client
