@@ -93,7 +93,7 @@ class LibraryProcess final : public ConnectionEvents,
   using Delivery = std::variant<client::Completion, client::SessionEvent>;
   // As an event of this process, once it gets to it.
   void handle(std::function<void()> what);
-  std::string route(const std::string& address);  // replaces the load balancer's by a node's
+  std::string route(const std::string& address);  // the node's address that this one leads to
   Way way_to(const client::Effects::Connect& connect) const;
   void carry_out();
   void forget_questions(client::ConnectionId connection);

@@ -197,8 +197,8 @@ void Core::shut_down(Instant now, Effects& fx) {
 
 void Core::on_connected(ConnectionId connection, Instant now, Effects& fx, Route route) {
   CoreState& s = begin_event(now);
-  reporting::on_connected(s, connection, route, fx);
   sending::on_connected(s, connection, route, fx);
+  reporting::on_connected(s, connection, route, fx);
   end_event(fx);
 }
 

@@ -18,7 +18,8 @@
 //   through a relay to a node that others name as the leader. A connection's first response gets at
 //   least 1.5 times as long as the dial took.
 //
-// Router and Lifeline carry the rule out for their connections.
+// Router and Lifeline carry the rule out for their connections. At a load balancer, Router also
+// overlaps its new connections (router_attempts.cc).
 #pragma once
 
 #include <cstddef>

@@ -238,7 +238,8 @@ void Router::on_connected(ConnectionId connection, Instant now, Route route) {
   node.last_error.clear();
   node.patience.on_heard(now);
   if (*index == leader_) last_heard_ = now;
-  if (*index == leader_ || seeking_ || kept_.contains(*index)) questions_.push_back({*index});
+  const bool has_rival = kept_.contains(*index) || set_aside_.contains(*index);
+  if (*index == leader_ || seeking_ || has_rival) questions_.push_back({*index});
 }
 
 void Router::on_disconnected(ConnectionId connection, const std::string& why, Instant now) {

@@ -95,6 +95,8 @@ class Router {
     base::Instant leases_end = base::kNever;  // the most urgent one
     bool has_lifeline = false;                // the leases don't depend on the router's connections
     size_t upload_bytes = 0;                  // of unanswered commands
+    // The same as `by`, but also for a client without leases.
+    base::Instant next_deadline = base::kNever;
   };
   struct Question {
     uint32_t node = 0;
@@ -155,7 +157,8 @@ class Router {
   // Before each answer, or part of one. A kept connection replaces the one that was dialled anew.
   void on_heard(ConnectionId connection, base::Instant now, Effects& fx);
   void close_kept(ConnectionId connection, Effects& fx);  // if it is one
-  void close_replaced(Effects& fx);  // after each event: kept or set aside, and no longer needed
+  // After each event. Closes the kept and set-aside connections that another one has replaced.
+  void close_replaced(Effects& fx);
   std::vector<ConnectionId> take_newly_kept() { return std::exchange(newly_kept_, {}); }
   void dial_lost_members(base::Instant now, Effects& fx);  // after a renewal's answer
   void on_answer(ConnectionId connection, base::Duration took, base::Instant now);
@@ -186,7 +189,7 @@ class Router {
 
  private:
   using Kept = std::map<uint32_t, Node>;  // by index: the node as it was when it became overdue
-  using Attempts = std::multimap<uint32_t, Node>;  // likewise, when its attempt was set aside
+  using Attempts = std::multimap<uint32_t, Node>;  // by index: the node as it was when set aside
 
   // router_search.cc
   void round(base::Instant now, Effects& fx);
@@ -211,8 +214,9 @@ class Router {
   base::Instant next_attempt_at(uint32_t node) const;
   void set_attempt_aside(uint32_t node);
   Attempts::iterator find_attempt(ConnectionId connection);
-  void resume_attempt(ConnectionId connection);  // if it was set aside
-  void forget_attempt(ConnectionId connection);  // likewise
+  // These two do nothing unless the connection was set aside.
+  void resume_attempt(ConnectionId connection);
+  void forget_attempt(ConnectionId connection);
   void close_attempts(uint32_t node, Effects& fx);
 
   // router_relays.cc

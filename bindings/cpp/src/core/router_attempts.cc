@@ -28,12 +28,18 @@ Instant Router::next_attempt_at(uint32_t index) const {
   const Node& node = nodes_[index];
   if (!node.was_silent || !node.patience.is_accepted() || node.answered) return kNever;
   if (!may_be_balancer(index) || set_aside_.count(index) + 1 >= kMaxAttempts) return kNever;
-  const Instant accepted_at = node.patience.heard_at();
-  const bool has_other_node = std::ranges::any_of(nodes_, [accepted_at](const Node& other) {
-    return other.is_shown() && other.owes_since() > accepted_at;
+  // The attempt waits for its TLS handshake, and then for the response to its first question.
+  const Instant since =
+      node.state == Node::State::kUp ? node.owes_since() : node.patience.heard_at();
+  if (since == kNever || needs_.next_deadline == kNever) return kNever;
+  const bool has_other_node = std::ranges::any_of(nodes_, [since](const Node& other) {
+    return other.is_shown() && other.owes_since() > since;
   });
   if (has_other_node || HF_MUTANT(one_attempt_at_a_time)) return kNever;
-  return accepted_at + kPatience + node.patience.round_trip();
+  // On a slow link, each attempt occupies a connection on a healthy node. So they are spread over
+  // the time that is left, and a client that can wait for a timeout doesn't overlap them at all.
+  const base::Duration share = (needs_.next_deadline - since) / int64_t{kMaxAttempts};
+  return since + std::max(share, kPatience) + node.patience.round_trip();
 }
 
 // The next round of the search connects again.
@@ -60,9 +66,13 @@ void Router::resume_attempt(ConnectionId connection) {
   if (attempt->second.connection == 0) set_aside_.erase(attempt);
 }
 
+// A node that closes a connection is not frozen, but may be overloaded or reject this client. So,
+// as after fail(), no further attempts overlap until the next timeout.
 void Router::forget_attempt(ConnectionId connection) {
   const auto attempt = find_attempt(connection);
-  if (attempt != set_aside_.end()) set_aside_.erase(attempt);
+  if (attempt == set_aside_.end()) return;
+  nodes_[attempt->first].was_silent = false;
+  set_aside_.erase(attempt);
 }
 
 void Router::close_attempts(uint32_t index, Effects& fx) {

@@ -11,6 +11,7 @@ namespace holdfast::client {
 
 void Router::on_needs_relay(ConnectionId connection, bool only_local, base::Instant now,
                             Effects& fx) {
+  resume_attempt(connection);
   const std::optional<uint32_t> target = node_of(connection);
   if (!target || nodes_[*target].state != Node::State::kConnecting) return;
   nodes_[*target].relaying.only_local = only_local;

@@ -48,11 +48,14 @@ void Surveys::step(Survey& survey, Instant now, Effects& fx, std::vector<Questio
     Asked& asked = survey.nodes[i];
     const Router::Node& node = router_.nodes()[i];
     if (node.state == State::kUp) {
+      // The router has switched to another connection, which responded first.
+      if (!asked.status && asked.connection != node.connection) asked.request.reset();
       // One that stands still owes its answer to an earlier question: another one would lie there,
       // too.
       if (asked.request || (node.asked && now - node.asked_at >= kSurveyWait)) continue;
       const bool is_ours = router_.counts(i) || (router_.was_given(i) && !router_.has_named_cell());
       asked.request = is_ours ? survey.request : StatusRequest{};
+      asked.connection = node.connection;
       questions.push_back({survey.id, i, *asked.request});
     } else if (node.state == State::kConnecting) {
       router_.allow_relay(i, now, fx);

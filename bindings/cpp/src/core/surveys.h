@@ -39,6 +39,7 @@ class Surveys {
     bool tried = false;     // connecting was tried
     bool detoured = false;  // the same through another node
     std::optional<StatusRequest> request;
+    ConnectionId connection = 0;  // on which the request was sent
     std::optional<StatusResponse> status;
   };
   struct Survey {

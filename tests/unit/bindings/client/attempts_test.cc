@@ -5,18 +5,24 @@ namespace holdfast::client {
 
 namespace {
 
-// A client with a pending read, whose endpoint accepts connections but doesn't respond. The first
-// connection has timed out.
+// A client that keeps retrying a read. Its endpoint accepts connections but doesn't respond, and
+// the first connection has timed out.
 struct Balanced : Script {
-  explicit Balanced(bool tls) : Script({"balancer:1"}, 60'000), has_tls(tls) {
-    with([&](Effects& fx) { core.read(1, DescribeRequest{"l"}, now, fx); });
+  explicit Balanced(bool tls, int64_t timeout_ms = 3000)
+      : Script({"balancer:1"}, timeout_ms), has_tls(tls) {
+    begin_read();
     run_until_attempts(2);
     attempts.erase(attempts.begin());
   }
 
+  void begin_read() {
+    outcomes.erase(1);
+    read = with([&](Effects& fx) { return core.read(1, DescribeRequest{"l"}, now, fx); });
+  }
   void run(int64_t ms) {
     for (; ms > 0; ms -= 10) {
       advance(10);
+      if (completed(1)) begin_read();
       for (const auto& wanted : std::exchange(connecting, {})) {
         const ConnectionId id = attempts.emplace_back(wanted.first);
         with([&](Effects& fx) {
@@ -42,6 +48,7 @@ struct Balanced : Script {
   }
 
   const bool has_tls;
+  CallId read = 0;
   std::vector<ConnectionId> attempts;
 };
 
@@ -72,6 +79,12 @@ TEST_CASE("attempts: their number is limited, and all time out with the last one
   }
 }
 
+TEST_CASE("attempts: they don't overlap while the client has time to wait") {
+  Balanced s(/*tls=*/true, /*timeout_ms=*/60'000);
+  s.run_until_attempts(3);
+  CHECK(s.open_attempts() == 1);
+}
+
 TEST_CASE("attempts: one that fails leaves the others open") {
   for (const size_t failing : {0, 2}) {
     Balanced s(/*tls=*/true);
@@ -82,6 +95,54 @@ TEST_CASE("attempts: one that fails leaves the others open") {
     CHECK(s.core.router().leader() == s.attempts[1]);
     CHECK(!s.closed.contains(s.attempts[failing]));  // the router has forgotten it
   }
+}
+
+TEST_CASE("attempts: no more start once a node has closed or rejected one") {
+  Balanced s(/*tls=*/true);
+  s.run_until_attempts(2);
+  const Failure rejected{Code::unauthenticated, "bad certificate"};
+  SUBCASE("closed") {
+    s.with([&](Effects& fx) { s.core.on_disconnected(s.attempts[0], "reset", s.now, fx); });
+  }
+  SUBCASE("rejected") {
+    s.with([&](Effects& fx) { s.core.on_turned_away(s.attempts[0], rejected, s.now, fx); });
+  }
+  s.run(1000);
+  CHECK(s.attempts.size() == 2);
+  s.with([&](Effects& fx) { s.core.on_turned_away(s.attempts[1], rejected, s.now, fx); });
+  CHECK(s.failure(1) == Code::unauthenticated);
+}
+
+TEST_CASE("attempts: the transport's request for a relay is answered for an earlier one too") {
+  Balanced s(/*tls=*/true);
+  s.run_until_attempts(2);
+  s.with([&](Effects& fx) { s.core.on_needs_relay(s.attempts[0], false, s.now, fx); });
+  CHECK(s.relays.size() == 1);
+}
+
+TEST_CASE("attempts: an idle client keeps one connection, and uses it for its next call") {
+  for (const size_t count : {1, 3}) {
+    Balanced s(/*tls=*/true);
+    s.run_until_attempts(count);
+    s.with([&](Effects& fx) { s.core.cancel(s.read, s.now, fx); });
+    s.finish_handshake(s.attempts[0]);
+    if (count > 1) s.respond_as_leader(s.attempts[0]);
+    s.advance(1000);
+    s.begin_read();
+    s.run(100);
+    CHECK(s.open_attempts() == 1);
+    REQUIRE(!s.sent.empty());
+    CHECK(s.sent.back().connection == s.attempts[0]);
+  }
+}
+
+TEST_CASE("attempts: a status call is repeated on the connection that wins") {
+  Balanced s(/*tls=*/false);
+  s.run_until_attempts(2);
+  s.with([&](Effects& fx) { s.core.status(2, s.now, fx); });
+  s.respond_as_leader(s.attempts[0]);
+  s.respond(s.find<StatusRequest>().request, StatusResponse{.node = {.id = 1}, .cell = 1});
+  CHECK(s.completed(2));
 }
 
 TEST_CASE("attempts: a shutdown closes them") {

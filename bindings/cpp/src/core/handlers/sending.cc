@@ -125,7 +125,7 @@ void ask_nodes(CoreState& s, Effects& fx) {
   const base::Instant leases_end = s.sessions.next_deadline();
   const base::Instant by = std::min({s.sessions.next_watch(), leases_end, s.calls.next_timer()});
   s.router.set_needs({has_sessions ? by : base::kNever, leases_end, s.lifeline.is_ready(),
-                      s.outbox.bytes_in_flight()});
+                      s.outbox.bytes_in_flight(), by});
   if (s.router.leader() != 0 && !s.outbox.needs_leader()) s.router.on_idle();
   if (s.outbox.needs_leader() || (has_sessions && !HF_MUTANT(idle_session_seeks_nobody))) {
     s.router.seek(s.now, fx);
