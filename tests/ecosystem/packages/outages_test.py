@@ -111,7 +111,9 @@ def test_no_healthy_holder_loses_its_lock(commands, stack, tmp_path, kinds, outa
     clients, grants = {}, {}
     for language, way in itertools.product(drivers, ways):
         who = f"{language}/{way}"
-        clients[who] = stack.enter_context(Driver(drivers[language], ways[way]))
+        # Linux may share the CPUs between sessions first. In this test's session, the many threads
+        # of nine runtimes would starve the nodes, which have their own machines in production.
+        clients[who] = stack.enter_context(Driver(["setsid", *drivers[language]], ways[way]))
         calls = {f"{who}/{n}": clients[who].lock(f"{who}/{n}") for n in range(HOLDERS)}
         grants |= {name: call for name, call in calls.items() if call.token}
 
