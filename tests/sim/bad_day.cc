@@ -294,8 +294,10 @@ class BadDay {
     begin(three_or_five(), 3 * kTtlMs);
     o_.holder_ttl_ms = kTtlMs;
     o_.quiet_ms += base::kMinCheckpointTtlMs;  // see Holders::stop()
-    o_.most_gap_ms = 12'000;                   // see dead_connections()
     o_.balancer_streak = between(1, 6);
+    // The busy program's deadlines are far away, so each of its attempts waits for a timeout. Its
+    // delay has a bound only if the first one succeeds.
+    o_.most_gap_ms = o_.balancer_streak == 1 ? 12'000 : 0;
     const int64_t after_ms = between(0, kTtlMs);
     add(FaultKind::kPause, one_node(), 0, after_ms);
   }
