@@ -26,6 +26,8 @@ PACKAGES = " ".join(sorted(packages_of("build", "run", "test", "deb", "wheel", "
 # Of the ecosystem, those that need no download.
 SELDOM = ("faults fuzz bench frameworks_test tooz_test options_test debian_test dev_test "
           "image_test unit_file.sh")
+# The fault tests use these. ./dev unpacks them instead of installing them.
+BALANCERS = "haproxy nginx libnginx-mod-stream"
 HOURS = 2 * 3600
 
 
@@ -34,7 +36,11 @@ def fixture_root(tmp_path_factory):
     """It has the last commit in /holdfast, and no network."""
     root = Root(tmp_path_factory.mktemp("debian13"), suite="trixie")
     run("git", "clone", "--no-local", ROOT, root.path / "holdfast")
-    root.download(PACKAGES)
+    root.download(f"{PACKAGES} {BALANCERS}")
+    # ./dev runs `apt-get download` in build/tools, which needs no network if the file is there.
+    (root.path / "holdfast/build").mkdir()
+    for package in BALANCERS.split():
+        root.put(root.path.glob(f"var/cache/apt/archives/{package}_*.deb"), "holdfast/build/tools")
     with root.without_init():
         root.run(f"{APT} install {PACKAGES}")
         yield root
