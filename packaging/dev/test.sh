@@ -31,7 +31,9 @@ prepare() {
       unpack haproxy nginx
       # The long election runs against the previous release, and needs no older one.
       [[ -z ${HOLDFAST_LONG-} ]] || HOLDFAST_LONG='' prepare_releases ;;
-    */balancer_test.py) unpack haproxy nginx libnginx-mod-stream ;;
+    */balancer_test.py)
+      # shellcheck disable=SC2046  # a package's name has no space
+      unpack $(packages_of balancers) ;;
     */dev_test.py) ;;
     ecosystem/packaging/*) install_packages wheel image shipped ${HOLDFAST_LONG:+fresh-root} ;;
     ecosystem/prometheus/*)

@@ -27,7 +27,7 @@ PACKAGES = " ".join(sorted(packages_of("build", "run", "test", "deb", "wheel", "
 SELDOM = ("faults fuzz bench frameworks_test tooz_test options_test debian_test dev_test "
           "image_test unit_file.sh")
 # The fault tests use these. ./dev unpacks them instead of installing them.
-BALANCERS = "haproxy nginx libnginx-mod-stream"
+BALANCERS = " ".join(sorted(packages_of("balancers")))
 HOURS = 2 * 3600
 
 
