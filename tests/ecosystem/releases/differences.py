@@ -14,23 +14,6 @@ class Edit(NamedTuple):
 
 
 DIFFERENCES: dict[str, list[Edit]] = {
-    # -- wrong results that were corrected ---------------------------------------------------------
-    "--end-leftovers none abandons a daemon only if its parent had exited before the signal.": [
-        Edit("faults/lockctl/lockctl_stuck_test.py", "import running,",
-             "import children, running,"),
-        Edit("faults/lockctl/lockctl_stuck_test.py", "daemon = int(job.stdout.readline())",
-             "daemon = int(job.stdout.readline())\n"
-             "    wait_for(lambda: daemon in children(job), 'lockctl adopts the orphan')")],
-    # -- what is not promised ----------------------------------------------------------------------
-    "openapi.json has more routes and clearer descriptions. The old one still checks responses.": [
-        Edit("system/http/http_sessions_test.py", '"/v1/openapi.json").ok() == OPENAPI',
-             '"/v1/openapi.json").ok()["paths"].keys() >= OPENAPI["paths"].keys()')],
-    "The library may export functions and enums that the release's record doesn't list.": [
-        Edit("system/python/interface_test.py", '("function", "field", "value"))\n    assert not',
-             '("field",))\n    assert not')],
-    "The Python package may have private modules that the release's source doesn't have.": [
-        Edit("system/python/install_test.py", "files(package) == files(source) >",
-             "files(package) >= files(source) >")],
     "--version names the commit of this build, which has a history. The release's copy has none.": [
         Edit("system/lockctl/lockctl_usage_test.py", '[0-9a-f]{7,}\\)" if commit else "")',
              '[0-9a-f]{7,}\\)")')],
