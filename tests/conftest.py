@@ -1,9 +1,11 @@
 """What all tests under pytest have in common. Those that were skipped are named, with the reason,
-and so is one that hangs, in lines that tally.py finds.
+and so are one that hangs and the node logs of one that fails, in lines that tally.py finds.
 """
 
 import faulthandler
 import os
+import pathlib
+import re
 import signal
 
 import pytest
@@ -11,11 +13,14 @@ import pytest
 import abilities
 import environment
 import guardian
-from cell import Cell
+import node_logs
+from cell import ROOT
 from cell_fixtures import ca, cell, shell  # noqa: F401
 
 environment.make_plain()
 guardian.start_tests()
+
+NODE_LOGS = pathlib.Path(os.environ.get("HOLDFAST_BUILD", ROOT / "build")).resolve() / "node-logs"
 
 _measured = []
 
@@ -32,18 +37,29 @@ def pytest_sessionstart() -> None:
 
 
 def pytest_runtest_setup(item):
+    node_logs.begin_test()
     for mark in item.iter_markers("needs"):
         for reason in filter(None, map(abilities.why_not, mark.args)):
             pytest.skip(reason)
 
 
+def keep_node_logs(case):
+    """Returns the path and the end of each log."""
+    logs = node_logs.save(NODE_LOGS / re.sub(r"[^\w.]+", "-", case, flags=re.ASCII)[:250])
+    return "\n".join("\n  ".join([f"node log: {log}", *node_logs.tail(log, 40)]) for log in logs)
+
+
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item):
-    """A fixture isn't told that its test failed, so it can't print its cell's logs itself."""
     report = (yield).get_result()
-    for name, given in item.funcargs.items():
-        if report.failed and isinstance(given, Cell):
-            report.sections.append((name, given.last_log_lines()))
+    if report.failed and (logs := keep_node_logs(item.nodeid)):
+        report.sections.append(("the nodes' logs", logs))
+
+
+def pytest_keyboard_interrupt():
+    """Also called after Meson's SIGTERM, for the case that hangs."""
+    if case := os.environ.get("PYTEST_CURRENT_TEST"):
+        print("\n" + keep_node_logs(case), flush=True)
 
 
 def pytest_terminal_summary(terminalreporter):

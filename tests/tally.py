@@ -19,7 +19,7 @@ import pathlib
 import re
 import sys
 
-from harness import abilities
+from harness import abilities, node_logs
 
 DOCTEST = re.compile(r"\[doctest\] test cases:\s*\d+ \|\s*(\d+) passed \|\s*(\d+) failed")
 PYTEST_LAST_LINE = re.compile(
@@ -29,6 +29,8 @@ CAUSE = re.compile(
     r"^(?:TEST CASE: |.*:\d+: (?:FATAL )?ERROR: |FAILED |ERROR |SUMMARY: "
     r'|  File ".*_test\.py", line \d+ in ).*', re.MULTILINE)
 MAX_CAUSES = 6
+NODE_LOG = re.compile(r"^node log: (.+)", re.MULTILINE)
+MAX_NODE_LOGS, NODE_LOG_LINES = 6, 10
 COLOUR = re.compile(r"\x1b\[[0-9;]*m")
 
 
@@ -71,6 +73,13 @@ def causes(entry: dict[str, str]) -> list[str]:
     return list(dict.fromkeys(CAUSE.findall(output)))[:MAX_CAUSES]
 
 
+def node_log_ends(entry: dict[str, str]) -> list[str]:
+    """The last lines of the first logs that tests/conftest.py kept."""
+    paths = NODE_LOG.findall(entry.get("stdout") or "")[:MAX_NODE_LOGS]
+    return ["\n    ".join([f"the end of {path}:", *node_logs.tail(path, NODE_LOG_LINES)])
+            for path in map(pathlib.Path, paths) if path.exists()]
+
+
 def read(path):
     """The log's entries; a log in which nothing is has one that failed."""
     try:
@@ -95,16 +104,17 @@ def tree_of(path: str) -> str:
     return log.parent.parent.name if log.name == "testlog.json" else log.name.partition("-")[0]
 
 
-def main(paths):
+def main(paths, not_run=""):
     if paths[:1] == ["--slowest"]:
         paths = paths[1:]
         print_slowest(paths)
-    passed, failed, failures, skipped = 0, 0, [], []
+    passed, failed, failures, skipped, log_ends = 0, 0, [], [], []
     for path in paths:
         for entry in read(path):
             p, f, skips, why = count(entry)
             passed, failed, skipped = passed + p, failed + f, skipped + skips
             if why:
+                log_ends += node_log_ends(entry)
                 headline = f"{entry['name']} ({tree_of(path)}): {why}"
                 failures.append("\n    ".join([headline, *causes(entry)]))
     if os.environ.get("HOLDFAST_CI") and abilities.is_privileged():
@@ -113,8 +123,12 @@ def main(paths):
         failed += len(needless)
     for line in skipped:
         print("skipped:", line)
+    for end in log_ends:
+        print(end)
     for line in failures:
         print("failed:", line)
+    if not_run:
+        print(not_run)
     print(f"{passed} passed, {failed} failed" + (f", {len(skipped)} skipped" if skipped else ""))
     return 1 if failed else 0
 

@@ -22,6 +22,7 @@ import tempfile
 import time
 
 import guardian
+import node_logs
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 HARNESS = ROOT / "tests/harness"
@@ -160,6 +161,7 @@ class Cell:
         if directory is None:
             self._at_the_end.enter_context(guardian.undone_by(["rm", "-rf", self.directory]))
         self.directory.mkdir(parents=True, exist_ok=True)
+        node_logs.on_open(self.directory)
         self.network = network or Loopback()
         port = self.first_port = FIRST_PORT + 10 * next(_cells)
         self.nodes = {
@@ -181,7 +183,7 @@ class Cell:
         return self
 
     def __exit__(self, failed, *_):
-        if failed:
+        if failed and "PYTEST_CURRENT_TEST" not in os.environ:  # tests/conftest.py reports those
             print(self.last_log_lines())
         self.close()
 
@@ -198,6 +200,7 @@ class Cell:
             if node.running:
                 node.process.kill()
                 node.process.wait()
+        node_logs.before_close(self.directory)
         self._at_the_end.close()
 
     # -- addresses ---------------------------------------------------------------------------------

@@ -1,5 +1,6 @@
 """Fixtures of the Python package's tests: a cell of daemons, a connection, names of one's own."""
 
+import functools
 import os
 import re
 import subprocess
@@ -9,6 +10,7 @@ from concurrent.futures import Future
 
 import pytest
 
+import node_logs
 from cell import Cell, binary, wait_for
 
 # Since 3.12, Python warns of a fork beside any thread, the library's included. The programs that
@@ -20,6 +22,19 @@ sys.path.insert(0, str(PACKAGE))
 
 import holdfast  # noqa: E402
 from holdfast.testing import LocalCell  # noqa: E402
+
+
+def _notifying(method, notify):
+    @functools.wraps(method)
+    def wrapper(local, *args, **kwargs):
+        notify(local._directory)
+        return method(local, *args, **kwargs)
+    return wrapper
+
+
+# A failed test keeps the logs of a LocalCell too.
+LocalCell.start = _notifying(LocalCell.start, node_logs.on_open)
+LocalCell.close = _notifying(LocalCell.close, node_logs.before_close)
 
 
 @pytest.fixture(scope="session", name="daemons")

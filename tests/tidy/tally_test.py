@@ -129,6 +129,31 @@ def test_a_case_that_hangs_is_named_with_its_line(tmp_path):
                      f'      File "{tmp_path}/x_test.py", line 3 in test_b', "1 passed, 1 failed"]
 
 
+@pytest.mark.parametrize("body", [
+    "with Cell(nodes=1) as cell: cell.wait_leader(); assert False",
+    "with Cell(nodes=1) as cell: cell.wait_leader()\n    assert False",
+    "cell = Cell(nodes=1); cell.wait_leader(); assert False",
+    "with LocalCell(nodes=1): assert False",
+    "with Cell(nodes=1) as cell: cell.wait_leader(); signal.raise_signal(signal.SIGTERM)"],
+    ids=["inside", "closed", "open", "LocalCell", "timeout"])
+def test_the_node_logs_of_a_failed_case_are_kept_and_their_end_is_printed(tmp_path, body):
+    (tmp_path / "conftest.py").write_text((TESTS / "conftest.py").read_text(encoding="utf-8")
+                                          + f"NODE_LOGS = pathlib.Path('{tmp_path}/kept')\n")
+    (tmp_path / "x_test.py").write_text(
+        "import signal\n"
+        "from python_fixtures import Cell, LocalCell\n"
+        "def test_a(): Cell(nodes=1).close()\n"
+        f"def test_b():\n    {body}\n", encoding="utf-8")
+    ran = subprocess.run([sys.executable, "-B", "-m", "pytest", "-q", "-p", "no:cacheprovider"],
+                         cwd=tmp_path, capture_output=True, text=True, check=False,
+                         env={**os.environ, "PYTHONPATH": TESTS / "harness"})
+    lines, _ = tally(tmp_path, {"result": "FAIL", "stdout": ran.stdout})
+    (log,) = tmp_path.glob("kept/*/*")
+    logged = log.read_text(encoding="utf-8")
+    assert "test_b" in log.parent.name and "starting" in logged
+    assert lines[0] == f"the end of {log}:" and "    " + logged.splitlines()[-1] in lines
+
+
 def test_the_ten_slowest_tests_come_first(tmp_path):
     log = tmp_path / "asan-unit.json"
     log.write_text("".join(json.dumps({"name": f"t{n}", "result": "OK", "duration": n}) + "\n"
