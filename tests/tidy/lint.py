@@ -23,6 +23,7 @@ import os
 import pathlib
 import re
 import shlex
+import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -145,6 +146,11 @@ def changed_since_release(files: list[str]) -> list[str]:
             if not {settings, content} <= released]
 
 
+def thread_per_cpu() -> concurrent.futures.Executor:
+    jobs = int(run(ROOT / "packaging/jobs.sh", "--per-cpu", "1"))
+    return concurrent.futures.ThreadPoolExecutor(jobs)
+
+
 class ClangTidy:
     """Looks at files as the build compiles them, several at once where it does so."""
 
@@ -192,10 +198,16 @@ class ClangTidy:
 
     def compile_alone(self, files: list[str]) -> Iterator[Complaint]:
         """Compiled together, a file may lean on another one's includes. In build/quick it can't."""
-        for path in sorted({re.sub(r"\.h$", ".cc", file) for file in files} & self.commands.keys()):
-            output = run("env", "-C", self.build, "c++", "-fsyntax-only", "-w",
-                         *self.commands[path][0], ROOT / path, complains_with=1)
-            yield from complaints_in(output, self.build)
+        compiler = ["ccache", "c++"] if shutil.which("ccache") else ["c++"]
+
+        def check(path: str) -> str:
+            return run("env", "-C", self.build, *compiler, "-fsyntax-only", "-w",
+                       *self.commands[path][0], ROOT / path, complains_with=1)
+
+        paths = sorted({re.sub(r"\.h$", ".cc", file) for file in files} & self.commands.keys())
+        with thread_per_cpu() as pool:
+            for output in pool.map(check, paths):
+                yield from complaints_in(output, self.build)
 
     def remember(self, paths, found):
         """What was found about these files; but for those that could not be compiled."""
@@ -217,8 +229,7 @@ class ClangTidy:
         print(f"clang-tidy: {sum(map(len, groups.values()))} of {len(files)} files are new to it",
               flush=True)
         errors = []
-        jobs = int(run(ROOT / "packaging/jobs.sh", "--per-cpu", "1"))
-        with concurrent.futures.ThreadPoolExecutor(jobs) as pool:
+        with thread_per_cpu() as pool:
             looks = {pool.submit(self.look_at, sorted(set(group.values()))): group
                      for group in groups.values()}
             for look in concurrent.futures.as_completed(looks):

@@ -163,6 +163,13 @@ def test_clang_tidy_catches_a_planted_error_also_after_it_has_crashed(changed_fi
         (changed_file, "misc-redundant-expression")}
 
 
+def test_a_file_that_does_not_compile_alone_is_caught_also_after_it_did(changed_file):
+    checker = lint.ClangTidy(lint.ROOT / "build/release")
+    assert not list(checker.compile_alone([changed_file]))
+    plant(changed_file, "std::string without_its_header;")
+    assert {each.path for each in checker.compile_alone([changed_file])} == {changed_file}
+
+
 def test_mandoc_catches_a_planted_error_in_every_page(tmp_path):
     pages = [shutil.copy(page, tmp_path) for page in lint.ROOT.glob("man/*.[1-8]")]
     for page in pages:
