@@ -90,10 +90,6 @@ def test_neither_a_stranger_nor_a_banned_holder_releases(holder, ca):
 
 def test_a_batch_is_refused_and_queued_as_single_requests_are(holder):
     api = holder.session.api
-    if api.address == holder.cell.nodes[OLDER].address:
-        api.is_checked = False
-        assert api.once("POST", "/v1/batch", {"changes": []}).code == (404, "notFound")
-        return
     holder.set_right(holder.lost, "read")
     results = api.batch(acquiring(holder.session, holder.kept + "free"),
                         acquiring(api.open(), holder.kept + "x"),

@@ -1,27 +1,44 @@
 """The previous release's own black-box tests of Python, lockctl and HTTP, run against this build.
 
-differences.py lists what they may see differently. To run one file:
-./dev test "previous_release_test.py::test_python[aio_test.py]"
+differences.py lists what they may see differently. Only --long runs the files that duplicate a test
+of this tree. To run one file:
+./dev test --long "previous_release_test.py::test_python[aio_test.py]"
 """
 
 import fnmatch
 import os
+import re
 import shutil
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from xml.etree import ElementTree
 
 import pytest
 
-from cell import UNPACKED, binary
+from cell import ROOT, UNPACKED, binary
 from differences import DIFFERENCES
 from environment import IS_LONG
-from released import NO_HISTORY, PREVIOUS, build_of, files_of
+from released import NO_HISTORY, PREVIOUS, build_of, files_of, text_of
 
 # A break fails every time. A released test that depends on timing can't be repaired any more, and
 # its successor in this tree runs without a second try, so a race in the product isn't hidden.
 TRIES = 3
+# A test reaches the headers, sources, pages and examples of its tree through ROOT, or through one
+# of the helpers that import ROOT.
+READS_ITS_TREE = re.compile(
+    r"\bROOT\b|(from|import) (cpp_interface|http_api|packaged_hosts|pages)\b")
+IMPORTED_TEST = re.compile(r"^(?:from|import) (\w+_test)\b", re.MULTILINE)
+
+
+def is_duplicate(path, read_released):
+    """This tree has the same file, with the same imported tests, and none reads its own tree."""
+    ours, text = ROOT / path, read_released(path)
+    imported = {f"{os.path.dirname(path)}/{name}.py" for name in IMPORTED_TEST.findall(text)}
+    return (ours.exists() and ours.read_text(encoding="utf-8") == text
+            and not READS_ITS_TREE.search(text)
+            and all(is_duplicate(each, read_released) for each in imported - {path}))
 
 
 def each_file(*patterns, is_long=False):
@@ -30,6 +47,8 @@ def each_file(*patterns, is_long=False):
     paths = [path for pattern in patterns for path in fnmatch.filter(files_of(PREVIOUS), pattern)]
     skipped = pytest.param("", marks=pytest.mark.skip(reason=NO_HISTORY), id="all")
     assert paths or not files_of(PREVIOUS), patterns
+    if not IS_LONG:
+        paths = [path for path in paths if not is_duplicate(path, partial(text_of, PREVIOUS))]
     return pytest.mark.parametrize("path", paths or [skipped], ids=os.path.basename)
 
 
@@ -79,7 +98,7 @@ def run_file(tree, path, folder, env):
 def fixture_runs(request, tree, tmp_path_factory):
     """A future for each chosen file. They mostly wait, so several run at once."""
     paths = [item.callspec.params["path"] for item in request.session.items
-             if item.module is request.module and not item.get_closest_marker("skip")]
+             if "runs" in item.fixturenames and not item.get_closest_marker("skip")]
     # Not on the pool's threads: pytest removes a variable of its own after each case.
     env = {**os.environ, "HOLDFAST_BUILD": str(tree / "tested"), "PYTHONPATH": str(UNPACKED)}
     pool = ThreadPoolExecutor(int(os.environ.get("HOLDFAST_JOBS", 1)) + 1)
@@ -115,3 +134,19 @@ def test_lockctl(check, path):
 @each_file("tests/system/http/*_test.py", "tests/system/daemon/metrics_test.py", is_long=True)
 def test_http(check, path):
     check(path)
+
+
+@pytest.mark.parametrize("name, changed, expected", [
+    ("keys", "modes", True), ("keys", "keys", False), ("aio_same", "keys", False),
+    ("interface", "keys", False), ("pytest_plugin", "keys", False)])
+def test_a_duplicate_is_unchanged_and_reads_nothing_of_its_tree(name, changed, expected):
+    def read_released(path):
+        text = (ROOT / path).read_text(encoding="utf-8")
+        return text + "# changed" if path.endswith(f"/{changed}_test.py") else text
+    assert is_duplicate(f"tests/system/python/{name}_test.py", read_released) == expected
+
+
+def test_every_helper_that_reads_its_tree_is_known():
+    helpers = [path.stem for path in ROOT.glob("tests/harness/*.py")
+               if re.search(r"import .*\bROOT\b", path.read_text(encoding="utf-8"))]
+    assert helpers and all(READS_ITS_TREE.search(f"import {name}") for name in helpers)

@@ -22,6 +22,11 @@ def files_of(commit: str) -> list[str]:
     return listed.stdout.splitlines()
 
 
+def text_of(commit: str, path: str) -> str:
+    return subprocess.check_output(["git", "-C", ROOT, "show", f"{commit}:{path}"],
+                                   encoding="utf-8")
+
+
 def build_of(commit: str) -> pathlib.Path:
     """Its build directory, which lies in its sources. ./dev test builds it before the tests."""
     if not files_of(commit):
