@@ -64,7 +64,7 @@ class CountingRelay(contextlib.AbstractContextManager):
 def driver_command(language: str, folder: pathlib.Path) -> list:
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir(parents=True)
-    return getattr(installed, language)(folder)[0]
+    return installed.install(language, folder)[0]
 
 
 def through_failovers(language: str, service: HoldfastService,

@@ -8,7 +8,8 @@ IS_LONG = bool(os.environ.get("HOLDFAST_LONG"))
 # Beyond that bound it would check only fencing.
 FIXED_SEED = 7
 PROXIES = {name: value for name, value in os.environ.items() if name.lower().endswith("_proxy")}
-FOR_TESTS = {"HOLDFAST_BUILD", "HOLDFAST_JOBS", "HOLDFAST_LONG", "HOLDFAST_SEED"}
+FOR_TESTS = {"HOLDFAST_BUILD", "HOLDFAST_JOBS", "HOLDFAST_LONG", "HOLDFAST_SEED",
+             "HOLDFAST_SHARED_DIR"}
 
 
 def make_plain() -> None:

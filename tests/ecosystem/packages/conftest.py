@@ -21,7 +21,7 @@ NUMBERS = itertools.count()
 def fixture_commands(tmp_path_factory):
     """commands(language): those of its driver and of its README's example."""
     return functools.cache(
-        lambda language: getattr(installed, language)(tmp_path_factory.mktemp(language)))
+        lambda language: installed.install(language, tmp_path_factory.mktemp(language)))
 
 
 @pytest.fixture(name="language", params=["go", "node", "java"])

@@ -1,5 +1,6 @@
 """Builds each package, and installs it with its driver in a folder outside the checkout."""
 
+import fcntl
 import os
 import pathlib
 import re
@@ -40,14 +41,12 @@ def install_by_readme(language, folder):
 
 
 def go(folder):
-    """Each of these returns the commands that run the driver and the README's example."""
     run("go", "mod", "init", "user", cwd=folder)
     install_by_readme("go", folder)
     shutil.copy(DRIVERS / "driver.go", folder)
     (folder / "first.go").write_text(readme_block("go", "go"), encoding="utf-8")
     for name in "driver", "first":
         run("go", "build", f"{name}.go", cwd=folder)
-    return [folder / "driver"], [folder / "first"]
 
 
 def node(folder):
@@ -56,7 +55,6 @@ def node(folder):
     shutil.rmtree(folder / "checkout")
     shutil.copy(DRIVERS / "driver.mjs", folder)
     (folder / "first.mjs").write_text(readme_block("node", "js"), encoding="utf-8")
-    return ["node", folder / "driver.mjs"], ["node", folder / "first.mjs"]
 
 
 def newest_plugin(name):
@@ -72,8 +70,36 @@ def java(folder):
     (jar,) = source.glob("target/*.jar")
     (folder / "First.java").write_text(readme_block("java", "java"), encoding="utf-8")
     run("javac", "-cp", jar, "-d", ".", DRIVERS / "Driver.java", "First.java", cwd=folder)
+
+
+def commands_in(language, folder):
+    """The commands that run the driver and the README's example."""
+    if language == "go":
+        return [folder / "driver"], [folder / "first"]
+    if language == "node":
+        return ["node", folder / "driver.mjs"], ["node", folder / "first.mjs"]
+    (jar,) = folder.glob("checkout/bindings/java/target/*.jar")
     command = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", f"{jar}:{folder}"]
     return [*command, "Driver"], [*command, "First"]
+
+
+def install(language, folder):
+    """Returns commands_in() that folder. The test files of one ./dev test share one build, and each
+    gets a copy, because tests add their own programs to it."""
+    build = {"go": go, "node": node, "java": java}[language]
+    if "HOLDFAST_SHARED_DIR" not in os.environ:
+        build(folder)
+        return commands_in(language, folder)
+    shared = pathlib.Path(os.environ["HOLDFAST_SHARED_DIR"], language)
+    with open(shared.with_suffix(".lock"), "wb") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not shared.with_suffix(".built").exists():
+            shutil.rmtree(shared, ignore_errors=True)  # of a build that failed
+            shared.mkdir()
+            build(shared)
+            shared.with_suffix(".built").touch()
+    shutil.copytree(shared, folder, symlinks=True, dirs_exist_ok=True)
+    return commands_in(language, folder)
 
 
 def beside(driver, source):
