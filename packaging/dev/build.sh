@@ -13,20 +13,24 @@ export CCACHE_BASEDIR="$root" CCACHE_NOHASHDIR=1 CCACHE_SLOPPINESS=locale,pch_de
 [[ $root != *" "* ]] || export CCACHE_NAMESPACE=$root
 
 # Prints how many compilers may run at once now.
-count_jobs() { "$root/packaging/jobs.sh"; }
+count_jobs() { "$root/packaging/jobs.sh" "$@"; }
+
+export NINJA_STATUS='[%f/%t] '
+ninja_step='^\[[0-9]+/[0-9]+\] '
 
 # Minutes on two slow cores with an empty ccache: the first ./dev up, and the first ./dev test after
 # it, including running the tests.
 first_up_minutes=8
-first_test_minutes=15
+first_test_minutes=7
 
 # estimate up|test: says how long the command will take, if its programs have never been built.
 estimate() {
   local cores minutes=0
   [[ -e $release/daemon/holdfastd ]] || minutes=$first_up_minutes
-  [[ $1 == up || -e $release/tests/sim/holdfast_sim ]] || minutes=$((minutes + first_test_minutes))
+  [[ $1 == up || -e $release/tests/unit/rpc/rpc_tests ]] ||
+    minutes=$((minutes + first_test_minutes))
   [[ $minutes -gt 0 ]] || return 0
-  cores="$("$root/packaging/jobs.sh" --per-cpu 1)"
+  cores="$(count_jobs --per-cpu 1)"
   # The build has few, large translation units, so it can't keep many cores busy.
   [[ $cores -le 8 ]] || cores=8
   say "rough estimate: the first ./dev $1 takes $(((2 * minutes + cores - 1) / cores)) minutes" \
@@ -56,7 +60,7 @@ build() {
   if [[ -t 2 ]]; then
     ninja -C "$dir" -j "$jobs" "$@" >&2
   else
-    NINJA_STATUS='[%f/%t] ' ninja -C "$dir" -j "$jobs" "$@" | progress '^\[[0-9]+/[0-9]+\] '
+    ninja -C "$dir" -j "$jobs" "$@" | progress "$ninja_step"
   fi
 }
 

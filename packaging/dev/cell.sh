@@ -109,11 +109,7 @@ stop_cell() {
   done
 }
 
-cmd_up() {
-  [[ $# -eq 0 ]] || { usage >&2; exit 2; }
-  configure_release run
-  estimate up
-  build "$release" daemon/holdfastd bindings/cli/lockctl
+take_first_lock() {
   local id stamp
   mkdir -p "$cell"
   stamp="$(sha256sum <"$release/daemon/holdfastd")"
@@ -138,8 +134,30 @@ cmd_up() {
   say "running a command under a lock: lockctl run demo/hello -- ..."
   # shellcheck disable=SC2016  # the command under the lock expands it
   lockctl run demo/hello -- sh -c 'echo "hello: I hold $HOLDFAST_LOCK with token $HOLDFAST_TOKEN"'
-  say "the cell serves, and lockctl works in another shell; the Python package is built last"
-  build "$release" python_package
+}
+
+# One Ninja builds everything, so the Python package gets the first CPU that the programs no longer
+# need. With more jobs than CPUs, it would start earlier, and delay the first lock.
+build_and_take_first_lock() {
+  local jobs built='holdfastd and lockctl are built'    # see bindings/meson.build
+  jobs="$(count_jobs --per-cpu 1)"
+  say "building ${release#"$root"/}, $jobs at a time"
+  {
+    ninja -C "$release" -j "$jobs" bindings/announce_programs python_package
+    echo "$built, and so is the Python package"
+  } | {
+    progress "$ninja_step" "^$built"
+    take_first_lock </dev/null
+    say "the cell serves, and lockctl works in another shell; the Python package is built last"
+    progress "$ninja_step"
+  }
+}
+
+cmd_up() {
+  [[ $# -eq 0 ]] || { usage >&2; exit 2; }
+  configure_release run
+  estimate up
+  build_and_take_first_lock
   cat <<TEXT
 
 A cell of three daemons serves on $endpoints (logs: build/cell/*.log).
