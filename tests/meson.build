@@ -33,19 +33,30 @@ needed_in = {'packages': [sleeping_clock, candidate], 'python': python_programs,
   'releases': python_programs, 'lockctl': host_program, 'sim': holdfast_sim, 'bench': crowd}
 foreach file : run_command('sh', '-c', 'find * -name "[a-z]*_test.py" | LC_ALL=C sort',
     check: true).stdout().split()
-  name = 'tests' / file
-  # Each run of pytest builds the three packages, so their files share runs. A single run would
-  # outlast all other tests.
-  if fs.parent(file) == 'ecosystem/packages'
-    name = 'tests/ecosystem/packages' + (file.contains('election') ? ', elections' : '')
-  endif
-  arguments = name in all_tests ? all_tests[name]['run'][1] : pytest
-  all_tests += {name: {'run': [python, arguments + files(file)],
+  all_tests += {'tests' / file: {'run': [python, pytest + files(file)],
     'depends': [harness_programs, needed_in.get(fs.name(fs.parent(file)), [])]}}
 endforeach
 
-# A test is in the suite of each folder on its path. These are left out of their folder's suite,
-# which runs every day.
+# A plain ./dev test runs the suite `everyday`: the unit tests, the checks of `tidy`, and these
+# basic system tests of each interface. Any other test is in the suite `rest`, or in `long`.
+basic_system_tests = {
+  'daemon': ['backup', 'daemon_config', 'daemon_founding', 'old_data', 'reads', 'relay'],
+  'docs': ['tutorial'],
+  'http': ['http_failover', 'http_input', 'http_sessions', 'openapi'],
+  'lockctl': ['json', 'lockctl_keys', 'lockctl_run', 'lockctl_verbs'],
+  'python': ['acquire', 'aio', 'cell_locks', 'election', 'examples', 'fence', 'hold_and_lose',
+    'keys', 'modes', 'release', 'session'],
+  'security': ['tls', 'tls_certificates'],
+}
+basic = []
+foreach folder, stems : basic_system_tests
+  foreach stem : stems
+    basic += 'tests/system' / folder / stem + '_test.py'
+    assert(basic[-1] in all_tests, basic[-1] + ' does not exist')
+  endforeach
+endforeach
+
+# Except for these, a test is also in the suite of each folder on its path.
 suite_instead = {
   'tests/model/leases_test.py': 'long',
   'tests/sim/compilers_test.py': 'long',
@@ -59,15 +70,20 @@ suite_instead = {
 # Torture judges how soon a dead client's lease is gone. The others build with all the free memory.
 alone = ['torture', 'compilers_test.py', 'conda_test.py', 'debian13_test.py', 'fresh_root_test.py',
   'portable_test.py']
-seldom = ['bench', 'ecosystem', 'faults', 'fuzz', 'lint', 'long', 'rest']
+slow = ['bench', 'ecosystem', 'faults', 'fuzz', 'lint', 'long', 'rest']
 usual_timeout = get_option('quick') ? 240 : 1200
-add_test_setup('everyday', exclude_suites: seldom, is_default: true)
+add_test_setup('everyday', exclude_suites: ['rest', 'long'], is_default: true)
 add_test_setup('all')
 
 foreach name, each : all_tests
   path = meson.project_source_root() / name.split(',')[0]
   folders = (fs.is_dir(path) ? name : fs.parent(name)).substring(6).split('/')
   suites = name in suite_instead ? [suite_instead[name]] : folders
+  if suites[0] in ['unit', 'tidy'] or name in basic
+    suites += 'everyday'
+  elif suites[0] not in ['rest', 'long']
+    suites += 'rest'
+  endif
   # The long tests begin first, so that none is left to run alone at the end: whole programs and
   # releases, and then pytest's files by their size.
   priority = name.endswith('_test.py') and 'releases' not in suites ? fs.size(path) : 1000000
@@ -77,6 +93,6 @@ foreach name, each : all_tests
   test(name, each['run'][0], args: each['run'].get(1, []), depends: each.get('depends', []),
     suite: suites, workdir: meson.current_build_dir(),
     env: ['HOLDFAST_BUILD=' + meson.project_build_root(), 'LC_ALL=C.UTF-8'] + each.get('env', []),
-    timeout: suites[0] in seldom ? 3600 : usual_timeout, priority: is_alone ? -1 : priority,
+    timeout: suites[0] in slow ? 3600 : usual_timeout, priority: is_alone ? -1 : priority,
     is_parallel: not is_alone)
 endforeach

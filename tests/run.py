@@ -1,6 +1,7 @@
 """`./dev test`: chooses tests and their trees, builds what they need, and has Meson run them.
 
-With --needs it only prints those trees, and the tests with their suites, for ./dev to prepare.
+With --needs it only prints those trees, the tests, and each test's first and last suite, as in
+`system+rest`, for ./dev to prepare.
 """
 
 import argparse
@@ -14,6 +15,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Iterator
 
@@ -31,11 +33,14 @@ LOCKCTL_RUN = [f"tests/system/lockctl/lockctl_{name}_test.py"
                for name in ("run", "ending", "signals", "tree")]
 PYTHON = ("tests/system/python/", "tests/faults/python/")
 # Tree -> suites and paths. Each is added to the one before.
-EVERYDAY = {"release": ["unit", "sim", "system", "tidy"]}
-REST = {"release": ["faults", "ecosystem", "fuzz", "bench", "lint", "rest"],
+EVERYDAY = {"release": ["everyday"]}
+REST = {"release": ["rest"],
         "asan": ["unit", "fuzz", "tests/faults/store", SANITIZED_CELL, *LOCKCTL_RUN]}
 LONG = {"release": ["long"], "asan": ["sim"], "tsan": THREADS, "quick": ["unit"]}
 ALIASES = {"threads": THREADS, "cluster": ["system"]}
+NOT_RUN = """not run: the simulator, the other system tests, fault injection, Go, Node and Java,
+  integrations, packaging, the previous release, fuzz corpora, linters and ASan.
+  ./dev test --rest runs them."""
 
 LOGS = ROOT / "build/test-logs"
 TEST_MIB = 450
@@ -137,7 +142,7 @@ def run(tree: str, choices: set[Choice]) -> Iterator[pathlib.Path]:
            "TSAN_OPTIONS": f"suppressions='{ROOT}/tests/tsan.txt'", **os.environ}
     # Most tests of `system` only wait. Others run loads, a browser or a sanitizer.
     suites = {test.suites[0] for test in chosen_in(tree, choices)}
-    per_cpu = 4 if suites <= {*EVERYDAY["release"]} and not tree.endswith("san") else 2
+    per_cpu = 4 if suites <= {"unit", "sim", "system", "tidy"} and not tree.endswith("san") else 2
     for arguments, names in calls.items():
         if not names:
             continue
@@ -173,7 +178,8 @@ def main(options: argparse.Namespace) -> int:
     plan = make_plan(options)
     if options.needs:
         tests = chosen_in("release", set().union(*plan.values()))
-        print(*plan, *{test.suites[0] for test in tests}, *(test.name for test in tests), sep="\n")
+        suites = {f"{test.suites[0]}+{test.suites[-1]}" for test in tests}
+        print(*sorted(suites), *plan, *(test.name for test in tests), sep="\n")
         return 0
     is_rest = not options.names and options.parts == [REST]
     kept = LOGS / ("named" if options.names else "rest" if is_rest else "whole")
@@ -200,11 +206,13 @@ def main(options: argparse.Namespace) -> int:
     if options.names:
         return tally.main(logs)
     print(*minutes, sep="\n")
-    return tally.main(["--slowest", *logs])
+    return tally.main(["--slowest", *logs], NOT_RUN if options.parts == [EVERYDAY] else "")
 
 
 if __name__ == "__main__":
     try:
-        sys.exit(main(parse(sys.argv[1:])))
+        with tempfile.TemporaryDirectory(prefix="holdfast-tests-") as shared:
+            os.environ["HOLDFAST_SHARED_DIR"] = shared  # for what several test files build
+            sys.exit(main(parse(sys.argv[1:])))
     except KeyboardInterrupt:
         sys.exit(128 + signal.SIGINT)

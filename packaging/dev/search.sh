@@ -67,7 +67,7 @@ cmd_fuzz() {
 }
 
 cmd_torture() {
-  install_packages build run test
+  install_packages build run test test-rest
   build_release daemon/holdfastd bindings/cli/lockctl tests/harness/contender python_package
   HOLDFAST_BUILD="$release" exec "$root/tests/faults/torture" "$@"
 }

@@ -16,11 +16,12 @@ prepare_releases() {
   done
 }
 
-# prepare NEED: a tree, a suite or a test, as `tests/run.py --needs` prints them.
+# prepare NEED: a tree, a pair of suites or a test, as `tests/run.py --needs` prints them.
 prepare() {
   case ${1#tests/} in
     quick | second | asan | tsan) "configure_$1" ;;
-    lint) install_packages lint ;;
+    system+rest | faults+rest | ecosystem+rest | bench+rest) configure_release test-rest ;;
+    lint+rest) install_packages lint ;;
     model/*) install_packages model ;;
     sim/compilers_test.py) install_packages fuzz ;;    # for clang
     */site_test.py) install_packages browser docs ;;
@@ -29,8 +30,11 @@ prepare() {
       install_packages languages
       command -v npm >/dev/null || install_packages npm
       unpack haproxy nginx
-      # The long election runs against the previous release, and needs no older one.
-      [[ -z ${HOLDFAST_LONG-} ]] || HOLDFAST_LONG='' prepare_releases ;;
+      # The long tests run against the previous release and 0.5.0.
+      if [[ -n ${HOLDFAST_LONG-} ]]; then
+        HOLDFAST_LONG='' prepare_releases
+        ! has_commit 51942ad || build_released --quick 51942ad >/dev/null
+      fi ;;
     */balancer_test.py)
       # shellcheck disable=SC2046  # a package's name has no space
       unpack $(packages_of balancers) ;;
@@ -62,10 +66,9 @@ cmd_test() {
   done
   configure_release run test    # its description says which tests there are
   [[ $# -gt 0 ]] || estimate test
-  local run=("$python" -B "$root/tests/run.py")
-  needs="$("${run[@]}" --needs "$@")"
+  needs="$("$python" -B "$root/tests/run.py" --needs "$@")"
   for word in $needs; do prepare "$word"; done
-  exec "${run[@]}" "$@"
+  exec "$python" -B "$root/tests/run.py" "$@"
 }
 
 cmd_fmt() {
@@ -81,7 +84,7 @@ cmd_fmt() {
 }
 
 cmd_lint() {
-  install_packages build run test lint
+  install_packages build run test test-rest lint
   build_release daemon/holdfastd bindings/cli/lockctl    # clang-tidy reads generated headers
   local lint="$root/tests/tidy/lint.py"
   cd "$root" || exit

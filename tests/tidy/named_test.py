@@ -101,6 +101,19 @@ def test_each_test_runs_every_day_or_in_the_rest_or_is_long(planned):
     assert list(planned("--all")) == ["release", "asan"]
 
 
+@pytest.mark.parametrize("words", [[], ["--all"], ["paxos"]])
+def test_a_plain_run_says_what_it_left_out_before_the_count(planned, monkeypatch, tmp_path, capsys,
+                                                            words):
+    (tmp_path / "log").write_text('{"name": "a", "result": "OK"}\n')
+    monkeypatch.setattr(run, "LOGS", tmp_path)
+    monkeypatch.setattr(run, "build", lambda *_: None)
+    monkeypatch.setattr(run, "count_jobs", lambda *_: "1")  # so nothing is built ahead
+    monkeypatch.setattr(run, "run", lambda *_: [tmp_path / "log"])
+    assert run.main(run.parse(words)) == 0
+    *_, note, count = ["", *capsys.readouterr().out.splitlines()]
+    assert ("./dev test --rest" in note) == (not words) and count.endswith(" passed, 0 failed")
+
+
 def test_a_plain_meson_test_runs_the_everyday_tests(planned):
     listed = subprocess.check_output(["meson", "test", "--no-rebuild", "--list"], text=True,
                                      cwd=os.environ["HOLDFAST_BUILD"])

@@ -60,6 +60,6 @@ def test_a_first_lock(root):
 
 
 def test_the_everyday_suites(root):
-    said = root.run(as_ada("./dev test"), timeout=HOURS)
+    said = root.run(as_ada("./dev test everyday sim system"), timeout=HOURS)
     assert " passed, 0 failed" in said.splitlines()[-1]
     assert "needs mandoc, which isn't installed" in said and "no reason" not in said

@@ -21,8 +21,8 @@ pytestmark = [
     pytest.mark.needs("namespaces"),
     pytest.mark.skipif(not (ROOT / ".git").exists(), reason="needs a clone")]
 
-PACKAGES = " ".join(sorted(packages_of("build", "run", "test", "deb", "wheel", "image",
-                                       "frameworks", "shipped")))
+PACKAGES = " ".join(sorted(packages_of("build", "run", "test", "test-rest", "deb", "wheel",
+                                       "image", "frameworks", "shipped")))
 # Of the ecosystem, those that need no download.
 SELDOM = ("faults fuzz bench frameworks_test tooz_test options_test debian_test dev_test "
           "image_test unit_file.sh")
@@ -79,7 +79,7 @@ def test_its_programs_and_these_make_one_cell(root, tmp_path):
         assert cell.lockctl("check").returncode == 0
 
 
-@pytest.mark.parametrize("suites", ["", SELDOM], ids=["everyday", "seldom"])
+@pytest.mark.parametrize("suites", ["everyday sim system", SELDOM], ids=["everyday", "seldom"])
 def test_the_suites(root, suites):
     said = root.run(f"cd holdfast; ./dev test {suites}", timeout=HOURS)
     assert " passed, 0 failed" in said.splitlines()[-1]

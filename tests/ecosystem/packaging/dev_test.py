@@ -10,7 +10,7 @@ import subprocess
 import pytest
 
 from cell import ROOT, binary
-from tools import PYTHON, attempt, packages_of, run
+from tools import PYTHON, attempt, build_under_test, packages_of, run
 
 GIB = 1 << 30
 
@@ -231,6 +231,19 @@ def test_patroni_is_only_unpacked_and_only_for_its_test(home, needs):
     assert (home / "build/tools/patroni.unpacked").exists() == ("ecosystem" in needs)
 
 
+@pytest.mark.parametrize("names, needs_more", [
+    ([], False), (["sim"], False), (["fork_test.py"], True), (["torture"], True)])
+def test_only_the_packages_of_the_selected_tests_are_installed(home, names, needs_more):
+    needs = run(PYTHON, "-B", "-c", f"""if True:
+        import named, pathlib, run
+        run.tests_in = lambda _: named.read_tests(pathlib.Path({str(build_under_test())!r}))
+        run.main(run.parse({["--needs", *names]}))""", cwd=ROOT / "tests")
+    write(home, {"tests/run.py": f"print({needs!r})"})
+    assert as_a_user(home, home / "dev", "test", *names).returncode == 0
+    installed, more = set(calls(home).split()), packages_of("test-rest")
+    assert installed >= packages_of("test") and installed & more == (more if needs_more else set())
+
+
 def test_a_tree_is_for_debians_python_also_if_it_was_configured_for_another(home):
     write(home, {"build/release/build.ninja": ""})
     for _ in range(2):
@@ -398,7 +411,7 @@ def test_only_a_first_build_gets_an_estimate(home: pathlib.Path) -> None:
     write(home, {"build/release/daemon/holdfastd": ""})
     assert estimate(home, "up") == 0 and estimate(home, "test") == both - up > 0
     assert estimate(home, "test", "paxos") == 0
-    write(home, {"build/release/tests/sim/holdfast_sim": ""})
+    write(home, {"build/release/tests/unit/rpc/rpc_tests": ""})
     assert estimate(home, "test") == 0
 
 
@@ -446,6 +459,24 @@ def test_a_port_of_another_program_is_reported(home: pathlib.Path, host: str, to
     said = in_two_clones(home, f"{PYTHON} listen.py", *tools)
     assert f"status {is_taken:d}" in said and ("port 7433 is taken" in said) == is_taken, said
     assert ("(python3)" in said) == bool(tools)
+
+
+@pytest.mark.needs("namespaces")
+@pytest.mark.parametrize("status", [0, 1])
+def test_the_first_lock_does_not_wait_for_the_python_package(home, status):
+    announcement = re.search("'echo', ('.*')", (ROOT / "bindings/meson.build").read_text())[1]
+    stand_in(home, "ninja", f"""echo {announcement}
+        until grep -q "I hold" said; do sleep 0.1; done; echo the package; exit {status}""")
+    said = in_two_clones(home, "first/dev up >said 2>&1 || echo it failed; cat said")
+    assert said.index("I hold demo/hello") < said.index("the package")
+    assert ("it failed" in said) == ("Go on with" not in said) == status, said
+
+
+@pytest.mark.needs("namespaces")
+def test_a_failed_build_does_not_start_the_old_programs(home):
+    stand_in(home, "ninja", "echo an error; exit 1")
+    said = in_two_clones(home, "first/dev up || echo it failed")
+    assert said.endswith("an error\nit failed\n"), said
 
 
 @pytest.mark.needs("namespaces")
