@@ -57,6 +57,9 @@ func (h *leaderHint) dropLocked(t target) {
 // noteLeader takes the Holdfast-Leader header of a response from the client's own cell.
 func (h *leaderHint) noteLeader(from target, address string) {
 	h.drop(from) // the leader itself names no leader
+	if !areOfOneKind(h.cell.endpoints) {
+		return
+	}
 	named := h.findTargets(address, make([]target, 0, 8))
 	cellID := h.cell.confirmedID()
 	if len(named) == 0 || cellID == "" || h.cell.descriptors.isShort() {
@@ -77,6 +80,18 @@ func (h *leaderHint) noteLeader(from target, address string) {
 		h.isChecking = true
 		go h.check(named[failures%len(named)], address, cellID) // the addresses of a name take turns
 	}
+}
+
+// areOfOneKind reports whether the endpoints are all unix sockets, all plaintext or all TLS. The
+// client's identity depends on the kind, and a session accepts only the identity that opened it.
+func areOfOneKind(endpoints []*endpoint) bool {
+	first := endpoints[0]
+	for _, e := range endpoints {
+		if e.url.Scheme != first.url.Scheme || (e.socket == "") != (first.socket == "") {
+			return false
+		}
+	}
+	return true
 }
 
 // findTargets looks only among the endpoints: a response must not make the client connect to an

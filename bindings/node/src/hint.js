@@ -17,6 +17,16 @@ const LONGEST_PAUSE_MS = 30000;
  * @typedef {import("./endpoint.js").Target} Target
  */
 
+/**
+ * True if the endpoints are all unix sockets, all plaintext or all TLS. The client's identity
+ * depends on the kind, and a session accepts only the identity that opened it.
+ * @param {import("./endpoint.js").Endpoint[]} endpoints
+ */
+function areOfOneKind([first, ...others]) {
+  return others.every(
+    (each) => each.hasTls === first.hasTls && each.isPlainTcp === first.isPlainTcp);
+}
+
 class LeaderHint {
   /** @param {import("./router.js").Router} router */
   constructor(router) {
@@ -25,6 +35,7 @@ class LeaderHint {
     /** How long the hinted target may take to respond, in addition to a request's own wait. */
     this.patienceMs = PATIENCE_MS;
     this._router = router;
+    this._isEnabled = areOfOneKind(router.endpoints);
     this._inBackground = captureContext();
     /** @type {{address: string, target: Target} | undefined} */
     this._leader = undefined;
@@ -58,7 +69,7 @@ class LeaderHint {
    */
   onResponse(source, response) {
     const { cell, leader: address } = response;
-    if (!address || !this.cell || (cell && cell !== this.cell)) return;
+    if (!this._isEnabled || !address || !this.cell || (cell && cell !== this.cell)) return;
     if (this._leader && this._leader.address === address) return;
     this.drop(source);
     if (this._mayCheck(address)) this._inBackground(() => this._check(address));

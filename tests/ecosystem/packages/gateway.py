@@ -103,7 +103,7 @@ class Gateway(http.server.ThreadingHTTPServer):
     `rule` decides on each change of a POST /v1/batch separately, and `steps` lists each of them.
     `change_rule(changes, forward)`, if it is set, decides in its place for whole requests with
     acquires or releases. `leaders` translates the header Holdfast-Leader, which is dropped if its
-    address isn't a key. `tls` has an SSLContext for the clients, and one for the node."""
+    address isn't a key. `tls` has an SSLContext or None for the clients, and one for the node."""
 
     request_queue_size = 1024
 
@@ -137,7 +137,7 @@ class Gateway(http.server.ThreadingHTTPServer):
 
     def get_request(self):
         connection, peer = super().get_request()
-        if self.tls:
+        if self.tls and self.tls[0]:
             connection = self.tls[0].wrap_socket(connection, server_side=True,
                                                  do_handshake_on_connect=False)
         return connection, peer

@@ -17,6 +17,7 @@ final class LeaderHint {
 
   private final Router router;
   private final Supplier<String> cellId; // gives null until the client has established its cell
+  private final boolean isEnabled;
   private Target leader; // or null
   private long checkTookMs;
   private Target checking; // or null
@@ -29,6 +30,8 @@ final class LeaderHint {
   LeaderHint(Router router, Supplier<String> cellId) {
     this.router = router;
     this.cellId = cellId;
+    // TLS changes the client's identity, and a session accepts only the identity that opened it.
+    isEnabled = router.endpoints.stream().map(Endpoint::usesTls).distinct().count() == 1;
   }
 
   /** Null without a hint, and if the leader's name no longer resolves to its address. */
@@ -44,7 +47,7 @@ final class LeaderHint {
   void onResponse(Target from, Transport.Response response) {
     String id = cellId.get();
     boolean isOwnCell = id != null && (response.cell().isEmpty() || response.cell().equals(id));
-    if (response.leader().isEmpty() || !isOwnCell) {
+    if (!isEnabled || response.leader().isEmpty() || !isOwnCell) {
       return;
     }
     String address = response.leader();
