@@ -320,10 +320,10 @@ def test_batching_resumes_after_the_pause(busy):
 
 
 @only_long
-def test_nodes_of_the_previous_release_get_single_changes(start, name, stack):
+def test_nodes_without_the_batch_route_get_single_changes(start, name, stack):
     old = stack.enter_context(Cell(nodes=3, args=["--election", "3s"], start=False))
     for node in old.nodes.values():
-        node.program = released.build_of(released.PREVIOUS) / "daemon/holdfastd"
+        node.program = released.build_of("51942ad") / "daemon/holdfastd"  # 0.5.0
     old.start()
     api = apis(old)[-1]
     gateway = stack.enter_context(Gateway(api.address))

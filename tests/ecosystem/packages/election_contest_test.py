@@ -169,14 +169,16 @@ class Contest:
         (self.cell.start if node_fault == "kill" else self.cell.resume)(node)
 
 
-@pytest.mark.parametrize("nodes", ["current", "previous release"])
+# Nodes of 0.5.0 send no Holdfast-Cell header, so observers must ask them for their status.
+@pytest.mark.parametrize("nodes", ["current", pytest.param("51942ad", id="0.5.0"),
+                                   pytest.param(released.PREVIOUS, id="previous release")])
 def test_terms_never_overlap_and_all_observers_end_on_the_leader(commands, stack, tmp_path, nodes):
     cell = stack.enter_context(Cell(nodes=3, start=False))
     if nodes != "current":
         if not IS_LONG:
             pytest.skip("only with ./dev test --long")
         for node in cell.nodes.values():
-            node.program = released.build_of(released.PREVIOUS) / "daemon/holdfastd"
+            node.program = released.build_of(nodes) / "daemon/holdfastd"
     cell.start()
     cell.wait_leader(timeout=60)
     contest = Contest(cell, commands, stack, tmp_path)
