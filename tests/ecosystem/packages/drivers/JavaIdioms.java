@@ -26,10 +26,14 @@ import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
 import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Executor;
 import java.util.concurrent.ForkJoinPool;
 import java.util.concurrent.Future;
 import java.util.concurrent.FutureTask;
+import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.Semaphore;
+import java.util.concurrent.SynchronousQueue;
+import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.locks.LockSupport;
@@ -42,6 +46,7 @@ final class JavaIdioms {
   // No case passes because a lease expires.
   private static final LockOptions OPTIONS = LockOptions.defaults().withTtl(Duration.ofMinutes(10));
   private static final LockOptions SOON_LOST = OPTIONS.withMaxHold(Duration.ofMillis(300));
+  private static final ThreadLocal<String> TENANT = new InheritableThreadLocal<>();
   private static final Client RIVAL = Client.connect();
 
   private final Client client = Client.connect();
@@ -147,11 +152,18 @@ final class JavaIdioms {
 
   public void lossFailsTheFutureOrIsSuppressedByTheFailureOfTheWork() throws Exception {
     failure(LockLostException.class, client.withLockAsync(name, SOON_LOST, Grant::lost));
-    var own = failure(ArithmeticException.class, client.withLockAsync(name, SOON_LOST,
-        grant -> grant.lost().thenCompose(loss -> failedFuture(new ArithmeticException()))));
+    var own = failure(ArithmeticException.class,
+        failAfterLoss(loss -> new ArithmeticException()));
     expect(LockLostException.class, own.getSuppressed()[0].getClass());
-    failure(LockLostException.class, client.withLockAsync(name, SOON_LOST,
-        grant -> grant.lost().thenCompose(CompletableFuture::failedFuture)));
+    failure(LockLostException.class, failAfterLoss(loss -> loss));
+  }
+
+  private CompletableFuture<Void> failAfterLoss(Function<LockLostException, Throwable> error) {
+    Client closing = Client.connect();
+    return closing.withLockAsync(name, OPTIONS, grant -> {
+      closing.close();
+      return grant.lost().thenApply(error).thenCompose(CompletableFuture::failedFuture);
+    });
   }
 
   public void closingTheClientFailsRunningAndWaitingWork() throws Exception {
@@ -167,6 +179,78 @@ final class JavaIdioms {
     expect("closed", failure(HoldfastException.class, waiting).code);
     expect("closed", failure(HoldfastException.class, withLock(Grant::lost)).code);
     failure(LockLostException.class, running);
+  }
+
+  public void workHasItsCallersClassLoaderAndNobodysThreadLocals() throws Exception {
+    for (int i = 0; i < 3; i++) {
+      var loader = new ClassLoader() {};
+      Thread.currentThread().setContextClassLoader(loader);
+      expect(loader,
+          get(withLock(grant -> completedFuture(Thread.currentThread().getContextClassLoader()))));
+      expect(null, get(withLock(grant -> completedFuture(TENANT.get()))));
+      expect(null, get(
+          client.withLockAsync(name, OPTIONS, g -> completedFuture(TENANT.get()), Runnable::run)));
+    }
+  }
+
+  // -- withLockAsync with an executor -------------------------------------------------------------
+
+  public void directExecutorMayBlockOnTheClientAndNeverRunsOnTheCaller() throws Exception {
+    Thread caller = Thread.currentThread();
+    expect(true, get(client.withLockAsync(name, OPTIONS,
+        grant -> completedFuture(holders().size() == 1 && Thread.currentThread() != caller),
+        Runnable::run)));
+    thrown(NullPointerException.class, () -> countOn(null, OPTIONS));
+    expect(List.of(), holders());
+  }
+
+  public void fullOrShutDownPoolFailsTheFutureAfterTheRelease() throws Exception {
+    var pool = new ThreadPoolExecutor(1, 1, 0, SECONDS, new SynchronousQueue<>());
+    pool.submit(() -> new CompletableFuture<>().get());
+    failure(RejectedExecutionException.class,
+        countOn(pool, OPTIONS.withMinHold(Duration.ofMinutes(5))));
+    expect(List.of(), holders());
+    pool.setRejectedExecutionHandler(new ThreadPoolExecutor.CallerRunsPolicy());
+    expect(1, get(countOn(pool, OPTIONS)));
+    pool.shutdownNow();
+    failure(RejectedExecutionException.class, countOn(pool, OPTIONS));
+    expect(List.of(), holders());
+  }
+
+  public void workNeverStartsIfItsExecutorQueuesItAndThenThrows() throws Exception {
+    var queued = new CompletableFuture<Runnable>();
+    failure(OutOfMemoryError.class, countOn(task -> {
+      queued.complete(task);
+      throw new OutOfMemoryError();
+    }, OPTIONS));
+    get(queued).run();
+    expect(0, counter);
+    expect(List.of(), holders());
+  }
+
+  public void cancellingQueuedWorkReleasesTheLockWithoutTheExecutor() throws Exception {
+    var queued = new CompletableFuture<Runnable>();
+    var result = countOn(queued::complete, OPTIONS);
+    Runnable task = get(queued);
+    result.cancel(false);
+    expectFree();
+    task.run();
+    expect(0, counter);
+  }
+
+  public void lossFailsQueuedWorkWithoutTheExecutor() throws Exception {
+    failure(LockLostException.class, countOn(discarded -> { }, SOON_LOST));
+    var queued = new CompletableFuture<Runnable>();
+    var result = countOn(queued::complete, OPTIONS);
+    Runnable task = get(queued);
+    client.close();
+    task.run();
+    failure(LockLostException.class, result);
+    expect(0, counter);
+  }
+
+  private CompletableFuture<Integer> countOn(Executor executor, LockOptions options) {
+    return client.withLockAsync(name, options, grant -> completedFuture(++counter), executor);
   }
 
   // -- reentrantLock ------------------------------------------------------------------------------
@@ -455,6 +539,7 @@ final class JavaIdioms {
   }
 
   private static String outcome(String method) {
+    TENANT.set(method);
     var idioms = new JavaIdioms(method);
     try {
       JavaIdioms.class.getMethod(method).invoke(idioms);

@@ -93,13 +93,15 @@ public final class Client implements AutoCloseable {
    * cancels nothing either.
    */
   public CompletableFuture<Grant> lockAsync(String name, LockOptions options) {
-    return start(name, options, FOR_EVER_MS, Loop.BLOCKING);
+    return start(name, options, FOR_EVER_MS, Loop.CALLBACKS);
   }
 
   /**
    * Acquires the lock without blocking, calls {@code work}, and releases the lock when the stage
    * that {@code work} returns is complete. The work is called on a new thread that is never reused,
-   * so it may block. That is a daemon thread, which doesn't keep the JVM running.
+   * so it may block. That is a daemon thread, which doesn't keep the JVM running. It has the
+   * caller's context class loader, and inherits no {@link InheritableThreadLocal} values. If it
+   * can't be started, the lock is released and the future fails with {@link OutOfMemoryError}.
    *
    * <p>The returned future completes after the release, with the outcome of the work. Work that
    * throws or returns null has failed. If the lock was lost, the future fails with {@link
@@ -115,7 +117,25 @@ public final class Client implements AutoCloseable {
    */
   public <T> CompletableFuture<T> withLockAsync(String name, LockOptions options,
       Function<? super Grant, ? extends CompletionStage<T>> work) {
-    return new LockedWork<T>(work).runAfter(lockAsync(name, options));
+    return withLockAsync(name, options, work, LockedWork.newThread());
+  }
+
+  /**
+   * Like {@link #withLockAsync(String, LockOptions, Function)}, but submits the work to the
+   * executor once the lock is granted. If the executor throws, the lock is released and the future
+   * fails with that exception.
+   *
+   * <p>The lock is held while the work is queued. If the lock is lost or the future is completed
+   * meanwhile, the lock is released and the work never starts. A task that the executor silently
+   * discards, as {@code shutdownNow} does, counts as queued, so cancel its future.
+   *
+   * <p>A direct or caller-runs executor runs the work on one of the library's pooled threads, where
+   * blocking delays no renewal.
+   */
+  public <T> CompletableFuture<T> withLockAsync(String name, LockOptions options,
+      Function<? super Grant, ? extends CompletionStage<T>> work, Executor executor) {
+    return new LockedWork<T>(work, executor)
+        .runAfter(start(name, options, FOR_EVER_MS, Runnable::run));
   }
 
   /** Returns a new reentrant, exclusive lock with the default options. */
@@ -173,10 +193,10 @@ public final class Client implements AutoCloseable {
   /** Ends all waits and holds. It gives the cell 10 s; what is left then expires by itself. */
   @Override
   public void close() {
-    Loop.start(() -> {
+    Loop.close(() -> {
       scope.end(HoldfastException.closed());
       return pool.close().thenCompose(done -> cell.log.flush());
-    }).join();
+    });
   }
 
   static long millisOf(Duration timeout) {
@@ -218,12 +238,15 @@ public final class Client implements AutoCloseable {
     // never have a callback on the future that the user gets.
     var isOver = new CompletableFuture<Void>();
     result.whenComplete((grant, error) -> isOver.complete(null));
-    Loop.start(() -> {
+    CompletableFuture<Grant> outcome = Loop.start(() -> {
       Scope call = timeoutMs == 0 || timeoutMs == FOR_EVER_MS ? new Scope(scope)
           : cell.within(Math.max(timeoutMs + TIMEOUT_GRACE_MS, SHORTEST_PATIENCE_MS), scope);
       isOver.thenRunAsync(() -> call.end(HoldfastException.closed()), Loop.MAIN);
       return attempt(wish, options, call);
-    }).whenComplete((grant, error) -> completing.execute(() -> {
+    });
+    // If the threads can't be started, only this one can report it.
+    Executor executor = outcome.isDone() ? Runnable::run : completing;
+    outcome.whenComplete((grant, error) -> executor.execute(() -> {
       if (error != null) {
         result.completeExceptionally(Loop.unwrap(error));
       } else if (!result.complete(grant)) {

@@ -56,7 +56,8 @@ final class Connections {
   /** The idle connections may be as dead as the try's, unless one works or the delay is ours. */
   void dialAnewAfter(Try overdue) {
     if (respondedAtMs <= overdue.sentMs && !workers.isBehind()) {
-      closeIdle();
+      // A new transport needs a thread, whereas the old one can open connections without one.
+      retire(each -> each.mayHaveIdleConnections() && Threads.canStart());
     }
   }
 

@@ -95,7 +95,7 @@ public final class DistributedLock implements Lock {
     try {
       if (local.getHoldCount() == 1) {
         grant = null;
-        CompletableFuture<Void> released = held.releaseAsync();
+        CompletableFuture<Void> released = held.release();
         whenDone(released).acquireUninterruptibly();
         if (failureOf(released) instanceof LockLostException loss) {
           throw unchecked(loss);

@@ -59,7 +59,8 @@ public final class Grant implements AutoCloseable {
    * then goes on trying. Further calls give the same.
    */
   public CompletableFuture<Void> releaseAsync() {
-    return release().whenCompleteAsync((done, error) -> { }, Loop.BLOCKING);
+    CompletableFuture<Void> outcome = release();
+    return outcome.whenCompleteAsync((done, error) -> { }, Loop.callbacksOf(outcome));
   }
 
   /**
@@ -88,10 +89,11 @@ public final class Grant implements AutoCloseable {
         ? loss.getCause() : new IllegalStateException("its grant has been released"));
   }
 
-  /** For a grant that the program never saw. */
-  void abandon() {
+  /** For a grant that the program never saw. The future waits for the cell for at most 10 s. */
+  CompletableFuture<Void> abandon() {
     lease.tokens.clear();
-    pool.discard(session);
+    return lease.cell.within(Cell.CLOSE_WITHIN_MS, lease.cell.scope)
+        .run(scope -> scope.bound(pool.discard(session)).thenApply(deleted -> null));
   }
 
   private void onLoss() {
@@ -105,7 +107,7 @@ public final class Grant implements AutoCloseable {
         Loop.MAIN.execute(() -> pool.discard(session)); // it doesn't wait for the callbacks
       }
       return loss;
-    }, Loop.BLOCKING);
+    }, Loop.LOSSES);
   }
 
   private void logIfLost(Throwable why) {
@@ -114,7 +116,8 @@ public final class Grant implements AutoCloseable {
     }
   }
 
-  private synchronized CompletableFuture<Void> release() {
+  /** The future completes on the loop, so users' code must not get it. */
+  synchronized CompletableFuture<Void> release() {
     if (released == null && lease.endHold()) {
       var outcome = new CompletableFuture<Void>();
       released = outcome; // held() is false before the cell can hear of it

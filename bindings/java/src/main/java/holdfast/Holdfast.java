@@ -47,7 +47,8 @@ public final class Holdfast implements AutoCloseable {
         Map.of("locks", List.of(Map.of("name", name))), Client.millisOf(timeout));
     var call = new Scope();
     var result = new CompletableFuture<List<Hold>>();
-    Loop.start(() -> turn.run(call, () -> acquireInTurn(wish, call, result)));
+    Loop.start(() -> turn.run(call, () -> acquireInTurn(wish, call, result)))
+        .handle((done, error) -> error != null && result.completeExceptionally(error));
     try {
       return await(result).stream().map(Hold::token).findFirst();
     } catch (InterruptedException interrupted) {
@@ -73,11 +74,11 @@ public final class Holdfast implements AutoCloseable {
   @Override
   public void close() {
     Cell cell = lease.cell;
-    Loop.start(() -> {
+    Loop.close(() -> {
       lease.scope.end(new LockLostException(HoldfastException.closed()));
       return cell.within(Math.min(Cell.CLOSE_WITHIN_MS, lease.terms.ttlMs()), cell.scope)
           .run(session::delete).exceptionally(expires -> null).thenRun(cell::close);
-    }).join();
+    });
   }
 
   /** Keeps the turn until the outcome is known, even if the caller has gone. */

@@ -1,34 +1,92 @@
 package holdfast;
 
 import java.util.Objects;
+import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.CompletionStage;
+import java.util.concurrent.Executor;
+import java.util.concurrent.RejectedExecutionException;
+import java.util.concurrent.ThreadPoolExecutor;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Function;
+import java.util.function.Supplier;
 
 /** One call of Client.withLockAsync(). It owns the grant from its arrival to its release. */
 final class LockedWork<T> {
   private final Function<? super Grant, ? extends CompletionStage<T>> work;
+  private final Executor executor;
   // The caller may complete this at any time, so the release must not depend on it.
   private final CompletableFuture<T> result = new CompletableFuture<>();
+  // Set by whichever comes first: the start of the work, or a reason to skip it.
+  private final AtomicBoolean isDecided = new AtomicBoolean();
 
-  LockedWork(Function<? super Grant, ? extends CompletionStage<T>> work) {
+  LockedWork(Function<? super Grant, ? extends CompletionStage<T>> work, Executor executor) {
     this.work = Objects.requireNonNull(work, "work");
+    this.executor = Objects.requireNonNull(executor, "executor");
+  }
+
+  /** The default executor. Work may interrupt its thread later, when a pool would reuse it. */
+  static Executor newThread() {
+    ClassLoader callersLoader = Thread.currentThread().getContextClassLoader();
+    return task -> {
+      Thread thread = Threads.daemons("holdfast-work").newThread(task);
+      thread.setContextClassLoader(callersLoader);
+      thread.start();
+    };
   }
 
   CompletableFuture<T> runAfter(CompletableFuture<Grant> granted) {
     result.whenComplete((value, error) -> granted.cancel(false));
-    // If the grant is already there, the work must still not block the calling thread.
+    // The executor may block or run the work itself, so neither the loop nor the caller calls it.
     granted.whenCompleteAsync((grant, error) -> {
       if (error != null) {
         result.completeExceptionally(error);
-      } else if (result.isDone()) {
-        Loop.MAIN.execute(grant::abandon);
       } else {
-        start(grant);
+        submit(grant);
       }
-    }, Loop.NEW_THREAD);
+    }, Loop.callbacksOf(granted));
     return result;
+  }
+
+  private void submit(Grant grant) {
+    // These don't wait for the executor, which may never run the task.
+    result.whenComplete((value, error) -> skip(grant, CancellationException::new));
+    grant.lost().thenRun(() -> skip(grant, grant::whyNotHeld));
+    try {
+      if (executor instanceof ThreadPoolExecutor pool && pool.isShutdown()) {
+        // Its CallerRunsPolicy would discard the task silently.
+        skip(grant, () -> new RejectedExecutionException("the executor has been shut down"));
+      } else if (!isDecided.get()) {
+        executor.execute(() -> startIfWanted(grant));
+      }
+    } catch (Throwable rejection) {
+      skip(grant, () -> rejection);
+    }
+  }
+
+  /** Unless the work has started, releases the lock without its minimum hold and fails the call. */
+  private void skip(Grant grant, Supplier<Throwable> reason) {
+    if (isDecided.compareAndSet(false, true)) {
+      Throwable why = reason.get();
+      boolean wasHeld = grant.held();
+      CompletableFuture<Void> released = Loop.start(grant::abandon);
+      // After a loss, the cell may be unreachable.
+      CompletableFuture<Void> ready = wasHeld ? released : CompletableFuture.completedFuture(null);
+      ready.whenCompleteAsync(
+          (done, error) -> result.completeExceptionally(why), Loop.callbacksOf(ready));
+    }
+  }
+
+  /** The callbacks that submit() has registered may be late, so this checks their conditions. */
+  private void startIfWanted(Grant grant) {
+    if (result.isDone()) {
+      skip(grant, CancellationException::new);
+    } else if (!grant.held()) {
+      skip(grant, grant::whyNotHeld);
+    } else if (isDecided.compareAndSet(false, true)) {
+      start(grant);
+    }
   }
 
   private void start(Grant grant) {

@@ -1,45 +1,50 @@
 package holdfast;
 
 import java.util.ArrayList;
+import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.DelayQueue;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executor;
 import java.util.concurrent.Future;
-import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.RunnableScheduledFuture;
 import java.util.concurrent.ScheduledThreadPoolExecutor;
-import java.util.concurrent.SynchronousQueue;
-import java.util.concurrent.ThreadFactory;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Function;
 import java.util.function.Supplier;
 
-/** The package's threads. All clients share them, and they end when there is nothing to do. */
+/**
+ * The package's threads, which all clients share. They start before the first request, and exit
+ * only when no lease or request remains, because the process may reach its thread limit meanwhile.
+ */
 final class Loop {
-  private static final long IDLE_MS = 1000;
   // A delay near Long.MAX_VALUE ns can overflow in the JDK's queue, and hold up tasks that are due.
   private static final long LONGEST_DELAY_MS = TimeUnit.DAYS.toMillis(100 * 365);
   private static final DelayQueue<RunnableScheduledFuture<?>> URGENT = new DelayQueue<>();
+  private static final List<ThreadPoolExecutor> POOLS = new ArrayList<>();
   private static final ScheduledThreadPoolExecutor TIMERS = timers();
 
   /** The one thread that owns all state. Nothing blocks on it, and no user's code runs on it. */
-  static final Executor MAIN = TIMERS;
+  static final Executor MAIN = Loop::enqueue;
 
-  /** For what may block: requests, DNS, and users' code. None of them waits for another. */
-  static final Executor BLOCKING = new ThreadPoolExecutor(0, Integer.MAX_VALUE, IDLE_MS,
-      TimeUnit.MILLISECONDS, new SynchronousQueue<>(), daemons("holdfast-blocking"));
+  /** For completing users' futures, and for calling their executors. */
+  static final Executor CALLBACKS = new BlockingTasks(kept(1, "holdfast-callbacks"));
 
-  /** For users' code that may interrupt its thread later, when a pool would have reused it. */
-  static final Executor NEW_THREAD = task -> daemons("holdfast-work").newThread(task).start();
+  /** For completing Grant.lost(), which must not wait for other callbacks at the thread limit. */
+  static final Executor LOSSES = new BlockingTasks(kept(1, "holdfast-losses"));
+
+  /** For DNS, the logger, and closing HTTP clients. */
+  static final Executor BLOCKING = new BlockingTasks(kept(1, "holdfast-reserve"));
 
   /** For the work of the HTTP clients. */
-  static final Workers HTTP = new Workers(fixed(4, "holdfast-http"));
+  static final Workers HTTP = new Workers(kept(4, "holdfast-http"));
 
   /** The same for renewals, which must not queue behind the handshakes of other requests. */
-  static final Workers RENEWALS = new Workers(fixed(2, "holdfast-renew"));
+  static final Workers RENEWALS = new Workers(kept(2, "holdfast-renew"));
+
+  private static boolean keepsThreads; // guarded by the class's monitor
 
   private Loop() {}
 
@@ -54,9 +59,30 @@ final class Loop {
     return future;
   }
 
-  /** Begins the work on the main thread. */
-  static <T> CompletableFuture<T> start(Supplier<CompletableFuture<T>> work) {
+  /** Begins the work on the main thread, or fails if the threads can't be started. */
+  static synchronized <T> CompletableFuture<T> start(Supplier<CompletableFuture<T>> work) {
+    if (!keepThreads()) {
+      return CompletableFuture.failedFuture(new HoldfastException("unavailable",
+          "the client can't start its threads: raise the process's thread or memory limit", null));
+    }
     return CompletableFuture.supplyAsync(work, MAIN).thenCompose(Function.identity());
+  }
+
+  /** Closes a client. If the threads aren't running, it has no lease whose release to wait for. */
+  static void close(Supplier<CompletableFuture<Void>> work) {
+    if (keepThreads()) {
+      start(work).join();
+    } else {
+      MAIN.execute(work::get);
+    }
+  }
+
+  /**
+   * Returns the executor that passes this outcome to users' code. After the last lease, there may
+   * be no thread for that except the calling one, which must not be the main thread.
+   */
+  static Executor callbacksOf(CompletableFuture<?> outcome) {
+    return outcome.isDone() && !keepThreads() ? Runnable::run : CALLBACKS;
   }
 
   static <T> T await(CompletableFuture<T> future) throws HoldfastException, InterruptedException {
@@ -75,7 +101,7 @@ final class Loop {
   }
 
   private static ScheduledThreadPoolExecutor timers() {
-    var timers = new ScheduledThreadPoolExecutor(1, daemons("holdfast")) {
+    var timers = new ScheduledThreadPoolExecutor(1, Threads.daemons("holdfast")) {
       @Override
       protected void beforeExecute(Thread thread, Runnable next) {
         var due = new ArrayList<Runnable>();
@@ -84,25 +110,54 @@ final class Loop {
       }
     };
     timers.setRemoveOnCancelPolicy(true);
-    timers.setKeepAliveTime(IDLE_MS, TimeUnit.MILLISECONDS);
-    return endingWhenIdle(timers);
+    timers.setKeepAliveTime(Threads.IDLE_MS, TimeUnit.MILLISECONDS);
+    timers.allowCoreThreadTimeOut(true);
+    POOLS.add(timers);
+    return timers;
   }
 
-  private static Executor fixed(int threads, String name) {
-    return endingWhenIdle(new ThreadPoolExecutor(threads, threads, IDLE_MS, TimeUnit.MILLISECONDS,
-        new LinkedBlockingQueue<>(), daemons(name)));
-  }
-
-  private static <T extends ThreadPoolExecutor> T endingWhenIdle(T pool) {
-    pool.allowCoreThreadTimeOut(true);
+  private static ThreadPoolExecutor kept(int threads, String name) {
+    ThreadPoolExecutor pool = Threads.fixed(threads, name);
+    POOLS.add(pool);
     return pool;
   }
 
-  private static ThreadFactory daemons(String name) {
-    return task -> {
-      var thread = new Thread(task, name);
-      thread.setDaemon(true);
-      return thread;
-    };
+  private static synchronized void enqueue(Runnable task) {
+    try {
+      TIMERS.execute(task);
+    } catch (OutOfMemoryError error) {
+      if (keepsThreads) {
+        throw error; // the heap is full
+      }
+      // No lease or request depends on the task. It stays queued until the thread can start.
+    }
+  }
+
+  /** Starts any missing threads, and keeps all until the loop is idle. False if one can't start. */
+  private static synchronized boolean keepThreads() {
+    if (!keepsThreads) {
+      try {
+        setKeepsThreads(true);
+        POOLS.forEach(ThreadPoolExecutor::prestartAllCoreThreads);
+        after(Threads.IDLE_MS, Loop::releaseThreadsIfIdle);
+      } catch (OutOfMemoryError noThread) {
+        setKeepsThreads(false);
+      }
+    }
+    return keepsThreads;
+  }
+
+  /** While there is a lease or a request, a timer is always pending. */
+  private static synchronized void releaseThreadsIfIdle() {
+    if (TIMERS.getQueue().isEmpty()) {
+      setKeepsThreads(false);
+    } else {
+      after(Threads.IDLE_MS, Loop::releaseThreadsIfIdle);
+    }
+  }
+
+  private static void setKeepsThreads(boolean keeps) {
+    keepsThreads = keeps;
+    POOLS.forEach(pool -> pool.allowCoreThreadTimeOut(!keeps));
   }
 }

@@ -5,6 +5,7 @@ import java.net.http.HttpClient;
 import java.net.http.HttpRequest;
 import java.net.http.HttpResponse.BodyHandler;
 import java.net.http.HttpResponse.BodyHandlers;
+import java.net.http.HttpResponse.BodySubscribers;
 import java.security.NoSuchAlgorithmException;
 import java.util.HashMap;
 import java.util.List;
@@ -24,8 +25,9 @@ import javax.net.ssl.SSLParameters;
  *
  * <p>The future of sendAsync() completes in that pool, whatever executor the client has. So the
  * response comes from the body handler, and a failure from a thread that calls send(). Long waits
- * and large bursts can't have a thread each, so their failures do pass the common pool. Until then
- * such a failure looks like silence, which the caller handles anyway.
+ * and large bursts can't have a thread each, nor can requests at the thread limit, so their
+ * failures do pass the common pool. Until then such a failure looks like silence, which the caller
+ * handles anyway.
  */
 final class Transport {
   private static final int MAX_THREADS = 16;
@@ -60,6 +62,9 @@ final class Transport {
     } else if (context != null) {
       builder.sslContext(context);
     }
+    if (!Threads.canStart()) { // build() would fail too, but leak its selector's descriptors
+      throw new OutOfMemoryError("unable to start the thread of a new HTTP client");
+    }
     http = builder.build();
     selector = http instanceof AutoCloseable ? null : selectorOf(http);
   }
@@ -74,7 +79,8 @@ final class Transport {
   CompletableFuture<Response> send(HttpRequest message, boolean isLongWait, Scope scope) {
     var response = new CompletableFuture<Response>();
     boolean hasThread = !isLongWait && threads < MAX_THREADS;
-    final Future<?> call = hasThread ? onThread(message, response) : noThread(message, response);
+    final Future<?> call =
+        hasThread ? onThread(message, response, scope) : noThread(message, response);
     String address = message.uri().getAuthority();
     idle.computeIfPresent(address, (key, count) -> count > 1 ? count - 1 : null);
     underWay++;
@@ -107,7 +113,8 @@ final class Transport {
     closeIfDone();
   }
 
-  private Future<?> onThread(HttpRequest message, CompletableFuture<Response> response) {
+  private Future<?> onThread(
+      HttpRequest message, CompletableFuture<Response> response, Scope scope) {
     var call = new FutureTask<Void>(() -> {
       try {
         http.send(message, handlerFor(response));
@@ -116,7 +123,16 @@ final class Transport {
       }
     }, null);
     // Not from the loop: on a busy machine, starting many threads would delay the renewer.
-    http.executor().orElseThrow().execute(() -> Loop.BLOCKING.execute(call));
+    http.executor().orElseThrow().execute(() -> {
+      if (!Threads.tryRun(call) && !call.isCancelled()) {
+        Future<?> fallback = noThread(message, response);
+        Loop.MAIN.execute(() -> scope.onEnd(() -> {
+          if (!response.isDone()) {
+            fallback.cancel(true);
+          }
+        }));
+      }
+    });
     return call;
   }
 
@@ -126,7 +142,7 @@ final class Transport {
     return call;
   }
 
-  private BodyHandler<String> handlerFor(CompletableFuture<Response> response) {
+  private BodyHandler<?> handlerFor(CompletableFuture<Response> response) {
     return head -> {
       if (named != null && named.refusal() != null) {
         response.completeExceptionally(named.refusal());
@@ -134,9 +150,9 @@ final class Transport {
       var body = BodyHandlers.ofString().apply(head);
       String cell = head.headers().firstValue("Holdfast-Cell").filter(IS_CELL_ID).orElse("");
       String leader = head.headers().firstValue("Holdfast-Leader").orElse("");
-      body.getBody().thenAccept(
+      // This precedes the future of sendAsync(), which fails if it can't start a thread.
+      return BodySubscribers.mapping(body,
           text -> response.complete(new Response(head.statusCode(), cell, leader, text)));
-      return body;
     };
   }
 

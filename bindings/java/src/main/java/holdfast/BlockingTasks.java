@@ -1,0 +1,40 @@
+package holdfast;
+
+import java.util.concurrent.Executor;
+import java.util.concurrent.ThreadPoolExecutor;
+
+/**
+ * Runs tasks that may block, each on a separate thread. At the thread limit, they share one reserve
+ * thread instead. It never rejects a task: a CompletableFuture would then fail, and run its
+ * callbacks, on the submitting thread, which is usually the loop's.
+ */
+final class BlockingTasks implements Executor {
+  private static final long RETRY_MS = 100;
+
+  private final ThreadPoolExecutor reserve;
+  private boolean isAtLimit; // guarded by this
+
+  BlockingTasks(ThreadPoolExecutor reserve) {
+    this.reserve = reserve;
+  }
+
+  @Override
+  public synchronized void execute(Runnable task) {
+    if (isAtLimit) {
+      reserve.execute(task);
+    } else if (!Threads.tryRun(task)) {
+      isAtLimit = true;
+      reserve.execute(task);
+      Loop.MAIN.execute(() -> Loop.after(RETRY_MS, this::retry));
+    }
+  }
+
+  /** The task on the reserve thread may be waiting for one that is queued behind it. */
+  private synchronized void retry() {
+    isAtLimit = false;
+    Runnable task;
+    while (!isAtLimit && (task = reserve.getQueue().poll()) != null) {
+      execute(task);
+    }
+  }
+}

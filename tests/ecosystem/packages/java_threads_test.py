@@ -1,0 +1,46 @@
+"""The Java client in a process that can't start another thread."""
+
+import concurrent.futures
+import itertools
+import os
+import pathlib
+import shutil
+import tempfile
+
+import pytest
+
+from gateway import Gateway
+from installed import DRIVERS, run
+
+# The limit doesn't apply to root.
+IS_ROOT = os.getuid() == 0
+AS_USER = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"] if IS_ROOT else []
+pytestmark = [pytest.mark.needs("other users")] if IS_ROOT else []
+
+
+def test_the_thread_limit_loses_no_lock_and_strands_none(commands, cell, api, stack):
+    *java, classes, _ = commands("java")[0]
+    folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
+    jar = shutil.copy(classes.split(":")[0], folder)
+    run("javac", "-J-XX:TieredStopAtLevel=1", "-cp", jar, "-d", ".", DRIVERS / "ThreadLimit.java",
+        cwd=folder)
+    run("chmod", "-R", "a+rX", ".", cwd=folder)
+    cell.wait_leader(timeout=60)
+
+    def run_with(cores):
+        gateways = [stack.enter_context(Gateway(api.address)) for _ in range(2)]
+        slow_reads = itertools.count()
+
+        def hang_once(step, forward):
+            hangs = step == "lock?name=slow" and next(slow_reads) == 0
+            return gateways[0].hang() if hangs else forward()
+        for gateway in gateways:
+            gateway.rule = hang_once
+        run(*AS_USER, *java, f"{jar}:.", "-ea", "-Xlog:disable", "-XX:-UsePerfData",
+            f"-XX:ActiveProcessorCount={cores}", "ThreadLimit", f"limit/{cores}", cwd=folder,
+            HOLDFAST_ENDPOINTS=",".join(gateway.address for gateway in gateways))
+
+    # With two cores, CompletableFuture starts a thread for each task. With more, it uses a pool.
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        list(pool.map(run_with, [2, 8]))
+    assert not api.get("locks", prefix="limit/").ok()["items"]
