@@ -18,6 +18,7 @@ from holdfast._runtime.bell import waking
 T = TypeVar("T")
 
 _READABLE = 1
+_POLL_INTERVAL_NS = 1_000_000
 
 
 def hub() -> Any:
@@ -61,6 +62,11 @@ def is_patched() -> bool:
     """gevent or eventlet has replaced threads and their locks with green ones."""
     patcher = sys.modules.get("eventlet.patcher")
     return _is_patched_by_gevent() or (patcher is not None and patcher.is_monkey_patched("thread"))
+
+
+def pause_thread() -> None:
+    """Sleeps between two polls. Unlike a patched time.sleep(), it lets no other greenlet run."""
+    _holdfast.new_pending().wait(_POLL_INTERVAL_NS)
 
 
 def spawn(work: Callable[[], None]) -> None:

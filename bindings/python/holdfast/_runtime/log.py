@@ -14,7 +14,7 @@ import threading
 import time
 
 from holdfast import _holdfast
-from holdfast._runtime import green
+from holdfast._runtime import fork_gate, green
 from holdfast._runtime.errors import Error, failures_about
 from holdfast._runtime.process import ProcessBound
 
@@ -105,6 +105,7 @@ class _ThreadReader(_Reader):
     """
 
     def start(self) -> None:
+        fork_gate.install()
         # The thread inherits the mask. It must not take a signal that the program blocks later.
         before = signal.pthread_sigmask(signal.SIG_BLOCK, ())
         try:
@@ -155,7 +156,9 @@ def _handle_on_thread(batch: list[tuple[int, str]]) -> None:
 
     def handle() -> None:
         try:
-            _handle(batch)
+            for record in batch:
+                with fork_gate.between_forks():
+                    _handle([record])
         finally:
             done.release()
 

@@ -8,6 +8,7 @@ folder_files = files(
   'errors.py',
   'events.py',
   'exit.py',
+  'fork_gate.py',
   'green.py',
   'keys.py',
   'log.py',
