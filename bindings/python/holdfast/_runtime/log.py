@@ -16,7 +16,7 @@ import time
 from holdfast import _holdfast
 from holdfast._runtime import fork_gate, green
 from holdfast._runtime.errors import Error, failures_about
-from holdfast._runtime.process import ProcessBound
+from holdfast._runtime.process import ProcessBound, host_allows_threads
 
 _logger = logging.getLogger("holdfast.client")
 _logger.addHandler(logging.NullHandler())
@@ -37,6 +37,8 @@ class Log:
 
     def start(self) -> None:
         """Called at the first request, so that a program that only connects has no thread."""
+        if not green.is_patched() and not host_allows_threads():
+            return  # the next request checks again: without a master, this process becomes a worker
         reader = _GreenReader() if green.is_patched() else _ThreadReader()
         if self._readers.setdefault(None, reader) is not reader:
             return

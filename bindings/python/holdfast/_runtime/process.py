@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import os
 import sys
-from typing import NoReturn
+from typing import Any, NoReturn
 
 from holdfast._holdfast import count_forks
 from holdfast._runtime.errors import Forked
@@ -16,6 +17,23 @@ def is_fork_server() -> bool:
                             for word in sys.orig_argv)
     return (server is not None and started_as_server
             and sys.modules["multiprocessing"].parent_process() is None)
+
+
+def host_allows_threads() -> bool:
+    """False where a background Python thread could make uWSGI's workers hang.
+
+    Without thread support, uWSGI keeps the GIL while it is idle, and a new worker waits forever to
+    hand it to a thread that it didn't inherit. With thread support, uWSGI forks without taking the
+    GIL or running Python's fork hooks, so a worker inherits any lock that the thread holds.
+    """
+    uwsgi: Any = sys.modules.get("uwsgi")
+    try:
+        if not uwsgi.has_threads:
+            return False
+        forks_workers = uwsgi.worker_id() == 0 and uwsgi.masterpid() in (0, os.getpid())
+    except AttributeError:  # there is no such module, or it is not uWSGI's
+        return True
+    return not forks_workers
 
 
 class ProcessBound:
