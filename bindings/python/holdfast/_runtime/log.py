@@ -12,6 +12,7 @@ import logging
 import signal
 import threading
 import time
+import weakref
 
 from holdfast import _holdfast
 from holdfast._runtime import fork_gate, green
@@ -69,6 +70,9 @@ def flush_at_exit() -> None:
     until = time.monotonic_ns() + _FLUSH_WAIT_NS
     _forget_finished()
     if all([reader.flush(max(until - time.monotonic_ns(), 0)) for reader in list(_closing)]):
+        # Python aborts the process if a sub-interpreter exits before its threads.
+        while any(reader.threads for reader in list(_closing)) and time.monotonic_ns() < until:
+            green.pause_thread()
         return
     # logging.shutdown() runs next, and would wait for ever for the lock that our reader holds.
     logger: logging.Logger | None = _logger
@@ -80,13 +84,19 @@ def flush_at_exit() -> None:
 
 def _forget_finished() -> None:
     _closing.difference_update([reader for reader in list(_closing)
-                                if reader._foreign or reader.records.drained.done])
+                                if reader._foreign or reader.is_finished])
 
 
 class _Reader(ProcessBound):
     def __init__(self) -> None:
         super().__init__()
         self.records = _holdfast.new_log_records()
+        # For each of its threads, an object that is freed when that thread exits.
+        self.threads: weakref.WeakSet[object] = weakref.WeakSet()
+
+    @property
+    def is_finished(self) -> bool:
+        return self.records.drained.done and not self.threads
 
     def start(self) -> None:
         raise NotImplementedError
@@ -108,11 +118,13 @@ class _ThreadReader(_Reader):
 
     def start(self) -> None:
         fork_gate.install()
+        run = self._run
+        self.threads.add(run)
         # The thread inherits the mask. It must not take a signal that the program blocks later.
         before = signal.pthread_sigmask(signal.SIG_BLOCK, ())
         try:
             signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
-            _thread.start_new_thread(self._run, ())
+            _thread.start_new_thread(run, ())
         finally:
             signal.pthread_sigmask(signal.SIG_SETMASK, before)
 
@@ -127,7 +139,7 @@ class _ThreadReader(_Reader):
             if not ready.result():
                 return
             if batch := self._take():
-                _handle_on_thread(batch)
+                _handle_on_thread(batch, self.threads)
 
 
 class _GreenReader(_Reader):
@@ -152,7 +164,7 @@ class _GreenReader(_Reader):
                 self._is_handling = False
 
 
-def _handle_on_thread(batch: list[tuple[int, str]]) -> None:
+def _handle_on_thread(batch: list[tuple[int, str]], threads: weakref.WeakSet[object]) -> None:
     done = _thread.allocate_lock()
     done.acquire()
 
@@ -165,7 +177,9 @@ def _handle_on_thread(batch: list[tuple[int, str]]) -> None:
             done.release()
 
     try:
-        threading.Thread(target=handle, name="holdfast-log", daemon=True).start()
+        thread = threading.Thread(target=handle, name="holdfast-log", daemon=True)
+        threads.add(thread)
+        thread.start()
     except RuntimeError:  # at the limit of threads, or at exit
         handle()
     done.acquire()
