@@ -8,7 +8,15 @@ namespace holdfast::python {
 
 namespace {
 
+constexpr const char* kFailureName = "holdfast._holdfast.Failure";
+
+// With pybind11 3, each interpreter defines its own class, and stores it in interpreter_state().
+// With pybind11 2, later interpreters get a copy of the module, and share this class.
 PyObject* failure_class = nullptr;
+
+py::handle interpreter_state() {
+  return PyInterpreterState_GetDict(PyInterpreterState_Get());
+}
 
 // The class in holdfast._runtime.errors. A code that has none of its own is an Error with that
 // code.
@@ -48,12 +56,14 @@ py::tuple to_python(const Error& error) {
 }
 
 void define_failure(py::module_& module) {
-  failure_class = PyErr_NewException("holdfast._holdfast.Failure", PyExc_Exception, nullptr);
+  failure_class = PyErr_NewException(kFailureName, PyExc_Exception, nullptr);
   module.attr("Failure") = py::handle(failure_class);
+  interpreter_state()[kFailureName] = py::handle(failure_class);
 }
 
 void set_failure(const Error& error) {
-  PyErr_SetObject(failure_class, to_python(error).ptr());
+  PyObject* own = PyDict_GetItemString(interpreter_state().ptr(), kFailureName);
+  PyErr_SetObject(own != nullptr ? own : failure_class, to_python(error).ptr());
 }
 
 }  // namespace holdfast::python
