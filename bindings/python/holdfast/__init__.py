@@ -27,6 +27,9 @@ try:
 except ImportError as error:
     raise ImportError(f"{sys.executable} can't load holdfast's extension module, which may be "
                       f"built for another Python, such as /usr/bin/python3: {error}") from error
+except NotImplementedError as error:
+    raise ImportError(f"{error}: set `WSGIApplicationGroup %{{GLOBAL}}` under mod_wsgi, or "
+                      "`--single-interpreter` under uWSGI") from None
 
 from holdfast._locks.cell import Cell, connect
 from holdfast._locks.election import Election

@@ -268,6 +268,8 @@ void define_functions(py::module_& module) {
 
 }  // namespace holdfast::python
 
+// Renames the entry point that pybind11 defines, so that the one below runs first.
+#define PyInit__holdfast init_with_pybind11  // NOLINT(bugprone-reserved-identifier)
 PYBIND11_MODULE(_holdfast, module) {
   using namespace holdfast::python;
   module.doc() = "Private: the C++ library, for the package around it.";
@@ -285,4 +287,16 @@ PYBIND11_MODULE(_holdfast, module) {
   define_file_fence(module);
   define_functions(module);
   module.attr("version") = std::string(holdfast::version());
+}
+#undef PyInit__holdfast
+
+// pybind11 begins with PyGILState_Ensure(), which waits for the GIL that this thread already holds
+// if the thread is registered with another interpreter. From Python 3.12 on, it never is.
+PyMODINIT_FUNC PyInit__holdfast() {  // NOLINT(bugprone-reserved-identifier)
+  if (PyGILState_GetThisThreadState() != PyThreadState_Get()) {
+    // Not ImportError, which __init__.py reports as a build for another Python.
+    PyErr_SetString(PyExc_NotImplementedError, "holdfast can't be loaded in this sub-interpreter");
+    return nullptr;
+  }
+  return init_with_pybind11();
 }
