@@ -46,6 +46,10 @@ prepare() {
       # Debian 13 has it in a package of its own.
       [[ -x $tools/usr/bin/promtool ]] || unpack promtool ;;
     */patroni_test.py) unpack patroni ;;
+    ecosystem/python/hosts_test.py)
+      install_packages frameworks
+      # shellcheck disable=SC2046  # a package's name has no space
+      unpack $(packages_of hosts) ;;
     ecosystem/python/*) install_packages frameworks ;;
     */previous_release_test.py)
       install_packages frameworks lint ${HOLDFAST_LONG:+browser languages}
