@@ -9,18 +9,19 @@ PATCHES = {"gevent": "from gevent import monkey; monkey.patch_all()\n",
 
 # The library's records call during_write() while they hold the lock of the file's buffer.
 PROGRAM = """
-import holdfast, io, logging, os, signal, threading, time
+import holdfast, io, logging, os, signal, threading
+from time import sleep
 from holdfast._runtime import fork_gate
 fork_gate._MAX_WAIT_S = 600
 writes, forks = [], []
 
 def until(condition):
     while not condition():
-        time.sleep(0.001)
+        sleep(0.001)
 
 def during_write():
     until(lambda: forks)
-    time.sleep(0.1)  # a fork that doesn't wait happens in this time
+    sleep(0.1)  # a fork that doesn't wait happens in this time
 
 class File(io.FileIO):
     def write(self, data):
@@ -127,7 +128,11 @@ def test_a_monkey_patched_program_may_fork(children, library, reader):
         pytest.skip(f"needs Debian's python3-{library}")
     then = "; until(lambda: len(writes) == 2)"
     if reader == "thread":
-        outcomes = children("cell.get('key')\n" + PATCHES[library] + "lose(2); fork()" + then)
+        outcomes = children("cell.get('key')\n" + PATCHES[library] + """
+import greenlet
+# Drops the records if the thread has started a hub of its own.
+logging.getLogger("holdfast.client").addFilter(lambda _: greenlet.getcurrent().parent is None)
+lose(2); fork()""" + then)
     else:
         # The child doesn't log: unlike a real file, ours yields while its buffer is locked.
         outcomes = children("lose(2); fork(lambda: None)" + then, before=PATCHES[library])

@@ -138,7 +138,12 @@ class _ThreadReader(_Reader):
             ready.wait(None)
             if not ready.result():
                 return
-            if batch := self._take():
+            batch = self._take()
+            if green.is_patched():
+                # The program has patched threading since start(). A Thread would now create a hub
+                # here, whose imports can deadlock with those of the main thread's hub.
+                _handle_between_forks(batch)
+            elif batch:
                 _handle_on_thread(batch, self.threads)
 
 
@@ -170,9 +175,7 @@ def _handle_on_thread(batch: list[tuple[int, str]], threads: weakref.WeakSet[obj
 
     def handle() -> None:
         try:
-            for record in batch:
-                with fork_gate.between_forks():
-                    _handle([record])
+            _handle_between_forks(batch)
         finally:
             done.release()
 
@@ -183,6 +186,12 @@ def _handle_on_thread(batch: list[tuple[int, str]], threads: weakref.WeakSet[obj
     except RuntimeError:  # at the limit of threads, or at exit
         handle()
     done.acquire()
+
+
+def _handle_between_forks(batch: list[tuple[int, str]]) -> None:
+    for record in batch:
+        with fork_gate.between_forks():
+            _handle([record])
 
 
 def _handle(batch: list[tuple[int, str]]) -> None:
