@@ -55,7 +55,7 @@ struct ActiveLeader {
     locks::Reconfigure body;
     base::Slot slot;
     base::Principal by;
-    base::Instant decided_at;
+    base::Slot test_slot = {};  // of the empty batch before a change of voters; 0: not proposed
   };
   std::optional<PendingChange> change;
 

@@ -227,9 +227,13 @@ void Node::State::seal_batches(Instant now, WallClock wall, Effects& fx) {
 // write. Not no-ops, which are barriers here.
 void Node::State::fill_slots(Instant now, WallClock wall, Effects& fx) {
   for (uint64_t left = replica.slots_to_fill(); left > 0 && replica.can_propose(); --left) {
-    const locks::Batch nothing{cell_time_ms(now), wall.ms, {}};
-    replica.propose(EntryKind::kCommands, locks::encode_batch(nothing), now, fx.paxos);
+    propose_empty_batch(now, wall, fx);
   }
+}
+
+base::Slot Node::State::propose_empty_batch(Instant now, WallClock wall, Effects& fx) {
+  const locks::Batch nothing{cell_time_ms(now), wall.ms, {}};
+  return replica.propose(EntryKind::kCommands, locks::encode_batch(nothing), now, fx.paxos);
 }
 
 uint64_t Node::State::cell_time_ms(Instant now) const {

@@ -74,12 +74,11 @@ std::optional<Error> refuse_address(const Config& config, NodeId id, const std::
   return std::nullopt;
 }
 
-// Whether the voters of a new configuration could commit.
-struct Majority {
-  std::optional<Error> refusal;
-  // Each node of a majority owes no write, or has completed one since the given time.
-  bool has_written = false;
-};
+// A node that mends stores nothing either, which would hide the second of these bugs.
+bool mutant_ignores_disks() {
+  if (HF_MUTANT(stalled_node_counts)) return true;
+  return HF_MUTANT(mending_node_counts);
+}
 
 // What a leader knows of those who vote and learn, as of now.
 struct View {
@@ -99,13 +98,6 @@ struct View {
     if (id == self) return replica.hello().address;
     const auto view = peer(id);
     return view ? view->address : std::string();
-  }
-  paxos::DiskState disk_of(NodeId id, Instant since) const {
-    // A node that mends stores nothing either, which would hide the second of these bugs.
-    if (HF_MUTANT(stalled_node_counts) || HF_MUTANT(mending_node_counts)) {
-      return paxos::DiskState::kWorks;
-    }
-    return replica.disk_state(id, since, now);
   }
   // Why this node's vote can't be counted on; empty: it can.
   std::string why_no_vote(NodeId id) const {
@@ -134,26 +126,34 @@ struct View {
     }
     return names;
   }
+  // As why_no_vote(), but a stalled disk is a reason too.
+  std::string why_no_write(NodeId id) const {
+    std::string why = why_no_vote(id);
+    if (!why.empty() || !replica.has_stalled_disk(id, now) || mutant_ignores_disks()) return why;
+    return name(id) + " has a stalled disk: its writes don't complete";
+  }
   // Enough of the voters of `next` must vote now: else the change would be the cell's last.
-  Majority majority_of(const Config& next, Instant since) const {
-    size_t voting = 0, written = 0;
+  std::optional<Error> refuse_without_majority(const Config& next) const {
+    size_t voting = 0;
     std::string others;
     for (const Member& member : next.members) {
       if (!member.voter) continue;
-      const paxos::DiskState disk = disk_of(member.id, since);
-      std::string why_not = why_no_vote(member.id);
-      if (why_not.empty() && disk == paxos::DiskState::kStalled) {
-        why_not = name(member.id) + " has a stalled disk: its writes don't complete";
-      }
+      const std::string why_not = why_no_write(member.id);
       voting += why_not.empty();
-      written += why_not.empty() && disk == paxos::DiskState::kWorks;
       if (!why_not.empty()) others += (others.empty() ? "" : "; ") + why_not;
     }
     const size_t needed = next.voters() / 2 + 1;
-    if (voting >= needed) return {std::nullopt, written >= needed};
-    return {refuse(ErrorCode::kConflict, "the cell would stop: of its " +
-                                             count_of(next.voters(), "voter") + " then, " +
-                                             std::to_string(needed) + " must vote, and " + others)};
+    if (voting >= needed) return std::nullopt;
+    return refuse(ErrorCode::kConflict, "the cell would stop: of its " +
+                                            count_of(next.voters(), "voter") + " then, " +
+                                            std::to_string(needed) + " must vote, and " + others);
+  }
+  // A voter that has failed since it wrote the slot doesn't count.
+  bool has_majority_stored(const Config& next, base::Slot slot) const {
+    const auto stored = std::ranges::count_if(next.members, [&](const Member& member) {
+      return member.voter && replica.has_stored(member.id, slot) && why_no_write(member.id).empty();
+    });
+    return static_cast<size_t>(stored) > next.voters() / 2;
   }
 };
 
@@ -238,7 +238,7 @@ Decision decide(const Config& now, const PromoteMember& request, const View& vie
   }
   member.voter = true;
   change.note = name(request.id) + " is a voter";
-  if (auto error = view.majority_of(change.next, view.now).refusal) return *error;
+  if (auto error = view.refuse_without_majority(change.next)) return *error;
   return change;
 }
 
@@ -268,7 +268,7 @@ Decision decide(const Config& now, const RemoveMember& request, const View& view
   }
   change.note = name(request.id) + " is removed";
   if (voter) {
-    if (auto error = view.majority_of(change.next, view.now).refusal) return *error;
+    if (auto error = view.refuse_without_majority(change.next)) return *error;
   }
   return change;
 }
@@ -354,10 +354,6 @@ std::optional<Error> Node::State::refuse_level(base::FeatureLevel needed) const 
                {{"needed", level}, {"level", has}, {"lack", lack}}};
 }
 
-void Node::on_disk_test(bool fails) {
-  state_->replica.on_disk_test(fails);
-}
-
 void Node::on_admin(ClientRef ref, AdminRequest request, Instant now, Effects& fx) {
   State& state = *state_;
   state.follow_role(fx);
@@ -437,8 +433,8 @@ void Node::State::decide_change(const AdminCall& call, Instant now, Effects& fx)
     return;
   }
   const auto* removal = std::get_if<RemoveMember>(&call.request);
-  if (removal != nullptr && removal->id == options.paxos.self) {
-    return begin_transfer(call.ref, {}, true, now, fx);  // P9: it hands over first
+  if (removal != nullptr && removal->id == options.paxos.self && transfer) {
+    return begin_transfer(call.ref, {}, /*leaves=*/true, now, fx);  // a retry joins the transfer
   }
   decided.next.version = config.version.next();
   const bool is_same = leader->change && leader->change->body.config == decided.next;
@@ -457,26 +453,44 @@ void Node::State::decide_change(const AdminCall& call, Instant now, Effects& fx)
   }
   const AdminProof proof = proof_in(call.request);
   if (!proof.certificate.empty()) decided.note += " (" + proof.certificate + ")";
-  leader->change = {
-      {call.ref}, {std::move(decided.next), std::move(decided.note)}, {}, proof.by, now};
+  leader->change = {{call.ref}, {std::move(decided.next), std::move(decided.note)}, {}, proof.by};
+}
+
+// P9: a node with a hung disk still responds, and in an idle cell it has no write to fall behind
+// on. So the leader commits an empty batch. Returns true once a majority of the new voters has
+// written it. Refuses and discards the pending change if too few of them still can.
+bool Node::State::test_new_majority(Instant now, WallClock wall, Effects& fx) {
+  ActiveLeader::PendingChange& change = *leader->change;
+  const View view{replica, options.paxos.self, options.paxos.level, now};
+  if (auto refusal = view.refuse_without_majority(change.body.config)) {
+    answer_all(change.callers, {0, std::move(refusal), {}, {}}, fx);
+    leader->change.reset();
+    return false;
+  }
+  if (mutant_ignores_disks()) return true;
+  if (!change.test_slot && HF_MUTANT(idle_disk_trusted)) change.test_slot = replica.chosen_upto();
+  if (!change.test_slot) {
+    if (replica.can_propose()) change.test_slot = propose_empty_batch(now, wall, fx);
+    return false;
+  }
+  if (replica.chosen_upto() < change.test_slot) return false;
+  return view.has_majority_stored(change.body.config, change.test_slot) ||
+         HF_MUTANT(fresh_stall_overlooked);
 }
 
 void Node::State::propose_change(Instant now, WallClock wall, Effects& fx) {
-  if (!is_active() || !leader->change || leader->change->slot || !replica.can_propose()) return;
+  if (!is_active() || !leader->change || leader->change->slot) return;
   const Config& next = leader->change->body.config;
-  if (next.voters() != replica.config().voters()) {
-    // It may have been decided a while ago: the log had no room, or the process stood still.
-    const View view{replica, options.paxos.self, options.paxos.level, now};
-    Majority majority = view.majority_of(next, leader->change->decided_at);
-    if (majority.refusal) {
-      answer_all(leader->change->callers, {0, std::move(majority.refusal), {}, {}}, fx);
-      leader->change.reset();
-      return;
-    }
-    // A disk that has just stopped looks like a slow one. Within seconds it either completes its
-    // write or counts as stalled, so the change waits for that.
-    if (!majority.has_written && !HF_MUTANT(fresh_stall_overlooked)) return;
+  if (next.voters() != replica.config().voters() && !test_new_majority(now, wall, fx)) return;
+  if (next.has_removed(options.paxos.self)) {
+    // P9: the successor makes this change. The votes for the empty batch keep a node with a hung
+    // disk from being picked.
+    const AdminCallers callers = std::move(leader->change->callers);
+    leader->change.reset();
+    for (const ClientRef ref : callers) begin_transfer(ref, {}, /*leaves=*/true, now, fx);
+    return;
   }
+  if (!replica.can_propose()) return;
   locks::Batch batch{cell_time_ms(now), wall.ms, {}};
   batch.commands.push_back(locks::Command{{}, leader->change->body, leader->change->by});
   // Counter-example: the certificate ran out a moment after the daemon let the call in. apply()

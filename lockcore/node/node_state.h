@@ -113,6 +113,8 @@ struct Node::State {
   void drop_growth(locks::Batch& batch, Effects& fx);
   bool takes_early_acquires() const;
   void drop_early_acquires(locks::Batch& batch, Effects& fx);
+  base::Slot propose_empty_batch(base::Instant now, WallClock wall, Effects& fx);
+  bool test_new_majority(base::Instant now, WallClock wall, Effects& fx);
   void propose_change(base::Instant now, WallClock wall, Effects& fx);
   void on_reconfigured(base::Slot slot, base::Instant now, Effects& fx);
 

@@ -238,10 +238,6 @@ void Replica::on_space(bool is_short, base::Instant now) {
   if (state_->space.set_short(is_short, now)) state_->clocks.hurry(now);
 }
 
-void Replica::on_disk_test(bool fails) {
-  state_->fails_disk_test = fails;
-}
-
 void Replica::set_wall_clock(uint64_t unix_ms, base::Instant now) {
   state_->wall_clocks.set_own(unix_ms, now);
 }
@@ -478,12 +474,16 @@ Presence Replica::presence(base::NodeId node, base::Instant now) const {
   return s.mends() ? Presence::kMends : Presence::kVotes;
 }
 
-DiskState Replica::disk_state(base::NodeId node, base::Instant since, base::Instant now) const {
+bool Replica::has_stored(base::NodeId node, base::Slot slot) const {
   const ReplicaState& s = *state_;
+  if (node == s.members.self()) return s.log.durable_upto() >= slot;
   const Peer* peer = s.members.find(node);
-  if (peer != nullptr ? peer->fails_disk_test : s.fails_disk_test) return DiskState::kStalled;
-  const Leader* leader = s.roles.leading();
-  return leader != nullptr ? leader->disk_state(node, since, now) : DiskState::kUnknown;
+  return peer != nullptr && peer->stored() >= slot;
+}
+
+bool Replica::has_stalled_disk(base::NodeId node, base::Instant now) const {
+  const Leader* leader = state_->roles.leading();
+  return leader != nullptr && leader->has_stalled_disk(node, now);
 }
 
 uint64_t Replica::proposals() const {

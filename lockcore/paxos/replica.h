@@ -74,9 +74,6 @@ class Replica {
   void on_state_damaged();  // the same for state.db; see may_discard_state()
   // This node's disk is nearly full, or no longer is; see room().
   void on_space(bool is_short, base::Instant now);
-  // The driver tests the disk of an idle node with a write of its own. `fails`: that write hangs,
-  // or has failed. See disk_state().
-  void on_disk_test(bool fails);
   // What this machine's wall clock shows. It decides nothing (watch/wall_clocks.h).
   void set_wall_clock(uint64_t unix_ms, base::Instant now);
 
@@ -192,8 +189,9 @@ class Replica {
   std::vector<PeerView> peers() const;
   // Of a peer as this leader sees it, or of this node itself.
   Presence presence(base::NodeId node, base::Instant now) const;
-  // The same for its disk. Only a write that has completed at `since` or later shows that it works.
-  DiskState disk_state(base::NodeId node, base::Instant since, base::Instant now) const;
+  // Whether that node has durably written this slot of the leader's ballot, or a later one.
+  bool has_stored(base::NodeId node, base::Slot slot) const;
+  bool has_stalled_disk(base::NodeId node, base::Instant now) const;  // consensus/write_watch.h
   uint64_t proposals() const;  // of new values, in this process
   // A write has taken so long that the node can't count on its disk.
   bool disk_stalled(base::Instant now) const;

@@ -24,13 +24,6 @@ enum class Presence : uint8_t {
   kVotes,   // it votes, or it is a learner that could
 };
 
-// Whether a member's disk completes its writes, as the leader sees it (consensus/write_watch.h).
-enum class DiskState : uint8_t {
-  kWorks,
-  kUnknown,  // a write is under way, and it is too early to tell
-  kStalled,
-};
-
 // How this node's clock runs, compared with the other voters' clocks (watch/clock_watch.h).
 enum class ClockVerdict : uint8_t {
   kUnknown,   // there are too few readings

@@ -107,8 +107,7 @@ WriteWatch::Sample Leader::sample_disk(base::NodeId member) const {
   if (peer == nullptr) {  // this node
     return {gate_.durable().value, !gate_.idle(), gate_.last_write()};
   }
-  // A node doesn't vote for the slots that it fetches, and a learner fetches all of them.
-  const base::Slot stored = std::max(peer->accepted, peer->recorded);
+  const base::Slot stored = peer->stored();
   const base::Slot given =
       members_.is_voter(member) ? proposer_.proposed_upto() : log_.chosen_upto();
   return {stored.value, stored < given, peer->last_write};
@@ -125,8 +124,8 @@ void Leader::watch_disks(base::Instant now) {
   }
 }
 
-DiskState Leader::disk_state(base::NodeId member, base::Instant since, base::Instant now) const {
-  return writes_.judge(member, sample_disk(member), since, now);
+bool Leader::has_stalled_disk(base::NodeId member, base::Instant now) const {
+  return writes_.is_stalled(member, sample_disk(member), now);
 }
 
 // -- confirm rounds -------------------------------------------------------------------------------

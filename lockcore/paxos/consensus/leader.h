@@ -42,8 +42,7 @@ class Leader {
   // A test write (L4) fills one.
   uint64_t slots_to_fill(base::Instant now) const;
   const StallWatch& stalls() const { return stalls_; }
-  // Of a member, or of this node. See WriteWatch::judge().
-  DiskState disk_state(base::NodeId member, base::Instant since, base::Instant now) const;
+  bool has_stalled_disk(base::NodeId member, base::Instant now) const;  // a peer, or this node
   void on_accepted(Peer& from, const Accepted& message, base::Instant now);
   void on_written(base::Instant now);
 

@@ -20,7 +20,6 @@ void WriteWatch::Progress::advance(Sample sample, base::Instant now) {
   if (sample.stored > stored) {
     took = now - std::min(owes_since, now);
     stored = sample.stored;
-    stored_at = now;
     owes_since = base::kNever;
   }
   reported = sample.last_write;
@@ -31,11 +30,9 @@ void WriteWatch::note(base::NodeId member, Sample sample, base::Instant now) {
   progress_.try_emplace(member, Progress{sample.stored}).first->second.advance(sample, now);
 }
 
-DiskState WriteWatch::judge(base::NodeId member, Sample sample, base::Instant since,
-                            base::Instant now) const {
-  if (!sample.owes) return DiskState::kWorks;
+bool WriteWatch::is_stalled(base::NodeId member, Sample sample, base::Instant now) const {
   const auto noted = progress_.find(member);
-  if (noted == progress_.end()) return DiskState::kUnknown;
+  if (!sample.owes || noted == progress_.end()) return false;
   Progress progress = noted->second;
   progress.advance(sample, now);
 
@@ -44,8 +41,7 @@ DiskState WriteWatch::judge(base::NodeId member, Sample sample, base::Instant si
   base::Duration usual = std::max(progress.took, progress.reported);
   if (own != progress_.end()) usual = std::max(usual, own->second.took);
   const base::Duration limit = std::clamp(usual * kWritesUntilStalled, kLeastStall, kLongestWrite);
-  if (now - progress.owes_since > limit) return DiskState::kStalled;
-  return progress.stored_at >= since ? DiskState::kWorks : DiskState::kUnknown;
+  return now - progress.owes_since > limit;
 }
 
 }  // namespace holdfast::paxos

@@ -1,5 +1,6 @@
 // WriteWatch: the leader's view of whether each member's disk completes its writes. One object
-// serves one ballot. Membership changes ask it, so that no new majority needs a hung disk (P9).
+// serves one ballot. It decides when a membership change stops waiting for a member's test write,
+// and is refused (P9). A member that isn't stalled may still have a hung disk.
 //
 // A node with a hung disk still responds to heartbeats, so only its progress tells. A member *owes*
 // a write while it has not stored everything that it was given. It is stalled when it owes one, and
@@ -16,7 +17,6 @@
 
 #include "lockcore/base/ids.h"
 #include "lockcore/base/time.h"
-#include "lockcore/paxos/status.h"
 
 namespace holdfast::paxos {
 
@@ -34,16 +34,14 @@ class WriteWatch {
   void note(base::NodeId member, Sample sample, base::Instant now);
   // The member is unreachable. That time says nothing about its disk.
   void forget(base::NodeId member) { progress_.erase(member); }
-  // Only a write that has completed at `since` or later shows that the disk works.
-  DiskState judge(base::NodeId member, Sample sample, base::Instant since, base::Instant now) const;
+  bool is_stalled(base::NodeId member, Sample sample, base::Instant now) const;
 
  private:
   struct Progress {
     void advance(Sample sample, base::Instant now);
 
     uint64_t stored = 0;
-    base::Instant stored_at = {};             // when `stored` last grew; 0: not yet
-    base::Instant owes_since = base::kNever;  // or since `stored_at`; kNever: it owes nothing
+    base::Instant owes_since = base::kNever;  // or since `stored` grew; kNever: it owes nothing
     base::Duration took = {};                 // the last write that it owed
     base::Duration reported = {};             // Sample::last_write
   };

@@ -16,7 +16,6 @@ void on_heartbeat_reply(ReplicaState& s, Peer& from, const HeartbeatReply& messa
   from.applied = message.applied;
   from.recorded = message.recorded;
   from.mends = message.mends;
-  from.fails_disk_test = message.fails_disk_test;
   from.last_write = message.last_write;
   if (message.is_receiving && leader->on_slow_link(from, s.now)) {
     s.timer.on_slow_link(s.now + slow_link_patience(s.options));

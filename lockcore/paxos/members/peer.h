@@ -35,7 +35,6 @@ struct Peer {
   // -- its answers to this node as the leader
   base::Instant heard_at = base::kNever;  // its last answer in the current ballot
   bool mends = false;                     // P11, as of that answer
-  bool fails_disk_test = false;           // as of that answer
   base::Duration last_write;              // as of that answer
   base::Slot accepted, chosen, applied, recorded;
 
@@ -47,6 +46,10 @@ struct Peer {
 
   // When a long message to or from it last made progress (slow_link.h).
   base::Instant busy_at = base::kNever;
+
+  // The highest slot that it is known to have written. A node doesn't vote for the slots that it
+  // fetches, and a learner fetches all of them, so those count once they are recorded.
+  base::Slot stored() const { return std::max(accepted, recorded); }
 
   // Raises `mark` to what `hello` reports.
   void raise_mark() {

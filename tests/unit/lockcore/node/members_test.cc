@@ -41,6 +41,21 @@ std::vector<std::string> refusals(Bench& bench, uint32_t leader,
   return told;
 }
 
+// Waits for the response. Returns the refusal, or nothing.
+std::string refusal_within(int64_t ms, Bench& bench, uint32_t leader, AdminRequest request) {
+  const ClientRef ref = bench.admin(leader, std::move(request));
+  for (; ms > 0 && !bench.answers.admin.contains(ref); ms -= 50) bench.pass_ms(50);
+  REQUIRE(bench.answers.admin.contains(ref));
+  const AdminReply& reply = bench.answers.admin.at(ref);
+  return reply.error ? reply.error->message : "";
+}
+
+uint32_t leader_of_idle_cell(Bench& bench) {
+  const uint32_t leader = bench.elect();
+  bench.pass_ms(2'000);
+  return leader;
+}
+
 base::Entry change_to(uint64_t slot, uint64_t version) {
   base::Config config{{}, {version}, {{NodeId{1}, {1000}, "n1:1", true}}, {}};
   locks::Batch batch{0, 0, {}};
@@ -110,6 +125,57 @@ TEST_CASE("node: a new ballot tells a slow disk from a hung one") {
       }
     }
   }
+}
+
+TEST_CASE("node: an idle cell refuses a removal that needs a hung disk, but removes that node") {
+  for (const bool removes_leader : {false, true}) {
+    CAPTURE(removes_leader);
+    Bench bench(3);
+    const uint32_t leader = leader_of_idle_cell(bench);
+    const uint32_t hung = (leader + 1) % 3, removed = removes_leader ? leader : (leader + 2) % 3;
+    bench.disk_stalled[hung] = true;
+    const std::string why = refusal_within(4'500, bench, leader, RemoveMember{NodeId{removed + 1}});
+    CHECK(why.find(std::to_string(hung + 1) + " has a stalled disk") != std::string::npos);
+    CHECK(refusal(bench, leader, RemoveMember{NodeId{hung + 1}}) == "");
+    bench.register_client(bench.elect());
+  }
+}
+
+TEST_CASE("node: an idle leader with a hung disk doesn't count itself, and can be removed") {
+  Bench bench(3);
+  const uint32_t hung = leader_of_idle_cell(bench);
+  bench.disk_stalled[hung] = true;
+  SUBCASE("another voter stays") {
+    CHECK(refusal_within(5'000, bench, hung, RemoveMember{NodeId{(hung + 1) % 3 + 1}}) != "");
+  }
+  SUBCASE("it transfers leadership at once") {
+    CHECK(refusals(bench, hung, {RemoveMember{NodeId{hung + 1}}})[0] == "ask the leader");
+  }
+  const uint32_t leader = bench.elect();
+  CHECK(bench.node(leader).replica().config().voters() == 3);
+  CHECK(refusal_within(100, bench, leader, RemoveMember{NodeId{hung + 1}}) == "");
+}
+
+TEST_CASE("node: an idle leader that is removed picks a successor whose disk works") {
+  for (uint32_t rank = 1; rank < 5; ++rank) {
+    Bench bench(5);
+    const uint32_t leader = leader_of_idle_cell(bench);
+    bench.disk_stalled[(leader + rank) % 5] = true;
+    const RemoveMember removal{NodeId{leader + 1}};
+    CHECK(refusals(bench, leader, {removal})[0] == "ask the leader");
+    CHECK(refusal_within(100, bench, bench.elect(), removal) == "");
+  }
+}
+
+TEST_CASE("node: a removal in an idle cell waits for a slow disk that it needs") {
+  Bench bench(3);
+  const uint32_t leader = leader_of_idle_cell(bench);
+  bench.fsync_ms[(leader + 1) % 3] = 3'000;
+  const RemoveMember removal{NodeId{(leader + 2) % 3 + 1}};
+  const ClientRef first = bench.admin(leader, removal);
+  bench.pass_ms(2'900);
+  CHECK(!bench.answers.admin.contains(first));
+  CHECK(refusal_within(200, bench, leader, removal) == "");  // a retry needs no second test write
 }
 
 TEST_CASE("node: whoever comes to another member's address is told how to take its place") {
