@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <exception>
 #include <memory>
 
 #include "bindings/cli/exit_codes.h"
@@ -84,16 +85,21 @@ struct ReplaceOptions {
 };
 
 // Makes a change as soon as it isn't refused any more; tells on stderr why not, whenever that
-// changes.
+// changes. It also retries after a timeout, since a change takes several writes in a row.
 template <class Change>
 Membership change_when_ready(Context& context, steady_clock::time_point until,
                              const Change& change) {
   std::string told;
+  std::exception_ptr timed_out;
   while (true) {
     try {
       return change();
     } catch (const Error& error) {
-      if (error.code() != Code::conflict || steady_clock::now() > until) throw;
+      // If the retry was never sent, only the earlier error says that the change may take effect.
+      if (timed_out && error.code() == Code::unavailable) std::rethrow_exception(timed_out);
+      timed_out = error.code() == Code::timeout ? std::current_exception() : nullptr;
+      const bool is_temporary = timed_out || error.code() == Code::conflict;
+      if (!is_temporary || steady_clock::now() > until) throw;
       const std::string why = error.what();
       const std::string gist = why.substr(0, why.find_first_of("0123456789", 8));
       if (gist != told) note_unless_quiet(context, "waiting: " + why);

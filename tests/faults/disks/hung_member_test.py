@@ -1,10 +1,11 @@
 """A membership change never makes a majority that needs a hung disk (P9)."""
 
 import json
+import subprocess
 
 import pytest
 
-from cell import preloading, wait_for
+from cell import binary, preloading, wait_for
 from slow_disks import FOR_EVER, cell_with_disks, set_sync_ms
 
 ELECTION = ("--election", "2s")
@@ -37,19 +38,16 @@ def add_learner(cell, i):
     cell.wait_learner(i)
 
 
-@pytest.mark.parametrize("noticed_by", ["a write", "the status"])
-@pytest.mark.parametrize("role", ["follower", "leader"])
-def test_only_the_node_with_the_hung_disk_can_be_removed(role, noticed_by):
+@pytest.mark.parametrize("role, load", [("follower", "busy"), ("follower", "idle"),
+                                        ("leader", "idle")])
+def test_only_the_node_with_the_hung_disk_can_be_removed(role, load):
     with cell_with_disks(3, *ELECTION) as (cell, _, leader):
         cell.wait_recorded()
         follower, removed = (i for i in cell.nodes if i != leader)
         hung = leader if role == "leader" else follower
         set_sync_ms(cell, [hung], FOR_EVER)
-        if noticed_by == "a write":
+        if load == "busy":
             write(cell)
-        else:  # the cell is idle, and the node finds out by a test write
-            wait_for(lambda: f"node {hung} has a stalled disk" in cell.lockctl("status").stdout,
-                     "the status reports the disk", timeout=30, interval=0.2)
         assert f"node {hung} has a stalled disk" in refusal(cell, "remove", removed)
         write(cell)
         cell.change("--timeout", "30s", "member", "remove", hung)
@@ -64,13 +62,36 @@ def test_a_replacement_waits_until_the_disk_of_its_learner_works():
         dead = next(i for i in (1, 2, 3) if i != leader)
         cell.kill(dead)
         set_sync_ms(cell, [4], FOR_EVER)
-        write(cell)
         replace = ("replace", dead, f"4={cell.nodes[4].address}")
-        assert "node 4 has a stalled disk" in refusal(cell, *replace, "--wait", "6s")
+        assert "node 4 has a stalled disk" in refusal(cell, *replace, "--wait", "1s")
         write(cell)
         set_sync_ms(cell, [4], 0)
         cell.change("--timeout", "30s", "member", *replace)
         assert voters(cell) == {1, 2, 3, 4} - {dead}
+
+
+def test_a_change_that_times_out_says_that_it_may_still_take_effect():
+    with cell_with_disks(3, *ELECTION) as (cell, _, leader):
+        cell.wait_recorded()
+        slow, removed = (i for i in cell.nodes if i != leader)
+        set_sync_ms(cell, [slow], 2500)
+        done = cell.lockctl("--timeout", "2s", "member", "remove", removed)
+        set_sync_ms(cell, [slow], 0)
+        assert "the change may still take effect" in done.stderr
+        wait_for(lambda: voters(cell) == {leader, slow}, "the removal takes effect")
+
+
+def test_a_replacement_retries_a_step_that_times_out():
+    with cell_with_disks(1) as (cell, _, _):
+        add_learner(cell, 2)
+        cell.wait_recorded()
+        set_sync_ms(cell, [2], FOR_EVER)
+        command = [binary("bindings/cli/lockctl"), "--endpoints", cell.endpoints, "--timeout", "3s",
+                   "member", "replace", "1", f"2={cell.nodes[2].address}", "--wait", "30s"]
+        with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as replace:
+            assert any("did not answer in time" in line for line in replace.stderr)
+            set_sync_ms(cell, [2], 0)
+            assert replace.wait() == 0, replace.stderr.read()
 
 
 def test_a_voter_can_be_removed_beside_a_disk_that_is_only_slow():

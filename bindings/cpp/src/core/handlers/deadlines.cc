@@ -11,9 +11,13 @@ namespace holdfast::client::deadlines {
 namespace {
 
 Failure out_of_time(const CoreState& s, const Op& op) {
-  const bool may_happen = op.is_mutation() && (op.attempts > 0 || is_owed(op));
+  // These are sent like reads, but the leader carries them out even after their caller has gone.
+  const bool is_admin = std::holds_alternative<MemberRequest>(op.request) ||
+                        std::holds_alternative<TransferRequest>(op.request);
+  const bool may_happen = (op.is_mutation() || is_admin) && (op.attempts > 0 || is_owed(op));
   if (auto refusal = s.router.refusal(); refusal && !may_happen) return std::move(*refusal);
-  const std::string unknown = may_happen ? "; the outcome is unknown" : "";
+  std::string unknown = may_happen ? "; the outcome is unknown" : "";
+  if (may_happen && is_admin) unknown += ": the change may still take effect";
   // If the op is unsent although there is a leader, it waits behind one that has no answer.
   // A leader that is doubted during a large transfer is more likely slow than gone, until its
   // connection is overdue.
