@@ -61,13 +61,6 @@ class Race {
 
   Race(kj::PromiseFulfiller<Stream>& fulfiller, UvEventPort& port, Resolver::Addresses addresses)
       : fulfiller_(fulfiller), port_(port), addresses_(std::move(addresses)) {
-    // The families take turns: a route that swallows one address mostly swallows its whole family.
-    for (auto next = addresses_.begin() + 1; next != addresses_.end(); ++next) {
-      const auto other = std::find_if(next, addresses_.end(), [&](const SocketAddress& each) {
-        return each.family() != next[-1].family();
-      });
-      if (other != addresses_.end()) std::rotate(next, other, other + 1);
-    }
     begin(0);
   }
 
@@ -97,14 +90,37 @@ class Race {
 
 }  // namespace
 
+void DialOrder::apply_to(std::vector<SocketAddress>& addresses) const {
+  if (turn != 0) std::ranges::sort(addresses, {}, &SocketAddress::text);  // DNS may rotate too
+  const auto first = addresses.begin() + (turn % std::ssize(addresses));
+  std::rotate(addresses.begin(), first, addresses.end());
+  // The families take turns: a route that swallows one address mostly swallows its whole family.
+  for (auto next = addresses.begin() + 1; next != addresses.end(); ++next) {
+    const auto other = std::find_if(next, addresses.end(), [&](const SocketAddress& each) {
+      return each.family() != next[-1].family();
+    });
+    if (other != addresses.end()) std::rotate(next, other, other + 1);
+  }
+  for (const std::string& text : avoided) {
+    std::ranges::stable_partition(addresses,
+                                  [&](const SocketAddress& each) { return each.text() != text; });
+  }
+}
+
 kj::Promise<kj::Own<BufferedStream>> dial(UvEventPort& port, const Address& address,
-                                          uint32_t turn) {
-  return port.resolver().resolve(address).then([&port, turn](Resolver::Addresses addresses) {
-    if (turn != 0) std::ranges::sort(addresses, {}, &SocketAddress::text);  // DNS may rotate too
-    const auto first = addresses.begin() + (turn % std::ssize(addresses));
-    std::rotate(addresses.begin(), first, addresses.end());
-    return kj::newAdaptedPromise<Race::Stream, Race>(port, std::move(addresses));
-  });
+                                          DialOrder order) {
+  return port.resolver().resolve(address).then(
+      [&port, order = std::move(order)](Resolver::Addresses addresses) {
+        order.apply_to(addresses);
+        return kj::newAdaptedPromise<Race::Stream, Race>(port, std::move(addresses));
+      });
+}
+
+std::string reached_address(const BufferedStream& stream) {
+  SocketAddress peer{.length = sizeof(sockaddr_storage)};
+  const int fd = stream.getFd().orDefault(-1);
+  if (::getpeername(fd, reinterpret_cast<sockaddr*>(&peer.storage), &peer.length) != 0) return {};
+  return peer.text();
 }
 
 }  // namespace holdfast::rpc

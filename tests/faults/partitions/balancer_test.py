@@ -8,7 +8,7 @@ import time
 import pytest
 
 import network
-from cell import ROOT, wait_for
+from cell import ROOT, Cell, wait_for
 from pages import blocks_of
 from secured import Ca, SecuredCell, holdfast
 
@@ -93,6 +93,31 @@ def test_a_holder_survives_reconnects_that_are_routed_to_a_frozen_node(tmp_path,
         grant = connect().lock("job", ttl=TTL).acquire(timeout=30)
         cell.pause(3)
         assert held_after_a_ttl([grant]) == [True]
+
+
+def test_a_holder_survives_connects_that_are_forwarded_to_a_dead_host():
+    with (network.Network(1, 2, 3, "client", "service", "user") as net,
+          Cell(network=net) as cell):
+        cell.wait_caught_up()
+        leader = cell.wait_leader()
+        dead = leader % 3 + 1
+        service = net.address("service")
+        # NAT, as in a Kubernetes Service. The holder's connection and three reconnects go to the
+        # host that dies.
+        first, later = (cell.nodes[i].address.replace(":", " . ") for i in (dead, leader))
+        net.nft(f"""
+            add chain ip faults service {{ type nat hook prerouting priority dstnat; }}
+            add rule ip faults service ip saddr {net.address("user")} ip daddr != {service} drop
+            add rule ip faults service ip daddr {service} tcp dport {PORT} \
+                dnat ip addr . port to numgen inc mod 100 map {{ 0-3 : {first}, 4-99 : {later} }}
+        """)
+        with net.inside("user"), holdfast.connect(f"{service}:{PORT}") as client:
+            grant = client.lock("job", ttl=TTL).acquire(timeout=30)
+            # Only the replies are dropped. If the router dropped a SYN, it would forget the
+            # connection, and choose another node for the retransmission.
+            net.cut(dead, "user")
+            cell.pause(dead)
+            assert held_after_a_ttl([grant]) == [True]
 
 
 def test_a_release_succeeds_when_the_host_of_its_relay_has_died(tmp_path):

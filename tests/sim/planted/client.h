@@ -60,6 +60,8 @@ constexpr std::array kOfTheLibrary = std::to_array<Mutant>({
     {"slow_open_abandoned", "G11", 3200, "an open gets only a call's timeout, whatever the wait"},
     {"detour_sticks", "G11", 3200, "the same relay is asked again, though it is cut off too"},
     {"one_attempt_at_a_time", "G11", 3200, "each reconnect to a load balancer waits for a timeout"},
+    {"only_accepted_attempts_overlap", "G11", 3200,
+     "each connect that a load balancer forwards to a dead host waits for a timeout"},
     // -- what it tells, and sees through
     {"wait_left_behind", "G7", 50, "a wait isn't cancelled before its caller is told no"},
     {"unknown_told_as_no", "G7", 400, "a cancelling that isn't answered is told as no"},

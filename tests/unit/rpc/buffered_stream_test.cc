@@ -276,6 +276,29 @@ TEST_CASE("dial: nobody there is DISCONNECTED, with the address in the message")
         std::string::npos);
 }
 
+TEST_CASE("dial: avoided addresses go last, and the others keep the resolver's order") {
+  using Texts = std::vector<std::string>;
+  const auto ordered = [](const Texts& resolved, const DialOrder& order) {
+    std::string why;
+    std::vector<SocketAddress> addresses;
+    for (const std::string& text : resolved) {
+      addresses.push_back(*numeric(*parse_address(text, why)));
+    }
+    order.apply_to(addresses);
+    Texts texts;
+    for (const SocketAddress& address : addresses) texts.push_back(address.text());
+    return texts;
+  };
+  const std::string a = "127.0.0.1:1", b = "127.0.0.2:1", c = "127.0.0.3:1", ipv6 = "[::1]:1";
+  CHECK(ordered({b, c, a}, {}) == Texts{b, c, a});
+  CHECK(ordered({b, c, a}, {.avoided = {b}}) == Texts{c, a, b});
+  CHECK(ordered({b, c, a}, {.avoided = {a, c, b}}) == Texts{a, c, b});
+  CHECK(ordered({c, b, a}, {.turn = 1, .avoided = {b}}) == Texts{c, a, b});
+  CHECK(ordered({a}, {.avoided = {a, b}}) == Texts{a});
+  CHECK(ordered({a, b, ipv6}, {}) == Texts{a, ipv6, b});
+  CHECK(ordered({a, b, ipv6}, {.avoided = {ipv6}}) == Texts{a, b, ipv6});
+}
+
 TEST_CASE("dial: a dropped attempt leaves nothing behind") {
   // Why: peers are dialled for ever, and each attempt has a timeout.
   EventLoop loop;

@@ -297,7 +297,10 @@ struct Effects {
     // Not 0: a socket of its own, to where this connection's goes, with the same certificate. With
     // `through_others`, the node that answers there passes the calls on to its leader.
     ConnectionId beside = 0;
-    uint32_t turn = 0;  // see rpc::dial
+    uint32_t turn = 0;  // see rpc::DialOrder
+    // The previous connection to this address got no response in time. If the address is a host
+    // name, the driver prefers another of its IP addresses.
+    bool follows_timeout = false;
   };
   // Asks the node of `via` to pass the calls of `connection` on. The first way that works wins.
   struct Relay {

@@ -189,7 +189,8 @@ void Router::connect(uint32_t index, Instant now, Effects& fx) {
   // After a detour that failed, the address is tried again: it may be the member's by now.
   node.is_detour = node.is_displaced || (!node.stranger.empty() && !node.is_detour);
   fx.log(LogLevel::debug, "connecting to " + node.address);
-  fx.connects.push_back({node.connection, node.address, node.is_detour, 0, node.turn});
+  fx.connects.push_back(
+      {node.connection, node.address, node.is_detour, 0, node.turn, node.was_silent});
 }
 
 void Router::fail(Node& node, const std::string& why, Instant now) {

@@ -181,6 +181,8 @@ class Router {
   uint32_t find(uint64_t id, const std::string& address, uint64_t cell = 0);
   void connect(uint32_t node, base::Instant now, Effects& fx);
   void allow_relay(uint32_t node, base::Instant now, Effects& fx);  // though no node names it
+  // Lets a survey connect again to an endpoint that may lead to another node next time.
+  void set_overdue_attempts_aside(base::Instant now, Effects& fx);
   ConnectionId new_connection() { return ++last_connection_; }
   // Every connection is given up: the end.
   void close_all(Effects& fx);

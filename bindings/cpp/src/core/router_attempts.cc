@@ -1,9 +1,10 @@
 // Router: overlapping connection attempts to an endpoint that may be a load balancer.
 //
-// G11: a frozen node's host still accepts connections, so a load balancer may route each new one
-// to it. A lease has no time for several timeouts in a row, and a shorter timeout would never let
-// a slow connection succeed. So an unanswered attempt is set aside, still open, and the next one
-// starts. The first to get a response becomes the endpoint's connection.
+// G11: a load balancer may route each new connection to a frozen node, whose host still accepts it.
+// One that forwards packets may also route it to a dead host, which leaves the connect unanswered.
+// A lease has no time for several timeouts in a row, and a shorter timeout would never let a slow
+// connection succeed. So an unanswered attempt is set aside, still open, and the next one starts.
+// The first to get a response becomes the endpoint's connection.
 #include <algorithm>
 #include <utility>
 
@@ -26,9 +27,10 @@ bool Router::may_be_balancer(uint32_t index) const {
 // Attempts overlap only after a timeout at this endpoint, and while no other node responds.
 Instant Router::next_attempt_at(uint32_t index) const {
   const Node& node = nodes_[index];
-  if (!node.was_silent || !node.patience.is_accepted() || node.answered) return kNever;
+  if (!node.was_silent || node.answered) return kNever;
+  if (HF_MUTANT(only_accepted_attempts_overlap) && !node.patience.is_accepted()) return kNever;
   if (!may_be_balancer(index) || set_aside_.count(index) + 1 >= kMaxAttempts) return kNever;
-  // The attempt waits for its TLS handshake, and then for the response to its first question.
+  // The attempt waits for its TCP and TLS handshakes, and then for its first response.
   const Instant since =
       node.state == Node::State::kUp ? node.owes_since() : node.patience.heard_at();
   if (since == kNever || needs_.next_deadline == kNever) return kNever;
@@ -42,7 +44,22 @@ Instant Router::next_attempt_at(uint32_t index) const {
   return since + std::max(share, kPatience) + node.patience.round_trip();
 }
 
-// The next round of the search connects again.
+void Router::set_overdue_attempts_aside(Instant now, Effects& fx) {
+  if (seeking_) return;  // round() handles them
+  for (uint32_t i = 0; i < configured_; ++i) {
+    Node& node = nodes_[i];
+    const bool is_attempt = node.connection != 0 && !node.answered && i != leader_;
+    if (!is_attempt || !may_be_balancer(i) || now < overdue_at(i)) continue;
+    if (set_aside_.count(i) + 1 < kMaxAttempts) {
+      node.was_silent = true;
+      set_attempt_aside(i);
+    } else {
+      on_overdue(i, now, fx);
+    }
+  }
+}
+
+// The next round of the search, or the next step of a survey, connects again.
 void Router::set_attempt_aside(uint32_t index) {
   Node& node = nodes_[index];
   set_aside_.emplace(index, node);

@@ -18,6 +18,10 @@ void Surveys::fail_all(const Failure& why, Effects& fx) {
   surveys_.clear();
 }
 
+bool Surveys::awaits_first_response() const {
+  return std::ranges::find(surveys_, kNever, &Survey::first_answer) != surveys_.end();
+}
+
 Instant Surveys::next_timer() const {
   Instant next = kNever;
   for (const Survey& survey : surveys_) next = std::min({next, end_of(survey), survey.next_step});

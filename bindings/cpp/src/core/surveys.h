@@ -32,6 +32,7 @@ class Surveys {
   // After the router has seen the answer.
   void on_status(uint64_t survey, uint32_t node, const StatusResponse& status, base::Instant now);
   void fail_all(const Failure& why, Effects& fx);
+  bool awaits_first_response() const;
   base::Instant next_timer() const;
 
  private:

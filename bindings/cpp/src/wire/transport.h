@@ -18,10 +18,12 @@
 
 #include "bindings/cpp/src/core/messages.h"
 #include "bindings/cpp/src/wire/link_setup.h"
+#include "bindings/cpp/src/wire/tried_addresses.h"
 #include "lockcore/locks/codec.h"
 #include "rpc/holdfast.capnp.h"
 #include "rpc/loop/uv_event_port.h"
 #include "rpc/net/connection.h"
+#include "rpc/net/dial.h"
 #include "rpc/tls/credentials.h"
 
 namespace holdfast::client {
@@ -102,7 +104,7 @@ class Transport {
     size_t partial_bytes = 0;                    // of an incomplete message, at the last look
     rpc::TlsMode tls = rpc::TlsMode::kUnknown;   // of its node
     rpc::Address address;                        // that was dialled
-    uint32_t turn = 0;                           // of that dial
+    rpc::DialOrder order;                        // of that dial
     rpc::TlsContext files;                       // with which it was dialled, if with TLS
     bool is_heard = false;                       // its node has answered, and it hasn't ended
     kj::Own<kj::PromiseFulfiller<void>> broken;  // ends the task
@@ -160,6 +162,7 @@ class Transport {
   const std::function<void()> on_event_;
   bool must_stay_on_socket_ = false;
   std::unordered_map<ConnectionId, Link> links_;
+  TriedAddresses tried_;
   std::vector<Flight> flights_;
   std::vector<Event> events_;
   // As codec::scratch(), which exit() in a callback frees before global grants are released.

@@ -52,7 +52,6 @@ void Transport::connect(const Effects::Connect& wanted) {
   const ConnectionId id = wanted.connection;
   Link& link = links_[id];
   link.id = id;
-  link.turn = wanted.turn;
   auto broken = kj::newPromiseAndFulfiller<void>();
   link.broken = kj::mv(broken.fulfiller);
   link.is_local = wanted.address.starts_with("unix:");
@@ -122,6 +121,7 @@ kj::Promise<Transport::Way> Transport::find_way(Link& link, const Effects::Conne
   if (!address) return KJ_EXCEPTION(FAILED, "not an address", why.c_str());
   if (link.is_local && !wanted.through_others) return dial(link, *address);
 
+  link.order = {wanted.turn, tried_.on_connect(wanted)};
   auto won = kj::newPromiseAndFulfiller<Way>();
   link.race.emplace(Race{wanted.address, kj::mv(won.fulfiller)});
   if (wanted.through_others || stays_on_socket()) {
@@ -173,15 +173,16 @@ kj::Promise<Transport::Way> Transport::dial_beside(Link& link, ConnectionId besi
   link.is_relayed = rides || through_others;
   link.is_local = other->second.is_local;
   link.files = other->second.files;
-  link.turn = other->second.turn;
+  link.order = other->second.order;
   return dial(link, other->second.address);
 }
 
 kj::Promise<Transport::Way> Transport::dial(Link& link, const rpc::Address& address) {
   link.address = address;
-  return rpc::dial(port_, address, link.turn)
+  return rpc::dial(port_, address, link.order)
       .then([this, &link](kj::Own<rpc::BufferedStream> stream) -> kj::Promise<Way> {
         link.is_reached = true;
+        if (link.race) tried_.on_reached(link.race->address, rpc::reached_address(*stream));
         if (link.is_local || !setup_.credentials) return Way{kj::mv(stream)};
         add_event(Progress{link.id});
         if (!link.files.openssl) {
@@ -217,7 +218,7 @@ kj::Promise<void> Transport::until_files_are_renewed(const Link& link, kj::Durat
     if (files.openssl == link.files.openssl || keeps_name) {
       return until_files_are_renewed(link, kLookAtTlsFilesEvery);
     }
-    auto tried = rpc::dial(port_, link.address, link.turn)
+    auto tried = rpc::dial(port_, link.address, link.order)
                      .then([this, &link, files](kj::Own<rpc::BufferedStream> stream) {
                        return secure(kj::mv(stream), files, link.address.host);
                      })

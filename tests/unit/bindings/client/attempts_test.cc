@@ -1,4 +1,4 @@
-// Overlapping connection attempts to a load balancer that may route them to a frozen node (G11).
+// Overlapping connection attempts to a load balancer that may route them to a failed node (G11).
 #include "tests/unit/bindings/client/stage.h"
 
 namespace holdfast::client {
@@ -66,6 +66,46 @@ TEST_CASE("attempts: the first to get a response is used, and the others are clo
       CHECK(s.find<DescribeRequest>().connection == s.attempts[winner]);
       CHECK(s.open_attempts() == 1);
     }
+  }
+}
+
+TEST_CASE("attempts: they overlap even if nothing accepts them") {
+  for (size_t winner = 0; winner < 3; ++winner) {
+    Script s({"balancer:1"});
+    s.with([&](Effects& fx) { s.core.read(1, DescribeRequest{"l"}, s.now, fx); });
+    s.advance(kConnectTimeout.ms_floor() - 10);
+    CHECK(s.connecting.size() == 1);
+    s.advance(1200);
+    REQUIRE(s.connecting.size() == 3);
+    s.connecting = {s.connecting[winner]};
+    s.settle_on("balancer:1");
+    CHECK(s.count<DescribeRequest>() == 1);
+    CHECK(s.closed.size() == 3);  // the one that timed out, and the two that lost
+  }
+}
+
+TEST_CASE("attempts: a status call reconnects after a timeout, and still takes a late response") {
+  for (size_t winner = 0; winner < 2; ++winner) {
+    Script s({"name:1"});
+    s.with([&](Effects& fx) { s.core.status(1, s.now, fx); });
+    s.accept_all();
+    s.advance(kDeadConnection.ms_floor() + 100);
+    REQUIRE(s.connecting.size() == 1);
+    CHECK(s.after_timeouts == std::set{s.connecting[0].first});
+    s.accept_all();
+    const auto asked = winner == 0 ? s.sent.front() : s.sent.back();
+    s.respond(asked.request, StatusResponse{.node = {.id = 1}, .cell = 1});
+    CHECK(std::holds_alternative<CellStatus>(s.outcome(1)));
+    CHECK(s.closed.size() == 1);
+  }
+}
+
+TEST_CASE("attempts: a long status call keeps a limited number open") {
+  Script s({"name:1"}, /*request_timeout_ms=*/100'000);
+  s.with([&](Effects& fx) { s.core.status(1, s.now, fx); });
+  while (!s.completed(1)) {
+    s.advance(1000);
+    CHECK(s.connecting.size() <= kMaxAttempts);
   }
 }
 

@@ -220,6 +220,7 @@ class Script {
   std::vector<Effects::LogRecord> log;
   std::map<uint64_t, std::shared_ptr<Hold>> holds;  // by their first tokens
   std::set<ConnectionId> detours;
+  std::set<ConnectionId> after_timeouts;
   std::set<ConnectionId> closed;    // by the core
   std::vector<std::string> relays;  // that were asked, in order; empty: there was none
   bool shut_down = false;
@@ -246,6 +247,7 @@ class Script {
     for (auto& effect : fx.connects) {
       connecting.emplace_back(effect.connection, effect.address + (effect.beside != 0 ? "+" : ""));
       if (effect.through_others) detours.insert(effect.connection);
+      if (effect.follows_timeout) after_timeouts.insert(effect.connection);
     }
     for (auto& effect : fx.sends) sent.push_back({effect.connection, effect.request, *effect.body});
     for (auto& effect : fx.drops) {
