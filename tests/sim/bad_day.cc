@@ -35,7 +35,7 @@ class BadDay {
     if (of_clients < 16) return dead_relay();
     if (of_clients < 17) return far_failover();
     if (of_clients < 18) return late_relay();
-    if (of_clients < 19) frozen_behind_balancer();
+    if (of_clients < 19) failure_behind_balancer();
   }
 
  private:
@@ -288,8 +288,8 @@ class BadDay {
     add(FaultKind::kClientLate, kEverybody, ms, between(0, 2'000), kEverybody);
   }
 
-  // A node freezes, and a load balancer routes up to five of a holder's reconnects to it.
-  void frozen_behind_balancer() {
+  // A node fails, and a load balancer routes up to five of a holder's reconnects to it.
+  void failure_behind_balancer() {
     constexpr auto kTtlMs = static_cast<int64_t>(base::kDefaultLeaseTtlMs);
     begin(three_or_five(), 3 * kTtlMs);
     o_.holder_ttl_ms = kTtlMs;
@@ -299,7 +299,11 @@ class BadDay {
     // delay has a bound only if the first one succeeds.
     o_.most_gap_ms = o_.balancer_streak == 1 ? 12'000 : 0;
     const int64_t after_ms = between(0, kTtlMs);
-    add(FaultKind::kPause, one_node(), 0, after_ms);
+    const Targets failed = one_node();
+    add(FaultKind::kPause, failed, 0, after_ms);
+    // The balancer forwards packets, so nothing accepts a connection to a dead host.
+    const bool is_host_dead = random_.chance(0.5);
+    if (is_host_dead) add(FaultKind::kClientLost, kEverybody, 0, after_ms, failed);
   }
 
   // The leader fails while responses are up to a fifth of the TTL late.
@@ -348,6 +352,9 @@ class BadDay {
     }
     const Targets who = spare != 0 ? spare : node(between(0, o_.nodes - 1));
     add(spare != 0 ? FaultKind::kAdd : FaultKind::kRemove, who, 0, asked_after_ms);
+    // If the cell only renews leases, no write reveals a hung disk before the request.
+    const bool is_idle = random_.chance(0.5);
+    if (is_idle) o_.clients = o_.most_gap_ms = 0;
   }
 
   // A follower returns just before the leader dies, and would need longer than a TTL to catch up.

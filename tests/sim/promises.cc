@@ -277,7 +277,7 @@ bool Promises::is_reconfiguring() const {
   });
 }
 
-// The busy program writes all the time, so a stall that began a second ago has left a write undone.
+// A disk that stalled within the last second may have completed the leader's test write before.
 void Promises::check_new_voters() {
   if (now_.next_write_ms() != kNeverMs) return;
   if (conditions_at(now_ms_ - kNoticeMs).next_write_ms() != kNeverMs) return;
