@@ -32,7 +32,7 @@ class BadDay {
     if (of_clients < 10) return late_answers();
     if (of_clients < 12) return late_failover();
     if (of_clients < 15) return membership_change();
-    if (of_clients < 16) return dead_relay();
+    if (of_clients < 16) return random_.chance(0.6) ? dead_relay() : relaying_leader_freezes();
     if (of_clients < 17) return far_failover();
     if (of_clients < 18) return late_relay();
     if (of_clients < 19) failure_behind_balancer();
@@ -275,6 +275,17 @@ class BadDay {
     begin_with_ttl(between(8'000, 8'500), /*is_relayed=*/true);
     o_.most_gap_ms = 12'000;
     add(FaultKind::kClientMute, kEverybody, 0, after_ms_, kEverybody);
+  }
+
+  // The holders connect to the followers through the leader, which freezes after the partition has
+  // healed. Their TTL is too short to wait for those connections to time out.
+  void relaying_leader_freezes() {
+    begin(3, 12'000);
+    o_.holder_ttl_ms = between(4'000, 5'000);
+    o_.quiet_ms += base::kMinCheckpointTtlMs;  // see Holders::stop()
+    faults_.push_back({FaultKind::kClientLost, kCalmStartMs, kHoldersReadyMs + 1'000, kEverybody,
+                       node(1) | node(2)});
+    add(FaultKind::kPause, node(0), 0, 2'500);
   }
 
   // A waiter needs a new relayed connection, which takes longer than an ordinary dial may.
