@@ -192,6 +192,14 @@ def test_faults_at_random(cell):
     cell.wait_caught_up()
 
 
+def fill_until_exit(cell):
+    """Returns node 1's exit status. The node frees its reserve, at the latest after a restart, and
+    a slow load would take minutes to use that up."""
+    node = cell.nodes[1]
+    wait_for(lambda: faults.fill(node.data_dir / "filler") or not node.running, "node 1 exits", 60)
+    return cell.wait_exit(1)
+
+
 @pytest.mark.needs("mounts")
 @pytest.mark.parametrize("role", ["leader", "follower"])
 def test_a_full_disk_ends_one_node_as_root(tmp_path, role):
@@ -204,14 +212,11 @@ def test_a_full_disk_ends_one_node_as_root(tmp_path, role):
             cell.start(leader)
         with Load(cell) as load:
             load.wait_grants(50)
-            # The node frees its reserve, which a slow load would take minutes to use up.
-            wait_for(lambda: faults.fill(tmp_path / "1" / "filler") or not cell.nodes[1].running,
-                     "node 1 ends", timeout=60)
-            assert cell.wait_exit(1) == IO_ERROR
+            assert fill_until_exit(cell) == IO_ERROR
             assert "full" in str(cell.nodes[1].log()[-1])
             load.wait_grants(100)
             cell.start(1)
-            assert cell.wait_exit(1) == IO_ERROR  # no room yet, and it says so again
+            assert fill_until_exit(cell) == IO_ERROR  # no room yet, and it says so again
             assert "full" in str(cell.nodes[1].log()[-1])
             (tmp_path / "1" / "filler").unlink()
             cell.start(1)
