@@ -5,10 +5,6 @@ unoptimized = sanitized or is_quick ? [] : ['optimization=0']
 # For unit tests. Where there are many templates, -Og compiles faster than -O0, which generates code
 # for each of their small functions.
 quickly = is_quick ? [] : together + ['optimization=g']
-# Sanitizers need more memory, so the compiler gets eight files at a time.
-if sanitized and not is_quick
-  quickly = ['unity=on', 'unity_size=8']
-endif
 
 # Each folder adds its programs here, as PATH: {'run': [PROGRAM, ARGUMENTS], 'depends': [...]}.
 all_tests = {}

@@ -44,6 +44,7 @@ NOT_RUN = """not run: the simulator, the other system tests, fault injection, Go
 
 LOGS = ROOT / "build/test-logs"
 TEST_MIB = 450
+SANITIZED_COMPILER_MIB = 3000
 
 
 def count_jobs(*arguments: str) -> str:
@@ -110,7 +111,8 @@ def build(tree: str, targets: list[str]) -> None:
     if not targets:
         return
     folder = ROOT / "build" / tree
-    if subprocess.call(["ninja", "-C", folder, "-j", count_jobs(), *targets], stdout=sys.stderr):
+    jobs = count_jobs(str(SANITIZED_COMPILER_MIB)) if tree.endswith("san") else count_jobs()
+    if subprocess.call(["ninja", "-C", folder, "-j", jobs, *targets], stdout=sys.stderr):
         sys.exit(f"dev: building build/{tree} failed")
     # The tests write no bytecode, so each of their programs would compile the package anew.
     compileall.compile_dir(folder / "bindings/python", quiet=1)
@@ -192,7 +194,8 @@ def main(options: argparse.Namespace) -> int:
         begun = time.monotonic()
         build(tree, targets)
         built = time.monotonic()
-        builds_ahead = has_rest and int(count_jobs()) > 2  # unless memory is short
+        # The tests need about as much memory as a second compiler.
+        builds_ahead = has_rest and int(count_jobs(str(SANITIZED_COMPILER_MIB))) >= 2
         with building_ahead("asan", plan["asan"]) if builds_ahead else contextlib.nullcontext():
             for number, log in enumerate(run(tree, choices)):
                 shutil.copy(log, kept / f"{tree}-{number}.json")
