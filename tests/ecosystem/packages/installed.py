@@ -15,6 +15,9 @@ OFFLINE = {"GOPROXY": "off", "GOFLAGS": "-buildvcs=false", "CGO_ENABLED": "0",
            "npm_config_offline": "true", "npm_config_audit": "false", "npm_config_fund": "false",
            "npm_config_update_notifier": "false",
            "NODE_PATH": "/usr/share/nodejs"}  # only Debian's own Node finds Debian's modules
+# A short-lived JVM spends more CPU time on its optimizing compiler than that saves.
+SHORT_JVM = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
+JAVAC = ["javac", *(f"-J{option}" for option in SHORT_JVM)]
 
 
 def run(*command, cwd, **env):
@@ -66,10 +69,10 @@ def java(folder):
     source = copy_package("java", folder)
     run("mvn", "--offline", "--batch-mode", f"-Dmaven.repo.local={MAVEN_REPO}",
         *(f"-D{name}.version={newest_plugin(name)}" for name in ("compiler", "jar")),
-        "compiler:compile", "jar:jar", cwd=source)
+        "compiler:compile", "jar:jar", cwd=source, MAVEN_OPTS=" ".join(SHORT_JVM))
     (jar,) = source.glob("target/*.jar")
     (folder / "First.java").write_text(readme_block("java", "java"), encoding="utf-8")
-    run("javac", "-cp", jar, "-d", ".", DRIVERS / "Driver.java", "First.java", cwd=folder)
+    run(*JAVAC, "-cp", jar, "-d", ".", DRIVERS / "Driver.java", "First.java", cwd=folder)
 
 
 def commands_in(language, folder):
@@ -79,7 +82,7 @@ def commands_in(language, folder):
     if language == "node":
         return ["node", folder / "driver.mjs"], ["node", folder / "first.mjs"]
     (jar,) = folder.glob("checkout/bindings/java/target/*.jar")
-    command = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", f"{jar}:{folder}"]
+    command = ["java", *SHORT_JVM, "-cp", f"{jar}:{folder}"]
     return [*command, "Driver"], [*command, "First"]
 
 
@@ -107,7 +110,7 @@ def beside(driver, source):
     *runner, program = driver
     if source.suffix == ".java":
         classes = runner[runner.index("-cp") + 1]
-        run("javac", "-cp", classes, "-d", ".", source, cwd=classes.split(":")[-1])
+        run(*JAVAC, "-cp", classes, "-d", ".", source, cwd=classes.split(":")[-1])
         return [*runner, source.stem]
     if source.suffix == ".mjs":
         return [*runner, shutil.copy(source, program.parent)]

@@ -6,7 +6,7 @@ import pytest
 
 from cell import own_address
 from driver import Driver
-from installed import DRIVERS, run
+from installed import DRIVERS, JAVAC, run
 
 SOURCE = DRIVERS / "JavaIdioms.java"
 
@@ -15,7 +15,7 @@ SOURCE = DRIVERS / "JavaIdioms.java"
 def fixture_jvm(commands, cell, tmp_path_factory):
     *java, classes, _ = commands("java")[0]
     folder = tmp_path_factory.mktemp("idioms")
-    run("javac", "-J-XX:TieredStopAtLevel=1", "-cp", classes, "-d", ".", SOURCE, cwd=folder)
+    run(*JAVAC, "-cp", classes, "-d", ".", SOURCE, cwd=folder)
     cell.wait_leader(timeout=60)
     with Driver([*java, f"{classes}:{folder}",
                  "-Djava.util.concurrent.ForkJoinPool.common.parallelism=2", "JavaIdioms"],

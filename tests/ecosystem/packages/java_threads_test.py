@@ -10,7 +10,7 @@ import tempfile
 import pytest
 
 from gateway import Gateway
-from installed import DRIVERS, run
+from installed import DRIVERS, JAVAC, run
 
 # The limit doesn't apply to root.
 IS_ROOT = os.getuid() == 0
@@ -22,8 +22,7 @@ def test_the_thread_limit_loses_no_lock_and_strands_none(commands, cell, api, st
     *java, classes, _ = commands("java")[0]
     folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
     jar = shutil.copy(classes.split(":")[0], folder)
-    run("javac", "-J-XX:TieredStopAtLevel=1", "-cp", jar, "-d", ".", DRIVERS / "ThreadLimit.java",
-        cwd=folder)
+    run(*JAVAC, "-cp", jar, "-d", ".", DRIVERS / "ThreadLimit.java", cwd=folder)
     run("chmod", "-R", "a+rX", ".", cwd=folder)
     cell.wait_leader(timeout=60)
 

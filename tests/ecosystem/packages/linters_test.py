@@ -10,7 +10,7 @@ import shutil
 import pytest
 
 from cell import ROOT
-from installed import DRIVERS, copy_package, run
+from installed import DRIVERS, JAVAC, SHORT_JVM, copy_package, run
 
 # Test code that is older than these checks, and other projects' code. Add nothing here.
 EXEMPT = [ROOT / "tests/bench/peers", ROOT / "tests/bench/go_pairs.go",
@@ -95,11 +95,12 @@ def staticcheck(module):
 
 
 def javac(sources, folder):
-    run("javac", "-Xlint:all", "-Xdoclint:all,-missing", "-Werror", "-d", ".", *sources, cwd=folder)
+    run(*JAVAC, "-Xlint:all", "-Xdoclint:all,-missing", "-Werror", "-d", ".", *sources, cwd=folder)
 
 
 def checkstyle(sources, folder):
-    said = run("checkstyle", "-c", "/google_checks.xml", *sources, cwd=folder)
+    said = run("checkstyle", "-c", "/google_checks.xml", *sources, cwd=folder,
+               JAVA_ARGS=" ".join(SHORT_JVM))
     assert "[WARN]" not in said and "Audit done" in said, said
 
 
