@@ -9,7 +9,9 @@ import pytest
 import pages
 from cell import wait_for
 from cell_fixtures import cell_fixture
+from cell_fixtures import cell_fixture
 
+cell = cell_fixture(scope="module")
 PAGE = "docs/porting.md"
 cell = cell_fixture(nodes=1)
 
