@@ -56,6 +56,7 @@ struct ActiveLeader {
     base::Slot slot;
     base::Principal by;
     base::Slot test_slot = {};  // of the empty batch before a change of voters; 0: not proposed
+    bool is_draining = false;   // it removes this leader, which proposes nothing more
   };
   std::optional<PendingChange> change;
 

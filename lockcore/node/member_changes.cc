@@ -483,6 +483,10 @@ void Node::State::propose_change(Instant now, WallClock wall, Effects& fx) {
   const Config& next = leader->change->body.config;
   if (next.voters() != replica.config().voters() && !test_new_majority(now, wall, fx)) return;
   if (next.has_removed(options.paxos.self)) {
+    // A transfer has one election timeout to finish the proposals in flight. On a slow, busy disk
+    // it would fail every time, because the next write begins just as the test write completes.
+    leader->change->is_draining = true;
+    if (replica.next_slot() != replica.chosen_upto().next()) return;
     // P9: the successor makes this change. The votes for the empty batch keep a node with a hung
     // disk from being picked.
     const AdminCallers callers = std::move(leader->change->callers);

@@ -223,8 +223,10 @@ void Node::finish_turn(Instant now, WallClock wall, Effects& fx,
     state.advance_time(now);
     state.propose_slice(now, fx);
     state.checkpoint(now);
-    state.seal_batches(now, wall, fx);
-    state.fill_slots(now, wall, fx);
+    if (!state.leader->change || !state.leader->change->is_draining) {
+      state.seal_batches(now, wall, fx);
+      state.fill_slots(now, wall, fx);
+    }
   }
   state.propose_change(now, wall, fx);
   state.replica.finish_turn(now, fx.paxos);
