@@ -9,11 +9,9 @@ import pytest
 import pages
 from cell import wait_for
 from cell_fixtures import cell_fixture
-from cell_fixtures import cell_fixture
 
-cell = cell_fixture(scope="module")
 PAGE = "docs/porting.md"
-cell = cell_fixture(nodes=1)
+cell = cell_fixture(nodes=1, scope="module")
 
 # Stand-ins for the old services. Both keep their lock in the file `billing`.
 ETCDCTL = '#!/bin/sh\n[ "$1 $3" = "lock --" ] && exec flock "$2" "$4"\n'
