@@ -102,8 +102,8 @@ void DialOrder::apply_to(std::vector<SocketAddress>& addresses) const {
     if (other != addresses.end()) std::rotate(next, other, other + 1);
   }
   for (const std::string& text : avoided) {
-    std::ranges::stable_partition(addresses,
-                                  [&](const SocketAddress& each) { return each.text() != text; });
+    std::stable_partition(addresses.begin(), addresses.end(),
+                          [&](const SocketAddress& each) { return each.text() != text; });
   }
 }
 
