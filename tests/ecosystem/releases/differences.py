@@ -14,6 +14,9 @@ class Edit(NamedTuple):
 
 
 DIFFERENCES: dict[str, list[Edit]] = {
+    "The Python package may have private modules that the release's source doesn't have.": [
+        Edit("system/python/install_test.py", "files(package) == files(source) >",
+             "files(package) >= files(source) >")],
     "--version names the commit of this build, which has a history. The release's copy has none.": [
         Edit("system/lockctl/lockctl_usage_test.py", '[0-9a-f]{7,}\\)" if commit else "")',
              '[0-9a-f]{7,}\\)")')],
