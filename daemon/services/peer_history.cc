@@ -38,7 +38,11 @@ void PeerHistory::complete(Facts& facts, base::Instant awake_since, base::Instan
   }
   if (std::exchange(leads_in_, facts.leads_in) != facts.leads_in) leads_since_ = now;
   if (facts.applied < facts.chosen) facts.behind_for = behind_for(facts.applied, awake_since, now);
-  std::erase_if(peers_, [&](const auto& peer) { return facts.config.find(peer.first) == nullptr; });
+  // During bootstrap there are no members yet. If a peer's nonce were dropped then, its first
+  // reconnect would look like a restart, and hide its lag.
+  std::erase_if(peers_, [&](const auto& peer) {
+    return facts.is_founded && facts.config.find(peer.first) == nullptr;
+  });
   for (LinkFacts& link : facts.links) complete_link(facts, link, awake_since, now);
 }
 

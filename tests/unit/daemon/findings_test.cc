@@ -180,6 +180,7 @@ std::string summary_after(const std::string& seconds) {
       view.alive_at = now;
     }
     completed = facts;
+    if (!facts.is_founded) completed.config.members.clear();
     history.complete(completed, {}, now);
   }
   return summary(completed);
@@ -197,6 +198,7 @@ TEST_CASE("judge: a fault outlasts a new connection, but not the peer's process"
       {"a____________", "link_down@0 0"},
       {"a____________r..", "1"},
       {"ffffffff_", "1"},
+      {"fa.....c.", "lagging@3 0"},
       {"ac_c_c_c", "link_down@0 0"},
       {"a_____a_____a", "1"},
       {thrice, "link_down@0 0"},
