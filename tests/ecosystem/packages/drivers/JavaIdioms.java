@@ -16,6 +16,7 @@ import holdfast.LockOptions;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.io.UncheckedIOException;
+import java.lang.ref.WeakReference;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashSet;
@@ -440,6 +441,80 @@ final class JavaIdioms {
     otherWorker.release();
     expect(false, get(get(forked)));
     first.close();
+  }
+
+  // -- getLock ------------------------------------------------------------------------------------
+
+  public void lockByNameBelongsToTheClientTheNameAndTheThread() throws Exception {
+    client.getLock(name, OPTIONS).lock();
+    final Grant outer = client.getLock(name).grant();
+    expect(true, client.getLock(name, SOON_LOST).tryLock());
+    expect(outer, client.getLock(name).grant());
+    for (DistributedLock other : List.of(lock, RIVAL.getLock(name))) {
+      expect(false, other.isHeldByCurrentThread() || other.tryLock());
+    }
+    expect(false, client.getLock(name + "2").isHeldByCurrentThread());
+    expect(false, get(new Task<>(client.getLock(name)::isHeldByCurrentThread)));
+    expect(false, get(new Task<>(client.getLock(name)::tryLock)));
+    get(new Task<>(() -> thrown(IllegalMonitorStateException.class, client.getLock(name)::unlock)));
+    for (int i = 0; i < 2; i++) {
+      expect(List.of(outer.token()), holders());
+      expect(true, client.getLock(name).isHeldByCurrentThread());
+      client.getLock(name).unlock();
+    }
+    expect(List.of(), holders());
+    expect(false, client.getLock(name).isHeldByCurrentThread());
+  }
+
+  public void waitingThreadOwnsTheNameAfterItsPredecessor() throws Exception {
+    client.getLock(name, OPTIONS).lock();
+    var waiter = new Task<>(() -> {
+      client.getLock(name, OPTIONS).lock();
+      client.getLock(name).unlock();
+      return holders();
+    });
+    awaitBlocked(waiter);
+    client.getLock(name).unlock();
+    expect(List.of(), get(waiter));
+  }
+
+  public void lostLockIsHeldByTheThreadUntilItUnlocks() throws Exception {
+    client.getLock(name, OPTIONS).lock();
+    client.close();
+    get(client.getLock(name).grant().lost());
+    expect(true, client.getLock(name).isHeldByCurrentThread());
+    thrown(UncheckedIOException.class, client.getLock(name)::unlock);
+    expect(false, client.getLock(name).isHeldByCurrentThread());
+  }
+
+  public void lockByNameIsOneExclusiveLock() {
+    for (LockOptions options : List.of(OPTIONS.shared(), OPTIONS.withNames("other"),
+        OPTIONS.withCapacity(2), OPTIONS.withPermits(2))) {
+      thrown(IllegalArgumentException.class, () -> client.getLock(name, options));
+    }
+  }
+
+  public void clientForgetsTheNameThatNobodyHoldsOrAwaits() throws Exception {
+    final WeakReference<String> key = useCopyOfNameInEveryWay();
+    client.close(); // an idle session may remember its last request
+    await(() -> {
+      System.gc();
+      return key.get() == null;
+    }, "the name to be collected");
+  }
+
+  private WeakReference<String> useCopyOfNameInEveryWay() throws Exception {
+    var key = new String(name);
+    DistributedLock byName = client.getLock(key, OPTIONS);
+    Grant taken = RIVAL.lock(name, OPTIONS);
+    expect(false, byName.tryLock());
+    taken.close();
+    Thread.currentThread().interrupt();
+    thrown(InterruptedException.class, byName::lockInterruptibly);
+    byName.lock();
+    expect(false, get(new Task<>(byName::tryLock)));
+    byName.unlock();
+    return new WeakReference<>(key);
   }
 
   // -- observe ------------------------------------------------------------------------------------

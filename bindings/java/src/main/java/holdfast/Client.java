@@ -16,7 +16,7 @@ import java.util.function.Function;
 
 /**
  * Takes locks from one cell. All threads may share it. Each hold has a session to itself, so two
- * threads exclude each other as two machines do. Only {@link #reentrantLock} is reentrant.
+ * threads exclude each other as two machines do. Only a {@link DistributedLock} is reentrant.
  *
  * <p>An interrupt ends a wait at once. A call fails with the code unavailable if the cell opens no
  * session for 30 s.
@@ -30,6 +30,7 @@ public final class Client implements AutoCloseable {
   private final Cell cell;
   private final Pool pool;
   private final Scope scope = new Scope();
+  private final LocalLocks locksByName = new LocalLocks();
 
   private Client(Config config) {
     cell = new Cell(config, Log.toSystemLogger());
@@ -138,6 +139,27 @@ public final class Client implements AutoCloseable {
         .runAfter(start(name, options, FOR_EVER_MS, Runnable::run));
   }
 
+  /** Like {@link #getLock(String, LockOptions)}, with the default options. */
+  public DistributedLock getLock(String name) {
+    return getLock(name, LockOptions.defaults());
+  }
+
+  /**
+   * Returns this client's exclusive, reentrant lock for the name. A thread may lock it through one
+   * result and re-enter or unlock it through another. The options of the outermost hold apply.
+   *
+   * @throws IllegalArgumentException if the options are for a shared lock, a semaphore or several
+   *     names
+   */
+  public DistributedLock getLock(String name, LockOptions options) {
+    // A nested call ignores its options, so it could believe that it holds more than it does.
+    if (!options.isOneExclusiveLock()) {
+      throw new IllegalArgumentException("getLock locks one name exclusively;"
+          + " use reentrantLock for shared, withNames, withCapacity or withPermits");
+    }
+    return new DistributedLock(this, cell.log, name, options, locksByName);
+  }
+
   /** Returns a new reentrant, exclusive lock with the default options. */
   public DistributedLock reentrantLock(String name) {
     return reentrantLock(name, LockOptions.defaults());
@@ -148,8 +170,7 @@ public final class Client implements AutoCloseable {
    * options. It is reentrant per object, so keep the object and share it among your threads.
    */
   public DistributedLock reentrantLock(String name, LockOptions options) {
-    return new DistributedLock(this, cell.log, Objects.requireNonNull(name, "name"),
-        Objects.requireNonNull(options, "options"));
+    return new DistributedLock(this, cell.log, name, options, new LocalLocks());
   }
 
   /** Says who holds the lock, and how many wait. It needs no session, and gives the cell 30 s. */

@@ -1,6 +1,7 @@
 package holdfast;
 
 import java.io.UncheckedIOException;
+import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
@@ -9,12 +10,13 @@ import java.util.concurrent.locks.Lock;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * A lock of the cell as a {@link Lock}. {@link Client#reentrantLock} creates it.
+ * A lock of the cell as a reentrant {@link Lock} that one thread at a time owns.
  *
- * <p>It is owned by a thread, and reentrant per object: two objects for the same name exclude each
- * other as two processes do, even in one thread. One thread at a time owns an object, also if its
- * options are for a shared lock or a semaphore. Threads that share an object get the same memory
- * synchronization as from a {@link ReentrantLock}.
+ * <p>All objects that one client's {@link Client#getLock} returns for a name are the same lock.
+ * Each object from {@link Client#reentrantLock} is a separate one, which contends with other
+ * objects for the name as another process does, even in one thread. It has one owner at a time also
+ * if its options are for a shared lock or a semaphore. Threads that use the same lock get the
+ * memory synchronization of a {@link ReentrantLock}.
  *
  * <p>The methods of {@code Lock} can't throw {@link HoldfastException}, so they throw an {@link
  * UncheckedIOException} that has it as its cause. A call that fails doesn't count as a hold. After
@@ -26,20 +28,24 @@ public final class DistributedLock implements Lock {
   private final Log log;
   private final String name;
   private final LockOptions options;
-  // Its owner is the one thread that holds the cell's lock or waits for it.
-  private final ReentrantLock local = new ReentrantLock(true);
-  private Grant grant; // guarded by local
+  private final LocalLocks locals;
+
+  /** Competes with this process's other threads. Returns true if it has locked the mutex. */
+  private interface LockLocally<E extends Exception> {
+    boolean run(Lock mutex) throws E;
+  }
 
   /** Asks the cell for the lock. Gives null if it stays taken. */
   private interface Acquire<E extends Exception> {
     Grant run() throws E;
   }
 
-  DistributedLock(Client client, Log log, String name, LockOptions options) {
+  DistributedLock(Client client, Log log, String name, LockOptions options, LocalLocks locals) {
     this.client = client;
     this.log = log;
-    this.name = name;
-    this.options = options;
+    this.name = Objects.requireNonNull(name, "name");
+    this.options = Objects.requireNonNull(options, "options");
+    this.locals = locals;
   }
 
   /**
@@ -48,14 +54,18 @@ public final class DistributedLock implements Lock {
    */
   @Override
   public void lock() {
-    local.lock();
-    enter(() -> acquireUninterruptibly(Client.FOR_EVER_MS));
+    enter(mutex -> {
+      mutex.lock();
+      return true;
+    }, () -> acquireUninterruptibly(Client.FOR_EVER_MS));
   }
 
   @Override
   public void lockInterruptibly() throws InterruptedException {
-    local.lockInterruptibly();
-    enter(() -> acquire(Client.FOR_EVER_MS));
+    enter(mutex -> {
+      mutex.lockInterruptibly();
+      return true;
+    }, () -> acquire(Client.FOR_EVER_MS));
   }
 
   /**
@@ -64,11 +74,11 @@ public final class DistributedLock implements Lock {
    */
   @Override
   public boolean tryLock() {
-    return local.tryLock() && enter(() -> acquireUninterruptibly(0));
+    return enter(Lock::tryLock, () -> acquireUninterruptibly(0));
   }
 
   /**
-   * Waits for the lock for at most this time, which covers both this object's other threads and the
+   * Waits for the lock for at most this time, which covers both this lock's other threads and the
    * cell. The call can take longer by the time that the cell needs to respond. If the cell doesn't
    * respond, the call logs a warning and returns false 0.5 s after the timeout, and after 2 s at
    * the earliest. With a time of zero or less, it waits for the cell as {@link #tryLock()} does.
@@ -77,8 +87,8 @@ public final class DistributedLock implements Lock {
   public boolean tryLock(long time, TimeUnit unit) throws InterruptedException {
     long beganNs = System.nanoTime();
     long timeoutNs = unit.toNanos(time);
-    return local.tryLock(time, unit)
-        && enter(() -> timeoutNs <= 0 ? acquire(0) : acquireWithin(timeoutNs, beganNs));
+    return enter(mutex -> mutex.tryLock(time, unit),
+        () -> timeoutNs <= 0 ? acquire(0) : acquireWithin(timeoutNs, beganNs));
   }
 
   /**
@@ -91,19 +101,28 @@ public final class DistributedLock implements Lock {
    */
   @Override
   public void unlock() {
-    Grant held = grant();
+    LocalLocks.Entry local = requireOwned();
     try {
-      if (local.getHoldCount() == 1) {
-        grant = null;
-        CompletableFuture<Void> released = held.release();
+      if (local.mutex.getHoldCount() == 1) {
+        CompletableFuture<Void> released = local.grant.release();
+        local.grant = null;
         whenDone(released).acquireUninterruptibly();
         if (failureOf(released) instanceof LockLostException loss) {
           throw unchecked(loss);
         }
       }
     } finally {
-      local.unlock();
+      local.mutex.unlock();
+      locals.release(name);
     }
+  }
+
+  /**
+   * Returns true while this thread must still call {@link #unlock}, even if the lock was lost. To
+   * learn whether it may still write, call {@link Grant#held} on the {@link #grant}.
+   */
+  public boolean isHeldByCurrentThread() {
+    return locals.owned(name) != null;
   }
 
   /**
@@ -113,11 +132,7 @@ public final class DistributedLock implements Lock {
    * @throws IllegalMonitorStateException if this thread doesn't own the lock
    */
   public Grant grant() {
-    if (!local.isHeldByCurrentThread()) {
-      throw new IllegalMonitorStateException(
-          "this thread doesn't own the lock " + Json.write(name));
-    }
-    return grant;
+    return requireOwned().grant;
   }
 
   /** Always throws UnsupportedOperationException. */
@@ -126,20 +141,45 @@ public final class DistributedLock implements Lock {
     throw new UnsupportedOperationException("a DistributedLock has no conditions");
   }
 
-  /** The caller has just taken a hold of the local lock, which it keeps only if this succeeds. */
-  private <E extends Exception> boolean enter(Acquire<E> acquire) throws E {
+  private LocalLocks.Entry requireOwned() {
+    LocalLocks.Entry local = locals.owned(name);
+    if (local == null) {
+      throw new IllegalMonitorStateException(
+          "this thread doesn't own the lock " + Json.write(name));
+    }
+    return local;
+  }
+
+  /** Adds one hold. If it returns false or throws, it has changed nothing. */
+  private <E extends Exception> boolean enter(LockLocally<E> lockLocally, Acquire<E> acquire)
+      throws E {
+    LocalLocks.Entry local = locals.retain(name);
     boolean hasEntered = false;
     try {
-      if (local.getHoldCount() == 1) {
-        grant = acquire.run();
-      } else if (!grant.held()) {
-        throw unchecked(grant.whyNotHeld());
-      }
-      hasEntered = grant != null;
+      hasEntered = lockLocally.run(local.mutex) && obtainGrant(local, acquire);
       return hasEntered;
     } finally {
       if (!hasEntered) {
-        local.unlock();
+        locals.release(name);
+      }
+    }
+  }
+
+  /** The caller has just locked the mutex, and keeps that hold only if this succeeds. */
+  private static <E extends Exception> boolean obtainGrant(
+      LocalLocks.Entry local, Acquire<E> acquire) throws E {
+    boolean hasGrant = false;
+    try {
+      if (local.mutex.getHoldCount() == 1) {
+        local.grant = acquire.run();
+      } else if (!local.grant.held()) {
+        throw unchecked(local.grant.whyNotHeld());
+      }
+      hasGrant = local.grant != null;
+      return hasGrant;
+    } finally {
+      if (!hasGrant) {
+        local.mutex.unlock();
       }
     }
   }

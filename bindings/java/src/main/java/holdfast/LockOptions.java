@@ -81,8 +81,12 @@ public final class LockOptions {
     return terms;
   }
 
+  boolean isOneExclusiveLock() {
+    return mode.equals("exclusive") && names.isEmpty() && capacity == 0 && permits == 1;
+  }
+
   LockOptions forElection(String value) {
-    if (!mode.equals("exclusive") || !names.isEmpty() || capacity != 0 || permits != 1) {
+    if (!isOneExclusiveLock()) {
       throw new IllegalArgumentException("an election has one name and one leader:"
           + " shared, withNames, withCapacity and withPermits don't apply to campaign");
     }
