@@ -3,7 +3,6 @@
 usage: make_archive.py VERSION SYSROOT BUILD INSTALLED FOLDER
 """
 
-import re
 import shutil
 import sys
 from pathlib import Path
@@ -11,6 +10,7 @@ from pathlib import Path
 import checks
 import libraries
 import notices
+from manual_links import copy_linked_pages, unlink_sources
 
 # In the installation -> in the archive.
 CONTENTS = {path: path for path in (
@@ -20,35 +20,13 @@ CONTENTS = {path: path for path in (
 # In this directory -> in the archive. Meson's holdfast.pc demands the bundled libraries' packages.
 TEMPLATES = {"README.md.in": "README.md", "holdfast.pc.in": "lib/pkgconfig/holdfast.pc"}
 
-CODE_OR_LINK = re.compile(r"^ *```.*?^ *```|\[([^][]*)\]\((?![a-z]+:)([^)#\s]+)[^)\s]*\)",
-                          re.M | re.S)
-
-
-def unlink_sources(manual: Path) -> None:
-    """The pages also link to files that only the repository has. Those links become its paths."""
-    for page in manual.rglob("*.md"):
-        def text_for(link: re.Match[str], folder: Path = page.parent) -> str:
-            if not link[2] or (folder / link[2]).exists():
-                return link[0]
-            return f"{link[1]} (`{link[2].replace('../', '')}` in the sources)"
-
-        text = page.read_text(encoding="utf-8")
-        page.write_text(CODE_OR_LINK.sub(text_for, text), encoding="utf-8")
-
-
-def copy_top_pages(folder: Path) -> None:
-    """The manual links to them as ../NAME. In the archive, `docs` is named `manual`."""
-    for name in "CHANGELOG.md", "SECURITY.md":
-        text = (Path(__file__).parents[2] / name).read_text(encoding="utf-8")
-        (folder / name).write_text(text.replace("](docs/", "](manual/"), encoding="utf-8")
-
 
 def main(version: str, sysroot: Path, build: Path, installed: Path, folder: Path) -> None:
     checks.check_commands(build)
     for source, target in CONTENTS.items():
         shutil.copytree(installed / "usr" / source, folder / target, symlinks=True,
                         ignore=shutil.ignore_patterns("python"))  # its examples need a wheel
-    copy_top_pages(folder / "share/doc/holdfast")
+    copy_linked_pages(folder / "share/doc/holdfast")
     unlink_sources(folder / "share/doc/holdfast")
     shutil.copy(Path(__file__).with_name("setup.sh"), folder)
     for source, target in TEMPLATES.items():

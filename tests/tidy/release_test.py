@@ -1,8 +1,9 @@
-"""What goes with a release names the same versions, and the archive's manual has no dead link."""
+"""What goes with a release names the same versions, and the installed manual has no dead link."""
 
-import importlib
 import re
 import shutil
+import subprocess
+import sys
 
 from cell import ROOT
 
@@ -23,11 +24,15 @@ def test_the_changelog_has_each_version_with_its_commit():
     assert [f"{commit[:7]} {level}" for _, commit, level in rows[:-1]] == released
 
 
-def test_the_manual_of_the_archive_links_only_to_its_own_files(tmp_path, monkeypatch):
-    monkeypatch.syspath_prepend(ROOT / "packaging/portable")
-    manual = shutil.copytree(ROOT / "docs", tmp_path / "manual")
-    importlib.import_module("make_archive").unlink_sources(manual)
-    links = [page.parent / link for page in manual.rglob("*.md")
-             for link in re.findall(r"\]\(([\w/.-]+\.\w+)[#)]", page.read_text(encoding="utf-8"))]
-    assert len(links) > 200 and not [link for link in links if not link.exists()]
-    assert "(`ARCHITECTURE.md` in the sources)" in (manual / "glossary.md").read_text("utf-8")
+def test_the_installed_manual_links_only_to_installed_files(tmp_path):
+    shutil.copytree(ROOT / "docs", tmp_path / "manual")
+    subprocess.run([sys.executable, "-B", ROOT / "packaging/portable/manual_links.py", tmp_path],
+                   check=True)
+    pages = {page: page.read_text(encoding="utf-8") for page in tmp_path.rglob("*.md")}
+    targets = {(page.parent / link).resolve() for page, text in pages.items()
+               for link in re.findall(r"\]\(([\w/.-]+\.\w+)[#)]", text)}
+    assert not [target for target in targets if not target.exists()]
+    for name in "manual/troubles.md", "CHANGELOG.md", "bindings/go/README.md":
+        assert tmp_path / name in targets
+    assert "](../../manual/" in pages[tmp_path / "bindings/go/README.md"]
+    assert "(`man/holdfastd.8` in the sources)" in pages[tmp_path / "manual/troubles.md"]

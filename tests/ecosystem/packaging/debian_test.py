@@ -3,6 +3,7 @@
 import fnmatch
 import os
 import re
+import shutil
 
 import pytest
 
@@ -42,6 +43,20 @@ def test_the_version_is_the_same_everywhere():
     for name in ("docs/install.md", "docs/production.md", "docs/upgrade.md"):
         text = (ROOT / name).read_text(encoding="utf-8")
         assert set(re.findall(r"holdfast-(\d[\d.]*\d)", text)) == {version()}, name
+
+
+@pytest.mark.skipif(not shutil.which("dh_compress"), reason="needs debhelper")
+def test_the_packaged_manual_has_no_dead_link(tmp_path):
+    shutil.copytree(DEBIAN, tmp_path / "debian")
+    (tmp_path / "packaging").symlink_to(ROOT / "packaging")
+    installed = tmp_path / "debian/lockctl/usr/share/doc/holdfast"
+    shutil.copytree(ROOT / "docs", installed / "manual")
+    run("debian/rules", "execute_after_dh_install", "override_dh_compress", cwd=tmp_path,
+        env={**os.environ, "DH_OPTIONS": "-plockctl"})
+    targets = {page.parent / link for page in installed.rglob("*.md")
+               for link in re.findall(r"\]\(([\w/.-]+\.\w+)[#)]", page.read_text("utf-8"))}
+    assert installed / "manual/troubles.md" in targets
+    assert not [target for target in targets if not target.exists()]
 
 
 def test_every_installed_file_has_a_package(tmp_path):
