@@ -2,7 +2,7 @@
 
 The pages link to files of the repository, so that they work there too. This script follows those
 links, and makes a page of each file: of openapi.json the HTTP reference, of an example a listing.
-The tables of docs/README.md give the navigation.
+The lists of docs/README.md give the navigation.
 """
 
 import os
@@ -55,11 +55,10 @@ def target_of(source: str, link: str) -> str:
 
 
 def read_navigation() -> dict[str, dict[str, str]]:
-    """Heading -> source -> title, from the first column of each table of docs/README.md."""
+    """Heading -> source -> title, from the links under each heading of docs/README.md."""
     parts = (ROOT / "docs/README.md").read_text(encoding="utf-8").split("\n## ")[1:]
     return {part.partition("\n")[0]: {target_of("docs/README.md", link): title
-                                      for cell in re.findall(r"^\|[^|]*", part, re.M)
-                                      for title, link in re.findall(r"\[(.*?)\]\((.*?)\)", cell)}
+                                      for title, link in re.findall(r"\[(.*?)\]\((.*?)\)", part)}
             for part in parts}
 
 
