@@ -92,4 +92,4 @@ def test_the_commands_of_the_first_screen_exist():
 
 
 def test_it_is_short():
-    assert len((ROOT / "README.md").read_text(encoding="utf-8").split()) <= 1600
+    assert len((ROOT / "README.md").read_text(encoding="utf-8").split()) <= 1200
