@@ -10,7 +10,7 @@ import pages
 import postgres
 from postgres import sql, wait_blocked
 
-SCHEMA, WRITE = pages.blocks_of("docs/fences.md", "sql")
+SCHEMA, WRITE = pages.blocks_of("docs/fences.md", "postgresql")
 UNCOMMITTED = WRITE.removesuffix("COMMIT;\n")
 OK, STALE, RETRY = "", "LF001", "40001"
 server = postgres.server
