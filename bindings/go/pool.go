@@ -24,6 +24,10 @@ const (
 
 var header = http.Header{"Content-Type": {"application/json"}}
 
+// Renewals overlap, so a node may wait for a slow leader instead of responding with 503 after 3 s.
+var renewalHeader = http.Header{"Content-Type": {"application/json"},
+	"Holdfast-Timeout-Ms": {"30000"}}
+
 // pool makes single tries, and keeps their connections. The renewer has a pool to itself.
 type pool struct {
 	credentials *credentials
@@ -138,6 +142,9 @@ func (p *pool) exchange(ctx context.Context, t target, r request) (*http.Respons
 		return nil, nil, err
 	}
 	call.Host, call.Header = t.url.Host, header
+	if strings.HasSuffix(r.path, "/renew") {
+		call.Header = renewalHeader
+	}
 	response, err := conn.RoundTrip(call)
 	if err == nil {
 		text, err = io.ReadAll(io.LimitReader(response.Body, maxAnswerBytes))

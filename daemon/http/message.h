@@ -12,6 +12,7 @@ namespace holdfast::daemon::http {
 constexpr size_t kMaxHeadBytes = size_t{8} * 1024;  // the request line and all fields
 constexpr size_t kMaxBodyBytes = size_t{1024} * 1024;
 constexpr int64_t kRequestArrivalMs = 10'000;  // from a request's first byte to its last
+constexpr int64_t kMaxRenewalTimeoutMs = 30'000;
 constexpr int64_t kIdleConnectionMs = 120'000;
 
 struct Request {
@@ -25,6 +26,7 @@ struct Request {
   bool expects_continue = false;
   bool keeps_alive = false;
   std::string body;
+  std::optional<std::string> timeout_ms;  // the header Holdfast-Timeout-Ms
 
   bool operator==(const Request&) const = default;
 };

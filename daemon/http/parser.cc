@@ -123,7 +123,7 @@ class Parser::Beast final : public beast::http::basic_parser<true> {
     if (mark != target.npos) request.query = target.substr(mark + 1);
   }
 
-  void on_field_impl(Field field, Text, Text value, beast::error_code&) override {
+  void on_field_impl(Field field, Text name, Text value, beast::error_code&) override {
     if (has_head) return;  // of the trailer
     switch (field) {
       case Field::host:
@@ -141,7 +141,8 @@ class Parser::Beast final : public beast::http::basic_parser<true> {
         if (is_http11_ && beast::iequals(value, "chunked")) break;
         fail(Kind::kMalformed, "the only Transfer-Encoding is chunked, with HTTP/1.1");
         break;
-      default: break;
+      default:
+        if (beast::iequals(name, "Holdfast-Timeout-Ms")) request.timeout_ms = std::string(value);
     }
   }
 

@@ -195,7 +195,7 @@ kj::Promise<Outcome> post_renewals(Exchange& exchange) {
     sessions.must_be(fmt::format("a list of at most {} sessions", kMaxRenewedSessions));
   }
   exchange.expect_calls(ids.size());
-  return exchange.ask(Exchange::Whom::kLeader, 0,
+  return exchange.ask(Exchange::Whom::kLeader, renewal_wait_ms(exchange),
                       [&exchange, ids = std::move(ids)](wire::Cell::Client& cell) {
                         auto renewals = kj::heap<Renewals>(exchange, cell, ids);
                         auto outcome = renewals->run();

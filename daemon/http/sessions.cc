@@ -13,6 +13,7 @@
 #include "rpc/loop/boottime.h"
 #include "rpc/results/from_wire.h"
 #include "rpc/results/to_json.h"
+#include "rpc/typed_text.h"
 #include "rpc/wire/convert.h"
 
 namespace holdfast::daemon::http {
@@ -407,8 +408,9 @@ kj::Promise<Outcome> call_session(Exchange& exchange, const SessionId& session,
   if (auto refusal = change ? locks::validate(change->command) : Refusal())
     return Outcome(*refusal);
   if (batch == nullptr) exchange.make_urgent();  // each answer renews the session
+  const int64_t wait_ms = change ? change->wait_ms : renewal_wait_ms(exchange);
   const auto call = std::make_shared<SessionCall>(exchange, session, std::move(change), batch);
-  return exchange.ask(Exchange::Whom::kLeader, call->wait_ms(),
+  return exchange.ask(Exchange::Whom::kLeader, wait_ms,
                       [call](CellOfWay& cell) { return call->attempt(cell); });
 }
 
@@ -480,6 +482,15 @@ kj::Promise<LeaseResponse> read_own_lease(wire::Cell::Client& cell, const Sessio
   request.setStale(true);
   request.setLowPriority(!has_priority);
   return request.send();
+}
+
+int64_t renewal_wait_ms(const Exchange& exchange) {
+  const std::optional<std::string>& header = exchange.request().timeout_ms;
+  if (!header) return 0;
+  const std::optional<uint64_t> asked_ms = rpc::parse_positive(*header);
+  if (!asked_ms) throw BadQuery("the header Holdfast-Timeout-Ms must be a positive integer");
+  const auto timeout_ms = std::clamp<uint64_t>(*asked_ms, kRepeatForMs, kMaxRenewalTimeoutMs);
+  return static_cast<int64_t>(timeout_ms) - kRepeatForMs;
 }
 
 void write_renewal(rpc::JsonWriter& out, const SessionId& session, const LeaseInfo& lease) {

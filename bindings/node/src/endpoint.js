@@ -7,6 +7,9 @@ const { now } = require("./clock.js");
 const { captureContext } = require("./context.js");
 const { invalid } = require("./errors.js");
 
+const HEADERS = { "Content-Type": "application/json" };
+// Renewals overlap, so a node may wait for a slow leader instead of responding with 503 after 3 s.
+const RENEWAL_HEADERS = { ...HEADERS, "Holdfast-Timeout-Ms": "30000" };
 const DEFAULT_PORT = "7420";
 const ENDPOINT = /^(https?:\/\/)?(?:[^/]*@)?(\[.*?\]|[^:/;'"]+)(?::(\d+))?([/?#].*)?$/i;
 const RESOLVE_EVERY_MS = 2000;
@@ -103,7 +106,7 @@ class Endpoint {
       socketPath: this._socketPath,
       servername: isIP(this._host) ? "" : this._host,
       path: this._url.pathname.replace(/\/$/, "") + path,
-      headers: { Host: this._url.host, "Content-Type": "application/json" },
+      headers: { Host: this._url.host, ...(path.endsWith("/renew") ? RENEWAL_HEADERS : HEADERS) },
     };
   }
 

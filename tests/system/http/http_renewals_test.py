@@ -7,7 +7,7 @@ import pytest
 
 from cell import wait_for
 from cell_fixtures import cell_fixture
-from http_api import apis
+from http_api import JSON, apis
 from slow_disks import FOR_EVER, cell_with_disks, set_sync_ms
 
 cell = cell_fixture(scope="module", args=["--election", "3s"])
@@ -38,6 +38,14 @@ def test_each_result_is_what_the_session_gets_alone(api):
 def test_a_wrong_body_is_refused_as_a_whole(cell, body, words):
     answer = apis(cell)[0].send("POST", "/v1/renew", body)
     assert answer.code == (400, "invalidArgument") and words in answer.message
+
+
+@pytest.mark.parametrize("timeout_ms, status", [
+    ("1", 200), ("9" * 18, 200), ("0", 400), ("-1", 400), ("3s", 400), ("", 400)])
+def test_the_timeout_header_is_a_positive_integer(cell, timeout_ms, status):
+    answer = apis(cell)[1].send("POST", "/v1/renew", {"sessions": []},
+                                headers=JSON | {"holdfast-timeout-ms": timeout_ms})
+    assert answer.status == status
 
 
 def test_more_sessions_at_once_than_a_connection_may_have_calls(cell):

@@ -140,7 +140,7 @@ final class Endpoint {
     String url =
         origin(keepsName ? uri.getHost() : address) + uri.getRawPath() + request.pathAndQuery();
     return CompletableFuture.completedFuture(url).thenApply(text -> HttpRequest
-        .newBuilder(URI.create(text)).header("Content-Type", "application/json")
+        .newBuilder(URI.create(text)).headers(request.headers())
         .method(request.method, HttpRequest.BodyPublishers.ofString(request.text())).build());
   }
 

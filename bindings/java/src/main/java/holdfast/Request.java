@@ -49,6 +49,13 @@ final class Request {
     return method.equals("GET") && waitMs > 0 ? path + "&waitMs=" + waitMs : path;
   }
 
+  /** Renewals overlap, so a node may wait for a slow leader instead of giving up after 3 s. */
+  String[] headers() {
+    return path.endsWith("/renew")
+        ? new String[] {"Content-Type", "application/json", "Holdfast-Timeout-Ms", "30000"}
+        : new String[] {"Content-Type", "application/json"};
+  }
+
   String text() {
     return method.equals("POST") ? Json.write(body) : "";
   }
