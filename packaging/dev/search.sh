@@ -5,7 +5,7 @@ fuzz="$root/build/fuzz"    # the fuzz targets under libFuzzer, ASan and UBSan, b
 
 cmd_sim() {
   build_release tests/sim/holdfast_sim
-  export HOLDFAST_JOBS=${HOLDFAST_JOBS:-$("$root/packaging/jobs.sh" --per-cpu 1 450)}
+  export HOLDFAST_JOBS=${HOLDFAST_JOBS:-$(count_jobs --per-cpu 1 450)}
   # A run takes much memory anew, and in small pages a fifth of its time goes into that.
   MIMALLOC_LARGE_OS_PAGES=1 exec "$release/tests/sim/holdfast_sim" --kept "$root/tests/sim/kept" \
     --found "$root/tests/sim/mutants.found" "$@"
