@@ -61,6 +61,8 @@ type request struct {
 	leavesNoOrphan bool // all attempts are cancelled when the request returns
 }
 
+func (r request) opensSession() bool { return r.unused != nil }
+
 // isPoll is true for the requests of an observer or a queued acquire that wait for news.
 func (r request) isPoll() bool { return r.wait > 0 && r.session == "" }
 

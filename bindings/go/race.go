@@ -50,7 +50,7 @@ type outcome struct {
 // race returns the first answer, or fails when one of the two contexts ends.
 func (c *cell) race(ctx, other context.Context, asked request) (*answer, error) {
 	r := &race{request: asked, cell: c, over: make(chan struct{}), outcomes: make(chan outcome)}
-	r.mayBatch, r.mayUseHint = r.session != "", r.session != ""
+	r.mayBatch, r.mayUseHint = r.session != "", r.session != "" || r.opensSession()
 	defer close(r.over)
 	defer r.leaveOrphans()
 	defer r.setStarved(false)
@@ -101,7 +101,7 @@ func (r *race) takeChance() bool {
 // doubts is true if another address may not refuse. A hint must never make a call fail.
 func (r *race) doubts(t *raceTry, refusal *Error) bool {
 	return (refusal.Code == "unknownHost" || refusal.Code == "unauthenticated" ||
-		refusal.Code == "permissionDenied" && r.unused != nil) && (t.isHinted || r.takeChance())
+		refusal.Code == "permissionDenied" && r.opensSession()) && (t.isHinted || r.takeChance())
 }
 
 func (r *race) tryNext() {

@@ -131,7 +131,8 @@ class Race {
     const [router, previous] = [this._router, this._previous()];
     // A quick answer pays for the next waiter's retry.
     if (previous) this._waitMs = Math.min(this._waitMs, SHORT_WAIT_MS);
-    const attempt = this._request.change && !this._latest ? router.sendFirst(this._message())
+    const { change, unused: opensSession } = this._request;
+    const attempt = (change || opensSession) && !this._latest ? router.sendFirst(this._message())
       : router.connections.send(router.choose(previous && previous.target), this._message());
     attempt.isLongWait = this._waitMs > SHORT_WAIT_MS;
     this.follow(attempt, attempt.response);

@@ -73,7 +73,7 @@ class Router {
     return all[all[at] === avoided ? (at + 1) % all.length : at];
   }
 
-  /** Gives the target for the first attempt of an acquire or a release. */
+  /** Gives the target for the first attempt of an opening, an acquire or a release. */
   chooseFirst() {
     return this.hint.target() || this.choose();
   }

@@ -15,7 +15,7 @@ from cell import wait_for
 from cell_fixtures import cell_fixture
 from gateway import UNAVAILABLE, VERBS, Gateway, in_front_of
 from http_api import Api
-from locks_test import holders
+from locks_test import holders, leases_of
 
 stray = cell_fixture(nodes=1, scope="module")
 fragile_cell = cell_fixture(nodes=3, args=["--election", "1s"])
@@ -42,10 +42,11 @@ class Routes:
         kind = ("change" if step in VERBS else "read" if step.startswith("lock?")
                 else step if step in ("open", "renew", "cancel", "DELETE") else "check")
         self.log.append((kind, gateway, time.monotonic()))
+        if fault := self.faults.get((gateway, kind)):
+            return fault(forward)
         if kind in ("open", "renew", "read") and self.first not in (gateway, None):
             return UNAVAILABLE
-        fault = self.faults.get((gateway, kind))
-        return fault(forward) if fault else forward()
+        return forward()
 
     def start(self, *order, env=None):
         order = order or (self.follower, self.other, self.leader)
@@ -107,6 +108,41 @@ def test_changes_go_to_the_leader_and_renewals_stay_with_the_first_endpoint(rout
             wait_for(functools.partial(routes.arrivals, "renew", len(routes.log)), "a renewal")
         return set(routes.arrivals("renew", began)) == {order[0]}
     wait_for(renews_at_the_first, routes.__repr__, 60)
+
+
+def test_a_session_is_opened_at_the_leader_after_the_idle_one_is_closed(routes, api, name):
+    client = routes.start()
+    routes.await_hint()
+    routes.faults[routes.leader, "open"] = lambda forward: forward()
+
+    def bypasses_the_follower():
+        routes.await_hint()
+        client.hold(name, ttl=3000).release().reply()
+        wait_for(lambda: all(each["ttlMs"] != 3000 for each in leases_of(api, client)),
+                 "the idle session is closed", 60)
+        since = len(routes.log)
+        client.hold(name, ttl=3000).release().reply()
+        route = routes.arrivals("open", since) + routes.arrivals("change", since)
+        return route == [routes.leader] * 3 and routes.read() == [routes.first]
+    wait_for(bypasses_the_follower, routes.__repr__, 60)
+
+
+@pytest.mark.parametrize("fault", ["forbidden", "foreign", "overdue"])
+def test_a_bad_opening_at_the_leader_drops_the_hint_and_fails_no_call(routes, stray, name, fault):
+    client, ttls = routes.start(), itertools.count(TTL_MS + 1)
+    rule = {"forbidden": lambda _: (403, b'{"error":{"code":"permissionDenied","message":"no"}}'),
+            "foreign": lambda forward: forward(stray.endpoints)}.get(fault, routes.leader.hang)
+
+    def is_retried_at_the_follower():
+        routes.faults.clear()
+        routes.await_hint()
+        routes.faults = {(routes.leader, "open"): rule,
+                         (routes.leader, "check"): routes.leader.hang}
+        since = len(routes.log)
+        client.hold(name, ttl=next(ttls)).release().ok()
+        route = routes.arrivals("open", since) + routes.arrivals("change", since)
+        return route == [routes.leader] + [routes.follower] * 3
+    wait_for(is_retried_at_the_follower, routes.__repr__, 30)
 
 
 def test_the_address_that_a_node_names_matches_the_endpoint_of_the_leader(start, routes, name):

@@ -44,7 +44,7 @@ final class Race {
     scope.onEnd(() -> {
       timer.cancel(false);
       router.precedence.onFinished(request);
-      if (!result.isDone() && latest != null && latest.isUnderWay() && request.beginsChange) {
+      if (!result.isDone() && latest != null && latest.isUnderWay() && request.followsHint()) {
         router.hint.dropIfAt(latest.target);
       }
       // Else callers with short deadlines would all begin at the same silent node.
@@ -74,7 +74,7 @@ final class Race {
       return;
     }
     // A retry waits only briefly, because its answer pays for the next waiter's retry.
-    Try attempt = latest == null && request.beginsChange ? router.sendFirst(request)
+    Try attempt = latest == null && request.followsHint() ? router.sendFirst(request)
         : router.connections.send(
             router.choose(previous()), isRetry ? request.withShortWait() : request);
     latest = attempt;
@@ -133,7 +133,7 @@ final class Race {
   }
 
   private void leave(Try attempt) {
-    if (request.unused != null) {
+    if (request.opensSession()) {
       router.keepOrphan(attempt); // so that its lease can be closed
     } else if (result.isDone() && !attempt.request.isLongWait()) {
       router.keepOrphan(attempt); // so that its connection returns to the pool
@@ -156,10 +156,9 @@ final class Race {
     }
     if (flaw != null) {
       onFailure(attempt, new Answer.Unusable(flaw));
-    } else if (attempt.isHinted
-        && HoldfastException.hasCode(answer.error(), "unknownHost", "unauthenticated")) {
+    } else if (attempt.isHinted && doubts(answer.error())) {
       onFailure(attempt, answer.error()); // the preferred target may still accept this client
-    } else if (doubts(answer.error())) {
+    } else if (doubts(answer.error()) && takeChance()) {
       router.connections.closeIdle();
       onFailure(attempt, answer.error());
     } else if (!result.isDone()) {
@@ -175,8 +174,7 @@ final class Race {
 
   private boolean doubts(HoldfastException refusal) {
     return refusal != null && refusal.code.matches(
-        "unknownHost|unauthenticated" + (request.unused != null ? "|permissionDenied" : ""))
-        && takeChance();
+        "unknownHost|unauthenticated" + (request.opensSession() ? "|permissionDenied" : ""));
   }
 
   private void onFailure(Try attempt, Throwable error) {

@@ -82,6 +82,14 @@ final class Request {
     return body.containsKey("waitMs") && !beginsChange;
   }
 
+  boolean opensSession() {
+    return unused != null;
+  }
+
+  boolean followsHint() {
+    return beginsChange || opensSession();
+  }
+
   boolean isLongWait() {
     return waitMs > Pace.SHORT_WAIT_MS;
   }

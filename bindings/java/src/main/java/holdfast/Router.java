@@ -78,13 +78,17 @@ final class Router {
     return all.get((movesOn ? at + 1 : at) % all.size());
   }
 
-  /** Sends the first attempt of a change: to the leader if that is known, and maybe in a batch. */
+  /** Sends a first attempt: to the leader if that is known, and for a change maybe in a batch. */
   Try sendFirst(Request request) {
     Target usual = choose(null);
     Target leader = hint.target();
     var attempt = new Try(leader == null ? usual : leader, request);
     attempt.isHinted = !attempt.target.equals(usual);
-    batcher.send(attempt);
+    if (request.beginsChange) {
+      batcher.send(attempt);
+    } else {
+      connections.send(attempt);
+    }
     return attempt;
   }
 
