@@ -76,8 +76,8 @@ func (a *answer) deadline() time.Duration {
 	return a.sent + time.Duration(a.ValidForMs)*time.Millisecond
 }
 
-func (a *answer) cellID() string {
-	id, _, _ := strings.Cut(a.Session, "-")
+func cellOfSession(session string) string {
+	id, _, _ := strings.Cut(session, "-")
 	return id
 }
 

@@ -52,6 +52,8 @@ type request struct {
 	givesUp      bool                // when every address refuses TLS
 	// Only for a request that opens a session. It gets the answers that don't count.
 	unused func(*answer)
+	// If it is set and the caller has given up, it gets the first successful answer instead.
+	late func(*answer)
 	// Only for the first request of an acquire or a release. Its first attempt may be sent to the
 	// leader, and may be part of a batch.
 	session string

@@ -8,8 +8,15 @@ import (
 	"time"
 )
 
-// An idle session is kept for its TTL, and at most for so long.
-const longestIdle = 30 * time.Second
+const (
+	// An idle session is kept for its TTL, and at most for so long.
+	longestIdle = 30 * time.Second
+	// The same for one whose caller has given up. Without it, a deadline that leaves no time for an
+	// opening would make every later call time out too.
+	longestSpare = 5 * time.Second
+	// Meanwhile the session's renewals may keep a grant that nobody saw.
+	withdrawWithin = 5 * time.Second
+)
 
 // Client takes locks from one cell. All goroutines may share it. Each hold has a session to itself,
 // so two goroutines exclude each other as two machines do.
@@ -141,8 +148,12 @@ func (c *Client) attempt(ctx context.Context, o *options, wait bool) (*Grant, er
 	}
 	granted, err := s.acquire(ctx, o.body(wait))
 	if hasCode(err, "wouldBlock") || hasCode(err, "lockDelay") {
-		c.keepIdle(s)
+		c.keepIdle(s, longestIdle)
 		return nil, because(ErrLocked, err)
+	}
+	if err != nil && ctx.Err() != nil && s.lease.err() == nil {
+		go c.recycle(s)
+		return nil, err
 	}
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
@@ -171,7 +182,7 @@ func (c *Client) session(ctx context.Context, t terms) (*Session, error) {
 		c.discard(s, false) // a ban of the replaced certificate would end it
 	}
 	c.mutex.Unlock()
-	l, err := openLease(ctx, c.cell, t, true)
+	l, err := openLease(ctx, c.cell, t, c.adopt)
 	if err != nil {
 		return nil, err
 	}
@@ -179,8 +190,39 @@ func (c *Client) session(ctx context.Context, t terms) (*Session, error) {
 	return newSession(l), nil
 }
 
+// adopt keeps the lease of an abandoned opening once its cell is confirmed.
+func (c *Client) adopt(l *lease) {
+	if !c.enter() {
+		l.closeUnused()
+		return
+	}
+	go func() {
+		switch err := l.confirmCell(c.ctx); {
+		case err == nil:
+			c.keepIdle(newSession(l), longestSpare)
+		case c.ctx.Err() != nil:
+			c.discard(newSession(l), false)
+		default:
+			l.closeUnused()
+			c.pending.Done()
+		}
+	}()
+}
+
+// recycle keeps the session of an abandoned acquire once that is withdrawn. The cancel has a higher
+// seq, so the cell rejects any copy of the acquire that arrives later.
+func (c *Client) recycle(s *Session) {
+	ctx, cancel := context.WithTimeout(c.ctx, shorter(s.lease.ttl, withdrawWithin))
+	defer cancel()
+	if s.withdraw(ctx) == nil {
+		c.keepIdle(s, longestSpare)
+	} else {
+		c.discard(s, true)
+	}
+}
+
 // keepIdle takes a session that surely holds nothing and waits for nothing.
-func (c *Client) keepIdle(s *Session) {
+func (c *Client) keepIdle(s *Session, longest time.Duration) {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
 	t := s.lease.terms
@@ -189,7 +231,7 @@ func (c *Client) keepIdle(s *Session) {
 		return
 	}
 	c.idle[t] = append(c.idle[t], s)
-	s.idle = time.AfterFunc(shorter(t.ttl, longestIdle), func() {
+	s.idle = time.AfterFunc(shorter(t.ttl, longest), func() {
 		c.mutex.Lock()
 		defer c.mutex.Unlock()
 		for i, each := range c.idle[t] {

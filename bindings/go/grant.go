@@ -127,7 +127,7 @@ func (g *Grant) sendRelease() error {
 			return nil
 		}
 	} else if err = s.release(ctx, g.holds); err == nil {
-		c.keepIdle(s)
+		c.keepIdle(s, longestIdle)
 		return nil
 	}
 	c.discard(s, false)

@@ -45,29 +45,51 @@ type lease struct {
 
 func sessionPath(id string) string { return "/v1/sessions/" + id }
 
-func openLease(ctx context.Context, c *cell, t terms, forOneHold bool) (*lease, error) {
+// openLease opens a lease for one hold if adopt is set. If the caller gives up, adopt gets the lease
+// that was opened nevertheless, whose cell is not confirmed yet.
+func openLease(ctx context.Context, c *cell, t terms, adopt func(*lease)) (*lease, error) {
 	files := c.pool.credentials.current()
-	got, err := c.askOrGiveUp(ctx, request{
+	start := func(got *answer) *lease {
+		l := &lease{terms: t, cell: c, id: got.Session, files: files, forOneHold: adopt != nil,
+			tokens: map[uint64]bool{}}
+		l.ctx, l.cancel = context.WithCancel(c.ctx)
+		l.extend(got)
+		c.renewer.add(l)
+		return l
+	}
+	r := request{
 		method: http.MethodPost, path: "/v1/sessions", ttl: t.ttl,
 		body: fields{
 			"ttlMs": t.ttl.Milliseconds(), "minHoldMs": t.minHold.Milliseconds(), "owner": c.owner},
 		check:  func(got *answer) error { return checkOpening(c, got) },
-		unused: func(got *answer) { deleteUnused(c, got, t.ttl) },
-	})
+		unused: func(got *answer) { deleteUnused(c, got.Session, t.ttl) },
+	}
+	if adopt != nil {
+		r.late = func(got *answer) { adopt(start(got)) }
+	}
+	got, err := c.askOrGiveUp(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	l := &lease{terms: t, cell: c, id: got.Session, files: files, forOneHold: forOneHold,
-		tokens: map[uint64]bool{}}
-	l.ctx, l.cancel = context.WithCancel(c.ctx)
-	l.extend(got)
-	c.renewer.add(l)
-	if err := c.confirm(ctx, got.cellID()); err != nil {
-		l.end(ErrClosed)
-		go deleteUnused(c, got, t.ttl)
-		return nil, err
+	l := start(got)
+	if err = l.confirmCell(ctx); err == nil {
+		return l, nil
 	}
-	return l, nil
+	if adopt != nil && ctx.Err() != nil {
+		adopt(l)
+	} else {
+		l.closeUnused()
+	}
+	return nil, err
+}
+
+func (l *lease) confirmCell(ctx context.Context) error {
+	return l.cell.confirm(ctx, cellOfSession(l.id))
+}
+
+func (l *lease) closeUnused() {
+	l.end(ErrClosed)
+	go deleteUnused(l.cell, l.id, l.ttl)
 }
 
 func checkOpening(c *cell, got *answer) error {
@@ -77,18 +99,18 @@ func checkOpening(c *cell, got *answer) error {
 	if now() >= got.deadline() {
 		return errors.New("the answer took longer than the TTL allows")
 	}
-	return c.checkID(got.cellID())
+	return c.checkID(cellOfSession(got.Session))
 }
 
 // deleteUnused tries only briefly. The lease is empty, and would expire by itself.
-func deleteUnused(c *cell, opened *answer, ttl time.Duration) {
-	if opened.Session == "" || c.checkID(opened.cellID()) != nil {
+func deleteUnused(c *cell, session string, ttl time.Duration) {
+	if session == "" || c.checkID(cellOfSession(session)) != nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, closeWithin)
 	defer cancel()
 	_, _ = c.askInTurn(ctx,
-		request{method: http.MethodDelete, path: sessionPath(opened.Session), ttl: ttl})
+		request{method: http.MethodDelete, path: sessionPath(session), ttl: ttl})
 }
 
 // err is nil while the lease is certain.

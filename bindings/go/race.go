@@ -29,6 +29,8 @@ type race struct {
 	mayBatch, mayUseHint bool // for the next attempt
 	isInFlight           bool // the batcher counts the first attempt
 	isStarved            bool
+
+	awaitsLateAnswer atomic.Bool
 }
 
 type raceTry struct {
@@ -83,6 +85,7 @@ func (c *cell) race(ctx, other context.Context, asked request) (*answer, error) 
 			}
 		}
 	}
+	r.awaitsLateAnswer.Store(r.late != nil)
 	if r.current != nil {
 		r.noteAbandoned(r.current)
 	}
@@ -199,6 +202,10 @@ func (r *race) deliver(got outcome) {
 	case r.outcomes <- got:
 		counts = got.err == nil
 	case <-r.over:
+		if got.err == nil && got.answer.Error == nil && r.awaitsLateAnswer.Swap(false) {
+			r.late(got.answer)
+			return
+		}
 	}
 	if !counts && got.answer != nil && r.unused != nil {
 		r.unused(got.answer)
@@ -277,7 +284,7 @@ func (r *race) refusedEverywhere() (refusal error) {
 }
 
 // leaveOrphans lets short tries finish. A hang-up would cost the next request a handshake, and the
-// lease of an opening must be closed.
+// lease of an opening must be kept or closed.
 func (r *race) leaveOrphans() {
 	for _, t := range r.tries {
 		if t.wait > shortWait || r.leavesNoOrphan {

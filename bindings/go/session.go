@@ -36,7 +36,7 @@ func Open(nodes []string, ttl time.Duration) (*Session, error) {
 	if err != nil {
 		return nil, err
 	}
-	l, err := openLease(context.Background(), c, t, false)
+	l, err := openLease(context.Background(), c, t, nil)
 	if err != nil {
 		c.close()
 		return nil, err

@@ -143,14 +143,15 @@ class Client {
           if (scope.aborted) session.lease.tokens.clear(); // the program never sees this grant
           scope.throwIfAborted();
           if (holds) return new Grant(this._pool, session, holds, maxHoldMs);
-          this._pool.discard(session);
+          this._pool.recycle(session);
           return null;
         } catch (error) {
           if (hasCode(error, "wouldBlock", "lockDelay")) {
             this._pool.keepIdle(session);
             return null;
           }
-          this._pool.discard(session);
+          if (scope.aborted) this._pool.recycle(session);
+          else this._pool.discard(session);
           if (wasQueued && now() >= until && hasCode(error, "unavailable")) return null;
           // A waiter that lost its session queues again.
           if (!hasCode(error, "leaseLost")) throw error;

@@ -14,8 +14,8 @@ const { beatMs } = require("./pace.js");
  * @typedef {{ttlMs: number, minHoldMs: number}} Terms What a lease is opened with.
  */
 
-/** @param {Answer} opened */
-const cellIdOf = (opened) => String(opened.session).split("-")[0];
+/** @param {string | undefined} session */
+const cellIdOf = (session) => String(session).split("-")[0];
 
 /**
  * @param {Cell} cell
@@ -26,7 +26,7 @@ function checkOpening(cell, answer) {
   if (now() >= answer.sent + answer.validForMs) {
     return new Error("the answer took longer than the TTL allows");
   }
-  return cell.checkId(cellIdOf(answer));
+  return cell.checkId(cellIdOf(answer.session));
 }
 
 /**
@@ -38,12 +38,12 @@ const checkRenewal = ({ error }) => (hasCode(error, "leaseNotFound") ? undefined
 /**
  * Tries only briefly. The lease is empty, and would expire by itself.
  * @param {Cell} cell
- * @param {Answer} opened
+ * @param {string | undefined} session
  * @param {number} ttlMs
  */
-function deleteUnused(cell, opened, ttlMs) {
-  if (!opened.session || cell.checkId(cellIdOf(opened))) return;
-  const request = { method: "DELETE", path: `/v1/sessions/${opened.session}`, ttlMs };
+function deleteUnused(cell, session, ttlMs) {
+  if (!session || cell.checkId(cellIdOf(session))) return;
+  const request = { method: "DELETE", path: `/v1/sessions/${session}`, ttlMs };
   const limit = cell.within(CLOSE_WITHIN_MS);
   cell.inBackground(() => scoped([cell.signal], (signal) => cell.askInTurn(request, signal), limit)
     .catch(() => {}));
@@ -54,14 +54,20 @@ class Lease {
    * @param {Cell} cell
    * @param {Terms} terms
    * @param {Scope} signal
-   * @param {boolean} forOneHold then the lease ends when one of its locks is taken away
+   * @param {(lease: Lease) => void} [adopt] only for a lease for one hold. If the caller gives up,
+   *   it gets the lease that was opened nevertheless, whose cell is not confirmed yet.
    */
-  static async open(cell, terms, signal, forOneHold) {
+  static async open(cell, terms, signal, adopt) {
     const { ttlMs } = terms;
     // The cell checks the rest. The TTL paces the tries, so it must be sane before the first.
     if (!Number.isInteger(ttlMs) || ttlMs < 500 || ttlMs > 86400000) {
       throw invalid(`ttlMs is ${ttlMs}, and must be a whole number from 500 to 86400000`);
     }
+    const start = (/** @type {Answer} */ answer) => {
+      const started = new Lease(cell, terms, answer, !!adopt);
+      cell.renew(started);
+      return started;
+    };
     const opened = await scoped([signal], (patient) => cell.askInTurn({
       method: "POST",
       path: "/v1/sessions",
@@ -69,16 +75,16 @@ class Lease {
       ttlMs,
       failsOnTls: true,
       check: (answer) => checkOpening(cell, answer),
-      unused: (answer) => deleteUnused(cell, answer, ttlMs),
+      unused: (answer) => deleteUnused(cell, answer.session, ttlMs),
+      late: adopt && ((answer) => adopt(start(answer))),
     }, patient), cell.within(OPEN_WITHIN_MS));
     if (opened.error) throw opened.error;
-    const lease = new Lease(cell, terms, opened, forOneHold);
-    cell.renew(lease);
+    const lease = start(opened);
     try {
-      await cell.confirm(cellIdOf(opened), signal);
+      await lease.confirmCell(signal);
     } catch (error) {
-      lease.end(closed());
-      deleteUnused(cell, opened, ttlMs);
+      if (adopt && signal.aborted) adopt(lease);
+      else lease.closeUnused();
       throw error;
     }
     return lease;
@@ -88,7 +94,7 @@ class Lease {
    * @param {Cell} cell
    * @param {Terms} terms
    * @param {Answer} opened
-   * @param {boolean} forOneHold
+   * @param {boolean} forOneHold then the lease ends when one of its locks is taken away
    */
   constructor(cell, terms, opened, forOneHold) {
     this.cell = cell;
@@ -116,6 +122,16 @@ class Lease {
     /** @type {Error | undefined} of the last of them that has failed */
     this.failure = undefined;
     this._extend(opened);
+  }
+
+  /** @param {Scope} signal */
+  confirmCell(signal) {
+    return this.cell.confirm(cellIdOf(this.id), signal);
+  }
+
+  closeUnused() {
+    this.end(closed());
+    deleteUnused(this.cell, this.id, this.terms.ttlMs);
   }
 
   isAlive(at = now()) {

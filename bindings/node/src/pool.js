@@ -9,6 +9,11 @@ const { Lease } = require("./lease.js");
 
 // An idle session is kept for its TTL, and at most for so long.
 const LONGEST_IDLE_MS = 30000;
+// The same for one whose caller has given up. Without it, a deadline that leaves no time for an
+// opening would make every later call time out too.
+const LONGEST_SPARE_MS = 5000;
+// Meanwhile the session's renewals may keep a grant that nobody saw.
+const WITHDRAW_WITHIN_MS = 5000;
 
 class Pool {
   /** @param {import("./cell.js").Cell} cell */
@@ -22,6 +27,7 @@ class Pool {
     this._byAge = [];
     /** @type {Set<Promise<unknown>>} */
     this._deletions = new Set();
+    this._isClosed = false;
   }
 
   /**
@@ -39,7 +45,8 @@ class Pool {
       if (this._open.get(session) === files) return session;
       this.discard(session); // a ban of the replaced certificate would end it
     }
-    const session = new Changes(await Lease.open(this._cell, terms, signal, true));
+    const adopt = (/** @type {Lease} */ lease) => this._adopt(lease, files);
+    const session = new Changes(await Lease.open(this._cell, terms, signal, adopt));
     this._open.set(session, files);
     return session;
   }
@@ -48,13 +55,29 @@ class Pool {
    * Takes a session that surely holds nothing and waits for nothing.
    * @param {Changes} session
    */
-  keepIdle(session) {
+  keepIdle(session, longestMs = LONGEST_IDLE_MS) {
     if (!this._open.has(session)) return;
-    const idleMs = Math.min(session.lease.terms.ttlMs, LONGEST_IDLE_MS);
+    const idleMs = Math.min(session.lease.terms.ttlMs, longestMs);
     const timer = this._cell.inBackground(() => setTimeout(() => this.discard(session), idleMs));
     timer.unref();
     this._idle.set(session, timer);
     this._byAge.push(session);
+  }
+
+  /**
+   * Keeps the session of an abandoned acquire once that is withdrawn. The cancel has a higher seq,
+   * so the cell rejects any copy of the acquire that arrives later.
+   * @param {Changes} session
+   */
+  recycle(session) {
+    if (this._isClosed) {
+      this.discard(session);
+      return;
+    }
+    const limit = this._cell.within(WITHDRAW_WITHIN_MS);
+    this._cell.inBackground(() =>
+      scoped([session.lease.signal], (signal) => session.withdraw(signal), limit)
+        .then(() => this.keepIdle(session, LONGEST_SPARE_MS), () => this.discard(session)));
   }
 
   /**
@@ -80,11 +103,28 @@ class Pool {
   }
 
   async close() {
+    this._isClosed = true;
     for (const session of this._open.keys()) this.discard(session);
     const impatience = setTimeout(() => this._cell.close(), CLOSE_WITHIN_MS);
     while (this._deletions.size > 0) await Promise.all(this._deletions);
     clearTimeout(impatience);
     this._cell.close();
+  }
+
+  /**
+   * Keeps the lease of an abandoned opening once its cell is confirmed.
+   * @param {Lease} lease
+   * @param {object | undefined} files
+   */
+  _adopt(lease, files) {
+    if (this._isClosed) return lease.closeUnused();
+    const session = new Changes(lease);
+    this._open.set(session, files);
+    this._cell.inBackground(() => lease.confirmCell(lease.signal).then(
+      () => this.keepIdle(session, LONGEST_SPARE_MS),
+      () => {
+        if (this._open.delete(session)) lease.closeUnused();
+      }));
   }
 }
 

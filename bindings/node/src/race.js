@@ -34,6 +34,8 @@ const TLS_REFUSAL = /^ERR_(SSL|TLS)_|CERT|SIGNATURE|^EPROTO$/;
  * @property {(answer: Answer) => Error | undefined} [check] an answer that fails it counts as none
  * @property {(answer: Answer) => void} [unused] only for a request that opens a session. It gets
  *   the answers that don't count.
+ * @property {(answer: Answer) => void} [late] if the caller has given up, it gets the first
+ *   successful answer instead
  */
 
 /** @param {Request} request */
@@ -62,6 +64,7 @@ class Race {
     this._pauses = 0;
     this._doubted = 0;
     this._isOver = false;
+    this._awaitsLateAnswer = false;
     /** @type {ReturnType<typeof setTimeout> | undefined} */
     this._timer = undefined;
   }
@@ -75,6 +78,7 @@ class Race {
       const isLate = now() > sent + this._waitMs + SHORTEST_PATIENCE_MS;
       if (isHinted || (isLate && this._router.answeredAt <= sent)) this._reportOverdue();
       if (this._request.isElectionRead) for (const attempt of this._underWay) attempt.hangUp();
+      this._awaitsLateAnswer = true;
       this._end();
       this._reject(signal.reason);
     });
@@ -212,8 +216,12 @@ class Race {
    * @param {Answer} answer
    */
   _onAnswer(attempt, answer) {
-    const { check, unused } = this._request;
+    const { check, unused, late } = this._request;
     const flaw = check && check(answer);
+    if (late && this._awaitsLateAnswer && !flaw && !answer.error) {
+      this._awaitsLateAnswer = false;
+      return late(answer);
+    }
     if ((flaw || this._isOver) && unused) unused(answer);
     if (flaw instanceof BadAnswer) throw flaw;
     if (flaw) throw new BadAnswer(flaw.message, { cause: flaw });

@@ -26,7 +26,7 @@ class Session {
     const cell = new Cell(readConfig({ endpoints: nodes, logger: () => {} }));
     const terms = { ttlMs: numberIn(ttlMs), minHoldMs: 0 };
     try {
-      return new Session(await Lease.open(cell, terms, cell.signal, false));
+      return new Session(await Lease.open(cell, terms, cell.signal));
     } catch (error) {
       cell.close();
       throw error;

@@ -100,7 +100,8 @@ def test_a_machine_that_slept_knows_at_once(start, gateway, api, name, tmp_path)
 def test_cancelling_at_every_step_returns_at_once_and_leaves_nothing(
         start, gateway, api, name, min_hold):
     client = start(gateway.address)
-    for stuck, is_forwarded in itertools.product(("open", "acquire"), (False, True)):
+    rounds = itertools.product(("open", "acquire"), (False, True))
+    for ttl, (stuck, is_forwarded) in enumerate(rounds, 600_000):  # so that they share no session
         arrived, let_through = threading.Event(), threading.Event()
 
         def rule(step, forward, stuck=stuck, is_forwarded=is_forwarded, arrived=arrived,
@@ -112,13 +113,14 @@ def test_cancelling_at_every_step_returns_at_once_and_leaves_nothing(
                 let_through.wait(120)
             return answer or forward()
         gateway.rule = rule
-        call = client.lock(name, ttl=600_000, min_hold=min_hold)
+        call = client.lock(name, ttl=ttl, min_hold=min_hold)
         assert arrived.wait(60)
         call.cancel()
         assert call.reply().kind == "cancelled"  # while no answer at all comes through
         let_through.set()
-        wait_for(lambda: not leases_of(api, client) and not holders(api, name),
-                 lambda: (stuck, is_forwarded, leases_of(api, client)), 60)
+        wait_for(lambda: not holders(api, name), (stuck, is_forwarded), 60)
+    wait_for(lambda: not leases_of(api, client) and not holders(api, name),
+             lambda: leases_of(api, client), 20)  # an ordinary idle session would stay for 30 s
 
 
 def test_lost_answers_take_effect_once(start, gateway, api, name):

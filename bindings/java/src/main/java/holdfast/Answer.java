@@ -121,7 +121,11 @@ record Answer(Map<?, ?> fields, long sentMs, String origin, boolean isHinted) {
   }
 
   String cellId() {
-    return text("session").split("-")[0];
+    return cellOfSession(text("session"));
+  }
+
+  static String cellOfSession(String session) {
+    return session.split("-")[0];
   }
 
   String text(String name) {

@@ -281,7 +281,7 @@ public final class Client implements AutoCloseable {
     return pool.take(options.terms(), call).thenCompose(session -> session.acquire(wish, call)
         .thenApply(holds -> {
           if (holds.isEmpty()) {
-            pool.discard(session);
+            pool.recycle(session);
             return null;
           }
           return new Grant(pool, session, holds, options.maxHoldMs());
@@ -291,7 +291,11 @@ public final class Client implements AutoCloseable {
             pool.keepIdle(session);
             return completedFuture(null);
           }
-          pool.discard(session);
+          if (call.reason() != null && scope.reason() == null) {
+            pool.recycle(session);
+          } else {
+            pool.discard(session);
+          }
           if (wish.wasQueued && Clock.nowMs() >= wish.untilMs && hasCode(error, "unavailable")) {
             return completedFuture(null);
           }

@@ -29,7 +29,7 @@ public final class Holdfast implements AutoCloseable {
   public Holdfast(List<String> nodes, Duration ttl) throws Refused, InterruptedException {
     var terms = new Lease.Terms(ttl.toMillis(), 0);
     var cell = new Cell(Config.fromEnvironment().withEndpoints(nodes), new Log(null));
-    var opening = Loop.start(() -> Lease.open(cell, terms, cell.scope, false));
+    var opening = Loop.start(() -> Lease.open(cell, terms, cell.scope, null));
     try {
       lease = await(opening);
     } catch (Refused | InterruptedException error) {

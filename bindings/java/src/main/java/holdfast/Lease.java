@@ -6,6 +6,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Consumer;
 
 /** A lease, and the time until which its holds are certain. The Renewer keeps it alive. */
 final class Lease {
@@ -62,29 +63,52 @@ final class Lease {
     extend(opened);
   }
 
-  /** A lease that is for one hold ends when one of its locks is taken away. */
-  static CompletableFuture<Lease> open(Cell cell, Terms terms, Scope caller, boolean forOneHold) {
+  /**
+   * Unless adopt is null, the lease is for one hold, and ends when one of its locks is taken away.
+   * If the caller gives up, adopt gets the lease that was opened nevertheless, whose cell is not
+   * confirmed yet.
+   */
+  static CompletableFuture<Lease> open(
+      Cell cell, Terms terms, Scope caller, Consumer<Lease> adopt) {
     var body = Map.of(
         "ttlMs", terms.ttlMs(), "minHoldMs", terms.minHoldMs(), "owner", ThisProcess.OWNER);
     var request = new Request("POST", "/v1/sessions", body, terms.ttlMs());
     request.check = Lease::checkOpening;
     request.checkCell = cell::checkId;
     request.failsOnTls = true;
-    request.unused = answer -> deleteUnused(cell, answer, terms);
+    request.unused = answer -> deleteUnused(cell, answer.text("session"), terms);
+    if (adopt != null) {
+      request.late = answer -> adopt.accept(start(cell, terms, answer, true));
+    }
     return cell.within(Cell.OPEN_WITHIN_MS, caller).run(scope -> cell.askInTurn(request, scope))
         .thenCompose(opened -> {
           if (opened.error() != null) {
             return CompletableFuture.failedFuture(opened.error());
           }
-          var lease = new Lease(cell, terms, opened, forOneHold);
-          cell.renewer.add(lease);
-          return cell.confirm(opened.cellId(), caller).whenComplete((done, error) -> {
-            if (error != null) {
-              lease.scope.end(error);
-              deleteUnused(cell, opened, terms);
+          Lease lease = start(cell, terms, opened, adopt != null);
+          return lease.confirmCell(caller).whenComplete((done, error) -> {
+            if (error != null && adopt != null && caller.reason() != null) {
+              adopt.accept(lease);
+            } else if (error != null) {
+              lease.closeUnused();
             }
           }).thenApply(done -> lease);
         });
+  }
+
+  private static Lease start(Cell cell, Terms terms, Answer opened, boolean forOneHold) {
+    var lease = new Lease(cell, terms, opened, forOneHold);
+    cell.renewer.add(lease);
+    return lease;
+  }
+
+  CompletableFuture<Void> confirmCell(Scope caller) {
+    return cell.confirm(Answer.cellOfSession(id), caller);
+  }
+
+  void closeUnused() {
+    scope.end(HoldfastException.closed());
+    deleteUnused(cell, id, terms);
   }
 
   /** Any thread may ask. False is final. */
@@ -197,9 +221,9 @@ final class Lease {
   }
 
   /** Tries only briefly. The lease is empty, and would expire by itself. */
-  private static void deleteUnused(Cell cell, Answer opened, Terms terms) {
-    if (opened.error() == null && cell.checkId(opened.cellId()) == null) {
-      String path = "/v1/sessions/" + opened.text("session");
+  private static void deleteUnused(Cell cell, String session, Terms terms) {
+    if (!session.isEmpty() && cell.checkId(Answer.cellOfSession(session)) == null) {
+      String path = "/v1/sessions/" + session;
       var request = new Request("DELETE", path, Map.of(), terms.ttlMs());
       cell.within(Cell.CLOSE_WITHIN_MS, cell.scope).run(scope -> cell.askInTurn(request, scope));
     }

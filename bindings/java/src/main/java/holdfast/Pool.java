@@ -13,12 +13,18 @@ import java.util.concurrent.Future;
 final class Pool {
   // An idle session is kept for its TTL, and at most for so long.
   private static final long LONGEST_IDLE_MS = 30_000;
+  // The same for one whose caller has given up. Without it, a deadline that leaves no time for an
+  // opening would make every later call time out too.
+  private static final long LONGEST_SPARE_MS = 5000;
+  // Meanwhile the session's renewals may keep a grant that nobody saw.
+  private static final long WITHDRAW_WITHIN_MS = 5000;
 
   private final Cell cell;
   private final Map<Session, Object> open = new HashMap<>(); // each with its first TLS context
   private final Map<Session, Future<?>> idle = new HashMap<>();
   private final ArrayDeque<Session> byAge = new ArrayDeque<>(); // so that those of a burst end
   private final Set<CompletableFuture<?>> deletions = new HashSet<>();
+  private boolean isClosed;
 
   Pool(Cell cell) {
     this.cell = cell;
@@ -40,17 +46,53 @@ final class Pool {
         discard(session); // a ban of the replaced certificate would end it
       }
     }
-    return Lease.open(cell, terms, scope, true).thenApply(lease -> {
+    return Lease.open(cell, terms, scope, lease -> adopt(lease, files)).thenApply(lease -> {
       var session = new Session(lease);
       open.put(session, files);
       return session;
     });
   }
 
+  /** Keeps the lease of an abandoned opening once its cell is confirmed. */
+  private void adopt(Lease lease, Object files) {
+    if (isClosed) {
+      lease.closeUnused();
+      return;
+    }
+    var session = new Session(lease);
+    open.put(session, files);
+    lease.confirmCell(lease.scope).whenComplete((done, error) -> {
+      if (error == null) {
+        keepIdle(session, LONGEST_SPARE_MS);
+      } else if (open.keySet().remove(session)) {
+        lease.closeUnused();
+      }
+    });
+  }
+
+  /**
+   * Keeps the session of an abandoned acquire once that is withdrawn. The cancel has a higher seq,
+   * so the cell rejects any copy of the acquire that arrives later.
+   */
+  void recycle(Session session) {
+    cell.within(WITHDRAW_WITHIN_MS, session.lease.scope).run(session::withdraw)
+        .whenComplete((done, error) -> {
+          if (error == null) {
+            keepIdle(session, LONGEST_SPARE_MS);
+          } else {
+            discard(session);
+          }
+        });
+  }
+
   /** Takes a session that surely holds nothing and waits for nothing. */
   void keepIdle(Session session) {
+    keepIdle(session, LONGEST_IDLE_MS);
+  }
+
+  private void keepIdle(Session session, long longestMs) {
     if (open.containsKey(session)) {
-      long idleMs = Math.min(session.lease.terms.ttlMs(), LONGEST_IDLE_MS);
+      long idleMs = Math.min(session.lease.terms.ttlMs(), longestMs);
       idle.put(session, Loop.after(idleMs, () -> discard(session)));
       byAge.add(session);
     }
@@ -78,6 +120,7 @@ final class Pool {
   }
 
   CompletableFuture<Void> close() {
+    isClosed = true;
     List.copyOf(open.keySet()).forEach(this::discard);
     var all = CompletableFuture.allOf(deletions.toArray(new CompletableFuture<?>[0]));
     return cell.within(Cell.CLOSE_WITHIN_MS, cell.scope).run(scope -> scope.bound(all))

@@ -31,6 +31,7 @@ final class Race {
   private Try latest;
   private int pauses;
   private int doubted;
+  private boolean awaitsLateAnswer;
   private Future<?> timer = CompletableFuture.completedFuture(null);
 
   Race(Router router, Request request) {
@@ -52,6 +53,7 @@ final class Race {
           && Clock.nowMs() > latest.sentMs + latest.request.waitMs + SHORTEST_PATIENCE_MS) {
         reportOverdue();
       }
+      awaitsLateAnswer = !result.isDone() && request.late != null;
       underWay.forEach(this::leave);
       result.completeExceptionally(scope.reason());
     });
@@ -134,7 +136,7 @@ final class Race {
 
   private void leave(Try attempt) {
     if (request.opensSession()) {
-      router.keepOrphan(attempt); // so that its lease can be closed
+      router.keepOrphan(attempt); // so that its lease can be kept or closed
     } else if (result.isDone() && !attempt.request.isLongWait()) {
       router.keepOrphan(attempt); // so that its connection returns to the pool
       attempt.scope.endAfter(LINGER_MS, () -> Try.HUNG_UP);
@@ -151,6 +153,11 @@ final class Race {
 
   private void onAnswer(Try attempt, Answer answer) {
     String flaw = request.check.apply(answer);
+    if (awaitsLateAnswer && flaw == null && answer.error() == null) {
+      awaitsLateAnswer = false;
+      request.late.accept(answer);
+      return;
+    }
     if ((flaw != null || result.isDone()) && request.unused != null) {
       request.unused.accept(answer);
     }

@@ -36,6 +36,9 @@ final class Request {
   /** Only for a request that opens a session. It gets the answers that don't count. */
   Consumer<Answer> unused;
 
+  /** If it is set and the caller has given up, it gets the first successful answer instead. */
+  Consumer<Answer> late;
+
   Request(String method, String path, Map<String, ?> body, long ttlMs) {
     this.method = method;
     this.path = path;

@@ -1,0 +1,173 @@
+"""What becomes of a session whose caller gives up while it is being opened, or during its acquire.
+
+A client keeps such a session only briefly, so a test of its reuse waits for one undisturbed round.
+"""
+
+import itertools
+import json
+import threading
+
+import pytest
+
+from cell import wait_for
+from cell_fixtures import cell_fixture
+from gateway import UNAVAILABLE, Gateway
+from http_api import Api
+from locks_test import holders, leases_of
+
+stray = cell_fixture(nodes=1, scope="module")
+TTLS_MS = itertools.count(600_000)  # rounds with different TTLs share no session
+STATUS = "status?stale=true"
+
+
+@pytest.fixture(name="gateway")
+def fixture_gateway(api, stack):
+    return stack.enter_context(Gateway(api.address))
+
+
+class Stall:
+    """Holds up the requests of one step until resume(), either before or after the node."""
+
+    def __init__(self, gateway, step, is_forwarded=True):
+        self.arrivals, self.responses = [], []
+        self._step, self._is_forwarded, self._resumed = step, is_forwarded, threading.Event()
+        gateway.rule = self._rule
+
+    def _rule(self, step, forward):
+        if step != self._step:
+            return forward()
+        response = forward() if self._is_forwarded else None
+        self.arrivals.append(response)
+        self._resumed.wait(120)
+        response = response or forward()
+        self.responses.append(response)
+        return response
+
+    def cancel(self, call, attempts=1):
+        """Returns whether the call was still waiting."""
+        wait_for(lambda: len(self.arrivals) >= attempts, f"{self._step} arrives", 60)
+        call.cancel()
+        return call.reply().kind == "cancelled"
+
+    def resume(self):
+        self._resumed.set()
+        wait_for(lambda: self.responses, "the node responds", 60)
+
+
+def hold_without_opening(client, gateway, name, ttl):
+    """Returns a grant in a session that the client has kept, or None."""
+    gateway.rule = lambda step, forward: UNAVAILABLE if step == "open" else forward()
+    for _ in range(20):
+        since, call = len(gateway.steps), client.lock(name, ttl=ttl)
+        wait_for(lambda call=call, since=since: call.is_over or "open" in gateway.steps[since:],
+                 "a grant or an opening", 60)
+        call.cancel()
+        if call.reply().kind == "ok":
+            return call
+    return None
+
+
+def test_the_session_of_an_acquire_that_timed_out_is_reused(start, gateway, api, name):
+    client = start(gateway.address)
+    api.open().hold(name)
+
+    def is_reused():
+        gateway.rule, ttl = lambda step, forward: forward(), next(TTLS_MS)
+        client.hold(name + "2", ttl=ttl).release().ok()
+        assert client.lock(name, ttl=ttl, timeout=300).reply().kind != "ok"
+        return hold_without_opening(client, gateway, name + "2", ttl)
+    wait_for(is_reused, "the session is reused", 20)
+    api.wait_waiters(name, 0)
+
+
+@pytest.mark.parametrize("is_granted", [False, True])
+def test_a_reused_session_gets_no_lock_from_its_cancelled_acquire(
+        start, gateway, api, name, is_granted):
+    client = start(gateway.address)
+
+    def is_reused():
+        stall, ttl = Stall(gateway, "acquire", is_granted), next(TTLS_MS)
+        assert stall.cancel(client.lock(name, also=name + "2", ttl=ttl))
+        wait_for(lambda: not holders(api, name), "an unseen grant is released", 60)
+        cancelled = [each for each in gateway.changes if each.verb == "acquire"][-1]
+        grant = hold_without_opening(client, gateway, name + "3", ttl)
+        stall.resume()
+        return grant and (grant, cancelled)
+    grant, cancelled = wait_for(is_reused, "the session is reused", 20)
+    path = f"/v1/sessions/{cancelled.session}"
+    assert api.send("POST", path + "/acquire", cancelled.body).status == 409
+    holds = api.send("POST", path + "/renew", {}).ok()["holds"]
+    assert [each["token"] for each in holds] == [grant.token] and grant.held()
+
+
+@pytest.mark.parametrize("step", ["cancel", "release"])
+def test_a_session_is_deleted_if_its_withdrawal_is_rejected(start, gateway, api, name, step):
+    client, stall = start(gateway.address), Stall(gateway, "acquire")
+    stalling, rejection = gateway.rule, {"error": {"code": "permissionDenied", "message": "no"}}
+    gateway.rule = lambda each, forward: (
+        (403, json.dumps(rejection).encode()) if each == step else stalling(each, forward))
+    assert stall.cancel(client.lock(name, ttl=600_000))
+    wait_for(lambda: step in gateway.steps, "the client withdraws", 60)
+    assert not hold_without_opening(client, gateway, name + "2", 600_000)
+    wait_for(lambda: not holders(api, name), "the lock is free", 60)
+
+
+@pytest.mark.parametrize("closes", [False, True])
+def test_a_session_is_deleted_if_its_withdrawal_gets_no_response(start, gateway, api, name, closes):
+    api.open().hold(name)
+    client, stall = start(gateway.address), Stall(gateway, "cancel", is_forwarded=False)
+    call = client.lock(name, ttl=600_000)
+    api.wait_waiters(name)
+    call.cancel()
+    wait_for(lambda: stall.arrivals, "the client withdraws", 60)
+    assert not hold_without_opening(client, gateway, name + "2", 600_000)
+    if closes:
+        client.call("close").ok()
+    wait_for(lambda: not leases_of(api, client), "the session is deleted", 60)
+
+
+def test_an_abandoned_opening_is_used_and_its_duplicate_is_not(start, gateway, api, name):
+    client = start(gateway.address)
+
+    def is_used():
+        stall, ttl = Stall(gateway, "open"), next(TTLS_MS)
+        assert stall.cancel(client.lock(name, ttl=ttl), attempts=2)
+        stall.resume()
+        return hold_without_opening(client, gateway, name, ttl) and ttl
+    ttl = wait_for(is_used, "the session is used", 20)
+    assert not hold_without_opening(client, gateway, name + "2", ttl)
+    wait_for(lambda: len(leases_of(api, client)) == 1, "the duplicate is deleted", 60)
+
+
+def test_an_abandoned_opening_is_not_used_if_the_endpoints_show_two_cells(
+        start, gateway, stray, stack, name):
+    stray.wait_leader(timeout=60)
+    other = stack.enter_context(Gateway(stray.endpoints))
+    other.rule = lambda step, forward: forward() if step == STATUS else UNAVAILABLE
+    client, stall = start(f"{gateway.address},{other.address}"), Stall(gateway, "open")
+    assert stall.cancel(client.lock(name, ttl=600_000))
+    stall.resume()
+    wait_for(lambda: STATUS in other.steps, "the client checks the cell", 60)
+    assert not hold_without_opening(client, gateway, name, 600_000)
+    wait_for(lambda: not leases_of(Api(gateway.node), client), "the session is deleted", 60)
+
+
+def test_close_deletes_a_session_whose_cell_is_not_confirmed_yet(start, gateway, api, stack, name):
+    other = stack.enter_context(Gateway(api.address))
+    client, stall = start(f"{gateway.address},{other.address}"), Stall(other, STATUS)
+    gateway.rule = other.rule
+    stall.cancel(client.lock(name, ttl=600_000))
+    client.call("close").ok()
+    duplicates = (gateway.steps + other.steps).count("open") - 1
+    assert len(leases_of(api, client)) <= duplicates
+
+
+def test_an_abandoned_opening_delays_neither_close_nor_exit(start, gateway, language, name):
+    client = start(gateway.address)
+    assert Stall(gateway, "open", is_forwarded=False).cancel(client.lock(name, ttl=600_000))
+    assert client.call("close").reply(timeout=9).kind == "ok"  # it would give the cell 10 s
+    if language == "node":  # the others never wait for background work
+        client = start(gateway.address)
+        assert Stall(gateway, "open", is_forwarded=False).cancel(client.lock(name, ttl=600_000))
+        client.process.stdin.close()
+        assert client.process.wait(25) == 0  # the attempt lasts for 30 s
