@@ -33,6 +33,9 @@ STEPS = {"run": ("lockctl run x -- true; etcdctl lock x true", 7),
          "go": ("Go: a pair", 4),
          "node": ("Node: a pair", 4),
          "java": ("Java: a pair", 4),
+         "go-occasional": ("Go: a pair after a pause longer than the TTL", 6),
+         "node-occasional": ("Node: a pair after a pause longer than the TTL", 6),
+         "java-occasional": ("Java: a pair after a pause longer than the TTL", 6),
          "http": ("HTTP: open, acquire, close", 6),
          "http-pair": ("HTTP: a pair through the leader", 4),
          "http-follower": ("HTTP: a pair through a follower", 6)}
@@ -129,8 +132,8 @@ def measure_distance(directory: pathlib.Path, against: pathlib.Path | None, outp
         print(f"[{number}/{len(columns)}] {column.title}", file=sys.stderr)
         trips[column.title] = count_trips(column, directory)
     own_trips = [trips[column.title] for column in columns if column.build == own]
-    is_met = {step: all(round(each[step]) <= aim
-                        for each in (own_trips if step in HTTP_CLIENTS else own_trips[:1]))
+    is_met = {step: all(round(each[step]) <= aim for each in
+                        (own_trips if step.split("-")[0] in HTTP_CLIENTS else own_trips[:1]))
               for step, (_, aim) in STEPS.items()}
     if output == "json":
         print(json.dumps({"trips": trips, "met": is_met, "versions": versions}, indent=2))

@@ -23,6 +23,7 @@ from languages import SteppedClient, warm_up
 
 SAMPLES = 3
 WARM_UP_S = 3  # when the latency jumps, a client may stop using the leader for a second
+PAUSE_S = 11  # the clients close an idle session after its TTL of 10 s
 Steps = dict[str, Callable[[], object]]
 
 
@@ -114,6 +115,16 @@ def seconds_of(step: Callable[[], object]) -> float:
     return time.monotonic() - began
 
 
+def occasional_pairs(clients: dict[str, SteppedClient]) -> dict[str, float]:
+    """The seconds of a pair that must open a session. The clients share each pause."""
+    samples = []
+    for _ in range(SAMPLES):
+        time.sleep(PAUSE_S)
+        samples.append({name: seconds_of(client.pair) for name, client in clients.items()})
+    return {f"{name}-occasional": statistics.median(each[name] for each in samples)
+            for name in clients}
+
+
 def main(service: str, lockctl: str, commands: str, *addresses: str) -> None:
     steps = etcd_steps(*addresses) if service == "etcd" else holdfast_steps(lockctl, *addresses)
     clients = {name: SteppedClient(command) for name, command in json.loads(commands).items()}
@@ -121,8 +132,11 @@ def main(service: str, lockctl: str, commands: str, *addresses: str) -> None:
     for _ in sys.stdin:
         if clients:
             warm_up(list(clients.values()), WARM_UP_S)
-        print(json.dumps({name: statistics.median(seconds_of(step) for _ in range(SAMPLES))
-                          for name, step in steps.items()}), flush=True)
+        seconds = {name: statistics.median(seconds_of(step) for _ in range(SAMPLES))
+                   for name, step in steps.items()}
+        if clients:
+            seconds |= occasional_pairs(clients)
+        print(json.dumps(seconds), flush=True)
 
 
 if __name__ == "__main__":
