@@ -165,7 +165,7 @@ func (r *race) newTry() *raceTry {
 	}
 	if r.mayUseHint {
 		if leader, most := r.cell.hint.current(); leader != (target{}) && leader != t.target {
-			t.target, t.isHinted, patience = leader, true, shorter(patience, most)
+			t.target, t.isHinted, patience = leader, true, hintedPatience(patience, most)
 		}
 	}
 	if !t.isHinted { // after a hinted attempt, the race begins as it would without a hint

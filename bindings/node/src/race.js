@@ -144,7 +144,7 @@ class Race {
 
   /** @param {Try} attempt the one that follows `_latest` */
   _patienceMs({ isHinted }) {
-    if (isHinted) return Math.min(this._beatMs, this._router.hint.patienceMs);
+    if (isHinted) return this._router.hint.patienceMs(this._beatMs);
     return this._previous() ? jitter(this._beatMs) : this._beatMs;
   }
 

@@ -145,6 +145,22 @@ def test_a_bad_opening_at_the_leader_drops_the_hint_and_fails_no_call(routes, st
     wait_for(is_retried_at_the_follower, routes.__repr__, 30)
 
 
+def test_a_short_ttl_leaves_a_distant_leader_time_to_commit(routes, name):
+    """Other attempts are overdue after 50 ms."""
+    client, ttls = routes.start(), itertools.count(1000)
+    routes.faults[routes.leader, "open"] = routes.leader.hang
+
+    def seconds_until_retry():
+        routes.await_hint()
+        since, began = len(routes.log), time.monotonic()
+        call = client.lock(name + "/2", ttl=next(ttls))
+        wait_for(lambda: routes.follower in routes.arrivals("open", since), "a retry", 60)
+        call.cancel()
+        openings = [(at, when) for kind, at, when in routes.log[since:] if kind == "open"]
+        return openings[0][0] is routes.leader and openings[1][1] - began
+    assert wait_for(seconds_until_retry, "an opening is hinted", 60) > 0.24
+
+
 def test_the_address_that_a_node_names_matches_the_endpoint_of_the_leader(start, routes, name):
     """Here the header is the node's own, and the client reaches the leader directly."""
     follower, leader = routes.follower, routes.leader.node
