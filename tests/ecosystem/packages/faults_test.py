@@ -57,6 +57,7 @@ def test_a_holder_outlasts_slow_answers_and_refusals_that_are_not_its_cells(
 
 def test_a_late_answer_counts_from_its_sending_and_revives_nothing(start, gateway, name):
     client = start(gateway.address)
+    client.call("describe", name=name).ok()  # a cold JVM could use up most of the TTL below
     let_through = threading.Event()
     arrivals = []
 
