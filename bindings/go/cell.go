@@ -178,7 +178,6 @@ func (c *cell) noteAnswer(t target, hasRenewed bool) {
 func (c *cell) noteOverdue(p *pool, t target, sent time.Duration) {
 	c.budget.noteOverdue(sent)
 	p.noteOverdue(sent)
-	c.hint.drop(t)
 	c.moveOnFrom(t, sent)
 }
 

@@ -13,16 +13,7 @@ const (
 	hintPatience      = 250 * time.Millisecond
 	firstCheckPause   = time.Second
 	longestCheckPause = 30 * time.Second
-	// At the pace of a short TTL, every commit of a distant leader would drop the hint.
-	shortestHintedBeat = 500 * time.Millisecond
 )
-
-func hintedPatience(usual, most time.Duration) time.Duration {
-	if usual < shortestHintedBeat {
-		usual = shortestHintedBeat
-	}
-	return shorter(usual, most)
-}
 
 // leaderHint knows which of the client's targets is the leader, so that the first attempt of a
 // change needn't pass through a follower. It is separate from the preferred target, which routes

@@ -16,6 +16,16 @@ const (
 // beat is the time after which a try is overdue.
 func beat(ttl time.Duration) time.Duration { return shorter(ttl/20, time.Second) }
 
+// firstBeat is the beat of a race's first attempt. At the pace of a short TTL, every commit of a
+// distant cell would be overdue, which drops the leader hint and the idle connections.
+func firstBeat(ttl time.Duration) time.Duration {
+	const shortest = 500 * time.Millisecond
+	if beat(ttl) < shortest {
+		return shortest
+	}
+	return beat(ttl)
+}
+
 // jitter keeps tries from falling into step with a balancer's round robin.
 func jitter(most time.Duration) time.Duration {
 	random := new(maphash.Hash).Sum64() // Go 1.19's math/rand is the same in every process

@@ -159,13 +159,13 @@ func (r *race) setStarved(isStarved bool) {
 // newTry chooses the target of the next attempt, and the time when it is overdue.
 func (r *race) newTry() *raceTry {
 	t := &raceTry{target: r.cell.choose(r.last), sent: now(), wait: r.wait, isFirst: r.mayBatch}
-	patience := beat(r.ttl)
+	patience := firstBeat(r.ttl)
 	if r.count > 0 {
-		t.wait, patience = shorter(r.wait, shortWait), jitter(patience)
+		t.wait, patience = shorter(r.wait, shortWait), jitter(beat(r.ttl))
 	}
 	if r.mayUseHint {
 		if leader, most := r.cell.hint.current(); leader != (target{}) && leader != t.target {
-			t.target, t.isHinted, patience = leader, true, hintedPatience(patience, most)
+			t.target, t.isHinted, patience = leader, true, shorter(patience, most)
 		}
 	}
 	if !t.isHinted { // after a hinted attempt, the race begins as it would without a hint
@@ -232,19 +232,17 @@ func (r *race) noteAnswer(got outcome) {
 }
 
 func (r *race) noteOverdue(t *raceTry) {
-	if c := r.cell; t.isHinted {
-		c.hint.drop(t.target)
-	} else {
+	c := r.cell
+	c.hint.drop(t.target)
+	if !t.isHinted {
 		c.noteOverdue(&c.pool, t.target, t.sent)
 	}
 }
 
 // noteAbandoned keeps calls with short deadlines from all failing at the same unresponsive node.
 func (r *race) noteAbandoned(t *raceTry) {
-	if c := r.cell; t.isHinted {
-		c.hint.drop(t.target)
-	} else if now() > t.sent+t.wait+shortestSilence && c.budget.noteOverdue(t.sent) {
-		c.noteOverdue(&c.pool, t.target, t.sent)
+	if t.isHinted || now() > t.sent+t.wait+shortestSilence && r.cell.budget.noteOverdue(t.sent) {
+		r.noteOverdue(t)
 	}
 }
 

@@ -9,8 +9,6 @@ const { STATUS, WITHIN_MS, statusIn } = require("./survey.js");
 
 // A follower notices a frozen leader after about 650 ms, and a hint must not delay the failover.
 const PATIENCE_MS = 250;
-// At the pace of a short TTL, every commit of a distant leader would drop the hint.
-const SHORTEST_BEAT_MS = 500;
 const FIRST_PAUSE_MS = 1000;
 const LONGEST_PAUSE_MS = 30000;
 
@@ -34,7 +32,8 @@ class LeaderHint {
   constructor(router) {
     /** The ID of the client's cell. There is no hint until that is established. */
     this.cell = "";
-    this._checkTookMs = 0;
+    /** How long the hinted target may take to respond, in addition to a request's own wait. */
+    this.patienceMs = PATIENCE_MS;
     this._router = router;
     this._isEnabled = areOfOneKind(router.endpoints);
     this._inBackground = captureContext();
@@ -51,14 +50,6 @@ class LeaderHint {
     const target = this._leader && this._leader.target;
     if (target && !target.endpoint.targets().includes(target)) this.drop(target); // DNS has changed
     return this._leader && target;
-  }
-
-  /**
-   * How long the hinted target may take to respond, in addition to a request's own wait.
-   * @param {number} usualMs
-   */
-  patienceMs(usualMs) {
-    return Math.min(Math.max(usualMs, SHORTEST_BEAT_MS), PATIENCE_MS + this._checkTookMs);
   }
 
   /**
@@ -108,7 +99,7 @@ class LeaderHint {
     this._failed = { address, count: isVerified ? 0 : failures + 1 };
     if (isVerified) {
       this._leader = { address, target };
-      this._checkTookMs = now() - began;
+      this.patienceMs = PATIENCE_MS + now() - began;
     } else {
       this._pausedAt = now();
     }

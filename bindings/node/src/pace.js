@@ -16,6 +16,13 @@ const RETRY_EVERY_MS = 100;
 const beatMs = (ttlMs) => Math.min(ttlMs / 20, 1000);
 
 /**
+ * The beat of a race's first attempt. At the pace of a short TTL, every commit of a distant cell
+ * would be overdue, which drops the leader hint and the idle connections.
+ * @param {number} ttlMs
+ */
+const firstBeatMs = (ttlMs) => Math.max(beatMs(ttlMs), 500);
+
+/**
  * At a fixed beat, a round-robin balancer may give every try to the same silent node.
  * @param {number} ms
  */
@@ -53,4 +60,4 @@ class RetryBudget {
   }
 }
 
-module.exports = { RetryBudget, SHORT_WAIT_MS, beatMs, jitter, pauseMs };
+module.exports = { RetryBudget, SHORT_WAIT_MS, beatMs, firstBeatMs, jitter, pauseMs };

@@ -7,7 +7,7 @@ const { BadAnswer, cellIdIn, readAnswer } = require("./answer.js");
 const { now } = require("./clock.js");
 const { HungUp, lacksDescriptors } = require("./connections.js");
 const { hasCode, unavailable } = require("./errors.js");
-const { SHORT_WAIT_MS, beatMs, jitter, pauseMs } = require("./pace.js");
+const { SHORT_WAIT_MS, beatMs, firstBeatMs, jitter, pauseMs } = require("./pace.js");
 const { ANONYMOUS_REFUSALS } = require("./router.js");
 const { STATUS, WITHIN_MS, statusIn } = require("./survey.js");
 
@@ -144,8 +144,9 @@ class Race {
 
   /** @param {Try} attempt the one that follows `_latest` */
   _patienceMs({ isHinted }) {
-    if (isHinted) return this._router.hint.patienceMs(this._beatMs);
-    return this._previous() ? jitter(this._beatMs) : this._beatMs;
+    const firstMs = firstBeatMs(this._request.ttlMs);
+    if (isHinted) return Math.min(firstMs, this._router.hint.patienceMs);
+    return this._previous() ? jitter(this._beatMs) : firstMs;
   }
 
   _message() {
@@ -167,6 +168,7 @@ class Race {
   _reportOverdue() {
     const attempt = this._latest;
     if (attempt && this._underWay.has(attempt) && !attempt.hasMissed) {
+      this._router.hint.drop(attempt.target);
       this._router.onOverdue(attempt, this._router.connections);
     }
   }

@@ -144,7 +144,6 @@ class Router {
    * @param {Connections} connections its pool
    */
   onOverdue(attempt, connections) {
-    this.hint.drop(attempt.target);
     if (!attempt.isHinted) {
       // A firewall that has forgotten this connection has forgotten the idle ones too.
       if (connections.respondedAt <= attempt.sent) connections.closeIdle();

@@ -146,7 +146,7 @@ def test_a_bad_opening_at_the_leader_drops_the_hint_and_fails_no_call(routes, st
 
 
 def test_a_short_ttl_leaves_a_distant_leader_time_to_commit(routes, name):
-    """Other attempts are overdue after 50 ms."""
+    """Retries are overdue after 50 ms."""
     client, ttls = routes.start(), itertools.count(1000)
     routes.faults[routes.leader, "open"] = routes.leader.hang
 
@@ -159,6 +159,25 @@ def test_a_short_ttl_leaves_a_distant_leader_time_to_commit(routes, name):
         openings = [(at, when) for kind, at, when in routes.log[since:] if kind == "open"]
         return openings[0][0] is routes.leader and openings[1][1] - began
     assert wait_for(seconds_until_retry, "an opening is hinted", 60) > 0.24
+
+
+def test_an_overdue_renewal_at_the_leader_keeps_the_hint(routes, name):
+    client, names = routes.start(), (f"{name}/{i}" for i in itertools.count())
+
+    def keeps_the_hint():
+        routes.faults.clear()
+        client.hold(next(names), ttl=4000)
+        routes.await_hint()
+        since = len(routes.log)
+
+        def refuse_until_the_leader_was_tried(forward):
+            return forward() if routes.leader in routes.arrivals("renew", since) else UNAVAILABLE
+        routes.faults.update({(routes.leader, "check"): lambda _: UNAVAILABLE,  # a drop is final
+                              (routes.leader, "renew"): routes.leader.hang,
+                              (routes.follower, "renew"): refuse_until_the_leader_was_tried})
+        wait_for(lambda: routes.leader in routes.arrivals("renew", since)[:-1], "a retry", 60)
+        return routes.read() == [routes.follower] and routes.pair() == [routes.leader] * 2
+    wait_for(keeps_the_hint, "the hint survives", 60)
 
 
 def test_the_address_that_a_node_names_matches_the_endpoint_of_the_leader(start, routes, name):

@@ -12,8 +12,6 @@ import java.util.function.Supplier;
 final class LeaderHint {
   // A follower notices a frozen leader after about 650 ms, and the client must not be slower.
   private static final long PATIENCE_MS = 250;
-  // At the pace of a short TTL, every commit of a distant leader would drop the hint.
-  private static final long SHORTEST_BEAT_MS = 500;
   private static final long FIRST_PAUSE_MS = 1000;
   private static final long LONGEST_PAUSE_MS = 30_000;
 
@@ -43,7 +41,7 @@ final class LeaderHint {
 
   /** How long an attempt at the leader may take, apart from its wait, before it is overdue. */
   long patienceMs(long usualMs) {
-    return Math.min(Math.max(usualMs, SHORTEST_BEAT_MS), PATIENCE_MS + checkTookMs);
+    return Math.min(usualMs, PATIENCE_MS + checkTookMs);
   }
 
   void onResponse(Target from, Transport.Response response) {

@@ -16,6 +16,14 @@ final class Pace {
     return Math.min(ttlMs / 20, 1000);
   }
 
+  /**
+   * The beat of a race's first attempt. At the pace of a short TTL, every commit of a distant cell
+   * would be overdue, which drops the leader hint and the idle connections.
+   */
+  static long firstBeatMs(long ttlMs) {
+    return Math.max(beatMs(ttlMs), 500);
+  }
+
   /** A fixed beat can fall into step with a round robin, and always meet its silent node. */
   static long jitter(long ms) {
     return ThreadLocalRandom.current().nextLong(ms / 2, ms + 1);

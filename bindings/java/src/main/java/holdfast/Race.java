@@ -81,8 +81,9 @@ final class Race {
             router.choose(previous()), isRetry ? request.withShortWait() : request);
     latest = attempt;
     underWay.add(attempt);
-    long patienceMs = attempt.isHinted ? router.hint.patienceMs(beatMs) : beatMs;
-    beginAfter(attempt.request.waitMs + (isRetry ? Pace.jitter(patienceMs) : patienceMs));
+    long usualMs = isRetry ? Pace.jitter(beatMs) : Pace.firstBeatMs(request.ttlMs);
+    long patienceMs = attempt.isHinted ? router.hint.patienceMs(usualMs) : usualMs;
+    beginAfter(attempt.request.waitMs + patienceMs);
     attempt.answer.whenComplete((answer, error) -> {
       underWay.remove(attempt);
       if (error != null) {
@@ -147,6 +148,7 @@ final class Race {
 
   private void reportOverdue() {
     if (latest != null && latest.isUnderWay() && !latest.hasMissed) {
+      router.hint.dropIfAt(latest.target);
       router.onOverdue(latest, router.connections);
     }
   }

@@ -149,7 +149,6 @@ final class Router {
   }
 
   void onOverdue(Try attempt, Connections pool) {
-    hint.dropIfAt(attempt.target);
     if (attempt.isHinted) {
       attempt.miss(); // it says nothing about the preferred target
       return;
