@@ -1,13 +1,8 @@
-# A cell of three in Kubernetes. Name your registry's copy of the image, then: kubectl apply -f
+# A cell of three nodes. Set `image` to your registry's copy, and follow docs/kubernetes.md, which
+# also covers updates, scaling and recovery. Changing `replicas` alone doesn't resize the cell.
 #
-# Programs in the same namespace reach it with
-#   HOLDFAST_ENDPOINTS=holdfast-0.holdfast:7420,holdfast-1.holdfast:7420,holdfast-2.holdfast:7420
-# Programs that use HTTP take the Service of ready pods, from any namespace:
-#   HOLDFAST_ENDPOINTS=holdfast-client.NAMESPACE.svc:7420
-# Changing `replicas` doesn't change the cell: see docs/membership.md.
-#
-# docs/kubernetes.md explains how to update the pods and how to replace a pod that lost its volume.
-# For TLS, create the Secret as described there, and remove "#tls " from the lines below.
+# Clients in any namespace list holdfast-N.holdfast.NAMESPACE.svc:7420 for each pod.
+# For TLS, create the Secret holdfast-tls, and uncomment the lines that are marked for it.
 apiVersion: v1
 kind: Service
 metadata:
@@ -78,12 +73,21 @@ spec:
             - sh
             - -c
             - |
+              [ -z "$MAINTENANCE" ] || exec sleep 86400
               pod=${POD_NAME##*-}
               eval "id=\${ID_OF_POD_$pod:-}"
-              [ -n "$id" ] || exec holdfastd --id $$((pod + 1)) --name "$POD_NAME"
-              exec holdfastd --id "$id" --name "$POD_NAME" --advertise "$POD_NAME.holdfast:7420" \
-                --join holdfast-0.holdfast:7420,holdfast-1.holdfast:7420,holdfast-2.holdfast:7420
-          # A pod that lost its volume joins under a new id, such as ID_OF_POD_1=4.
+              if [ -z "$id" ] && [ "$pod" -gt 2 ]; then
+                echo "set ID_OF_POD_$pod in the ConfigMap holdfast-ids: see kubernetes.md" >&2
+                exit 78
+              fi
+              suffix=holdfast.$NAMESPACE.svc:7420
+              set -- --id "${id:-$$((pod + 1))}" --name "$POD_NAME" --advertise "$POD_NAME.$suffix"
+              # Any assigned ID means that the cell exists, so empty pods must not bootstrap one.
+              if env | grep -q ^ID_OF_POD_; then
+                set -- "$@" --join "holdfast-0.$suffix,holdfast-1.$suffix,holdfast-2.$suffix"
+              fi
+              exec holdfastd "$@"
+          # ID_OF_POD_N is the node ID of pod N. With MAINTENANCE, pods start without the daemon.
           envFrom:
             - configMapRef: {name: holdfast-ids, optional: true}
           env:
@@ -102,14 +106,16 @@ spec:
                 holdfast-client.$(NAMESPACE),
                 holdfast-client.$(NAMESPACE).svc,
                 holdfast-client.$(NAMESPACE).svc.cluster.local,
+                $(POD_NAME).holdfast,
                 $(POD_NAME).holdfast.$(NAMESPACE),
                 $(POD_NAME).holdfast.$(NAMESPACE).svc,
                 $(POD_NAME).holdfast.$(NAMESPACE).svc.cluster.local
+            # The list for bootstrap. Leave it unchanged when you resize the cell.
             - name: HOLDFASTD_CLUSTER
               value: >-
-                1=holdfast-0.holdfast:7420,
-                2=holdfast-1.holdfast:7420,
-                3=holdfast-2.holdfast:7420
+                1=holdfast-0.holdfast.$(NAMESPACE).svc:7420,
+                2=holdfast-1.holdfast.$(NAMESPACE).svc:7420,
+                3=holdfast-2.holdfast.$(NAMESPACE).svc:7420
             #tls - {name: HOLDFASTD_TLS, value: required}
             #tls - {name: HOLDFASTD_CACERT, value: /tls/ca.crt}
             #tls - {name: HOLDFASTD_CERT, value: /tls/tls.crt}

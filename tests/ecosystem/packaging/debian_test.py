@@ -37,7 +37,8 @@ def test_all_lists_of_build_dependencies_agree():
 
 def test_the_version_is_the_same_everywhere():
     assert (DEBIAN / "changelog").read_text(encoding="utf-8").startswith(f"holdfast ({version()})")
-    for name in ("packaging/compose.yaml", "packaging/statefulset.yaml", "docs/install.md"):
+    for name in ("packaging/compose.yaml", "packaging/statefulset.yaml", "docs/install.md",
+                 "packaging/backup-cronjob.yaml", "packaging/example-cronjob.yaml"):
         text = (ROOT / name).read_text(encoding="utf-8")
         assert set(re.findall(r"localhost/holdfast:(\S+)", text)) == {version()}, name
     for name in ("docs/install.md", "docs/production.md", "docs/upgrade.md"):

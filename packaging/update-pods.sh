@@ -1,0 +1,103 @@
+#!/usr/bin/env bash
+# Replaces the pods of statefulset.yaml one at a time, without costing the cell its quorum.
+set -euo pipefail
+
+usage() {
+  cat <<'TEXT'
+Usage: update-pods.sh [KUBECTL-OPTION...]
+
+Replaces every pod of the StatefulSet holdfast, one at a time. Options, such as
+--namespace, are passed to kubectl. Exits with status 1 if it gives up.
+
+Environment:
+  STABLE_SECONDS  how long it must be safe to delete a pod before it is deleted (10)
+  ATTEMPTS        how many failed checks, 1 s apart, end the wait for one pod (180)
+TEXT
+}
+
+options=("$@")
+stable_seconds=${STABLE_SECONDS:-10}
+attempts=${ATTEMPTS:-180}
+
+# Bash 3.2, which macOS has, treats an empty array as unset.
+kube() { kubectl ${options[@]+"${options[@]}"} "$@"; }
+field() { kube get "$1" -o "jsonpath=$2"; }
+fail() { echo "$*" >&2; return 1; }
+
+# are_ready POD...: a terminating pod may still report that it is ready.
+are_ready() {
+  local pod states
+  local state='{.status.conditions[?(@.type=="Ready")].status}{.metadata.deletionTimestamp}'
+  states=$(kube get pods -l app.kubernetes.io/name=holdfast \
+    -o "jsonpath={range .items[*]} {.metadata.name}=$state {end}") || return
+  for pod; do
+    [[ $states == *" $pod=True "* ]] || fail "$pod is not ready" || return
+  done
+}
+
+is_stopped() {
+  local running
+  running=$(field "pod/$1" '{.status.containerStatuses[?(@.name=="holdfastd")].state.running}') &&
+    [[ -z $running ]]
+}
+
+has_no_leader() {
+  kube exec "$1" -c holdfastd -- \
+    sh -c 'wget -q -T 5 -Y off -O - 127.0.0.1:7430/metrics | grep -qx "holdfast_has_leader 0"'
+}
+
+has_spare_voter() {
+  [[ $(kube exec "$1" -c holdfastd -- lockctl -o json status) == *'"mayFail":'[1-9]* ]] ||
+    fail "the cell can't spare a voter: run lockctl status in $1"
+}
+
+# Readiness doesn't decide this: the quorum may depend on a pod whether or not it is ready. But it
+# doesn't depend on one that is stopped, or that has no leader while all the others have one.
+may_delete() {
+  local pod others=()
+  for pod in "${pods[@]}"; do
+    [[ $pod == "$1" ]] || others+=("$pod")
+  done
+  is_stopped "$1" && return
+  are_ready "${others[@]}" || return
+  has_spare_voter "$1" || has_no_leader "$1" 2>/dev/null
+}
+
+is_healthy() { are_ready "${pods[@]}" && has_spare_voter holdfast-0; }
+
+# await CHECK...: faults take a few seconds to detect, so the check must pass repeatedly.
+await() {
+  local reason passed=0 failed=0
+  while ((passed <= stable_seconds)); do
+    if reason=$("$@" 2>&1); then
+      passed=$((passed + 1))
+    else
+      passed=0 failed=$((failed + 1))
+      ((failed < attempts)) || fail "the update stopped: $reason" || exit
+    fi
+    sleep 1
+  done
+}
+
+case ${1-} in -h | --help) usage; exit ;; esac
+[[ "$stable_seconds $attempts" =~ ^[1-9][0-9]*\ [1-9][0-9]*$ ]] || { usage >&2; exit 2; }
+replicas=$(field statefulset/holdfast '{.spec.replicas}')
+((replicas >= 3)) || fail "a cell of $replicas pods can't be updated without an outage"
+
+# Pods that aren't ready go first, because the update may be what repairs them.
+pods=()
+for ((index = replicas - 1; index >= 0; index--)); do
+  if are_ready "holdfast-$index" 2>/dev/null; then
+    pods+=("holdfast-$index")
+  else
+    pods=("holdfast-$index" ${pods[@]+"${pods[@]}"})
+  fi
+done
+
+for next in "${pods[@]}"; do
+  echo "waiting until it is safe to replace $next"
+  await may_delete "$next"
+  kube delete pod "$next" --timeout=3m
+done
+await is_healthy
+echo "replaced all $replicas pods"

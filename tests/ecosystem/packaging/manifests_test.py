@@ -1,0 +1,79 @@
+"""Quick checks of the Kubernetes manifests. kubernetes_test.py runs them on a real cluster."""
+
+import re
+import tomllib
+
+import pytest
+import yaml  # type: ignore[import]
+
+import pages
+from cell import ROOT
+from tools import attempt
+
+LABEL = {"app.kubernetes.io/name": "holdfast"}
+ADDRESSES = [f"holdfast-{pod}.holdfast.locks.svc:7420" for pod in range(5)]
+
+
+def objects_of(name, with_tls=False):
+    text = (ROOT / "packaging" / name).read_text(encoding="utf-8")
+    return list(yaml.safe_load_all(text.replace("#tls ", "") if with_tls else text))
+
+
+def template_of(name, with_tls=False):
+    specs = [each["spec"].get("jobTemplate", each)["spec"] for each in objects_of(name, with_tls)]
+    return next(spec["template"] for spec in specs if "template" in spec)
+
+
+def check_config(pod, **ids):
+    """Runs a pod's start script, with a daemon that only prints its settings."""
+    (container,) = template_of("statefulset.yaml")["spec"]["containers"]
+    env = pages.environment(POD_NAME=f"holdfast-{pod}", NAMESPACE="locks", **ids)
+    for each in container["env"]:
+        if "value" in each:
+            env[each["name"]] = re.sub(r"\$\((\w+)\)", lambda found: env[found[1]], each["value"])
+    script = container["args"][-1].replace("$$", "$")
+    assert "exec holdfastd" in script
+    return attempt("sh", "-c", script.replace("exec holdfastd", "holdfastd --check-config"),
+                   env=env)
+
+
+def test_all_objects_have_the_label_and_what_is_immutable_stays_as_released():
+    objects = objects_of("statefulset.yaml")
+    assert all(each["metadata"]["labels"] == LABEL for each in objects)
+    spec = objects[2]["spec"]
+    assert spec["selector"] == {"matchLabels": LABEL}
+    assert (spec["serviceName"], spec["podManagementPolicy"]) == ("holdfast", "Parallel")
+    assert [claim["metadata"] for claim in spec["volumeClaimTemplates"]] == [{"name": "data"}]
+
+
+def test_unready_pods_have_names_and_kubernetes_replaces_no_pod_by_itself():
+    headless, _, stateful_set, for_clients = objects_of("statefulset.yaml")
+    assert headless["spec"]["publishNotReadyAddresses"]
+    assert "publishNotReadyAddresses" not in for_clients["spec"]
+    assert stateful_set["spec"]["updateStrategy"] == {"type": "OnDelete"}
+
+
+@pytest.mark.parametrize("name", ["statefulset", "backup-cronjob", "example-cronjob"])
+def test_the_tls_lines_mount_a_secret_and_allow_its_mode(name):
+    pod = template_of(f"{name}.yaml", with_tls=True)["spec"]
+    (container,) = pod["containers"]
+    assert container["volumeMounts"][-1]["name"] == pod["volumes"][-1]["name"] == "tls"
+    assert any(each["name"].endswith("_KEY_MAY_BE_READABLE") for each in container["env"])
+
+
+def test_new_pods_bootstrap_with_names_that_resolve_in_every_namespace():
+    settings = tomllib.loads(check_config(1).stdout)
+    assert settings["id"] == 2 and not settings.get("join")
+    assert settings["cluster"] == [f"{pod + 1}={ADDRESSES[pod]}" for pod in range(3)]
+
+
+@pytest.mark.parametrize("pod, node", [(0, 1), (3, 9)])
+def test_no_pod_bootstraps_once_any_id_is_assigned(pod, node):
+    settings = tomllib.loads(check_config(pod, ID_OF_POD_3="9").stdout)
+    assert (settings["id"], settings["advertise"]) == (node, ADDRESSES[pod])
+    assert settings["join"] == ADDRESSES[:3] and not settings.get("cluster")
+
+
+def test_a_fourth_pod_without_an_id_names_the_missing_setting():
+    refused = check_config(3)
+    assert refused.returncode == 78 and "ID_OF_POD_3" in refused.stdout
