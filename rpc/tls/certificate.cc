@@ -136,7 +136,7 @@ int64_t unix_ms_of(const ASN1_TIME* time) {
   return std::max<int64_t>(int64_t{timegm(&parts)} * 1000, 1);
 }
 
-OwnedBio open_pem(const std::string& path, bool is_secret) {
+OwnedBio open_pem(const std::string& path, bool is_secret, std::string_view waiver = {}) {
   struct stat file {};
   if (stat(path.c_str(), &file) != 0) {
     const std::string why = std::strerror(errno);
@@ -150,10 +150,11 @@ OwnedBio open_pem(const std::string& path, bool is_secret) {
         fmt::format("{} is not a regular file of at most {} bytes", path, kMaxPemFileBytes));
   }
   if (is_secret && (file.st_mode & S_IROTH) != 0) {
-    throw TlsFileError(
-        fmt::format("everybody may read the key {0}: run `chmod o-r {0}`, or allow it with "
-                    "--key-may-be-readable if its mode can't be changed",
-                    path));
+    std::string why = fmt::format("everybody may read the key {0}: run `chmod o-r {0}`", path);
+    if (!waiver.empty()) {
+      why += fmt::format(", or allow it with {} if its mode can't be changed", waiver);
+    }
+    throw TlsFileError(why);
   }
   OwnedBio opened(BIO_new_file(path.c_str(), "re"));
   if (opened) return opened;
@@ -360,8 +361,8 @@ std::vector<OwnedX509> read_certificates(const std::string& path) {
   return all;
 }
 
-OwnedKey read_private_key(const std::string& path, bool may_be_readable) {
-  const OwnedBio file = open_pem(path, !may_be_readable);
+OwnedKey read_private_key(const std::string& path, bool may_be_readable, std::string_view waiver) {
+  const OwnedBio file = open_pem(path, !may_be_readable, waiver);
   OwnedKey key(PEM_read_bio_PrivateKey(file.get(), nullptr, no_passphrase, nullptr));
   ERR_clear_error();
   if (key) return key;

@@ -52,7 +52,9 @@ bool looks_like_key_text(std::string_view value);
 
 // These read PEM, and throw TlsFileError. There is at least one certificate.
 std::vector<OwnedX509> read_certificates(const std::string& path);
-// Refuses a file that everybody may read, unless `may_be_readable`.
-OwnedKey read_private_key(const std::string& path, bool may_be_readable = false);
+// Refuses a file that everybody may read, unless `may_be_readable`. The error names `waiver`, the
+// setting with which the user can allow such a file, if there is one.
+OwnedKey read_private_key(const std::string& path, bool may_be_readable = false,
+                          std::string_view waiver = {});
 
 }  // namespace holdfast::rpc

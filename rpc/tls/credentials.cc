@@ -45,7 +45,11 @@ std::shared_ptr<SSL_CTX> new_openssl_context() {
 
 void use_certificate(SSL_CTX* context, const TlsFiles& files) {
   const std::vector<OwnedX509> chain = read_certificates(files.cert);
-  const OwnedKey key = read_private_key(files.key, files.key_may_be_readable);
+  const char* waiver = files.is_of_node
+                           ? "--key-may-be-readable"
+                           : "the environment variable HOLDFAST_KEY_MAY_BE_READABLE=true "
+                             "(or lockctl's --key-may-be-readable)";
+  const OwnedKey key = read_private_key(files.key, files.key_may_be_readable, waiver);
   // OpenSSL would leave the certificate out without a word, and the client would be `*`.
   if (const std::string fault = fault_of_key(*key); !fault.empty()) {
     throw TlsFileError(fmt::format("{} {}", files.key, fault));

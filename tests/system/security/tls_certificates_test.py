@@ -4,6 +4,7 @@ import base64
 import concurrent.futures
 import os
 import pathlib
+import re
 import subprocess
 import sys
 import time
@@ -200,6 +201,24 @@ def test_a_readable_key_is_used_only_by_a_setting(ca, ruled, tmp_path):
     done = lockctl(*flags(erin), "whoami",
                    env={"XDG_CONFIG_HOME": str(tmp_path), "HOLDFAST_ENDPOINTS": ""})
     assert done.stdout.splitlines()[0] == "erin"
+
+
+def test_the_setting_that_python_suggests_for_a_readable_key_works(ca, ruled, monkeypatch):
+    erin = ca.client("erin")
+    os.chmod(erin.key, 0o644)
+    with pytest.raises(holdfast.Error) as refused:
+        holdfast.connect(ruled.endpoints, tls=erin)
+    (setting,) = re.findall(r"(HOLDFAST_\w+)=(\w+)", str(refused.value))
+    monkeypatch.setenv(*setting)
+    with holdfast.connect(ruled.endpoints, tls=erin) as client:
+        assert client.whoami().name == "erin"
+
+
+def test_no_setting_is_suggested_for_a_readable_ca_key(tmp_path):
+    assert lockctl("cert", "ca", "--out", tmp_path).returncode == 0
+    os.chmod(tmp_path / "ca.key", 0o644)
+    refused = lockctl("--key-may-be-readable", "cert", "client", "erin", "--out", tmp_path)
+    assert "chmod o-r" in refused.stderr and "--key-may-be-readable" not in refused.stderr
 
 
 def test_a_key_that_tls_cannot_use_is_refused(ca, ruled, tmp_path):
