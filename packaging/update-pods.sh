@@ -42,8 +42,8 @@ is_stopped() {
 }
 
 has_no_leader() {
-  kube exec "$1" -c holdfastd -- \
-    sh -c 'wget -q -T 5 -Y off -O - 127.0.0.1:7430/metrics | grep -qx "holdfast_has_leader 0"'
+  kube exec "$1" -c holdfastd -- busybox timeout 5 wget -q -Y off -O - 127.0.0.1:7430/metrics |
+    grep -x 'holdfast_has_leader 0'
 }
 
 has_spare_voter() {
