@@ -16,6 +16,21 @@ prepare_releases() {
   done
 }
 
+# Only --long starts container engines, and engine_host.py needs cgroup v1.
+runs_engines() { [[ -n ${HOLDFAST_LONG-} && -w /sys/fs/cgroup/cpu/cpu.shares ]] && uses_apt; }
+
+prepare_kubernetes() {
+  runs_engines && has_conda_program || return 0
+  local dir version=1.34    # also in docs/kubernetes.md
+  install_packages engines
+  unpack containerd containernetworking-plugins etcd-server prometheus
+  dir="$(environment_dir "kubernetes-$version")"
+  create_environment "$dir" coredns kubernetes-{client,node,server}="$version"
+  ln -sfn "$dir" "$tools/kubernetes"
+  ! has_commit a2c2cb3 || build_released --quick a2c2cb3 >/dev/null
+  cmd_image >/dev/null
+}
+
 # prepare NEED: a tree, a pair of suites or a test, as `tests/run.py --needs` prints them.
 prepare() {
   case ${1#tests/} in
@@ -39,6 +54,15 @@ prepare() {
       # shellcheck disable=SC2046  # a package's name has no space
       unpack $(packages_of balancers) ;;
     */dev_test.py) ;;
+    */docker_test.py)
+      install_packages image shipped
+      if runs_engines; then
+        install_packages engines
+        unpack containerd docker.io
+      fi ;;
+    */kubernetes_test.py)
+      install_packages shipped
+      prepare_kubernetes ;;
     ecosystem/packaging/*) install_packages wheel image shipped ${HOLDFAST_LONG:+fresh-root} ;;
     ecosystem/prometheus/*)
       install_packages shipped

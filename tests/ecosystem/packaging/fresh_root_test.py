@@ -10,7 +10,6 @@ import shlex
 import shutil
 
 import pytest
-import yaml  # type: ignore[import]
 
 from cell import ROOT
 from containers import ALONE, Container, Image
@@ -268,26 +267,3 @@ def test_the_image_of_the_packages(tmp_path):
 def test_compose_takes_its_file():
     said = run("docker-compose", "-f", ROOT / "packaging/compose.yaml", "config", "--services")
     assert said.split() == ["lock1", "lock2", "lock3"]
-
-
-def check_fields(value, kind, models):
-    """Kubernetes' own client says which fields there are, and of which types."""
-    if inner := re.fullmatch(r"list\[(.*)\]|dict\(str, (.*)\)", kind):
-        for item in value if inner[1] else value.values():
-            check_fields(item, inner[1] or inner[2], models)
-    elif model := getattr(models, kind, None):
-        kinds = {field: model.openapi_types[name] for name, field in model.attribute_map.items()}
-        assert set(value) <= set(kinds), kind
-        for field, item in value.items():
-            check_fields(item, kinds[field], models)
-    else:
-        assert kind in ("object", type(value).__name__), value
-
-
-def test_kubernetes_knows_every_field_of_the_stateful_set():
-    from kubernetes.client import models  # installed only for --long
-
-    text = (ROOT / "packaging/statefulset.yaml").read_text(encoding="utf-8")
-    for variant in (text, text.replace(" #tls ", " ")):
-        for document in yaml.safe_load_all(variant):
-            check_fields(document, "V1" + document["kind"], models)

@@ -1,0 +1,115 @@
+"""Runs the commands of docs/kubernetes.md on a Cluster, and inspects the cell that they manage."""
+
+import contextlib
+import json
+import re
+import shutil
+
+import yaml  # type: ignore[import]
+
+from cell import ROOT, wait_for
+from tools import build_under_test
+
+PAGE = "docs/kubernetes.md"
+HOLDERS = 20
+
+
+def block(heading, index=0):
+    """A code block, counted from that heading."""
+    _, rest = (ROOT / PAGE).read_text(encoding="utf-8").split(f"# {heading}\n")
+    return re.findall(r"^```\w+\n(.*?)^```$", rest, re.MULTILINE | re.DOTALL)[index]
+
+
+def address_of(pod):
+    return f"holdfast-{pod}.holdfast.locks.svc:7420"
+
+
+class Guide:
+    def __init__(self, cluster, has_tls):
+        self.cluster, self.has_tls = cluster, has_tls
+        self.directory = shutil.copytree(ROOT / "packaging", cluster.directory / "packaging")
+        cluster.env["PATH"] = f"{build_under_test()}/bindings/cli:{cluster.env['PATH']}"
+        for namespace in ("locks", "apps"):
+            cluster.kubectl("create", "namespace", namespace)
+            cluster.kubectl("label", "namespace", namespace,
+                            "pod-security.kubernetes.io/enforce=restricted")
+
+    def shell(self, script, status=0):
+        definitions = block("Running on Kubernetes")
+        done = self.cluster.attempt("bash", "-ec", f"{{ {definitions} }} >/dev/null\n{script}",
+                                    cwd=self.directory, timeout=900)
+        print(script, done.stdout, sep="\n", flush=True)
+        assert done.returncode == status
+        return done.stdout
+
+    def follow(self, heading, index=0, replacing=None):
+        script = block(heading, index)
+        if replacing:
+            assert replacing[0] in script
+            script = script.replace(*replacing)
+        return self.shell(script)
+
+    def deploy(self):
+        if self.has_tls:
+            self.follow("Enable TLS")
+        assert self.follow("Deploy a cell").endswith("hi\n")
+        self.enable_access_rules()
+
+    def enable_access_rules(self):
+        if self.has_tls:
+            self.shell("ctl acl set admin '' admin; ctl acl set report reports/ use\n"
+                       "ctl acl enable --force")
+
+    def voters(self):
+        members = json.loads(self.shell("ctl -o json members 2>/dev/null"))["members"]
+        return {each["id"]: each["address"] for each in members if each["voter"]}
+
+    def pod_ids(self):
+        pods = self.cluster.get("pods", "-l", "app.kubernetes.io/name=holdfast")["items"]
+        return {pod["metadata"]["uid"] for pod in pods}
+
+    def metrics(self, pod):
+        return self.cluster.attempt("kubectl", "exec", f"holdfast-{pod}", "--", "wget", "-qO-",
+                                    "127.0.0.1:7430/metrics").stdout
+
+    def leader(self):
+        (pod,) = wait_for(lambda: [n for n in range(3) if "_is_leader 1\n" in self.metrics(n)],
+                          "no pod leads", 120, 1)
+        return f"holdfast-{pod}"
+
+    def wait_until_running(self, *pods):
+        for pod in pods:
+            self.cluster.wait_until("kubectl", "exec", f"holdfast-{pod}", "--", "true")
+
+    def wait_for_log(self, pod, words):
+        self.cluster.wait_until("sh", "-c", f"kubectl logs holdfast-{pod} | grep '{words}'")
+
+    def lose_volumes(self, *pods):
+        self.cluster.kubectl("delete", *(f"{kind}holdfast-{pod}" for kind in ("pvc/data-", "pod/")
+                                         for pod in pods))
+
+    def run_job(self, namespace, name):
+        """Runs a CronJob now, and returns its output."""
+        self.shell(f"kubectl -n {namespace} create job now --from=cronjob/{name}\n"
+                   f"kubectl -n {namespace} wait job/now --for=condition=Complete --timeout=3m")
+        return self.cluster.kubectl("-n", namespace, "logs", "job/now")
+
+    @contextlib.contextmanager
+    def holders(self):
+        """Clients in another namespace, configured like the example, must keep their locks."""
+        example = yaml.safe_load((self.directory / "example-cronjob.yaml").read_text())
+        spec = example["spec"]["jobTemplate"]["spec"]["template"]["spec"]
+        spec["containers"][0]["args"] = ["sh", "-c", "".join(
+            f"(lockctl run reports/{n} -- sh -c 'echo HELD; exec sleep 9999'; echo LOST) & "
+            for n in range(HOLDERS)) + "wait"]
+        self.cluster.create({"apiVersion": "v1", "kind": "Pod", "spec": spec,
+                             "metadata": {"name": "holders", "namespace": "apps"}})
+
+        def output():
+            return self.cluster.attempt("kubectl", "-n", "apps", "logs", "--timestamps",
+                                        "holders").stdout
+
+        wait_for(lambda: output().count("HELD") == HOLDERS, output, 180, 1)
+        yield
+        assert "LOST" not in output(), output()
+        assert self.shell("ctl ls").count("reports/") == HOLDERS
