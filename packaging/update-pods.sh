@@ -97,7 +97,8 @@ done
 for next in "${pods[@]}"; do
   echo "waiting until it is safe to replace $next"
   await may_delete "$next"
-  kube delete pod "$next" --timeout=3m
+  # kubectl's own wait can miss the deletion, because the new pod has the same name.
+  kube delete pod "$next" --wait=false
 done
 await is_healthy
 echo "replaced all $replicas pods"

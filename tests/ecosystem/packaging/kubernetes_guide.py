@@ -85,8 +85,10 @@ class Guide:
         self.cluster.wait_until("sh", "-c", f"kubectl logs holdfast-{pod} | grep '{words}'")
 
     def lose_volumes(self, *pods):
-        self.cluster.kubectl("delete", *(f"{kind}holdfast-{pod}" for kind in ("pvc/data-", "pod/")
-                                         for pod in pods))
+        before = self.pod_ids()
+        self.cluster.kubectl("delete", "--wait=false", *(
+            f"{kind}holdfast-{pod}" for kind in ("pvc/data-", "pod/") for pod in pods))
+        wait_for(lambda: len(self.pod_ids() - before) == len(pods), "no new pods", 180, 1)
 
     def run_job(self, namespace, name):
         """Runs a CronJob now, and returns its output."""

@@ -127,6 +127,12 @@ def check_scraping(cluster):
              "Prometheus doesn't scrape three pods", 120, 1)
 
 
+def enter_maintenance(guide, pods=3):
+    guide.follow(RESTORE)
+    guide.shell("kubectl apply -f statefulset.yaml")
+    guide.wait_until_running(*range(pods))
+
+
 def restore(guide, source):
     guide.follow(RESTORE, 2, replacing=("cell.hf", source))
     assert guide.voters() == THREE
@@ -151,8 +157,7 @@ def test_a_cell_is_backed_up_restored_and_reinstalled(guide):
     guide.shell(block(RESTORE, 2), status=1)  # the daemons run
     guide.shell("rm -r new")
 
-    guide.follow(RESTORE)
-    guide.wait_until_running(0, 1, 2)
+    enter_maintenance(guide)
     assert restore(guide, "cell.hf") == "saved"
 
     guide.follow("Delete the cell")
@@ -163,8 +168,7 @@ def test_a_cell_is_backed_up_restored_and_reinstalled(guide):
     guide.follow("Delete the cell")
     guide.follow("Back up the cell", 2, replacing=("cell-Mon.hf", backup.name))
     guide.shell(f"{CREATE_IDS}; kubectl apply -f statefulset.yaml")
-    guide.follow(RESTORE)
-    guide.wait_until_running(0, 1, 2)
+    enter_maintenance(guide)
     assert restore(guide, "cell.hf") == "saved"
 
 
@@ -179,8 +183,7 @@ def test_a_lost_majority_bootstraps_no_second_cell_and_is_recovered(guide):
         guide.wait_until_running(0, 1, 2)
         time.sleep(DNS_CACHE_S + 10)
         assert all('code="not_founded"' in guide.metrics(pod) for pod in range(3))
-    guide.follow(RESTORE)
-    guide.wait_until_running(*range(5))
+    enter_maintenance(guide, pods=5)
     guide.follow(RESTORE, 1, replacing=("holdfast-0", "holdfast-4"))
     assert restore(guide, "survivor") == "latest"
 
