@@ -51,6 +51,6 @@ int main(int argc, char** argv) try {
   return invocation.exit_code;
 } catch (const std::exception& exception) {
   print_without_log(LogLevel::kError,
-                    std::string("holdfastd: ended by a bug: ") + exception.what() + "\n");
+                    std::string("holdfastd: exiting because of a bug: ") + exception.what() + "\n");
   return kExitBug;
 }

@@ -54,7 +54,7 @@ void raise_descriptor_limit() {
   rlimit limit{};
   if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur == limit.rlim_max) return;
   limit.rlim_cur = limit.rlim_max;
-  if (setrlimit(RLIMIT_NOFILE, &limit) != 0) log_warn("can't raise the limit of open files");
+  if (setrlimit(RLIMIT_NOFILE, &limit) != 0) log_warn("can't raise the open file limit");
 }
 
 // Clients must not use up the descriptors: without one this node can't dial its peers.
@@ -65,7 +65,7 @@ rpc::ServerLimits server_limits(const Config& config) {
   const size_t others = kOwnDescriptors + limits.places_for_peers;
   const size_t left = std::max<size_t>(descriptors.rlim_cur, others + 1) - others;
   if (left >= limits.max_connections) return limits;
-  log_info("fewer connections than usual, because of the limit of open files",
+  log_info("lowered the connection limit to fit the open file limit",
            {{"connections", std::to_string(left)}});
   limits.max_connections = left;
   return limits;
@@ -83,7 +83,7 @@ bool may_start_threads(const Config& config) {
     }
     return true;
   } catch (const std::system_error&) {
-    log_error("too few threads may be started: raise ulimit -u, TasksMax= or the limit of pids",
+    log_error("can't start enough threads: raise ulimit -u, TasksMax= or the container's PID limit",
               {{"needed", std::to_string(needed)}, {"got", std::to_string(threads.size())}});
     return false;
   }
@@ -105,16 +105,16 @@ HttpAnswer answer(const HttpRequest& request, Driver& driver, const Metrics& met
   driver.on_health_asked();
   if (request.path == "/metrics") return {200, metrics.text(gather_facts(driver)), Metrics::kType};
   if (request.path == "/readyz") return answer_readyz(request, judge(gather_facts(driver)));
-  return {404, "not here: there are /metrics, /livez and /readyz\n"};
+  return {404, "not found: the paths are /metrics, /livez and /readyz\n"};
 }
 
 void reload(const Config& running, const Invocation& again) {
   if (again.action == Invocation::Action::kFail) {
-    return log_error("the configuration can't be reread", {{"reason", again.text}});
+    return log_error("can't reload the configuration", {{"reason", again.text}});
   }
   set_log_level(LogLevel::kInfo);  // whatever it was and will be, this is told
   log_info("reread the configuration: the log level is now in effect");
-  if (again.config.tls != running.tls) log_warn("another value of tls takes a restart");
+  if (again.config.tls != running.tls) log_warn("restart the node to apply the new tls setting");
   if (running.credentials && again.config.credentials) {
     *running.credentials = *again.config.credentials;
   }
@@ -202,7 +202,7 @@ Outcome serve_until_ended(rpc::EventLoop& loop, const Config& config, OpenedStor
     log_info("stopping");
     notify_service_manager("STOPPING=1");
   } else if (outcome.how == Ended::kToMend) {
-    log_warn("opens its data directory anew, to mend the record");
+    log_warn("this node opens its data directory anew to repair state.db");
   }
   std::signal(SIGALRM, [](int) { _exit(kExitIo); });
   alarm(kStopWithinS);
@@ -224,8 +224,10 @@ void serve_until_stopped(const Config& config, const std::function<Invocation()>
     if (outcome.how == Ended::kStopped || Signals::stop_was_asked()) return;
     alarm(0);
     if (outcome.how == Ended::kToFound) {
-      log_info("the new cell begins above the revisions of those that gave way to it",
-               {{"revision", std::to_string(outcome.record.above.next().value)}});
+      log_info(
+          "the new cell starts at a higher revision than the single-node cells that it replaces, "
+          "so tokens keep increasing",
+          {{"revision", std::to_string(outcome.record.above.next().value)}});
       store::found_above(config.data_dir, *open_store(again).log, outcome.record.config,
                          outcome.record.above);
     }
@@ -280,7 +282,8 @@ int serve(const Config& config, const std::function<Invocation()>& reread) {
     log_error("can't listen", {{"reason", error.what()}});
     return kExitIo;
   } catch (const kj::Exception& exception) {
-    log_error("ended by a bug", {{"event", "ended_by_bug"}, {"reason", kj::str(exception).cStr()}});
+    log_error("exiting because of a bug",
+              {{"event", "ended_by_bug"}, {"reason", kj::str(exception).cStr()}});
     return kExitBug;
   }
 }

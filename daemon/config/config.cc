@@ -227,8 +227,8 @@ std::string Builder::tls_file(std::string_view key, rpc::TlsMode mode) {
     return path_as_meant(*given, text(key, ""));
   }
   const std::string why =
-      "looks like the text of a key or a certificate, so it isn't shown: write the text to a file, "
-      "and name that file";
+      "looks like the contents of a key or certificate, so it isn't shown: save it in a file, and "
+      "pass that file's path";
   if (mode == rpc::TlsMode::kOff) {
     warnings_.push_back(fmt::format("{}: {}", given->origin, why));
   } else {
@@ -267,7 +267,8 @@ std::string default_socket(const std::string& data_dir) {
 void Builder::build_data_dir(Config& config) {
   const std::string written = text("data-dir", default_data_dir());
   if (written.empty() && find("data-dir") == nullptr) {
-    problems_.push_back({"there is no home directory to keep data in: give --data-dir"});
+    problems_.push_back(
+        {"there is no home directory for the default data directory: set --data-dir"});
   }
   config.data_dir =
       find("data-dir") == nullptr ? written : path_as_meant(*find("data-dir"), written);
@@ -292,8 +293,8 @@ void Builder::build_timing(Config& config) {
   if (config.election >= config.heartbeat * kHeartbeatsPerElection) return;
   const Given* given = find("election") != nullptr ? find("election") : find("heartbeat");
   if (given == nullptr) return;
-  refuse_relation(*given, fmt::format("an election of {}ms must be at least {} times the heartbeat "
-                                      "of {}ms: {}ms or more",
+  refuse_relation(*given, fmt::format("the election timeout of {}ms must be at least {} times the "
+                                      "heartbeat of {}ms: use {}ms or more",
                                       config.election.ms_floor(), kHeartbeatsPerElection,
                                       config.heartbeat.ms_ceil(),
                                       (config.heartbeat * kHeartbeatsPerElection).ms_ceil()));
@@ -338,8 +339,8 @@ void Builder::build_join(Config& config) {
     }
   }
   if (find("cluster") == nullptr || join_overrules_cluster()) return;
-  refuse_relation(*given, fmt::format("a node founds a cell (cluster) or joins one that lives "
-                                      "(join), not both: to join, remove {}",
+  refuse_relation(*given, fmt::format("set either cluster (to bootstrap a new cell) or join (to "
+                                      "join an existing one), not both: to join, remove {}",
                                       find("cluster")->origin));
 }
 
@@ -356,16 +357,17 @@ void Builder::check_cluster(const Given& given, const Config& config) {
   }
   size_t size = config.cluster.size();
   if (size != 1 && size != 3 && size != 5) {
-    refuse_relation(given, fmt::format("a cell has 1, 3 or 5 nodes, not {}: {}", size,
-                                       size > 5 ? "more would only make it slower"
-                                                : "an even number bears no more failures than one "
-                                                  "node less"));
+    refuse_relation(
+        given,
+        fmt::format(
+            "a cell has 1, 3 or 5 nodes, not {}: {}", size,
+            size > 5 ? "more nodes would only make it slower"
+                     : "it needs a majority, so an even number of nodes adds no fault tolerance"));
   }
   if (!ids.contains(config.id)) {
-    refuse_relation(
-        given, fmt::format("node {}, which this is (--id), is not in the list; if it is to join "
-                           "a cell that lives, remove cluster and set join",
-                           config.id.value));
+    refuse_relation(given, fmt::format("node {}, which this is (--id), is not in the list; to join "
+                                       "an existing cell, remove cluster and set join",
+                                       config.id.value));
   }
 }
 
@@ -379,7 +381,7 @@ void Builder::build_listen(Config& config) {
       if (!address) {
         refuse(*given, why);
       } else if (address->kind == rpc::Address::Kind::kTcp && address->port == 0) {
-        refuse(*given, fmt::format("'{}' has no port at which others could find it", item));
+        refuse(*given, fmt::format("'{}' has no port that other nodes could connect to", item));
       } else if (std::ranges::find(config.listen, *address) != config.listen.end()) {
         refuse(*given, fmt::format("{} is given twice", address->text()));
       } else {
@@ -396,7 +398,8 @@ void Builder::build_listen(Config& config) {
   if (const auto socket = rpc::parse_address("unix:" + default_socket(config.data_dir), why)) {
     config.listen.push_back(*socket);
   } else {
-    warnings_.push_back("there is no unix socket unless --listen names one: " + why);
+    warnings_.push_back("can't use the default unix socket (set another path with --listen): " +
+                        why);
   }
   config.listen.push_back({rpc::Address::Kind::kTcp, "127.0.0.1", kDefaultPort});
 }
@@ -436,7 +439,7 @@ void Builder::check_joins_as(const rpc::Address& advertised, Config& config) {
     return;
   }
   const std::string why = fmt::format(
-      "the nodes of the cell can't reach this one at {}: say where they do, with --advertise "
+      "the other nodes can't reach this node at {}: set a reachable address with --advertise "
       "HOST:PORT",
       advertised.text());
   // The default is nobody's choice, and matters only as long as it hasn't joined.
@@ -461,10 +464,9 @@ void Builder::build_http_api(Config& config) {
   for (std::string& host : config.http_hosts) {
     for (char& c : host) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
     if (host.find_first_of(":/* ") == host.npos) continue;
-    refuse(*find("http-hosts"),
-           fmt::format("'{}' is not a host's name: write it without a scheme, a port or a "
-                       "wildcard, such as locks.example.com",
-                       host));
+    refuse(*find("http-hosts"), fmt::format("'{}' is not a host name: write it without a scheme, a "
+                                            "port or a wildcard, such as locks.example.com",
+                                            host));
   }
 }
 
@@ -485,14 +487,16 @@ void Builder::build_tls(Config& config) {
   files.key_may_be_readable = config.key_may_be_readable;
   if (config.tls == rpc::TlsMode::kOff) {
     if (find("tls") == nullptr && !(files.cacert + files.cert + files.key).empty()) {
-      warnings_.emplace_back("cacert, cert and key are not used: tls is off unless it is set");
+      warnings_.emplace_back(
+          "cacert, cert and key are not used, because tls is off by default: set tls = "
+          "\"optional\" or \"required\"");
     }
     return;
   }
   if (files.cacert.empty() || files.cert.empty() || files.key.empty()) {
     return refuse_relation(*find("tls"),
-                           "needs cacert, cert and key: `lockctl cert ca` and `lockctl cert node "
-                           "HOST` make them");
+                           "needs cacert, cert and key: create them with `lockctl cert ca` and "
+                           "`lockctl cert node HOST`");
   }
   std::string why;
   if (const auto advertised = parse_reachable(config.advertise, why)) files.host = advertised->host;
@@ -580,8 +584,7 @@ void warn_of_empty_variables(const char* const* environment, Config& config) {
   for (; *environment != nullptr; ++environment) {
     for (const std::string name : {"HOLDFASTD_CLUSTER", "HOLDFASTD_CONFIG", "HOLDFASTD_DATA_DIR"}) {
       if (*environment != name + "=") continue;
-      config.warnings.push_back(
-          fmt::format("environment: {} is empty, and counts as not set", name));
+      config.warnings.push_back(fmt::format("environment: {} is empty, and is ignored", name));
     }
   }
 }
@@ -603,7 +606,7 @@ Invocation read_configuration(int argc, const char* const* argv, const char* con
   // A command line that isn't understood is told alone: what else is wrong may follow from it.
   if (!problems.empty()) return failed(problems);
   if (!line.lost.empty() && !line.force_new_cell) {
-    return failed({{"--lost: goes with --force-new-cell", true}});
+    return failed({{"--lost: requires --force-new-cell", true}});
   }
   if (line.version) {
     return {Invocation::Action::kPrint, {}, base::version_line("holdfastd") + "\n", kExitDone};

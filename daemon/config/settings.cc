@@ -86,10 +86,10 @@ CommandLine read_flags(int argc, const char* const* argv, std::vector<Problem>& 
   CLI::App app("One node of a Holdfast cell, a distributed lock manager replicated by Paxos.",
                "holdfastd");
   app.allow_extras();
-  app.set_help_flag("-h,--help", "Print this and exit");
+  app.set_help_flag("-h,--help", "Print this help and exit");
   app.footer(
-      "Every flag but the last five is also an environment variable (HOLDFASTD_DATA_DIR)\n"
-      "and, --config aside, a key of the configuration file (data-dir).\n"
+      "Every flag except the last five is also an environment variable (HOLDFASTD_DATA_DIR)\n"
+      "and, except for --config, a key of the configuration file (data-dir).\n"
       "See holdfastd(8) and holdfastd.toml(5).");
   app.add_option("--config", line.config_file,
                  "Configuration file (default /etc/holdfast/holdfastd.toml, if there is one)")
@@ -110,7 +110,7 @@ CommandLine read_flags(int argc, const char* const* argv, std::vector<Problem>& 
                                                         : CLI::MultiOptionPolicy::Throw);
   }
   app.add_flag("--force-new-cell", line.force_new_cell,
-               "After the permanent loss of a majority, create a new cell of this node alone. All "
+               "After the permanent loss of a majority, create a new cell with only this node. All "
                "leases are closed. Use it once, manually: see the manual's backup.md");
   app.add_option(
          "--lost", line.lost,
@@ -124,7 +124,7 @@ CommandLine read_flags(int argc, const char* const* argv, std::vector<Problem>& 
                "Abandon this node's single-node cell: move its data aside, and exit. Use it once, "
                "manually: see the manual's install.md");
   app.add_flag("--check-config", line.check_config,
-               "Check the configuration, print what is in effect and exit");
+               "Check the configuration, print the effective settings and exit");
   app.add_flag("--version", line.version, "Print the version and exit");
   try {
     app.parse(argc, argv);

@@ -22,7 +22,7 @@ struct Setting {
 
 constexpr std::array<Setting, 24> kSettings{{
     {"id", SettingKind::kNumber, "N",
-     "This node's id: permanent, never given to another (default 1)"},
+     "This node's permanent ID; never reuse it for another node (default 1)"},
     {"name", SettingKind::kText, "NAME", "This node's name, for people (default node-ID)"},
     {"data-dir", SettingKind::kText, "DIR",
      "Where the cell's state lives (default /var/lib/holdfast as root, else "
@@ -31,7 +31,8 @@ constexpr std::array<Setting, 24> kSettings{{
      "Where to listen for clients and peers; may be repeated (default: this node's address in "
      "--cluster, else a unix socket and 127.0.0.1:7420)"},
     {"advertise", SettingKind::kText, "HOST:PORT",
-     "Where others reach this node (default: its address in --cluster, else the first --listen)"},
+     "The address at which other nodes and clients reach this node (default: its address in "
+     "--cluster, else the first --listen)"},
     {"cluster", SettingKind::kList, "ID=HOST:PORT,...",
      "The 1, 3 or 5 nodes that bootstrap the cell, the same list on each (default: this node "
      "alone)"},
@@ -39,23 +40,25 @@ constexpr std::array<Setting, 24> kSettings{{
      "Nodes of an existing cell, which this node joins as a learner if its data directory is "
      "empty"},
     {"http", SettingKind::kText, "HOST:PORT",
-     "Serve /metrics, /livez and /readyz there, to whoever may reach it (default: nowhere)"},
+     "Serve /metrics, /livez and /readyz at this address, without authentication (default: "
+     "disabled)"},
     {"http-api", SettingKind::kBoolean, "true|false",
      "Serve the HTTP API and the console on the --listen addresses (default true)"},
     {"http-hosts", SettingKind::kList, "NAME,...",
-     "More names that an HTTP request without TLS may have as its Host, such as a load balancer's"},
+     "Additional Host header values to accept in HTTP requests without TLS, such as a load "
+     "balancer's name"},
     {"max-connections", SettingKind::kNumber, "N",
-     "Connections of clients that may be open at once (default 20000)"},
+     "Maximum number of open client connections (default 20000)"},
     {"tls", SettingKind::kText, "MODE",
-     "off, optional (TLS and plaintext on one port) or required; in a running cell, move all "
-     "nodes to one mode before the next (default off)"},
-    {"cacert", SettingKind::kText, "FILE", "The cell's CA certificate for mTLS, or several"},
+     "off, optional (TLS and plaintext on one port) or required; in a running cell, set optional "
+     "on every node before switching between off and required (default off)"},
+    {"cacert", SettingKind::kText, "FILE", "File with the cell's CA certificates, for mTLS"},
     {"cert", SettingKind::kText, "FILE", "This node's certificate, from `lockctl cert node`"},
-    {"key", SettingKind::kText, "FILE", "Its private key"},
+    {"key", SettingKind::kText, "FILE", "The private key of this node's certificate"},
     {"key-may-be-readable", SettingKind::kBoolean, "",
-     "Use the key even if everybody may read its file, as in a mounted secret"},
+     "Use the key even if its file is world-readable, as in a mounted secret"},
     {"node-names", SettingKind::kList, "NAME,...",
-     "Certificates with these names are nodes (default holdfast-node)"},
+     "Certificate names that identify nodes rather than clients (default holdfast-node)"},
     {"heartbeat", SettingKind::kDuration, "DURATION",
      "The time between a leader's heartbeats (default 50ms)"},
     {"election", SettingKind::kDuration, "DURATION",
@@ -63,9 +66,10 @@ constexpr std::array<Setting, 24> kSettings{{
     {"log-slots", SettingKind::kNumber, "N",
      "Log entries to retain so that nodes can catch up after an outage; 4 times as many "
      "while a node needs them (default 100000)"},
-    {"log-bytes", SettingKind::kNumber, "BYTES", "The same limit in bytes (default 67108864)"},
+    {"log-bytes", SettingKind::kNumber, "BYTES",
+     "Bytes of log entries to retain so that nodes can catch up (default 67108864)"},
     {"scrub-interval", SettingKind::kDuration, "DURATION",
-     "The time between two checks of the databases for corruption (default 6h)"},
+     "How often to check the databases for corruption (default 6h)"},
     {"log-level", SettingKind::kText, "LEVEL", "trace, debug, info, warn or error (default info)"},
     {"log-format", SettingKind::kText, "FORMAT", "text or json (default text)"},
 }};

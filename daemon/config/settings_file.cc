@@ -54,11 +54,11 @@ GivenSettings read_file(const std::string& path, std::vector<Problem>& problems)
   std::ifstream stream(path, std::ios::binary);
   if (!stream || directory) {
     const int why = directory ? EISDIR : errno;
-    const char* advice = why == EACCES ? "; let this user enter its folder and read it, or name "
-                                         "another file with --config (/dev/null: none)"
-                         : why == ENOENT && !store::is_missing(path)
-                             ? "; a link on the way to it leads nowhere"
-                             : "";
+    const char* advice =
+        why == EACCES ? "; give this user access to the file and its directory, or pass another "
+                        "file with --config (/dev/null for no file)"
+        : why == ENOENT && !store::is_missing(path) ? "; a symbolic link in its path leads nowhere"
+                                                    : "";
     problems.push_back({fmt::format("{}: can't be read: {}{}", path, std::strerror(why), advice)});
     return given;
   }

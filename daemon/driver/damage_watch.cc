@@ -74,8 +74,8 @@ bool DamageWatch::on_finished(store::Finished& finished, bool others_vote, base:
     mend_at_ = std::min(mend_at_, now + mend_after_);
   } else {
     log_error(
-        "no other node votes, so nobody can mend the record: this one goes on, but won't "
-        "start again. Restore a backup");
+        "there is no other voter to repair state.db from: this node keeps running, but won't be "
+        "able to restart. Restore a backup");
   }
   return true;
 }

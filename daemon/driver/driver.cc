@@ -15,6 +15,7 @@
 #include "lockcore/base/assert.h"
 #include "lockcore/locks/digest.h"
 #include "lockcore/node/leader_news.h"
+#include "lockcore/paxos/text.h"
 #include "rpc/peer/peer_server.h"
 
 namespace holdfast::daemon {
@@ -134,7 +135,7 @@ Driver::Driver(rpc::EventLoop& loop, const Config& config, OpenedStore store,
 void Driver::join(const Config& config) {
   if (node_.replica().founding() == base::FoundingState::kFounded) return;  // it did so before
   if (!config.cannot_join.empty()) end_refused(config.cannot_join);
-  log_info("asking a living cell to take this node in as a learner");
+  log_info("asking an existing cell to add this node as a learner");
   joiner_ = std::make_unique<Joiner>(
       loop_.port(), *gate_,
       Joiner::Self{config.id, node_.hello().incarnation, config.advertise, config.level,
@@ -249,7 +250,7 @@ void Driver::drain_writer() {
   store::Finished finished = writer_->drain();
   if (finished.failed) {
     // P11: nothing may be answered any more, and nothing retried.
-    log_error("the disk failed: ending at once",
+    log_error("the disk failed: exiting immediately",
               {{"event", "disk_failed"}, {"reason", *finished.failed}});
     end_process(kExitIo);
   }
@@ -475,7 +476,7 @@ bool Driver::answer_calls() {
 }
 
 void Driver::end_refused(const std::string& reason, const char* event) {
-  const char* const message = "this node can't go on";
+  const char* const message = "this node can't continue, and is exiting";
   if (event == nullptr) {
     log_error(message, {{"reason", reason}});
   } else {
@@ -487,12 +488,10 @@ void Driver::end_refused(const std::string& reason, const char* event) {
 }
 
 void Driver::end_replaced(const std::string& what) {
-  log_error("the data directory isn't the one that this node opened: ending at once",
-            {{"event", "data_dir_replaced"},
-             {"reason", what +
-                            "; put back the files that were there, with all that belongs to "
-                            "them, else " +
-                            store::kReplaceAdvice}});
+  log_error(
+      "the data directory isn't the one that this node opened: exiting immediately",
+      {{"event", "data_dir_replaced"},
+       {"reason", what + "; put all the original files back, or else " + store::kReplaceAdvice}});
   end_process(kExitConfig);
 }
 
@@ -500,7 +499,9 @@ void Driver::end_replaced(const std::string& what) {
 
 std::string Driver::why_away(base::NodeId member) const {
   for (const paxos::Replica::PeerView& peer : node_.replica().peers()) {
-    if (peer.node == member && history_.is_refused(peer)) return "refused: " + peer.refusal;
+    if (peer.node == member && history_.is_refused(peer)) {
+      return paxos::kRefusedPrefix + peer.refusal;
+    }
   }
   return peers_.trouble_with(member);
 }

@@ -85,7 +85,11 @@ std::string Peers::refuse(const rpc::Proof& proof, base::NodeId id) const {
   const auto known = peers_.find(id);
   const bool is_proven = server_->is_proven(id) || (known != peers_.end() && known->second.link &&
                                                     known->second.link->is_proven());
-  return is_proven ? fmt::format("node {} has a link with a certificate", id.value) : "";
+  return is_proven ? fmt::format(
+                         "node {} is already connected with a certificate, so a connection without "
+                         "one is refused",
+                         id.value)
+                   : "";
 }
 
 rpc::TlsMode Peers::tls_of(base::NodeId id) const {
@@ -116,7 +120,7 @@ void Peers::dial(const base::Member& member) {
   std::string why;
   auto address = rpc::parse_address(member.address, why);
   if (!address) {  // a later version's way to write it, or a founding record made by hand
-    log_error("a member's address can't be dialled",
+    log_error("can't connect to a member: its address is invalid",
               {{"node", std::to_string(id.value)}, {"address", member.address}, {"reason", why}});
     return;
   }
@@ -127,10 +131,9 @@ void Peers::dial(const base::Member& member) {
   events.hello = [this] { return handler_.hello(); };
   events.on_up = [this, id](const paxos::Hello& peer) -> std::optional<paxos::Refusal> {
     if (peer.node != id) {
-      return paxos::Refusal{
-          fmt::format("node {} answers where node {} is expected: "
-                      "their addresses in --cluster are mixed up",
-                      peer.node.value, id.value)};
+      return paxos::Refusal{fmt::format(
+          "node {} responded at the address of node {}: their addresses in --cluster are mixed up",
+          peer.node.value, id.value)};
     }
     auto refusal = admit(peer);
     if (!refusal) {

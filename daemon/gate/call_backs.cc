@@ -24,14 +24,16 @@ constexpr size_t kMaxCallBackDials = 1024;  // at once
 }  // namespace
 
 kj::Promise<CallBacks::Stream> CallBacks::ask(base::NodeId member) {
-  if (!is_needed_for(member)) return KJ_EXCEPTION(DISCONNECTED, "the member's link has changed");
+  if (!is_needed_for(member))
+    return KJ_EXCEPTION(DISCONNECTED, "the connection to the member was replaced");
   const uint64_t number = random_number() | 1;
   find_(member)->ask_to_call_back(number);
   auto called = kj::newPromiseAndFulfiller<Stream>();
   waiting_.emplace(number, kj::mv(called.fulfiller));
   tasks_.add(port_.timer().afterDelay(rpc::kHelloTimeoutMs * kj::MILLISECONDS).then([this, number] {
     if (auto late = waiting_.extract(number)) {
-      late.mapped()->reject(KJ_EXCEPTION(DISCONNECTED, "the member did not call back"));
+      late.mapped()->reject(
+          KJ_EXCEPTION(DISCONNECTED, "the member did not open the requested reverse connection"));
     }
   }));
   return kj::mv(called.promise);

@@ -11,6 +11,7 @@
 #include "daemon/gate/audit.h"
 #include "daemon/system/wall_clock.h"
 #include "rpc/net/dial.h"
+#include "rpc/results/cell_status.h"
 #include "rpc/tls/certificate.h"
 #include "rpc/wire/proof_convert.h"
 
@@ -67,7 +68,7 @@ kj::Promise<rpc::Proof> Gate::greet_by_tcp(
         }
         plain_hosts_.add(host, connection, rpc::boottime_now());
         rpc::Proof proof{.refusal = refuse_channel(rpc::Proof::Channel::kPlain)};
-        if (!proof.refusal.empty()) tell_refusal(connection->peer(), "it came without TLS");
+        if (!proof.refusal.empty()) tell_refusal(connection->peer(), "it connected without TLS");
         return proof;
       });
 }
@@ -117,19 +118,20 @@ bool Gate::takes_plain_nodes() const {
 std::string Gate::refuse_as_node(const rpc::Proof& proof) const {
   if (proof.channel != rpc::Proof::Channel::kTls) {
     if (takes_plain_nodes()) return {};
-    return "nodes must show a certificate here: set tls = \"optional\" or \"required\" on each";
+    return "this node requires other nodes to present a certificate: set tls = \"optional\" or "
+           "\"required\" on each";
   }
   if (!proof.refusal.empty()) return proof.refusal;
-  if (!proof.is_node() && !credentials_) return proof.principal.name + " is no node";
+  if (!proof.is_node() && !credentials_) return proof.principal.name + " is no node certificate";
   if (!proof.is_node()) {
-    return fmt::format("{} is no node: node-names has {}", proof.principal.name,
+    return fmt::format("{} is no node certificate: node-names allows only {}", proof.principal.name,
                        fmt::join(credentials_->current().node_names, ", "));
   }
   if (!access_.is_banned_node(proof.principal)) return {};
   audit(AuditEvent::kBanned, {.who = proof.principal.name,
                               .certificate = proof.principal.certificate,
                               .detail = "a link between nodes"});
-  return proof.principal.certificate + " is banned";
+  return proof.principal.certificate + rpc::kBanRefusal;
 }
 
 bool Gate::is_node_name(const std::string& name) {
@@ -138,7 +140,7 @@ bool Gate::is_node_name(const std::string& name) {
 
 void Gate::note_proof(base::NodeId member, const rpc::Proof& proof) {
   if (!proof.is_node() || std::exchange(shown_[member], proof.principal) == proof.principal) return;
-  log_info("a node shows its certificate",
+  log_info("a peer presented its certificate",
            {{"node", std::to_string(member.value)}, {"certificate", proof.principal.certificate}});
 }
 
@@ -195,7 +197,7 @@ void Gate::warn_of_expiry(const rpc::Proof& proof, base::Instant now) {
   if (proof.expires_ms == 0 || proof.is_node() || warned_at_.size() >= kMaxWarnedNames) return;
   if (static_cast<int64_t>(wall_clock_ms()) < proof.notice_ms) return;
   if (!warned_at_.try_emplace(proof.principal.name, now).second) return;
-  log_warn("a client needs a new certificate: this one or its CA is near its end, or past it",
+  log_warn("a client needs a new certificate: its certificate or CA expires soon, or has expired",
            {{"event", "client_certificate_expiring"},
             {"who", proof.principal.name},
             {"certificate", proof.principal.certificate},
@@ -206,13 +208,13 @@ const rpc::TlsContext& Gate::context() {
   const rpc::TlsContext& current = credentials_->current();
   if (current.openssl != told_context_.openssl) {
     told_context_ = current;
-    log_info("uses its certificate", {{"tls", std::string(rpc::tls_mode_name(mode_))},
-                                      {"certificate", current.certificate},
-                                      {"until", rpc::utc_text(current.expires_ms)}});
+    log_info("loaded the TLS certificate", {{"tls", std::string(rpc::tls_mode_name(mode_))},
+                                            {"certificate", current.certificate},
+                                            {"until", rpc::utc_text(current.expires_ms)}});
   }
   if (std::exchange(told_fault_, credentials_->fault()) != credentials_->fault() &&
       !told_fault_.empty()) {
-    log_error("the new TLS files can't be used: the old ones stay",
+    log_error("the new TLS files can't be used: the old ones stay in use",
               {{"event", "tls_files_faulty"}, {"reason", told_fault_}});
   }
   return current;

@@ -124,7 +124,8 @@ class Handshakes::Place {
   base::Duration waited(base::Instant now) const { return wait_->total(now); }
   void give_up() {
     leave();
-    taken_.reject(KJ_EXCEPTION(OVERLOADED, "another TLS handshake took this one's place"));
+    taken_.reject(
+        KJ_EXCEPTION(OVERLOADED, "this TLS handshake was dropped to make room for another"));
   }
 
  private:
@@ -227,7 +228,7 @@ rpc::RunStep Handshakes::runner(Lane lane) {
 kj::Promise<void> Handshakes::accept(rpc::BufferedStream& stream, const rpc::TlsContext& context,
                                      Lane lane) {
   if (!state_->make_room(lane)) {
-    return KJ_EXCEPTION(OVERLOADED, "too many TLS handshakes are under way");
+    return KJ_EXCEPTION(OVERLOADED, "too many TLS handshakes are in progress");
   }
   const auto wait = std::make_shared<ClientWait>();
   auto place = kj::newAdaptedPromise<void, Place>(state_, lane, wait);

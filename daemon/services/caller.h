@@ -47,8 +47,8 @@ class Caller {
 inline void blame_expired_ca(base::Error& error) {
   if (error.code != base::ErrorCode::kUnauthenticated) return;
   error.message =
-      "the CA that signed this client's certificate has expired: the client can still renew and "
-      "release. Exchange the CA, as docs/security.md tells";
+      "the CA that signed this client's certificate has expired, so the client can keep and "
+      "release its locks, but can't acquire new ones. Replace the CA: see docs/security.md";
 }
 
 }  // namespace holdfast::daemon

@@ -29,7 +29,7 @@ base::Error refuse(std::string why) {
 // Where a member is reached: other nodes dial it as it stands here, for ever. In its own form.
 std::optional<base::Error> check_address(std::string& text) {
   if (text.size() > base::kMaxAddressBytes || !locks::is_utf8(text)) {
-    return refuse("an address is HOST:PORT, in UTF-8, and has at most " +
+    return refuse("an address must be HOST:PORT, in UTF-8, with at most " +
                   std::to_string(base::kMaxAddressBytes) + " bytes");
   }
   std::string why;
@@ -59,7 +59,9 @@ Contents read_change(wire::MemberChange::Reader from) {
     }
     case wire::MemberChange::RAISE_LEVEL: return node::AdminRequest(node::RaiseLevel{});
   }
-  return base::Error{base::ErrorCode::kUnsupported, "this version knows no such change", {}};
+  return base::Error{base::ErrorCode::kUnsupported,
+                     "this version of holdfastd doesn't support that membership change",
+                     {}};
 }
 
 // Only the active leader is sure to have the newest rules, so the others leave the refusal to it.
@@ -91,7 +93,7 @@ locks::Refusal refuse_member_without_tls(const NodeAccess& access, const Content
   if (addition_in(change) == nullptr || !access.rules_enabled()) return std::nullopt;
   if (tls_mode_of(access) == rpc::TlsMode::kRequired) return std::nullopt;
   return base::Error{base::ErrorCode::kConflict,
-                     "a cell with rules gets more members only with tls = \"required\"",
+                     "a cell with access rules can add members only with tls = \"required\"",
                      {}};
 }
 
@@ -157,9 +159,10 @@ kj::Promise<void> hand_over(NodeAccess& access) {
       access, [&](node::ClientRef ref) { access.admin(ref, node::TransferLeader{}); },
       [](const node::AdminReply& reply) {
         if (reply.error) {
-          log_warn("nobody takes over", {{"reason", reply.error->message}});
+          log_warn("the leadership transfer failed: nobody takes over",
+                   {{"reason", reply.error->message}});
         } else {
-          log_info("handed over", {{"leader", std::to_string(reply.leader.value)}});
+          log_info("handed over leadership", {{"leader", std::to_string(reply.leader.value)}});
         }
       });
 }

@@ -57,16 +57,17 @@ locks::Refusal refusal_in(const locks::Answer& answer) {
 locks::Refusal fill_in_ids(const Scope& scope, locks::Command& command) {
   if (!command.op.client) command.op.client = scope.client;
   if (command.op.client != scope.client) {
-    return locks::invalid(fmt::format("the operation is client {}'s, the capability client {}'s",
-                                      command.op.client.value, scope.client.value));
+    return locks::invalid(fmt::format(
+        "the operation belongs to client {}, but was sent on the capability of client {}",
+        command.op.client.value, scope.client.value));
   }
   const auto fill_in_lease = [&scope](auto& body) -> locks::Refusal {
     if constexpr (requires { body.lease; }) {
       if (!body.lease) body.lease = scope.lease;
       if (body.lease == scope.lease) return std::nullopt;
-      return locks::invalid(fmt::format("the request names lease {}, the capability lease {}",
-                                        base::lease_text(body.lease),
-                                        base::lease_text(scope.lease)));
+      return locks::invalid(
+          fmt::format("the request names lease {}, but was sent on the capability of lease {}",
+                      base::lease_text(body.lease), base::lease_text(scope.lease)));
     }
     return std::nullopt;
   };
@@ -84,11 +85,11 @@ locks::Refusal refuse_rules_without_tls(const NodeAccess& access) {
   std::vector<uint64_t> ids;
   ids.reserve(open.size());
   for (const base::NodeId id : open) ids.push_back(id.value);
-  return base::Error{base::ErrorCode::kConflict,
-                     fmt::format("the rules need tls = \"required\" on all nodes; not known to "
-                                 "have it now: {}",
-                                 fmt::join(ids, ", ")),
-                     {}};
+  return base::Error{
+      base::ErrorCode::kConflict,
+      fmt::format("access rules need tls = \"required\" on all nodes; not known to have it now: {}",
+                  fmt::join(ids, ", ")),
+      {}};
 }
 
 // read() gives the command. Then filled(answer, results) may add a capability to the results.
@@ -267,8 +268,8 @@ class ClientRecordServer final : public Timed<wire::ClientRecord, &CallStats::cl
 
 wire::ClientRecord::Client new_client(Scope scope) {
   if (scope.connection->clients >= kMaxClientsPerConnection) {
-    kj::throwFatalException(KJ_EXCEPTION(
-        OVERLOADED, "too many client capabilities are kept on this connection: drop some"));
+    kj::throwFatalException(
+        KJ_EXCEPTION(OVERLOADED, "this connection has too many client capabilities: release some"));
   }
   return kj::heap<ClientRecordServer>(std::move(scope));
 }

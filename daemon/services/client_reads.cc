@@ -109,7 +109,7 @@ void fill_row(const node::Node& node, const LeaseRow& row, wire::LeaseInfo::Buil
 
 base::Error no_such_lease(base::LeaseId lease) {
   return {base::ErrorCode::kLeaseNotFound,
-          fmt::format("lease {} is not there: it expired, was closed, or never was",
+          fmt::format("lease {} is not there: it expired, was closed, or never existed",
                       base::lease_text(lease)),
           {}};
 }

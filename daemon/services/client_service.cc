@@ -255,7 +255,8 @@ class HoldfastServer final : public wire::Holdfast::Server {
     check_room(access_, *connection_);
     check_entry(access_, *caller_);
     // The limits of a connection are counted by its CellServer.
-    KJ_REQUIRE(!std::exchange(passes_on_, true), "a connection passes on one client's calls");
+    KJ_REQUIRE(!std::exchange(passes_on_, true),
+               "a connection can relay the calls of only one client");
     const auto client = passed_on_caller(access_, *caller_, context.getParams().getCaller());
     check_entry(access_, *client);
     context.getResults().setCell(kj::heap<CellServer>(

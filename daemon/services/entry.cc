@@ -19,7 +19,7 @@ void check_entry(NodeAccess& access, const Caller& caller) {
   // The rules know this user by name: under a number it would escape a ban.
   if (proof.is_unnamed && access.rules_enabled()) {
     kj::throwFatalException(KJ_EXCEPTION(
-        OVERLOADED, "the user database of this machine doesn't answer: try again later"));
+        OVERLOADED, "the user database on the node's machine isn't responding: try again later"));
   }
   // A node enters to pass calls on, and to join. A ban of its name meets each call of its own.
   const bool is_banned =
@@ -33,9 +33,9 @@ void check_entry(NodeAccess& access, const Caller& caller) {
                                 .detail = "a connection"});
     kj::throwFatalException(rpc::refused_entry(
         base::ErrorCode::kPermissionDenied,
-        fmt::format("{} is banned from this cell: an administrator finds the rule with `lockctl "
-                    "acl ls`",
-                    proof.principal.name)));
+        fmt::format(
+            "{} is banned from this cell: an administrator can find the rule with `lockctl acl ls`",
+            proof.principal.name)));
   }
 }
 

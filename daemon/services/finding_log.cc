@@ -40,7 +40,7 @@ void FindingLog::update(const std::vector<Verdict>& found, base::Instant now) {
              verdict.kind->ended == gone.kind->ended;
     });
     if (!gone.is_logged || is_replaced) continue;
-    log_info(gone.kind->ended != nullptr ? gone.kind->ended : "a finding has ended",
+    log_info(gone.kind->ended != nullptr ? gone.kind->ended : "finding resolved",
              {{"ended", gone.kind->code}});
   }
 }

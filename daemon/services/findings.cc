@@ -10,6 +10,7 @@
 #include <fmt/ranges.h>
 
 #include "lockcore/base/limits.h"
+#include "lockcore/paxos/text.h"
 #include "rpc/results/redundancy.h"
 #include "rpc/tls/certificate.h"
 
@@ -59,7 +60,8 @@ class Verdicts {
   }
   Verdict& of_member(base::NodeId id, const FindingKind& kind, std::string_view text,
                      std::string advice) {
-    Verdict& verdict = of_cell(kind, fmt::format("node {} {}", id.value, text), std::move(advice));
+    Verdict& verdict = of_cell(kind, fmt::format("{} {}", rpc::finding_subject(id.value), text),
+                               std::move(advice));
     verdict.finding.node = id.value;
     return verdict;
   }
@@ -122,7 +124,8 @@ constexpr FindingKind kTwoCells{.code = "two_cells", .severity = kCritical};
 std::string no_leader_text(const Facts& facts) {
   std::vector<std::string> missed;
   for (const LinkFacts& link : facts.links) {
-    if (link.why_away.starts_with("refused: ") && link.why_away.ends_with(rpc::kBanRefusal)) {
+    if (link.why_away.starts_with(paxos::kRefusedPrefix) &&
+        link.why_away.ends_with(rpc::kBanRefusal)) {
       return "reaches no leader, and is " + link.why_away;
     }
     if (!link.member.voter || (link.view.connected && !is_down(facts, link))) continue;
@@ -137,29 +140,29 @@ void judge_leader(const Facts& facts, Verdicts& out) {
   if (!facts.is_founded && facts.is_joining) {
     out.of_node(kNotFounded, "has not joined its cell yet: waiting for " + facts.waiting_for,
                 fmt::format("If the cell has access rules, run `lockctl member add {}={}` as an "
-                            "administrator. Otherwise the node's log says why it can't join.",
+                            "administrator. Otherwise, see the node's log for the reason.",
                             facts.self.value, facts.address));
   } else if (!facts.is_founded) {
     out.of_node(kNotFounded,
                 "is in a cell that isn't founded yet: waiting for " + facts.waiting_for,
-                "Start all nodes of a new cell once, with the same list in their setting cluster.");
+                "To bootstrap a new cell, start all of its nodes with the same `cluster` setting.");
   } else if (!facts.has_leader) {
     out.of_node(kNoLeader, no_leader_text(facts),
-                "Ask the other nodes too, with `lockctl status`. Start those that are down, and "
+                "Check the other nodes with `lockctl status`. Start those that are down, and "
                 "repair the network between them. Don't force a new cell while they may be up.");
   } else if (facts.uncommitted_for > std::max(facts.election * 2, kLeastTrouble)) {
     out.of_cell(kNoCommits,
                 fmt::format("the cell has committed nothing for {} s, and grants no locks",
                             whole_seconds(facts.uncommitted_for)),
-                "A majority of the voters can't write. Repair their disks, and stop no other node: "
-                "the leader still renews leases.");
+                "A majority of the voters can't write to disk. Repair their disks. Don't stop any "
+                "other node: the leader still renews leases.");
   }
   if (facts.other_cell) {
     out.of_cell(kTwoCells,
                 fmt::format("there are two cells, which grant the same locks: node {} of cell "
-                            "{:016x} meets a node of cell {:016x}",
+                            "{:016x} is in contact with a node of cell {:016x}",
                             facts.self.value, facts.config.cell.value, facts.other_cell.value),
-                "Stop the nodes of the cell that shouldn't be there. The log has their addresses.");
+                "Stop the nodes of the unintended cell. Their addresses are in the node's log.");
   }
 }
 
@@ -186,13 +189,14 @@ void judge_level(const Facts& facts, Verdicts& out) {
   if (oldest > facts.config.level) {
     out.of_cell(
         kUpgradeUnfinished,
-        fmt::format("the upgrade isn't finished: all nodes know feature level {}", oldest.value),
-        "`lockctl member upgrade` lets the cell use it, and ends the way back.");
+        fmt::format("the upgrade isn't finished: all nodes support feature level {}", oldest.value),
+        "Run `lockctl member upgrade` to enable the new level. You can't roll back afterwards.");
   } else {
-    out.of_cell(kUpgradeUnfinished,
-                fmt::format("the cell is being upgraded: not all nodes know feature level {} yet",
-                            facts.config.level.value + 1),
-                "Upgrade the other nodes, one after the other.");
+    out.of_cell(
+        kUpgradeUnfinished,
+        fmt::format("the cell is being upgraded: not all nodes support feature level {} yet",
+                    facts.config.level.value + 1),
+        "Upgrade the remaining nodes, one at a time.");
   }
 }
 
@@ -209,22 +213,21 @@ void judge_links(const Facts& facts, Verdicts& out) {
     const base::NodeId peer = link.member.id;
     if (!link.moved_to.empty()) {
       out.of_member(peer, kNodeMoved,
-                    fmt::format("has moved: it answers at {}, and the cell knows it at {}",
+                    fmt::format("has moved: it answers at {}, but its registered address is {}",
                                 link.moved_to, link.member.address),
-                    fmt::format("Tell the cell with `lockctl member update {}={}`.", peer.value,
-                                link.moved_to));
+                    fmt::format("Register the new address with `lockctl member update {}={}`.",
+                                peer.value, link.moved_to));
     }
     // Nodes refuse each other for a moment while one joins, or while they found the cell.
     const bool is_silent = is_down(facts, link);
     if (is_silent && !link.view.refusal.empty()) {
-      out.of_member(
-             peer, kNodeRefused, "is away: refused: " + link.view.refusal,
-             "Correct what the reason names. If the node has lost its data, replace it under a new "
-             "id, as docs/membership.md says.")
+      out.of_member(peer, kNodeRefused, "is away: refused: " + link.view.refusal,
+                    "Fix the cause of the refusal. If the node has lost its data, replace it under "
+                    "a new ID: see docs/membership.md.")
           .peer = peer;
     } else if (is_silent || keeps_failing(link)) {
-      std::string why = link.why_away.empty() ? "nothing arrives" : link.why_away;
-      if (!is_silent) why = fmt::format("it comes and goes, {} times so far", link.outages);
+      std::string why = link.why_away.empty() ? "no messages are arriving" : link.why_away;
+      if (!is_silent) why = fmt::format("it keeps disconnecting ({} times so far)", link.outages);
       out.of_cell(
              kLinkDown,
              fmt::format("the link between node {} and node {} is down: {}", facts.self.value,
@@ -236,10 +239,11 @@ void judge_links(const Facts& facts, Verdicts& out) {
     }
   }
   if (!facts.awaited_dialler) return;
-  out.of_node(kNotDialled,
-              fmt::format("has just started, and node {} has not dialled it yet",
-                          facts.awaited_dialler.value),
-              "Wait before you stop the next node: the other one may still know an old address.");
+  out.of_node(
+      kNotDialled,
+      fmt::format("has just started, and node {} has not dialled it yet",
+                  facts.awaited_dialler.value),
+      "Wait before you stop another node: the peer may still be using this node's old address.");
 }
 
 constexpr FindingKind kLagging{
@@ -248,11 +252,11 @@ constexpr FindingKind kLagging{
 constexpr FindingKind kMemberLagging{.code = "lagging", .severity = kWarning};
 
 constexpr const char* kLagAdvice =
-    "Stop no other node until it has caught up. If it gets no nearer, its disk or link is too "
-    "slow, or the link drops large packets: check the MTU.";
+    "Don't stop another node until this one has caught up. If the lag doesn't shrink, its disk or "
+    "network is too slow, or the network drops large packets: check the MTU.";
 
 std::string lag_text(uint64_t slots, base::Duration behind_for) {
-  return fmt::format("lags by {} slots and {} s", slots, whole_seconds(behind_for));
+  return fmt::format("lags by {} log entries ({} s)", slots, whole_seconds(behind_for));
 }
 
 // A node that gets no entries may not know that there are any.
@@ -270,8 +274,8 @@ void judge_lag(const Facts& facts, Verdicts& out) {
   if (facts.snapshot) {
     out.of_node(
         kLagging,
-        fmt::format("is sent a snapshot by node {}: {} of {} bytes", facts.snapshot->source.value,
-                    facts.snapshot->stored, facts.snapshot->total),
+        fmt::format("is receiving a snapshot from node {}: {} of {} bytes",
+                    facts.snapshot->source.value, facts.snapshot->stored, facts.snapshot->total),
         kLagAdvice);
   } else if (slots > base::kMaxPromotionLag || facts.behind_for > longest_lag(facts)) {
     out.of_node(kLagging, lag_text(slots, facts.behind_for), kLagAdvice);
@@ -311,13 +315,12 @@ void judge_disk(const Facts& facts, Verdicts& out) {
         fmt::format(
             "has a stalled disk: a write to the disk takes too long, {} s so far",
             whole_seconds(std::max({disk.writing_for, disk.recording_for, disk.probing_for}))),
-        "Repair that disk or its volume; the node then goes on by itself. Stop no other "
-        "node meanwhile.");
+        "Repair the disk or its volume; the node then resumes automatically. Until then, don't "
+        "stop any other node.");
   } else if (!disk.probe_error.empty()) {
-    out.of_node(
-        kDiskUnwritable, "can't write to its disk: " + disk.probe_error,
-        "The cell's next change will end it. Repair the disk or its file system, and stop no "
-        "other node meanwhile.");
+    out.of_node(kDiskUnwritable, "can't write to its disk: " + disk.probe_error,
+                "The node will exit at the next write. Repair the disk or its file system. Until "
+                "then, don't stop any other node.");
   } else if (disk.usual_write >= kSlowWrite) {
     out.of_node(
         disk.usual_write >= kTooSlowWrite ? kDiskTooSlow : kDiskSlow,
@@ -326,19 +329,19 @@ void judge_disk(const Facts& facts, Verdicts& out) {
   }
   const std::string left = disk.space.size == 0
                                ? ""
-                               : fmt::format(" ({} MB of {} MB)", disk.space.free / 1'000'000,
+                               : fmt::format(" ({} MB of {} MB free)", disk.space.free / 1'000'000,
                                              disk.space.size / 1'000'000);
   // A key's present value is in the history too. Less than a megabyte fills no disk.
   const char* const advice =
       disk.space.history > std::max<uint64_t>(2 * facts.counts.key_bytes, 1'000'000)
-          ? "Make room on that disk, or enlarge it. The history takes more than the keys: it keeps "
-            "their old values for up to 7 days, also after a delete."
-          : "Make room on that disk, enlarge it, or delete keys.";
+          ? "Free up space on that disk, or enlarge it. The history uses more space than the keys: "
+            "it keeps their old values for up to 7 days, even after they are deleted."
+          : "Free up space on that disk, enlarge it, or delete keys.";
   if (disk.space.is_short) {
     out.of_node(kDiskNearlyFull, "has a disk that is nearly full: nothing can be added" + left,
                 advice);
   } else if (disk.space.is_low) {
-    out.of_node(kDiskLow, "has a disk that fills up: little room is left" + left, advice);
+    out.of_node(kDiskLow, "is running low on space as its disk fills up" + left, advice);
   }
 }
 
@@ -356,27 +359,26 @@ void judge_damage(const Facts& facts, Verdicts& out) {
   const std::string what = disk.damage.empty() ? "" : ": " + disk.damage;
   if (disk.state_is_damaged && !has_other_voters(facts)) {
     out.of_node(kOnlyStateDamaged, "has a damaged state.db, and no other voter to repair it" + what,
-                "Don't restart it: it serves from memory, and won't start again. Let the jobs "
-                "end, then restore the last backup, as docs/backup.md says.");
+                "Don't restart it: it is serving from memory, and won't start again. Let running "
+                "jobs finish, then restore the latest backup: see docs/backup.md.");
   } else if (disk.state_is_damaged) {
     out.of_node(kStateDamaged, "has a damaged state.db" + what,
-                "It repairs itself once the other voters are a majority without it, so keep them "
-                "up. In a cell of two, restart the damaged node.");
+                "The node repairs itself once the other voters form a majority without it, so keep "
+                "them running. In a two-node cell, restart the damaged node.");
   } else if (!disk.damage.empty()) {
-    out.of_node(kLogDamaged, "has found damage in log.db" + what,
-                "It writes such rows again, or drops them. Look again with `lockctl check "
-                "--deep`. If damage comes back, replace the disk.");
+    out.of_node(kLogDamaged, "has found corrupt rows in log.db" + what,
+                "The node rewrites or discards the corrupt rows. Verify with `lockctl check "
+                "--deep`. If the corruption recurs, replace the disk.");
   } else if (disk.damaged != 0 && !facts.mends_through) {
     out.of_node(kDamageRepaired, "has found corrupt data since its start, and has repaired it",
                 "Its log says what was corrupt. Check the machine's disk and memory.");
   }
   if (!facts.mends_through) return;
-  out.of_node(
-      kMending,
-      fmt::format("has a damaged disk, and doesn't vote before the others have repaired it, "
-                  "through slot {}",
-                  facts.mends_through->value),
-      "Start all other nodes, and stop none until this is over.");
+  out.of_node(kMending,
+              fmt::format("has damaged data, and can't vote until the other nodes have repaired "
+                          "its log through slot {}",
+                          facts.mends_through->value),
+              "Start all other nodes, and keep them running until the repair is complete.");
 }
 
 // -- the machine ----------------------------------------------------------------------------------
@@ -390,18 +392,20 @@ void judge_clocks(const Facts& facts, Verdicts& out) {
   const paxos::Replica::ClockView& clock = facts.clock;
   if (clock.verdict == paxos::ClockVerdict::kOdd) {
     out.of_node(kClockWrong, "doesn't lead, its clock is wrong: " + clock.trouble,
-                "Repair the clock source of its machine, or move the node to another one.");
+                "Repair the clock source of its machine, or move the node to another machine.");
   } else if (clock.verdict == paxos::ClockVerdict::kDisputed) {
     out.of_cell(kClocksDiffer,
-                fmt::format("clock rates differ: by the clock of node {}, {}", facts.self.value,
-                            clock.trouble),
-                "Compare each machine's clock with true time, and repair the wrong one's source.");
+                fmt::format("clock rates differ: compared with the clock of node {}, {}",
+                            facts.self.value, clock.trouble),
+                "Compare each machine's clock with a reliable time source, and repair the one that "
+                "drifts.");
   }
   if (!clock.wall_trouble.empty()) {
-    out.of_cell(kWallClocksDiffer,
-                fmt::format("wall clocks differ: by that of node {}, {}", facts.self.value,
-                            clock.wall_trouble),
-                "Set the clocks by NTP. Only the times in the history depend on them.");
+    out.of_cell(
+        kWallClocksDiffer,
+        fmt::format("wall clocks differ: by that of node {}, {}", facts.self.value,
+                    clock.wall_trouble),
+        "Synchronize the clocks with NTP. Only the timestamps in the history depend on them.");
   }
   if (facts.timer_trouble.empty()) return;
   out.of_cell(kTimersDiffer, "timers don't fit: " + facts.timer_trouble,
@@ -416,8 +420,8 @@ void judge_starts(const Facts& facts, Verdicts& out) {
   out.of_node(kRestarting,
               fmt::format("keeps restarting: {} starts in {} minutes, {} of them after a crash",
                           starts, whole_seconds(kStartWindow) / 60, crashes),
-              "Find out what ends it: its log, or the kernel's if memory ran out, or a probe. The "
-              "finding ends when those starts are ten minutes old.");
+              "Look for the cause in the node's log, in the kernel log (out of memory), or in a "
+              "failing liveness probe. This finding clears once those starts are ten minutes old.");
 }
 
 // If such a node took the lead, it would serve no new client.
@@ -445,8 +449,8 @@ void judge_certificate(const Facts& facts, Verdicts& out) {
   // The reason names files, and anybody may ask for a status.
   if (facts.tls.files_are_faulty) {
     out.of_node(kTlsFilesFaulty, "can't use its new TLS files: see its log",
-                "Put a good certificate, key and CA in their place. Don't restart the node "
-                "before: it serves with the old ones, and wouldn't start with these.");
+                "Install a valid certificate, key and CA. Don't restart the node until then: it is "
+                "still using the old files, and can't start with the new ones.");
   }
   std::optional<int64_t> due_ms;
   for (const auto& [begins_ms, ends_ms] : facts.tls.lifetimes) {
@@ -458,7 +462,8 @@ void judge_certificate(const Facts& facts, Verdicts& out) {
   out.of_node(left_ms < 0 ? kCertificateExpired : kCertificateExpiring,
               fmt::format("needs a new certificate: its certificate or its CA {} on {}",
                           left_ms < 0 ? "expired" : "expires", rpc::utc_text(*due_ms)),
-              "Replace it, and those of clients that are as old, as docs/security.md says.");
+              "Replace the certificate, and any client certificates of the same age: see "
+              "docs/security.md.");
 }
 
 constexpr FindingKind kOpenCell{
@@ -473,12 +478,12 @@ void judge_access(const Facts& facts, Verdicts& out) {
   const bool may_be_open = tls.listens_beyond_loopback && knows_rules;
   if (may_be_open && !tls.has_rules) {
     out.of_node(kOpenCell,
-                fmt::format("listens beyond loopback without {}: anybody who reaches its port may "
-                            "take and end any lock",
+                fmt::format("listens beyond loopback without {}: anybody who can reach its port "
+                            "can acquire or force-release any lock",
                             requires_tls                          ? "rules"
                             : tls.mode == rpc::TlsMode::kOptional ? "rules, and doesn't require TLS"
                                                                   : "TLS and rules"),
-                "Set up TLS and rules, as docs/security.md says.");
+                "Set up TLS and access rules: see docs/security.md.");
   } else if (may_be_open && !requires_tls) {
     out.of_node(kOpenCell, "listens beyond loopback and doesn't require TLS",
                 "Set tls = \"required\".");
@@ -491,8 +496,8 @@ void judge_access(const Facts& facts, Verdicts& out) {
   }
   if (hosts.empty()) return;
   out.of_node(kPlainConnections,
-              fmt::format("is reached without TLS from {}", fmt::join(hosts, ", ")),
-              "Give these hosts the cell's CA before you require TLS.");
+              fmt::format("has accepted connections without TLS from {}", fmt::join(hosts, ", ")),
+              "Give these hosts the cell's CA certificate before you require TLS.");
 }
 
 }  // namespace

@@ -82,9 +82,9 @@ locks::Refusal NodeBans::admit(const NodeAccess& access, const std::string& bann
   return base::Error{
       base::ErrorCode::kConflict,
       fmt::format(
-          "{} would cut off node {}, and leave {} of {} voters, which is no majority. First "
-          "give those nodes new certificates, or bring back the nodes that are away{}",
-          banned.empty() ? "a ban among the rules" : "this ban", fmt::join(newly_cut_off, ", "),
+          "{} would disconnect node {}, and leave {} of {} voters, which is no majority. First "
+          "give those nodes new certificates, or bring back the nodes that are unreachable{}",
+          banned.empty() ? "a ban in the access rules" : "this ban", fmt::join(newly_cut_off, ", "),
           left, voters, banned.empty() ? ", or remove the ban with `lockctl acl rm`" : ""),
       {}};
 }

@@ -58,7 +58,7 @@ class ReadCall final : public Call {
   size_t answer() {
     // What is left of a lease only the leader knows, and an adopter goes by that.
     if (by_ == ReadBy::kLeader && !access_.node().active()) {
-      refuse({base::ErrorCode::kNotLeader, "this node leads no more", {}});
+      refuse({base::ErrorCode::kNotLeader, "this node is no longer the leader", {}});
       return 0;
     }
     if (!fulfiller_.rejectIfThrows([this] { fill_(context_); })) return 0;

@@ -30,7 +30,7 @@ constexpr int64_t kMaxWaitMs = 60'000;
 
 base::Error too_many_read() {
   return {base::ErrorCode::kResourceExhausted,
-          "too many read this node's record at once: ask again, or another node",
+          "too many clients are reading this node's database: try again, or use another node",
           {{"limit", "recordReads"}, {"value", std::to_string(kMaxRecordReads)}}};
 }
 
@@ -335,8 +335,8 @@ kj::Promise<store::StateAnswer> read_backup(NodeAccess& access,
 
 base::Error backup_is_gone() {
   return {base::ErrorCode::kCompacted,
-          "the snapshot is not to be had (any more): begin anew; a cell in which nothing was ever "
-          "recorded has none",
+          "the snapshot is not available: start the backup again (a cell that has never stored "
+          "anything has no snapshot)",
           {}};
 }
 

@@ -27,8 +27,10 @@ std::variant<base::Member, base::Error> member_asked_for(const NodeAccess& acces
                          ? std::ranges::find(members, replica.leader(), &base::Member::id)
                          : std::ranges::find(members, address, &base::Member::address);
   if (found != members.end()) return *found;
-  if (address.empty()) return base::Error{base::ErrorCode::kUnavailable, "no node leads", {}};
-  return base::Error{base::ErrorCode::kInvalidArgument, "the cell has no member there", {}};
+  if (address.empty())
+    return base::Error{base::ErrorCode::kUnavailable, "the cell has no leader", {}};
+  return base::Error{
+      base::ErrorCode::kInvalidArgument, "the cell has no member at that address", {}};
 }
 
 // Reports when a client no longer uses a connection. A membrane wraps the capabilities that are
@@ -53,7 +55,7 @@ class DropWatch final : public capnp::MembranePolicy, public kj::Refcounted {
 }  // namespace
 
 void Relay::Way::close() {
-  opening.cancel("the client has asked anew");
+  opening.cancel("the client has requested a new relay connection");
   client = nullptr;
   place = nullptr;
 }
@@ -79,18 +81,18 @@ kj::Promise<void> Relay::answer(Context context, const std::function<void(Result
     return kj::READY_NOW;
   }
   if (caller_->is_passed_on() || access_.gate() == nullptr) {
-    return refuse({base::ErrorCode::kUnsupported, "calls are passed on only once", {}});
+    return refuse({base::ErrorCode::kUnsupported, "a relayed call can't be relayed again", {}});
   }
   // After a failover every client asks for the dead leader, again and again.
   std::string why = access_.why_away(member.id);
   if (!why.empty()) return refuse({base::ErrorCode::kUnavailable, why, {}});
   auto dialled = access_.gate()->dial_member(member.id);
-  if (!dialled) why = fmt::format("node {} has not answered yet", member.id.value);
+  if (!dialled) why = fmt::format("node {} has not responded yet", member.id.value);
   if (!dialled) return refuse({base::ErrorCode::kUnavailable, why, {}});
   std::shared_ptr<void> place = find_place(member.id);
   if (place == nullptr) {
     return refuse({base::ErrorCode::kUnavailable,
-                   fmt::format("this node has as many connections as it may have, {}",
+                   fmt::format("this node has as many connections as it may have (the limit is {})",
                                access_.max_connections()),
                    {}});
   }
@@ -139,7 +141,7 @@ kj::Promise<void> Relay::open(Way& way, kj::Promise<kj::Own<rpc::BufferedStream>
       .then([this, &gate, &way, context](kj::Own<rpc::BufferedStream> stream) {
         const std::string why = gate.refuse_as_node(stream->proof());
         if (!why.empty()) {
-          kj::throwFatalException(KJ_EXCEPTION(FAILED, "the member is refused", why));
+          kj::throwFatalException(KJ_EXCEPTION(FAILED, "refused to relay to that member", why));
         }
         way.client = kj::heap<rpc::Client>(kj::mv(stream));
         return enter(way, context);

@@ -41,10 +41,10 @@ class ToldCommands {
     const uint64_t tag = told.getTag();
     if (!told.hasCommand() && !told.hasRenew()) return drop(tag);
     KJ_REQUIRE(!open_.contains(tag) && !renewals_.contains(tag),
-               "a command with this tag is not answered yet", tag);
+               "a command with this tag is still pending", tag);
     if (!told.hasCommand()) return renew(tag, told.getRenew().getAs<wire::Cell::RenewParams>());
     KJ_REQUIRE(open_.size() < rpc::kMaxOpenCalls,
-               "too many commands of this connection are not answered", rpc::kMaxOpenCalls);
+               "too many commands are pending on this connection", rpc::kMaxOpenCalls);
     auto read = rpc::read_request(
         [&] { return locks::codec::read_command(told.getCommand(), locks::codec::From::kClient); });
     auto* command = std::get_if<locks::Command>(&read);
@@ -90,7 +90,7 @@ class ToldCommands {
   void renew(uint64_t tag, wire::Cell::RenewParams::Reader asked) {
     constexpr uint16_t kRenewMethod = 2;  // of Cell
     KJ_REQUIRE(renewals_.size() < rpc::kMaxOpenCalls,
-               "too many renewals of this connection are not answered", rpc::kMaxOpenCalls);
+               "too many renewals are pending on this connection", rpc::kMaxOpenCalls);
     auto request = read_renewal(*client_, asked);
     if (auto* error = std::get_if<base::Error>(&request))
       return tell_renewed(tag, {0, {}, {}, *error});

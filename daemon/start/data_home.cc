@@ -51,31 +51,31 @@ void check_data_home(const Config& config) {
                              error == std::errc::no_such_file_or_directory;
   if (leads_nowhere && !store::is_missing(dir)) {
     refuse_home(dir +
-                ": a link on the way to it leads nowhere. Mount its disk, or correct the link");
+                ": a symbolic link in its path leads nowhere. Mount its disk, or fix the link");
   }
   if (const auto home = noted_home(dir); home && !is_same_directory(*home, dir)) {
-    refuse_home(fmt::format(
-        "{0}: this node has used {1} since, and what is left here would grant its locks again. Set "
-        "data-dir = \"{1}\". If you moved the data back here, or gave it up, run: rm {0}{2}",
-        dir, *home, kHomeNote));
+    refuse_home(
+        fmt::format("{0}: this node has used {1} since it last ran here, and starting from this "
+                    "stale data could grant locks twice. Set data-dir = \"{1}\". If you moved the "
+                    "data back here, or abandoned it, run: rm {0}{2}",
+                    dir, *home, kHomeNote));
   }
   // A node that joins founds nothing, and its cell knows whether it was a member before.
   if (config.service_dir.empty() || !config.join.empty() || has_data(dir)) return;
   if (const auto home = noted_home(config.service_dir)) {
-    refuse_home(fmt::format(
-        "{}: has no data, but this node has used {} before, and a new cell would grant its locks "
-        "again. Mount the disk, move the data here, or restore a backup here. To begin without "
-        "that data, run: rm {}{}",
-        dir, *home, config.service_dir, kHomeNote));
+    refuse_home(
+        fmt::format("{}: has no data, but this node has used {} before, and a new cell could grant "
+                    "the same locks twice. Mount the disk, move the data here, or restore a backup "
+                    "here. To begin without that data, run: rm {}{}",
+                    dir, *home, config.service_dir, kHomeNote));
   }
 }
 
 void require_data(const Config& config, const char* flag) {
   if (has_data(config.data_dir)) return;
-  refuse_home(
-      fmt::format("{}: has no data, and so no cell. Start the node without {}, or name its "
-                  "directory with --data-dir",
-                  config.data_dir, flag));
+  refuse_home(fmt::format(
+      "{}: has no data. Start the node without {}, or pass its data directory with --data-dir",
+      config.data_dir, flag));
 }
 
 bool is_data_home_noted(const Config& config) {
@@ -99,8 +99,10 @@ void note_data_home(const Config& config) {
     files.rename(draft, path);
     files.sync_directory(service_dir);
   } catch (const store::StoreError& failure) {
-    log_warn("can't note where the data is: a start without its disk would found a new cell",
-             {{"reason", failure.what()}});
+    log_warn(
+        "can't record the data directory's location: if the node starts without that disk mounted, "
+        "it will bootstrap a new cell",
+        {{"reason", failure.what()}});
   }
 }
 

@@ -96,10 +96,12 @@ void put_aside(const Config& config, Found found) {
   const base::Revision given_out = std::max(found.opened.table.meta().revision, config.given_out);
   close(found.opened);
   const std::string folder = store::put_aside(config.data_dir, cell, given_out);
-  log_warn("a cell of this node alone gives way: its files are put aside, and may be removed",
-           {{"cell", cell ? cell_text(cell) : "none yet"},
-            {"put_aside", fmt::format("{}/{}", config.data_dir, folder)},
-            {"next_revision", std::to_string(given_out.next().value)}});
+  log_warn(
+      "this node's single-node cell gives way to a new cell: its files were moved aside, and can "
+      "be deleted",
+      {{"cell", cell ? cell_text(cell) : "none yet"},
+       {"put_aside", fmt::format("{}/{}", config.data_dir, folder)},
+       {"next_revision", std::to_string(given_out.next().value)}});
 }
 
 // Applies what was accepted and isn't recorded yet. What is_alone() and the contents say counts
@@ -115,19 +117,19 @@ void apply_all(const Config& config, Found& found) {
 [[noreturn]] void refuse(const Config& config, const Found& found, const std::string& contents) {
   const std::string wanted = config.join.empty() && config.cluster.size() > 1
                                  ? fmt::format("the cell of {}", list_text(config))
-                             : config.join.empty() ? fmt::format("node {}", config.id.value)
-                                                   : std::string("the cell that it is to join");
+                             : config.join.empty()
+                                 ? fmt::format("node {}", config.id.value)
+                                 : std::string("the cell that this node is configured to join");
   throw store::StoreError(
       Kind::kForeign,
-      fmt::format(
-          "{}: holds cell {}, of node {} alone, {}. Beside {} there would be two cells that grant "
-          "the same locks. To give it up, run holdfastd once with the same options and "
-          "--give-up-cell, and then start it as now. To keep it, start it {}without --cluster and "
-          "--join, and let the other nodes join it: see \"Started before it was configured\" in "
-          "the manual's install.md",
-          config.data_dir, cell_text(found.opened.recovered.config.cell), found.owner.value,
-          contents.empty() ? "which was founded by a list" : "with " + contents, wanted,
-          found.other ? fmt::format("with --id {}, ", found.owner.value) : ""));
+      fmt::format("{}: holds cell {}, of node {} alone, {}. Together with {}, there would be two "
+                  "cells that grant the same locks. To abandon the single-node cell, run holdfastd "
+                  "once with the same options and --give-up-cell, and then start it normally. To "
+                  "keep it, start the node {}without --cluster and --join, and let the other nodes "
+                  "join it: see \"Started before it was configured\" in the manual's install.md",
+                  config.data_dir, cell_text(found.opened.recovered.config.cell), found.owner.value,
+                  contents.empty() ? "which was bootstrapped with --cluster" : "with " + contents,
+                  wanted, found.other ? fmt::format("with --id {}, ", found.owner.value) : ""));
 }
 
 // The same node, as it was started before `data-dir` named another directory.
@@ -144,17 +146,17 @@ std::string put_aside_if_unused(const Config& former) {
     Found found = open_whosever(former);
     apply_all(former, found);
     const bool is_founded = found.opened.recovered.founding != base::FoundingState::kEmpty;
-    if (is_founded && !is_alone(found)) return "a node of a cell with other members";
+    if (is_founded && !is_alone(found)) return "the data of a member of a multi-node cell";
     const std::string contents = contents_of(found.opened.table);
     if (!contents.empty()) return "a cell with " + contents;
     if (store::was_founded_by_list(former.data_dir) ||
         store::goes_on_from_another(found.opened.table.meta())) {
-      return "a cell that somebody founded or restored";
+      return "a cell that was bootstrapped with --cluster, or restored";
     }
     put_aside(former, std::move(found));
     return "";
   } catch (const store::StoreError& error) {
-    return fmt::format("data that can't be judged ({})", error.what());
+    return fmt::format("data that can't be read ({})", error.what());
   }
 }
 
@@ -214,11 +216,10 @@ void give_up_cell(Config config) {
   Found found = open_whosever(config);
   apply_all(config, found);
   if (!is_alone(found)) {
-    throw store::StoreError(
-        Kind::kForeign,
-        fmt::format("{}: holds no cell of one node alone: there is nothing to give up. Start it "
-                    "without --give-up-cell",
-                    config.data_dir));
+    throw store::StoreError(Kind::kForeign,
+                            fmt::format("{}: this node has no single-node cell, so there is "
+                                        "nothing to give up. Start it without --give-up-cell",
+                                        config.data_dir));
   }
   put_aside(config, std::move(found));
 }

@@ -33,10 +33,9 @@ constexpr auto kNamesFoundWithin = 30 * kj::SECONDS;
 
 void check_founded(const Config& config, const base::RecoveredLog& log) {
   if (log.founding == base::FoundingState::kFounded) return;
-  throw store::StoreError(Kind::kForeign,
-                          config.data_dir +
-                              ": belongs to no founded cell: there is nothing to force. Start the "
-                              "node without --force-new-cell");
+  throw store::StoreError(Kind::kForeign, config.data_dir +
+                                              ": doesn't belong to a cell yet, so there is nothing "
+                                              "to force. Start the node without --force-new-cell");
 }
 
 void check_need(const Config& config, const base::Config& cell) {
@@ -44,7 +43,7 @@ void check_need(const Config& config, const base::Config& cell) {
     throw store::StoreError(Kind::kForeign,
                             config.data_dir +
                                 ": this node is a cell of its own already. Start it without "
-                                "--force-new-cell, which would end all leases again");
+                                "--force-new-cell, which would close all leases again");
   }
 }
 
@@ -130,30 +129,27 @@ void check_lost(const Config& config, const base::Config& cell) {
   const size_t voters = cell.voters();
   if (up > voters / 2) {
     throw store::StoreError(
-        Kind::kForeign,
-        fmt::format("{}: the majority isn't lost: {} of the cell's {} voters are up without this "
-                    "one. Start it without --force-new-cell; if they are to be left behind, stop "
-                    "them for good first",
-                    config.data_dir, up, voters));
+        Kind::kForeign, fmt::format("{}: the majority isn't lost: {} of the cell's {} voters are "
+                                    "up without this one. Start it without --force-new-cell; to "
+                                    "abandon them instead, stop them permanently first",
+                                    config.data_dir, up, voters));
   }
   for (const Other& other : others) {
     const uint64_t id = other.member->id.value;
     if (other.answers) {
       throw store::StoreError(
           Kind::kForeign,
-          fmt::format(
-              "{}: node {} isn't lost, it answers at {}. As a member of the cell that is to "
-              "be left behind it would grant the same locks: stop it for good first",
-              config.data_dir, id, *other.answers));
+          fmt::format("{}: node {} isn't lost, it answers at {}. The old cell could grant the same "
+                      "locks as the new one: stop that node permanently first",
+                      config.data_dir, id, *other.answers));
     }
     const bool is_named = std::ranges::find(config.lost, other.member->id) != config.lost.end();
     if (other.unknown.empty() || is_named) continue;
     throw store::StoreError(
         Kind::kForeign,
-        fmt::format(
-            "{}: nobody knows whether node {} is lost: {}. Try again when it can be; or, if "
-            "the node is lost for good, add --lost {}",
-            config.data_dir, id, other.unknown, id));
+        fmt::format("{}: can't tell whether node {} is lost: {}. Try again when its name resolves "
+                    "or, if the node is permanently lost, add --lost {}",
+                    config.data_dir, id, other.unknown, id));
   }
 }
 
@@ -192,8 +188,8 @@ void force_new_cell(const Config& config, OpenedStore opened) {
       "what only the lost nodes knew is lost, all leases ended",
       config.id.value, last.meta.applied.value);
   log_error(
-      "FORCING A NEW CELL of this node alone: all leases end, what only the lost nodes knew "
-      "is lost, and the old cell must never run again",
+      "FORCING A NEW CELL with only this node: all leases are closed, changes that only the lost "
+      "nodes had are lost, and the old cell must never run again",
       {{"old_cell", fmt::format("{:016x}", log.config.cell.value)},
        {"new_cell", fmt::format("{:016x}", cell.config.cell.value)},
        {"slot", std::to_string(last.meta.applied.value)},

@@ -86,7 +86,7 @@ kj::Promise<void> Joiner::State::ask(rpc::Address address, uint64_t named_by) {
           const std::string obstacle =
               named_by != 0 && asked_cell != named_by
                   ? "the cell's leader is at " + address.text() +
-                        ", but from here a node of another cell answers there"
+                        ", but from this machine that address reaches a node of another cell"
                   : find_obstacle(results.getStatus(), address);
           if (obstacle.empty()) return ask_to_be_added(asked);
           trouble(obstacle);
@@ -102,18 +102,19 @@ std::string Joiner::State::find_obstacle(wire::NodeStatus::Reader status,
   const uint64_t revision = status.getRevision();
   if (revision < self.given_out.value) {
     return "the cell is at revision " + std::to_string(revision) +
-           ", and the one that gave way here gave out tokens through " +
+           ", but this node's former single-node cell issued tokens up to " +
            std::to_string(self.given_out.value) +
-           ": waits until the cell is beyond. If no resource remembers those tokens, remove the "
-           "file `gave-way` from the data directory and start this node again";
+           ": this node waits until the cell is beyond that revision. If no resource remembers "
+           "those tokens, remove the file `gave-way` from the data directory and start this node "
+           "again";
   }
   for (auto member : status.getMembers()) {
     std::string why;
     const auto known = rpc::parse_address(member.getAddress().cStr(), why);
     if (!known || reach_of(*known) == rpc::Reach::kAnybody || !is_elsewhere(address)) continue;
     return "the cell knows node " + std::to_string(member.getId()) + " at " + known->text() +
-           ", where this one would find itself. Tell it where others reach that node: `lockctl "
-           "member update " +
+           ", which is a local address that this machine can't use. Register a reachable address "
+           "with `lockctl member update " +
            std::to_string(member.getId()) + "=HOST:PORT`";
   }
   return {};
@@ -136,7 +137,7 @@ void Joiner::State::on_answer(wire::Cell::ChangeMemberResults::Reader results) {
     std::string why;
     const auto config = rpc::read_config(results.getConfig(), why);
     if (!config || config->find(self.id) == nullptr) {
-      return trouble("the cell's record makes no sense: " + why);
+      return trouble("the cell sent an invalid membership: " + why);
     }
     done = true;
     return joined(*config);
@@ -151,8 +152,9 @@ void Joiner::State::on_answer(wire::Cell::ChangeMemberResults::Reader results) {
   }
   // A5. The refusal's own words would invite a rule that makes every node an administrator.
   if (error.code == base::ErrorCode::kPermissionDenied) {
-    return trouble("the cell has rules, so an administrator must first run `lockctl member add " +
-                   std::to_string(self.id.value) + "=" + self.address + "`");
+    return trouble(
+        "the cell has access rules, so an administrator must first run `lockctl member add " +
+        std::to_string(self.id.value) + "=" + self.address + "`");
   }
   if (!leader) trouble(error.message);
 }
@@ -161,7 +163,7 @@ void Joiner::State::on_answer(wire::Cell::ChangeMemberResults::Reader results) {
 void Joiner::State::trouble(const std::string& text) {
   if (text == last_trouble) return;
   last_trouble = text;
-  log_warn("joining the cell: not yet", {{"reason", text}});
+  log_warn("can't join the cell yet", {{"reason", text}});
 }
 
 Joiner::Joiner(rpc::UvEventPort& port, Gate& gate, Self self, std::vector<rpc::Address> cell,

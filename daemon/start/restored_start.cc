@@ -41,7 +41,9 @@ class HelloCatcher final : public wire::Holdfast::Server {
 
  private:
   static kj::Exception not_yet() {
-    return KJ_EXCEPTION(DISCONNECTED, "this node was restored, and looks for its old cell first");
+    return KJ_EXCEPTION(
+        DISCONNECTED,
+        "this node was restored from a backup: checking that the old cell is no longer running");
   }
 
   const std::function<void(const paxos::Hello&)> take_;
@@ -111,8 +113,9 @@ class OldCellSearch final : private NodeView, private kj::TaskSet::ErrorHandler 
     std::vector<rpc::Address> ports = config_.listen;
     std::erase_if(ports, [](const auto& each) { return each.kind != rpc::Address::Kind::kTcp; });
     const auto on_failed = [](const std::string&) {};  // the start that follows fails too
-    const Listeners listeners(loop_.port(), "was restored: looks for nodes of the old cell", ports,
-                              {serve, nullptr, on_failed});
+    const Listeners listeners(
+        loop_.port(), "restored from a backup: checking that the old cell is no longer running",
+        ports, {serve, nullptr, on_failed});
     loop_.timer().afterDelay(kOldNodesDialWithin).wait(loop_.wait_scope());
   }
 
@@ -185,11 +188,11 @@ void check_old_cell_is_gone(rpc::EventLoop& loop, const Config& config, const Op
   if (obstacle.empty()) return;
   throw store::StoreError(
       store::StoreError::Kind::kForeign,
-      fmt::format("{}: was restored from a backup, but {}. A restore makes a new cell, which would "
-                  "end that one and lose its changes since the backup. To bring back one dead "
-                  "node, start it with an empty data directory, a new id and --join, and run "
-                  "`lockctl member replace {} NEW=HOST:PORT`. To go back to the backup, first stop "
-                  "every node of that cell for good",
+      fmt::format("{}: was restored from a backup, but {}. A restore creates a new cell, which "
+                  "would shut down the old one and lose its changes since the backup. To bring "
+                  "back one dead node, start it with an empty data directory, a new id and --join, "
+                  "and run `lockctl member replace {} NEW=HOST:PORT`. To go back to the backup, "
+                  "first stop every node of that cell permanently",
                   config.data_dir, obstacle, config.id.value));
 }
 

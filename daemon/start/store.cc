@@ -53,14 +53,11 @@ base::StateRows load_state(const Config& config, OpenedStore& opened) {
     refuse_lost_disk(log);
     if (!others_vote(log.config, config.id) || config.force_new_cell) throw;
     ++opened.damaged;
-    // The store's advice is for a node that can't go on.
-    const std::string reason = damage.what();
-    const size_t advice = reason.find(store::kReplaceAdvice);
-    const size_t end = advice == std::string::npos ? advice : reason.find_last_of(";:", advice);
     log_error(
-        "the record is damaged, and not used: begins with an empty one",
+        "the record is damaged, and not used: starting with an empty state.db, which will be "
+        "rebuilt",
         {{"event", "damage_found"},
-         {"reason", is_rubbish ? path + ": is not an SQLite database" : reason.substr(0, end)},
+         {"reason", damage.problem},
          {"kept_as", fmt::format("{}/{}", config.data_dir, store::kDamagedStateFile)}});
   }
   opened.state.reset();
@@ -72,13 +69,13 @@ void refuse_unless_mendable(const Config& config, const base::StateRows& recorde
                             const base::RecoveredLog& log) {
   if (log.damage.empty()) return;
   if (config.force_new_cell && recorded.meta.applied.next() >= log.first_retained) {
-    log_error("the log is damaged, and nobody is left to mend it: what was accepted there is lost",
+    log_error("the log is damaged, and nobody is left to mend it: the damaged entries are lost",
               {{"event", "damage_found"}, {"reason", log.damage}});
     return;
   }
   const base::Config cell = base::config_in_force(log.config, recorded.config);
   if (others_vote(cell, config.id) && !config.force_new_cell) return;
-  throw store::StoreError(Kind::kDamaged, log.damage + "; " + store::kReplaceAdvice);
+  throw store::StoreError(Kind::kDamaged, log.damage, store::kReplaceAdvice);
 }
 
 }  // namespace
@@ -101,7 +98,7 @@ OpenedStore open_store(const Config& config) {
   opened.recovered = opened.log->recover(rows.meta.applied);
   if (const base::Slot slot = opened.log->dropped_through()) {
     ++opened.damaged;
-    log_error("a recorded row of the log is corrupt: the log now begins behind it",
+    log_error("a log entry that was already applied is corrupt: dropped it and all earlier entries",
               {{"event", "damage_found"}, {"slot", std::to_string(slot.value)}});
   }
   refuse_lost_disk(opened.recovered);
@@ -112,10 +109,10 @@ OpenedStore open_store(const Config& config) {
               {{"event", "damage_found"}, {"reason", opened.recovered.damage}});
   }
   if (auto contradiction = opened.table.restore(std::move(rows))) {
-    throw store::StoreError(
-        Kind::kDamaged, fmt::format("{}/{} contradicts itself: {}. Keep a copy for a report, and "
-                                    "replace this node (member replace)",
-                                    config.data_dir, opened.log->state_file(), *contradiction));
+    throw store::StoreError(Kind::kDamaged,
+                            fmt::format("{}/{} is inconsistent: {}. Keep a copy for a bug report, "
+                                        "and replace this node with `lockctl member replace`",
+                                        config.data_dir, opened.log->state_file(), *contradiction));
   }
   return opened;
 }

@@ -12,11 +12,11 @@ namespace {
 
 // It comes in the middle of a memcpy into such a page, so nothing that the log needs is half done.
 void end_by_bus_error(int) {
-  log_error("the disk is full, or fails: ending at once",
+  log_error("the disk is full or failing: exiting immediately",
             {{"event", "disk_failed"},
              {"reason",
-              "a page of a file in memory can't be written; free some space, or check the "
-              "disk and the kernel's log, and start the node again"}});
+              "can't write to a memory-mapped file; free some space, or check the disk and the "
+              "kernel's log, and start the node again"}});
   _exit(kExitIo);
 }
 

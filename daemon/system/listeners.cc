@@ -117,7 +117,8 @@ std::string Listeners::bind(const rpc::Address& address, const rpc::SocketAddres
 void Listeners::wait_for(const rpc::Address& address, const std::string& why) {
   const auto missing = missing_.find(address.text());
   if (missing == missing_.end() || std::exchange(missing->second, why) == why) return;
-  log_warn("waits for an address to listen on", {{"address", address.text()}, {"reason", why}});
+  log_warn("waiting for a listen address to become available",
+           {{"address", address.text()}, {"reason", why}});
 }
 
 // The other nodes may all be on this machine, and then nothing else tells the operator.
@@ -127,8 +128,8 @@ void Listeners::warn_of_own_name(const rpc::Address& name, const Sockets& loopba
   };
   if (events_.others().empty() || std::ranges::none_of(loopback, is_own_name)) return;
   log_warn(
-      fmt::format("{} means 127.0.1.1 on this machine, which other machines don't reach. For "
-                  "them, give --listen the machine's number, or correct /etc/hosts",
+      fmt::format("{} means 127.0.1.1 on this machine, which other machines can't reach. Pass the "
+                  "machine's IP address to --listen, or correct /etc/hosts",
                   name.host));
 }
 
@@ -151,8 +152,8 @@ kj::Promise<void> Listeners::watch_others(const rpc::Address& name, const Socket
 void Listeners::widen(const rpc::Address& name, const Sockets& loopback) {
   if (!widened_.insert(name.port).second) return;
   log_warn(fmt::format(
-      "{} means only {} on this machine, where no other node reaches it: listens on all "
-      "interfaces. To listen on one, give --listen its number",
+      "{} resolves only to {} on this machine, which other nodes can't reach, so this node listens "
+      "on all interfaces. To listen on only one, pass its IP address to --listen",
       name.text(), loopback.front().text()));
   std::erase_if(sockets_,
                 [&](const auto& each) { return each.second->address().port == name.port; });

@@ -122,7 +122,7 @@ void log(LogLevel level, std::string_view message, LogFields fields) {
   spdlog::logger* logger = spdlog::default_logger_raw();
   if (!logger->should_log(to_spdlog(level))) return;
   if (const uint64_t dropped = take_untold_drops()) {
-    log_warn("lines of the log were dropped: nobody read them",
+    log_warn("lines of the log were dropped: the log's reader didn't keep up",
              {{"count", std::to_string(dropped)}});
   }
   logger->log(to_spdlog(level), format_in_use == LogFormat::kJson ? json_payload(message, fields)
@@ -167,7 +167,7 @@ rpc::NoticeSink log_notices(Throttle& throttle) {
     auto held_back = throttle.admit(text, rpc::boottime_now());
     if (!held_back) return;
     if (uint64_t others = throttle.take_others()) {
-      log_warn("messages were held back: too many different ones",
+      log_warn("log messages were suppressed: too many distinct messages",
                {{"count", std::to_string(others)}});
     }
     LogLevel level = severity == rpc::Severity::kInfo      ? LogLevel::kInfo

@@ -16,7 +16,7 @@ void make_socket_directory(const std::string& path) {
   if (directory.empty() || std::filesystem::is_directory(directory, error)) return;
   std::filesystem::create_directories(directory.parent_path(), error);
   if (mkdir(directory.c_str(), 0700) != 0 && errno != EEXIST) {
-    throw ListenError(fmt::format("the directory {} for the socket can't be made: {}",
+    throw ListenError(fmt::format("the directory {} for the socket can't be created: {}",
                                   directory.native(), std::strerror(errno)));
   }
 }

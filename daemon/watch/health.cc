@@ -14,7 +14,7 @@ HttpAnswer answer_livez(const HttpRequest& request) {
 HttpAnswer answer_readyz(const HttpRequest& request, const std::vector<Verdict>& found) {
   const bool is_for_clients = request.purpose.has_value();
   if (is_for_clients && *request.purpose != "clients") {
-    return {400, "the only value of `for` is clients\n"};
+    return {400, "the parameter `for` must be clients\n"};
   }
   HttpAnswer answer{200, {}};
   for (const std::string_view check : kReadyChecks) {

@@ -13,9 +13,7 @@ bool only_reads(const http::Request& request) {
 }
 
 HttpAnswer refuse_method() {
-  return {.status = 405,
-          .body = "this is for reading only: GET and HEAD\n",
-          .header = "Allow: GET, HEAD"};
+  return {.status = 405, .body = "only GET and HEAD are allowed\n", .header = "Allow: GET, HEAD"};
 }
 
 HttpAnswer refuse_watcher(const http::Fault& fault, const http::Request& request) {

@@ -310,7 +310,9 @@ void Node::State::drop_early_acquires(locks::Batch& batch, Effects& fx) {
         !table.refuse_renewal(acquire->lease, command.by) || HF_MUTANT(early_acquire_unchecked);
     if (is_allowed && takes_early_acquires()) return false;
     tell({command.op.client, command.op.number,
-          Error{ErrorCode::kUnavailable, "the acquire must wait for its lease's renewal", {}}},
+          Error{ErrorCode::kUnavailable,
+                "the acquire can't proceed until its lease has been renewed",
+                {}}},
          fx);
     return true;
   });
@@ -458,10 +460,12 @@ void Node::State::answer_lookup(LookupCall& call, Effects& fx) {
       return;
     }
     case OpState::kSettled:
-      fx.replies.push_back(
-          CommandReply{call.ref, Error{ErrorCode::kCancelled,
-                                       "this operation was answered before, and the client said so",
-                                       {}}});
+      fx.replies.push_back(CommandReply{
+          call.ref,
+          Error{
+              ErrorCode::kCancelled,
+              "this operation has already completed, and the client has acknowledged its response",
+              {}}});
       return;
     case OpState::kAnswered:
       fx.replies.push_back(CommandReply{call.ref, *table.recorded_answer(op.client, op.number)});

@@ -38,12 +38,13 @@ std::optional<base::Error> Node::State::refuse_growth(const locks::Body& body) c
   const std::string disks = (is_one ? "the disk of node " : "the disks of nodes ") + nodes +
                             (is_one ? " is" : " are") + " nearly full: ";
   if (room.is_undecided) {
-    return base::Error{base::ErrorCode::kUnavailable, disks + "another one is about to lead", {}};
+    return base::Error{
+        base::ErrorCode::kUnavailable, disks + "another node is about to become the leader", {}};
   }
   return base::Error{base::ErrorCode::kResourceExhausted,
                      disks +
-                         "until there is room again locks can be released and leases renewed, "
-                         "and nothing can be added",
+                         "nothing can be added (no new locks or keys) until space is freed, but "
+                         "locks can be released and leases renewed",
                      {{"limit", "diskSpace"}, {"nodes", nodes}}};
 }
 

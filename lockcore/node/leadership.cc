@@ -245,20 +245,20 @@ uint64_t Node::State::cell_time_ms(Instant now) const {
 Error Node::State::not_leader() const {
   if (replica.founding() != base::FoundingState::kFounded) {
     return Error{
-        ErrorCode::kUnavailable, "the cell is not founded yet: " + replica.waiting_for(), {}};
+        ErrorCode::kUnavailable, "the cell is not bootstrapped yet: " + replica.waiting_for(), {}};
   }
   const base::NodeId leads = replica.leader();
   if (!leads || (leads == options.paxos.self && !is_active())) {
-    return Error{ErrorCode::kNotLeader, "this node does not lead, and knows of no leader now", {}};
+    return Error{ErrorCode::kNotLeader, "this node is not the leader, and doesn't know of one", {}};
   }
   for (const base::Member& member : replica.config().members) {
     if (member.id != leads) continue;
     return Error{ErrorCode::kNotLeader,
-                 "this node does not lead; node " + std::to_string(leads.value) + " at " +
-                     member.address + " does",
+                 "this node is not the leader; node " + std::to_string(leads.value) + " at " +
+                     member.address + " is",
                  {{"leader", member.address}, {"leaderId", std::to_string(leads.value)}}};
   }
-  return Error{ErrorCode::kNotLeader, "this node does not lead", {}};
+  return Error{ErrorCode::kNotLeader, "this node is not the leader", {}};
 }
 
 }  // namespace holdfast::node

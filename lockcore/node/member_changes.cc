@@ -14,6 +14,7 @@
 #include "lockcore/base/assert.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/base/mutant.h"
+#include "lockcore/node/member_texts.h"
 #include "lockcore/node/node_state.h"
 
 namespace holdfast::node {
@@ -55,15 +56,15 @@ std::optional<Error> refuse_address(const Config& config, NodeId id, const std::
   if (address.empty() || address.size() > base::kMaxAddressBytes) {
     return refuse(
         ErrorCode::kInvalidArgument,
-        fmt::format("an address has 1 to {} bytes, and is HOST:PORT", base::kMaxAddressBytes));
+        fmt::format("an address must be HOST:PORT, with 1 to {} bytes", base::kMaxAddressBytes));
   }
   for (const Member& member : config.members) {
     if (member.id == id || member.address != address) continue;
-    std::string why = address + " is the address of " + name(member.id) + " already";
+    std::string why = address + address_taken_text(member.id);
     if (config.find(id) == nullptr) {
       why += fmt::format(
-          "; if {} takes its place there, as after the loss of its disk, "
-          "use `lockctl member replace {} {}={}`",
+          "; if {} replaces it, for example after a disk failure, use `lockctl member replace {} "
+          "{}={}`",
           name(id), member.id.value, id.value, address);
     } else {
       why += fmt::format("; if {} has moved there, start it with --advertise {} first", name(id),
@@ -104,10 +105,10 @@ struct View {
     switch (replica.presence(id, now)) {
       case paxos::Presence::kVotes: return {};
       case paxos::Presence::kMends:
-        return name(id) + " mends damage, and doesn't vote before that is done";
+        return name(id) + " can't vote while it mends damage (repairs its corrupt data)";
       case paxos::Presence::kSilent: break;
     }
-    return name(id) + " does not answer " + name(self) + ", which leads";
+    return name(id) + " does not answer " + name(self) + ", the leader";
   }
   base::FeatureLevel level_of(NodeId id) const {
     if (id == self) return level;
@@ -144,9 +145,10 @@ struct View {
     }
     const size_t needed = next.voters() / 2 + 1;
     if (voting >= needed) return std::nullopt;
-    return refuse(ErrorCode::kConflict, "the cell would stop: of its " +
-                                            count_of(next.voters(), "voter") + " then, " +
-                                            std::to_string(needed) + " must vote, and " + others);
+    return refuse(ErrorCode::kConflict, "the cell would stop: after this change it would have " +
+                                            count_of(next.voters(), "voter") + ", of which " +
+                                            std::to_string(needed) + " must be available, but " +
+                                            others);
   }
   // A voter that has failed since it wrote the slot doesn't count.
   bool has_majority_stored(const Config& next, base::Slot slot) const {
@@ -158,7 +160,7 @@ struct View {
 };
 
 Decision decide(const Config& now, const AddMember& request) {
-  if (!request.id) return refuse(ErrorCode::kInvalidArgument, "a node's id is a number from 1 on");
+  if (!request.id) return refuse(ErrorCode::kInvalidArgument, "a node ID must be 1 or greater");
   if (now.has_removed(request.id)) {
     return Error{ErrorCode::kInvalidArgument,
                  name(request.id) +
@@ -178,15 +180,16 @@ Decision decide(const Config& now, const AddMember& request) {
     if (known->incarnation && request.incarnation && known->incarnation != request.incarnation) {
       return refuse(ErrorCode::kConflict,
                     name(request.id) +
-                        " is a member with another disk. If that was lost or wiped, bring the node "
-                        "back under a new id with `lockctl member replace " +
+                        " is already a member, with another disk. If that disk was lost or wiped, "
+                        "bring the node back under a new id with `lockctl member replace " +
                         std::to_string(request.id.value) + " NEW=HOST:PORT`");
     }
     const bool comes = request.incarnation && !known->incarnation;
     if (!comes && request.incarnation) return change;  // its first answer was lost
     if (known->address != request.address && !comes) {
-      return refuse(ErrorCode::kConflict, name(request.id) + " is a member at " + known->address +
-                                              "; `lockctl member update` gives it another address");
+      return refuse(ErrorCode::kConflict,
+                    name(request.id) + " is already a member, at " + known->address +
+                        "; to change its address, use `lockctl member update`");
     }
     if (!comes) return change;
     known->incarnation = request.incarnation;
@@ -195,13 +198,14 @@ Decision decide(const Config& now, const AddMember& request) {
     return change;
   }
   if (now.members.size() >= base::kMaxMembers) {
-    return Error{ErrorCode::kResourceExhausted,
-                 "the cell has " + count_of(now.members.size(), "member") + ", as many as it may",
-                 {{"limit", "members"}, {"value", std::to_string(base::kMaxMembers)}}};
+    return Error{
+        ErrorCode::kResourceExhausted,
+        "the cell has " + count_of(now.members.size(), "member") + ", which is the maximum",
+        {{"limit", "members"}, {"value", std::to_string(base::kMaxMembers)}}};
   }
   change.next.members.push_back({request.id, request.incarnation, request.address, false});
   std::ranges::sort(change.next.members, {}, &Member::id);
-  change.note = name(request.id) + " at " + request.address + " is a learner";
+  change.note = added_note_prefix(request.id) + request.address + " is a learner";
   return change;
 }
 
@@ -212,13 +216,12 @@ Decision decide(const Config& now, const PromoteMember& request, const View& vie
   if (member.voter) return change;
   if (now.voters() >= base::kMaxCellVoters) {
     return Error{ErrorCode::kResourceExhausted,
-                 "the cell has " + count_of(now.voters(), "voter") + ", as many as it may",
+                 "the cell has " + count_of(now.voters(), "voter") + ", which is the maximum",
                  {{"limit", "voters"}, {"value", std::to_string(base::kMaxCellVoters)}}};
   }
   if (!member.incarnation) {
     return refuse(ErrorCode::kConflict, name(request.id) +
-                                            " has not joined yet: it does within seconds of its "
-                                            "start with --id " +
+                                            " has not joined yet: start it with --id " +
                                             std::to_string(request.id.value) + " --join");
   }
   if (const std::string why = view.why_no_vote(request.id); !why.empty()) {
@@ -237,7 +240,7 @@ Decision decide(const Config& now, const PromoteMember& request, const View& vie
          {"chosen", std::to_string(chosen.value)}}};
   }
   member.voter = true;
-  change.note = name(request.id) + " is a voter";
+  change.note = promoted_note_prefix(request.id);
   if (auto error = view.refuse_without_majority(change.next)) return *error;
   return change;
 }
@@ -248,12 +251,13 @@ Decision decide(const Config& now, const RemoveMember& request, const View& view
   Change change{now, {}};
   const bool voter = now.find(request.id)->voter;
   if (voter && now.voters() == 1) {
-    return refuse(ErrorCode::kConflict, name(request.id) + " is the last voter");
+    return refuse(ErrorCode::kConflict,
+                  name(request.id) + " is the last voter, and can't be removed");
   }
   if (now.removed.size() >= base::kMaxRemovedMembers) {
     return Error{
         ErrorCode::kResourceExhausted,
-        "the cell has had " + count_of(now.removed.size(), "former member"),
+        "the cell has reached its limit of " + count_of(now.removed.size(), "former member"),
         {{"limit", "removedMembers"}, {"value", std::to_string(base::kMaxRemovedMembers)}}};
   }
   std::erase_if(change.next.members, [&](const Member& member) { return member.id == request.id; });
@@ -346,12 +350,13 @@ std::optional<Error> Node::State::refuse_level(base::FeatureLevel needed) const 
   const View view{replica, options.paxos.self, options.paxos.level, {}};
   const std::string lack = view.who_lacks(needed, config);
   const std::string level = std::to_string(needed.value), has = std::to_string(config.level.value);
-  return Error{ErrorCode::kUnsupported,
-               "this needs feature level " + level + " of the cell, which uses " + has + ": " +
-                   (lack.empty() ? "all nodes know it, and `lockctl member upgrade` lets the cell "
-                                   "use it"
-                                 : lack),
-               {{"needed", level}, {"level", has}, {"lack", lack}}};
+  return Error{
+      ErrorCode::kUnsupported,
+      "this needs feature level " + level + ", but the cell uses level " + has + ": " +
+          (lack.empty()
+               ? "all nodes support the newer level, so run `lockctl member upgrade` to enable it"
+               : lack),
+      {{"needed", level}, {"level", has}, {"lack", lack}}};
 }
 
 void Node::on_admin(ClientRef ref, AdminRequest request, Instant now, Effects& fx) {
@@ -365,8 +370,11 @@ void Node::on_admin(ClientRef ref, AdminRequest request, Instant now, Effects& f
   } else if (transfer != nullptr) {
     state.begin_transfer(ref, transfer->to, false, now, fx);
   } else if (!state.wait_for_confirm(AdminCall{ref, std::move(request)})) {
-    fx.admin.push_back(AdminReply{
-        ref, refuse(ErrorCode::kResourceExhausted, "too many calls wait; try again"), {}, {}});
+    fx.admin.push_back(
+        AdminReply{ref,
+                   refuse(ErrorCode::kResourceExhausted, "too many calls are pending; try again"),
+                   {},
+                   {}});
   }
 }
 
@@ -394,9 +402,10 @@ void Node::State::answer_transfer(Instant now, Effects& fx) {
   AdminReply reply{0, std::nullopt, replica.leader(), replica.config()};
   const bool led_on = is_active() && !replica.handing_over();
   if (led_on || (!is_active() && now >= transfer->until)) {
-    reply.error = refuse(led_on ? ErrorCode::kConflict : ErrorCode::kUnavailable,
-                         name(transfer->to) + " did not take over in time" +
-                             (led_on ? "; " + name(options.paxos.self) + " leads on" : ""));
+    reply.error =
+        refuse(led_on ? ErrorCode::kConflict : ErrorCode::kUnavailable,
+               name(transfer->to) + " did not take over in time" +
+                   (led_on ? "; " + name(options.paxos.self) + " is still the leader" : ""));
   } else if (is_active() || (!replica.leader() && !HF_MUTANT(handed_over_to_nobody)) ||
              replica.leader() == options.paxos.self) {
     return;
@@ -443,10 +452,9 @@ void Node::State::decide_change(const AdminCall& call, Instant now, Effects& fx)
     fx.admin.push_back(AdminReply{
         call.ref,
         refuse(ErrorCode::kConflict,
-               leader->change
-                   ? "another membership change is under way: " + leader->change->body.note +
-                         "; they are made one at a time, try again in a moment"
-                   : "the leader is handing over; try again in a moment"),
+               leader->change ? "another membership change is under way: " +
+                                    leader->change->body.note + "; try again when it has finished"
+                              : "the leader is handing over leadership; try again in a moment"),
         {},
         {}});
     return;
@@ -514,7 +522,7 @@ void Node::State::on_reconfigured(base::Slot slot, Instant now, Effects& fx) {
     AdminReply reply{0, std::nullopt, options.paxos.self, config};
     reply.config.cell = replica.config().cell;
     if (config.version != leader->change->body.config.version) {
-      reply.error = refuse(ErrorCode::kConflict, "another membership change came first");
+      reply.error = refuse(ErrorCode::kConflict, "another membership change was committed first");
     }
     answer_all(leader->change->callers, std::move(reply), fx);
     leader->change.reset();

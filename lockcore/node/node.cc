@@ -170,7 +170,8 @@ std::variant<base::Slot, base::Error> Node::propose_barrier(Instant now, Effects
   State& state = *state_;
   if (!state.is_active()) return state.not_leader();
   if (!state.replica.can_propose()) {
-    return base::Error{base::ErrorCode::kUnavailable, "too much is under way: ask again", {}};
+    return base::Error{
+        base::ErrorCode::kUnavailable, "too many requests are in progress; try again", {}};
   }
   // An older release knows it by a no-op of the ballot that its state says is the leader's. If that
   // is what differs, it isn't compared.

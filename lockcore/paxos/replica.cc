@@ -128,7 +128,7 @@ Hello Replica::hello() const {
 
 std::optional<Refusal> Replica::on_hello(const Hello& peer, base::Instant now, Effects& fx) {
   ReplicaState& s = *state_;
-  if (s.at_start.fatal || !begin_event(s, now)) return Refusal{"this node is about to end"};
+  if (s.at_start.fatal || !begin_event(s, now)) return Refusal{"this node is shutting down"};
   return links::on_hello(s, peer, fx);
 }
 

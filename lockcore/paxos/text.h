@@ -8,6 +8,9 @@
 
 namespace holdfast::paxos {
 
+// Part of the protocol: precedes a refusal's reason where a status says why a link is down.
+inline constexpr const char* kRefusedPrefix = "refused: ";
+
 // "node 2 (10.0.0.2:7420)"
 std::string node_text(base::NodeId id, const std::string& address);
 // "cell 00c0ffee00c0ffee"

@@ -43,24 +43,22 @@ void check_header(File& file, const std::string& path, const FileFormat& format)
   unsigned char header[100];
   const size_t n = file.read_all(0, header, sizeof header);
   if (n == 0) {
-    throw StoreError(Kind::kDamaged, path +
-                                         ": is empty, which Holdfast never leaves behind: the "
-                                         "file is damaged; " +
-                                         kReplaceAdvice);
+    throw StoreError(Kind::kDamaged,
+                     path + ": is empty, which Holdfast never leaves behind: the file is damaged",
+                     kReplaceAdvice);
   }
   const bool is_sqlite = n == sizeof header && std::memcmp(header, "SQLite format 3", 16) == 0;
   if (!is_sqlite) {
-    throw StoreError(Kind::kForeign,
-                     path +
-                         ": is not an SQLite database; if it is another program's file, give "
-                         "the node a directory of its own (--data-dir); if it was Holdfast's " +
-                         format.name + ", it is damaged: " + kReplaceAdvice);
+    throw StoreError(
+        Kind::kForeign, path + ": is not an SQLite database",
+        std::string("if it is another program's file, give "
+                    "the node a directory of its own (--data-dir); if it was Holdfast's ") +
+            format.name + ", it is damaged: " + kReplaceAdvice);
   }
   if (big_endian(header + 68) != format.application_id) {
-    throw StoreError(Kind::kForeign, path + ": is an SQLite database, but not Holdfast's " +
-                                         format.name +
-                                         "; give the node a directory of its own "
-                                         "(--data-dir)");
+    throw StoreError(Kind::kForeign,
+                     path + ": is an SQLite database, but not Holdfast's " + format.name,
+                     "give the node a directory of its own (--data-dir)");
   }
   const uint32_t version = big_endian(header + 60);
   const uint32_t oldest = format.versions.front().number, newest = format.versions.back().number;
@@ -68,7 +66,7 @@ void check_header(File& file, const std::string& path, const FileFormat& format)
   std::string known = std::to_string(oldest);
   if (newest != oldest) known += " to " + std::to_string(newest);
   throw StoreError(Kind::kForeign, path + ": has format " + std::to_string(version) +
-                                       ", this program knows " + known +
+                                       ", but this program supports " + known +
                                        "; start the version of holdfastd that wrote it");
 }
 
@@ -78,8 +76,9 @@ std::string directory_of(const std::string& path) {
 }
 
 [[noreturn]] void refuse_wal(const std::string& path, const WalDamage& damage) {
-  throw StoreError(Kind::kDamaged, path + "-wal: " + damage.what +
-                                       ": acknowledged transactions are lost; " + kReplaceAdvice);
+  throw StoreError(Kind::kDamaged,
+                   path + "-wal: " + damage.what + ": acknowledged transactions are lost",
+                   kReplaceAdvice);
 }
 
 }  // namespace

@@ -44,7 +44,7 @@ EventTable::EventTable(Connection& db, const HistoryLimits& limits)
       prune_owners_(db, "DELETE FROM event_owner WHERE last_event <= ?") {}
 
 void EventTable::fail(const std::string& what) {
-  db_.fail(StoreError::Kind::kDamaged, what + "; " + kReplaceAdvice);
+  db_.fail(StoreError::Kind::kDamaged, what, kReplaceAdvice);
 }
 
 // Nobody loads them: people and watchers read them, and pruning goes by them.

@@ -69,7 +69,7 @@ class RealFile final : public File {
   }
   void allocate(uint64_t size) override {
     const int error = ::posix_fallocate(file_.fd, 0, static_cast<off_t>(size));
-    if (error != 0) fail_io(path_, "can't keep room for it", error);
+    if (error != 0) fail_io(path_, "can't reserve space for it", error);
   }
   void map(size_t size) override {
     mapped_ = SharedPage::of(file_.fd);
@@ -107,9 +107,8 @@ void ensure_directory(const std::string& dir) {
   const fs::file_status status = fs::status(dir, error);
   if (fs::is_directory(status)) return;
   if (fs::exists(status)) {
-    throw StoreError(Kind::kIo, dir +
-                                    ": is not a directory; give the node a directory of its own "
-                                    "(--data-dir)");
+    throw StoreError(Kind::kIo, dir + ": is not a directory",
+                     "give the node a directory of its own (--data-dir)");
   }
   const fs::path path = fs::absolute(dir).lexically_normal();
   // Nobody else has any business here: leases' secrets are in it.
@@ -128,8 +127,10 @@ class RealHold final : public DirectoryHold {
       const ssize_t n = ::pread(file_.fd, pid, sizeof pid - 1, 0);
       const std::string holder = n > 0 ? std::string("process ") + std::to_string(std::atol(pid))
                                        : std::string("another process");
-      throw StoreError(Kind::kInUse, dir + ": is in use by " + holder +
-                                         "; one node has one directory and one process");
+      throw StoreError(
+          Kind::kInUse,
+          dir + ": is in use by " + holder +
+              "; each node needs its own data directory, and only one process may use it");
     }
     // For people and for the message above; that it isn't durable does no harm.
     const std::string pid = std::to_string(::getpid()) + "\n";
@@ -174,7 +175,7 @@ class RealFileSystem final : public FileSystem {
   bool exists(const std::string& path) override {
     struct stat status {};
     if (::stat(path.c_str(), &status) == 0) return true;
-    if (errno != ENOENT) fail_io(path, "can't look at it", errno);
+    if (errno != ENOENT) fail_io(path, "can't read its metadata", errno);
     return false;
   }
   uint64_t bytes(const std::string& path) override {
@@ -258,12 +259,13 @@ void give_to_directory_owner(const std::string& path) {
 void fail_io(const std::string& path, const std::string& what, int error) {
   const Kind kind = error == ENOSPC || error == EDQUOT ? Kind::kFull : Kind::kIo;
   const bool is_permission = error == EACCES || error == EPERM || error == EROFS;
-  const char* advice = kind == Kind::kFull ? "free some space and start the node again"
-                       : is_permission     ? "give the node a directory that its user owns and "
-                                             "may write (--data-dir); if root has left files in "
-                                             "it, give them to that user with chown -R"
-                                           : "check the disk and the kernel's log";
-  throw StoreError(kind, path + ": " + what + ": " + std::strerror(error) + "; " + advice);
+  const char* advice =
+      kind == Kind::kFull ? "free some space and start the node again"
+      : is_permission
+          ? "give the node a directory that its user owns and can write to (--data-dir); if root "
+            "has left files in it, change their owner with chown -R"
+          : "check the disk and the kernel's log";
+  throw StoreError(kind, path + ": " + what + ": " + std::strerror(error), advice);
 }
 
 }  // namespace holdfast::store

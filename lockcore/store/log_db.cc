@@ -235,9 +235,9 @@ struct LogDb::Impl {
       if (files_.exists(path_ + "-wal") || has_state_file(files_, dir_)) {
         throw StoreError(Kind::kDiskLost,
                          path_ +
-                             ": is missing, but the directory was in use: this node's promises "
-                             "are lost, and it must not vote again; " +
-                             kReplaceAdvice);
+                             ": is missing, but the directory was in use: this node's votes "
+                             "are lost, and it must not vote again",
+                         kReplaceAdvice);
       }
       create_database(files_, dir_, kFile, kLogFormat, [&](Connection& db) {
         db.exec(kSchema);
@@ -333,9 +333,9 @@ struct LogDb::Impl {
     const std::string owner = std::to_string(meta_.node.value);
     throw OtherOwner(meta_.node, !others_vote(),
                      path_ + ": belongs to node " + owner + ", not to node " +
-                         std::to_string(self.value) +
-                         " (--id); give each node the directory that is its own (--data-dir), an "
-                         "empty one if it never had any");
+                         std::to_string(self.value) + " (--id)",
+                     "give each node the directory that is its own (--data-dir), an "
+                     "empty one if it never had any");
   }
 
   // Without the mark, which is never lost while the machine runs, the last transaction may have
@@ -343,13 +343,12 @@ struct LogDb::Impl {
   void check_boot(const std::string& boot_id) {
     const bool is_same = !boot_id.empty() && meta_.boot_id == boot_id;
     if (mark_->found() || wal_.torn_frame == 0 || !is_same) return;
-    throw StoreError(Kind::kDamaged,
-                     path_ + "-wal: frame " + std::to_string(wal_.torn_frame) +
-                         " is unreadable, though the machine has run without a break since it was "
-                         "written, and " +
-                         path_ +
-                         "-mark, which would say whether it counts, is missing or damaged; " +
-                         kReplaceAdvice);
+    throw StoreError(
+        Kind::kDamaged,
+        path_ + "-wal: frame " + std::to_string(wal_.torn_frame) +
+            " is unreadable, although the machine hasn't rebooted since it was written, and " +
+            path_ + "-mark, which would say whether it counts, is missing or damaged",
+        kReplaceAdvice);
   }
 
   std::optional<WalRow> read_wal_row() {
@@ -387,8 +386,9 @@ struct LogDb::Impl {
     throw StoreError(Kind::kDamaged,
                      path_ +
                          "-wal: is missing, or isn't the one that was here last: acknowledged "
-                         "transactions were in it alone. Put it back, with " +
-                         path_ + "-mark, from where the directory was copied or moved; " + advice);
+                         "transactions were stored only there",
+                     "put it back, with " + path_ +
+                         "-mark, from where the directory was copied or moved; " + advice);
   }
 
   bool others_vote() {
@@ -402,11 +402,11 @@ struct LogDb::Impl {
     const std::string state = dir_ + "/" + meta_.state_file;
     if (files_.exists(state)) return;
     if (meta_.is_untouched() && last_slot() == base::Slot{}) return;
-    throw StoreError(Kind::kDiskLost,
-                     state + ": is missing, and " + path_ +
-                         " names it as this node's record; put "
-                         "it back if it was moved away while the node was down, else " +
-                         kReplaceAdvice);
+    throw StoreError(
+        Kind::kDiskLost,
+        state + ": is missing, and " + path_ + " names it as this node's state database",
+        std::string("put it back if it was moved away while the node was down, else ") +
+            kReplaceAdvice);
   }
 
   // -- reading -----------------------------------------------------------------------------------
@@ -492,7 +492,7 @@ struct LogDb::Impl {
   // What only the other nodes can mend.
   std::string damage_of(base::Slot applied, const base::RecoveredLog& log) const {
     if (lost_through_) {
-      return path_ + ": table `log` was damaged: what was accepted through slot " +
+      return path_ + ": table `log` was damaged: the log through slot " +
              std::to_string(lost_through_.value) + " is lost";
     }
     if (!log.damaged.empty()) {
@@ -516,9 +516,9 @@ struct LogDb::Impl {
                          " (its last "
                          "is " +
                          std::to_string(last.value) + "), but " + meta_.state_file +
-                         " holds what that slot did: the log lost acknowledged rows, perhaps by a "
-                         "restored copy; " +
-                         kReplaceAdvice);
+                         " has already applied that slot: the log lost acknowledged rows, perhaps "
+                         "because an old copy was restored",
+                     kReplaceAdvice);
   }
 
   std::vector<base::LogPiece> read_pieces(base::Slot applied) {
@@ -665,7 +665,7 @@ struct LogDb::Impl {
   [[noreturn]] void row_damaged(base::Slot slot) { damaged(row_damage(slot)); }
 
   [[noreturn]] void damaged(const std::string& what) {
-    db_.fail(Kind::kDamaged, what + "; " + kReplaceAdvice);
+    db_.fail(Kind::kDamaged, what, kReplaceAdvice);
   }
 
   // -- writing -----------------------------------------------------------------------------------

@@ -62,8 +62,9 @@ std::vector<Row> read_notes(Connection& db) {
   RowReader<Row> reader(db, no_owners);
   while (reader.next()) {
     if (reader.read(rows.emplace_back())) continue;
-    db.fail(StoreError::Kind::kDamaged, std::string("table `") + Table<Row>::kName +
-                                            "`: a row fails its checksum; " + kReplaceAdvice);
+    db.fail(StoreError::Kind::kDamaged,
+            std::string("table `") + Table<Row>::kName + "`: a row fails its checksum",
+            kReplaceAdvice);
   }
   return rows;
 }

@@ -190,9 +190,8 @@ void restore_backup(const std::string& backup, const std::string& to, base::Node
     if (!files.exists(taken)) continue;
     throw StoreError(StoreError::Kind::kForeign,
                      taken +
-                         ": exists already; a backup is restored into a directory of its own, "
-                         "which must not exist yet (.restoring: an interrupted restore left "
-                         "it, remove it)");
+                         ": exists already; restore into a directory that doesn't exist yet (if an "
+                         "interrupted restore left a .restoring directory, remove it)");
   }
   if (is_in_use(files, backup)) {
     throw StoreError(StoreError::Kind::kInUse,

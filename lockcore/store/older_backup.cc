@@ -148,7 +148,7 @@ void require_room(FileSystem& files, const std::string& dir, uint64_t record_byt
   if (room.size == 0 || room.free >= kRoomPerByte * (record_bytes + reserve_bytes(room.size))) {
     return;
   }
-  throw StoreError(StoreError::Kind::kFull, dir + ": has no room for a copy of the record");
+  throw StoreError(StoreError::Kind::kFull, dir + ": has no room for a copy of state.db");
 }
 
 }  // namespace
@@ -212,13 +212,12 @@ std::variant<base::SnapshotPart, base::Error> OlderBackup::read(const std::strin
     return part;
   } catch (const StoreError& error) {
     drop();
-    // The store's advice is for a node that can't go on.
-    const std::string what = error.what();
     const bool is_full = error.kind == StoreError::Kind::kFull;
-    return base::Error{is_full ? base::ErrorCode::kResourceExhausted : base::ErrorCode::kInternal,
-                       what.substr(0, what.find("; ")) +
-                           "; a lockctl of the node's own release saves a backup without a copy",
-                       {}};
+    return base::Error{
+        is_full ? base::ErrorCode::kResourceExhausted : base::ErrorCode::kInternal,
+        error.problem +
+            "; use a lockctl of the same release as the node, which needs no temporary copy",
+        {}};
   }
 }
 

@@ -74,8 +74,8 @@ std::optional<Note> read_note(const std::string& dir, FileSystem& files) {
   throw StoreError(
       StoreError::Kind::kDamaged,
       path +
-          ": is damaged. It tells through which revision a cell that gave way here gave "
-          "out tokens. If no resource remembers any of them, remove it and start again");
+          ": is damaged. It records the highest token that this node's former single-node cell "
+          "issued. If no resource remembers that cell's tokens, remove it and start again");
 }
 
 // The state first: without it no build serves from what is left. The log last: where it is, the

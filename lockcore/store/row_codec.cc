@@ -371,8 +371,8 @@ std::string ColumnReader::key() const {
 
 void ColumnReader::fail(Connection& db) const {
   db.fail(StoreError::Kind::kDamaged,
-          fmt::format("table `{}`: the row with key {} fails its checksum; {}", table_, key(),
-                      kReplaceAdvice));
+          fmt::format("table `{}`: the row with key {} fails its checksum", table_, key()),
+          kReplaceAdvice);
 }
 
 // Most texts are empty, or the same as in the row before.

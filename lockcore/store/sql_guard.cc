@@ -63,7 +63,7 @@ const bool counts_memory = count_memory();  // before anything uses SQLite
 
 base::Error given_up(const char* why, const char* limit, int64_t value) {
   return {base::ErrorCode::kResourceExhausted,
-          std::string("the query took ") + why + " and was given up: ask for less",
+          std::string("the query took ") + why + " and was cancelled: ask for less",
           {{"limit", limit}, {"value", std::to_string(value)}}};
 }
 

@@ -54,13 +54,12 @@ int last_errno(sqlite3* db) {
 std::string advice_for(Kind kind) {
   switch (kind) {
     case Kind::kFull:
-      return "the disk is full; free some space and start the node again, nothing that was "
-             "acknowledged is lost";
-    case Kind::kDamaged: return std::string("the file is damaged; ") + kReplaceAdvice;
-    case Kind::kInUse: return "another program has the file open; end it and start the node again";
+      return "free some space and start the node again; no acknowledged write is lost";
+    case Kind::kDamaged: return kReplaceAdvice;
+    case Kind::kInUse: return "";
     default:
-      return "the node stops, since what did not reach the disk is unknown; check the disk and "
-             "the kernel's log, then start the node again";
+      return "the node stops, because it can't tell which writes reached the disk; check the disk "
+             "and the kernel's log, then start the node again";
   }
 }
 
@@ -204,7 +203,7 @@ int Connection::on_commit(void* self, sqlite3*, const char*, int frames) {
 
 void Connection::require_usable() const {
   if (failed_) {
-    throw StoreError(Kind::kIo, path_ + ": not used any more after its first error");
+    throw StoreError(Kind::kIo, path_ + ": can't be used after an earlier error");
   }
 }
 
@@ -294,10 +293,10 @@ void Connection::check(std::initializer_list<const char*> tables) {
   for (const char* table : tables) {
     const auto of_table = verdict_of(std::string("PRAGMA quick_check(") + table + ")");
     if (!of_table) continue;
-    fail(Kind::kDamaged,
-         std::string("table `") + table + "` is damaged (" + *of_table + "); " + kReplaceAdvice);
+    fail(Kind::kDamaged, std::string("table `") + table + "` is damaged (" + *of_table + ")",
+         kReplaceAdvice);
   }
-  fail(Kind::kDamaged, "is damaged (" + *verdict + "); " + kReplaceAdvice);
+  fail(Kind::kDamaged, "is damaged (" + *verdict + ")", kReplaceAdvice);
 }
 
 std::optional<std::string> Connection::find_damage() {
@@ -335,12 +334,15 @@ void Connection::fail(int code) {
   what += " (SQLite " + std::to_string(code);
   const bool is_io = kind == Kind::kIo || kind == Kind::kFull;
   if (is_io && system_errno != 0) what += std::string(", ") + std::strerror(system_errno);
-  fail(kind, what + "): " + advice_for(kind));
+  what += ")";
+  if (kind == Kind::kDamaged) what += ": the file is damaged";
+  if (kind == Kind::kInUse) what += ": another program has the file open; stop it and try again";
+  fail(kind, what, advice_for(kind));
 }
 
-void Connection::fail(Kind kind, const std::string& reason) {
+void Connection::fail(Kind kind, const std::string& problem, const std::string& node_advice) {
   failed_ = true;
-  throw StoreError(kind, path_ + ": " + reason);
+  throw StoreError(kind, path_ + ": " + problem, node_advice);
 }
 
 Statement::Statement(Connection& connection, const std::string& sql) : connection_(connection) {

@@ -94,7 +94,8 @@ class Connection {
   // Throws the StoreError that belongs to this result code, and marks the connection unusable.
   [[noreturn]] void fail(int code);
   // The same with a reason of the caller's, which is put behind the file's name.
-  [[noreturn]] void fail(StoreError::Kind kind, const std::string& reason);
+  [[noreturn]] void fail(StoreError::Kind kind, const std::string& problem,
+                         const std::string& node_advice = "");
   // Something beside SQLite failed: no more use of this connection either.
   void abandon() { failed_ = true; }
   // What failed was a look at what is there already: it takes nothing from what is written.

@@ -74,10 +74,8 @@ struct StateDb::Impl {
     check_all();
     mark_.emplace(files, path_ + "-mark");
     if (meta_.incarnation != incarnation) {
-      db_.fail(Kind::kForeign,
-               std::string("belongs to another directory than log.db beside it; put back the one "
-                           "that was here, else ") +
-                   kReplaceAdvice);
+      db_.fail(Kind::kForeign, "belongs to another directory than log.db beside it",
+               std::string("put back the one that was here, else ") + kReplaceAdvice);
     }
     db_.exec("BEGIN");  // it writes only if the file is of an earlier release
     complete_state_tables(db_);
@@ -95,7 +93,7 @@ struct StateDb::Impl {
     OwnerPool no_owners;
     load_table(metas, no_owners);
     if (metas.empty()) {
-      db_.fail(Kind::kDamaged, std::string("table `meta`: its row is missing; ") + kReplaceAdvice);
+      db_.fail(Kind::kDamaged, "table `meta`: its row is missing", kReplaceAdvice);
     }
     meta_ = metas.front();
   }
@@ -108,9 +106,8 @@ struct StateDb::Impl {
     const uint64_t applied = meta_.row.applied.value;
     if (!mark || wal_.frames != 0 || applied > mark->copied) return;
     if (applied == mark->copied && db_.main_file_has(mark->last_page)) return;
-    db_.fail(Kind::kDamaged, std::string("is half of one slot's and half of another's, since its "
-                                         "WAL is missing; put that back, else ") +
-                                 kReplaceAdvice);
+    db_.fail(Kind::kDamaged, "is only partly updated, since its WAL is missing",
+             std::string("put that back, else ") + kReplaceAdvice);
   }
 
   WalScan prepare_file(FileSystem& files, const std::string& dir, const std::string& file,
@@ -228,9 +225,7 @@ struct StateDb::Impl {
     } catch (const StoreError& error) {
       if (error.kind != Kind::kDamaged) throw;
       db_.go_on_after_damage();
-      // Whoever looks may have it mended: the advice is for those who can't go on.
-      const std::string text = error.what();
-      return text.substr(0, text.find(std::string("; ") + kReplaceAdvice));
+      return error.problem;
     }
     return std::nullopt;
   }
@@ -491,8 +486,8 @@ void StateDb::take_over(FileSystem& files, const std::string& path, std::optiona
     }
   }
   if (slot && meta.row.applied != *slot) {
-    db.fail(Kind::kDamaged, "is of slot " + std::to_string(meta.row.applied.value) +
-                                ", not of slot " + std::to_string(slot->value));
+    db.fail(Kind::kDamaged, "is at slot " + std::to_string(meta.row.applied.value) +
+                                ", not at slot " + std::to_string(slot->value));
   }
   meta.incarnation = incarnation;
   db.exec("BEGIN IMMEDIATE");

@@ -62,7 +62,7 @@ SnapshotChecked StateKeeper::check(base::SnapshotId id, const WriterThreads::Loa
   try {
     SnapshotDraft::Finished finished = draft_->finish(id, incarnation_);
     if (auto contradiction = load(std::move(finished.rows))) {
-      checked.refused = "it contradicts itself: " + *contradiction;
+      checked.refused = "it is inconsistent: " + *contradiction;
       finished.state.reset();
       remove_old_state_files(files_, dir_, state_file_);
       return checked;

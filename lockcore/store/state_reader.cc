@@ -23,7 +23,7 @@ constexpr int kMaxPatternBytes = 1024;  // of LIKE and GLOB, which can't be brok
 constexpr const char* kRange = "WHERE revision > ?1 AND revision <= ?2 AND at_ms >= ?3";
 
 base::Error unreadable(const StoreError& error) {
-  return {base::ErrorCode::kInternal, std::string("the record can't be read: ") + error.what(), {}};
+  return {base::ErrorCode::kInternal, std::string("state.db can't be read: ") + error.what(), {}};
 }
 
 base::Error bad_query(std::string message) {
@@ -230,7 +230,7 @@ struct StateReader::Impl {
         row.push_back(value_at(statement, i));
         bytes += answer_bytes_of(row.back());
         if (out.rows.empty() && bytes > 4 * query.max_bytes) {
-          return bad_query("one row is too large for an answer: ask for fewer columns");
+          return bad_query("one row is too large for a response: select fewer columns");
         }
       }
       if (out.rows.size() >= query.max_rows || (bytes > query.max_bytes && !out.rows.empty())) {
@@ -250,7 +250,7 @@ struct StateReader::Impl {
                 {}};
       case SQLITE_ERROR:
       case SQLITE_TOOBIG: return bad_query(what);
-      default: return {base::ErrorCode::kInternal, "the record can't be read: " + what, {}};
+      default: return {base::ErrorCode::kInternal, "state.db can't be read: " + what, {}};
     }
   }
 

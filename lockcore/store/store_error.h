@@ -13,17 +13,24 @@ namespace holdfast::store {
 class StoreError : public std::runtime_error {
  public:
   enum class Kind { kForeign, kDamaged, kDiskLost, kIo, kFull, kInUse };
-  StoreError(Kind what_kind, const std::string& message)
-      : std::runtime_error(message), kind(what_kind) {}
+  StoreError(Kind what_kind, const std::string& the_problem, const std::string& advice = "")
+      : std::runtime_error(advice.empty() ? the_problem : the_problem + "; " + advice),
+        kind(what_kind),
+        problem(the_problem),
+        node_advice(advice) {}
   Kind kind;
+  std::string problem;
+  // What to do if the error stops a node. It doesn't apply to a backup or a copy. May be empty.
+  std::string node_advice;
 };
 
 // The directory is another node's, which was `alone` if its log knows of no other voter. Nothing in
 // it was changed.
 class OtherOwner : public StoreError {
  public:
-  OtherOwner(base::NodeId the_owner, bool was_alone, const std::string& message)
-      : StoreError(Kind::kForeign, message), owner(the_owner), alone(was_alone) {}
+  OtherOwner(base::NodeId the_owner, bool was_alone, const std::string& the_problem,
+             const std::string& advice)
+      : StoreError(Kind::kForeign, the_problem, advice), owner(the_owner), alone(was_alone) {}
   base::NodeId owner;
   bool alone;
 };
@@ -31,6 +38,6 @@ class OtherOwner : public StoreError {
 // The advice that ends every message about a directory whose memory can't be trusted (P10, P11).
 inline constexpr const char* kReplaceAdvice =
     "move the directory aside and bring the node back under a new id with `lockctl member "
-    "replace`; a cell of one is restored from a backup";
+    "replace`; for a single-node cell, restore a backup instead";
 
 }  // namespace holdfast::store

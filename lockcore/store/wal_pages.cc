@@ -31,8 +31,8 @@ WalPages::WalPages(std::unique_ptr<File> wal, uint64_t frames) : wal_(std::move(
 void WalPages::read_frame(uint64_t frame, uint64_t offset, std::span<char> into) {
   const uint64_t at = place_of(frame) + kFrameHeaderBytes + offset;
   if (wal_->read_all(at, into.data(), into.size()) == into.size()) return;
-  throw StoreError(StoreError::Kind::kIo,
-                   "the WAL ends before its frame " + std::to_string(frame) + ", which was there");
+  throw StoreError(StoreError::Kind::kIo, "the WAL ends before its frame " + std::to_string(frame) +
+                                              ", which existed earlier");
 }
 
 bool WalPages::read(uint64_t offset, std::span<char> into) {

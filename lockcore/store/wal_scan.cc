@@ -145,7 +145,7 @@ WalScan check_headerless(File& file) {
     const size_t n = file.read_all(offset, buffer.data(), buffer.size());
     if (std::any_of(buffer.begin(), buffer.begin() + static_cast<ptrdiff_t>(n),
                     [](uint8_t byte) { return byte != 0; })) {
-      return {WalDamage{0, "its header is unreadable, with transactions behind it"}};
+      return {WalDamage{0, "its header is unreadable, but transactions follow it"}};
     }
     if (n < buffer.size()) return {};
   }
@@ -186,7 +186,7 @@ WalScan scan_wal(File& file, const WalMark& written) {
     const size_t n = file.read_all(offset, buffer.data(), buffer.size());
     for (size_t at = 0; at + frame_bytes <= n; at += frame_bytes) {
       if (!walk.next(buffer.data() + at)) continue;
-      return {damage_at(walk.first_bad(), "with transactions behind it")};
+      return {damage_at(walk.first_bad(), "but transactions follow it")};
     }
     if (n < buffer.size()) break;
   }

@@ -145,7 +145,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: >-
-            {{ with $labels.instance }}{{ . }} reaches no leader. The other nodes serve.
+            {{ with $labels.instance }}{{ . }} can't reach a leader. The other nodes are serving.
             {{- else }}A link between nodes is down. lockctl status names it.{{ end }}
           runbook_url: "file:///usr/share/doc/holdfast/manual/troubles.md#\
             {{ if $labels.instance }}no_leader{{ else }}link_down{{ end }}"
@@ -158,7 +158,7 @@ groups:
         for: 1m
         labels: {severity: ticket}
         annotations:
-          summary: "A snapshot may find no room on {{ $labels.instance }}."
+          summary: "{{ $labels.instance }} may not have enough disk space for a snapshot."
           description: *reporters
           runbook_url: file:///usr/share/doc/holdfast/manual/troubles.md#disk_low
       # A disk that stalls now and then reports the two codes in turn.
@@ -179,8 +179,8 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: >-
-            {{ with $labels.instance }}{{ . }} does not keep up.
-            {{- else }}A node does not keep up. lockctl status names it.{{ end }}
+            {{ with $labels.instance }}{{ . }} is lagging.
+            {{- else }}A node is lagging. lockctl status names it.{{ end }}
           description: *reporters
           runbook_url: file:///usr/share/doc/holdfast/manual/troubles.md#lagging
       # A cell that grows from one node to three passes through this state.
@@ -202,7 +202,7 @@ groups:
         expr: holdfast:finding{code="certificate_expiring"}
         labels: {severity: ticket}
         annotations:
-          summary: "The certificate or CA of {{ $labels.instance }} ends soon."
+          summary: "The certificate or CA of {{ $labels.instance }} expires soon."
           description: *reporters
           runbook_url: file:///usr/share/doc/holdfast/manual/troubles.md#certificate_expiring
       - alert: HoldfastTlsFilesFaulty
@@ -223,7 +223,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "The cell requires TLS, but its rules are off: anybody may use and copy it."
+          summary: "The cell requires TLS, but access rules are off: anybody can use and copy it."
           runbook_url: file:///usr/share/doc/holdfast/manual/troubles.md#open_cell
       - alert: HoldfastWallClockDiffers
         expr: holdfast:finding{code="wall_clocks_differ"}
@@ -257,7 +257,7 @@ groups:
         expr: group by (job) (holdfast:finding_flaps{code=~"no_leader|no_commits"})
         labels: {severity: page}
         annotations:
-          summary: "Again and again a node reaches no leader, or the cell commits nothing."
+          summary: "A node keeps losing the leader, or the cell's commits keep stalling."
           runbook_url: file:///usr/share/doc/holdfast/manual/troubles.md#a-fault-comes-and-goes
       - alert: HoldfastFindingRecurs
         expr: |
@@ -281,7 +281,7 @@ groups:
             alertstate="firing"}
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} is away again and again."
+          summary: "{{ $labels.instance }} is repeatedly unreachable."
           runbook_url: file:///usr/share/doc/holdfast/manual/troubles.md#a-fault-comes-and-goes
 
       # -- Trends and the cell's users: adjust these thresholds ------------------------------------
@@ -299,7 +299,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} often takes 50 ms to look at its sockets."
+          summary: "The event loop of {{ $labels.instance }} often stalls for 50 ms or more."
           runbook_url: file:///usr/share/doc/holdfast/manual/troubles.md#the-cell-is-slow
       - alert: HoldfastRecordLags
         expr: |
@@ -331,7 +331,7 @@ groups:
         expr: max by (job) (increase(holdfast_deadlocks_total[1h])) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "Programs take the same locks in different orders."
+          summary: "Deadlocks were detected: programs take the same locks in different orders."
           runbook_url: file:///usr/share/doc/holdfast/manual/troubles.md#a-request-is-refused
       - alert: HoldfastBannedClient
         expr: sum by (job) (increase(holdfast_banned_connections_total[1h])) > 0

@@ -181,7 +181,7 @@ class FindingMerge {
   bool is_majority_away() const {
     if (vantage_.asker == 0) return answering_voters() < quorum();
     const auto may_be_up = [](const NodeStatus& node) {
-      return node.voter && !(is_silent(node) && node.away.ends_with("Connection refused"));
+      return node.voter && !(is_silent(node) && node.away.ends_with(kNobodyListens));
     };
     return static_cast<size_t>(std::ranges::count_if(cell_.nodes, may_be_up)) < quorum();
   }
@@ -207,16 +207,16 @@ class FindingMerge {
     };
     if (has_leader_ || cell_.cell.empty() || std::ranges::any_of(said_, blames_ban)) return;
     if (answering_voters() >= quorum()) {
-      add({"no_leader", severity::kCritical, 0, "the cell has no leader, and grants nothing",
-           "An election takes a moment. If this lasts, repair the other findings, and check that "
-           "the nodes reach each other."});
+      add({"no_leader", severity::kCritical, 0, "the cell has no leader, and can't grant locks",
+           "An election normally finishes within seconds. If this persists, fix the other "
+           "findings, and check that the nodes can reach each other."});
     } else if (is_majority_away()) {
       add({"no_leader", severity::kCritical, 0,
-           fmt::format("no majority answers, only {} of {} voters: without one the cell has no "
-                       "leader, and grants nothing",
+           fmt::format("no majority is reachable (only {} of {} voters), so the cell has no "
+                       "leader, and can't grant locks",
                        answering_voters(), voters()),
-           "Start the nodes that are down, or repair the network on the way to them. Don't force a "
-           "new cell unless they are gone for good."});
+           "Start the nodes that are down, or check the network. Don't force a new cell unless "
+           "they are permanently lost."});
     }
   }
 
@@ -227,7 +227,8 @@ class FindingMerge {
     if (code == "lagging" && finding.node != by) return add_lag_seen_by_leader(finding);
     if (code == "no_leader" && has(code, 0)) return;
     if (code == "no_leader" && reports_.front()->active) {
-      finding.advice = "Another node leads. Repair the network between this node and the others.";
+      finding.advice =
+          "The other nodes have a leader. Repair the network between this node and the others.";
     }
     add(finding);
   }
@@ -266,23 +267,21 @@ class FindingMerge {
 
   Finding why_silent(const NodeStatus& node) const {
     if (is_full(node)) {
-      return {
-          "connections_full", severity::kCritical, node.id,
-          fmt::format("node {} refuses new clients: it is at its limit of connections", node.id),
-          kFullNodeAdvice};
+      return {"connections_full", severity::kCritical, node.id,
+              fmt::format("node {} refuses new clients: it is at its connection limit", node.id),
+              kFullNodeAdvice};
     }
     for (const auto& [by, each] : said_) {
       const Finding& moved = each.finding;
       if (moved.code != "node_moved" || moved.node != node.id) continue;
       return {"node_unreachable", severity::kWarning, node.id, moved.message, moved.advice};
     }
-    return {
-        "node_unreachable", severity::kWarning, node.id,
-        node.away.empty() ? fmt::format("node {} doesn't answer at {}", node.id, node.address)
-                          : fmt::format("node {} is away: {}", node.id, node.away),
-        "Start it, or repair the network on the way to it. If it has ended, its log says why. If "
-        "it has moved or is gone for good, use member update or member replace, as "
-        "docs/membership.md says."};
+    return {"node_unreachable", severity::kWarning, node.id,
+            node.away.empty() ? fmt::format("node {} doesn't answer at {}", node.id, node.address)
+                              : fmt::format("node {} is unreachable: {}", node.id, node.away),
+            "Start the node, or check the network. If it exited, see its log. If it has moved or "
+            "is permanently lost, use `lockctl member update` or `lockctl member replace`: see "
+            "docs/membership.md."};
   }
 
   void add_link(uint64_t from, const NodeFinding& link) {
@@ -312,8 +311,8 @@ CellStatus one_cell(const Reports& reports, const Vantage& vantage, const std::s
     merge.findings.push_back(
         {"two_cells", severity::kCritical, 0,
          "the nodes belong to different cells, which grant the same locks: " + all_cells,
-         "Give the endpoints of one cell only. If there should be just one, stop the nodes of the "
-         "other for good."});
+         "Use the endpoints of only one cell. If there should be only one cell, permanently stop "
+         "the nodes of the other."});
   }
   merge.run();
   std::ranges::stable_sort(merge.findings, {}, [](const Finding& finding) {

@@ -22,16 +22,23 @@ constexpr const char* kWarning = "warning";    // somebody should act soon
 constexpr const char* kNote = "note";          // may be meant so
 }  // namespace severity
 
-// A full node refuses a connection with these words, in every release. It then sends no report.
+// Part of the protocol: the message of a finding about one node begins with this.
+inline std::string finding_subject(uint64_t node) {
+  return "node " + std::to_string(node);
+}
+
+// Part of the protocol: a full node refuses a connection with these words, and sends no report.
 constexpr const char* kFullNodeRefusal =
     "this node has as many connections as it may have: ask another one, or later";
 constexpr const char* kFullNodeAdvice =
-    "Find the client that leaks connections, or raise max-connections and the limit of open files. "
-    "Root can still ask the node on its unix socket.";
-// Why a link between nodes is down ends in these words if a certificate is banned.
+    "Find the client that leaks connections, or raise max-connections and the open file limit. "
+    "Root can still connect through the node's unix socket.";
+// Part of the protocol: why a link between nodes is down ends in these words if nothing listens at
+// the address (strerror's text for ECONNREFUSED), or if a certificate is banned.
+constexpr const char* kNobodyListens = "Connection refused";
 constexpr const char* kBanRefusal = " is banned";
 constexpr const char* kBannedNodeAdvice =
-    "Give the banned node a new certificate, as docs/security.md says, or remove it from the cell.";
+    "Give the banned node a new certificate (see docs/security.md), or remove it from the cell.";
 
 // A finding as its node reports it.
 struct NodeFinding {

@@ -34,7 +34,7 @@ class OlderFindings {
   }
   // `text` follows the node's name.
   NodeFinding& of_node(const char* code, const char* grade, const std::string& text) {
-    NodeFinding& added = of_cell(code, grade, fmt::format("node {}{}", node_, text));
+    NodeFinding& added = of_cell(code, grade, finding_subject(node_) + text);
     added.finding.node = node_;
     return added;
   }
@@ -68,7 +68,7 @@ void add_older_progress(OlderFindings& out, const NodeReport& report) {
         .costs_vote = true;
   } else if (node.snapshot_from != 0) {
     out.of_node("lagging", severity::kWarning,
-                fmt::format(" is sent a snapshot by node {}", node.snapshot_from))
+                fmt::format(" is receiving a snapshot from node {}", node.snapshot_from))
         .costs_vote = true;
   }
   if (report.leader == 0) return;
@@ -90,7 +90,7 @@ void add_older_clocks(OlderFindings& out, const NodeStatus& node) {
                 " doesn't lead, its clock is wrong: " + node.clock_trouble);
   } else if (!node.clock_trouble.empty()) {
     out.of_cell("clocks_differ", severity::kWarning,
-                fmt::format("by the clock of node {}, {}", node.id, node.clock_trouble));
+                fmt::format("compared with the clock of node {}, {}", node.id, node.clock_trouble));
   }
   if (node.wall_clock_trouble.empty()) return;
   out.of_cell(

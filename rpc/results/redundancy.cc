@@ -30,11 +30,13 @@ std::optional<Finding> lack_of_redundancy(const std::vector<Member>& members) {
   const auto learner = std::ranges::find(members, false, &Member::voter);
   return Finding{
       "no_redundancy", severity::kWarning, 0,
-      fmt::format("the cell survives no failure: that takes 3 voters, and it has {}", voters),
+      fmt::format("the cell can't survive a node failure: that requires 3 voters, and it has {}",
+                  voters),
       learner == members.end()
-          ? "Add a third node, as docs/membership.md says."
-          : fmt::format("Node {0} is a learner: `lockctl member promote {0}` lets it vote.",
-                        learner->id)};
+          ? "Add a third node: see docs/membership.md."
+          : fmt::format(
+                "Node {0} is a learner: run `lockctl member promote {0}` to make it a voter.",
+                learner->id)};
 }
 
 }  // namespace holdfast::rpc

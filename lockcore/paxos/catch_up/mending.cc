@@ -37,10 +37,10 @@ Mending::Mending(const Options& options, const base::RecoveredLog& recovered, co
   }
   if (!is_active(log)) return;
   is_end_logged_ = false;
-  fx.error(fmt::format(
-      "{}: this node neither promises nor accepts until it has from the other nodes what was "
-      "chosen, through slot {}",
-      recovered.damage, upto(log).value));
+  fx.error(
+      fmt::format("{}: this node doesn't vote (it neither promises nor accepts) until the other "
+                  "nodes have sent it what was chosen, through slot {}",
+                  recovered.damage, upto(log).value));
 }
 
 base::Slot Mending::upto(const Log& log) const {
@@ -87,9 +87,10 @@ void Mending::on_fetch_reply(const FetchReply& message) {
 void Mending::finish_turn(const Log& log, Effects& fx) {
   if (is_end_logged_ || is_active(log)) return;
   is_end_logged_ = true;
-  fx.warn(fmt::format(
-      "is mended: what was chosen through slot {} came from the other nodes; it takes part again",
-      upto(log).value));
+  fx.warn(
+      fmt::format("this node is mended: what was chosen through slot {} was copied from the other "
+                  "nodes, and it votes again",
+                  upto(log).value));
 }
 
 base::Instant Mending::next_tick(const Log& log) const {
@@ -101,8 +102,7 @@ void Mending::on_old_row_damaged(base::Slot slot, const Log& log, Effects& fx) {
   if (slot > log.durable_upto() || slot < log.first_retained()) return;
   trim_through_ = std::max(trim_through_, slot);
   fx.warn(fmt::format(
-      "the damaged row of slot {} goes from the log, with all below it: what they did is in the "
-      "record",
+      "dropping the log up to the corrupt entry at slot {}: those changes are already in state.db",
       slot.value));
 }
 

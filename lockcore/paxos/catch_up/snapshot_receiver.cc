@@ -34,10 +34,11 @@ void SnapshotReceiver::request(const Peer& source, const Membership& members,
   const Peer& asked = choose_source(source, members);
   download_ = {.source = asked.id};
   note_progress(now);
-  fx.warn(fmt::format(
-      "lags behind: slots from {} on are no longer in the log of {}; asks {} for a snapshot",
-      chosen_upto.next().value, node_text(source.id, source.address),
-      node_text(asked.id, asked.address)));
+  fx.warn(
+      fmt::format("this node lags behind: the entries from slot {} are no longer in the log of {}; "
+                  "asking {} for a snapshot",
+                  chosen_upto.next().value, node_text(source.id, source.address),
+                  node_text(asked.id, asked.address)));
 }
 
 // A node that sent a damaged snapshot will send the same one again, so another node is asked next.
@@ -98,7 +99,7 @@ bool SnapshotReceiver::on_reply(base::NodeId from, SnapshotReply message, base::
   // P11: a part that was damaged on the way is asked for again. The driver's check at the end finds
   // damage in the source's file.
   if (base::checksum_of(part) != part.checksum && !HF_MUTANT(snapshot_part_unchecked)) {
-    fx.error(fmt::format("a part of a {} came damaged", describe()));
+    fx.error(fmt::format("part of a {} was corrupted in transit", describe()));
     return false;
   }
   if (d.id == 0) {
@@ -112,7 +113,7 @@ bool SnapshotReceiver::on_reply(base::NodeId from, SnapshotReply message, base::
     d.slot = part.slot;
     d.total_bytes = part.total_bytes;
     d.asked = part.end();
-    fx.info(fmt::format("receives a {}: {} bytes", describe(), d.total_bytes));
+    fx.info(fmt::format("this node receives a {}: {} bytes", describe(), d.total_bytes));
   }
   if (part.id != d.id || part.slot != d.slot || part.total_bytes != d.total_bytes) return false;
   if (part.offset > d.received && !HF_MUTANT(snapshot_over_gap)) {
@@ -176,7 +177,7 @@ void SnapshotReceiver::on_peer_restarted(base::NodeId peer, base::Instant now) {
 void SnapshotReceiver::on_tick(const Membership& members, base::Instant now, Effects& fx) {
   if (!is_downloading()) return;
   if (now >= download_.give_up_at) {
-    fx.warn(fmt::format("gives up a {}: nothing came for long", describe()));
+    fx.warn(fmt::format("abandoned a {}: the transfer stalled", describe()));
     download_ = {};
   } else if (download_.part.is_lost(members.find(download_.source), now, fx)) {
     download_.asked = download_.received;

@@ -152,7 +152,7 @@ base::Instant Leader::quorum_deadline(base::Instant patient_until) const {
 
 void Leader::start_transfer(const Peer& to, base::Instant now, Effects& fx) {
   transfer_.emplace(options_, to.id, now);
-  fx.info("hands over to " + node_text(to.id, to.address));
+  fx.info("this node hands over to " + node_text(to.id, to.address));
 }
 
 std::optional<base::NodeId> Leader::transfers_to() const {
@@ -164,7 +164,7 @@ void Leader::check_transfer(base::Instant now, Effects& fx) {
 }
 
 void Leader::give_up_transfer(std::string_view why, Effects& fx) {
-  fx.warn(fmt::format("leads on: node {} {}", transfer_->to().value, why));
+  fx.warn(fmt::format("still the leader: node {} {}", transfer_->to().value, why));
   transfer_.reset();
 }
 
@@ -185,7 +185,7 @@ void Leader::on_peer_lost(base::NodeId peer, base::Instant now, Effects& fx) {
   if (const Follower* follower = find_follower(peer)) {
     fan_out_.on_link_lost(follower->index, log_.chosen_upto(), proposer_.proposed_upto(), now);
   }
-  if (transfers_to() == peer) give_up_transfer("is gone", fx);
+  if (transfers_to() == peer) give_up_transfer("is unreachable", fx);
 }
 
 bool Leader::on_slow_link(Peer& peer, base::Instant now) const {

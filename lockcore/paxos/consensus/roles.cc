@@ -48,7 +48,7 @@ void Roles::become_candidate(base::Instant now, Effects& fx) {
   acceptor_.promise(own_ballot_);
   phase1_.emplace(options_, own_ballot_, log_.chosen_upto(), gate_.last());
   timer_.on_ballot_started(now);
-  fx.info(fmt::format("asks to lead in ballot {}", base::ballot_text(own_ballot_)));
+  fx.info(fmt::format("starting an election with ballot {}", base::ballot_text(own_ballot_)));
 }
 
 void Roles::become_leader(const EntriesBySlot& reported, base::Instant now, Effects& fx) {
@@ -60,14 +60,15 @@ void Roles::become_leader(const EntriesBySlot& reported, base::Instant now, Effe
   timer_.on_election_won(now);
   for (Peer& peer : members_.peers()) peer.heard_at = base::kNever;
   leading_.emplace(options_, members_, acceptor_, gate_, log_, reported, now);
-  fx.info(fmt::format("leads in ballot {}, proposes {} slots again", base::ballot_text(own_ballot_),
-                      leading_->proposer().reproposals_left()));
+  fx.info(fmt::format("became leader with ballot {}; proposing {} unfinished log entries again",
+                      base::ballot_text(own_ballot_), leading_->proposer().reproposals_left()));
 }
 
 void Roles::step_down(std::string_view why, base::Instant now, Effects& fx) {
   HF_ASSERT(!is(Role::kFounding));
   if (is(Role::kLeader)) {
-    fx.warn(fmt::format("leads no more in ballot {}: {}", base::ballot_text(own_ballot_), why));
+    fx.warn(fmt::format("stepped down as leader of ballot {}: {}", base::ballot_text(own_ballot_),
+                        why));
     followed_at_ = followed_at(now);
   }
   if (!is(Role::kFollower)) timer_.restart(now);
@@ -81,7 +82,7 @@ void Roles::follow(const Peer& leader, const base::Ballot& ballot, base::Instant
   HF_ASSERT(ballot >= acceptor_.promised());
   if (ballot < leader_ballot_) return;  // a late message of an older leader is only answered
   if (ballot != leader_ballot_) {
-    step_down(fmt::format("heard ballot {}", base::ballot_text(ballot)), now, fx);
+    step_down(fmt::format("saw the higher ballot {}", base::ballot_text(ballot)), now, fx);
     leader_ballot_ = ballot;
     last_followed_ = std::max(last_followed_, ballot);
     timer_.on_leader_found();
@@ -146,7 +147,8 @@ void Roles::on_quorum_lost(base::Instant now, Effects& fx) {
   if (!has_served || leading_->transfers_to() || HF_MUTANT(blip_ends_ballot)) {
     return step_down(kWhy, now, fx);
   }
-  fx.warn(fmt::format("leads no more in ballot {}: {}", base::ballot_text(own_ballot_), kWhy));
+  fx.warn(
+      fmt::format("stepped down as leader of ballot {}: {}", base::ballot_text(own_ballot_), kWhy));
   followed_at_ = followed_at(now);
   role_ = Role::kProbing;
   leader_ballot_ = {};
@@ -174,8 +176,8 @@ void Roles::resume(base::Instant now, Effects& fx) {
   leader_ballot_ = own_ballot_;
   timer_.on_resumed(now);
   leading_->on_written(now);
-  fx.info(
-      fmt::format("leads on in ballot {}: a quorum answers again", base::ballot_text(own_ballot_)));
+  fx.info(fmt::format("still the leader with ballot {}: a quorum is responding again",
+                      base::ballot_text(own_ballot_)));
 }
 
 bool Roles::may_leader_resume(base::Instant now) const {
@@ -193,8 +195,8 @@ const base::Ballot& Roles::binding_promise() const {
 
 void Roles::withdraw_for(const base::Ballot& ballot, base::Instant now, Effects& fx) {
   if (ballot >= acceptor_.promised() || ballot < binding_promise()) return;
-  fx.info(fmt::format("withdraws ballot {}: node {} leads", base::ballot_text(own_ballot_),
-                      ballot.node.value));
+  fx.info(fmt::format("abandoned the election with ballot {}: node {} is the leader",
+                      base::ballot_text(own_ballot_), ballot.node.value));
   step_down("", now, fx);
   acceptor_.withdraw_to(earlier_promise_);
 }

@@ -51,33 +51,34 @@ std::optional<base::Error> Successors::check(base::NodeId to) const {
   if (!to) {
     return conflict(members.electorate().voters() == 1
                         ? fmt::format("node {} is the only voter", self)
-                        : fmt::format("no other voter answers node {}", self));
+                        : fmt::format("no other voter is responding to node {}", self));
   }
-  if (to == members.self()) return invalid("leads already");
+  if (to == members.self()) return invalid("is already the leader");
   const Peer* peer = members.find(to);
   if (peer == nullptr) {
     return invalid("is not a member of the cell, which is " +
                    cluster_text(members.config().members));
   }
   if (!members.is_voter(to)) {
-    return invalid("is a learner: it can lead once it is a voter (member promote)");
+    return invalid("is a learner, and only a voter can lead: run `lockctl member promote` first");
   }
   const Presence presence = members.presence(to, now);
   if (presence == Presence::kMends) {
-    return conflict(
-        fmt::format("node {} mends damage, and doesn't vote before that is done", to.value));
+    return conflict(fmt::format(
+        "node {} can't vote while it mends damage (repairs its corrupt data)", to.value));
   }
   if (presence == Presence::kSilent) {
     return conflict(fmt::format(
-        "node {} does not answer node {}, which leads: it could not take over", to.value, self));
+        "node {} does not answer node {}, the leader, so it can't take over", to.value, self));
   }
   if (clocks.is_unfit(to)) {
     return conflict(
         fmt::format("node {} can't lead: its clock doesn't run as the other nodes' do", to.value));
   }
   if (const uint64_t lag = lag_of(*peer); lag > base::kMaxPromotionLag) {
-    return conflict(fmt::format("node {} is {} slots behind; it can lead once it is within {}",
-                                to.value, lag, base::kMaxPromotionLag));
+    return conflict(
+        fmt::format("node {} is {} log entries behind; it can lead once it is within {}", to.value,
+                    lag, base::kMaxPromotionLag));
   }
   return std::nullopt;
 }

@@ -42,7 +42,7 @@ void on_prepare(ReplicaState& s, const Peer& from, const Prepare& message, Effec
   const bool may_promise = s.mending.may_promise(message, s.log);  // P11
   if (!may_promise && !is_reminder && !HF_MUTANT(promises_while_mending)) return;
   if (message.ballot > s.acceptor.promised()) {
-    s.roles.step_down("promised ballot " + base::ballot_text(message.ballot), s.now, fx);
+    s.roles.step_down("promised the higher ballot " + base::ballot_text(message.ballot), s.now, fx);
     s.acceptor.promise(message.ballot);
   } else if (s.roles.leader_ballot() == message.ballot) {
     return;  // a late copy: the sender already leads in this ballot
@@ -70,8 +70,8 @@ void on_accept(ReplicaState& s, const Peer& from, Accept message, Effects& fx) {
   if (!admit_leader(s, from, ballot, fx)) return;
   s.roles.follow(from, ballot, s.now, fx);
   if (const auto diverged = s.acceptor.accept(from.id, std::move(message), s.mends(), fx)) {
-    return s.fail(fmt::format("slot {} holds another value here than ballot {} proposes: the logs "
-                              "of the cell have diverged",
+    return s.fail(fmt::format("slot {} has a different value on this node than ballot {} proposes: "
+                              "the nodes' logs have diverged",
                               diverged->value, base::ballot_text(ballot)),
                   fx);
   }

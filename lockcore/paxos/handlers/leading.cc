@@ -48,10 +48,11 @@ Successors successors(const ReplicaState& s) {
 
 std::optional<base::Error> hand_over(ReplicaState& s, base::NodeId to, Effects& fx) {
   Leader* leader = s.roles.leading();
-  if (leader == nullptr) return base::Error{base::ErrorCode::kNotLeader, "this node does not lead"};
+  if (leader == nullptr)
+    return base::Error{base::ErrorCode::kNotLeader, "this node is not the leader"};
   if (const std::optional<base::NodeId> other = leader->transfers_to()) {
     return base::Error{base::ErrorCode::kConflict,
-                       fmt::format("node {} is handing over to node {} already",
+                       fmt::format("node {} is already handing over leadership to node {}",
                                    s.members.self().value, other->value)};
   }
   const Successors candidates = successors(s);

@@ -45,12 +45,13 @@ bool learn(ReplicaState& s, const std::string& source, std::vector<base::Entry> 
     if (slot != s.log.chosen_upto().next() || slot > s.log.window_end()) break;
     s.acceptor.note_ballot(entry.ballot);
     if (deposes_us(s, entry)) {
-      s.roles.step_down(fmt::format("ballot {} chose above ours", base::ballot_text(entry.ballot)),
+      s.roles.step_down(fmt::format("the higher ballot {} has committed an entry",
+                                    base::ballot_text(entry.ballot)),
                         s.now, fx);
     }
     if (s.log.learn(std::move(entry))) continue;
-    s.fail(fmt::format("slot {} holds another value here than {} knows chosen: the logs of the "
-                       "cell have diverged",
+    s.fail(fmt::format("slot {} has a different value on this node than {} has committed: the "
+                       "nodes' logs have diverged",
                        slot.value, source),
            fx);
     return false;
@@ -95,7 +96,8 @@ void on_written(ReplicaState& s, Effects& fx) {
   SnapshotReceiver& snapshot = s.snapshot_receiver;
   if (!snapshot.install_write() || !s.gate.is_durable(snapshot.install_write())) return;
   // A node that lags this much leads only by accident, and its ballot has decided nothing.
-  if (!s.roles.is(Role::kFollower)) s.roles.step_down("a snapshot takes its place", s.now, fx);
+  if (!s.roles.is(Role::kFollower))
+    s.roles.step_down("a snapshot replaced this node's state", s.now, fx);
   s.log.finish_install(snapshot.slot());
   s.acceptor.on_snapshot_installed();
   snapshot.on_installed(fx);
@@ -103,7 +105,7 @@ void on_written(ReplicaState& s, Effects& fx) {
 
 void on_log_damaged(ReplicaState& s, base::Slot slot, Effects& fx) {
   if (!s.log.rewrite(slot)) return s.mending.on_old_row_damaged(slot, s.log, fx);
-  fx.warn(fmt::format("the damaged row of slot {} is written again, from memory", slot.value));
+  fx.warn(fmt::format("rewriting the corrupt log entry at slot {} from memory", slot.value));
 }
 
 void on_tick(ReplicaState& s, Effects& fx) {

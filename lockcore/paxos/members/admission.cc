@@ -44,13 +44,13 @@ std::optional<std::string> Admission::check_self(Effects& fx) const {
   // P10: the stored membership beats the list on the command line.
   const std::string stored = cluster_text(config.members);
   if (!options_.cluster.empty() && stored != members_.listed_text()) {
-    fx.warn(fmt::format(
-        "the cluster list given, {}, differs from the cell's own, {}, which counts; the addresses "
-        "are tried",
-        members_.listed_text(), stored));
+    fx.warn(
+        fmt::format("the configured cluster list, {}, differs from the cell's membership, {}; the "
+                    "membership applies, but the configured addresses are also tried",
+                    members_.listed_text(), stored));
   }
   if (member != nullptr && member->incarnation != incarnation_) {
-    return refuse_as_lost(self, "knows it with another disk").reason;
+    return refuse_as_lost(self, "registered it with another disk").reason;
   }
   if (members_.is_build_too_old()) return members_.too_old_text(config.level);
   return std::nullopt;
@@ -166,7 +166,7 @@ Admission::Verdict Admission::check(const Hello& peer, base::Slot recorded, bool
                    self.value, kProtocol)};
   }
   if (peer.node == self) {
-    return {refuse("two nodes call themselves node {}: the one at {} and the one at {}", self.value,
+    return {refuse("two nodes claim to be node {}: one at {} and one at {}", self.value,
                    options_.address, peer.address)};
   }
   if (founding_.state() == FoundingState::kEmpty) return check_founder(peer);
@@ -176,15 +176,14 @@ Admission::Verdict Admission::check(const Hello& peer, base::Slot recorded, bool
         base::are_kin(peer.cell, config.cell) && !peer.promised && !gate_.facts().promised;
     return {refuse("{} belongs to {}, node {} to {}{}", sender_text(peer), cell_text(peer.cell),
                    self.value, cell_text(config.cell),
-                   may_be_twins
-                       ? ". If a backup was restored on each machine, restore it once, and "
-                         "give each node its directory of that one restore"
-                       : "")};
+                   may_be_twins ? ". If a backup was restored on each machine, restore it once, "
+                                  "and give each node its own directory from that restore"
+                                : "")};
   }
   if (config.has_removed(peer.node)) {
     Refusal removed = refuse(
-        "{} was removed from {}. A node that is to come back takes a new node id and an empty data "
-        "directory, and joins with --join",
+        "{} was removed from {}. To come back, it needs a new node id, an empty data directory and "
+        "--join",
         sender_text(peer), cell_text(config.cell));
     removed.removal_votes = removal_votes(recorded, leads);
     removed.removed_by = config.version;
@@ -196,17 +195,18 @@ Admission::Verdict Admission::check(const Hello& peer, base::Slot recorded, bool
 // This node's disk is empty.
 Admission::Verdict Admission::check_founder(const Hello& peer) const {
   const uint64_t self = members_.self().value;
-  if (options_.join) return {refuse("node {} is still waiting to be taken in as a learner", self)};
+  if (options_.join) return {refuse("node {} is still waiting to be added as a learner", self)};
   if (peer.founding == FoundingState::kFounded) {
     // No node is founded before all members have stored the proposal. So this node is no member, or
     // it was one and lost its disk.
-    return {refuse("node {0} has an empty disk, and {1} belongs to {2}, which is founded already. "
-                   "If node {0} was a member of it, its disk was lost or wiped: a voter that "
-                   "forgot its promises must never vote again; bring it back under a new node id "
-                   "with `lockctl member replace {0} NEW=HOST:PORT`. If it never was, its "
-                   "--cluster list names a cell that it can't found again.",
-                   self, sender_text(peer), cell_text(peer.cell)),
-            true};
+    return {
+        refuse(
+            "node {0} has an empty disk, and {1} belongs to {2}, which is already bootstrapped. If "
+            "node {0} was a member of it, its disk was lost or wiped: a voter that has lost its "
+            "data must never vote again; bring it back under a new node id with `lockctl member "
+            "replace {0} NEW=HOST:PORT`. If it never was, use --join instead of --cluster.",
+            self, sender_text(peer), cell_text(peer.cell)),
+        true};
   }
   if (!founding_.is_our_list(peer.cluster)) {
     return {refuse("the cluster lists differ: {} was given {}, node {} was given {}",
@@ -217,10 +217,10 @@ Admission::Verdict Admission::check_founder(const Hello& peer) const {
   }
   if (peer.founding == FoundingState::kProposed && founding_.is_proposer()) {
     // Only this node can have made the peer's proposal, and it did so with another disk.
-    return {refuse("{} has a record of {}, which node {} proposed and does not know: its disk was "
-                   "lost or wiped while the cell was founded. If no node of the list is founded "
-                   "yet, empty all their data directories, but for a file `gave-way`, and start "
-                   "again; else use `lockctl member replace`.",
+    return {refuse("{} has a record of {}, which node {} proposed but no longer has: its disk was "
+                   "lost or wiped during the bootstrap. If no listed node has finished "
+                   "bootstrapping, empty all their data directories, except for any file "
+                   "`gave-way`, and start again; otherwise use `lockctl member replace`.",
                    sender_text(peer), cell_text(peer.cell), self),
             true};
   }
@@ -239,8 +239,8 @@ std::optional<Refusal> Admission::check_member(const Hello& peer) const {
   if (member == nullptr) {
     if (is_newer && members_.peers().size() < kMaxVoters) return std::nullopt;
     return refuse(
-        "{} does not know {}. It is founded already: a new node joins with --join, a lost one is "
-        "replaced with `lockctl member replace`",
+        "{} does not know {}. The cell is already bootstrapped: add a new node with --join, or "
+        "replace a lost one with `lockctl member replace`",
         cell_text(config.cell), sender_text(peer));
   }
   if (!member->incarnation) {
@@ -251,7 +251,7 @@ std::optional<Refusal> Admission::check_member(const Hello& peer) const {
   }
   if (member->incarnation != peer.incarnation) {
     if (HF_MUTANT(wiped_disk_admitted)) return std::nullopt;
-    return refuse_as_lost(peer.node, "knows it with another disk");
+    return refuse_as_lost(peer.node, "registered it with another disk");
   }
   if (!is_founded) return std::nullopt;  // no node has promised anything yet
   const Peer& known = *members_.find(peer.node);
@@ -266,8 +266,8 @@ std::optional<Refusal> Admission::check_member(const Hello& peer) const {
     // Every member stored the proposal before any node was founded. But the founding may have
     // overtaken this hello, so it proves no loss. A healthy process soon sends a better hello. An
     // old copy ends by itself when it gets ours.
-    return refuse("{} has no record of {}, which was founded with it", sender_text(peer),
-                  cell_text(config.cell));
+    return refuse("{} is a member of {}, but has no record of it (normal while it is joining)",
+                  sender_text(peer), cell_text(config.cell));
   }
   return std::nullopt;
 }
@@ -278,36 +278,37 @@ std::optional<Refusal> Admission::check_for_copy(const Peer& known, const Hello&
   if (HF_MUTANT(old_copy_admitted)) return std::nullopt;
   const base::PeerMark& mark = known.mark;
   const auto old_copy = [&](const std::string& how) {
-    return refuse_as_lost(peer.node, how + ": this is an old copy");
+    return refuse_as_lost(peer.node, how + ": this is an old copy of its data directory");
   };
   if (peer.start_count < mark.start_count) {
-    return old_copy(fmt::format("heard of its start number {} before this one, number {}",
-                                mark.start_count, peer.start_count));
+    return old_copy(
+        fmt::format("heard of its start number {} earlier, but it now reports start number {}",
+                    mark.start_count, peer.start_count));
   }
   if (peer.start_count == mark.start_count) {
     // The hello of one process may be older than its messages on another link. So nothing else is
     // compared: a false alarm would cost a voter.
     const bool is_same = peer.process_nonce == mark.process_nonce;
     if (is_same || HF_MUTANT(second_copy_admitted)) return std::nullopt;
-    return refuse_as_lost(
-        peer.node,
-        fmt::format("heard of start number {} from another process: this is a second copy",
-                    peer.start_count));
+    return refuse_as_lost(peer.node,
+                          fmt::format("has already seen start number {} from another process: this "
+                                      "is a second copy of its data directory",
+                                      peer.start_count));
   }
   if (peer.promised < mark.promised) {
-    return old_copy(fmt::format("heard it promise ballot {}, and it knows nothing of that",
+    return old_copy(fmt::format("saw it promise ballot {}, but it has no record of that",
                                 base::ballot_text(mark.promised)));
   }
   if (peer.highest_accepted < mark.highest_accepted && !HF_MUTANT(shorter_log_admitted)) {
-    return old_copy(fmt::format("heard it accept slot {}, and its log ends at {}",
+    return old_copy(fmt::format("saw it accept slot {}, but its log ends at {}",
                                 mark.highest_accepted.value, peer.highest_accepted.value));
   }
   if (known.connected) {
     // A copy that was made while the cell was idle reports the same as its original. It looks like
     // a restart whose old link hasn't closed here yet. So the refusal doesn't call the disk lost.
     return refuse(
-        "another process of node {} is still connected. If it doesn't end in a moment, one of the "
-        "two runs on a copy of the data directory, and must be stopped",
+        "another process of node {} is still connected. If it doesn't exit shortly, one of the two "
+        "runs on a copy of the data directory, and must be stopped",
         peer.node.value);
   }
   return std::nullopt;
@@ -315,9 +316,9 @@ std::optional<Refusal> Admission::check_for_copy(const Peer& known, const Hello&
 
 Refusal Admission::refuse_as_lost(base::NodeId node, const std::string& how) const {
   Refusal refusal = refuse(
-      "the disk of node {0} was lost or wiped: {1} {2}. A voter that forgot its promises must "
-      "never vote again. Bring it back with an empty data directory under a new node id, with "
-      "`lockctl member replace {0} NEW=HOST:PORT`.",
+      "the disk of node {0} was lost or wiped: {1} {2}. A voter that has lost data must never vote "
+      "again. Bring it back with an empty data directory under a new node id, with `lockctl member "
+      "replace {0} NEW=HOST:PORT`.",
       node.value, cell_text(members_.config().cell), how);
   refusal.disk_lost = true;
   return refusal;

@@ -81,7 +81,8 @@ void Founding::propose_if_ready(base::Instant now, Effects& fx) {
     member.incarnation = peer != nullptr ? peer->hello->incarnation : incarnation_;
     if (peer != nullptr) config.level = std::min(config.level, peer->hello->level);
   }
-  fx.info(fmt::format("founds {} of {}", cell_text(config.cell), members_.listed_text()));
+  fx.info(fmt::format("bootstrapping {} with members {}", cell_text(config.cell),
+                      members_.listed_text()));
   store_proposal({std::move(config), last_revision()}, fx);
   resend_at_ = now;
 }
@@ -167,11 +168,11 @@ void Founding::on_propose(base::NodeId from, const FoundPropose& message, base::
   if (state_ == FoundingState::kEmpty) {
     if (from != proposer()) return;
     if (!is_acceptable(message)) {
-      return fx.error(fmt::format(
-          "refused to found {} with {}: its record is of {}, or of another disk or a newer version "
-          "of this node",
-          cell_text(message.config.cell), node_text(from, members_.find(from)->address),
-          cluster_text(message.config.members)));
+      return fx.error(
+          fmt::format("refused to bootstrap {} with {}: its proposal ({}) has different members, "
+                      "or expects another disk or a newer version on this node",
+                      cell_text(message.config.cell), node_text(from, members_.find(from)->address),
+                      cluster_text(message.config.members)));
     }
     store_proposal(message, fx);
     if (must_restart_) return;
@@ -216,13 +217,13 @@ std::optional<std::string> Founding::on_joined(const base::Config& config, Effec
   if (!options_.join || state_ != FoundingState::kEmpty) return std::nullopt;  // a second answer
   if (config.has_removed(members_.self())) {
     return fmt::format(
-        "node {} was removed from the cell that it is to join, and an id is never used again. "
-        "Take another one, with an empty data directory",
+        "node {} was removed from the cell that it is trying to join, and an id is never used "
+        "again. Take another one, with an empty data directory",
         members_.self().value);
   }
   const base::Member* self = config.find(members_.self());
   if (self == nullptr || self->incarnation != incarnation_ || self->voter || !config.cell) {
-    fx.error("the record of the cell that it was to join makes no sense");
+    fx.error("can't join the cell: it sent an invalid membership");
     return std::nullopt;
   }
   members_.set_config(config);
@@ -251,7 +252,7 @@ bool Founding::on_written(base::Instant now, Effects& fx) {
   }
   if (!gate_.is_durable(founded_write_)) return false;
   const base::CellId cell = members_.config().cell;
-  fx.info(fmt::format("is a founded member of {}", cell_text(cell)));
+  fx.info(fmt::format("this node is now a member of {}", cell_text(cell)));
   for (const Peer& peer : members_.peers()) {
     if (is_proposer() && peer.connected) fx.send(peer.id, FoundCommit{cell});
   }
@@ -260,7 +261,7 @@ bool Founding::on_written(base::Instant now, Effects& fx) {
 
 std::string Founding::waiting_for() const {
   if (options_.join && state_ == FoundingState::kEmpty) {
-    return "a living cell to take it in as a learner";
+    return "an existing cell to add it as a learner";
   }
   std::string names;
   const auto add = [&names](const Peer& peer, const std::string& why) {
@@ -270,21 +271,21 @@ std::string Founding::waiting_for() const {
   const Peer* older = find_older_build();
   for (const Peer& peer : members_.peers()) {
     if (&peer == older) {
-      add(peer, fmt::format(", which runs an older version of holdfastd: install this one there. "
-                            "It can't found a cell above revision {}, through which cells before "
-                            "this one gave them out",
+      add(peer, fmt::format(", which runs an older version of holdfastd: upgrade it to this "
+                            "version. It can't bootstrap a cell that starts above revision {}, "
+                            "which earlier cells on these nodes reached",
                             last_revision().value));
     } else if (state_ == FoundingState::kEmpty) {
       const bool has_proposal = peer.hello && peer.hello->founding != FoundingState::kEmpty;
       if (is_ready(peer) || has_proposal) continue;
       add(peer, peer.our_refusal.empty() ? "" : ": " + peer.our_refusal);
     } else if (is_proposer() && !acked_.contains(peer.id)) {
-      add(peer, ", to store the cell's record");
+      add(peer, ", to store the initial membership");
     }
   }
   // No other node is missing, so it is the proposer's turn.
   const Peer* first = members_.find(proposer());
-  if (names.empty() && first != nullptr) add(*first, ", to found the cell");
+  if (names.empty() && first != nullptr) add(*first, ", to bootstrap the cell");
   return names;
 }
 

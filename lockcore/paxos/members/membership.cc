@@ -139,15 +139,14 @@ bool Membership::is_build_too_old() const {
 std::string Membership::too_old_text(base::FeatureLevel needed) const {
   return fmt::format(
       "{} uses feature level {}, and this holdfastd knows {}: start the version that the other "
-      "nodes run. Nothing is lost",
+      "nodes run. No data is lost",
       cell_text(config_.cell), needed.value, level_.value);
 }
 
 std::string Membership::removed_text() const {
   return fmt::format(
-      "node {} was removed from {} by a membership change; its data directory is of no more use. "
-      "It goes on until a majority of the cell's voters says so, in case that they need it to "
-      "learn of the change",
+      "node {} was removed from {} by a membership change; its data directory is no longer usable. "
+      "It exits once a majority of the voters has confirmed the removal",
       self_.value, cell_text(config_.cell));
 }
 

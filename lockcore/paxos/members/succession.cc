@@ -45,11 +45,11 @@ std::optional<std::string> check_succession(const Membership& members, base::Nod
     return std::nullopt;
   }
   return fmt::format(
-      "{0} belongs to {1}, which was made of {2}, or of the same one, by --force-new-cell or "
-      "`lockctl snapshot restore`. So {2} has ended, and this directory must never serve again: "
-      "two cells would grant the same locks. If the new cell is a mistake, "
-      "stop it, and give this directory to `lockctl snapshot restore`. A node that is to belong to "
-      "the new cell joins it (--join) with a new id and an empty data directory",
+      "{0} belongs to {1}, which was created from {2}, or from a common ancestor, by "
+      "--force-new-cell or `lockctl snapshot restore`. So {2} has ended, and this directory must "
+      "never serve again: two cells would grant the same locks. If the new cell is a mistake, stop "
+      "it, and give this directory to `lockctl snapshot restore`. To add this node to the new "
+      "cell, start it with --join, a new id and an empty data directory",
       node_text(peer.node, peer.address), cell_text(peer.cell), cell_text(ours.cell));
 }
 

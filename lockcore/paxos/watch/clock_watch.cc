@@ -205,17 +205,17 @@ std::string ClockWatch::describe_trouble(const Membership& members) const {
 void ClockWatch::report(ClockVerdict before, bool any_differed, Effects& fx) const {
   if (verdict_ == ClockVerdict::kOdd && before != ClockVerdict::kOdd) {
     std::string text = fmt::format(
-        "this node's clock doesn't run as a majority's do: {}; it doesn't lead as long as that is "
-        "so",
+        "this node's clock doesn't run as a majority's do: {}; it doesn't lead until that is fixed",
         trouble_);
     fx.warn(std::move(text), "clock_wrong");
   } else if (before == ClockVerdict::kOdd && verdict_ != ClockVerdict::kOdd) {
-    fx.info("this node's clock is no longer known to run wrong");
+    fx.info("this node's clock is no longer considered faulty");
   } else if (!trouble_.empty() && !any_differed) {
     const bool is_fine = verdict_ == ClockVerdict::kFine;
-    fx.warn(fmt::format("a clock runs wrong, {} {}",
-                        is_fine ? "not this node's:" : "nobody knows whose: against this one",
-                        trouble_));
+    fx.warn(fmt::format(
+        "a clock runs at the wrong rate, {} {}",
+        is_fine ? "but not this node's:" : "and it is unclear whose: compared with this node's,",
+        trouble_));
   }
 }
 

@@ -54,11 +54,12 @@ void WallClocks::report(const Membership& members, Effects& fx) {
       const std::string text = difference_text(peer.id, difference.ahead_ms);
       trouble_ += trouble_.empty() ? text : ", " + text;
       if (!is_news) continue;
-      fx.warn(fmt::format(
-          "wall clocks differ, {} of this one's: times in the history are by that of whoever leads",
-          text));
+      fx.warn(
+          fmt::format("wall clocks differ: compared with this node's, {}. Timestamps in the "
+                      "history come from the leader's clock",
+                      text));
     } else if (is_news && peer.connected) {
-      fx.info(fmt::format("node {}'s wall clock agrees with this one's again", peer.id.value));
+      fx.info(fmt::format("node {}'s wall clock agrees with this node's again", peer.id.value));
     }
   }
 }

@@ -106,7 +106,7 @@ bool mentions(const std::string& text, const char* words) {
 // A10: a node votes, and speaks for any name.
 TEST_CASE("gate: only a node's certificate of the cell's CA passes as a node") {
   GatedNode node(rpc::TlsMode::kRequired);
-  CHECK(mentions(node.hello_as_node_2(std::nullopt), "must show a certificate"));
+  CHECK(mentions(node.hello_as_node_2(std::nullopt), "to present a certificate"));
   CHECK(mentions(node.hello_as_node_2(node.certificates.client("alice")), "alice is no node"));
   CHECK(mentions(node.hello_as_node_2(node.certificates.server("web")), "web is no node"));
   const std::string cacert = node.certificates.directory() + "/ca.crt";
@@ -125,7 +125,7 @@ TEST_CASE("gate: while TLS is optional, nobody passes in plain for a node that h
   GatedNode node(rpc::TlsMode::kOptional);
   CHECK(node.hello_as_node_2(std::nullopt) == "");
   CHECK(node.hello_as_node_2(node.certificates.node()) == "");
-  CHECK(mentions(node.hello_as_node_2(std::nullopt), "has a link with a certificate"));
+  CHECK(mentions(node.hello_as_node_2(std::nullopt), "is already connected with a certificate"));
   node.clients.front()->on_disconnect().wait(node.loop.wait_scope());
 }
 

@@ -87,7 +87,7 @@ TEST_CASE("node: a voter that mends is none of those without whom the cell would
                                 bench.now(), ignored);
   const std::string why = refusal(bench, leader, RemoveMember{NodeId{whole + 1}});
   CHECK(why.find("the cell would stop") != std::string::npos);
-  CHECK(why.find("node " + std::to_string(mends + 1) + " mends damage") != std::string::npos);
+  CHECK(why.find("node " + std::to_string(mends + 1) + " can't vote") != std::string::npos);
 }
 
 TEST_CASE("node: a new ballot tells a slow disk from a hung one") {
@@ -207,7 +207,7 @@ TEST_CASE("node: a request that comes again while it is under way gets the same 
                                {TransferLeader{next}, TransferLeader{third}, RemoveMember{self},
                                 TransferLeader{next}, TransferLeader{}});
     CHECK(told[0] == "");
-    CHECK(told[1].find("is handing over") != std::string::npos);
+    CHECK(told[1].find("handing over") != std::string::npos);
     CHECK(told[2] != "");
     CHECK(told[3] == "");
     CHECK(told[4] == "");

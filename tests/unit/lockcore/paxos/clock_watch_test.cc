@@ -66,7 +66,7 @@ TEST_CASE("clocks: a leader whose clock runs 5 % fast hands over, and asks no mo
   run(cell, 12'000);
   CHECK(verdict(cell, 1) == ClockVerdict::kOdd);
   CHECK(told(cell, 1, "clock doesn't run as a majority's do: node 2's runs"));
-  CHECK(told(cell, 2, "a clock runs wrong, not this node's: node 1's runs"));
+  CHECK(told(cell, 2, "wrong rate, but not this node's: node 1's runs"));
   const uint64_t next = cell.leader();
   REQUIRE(next != 1);
   REQUIRE(next != 0);
@@ -97,7 +97,7 @@ TEST_CASE("clocks: whose clock runs well again may lead, in time") {
   cell.set_clock_rate(2, 1);
   run(cell, 20'000);
   CHECK(verdict(cell, 2) == ClockVerdict::kFine);
-  CHECK(told(cell, 2, "no longer known to run wrong"));
+  CHECK(told(cell, 2, "no longer considered faulty"));
   cell.elect(2);
 }
 
@@ -121,10 +121,10 @@ TEST_CASE("clocks: an odd node whom nobody replaces asks all the same, and hands
   wait(8'000);
   CHECK(cell.leader() == 0);
   CHECK(cell[3].leader() == NodeId{});
-  CHECK(!told(cell, 3, "asks to lead"));
+  CHECK(!told(cell, 3, "starting an election"));
   wait(5'000);
   CHECK(verdict(cell, 3) == ClockVerdict::kOdd);
-  CHECK(told(cell, 3, "asks to lead"));
+  CHECK(told(cell, 3, "starting an election"));
   CHECK(told(cell, 3, "hands over to node"));
   CHECK(cell.leader() != 0);
 }
@@ -157,7 +157,7 @@ TEST_CASE("clocks: between two nobody decides whose clock runs wrong, but both s
   run(cell, 15'000);
   for (uint64_t id = 1; id <= 2; ++id) {
     CHECK(verdict(cell, id) == ClockVerdict::kDisputed);
-    CHECK(told(cell, id, "nobody knows whose"));
+    CHECK(told(cell, id, "unclear whose"));
   }
   CHECK(cell.leader() == 1);
 }

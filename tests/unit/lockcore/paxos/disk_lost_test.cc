@@ -216,7 +216,7 @@ TEST_CASE("paxos: strangers are refused, without a word of lost disks") {
   }
   SUBCASE("our own id") {
     hello.node = NodeId{1};
-    CHECK(contains(cell.greet(1, hello)->reason, "two nodes call themselves node 1"));
+    CHECK(contains(cell.greet(1, hello)->reason, "two nodes claim to be node 1"));
   }
   SUBCASE("another protocol") {
     hello.protocol = 9;

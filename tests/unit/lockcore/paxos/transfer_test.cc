@@ -117,7 +117,7 @@ TEST_CASE("paxos: a TakeOver that comes late unseats nobody") {
 TEST_CASE("paxos: who can't take over is refused, with the reason") {
   Cell cell = led_by_1();
   const auto why = [&](uint64_t to) { return hand_over(cell, 1, to)->message; };
-  CHECK(why(1) == "node 1 leads already");
+  CHECK(why(1) == "node 1 is already the leader");
   CHECK(why(9).find("not a member") != std::string::npos);
   cell.cut(1, 3);
   CHECK(why(3).find("does not answer") != std::string::npos);

@@ -48,12 +48,12 @@ TEST_CASE(
   run(cell, {0, 3'600'000, -300});
   CHECK(cell[1].clock().wall_trouble == "node 2's is 3600.0 s ahead");
   CHECK(cell[2].clock().wall_trouble == "node 1's is 3600.0 s behind, node 3's is 3600.3 s behind");
-  CHECK(times_told(cell, 1, "wall clocks differ, node 2's is 3600.0 s ahead") == 1);
+  CHECK(times_told(cell, 1, "node 2's is 3600.0 s ahead") == 1);
   run(cell, {0, 800, 0});  // not told as well again yet: it may hover about a second
   CHECK_FALSE(cell[1].clock().wall_trouble.empty());
   run(cell, {0, 0, 0});
   CHECK(cell[1].clock().wall_trouble.empty());
-  CHECK(times_told(cell, 1, "node 2's wall clock agrees with this one's again") == 1);
+  CHECK(times_told(cell, 1, "node 2's wall clock agrees with this node's again") == 1);
   CHECK(times_told(cell, 1, "wall clocks differ") == 1);
 }
 

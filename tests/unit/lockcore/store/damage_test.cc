@@ -124,7 +124,7 @@ TEST_CASE("log.db: rubbish over a page of rows costs them all, and others mend t
   // Slots 201 to 256 may have been accepted as well: the limit is raised 256 at a time.
   const base::RecoveredLog lost = open_log(dir.data())->recover({150});
   CHECK(lost.damaged == std::vector<base::Slot>{{256}});
-  CHECK(lost.damage.ends_with("what was accepted through slot 256 is lost"));
+  CHECK(lost.damage.ends_with("the log through slot 256 is lost"));
   CHECK(lost.entries.empty());
   CHECK(lost.first_retained == base::Slot{151});
   CHECK(lost.last_slot == base::Slot{256});
@@ -225,9 +225,9 @@ TEST_CASE("log.db: a damaged row met at run time is not handed out, and ends the
   const auto log = open_log(dir.data());
   CHECK(log->read({1}, {6}, 1'000'000).size() == 6);
   CHECK(refusal_of([&] { log->read({1}, {20}, 1'000'000); }).says("the row of slot 7"));
-  CHECK(refusal_of([&] { write_one(*log, entry_write(21, "x")); }).says("not used any more"));
-  CHECK(refusal_of([&] { log->read({1}, {2}, 1000); }).says("not used any more"));
-  CHECK(refusal_of([&] { log->checkpoint(); }).says("not used any more"));
+  CHECK(refusal_of([&] { write_one(*log, entry_write(21, "x")); }).says("after an earlier error"));
+  CHECK(refusal_of([&] { log->read({1}, {2}, 1000); }).says("after an earlier error"));
+  CHECK(refusal_of([&] { log->checkpoint(); }).says("after an earlier error"));
 }
 
 TEST_CASE("log.db: flipped bits in the promise, the members and the peers' marks are found") {

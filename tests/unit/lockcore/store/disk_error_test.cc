@@ -81,8 +81,10 @@ TEST_CASE("full disk: a log write says so, and all before it is there once there
   CHECK(refused.says(disk.data() + "/log.db: "));
   CHECK(refused.says("free some space and start the node again"));
   // P11: no second try, even if there were space now.
-  CHECK(refusal_of([&] { write_one(*log, entry_write(5000, "small")); }).says("not used any more"));
-  CHECK(refusal_of([&] { log->read({1}, {2}, 100); }).says("not used any more"));
+  CHECK(refusal_of([&] {
+          write_one(*log, entry_write(5000, "small"));
+        }).says("after an earlier error"));
+  CHECK(refusal_of([&] { log->read({1}, {2}, 100); }).says("after an earlier error"));
 
   log.reset();
   const std::string copy = disk.data() + "/../../" + "moved-" + std::to_string(::getpid());
@@ -111,8 +113,8 @@ TEST_CASE("full disk: a state write says so") {
   const Refused refused = refusal_of([&] { state.write(write); });
   CHECK(refused.kind == Kind::kFull);
   CHECK(refused.says("/state.db: "));
-  CHECK(refusal_of([&] { state.write({}); }).says("not used any more"));
-  CHECK(refusal_of([&] { state.load(); }).says("not used any more"));
+  CHECK(refusal_of([&] { state.write({}); }).says("after an earlier error"));
+  CHECK(refusal_of([&] { state.load(); }).says("after an earlier error"));
 }
 
 TEST_CASE("failed write: the error names file and cause, and what was written before is kept") {
@@ -128,7 +130,7 @@ TEST_CASE("failed write: the error names file and cause, and what was written be
     CHECK(refused.says("/log.db: disk I/O error"));
     CHECK_MESSAGE(refused.says(std::strerror(EFBIG)), refused.message);
     CHECK(refused.says("start the node again"));
-    CHECK(refusal_of([&] { log->checkpoint(); }).says("not used any more"));
+    CHECK(refusal_of([&] { log->checkpoint(); }).says("after an earlier error"));
   }
   CHECK(written > 50);
   CHECK(open_log(dir.data())->recover({}).last_slot == base::Slot{written});

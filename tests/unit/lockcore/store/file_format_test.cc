@@ -134,7 +134,8 @@ TEST_CASE(
   CHECK_FALSE(examine(kNew).thrown);
   raise(3);
   const Refused refused = examine(kOld);
-  CHECK(refused.says("has format 5, this program knows 4; start the version of holdfastd that"));
+  CHECK(refused.says(
+      "has format 5, but this program supports 4; start the version of holdfastd that"));
   CHECK_FALSE(examine(kNew).thrown);
   raise(2);  // it never goes back
   CHECK(examine(kOld).thrown);

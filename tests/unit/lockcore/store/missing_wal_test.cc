@@ -55,7 +55,7 @@ TEST_CASE("missing WAL: what was in it alone is missed, and the message says wha
     CHECK(refused.kind == Kind::kDamaged);
     CHECK_MESSAGE(refused.says("/log.db-wal: is missing, or isn't the one that was here last"),
                   refused.message);
-    CHECK(refused.says("Put it back"));
+    CHECK(refused.says("put it back"));
     CHECK(refused.says("lockctl member replace"));
   }
 }
@@ -185,5 +185,5 @@ TEST_CASE("missing WAL: a state.db into which it was copied by half is damaged")
   write_file(dir.data() + "/state.db", half);
   const Refused refused = refusal_of([&] { open_state(dir.data())->load(); });
   CHECK(refused.kind == Kind::kDamaged);
-  CHECK_MESSAGE(refused.says("is half of one slot's"), refused.message);
+  CHECK_MESSAGE(refused.says("is only partly updated"), refused.message);
 }

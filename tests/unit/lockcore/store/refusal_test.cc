@@ -196,8 +196,8 @@ TEST_CASE("log.db, state.db: a newer version's file is refused, and both version
   }
   const Refused log = opening_log(dir.data());
   CHECK(log.kind == Kind::kForeign);
-  CHECK(log.says("log.db: has format 99, this program knows 4"));
-  CHECK(opening_state(dir.data()).says("state.db: has format 99, this program knows 9"));
+  CHECK(log.says("log.db: has format 99, but this program supports 4"));
+  CHECK(opening_state(dir.data()).says("state.db: has format 99, but this program supports 9"));
 }
 
 TEST_CASE("log.db: empty, beside a state.db or not, is damage and no fresh start") {
@@ -308,4 +308,19 @@ TEST_CASE("log.db: held open by another program is refused") {
   ::close(channel[0]);
   ::close(channel[1]);
   sqlite3_close(db);
+}
+
+TEST_CASE("an error keeps its problem apart from the advice, whatever the path contains") {
+  TempDir dir;
+  const std::string data = dir.data() + "; copy";
+  make_used_directory(data, 1);
+  run_sql(data + "/state.db", "DELETE FROM meta");
+  try {
+    open_state(data)->load();
+    FAIL("the damage was not found");
+  } catch (const store::StoreError& error) {
+    CHECK(error.problem.starts_with(data + "/state.db"));
+    CHECK(error.problem.find(kReplace) == std::string::npos);
+    CHECK(error.node_advice == store::kReplaceAdvice);
+  }
 }

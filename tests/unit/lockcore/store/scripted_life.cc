@@ -138,7 +138,7 @@ void refuse_damage(const base::RecoveredLog& found) {
 template <class Action>
 void expect_refusal(Action again) {
   const Refused refused = refusal_of(again);
-  HF_ASSERT(refused.thrown && refused.says("not used any more"));
+  HF_ASSERT(refused.thrown && refused.says("after an earlier error"));
 }
 
 }  // namespace

@@ -1,0 +1,24 @@
+// Texts about membership that are part of the protocol. Every release of lockctl matches them, so
+// they must never change.
+#pragma once
+
+#include <string>
+
+#include "lockcore/base/ids.h"
+
+namespace holdfast::node {
+
+// How the history's note begins when a node is added, and when it is promoted.
+inline std::string added_note_prefix(base::NodeId id) {
+  return "node " + std::to_string(id.value) + " at ";
+}
+inline std::string promoted_note_prefix(base::NodeId id) {
+  return "node " + std::to_string(id.value) + " is a voter";
+}
+
+// Follows the address in the refusal of a second member at the address of `owner`.
+inline std::string address_taken_text(base::NodeId owner) {
+  return " is the address of node " + std::to_string(owner.value) + " already";
+}
+
+}  // namespace holdfast::node
