@@ -39,8 +39,9 @@ class _SharedCell:
             return
         if cell._made_at is not None:  # connect() got no endpoints
             named = os.environ.get("HOLDFAST_ENDPOINTS")
-            pytest.fail(f"HOLDFAST_ENDPOINTS is {named!r}, and names no cell of these tests. With "
-                        f"{_AT_START}, leave it as it is, or give connect() the endpoints")
+            pytest.fail(f"HOLDFAST_ENDPOINTS is {named!r}, which names no cell of these tests. "
+                        f"With {_AT_START}, leave the variable unchanged, or pass the endpoints to "
+                        "connect()")
         self.warnings.add(f"holdfast.connect() was given {cell._endpoints!r}. No test started that "
                           "cell, so it may be your real one. In tests, use HOLDFAST_ENDPOINTS")
 
@@ -48,8 +49,8 @@ class _SharedCell:
         named = os.environ.get("HOLDFAST_ENDPOINTS")
         if named != self.local.endpoints:
             raise pytest.UsageError(f"an import has changed HOLDFAST_ENDPOINTS to {named!r}, so "
-                                    f"tests may use your real cell. With {_AT_START}, leave it as "
-                                    "it is")
+                                    f"tests may use your real cell. With {_AT_START}, don't change "
+                                    "the variable")
 
     @pytest.hookimpl(trylast=True)  # after the fixtures' teardown, which may connect too
     def pytest_runtest_teardown(self, item: pytest.Item) -> None:
@@ -68,8 +69,8 @@ def _start_shared_cell(config: pytest.Config) -> None:
     from holdfast._runtime.exit import open_cells
 
     if places := ", ".join(_early_connections()):
-        raise pytest.UsageError(f"{places}: this holdfast.Cell was made before {_AT_START} could "
-                                "act, and may use your real cell. Connect later")
+        raise pytest.UsageError(f"{places}: this holdfast.Cell was made before {_AT_START} started "
+                                "the test cell, and may use your real cell. Call connect() later")
     patch = pytest.MonkeyPatch()
     config.add_cleanup(patch.undo)
     shared = _SharedCell(_start_cell(1, patch, config))

@@ -247,7 +247,7 @@ class _Opening(Coroutine[Any, Any, Session]):
 
     def __enter__(self) -> None:
         self.close()
-        raise TypeError("`with` can't wait for a holdfast.aio.Session: use async with")
+        raise TypeError("holdfast.aio.Session doesn't support a plain `with`: use async with")
 
     def __exit__(self, *raised: object) -> None:
         """Python asks for it before it calls __enter__."""

@@ -86,7 +86,7 @@ class _Guard:
         if real is not None and os.path.realpath(real) != os.path.realpath(data_dir):
             raise PatroniFatalException(
                 f"holdfast.data_dir is {data_dir}, but postgresql.data_dir is {real}. They must be "
-                "the same: with drop_on_disconnect, PostgreSQL is stopped there")
+                "the same, because drop_on_disconnect uses that directory to stop PostgreSQL")
         self._is_confirmed = real is not None
         self._mutex = threading.Lock()
         self._role = "other"
@@ -97,8 +97,9 @@ class _Guard:
         if not self._is_confirmed and not any(os.path.exists(os.path.join(self._data_dir, name))
                                               for name in ("PG_VERSION", "postmaster.pid")):
             raise PatroniFatalException(
-                f"holdfast.data_dir is {self._data_dir}, which has no PostgreSQL. It must be the "
-                "same as postgresql.data_dir: with drop_on_disconnect, PostgreSQL is stopped there")
+                f"holdfast.data_dir is {self._data_dir}, which has no PostgreSQL data. It must be "
+                "the same as postgresql.data_dir, because drop_on_disconnect uses that directory "
+                "to stop PostgreSQL")
 
     def set_primary(self, primary: bool) -> None:
         self._role = "primary" if primary else "other"
@@ -135,7 +136,7 @@ def _tls(config: dict[str, Any]) -> holdfast.TLS:
     """A file that the section doesn't name comes from the environment, as for every client."""
     readable = parse_bool(config.get("key_may_be_readable", False))
     if readable is None:
-        raise PatroniFatalException("holdfast.key_may_be_readable is true or false, not "
+        raise PatroniFatalException("holdfast.key_may_be_readable must be true or false, not "
                                     f"{config['key_may_be_readable']!r}")
     return holdfast.TLS(config.get("cacert") or "", config.get("cert"), config.get("key"), readable)
 
@@ -184,12 +185,12 @@ class Holdfast(dcs.AbstractDCS):  # type: ignore[misc]
     def _guard_for(config: dict[str, Any]) -> _Guard | None:
         drops = parse_bool(config.get("drop_on_disconnect", False))
         if drops is None:
-            raise PatroniFatalException("holdfast.drop_on_disconnect is true or false, not "
+            raise PatroniFatalException("holdfast.drop_on_disconnect must be true or false, not "
                                         f"{config['drop_on_disconnect']!r}")
         if drops and not config.get("data_dir"):
             raise PatroniFatalException(
-                "holdfast.drop_on_disconnect needs holdfast.data_dir, the same as "
-                "postgresql.data_dir: PostgreSQL must be stopped before the lease ends")
+                "holdfast.drop_on_disconnect needs holdfast.data_dir, to stop PostgreSQL before "
+                "the lease expires. Set it to the value of postgresql.data_dir")
         return _Guard(config["data_dir"]) if drops else None
 
     # -- settings and the lease --------------------------------------------------------------------
@@ -216,7 +217,7 @@ class Holdfast(dcs.AbstractDCS):  # type: ignore[misc]
         with self._mutex:
             if self._session is not None and self._session.alive:
                 if self._session is self._given_up:
-                    raise holdfast.LeaseLost("the lease ends, because Patroni's loop hung")
+                    raise holdfast.LeaseLost("the lease was given up, because Patroni's loop hung")
                 with contextlib.suppress(holdfast.LeaseLost):
                     self._session.renew()
             if self._session is None or not self._session.alive or self._session_is_outdated:
@@ -248,7 +249,7 @@ class Holdfast(dcs.AbstractDCS):  # type: ignore[misc]
             if time.monotonic() - self._updated_at >= self._ttl:
                 self._given_up = session
                 guard.lease_lost()
-                _log.error("Patroni's loop has hung for %s s, so its lease ends", self._ttl)
+                _log.error("Patroni's loop has hung for %s s; giving up its lease", self._ttl)
                 time.sleep(_TIME_TO_STOP)
                 with contextlib.suppress(holdfast.Error):
                     session.close()

@@ -68,7 +68,8 @@ class LocalCell:
 
     def __init__(self, nodes: int = 3) -> None:
         if not isinstance(nodes, int) or not 1 <= nodes <= _MOST_NODES:
-            raise holdfast.InvalidArgument(f"a cell has 1 to {_MOST_NODES} nodes, not {nodes!r}")
+            raise holdfast.InvalidArgument(f"a cell must have 1 to {_MOST_NODES} nodes, not "
+                                           f"{nodes!r}")
         self._holdfastd = _program("holdfastd", "daemon")
         self._pid = os.getpid()
         self._addresses = dict(enumerate(_free_addresses(nodes), 1))
@@ -106,7 +107,7 @@ class LocalCell:
 
     def wait_leader(self, timeout: Duration = _PATIENCE) -> int:
         """Waits until a node leads, and returns it. Unavailable: none did in time."""
-        return self._wait(self.leader, "no node leads", in_seconds("timeout", timeout))
+        return self._wait(self.leader, "no node leads the cell", in_seconds("timeout", timeout))
 
     def log(self, node: int) -> str:
         """What this node has logged so far, over all its starts."""
@@ -135,7 +136,7 @@ class LocalCell:
                  founders, "--listen", self._endpoint(node), "--data-dir", str(node)],
                 cwd=self._directory, env=_environment(), stdin=subprocess.DEVNULL, stdout=log,
                 stderr=log, process_group=self._cleaner.pid)
-        self._wait(lambda: _listens(self._addresses[node]), f"node {node} doesn't listen")
+        self._wait(lambda: _listens(self._addresses[node]), f"node {node} is not listening")
 
     def pause(self, node: int) -> None:
         """Stops the node with SIGSTOP: its connections stay open, and it answers nothing."""
@@ -232,7 +233,7 @@ class LocalCell:
     def _running(self, node: int) -> subprocess.Popen[bytes]:
         self._check(node)
         if not self._runs(node):
-            raise holdfast.InvalidArgument(f"node {node} doesn't run: start({node}) first")
+            raise holdfast.InvalidArgument(f"node {node} is not running: call start({node}) first")
         return self._daemons[node]
 
     def _wait(self, look: Callable[[], int | None], failure: str,

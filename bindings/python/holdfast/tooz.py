@@ -53,7 +53,7 @@ _IDS_ARE_BYTES = bool(coordination.CoordinationDriver.get_members.__annotations_
 def _part(name: Id) -> str:
     """Any id as one part of a name. A str and its UTF-8 are the same id."""
     if not isinstance(name, (bytes, str)) or not name:
-        raise tooz.ToozError(f"{name!r} is no id: give bytes or a str, not empty")
+        raise tooz.ToozError(f"an ID must be non-empty bytes or str, not {name!r}")
     part = urllib.parse.quote(name, safe=":@")
     if len(part) <= _MOST_PART_CHARACTERS:
         return part
@@ -78,7 +78,7 @@ def _seconds(options: dict[str, Any], name: str, default: float) -> float:
     try:
         return float(value if isinstance(value, str) else in_seconds(name, value))
     except ValueError:
-        raise tooz.ToozError(f"{name} is a number of seconds, not {options[name]!r}") from None
+        raise tooz.ToozError(f"{name} must be a number of seconds, not {options[name]!r}") from None
 
 
 def _returned(stored: Id) -> Id:
@@ -174,7 +174,8 @@ class HoldfastLock(locking.Lock):  # type: ignore[misc]
         own = [at for at, (each, _) in enumerate(self._grants) if each is thread]
         if not own and len(self._grants) > 1:
             raise tooz.ToozError(f"several threads have acquired {self.name!r} through this "
-                                 "object, and this one has not: give each its own get_lock()")
+                                 "object, but the calling thread has not: call get_lock() in each "
+                                 "thread")
         return own[-1] if own else 0
 
 

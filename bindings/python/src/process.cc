@@ -26,7 +26,8 @@ bool ProcessBound::is_foreign() const {
 
 void ProcessBound::check_process() const {
   if (is_foreign()) {
-    throw Error(Code::forked, "this call belongs to the parent process; connect anew after a fork");
+    throw Error(Code::forked,
+                "this call belongs to the parent process; call connect() again after a fork");
   }
 }
 

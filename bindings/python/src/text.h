@@ -22,7 +22,7 @@ struct pybind11::detail::type_caster<holdfast::python::Text> {
 
   bool load(handle source, bool) {
     if (!PyUnicode_Check(source.ptr())) {
-      throw type_error(std::string("a name or another text is a str, not ") +
+      throw type_error(std::string("wrong argument type: the expected value is a str, not ") +
                        Py_TYPE(source.ptr())->tp_name);
     }
     Py_ssize_t size = 0;
@@ -31,7 +31,7 @@ struct pybind11::detail::type_caster<holdfast::python::Text> {
       PyErr_Clear();
       // As os.listdir() makes them of names that are no UTF-8.
       throw holdfast::Error(holdfast::Code::invalid_argument,
-                            "a text has surrogates, so it is not valid UTF-8");
+                            "a str argument contains surrogates, so it can't be encoded as UTF-8");
     }
     value.assign(bytes, static_cast<size_t>(size));
     return true;

@@ -102,8 +102,9 @@ class Grant(Facade[holdfast.Grant]):
     def _known(self) -> holdfast.Grant:
         """A property must not stop the loop to wait for the cell."""
         if self._inner._unknown_outcome() is not None:
-            raise Unavailable(f"a conversion of {self.lock!r} was cancelled, and the cell hasn't "
-                              "said yet whether it was made", lock=self.lock)
+            raise Unavailable(f"the token and mode of {self.lock!r} are not known yet: a "
+                              "conversion was cancelled, and the cell hasn't reported whether it "
+                              "took effect", lock=self.lock)
         return self._inner
 
 

@@ -91,15 +91,16 @@ class Facade(Generic[Inner]):
         self._inner = inner
 
     def __enter__(self) -> NoReturn:
-        raise TypeError(f"`with` can't wait for a holdfast.aio.{type(self).__name__}: "
-                        "use async with")
+        raise TypeError(f"holdfast.aio.{type(self).__name__} doesn't support a plain `with`: use "
+                        "async with")
 
     def __exit__(self, *raised: object) -> None:
         """Python asks for it before it calls __enter__."""
 
     def __reduce__(self) -> NoReturn:
-        raise TypeError(f"a holdfast.aio.{type(self).__name__} can't be pickled or copied: it is "
-                        "bound to the process that made it; hand over a token, or connect there")
+        raise TypeError(f"a holdfast.aio.{type(self).__name__} can't be pickled or copied, because "
+                        "it belongs to one process: pass the fencing token instead, or connect in "
+                        "the other process")
 
     def __repr__(self) -> str:
         return repr(self._inner).replace("<holdfast.", "<holdfast.aio.", 1)

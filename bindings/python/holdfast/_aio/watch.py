@@ -73,7 +73,7 @@ class Watch(_Stream[holdfast.Watch]):
     def revision(self) -> int:
         """Everything through this revision has been told: go on after it with another watch."""
         if self._inner is None:
-            raise InvalidArgument("this watch has not begun yet: await it first")
+            raise InvalidArgument("this watch has not started yet: await it first")
         return self._inner.revision
 
     async def next(self, timeout: Duration | None = None) -> Event | None:

@@ -69,7 +69,8 @@ def connect(endpoints: str | Iterable[str] | None = None, *, timeout: Duration =
                             f"them: {error}") from None
     addresses = [address for each in endpoints.split(",") if (address := each.strip())]
     if not addresses:
-        raise InvalidArgument("no endpoint was given; for the defaults, give None")
+        raise InvalidArgument("argument 'endpoints' contains no endpoint: pass None to use the "
+                              "defaults")
     return Cell(addresses, timeout, tls)
 
 
@@ -243,10 +244,10 @@ class Cell(Connection):
 
     @blocking
     def force_release(self, name: str, token: int, reason: str) -> Steps[None]:
-        """An admin's act: ends the hold with that token, whosever it is; recorded with the reason.
+        """Takes the lock from the holder of `token`. Needs the admin right; records the reason.
 
-        NotHeld: the token doesn't hold the lock (any more). Its holder doesn't hear of it, and may
-        go on writing: what it writes to must refuse old tokens.
+        The holder learns of the loss at its next renewal, and may keep writing until then, so use
+        a fence. Raises NotHeld if no current holder has that token.
         """
         self._check_process()
         with failures_about(name, token):

@@ -121,7 +121,7 @@ class Election(ProcessBound):
     def _must_lead(self) -> Grant:
         grant = self._grant
         if grant is None or not grant._turns:
-            raise NotHeld(f"this candidate doesn't lead {self._name!r}", lock=self._name)
+            raise NotHeld(f"this candidate is not the leader of {self._name!r}", lock=self._name)
         return grant
 
     def __repr__(self) -> str:

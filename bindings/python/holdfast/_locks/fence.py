@@ -21,11 +21,12 @@ _MAX_TOKEN = 2 ** 63 - 1  # what SQLite keeps as an integer
 def checked_token(token: int) -> int:
     """The token as a plain int, also if it is another library's integer, such as NumPy's."""
     if isinstance(token, bool) or not hasattr(token, "__index__"):
-        raise InvalidArgument(f"{token!r} is no token: give the int that came with the grant, not "
-                              f"a {type(token).__name__} (a float rounds large tokens)")
+        raise InvalidArgument(f"{token!r} is no token: pass grant.token as an int, not as "
+                              f"{type(token).__name__} (a float rounds large tokens)")
     number = operator.index(token)
     if not 0 < number <= _MAX_TOKEN:
-        raise InvalidArgument(f"{number} is no token: it is the number that came with the grant")
+        raise InvalidArgument(f"{number} is no token: pass grant.token, which is from 1 to "
+                              f"{_MAX_TOKEN}")
     return number
 
 
@@ -35,7 +36,8 @@ def _checked(lock: str, token: int, mode: str) -> tuple[int, str]:
         str.encode(lock)
     except (TypeError, UnicodeError):
         # b"a" would get marks of its own beside those of "a".
-        raise InvalidArgument(f"{lock!r} is no lock's name: give a str of valid Unicode") from None
+        raise InvalidArgument("the lock name must be a str of valid Unicode, not "
+                              f"{lock!r}") from None
     check_mode(mode)
     return checked_token(token), "shared" if mode == "protected-read" else mode
 
@@ -44,8 +46,8 @@ def _check(lock: str, token: int, mode: str, seen: dict[str, int]) -> None:
     """`seen`: of this lock, by mode, the greatest token that was admitted."""
     for other, greatest in seen.items():
         if greatest > token and not _holdfast.go_together(mode, other):
-            raise Fenced(f"token {token} of {lock!r} comes after {greatest}: a newer holder was "
-                         "here", lock=lock, token=token)
+            raise Fenced(f"stale token {token} of {lock!r} comes after {greatest} was accepted: "
+                         "a newer holder was here", lock=lock, token=token)
 
 
 # -- forks -----------------------------------------------------------------------------------------
@@ -95,7 +97,7 @@ class Fence(_IdleAtForks):
     >>> fence.admit("ledger", 9)
     >>> fence.admit("ledger", 5)
     Traceback (most recent call last):
-    holdfast.Fenced: token 5 of 'ledger' comes after 9: a newer holder was here
+    holdfast.Fenced: stale token 5 of 'ledger' comes after 9 was accepted: a newer holder was here
 
     In memory: it forgets when the process ends, and a forked child has a copy of its own. A
     resource that outlives its process keeps its marks beside its data, as SqliteFence does. Shared
@@ -174,9 +176,9 @@ class SqliteFence(_IdleAtForks):
                 self._mark(lock, token, kind)
                 return
             if not self._own and _commits_by_itself(connection):
-                raise InvalidArgument("a fence's mark belongs to the transaction of the write, and "
-                                      "this connection is in autocommit mode: BEGIN IMMEDIATE "
-                                      "first, and COMMIT after the write")
+                raise InvalidArgument("the fence must record the token in the same transaction as "
+                                      "your write, but this connection is in autocommit mode: "
+                                      "execute BEGIN IMMEDIATE first, and COMMIT after the write")
             try:
                 # Two writers must not both look before either marks.
                 connection.execute("BEGIN IMMEDIATE")
@@ -201,8 +203,8 @@ class SqliteFence(_IdleAtForks):
         rows = cursor.execute(_MARKS, (lock,)).fetchall()
         if any(None in row for row in rows):
             # It may have been the greatest mark, so nobody passes.
-            raise Error(f"the table holdfast_fence is damaged: a mark of {lock!r} has an unknown "
-                        "mode or is no number", lock=lock, token=token)
+            raise Error(f"the table holdfast_fence is damaged: a row for {lock!r} has an unknown "
+                        "mode or a non-numeric token", lock=lock, token=token)
         seen = {_MODES[index]: greatest for index, greatest in rows}
         _check(lock, token, mode, seen)
         if mode == "shared":
@@ -250,7 +252,7 @@ class Admission:
         if self._pid != os.getpid():
             raise Forked("this Admission belongs to the parent process; call admit() in the child")
         if self._ended:
-            raise InvalidArgument("this Admission has ended; call admit() for each `with`")
+            raise InvalidArgument("an Admission can't be reused; call admit() for each `with`")
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None,
@@ -279,8 +281,8 @@ class FileFence:
     def __init__(self, file: str | os.PathLike[str],
                  marks: Literal["automatic", "attribute", "sidecar"] = "automatic") -> None:
         if marks not in ("automatic", "attribute", "sidecar"):
-            raise InvalidArgument(f"{marks!r} is no place for marks: 'automatic', 'attribute' or "
-                                  "'sidecar'")
+            raise InvalidArgument("argument 'marks' must be 'automatic', 'attribute' or 'sidecar', "
+                                  f"not {marks!r}")
         with failures_about():
             self._native = _holdfast.new_file_fence(os.fspath(file), marks)
 
@@ -303,7 +305,7 @@ class FileFence:
         """
         token, kind = _checked(lock, token, mode)
         if not isinstance(data, (bytes, bytearray, memoryview)):
-            raise InvalidArgument(f"a file's contents are bytes, not {type(data).__name__}: "
+            raise InvalidArgument(f"argument 'data' must be bytes, not {type(data).__name__}: "
                                   "encode text first")
         with failures_about(lock, token):
             green.aside(lambda: self._native.replace(lock, token, bytes(data), kind))

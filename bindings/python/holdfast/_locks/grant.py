@@ -264,9 +264,12 @@ class Grant(Claim):
             claims.on_releasing(self)
 
     def _lost_error(self) -> LockLost:
-        cause = self._native.loss_cause() or str(self._lost_reason or "")
-        return LockLost(with_cause(f"{self._lock!r} was lost", cause), lock=self._lock,
-                        token=self._native.token)
+        cause = self._native.loss_cause()
+        if cause or self._lost_reason is None:
+            message = with_cause(f"{self._lock!r} was lost", cause)
+        else:
+            message = f"this grant was lost earlier: {self._lost_reason}"  # that names the lock
+        return LockLost(message, lock=self._lock, token=self._native.token)
 
     def _why_over(self) -> NotHeld:
         """The error for a grant that was given back before."""
@@ -299,7 +302,7 @@ class Grant(Claim):
         self._check_process()
         if self._turns:
             self._holdings._cell._events.start()
-        fresh = Loss()
+        fresh = Loss(self._lock)
         loss = self._losses.setdefault(None, fresh)
         if loss is fresh and self._turns:
             self._holdings._tell_loss(self._native, loss)

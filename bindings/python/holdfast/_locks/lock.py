@@ -132,7 +132,7 @@ class Lock(ProcessBound):
                 timeout: Duration | None = None) -> Steps[Grant | None]:
         try:
             if not blocking and timeout is not None:
-                raise InvalidArgument("a timeout means waiting, which blocking=False excludes")
+                raise InvalidArgument("can't specify a timeout with blocking=False")
             limit_ns = wait_ns(self._timeout if timeout is None else timeout) if blocking else 0
             grant = self._reenter(attempt)
             if grant is None:
@@ -164,8 +164,8 @@ class Lock(ProcessBound):
                     return own
                 own._leave(attempt.turn)
             elif own._is_in_way_of(attempt.agent):
-                raise AlreadyHeld(f"this thread or task holds {self._name!r} through this object "
-                                  "already", lock=self._name)
+                raise AlreadyHeld(f"this thread or task already holds {self._name!r} through this "
+                                  "Lock object, which is not reentrant", lock=self._name)
         return None
 
     def _ask(self, attempt: Attempt[Grant], limit_ns: int | None) -> Steps[Grant | None]:

@@ -46,5 +46,6 @@ def semaphore_wish(name: str, capacity: int, permits: int, reason: str | None,
 def _max_hold_ms(max_hold: Duration | None) -> int:
     max_hold_ms = 0 if max_hold is None else milliseconds("max_hold", max_hold, "max_hold")
     if max_hold is not None and max_hold_ms == 0:
-        raise InvalidArgument("max_hold is at least 0.001 seconds, or None for no limit")
+        raise InvalidArgument("max_hold is too short: a valid max_hold is at least 0.001 seconds, "
+                              "or None for no limit")
     return max_hold_ms

@@ -51,7 +51,7 @@ def only_one(name: str, wait: Duration | None = 0,
     None
 
     `wait`: how many seconds a call waits for the lock; None: for ever. `cell`: a connection to use.
-    Without one, each call connects to $HOLDFAST_ENDPOINTS anew, so it also works in forked workers.
+    Without one, each call opens its own as connect() does, so it also works in forked workers.
 
     The call of an `async def` holds the lock while it is awaited. InvalidArgument: the body would
     run after the call, as that of a generator, a context manager or a wrapped `async def` does.
@@ -60,10 +60,12 @@ def only_one(name: str, wait: Duration | None = 0,
     function: the lock was lost while it ran. Deadlock: calls inside calls would wait for ever.
     """
     if not isinstance(name, str):
-        raise InvalidArgument(f"{name!r} is no lock's name: write @holdfast.only_one(\"name\")")
+        raise InvalidArgument(f"the lock name must be a str, not {name!r}: write "
+                              '@holdfast.only_one("name")')
     connection: Any = getattr(cell, "_inner", cell)
     if cell is not None and not isinstance(connection, Cell):
-        raise InvalidArgument(f"{cell!r} is no cell: give the result of holdfast.connect()")
+        raise InvalidArgument("argument 'cell' must be the result of holdfast.connect(), not "
+                              f"{cell!r}")
     seconds = None if wait is None else in_seconds("wait", wait)
     wait_ns(seconds)
 
@@ -189,5 +191,6 @@ def _is_generator(function: Callable[..., Any]) -> bool:
 
 def _unguarded(function: Callable[..., Any]) -> InvalidArgument:
     return InvalidArgument(
-        f"the body of {_title(function)} runs after the call has returned, when the lock is gone: "
-        "take the lock inside it, or write @holdfast.only_one directly above an `async def`")
+        f"only_one can't protect {_title(function)}, whose body runs after the call has returned "
+        "and released the lock: take the lock inside it, or write @holdfast.only_one directly "
+        "above an `async def`")

@@ -185,7 +185,8 @@ class Session(Holdings):
         self._check_process()
         limit = wait_ns(timeout)
         if isinstance(locks, str):
-            raise InvalidArgument(f"{locks!r} is one lock, not several: give a list")
+            raise InvalidArgument(f"{locks!r} is one lock, not several: pass a list to "
+                                  "acquire_all()")
         wishes: list[_holdfast.Wish] = [(*_wish(each), "", 0, 1, None, 0) for each in locks]
         attempt: Attempt[Grant] = Attempt(self, agent)
 
@@ -199,7 +200,7 @@ class Session(Holdings):
 
     @blocking
     def renew(self) -> Steps[None]:
-        """Renews the lease now. Unless `renew=False`, that happens at each third of its ttl."""
+        """Renews the lease now. Unless `renew=False`, that also happens in the background."""
         self._check_process()
         self._must_live()
         with failures_about():
@@ -315,4 +316,4 @@ def _wish(wish: tuple[str, Mode] | str) -> tuple[str, Mode]:
         case (str(name), mode):
             check_mode(mode)
             return name, mode
-    raise InvalidArgument(f"{wish!r} is neither a lock's name nor a pair of name and mode")
+    raise InvalidArgument(f"{wish!r} is neither a lock's name nor a (name, mode) pair")

@@ -34,8 +34,9 @@ _MAX_FAILED = 1024
 # Before a wait, the library looks at so many of the agent's newest grants that have a context.
 _MAX_DOUBTFUL = 16
 _DOUBTFUL = "_holdfast_doubtful"  # the attribute of a runner that lists them
-_ADVICE = ("Use `with lock:`, or keep `grant = lock.acquire()` and clean up by `if grant: "
-           "grant.release()`; lock.owned only guesses. To pass a grant on, call its hand_over()")
+_ADVICE = ("Use `with lock:`, or keep `grant = lock.acquire()` and clean up with `if grant: "
+           "grant.release()`; lock.owned can only guess which grant is yours. To pass a grant to "
+           "another thread or task, call its hand_over()")
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -288,7 +289,7 @@ class Claims(Generic[C]):
             self._has_warned = True
             logging.getLogger("holdfast").warning(
                 "lock.owned is false, but %r is still held for a thread, job or task that has "
-                "ended. It stays taken until its grant is released. %s", self._name, _ADVICE)
+                "finished. It stays held until its grant is released. %s", self._name, _ADVICE)
         return False
 
     def meant(self, use: Use, asker: Agent | None = None) -> C | None:
@@ -361,8 +362,9 @@ class Claims(Generic[C]):
                           f"release it. {_ADVICE}", lock=self._name)
         claim = self._one_of(claims, Use.RELEASE)
         if claim is not None and not claim._is_loose():
-            warnings.warn(f"release() ends a grant of {self._name!r} that another thread, task or "
-                          f"request may still use. {_ADVICE}", RuntimeWarning, programs_line()[1])
+            warnings.warn(f"lock.release() is releasing a grant of {self._name!r} that another "
+                          f"thread, task or request may still use. {_ADVICE}",
+                          RuntimeWarning, programs_line()[1])
         return claim
 
     def _one_of(self, claims: list[C], use: Use) -> C | None:
@@ -422,6 +424,6 @@ def programs_line() -> tuple[str, int]:
 
 def unclear(name: str) -> LockError:
     return LockError(
-        f"more than one grant of {name!r} can be meant, and the caller might get "
-        "another's: use release(), held and token of the grant that acquire() returned",
+        f"this Lock object has returned more than one grant of {name!r}, and can't tell which is "
+        "yours: use release(), held and token of the grant that acquire() returned",
         code=InvalidArgument.code, lock=name)

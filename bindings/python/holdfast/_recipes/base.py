@@ -49,9 +49,9 @@ def exists(key: str) -> Compare:
 
 def whole_number(what: str, number: int, least: int | None = None) -> int:
     if isinstance(number, bool) or not isinstance(number, int):
-        raise InvalidArgument(f"{what} is a whole number, not {number!r}")
+        raise InvalidArgument(f"{what} must be a whole number, not {number!r}")
     if least is not None and not least <= number < 2 ** 63:
-        raise InvalidArgument(f"{what} is from {least} to 2^63 - 1, not {number}")
+        raise InvalidArgument(f"{what} must be from {least} to 2^63 - 1, not {number}")
     return number
 
 
@@ -78,13 +78,15 @@ class Recipe:
     def __init__(self, session: Session, name: str) -> None:
         kind = self._kind
         if not isinstance(name, str):
-            raise InvalidArgument(f"the name of a {kind} is a str, not {name!r}")
+            raise InvalidArgument(f"invalid {kind} name: the expected value is a str, not {name!r}")
         session.lock(name)  # checks the name
         if len(name.encode()) > _MOST_NAME_BYTES:
-            raise InvalidArgument(f"the name of a {kind} has at most {_MOST_NAME_BYTES} bytes")
+            raise InvalidArgument(f"the name of a {kind} must be at most {_MOST_NAME_BYTES} bytes "
+                                  "long")
         if reserved := [part for part in name.split("/") if part in _KINDS]:
-            raise InvalidArgument(f"{name!r} can't name a {kind}: recipes use the part "
-                                  f"{reserved[0]!r} for their own keys")
+            raise InvalidArgument(f"invalid {kind} name {name!r}: queues, counters and the other "
+                                  f"recipes reserve the component {reserved[0]!r} for their own "
+                                  "keys")
         self._name = name
         self._session = session
         self._cell = session._cell
@@ -108,7 +110,7 @@ class Recipe:
         """LeaseLost: the session is over. It asks no node."""
         lease = self._session.lease  # raises Forked in a child
         if self._session._is_over:
-            raise self._session._over(f"the session with the lease {lease} is over")
+            raise self._session._over(f"the session with lease {lease} is over")
 
     def _renew(self) -> Steps[None]:
         """LeaseLost: the cell has ended the lease."""

@@ -58,5 +58,5 @@ def _number(seen: KeyValue | None) -> int:
     try:
         return int(seen.value)
     except ValueError:
-        raise InvalidArgument(f"the key {seen.key!r} has {seen.value[:40]!r}, which is no "
-                              "number: set() the counter") from None
+        raise InvalidArgument(f"the counter's key {seen.key!r} contains no number (its value is "
+                              f"{seen.value[:40]!r}): call set() to reset it") from None

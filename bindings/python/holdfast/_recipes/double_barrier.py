@@ -137,8 +137,9 @@ class DoubleBarrier(Recipe):
                 chosen = _Round(unique(), self._n, open=False)
                 compare = [unchanged(self._gate, gate)]
             if chosen.n != self._n:
-                raise InvalidArgument(f"the members of the double barrier {self.name!r} wait for "
-                                      f"{chosen.n}, not for {self._n}")
+                raise InvalidArgument(f"all members of the double barrier {self.name!r} must pass "
+                                      f"the same n: the others wait for {chosen.n}, not for "
+                                      f"{self._n}")
             self._round = chosen
             self._unjoin = self._cleanup(*self._withdrawal(chosen), [("delete", self._key(chosen))])
             join: list[Operation] = [("put", self._key(chosen), b"", self._session),

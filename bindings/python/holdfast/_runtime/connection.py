@@ -60,4 +60,5 @@ class Connection(KeyCalls):
 
 def check_revision(revision: int) -> None:
     if not isinstance(revision, int) or not 0 <= revision < 2 ** 63:
-        raise InvalidArgument(f"{revision!r} is no revision: those count from 1")
+        raise InvalidArgument(f"{revision!r} is no revision number: pass a non-negative int, such "
+                              "as an event's revision")

@@ -32,8 +32,8 @@ def wait_ns(timeout: Duration | None) -> int | None:
         return None
     timeout = in_seconds("timeout", timeout)
     if math.isnan(timeout) or timeout < 0:
-        raise InvalidArgument(f"a timeout can't be {timeout}; it is a number of seconds, or None "
-                              "for ever")
+        raise InvalidArgument(f"a timeout can't be {timeout}; pass 0 or more seconds, or None to "
+                              "wait indefinitely")
     if timeout * 1e9 >= _MAX_NS:
         return None
     # Rounded up: whoever waits for the least moment waits, and doesn't try.
@@ -44,7 +44,8 @@ def milliseconds(what: str, duration: Duration, argument: str) -> int:
     """Some other duration; up to where it may go, the cell knows."""
     seconds = in_seconds(argument, duration)
     if not 0 <= seconds < _MAX_SECONDS:
-        raise InvalidArgument(f"{what} can't be {seconds} seconds")
+        raise InvalidArgument(f"{what} can't be {seconds} seconds: argument {argument!r} is out of "
+                              "range")
     return round(seconds * 1e3)
 
 

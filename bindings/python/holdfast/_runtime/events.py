@@ -19,7 +19,14 @@ from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from holdfast import _holdfast
 from holdfast._runtime import green
-from holdfast._runtime.errors import Error, Forked, ResourceExhausted, failures_about, from_native
+from holdfast._runtime.errors import (
+    Error,
+    Forked,
+    LeaseLost,
+    ResourceExhausted,
+    failures_about,
+    from_native,
+)
 from holdfast._runtime.steps import answer, run
 
 if TYPE_CHECKING:
@@ -37,8 +44,9 @@ class Loss(Future[Error]):
     takes it from nobody else.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, lock: str) -> None:
         super().__init__()
+        self._lock_name = lock
         self._in_loops: dict[Callable[[Loss], object], AbstractEventLoop] = {}
         self._notifier: dict[None, object] = {}
         super().add_done_callback(lambda loss: cast(Loss, loss)._call_in_loops())
@@ -93,6 +101,10 @@ class Loss(Future[Error]):
             if super().cancel() and self._notifier.setdefault(None, word) is word:
                 self.set_running_or_notify_cancel()
             return
+        if isinstance(reason, LeaseLost) and reason.lock is None:
+            # All grants of a session share its error, so each needs a copy with its own name.
+            reason = LeaseLost(f"lost lock {self._lock_name!r}: {reason}", code=reason.code,
+                               lock=self._lock_name)
         with contextlib.suppress(InvalidStateError):
             self.set_result(reason)
 
@@ -178,5 +190,5 @@ def _tell(queue: _holdfast.Events, listeners: MutableMapping[int, Listener]) -> 
             else:
                 listener._on_news(kind, seconds_left)
         except Exception:
-            _log.exception("a callback of a session raised")
+            _log.exception("a session callback raised an exception")
         del listener  # or it would live until the next event

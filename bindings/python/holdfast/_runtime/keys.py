@@ -210,7 +210,8 @@ class KeyCalls(ProcessBound):
         limits = (leases, locks, waiters, bytes)
         for limit in limits:
             if not isinstance(limit, int) or not 0 <= limit < 1 << 63:
-                raise InvalidArgument(f"a limit is a whole number, 0 for none, not {limit!r}")
+                raise InvalidArgument("a quota limit must be a positive int, or 0 for no limit, "
+                                      f"not {limit!r}")
         with failures_about():
             yield from answer(self._native.set_quota(*_subject(prefix, owner), limits,
                                                      as_text("reason", reason)))
@@ -254,7 +255,7 @@ def _subject(prefix: str | None, owner: str | None) -> tuple[bool, str]:
         return False, as_text("prefix", prefix)
     if owner is not None and prefix is None:
         return True, as_text("owner", owner)
-    raise InvalidArgument("a quota is of a prefix or of an owner: give one of them")
+    raise InvalidArgument("a quota needs exactly one of the arguments 'prefix' and 'owner'")
 
 
 def as_bytes(value: object) -> bytes:
@@ -262,14 +263,14 @@ def as_bytes(value: object) -> bytes:
         return value.encode()
     if isinstance(value, (bytes, bytearray, memoryview)):
         return bytes(value)
-    raise InvalidArgument(f"a value is bytes or str, not {type(value).__name__}")
+    raise InvalidArgument(f"a value must be bytes or str, not {type(value).__name__}")
 
 
 def as_text(argument: str, value: object) -> str:
     """The extension module checks the type too, but can't tell which argument is wrong."""
     if not isinstance(value, str):
-        raise TypeError(f"a name or another text is a str, not {type(value).__name__} "
-                        f"(argument {argument!r})")
+        raise TypeError(f"argument {argument!r} has the wrong type: the expected value is a str, "
+                        f"not {type(value).__name__}")
     return value
 
 
@@ -279,7 +280,8 @@ def _lease(lease: object) -> str:
     known = lease if isinstance(lease, str) else getattr(lease, "lease", None)
     if isinstance(known, str):
         return known
-    raise InvalidArgument(f"a lease is a session or an id, not {type(lease).__name__}")
+    raise InvalidArgument("a lease must be given as a Session or a lease ID (str), not "
+                          f"{type(lease).__name__}")
 
 
 def _compare(compare: Compare | Guarding) -> _holdfast.CompareRow:
@@ -289,17 +291,18 @@ def _compare(compare: Compare | Guarding) -> _holdfast.CompareRow:
         case (target, str(key), relation, operand):
             pass
         case _:
-            raise InvalidArgument(f"{compare!r} is no compare: those are a target, a key, a "
-                                  "relation and an operand, or a grant's guard()")
+            raise InvalidArgument(f"{compare!r} is no compare condition: pass a (target, key, "
+                                  "operator, operand) tuple or grant.guard()")
     if target not in ("value", "version", "revision", "create", "holds"):
-        raise InvalidArgument(f"nothing can be compared with {target!r}: that are value, version, "
-                              "revision, create, and a grant's guard()")
+        raise InvalidArgument(f"unknown comparison target {target!r}: use 'value', 'version', "
+                              "'revision' or 'create', or pass grant.guard()")
     if relation not in ("==", "!=", "<", ">"):
-        raise InvalidArgument(f"there is no relation {relation!r}: that are ==, !=, < and >")
+        raise InvalidArgument(f"unknown comparison operator {relation!r}: use ==, !=, < or >")
     if target == "value":
         return target, key, relation, 0, as_bytes(operand)
     if not isinstance(operand, int) or not 0 <= operand < 1 << 64:
-        raise InvalidArgument(f"a {target} is compared with a whole number, not {operand!r}")
+        raise InvalidArgument(f"the operand of a {target!r} comparison must be an int from 0 to "
+                              f"2^64 - 1, not {operand!r}")
     return target, key, relation, operand, b""
 
 
@@ -312,5 +315,5 @@ def _operation(operation: Operation) -> _holdfast.OperationRow:
             return "put", key, as_bytes(value), "", kind == "put-sequential"
         case ("put" | "put-sequential" as kind, str(key), value, lease):
             return "put", key, as_bytes(value), _lease(lease), kind == "put-sequential"
-    raise InvalidArgument(f"{operation!r} is no operation: those are ('get', key), ('delete', key) "
-                          "and ('put' or 'put-sequential', key, value[, session])")
+    raise InvalidArgument(f"invalid transaction operation {operation!r}: use ('get', key), "
+                          "('delete', key) or ('put' or 'put-sequential', key, value[, session])")

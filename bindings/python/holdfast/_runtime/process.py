@@ -50,9 +50,10 @@ class ProcessBound:
 
     def _check_process(self) -> None:
         if self._forks != count_forks():
-            raise Forked(f"this {type(self).__name__} belongs to the parent process; "
-                         "connect anew after a fork")
+            raise Forked(f"this {type(self).__name__} belongs to the parent process; call "
+                         "connect() again after a fork")
 
     def __reduce__(self) -> NoReturn:
-        raise TypeError(f"a holdfast.{type(self).__name__} can't be pickled or copied: it is bound "
-                        "to the process that made it; hand over a token, or connect there")
+        raise TypeError(f"a holdfast.{type(self).__name__} can't be pickled or copied, because it "
+                        "belongs to one process: pass the fencing token instead, or connect in the "
+                        "other process")

@@ -52,7 +52,8 @@ def file_names(tls: TLS | None) -> tuple[bytes, bytes, bytes]:
     if tls is None:
         return b"", b"", b""
     if not isinstance(tls, TLS):
-        raise TypeError(f"tls is a holdfast.TLS(cacert, cert, key), not {type(tls).__name__}")
+        raise TypeError("argument 'tls' must be a holdfast.TLS(cacert, cert, key), not "
+                        f"{type(tls).__name__}")
     return os.fsencode(tls.cacert or ""), os.fsencode(tls.cert or ""), os.fsencode(tls.key or "")
 
 
