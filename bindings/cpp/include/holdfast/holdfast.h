@@ -1,6 +1,6 @@
 // Holdfast's C++ client: fenced, TTL-bound locks from a Holdfast cell.
 //
-//   auto ledger = holdfast::Cell::connect({.endpoints = {"host:7421"}}).lock("billing/ledger");
+//   auto ledger = holdfast::Cell::connect({.endpoints = {"host:7420"}}).lock("billing/ledger");
 //   if (auto grant = ledger.acquire(5s)) write(data, grant->token());
 //
 // Thread-safety: every object may be used from several threads at once. Cell, Session, Lock and
@@ -73,7 +73,7 @@ enum class Code {
   unsupported,
   // Told apart on the client only; both are "lost" to the caller.
   lease_lost,    // the session's lease ended, or its local deadline passed
-  lock_lost,     // release() of a grant that was lost meanwhile
+  lock_lost,     // a grant was lost: with its lease, at its max_hold, or by a forced release
   already_held,  // this Lock object, in this thread, holds it already
   fenced,        // a Fence has seen a newer holder
   forked,        // used in a child process after fork()

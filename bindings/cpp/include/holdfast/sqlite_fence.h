@@ -29,7 +29,7 @@ class SqliteFence {
   void admit(std::string_view lock, uint64_t token, Mode mode = Mode::exclusive) {
     if (sqlite3_get_autocommit(database_) != 0) {
       throw Error(Code::invalid_argument,
-                  "a fence's mark belongs to a transaction: BEGIN IMMEDIATE first");
+                  "the fence must be checked inside a transaction: run BEGIN IMMEDIATE first");
     }
     make_table();  // a rollback may have undone the constructor's
     auto [marks, under_own_name] = load(lock);
@@ -66,7 +66,7 @@ class SqliteFence {
     if (result == SQLITE_OK) return;
     const bool busy = (result & 0xff) == SQLITE_BUSY;
     throw Error(busy ? Code::unavailable : Code::internal,
-                std::string("the fence's database: ") + sqlite3_errmsg(database_));
+                std::string("the fence's SQLite query failed: ") + sqlite3_errmsg(database_));
   }
   void bind(const Statement& statement, int column, std::string_view text) {
     check(sqlite3_bind_text(statement.get(), column, text.empty() ? "" : text.data(),
@@ -85,11 +85,15 @@ class SqliteFence {
     while (run(rows)) {
       const auto* name = reinterpret_cast<const char*>(sqlite3_column_text(rows.get(), 0));
       const std::optional<Mode> mode = mode_named(name);
-      if (!mode) throw Error(Code::internal, std::string("the fence knows no mode '") + name + "'");
+      if (!mode) {
+        throw Error(
+            Code::internal,
+            std::string("the table holdfast_fence has an unknown lock mode '") + name + "'");
+      }
       const int type = sqlite3_column_type(rows.get(), 1);
       if (type != SQLITE_INTEGER && type != SQLITE_FLOAT) {
-        throw Error(Code::internal, "the table holdfast_fence is damaged: a mark of '" +
-                                        std::string(lock) + "' is no number");
+        throw Error(Code::internal, "the table holdfast_fence is damaged: the token stored for '" +
+                                        std::string(lock) + "' is not an integer");
       }
       const auto token = static_cast<uint64_t>(sqlite3_column_int64(rows.get(), 1));
       const auto index = static_cast<size_t>(*mode);

@@ -32,7 +32,8 @@ CellState::~CellState() {
 
 void CellState::check_fork() const {
   if (forked()) {
-    throw Error(Code::forked, "this object belongs to the parent process; connect anew after fork");
+    throw Error(Code::forked,
+                "this object belongs to the parent process; create a new connection after fork()");
   }
 }
 
@@ -40,7 +41,8 @@ void CellState::check_may_wait() const {
   check_fork();
   if (engine->on_thread()) {
     throw Error(Code::invalid_argument,
-                "a call that waits was made on the cell's own thread; use its _async form");
+                "a blocking call is not allowed in a callback on the client's "
+                "thread; use its _async form");
   }
 }
 
@@ -124,13 +126,13 @@ auto adopting(client::AdoptCall call) {
 
 client::AdoptCall adoption(const SessionOptions& options, base::Owner owner) {
   if (options.lease.empty() || options.secret.empty()) {
-    throw Error(Code::invalid_argument, "to adopt a lease takes both its id and its secret");
+    throw Error(Code::invalid_argument, "adopting a lease requires both its id and its secret");
   }
   auto secret = base::parse_hex(options.secret);
   if (!secret || secret->size() != base::kSecretBytes) {
-    throw Error(
-        Code::invalid_argument,
-        "a lease's secret is " + std::to_string(2 * base::kSecretBytes) + " hexadecimal digits");
+    throw Error(Code::invalid_argument, "a lease's secret must be " +
+                                            std::to_string(2 * base::kSecretBytes) +
+                                            " hexadecimal digits");
   }
   return {detail::lease_named(options.lease), std::move(*secret), std::move(owner),
           options.renew_by_hand, Duration::from_ms(options.ride_out.count())};
@@ -173,13 +175,14 @@ void Cell::open_session_for_async(SessionOptions options, const std::vector<Lock
   }
   if (options.renew_by_hand && options.drop_on_disconnect) {
     throw Error(Code::invalid_argument,
-                "drop_on_disconnect needs the library's own renewals, twice a second");
+                "drop_on_disconnect requires automatic renewals, so it can't "
+                "be combined with manual ones");
   }
   if (options.hold_at_least.count() < 0) {
     throw Error(Code::invalid_argument, "hold_at_least can't be negative");
   }
   if (options.ride_out.count() < 0 || options.ride_out > kLongestRideOut) {
-    throw Error(Code::invalid_argument, "ride_out is between 0 and 7 days");
+    throw Error(Code::invalid_argument, "ride_out must be between 0 and 7 days");
   }
   auto make_session = [cell = state_, options](const client::Opened& opened) {
     return Session(detail::SessionState::watching(cell, options, opened));
@@ -301,7 +304,8 @@ std::optional<Cell::NumberedGrant> Cell::acquire_numbered(std::string_view lease
     throw Error(Code::invalid_argument, "a timeout can't be negative");
   }
   if (options.max_hold.count() != 0) {
-    throw Error(Code::invalid_argument, "max_hold needs a session, whose library ends the hold");
+    throw Error(Code::invalid_argument,
+                "max_hold requires a session, because the client library enforces it");
   }
   client::AcquireCall call;
   call.under.lease = detail::lease_named(lease);

@@ -153,7 +153,8 @@ void Cell::put_async(std::string_view key, std::string value, PutOptions options
     if (result.succeeded && !result.results.empty() && result.results[0].pair) {
       return std::move(*result.results[0].pair);
     }
-    throw Error(Code::conflict, "key \"" + key + "\" was not put: its guard doesn't hold",
+    throw Error(Code::conflict,
+                "key \"" + key + "\" was not written: its guard condition doesn't hold",
                 {{"key", key}});
   };
   txn_async(std::move(guards),

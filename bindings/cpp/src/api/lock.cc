@@ -127,12 +127,21 @@ void fail_not_held(const GrantState& grant, const std::string& why, const Finish
   if (done) done(&error);
 }
 
+// A lost session gives all its grants the same error, which names no lock.
+Error with_lock_name(const Error& why, const std::string& lock) {
+  if (why.code() == Code::lock_lost) return why;
+  auto detail = why.detail();
+  detail.emplace_back("lock", lock);
+  return Error(why.code(), client::lock_lost(lock, why.what()).message, std::move(detail));
+}
+
 // Gives the hold back, once; `done` may be empty.
 void release_grant(const std::shared_ptr<GrantState>& grant, Finished done) {
   if (grant->released.exchange(true)) {
-    const std::string why =
-        grant->was_lost ? "was lost (" + grant->release_error + ")" : "was released already";
-    return fail_not_held(*grant, why, done);
+    if (!grant->was_lost) return fail_not_held(*grant, "was released already", done);
+    const Error error(Code::not_held, grant->release_error);
+    if (done) done(&error);
+    return;
   }
   const Instant asked_at = rpc::boottime_now();
   const bool was_lost = grant->hold->left(asked_at).ns == 0;
@@ -168,7 +177,7 @@ void release_grant(const std::shared_ptr<GrantState>& grant, Finished done) {
     grant->session->wake_waiters();
   };
   if (!engine.run(std::move(release), done))
-    fail_not_held(*grant, "was released when the cell was closed", done);
+    fail_not_held(*grant, "was released when the connection to the cell was closed", done);
 }
 
 // On the engine's thread. False: the grant's session is suspended, and the caller has time left.
@@ -178,11 +187,11 @@ bool tell_if_held(const GrantState& grant, Instant until, const Callback<bool>& 
     const auto loss = grant.hold->loss();
     const bool is_given_back = grant.released || grant.session->closed || !grant.cell().is_open();
     const std::string name = "'" + grant.lock->name + "'";
-    const std::string lost = client::with_cause(
-        name + " was lost", grant.cell().engine->core().loss_cause(*grant.hold, now));
+    const Failure lost = client::lock_lost(
+        grant.lock->name, grant.cell().engine->core().loss_cause(*grant.hold, now));
     const Error error = loss            ? to_error(*loss)
                         : is_given_back ? Error(Code::not_held, name + " was released already")
-                                        : Error(Code::lock_lost, lost);
+                                        : to_error(lost);
     done(std::nullopt, &error);
     return true;
   }
@@ -352,7 +361,8 @@ void Grant::wait_held_async(std::optional<nanoseconds> timeout, Callback<bool> d
     });
   };
   if (state_->cell().run(std::move(begin), done)) return;
-  const Error error(Code::not_held, "'" + lock() + "' was released when the cell was closed");
+  const Error error(Code::not_held,
+                    "'" + lock() + "' was released when the connection to the cell was closed");
   done(std::nullopt, &error);
 }
 
@@ -447,7 +457,9 @@ void Grant::on_lost(std::function<void(const Error& why)> callback) {
     state->hold->set_has_loss_handler(is_handler);
     // A release removes the watcher only on this thread, which may be telling of a loss by then.
     session.watchers[state->hold->facts.id] = [weak = std::weak_ptr(state), callback](auto& why) {
-      if (const auto grant = weak.lock(); grant && !grant->released) callback(why);
+      if (const auto grant = weak.lock(); grant && !grant->released) {
+        callback(detail::with_lock_name(why, grant->lock->name));
+      }
     };
   });
 }

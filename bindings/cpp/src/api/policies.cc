@@ -105,7 +105,9 @@ std::vector<Quota> Cell::quotas() {
 
 void Cell::set_capacity_async(std::string_view name, uint32_t capacity, std::string reason,
                               Finished done) {
-  if (capacity == 0) throw Error(Code::invalid_argument, "a semaphore's capacity is at least 1");
+  if (capacity == 0) {
+    throw Error(Code::invalid_argument, "a semaphore's capacity must be at least 1");
+  }
   detail::send_command(
       *state_, locks::SetCapacity{std::string(name), capacity, std::move(reason), state_->who()},
       std::move(done));

@@ -36,7 +36,7 @@ void Wait::cancel() {
 client::HoldTerms to_terms(const LockOptions& options) {
   const auto ms = static_cast<uint64_t>(options.max_hold.count());
   if (ms <= base::kLongestMaxHoldMs) return {ms, options.release_by_hand};
-  throw Error(Code::invalid_argument, "max_hold is between 0 (no limit) and " +
+  throw Error(Code::invalid_argument, "max_hold must be between 0 (no limit) and " +
                                           std::to_string(base::kLongestMaxHoldMs / 1000) +
                                           " seconds");
 }
@@ -69,7 +69,9 @@ void check_lock(std::string_view name, const LockOptions& options) {
 }
 
 LockOptions semaphore_options(uint32_t capacity, uint32_t permits, std::string reason) {
-  if (capacity == 0) throw Error(Code::invalid_argument, "a semaphore's capacity is at least 1");
+  if (capacity == 0) {
+    throw Error(Code::invalid_argument, "a semaphore's capacity must be at least 1");
+  }
   return {.reason = std::move(reason), .capacity = capacity, .permits = permits};
 }
 

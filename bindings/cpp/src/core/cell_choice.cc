@@ -86,7 +86,7 @@ CellChoice::Verdict CellChoice::judge(const KnownNode& candidate, base::Instant 
     const bool is_certain = find_rival(*this, cell, most_endpoints(may_belong)) != nullptr;
     return {
         "the endpoints show two cells, which would grant the same locks: " + shown_text(candidate) +
-            ", and " + shown_text(*rival) + "; stop the wrong one, or take it out of the endpoints",
+            ", and " + shown_text(*rival) + "; stop the wrong one, or remove it from the endpoints",
         /*is_conflict=*/is_certain};
   }
   if (HF_MUTANT(first_cell_is_taken)) return {};
@@ -103,8 +103,9 @@ CellChoice::Verdict CellChoice::judge(const KnownNode& candidate, base::Instant 
     const bool was_own = own.id != 0 && (node.cell.id == own.id || own.lists(node.address));
     const bool seems_gone = HF_MUTANT(refusal_means_gone) && is_absent && !has_leases;
     if (was_own && keeps_client(*this, cell, may_disagree) && !seems_gone) {
-      return {"this client stays in cell " + cell_text(own.id) + ", which may still be at " +
-              node.address + ", and doesn't use " + shown_text(candidate)};
+      return {"this client stays in cell " + cell_text(own.id) +
+              ", which may still be running at " + node.address + ", and won't switch to " +
+              shown_text(candidate)};
     }
     if (!may_disagree || (is_absent && !are_most_mute)) continue;
     base::Instant until = base::kNever;
@@ -115,9 +116,9 @@ CellChoice::Verdict CellChoice::judge(const KnownNode& candidate, base::Instant 
               std::min(wait, call_timeout / kHearingParts);
     }
     if (until <= now) continue;
-    return {shown_text(candidate) + " has no member at the endpoint " + node.address +
-                ", which may show another cell; if that machine is gone, take it out of the "
-                "endpoints",
+    return {shown_text(candidate) + " is not used yet, because the endpoint " + node.address +
+                " is not one of its members and may belong to another cell; if "
+                "that machine is gone, remove it from the endpoints",
             /*is_conflict=*/false, until};
   }
   return {};

@@ -25,7 +25,7 @@ Failure failure_of(const Hold& hold, Code code, const std::string& what) {
 }
 
 Failure closed_with_session(const Hold& hold) {
-  return failure_of(hold, Code::not_held, "was released with its session");
+  return failure_of(hold, Code::not_held, "was released when its session was closed");
 }
 
 }  // namespace
@@ -49,14 +49,8 @@ Duration Hold::left(Instant now) const {
 }
 
 std::optional<Failure> Hold::loss() const {
-  if (is_overdue()) {
-    return failure_of(*this, Code::lock_lost, "was held for longer than its max_hold");
-  }
-  if (stage_ == Stage::kSessionLost) {
-    return Failure{Code::lock_lost, "the lock was lost with its session: " + *session_loss_, {}};
-  }
-  if (loss_ == Loss::kForced) return failure_of(*this, Code::lock_lost, "was taken away by force");
-  return std::nullopt;
+  if (loss_ == Loss::kNone && stage_ != Stage::kSessionLost) return std::nullopt;
+  return lock_lost(facts.lock, loss_cause());
 }
 
 std::string Hold::loss_cause() const {
@@ -169,10 +163,11 @@ std::optional<Failure> Holds::refuse_conversion(const Hold& hold, Instant now) c
     return failure_of(hold, Code::not_held, "was released already");
   }
   if (!keeps(hold) || hold.loss_ != Hold::Loss::kNone || hold.facts.ends <= now) {
-    return failure_of(hold, Code::lock_lost, with_cause("was lost", hold.loss_cause()));
+    return lock_lost(hold.facts.lock, hold.loss_cause());
   }
   if (hold.conversion_ == 0) return std::nullopt;
-  return failure_of(hold, Code::invalid_argument, "waits for another mode already");
+  return failure_of(hold, Code::invalid_argument,
+                    "is already waiting for a conversion to another mode");
 }
 
 // The token comes first: a thread that sees the new mode also sees its token.

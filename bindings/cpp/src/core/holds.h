@@ -32,7 +32,8 @@ struct HoldTerms {
   uint64_t object = 0;           // names the Lock that acquires; an agent holds it once. 0: none
 };
 
-constexpr const char* kByForce = "it was taken away by force";
+constexpr const char* kByForce =
+    "it was taken away by force (`lockctl history` shows who released it and why)";
 // The log's text for a hold that is lost while its session lives on.
 std::string loss_record(const std::string& lock, base::Token token, std::string_view cause);
 

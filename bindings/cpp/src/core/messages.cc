@@ -38,8 +38,8 @@ Failure to_failure(const base::Error& error) {
   return {code, base::error_text(error), error.detail};
 }
 
-Failure lock_lost(const std::string& why) {
-  return {Code::lock_lost, "the lock was lost: " + why};
+Failure lock_lost(const std::string& lock, std::string_view cause) {
+  return {Code::lock_lost, with_cause("lost lock '" + lock + "'", cause)};
 }
 
 Failure cell_closed() {

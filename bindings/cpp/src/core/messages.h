@@ -50,7 +50,7 @@ struct Failure {
   std::vector<std::pair<std::string, std::string>> detail = {};
 };
 Failure to_failure(const base::Error& error);
-Failure lock_lost(const std::string& why);
+Failure lock_lost(const std::string& lock, std::string_view cause);
 Failure cell_closed();
 // "text: cause", or only the text if the cause is empty.
 std::string with_cause(std::string text, std::string_view cause);

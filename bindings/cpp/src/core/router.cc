@@ -15,6 +15,29 @@ using base::Duration;
 using base::Instant;
 using base::kNever;
 
+namespace {
+
+struct Complaint {
+  std::string addresses;  // "a:1, b:1"; empty if the cause names its own subject
+  std::string cause;
+};
+
+// Endpoints that fail in the same way share one complaint.
+void add_connection_error(std::vector<Complaint>& complaints, const std::string& address,
+                          std::string error) {
+  // The system's errors may begin with the address.
+  const std::string prefix = address + ": ";
+  if (error.starts_with(prefix)) error.erase(0, prefix.size());
+  const auto same = std::ranges::find(complaints, error, &Complaint::cause);
+  if (same == complaints.end()) {
+    complaints.push_back({address, std::move(error)});
+  } else {
+    same->addresses += ", " + address;
+  }
+}
+
+}  // namespace
+
 Router::Router(const std::vector<std::string>& endpoints, base::Random& random, uint64_t named_cell)
     : named_cell_(named_cell), random_(random) {
   for (const std::string& address : endpoints) add_node(address);
@@ -68,14 +91,24 @@ std::optional<uint32_t> Router::node_of(ConnectionId connection) const {
 }
 
 std::string Router::complaint(Instant now) const {
-  std::string text = objection_;
+  std::vector<Complaint> complaints;
+  if (!objection_.empty()) complaints.push_back({"", objection_});
   for (const Node& node : nodes_) {
     if (node.claims_lead && !objection_.empty()) continue;
     // While a leader is known nobody asks the other nodes, so only their errors mean anything.
     if (leader() != 0 && node.connection != leader() && node.last_error.empty()) continue;
+    if (!node.stranger.empty() && !node.is_shown()) {
+      complaints.push_back({"", node.stranger});
+    } else if (node.state == Node::State::kUp && node.answered) {
+      complaints.push_back({"", with_address(node.address, condition_of(node, now))});
+    } else {
+      add_connection_error(complaints, node.address, condition_of(node, now));
+    }
+  }
+  std::string text;
+  for (const auto& [addresses, cause] : complaints) {
     if (!text.empty()) text += "; ";
-    const bool is_stranger = !node.stranger.empty() && !node.is_shown();
-    text += is_stranger ? node.stranger : with_address(node.address, condition_of(node, now));
+    text += addresses.empty() ? cause : with_cause(addresses, cause);
   }
   return text;
 }
@@ -86,7 +119,7 @@ std::string Router::condition_of(const Node& node, Instant now) const {
   }
   // With TLS 1.3, each new connection is up for a moment before the node rejects a certificate.
   if (!node.answered && !node.was_silent && !node.earlier_error.empty()) {
-    return "no answer yet, after: " + node.earlier_error;
+    return "no answer since reconnecting after this error: " + node.earlier_error;
   }
   // Who has answered so far is asked again and again: the last answer may be on its way.
   const Duration patience = node.answered ? kPingWait : Duration{};

@@ -93,7 +93,7 @@ void Router::close_relayed_by_doubted(base::Instant now, Effects& fx) {
     if (!node.may_be_relayed_by(doubted_)) continue;
     std::erase_if(questions_, [i](const Question& question) { return question.node == i; });
     fx.closes.push_back(node.connection);
-    fail(node, "its relay does not respond", now);
+    fail(node, "the node that relays to it does not respond", now);
   }
 }
 

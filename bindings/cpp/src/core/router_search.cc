@@ -146,14 +146,16 @@ bool Router::admit(uint32_t index, const StatusResponse& status, Instant now, Ef
   node.cell = {};
   const bool has_tried_enough = barred ? ++node.turn % kQuickTurns == 0 : !node.stranger.empty();
   if (has_tried_enough) node.backoff = kMaxBackoff;  // spare the other cell
-  const std::string id = status.cell != 0 ? cell_text(status.cell) : "not founded yet";
+  const std::string id = status.cell != 0 ? cell_text(status.cell) : "not bootstrapped yet";
   const std::string there = " (" + id + ") answers at " + node.address;
   const bool knows_cell =
       cell_.id != 0 || std::ranges::any_of(given, [](const Node& it) { return it.cell.id != 0; });
-  node.stranger = knows_cell ? "another cell" + there + " from here"
-                             : "a cell" + there + ", and no given node knows its own cell yet";
+  node.stranger =
+      knows_cell ? "another cell" + there + " when contacted from this machine"
+                 : "a cell" + there +
+                       ", but no configured endpoint has reported a cell ID to compare it with";
   if (barred) {
-    node.stranger = "a cell" + there + ", but the endpoints name cell " + cell_text(named_cell_);
+    node.stranger = "a cell" + there + ", but the endpoints require cell " + cell_text(named_cell_);
     node.answered = false;  // so it is absent, and no choice of a cell waits for it
   }
   fx.closes.push_back(node.connection);

@@ -20,19 +20,21 @@ const int kFencesWatchForks = pthread_atfork(
 void admit_token(FenceMarks& marks, std::string_view lock, uint64_t token, Mode mode) {
   if (token == 0 || token > static_cast<uint64_t>(std::numeric_limits<int64_t>::max())) {
     throw Error(Code::invalid_argument,
-                std::to_string(token) + " is no token: it is the number that came with the grant");
+                std::to_string(token) +
+                    " is no token: pass the grant's fencing token, an integer from 1 to 2^63-1");
   }
   if (static_cast<size_t>(mode) >= marks.size()) {
-    throw Error(Code::invalid_argument, "there is no mode " +
+    throw Error(Code::invalid_argument, "invalid lock mode " +
                                             std::to_string(static_cast<int>(mode)) +
-                                            ": give one of holdfast::Mode");
+                                            ": pass a value of holdfast::Mode");
   }
   for (size_t other = 0; other < marks.size(); ++other) {
     const uint64_t seen = marks[other];
     if (seen <= token || go_together(mode, static_cast<Mode>(other))) continue;
     throw Error(Code::fenced,
-                "token " + std::to_string(token) + " of '" + std::string(lock) + "' comes after " +
-                    std::to_string(seen) + ": a newer holder was here",
+                "stale fencing token " + std::to_string(token) + " for '" + std::string(lock) +
+                    "': this write comes after " + std::to_string(seen) +
+                    " was accepted, so a newer holder was here first",
                 {{"lock", std::string(lock)}, {"token", std::to_string(seen)}});
   }
   uint64_t& mine = marks[static_cast<size_t>(mode)];

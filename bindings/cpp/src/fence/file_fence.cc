@@ -100,8 +100,9 @@ void add_text(MarkTable& table, std::string_view text, const std::string& where)
     const size_t end = text.find('\n');
     if (end == text.npos || !add_line(table, text.substr(0, end))) {
       // A mark that can't be read may have been the highest: nobody passes.
-      throw Error(Code::internal, where + " is damaged: '" + std::string(text.substr(0, end)) +
-                                      "' is no mark like 'exclusive 42 billing/ledger'");
+      throw Error(Code::internal,
+                  where + " is damaged: '" + std::string(text.substr(0, end)) +
+                      "' is not a fence record such as 'exclusive 42 billing/ledger'");
     }
     text.remove_prefix(end + 1);
   }
@@ -119,7 +120,7 @@ std::string read_all(int fd, const std::string& file) {
     if (got < 0) fail("read", file);
     text.append(buffer, static_cast<size_t>(got));
     if (text.size() > kMostMarkBytes) {
-      throw Error(Code::resource_exhausted, "'" + file + "' has more than 1 MiB of marks");
+      throw Error(Code::resource_exhausted, "'" + file + "' has more than 1 MiB of fence records");
     }
   }
 }
@@ -148,7 +149,7 @@ void sync_name(int fd, const std::string& file) {
 
 struct stat look_at(int fd, const std::string& file) {
   struct stat known {};
-  if (fstat(fd, &known) != 0) fail("look at", file);
+  if (fstat(fd, &known) != 0) fail("stat", file);
   return known;
 }
 
@@ -157,7 +158,7 @@ bool is_still(int fd, const std::string& file) {
   struct stat named {};
   if (stat(file.c_str(), &named) != 0) {
     if (errno == ENOENT) return false;
-    fail("look at", file);
+    fail("stat", file);
   }
   return mine.st_dev == named.st_dev && mine.st_ino == named.st_ino;
 }
@@ -253,7 +254,7 @@ struct FenceRequest {
   // Before any file is made.
   void check() const {
     if (lock.empty() || lock.find('\n') != lock.npos) {
-      throw Error(Code::invalid_argument, "no lock has an empty name, or one with a line end");
+      throw Error(Code::invalid_argument, "a lock name must not be empty or contain a newline");
     }
     MarkTable none;
     apply(none);
@@ -284,7 +285,8 @@ class MarkedFile {
   void store(int fd) {
     const std::string text = text_of(table_);
     if (text.size() > kMostMarkBytes) {
-      throw Error(Code::resource_exhausted, "'" + file_ + "' would have more than 1 MiB of marks");
+      throw Error(Code::resource_exhausted,
+                  "'" + file_ + "' would have more than 1 MiB of fence records");
     }
     const bool beside = where_ != FileFence::Marks::attribute && store_sidecar(text);
     const bool on_file = where_ != FileFence::Marks::sidecar && store_attribute(fd, text, beside);
@@ -296,9 +298,10 @@ class MarkedFile {
     if (errno != ENOTSUP && errno != E2BIG && errno != ERANGE && errno != ENOSPC) {
       fail("mark", file_);
     }
-    throw Error(Code::unsupported, "the file system of '" + file_ +
-                                       "' has no room for its marks in an attribute: keep them "
-                                       "in a sidecar");
+    throw Error(Code::unsupported,
+                "the file system of '" + file_ +
+                    "' can't fit the fence records in an extended attribute: store "
+                    "them in a sidecar file");
   }
 
  private:
@@ -352,7 +355,7 @@ class MarkedFile {
 
   void load_attribute() {
     const auto text = get_attribute(fd_, kAttribute);
-    if (!text && errno != ENODATA && errno != ENOTSUP) fail("read the marks of", file_);
+    if (!text && errno != ENODATA && errno != ENOTSUP) fail("read the fence records of", file_);
     in_attribute_ = text.value_or("");
     add_text(table_, in_attribute_, "the attribute user.holdfast.fence of '" + file_ + "'");
   }

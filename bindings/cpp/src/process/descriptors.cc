@@ -39,7 +39,7 @@ RoomForLoop::RoomForLoop() {
       close_all(free);
       close_all(placeholders_);
       throw std::system_error(error, std::generic_category(),
-                              "this process may open no more files (ulimit -n)");
+                              "this process has reached its limit of open files (ulimit -n)");
     }
     (fd <= STDERR_FILENO ? placeholders_ : free).push_back(fd);
   }

@@ -10,7 +10,8 @@ namespace holdfast::client {
 namespace {
 
 constexpr std::string_view kSpace = " \t\r\n";
-constexpr std::string_view kCellIdAdvice = "name the cell by the 16 hex digits of lockctl status";
+constexpr std::string_view kCellIdAdvice =
+    "a cell ID must be the 16 hex digits that lockctl status prints";
 
 bool is_digits(std::string_view text) {
   return !text.empty() && text.find_first_not_of("0123456789") == text.npos;
@@ -92,7 +93,7 @@ std::optional<GivenEndpoint> parse_endpoint(std::string_view text, std::string& 
   // split_endpoints() has rewritten this form if its ID is valid.
   if (std::string_view rest = text; remove_scheme(rest, "cell=")) return refuse(kCellIdAdvice);
   if (text.find('@') != text.npos) {
-    why = "an endpoint has no user or password before an @: a certificate proves a client's name";
+    why = "an endpoint must not contain a user or password: clients authenticate with certificates";
     return std::nullopt;
   }
   uint16_t default_port = 7420;
@@ -108,11 +109,11 @@ std::optional<GivenEndpoint> parse_endpoint(std::string_view text, std::string& 
   if (text.ends_with('/')) text.remove_suffix(1);
   // A proxy may choose the cell by the path, so leaving it out could lead to another cell.
   if (text.find_first_of("/?#") != text.npos) {
-    return refuse("this client takes no path: write HOST:PORT, or unix:PATH for a socket");
+    return refuse("a URL path is not supported: write HOST:PORT, or unix:PATH for a socket");
   }
   const std::optional<rpc::Address> address = rpc::parse_address(text, why, default_port);
   if (!address) return refuse(why);
-  if (address->port == 0) return refuse("nobody can be reached at port 0");
+  if (address->port == 0) return refuse("the port must not be 0");
   if (is_digits(text)) return refuse("the host is missing: write HOST:PORT");
   if (address->host == "unix") return refuse("write unix:PATH");
   given.address = address->text();

@@ -103,7 +103,7 @@ Response snapshot_part(wire::Operator::ReadSnapshotResults::Reader from) {
   if (from.hasError()) return rpc::read_error(from.getError());
   base::SnapshotPart part = rpc::read_snapshot_part(from.getPart());
   if (part.id == 0 || part.bytes->empty() || base::checksum_of(part) != part.checksum) {
-    return CallFailed{Code::internal, "a part of a snapshot came damaged"};
+    return CallFailed{Code::internal, "part of the snapshot was corrupted in transit"};
   }
   return part;
 }

@@ -118,10 +118,10 @@ void read_key(Location& to, const std::string& key, const toml::node& value,
     // A mistyped `endpoints` must not send every machine to its own local cell.
     const auto near =
         base::nearest(key, {"endpoints", "cacert", "cert", "key", "key-may-be-readable"});
-    throw client::bad_setup(
-        fmt::format("{}: unknown key '{}': {}", place, key,
-                    near ? "did you mean '" + *near + "'?"
-                         : "there are endpoints, cacert, cert, key and key-may-be-readable"));
+    throw client::bad_setup(fmt::format(
+        "{}: unknown key '{}': {}", place, key,
+        near ? "did you mean '" + *near + "'?"
+             : "the valid keys are endpoints, cacert, cert, key and key-may-be-readable"));
   }
   std::string name = value.value_or(std::string());
   if (name.empty()) {
@@ -141,10 +141,10 @@ void read_key(Location& to, const std::string& key, const toml::node& value,
 // next place does, and that cell would grant a lock that is held.
 bool is_missing(const std::string& path) {
   const auto refuse = [&path](const std::string& why) {
-    return client::bad_setup(fmt::format(
-        "{} may name the cell, but can't be seen: {}. Correct that, or name the cell with "
-        "HOLDFAST_ENDPOINTS",
-        path, why));
+    return client::bad_setup(
+        fmt::format("can't access the configuration file {}: {}. Make it "
+                    "accessible, or set HOLDFAST_ENDPOINTS",
+                    path, why));
   };
   struct stat found {};
   if (stat(path.c_str(), &found) == 0) return false;
@@ -203,7 +203,8 @@ bool somebody_listens(const std::string& path) {
   int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
   if (fd < 0) {
     throw Error(Code::resource_exhausted,
-                fmt::format("can't try the socket {}: {}", path, std::strerror(errno)));
+                fmt::format("can't check whether a node listens on the socket {}: {}", path,
+                            std::strerror(errno)));
   }
   // EAGAIN: a daemon is there and busy. The next place may be another cell's.
   const bool listens =
@@ -251,7 +252,7 @@ client::GivenEndpoint checked_endpoint(const std::string& endpoint, bool has_ca)
   if (!given) throw Error(Code::invalid_argument, why);
   if (given->scheme != (has_ca ? Scheme::kHttp : Scheme::kHttps)) return *given;
   why = has_ca ? "http:// means no TLS, but a CA is given: write https://" + given->address
-               : "https:// needs the cell's CA: give cacert, or set HOLDFAST_CACERT";
+               : "https:// needs the cell's CA certificate: set cacert or HOLDFAST_CACERT";
   throw Error(Code::invalid_argument, fmt::format("endpoint '{}': {}", endpoint, why));
 }
 
@@ -288,7 +289,8 @@ rpc::Endpoints parse_endpoints(const Location& found, const CellOptions& options
     throw Error(Code::invalid_argument, "the endpoints name two cells, " + list + ": keep one");
   }
   if (parsed.addresses.empty()) {
-    throw Error(Code::invalid_argument, "no endpoint is beside " + list + ": add HOST:PORT");
+    throw Error(Code::invalid_argument,
+                "the endpoints contain no address, only " + list + ": add HOST:PORT");
   }
   return parsed;
 }
@@ -329,7 +331,7 @@ Location locate(const CellOptions& options) {
       options.key_may_be_readable || variable_is_true("HOLDFAST_KEY_MAY_BE_READABLE");
   const std::string listed = variable("HOLDFAST_ENDPOINTS");
   if (found.endpoints.empty() && !listed.empty() && client::split_endpoints(listed).empty()) {
-    throw client::bad_setup("HOLDFAST_ENDPOINTS names no address: write HOST:PORT or unix:PATH");
+    throw client::bad_setup("HOLDFAST_ENDPOINTS contains no address: write HOST:PORT or unix:PATH");
   }
   complete(found,
            {client::split_endpoints(listed),

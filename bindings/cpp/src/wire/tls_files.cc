@@ -19,7 +19,9 @@ std::string absolute_name(const FileName& name) {
   std::error_code error;
   const std::filesystem::path path = std::filesystem::absolute(name.string(), error);
   // An empty name would mean "no certificate", and the client would be `*`.
-  if (error) throw bad_setup("the directory of the TLS files is not known: " + error.message());
+  if (error) {
+    throw bad_setup("can't resolve the relative paths of the TLS files: " + error.message());
+  }
   return path.string();
 }
 
@@ -32,11 +34,13 @@ Error bad_setup(const std::string& why) {
 std::shared_ptr<rpc::Credentials> load_credentials(const TlsOptions& options,
                                                    bool key_may_be_readable) {
   if (options.cert.empty() != options.key.empty()) {
-    throw bad_setup("a certificate and its key go together: give both cert and key");
+    throw bad_setup(
+        "a client certificate requires its private key, and vice "
+        "versa: give both cert and key");
   }
   if (options.cacert.empty()) {
     if (options.cert.empty()) return nullptr;
-    throw bad_setup("a certificate is of no use without the cell's CA: give cacert too");
+    throw bad_setup("a client certificate also requires the cell's CA certificate: set cacert");
   }
   const rpc::TlsFiles files{.cacert = absolute_name(options.cacert),
                             .cert = absolute_name(options.cert),

@@ -46,10 +46,10 @@ std::optional<CallFailed> refuse_size(const Request& request) {
   const size_t bytes = std::visit([](const auto& body) { return bytes_of(body); }, request);
   if (bytes <= base::kMaxMessageBytes) return std::nullopt;
   return CallFailed{Code::resource_exhausted,
-                    "the request has " + std::to_string(bytes) + " bytes, and may have " +
-                        std::to_string(base::kMaxMessageBytes) + "; a value may have " +
-                        std::to_string(base::kMaxValueBytes) + ", a name " +
-                        std::to_string(base::kMaxNameBytes)};
+                    "the request is too large: it has " + std::to_string(bytes) +
+                        " bytes, and the limit is " + std::to_string(base::kMaxMessageBytes) +
+                        "; the limit for a value is " + std::to_string(base::kMaxValueBytes) +
+                        ", and for a name " + std::to_string(base::kMaxNameBytes)};
 }
 
 bool is_goodbye(const Request& request) {
@@ -205,10 +205,9 @@ void Transport::fail(ConnectionId connection, RequestId id, const kj::Exception&
       add_event(Arrived{id, base::Error{base::ErrorCode::kUnavailable, text_of(error), {}}});
       return;
     case kj::Exception::Type::UNIMPLEMENTED:
-      add_event(Arrived{
-          id,
-          CallFailed{Code::unsupported,
-                     "the node is of an older release, which can't do this: upgrade the cell"}});
+      add_event(Arrived{id, CallFailed{Code::unsupported,
+                                       "the node runs an older release that doesn't support this "
+                                       "request: upgrade the cell"}});
       return;
     case kj::Exception::Type::FAILED:
       add_event(Arrived{id, CallFailed{Code::internal, text_of(error)}});

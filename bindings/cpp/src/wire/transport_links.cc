@@ -96,7 +96,9 @@ void Transport::relay(const Effects::Relay& chosen) {
 
 void Transport::close(ConnectionId id) {
   for (auto& [other, link] : links_) {
-    if (link.carrier == id) link.broken->reject(link_ended("the node in between is gone"));
+    if (link.carrier == id) {
+      link.broken->reject(link_ended("lost the connection to the node that relays to the leader"));
+    }
   }
   links_.erase(id);
 }
@@ -169,7 +171,7 @@ kj::Promise<Transport::Way> Transport::dial_beside(Link& link, ConnectionId besi
   auto other = links_.find(beside);
   const bool rides = other != links_.end() && other->second.carrier != 0;
   if (rides) other = links_.find(other->second.carrier);
-  if (other == links_.end()) return link_ended("the connection to the leader is gone");
+  if (other == links_.end()) return link_ended("lost the connection to the leader");
   link.is_relayed = rides || through_others;
   link.is_local = other->second.is_local;
   link.files = other->second.files;
@@ -230,10 +232,13 @@ kj::Promise<void> Transport::until_files_are_renewed(const Link& link, kj::Durat
                      });
     return port_.timer()
         .timeoutAfter(kTryRenewedFilesFor, kj::mv(tried))
-        .then([]() -> kj::Promise<void> { return link_ended("the TLS files were renewed"); },
-              [this, &link](kj::Exception&&) {
-                return until_files_are_renewed(link, kTryRenewedFilesFor);
-              });
+        .then(
+            []() -> kj::Promise<void> {
+              return link_ended("reconnecting because the TLS files have changed");
+            },
+            [this, &link](kj::Exception&&) {
+              return until_files_are_renewed(link, kTryRenewedFilesFor);
+            });
   });
 }
 
@@ -241,13 +246,16 @@ kj::Promise<Transport::Way> Transport::pass_through(ConnectionId carrier,
                                                     const std::string& address) {
   const auto found = links_.find(carrier);
   if (found == links_.end()) {
-    return link_ended(stays_on_socket() ? "the local node, which passes calls on, isn't reached"
-                                        : "no node is reached that could pass calls on");
+    return link_ended(stays_on_socket()
+                          ? "can't reach the local node, which relays requests to the leader"
+                          : "can't reach any node that could relay requests to the leader");
   }
   auto request = found->second.cell.leaderRequest();
   request.setAddress(address);
   return request.send().then([this, carrier](auto&& results) -> kj::Promise<Way> {
-    if (!links_.contains(carrier)) return link_ended("the node in between is gone");
+    if (!links_.contains(carrier)) {
+      return link_ended("lost the connection to the node that relays to the leader");
+    }
     if (!results.hasError()) {
       const Route route = results.getKeepsEarlier() ? Route::kRelayed : Route::kRelayedByOlderNode;
       return Way{{}, carrier, results.getCell(), results.getNode(), route};
@@ -281,7 +289,9 @@ kj::Promise<void> Transport::serve(ConnectionId id, Link& link,
   if (link.is_relayed) link.cell = link.cell.leaderRequest().send().getCell();
   add_event(Connected{id});
   auto refused = entered.then([this, &link](auto&& results) -> kj::Promise<void> {
-    if (results.getProtocol() < 1) return KJ_EXCEPTION(FAILED, "speaks no common protocol");
+    if (results.getProtocol() < 1) {
+      return KJ_EXCEPTION(FAILED, "the node and this client have no protocol version in common");
+    }
     link.is_heard = true;
     link.tells = results.getTells();
     link.tells_renewals = link.tells && results.getTellsRenewals();

@@ -42,7 +42,7 @@ struct Reporting : Script {
 
 using Texts = std::vector<std::string>;
 const std::string kLease = "lease 1f4 with 'l'";
-const std::string kAllRefused = "(a:1: refused; b:1: refused; c:1: refused)";
+const std::string kAllRefused = "(a:1, b:1, c:1: refused)";
 
 }  // namespace
 
@@ -75,7 +75,7 @@ TEST_CASE_FIXTURE(Reporting, "client log: an outage names each endpoint's error"
 
   SUBCASE("and so do later calls") {
     release(2, session, 7);
-    CHECK(message(2) == "the lock was lost with its session: " + cause);
+    CHECK(message(2) == "lost lock 'l': " + cause);
     acquire(3, session, 0);
     CHECK(message(3) == "the session is over: " + cause);
   }
@@ -112,7 +112,8 @@ TEST_CASE_FIXTURE(Reporting, "client log: a rejected certificate outlasts the ne
     advance(10);
     accept_all();
   }
-  CHECK(held->loss_cause().find(address + ": no answer yet, after: bad certificate") !=
+  CHECK(held->loss_cause().find(
+            address + ": no answer since reconnecting after this error: bad certificate") !=
         std::string::npos);
 }
 
@@ -159,8 +160,8 @@ TEST_CASE_FIXTURE(Reporting, "client log: a release that discovers a forced rele
   release(2, session, 7);
   respond(find<locks::Release>().request,
           locks::Answer(base::Error{base::ErrorCode::kNotHeld, "nobody holds it", {}}));
-  CHECK(message(2) == "the lock was lost: nobody holds it (it was taken away by force)");
-  CHECK(texts(LogLevel::warning) == Texts{"lost 'l' with token 7: it was taken away by force"});
+  CHECK(message(2) == lock_lost("l", kByForce).message);
+  CHECK(texts(LogLevel::warning) == Texts{std::string("lost 'l' with token 7: ") + kByForce});
 }
 
 TEST_CASE_FIXTURE(Reporting, "client log: a release that discovers a lost lease names its lock") {

@@ -119,7 +119,8 @@ CallId acquire(CoreState& s, Ref ref, AcquireCall call, Effects& fx) {
   if (id != 0 && session == nullptr) return 0;
   if (!call.terms.empty() && s.holds.is_held_by(call.terms.front().object, call.agent)) {
     const std::string& name = call.locks.front().name;
-    const std::string why = "this thread holds '" + name + "' through this object already";
+    const std::string why =
+        "this thread already holds '" + name + "' through this object, which is not reentrant";
     fx.complete(ref, Failure{Code::already_held, why});
     return 0;
   }
@@ -218,7 +219,7 @@ void on_grant_checked(CoreState& s, Op& op, const Response& response, Effects& f
   if (verified == nullptr || acquire == nullptr || acquire->is_given_up()) return;
   if (!verified->valid) {
     const std::string& lock = acquire->body<locks::Acquire>().locks[check.index].name;
-    const Failure why{Code::lock_lost, "'" + lock + "' was granted, and then taken away by force"};
+    const Failure why = lock_lost(lock, kByForce);
     fx.log(LogLevel::warning, loss_record(lock, check.tokens[check.index], kByForce));
     if (acquire->ref != 0) give_up(s, *acquire, {why});  // that gives its other locks back
   } else if (++check.index < check.tokens.size()) {
@@ -239,8 +240,9 @@ void on_error(CoreState& s, Op& op, const base::Error& error, Effects& fx) {
   }
   if (is_busy && !op.wait) return s.conclude(op, NotAcquired{}, fx);
   if (op.kind == OpKind::kConvert && error.code == ErrorCode::kNotHeld) {
-    s.holds.take_away(*s.waits.of(op).hold, fx);
-    return s.conclude(op, lock_lost(error.message + " (" + kByForce + ")"), fx);
+    Hold& hold = *s.waits.of(op).hold;
+    s.holds.take_away(hold, fx);
+    return s.conclude(op, lock_lost(hold.facts.lock, kByForce), fx);
   }
   s.conclude(op, to_failure(error), fx);
 }

@@ -13,13 +13,15 @@ std::optional<Failure> refuse_adoption(CoreState& s, const AdoptCall& call) {
     const Adoption* adoption = op.find<Adoption>();
     is_adopting |= adoption != nullptr && op.ref != 0 && adoption->lease.lease == call.lease;
   });
-  if (is_adopting) return Failure{Code::conflict, "this process is adopting the lease already"};
+  if (is_adopting) return Failure{Code::conflict, "this process is already adopting the lease"};
   // A session of this process must not end for a call that the cell would refuse.
   bool is_wrong = false;
   s.sessions.for_each_alive([&](const Session& session) {
     is_wrong |= session.lease == call.lease && session.secret != call.secret;
   });
-  if (is_wrong) return Failure{Code::permission_denied, "this is not the secret of the lease"};
+  if (is_wrong) {
+    return Failure{Code::permission_denied, "can't adopt the lease: the secret is wrong"};
+  }
   return std::nullopt;
 }
 
@@ -38,7 +40,8 @@ void adopt(CoreState& s, Ref ref, AdoptCall call, Effects& fx) {
   if (auto refusal = refuse_adoption(s, call)) return fx.complete(ref, std::move(*refusal));
   s.sessions.for_each_alive([&](const Session& session) {
     if (session.lease != call.lease) return;
-    leasing::lose(s, session.id, {Code::lease_lost, "the lease is adopted by another session"}, fx);
+    leasing::lose(s, session.id, {Code::lease_lost, "the lease was adopted by another session"},
+                  fx);
   });
   Op& op = s.submit(OpKind::kAdopt, ref, 0, s.timeout(),
                     locks::AdoptLease{call.lease, std::move(call.secret), std::move(call.owner)});
@@ -73,7 +76,9 @@ void on_usable(CoreState& s, Op& op, Effects& fx) {
   Session* session = s.sessions.find_alive(op.session);
   // Nobody listens for its loss yet. So a session that is over by now must not be handed out.
   if (session == nullptr || session->deadline <= s.now) {
-    return s.conclude(op, Failure{Code::lease_lost, "the lease ended while it was adopted"}, fx);
+    return s.conclude(
+        op, Failure{Code::lease_lost, "the lease expired or was closed while it was being adopted"},
+        fx);
   }
   session->ride_out = adoption.ride_out;
   s.sessions.hand_out(*session, s.now);

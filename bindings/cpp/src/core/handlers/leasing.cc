@@ -31,7 +31,7 @@ void end_session(CoreState& s, Session& session, SessionEvent event, Effects& fx
 void abandon(CoreState& s, Session& session, SessionEvent event, const Failure& why, Effects& fx) {
   end_session(s, session, std::move(event), fx, [&](Op& op) {
     const bool is_release = op.kind == OpKind::kRelease && !op.is_given_up();
-    complete(op, is_release ? lock_lost(why.message) : why, fx);
+    complete(op, is_release ? lock_lost(op.body<locks::Release>().lock, why.message) : why, fx);
     if (op.attempts == 0) return s.finish(op, fx);
     s.calls.set_deadline(op, std::min(op.deadline, surely_over(s, session.ttl)));
   });
@@ -143,7 +143,13 @@ void give_up_opened(CoreState& s, Op& op, Effects& fx) {
   const locks::LeaseOpened& lease = op.find<Opening>()->lease;
   const base::Instant until = surely_over(s, ttl_of(lease.ttl_ms));
   s.submit(OpKind::kClose, 0, 0, until, locks::CloseLease{lease.lease, {}});
-  s.conclude(op, Failure{Code::unavailable, s.with_outage("the lease was opened too late")}, fx);
+  s.conclude(
+      op,
+      Failure{
+          Code::unavailable,
+          s.with_outage(
+              "can't open a session: the cell responded too late for the new lease to be used")},
+      fx);
 }
 
 void close(CoreState& s, Ref ref, const LeaseName& name, std::string note, Effects& fx) {

@@ -62,11 +62,11 @@ void on_error(CoreState& s, Op& op, const base::Error& error, Effects& fx) {
   const bool is_adopted = detail_of(error, "adopted").has_value();
   if (is_lease_over && s.now < session->deadline && !is_adopted) return s.conclude(op, Done{}, fx);
   // The core releases a grant once. So somebody else has ended this hold.
-  if (is_lease_over) return s.conclude(op, lock_lost(error.message), fx);
   const auto& release = op.body<locks::Release>();
+  if (is_lease_over) return s.conclude(op, lock_lost(release.lock, error.message), fx);
   if (!op.is_of_lost_hold)
     fx.log(LogLevel::warning, loss_record(release.lock, release.token, kByForce));
-  s.conclude(op, lock_lost(error.message + " (" + kByForce + ")"), fx);
+  s.conclude(op, lock_lost(release.lock, kByForce), fx);
 }
 
 }  // namespace holdfast::client::releasing

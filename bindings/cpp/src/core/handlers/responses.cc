@@ -148,7 +148,8 @@ void on_unknown_client(CoreState& s, Op& op, const base::Error& error, Effects& 
   if (is_harmless && !needs_old_id && op.is_wanted()) return s.outbox.resubmit_as_new(op);
   fail(s, op,
        {Code::unavailable,
-        s.with_outage("the cell has forgotten this client; the outcome is unknown")},
+        s.with_outage(
+            "this client's registration with the cell has expired; the outcome is unknown")},
        fx);
 }
 
@@ -214,7 +215,7 @@ void on_answer(CoreState& s, Op& op, locks::Answer& answer, Effects& fx) {
     if (op.kind == OpKind::kSetTtl) return renewing::on_ttl_set(s, op, fx);
     return s.conclude(op, Done{}, fx);
   }
-  s.conclude(op, Failure{Code::internal, "the cell's answer doesn't fit the question"}, fx);
+  s.conclude(op, Failure{Code::internal, "the cell's response doesn't match the request"}, fx);
 }
 
 void on_status(CoreState& s, Op& op, const StatusResponse& status, Effects& fx) {

@@ -59,12 +59,16 @@ void fail_if_refused(CoreState& s, Effects& fx) {
 // client id and leases mean nothing there, or they are somebody else's.
 void leave_cell(CoreState& s, Effects& fx) {
   s.sessions.for_each_alive([&](const Session& session) {
-    leasing::lose(s, session.id,
-                  {Code::lease_lost, s.with_outage("another cell answers at its addresses")}, fx);
+    leasing::lose(
+        s, session.id,
+        {Code::lease_lost,
+         s.with_outage("the endpoints now lead to another cell, which doesn't have this lease")},
+        fx);
   });
   s.numbers.set_client({});
-  const Failure gone{Code::unavailable,
-                     s.with_outage("another cell answers now; the outcome is unknown")};
+  const Failure gone{
+      Code::unavailable,
+      s.with_outage("the endpoints now lead to another cell; the outcome is unknown")};
   s.calls.for_each([&](Op& op) {
     const bool is_unsent_open = op.kind == OpKind::kOpen && op.number() == 0;
     if (!is_unsent_open && op.kind != OpKind::kRead && !op.is_for_anybody())
