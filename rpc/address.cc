@@ -35,7 +35,7 @@ std::string advice_for_shape(std::string_view text) {
   }
   if (text.find_first_of("\"'") != text.npos) return "write HOST:PORT without quotes";
   if (text.find_first_of("; \t\r\n") != text.npos) {
-    return "write HOST:PORT, and commas between several: HOST:PORT,HOST:PORT";
+    return "write HOST:PORT, and separate several addresses with commas";
   }
   return {};
 }
@@ -60,8 +60,8 @@ std::optional<Address> parse_address(std::string_view text, std::string& why,
     if (path.empty() || path.find('\0') != path.npos) return refuse("the path is missing");
     if (path.size() >= sizeof sockaddr_un::sun_path) {
       return refuse(
-          "the path is too long for a socket: take one of at most 107 bytes, such as "
-          "unix:/tmp/holdfast.sock, or HOST:PORT");
+          "the path is too long for a socket: use a path of at most 107 "
+          "bytes, such as unix:/tmp/holdfast.sock, or HOST:PORT");
     }
     return Address{Address::Kind::kUnix, std::string(path), 0};
   }
@@ -163,8 +163,8 @@ std::optional<Address> parse_reachable(std::string_view text, std::string& why) 
   if (!address) return std::nullopt;
   const bool is_tcp = address->kind == Address::Kind::kTcp;
   if (is_tcp && reach_of(*address) != Reach::kNobody && address->port != 0) return address;
-  why =
-      "nobody can dial '" + std::string(text) + "' from elsewhere: write HOST:PORT of that machine";
+  why = "nobody can dial '" + std::string(text) +
+        "' from another machine: use a HOST:PORT at which others can reach the node";
   return std::nullopt;
 }
 

@@ -69,11 +69,11 @@ std::optional<std::string> read_toml_text(std::istream& file, std::string& why) 
   std::string text;
   for (char next = 0; text.size() <= kMaxBytes && file.get(next);) text += next;
   if (file.bad()) {
-    why = "can't be read to its end";
+    why = "can't be read completely";
     return std::nullopt;
   }
   if (text.size() <= kMaxBytes && std::ranges::count(text, '.') <= kMaxDots) return text;
-  why = "is too large for a file of settings: it has more than " +
+  why = "is too large for a configuration file: it has more than " +
         (text.size() > kMaxBytes ? std::to_string(kMaxBytes) + " bytes"
                                  : std::to_string(kMaxDots) + " dots");
   return std::nullopt;

@@ -86,7 +86,7 @@ std::optional<Answer> refuse_route(const Route* route, const Request& request) {
     return refuse_type(request);
   }
   const std::string allowed(route->method == "GET" ? "GET, HEAD" : route->method);
-  Answer refusal = error_answer(405, "methodNotAllowed", "this route takes " + allowed);
+  Answer refusal = error_answer(405, "methodNotAllowed", "this route allows only " + allowed);
   refusal.header = "Allow: " + allowed;
   return refusal;
 }

@@ -53,7 +53,7 @@ class Batch {
   // A higher seq cancels a lower one, so two changes of one session would race.
   SessionId take_session(const rpc::JsonPlace& place) {
     const std::optional<SessionId> id = SessionId::parse(place.text());
-    if (!id) place.must_be("a valid session id: POST /v1/sessions gives one");
+    if (!id) place.must_be("a valid session id, as returned by POST /v1/sessions");
     const std::pair key{id->cell, id->lease};
     if (std::ranges::find(sessions_, key) != sessions_.end()) {
       place.refuse("the batch has an earlier change of this session, so this one was not executed");

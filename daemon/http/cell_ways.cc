@@ -89,8 +89,9 @@ kj::Promise<Outcome> CellWays::call(rpc::ConnectionHandle& connection, base::Nod
                                     size_t bytes, const Attempt& attempt) {
   const std::shared_ptr<Way> shared = find_or_open(connection, member);
   if (shared == nullptr) {
-    return Outcome(unavailable(fmt::format("this node has as many connections as it may have, {}",
-                                           service_.max_connections())));
+    return Outcome(unavailable(
+        fmt::format("this node has as many connections as it may have (the limit is {})",
+                    service_.max_connections())));
   }
   Way& way = *shared;
   const size_t weight = 1 + bytes / kBytesPerCall;
@@ -149,7 +150,9 @@ kj::Promise<void> CellWays::open(Way& way, const rpc::Proof& proof) {
     if (way.place == nullptr) return kj::READY_NOW;
     const auto& members = service_.view().members;
     const auto member = std::ranges::find(members, way.member, &base::Member::id);
-    if (member == members.end()) return KJ_EXCEPTION(DISCONNECTED, "the node is no member");
+    if (member == members.end()) {
+      return KJ_EXCEPTION(DISCONNECTED, "the node is not a member of the cell");
+    }
     auto request = way.own.leaderRequest();
     request.setAddress(member->address);
     return request.send().then([&way](auto&& relayed) {
@@ -173,7 +176,7 @@ kj::Promise<void> CellWays::review() {
     std::erase_if(ways_, [this, leader](const auto& entry) {
       Way& way = *entry.second;
       if (way.is_to_leader && way.member != leader) {
-        way.calls.cancel(KJ_EXCEPTION(DISCONNECTED, "the leader was lost"));
+        way.calls.cancel(KJ_EXCEPTION(DISCONNECTED, "lost contact with the leader"));
         return true;
       }
       const bool is_idle = timer_.now() - way.last_use >= kIdleWayMs * kj::MILLISECONDS;

@@ -46,9 +46,10 @@ std::optional<Answer> refuse_host(const Request& request, const std::vector<base
     const auto address = rpc::parse_address(member.address, why);
     if (address && canonical_host(address->host) == host) return std::nullopt;
   }
-  return error_answer(421, "unknownHost",
-                      "this node doesn't answer to the Host \"" + host +
-                          "\": use an IP address, or add the name to its setting http-hosts");
+  return error_answer(
+      421, "unknownHost",
+      "this node doesn't accept the Host header \"" + host +
+          "\": use an IP address, or add the name to the node's http-hosts setting");
 }
 
 std::optional<Answer> refuse_origin(const Request& request) {
@@ -56,7 +57,8 @@ std::optional<Answer> refuse_origin(const Request& request) {
     return std::nullopt;
   }
   return error_answer(403, "permissionDenied",
-                      "a web page may not change a cell: send the request without an Origin");
+                      "requests from a web page may not modify the cell: send the "
+                      "request without an Origin header");
 }
 
 std::optional<Answer> refuse_type(const Request& request) {

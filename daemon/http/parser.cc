@@ -97,7 +97,7 @@ class Parser::Beast final : public beast::http::basic_parser<true> {
     const Kind kind = error == Code::bad_method    ? Kind::kNotHttp
                       : error == Code::bad_version ? Kind::kVersion
                                                    : Kind::kMalformed;
-    return fail(kind, "this is no request of HTTP/1.1: " +
+    return fail(kind, "malformed HTTP/1.1 request: " +
                           (error == Code::need_more ? "bad line ending" : error.message()));
   }
   void fail_body_size() {
@@ -139,7 +139,8 @@ class Parser::Beast final : public beast::http::basic_parser<true> {
       case Field::transfer_encoding:
         // Beast would take the body of an unknown coding for the next request.
         if (is_http11_ && beast::iequals(value, "chunked")) break;
-        fail(Kind::kMalformed, "the only Transfer-Encoding is chunked, with HTTP/1.1");
+        fail(Kind::kMalformed,
+             "the only supported Transfer-Encoding is chunked, and it requires HTTP/1.1");
         break;
       default:
         if (beast::iequals(name, "Holdfast-Timeout-Ms")) request.timeout_ms = std::string(value);

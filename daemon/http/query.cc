@@ -11,8 +11,9 @@ namespace {
 std::string decode_parameter(std::string_view encoded) {
   const auto decoded = kj::decodeWwwForm(kj::arrayPtr(encoded.data(), encoded.size()));
   if (decoded.hadErrors) {
-    throw BadQuery("in \"" + std::string(encoded) +
-                   "\" of the query, a % lacks its two hexadecimal digits; write % as %25");
+    throw BadQuery("invalid percent-encoding in \"" + std::string(encoded) +
+                   "\" in the query: % must be followed by two hexadecimal "
+                   "digits; write a literal % as %25");
   }
   return {decoded.begin(), decoded.size()};
 }
@@ -33,7 +34,7 @@ Query::Query(std::string_view encoded, std::initializer_list<std::string_view> a
                      (known.empty() ? "none" : known));
     }
     const std::string_view value = pair.substr(std::min(equals + 1, pair.size()));
-    if (!values_.emplace(name, decode_parameter(value)).second) must_be(name, "given once");
+    if (!values_.emplace(name, decode_parameter(value)).second) must_be(name, "given only once");
   }
 }
 
@@ -44,7 +45,7 @@ std::optional<std::string> Query::text(const std::string& name) const {
 
 std::string Query::required(const std::string& name) const {
   std::string value = text(name).value_or("");
-  if (value.empty()) must_be(name, "given, and not be empty");
+  if (value.empty()) must_be(name, "present and not empty");
   return value;
 }
 
@@ -55,7 +56,7 @@ std::optional<uint64_t> Query::number(const std::string& name, uint64_t least) c
   const char* const end = digits->data() + digits->size();
   const auto parsed = std::from_chars(digits->data(), end, value);
   if (parsed.ec != std::errc{} || parsed.ptr != end || value < least) {
-    must_be(name, "a whole number from " + std::to_string(least) + " on");
+    must_be(name, "a whole number from " + std::to_string(least) + " upwards");
   }
   return value;
 }

@@ -68,7 +68,7 @@ uint32_t limit_in(const Query& query) {
 std::string required_name(const Query& query) {
   std::string name = query.required("name");
   if (auto refusal = locks::validate_name(name)) {
-    Query::must_be("name", "a name: " + refusal->message);
+    Query::must_be("name", "a valid name: " + refusal->message);
   }
   return name;
 }
@@ -292,7 +292,7 @@ kj::Promise<Outcome> get_events(Exchange& exchange) {
   const Query query(exchange.request().query,
                     {"prefix", "name", "after", "limit", "waitMs", "stale"});
   const bool exact = query.text("name").has_value();
-  if (exact && query.text("prefix")) Query::must_be("prefix", "left out if there is a name");
+  if (exact && query.text("prefix")) Query::must_be("prefix", "omitted if \"name\" is given");
   const auto wait_ms =
       static_cast<int64_t>(std::min(query.number("waitMs").value_or(0), kLongestEventWaitMs));
   const bool stale = query.flag("stale");

@@ -47,9 +47,10 @@ class Renewals {
     for (const std::optional<SessionId>& id : ids) {
       Entry& entry = entries_.emplace_back(Entry{id.value_or(SessionId{})});
       if (!id) {
-        entry.result = error_result({base::ErrorCode::kInvalidArgument,
-                                     "this is no valid session id: POST /v1/sessions gives one",
-                                     {}});
+        entry.result =
+            error_result({base::ErrorCode::kInvalidArgument,
+                          "this is not a valid session id: POST /v1/sessions returns one",
+                          {}});
       } else if (const auto refusal = refuse_other_cell(exchange, *id)) {
         entry.result = error_result(*refusal);
       }
@@ -162,8 +163,9 @@ class Renewals {
 
   static base::Error why_without_result(const Entry& entry) {
     return unavailable(entry.is_renewed
-                           ? "the answer has no room for this session's holds: renew it again"
-                           : "this renewal waits for the cell's disks: renew the session again");
+                           ? "the response is too large to include this session's locks: "
+                             "renew it in another request"
+                           : "this renewal is waiting for a disk write in the cell: retry it");
   }
 
   Answer written() const {

@@ -7,6 +7,7 @@
 
 #include "daemon/http/changes.h"
 #include "daemon/http/query.h"
+#include "lockcore/base/error_text.h"
 #include "lockcore/base/lease_text.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/locks/refusal.h"
@@ -28,6 +29,8 @@ constexpr capnp::MessageSize kSmallRequest{16, 0};
 // A client record stays while it has a lease, and for so long after.
 constexpr uint64_t kRecordTtlMs = 60'000;
 constexpr auto kLookForWaitEvery = 50 * kj::MILLISECONDS;
+// Part of the protocol: the Go, Node and Java clients match this prefix of the message.
+constexpr std::string_view kOtherCellPrefix = "the session belongs to cell ";
 
 // G4: the client's monotonic clock may drift, and NTP may slew it.
 constexpr uint64_t valid_for_ms(uint64_t ttl_ms) {
@@ -38,17 +41,35 @@ SessionId session_of(const Exchange& exchange) {
   const std::string_view rest =
       std::string_view(exchange.request().path).substr(kSessionsPath.size());
   const std::optional<SessionId> id = SessionId::parse(rest.substr(0, rest.find('/')));
-  if (!id) throw BadQuery("the path has no valid session id: POST /v1/sessions gives one");
+  if (!id) throw BadQuery("the path has no valid session id: POST /v1/sessions returns one");
   return *id;
 }
 
 // A7: the cell doesn't know a client record for any other name than its own.
 base::Error of_another_name() {
-  return {ErrorCode::kPermissionDenied, "the session belongs to another name", {}};
+  return {
+      ErrorCode::kPermissionDenied, "the session belongs to another authenticated identity", {}};
+}
+
+// M1: the state machine's own messages are stored, so they can be reworded only here.
+std::string why_not_granted(const base::Error& error) {
+  if (error.code == ErrorCode::kDeadlock) return error.message;
+  const std::string lock = base::error_detail(error, "lock");
+  if (error.code == ErrorCode::kLockDelay) {
+    return fmt::format(
+        "lock \"{}\" is unavailable for another {} ms, because its last "
+        "holder lost it and may still be writing (lock-delay)",
+        lock, base::error_detail(error, "remainingMs"));
+  }
+  if (const std::string reason = base::error_detail(error, "reason"); !reason.empty()) {
+    return fmt::format("lock \"{}\" can't be granted while the prefix \"{}\" is drained: {}", lock,
+                       base::error_detail(error, "drain"), reason);
+  }
+  return fmt::format("lock \"{}\" can't be granted without waiting", lock);
 }
 
 base::Error unfitting_answer() {
-  return {ErrorCode::kInternal, "the cell's answer doesn't fit the request", {}};
+  return {ErrorCode::kInternal, "the cell's response doesn't match the request", {}};
 }
 
 // -- single calls ---------------------------------------------------------------------------------
@@ -113,7 +134,7 @@ struct Opening {
     const auto* opened = std::get_if<locks::LeaseOpened>(&answer);
     if (opened == nullptr) return unfitting_answer();
     const SessionId id{exchange.service().view().cell, client, opened->lease, opened->ttl_ms};
-    if (id.cell == 0) return unavailable("this node belongs to no cell yet");
+    if (id.cell == 0) return unavailable("this node has not joined a cell yet");
     rpc::JsonWriter out;
     out.begin_object().text("session", id.text()).text("lease", base::lease_text(id.lease));
     out.count("ttlMs", id.ttl_ms).count("validForMs", valid_for_ms(id.ttl_ms));
@@ -304,15 +325,15 @@ class SessionCall {
     if (error->code == ErrorCode::kWouldBlock || error->code == ErrorCode::kLockDelay ||
         error->code == ErrorCode::kDeadlock) {
       return base::Error{error->code,
-                         fmt::format("{}; a repeat of seq {} gets this same answer, so another try "
-                                     "needs a higher seq",
-                                     error->message, change_->seq),
+                         fmt::format("{}; resending seq {} returns this same response, so a new "
+                                     "attempt needs a higher seq",
+                                     why_not_granted(*error), change_->seq),
                          error->detail};
     }
     if (error->code != ErrorCode::kCancelled) return *error;
     return base::Error{ErrorCode::kCancelled,
-                       fmt::format("seq {} is settled by a cancel or a higher seq, so this request "
-                                   "does nothing more",
+                       fmt::format("seq {} was cancelled or superseded by a higher seq, so this "
+                                   "request has no further effect",
                                    change_->seq),
                        {}};
   }
@@ -324,7 +345,7 @@ class SessionCall {
     return read_own_lease(cell, session_).then([refusal](LeaseResponse&& read) -> Outcome {
       if (read.hasError()) return rpc::read_error(read.getError());
       return base::Error{ErrorCode::kConflict,
-                         "a put names another lease than the session's, and " + refusal.message,
+                         "a put refers to a lease other than the session's, and " + refusal.message,
                          refusal.detail};
     });
   }
@@ -368,10 +389,11 @@ class SessionCall {
   }
 
   static base::Error hold_is_gone(const std::pair<std::string, uint64_t>& hold) {
-    return {ErrorCode::kNotHeld,
-            fmt::format("lock \"{}\" was granted with token {}, and that hold has ended since",
-                        hold.first, hold.second),
-            {{"lock", hold.first}}};
+    return {
+        ErrorCode::kNotHeld,
+        fmt::format("lock \"{}\" was granted with token {}, but has since been released or lost",
+                    hold.first, hold.second),
+        {{"lock", hold.first}}};
   }
 
   Answer written() const {
@@ -445,8 +467,8 @@ kj::Promise<Outcome> attempt_close(CellOfWay& cell, const SessionId& session) {
 
 base::Error BatchRoom::refusal() {
   return unavailable(
-      "the response has no room for this session's holds; the outcome is unknown: send the same "
-      "change again, alone");
+      "the response is too large to include this session's locks; the outcome "
+      "is unknown: send the same change again, outside a batch");
 }
 
 kj::Promise<Outcome> change_in_batch(Exchange& exchange, const SessionId& session, Change change,
@@ -468,11 +490,11 @@ rpc::JsonValue body_of(const Exchange& exchange) {
 Refusal refuse_other_cell(const Exchange& exchange, const SessionId& session) {
   const uint64_t cell = exchange.service().view().cell;
   if (cell == session.cell) return std::nullopt;
-  if (cell == 0) return unavailable("this node belongs to no cell yet");
-  return base::Error{ErrorCode::kLeaseNotFound,
-                     fmt::format("the session belongs to cell {:016x}, and this is cell {:016x}",
-                                 session.cell, cell),
-                     {}};
+  if (cell == 0) return unavailable("this node has not joined a cell yet");
+  return base::Error{
+      ErrorCode::kLeaseNotFound,
+      fmt::format("{}{:016x}, and this is cell {:016x}", kOtherCellPrefix, session.cell, cell),
+      {}};
 }
 
 kj::Promise<LeaseResponse> read_own_lease(wire::Cell::Client& cell, const SessionId& session,

@@ -9,20 +9,36 @@
 
 namespace holdfast::base {
 
-// Adds the limit's name and number to a refusal that lacks the number. The state machine can't add
-// them: it stores its answers, which must be the same bytes in every release (M1).
+// The value of the error's first detail with this name, or an empty string.
+inline std::string error_detail(const Error& error, std::string_view name) {
+  const auto found =
+      std::ranges::find_if(error.detail, [name](const auto& each) { return each.first == name; });
+  return found == error.detail.end() ? std::string() : found->second;
+}
+
+// Part of the protocol: the state machine stores this text, and error_text() recognizes it. A node
+// sends the same code and details with another text if it is the CA that has expired.
+inline std::string stored_expiry_refusal(const std::string& who) {
+  return "the certificate of " + who +
+         " has expired: it can still renew and release; make a new one with `lockctl cert client`";
+}
+
+// Clarifies a refusal, for example by adding the limit's name and number. The state machine can't
+// do that: it stores its answers, which must be the same bytes in every release (M1).
 inline std::string error_text(const Error& error) {
+  if (error.code == ErrorCode::kUnauthenticated) {
+    const std::string who = error_detail(error, "who");
+    if (error.message != stored_expiry_refusal(who)) return error.message;
+    return "the certificate of " + who +
+           " has expired, so this client can only keep and release the locks that it "
+           "holds; issue a new certificate with `lockctl cert client`";
+  }
   if (error.code != ErrorCode::kResourceExhausted) return error.message;
-  const auto detail = [&error](std::string_view name) {
-    const auto found =
-        std::ranges::find_if(error.detail, [name](const auto& each) { return each.first == name; });
-    return found == error.detail.end() ? std::string() : found->second;
-  };
-  const std::string number = detail("value");
+  const std::string number = error_detail(error, "value");
   if (number.empty() || error.message.find(" " + number + " ") != std::string::npos) {
     return error.message;
   }
-  return error.message + " (the limit " + detail("limit") + " is " + number + ")";
+  return error.message + " (the limit " + error_detail(error, "limit") + " is " + number + ")";
 }
 
 }  // namespace holdfast::base

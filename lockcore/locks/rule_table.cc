@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "lockcore/base/assert.h"
+#include "lockcore/base/error_text.h"
 #include "lockcore/base/lease_text.h"
 #include "lockcore/base/limits.h"
 #include "lockcore/base/mutant.h"
@@ -294,9 +295,7 @@ Refusal Rights::refuse_lease(const base::LeaseRow& lease) const {
 Refusal refuse_expired(const Principal& who) {
   if (!who.expired || HF_MUTANT(expired_gets_more)) return std::nullopt;
   return base::Error{base::ErrorCode::kUnauthenticated,
-                     fmt::format("the certificate of {} has expired: it can still renew and "
-                                 "release; make a new one with `lockctl cert client`",
-                                 who.name),
+                     base::stored_expiry_refusal(who.name),
                      {{"name", ""}, {"who", who.name}}};
 }
 

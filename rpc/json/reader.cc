@@ -133,8 +133,8 @@ uint64_t JsonPlace::whole(uint64_t least, uint64_t most) const {
   }
   if (is_number && number >= least && number <= most) return number;
   must_be("a whole number from " + std::to_string(least) +
-          (most == UINT64_MAX ? " on" : " to " + std::to_string(most)) +
-          ", as such or as a string");
+          (most == UINT64_MAX ? " upwards" : " to " + std::to_string(most)) +
+          ", as a JSON number or a string");
 }
 
 std::vector<JsonPlace> JsonPlace::items() const {

@@ -80,7 +80,7 @@ kj::Promise<Resolver::Addresses> Resolver::resolve(const Address& address) {
   if (!std::exchange(name.is_asked, true)) look_up(address);
   const int64_t patience_ms = name.last_good.empty() ? kLookupTimeoutMs : kLookupAgainMs;
   auto give_up = [address, known = name.last_good]() -> kj::Promise<Addresses> {
-    if (known.empty()) return not_found(address, "no name server answers");
+    if (known.empty()) return not_found(address, "no DNS server responded");
     return known;
   };
   return answer.promise.exclusiveJoin(

@@ -138,7 +138,7 @@ void BufferedStream::on_poll(int status, int events) {
   if ((events & UV_READABLE) != 0) {
     read_some();
   } else if ((events & UV_DISCONNECT) != 0 && !reads_on()) {
-    return fail(KJ_EXCEPTION(DISCONNECTED, "the other side hung up"));
+    return fail(KJ_EXCEPTION(DISCONNECTED, "the other side closed the connection"));
   }
   if ((events & UV_WRITABLE) != 0 && !failed()) {
     kernel_full_ = false;
@@ -216,7 +216,8 @@ void BufferedStream::queue(const void* bytes, size_t size) {
     congested_ = true;
     flush();
     if (outbox_.size() > max_queued_) {
-      fail(KJ_EXCEPTION(OVERLOADED, "the other side does not read", outbox_.size()));
+      fail(KJ_EXCEPTION(OVERLOADED, "the other side has stopped reading from the connection",
+                        outbox_.size()));
     }
     return;
   }

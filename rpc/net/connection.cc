@@ -165,7 +165,7 @@ void Server::Accepted::report_end() {
   if (stream_->error().getType() != kj::Exception::Type::OVERLOADED) return;
   ++server_.counts_.slow_total;
   server_.tell(Severity::kWarning,
-               handle_->peer() + " does not read its answers: connection closed");
+               handle_->peer() + " does not read its responses: connection closed");
 }
 
 // Ends when the other side should have said something, and hasn't.
@@ -178,7 +178,8 @@ kj::Promise<void> Server::Accepted::silence() {
     if (!handle_->proof().refusal.empty()) return kj::READY_NOW;  // it had time to hear why
     if (speaks_http_ || (network_ && network_->messages_received() > 0)) return kj::NEVER_DONE;
     ++server_.counts_.silent_total;
-    server_.tell(Severity::kInfo, handle_->peer() + " never said anything: connection closed");
+    server_.tell(Severity::kInfo,
+                 handle_->peer() + " connected but sent no request in time: connection closed");
     return kj::READY_NOW;
   });
 }
@@ -230,8 +231,7 @@ void Server::serve(kj::Own<BufferedStream> stream, std::string peer) {
 }
 
 void Server::taskFailed(kj::Exception&& exception) {
-  tell(Severity::kError,
-       std::string("a connection ended with: ") + exception.getDescription().cStr());
+  tell(Severity::kError, std::string("a connection failed: ") + exception.getDescription().cStr());
 }
 
 void Server::tell(Severity severity, std::string text) {

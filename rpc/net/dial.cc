@@ -38,7 +38,7 @@ class Connecting {
 
 kj::Promise<kj::Own<BufferedStream>> connect_to(UvEventPort& port, const SocketAddress& address) {
   const int fd = ::socket(address.family(), SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-  if (fd < 0) return socket_error("making a socket", errno);
+  if (fd < 0) return socket_error("creating a socket", errno);
   kj::AutoCloseFd owned(fd);
   kj::Promise<int> outcome = 0;
   if (::connect(fd, address.get(), address.length) != 0) {

@@ -50,7 +50,7 @@ Address address_of(const SocketAddress& socket) {
 void remove_dead_socket(const Address& address, const SocketAddress& socket) {
   struct stat there {};
   if (::lstat(address.host.c_str(), &there) != 0) return;  // bind() will say what is wrong, if so
-  if (!S_ISSOCK(there.st_mode)) refuse(address, "a file that is not a socket is there");
+  if (!S_ISSOCK(there.st_mode)) refuse(address, "the path exists and is not a socket");
   auto probe = make_socket(address, AF_UNIX);
   if (::connect(probe.get(), socket.get(), socket.length) == 0 || errno == EAGAIN) {
     refuse(address, "another process is listening there");

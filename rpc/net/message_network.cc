@@ -195,7 +195,8 @@ bool MessageNetwork::take_message(MaybeMessage& message) {
     if (frame.size() == 0) {
       if (!stream_.input_ended()) return false;
       if (stream_.input().size() == 0) return true;  // the end of the stream, between messages
-      kj::throwFatalException(KJ_EXCEPTION(DISCONNECTED, "closed in the middle of a message"));
+      kj::throwFatalException(
+          KJ_EXCEPTION(DISCONNECTED, "the connection was closed in the middle of a message"));
     }
     ++messages_received_;
     if (is_told_mark(frame[0])) {
@@ -223,7 +224,7 @@ kj::ArrayPtr<const word> MessageNetwork::next_frame() {
   if (words.size() <= mark) return nullptr;
   uint32_t last_segment = 0;
   std::memcpy(&last_segment, &words[mark], sizeof last_segment);
-  KJ_REQUIRE(last_segment < kMaxSegments, "this is not Cap'n Proto RPC");
+  KJ_REQUIRE(last_segment < kMaxSegments, "the data received is not Cap'n Proto RPC");
   // Of the whole message, or of its segment table if that isn't complete yet.
   const size_t expected =
       mark + capnp::expectedSizeInWordsFromPrefix(words.slice(mark, words.size()));
@@ -232,7 +233,7 @@ kj::ArrayPtr<const word> MessageNetwork::next_frame() {
     // The RPC system sends these words to the other side before it hangs up.
     kj::throwFatalException({kj::Exception::Type::FAILED, __FILE__, __LINE__,
                              kj::str("the message is too large: it has ", refused_bytes_,
-                                     " bytes, and may have ", max_frame_bytes_)});
+                                     " bytes, and the limit is ", max_frame_bytes_)});
   }
   if (words.size() >= expected) return words.slice(0, expected);
   stream_.want_input(expected * sizeof(word));
@@ -281,8 +282,8 @@ void MessageNetwork::count_call(capnp::IncomingRpcMessage& message) {
   if (body.isCall()) open_calls_.insert(body.getCall().getQuestionId());
   if (body.isBootstrap()) open_calls_.insert(body.getBootstrap().getQuestionId());
   if (body.isFinish()) open_calls_.erase(body.getFinish().getQuestionId());
-  KJ_REQUIRE(open_calls_.size() <= max_open_calls_,
-             "too many calls of this connection are not finished", max_open_calls_);
+  KJ_REQUIRE(open_calls_.size() <= max_open_calls_, "too many calls are pending on this connection",
+             max_open_calls_);
 }
 
 // From Cap'n Proto 1.0 on, an answer without capabilities ends its call by itself. A caller of that

@@ -15,8 +15,8 @@ namespace {
 constexpr size_t kRecordHeaderBytes = 5;
 constexpr unsigned char kFirstRecordType = 20, kHandshakeRecord = 22, kLastRecordType = 23;
 constexpr const char* kSpeaksNoTls =
-    "the node doesn't speak TLS (it runs with tls = off), and a client with a CA never does "
-    "without";
+    "the node doesn't speak TLS (it runs with tls = off), but this "
+    "client requires TLS because cacert is set";
 
 kj::Exception handshake_refused(const std::string& why) {
   return refused_entry(base::ErrorCode::kUnauthenticated, why);
@@ -43,7 +43,8 @@ kj::ArrayPtr<const kj::byte> whole_records(kj::ArrayPtr<const kj::byte> input) {
 kj::Promise<void> await_record(BufferedStream& stream, bool is_first) {
   return stream.when_input(kRecordHeaderBytes).then([&stream, is_first]() -> kj::Promise<void> {
     if (const size_t size = record_bytes(stream.input())) return stream.when_input(size);
-    return handshake_refused(is_first ? kSpeaksNoTls : "it broke off TLS for other bytes");
+    return handshake_refused(
+        is_first ? kSpeaksNoTls : "the other side sent non-TLS data during the TLS handshake");
   });
 }
 
@@ -76,7 +77,7 @@ kj::Promise<void> shake_on(BufferedStream& stream, const std::shared_ptr<Shaking
       return kj::READY_NOW;
     }
     if (shaking->taken_total > kMaxHandshakeBytes) {
-      return handshake_refused("the TLS handshake is too long");
+      return handshake_refused("the TLS handshake exceeds the size limit");
     }
     return await_record(stream, shaking->taken_total == 0).then([&stream, shaking, run] {
       return shake_on(stream, shaking, run);

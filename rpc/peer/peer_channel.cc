@@ -194,8 +194,10 @@ void PeerChannel::take(capnp::MessageReader& told) {
 
 void PeerChannel::take_piece(Delivery::Reader delivery) {
   const auto piece = delivery.getPiece();
-  KJ_REQUIRE(piece.size() % sizeof(capnp::word) == 0, "a piece ends in the middle of a word");
-  KJ_REQUIRE(pieces_.size() + piece.size() <= kMaxPeerFrameBytes, "a delivery has too many pieces");
+  KJ_REQUIRE(piece.size() % sizeof(capnp::word) == 0,
+             "a message fragment is not a multiple of 8 bytes long");
+  KJ_REQUIRE(pieces_.size() + piece.size() <= kMaxPeerFrameBytes,
+             "a message has too many fragments");
   pieces_.append(piece.begin(), piece.size());
   if (!delivery.getIsLastPiece()) return;
   capnp::FlatArrayMessageReader whole(
@@ -207,7 +209,7 @@ void PeerChannel::take_piece(Delivery::Reader delivery) {
 
 void PeerChannel::take_messages(Delivery::Reader delivery) {
   const auto messages = delivery.getMessages();
-  KJ_REQUIRE(messages.size() <= kMaxMessagesPerDelivery, "too many messages in a delivery");
+  KJ_REQUIRE(messages.size() <= kMaxMessagesPerDelivery, "a batch has too many messages");
   std::string why;
   for (const auto each : messages) {
     if (auto message = read_message(each, why)) {

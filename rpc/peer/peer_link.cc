@@ -6,6 +6,7 @@
 #include <memory>
 #include <utility>
 
+#include "lockcore/paxos/text.h"
 #include "rpc/holdfast.capnp.h"
 #include "rpc/limits.h"
 #include "rpc/net/connection.h"
@@ -97,7 +98,7 @@ kj::Promise<PeerLink::State::Greeted> PeerLink::State::attempt(const Address& to
   ++dials_total;
   const Connect connect = [this, to] {
     return dial(port, to).exclusiveJoin(
-        fail_after(kDialTimeoutMs, "no answer from that address, or from the name servers"));
+        fail_after(kDialTimeoutMs, "no answer from that address, or from the DNS servers"));
   };
   return (events.dial ? events.dial(to, connect) : connect())
       .exclusiveJoin(fail_after(kDialTimeoutMs + kHelloTimeoutMs, "no answer to the TLS handshake"))
@@ -134,7 +135,7 @@ kj::Promise<PeerLink::State::Greeted> PeerLink::State::introduce(kj::Own<Buffere
                                                                  const Address& to) {
   // A10: before our hello, with which the other side could pass as this node.
   if (const std::string why = events.refuse ? events.refuse(stream->proof()) : ""; !why.empty()) {
-    fail("we refuse it: " + why);
+    fail("rejected by this node: " + why);
   }
   set_patience(KJ_ASSERT_NONNULL(stream->getFd()), kPeerKeepaliveIdleS, kPeerKeepaliveIntervalS,
                kPeerUserTimeoutMs);
@@ -161,7 +162,7 @@ void PeerLink::State::admitted(Greeted greeted) {
     // This node has moved to the peer's former address. Its own refusal says nothing of the peer.
     const paxos::Hello own = events.hello();
     if (hello->node == own.node && hello->process_nonce == own.process_nonce) {
-      fail("this node itself lives at this address");
+      fail("the address leads back to this node itself");
     }
   }
   if (answer.hasRefusal()) {
@@ -169,24 +170,23 @@ void PeerLink::State::admitted(Greeted greeted) {
     if (hello) refusal.hello = std::make_shared<const paxos::Hello>(*hello);
     pause_ms = kMaxRedialMs;
     events.on_refused(refusal);
-    fail("refused: " + refusal.reason);
+    fail(std::string(paxos::kRefusedPrefix) + refusal.reason);
   }
-  if (!hello) fail("the peer's answer to our hello makes no sense");
+  if (!hello) fail("the peer's handshake response is invalid");
   if (hello->node != peer) {
-    fail("it is node " + std::to_string(hello->node.value) + " that lives at this address");
+    fail("node " + std::to_string(hello->node.value) + " is listening at this address instead");
   }
   if (auto refusal = events.on_up(*hello)) {
     pause_ms = kMaxRedialMs;
-    fail("we refuse it: " + refusal->reason);
+    fail("rejected by this node: " + refusal->reason);
   }
   // Only now is it certain that the other address is right, and that the advice cuts nobody off.
   if (greeted.address != address && events.notices) {
     const std::string id = std::to_string(peer.value), found = greeted.address.text();
-    events.notices(Severity::kWarning, "node " + id + " answers at " + found + ", not at " +
-                                           address.text() +
-                                           ", where the cell knows it: if it has "
-                                           "moved, say so with `lockctl member update " +
-                                           id + "=" + found + "`");
+    events.notices(Severity::kWarning,
+                   "node " + id + " answers at " + found + ", not at " + address.text() +
+                       ", its registered address: if it has moved, run `lockctl member update " +
+                       id + "=" + found + "`");
   }
   client = kj::mv(greeted.client);
   reached_at = greeted.address;
@@ -240,8 +240,10 @@ void PeerLink::State::trouble(const std::string& text) {
   if (text == last_trouble[dials_other]) return;
   last_trouble[dials_other] = text;
   if (!events.notices) return;
+  // The system's errors may begin with the address.
+  const std::string place = dialled().text() + ": ";
   events.notices(Severity::kWarning, "no link to node " + std::to_string(peer.value) + " at " +
-                                         dialled().text() + ": " + text);
+                                         (text.starts_with(place) ? text : place + text));
 }
 
 PeerLink::PeerLink(UvEventPort& port, base::NodeId peer, Address address, uint64_t random_seed,

@@ -77,7 +77,7 @@ PeerServer::~PeerServer() noexcept(false) {
 
 kj::Promise<void> PeerServer::peer(Context context, std::shared_ptr<ConnectionHandle> connection) {
   const auto hello = read_hello(context.getParams().getHello());
-  KJ_REQUIRE(hello.has_value() && hello->node, "this is not a hello");
+  KJ_REQUIRE(hello.has_value() && hello->node, "the peer's handshake message is invalid");
   const PeerServerEvents& events = state_->events;
   const Proof& proof = connection->proof();
   auto results = context.getResults();
@@ -96,7 +96,8 @@ kj::Promise<void> PeerServer::peer(Context context, std::shared_ptr<ConnectionHa
     fill_refusal(*refusal, results.initRefusal());
     return kj::READY_NOW;
   }
-  KJ_REQUIRE(connection->network() != nullptr, "this connection can't be a link");
+  KJ_REQUIRE(connection->network() != nullptr,
+             "this connection can't be used as a link between nodes");
   if (events.on_linked) events.on_linked(proof, hello->node);
   const TlsMode tls = read_tls_mode(context.getParams().getHello().getTls());
   const auto link = std::make_shared<Link>(state_, hello->node, tls, connection);
@@ -131,7 +132,8 @@ void PeerServer::hang_up_on(base::NodeId peer) {
   const auto found = state_->links.find(peer);
   if (found == state_->links.end()) return;
   for (Link* link : found->second) {
-    link->connection().close("the cell has no such member any more");  // at the end of this turn
+    // It closes at the end of this turn.
+    link->connection().close("the peer is no longer a member of the cell");
   }
 }
 

@@ -21,7 +21,7 @@ constexpr int kSerialBits = 127;
 
 void must(bool has_worked) {
   if (has_worked) return;
-  throw TlsFileError("can't make a certificate: " + take_openssl_error());
+  throw TlsFileError("can't create a certificate: " + take_openssl_error());
 }
 
 void add_field(X509_NAME* name, int kind, const std::string& text) {

@@ -28,7 +28,7 @@ using OwnedX509 = Owned<X509, X509_free>;
 inline std::string take_openssl_error() {
   const char* reason = ERR_reason_error_string(ERR_peek_last_error());
   ERR_clear_error();
-  return reason != nullptr ? reason : "OpenSSL names no reason";
+  return reason != nullptr ? reason : "OpenSSL reported no reason";
 }
 
 }  // namespace holdfast::rpc

@@ -21,6 +21,6 @@ class OpensslUse {
   bool is_allowed_;
 };
 
-inline constexpr const char* kOpensslIsGone = "the program is ending, and has shut OpenSSL down";
+inline constexpr const char* kOpensslIsGone = "the program is exiting, and has shut OpenSSL down";
 
 }  // namespace holdfast::rpc

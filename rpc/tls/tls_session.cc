@@ -105,10 +105,11 @@ int TlsSession::note_fault(int is_good, X509_STORE_CTX* check) {
   if (session.chain_fault_.empty()) {
     session.chain_fault_ =
         error == X509_V_ERR_INVALID_PURPOSE
-            ? fmt::format("it isn't made for a {}", session.is_server() ? "client" : "server")
-            : fmt::format("it is signed by '{}', and no CA of {} vouches for it ({})",
+            ? fmt::format("its key usage doesn't allow {} authentication",
+                          session.is_server() ? "client" : "server")
+            : fmt::format("its issuer, '{}', can't be verified with {} file ({})",
                           issuer_of(*X509_STORE_CTX_get0_cert(check)),
-                          session.is_server() ? "the node's cacert" : "this side's cacert",
+                          session.is_server() ? "the node's cacert" : "the local cacert",
                           X509_verify_cert_error_string(error));
   }
   return session.is_server() ? 1 : 0;
@@ -164,14 +165,15 @@ void TlsSession::judge_other_side() {
   const bool has_dates = node_names_.empty() && !is_server() ? name != kNodeName : !is_node;
   const int64_t now_ms = system_time_ms();
   if (has_dates && now_ms < read.begins_ms) {
-    return refuse(fmt::format("{} is valid from {} on, and {} clock shows {}",
+    return refuse(fmt::format("{} is valid from {}, but {} clock shows {}",
                               now_ms < own.begins_ms ? "it" : "its CA", utc_text(read.begins_ms),
                               is_server() ? "the node's" : "this machine's", utc_text(now_ms)));
   }
   if (has_dates && !is_server() && now_ms > read.expires_ms) {
-    return refuse(fmt::format("{} expired on {}, and its name is {}, not {}",
-                              now_ms > own.expires_ms ? "it" : "its CA", utc_text(read.expires_ms),
-                              name, kNodeName));
+    return refuse(fmt::format(
+        "{} expired on {} (its name is {}, and only certificates named "
+        "{} are accepted after expiry)",
+        now_ms > own.expires_ms ? "it" : "its CA", utc_text(read.expires_ms), name, kNodeName));
   }
   proof_.principal = std::move(read.principal);
   proof_.expires_ms = read.expires_ms;
@@ -188,15 +190,16 @@ void TlsSession::judge_other_side() {
 std::string TlsSession::refuse_server(const std::string& name) const {
   if (!node_names_.empty()) {
     if (std::ranges::count(node_names_, name) != 0) return {};
-    return fmt::format("its name is {}, and node-names has {}", name, fmt::join(node_names_, ", "));
+    return fmt::format("its name is {}, but the node-names setting allows only {}", name,
+                       fmt::join(node_names_, ", "));
   }
   const unsigned char* selected = nullptr;
   unsigned selected_size = 0;
   SSL_get0_alpn_selected(ssl_, &selected, &selected_size);
   // Nodes of older releases select no protocol, and have only the one name.
   if (name != kNodeName && (selected_size == 0 || host_.empty())) {
-    return fmt::format("its CN is {}, not {}, and the server doesn't answer as a node", name,
-                       kNodeName);
+    return fmt::format("its CN is {}, not {}, and the server doesn't answer as a Holdfast node",
+                       name, kNodeName);
   }
   X509& shown = *SSL_get0_peer_certificate(ssl_);
   return host_.empty() || covers_host(shown, host_) ? "" : "it " + wrong_host_text(shown, host_);

@@ -1,4 +1,5 @@
 base_tests = executable('base_tests',
+  'error_text_test.cc',
   'histogram_test.cc',
   'nearest_test.cc',
   'owner_test.cc',
