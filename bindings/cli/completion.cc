@@ -260,7 +260,8 @@ void add_completion(Verbs& verbs) {
   auto shell = std::make_shared<std::string>();
   CLI::App* app = verbs.add("completion", "Print a completion script for bash, zsh or fish",
                             "Example:\n  source <(lockctl completion bash)");
-  add_choice(app, "SHELL", *shell, {"bash", "zsh", "fish"}, "Whose script").required();
+  add_choice(app, "SHELL", *shell, {"bash", "zsh", "fish"}, "The shell to generate the script for")
+      .required();
   verbs.on(app, [shell](Context& context) {
     std::string text = script(context.app, *shell);
     text.pop_back();  // line() ends it

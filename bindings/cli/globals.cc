@@ -32,25 +32,30 @@ bool means_json(const std::string& typed) {
 
 void GlobalFlags::add_to(CLI::App& app) {
   add_text(&app, "--endpoints", endpoints_,
-           "HOST[:PORT], URL or unix:PATH, separated by commas; cell:ID rejects nodes of "
-           "other cells (env HOLDFAST_ENDPOINTS; else client.toml, the local socket, "
-           "127.0.0.1:7420)")
+           "HOST[:PORT], URL or unix:PATH, separated by commas; cell:ID "
+           "rejects nodes of other cells (env HOLDFAST_ENDPOINTS; default: "
+           "client.toml, the local socket, 127.0.0.1:7420)")
       .type_name("LIST");
   add_flag(&app, "--local", globals_.local,
            "Use this machine's unix socket, ignoring configured endpoints")
       .excludes("--endpoints");
-  add_text(&app, "--cacert", globals_.cacert, "The cell's CA: use TLS (env HOLDFAST_CACERT)")
+  add_text(&app, "--cacert", globals_.cacert,
+           "The cell's CA certificate; enables TLS (env HOLDFAST_CACERT)")
       .type_name("FILE");
-  add_text(&app, "--cert", globals_.cert, "Your certificate (env HOLDFAST_CERT)").type_name("FILE");
-  add_text(&app, "--key", globals_.key, "Its private key (env HOLDFAST_KEY)").type_name("FILE");
+  add_text(&app, "--cert", globals_.cert, "The client certificate (env HOLDFAST_CERT)")
+      .type_name("FILE");
+  add_text(&app, "--key", globals_.key, "The client's private key (env HOLDFAST_KEY)")
+      .type_name("FILE");
   add_flag(&app, "--key-may-be-readable", globals_.key_may_be_readable,
-           "Use the key even if everybody may read its file (env HOLDFAST_KEY_MAY_BE_READABLE)");
+           "Use the key even if its file is world-readable (env HOLDFAST_KEY_MAY_BE_READABLE)");
   add_duration(&app, "--timeout", timeout_,
-               "How long a request may take (5s); -w limits the wait for a lock");
+               "Timeout of each request (default 5s); -w limits the wait for a lock");
   add_choice(&app, "-o,--output", output_, {"table", "json"},
-             "How results are printed (env HOLDFAST_OUTPUT; else table)");
-  app.add_flag("-q,--quiet", globals_.quiet, "Don't say that a lock was not acquired");
-  app.add_flag("-v,--verbose", globals_.verbose, "Say what happens; status: show all columns");
+             "Output format (env HOLDFAST_OUTPUT; default table)");
+  app.add_flag("-q,--quiet", globals_.quiet,
+               "Don't print progress notes, or report that a lock was not acquired");
+  app.add_flag("-v,--verbose", globals_.verbose,
+               "Print progress details; with status, show all columns");
   app.add_flag("--no-pager", globals_.no_pager, "Don't show long lists in $PAGER");
   add_choice(&app, "--color", color_, {"auto", "always", "never"},
              "Whether to highlight headings (auto: on a terminal)");

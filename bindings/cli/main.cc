@@ -47,10 +47,10 @@ class Program {
       add_run(verbs_);
       return;
     }
-    add_verbs("Hold a lock, or lead", {add_run, add_acquire, add_release, add_elect, add_lease});
-    add_verbs("Ask about locks",
+    add_verbs("Locks and elections", {add_run, add_acquire, add_release, add_elect, add_lease});
+    add_verbs("Inspect locks",
               {add_try, add_held, add_verify, add_ls, add_show, add_why, add_waits, add_top});
-    add_verbs("Follow what happens", {add_observe, add_watch, add_history, add_sql});
+    add_verbs("Follow events", {add_observe, add_watch, add_history, add_sql});
     add_verbs("Keys", {add_key_verbs, add_txn});
     add_verbs("Administer locks", {add_release_force, add_drain, add_quota, add_semaphore});
     add_verbs("Operate the cell", {add_init, add_status, add_console, add_check, add_snapshot,
@@ -73,7 +73,7 @@ class Program {
     } catch (const BrokenPipe&) {
       // As if SIGPIPE had its usual effect; who ignores it wants to hear of it.
       if (!inherited_.pipe_ignored) die_by(SIGPIPE);
-      return report(json, kExitIo, "internal", "cannot write to stdout: nobody reads it");
+      return report(json, kExitIo, "internal", "cannot write to stdout: the pipe was closed");
     } catch (const Interrupted& interrupted) {
       die_by(interrupted.signal_number);
     } catch (const std::bad_alloc&) {

@@ -204,7 +204,8 @@ void check_values(const CLI::App& app) {
         if (!names_options(verb, value)) continue;
         const std::string name = "--" + option->get_lnames().front();
         throw UsageError(name + ": its value is missing before '" + name_of(value) +
-                         "'; if that is the value, join the two with a =" + where_to_look(verb));
+                         "'; if that is the value, write it as --option=value" +
+                         where_to_look(verb));
       }
     }
   }

@@ -50,7 +50,8 @@ size_t start_of_value(const std::string& word) {
 
 void refuse_empty_option(const char* name, const std::string& value) {
   if (name[0] != '-' || !value.empty()) return;
-  throw CLI::ValidationError(long_name(name), "its value is empty; give one, or leave it out");
+  throw CLI::ValidationError(long_name(name),
+                             "its value is empty; specify a value, or omit the option");
 }
 
 void check(const char* name, const std::optional<base::Error>& error) {
@@ -388,9 +389,10 @@ Mode ModeOptions::mode() const {
 }
 
 LockOptions AcquireOptions::lock_options() const {
-  if (capacity == 0 && permits != 1) throw UsageError("--permits needs --capacity");
-  if (permits > capacity && capacity != 0) throw UsageError("--permits is above --capacity");
-  if (capacity != 0 && !more_locks.empty()) throw UsageError("-L and --capacity don't go together");
+  if (capacity == 0 && permits != 1) throw UsageError("--permits requires --capacity");
+  if (permits > capacity && capacity != 0) throw UsageError("--permits must not exceed --capacity");
+  if (capacity != 0 && !more_locks.empty())
+    throw UsageError("-L can't be combined with --capacity");
   return {.mode = mode.mode(),
           .reason = reason,
           .capacity = static_cast<uint32_t>(capacity),
@@ -413,28 +415,30 @@ void add_mode_options(CLI::App* app, ModeOptions& options, const char* shared_he
       "concurrent-write", "protected-read", "protected-write"};
   add_flag(app, "-s,--shared", options.shared, shared_help);
   add_choice(app, "--mode", options.name, kModes,
-             "The lock's mode; lockctl(1) lists all six (exclusive)")
+             "The lock mode (default exclusive); lockctl(1) lists all six")
       .excludes("--shared")
       .option_text("MODE");
 }
 
 void add_acquire_options(CLI::App* app, AcquireOptions& options) {
   add_lock(app, options.lock, "Name of the lock, such as billing/ledger");
-  add_mode_options(app, options.mode, "Share it with other shared holders");
+  add_mode_options(app, options.mode, "Acquire the lock in shared mode");
   constexpr uint64_t kMost = std::numeric_limits<uint32_t>::max();
-  add_count(app, "--permits", options.permits, 1, kMost, "How many permits to take (1)");
+  add_count(app, "--permits", options.permits, 1, kMost,
+            "The number of semaphore permits to acquire (default 1)");
   add_count(app, "--capacity", options.capacity, 1, kMost,
-            "The name is a semaphore of M permits; all its users must give the same M")
+            "Use LOCK as a semaphore with M permits; all its clients must specify the same M")
       .type_name("M");
-  add_flag(app, "-n,--no-wait", options.no_wait, "Fail at once if it is taken");
-  add_duration(app, "-w,--wait", options.wait, "Wait at most that long").excludes("--no-wait");
+  add_flag(app, "-n,--no-wait", options.no_wait, "Fail immediately if the lock is unavailable");
+  add_duration(app, "-w,--wait", options.wait, "Wait at most this long for the lock")
+      .excludes("--no-wait");
   add_ttl_option(app, options.ttl);
-  add_reason(app, options.reason, "Shown to whoever asks who holds the lock");
+  add_reason(app, options.reason, "Why you need the lock; shown by `show`, `why` and `history`");
 }
 
 void add_ttl_option(CLI::App* app, std::optional<std::chrono::milliseconds>& ttl) {
-  add_duration(app, "--ttl", ttl, "The lease expires this long after its last renewal (10s)",
-               kTtlRange);
+  add_duration(app, "--ttl", ttl,
+               "The lease expires this long after its last renewal (default 10s)", kTtlRange);
 }
 
 std::chrono::milliseconds checked_ttl(const std::optional<std::chrono::milliseconds>& ttl) {

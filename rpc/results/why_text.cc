@@ -53,7 +53,7 @@ std::string in_mode(const Blocker& blocker) {
 std::string line(const Blocker& blocker) {
   const std::string lock = in_quotes(blocker.lock);
   if (blocker.kind == "delay") {
-    return lock + " stays closed for another " + span(blocker.remaining) +
+    return lock + " can't be granted for another " + span(blocker.remaining) +
            ": its last holder was lost and may still be writing (lock-delay)";
   }
   if (blocker.kind == "drain") {
@@ -87,7 +87,7 @@ void tell(const Blocker& blocker, size_t depth, std::string& text) {
   if (blocker.seen) text += " (see above)";
   text += "\n";
   if (!blocker.blockers.empty()) {
-    text += std::string(2 * depth + 2, ' ') + "which itself waits, because\n";
+    text += std::string(2 * depth + 2, ' ') + "which is itself waiting, because\n";
   }
   for (const Blocker& next : blocker.blockers) tell(next, depth + 2, text);
 }

@@ -65,7 +65,7 @@ void BackupFile::open_stream() {
                          : open(path_.c_str(), O_WRONLY | O_TRUNC | O_NOCTTY | O_CLOEXEC));
   if (stream_.get() < 0) fail_on_file(path_, "can't open it");
   if (isatty(stream_.get())) {
-    throw UsageError("a backup is not written to a terminal: redirect it, or name a file");
+    throw UsageError("can't write a backup to a terminal: redirect stdout, or specify a file");
   }
 }
 
@@ -100,8 +100,8 @@ void BackupFile::require_room(uint64_t size) const {
   if (room.size == 0 || there >= needed) return;
   throw Failure(kExitLimit, "resourceExhausted",
                 path_ +
-                    ": not saved: the backup would leave this disk low. Delete older backups, "
-                    "or give them a larger disk, as docs/disks.md says");
+                    ": not saved: the backup would leave this disk low on space. Delete "
+                    "older backups, or use a larger disk; see docs/disks.md");
 }
 
 void BackupFile::write(uint64_t offset, std::string bytes) {

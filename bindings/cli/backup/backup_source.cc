@@ -71,7 +71,7 @@ void apply_log(const std::string& dir, store::LogDb& log, Scratch& scratch, Back
   locks::LockTable table;
   if (const auto contradiction = table.restore(std::move(rows))) {
     throw store::StoreError(StoreKind::kDamaged,
-                            "the record contradicts itself: " + *contradiction);
+                            "the state database is inconsistent: " + *contradiction);
   }
   const auto result = node::last_state_of(recovered, base::kFeatureLevel, table);
   if (const auto* refused = std::get_if<std::string>(&result)) refuse_source(dir + ": " + *refused);
@@ -81,15 +81,14 @@ void apply_log(const std::string& dir, store::LogDb& log, Scratch& scratch, Back
   source.file = scratch.dir() + "/" + log.state_file();
   source.info.cell = recovered.config.cell;
   if (!recovered.entries.empty() && recovered.entries.back().slot > last.meta.applied) {
-    source.notes.push_back(dir + ": its log has a gap behind slot " +
-                           std::to_string(last.meta.applied.value) +
-                           ", and later slots are left out: another node may have more");
+    source.notes.push_back(
+        dir + ": its log has a gap after slot " + std::to_string(last.meta.applied.value) +
+        ", so later changes are omitted: another node may have a more complete log");
   }
 }
 
-// The store's words without its advice for a daemon, and with the original's name for the copy's.
+// Replaces the temporary copy's path with the original's.
 std::string said_of(std::string text, const std::string& copy, const std::string& original) {
-  text = text.substr(0, text.find("; "));
   for (size_t at = 0; (at = text.find(copy, at)) != text.npos; at += original.size()) {
     text.replace(at, copy.size(), original);
   }
@@ -101,25 +100,26 @@ std::string said_of(std::string text, const std::string& copy, const std::string
 std::string read_directory(const std::string& dir, const std::string& record, Scratch& scratch,
                            BackupSource& source) {
   store::FileSystem& files = store::FileSystem::real();
-  std::string running = "a running node writes into " + dir;
+  std::string running = "a running node is using " + dir;
   if (files.is_held(dir)) return running;
   if (!files.exists(dir + "/log.db")) return dir + " has no log.db";
   try {
     const std::unique_ptr<store::LogDb> log = open_log_copy(dir, scratch);
     if (!record.empty() && record != log->state_file()) {
-      std::string other = "the node's record is " + log->state_file() + ", not this file";
+      std::string other = "the node's record is " + log->state_file() +
+                          " (its current state database), not this file";
       // Only a node's own files have these names, or a mark. An operator's copy is meant as it is.
       const bool is_superseded = record == "state.db" || record == "state-0.db" ||
                                  record == "state-1.db" ||
                                  files.exists(dir + "/" + record + "-mark");
-      if (is_superseded) refuse_source(dir + "/" + record + ": " + other + ". Name the directory");
+      if (is_superseded)
+        refuse_source(dir + "/" + record + ": " + other + ". Specify the data directory instead");
       return other;
     }
     apply_log(dir, *log, scratch, source);
   } catch (const store::StoreError& error) {
     if (error.kind == StoreKind::kIo || error.kind == StoreKind::kFull) throw;
-    const std::string why = said_of(error.what(), scratch.dir(), dir);
-    return why.substr(0, why.find(". Put it back"));
+    return said_of(error.problem, scratch.dir(), dir);
   }
   return files.is_held(dir) ? running : "";
 }
@@ -132,9 +132,11 @@ void open_directory(const std::string& dir, Scratch& scratch, BackupSource& sour
   }
   std::string records;
   for (const std::string& name : records_in(dir)) records += " " + dir + "/" + name;
-  if (records.empty()) refuse_source(why + ": it is no node's data directory");
-  refuse_source(why + ". Take another node's directory. Or, to go on without the changes that " +
-                "only this log has, name the record itself:" + records);
+  if (records.empty()) refuse_source(why + ": it is not a node's data directory");
+  refuse_source(
+      why +
+      ". Use another node's directory. Or, to use the state database without the changes that " +
+      "only this log contains, name the record itself:" + records);
 }
 
 void open_record(const std::filesystem::path& path, Scratch& scratch, BackupSource& source) {
@@ -142,13 +144,15 @@ void open_record(const std::filesystem::path& path, Scratch& scratch, BackupSour
   store::FileSystem& files = store::FileSystem::real();
   if (!files.exists(dir + "/log.db")) return;
   if (!files.exists(path)) {
-    source.notes.push_back("there is no " + path.native() + ": takes the record that log.db names");
+    source.notes.push_back("there is no " + path.native() +
+                           ": using the state database that log.db refers to");
     return open_directory(dir, scratch, source);
   }
   const std::string why = read_directory(dir, path.filename(), scratch, source);
   if (why.empty()) return;
   source.file = path;
-  source.notes = {"the log beside it is not used, so the last changes may be missing: " + why};
+  source.notes = {
+      "the log in the same directory is not used, so the last changes may be missing: " + why};
 }
 
 std::string copy_of_stream(const std::string& given, Scratch& scratch) {
@@ -156,7 +160,7 @@ std::string copy_of_stream(const std::string& given, Scratch& scratch) {
                                    : open(given.c_str(), O_RDONLY | O_NOCTTY | O_CLOEXEC));
   if (from.get() < 0) fail_on_file(given, "can't open it");
   if (isatty(from.get())) {
-    throw UsageError("a backup is not read from a terminal: redirect it, or name a file");
+    throw UsageError("can't read a backup from a terminal: redirect stdin, or specify a file");
   }
   return scratch.add("input", from.get(), given);
 }
@@ -199,7 +203,7 @@ void refuse_compressed(const std::string& file, const std::string& given) {
       file == given && given[0] != '-' && std::ranges::all_of(given, is_plain);
   refuse_source((given == "-" ? "the standard input" : given) + " is compressed: unpack it with `" +
                 std::string(unpacker) + " " + (can_be_pasted ? given : "FILE") +
-                "`, into a file or into a pipe; lockctl reads a pipe as -");
+                "` first. To read from a pipe, use - as the file name");
 }
 
 }  // namespace
@@ -223,9 +227,9 @@ BackupSource open_backup(const std::string& given, Scratch& scratch) {
     source.info = store::inspect_backup(source.file);
     if (cell_of_log) source.info.cell = cell_of_log;
   } catch (const store::StoreError& failure) {
-    std::string text = failure.what();
+    std::string text = failure.problem;
     if (text.starts_with(source.file)) text.replace(0, source.file.size(), given);
-    throw store::StoreError(failure.kind, text);
+    throw store::StoreError(failure.kind, text, failure.node_advice);
   }
   return source;
 }

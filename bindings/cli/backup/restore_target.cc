@@ -11,9 +11,9 @@ namespace holdfast::cli {
 std::string check_restore_target(const std::string& dir) {
   namespace fs = std::filesystem;
   const auto refuse = [&dir](const std::string& what) {
-    throw Failure(kExitConfig, "invalidArgument",
-                  dir + ": exists already, and " + what +
-                      "; a backup is restored into an empty directory, or a new one");
+    throw Failure(
+        kExitConfig, "invalidArgument",
+        dir + ": exists already, and " + what + "; restore into an empty or new directory");
   };
   std::error_code error;
   if (!fs::exists(fs::symlink_status(dir, error))) {
@@ -23,7 +23,7 @@ std::string check_restore_target(const std::string& dir) {
   }
   if (!fs::is_directory(dir, error)) refuse("is not a directory");
   store::FileSystem& files = store::FileSystem::real();
-  if (files.is_held(dir)) refuse("a node runs in it");
+  if (files.is_held(dir)) refuse("a node is running in it");
   for (const std::string& name : files.list(dir)) {
     // A start that was refused leaves `lock`.
     if (name != "lost+found" && name != "lock") refuse("has " + name + " in it");
@@ -37,7 +37,8 @@ void restore_into(const std::string& backup, const std::string& dir, base::NodeI
   if (!files.exists(dir)) return store::restore_backup(backup, dir, self, cell);
   const std::unique_ptr<store::DirectoryHold> hold = files.hold(dir);
   if (files.exists(dir + "/log.db")) {
-    throw Failure(kExitConfig, "invalidArgument", dir + ": a node has started in it meanwhile");
+    throw Failure(kExitConfig, "invalidArgument",
+                  dir + ": a node was started in this directory during the restore");
   }
   Scratch scratch(dir);
   const std::string made = scratch.dir() + "/node";

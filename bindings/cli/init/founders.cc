@@ -47,7 +47,7 @@ rpc::Address parse_founder(const std::string& typed) {
     return UsageError(fmt::format("HOST: '{}' {}", typed, why));
   };
   if (typed.find_first_of(",;= ") != typed.npos) {
-    throw refusal("is not one host: give each as an argument of its own, without an id");
+    throw refusal("is not one host: pass each host as a separate argument, without a node ID");
   }
   std::string why;
   const auto address =
@@ -59,13 +59,15 @@ rpc::Address parse_founder(const std::string& typed) {
   if (host.size() > kLongestFounder) {
     throw refusal(fmt::format("has more than {} bytes", kLongestFounder));
   }
-  if (host.ends_with('.')) throw refusal("ends with a dot, which no name in a certificate does");
+  if (host.ends_with('.'))
+    throw refusal("ends with a dot, which is not allowed in a certificate's host name");
   // A resolver takes 0x7f.0x1 for an address, and a certificate takes it for a name.
   if (!is_ip_address(host) && (!is_dns_name(host) || rpc::numeric(*address))) {
     throw refusal("is neither a DNS name nor an IP address");
   }
   if (rpc::reach_of(*address) == rpc::Reach::kNobody) {
-    throw refusal("can't be dialled: give the address at which the others reach that host");
+    throw refusal(
+        "is not an address to connect to: use the address at which other machines reach that host");
   }
   return *address;
 }
@@ -119,7 +121,7 @@ Founders parse_founders(const std::vector<std::string>& typed) {
                     first->second, each));
   }
   if (const size_t size = founders.size(); size != 1 && size != 3 && size != 5) {
-    throw UsageError(fmt::format("HOST: a new cell has 1, 3 or 5 nodes, not {}", size));
+    throw UsageError(fmt::format("HOST: a new cell must have 1, 3 or 5 nodes, not {}", size));
   }
   return founders;
 }

@@ -31,14 +31,14 @@ warn_of_another_host() {
     case $address in 127.* | ::1) return ;; esac
     case " $(hostname -I) " in *" $address "*) return ;; esac
   done
-  echo "install.sh: warning: this folder is for $host, which is no address of this host." \
+  echo "install.sh: warning: this folder is for $host, which is not an address of this host." \
     "If that is a mistake, see \"If a step fails\" in production.md." >&2
 }
 
 [ "$(id -u)" = 0 ] || refuse "run it as root"
 { command -v holdfastd && command -v lockctl && getent group holdfast; } >/dev/null ||
   refuse "install the packages holdfastd and lockctl first"
-holdfastd --config holdfastd.toml --check-config >/dev/null || refuse "this folder has a mistake"
+holdfastd --config holdfastd.toml --check-config >/dev/null || refuse "holdfastd.toml is invalid"
 # Then check what will be installed: only these files, and with the socket. Its directory is
 # the package's. The folder names no such path, so it works anywhere.
 draft=$(mktemp -d)
@@ -47,12 +47,12 @@ cp -- *.crt *.key holdfastd.toml "$draft"
 cd "$draft"
 grep -q "^[^#]*$socket" holdfastd.toml || sed -Ei "s|^\s*listen\s*=\s*\[|&\"$socket\", |" ./*.toml
 settings=$(holdfastd --config holdfastd.toml --check-config) ||
-  refuse "this folder needs other files than its *.crt and *.key"
+  refuse "holdfastd.toml refers to files other than this directory's *.crt and *.key"
 if grep -Eqsv '^[[:space:]]*(#|log-level|log-format|$)' $etc/holdfastd.toml; then
   refuse "$etc/holdfastd.toml is configured already"
 fi
 for file in *.crt *.key; do
-  [ ! -e "$etc/$file" ] || cmp -s -- "$file" "$etc/$file" || refuse "there is another $etc/$file"
+  [ ! -e "$etc/$file" ] || cmp -s -- "$file" "$etc/$file" || refuse "a different $etc/$file exists"
 done
 [ -z "$(find /var/lib/holdfast/ -name log.db -o -name data-elsewhere 2>/dev/null)" ] ||
   check_cell_is_unused

@@ -76,7 +76,8 @@ int bench(Context& context, const BenchArgs& options) {
   load.duration = options.duration.value_or(load.duration);
   load.warm_up = options.warm_up.value_or(load.warm_up);
   if (load.duration.count() == 0) throw UsageError("--duration must be above 0");
-  if (load.batch && load.workload != "renew") throw UsageError("--batch goes with renew");
+  if (load.batch && load.workload != "renew")
+    throw UsageError("--batch goes with renew only: add --workload renew");
   if (load.connections > load.clients) load.connections = load.clients;
   load.prefix = "bench/" + std::to_string(getpid()) + "/";
 
@@ -102,7 +103,7 @@ int bench(Context& context, const BenchArgs& options) {
   }
   if (const auto& error = result->first_error) {
     context.complain(std::string(code_name(error->code())),
-                     "the first of the errors: " + std::string(error->what()));
+                     "first error: " + std::string(error->what()));
   }
   return kExitDone;
 }
@@ -117,26 +118,26 @@ void add_bench(Verbs& verbs) {
                 "Workloads:\n"
                 "  pairs    one acquire and one release; contended if --locks is small\n"
                 "  handoff  all clients queue for one lock; from a release to the next grant\n"
-                "  renew    one lease renewed, with a call for each or --batch\n"
-                "  expiry   leases end together; how late the waiters get their locks\n"
-                "  watch    all clients watch a lock; from its change until all have heard\n"
+                "  renew    one lease renewal; a request for each, unless --batch is set\n"
+                "  expiry   leases expire together; the delay until waiters are granted\n"
+                "  watch    all clients watch a lock; from its change until all are notified\n"
                 "  mixed    70 % pairs, 20 % shared pairs, 10 % renewals\n"
-                "Each client has a lease of its own and one operation under way at a time.\n"
+                "Each client has its own lease, and one operation in flight at a time.\n"
                 "\nExample:\n"
                 "  lockctl bench --workload pairs --clients 64 --duration 5s");
   add_choice(app, "--workload", options->load.workload,
              {"pairs", "handoff", "renew", "expiry", "watch", "mixed"},
-             "What an operation is (pairs)");
+             "The operation to measure (default pairs)");
   add_count(app, "--clients", options->load.clients, 1, 100'000,
-            "The number of concurrent clients (64)");
+            "The number of concurrent clients (default 64)");
   add_count(app, "--connections", options->load.connections, 1, 256,
-            "How many connections the clients share (1)");
+            "How many connections the clients share (default 1)");
   add_count(app, "--locks", options->load.locks, 1, 1'000'000,
-            "pairs: the number of locks to choose from (one for each client)");
+            "pairs: the number of locks to choose from (default: one per client)");
   add_flag(app, "--batch", options->load.batch,
-           "renew: one call for all leases of a connection, as the library does by itself");
-  add_duration(app, "--duration", options->duration, "How long to measure (5s)");
-  add_duration(app, "--warm-up", options->warm_up, "How long to run before measuring (1s)");
+           "renew: renew all leases of a connection in one request, as the library does");
+  add_duration(app, "--duration", options->duration, "How long to measure (default 5s)");
+  add_duration(app, "--warm-up", options->warm_up, "How long to run before measuring (default 1s)");
   verbs.on(app, [options](Context& context) { return bench(context, *options); });
 }
 

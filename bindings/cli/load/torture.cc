@@ -295,7 +295,8 @@ int torture(Context& context, const TortureArgs& options) {
   if (arena.violations > 0) return kExitNo;
   if (arena.limit) throw Error(*arena.limit);
   if (arena.grants == 0) {
-    throw Failure(kExitUnreachable, "unavailable", "nothing was granted: is the cell there?");
+    throw Failure(kExitUnreachable, "unavailable",
+                  "no lock was granted; check that the cell is reachable");
   }
   if (interrupted) die_by(*interrupted);
   return kExitDone;
@@ -314,9 +315,9 @@ void add_torture(Verbs& verbs) {
       "violation, reported on stderr; 69: nothing was granted.\n"
       "\nExample:\n"
       "  lockctl torture --duration 1m --clients 20");
-  add_duration(app, "--duration", options->duration, "How long (10s)");
+  add_duration(app, "--duration", options->duration, "How long to run (default 10s)");
   add_count(app, "--clients", options->clients, 2, kMaxClients,
-            "How many, each with a thread (10)");
+            "The number of clients, each in its own thread (default 10)");
   add_text(app, "--history", options->history,
            "Write what the clients saw to this file, for an external consistency checker")
       .type_name("FILE");

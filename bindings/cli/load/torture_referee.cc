@@ -13,11 +13,11 @@ std::optional<std::string> Referee::enter(const std::string& lock, const Grant& 
     if (go_together(other->mode(), grant.mode())) continue;
     // Both at once, by each one's own certainty: this is what must never be.
     if (other->held() && grant.held()) {
-      wrong = "two hold " + lock + " at once: tokens " + std::to_string(other->token()) + " and " +
-              token;
+      wrong = "two clients hold " + lock + " at once: tokens " + std::to_string(other->token()) +
+              " and " + token;
     }
   }
-  if (!name.tokens.insert(grant.token()).second) wrong = "token " + token + " came twice";
+  if (!name.tokens.insert(grant.token()).second) wrong = "token " + token + " was issued twice";
   name.believers.push_back(&grant);
   return wrong;
 }

@@ -154,20 +154,22 @@ void Leftovers::report_wait(const Processes& awaited) {
   if (waited_ <= kLeftoverPatience || !long_awaited_.empty()) return;
   long_awaited_ = awaited;
   note(context_,
-       fmt::format("the command ended a minute ago; still keeping the lock for {}; if that is "
-                   "not wanted, use --end-leftovers group, or run's --max-hold",
-                   named(awaited)));
+       fmt::format(
+           "the command exited a minute ago; still keeping the lock for {}; to avoid waiting for "
+           "background processes, use --end-leftovers group, or run's --max-hold",
+           named(awaited)));
 }
 
 void Leftovers::report_overdue(const Verdict& verdict) {
   overdue_.insert(overdue_.end(), verdict.overdue.begin(), verdict.overdue.end());
   note(context_,
-       fmt::format("the command {} {} ago; ending {}; {}",
-                   job_ == JobEnd::success ? "ended" : "failed", wait_text(waited_),
-                   named(verdict.overdue, kMaxNamedOverdue),
-                   verdict.has_overdue_opaque
-                       ? "await processes whose pipes lockctl can't see with --end-leftovers wait"
-                       : "await the readers of its pipes with --end-leftovers readers"));
+       fmt::format(
+           "the command {} {} ago; ending {}; {}", job_ == JobEnd::success ? "ended" : "failed",
+           wait_text(waited_), named(verdict.overdue, kMaxNamedOverdue),
+           verdict.has_overdue_opaque
+               ? "to wait for processes whose pipes lockctl can't inspect, use --end-leftovers wait"
+               : "to wait for processes that read the command's "
+                 "pipes, use --end-leftovers readers"));
 }
 
 void Leftovers::report_survivors(const Processes& survivors, bool keeps_lock, bool has_command) {
@@ -179,17 +181,20 @@ void Leftovers::report_survivors(const Processes& survivors, bool keeps_lock, bo
   }
   if (survivors.empty() || (keeps_lock && !survivors_.empty() && daemons.empty())) return;
   survivors_ = survivors;
-  std::string outcome = keeps_lock ? "waiting, and keeping the lock while it can be renewed"
-                                   : "it goes on without the lock, and may still write";
+  std::string outcome = keeps_lock
+                            ? "keeping the lock until it exits, as long as the lease can be renewed"
+                            : "it goes on without the lock, and may still write";
   if (!daemons.empty()) {
     has_offered_to_give_up_ = true;
-    outcome += fmt::format("; to give up {}, which may still write, send lockctl SIGTERM now",
-                           named(daemons));
+    outcome += fmt::format(
+        "; to give up {}, which may still write, and release the lock, send SIGTERM to lockctl",
+        named(daemons));
     const auto is_step = [this](const ProcessInfo& each) { return tree_.is_step(each); };
     if (std::ranges::none_of(daemons, is_step)) outcome += ", or use --end-leftovers none";
   }
-  note(context_, fmt::format("can't end {}: another user's, or stuck in the kernel; {}",
-                             named(survivors), outcome));
+  note(context_,
+       fmt::format("can't end {}: it belongs to another user, or is stuck in the kernel; {}",
+                   named(survivors), outcome));
 }
 
 void Leftovers::report() const {
@@ -203,11 +208,12 @@ void Leftovers::report() const {
                        (is_by_signal || has_chosen ? "" : advice));
   }
   if (kept_.empty()) return;
-  if (has_chosen) return context_.verbose("going on without the lock: " + named(kept_));
+  if (has_chosen) return context_.verbose("still running without the lock: " + named(kept_));
   note_unless_quiet(
       context_,
-      "going on without the lock, outside of the command's process group: " + named(kept_) +
-          "; start a service with systemctl or systemd-run, or choose with --end-leftovers");
+      "still running without the lock, outside the command's process group: " + named(kept_) +
+          "; start a service with systemctl or systemd-run, or set "
+          "--end-leftovers to terminate or wait for such processes");
 }
 
 std::string Leftovers::history_text() const {

@@ -27,7 +27,7 @@ constexpr milliseconds kDefaultGrace{2000};
 constexpr milliseconds kMaxMargin{250};
 constexpr size_t kShownProgramBytes = 200;
 constexpr size_t kEndNoteBytes = 1000;
-constexpr char kWaitHeading[] = "When it is taken";
+constexpr char kWaitHeading[] = "When the lock is unavailable";
 constexpr char kEndHeading[] = "How the job ends";
 constexpr char kPermitNumbers[] = "HOLDFAST_PERMIT_NUMBERS";
 
@@ -104,8 +104,8 @@ void require_numbers_if_named(const Context& context, const Acquisition& acquisi
   if (std::ranges::none_of(context.command, names_them)) return;
   throw Failure(
       kExitConfig, "unsupported",
-      "the command uses HOLDFAST_PERMIT_NUMBERS, but the grant has no numbers: that needs "
-      "feature level 5 (lockctl member upgrade), and at most " +
+      "the command uses HOLDFAST_PERMIT_NUMBERS, but the grant has no permit numbers: they "
+      "require feature level 5 (lockctl member upgrade), and at most " +
           std::to_string(base::kMaxNumberedPermits) + " permits");
 }
 
@@ -124,7 +124,8 @@ int release(Context& context, Acquisition& acquisition, int status) {
     }
     if (!context.globals.quiet) {
       context.complain(std::string(code_name(error.code())),
-                       "the lock stays taken until its lease ends, as the cell can't be told: " +
+                       "the cell did not confirm the release; at worst, the "
+                       "lock stays taken until its lease ends: " +
                            std::string(error.what()));
     }
   }
@@ -187,18 +188,18 @@ int run_under_lock(Context& context, const RunOptions& options) {
 
 void add_run_options(CLI::App* app, RunOptions& options) {
   add_duration(app, "--kill-grace", options.kill_grace,
-               "From SIGTERM to SIGKILL (a quarter of the TTL, at most 2s)");
+               "Time between SIGTERM and SIGKILL (default: a quarter of the TTL, at most 2s)");
   add_choice(app, "--end-leftovers", options.end_leftovers,
              {"group", "all", "none", "readers", "wait"},
              "Which background processes to terminate after CMD exits (group, all, none), "
              "or to wait for (readers: those that read its pipes; wait: every process, "
              "even gpg-agent, ssh's ControlPersist or a restarted server)");
   add_choice(app, "--signal-to", options.signal_to, {"group", "command"},
-             "Where to forward SIGTERM, SIGINT and SIGQUIT (group)");
+             "Where to forward SIGTERM, SIGINT and SIGQUIT (default: CMD's process group)");
   group_options(app, kEndHeading, {"--kill-grace", "--end-leftovers", "--signal-to"});
   add_duration(app, "--ride-out", options.ride_out,
-               "If the lease can't be renewed, pause CMD for up to this long instead of "
-               "terminating it. Unsafe with docker run and ssh -tt: their work isn't paused. "
+               "If the lease can't be renewed, pause CMD for up to this long instead "
+               "of terminating it. Unsafe with ssh -tt: the remote work isn't paused. "
                "For a batch job, try a long --ttl first",
                "of at most 7d");
   add_text_or_empty(app, "--on-jeopardy", options.on_jeopardy,
@@ -212,15 +213,14 @@ void add_run_options(CLI::App* app, RunOptions& options) {
 namespace {
 
 constexpr char kDetails[] =
-    "Waits for the lock, runs CMD, and releases the lock. CMD finds its fencing token in\n"
-    "HOLDFAST_TOKEN. If the lock can't be kept, CMD and all that it started are terminated\n"
-    "before another client can acquire the lock. `man lockctl-run` has the variables, the\n"
-    "signals and the limits.\n"
-    "\n"
-    "Exit: CMD's status; 1 not acquired (-E); 69 cell unreachable; 76 lock lost; 126 CMD can't be\n"
-    "run; 127 CMD not found.\n"
-    "\n"
-    "Examples:\n"
+    "Waits for the lock, runs CMD, and releases the lock. CMD receives its fencing token\n"
+    "in HOLDFAST_TOKEN. If the lock can't be kept, CMD and its descendants are terminated\n"
+    "before another client can acquire it. See `man lockctl-run` for details.\n\n"
+    "Never use docker run as CMD: the container can outlive the lock. Run lockctl inside\n"
+    "the container.\n\n"
+    "Exit: CMD's status; 1 not acquired (-E); 69 cell unreachable; 76 lock lost; 126 CMD\n"
+    "can't be run; 127 CMD not found.\n"
+    "\nExamples:\n"
     "  lockctl run billing/ledger -- ./close-the-month 2024\n"
     "  lockctl run -q -n -E 0 --at-least 5m --max-hold 2h cron/backup -- ./backup.sh\n"
     "  lockctl run --ride-out 10m backup -- ./six-hour-backup\n"
@@ -237,10 +237,10 @@ void add_run(Verbs& verbs) {
   add_acquire_options(app, options->acquire);
   add_more_locks(app, options->acquire.more_locks, "Also acquire this lock, atomically with LOCK");
   add_count(app, "-E,--not-acquired", options->not_acquired, 0, 255,
-            "Exit code if -n or -w did not get it (1)")
+            "Exit code if the lock is not acquired with -n or -w (default 1)")
       .type_name("CODE");
   add_duration(app, "--at-least", options->at_least,
-               "Keep the lock this long after its grant, even if CMD ends earlier",
+               "Keep the lock this long after its grant, even if CMD exits earlier",
                "of at most 7d");
   add_duration(app, "--max-hold", options->max_hold, "Terminate CMD after this long, and exit 76");
   add_run_options(app, *options);

@@ -10,6 +10,8 @@
 #include <algorithm>
 #include <array>
 
+#include <fmt/format.h>
+
 #include "rpc/loop/boottime.h"
 
 namespace holdfast::cli {
@@ -20,7 +22,7 @@ constexpr int64_t kSettleNs = 100'000'000;
 constexpr int kLookMs = 10;       // between looks whether the tree is gone
 constexpr int kSlowLookMs = 200;  // the same, when that may take long
 constexpr int kMaxGuardsLost = 3;
-constexpr char kHeldForMaxHold[] = "the lock was held for --max-hold; ending the command";
+constexpr char kRenewalFailedNote[] = "the lease could not be renewed";
 
 bool asks_to_end(int signal_number) {
   return signal_number == SIGHUP || signal_number == SIGINT || signal_number == SIGQUIT ||
@@ -346,7 +348,12 @@ void Supervisor::clear_up(int64_t now) {
   if (has_only_the_guard()) {
     finished_ = true;
     if (knows_of_pause_ && now >= times_.kill_at && outcome_.status == 0) {
-      end_unrenewed("the paused command was continued, and finished without its lock", now);
+      end_unrenewed(
+          {.note = "the paused command was continued, and finished without its lock",
+           .consequence =
+               "another process resumed the paused command, which finished without its lock",
+           .problem = kRenewedTooLate},
+          now);
     }
     return;
   }
@@ -404,12 +411,17 @@ void Supervisor::watch_guard(int64_t now) {
 // It acted because we did not: we were stopped, or the machine is busy.
 void Supervisor::follow_guard(int64_t now) {
   if (!knows_of_pause_ && acquisition_.ends_by_max_hold() && now >= newest_times().term_at) {
-    return end_early(kExitLost, "timeout", kHeldForMaxHold, now);
+    return end_by_max_hold(now);
   }
-  end_unrenewed(knows_of_pause_
-                    ? "the lease could not be renewed; the paused command was killed"
-                    : "the lease was not renewed in time, since lockctl was stopped; the "
-                      "command was ended",
+  if (knows_of_pause_) {
+    return end_unrenewed({.note = kRenewalFailedNote,
+                          .consequence = "the paused command was killed",
+                          .problem = kRenewedTooLate},
+                         now);
+  }
+  end_unrenewed({.note = "the lease was not renewed in time, since lockctl was stopped",
+                 .consequence = "the command was terminated while lockctl was stopped",
+                 .problem = kRenewedTooLate},
                 now);
 }
 
@@ -420,10 +432,13 @@ void Supervisor::replace_guard(int64_t now) {
     guard_.stop();
     if (++guards_lost_ > kMaxGuardsLost) throw Failure(kExitLimit, "", "it was killed repeatedly");
     guard_.restart();
-    context_.verbose("the guard process was killed; there is a new one");
+    context_.verbose("the guard process was killed; there is a new one now");
   } catch (const Failure& error) {
     end_early(kExitLimit, "resourceExhausted",
-              std::string("the guard process is gone (") + error.what() + "); ending the command",
+              fmt::format("the guard process is gone ({})", error.what()),
+              fmt::format("terminating the command, which could outlive {}: lockctl's "
+                          "guard process can't be restarted ({})",
+                          acquisition_.lock_names(), error.what()),
               now);
   }
 }
@@ -458,33 +473,62 @@ void Supervisor::watch_lease(int64_t now) {
         acquisition_.deadline());
   }
   if (const auto why = acquisition_.lost()) {
-    end_early(kExitLost, kLost, why->what() + std::string("; ending the command"), now);
+    end_lost(*why, now);
   } else if (now >= times_.term_at && acquisition_.ends_by_max_hold()) {
-    end_early(kExitLost, "timeout", kHeldForMaxHold, now);
+    end_by_max_hold(now);
   } else if (now >= times_.term_at && knows_of_pause_) {
-    end_unrenewed("the lease could not be renewed; killing the paused command", now);
+    end_unrenewed({.note = kRenewalFailedNote,
+                   .consequence = "killing the paused command",
+                   .problem = kRenewedTooLate},
+                  now);
   } else if (now >= times_.term_at) {
-    end_unrenewed("the lease could not be renewed and is about to end; ending the command", now);
+    end_unrenewed({.note = "the lease could not be renewed and is about to end",
+                   .consequence = "terminating the command",
+                   .problem = kRenewalFailed},
+                  now);
   }
 }
 
-void Supervisor::end_unrenewed(const std::string& why, int64_t now) {
-  end_early(kExitLost, kLost, why, now, /*adds_cause=*/true);
+void Supervisor::end_lost(const Error& loss, int64_t now) {
+  std::string note = loss.what();
+  if (const std::string lock = acquisition_.lost_lock(); !lock.empty()) {
+    const bool is_overdue = acquisition_.ends_by_max_hold() && now >= times_.term_at;
+    note = fmt::format("'{}' was {}", lock,
+                       is_overdue ? "held for longer than its max_hold" : "taken away by force");
+  }
+  end_early(kExitLost, kLost, note, acquisition_.loss_message(loss) + "; terminating the command",
+            now);
 }
 
-void Supervisor::end_early(int exit, const std::string& code, const std::string& why, int64_t now,
-                           bool adds_cause) {
-  if (outcome_.ended_early) return;
+void Supervisor::end_by_max_hold(int64_t now) {
+  end_early(
+      kExitLost, "timeout", "the lock was held for --max-hold",
+      "reached the --max-hold limit for " + acquisition_.lock_names() + "; terminating the command",
+      now);
+}
+
+void Supervisor::end_unrenewed(const UnrenewedEnd& texts, int64_t now) {
+  if (!begin_early_end(kExitLost, texts.note, now)) return;
+  hook_.tell(JeopardyHook::State::lost, acquisition_.deadline());
+  // Last, since finding the cause waits for the cell's thread.
+  context_.complain(kLost, fmt::format("lost {}: {}; {}", acquisition_.lock_names(),
+                                       acquisition_.with_cause(texts.problem), texts.consequence));
+}
+
+void Supervisor::end_early(int exit, const std::string& code, const std::string& note,
+                           const std::string& message, int64_t now) {
+  if (!begin_early_end(exit, note, now)) return;
+  context_.complain(code, message);
+  if (exit == kExitLost) hook_.tell(JeopardyHook::State::lost, acquisition_.deadline());
+}
+
+bool Supervisor::begin_early_end(int exit, const std::string& note, int64_t now) {
+  if (outcome_.ended_early) return false;
   const std::string own_end = awaits_leftovers_ ? "; the command's " + outcome_.note : "";
-  outcome_ = {.status = exit,
-              .ended_early = true,
-              .note = "ended by lockctl: " + why.substr(0, why.rfind(';')) + own_end};
+  outcome_ = {.status = exit, .ended_early = true, .note = "ended by lockctl: " + note + own_end};
   set_reach(Reach::all);
   if (!terminated_) begin_ending(now);
-  if (!adds_cause) context_.complain(code, why);
-  if (exit == kExitLost) hook_.tell(JeopardyHook::State::lost, acquisition_.deadline());
-  // Last, since finding the cause waits for the cell's thread.
-  if (adds_cause) context_.complain(code, acquisition_.with_cause(why));
+  return true;
 }
 
 }  // namespace holdfast::cli

@@ -50,6 +50,13 @@ struct Outcome {
   bool caller_missed_interrupt = false;
 };
 
+// Describes a job that is terminated because its lease was not renewed.
+struct UnrenewedEnd {
+  const char* note;  // stored in the history
+  const char* consequence;
+  const char* problem;
+};
+
 class Supervisor {
  public:
   // `guard` was made with `tree`.
@@ -95,9 +102,13 @@ class Supervisor {
   EndTimes guard_times() const;
   EndTimes newest_times() const;
   void watch_lease(int64_t now);
-  void end_unrenewed(const std::string& why, int64_t now);  // says why the renewals fail
-  void end_early(int exit, const std::string& code, const std::string& why, int64_t now,
-                 bool adds_cause = false);
+  void end_lost(const Error& loss, int64_t now);
+  void end_by_max_hold(int64_t now);
+  void end_unrenewed(const UnrenewedEnd& texts, int64_t now);  // says why the renewals fail
+  // `note` is stored in the history, where scripts may match it. `message` is for people.
+  void end_early(int exit, const std::string& code, const std::string& note,
+                 const std::string& message, int64_t now);
+  bool begin_early_end(int exit, const std::string& note, int64_t now);  // false: already begun
 
   // supervisor_pause.cc
   bool ride_out(int64_t now);

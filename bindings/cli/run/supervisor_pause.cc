@@ -2,6 +2,8 @@
 // the cell has confirmed the lease and every lock. It is killed without running again otherwise.
 #include <signal.h>
 
+#include <fmt/format.h>
+
 #include "bindings/cli/run/supervisor.h"
 #include "bindings/cli/text/text.h"
 #include "rpc/loop/boottime.h"
@@ -20,10 +22,11 @@ bool Supervisor::ride_out(int64_t now) {
     if (is_uncertain) {
       hook_.tell(JeopardyHook::State::suspended, acquisition_.deadline());
       const auto most = std::chrono::nanoseconds(graces_.ride_out_ns);
-      note_unless_quiet(context_,
-                        acquisition_.with_cause(
-                            "the lease could not be renewed; the command is paused for up to " +
-                            format_duration(std::chrono::duration_cast<milliseconds>(most))));
+      note_unless_quiet(
+          context_,
+          fmt::format("the command is paused for up to {}, until the cell confirms {}: {}",
+                      format_duration(std::chrono::duration_cast<milliseconds>(most)),
+                      acquisition_.lock_names(), acquisition_.with_cause(kRenewalFailed)));
     }
   }
   // The clock anew: pausing takes time.
@@ -37,7 +40,7 @@ bool Supervisor::ride_out(int64_t now) {
   guard_.set_paused(false);
   if (!leader_ended_ && terminal_.ours() && terminal_.interactive()) give_terminal();
   late_stops_.watch(tree_.resume(), now);
-  note_unless_quiet(context_, "the lock is still held; the command goes on");
+  note_unless_quiet(context_, "the lock is still held; the command goes on running");
   return false;
 }
 
@@ -55,7 +58,7 @@ bool Supervisor::pause() {
   guard_.set_paused(true);
   if (tree_.pause(times_.kill_at)) return true;
   guard_.set_paused(false);
-  note(context_, "the command can't be paused: it has processes of another user");
+  note(context_, "the command can't be paused: some of its processes belong to another user");
   return false;
 }
 
@@ -68,8 +71,11 @@ bool Supervisor::on_signal_in_pause(int number) {
   const bool is_hangup =
       number == SIGHUP && (signals_.came_from_kernel() || terminal_.is_hangup(signals_.sender()));
   if (number != SIGTERM && number != SIGINT && number != SIGQUIT && !is_hangup) return false;
-  end_unrenewed("lockctl was told to end while the lease was uncertain; killing the paused command",
-                rpc::boottime_now().ns);
+  end_unrenewed(
+      {.note = "lockctl was told to end while the lease was uncertain",
+       .consequence = "killing the paused command, because lockctl received a signal to exit",
+       .problem = kRenewedTooLate},
+      rpc::boottime_now().ns);
   outcome_.interrupted = number == SIGINT && signals_.came_from_kernel();
   return true;
 }

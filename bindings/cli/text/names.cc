@@ -62,11 +62,11 @@ std::vector<std::string> warnings_about(std::string_view name) {
     const bool is_space = all.front().is_space() || all.back().is_space();
     warnings.push_back(start + "begins or ends with " +
                        (is_space ? "white space" : "an invisible character") +
-                       "; without that it is another name");
+                       ", which counts as part of the name");
   }
   if (const std::string nfc = to_nfc(name); nfc != name) {
     warnings.push_back(start + "is not in Unicode's form NFC; '" + shown_name(nfc) +
-                       "' looks the same and is another name");
+                       "' looks the same but is a different name");
   }
   return warnings;
 }

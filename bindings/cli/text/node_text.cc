@@ -8,6 +8,7 @@
 
 #include "bindings/cli/exit_codes.h"
 #include "bindings/cli/text/text.h"
+#include "rpc/results/cell_status.h"
 
 namespace holdfast::cli {
 namespace {
@@ -15,7 +16,7 @@ namespace {
 // Nodes that are open in the same way share a line. Programs still get a finding for each.
 std::vector<Finding> with_open_cell_once(const std::vector<Finding>& findings) {
   const auto how = [](Finding finding) {
-    return finding.message.erase(0, fmt::formatted_size("node {}", finding.node));
+    return finding.message.erase(0, rpc::finding_subject(finding.node).size());
   };
   std::vector<Finding> shown;
   for (Finding each : findings) {
@@ -103,9 +104,9 @@ void require_one_cell(Output& out, const CellStatus& status) {
   throw Failure(kExitNo, "conflict",
                 "these endpoints belong to " + std::to_string(1 + status.others.size()) +
                     " cells, which grant the same locks: " + cells +
-                    ". Give --endpoints of one cell only. If one was made of the other, by "
-                    "--force-new-cell or `lockctl snapshot restore`, stop the nodes of the old one "
-                    "for good");
+                    ". List only one cell's nodes in --endpoints. If one cell was "
+                    "created from the other, by --force-new-cell or `lockctl snapshot "
+                    "restore`, stop the old cell's nodes for good");
 }
 
 }  // namespace holdfast::cli

@@ -62,7 +62,8 @@ void warn_of_losses(const Context& context, Cell& cell, const base::RuleKey& key
   }
   const std::vector<std::string> lines = leases_without_use(cell, after, key.prefix);
   if (lines.empty()) return;
-  note(context, "with this change these waits end, and these holders' leases are not renewed:");
+  note(context,
+       "this change cancels these waits, and stops these holders from renewing their leases:");
   tell_lines(context, lines);
 }
 
@@ -75,16 +76,18 @@ void add_set(Verbs& verbs, CLI::App* group) {
   auto options = std::make_shared<RuleOptions>();
   CLI::App* app = verbs.add_under(
       group, "set", "Set a client's permission for a prefix",
-      "read: show, why, history, watch, get. use: also acquire, elect, put, txn. admin: also\n"
-      "release-force, drain, quota, semaphore, and the rules below the prefix. The longest prefix\n"
-      "decides; '' is the whole cell. `none` at '' bans a name, a group or a certificate. Only\n"
-      "a certificate's ban applies to nodes, and is refused if it would cost the majority.\n"
+      "`read` allows show, why, history, watch and get. `use` adds acquire, elect, put and\n"
+      "txn. `admin` adds release-force, drain, quota, semaphore, and changing the rules\n"
+      "under the prefix. The longest matching prefix applies; '' is the whole cell. `none`\n"
+      "at '' bans a name, a group or a certificate. Nodes can be banned only by\n"
+      "certificate, and only if the cell keeps its majority.\n"
       "\nExamples:\n"
       "  lockctl acl set alice '' admin\n"
       "  lockctl acl set @billing billing/ use");
   add_who(app, options->who);
-  add_prefix(app, options->prefix, "Of locks and keys, such as billing/").required();
-  add_choice(app, "RIGHT", options->right, kRights, "What WHO may do there").required();
+  add_prefix(app, options->prefix, "A prefix of lock and key names, such as billing/").required();
+  add_choice(app, "RIGHT", options->right, kRights, "The permission that WHO gets under PREFIX")
+      .required();
   verbs.on(app, [options](Context& context) {
     const base::RuleKey key = checked_key(options->who, options->prefix);
     const auto number = std::ranges::find(kRights, options->right) - kRights.begin();
@@ -97,11 +100,11 @@ void add_set(Verbs& verbs, CLI::App* group) {
 
 void add_rm(Verbs& verbs, CLI::App* group) {
   auto options = std::make_shared<RuleOptions>();
-  CLI::App* app = verbs.add_under(group, "rm", "Remove a rule",
+  CLI::App* app = verbs.add_under(group, "rm", "Remove an access rule",
                                   "Exit 1 if there is no such rule.\n"
                                   "\nExample:\n  lockctl acl rm @billing billing/");
   add_who(app, options->who);
-  add_prefix(app, options->prefix, "As `acl ls` shows it").required();
+  add_prefix(app, options->prefix, "The rule's prefix, as shown by `acl ls`").required();
   verbs.on(app, [options](Context& context) {
     const base::RuleKey key = checked_key(options->who, options->prefix);
     Cell cell = context.connect();
@@ -129,7 +132,7 @@ std::string rule_to_json(const Rule& rule) {
 
 void add_list(Verbs& verbs, CLI::App* group) {
   CLI::App* app = verbs.add_under(
-      group, "ls", "List the rules",
+      group, "ls", "List the access rules",
       "You see the rules that apply to you, and those that affect the prefixes that you\n"
       "administer.\n"
       "\nExample:\n"
@@ -145,7 +148,8 @@ void add_list(Verbs& verbs, CLI::App* group) {
     if (context.globals.json) return kExitDone;
     table.print(context.out);
     if (!rules.enabled)
-      note_unless_quiet(context, "the rules don't count until `lockctl acl enable`");
+      note_unless_quiet(
+          context, "the access rules don't count yet: run `lockctl acl enable` to enforce them");
     return kExitDone;
   });
 }
@@ -215,13 +219,15 @@ int test_right(Context& context, const TestOptions& options) {
 void add_test(Verbs& verbs, CLI::App* group) {
   auto options = std::make_shared<TestOptions>();
   CLI::App* app = verbs.add_under(
-      group, "test", "Say what somebody may do with a lock or key, and by which rule",
-      "Exit 0 if WHO may use it, else 1; also before the rules are enabled. The cell doesn't know\n"
-      "the groups of a name until it connects, so give them.\n"
-      "\nExample:\n  lockctl acl test alice billing/ledger --group staff");
+      group, "test", "Show a client's permission for a lock or key, and the rule that applies",
+      "Exit 0 if WHO has the `use` permission, otherwise 1. This works even before access\n"
+      "control is enabled. The cell learns a client's groups only when it connects, so\n"
+      "specify them with --group.\n"
+      "\nExample:\n"
+      "  lockctl acl test alice billing/ledger --group staff");
   add_who(app, options->who);
   add_text(app, "NAME", options->name, "A lock or key; '' is the whole cell").required();
-  add_texts(app, "--group", options->groups, "WHO is in this group").type_name("G");
+  add_texts(app, "--group", options->groups, "Assume that WHO is in this group").type_name("G");
   verbs.on(app, [options](Context& context) { return test_right(context, *options); });
 }
 
@@ -232,7 +238,7 @@ bool would_lock_out(const Context& context, Cell& cell, const Rules& rules) {
   std::ranges::move(recent_users_without_use(cell, table), std::back_inserter(lines));
   note_unless_quiet(context, reach_of_history(cell));
   if (lines.empty()) return false;
-  note(context, "these users of the cell would not have the right `use`:");
+  note(context, "these users of the cell would lose the `use` permission:");
   tell_lines(context, lines);
   return true;
 }
@@ -241,20 +247,20 @@ void add_enable(Verbs& verbs, CLI::App* group) {
   auto force = std::make_shared<bool>(false);
   CLI::App* app = verbs.add_under(
       group, "enable", "Start enforcing the access rules",
-      "All nodes must require TLS, unless the cell has one node. The rules must make you an\n"
-      "administrator. Everybody who holds or waits for a lock, or did in the last 7 days,\n"
-      "must keep the right to use it. Else it says what is missing, and exits 1. A busy\n"
-      "cell's history is shorter than 7 days: it says how far back it could see.\n"
+      "All nodes must require TLS, unless the cell has only one. The rules must make you an\n"
+      "administrator. Every client that has held or waited for a lock in the last 7 days\n"
+      "must keep permission to use it. Otherwise, lockctl reports what is missing and exits\n"
+      "1. If the history covers less than 7 days, it reports how far back it checked.\n"
       "\nExample:\n"
       "  lockctl acl enable");
-  add_flag(app, "--force", *force, "Also if present or recent users lose their right");
+  add_flag(app, "--force", *force, "Enable the rules even if current or recent users lose access");
   verbs.on(app, [force](Context& context) {
     Cell cell = context.connect();
     const Rules rules = cell.rules();
     if (!*force && !rules.enabled && would_lock_out(context, cell, rules)) {
       context.complain("conflict",
-                       "the rules are not enabled: give those names their rights with "
-                       "`lockctl acl set`, or use --force");
+                       "the rules are not enabled: grant those users access "
+                       "with `lockctl acl set`, or use --force");
       return kExitNo;
     }
     cell.enable_rules(true);
@@ -264,7 +270,7 @@ void add_enable(Verbs& verbs, CLI::App* group) {
 
 void add_disable(Verbs& verbs, CLI::App* group) {
   CLI::App* app = verbs.add_under(
-      group, "disable", "Let everybody do everything again",
+      group, "disable", "Stop enforcing the access rules",
       "The rules are kept. Root can always do this on a node's socket, with --local.\n"
       "\nExample:\n  lockctl acl disable");
   verbs.on(app, [](Context& context) {

@@ -88,7 +88,7 @@ std::vector<std::string> recent_users_without_use(Cell& cell, const locks::RuleT
     if (name != "*") newest.erase(unnamed);  // it has been given a certificate since
     if (may_use(rules, owner, event.name)) return;
     newest[name == "*" ? unnamed : name] =
-        fmt::format("{} used {} lately ({} {})", name, shown_name(event.name), where(event.owner),
+        fmt::format("{} used {} recently ({} {})", name, shown_name(event.name), where(event.owner),
                     who(event.owner));
   };
   cell.read_history({.max_age = kRecentUse}, look_at, [] {});
@@ -101,7 +101,7 @@ std::vector<std::string> recent_users_without_use(Cell& cell, const locks::RuleT
 std::string reach_of_history(Cell& cell) {
   if (!is_pruned(cell)) return "checked the users of the last 7 days: the history is complete";
   const std::vector<Event> oldest = cell.events({.limit = 1}).events;
-  if (oldest.empty()) return "the history is empty, so only present users were checked";
+  if (oldest.empty()) return "the history is empty, so only current users were checked";
   const std::chrono::milliseconds age{wall_now_ms() - oldest[0].at_ms};
   if (age >= kRecentUse) return "checked the users of the last 7 days";
   return fmt::format(

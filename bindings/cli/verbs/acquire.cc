@@ -47,7 +47,8 @@ void give_back(Context& context, const std::function<void(Cell&)>& release) {
     release(cell);
   } catch (const Error& error) {
     if (exit_code_of(error) == kExitLost) return;
-    note(context, "the lock stays taken until its lease ends: " + std::string(error.what()));
+    note(context, "the release failed, so the lock stays taken until its lease ends: " +
+                      std::string(error.what()));
   }
 }
 
@@ -180,9 +181,9 @@ int acquire(Context& context, const AcquireArgs& options) {
 void add_acquire(Verbs& verbs) {
   auto options = std::make_shared<AcquireArgs>();
   CLI::App* app = verbs.add(
-      "acquire", "Take a lock for a script that renews the lease itself",
-      "Prints lease=... token=... deadline=... (unix ms), and for a semaphore\n"
-      "permit_numbers=... too. Without --lease a lease is opened. The lease is not renewed\n"
+      "acquire", "Acquire a lock for a script that renews the lease itself",
+      "Prints lease=... token=... deadline=... (Unix time in ms), and permit_numbers=...\n"
+      "for a semaphore. Opens a new lease unless --lease is given. The lease is not renewed\n"
       "automatically: renew it before the deadline, or the lock is released. `run` does all\n"
       "of that for you.\n"
       "\nExample:\n"
@@ -190,7 +191,7 @@ void add_acquire(Verbs& verbs) {
       "  eval \"$grant\"\n"
       "  lockctl release billing/ledger --lease \"$lease\" --token \"$token\" --close");
   add_acquire_options(app, options->acquire);
-  add_text(app, "--lease", options->lease, "Hold it under this lease")
+  add_text(app, "--lease", options->lease, "Acquire the lock under this existing lease")
       .type_name("ID")
       .excludes("--ttl");
   verbs.on(app, [options](Context& context) { return acquire(context, *options); });

@@ -71,7 +71,7 @@ void print_certificate(Output& out, X509& certificate) {
     if (!value.empty()) out.line(fmt::format("{:<13}{}", label, printable(value)));
   };
   row("kind", kind_of(certificate, read));
-  row("name", read.fault.empty() ? read.principal.name : "none that a cell takes: " + read.fault);
+  row("name", read.fault.empty() ? read.principal.name : "none that a cell accepts: " + read.fault);
   row("groups", fmt::format("{}", fmt::join(read.principal.groups, " ")));
   row("hosts", fmt::format("{}", fmt::join(rpc::hosts_of(certificate), " ")));
   row("issuer", rpc::issuer_of(certificate));
@@ -109,10 +109,10 @@ Issued read_ca(const CertOptions& options) {
                              : has_ca(options.out) ? options.out
                                                    : ".";
   if (!has_ca(directory)) {
-    throw UsageError(fmt::format(
-        "there is no ca.crt and ca.key in '{}': make them with `lockctl cert ca`, or name their "
-        "directory with --ca",
-        options.ca.empty() ? options.out : options.ca));
+    throw UsageError(
+        fmt::format("there is no ca.crt and ca.key in '{}': create them with `lockctl "
+                    "cert ca`, or specify their directory with --ca",
+                    options.ca.empty() ? options.out : options.ca));
   }
   Issued ca{nullptr, rpc::read_private_key(directory / "ca.key")};
   // While a CA is exchanged the file has two. A renewed CA may have kept its key.
@@ -126,10 +126,11 @@ Issued read_ca(const CertOptions& options) {
         fmt::format("ca.key is not the key of ca.crt in {}", directory.string()));
   }
   if (const int64_t end_ms = end_of(*ca.certificate); end_ms < wall_now_ms()) {
-    throw rpc::TlsFileError(fmt::format(
-        "the CA in '{}' expired on {}, and so would all that it signs: make a new one with "
-        "`lockctl cert ca --out DIR`, and exchange it as docs/security.md tells",
-        directory.string(), rpc::utc_text(end_ms)));
+    throw rpc::TlsFileError(
+        fmt::format("the CA in '{}' expired on {}, so certificates that it signs would be "
+                    "invalid: create a new CA with `lockctl cert ca --out DIR`, and "
+                    "rotate it as described in docs/security.md",
+                    directory.string(), rpc::utc_text(end_ms)));
   }
   return ca;
 }
@@ -141,8 +142,9 @@ int make(Context& context, const CertOptions& options, const Issued* ca) {
   const std::string stem = (fs::path(options.out) / file_stem(options.subject)).lexically_normal();
   rpc::save(made, stem);
   if (ca != nullptr && end_of(*ca->certificate) < end_of(*made.certificate)) {
-    note_unless_quiet(context, "the CA expires before this certificate, and ends it too: on " +
-                                   rpc::utc_text(end_of(*ca->certificate)));
+    note_unless_quiet(
+        context, "the CA expires before this certificate, so the certificate is valid only until " +
+                     rpc::utc_text(end_of(*ca->certificate)));
   }
   if (context.globals.json) {
     context.out.line(certificate_to_json(*made.certificate, stem + ".crt", stem + ".key"));
@@ -156,8 +158,8 @@ int make(Context& context, const CertOptions& options, const Issued* ca) {
 int make_ca(Context& context, CertOptions& options) {
   if (has_ca(options.out)) {
     throw Failure(kExitNo, "conflict",
-                  fmt::format("'{}' has a CA already, and its certificates would be lost with it: "
-                              "give --out another directory",
+                  fmt::format("'{}' has a CA already, and replacing it would invalidate its "
+                              "certificates: choose another directory with --out",
                               options.out));
   }
   options.subject.name = new_ca_name();
@@ -217,13 +219,17 @@ std::shared_ptr<CertOptions> add_maker(Verbs& verbs, CLI::App* app, Subject::Kin
   const bool is_ca = kind == Subject::Kind::kCa;
   auto options = std::make_shared<CertOptions>();
   options->subject = {.kind = kind, .days = is_ca ? kCaDays : kCertificateDays};
-  add_text(app, "--out", options->out, "Where to write the files (.)").type_name("DIR");
+  add_text(app, "--out", options->out, "The output directory (default: the current directory)")
+      .type_name("DIR");
   if (!is_ca) {
-    add_text(app, "--ca", options->ca, "Where ca.crt and ca.key are (in --out, else in .)")
+    add_text(app, "--ca", options->ca,
+             "The directory with ca.crt and ca.key (default: --out if they "
+             "are there, otherwise the current directory)")
         .type_name("DIR");
   }
   add_count(app, "--days", options->subject.days, 1, kMaxDays,
-            is_ca ? "How long it is valid (7300)" : "How long it is valid (3650)");
+            is_ca ? "The validity period in days (default 7300)"
+                  : "The validity period in days (default 3650)");
   verbs.on(app,
            reading_files([options, maker](Context& context) { return maker(context, *options); }));
   return options;
@@ -239,8 +245,8 @@ std::string new_ca_name() {
 void check_client_name(const char* what, const std::string& name) {
   check_name(what, name);
   if (name != rpc::kNodeName) return;
-  throw UsageError(
-      fmt::format("{}: that is the name of nodes, whose certificates `cert node` makes", what));
+  throw UsageError(fmt::format(
+      "{}: this name is reserved for nodes; create their certificates with `cert node`", what));
 }
 
 std::string file_stem(const Subject& subject) {
@@ -269,12 +275,14 @@ Action reading_files(Action action) {
 
 void add_cert(Verbs& verbs) {
   CLI::App* group =
-      verbs.add_group("cert", "Make and show certificates for mTLS",
-                      "These need no cell. Any other CA works as well: see docs/tls.md.\n"
-                      "\nExample:\n  lockctl cert ca\n  lockctl cert node node1.example.org\n"
+      verbs.add_group("cert", "Create and show certificates for mTLS",
+                      "These commands work offline. Any other CA works as well: see docs/tls.md.\n"
+                      "\nExample:\n"
+                      "  lockctl cert ca\n"
+                      "  lockctl cert node node1.example.org\n"
                       "  lockctl cert client alice --group billing");
   CLI::App* app = verbs.add_under(
-      group, "ca", "Make a cell's CA: ca.crt and ca.key",
+      group, "ca", "Create a cell's CA: ca.crt and ca.key",
       "Every node and client gets ca.crt. Keep ca.key away from all of them: whoever has it\n"
       "can impersonate any node or client. Exit 1 if the directory has a CA already.\n"
       "\nExample:\n"
@@ -282,29 +290,34 @@ void add_cert(Verbs& verbs) {
   add_maker(verbs, app, Subject::Kind::kCa, make_ca);
 
   app = verbs.add_under(
-      group, "node", "Make a node's certificate: node-HOST.crt and node-HOST.key",
-      "Name every host by which clients reach the node: its advertised one, a load balancer,\n"
-      "localhost for a tunnel. The files are named after the first, and replace older ones.\n"
-      "\nExample:\n  lockctl cert node node1.example.org 10.0.0.1 --out certs");
+      group, "node", "Create a node's certificate: node-HOST.crt and node-HOST.key",
+      "List every host name or address that clients use for the node: its advertised\n"
+      "address, a load balancer, or localhost for a tunnel. The files are named after the\n"
+      "first HOST, and overwrite existing ones.\n"
+      "\nExample:\n"
+      "  lockctl cert node node1.example.org 10.0.0.1 --out certs");
   auto options = add_maker(verbs, app, Subject::Kind::kNode, make_node);
   add_texts(app, "HOST", options->subject.hosts, "DNS names and IP addresses").required();
 
   app = verbs.add_under(
-      group, "client", "Make a client's certificate: NAME.crt and NAME.key",
-      "Access rules refer to the client as NAME, and each group as @G. The files replace\n"
-      "older ones.\n"
+      group, "client", "Create a client's certificate: NAME.crt and NAME.key",
+      "Access rules refer to the client as NAME, and to each group as @G. Existing files\n"
+      "are overwritten.\n"
       "\nExample:\n"
       "  lockctl cert client alice --group billing --out certs");
   options = add_maker(verbs, app, Subject::Kind::kClient, make_client);
-  add_text(app, "NAME", options->subject.name, "Up to 64 bytes, without a colon").required();
+  add_text(app, "NAME", options->subject.name, "The client's name: up to 64 bytes, without a colon")
+      .required();
   add_texts(app, "--group", options->subject.groups, "A group of the client; may be repeated")
       .type_name("G");
 
-  app = verbs.add_under(group, "show", "Show the certificates in a file",
-                        "A rule for the fingerprint bans one certificate.\n"
-                        "\nExample:\n  lockctl cert show certs/alice.crt");
+  app = verbs.add_under(
+      group, "show", "Show the certificates in a file",
+      "To ban a certificate, use its fingerprint in an access rule (see `acl set`).\n"
+      "\nExample:\n"
+      "  lockctl cert show certs/alice.crt");
   auto file = std::make_shared<std::string>();
-  add_text(app, "FILE", *file, "In PEM form").required();
+  add_text(app, "FILE", *file, "A certificate file in PEM format").required();
   verbs.on(app, reading_files([file](Context& context) { return show(context, *file); }));
 }
 

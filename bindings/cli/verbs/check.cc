@@ -172,12 +172,12 @@ void add_check(Verbs& verbs) {
   auto deep = std::make_shared<bool>(false);
   CLI::App* app = verbs.add(
       "check", "Compare the state of all nodes at the same log position",
-      "Exit 1 if a node that answers has another state than the others, or a corrupt\n"
-      "database, or if the endpoints belong to more than one cell. The cell keeps serving\n"
-      "clients meanwhile.\n"
+      "Exit 1 if a reachable node's state differs from the others', if its database is\n"
+      "corrupt, or if the endpoints belong to more than one cell. The cell keeps serving\n"
+      "clients during the check.\n"
       "\nExample:\n"
       "  lockctl check --deep");
-  add_flag(app, "--deep", *deep, "Look at every page and row of the databases as well");
+  add_flag(app, "--deep", *deep, "Also verify every page and row of the databases");
   verbs.on(app, [deep](Context& context) { return check(context, *deep); });
 }
 

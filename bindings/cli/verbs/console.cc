@@ -5,12 +5,13 @@
 namespace holdfast::cli {
 
 void add_console(Verbs& verbs) {
-  CLI::App* app = verbs.add(
-      "console", "Serve the console on loopback, with your rights",
-      "Prints an address for your browser, and serves it until you end lockctl. The page shows\n"
-      "what you may read, and changes nothing. Keep the address to yourself: any user of this\n"
-      "machine who knows it can read as you.\n"
-      "\nExample:\n  lockctl console");
+  CLI::App* app =
+      verbs.add("console", "Serve the web console on loopback, with your permissions",
+                "Prints a URL for your browser, and serves it until you stop lockctl. The page is\n"
+                "read-only. Keep the URL private: any user of this machine who knows it can read\n"
+                "everything that you can.\n"
+                "\nExample:\n"
+                "  lockctl console");
   verbs.on(app, [](Context& context) -> int {
     context.connect().status();  // a wrong endpoint or certificate is told here, not in the browser
     relay_console(locate(context.cell_options()), [&context](const std::string& address) {

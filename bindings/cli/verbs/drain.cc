@@ -33,10 +33,13 @@ int list(Context& context) {
 
 int drain(Context& context, const DrainArgs& options) {
   if (options.list) {
-    if (options.prefix || options.end) throw UsageError("--ls takes no PREFIX and no --end");
+    if (options.prefix || options.end)
+      throw UsageError("--ls can't be combined with PREFIX or --end");
     return list(context);
   }
-  if (!options.prefix) throw UsageError("a PREFIX is missing: what is to be drained, or --ls");
+  if (!options.prefix)
+    throw UsageError(
+        "a PREFIX is missing: specify the prefix to drain, or use --ls to list drains");
   Cell cell = context.connect();
   if (options.end) {
     if (cell.undrain(*options.prefix)) return kExitDone;
@@ -45,13 +48,14 @@ int drain(Context& context, const DrainArgs& options) {
     }
     return kExitNo;
   }
-  if (options.reason.empty()) throw UsageError("--reason is missing: it is told to who waits");
+  if (options.reason.empty())
+    throw UsageError("--reason is missing: it is told to waiting clients, to explain the drain");
   cell.drain(*options.prefix, options.reason);
   // Also with -q: an unset variable in a script gives this prefix.
   if (options.prefix->empty()) {
     note(context,
-         "warning: the prefix is empty, so this drains the whole cell; to end that: "
-         "lockctl drain --end ''");
+         "warning: the prefix is empty, so this drains the whole "
+         "cell; to undo it: lockctl drain --end ''");
   }
   warn_about_prefix(context, *options.prefix, "this drains every lock");
   return kExitDone;
@@ -71,10 +75,12 @@ void add_drain(Verbs& verbs) {
       "\nExample:\n"
       "  lockctl drain billing/ --reason 'moving to new disks'\n"
       "  lockctl drain --end billing/");
-  add_prefix(app, options->prefix, "What the names begin with; '' is the whole cell");
-  add_reason(app, options->reason, "Told to whoever waits, and recorded");
-  add_flag(app, "--end", options->end, "End the drain; exit 1 if there was none");
-  add_flag(app, "--ls", options->list, "List what is being drained");
+  add_prefix(app, options->prefix, "A prefix of lock names; '' is the whole cell");
+  add_reason(app, options->reason,
+             "The reason, which is shown to waiters and recorded in the history");
+  add_flag(app, "--end", options->end,
+           "Resume granting locks; exit 1 if PREFIX was not being drained");
+  add_flag(app, "--ls", options->list, "List the prefixes that are being drained");
   verbs.on(app, [options](Context& context) { return drain(context, *options); });
 }
 

@@ -48,19 +48,21 @@ int lead(Context& context, const RunOptions& options) {
       die_by(*ended);
     }
     acquisition.clear_fd();
-    acquisition.rethrow();
+    if (const auto loss = acquisition.lost()) {
+      throw Error(loss->code(), acquisition.loss_message(*loss), loss->detail());
+    }
   }
 }
 
 constexpr char kElectDetails[] =
-    "Waits to be the one leader of NAME. With a CMD, runs it while leading, with the same\n"
-    "guarantees as `run`, and resigns when it exits; HOLDFAST_TOKEN is the term. Without a\n"
-    "CMD, prints that it leads. It then resigns at a signal, or exits 76 if the lease is\n"
-    "lost. --value is published to `observe` and `show -o json`. While it stands by, it\n"
-    "ignores SIGHUP, SIGUSR1 and SIGUSR2, and waits through outages of any length. Use\n"
-    "--end-leftovers group for a service. A service can crash with status 0, as after an\n"
-    "uncaught exception in a Java or Python thread, and lockctl would otherwise remain the\n"
-    "leader for as long as a helper process reads from one of the service's pipes.\n"
+    "Waits to become the leader of NAME. With CMD, runs it with the same guarantees as\n"
+    "`run`, and resigns when it exits; HOLDFAST_TOKEN is the term. Without CMD, prints a\n"
+    "line when elected, and then resigns on a signal, or exits 76 if the lease is lost.\n"
+    "--value is published to `observe` and `show -o json`. A standby ignores SIGHUP,\n"
+    "SIGUSR1 and SIGUSR2, and waits through outages of any length.\n\n"
+    "Use --end-leftovers group for a service. A service can crash with status 0, as after\n"
+    "an uncaught exception in a Java or Python thread, and lockctl would otherwise remain\n"
+    "the leader for as long as a helper process reads from one of the service's pipes.\n"
     "\nExamples:\n"
     "  lockctl elect jobs/scheduler --value host-1:8080 --end-leftovers group \\\n"
     "    -- ./scheduler\n"
@@ -73,14 +75,16 @@ void add_elect(Verbs& verbs) {
   options->verb = "elect";
   options->acquire.election = true;
   CLI::App* app =
-      verbs.add("elect", "Leader election: run a command on the one leader", kElectDetails);
+      verbs.add("elect", "Campaign in an election, and run a command while leader", kElectDetails);
   AcquireOptions& acquire = options->acquire;
   add_name(app, acquire.lock, "Name of the election, such as jobs/scheduler");
   add_text_or_empty(app, "--value", acquire.value, "The leader's value, such as its address");
-  add_flag(app, "-n,--no-wait", acquire.no_wait, "Fail at once if another leads");
-  add_duration(app, "-w,--wait", acquire.wait, "Wait at most that long").excludes("--no-wait");
+  add_flag(app, "-n,--no-wait", acquire.no_wait, "Fail immediately if there is already a leader");
+  add_duration(app, "-w,--wait", acquire.wait, "Wait at most this long to become leader")
+      .excludes("--no-wait");
   add_ttl_option(app, acquire.ttl);
-  add_reason(app, acquire.reason, "Shown to whoever asks who leads");
+  add_reason(app, acquire.reason,
+             "A description of this candidate; shown by `show`, `why` and `history`");
   add_run_options(app, *options);
   verbs.on(app, [options](Context& context) {
     if (const auto error = locks::validate_value(options->acquire.value)) {

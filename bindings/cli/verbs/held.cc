@@ -9,10 +9,11 @@ namespace holdfast::cli {
 
 void add_held(Verbs& verbs) {
   auto name = std::make_shared<std::string>();
-  CLI::App* app = verbs.add("held", "Exit 0 if a lock is held by anyone now, else 1",
-                            "Any other status means that the cell could not say.\n"
-                            "\nExample:\n  lockctl held billing/ledger && echo taken");
-  add_lock(app, *name, "Its name");
+  CLI::App* app = verbs.add("held", "Exit 0 if a lock is currently held, otherwise 1",
+                            "Any other exit status means that the query failed.\n"
+                            "\nExample:\n"
+                            "  lockctl held billing/ledger && echo taken");
+  add_lock(app, *name, "The name of the lock");
   verbs.on(app, [name](Context& context) {
     const bool held = !context.connect().describe(*name).holders.empty();
     if (context.globals.json) context.out.line(answer_to_json(*name, LockQuestion::held, held));

@@ -52,8 +52,8 @@ int64_t set_since(EventsQuery& query, const std::string& typed) {
   const auto age = parse_duration(since);
   if (!age || age->count() == 0) {
     throw UsageError("--since '" + printable(since) +
-                     "' is neither a revision, such as 1234, nor a span of time, such as 2h, nor "
-                     "a time, such as 2026-12-26 or 2026-12-26T14:00:00+01:00");
+                     "' is neither a revision, such as 1234, nor a duration, such as 2h, nor a "
+                     "time, such as 2026-12-26 or 2026-12-26T14:00:00+01:00");
   }
   query.max_age = *age;
   return INT64_MIN;
@@ -65,7 +65,7 @@ void print(Context& context, const Event& event) {
 
 int history(Context& context, const HistoryArgs& options) {
   EventsQuery query;
-  if (options.lock == "") throw UsageError("LOCK is empty; leave it out for the events of all");
+  if (options.lock == "") throw UsageError("LOCK is empty; omit it to show all events");
   query.name = options.lock.value_or("");
   // No name ends with a slash, so that can only be a prefix.
   query.exact = options.lock && !options.lock->ends_with('/');
@@ -84,7 +84,7 @@ int history(Context& context, const HistoryArgs& options) {
         print_heading();
         if (event.at_ms >= since_ms) print(context, event);
       },
-      [&] { note(context, "some events here are no longer kept"); });
+      [&] { note(context, "some events in this range are no longer kept in the history"); });
   print_heading();
   if (!options.follow) return kExitDone;
   context.out.flush();
@@ -102,11 +102,10 @@ int history(Context& context, const HistoryArgs& options) {
 void add_history(Verbs& verbs) {
   auto options = std::make_shared<HistoryArgs>();
   CLI::App* app = verbs.add(
-      "history", "Show what happened: who, what, when, why, how long it took",
-      "Columns: revision, time, what, lock or key (or lease), token, where and who, and what\n"
-      "else is known. The cell keeps at most 1 000 000 events, 1 GiB and 7 days. With -o json, "
-      "one\n"
-      "object a line.\n"
+      "history", "Show past events of locks, keys and leases",
+      "The columns are revision, time, event type, lock or key (or lease), token, host and\n"
+      "user, and details. The cell keeps at most 1 000 000 events, 1 GiB and 7 days. -o\n"
+      "json prints one object per line.\n"
       "\nExamples:\n"
       "  lockctl history billing/ledger\n"
       "  lockctl history jobs/ --since 2h\n"

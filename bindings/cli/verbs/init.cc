@@ -48,22 +48,27 @@ void check_folder_names(const InitOptions& options, const Founders& founders) {
   const std::string& admin = options.admin;
   check_client_name("--admin", admin);
   if (admin.find('/') != admin.npos || admin.starts_with('.') || admin.starts_with('-')) {
-    throw UsageError(fmt::format(
-        "--admin: '{}' also names a folder, so it can't have a slash, or begin with . or -",
-        admin));
+    throw UsageError(
+        fmt::format("--admin: '{}' is also used as a directory name, so it "
+                    "can't contain a slash, or begin with . or -",
+                    admin));
   }
   // Some file systems ignore the case.
   const auto same = [](const std::string& a, const std::string& b) {
     return strcasecmp(a.c_str(), b.c_str()) == 0;
   };
-  if (same(admin, "ca")) throw UsageError("--admin: 'ca' is the CA's folder: take another name");
+  if (same(admin, "ca"))
+    throw UsageError("--admin: 'ca' is reserved for the CA's directory: choose another name");
   for (const rpc::Address& founder : founders) {
     if (same(founder.host, "ca")) {
-      throw UsageError("HOST: 'ca' is the CA's folder: give the host's full name or its address");
+      throw UsageError(
+          "HOST: 'ca' is reserved for the CA's directory: use the host's full name or its address");
     }
     if (same(founder.host, admin)) {
-      throw UsageError(fmt::format(
-          "HOST: '{}' is the administrator's folder too: give --admin another name", founder.host));
+      throw UsageError(
+          fmt::format("HOST: '{}' is also the name of the administrator's "
+                      "directory: choose another name with --admin",
+                      founder.host));
     }
   }
 }
@@ -74,10 +79,12 @@ void check_folders_are_new(const InitOptions& options, const Founders& founders)
   for (const std::string& name : names) {
     std::error_code ignored;  // writing says what is wrong
     if (!exists(std::filesystem::symlink_status(options.folder(name), ignored))) continue;
-    throw Failure(kExitNo, "conflict",
-                  fmt::format("'{}' exists already, and nothing was written. For another cell, "
-                              "give --out another directory; to add a node, see docs/membership.md",
-                              options.folder(name)));
+    throw Failure(
+        kExitNo, "conflict",
+        fmt::format(
+            "'{}' exists already, and nothing was written. For another cell, choose another "
+            "directory with --out; to add a node, see docs/membership.md",
+            options.folder(name)));
   }
 }
 
@@ -200,18 +207,18 @@ int init_cell(Context& context, const InitOptions& options) {
     out.line(init_to_json(options, founders));
     return kExitDone;
   }
-  out.line(printable(fmt::format("Wrote a CA, and a folder for each host and for {}, to {}",
+  out.line(printable(fmt::format("Wrote a CA, and a directory for each host and for {}, to {}",
                                  options.admin, options.folder(""))));
-  out.line(printable(
-      fmt::format("Keep {}/ca.key private: its owner can take any name.", options.folder("ca"))));
+  out.line(printable(fmt::format("Keep {}/ca.key private: it can impersonate any node or client.",
+                                 options.folder("ca"))));
   print_commands(out,
                  is_trial ? "Start the nodes on this machine:"
                           : "Install the packages holdfastd and lockctl on each host. Then run:",
                  starting_commands(options, founders));
-  print_commands(out, "Turn the rules on. Until then, everybody may do everything:",
+  print_commands(out, "Enable access control. Until then, every client has full access:",
                  securing_commands(options, founders));
   out.line("");
-  out.line("docs/production.md goes on with clients, monitoring and backups.");
+  out.line("docs/production.md goes on to cover clients, monitoring and backups.");
   return kExitDone;
 }
 
@@ -221,17 +228,20 @@ void add_init(Verbs& verbs) {
   auto options = std::make_shared<InitOptions>();
   CLI::App* app = verbs.add(
       "init", "Write the configuration and certificates of a new cell",
-      "Writes DIR/ca, DIR/HOST with holdfastd.toml for each host, and DIR/NAME with client.toml.\n"
-      "A folder has its PEM files, and works wherever it is copied. Prints the commands that\n"
-      "start the cell; docs/production.md explains them. It contacts no host and overwrites\n"
-      "nothing: exit 1 if one of the folders exists.\n"
-      "\nExample:\n  lockctl init lock1 lock2 lock3");
+      "Writes DIR/ca, DIR/HOST with holdfastd.toml for each host, and DIR/NAME with\n"
+      "client.toml for the administrator. Each directory includes its certificates, and can\n"
+      "be copied anywhere. Prints the commands that start the cell; docs/production.md\n"
+      "explains them. It contacts no host and overwrites nothing: exit 1 if one of the\n"
+      "directories exists.\n"
+      "\nExample:\n"
+      "  lockctl init lock1 lock2 lock3");
   add_texts(app, "HOST", options->hosts,
-            "1, 3 or 5 of HOST[:PORT], as clients will connect to them (default port 7420)")
+            "The HOST[:PORT] that clients use for each of the 1, 3 or 5 nodes (default port 7420)")
       .required();
-  add_text(app, "--out", options->out, "Where to write the folders (holdfast-cell)")
+  add_text(app, "--out", options->out, "The output directory (default holdfast-cell)")
       .type_name("DIR");
-  add_text(app, "--admin", options->admin, "The first administrator (admin)").type_name("NAME");
+  add_text(app, "--admin", options->admin, "The name of the first administrator (default admin)")
+      .type_name("NAME");
   verbs.on(app,
            reading_files([options](Context& context) { return init_cell(context, *options); }));
 }

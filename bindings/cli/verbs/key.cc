@@ -47,17 +47,16 @@ void add_get(Verbs& verbs, CLI::App* group) {
   auto options = std::make_shared<GetOptions>();
   CLI::App* app =
       verbs.add_under(group, "get", "Print the value of a key",
-                      "Prints the value and a line end. Exit 1 if there is no such key.\n"
+                      "Prints the value and a newline. Exit 1 if there is no such key.\n"
                       "\nExamples:\n"
                       "  lockctl key get billing/leader\n"
                       "  lockctl key get --raw billing/logo >logo.png");
-  add_key(app, options->key, "Its name");
-  add_flag(app, "--raw", options->raw, "The bytes of the value alone, without a line end");
+  add_key(app, options->key, "The name of the key");
+  add_flag(app, "--raw", options->raw, "Print only the value's bytes, without a trailing newline");
   add_flag(app, "--stale", options->stale,
-           "From whichever node answers, also without a majority; -v says how old");
-  add_flag(
-      app, "--anywhere", options->anywhere,
-      "From whichever node answers, after it has checked with the leader that it is up to date")
+           "Read possibly stale data from any node, even without a majority; -v prints its age");
+  add_flag(app, "--anywhere", options->anywhere,
+           "Read from any node, after it has confirmed with the leader that it is up to date")
       .excludes("--stale");
   verbs.on(app, [options](Context& context) { return get(context, *options); });
 }
@@ -77,7 +76,7 @@ struct PutTyped {
 PutOptions put_options(const PutTyped& typed) {
   PutOptions options{typed.lease, typed.sequential, std::nullopt};
   if (typed.lock.empty() != (typed.token == 0)) {
-    throw UsageError("--if-held and --token go together");
+    throw UsageError("--if-held and --token go together: specify both or neither");
   }
   if (!typed.lock.empty()) options.guard = Compare::holds(typed.lock, typed.token);
   if (typed.revision) {
@@ -106,20 +105,22 @@ void add_put(Verbs& verbs, CLI::App* group) {
   auto typed = std::make_shared<PutTyped>();
   CLI::App* app = verbs.add_under(
       group, "put", "Set a key",
-      "Prints key=... revision=...; exit 1 if its condition doesn't hold.\n"
+      "Prints key=... revision=... Exit 1 if a condition such as --if-held is not met.\n"
       "\nExamples:\n"
       "  lockctl key put billing/leader host:1 --if-held billing/ledger --token 4711\n"
       "  lockctl key put jobs/ 'rotate logs' --sequential");
-  add_key_prefix(app, typed->key, "Its name");
-  add_text(app, "VALUE", typed->value, "Its value, up to 64 KiB; - or none: all of stdin")
+  add_key_prefix(app, typed->key, "The name of the key");
+  add_text(app, "VALUE", typed->value, "The value, up to 64 KiB; read from stdin if omitted or -")
       .type_name("");
-  add_text(app, "--lease", typed->lease, "Delete it when this lease ends").type_name("ID");
+  add_text(app, "--lease", typed->lease, "Delete the key when this lease expires or is closed")
+      .type_name("ID");
   add_flag(app, "--sequential", typed->sequential,
-           "Append a ten-digit number, unique and growing under KEY");
-  add_text(app, "--if-held", typed->lock, "Only if --token holds this lock").type_name("LOCK");
+           "Append a unique, increasing ten-digit number to KEY");
+  add_text(app, "--if-held", typed->lock, "Write only if this lock is held with --token")
+      .type_name("LOCK");
   add_count(app, "--token", typed->token, 1, UINT64_MAX, "The token for --if-held");
   add_count(app, "--if-revision", typed->revision, 0, UINT64_MAX,
-            "Only if the key's revision is N; 0: only if there is no such key")
+            "Write only if the key's revision is N; 0 means that the key must not exist")
       .excludes("--if-held");
   verbs.on(app, [typed](Context& context) { return put(context, *typed); });
 }
@@ -132,7 +133,7 @@ void add_del(Verbs& verbs, CLI::App* group) {
                                   "Exit 1 if there was no such key.\n"
                                   "\nExample:\n"
                                   "  lockctl key del billing/leader");
-  add_key(app, *key, "Its name");
+  add_key(app, *key, "The name of the key");
   verbs.on(app, [key](Context& context) {
     if (context.connect().remove(*key)) return kExitDone;
     if (!context.globals.quiet) context.complain("notHeld", "there is no key " + shown_name(*key));
@@ -176,12 +177,11 @@ void add_key_ls(Verbs& verbs, CLI::App* group) {
   auto options = std::make_shared<LsOptions>();
   CLI::App* app = verbs.add_under(group, "ls", "List keys and their values",
                                   "Example:\n  lockctl key ls billing/");
-  add_prefix(app, options->prefix, "Only keys whose names begin with it");
+  add_prefix(app, options->prefix, "List only keys with this prefix");
   add_flag(app, "--stale", options->stale,
-           "From whichever node answers, also without a majority; -v says how old");
-  add_flag(
-      app, "--anywhere", options->anywhere,
-      "From whichever node answers, after it has checked with the leader that it is up to date")
+           "Read possibly stale data from any node, even without a majority; -v prints its age");
+  add_flag(app, "--anywhere", options->anywhere,
+           "Read from any node, after it has confirmed with the leader that it is up to date")
       .excludes("--stale");
   verbs.on(app, [options](Context& context) { return ls(context, *options); });
 }

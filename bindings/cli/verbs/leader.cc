@@ -42,18 +42,20 @@ int transfer(Context& context, uint64_t to) {
 }  // namespace
 
 void add_leader(Verbs& verbs) {
-  CLI::App* group = verbs.add("leader", "Show who leads, or have the leader hand over",
-                              "Exit 69 if nobody leads.\n\nExample:\n  lockctl leader");
+  CLI::App* group = verbs.add("leader", "Show the cell's leader, or transfer leadership",
+                              "Exit 69 if the cell has no leader.\n"
+                              "\nExample:\n"
+                              "  lockctl leader");
   verbs.on(group, show_leader);
   auto to = std::make_shared<uint64_t>(0);
   CLI::App* app = verbs.add_under(
-      group, "transfer", "Have the leader hand over to another voter",
-      "To the voter with this id, or else to the most up-to-date one; prints the new leader.\n"
-      "Locks and leases stay as they are, and clients follow by themselves. Refused (exit 1,\n"
-      "with the reason) if that voter doesn't answer or is behind.\n"
+      group, "transfer", "Transfer leadership to another voter",
+      "Transfers leadership to the given voter, or by default to the most up-to-date one,\n"
+      "and prints the new leader. Locks and leases are unaffected, and clients reconnect\n"
+      "automatically. Exit 1 if that voter is unreachable or lagging.\n"
       "\nExample:\n"
       "  lockctl leader transfer 2");
-  add_count(app, "ID", *to, 1, UINT32_MAX, "The voter that is to lead").type_name("");
+  add_count(app, "ID", *to, 1, UINT32_MAX, "The node ID of the new leader").type_name("");
   verbs.on(app, [to](Context& context) { return transfer(context, *to); });
 }
 

@@ -35,13 +35,13 @@ int open_lease(Context& context, const OpenOptions& options) {
 
 void add_open(Verbs& verbs, CLI::App* group) {
   auto options = std::make_shared<OpenOptions>();
-  CLI::App* app = verbs.add_under(group, "open", "Open a lease; nobody renews it for you",
+  CLI::App* app = verbs.add_under(group, "open", "Open a lease, which you must renew yourself",
                                   "Prints lease=... secret=... ttl_ms=...\n"
                                   "\nExample:\n"
                                   "  opened=$(lockctl lease open --ttl 1m) || exit\n"
                                   "  eval \"$opened\"");
   add_ttl_option(app, options->ttl);
-  add_reason(app, options->reason, "Shown to whoever asks whose lease it is");
+  add_reason(app, options->reason, "What the lease is for; shown with its owner");
   verbs.on(app, [options](Context& context) { return open_lease(context, *options); });
 }
 
@@ -75,7 +75,7 @@ void pause_until(Deadline next, const Caller& caller) {
 
 int renew(Context& context, const RenewOptions& options) {
   if (options.every && options.every->count() == 0) throw UsageError("--every must be above 0");
-  if (options.while_pid && !options.every) throw UsageError("--while needs --every");
+  if (options.while_pid && !options.every) throw UsageError("--while requires --every");
   const Caller caller = options.while_pid ? Caller::with_pid(static_cast<pid_t>(*options.while_pid))
                                           : Caller::of_this_process();
   Cell cell = context.connect();
@@ -96,25 +96,25 @@ int renew(Context& context, const RenewOptions& options) {
     pause_until({started.boottime + *options.every}, caller);
   }
   note_unless_quiet(context, "no longer renewing " + options.lease + ": " +
-                                 (options.while_pid ? "the process of --while has ended"
-                                                    : "the script that started this has ended; "
-                                                      "--while PID names another process"));
+                                 (options.while_pid ? "the process given by --while has ended"
+                                                    : "the script that started this has ended; use "
+                                                      "--while PID to follow another process"));
   return kExitDone;
 }
 
 void add_renew(Verbs& verbs, CLI::App* group) {
   auto options = std::make_shared<RenewOptions>();
   CLI::App* app = verbs.add_under(
-      group, "renew", "Renew a lease, once or again and again",
-      "With --every it goes on until the script that started it has ended, or a signal ends\n"
-      "it; it exits 76 when the lease is gone. A third of the TTL is a suitable interval.\n"
-      "Started by setsid, it outlives the script.\n"
+      group, "renew", "Renew a lease, once or periodically",
+      "With --every, lockctl keeps renewing until the calling script exits or a signal\n"
+      "stops it, and exits 76 if the lease is lost. A third of the TTL is a suitable\n"
+      "interval. If started with setsid, it outlives the script.\n"
       "\nExample:\n"
       "  lockctl lease renew \"$lease\" --every 3s &");
-  add_text(app, "ID", options->lease, "The lease").type_name("").required();
+  add_text(app, "ID", options->lease, "The lease ID").type_name("").required();
   add_duration(app, "--every", options->every, "Keep renewing, at this interval");
   add_count(app, "--while", options->while_pid, 1, INT_MAX,
-            "With --every: while this process lives, instead of the script")
+            "With --every: renew until this process exits, instead of the calling script")
       .type_name("PID");
   verbs.on(app, [options](Context& context) { return renew(context, *options); });
 }
@@ -124,13 +124,14 @@ void add_renew(Verbs& verbs, CLI::App* group) {
 void add_close(Verbs& verbs, CLI::App* group) {
   auto id = std::make_shared<std::string>();
   CLI::App* app = verbs.add_under(
-      group, "close", "End a lease and all that is held under it",
-      "The history says who closed it. Give a --reason for another's lease: its owner may go on\n"
-      "writing until its next renewal.\n"
-      "\nExample:\n  lockctl lease close \"$lease\"");
+      group, "close", "Close a lease, and release everything held under it",
+      "The history records who closed the lease. Give a --reason if it belongs to another\n"
+      "client. That client may continue writing until its next renewal.\n"
+      "\nExample:\n"
+      "  lockctl lease close \"$lease\"");
   auto reason = std::make_shared<std::string>();
-  add_reason(app, *reason, "Why; it is recorded in the history");
-  add_text(app, "ID", *id, "The lease").type_name("").required();
+  add_reason(app, *reason, "The reason, which is recorded in the history");
+  add_text(app, "ID", *id, "The lease ID").type_name("").required();
   verbs.on(app, [id, reason](Context& context) {
     context.connect().close_lease(*id, *reason);
     return kExitDone;
@@ -176,7 +177,7 @@ void add_show(Verbs& verbs, CLI::App* group) {
   auto id = std::make_shared<std::string>();
   CLI::App* app = verbs.add_under(group, "show", "Show a lease and what is held under it",
                                   "Example:\n  lockctl lease show \"$lease\"");
-  add_text(app, "ID", *id, "The lease").type_name("").required();
+  add_text(app, "ID", *id, "The lease ID").type_name("").required();
   verbs.on(app, [id](Context& context) {
     const LeaseInfo lease = context.connect().lease(*id);
     if (context.globals.json) {

@@ -33,13 +33,13 @@ void print_table(Output& out, const std::vector<LockInfo>& locks) {
 
 void add_ls(Verbs& verbs) {
   auto prefix = std::make_shared<std::string>();
-  CLI::App* app =
-      verbs.add("ls", "List locks that are held or waited for",
-                "Token, age and owner are those of the first holder. With -o json, one\n"
-                "object a line.\n"
-                "\nExample:\n"
-                "  lockctl ls billing/");
-  add_prefix(app, *prefix, "Only those whose names begin with it");
+  CLI::App* app = verbs.add(
+      "ls", "List locks that are held or waited for",
+      "The token, age and owner are those of the first holder. -o json prints one object\n"
+      "per line.\n"
+      "\nExample:\n"
+      "  lockctl ls billing/");
+  add_prefix(app, *prefix, "List only locks with this prefix");
   verbs.on(app, [prefix](Context& context) {
     const std::vector<LockInfo> locks = context.connect().locks(*prefix);
     if (context.globals.json) {

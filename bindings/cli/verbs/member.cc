@@ -12,6 +12,7 @@
 #include "bindings/cli/text/output.h"
 #include "bindings/cli/text/text.h"
 #include "bindings/cli/verb.h"
+#include "lockcore/node/member_texts.h"
 #include "rpc/typed_text.h"
 
 namespace holdfast::cli {
@@ -71,8 +72,9 @@ void remind_of_ban(const Context& context, const CellStatus& before, uint64_t id
       fmt::format("the certificate of node {} is still valid; {} ban it: "
                   "lockctl acl set {} '' none",
                   id,
-                  is_shared ? "other nodes use it too, so give them new ones first, and then"
-                            : "unless a new node is to use it,",
+                  is_shared
+                      ? "other nodes use it too, so give them new certificates first, and then"
+                      : "unless a new node will reuse it,",
                   certificate));
 }
 
@@ -113,8 +115,8 @@ Membership change_when_ready(Context& context, steady_clock::time_point until,
 // of lockcore/node/member_changes.cc. False if the history doesn't reach back to the node's
 // addition.
 bool was_never_promoted(Cell& cell, uint64_t id) {
-  const std::string added = fmt::format("node {} at ", id);
-  const std::string promoted = fmt::format("node {} is a voter", id);
+  const std::string added = node::added_note_prefix(base::NodeId{id});
+  const std::string promoted = node::promoted_note_prefix(base::NodeId{id});
   bool is_learner = false;
   const auto take = [&](const Event& event) {
     if (event.type != "member") return;
@@ -151,10 +153,9 @@ Membership promote_in_place_of(Cell& cell, uint64_t next, uint64_t old) {
   }
 }
 
-// The cell refuses a second member at one address, in these words
-// (lockcore/node/member_changes.cc).
-bool is_address_of(uint64_t node, const Error& error) {
-  const std::string words = " is the address of node " + std::to_string(node) + " already";
+// The cell refuses a second member at one address.
+bool is_address_of(uint64_t id, const Error& error) {
+  const std::string words = node::address_taken_text(base::NodeId{id});
   return error.code() == Code::invalid_argument &&
          std::string_view(error.what()).find(words) != std::string_view::npos;
 }
@@ -166,14 +167,13 @@ std::vector<std::string> start_advice(const Named& next, const Membership& membe
   for (const Member& member : membership.members) {
     if (member.id != next.id) others += (others.empty() ? "" : ",") + member.address;
   }
-  return {
-      fmt::format("node {0} is a learner; start it with an empty data directory, if it doesn't "
-                  "run: holdfastd --id {0} --listen {1} --join {2}",
-                  next.id, next.address, others),
-      fmt::format("on a packaged machine, remove `cluster` from /etc/holdfast/holdfastd.toml, set "
-                  "id = {}, advertise = \"{}\" and join = \"{}\" there, and run: systemctl restart "
-                  "holdfastd",
-                  next.id, next.address, others)};
+  return {fmt::format("node {0} is a learner; if it isn't running yet, start it with an empty "
+                      "data directory: holdfastd --id {0} --listen {1} --join {2}",
+                      next.id, next.address, others),
+          fmt::format("if it was installed from the Debian package, remove `cluster` from "
+                      "/etc/holdfast/holdfastd.toml, set id = {}, advertise = \"{}\" and join = "
+                      "\"{}\" there, and run: systemctl restart holdfastd",
+                      next.id, next.address, others)};
 }
 
 // An add, a promotion and a removal, never a swap (P9). Each is harmless if it is so already, so a
@@ -241,12 +241,13 @@ int replace(Context& context, const ReplaceOptions& options) {
 void add_replace(Verbs& verbs, CLI::App* group) {
   auto options = std::make_shared<ReplaceOptions>();
   CLI::App* app = verbs.add_under(
-      group, "replace", "Put a new node in the place of one that is dead or lost its disk",
-      "Adds NEW as a learner, waits until it has caught up, promotes it, and removes OLD; or,\n"
-      "if NEW has the same address as OLD, removes OLD first. NEW has an id that no node of\n"
-      "the cell ever had, an empty data directory, and is started with --join, before or\n"
-      "after. If it is interrupted, run it again to continue. If OLD is a learner, NEW remains\n"
-      "one. A cell has at most seven voters, so with seven, remove OLD first.\n"
+      group, "replace", "Replace a node that has failed or lost its disk",
+      "Adds NEW as a learner, waits until it has caught up, promotes it, and removes OLD.\n"
+      "If both have the same address, OLD is removed first. NEW needs an ID that the cell\n"
+      "has never used and an empty data directory. Start it with --join, before or after\n"
+      "this command. If the command is interrupted, run it again to continue. If OLD is a\n"
+      "learner, NEW remains one. A cell has at most seven voters, so with seven, remove OLD\n"
+      "first.\n"
       "\nExample:\n"
       "  lockctl member replace 2 4=10.0.0.4:7420");
   add_count(app, "OLD", options->old, 1, UINT32_MAX, "The id of the node to remove")
@@ -300,34 +301,39 @@ void add_by_id(Verbs& verbs, CLI::App* group, const char* name, const char* desc
 void add_member(Verbs& verbs) {
   CLI::App* group = verbs.add_group(
       "member", "Add, promote, remove, replace nodes of the cell",
-      "One change at a time; what would cost the cell its majority is refused with the reason\n"
-      "(exit 1). Each prints the membership as it is then.\n"
-      "\nExample:\n  lockctl member add 4=10.0.0.4:7420");
+      "Changes are made one at a time, and each prints the resulting membership. A change\n"
+      "that would leave the cell without a majority is refused (exit 1).\n"
+      "\nExample:\n"
+      "  lockctl member add 4=10.0.0.4:7420");
   add_named(verbs, group, "add", "Add a node as a learner, which doesn't vote",
-            "Its id must be one that no node of the cell ever had. Start it with an empty data\n"
+            "The node needs an ID that the cell has never used. Start it with an empty data\n"
             "directory and --join; unless access control is enabled, such a node adds itself.\n"
             "\nExample:\n"
             "  lockctl member add 4=10.0.0.4:7420",
             &Cell::add_member);
   add_by_id(verbs, group, "promote", "Make a learner a voter, once it has caught up",
-            "Refused as long as it hasn't joined or is too far behind, and says how far.\n"
-            "\nExample:\n  lockctl member promote 4",
+            "Fails if the learner hasn't joined yet or lags too far behind the leader.\n"
+            "\nExample:\n"
+            "  lockctl member promote 4",
             promote_node);
-  add_by_id(verbs, group, "remove", "Remove a node; a leader hands over first",
-            "Its id is never used again. Refused if too few of the voters that are left answer.\n"
-            "\nExample:\n  lockctl member remove 4",
+  add_by_id(verbs, group, "remove", "Remove a node; a leader transfers leadership first",
+            "The node's ID can never be reused. Fails if too few of the remaining voters are\n"
+            "reachable.\n"
+            "\nExample:\n"
+            "  lockctl member remove 4",
             remove_node);
   add_replace(verbs, group);
-  add_named(verbs, group, "update", "Tell the cell a node's new address",
+  add_named(verbs, group, "update", "Change a node's address",
             "Start the node at its new address first. All nodes may move, one after the other.\n"
             "\nExample:\n  lockctl member update 2=10.0.1.2:7420",
             &Cell::update_member);
   CLI::App* upgrade = verbs.add_under(
       group, "upgrade", "Raise the feature level, once all nodes are upgraded",
-      "Raises the cell's feature level to the highest that every node's version knows, voters and\n"
-      "learners. Before this, nodes may go back to the older version; after it they can't.\n"
-      "Refused as long as a node is older or not there, and says which.\n"
-      "\nExample:\n  lockctl member upgrade");
+      "Raises the cell's feature level to the highest that all voters and learners support.\n"
+      "Afterwards, you can't roll nodes back to the older version. Fails if a node still\n"
+      "runs an older version or is unreachable.\n"
+      "\nExample:\n"
+      "  lockctl member upgrade");
   verbs.on(upgrade, [](Context& context) {
     Cell cell = context.connect();
     print(context, cell.raise_level());

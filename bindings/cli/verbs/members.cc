@@ -10,7 +10,7 @@ namespace {
 
 void print_members(Output& out, const CellStatus& status, int64_t asked_ms) {
   const uint64_t leader = leader_of(status);
-  out.line(out.bold("cell " + (status.cell.empty() ? "not founded yet" : status.cell)) +
+  out.line(out.bold("cell " + (status.cell.empty() ? "not bootstrapped yet" : status.cell)) +
            "  configuration " + std::to_string(status.config_version) + "  level " +
            std::to_string(status.level) + "  leader " +
            (leader == 0 ? "none" : std::to_string(leader)));
@@ -43,12 +43,12 @@ void print_members(Output& out, const CellStatus& status, int64_t asked_ms) {
 void add_members(Verbs& verbs) {
   CLI::App* app = verbs.add(
       "members", "Show the cell's voters and learners, and their lag",
-      "LAG is how many committed log entries a node hasn't applied yet. A node that doesn't\n"
-      "answer is `unreachable`. LOG and STATE are the sizes of its databases. CLOCK is by how\n"
-      "much its clock runs faster than the leader's. LEVEL is the feature level that its\n"
-      "version knows; the cell's own is in the first line. With TLS, the fingerprint of each\n"
-      "node's certificate follows the table. Exit 1 if the endpoints belong to more than one\n"
-      "cell: each is shown by itself.\n"
+      "LAG is the number of committed log entries that a node hasn't applied yet. LOG and\n"
+      "STATE are the sizes of its databases. CLOCK is how much faster its clock runs than\n"
+      "the leader's. LEVEL is the highest feature level that it supports; the cell's level\n"
+      "is in the first line. With TLS, the nodes' certificate fingerprints follow the\n"
+      "table. If the endpoints belong to more than one cell, each is shown separately and\n"
+      "the exit status is 1.\n"
       "\nExample:\n"
       "  lockctl members -o json");
   verbs.on(app, [](Context& context) {

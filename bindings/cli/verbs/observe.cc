@@ -24,12 +24,12 @@ void add_observe(Verbs& verbs) {
   auto name = std::make_shared<std::string>();
   CLI::App* app = verbs.add(
       "observe", "Print an election's leader, and then each change",
-      "One line for the present leader and for each change: another leader, a new value from\n"
-      "the same leader, or that nobody leads. With -o json, one object a line: name and\n"
-      "leader, null for a vacancy.\n"
+      "Prints one line for the current leader, and one whenever the leader or its value\n"
+      "changes. -o json prints one object per line, with the fields name and leader (null\n"
+      "if there is none).\n"
       "\nExample:\n"
       "  lockctl observe jobs/scheduler");
-  add_name(app, *name, "What is led");
+  add_name(app, *name, "The name of the election");
   verbs.on(app, [name](Context& context) {
     Cell cell = context.connect();
     Observer observer = cell.observe(*name);

@@ -16,7 +16,7 @@ struct QuotaSubject {
 
   bool of_owner() const {
     if (prefix.has_value() == owner.has_value()) {
-      throw UsageError("one of --prefix and --owner is needed");
+      throw UsageError("specify either --prefix or --owner");
     }
     return owner.has_value();
   }
@@ -50,7 +50,9 @@ void add_quota_set(Verbs& verbs, CLI::App* group) {
   add_count(app, "--locks", limits.locks, 1, UINT64_MAX, "At most N locks, held or waited for");
   add_count(app, "--waiters", limits.waiters, 1, UINT64_MAX, "At most N waiters");
   add_count(app, "--bytes", limits.bytes, 1, UINT64_MAX, "At most N bytes of keys and values");
-  add_reason(app, options->reason, "Told to whoever is refused, and recorded").required();
+  add_reason(app, options->reason,
+             "The reason, which is shown to refused clients and recorded in the history")
+      .required();
   verbs.on(app, [options](Context& context) {
     const bool of_owner = options->subject.of_owner();
     if (options->subject.owner == "") throw UsageError("--owner: its value is empty; name a user");
@@ -58,8 +60,8 @@ void add_quota_set(Verbs& verbs, CLI::App* group) {
                                 options->reason);
     if (options->subject.prefix == "") {
       note(context,
-           "warning: the prefix is empty, so this quota limits the whole cell; to end that: "
-           "lockctl quota rm --prefix ''");
+           "warning: the prefix is empty, so this quota limits the whole "
+           "cell; to undo it: lockctl quota rm --prefix ''");
     }
     if (const auto& prefix = options->subject.prefix) {
       warn_about_prefix(context, *prefix, "this quota limits every lock and key");
@@ -70,7 +72,7 @@ void add_quota_set(Verbs& verbs, CLI::App* group) {
 
 void add_quota_rm(Verbs& verbs, CLI::App* group) {
   auto subject = std::make_shared<QuotaSubject>();
-  CLI::App* app = verbs.add_under(group, "rm", "End a quota",
+  CLI::App* app = verbs.add_under(group, "rm", "Remove a quota",
                                   "Exit 1 if there is no such quota.\n"
                                   "\nExample:\n"
                                   "  lockctl quota rm --owner ci");
@@ -79,7 +81,7 @@ void add_quota_rm(Verbs& verbs, CLI::App* group) {
     const bool of_owner = subject->of_owner();
     if (context.connect().end_quota(of_owner, subject->name())) return kExitDone;
     if (!context.globals.quiet) {
-      context.complain("notHeld", "there is no quota of '" + subject->name() + "'");
+      context.complain("notHeld", "there is no quota for '" + subject->name() + "'");
     }
     return kExitNo;
   });
@@ -90,8 +92,8 @@ std::string of(uint64_t used, uint64_t limit) {
 }
 
 void add_quota_ls(Verbs& verbs, CLI::App* group) {
-  CLI::App* app = verbs.add_under(group, "ls", "List quotas and what is used of them",
-                                  "Example:\n  lockctl quota ls");
+  CLI::App* app =
+      verbs.add_under(group, "ls", "List quotas and their usage", "Example:\n  lockctl quota ls");
   verbs.on(app, [](Context& context) {
     const std::vector<Quota> quotas = context.connect().quotas();
     if (context.globals.json) {
@@ -114,7 +116,7 @@ void add_quota_ls(Verbs& verbs, CLI::App* group) {
 }  // namespace
 
 void add_quota(Verbs& verbs) {
-  CLI::App* group = verbs.add_group("quota", "Limit what is under a prefix, or what a user has",
+  CLI::App* group = verbs.add_group("quota", "Limit resource usage by prefix or by user",
                                     "Example:\n  lockctl quota ls");
   add_quota_set(verbs, group);
   add_quota_rm(verbs, group);

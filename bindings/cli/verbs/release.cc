@@ -28,14 +28,18 @@ int release(Context& context, const ReleaseArgs& options) {
 void add_release(Verbs& verbs) {
   auto options = std::make_shared<ReleaseArgs>();
   CLI::App* app =
-      verbs.add("release", "Give back a lock that `acquire` took",
-                "Exit 76 if that token does not hold the lock (any more).\n"
+      verbs.add("release", "Release a lock that was acquired with `acquire`",
+                "Exit 76 if the lock is not held with that token.\n"
                 "\nExample:\n"
                 "  lockctl release billing/ledger --lease \"$lease\" --token \"$token\" --close");
-  add_lock(app, options->lock, "Its name");
-  add_text(app, "--lease", options->lease, "As `acquire` printed it").type_name("ID").required();
-  add_count(app, "--token", options->token, 1, UINT64_MAX, "As `acquire` printed it").required();
-  add_flag(app, "--close", options->close, "Close the lease too, and all that is held under it");
+  add_lock(app, options->lock, "The name of the lock");
+  add_text(app, "--lease", options->lease, "The lease ID printed by `acquire`")
+      .type_name("ID")
+      .required();
+  add_count(app, "--token", options->token, 1, UINT64_MAX, "The token printed by `acquire`")
+      .required();
+  add_flag(app, "--close", options->close,
+           "Also close the lease, which releases everything held under it");
   verbs.on(app, [options](Context& context) { return release(context, *options); });
 }
 

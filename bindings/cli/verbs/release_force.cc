@@ -21,7 +21,7 @@ int force(Context& context, const ReleaseForceArgs& options) {
     if (!context.globals.quiet) context.complain(error);
     return kExitNo;
   }
-  context.verbose("ended the hold of " + options.lock + " with token " +
+  context.verbose("force-released " + options.lock + " with token " +
                   std::to_string(options.token));
   return kExitDone;
 }
@@ -31,17 +31,19 @@ int force(Context& context, const ReleaseForceArgs& options) {
 void add_release_force(Verbs& verbs) {
   auto options = std::make_shared<ReleaseForceArgs>();
   CLI::App* app = verbs.add(
-      "release-force", "End another client's hold, and record why",
-      "Ends the hold that has this token, as `show` told it, and no other; exit 1 if it isn't\n"
-      "current any more. Its holder doesn't know, and may go on writing: what it writes to must\n"
-      "refuse old tokens, or its machine must be powered off first. The history records the reason "
-      "and your name. If the lease has a lock-delay, it applies.\n"
+      "release-force", "Release another client's lock by force",
+      "Releases the lock only if it is still held with this token (see `lockctl show`);\n"
+      "otherwise exits 1. The holder may continue writing until it learns of the release,\n"
+      "so the protected resource must reject stale tokens, or the holder's machine must be\n"
+      "powered off first. The history records the reason and your name. If the lease has a\n"
+      "lock-delay, it applies.\n"
       "\nExample:\n"
       "  lockctl release-force billing/ledger --token 4711 --reason 'host burnt down'");
-  add_lock(app, options->lock, "Its name");
-  add_count(app, "--token", options->token, 1, UINT64_MAX, "The hold's token, as `show` prints it")
+  add_lock(app, options->lock, "The name of the lock");
+  add_count(app, "--token", options->token, 1, UINT64_MAX,
+            "The holder's token, as printed by `show`")
       .required();
-  add_reason(app, options->reason, "Recorded").required();
+  add_reason(app, options->reason, "The reason, which is recorded in the history").required();
   verbs.on(app, [options](Context& context) { return force(context, *options); });
 }
 

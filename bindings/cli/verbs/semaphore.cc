@@ -19,15 +19,15 @@ void add_capacity_set(Verbs& verbs, CLI::App* group) {
   auto options = std::make_shared<Options>();
   CLI::App* app = verbs.add_under(
       group, "set", "Set the capacity, overriding the one that the clients specify",
-      "A higher capacity lets waiters in at once. With a lower one the holders stay, and nobody\n"
-      "is let in until enough of them have left.\n"
+      "Raising the capacity admits waiters immediately. After lowering it, holders keep\n"
+      "their permits, and nothing is granted until enough permits have been released.\n"
       "\nExample:\n"
       "  lockctl semaphore set builders --capacity 5 --reason 'two new machines'");
-  add_name(app, options->name, "The semaphore");
+  add_name(app, options->name, "The name of the semaphore");
   add_count(app, "--capacity", options->capacity, 1, std::numeric_limits<uint32_t>::max(),
-            "How many permits it has")
+            "The total number of permits")
       .required();
-  add_reason(app, options->reason, "Recorded in the history").required();
+  add_reason(app, options->reason, "The reason, which is recorded in the history").required();
   verbs.on(app, [options](Context& context) {
     context.connect().set_capacity(options->name, static_cast<uint32_t>(options->capacity),
                                    options->reason);
@@ -39,11 +39,11 @@ void add_reset(Verbs& verbs, CLI::App* group) {
   auto name = std::make_shared<std::string>();
   CLI::App* app = verbs.add_under(
       group, "reset", "Go back to the capacity that the clients specify",
-      "While it is in use the semaphore keeps the capacity that was set, and a client with\n"
-      "another number is refused. Exit 1 if none was set.\n"
+      "The override remains in effect until the semaphore is idle; until then, clients that\n"
+      "specify another capacity are refused. Exit 1 if there is no override.\n"
       "\nExample:\n"
       "  lockctl semaphore reset builders");
-  add_name(app, *name, "The semaphore");
+  add_name(app, *name, "The name of the semaphore");
   verbs.on(app, [name](Context& context) {
     if (context.connect().reset_capacity(*name)) return kExitDone;
     if (!context.globals.quiet) {
@@ -54,7 +54,7 @@ void add_reset(Verbs& verbs, CLI::App* group) {
 }
 
 void add_capacity_list(Verbs& verbs, CLI::App* group) {
-  CLI::App* app = verbs.add_under(group, "ls", "List the capacities that are set",
+  CLI::App* app = verbs.add_under(group, "ls", "List the capacity overrides",
                                   "Example:\n  lockctl semaphore ls");
   verbs.on(app, [](Context& context) {
     Table table({"NAME", "CAPACITY", "REASON", "BY"});

@@ -25,7 +25,8 @@ std::string state_of(const LockInfo& lock) {
     return (is_kept ? "kept by --at-least, " : "held, ") + lock.mode;
   }
   if (lock.delay_remaining.count() == 0) return "free";
-  return "closed for " + format_duration(lock.delay_remaining) + " more: its last holder was lost";
+  return "closed for " + format_duration(lock.delay_remaining) +
+         " more (lock-delay): its last holder was lost";
 }
 
 // A mode, or of a semaphore how many permits.
@@ -53,7 +54,7 @@ void print_holders(Output& out, const LockInfo& lock, const char* share) {
     const std::string token = "token " + std::to_string(holder.token);
     const std::string left = format_duration(holder.ends_in);
     out.sentence(holder.kept ? token + " is kept on purpose for another " + left +
-                                   ": its job has ended, and is not to run again before then"
+                                   ": its job has ended, and must not run again before then"
                              : token + " ends in " + left + " at the latest");
   }
 }
@@ -83,11 +84,11 @@ void print_text(Output& out, const LockInfo& lock, const Estimates& estimates) {
 
 void add_show(Verbs& verbs) {
   auto name = std::make_shared<std::string>();
-  CLI::App* app =
-      verbs.add("show", "Show a lock's holders and queue, with owners and ages",
-                "ESTIMATE is the remaining wait, if holds last as long as the recent ones did.\n"
-                "\nExample:\n  lockctl show billing/ledger");
-  add_lock(app, *name, "Its name");
+  CLI::App* app = verbs.add("show", "Show a lock's holders and queue, with owners and ages",
+                            "ESTIMATE is the expected remaining wait, based on recent hold times.\n"
+                            "\nExample:\n"
+                            "  lockctl show billing/ledger");
+  add_lock(app, *name, "The name of the lock");
   verbs.on(app, [name](Context& context) {
     Cell cell = context.connect();
     const LockInfo lock = cell.describe(*name);

@@ -35,16 +35,14 @@ auto with_store(Action action) {
   } catch (const store::StoreError& error) {
     using Kind = store::StoreError::Kind;
     const bool is_io = error.kind == Kind::kIo || error.kind == Kind::kFull;
-    std::string message = error.what();
+    std::string message = error.problem;
     // The store's advice is mostly for a node's own directory. A file that can't be read may be a
     // good one all the same.
-    const bool for_a_node = message.find(store::kReplaceAdvice) != std::string::npos ||
-                            message.find("--data-dir") != std::string::npos;
-    if (for_a_node) message.resize(message.find("; "));
+    const bool for_a_node = !error.node_advice.empty();
     if (for_a_node && !is_io) {
       message +=
-          "; this backup can't be used: take another one, or what a stopped node has left: "
-          "state.db in its data directory, or that whole directory";
+          "; this backup can't be used: take another one, or use what a stopped node has "
+          "left: state.db in its data directory, or that whole directory";
     }
     throw Failure(is_io ? kExitIo : kExitConfig, is_io ? "internal" : "invalidArgument", message);
   }
@@ -89,7 +87,8 @@ void print_backup(Context& context, const std::string& path, const store::Backup
 }
 
 void require_path(const std::string& path) {
-  if (path.empty()) throw UsageError("FILE is empty: name a file, or - for a stream");
+  if (path.empty())
+    throw UsageError("FILE is empty: specify a file name, or - for stdin or stdout");
 }
 
 int save(Context& context, const std::string& path, bool keeps_room) {
@@ -122,7 +121,7 @@ void add_save(Verbs& verbs, CLI::App* group) {
       "was checked.\n"
       "\nExample:\n"
       "  lockctl snapshot save /backup/cell-$(date +%F).hf");
-  add_text(app, "FILE", *path, "Where to; replaced if it is there. -: the standard output")
+  add_text(app, "FILE", *path, "The output file, which is overwritten if it exists; - for stdout")
       .required();
   auto keeps_room = std::make_shared<bool>();
   add_flag(app, "--keep-room", *keeps_room,
@@ -133,7 +132,7 @@ void add_save(Verbs& verbs, CLI::App* group) {
 // -- inspect --------------------------------------------------------------------------------------
 
 constexpr const char* kSourceHelp =
-    "What `snapshot save` wrote, or a stopped node's data directory. -: the standard input";
+    "A file from `snapshot save`, or a stopped node's data directory; - for stdin";
 
 BackupSource open_source(const Context& context, const std::string& path, Scratch& scratch) {
   require_path(path);
@@ -145,10 +144,10 @@ BackupSource open_source(const Context& context, const std::string& path, Scratc
 void add_inspect(Verbs& verbs, CLI::App* group) {
   auto path = std::make_shared<std::string>();
   CLI::App* app = verbs.add_under(
-      group, "inspect", "Check a backup, and show what it holds",
-      "Needs no cell. Exit 78 if the file is corrupt or compressed: the message says which.\n"
-      "The data directory of a stopped node can be looked at and restored in the same\n"
-      "way, with its log applied. It is not changed.\n"
+      group, "inspect", "Verify a backup, and summarize its contents",
+      "Works offline. Exit 78 if the file is corrupt or compressed. You can also inspect or\n"
+      "restore a stopped node's data directory: its log is applied to a copy, and the\n"
+      "directory is not modified.\n"
       "\nExample:\n"
       "  lockctl snapshot inspect /backup/cell-2026-11-28.hf");
   add_text(app, "FILE", *path, kSourceHelp).required();
@@ -194,7 +193,7 @@ base::Config new_config(const std::string& cluster, const store::BackupInfo& bac
   std::ranges::sort(config.members, {}, &base::Member::id);
   const size_t size = config.members.size();
   if (size != 1 && size != 3 && size != 5) {
-    throw UsageError("--cluster: a cell has 1, 3 or 5 nodes, not " + std::to_string(size));
+    throw UsageError("--cluster: a cell must have 1, 3 or 5 nodes, not " + std::to_string(size));
   }
   if (std::ranges::adjacent_find(config.members, {}, &base::Member::id) != config.members.end()) {
     throw UsageError("--cluster: a node is in the list twice");
@@ -205,11 +204,13 @@ base::Config new_config(const std::string& cluster, const store::BackupInfo& bac
 // A backup may bring back a right that was taken away after it was saved.
 void tell_rules(const Context& context, const store::BackupInfo& info) {
   if (info.rules.empty()) return;
-  note(context, std::string("these rules of access come back, and are ") +
+  note(context, std::string("these access rules come back with the backup, and are ") +
                     (info.meta.rules_enabled ? "enabled:" : "disabled:"));
   for (const base::RuleRow& rule : info.rules) note(context, "  " + locks::rule_text(rule));
   if (!info.meta.rules_enabled) return;
-  note(context, "give every node tls = \"required\": else a stranger can pass as a node");
+  note(context,
+       "set tls = \"required\" on every node: otherwise an "
+       "unauthenticated client can impersonate a node");
 }
 
 int restore(Context& context, const RestoreOptions& options) {
@@ -242,12 +243,12 @@ int restore(Context& context, const RestoreOptions& options) {
   if (!context.globals.quiet) tell_rules(context, info);
   if (!context.globals.json && !context.globals.quiet) {
     note(context,
-         "all leases are ended, and revisions go on from " + std::to_string(cell.revision.value) +
-             ". Move each directory to its node's --data-dir, as the user that runs holdfastd, and "
-             "start all with --cluster " +
+         "all leases were closed, and revisions continue from " +
+             std::to_string(cell.revision.value) +
+             ". Move each directory to its node's --data-dir, as the user that "
+             "runs holdfastd, and start every node with --cluster " +
              options.cluster +
-             ". Older versions of holdfastd than this lockctl may refuse them (feature "
-             "level " +
+             ". A holdfastd older than this lockctl may reject the directories (feature level " +
              std::to_string(cell.config.level.value) + ")");
   }
   return kExitDone;
@@ -257,21 +258,22 @@ void add_restore(Verbs& verbs, CLI::App* group) {
   auto options = std::make_shared<RestoreOptions>();
   CLI::App* app = verbs.add_under(
       group, "restore", "Restore a backup, as a new cell",
-      "Needs no cell, and all nodes of the old cell must be stopped permanently. Makes the\n"
-      "data directories of a new cell: DIR itself for one node, DIR/ID for each of several.\n"
-      "All leases are closed, and revisions skip ahead so that no token is issued twice.\n"
+      "Works offline. First stop all nodes of the old cell permanently. Creates the data\n"
+      "directories of a new cell: DIR for a single node, or DIR/ID for each of several. All\n"
+      "leases are closed, and revisions skip ahead so that no token is issued twice.\n"
       "\nExample:\n"
       "  lockctl snapshot restore cell.hf --data-dir new \\\n"
       "    --cluster 1=lock1:7420,2=lock2:7420,3=lock3:7420");
   add_text(app, "FILE", options->path, kSourceHelp).required();
-  add_text(app, "--data-dir", options->data_dir, "Where to: a new directory, or an empty one")
+  add_text(app, "--data-dir", options->data_dir,
+           "The directory to restore into; must be new or empty")
       .type_name("DIR")
       .required();
   add_text(app, "--cluster", options->cluster,
-           "Its 1, 3 or 5 nodes, as holdfastd will be told (default 1=127.0.0.1:7420)")
+           "The new cell's 1, 3 or 5 nodes, as in holdfastd --cluster (default 1=127.0.0.1:7420)")
       .type_name("ID=HOST:PORT,...");
   add_count(app, "--revision", options->revision, 1, uint64_t{1} << 62,
-            "Go on above this revision, if the backup and the clock give a smaller one")
+            "Make the new cell's revisions and tokens greater than this number")
       .type_name("N");
   verbs.on(app, [options](Context& context) { return restore(context, *options); });
 }

@@ -58,13 +58,13 @@ int sql(Context& context, const std::string& query) {
   if (has_decimal_lease(found)) {
     context.out.flush();
     note_unless_quiet(context,
-                      "these lease ids are decimal, and the other verbs take hex: select "
-                      "from shown_leases, shown_holds and so on, or printf('%x', lease)");
+                      "these lease IDs are decimal, but other commands expect hex: select from "
+                      "shown_leases, shown_holds and so on, or use printf('%x', lease)");
   }
   if (found.more) {
     context.out.flush();
-    note(context,
-         "there is more: the answer was cut after " + std::to_string(found.rows.size()) + " rows");
+    note(context, "there is more: the result was truncated after " +
+                      std::to_string(found.rows.size()) + " rows");
   }
   return kExitDone;
 }
@@ -75,19 +75,19 @@ void add_sql(Verbs& verbs) {
   auto query = std::make_shared<std::string>();
   CLI::App* app = verbs.add(
       "sql", "Query a node's database in SQL",
-      "One SELECT over the tables leases, locks, holds, waiters, keys, events, client,\n"
-      "event_owner and meta on the first reachable node; choose a node with --endpoints. It\n"
-      "answers without a majority, too. Nothing can be changed, and secrets read as NULL.\n"
-      "With -o json, one object a row, integers as strings.\n"
-      "\nThe tables have lease ids as decimal numbers, and values as blobs. The views\n"
-      "shown_leases, shown_locks, shown_holds, shown_waiters, shown_keys and shown_events have\n"
-      "ids in hex and values as text, as all other verbs do. By hand, that is printf('%x', lease)\n"
-      "and CAST(value AS TEXT).\n"
+      "Runs one read-only SELECT on the first reachable node, even without a majority;\n"
+      "choose the node with --endpoints. The tables are leases, locks, holds, waiters,\n"
+      "keys, events, client, event_owner and meta. Secrets read as NULL. -o json prints one\n"
+      "object per row, with integers as strings.\n\n"
+      "The tables store lease IDs as decimal numbers, and values as blobs. The views\n"
+      "shown_leases, shown_locks, shown_holds, shown_waiters, shown_keys and shown_events\n"
+      "have IDs in hex and values as text, like other commands. To convert them yourself,\n"
+      "use printf('%x', lease) and CAST(value AS TEXT).\n"
       "\nExamples:\n"
       "  lockctl sql \"SELECT lease, reason FROM shown_leases WHERE user = 'ci'\"\n"
       "  lockctl sql \"SELECT lock, count(*) FROM waiters GROUP BY lock\"\n"
       "  lockctl sql \"SELECT name, sql FROM sqlite_schema\"");
-  add_text(app, "QUERY", *query, "The SELECT").required();
+  add_text(app, "QUERY", *query, "The SELECT statement").required();
   verbs.on(app, [query](Context& context) { return sql(context, *query); });
 }
 

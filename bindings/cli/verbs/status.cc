@@ -53,7 +53,7 @@ Table full_table(const CellStatus& status) {
 void print_status(const Context& context, const CellStatus& status, int64_t asked_ms) {
   Output& out = context.out;
   const uint64_t leader = leader_of(status);
-  out.line(out.bold("cell " + (status.cell.empty() ? "not founded yet" : status.cell)) +
+  out.line(out.bold("cell " + (status.cell.empty() ? "not bootstrapped yet" : status.cell)) +
            "  revision " + std::to_string(status.revision) + "  level " +
            std::to_string(status.level) + "  leader " +
            (leader == 0 ? "none" : std::to_string(leader)) +
@@ -72,7 +72,7 @@ void tell_location(const Context& context) {
                                                           : "--endpoints"));
   if (location.tls.cacert.empty()) return;
   const auto shown = [](const FileName& file) -> std::string {
-    return rpc::looks_like_key_text(file.string()) ? "(the text of a key)" : file.string();
+    return rpc::looks_like_key_text(file.string()) ? "(key contents, not shown)" : file.string();
   };
   context.verbose(
       fmt::format("TLS with the CA {} and {}", shown(location.tls.cacert),
@@ -83,16 +83,16 @@ void tell_location(const Context& context) {
 
 void add_status(Verbs& verbs) {
   CLI::App* app = verbs.add(
-      "status", "Show the cell's nodes: who leads, who lags, what is wrong",
-      "The first line names the cell, and says how many more voters may fail. Below the table\n"
-      "are the findings: what is wrong, and what to do.\n"
-      "\nLAG is how many log entries a node hasn't applied yet. CLOCK is by how much its clock\n"
-      "runs faster than the leader's. Exit 69 if none of them leads, and 1 if the endpoints\n"
-      "belong to more than one cell: each is shown by itself.\n"
-      "\nWith -v it says where its endpoints come from, and shows more columns. LEVEL is the\n"
-      "feature level that a node's version knows; the cell's own, in the first line, is raised by\n"
-      "`member upgrade`. LOG and STATE are the sizes of its databases, FREE the space on its\n"
-      "disk; only an administrator sees them.\n"
+      "status", "Show the cell's nodes, their health, and any problems",
+      "The first line shows the cell's ID, and how many more voters may fail before it\n"
+      "loses its majority. Findings (problems, with advice) follow the table.\n\n"
+      "LAG is the number of log entries that a node hasn't applied yet. CLOCK is how much\n"
+      "faster its clock runs than the leader's. Exit 69 if there is no leader, and 1 if the\n"
+      "endpoints belong to more than one cell; each is shown separately.\n\n"
+      "-v shows where the endpoints were configured, and more columns. LEVEL is the highest\n"
+      "feature level that a node supports; `member upgrade` raises the cell's level, which\n"
+      "is in the first line. Administrators also see LOG and STATE, the sizes of a node's\n"
+      "databases, and FREE, its free disk space.\n"
       "\nExample:\n"
       "  lockctl status -o json");
   auto check = std::make_shared<bool>(false);
@@ -119,9 +119,10 @@ void add_status(Verbs& verbs) {
     if (named && !status.cell.empty() &&
         !base::are_kin(*named, base::CellId{std::stoull(status.cell, nullptr, 16)})) {
       context.out.flush();
-      throw Failure(kExitUnreachable, "unavailable",
-                    fmt::format("cell {} answers, but the endpoints name cell {:016x}", status.cell,
-                                named->value));
+      throw Failure(
+          kExitUnreachable, "unavailable",
+          fmt::format("the nodes belong to cell {}, but the endpoints specify cell {:016x}",
+                      status.cell, named->value));
     }
     const auto is_note = [](const Finding& finding) { return finding.severity == "note"; };
     if (*check && !std::ranges::all_of(findings_of(status), is_note)) return kExitNo;

@@ -167,7 +167,8 @@ class Top {
     if (std::exchange(is_cell_gone_, true)) return;
     const std::string news = "the cell is gone since " + format_time(wall_now_ms());
     if (!live_) return note_unless_quiet(context_, news + " (" + error.what() + ")");
-    lines_.insert(lines_.begin(), {news + "; this view is older", printable(error.what()), ""});
+    lines_.insert(lines_.begin(),
+                  {news + "; this view is out of date", printable(error.what()), ""});
     draw();
   }
 
@@ -211,14 +212,15 @@ class Top {
 void add_top(Verbs& verbs) {
   auto options = std::make_shared<TopArgs>();
   CLI::App* app = verbs.add(
-      "top", "Show, live, what goes on: nodes, contended locks, longest waits, busiest owners",
-      "On a terminal the view is refreshed until q or Ctrl-C; elsewhere it is printed again\n"
-      "each time. It waits through an outage. It reads the leader's database, which lags\n"
-      "slightly. With -o json, one object each time.\n"
+      "top", "Show a live view of nodes, contended locks, longest waits and busiest owners",
+      "On a terminal, the view is refreshed until you press q or Ctrl-C; otherwise it is\n"
+      "printed at each interval. lockctl keeps retrying during an outage. The data comes\n"
+      "from the leader's database, which lags slightly. -o json prints one object per\n"
+      "refresh.\n"
       "\nExamples:\n"
       "  lockctl top\n"
       "  lockctl top --times 1 -o json");
-  add_duration(app, "--every", options->every, "How often (2s)");
+  add_duration(app, "--every", options->every, "The refresh interval (default 2s)");
   add_count(app, "--times", options->times, 1, 1'000'000, "Exit after this many refreshes");
   verbs.on(app, [options](Context& context) {
     Top(context, *options).run();

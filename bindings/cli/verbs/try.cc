@@ -34,13 +34,14 @@ bool is_free(const LockInfo& lock, Mode mode) {
 
 void add_try(Verbs& verbs) {
   auto options = std::make_shared<TryArgs>();
-  CLI::App* app = verbs.add("try", "Exit 0 if a lock could be acquired now, else 1",
-                            "Takes nothing: a moment later it may be different. Of a semaphore it\n"
-                            "asks for one permit.\n"
-                            "\nExample:\n"
-                            "  lockctl try billing/ledger && echo free");
-  add_lock(app, options->lock, "Its name");
-  add_mode_options(app, options->mode, "Shared with other shared holders");
+  CLI::App* app =
+      verbs.add("try", "Exit 0 if a lock could be acquired now, otherwise 1",
+                "Doesn't acquire the lock, so the result may be out of date immediately. For a\n"
+                "semaphore, it checks whether one permit is available.\n"
+                "\nExample:\n"
+                "  lockctl try billing/ledger && echo free");
+  add_lock(app, options->lock, "The name of the lock");
+  add_mode_options(app, options->mode, "Check for shared mode instead of exclusive");
   verbs.on(app, [options](Context& context) {
     const bool free = is_free(context.connect().describe(options->lock), options->mode.mode());
     if (context.globals.json) {

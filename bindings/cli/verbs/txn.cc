@@ -122,21 +122,22 @@ int txn(Context& context, const std::string& file) {
 void add_txn(Verbs& verbs) {
   auto file = std::make_shared<std::string>("-");
   CLI::App* app = verbs.add(
-      "txn", "Compare keys, then change some, all at once",
+      "txn", "Compare and update keys in one atomic transaction",
       "Reads JSON from FILE or stdin: {\"compare\":[...],\"then\":[...],\"orelse\":[...]}. If all\n"
-      "compares hold, \"then\" is done, else \"orelse\"; exit 0 either way, and which it was is\n"
-      "printed.\n"
+      "comparisons are true, \"then\" is executed, otherwise \"orelse\". Prints which branch ran,\n"
+      "and exits 0 in both cases.\n"
       "  compares    [T, KEY, R, X]  T: \"value\", \"version\", \"revision\" or \"create\"\n"
       "                              R: \"==\", \"!=\", \"<\" or \">\"\n"
       "              [\"holds\", LOCK, \"==\", TOKEN]\n"
       "  operations  [\"get\", KEY]  [\"delete\", KEY]  [\"put\", KEY, VALUE]\n"
       "              [\"put\", KEY, VALUE, LEASE]\n"
-      "A key that isn't there has version, revision and create 0, and no value.\n"
+      "A missing key has no value, and its version, revision and create are 0.\n"
       "\nExample:\n"
       "  echo '{\"compare\":[[\"revision\",\"leader\",\"==\",0]],\n"
       "         \"then\":[[\"put\",\"leader\",\"host:1\"]],\n"
       "         \"orelse\":[[\"get\",\"leader\"]]}' | lockctl -o json txn");
-  add_text(app, "FILE", *file, "Where the transaction is; - or none: stdin").type_name("");
+  add_text(app, "FILE", *file, "A JSON file with the transaction; stdin if omitted or -")
+      .type_name("");
   verbs.on(app, [file](Context& context) { return txn(context, *file); });
 }
 

@@ -17,14 +17,15 @@ struct VerifyArgs {
 
 void add_verify(Verbs& verbs) {
   auto options = std::make_shared<VerifyArgs>();
-  CLI::App* app = verbs.add("verify", "Exit 0 if a token is a current hold of a lock, else 1",
-                            "For a resource that can't remember the greatest token that it has\n"
-                            "seen. Between this answer and the write some time passes: a resource\n"
-                            "that compares tokens itself is the better guard.\n"
-                            "\nExample:\n"
-                            "  lockctl verify billing/ledger \"$HOLDFAST_TOKEN\" || exit");
-  add_lock(app, options->lock, "Its name");
-  add_count(app, "TOKEN", options->token, 1, UINT64_MAX, "The grant's token")
+  CLI::App* app =
+      verbs.add("verify", "Exit 0 if a lock is currently held with a token, otherwise 1",
+                "Use this for a resource that can't store the highest token that it has seen. The\n"
+                "lock can be lost between this check and the write, so a resource that compares\n"
+                "tokens itself is safer.\n"
+                "\nExample:\n"
+                "  lockctl verify billing/ledger \"$HOLDFAST_TOKEN\" || exit");
+  add_lock(app, options->lock, "The name of the lock");
+  add_count(app, "TOKEN", options->token, 1, UINT64_MAX, "The fencing token to check")
       .required()
       .type_name("");
   verbs.on(app, [options](Context& context) {

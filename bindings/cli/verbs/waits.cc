@@ -22,9 +22,9 @@ std::string blocked_by(const LockInfo& lock, size_t waiter) {
   if (lock.holders.empty()) {
     if (waiter > 0) {
       const Waiter& ahead = lock.waiters[waiter - 1];
-      return name_of(ahead.owner, ahead.lease) + " (waits ahead)";
+      return name_of(ahead.owner, ahead.lease) + " (ahead in the queue)";
     }
-    return lock.delay_remaining.count() > 0 ? "the lock-delay after a loss" : "";
+    return lock.delay_remaining.count() > 0 ? "the lock-delay after a lost holder" : "";
   }
   const Holder& first = lock.holders.front();
   std::string text =
@@ -70,13 +70,13 @@ void add_waits(Verbs& verbs) {
   auto prefix = std::make_shared<std::string>();
   CLI::App* app = verbs.add(
       "waits", "List who waits for whom",
-      "One line for each waiter of each lock, in the order of the queues. With -o json, each line "
-      "is one lock with waiters, as `show` prints it. For one lock or lease, and for the whole\n"
-      "chain behind it, see `lockctl why`.\n"
-      "\nA queue that doesn't fit in one response is truncated, and a note on stderr says so.\n"
+      "Prints one line per waiter, in queue order. With -o json, each line is one lock that\n"
+      "has waiters, in the format of `show`. To follow the chain of blockers of one lock or\n"
+      "lease, use `lockctl why`.\n\n"
+      "A queue that doesn't fit in one response is truncated, with a note on stderr.\n"
       "\nExample:\n"
       "  lockctl waits billing/");
-  add_prefix(app, *prefix, "Only locks whose names begin with it");
+  add_prefix(app, *prefix, "List only locks with this prefix");
   verbs.on(app, [prefix](Context& context) { return waits(context, *prefix); });
 }
 

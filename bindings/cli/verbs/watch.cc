@@ -52,18 +52,19 @@ void add_watch(Verbs& verbs) {
   auto options = std::make_shared<WatchArgs>();
   CLI::App* app = verbs.add(
       "watch", "Show events as they happen, or run a command for each",
-      "Each event of the locks and keys whose names begin with PREFIX, once and in order, over\n"
-      "reconnections and changes of leaders, until ended. CMD runs once for each, one after the\n"
-      "other, and finds it as one line of JSON in its input. With -o json, one object a line.\n"
-      "If CMD fails, that is reported, and the watch goes on. Exit 76 if --from lies before the\n"
-      "history's beginning. When the watch is ended, a running CMD and all that it has started\n"
-      "get SIGTERM, and SIGKILL 2s later.\n"
+      "Prints each event of the locks and keys under PREFIX exactly once and in order, even\n"
+      "across reconnections and leader changes. -o json prints one object per line. Exit 76\n"
+      "if --from is older than the retained history.\n\n"
+      "CMD runs once per event, sequentially, and receives the event as a line of JSON on\n"
+      "stdin. If CMD fails, lockctl reports it and continues. When lockctl is stopped, a\n"
+      "running CMD and its descendants get SIGTERM, and SIGKILL 2s later.\n"
       "\nExamples:\n"
       "  lockctl watch billing/\n"
       "  lockctl watch billing/ --from 1234 -o json\n"
       "  lockctl watch jobs/ -- jq -r '.type + \" \" + .name'");
-  add_prefix(app, options->prefix, "Only those whose names begin with it").required();
-  add_count(app, "--from", options->from, 1, ~uint64_t{0} >> 1, "From this revision on, inclusive")
+  add_prefix(app, options->prefix, "Watch only locks and keys with this prefix").required();
+  add_count(app, "--from", options->from, 1, ~uint64_t{0} >> 1,
+            "Start at this revision (inclusive)")
       .type_name("REV");
   verbs.on(app, [options](Context& context) { return watch(context, *options); });
 }

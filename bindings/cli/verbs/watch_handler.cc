@@ -197,7 +197,9 @@ int run_handler(Context& context, const std::string& input) {
     guard.emplace(context.inherited, kWatchGuardName, kOwnGroup,
                   [&handler](int socket) { handler.end_when_lockctl_is_gone(socket); });
   } catch (const Failure& failure) {
-    context.verbose(std::string("the command has no guard: ") + failure.what());
+    context.verbose(
+        std::string("the command could outlive lockctl, because its guard process failed: ") +
+        failure.what());
   }
   for (;;) {
     // Signals come second: a handler that died of Ctrl-C may have left children.

@@ -20,7 +20,8 @@ void print_identity(Output& out, const Identity& me) {
   out.line("certificate: " + printable(me.certificate));
   const std::string end = rpc::utc_text(me.expires_at_ms);
   out.line(me.expired ? "expired: " + end +
-                            " (it or its CA); it may renew and release, and gets nothing new"
+                            " (the certificate or its CA); this client can keep and "
+                            "release its locks, but can't acquire new ones"
                       : "expires: " + end);
 }
 
@@ -29,9 +30,11 @@ void print_identity(Output& out, const Identity& me) {
 void add_whoami(Verbs& verbs) {
   CLI::App* app = verbs.add(
       "whoami", "Show your name and groups, as the cell sees them",
-      "The name is the CN of your certificate; without a CN, uri:URI or dns:HOST from its\n"
-      "alternative names. It is unix:USER on a unix socket, and else *.\n"
-      "\nExample:\n  lockctl whoami --cacert ca.crt --cert alice.crt --key alice.key");
+      "The name is your certificate's CN or, if it has none, uri:URI or dns:HOST from its\n"
+      "subject alternative names. On a unix socket it is unix:USER. An unauthenticated\n"
+      "client is shown as *.\n"
+      "\nExample:\n"
+      "  lockctl whoami --cacert ca.crt --cert alice.crt --key alice.key");
   verbs.on(app, [](Context& context) {
     const Identity me = context.connect().whoami();
     context.globals.json ? context.out.line(to_json(me)) : print_identity(context.out, me);

@@ -32,15 +32,17 @@ int why(Context& context, const WhyArgs& options) {
 
 void add_why(Verbs& verbs) {
   auto options = std::make_shared<WhyArgs>();
-  CLI::App* app = verbs.add(
-      "why", "Say who blocks a lock or a lease",
-      "Names each holder and waiter in the way, with its age and reason. If a holder waits too, it "
-      "follows that chain.\n"
-      "\nExamples:\n"
-      "  lockctl why billing/ledger\n"
-      "  lockctl why --lease 00000000000004d2");
-  add_name(app, options->lock, "The lock").required(false);
-  add_text(app, "--lease", options->lease, "All that this lease waits for").type_name("ID");
+  CLI::App* app =
+      verbs.add("why", "Show who is blocking a lock or a lease",
+                "Lists each blocking holder and waiter, with its age and reason. If a holder is\n"
+                "waiting for another lock, the blockers of that lock are listed too.\n"
+                "\nExamples:\n"
+                "  lockctl why billing/ledger\n"
+                "  lockctl why --lease 00000000000004d2");
+  add_name(app, options->lock, "The name of the lock").required(false);
+  add_text(app, "--lease", options->lease,
+           "Show the blockers of every lock that this lease is waiting for")
+      .type_name("ID");
   verbs.on(app, [options](Context& context) { return why(context, *options); });
 }
 

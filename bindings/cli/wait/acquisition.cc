@@ -4,6 +4,7 @@
 #include <mutex>
 
 #include "bindings/cli/guard/guard.h"
+#include "bindings/cli/text/names.h"
 #include "bindings/cli/wait/outer_run.h"
 #include "rpc/loop/boottime.h"
 
@@ -36,6 +37,7 @@ struct Acquisition::State : std::enable_shared_from_this<State> {
   bool answered = false;
   std::optional<Error> error;  // of opening or acquiring
   std::optional<Error> lost;
+  std::string lost_lock;
   Deadline deadline;            // only ever grows
   base::Instant certain_until;  // the same
   base::Instant max_hold_ends = base::kNever;
@@ -56,9 +58,12 @@ struct Acquisition::State : std::enable_shared_from_this<State> {
     if (failure != nullptr) error = *failure;
     bell.ring();
   }
-  void note_loss(const Error& why) {
+  void note_loss(const Error& why, const std::string& lock = "") {
     const std::scoped_lock guard(mutex);
-    if (!lost) lost = why;
+    if (!lost) {
+      lost = why;
+      lost_lock = lock;
+    }
     bell.ring();
   }
   void note_renewal(Deadline renewed) {
@@ -87,8 +92,12 @@ struct Acquisition::State : std::enable_shared_from_this<State> {
         name, token,
         [=, self = shared_from_this()](std::optional<bool> is_held, const Error* failure) {
           if (is_held == true) return self->verify_from(index + 1, cell, until);
-          const Error gone(Code::lock_lost, "'" + name + "' was taken away by force");
-          self->end_confirming({}, failure != nullptr ? failure : &gone);
+          if (failure == nullptr) {
+            self->note_loss(
+                Error(Code::lock_lost, "lost lock '" + name + "': it was taken away by force"),
+                name);
+          }
+          self->end_confirming({}, failure);
         });
   }
   void end_confirming(base::Instant until, const Error* failure) {
@@ -153,7 +162,8 @@ void Acquisition::begin(const AcquireOptions& options, Guard* guard_process) {
     const auto keep = [state](std::optional<std::vector<Grant>> grants, const Error* failure) {
       if (!grants) return state->settle({}, failure);
       for (Grant& grant : *grants) {
-        grant.on_lost([state](const Error& why) { state->note_loss(why); });
+        grant.on_lost(
+            [state, name = grant.lock()](const Error& why) { state->note_loss(why, name); });
       }
       state->settle(std::move(*grants), failure);
     };
@@ -223,9 +233,27 @@ std::optional<Error> Acquisition::lost() const {
   return state_->lost;
 }
 
-std::string Acquisition::with_cause(const std::string& message) const {
+std::string Acquisition::lost_lock() const {
+  const std::scoped_lock guard(state_->mutex);
+  return state_->lost_lock;
+}
+
+std::string Acquisition::lock_names() const {
+  const AcquireOptions& options = state_->options;
+  std::string names = "'" + shown_name(options.lock) + "'";
+  for (const std::string& name : options.more_locks) names += ", '" + shown_name(name) + "'";
+  return (options.more_locks.empty() ? "lock " : "locks ") + names;
+}
+
+std::string Acquisition::loss_message(const Error& loss) const {
+  return lost_lock().empty() ? "lost " + lock_names() + ": " + loss.what() : loss.what();
+}
+
+std::string Acquisition::with_cause(const std::string& problem) const {
   const std::string cause = session().loss_cause();
-  return cause.empty() ? message : message + ": " + cause;
+  if (cause.empty()) return problem;
+  // Once the session is lost, its cause may state the problem itself.
+  return cause.starts_with(problem) ? cause : problem + ": " + cause;
 }
 
 bool Acquisition::has_lease() const {
@@ -327,8 +355,8 @@ void Acquisition::release(milliseconds patience) {
   for (auto& answer : answers) {
     if (answer.wait_for(rides_out ? patience : lease_ends.remaining()) !=
         std::future_status::ready) {
-      if (rides_out) throw Error(Code::unavailable, with_cause("no leader answered in time"));
-      throw Error(Code::lock_lost, with_cause("the lease was not renewed in time"));
+      if (rides_out) throw Error(Code::unavailable, with_cause("no leader responded in time"));
+      throw Error(Code::lock_lost, lock_names() + ": " + with_cause(kRenewedTooLate));
     }
     if (const auto error = answer.get()) throw Error(*error);
   }
@@ -339,8 +367,8 @@ void Acquisition::close_and_keep() {
   const std::vector<uint64_t> held = tokens();
   for (size_t i = 0; i < held.size(); ++i) {
     if (cell_.verify(wishes[i].name, held[i])) continue;
-    throw Error(Code::lock_lost, "'" + wishes[i].name +
-                                     "' was lost: the cell says that its token no longer holds it");
+    throw Error(Code::lock_lost, "lost lock '" + wishes[i].name +
+                                     "': the cell says that it is no longer held with this token");
   }
   session().close();
 }

@@ -16,6 +16,9 @@ namespace holdfast::cli {
 
 class Guard;
 
+inline constexpr char kRenewalFailed[] = "the lease could not be renewed";
+inline constexpr char kRenewedTooLate[] = "the lease was not renewed in time";
+
 class Acquisition {
  public:
   // Opens a session and acquires under it. `guard_process`, unless it is null, outlives this
@@ -41,7 +44,10 @@ class Acquisition {
   std::optional<Error> failure() const;
   void rethrow() const;
   std::optional<Error> lost() const;  // the lease or the lock is not certainly ours any more
-  std::string with_cause(const std::string& message) const;  // appends why renewals fail
+  std::string lost_lock() const;      // the name, if lost() is about one lock rather than the lease
+  std::string lock_names() const;     // "lock 'a'" or "locks 'a', 'b'"
+  std::string loss_message(const Error& loss) const;         // names the locks that `loss` affects
+  std::string with_cause(const std::string& problem) const;  // appends why renewals fail
   bool has_lease() const;               // it is renewed or suspended, even if a lock is lost
   bool in_jeopardy() const;             // the renewal is overdue
   Deadline deadline() const;            // of the newest renewal, for people and other programs

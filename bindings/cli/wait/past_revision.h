@@ -16,8 +16,8 @@ inline void require_reached(Cell& cell, EventsQuery query, const char* option, u
   const uint64_t newest = cell.events(query).revision;
   if (revision - 1 <= newest) return;
   throw UsageError(
-      fmt::format("{} {}: the cell has only reached revision {}; a number alone is a "
-                  "revision, not a time",
+      fmt::format("{} {}: the cell has only reached revision {}; a plain "
+                  "number is read as a revision, not a time",
                   option, revision, newest));
 }
 

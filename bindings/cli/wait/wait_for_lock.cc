@@ -76,8 +76,9 @@ void wait_for_lock(Context& context, Signals& signals, Cell& cell, const Acquire
     if (!why || rpc::boottime_now() >= acquisition.wait_ends()) return acquisition.rethrow();
     // A lease that is lost before its deadline was closed by somebody, to end this wait.
     if (exit_code_of(*why) == kExitLost && acquisition.has_run_out()) {
-      note_unless_quiet(context, "the lease ran out during the wait; queueing again at the end (" +
-                                     std::string(why->what()) + ")");
+      note_unless_quiet(
+          context, "the lease expired during the wait; queueing again at the back of the queue (" +
+                       std::string(why->what()) + ")");
       continue;
     }
     // Without -w the first attempt decides: the endpoints may be wrong.

@@ -32,7 +32,7 @@ WaitNotice::WaitNotice(const Context& context, Cell cell, const AcquireOptions& 
   try {
     thread_ = std::thread([this, is_read] { run(is_read); });
   } catch (const std::system_error&) {
-    context.verbose("there is no thread to spare for news of the wait");
+    context.verbose("can't start a thread to report progress; still waiting for the lock");
   }
 }
 
@@ -101,9 +101,9 @@ std::string WaitNotice::how_long(const std::string& lease) {
       if (lock.waiters[i].lease == lease) longest = std::max(longest, estimates[i]);
     }
   }
-  if (!longest) return "no recent hold tells how long that may take";
-  if (longest->count() == 0) return "it is held for longer than usual";
-  return "by the last holds that may take " + format_duration(*longest);
+  if (!longest) return "can't estimate the wait: the lock has no recent history";
+  if (longest->count() == 0) return "can't estimate the wait: it is held for longer than usual";
+  return "by the last holds' durations, the wait may take " + format_duration(*longest);
 }
 
 }  // namespace holdfast::cli
