@@ -139,7 +139,9 @@ public final class Client implements AutoCloseable {
         .runAfter(start(name, options, FOR_EVER_MS, Runnable::run));
   }
 
-  /** Like {@link #getLock(String, LockOptions)}, with the default options. */
+  /**
+   * Like {@link #getLock(String, LockOptions)}, with the default options.
+   */
   public DistributedLock getLock(String name) {
     return getLock(name, LockOptions.defaults());
   }

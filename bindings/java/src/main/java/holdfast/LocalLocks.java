@@ -18,7 +18,9 @@ final class LocalLocks {
     private int references; // guarded by the table
   }
 
-  /** Returns the name's entry, which stays in the table until a matching {@link #release}. */
+  /**
+   * Returns the name's entry, which stays in the table until a matching {@link #release}.
+   */
   synchronized Entry retain(String name) {
     Entry entry = entries.computeIfAbsent(name, unused -> new Entry());
     entry.references++;
