@@ -9,6 +9,9 @@ import (
 	"time"
 )
 
+// Part of the protocol: how a node's error message begins for another cell's session.
+const foreignSessionPrefix = "the session belongs to cell "
+
 type fields = map[string]any
 
 // change is the body of a numbered request.
@@ -124,7 +127,7 @@ func checkOrigin(refusal *Error, wrongCell error) error {
 	switch {
 	case refusal == nil:
 		return wrongCell
-	case strings.HasPrefix(refusal.Message, "the session belongs to cell "):
+	case strings.HasPrefix(refusal.Message, foreignSessionPrefix):
 		// Nodes before 0.6.0 send no Holdfast-Cell header, and a proxy may remove it.
 		return &foreignCellError{refusal}
 	case wrongCell != nil:
@@ -142,7 +145,7 @@ func checkRenewal(got *answer) error {
 		return got.Error
 	}
 	if got.Error == nil && got.ValidForMs <= 0 {
-		return errors.New("the result of a renewal has no validForMs")
+		return errors.New("the response to a renewal has no field validForMs")
 	}
 	return nil
 }
@@ -152,7 +155,8 @@ func checkBatch(got *answer, sessions int) error {
 		return got.Error
 	}
 	if len(got.Results) != sessions {
-		return fmt.Errorf("%d sessions got %d results", sessions, len(got.Results))
+		return fmt.Errorf("the response to a batch of %d sessions has %d results",
+			sessions, len(got.Results))
 	}
 	return nil
 }

@@ -80,7 +80,7 @@ func newCredentials(config Config) (*credentials, error) {
 		return &credentials{config: config.TLS}, nil
 	}
 	if (config.Cert == "") != (config.Key == "") {
-		return nil, errors.New("a certificate and its key come together: set both or neither")
+		return nil, errors.New("the client certificate and its key must be set together")
 	}
 	c := &credentials{files: [3]string{config.CACert, config.Cert, config.Key}}
 	return c, c.read()
@@ -149,7 +149,7 @@ func worth(chain tls.Certificate) int {
 func readPEM(setting, file string) ([]byte, error) {
 	text, err := os.ReadFile(file)
 	if err != nil && mayBeAKey.MatchString(file) { // the error quotes the name, and ends up in a log
-		return nil, fmt.Errorf("%s must name a PEM file, not have its text: %w",
+		return nil, fmt.Errorf("%s must name a PEM file, not contain the PEM text: %w",
 			setting, errors.Unwrap(err))
 	}
 	// A block must begin a line, but a BOM may be in the way, or a file without its last newline.

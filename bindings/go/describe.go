@@ -63,7 +63,7 @@ func lockRead(name string) request {
 		method: http.MethodGet, path: "/v1/lock?name=" + url.QueryEscape(name), ttl: defaultTTL,
 		check: func(got *answer) error {
 			if got.Error == nil && got.Name != name { // a gateway's {} must not read as "free"
-				return errors.New("the answer doesn't describe the lock")
+				return errors.New("the response doesn't describe the requested lock")
 			}
 			return nil
 		},

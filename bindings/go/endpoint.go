@@ -63,7 +63,8 @@ func takeCell(texts []string) (addresses []string, id string, err error) {
 		} else if item[2] != "" && (id == "" || strings.EqualFold(id, item[2])) {
 			id = strings.ToLower(item[2])
 		} else {
-			return nil, "", fmt.Errorf("holdfast: %q: name one cell, by its 16 hex digits", text)
+			return nil, "", fmt.Errorf(
+				"holdfast: %q: the endpoints may name one cell only, as cell:ID with 16 hex digits", text)
 		}
 	}
 	return addresses, id, nil

@@ -1,6 +1,9 @@
 package holdfast
 
-import "errors"
+import (
+	"errors"
+	"fmt"
+)
 
 // Test for these with [errors.Is]. The returned error also wraps its cause, if one is known.
 var (
@@ -11,7 +14,7 @@ var (
 	// ErrUnavailable says that the cell didn't answer, or that the endpoints show two cells.
 	ErrUnavailable = errors.New("holdfast: the cell is unavailable")
 	// ErrClosed says that the client or the session is closed.
-	ErrClosed = errors.New("holdfast: closed")
+	ErrClosed = errors.New("holdfast: the client or session is closed")
 )
 
 // Error is a refusal by the cell. The codes are those of the HTTP API.
@@ -32,6 +35,27 @@ func because(kind, cause error) error {
 func (e *causedError) Error() string        { return e.kind.Error() + ": " + e.cause.Error() }
 func (e *causedError) Is(target error) bool { return errors.Is(e.kind, target) }
 func (e *causedError) Unwrap() error        { return e.cause }
+
+// lostLockError is an [ErrLost] that names the lock.
+type lostLockError struct {
+	lock  string
+	cause error
+}
+
+func (e *lostLockError) Error() string {
+	return fmt.Sprintf("holdfast: lost lock %q: %v", e.lock, e.cause)
+}
+
+func (e *lostLockError) Is(target error) bool { return target == ErrLost }
+func (e *lostLockError) Unwrap() error        { return e.cause }
+
+// nameLoss adds the lock's name to an [ErrLost], and returns any other error unchanged.
+func nameLoss(lock string, err error) error {
+	if loss, ok := err.(*causedError); ok && loss.kind == ErrLost {
+		return &lostLockError{lock, loss.cause}
+	}
+	return err
+}
 
 // foreignCellError marks a response from a cell other than the client's own. Such a response counts
 // as no response from that address.

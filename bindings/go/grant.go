@@ -88,7 +88,7 @@ func (c grantContext) Value(key any) any {
 // [ErrUnavailable] if the cell doesn't answer within 10 s; the client then goes on trying in the
 // background. Further calls return the same.
 func (g *Grant) Release() error {
-	g.release.Do(func() { g.released = g.giveBack() })
+	g.release.Do(func() { g.released = nameLoss(g.holds[0].Lock, g.giveBack()) })
 	return g.released
 }
 

@@ -11,8 +11,8 @@ import (
 )
 
 var (
-	errDeadline = errors.New("no renewal was answered before the deadline")
-	errMaxHold  = errors.New("the maximum hold is over")
+	errDeadline = errors.New("the lease was not renewed before the deadline")
+	errMaxHold  = errors.New("it reached its maximum hold time")
 )
 
 // terms are what a lease is opened with. Only holds with the same terms can use it in turn.
@@ -97,7 +97,7 @@ func checkOpening(c *cell, got *answer) error {
 		return nil
 	}
 	if now() >= got.deadline() {
-		return errors.New("the answer took longer than the TTL allows")
+		return errors.New("opening the lease took longer than its TTL")
 	}
 	return c.checkID(cellOfSession(got.Session))
 }
@@ -273,7 +273,8 @@ func (l *lease) dropMissing(known []uint64, got *answer) {
 		}
 		delete(l.tokens, token)
 		if l.forOneHold {
-			l.endLocked(because(ErrLost, fmt.Errorf("the cell has taken token %d away", token)))
+			cause := fmt.Errorf("token %d was taken away by a forced release", token)
+			l.endLocked(because(ErrLost, cause))
 		}
 	}
 }

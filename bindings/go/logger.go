@@ -41,20 +41,20 @@ func (l *logger) overdue(cause error) {
 	}
 	l.nextOverdueAt = now() + logWindow
 	if cause == nil {
-		l.enqueue("a renewal is overdue: no answer")
+		l.enqueue("a renewal is overdue: no response")
 	} else {
 		l.enqueue("a renewal is overdue: " + cause.Error())
 	}
 }
 
 func (l *logger) unanswered(election string, cause error) {
-	why := "no answer"
+	why := ""
 	if cause != nil {
-		why = cause.Error()
+		why = ": " + cause.Error()
 	}
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
-	l.enqueue(fmt.Sprintf("the observer of %q has had no response for %.0f s: %s",
+	l.enqueue(fmt.Sprintf("the observer of %q has had no response for %.0f s%s",
 		election, giveUpAfter.Seconds(), why))
 }
 

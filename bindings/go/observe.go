@@ -121,7 +121,7 @@ func (o *observer) report(ctx context.Context) error {
 	asked.check = func(got *answer) error {
 		// Reads are linearizable, but without the header one can come from a restored copy of the cell.
 		if got.Kind == electionKind && len(got.Holders) > 0 && got.Holders[0].Token < newestTerm {
-			return errors.New("the response describes an earlier term")
+			return errors.New("the response is stale: it shows an earlier leader")
 		}
 		return checkLock(got)
 	}

@@ -88,7 +88,7 @@ func (p *pool) fetch(ctx context.Context, t target, r request) (response, error)
 	sent := now()
 	head, text, err := p.exchange(ctx, t, r)
 	if err != nil && ctx.Err() != nil { // it must not look like the end of the caller's context
-		return response{}, fmt.Errorf("%s: no answer", t.url.Host)
+		return response{}, fmt.Errorf("%s: no response", t.url.Host)
 	}
 	if err != nil {
 		return response{}, fmt.Errorf("%s: %w", t.url.Host, err)

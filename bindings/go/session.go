@@ -82,11 +82,11 @@ func (s *Session) Holds(token string) bool {
 func (s *Session) Release(name, token string) error {
 	number, err := strconv.ParseUint(token, 10, 64)
 	if err != nil {
-		return &Error{"invalidArgument", fmt.Sprintf("%q is no token", token)}
+		return &Error{"invalidArgument", fmt.Sprintf("%q is not a valid fencing token", token)}
 	}
 	s.turn <- struct{}{}
 	defer func() { <-s.turn }()
-	return s.release(context.Background(), []hold{{Lock: name, Token: number}})
+	return nameLoss(name, s.release(context.Background(), []hold{{Lock: name, Token: number}}))
 }
 
 // Close ends the session. If no node answers within 10 s, the lease expires by itself.

@@ -26,8 +26,8 @@ type survey struct {
 }
 
 func twoCells(one, other string) error {
-	return fmt.Errorf("the endpoints show two cells, %s and %s: stop the wrong one, or make a new "+
-		"client if the cell was replaced", one, other)
+	return fmt.Errorf("the endpoints belong to two cells, %s and %s: stop the wrong one, "+
+		"or make a new client if the cell was replaced", one, other)
 }
 
 // checkFamily fails unless the cell is the named one, or kin to it: the first halves are equal.

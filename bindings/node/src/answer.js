@@ -3,6 +3,9 @@
 
 const { HoldfastError } = require("./errors.js");
 
+// Part of the protocol: how a node's error message begins for another cell's session.
+const FOREIGN_SESSION_PREFIX = "the session belongs to cell ";
+
 /**
  * @typedef {{lock: string, token: string, permitNumbers?: number[]}} Hold
  * @typedef {{token: string, owner: import("../index").Owner & {reason: string}}} Holder
@@ -78,7 +81,7 @@ const cellIdIn = (value) => (/^(?!0+$)[0-9a-f]{16}$/.test(String(value)) ? Strin
  */
 function otherCell({ cell }, checkId, refusal, quote) {
   // A node of 0.5.0 sends no header, and a proxy may strip it.
-  if (refusal && quote && String(refusal.message).startsWith("the session belongs to cell ")) {
+  if (refusal && quote && String(refusal.message).startsWith(FOREIGN_SESSION_PREFIX)) {
     return new OtherCell(quote());
   }
   return cell && checkId ? checkId(cell) : undefined;

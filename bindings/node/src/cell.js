@@ -35,7 +35,7 @@ class Cell {
     const hasTls = !!credentials.current();
     const endpoints = texts.map((text) => new Endpoint(text, hasTls));
     if (hasTls && endpoints.some((endpoint) => endpoint.isPlainTcp)) {
-      log.warn("an http:// endpoint goes without TLS, though a CA or a certificate is set");
+      log.warn("an http:// endpoint is used without TLS, although TLS is configured: use https://");
     }
     this.log = log;
     this.credentials = credentials;

@@ -104,7 +104,7 @@ class Connections {
       else request.once("socket", unref);
     };
     const hangUp = () => {
-      if (this.tries.delete(attempt)) request.destroy(new HungUp("no answer"));
+      if (this.tries.delete(attempt)) request.destroy(new HungUp("no response"));
     };
     const timer = setTimeout(hangUp, LONGEST_TRY_MS);
     timer.unref();
@@ -183,7 +183,7 @@ class Connections {
         response.setEncoding("utf8").on("error", reject);
         response.on("data", (/** @type {string} */ piece) => {
           text += piece;
-          if (text.length > MAX_ANSWER_LENGTH) request.destroy(new BadAnswer("it is too long"));
+          if (text.length > MAX_ANSWER_LENGTH) request.destroy(new BadAnswer("response too long"));
         });
         response.on("end", () => {
           this.respondedAt = now();

@@ -25,7 +25,8 @@ function readFile(path, role) {
   } catch (error) {
     // Node's error quotes the path, which may be a key's text by mistake. Base64 has no dots.
     const shown = /^.{0,200}\.\w{1,8}$/.test(path) ? ` ${path}` : "";
-    throw new Error(`the ${role}${shown} is no PEM and no readable file: ${Object(error).code}`);
+    throw new Error(
+      `the ${role}${shown} is neither PEM text nor a readable file: ${Object(error).code}`);
   }
 }
 
@@ -79,7 +80,7 @@ class Credentials {
   /** @param {(string | Uint8Array | undefined)[]} sources the CA, the certificate and the key */
   constructor(sources) {
     if (!sources[1] !== !sources[2]) {
-      throw invalid("a certificate and its key come together: set both or neither");
+      throw invalid("the client certificate and its key must be set together");
     }
     this._sources = sources;
     this._contents = "";

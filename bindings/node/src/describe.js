@@ -18,8 +18,8 @@ function lockRequest(name) {
     ttlMs: DEFAULT_TTL_MS,
     failsOnTls: true,
     // A gateway's empty answer must not pass for a free lock.
-    check: (answer) =>
-      (answer.error || answer.name === name ? undefined : new Error("the answer names no lock")),
+    check: (answer) => (answer.error || answer.name === name
+      ? undefined : new Error("the response doesn't describe the requested lock")),
   };
 }
 

@@ -112,7 +112,9 @@ class Watch {
    */
   _checkLock(lock) {
     const [term, { check }] = [termOf(lock), this._lockRequest];
-    if (term && term < this._newestTerm) return new Error("the response describes an earlier term");
+    if (term && term < this._newestTerm) {
+      return new Error("the response is stale: it shows an earlier leader");
+    }
     return check && check(lock);
   }
 

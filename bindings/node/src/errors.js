@@ -42,4 +42,15 @@ const closed = () => new HoldfastError({ code: "closed", message: "the client is
 const hasCode = (error, ...codes) =>
   error instanceof HoldfastError && codes.includes(error.code);
 
-module.exports = { HoldfastError, closed, hasCode, invalid, lost, unavailable };
+/**
+ * Adds the lock's name to a loss, and returns any other error unchanged.
+ * @param {string} lock
+ * @param {Error} error
+ */
+function nameLoss(lock, error) {
+  if (!hasCode(error, "leaseLost")) return error;
+  const message = `lost lock ${JSON.stringify(lock)}`;
+  return new HoldfastError({ code: "leaseLost", message, cause: error.cause });
+}
+
+module.exports = { HoldfastError, closed, hasCode, invalid, lost, nameLoss, unavailable };

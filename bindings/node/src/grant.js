@@ -5,7 +5,7 @@ const { abortable, onAbort, scoped } = require("./abort.js");
 const { CLOSE_WITHIN_MS } = require("./cell.js");
 const { now } = require("./clock.js");
 const { makeDisposable } = require("./dispose.js");
-const { HoldfastError, hasCode, lost, unavailable } = require("./errors.js");
+const { HoldfastError, hasCode, lost, nameLoss, unavailable } = require("./errors.js");
 
 class Grant {
   /**
@@ -29,7 +29,7 @@ class Grant {
       lease.cell.wakeRenewerBy(lease.endsAt);
     }
     this._unlink = onAbort(lease.signal, () => {
-      this._ending.abort(lease.signal.reason);
+      this._ending.abort(nameLoss(holds[0].lock, lease.signal.reason));
       this._logLoss(lease.signal.reason);
       if (now() >= lease.endsAt) pool.discard(session);
     });
@@ -64,7 +64,7 @@ class Grant {
         if (timedOut || hasCode(error.cause, "closed")) throw unavailable(cell.router.lastFailure);
         const outcome = hasCode(error, "notHeld") ? lost(error) : error;
         this._logLoss(outcome);
-        throw outcome;
+        throw nameLoss(this._holds[0].lock, outcome);
       });
     this._released = released;
     this._ending.abort(new HoldfastError({ code: "released", message: "the lock was released" }));

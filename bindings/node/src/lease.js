@@ -24,7 +24,7 @@ const cellIdOf = (session) => String(session).split("-")[0];
 function checkOpening(cell, answer) {
   if (answer.error) return undefined;
   if (now() >= answer.sent + answer.validForMs) {
-    return new Error("the answer took longer than the TTL allows");
+    return new Error("opening the lease took longer than its TTL");
   }
   return cell.checkId(cellIdOf(answer.session));
 }
@@ -137,10 +137,11 @@ class Lease {
   isAlive(at = now()) {
     if (this.signal.aborted) return false;
     if (this.endsAt <= Math.min(at, this.deadline)) {
-      this.end(lost(new Error("the maximum hold is over")));
+      this.end(lost(new Error("it reached its maximum hold time")));
     } else if (at >= this.deadline) {
       const cause = this.failure;
-      const why = `no renewal was answered before the deadline${cause ? `: ${cause.message}` : ""}`;
+      const why =
+        `the lease was not renewed before the deadline${cause ? `: ${cause.message}` : ""}`;
       this.timedOut = true;
       this.end(lost(new Error(why, { cause })));
     }
@@ -208,7 +209,7 @@ class Lease {
     const listed = new Set(holds.map((hold) => hold.token));
     for (const token of known) {
       if (!listed.has(token) && this.tokens.delete(token) && this._forOneHold) {
-        this.end(lost(new Error(`the cell has taken token ${token} away`)));
+        this.end(lost(new Error(`token ${token} was taken away by a forced release`)));
       }
     }
   }

@@ -45,7 +45,7 @@ class Log {
   overdue(cause) {
     if (now() < this._overdueAt + WINDOW_MS) return;
     this._overdueAt = now();
-    this.warn(`a renewal is overdue: ${cause ? cause.message : "no answer"}`);
+    this.warn(`a renewal is overdue: ${cause ? cause.message : "no response"}`);
   }
 
   /**
@@ -55,7 +55,7 @@ class Log {
    */
   unanswered(election, ms, cause) {
     this.warn(`the observer of ${JSON.stringify(election)} has had no response for ` +
-      `${ms / 1000} s: ${cause ? cause.message : "no answer"}`);
+      `${ms / 1000} s${cause ? `: ${cause.message}` : ""}`);
   }
 
   /**

@@ -51,7 +51,10 @@ function readConfig(given) {
     /^cell:(?!0*\d{1,5}(\/|$))/.test(word) || /^cell=/i.test(word)); // else it is a host
   const [named = ""] = /(?<=^cell:)[0-9a-f]{16}$/.exec(String(items[0]).toLowerCase()) || [];
   const wrong = items.find((item) => !named || item.toLowerCase() !== `cell:${named}`);
-  if (wrong) throw invalid(`${JSON.stringify(wrong)}: name one cell, by its 16 hex digits`);
+  if (wrong) {
+    throw invalid(`${JSON.stringify(wrong)}: the endpoints may name one cell only, ` +
+      "as cell:ID with 16 hex digits");
+  }
   const texts = words.filter((word) => !items.includes(word));
   if (!texts.length) throw invalid("no endpoints: pass HOST:PORT, or set HOLDFAST_ENDPOINTS");
   for (const id of texts.filter((text) => /^[0-9a-f]{16}$/i.test(text))) {

@@ -5,7 +5,7 @@ const { scoped } = require("./abort.js");
 const { CLOSE_WITHIN_MS, Cell } = require("./cell.js");
 const { Changes } = require("./changes.js");
 const { now } = require("./clock.js");
-const { closed, lost } = require("./errors.js");
+const { closed, lost, nameLoss } = require("./errors.js");
 const { Lease } = require("./lease.js");
 const { DEFAULT_TTL_MS, numberIn, readConfig } = require("./options.js");
 const { Turns } = require("./turns.js");
@@ -57,7 +57,10 @@ class Session {
    * @param {string} token
    */
   async release(name, token) {
-    await this._turn.run(this._lease.signal, () => this._changes.release([{ lock: name, token }]));
+    await this._turn.run(this._lease.signal, () => this._changes.release([{ lock: name, token }]))
+      .catch((error) => {
+        throw nameLoss(name, error);
+      });
   }
 
   async close() {

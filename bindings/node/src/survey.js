@@ -16,8 +16,8 @@ const STATUS = { method: "GET", path: "/v1/status?stale=true" };
  * @param {string} other
  */
 function twoCells(one, other) {
-  return new OtherCell(`the endpoints show two cells, ${one} and ${other}: stop the wrong one, ` +
-    "or make a new client if the cell was replaced");
+  return new OtherCell(`the endpoints belong to two cells, ${one} and ${other}: ` +
+    "stop the wrong one, or make a new client if the cell was replaced");
 }
 
 /** @param {import("./connections.js").Response} response to STATUS, which a gateway may reject */

@@ -11,6 +11,9 @@ import java.util.function.Supplier;
  * preferred target.
  */
 record Answer(Map<?, ?> fields, long sentMs, String origin, boolean isHinted) {
+  /** Part of the protocol: how a node's error message begins for another cell's session. */
+  private static final String FOREIGN_SESSION_PREFIX = "the session belongs to cell ";
+
   /** The cell's own refusals. A gateway may send the same statuses with other bodies. */
   private static final Map<Integer, List<String>> FINAL_CODES = Map.ofEntries(
       Map.entry(400, List.of("invalidArgument")),
@@ -178,7 +181,7 @@ record Answer(Map<?, ?> fields, long sentMs, String origin, boolean isHinted) {
 
   /** Without the Holdfast-Cell header, as from a node of 0.5.0, only the message shows this. */
   private boolean isOfAnotherCell() {
-    return object("error").text("message").startsWith("the session belongs to cell ");
+    return object("error").text("message").startsWith(FOREIGN_SESSION_PREFIX);
   }
 
   private static String summaryOf(int status, String body) {

@@ -35,8 +35,7 @@ final class Credentials {
     this.config = config;
     context = config.sslContext;
     if (context == null && (config.cert == null) != (config.key == null)) {
-      throw new IllegalArgumentException(
-          "a certificate and its key come together: set both or neither");
+      throw new IllegalArgumentException("the client certificate and its key must be set together");
     }
     try {
       read();

@@ -138,7 +138,7 @@ public final class DistributedLock implements Lock {
   /** Always throws UnsupportedOperationException. */
   @Override
   public Condition newCondition() {
-    throw new UnsupportedOperationException("a DistributedLock has no conditions");
+    throw new UnsupportedOperationException("DistributedLock doesn't support newCondition()");
   }
 
   private LocalLocks.Entry requireOwned() {

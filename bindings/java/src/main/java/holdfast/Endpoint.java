@@ -59,7 +59,7 @@ final class Endpoint {
     if (!scheme.matches("https?") || host == null || host.matches("\\d+")
         || uri.getAuthority().endsWith(":") || port == 0 || port > 65_535) {
       throw new IllegalArgumentException("the endpoint \"" + text + "\" must be HOST:PORT or an"
-          + " HTTP URL, and Java's HTTP client takes no underscore in a name");
+          + " HTTP URL, with no underscore in the host name");
     }
     isName = !host.matches("\\[.*|[\\d.]+");
     tlsName = isName && usesTls() ? host.replaceFirst("\\.$", "") : "";
@@ -81,7 +81,8 @@ final class Endpoint {
         .filter(text -> text.matches("(cell:(?!0*\\d{1,5}(/|$))|(?i:cell=)).*")).toList();
     for (String item : items) {
       if (!item.matches("cell:\\p{XDigit}{16}") || !item.equalsIgnoreCase(items.get(0))) {
-        throw new IllegalArgumentException(item + ": name one cell, by its 16 hex digits");
+        throw new IllegalArgumentException(
+            item + ": the endpoints may name one cell only, as cell:ID with 16 hex digits");
       }
     }
     texts.removeAll(items);
@@ -95,11 +96,12 @@ final class Endpoint {
     if (all.isEmpty()) {
       throw new IllegalArgumentException(texts.isEmpty()
           ? "no endpoints: pass HOST:PORT, or set HOLDFAST_ENDPOINTS"
-          : "Java's HTTP client takes no unix socket: add HOST:PORT or a URL to the endpoints");
+          : "the Java client can't use a unix socket: add HOST:PORT or a URL to the endpoints");
     }
     all.stream().filter(each -> hasTls && !each.usesTls())
         .map(each -> each.origin(each.uri.getHost()))
-        .forEach(url -> log.warn(url + " goes without TLS, although TLS is set up: use https://"));
+        .forEach(url ->
+            log.warn(url + " is used without TLS, although TLS is configured: use https://"));
     texts.stream().filter(text -> text.matches("\\p{XDigit}{16}"))
         .forEach(id -> log.warn("the endpoint " + id + " looks like a cell ID, but is used as a"
             + " host name: to pin the cell, write cell:" + id));
@@ -128,7 +130,8 @@ final class Endpoint {
   CompletableFuture<HttpRequest> message(String address, Request request, Scope scope) {
     if (address.isEmpty()) {
       return scope.bound(resolved).thenCompose(done -> targets.get(0).address().isEmpty()
-          ? CompletableFuture.failedFuture(new UnknownHostException(uri.getHost() + " is unknown"))
+          ? CompletableFuture.failedFuture(
+              new UnknownHostException("can't resolve " + uri.getHost()))
           : message(targets.get(0).address(), request, scope));
     }
     if (scope.reason() != null) {

@@ -75,7 +75,7 @@ public final class Grant implements AutoCloseable {
       Loop.await(release());
     } catch (LockLostException loss) {
       // A new one, since try-with-resources refuses the exception that its body has thrown.
-      throw new LockLostException(loss.getCause());
+      throw newLoss(loss.getCause());
     } catch (HoldfastException unanswered) {
       // The client goes on trying, and the lease expires by itself.
     } catch (InterruptedException interrupted) {
@@ -85,8 +85,13 @@ public final class Grant implements AutoCloseable {
 
   /** Only after held() has returned false. */
   LockLostException whyNotHeld() {
-    return new LockLostException(lease.whyEnded() instanceof LockLostException loss
+    return newLoss(lease.whyEnded() instanceof LockLostException loss
         ? loss.getCause() : new IllegalStateException("its grant has been released"));
+  }
+
+  /** A new exception that names this grant's lock, which the lease's own exception doesn't. */
+  LockLostException newLoss(Throwable cause) {
+    return new LockLostException(holds.get(0).lock(), cause);
   }
 
   /** For a grant that the program never saw. The future waits for the cell for at most 10 s. */
@@ -100,7 +105,7 @@ public final class Grant implements AutoCloseable {
     if (released != null && !released.isDone()) {
       return; // the release began in time, and reports what becomes of it
     }
-    var loss = (LockLostException) lease.whyEnded();
+    var loss = whyNotHeld();
     logIfLost(loss);
     lost.completeAsync(() -> {
       if (loss.getCause() == Lease.HELD_TOO_LONG) {
@@ -129,7 +134,7 @@ public final class Grant implements AutoCloseable {
         }
       });
     } else if (released == null) {
-      released = CompletableFuture.failedFuture(lease.whyEnded());
+      released = CompletableFuture.failedFuture(whyNotHeld());
       Loop.MAIN.execute(() -> pool.discard(session));
     }
     return released;
@@ -145,7 +150,9 @@ public final class Grant implements AutoCloseable {
           if (lease.hasTimedOut() || HoldfastException.hasCode(why.getCause(), "closed")) {
             why = HoldfastException.unavailable(cell.router.lastFailure);
           } else if (HoldfastException.hasCode(why, "notHeld")) {
-            why = new LockLostException(why);
+            why = newLoss(why);
+          } else if (why instanceof LockLostException) {
+            why = newLoss(why.getCause());
           }
           logIfLost(why);
           pool.discard(session);

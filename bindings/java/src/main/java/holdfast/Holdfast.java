@@ -67,7 +67,13 @@ public final class Holdfast implements AutoCloseable {
 
   /** Gives a lock back. After an interrupt that goes on in the background. */
   public void release(String name, String token) throws Refused, InterruptedException {
-    await(releaseInTurn(List.of(new Hold(name, token, List.of()))));
+    try {
+      Loop.await(releaseInTurn(List.of(new Hold(name, token, List.of()))));
+    } catch (LockLostException loss) {
+      throw new Refused(new LockLostException(name, loss.getCause()));
+    } catch (HoldfastException error) {
+      throw new Refused(error);
+    }
   }
 
   /** Ends the session. If no node answers within 10 s, the lease expires by itself. */

@@ -99,7 +99,7 @@ public final class LeaderObserver implements AutoCloseable {
     var describes = request.check;
     // Reads are linearizable, but without the Holdfast-Cell header one may reach another cell.
     request.check = lock -> termOf(lock) != 0 && termOf(lock) < known
-        ? "the response shows an older term than " + known : describes.apply(lock);
+        ? "the response is stale: its leader's token is below " + known : describes.apply(lock);
     Answer lock = read(request);
     Optional<Leader> leader = Leader.of(lock);
     final boolean isNews = !hasReported || !leader.equals(reported);

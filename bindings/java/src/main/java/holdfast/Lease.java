@@ -11,14 +11,15 @@ import java.util.function.Consumer;
 /** A lease, and the time until which its holds are certain. The Renewer keeps it alive. */
 final class Lease {
   /** The cause of a loss at the maximum hold. */
-  static final Throwable HELD_TOO_LONG = new IOException("the maximum hold is over");
+  static final Throwable HELD_TOO_LONG = new IOException("it reached its maximum hold time");
 
   /** What a lease is opened with. Only holds with the same terms can use it in turn. */
   record Terms(long ttlMs, long minHoldMs) {
     // The cell checks the rest. The TTL paces the tries, so it must be sane before the first.
     Terms {
       if (ttlMs < 500 || ttlMs > 86_400_000) {
-        throw new IllegalArgumentException("the TTL is " + ttlMs + " ms: give 500 ms to a day");
+        throw new IllegalArgumentException(
+            "the TTL is " + ttlMs + " ms, and must be from 500 ms to 24 hours");
       }
     }
   }
@@ -119,7 +120,7 @@ final class Lease {
   synchronized boolean isAliveAt(long nowMs) {
     if (whyEnded() == null && nowMs >= endMs()) {
       timeout = new LockLostException(holdUntilMs <= deadlineMs ? HELD_TOO_LONG
-          : new HoldfastException("unavailable", "no renewal was answered before the deadline",
+          : new HoldfastException("unavailable", "the lease was not renewed before the deadline",
               failure));
       Loop.MAIN.execute(() -> scope.end(whyEnded()));
     }
@@ -197,7 +198,8 @@ final class Lease {
     answer.objects("holds").forEach(hold -> missing.remove(hold.text("token")));
     for (String token : missing) {
       if (tokens.remove(token) && forOneHold) {
-        scope.end(new LockLostException(new IOException("the cell has taken token " + token)));
+        scope.end(new LockLostException(
+            new IOException("token " + token + " was taken away by a forced release")));
       }
     }
   }
@@ -217,7 +219,7 @@ final class Lease {
 
   private static String checkOpening(Answer answer) {
     return answer.error() == null && Clock.nowMs() >= answer.deadlineMs()
-        ? "the answer took longer than the TTL allows" : null;
+        ? "opening the lease took longer than its TTL" : null;
   }
 
   /** Tries only briefly. The lease is empty, and would expire by itself. */

@@ -7,4 +7,8 @@ public final class LockLostException extends HoldfastException {
   LockLostException(Throwable cause) {
     super("leaseLost", "the lock was lost", cause);
   }
+
+  LockLostException(String lock, Throwable cause) {
+    super("leaseLost", "lost lock " + Json.write(lock), cause);
+  }
 }

@@ -68,7 +68,8 @@ public final class LockOptions {
    */
   public LockOptions withMaxHold(Duration most) {
     if (most.isNegative() || most.compareTo(Duration.ofDays(365)) > 0) {
-      throw new IllegalArgumentException("the maximum hold is " + most + ": give 0 to 365 days");
+      throw new IllegalArgumentException(
+          "the maximum hold is " + most + ", and must be 0 (no limit) to 365 days");
     }
     return changed(copy -> copy.maxHoldMs = most.isZero() ? 0 : Math.max(most.toMillis(), 1));
   }

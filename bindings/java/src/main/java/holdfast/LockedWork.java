@@ -104,7 +104,7 @@ final class LockedWork<T> {
       Throwable why = failure instanceof CompletionException && failure.getCause() != null
           ? failure.getCause() : failure;
       if (Loop.unwrap(error) instanceof LockLostException loss) {
-        var copy = new LockLostException(loss.getCause()); // the work may have failed with `loss`
+        var copy = grant.newLoss(loss.getCause()); // the work may have failed with `loss`
         if (why == null) {
           why = copy;
         } else {

@@ -44,13 +44,13 @@ final class Log {
     if (Clock.nowMs() - overdueAtMs >= WINDOW_MS) {
       overdueAtMs = Clock.nowMs();
       enqueue("a renewal is overdue: "
-          + (cause == null ? "no answer" : HoldfastException.describe(cause)));
+          + (cause == null ? "no response" : HoldfastException.describe(cause)));
     }
   }
 
   void unanswered(String election, long ms, Throwable cause) {
     enqueue("the observer of " + Json.write(election) + " has had no response for " + ms / 1000
-        + " s: " + (cause == null ? "no answer" : HoldfastException.describe(cause)));
+        + " s" + (cause == null ? "" : ": " + HoldfastException.describe(cause)));
   }
 
   void lost(Answer.Hold hold, Throwable cause) {

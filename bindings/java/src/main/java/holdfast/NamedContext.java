@@ -52,7 +52,7 @@ final class NamedContext extends SSLContextSpi {
       var certificate = (X509Certificate) engine.getSession().getPeerCertificates()[0];
       var names = certificate.getSubjectAlternativeNames();
       if (names == null || names.stream().noneMatch(each -> each.get(0).equals(DNS_NAME))) {
-        refusal = new CertificateException("the certificate isn't for " + name);
+        refusal = new CertificateException("the node's certificate isn't for " + name);
       }
     } catch (CertificateException malformed) {
       refusal = malformed;

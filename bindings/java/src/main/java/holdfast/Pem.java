@@ -49,7 +49,7 @@ final class Pem {
       }
     }
     if (found.isEmpty()) {
-      throw new GeneralSecurityException("a file has no PEM certificate");
+      throw new GeneralSecurityException("the CA or certificate file has no PEM certificate");
     }
     return found.toArray(new Certificate[0]);
   }
@@ -58,7 +58,7 @@ final class Pem {
   static PrivateKey privateKey(String pem, PublicKey owner) throws GeneralSecurityException {
     Matcher block = KEY.matcher(pem);
     if (!block.find()) {
-      throw new GeneralSecurityException("the key's file has no PEM key without a password");
+      throw new GeneralSecurityException("the key file has no unencrypted PEM key");
     }
     byte[] der = Base64.getMimeDecoder().decode(block.group(2));
     var spec = new PKCS8EncodedKeySpec(block.group(1) == null ? der : asPkcs8(der, owner));

@@ -17,7 +17,7 @@ final class Reads {
     Request request = get("/v1/lock?name=" + encoded(name), Map.of());
     request.failsOnTls = true;
     request.check = answer -> answer.error() != null || answer.text("name").equals(name)
-        ? null : "the answer doesn't describe the lock";
+        ? null : "the response doesn't describe the requested lock";
     return request;
   }
 

@@ -246,7 +246,8 @@ final class Renewer {
     if (refused.size() == renewal.leases.size()) {
       HoldfastException why = refused.get(0).error();
       renewal.isAnswered = HoldfastException.hasCode(why, "permissionDenied");
-      onFailure(renewal, new Answer.Unusable(why == null ? "no result" : why.getMessage()));
+      onFailure(renewal, new Answer.Unusable(
+          why == null ? "the response has no result for this lease" : why.getMessage()));
       return;
     }
     renewal.isAnswered = true;

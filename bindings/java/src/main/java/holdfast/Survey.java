@@ -46,7 +46,7 @@ final class Survey {
   }
 
   static String twoCells(String one, String other) {
-    return "the endpoints show two cells, " + one + " and " + other
+    return "the endpoints belong to two cells, " + one + " and " + other
         + ": stop the wrong one, or make a new client if the cell was replaced";
   }
 

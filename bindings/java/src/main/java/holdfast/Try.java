@@ -6,7 +6,7 @@ import java.util.concurrent.CompletableFuture;
 /** One HTTP request to one address, or one change of a batch. */
 final class Try {
   /** The failure of a try that the client has ended. It says nothing about the node. */
-  static final Throwable HUNG_UP = new IOException("no answer");
+  static final Throwable HUNG_UP = new IOException("no response");
 
   final Endpoint.Target target;
   final Request request;
