@@ -27,7 +27,8 @@ void Causes::on_pause(Instant from, Instant until) {
   pauses_.push_back({from, until});
 }
 
-void Causes::on_error(std::string text, Instant now) {
+void Causes::on_error(std::string address, std::string text, Instant now) {
+  last_error_address_ = std::move(address);
   last_error_ = std::move(text);
   last_error_at_ = now;
 }
@@ -52,7 +53,10 @@ Duration Causes::paused_since(Instant since) const {
 std::string Causes::of_outage(Instant since, Instant now) const {
   std::string endpoints = router_.complaint(now);
   if (last_error_.empty() || last_error_at_ < since) return endpoints;
-  return fmt::format("{}; last error response from {}", endpoints, last_error_);
+  // An error that has also closed its connection is listed already.
+  if (endpoints.find(last_error_) != std::string::npos) return endpoints;
+  return fmt::format("{}; last error response from {}", endpoints,
+                     with_address(last_error_address_, last_error_));
 }
 
 std::string Causes::of_late_renewal(const Session& session, Instant now) const {

@@ -26,7 +26,7 @@ class Causes {
   void on_pause(base::Instant from, base::Instant until);
   void on_slow_callback(base::Instant from, base::Instant until) { slow_callback_ = {from, until}; }
   // A node has responded with an error that no caller sees, because the core retries.
-  void on_error(std::string text, base::Instant now);
+  void on_error(std::string address, std::string text, base::Instant now);
   void on_lost(SessionId session, std::string why);
 
   // Each endpoint and its error, for a call that has had no success since that instant.
@@ -50,6 +50,7 @@ class Causes {
   std::deque<Pause> pauses_;  // the oldest first
   Pause slow_callback_;       // the last one; it shows as a pause too
   std::string last_error_;
+  std::string last_error_address_;
   base::Instant last_error_at_;
   std::map<SessionId, std::string> losses_;
   std::deque<SessionId> loss_order_;  // the oldest first

@@ -126,6 +126,13 @@ TEST_CASE_FIXTURE(Reporting, "client log: the error response to a renewal is par
   CHECK(held->loss_cause().ends_with("last error response from a:1: broken)"));
 }
 
+TEST_CASE_FIXTURE(Reporting, "client log: an error that the endpoints show is not repeated") {
+  advance_with("a:1", 3400);
+  respond(find<RenewRequest>().request, base::Error{base::ErrorCode::kInternal, "refused", {}});
+  advance_unreachable(7000);
+  CHECK(held->loss_cause().ends_with(kAllRefused));
+}
+
 TEST_CASE_FIXTURE(Reporting, "client log: a leader change and a recovery are info") {
   cut("a:1");
   advance_with("", 7000);

@@ -81,9 +81,9 @@ void on_disconnected(CoreState& s, ConnectionId connection, const std::string& w
 }
 
 void on_rejected(CoreState& s, ConnectionId connection, const std::string& why, Effects& fx) {
-  std::string text = with_address(address_of(s, connection), why);
-  fx.log(LogLevel::debug, "will retry a request after an error from " + text);
-  s.causes.on_error(std::move(text), s.now);
+  std::string address = address_of(s, connection);
+  fx.log(LogLevel::debug, "will retry a request after an error from " + with_address(address, why));
+  s.causes.on_error(std::move(address), why, s.now);
 }
 
 }  // namespace holdfast::client::reporting
