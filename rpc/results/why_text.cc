@@ -60,8 +60,9 @@ std::string line(const Blocker& blocker) {
     return lock + " is being drained, nothing is granted: " + blocker.owner.reason;
   }
   if (blocker.kind == "waiter") {
-    return who(blocker) + " waits for " + lock + in_mode(blocker) + " ahead, at position " +
-           std::to_string(blocker.position) + ", for " + span(blocker.age) + what_for(blocker);
+    return who(blocker) + " waits for " + lock + in_mode(blocker) + " at queue position " +
+           std::to_string(blocker.position) + ", so far for " + span(blocker.age) +
+           what_for(blocker);
   }
   if (blocker.kept) {
     return lock + " is kept on purpose for another " + span(blocker.remaining) +
@@ -82,7 +83,7 @@ std::string on_one_line(std::string text) {
 void tell(const Blocker& blocker, size_t depth, std::string& text) {
   text += std::string(2 * depth, ' ') + on_one_line(line(blocker));
   if (blocker.kind == "holder" && !blocker.kept && blocker.remaining.count() > 0) {
-    text += "; if its process is gone, that ends within " + span(blocker.remaining);
+    text += "; if that process is gone, its lease expires within " + span(blocker.remaining);
   }
   if (blocker.seen) text += " (see above)";
   text += "\n";

@@ -71,7 +71,8 @@ ProvenName proven_name(X509& certificate) {
     const std::string fault = fault_of_name(names[0]);
     return {names[0], fault.empty() ? "" : "its CN " + fault};
   }
-  if (!names.empty()) return {{}, fmt::format("it has {} CN fields, and needs one", names.size())};
+  if (!names.empty())
+    return {{}, fmt::format("it has {} CN fields, but must have exactly one", names.size())};
   for (const auto& [kind, prefix] : {std::pair{GEN_URI, "uri:"}, std::pair{GEN_DNS, "dns:"}}) {
     const auto values = alternative_names_of(certificate, kind);
     if (values.empty()) continue;
@@ -83,7 +84,8 @@ ProvenName proven_name(X509& certificate) {
 
 std::string fault_of_groups(const std::vector<std::string>& groups) {
   if (groups.size() > kMaxCertificateGroups) {
-    return fmt::format("it has {} O fields, and may have {}", groups.size(), kMaxCertificateGroups);
+    return fmt::format("it has {} O fields, but the limit is {}", groups.size(),
+                       kMaxCertificateGroups);
   }
   for (const std::string& group : groups) {
     if (const std::string fault = fault_of_name(group); !fault.empty()) {
@@ -176,9 +178,9 @@ std::string fault_of_name(std::string_view name) {
     return fmt::format("has more than {} bytes", kMaxCertificateNameBytes);
   }
   if (name == base::kAnybody) return "is *, which stands for everybody";
-  if (name.starts_with('@')) return "begins with @, which marks a group in rules";
+  if (name.starts_with('@')) return "begins with @, which marks a group in access rules";
   if (name.find(':') != name.npos)
-    return "contains a colon, as only unix:, cert:, uri: and dns: do";
+    return "contains a colon, which is reserved for the prefixes unix:, cert:, uri: and dns:";
   unsigned char before = 0;
   for (const unsigned char byte : name) {
     const bool is_c1 = before == 0xc2 && byte < 0xa0;  // U+0080 to U+009F
@@ -286,7 +288,7 @@ std::string fault_of_wildcard(std::string_view pattern) {
     return {};
   }
   return fmt::format(
-      "the wildcard {} covers no host: TLS needs two or more labels behind the *, without "
+      "the wildcard {} covers no host: TLS needs two or more labels after the *, without "
       "underscores or a final dot. Name each host, or use longer names",
       pattern);
 }
@@ -330,7 +332,8 @@ bool looks_like_key_text(std::string_view value) {
 
 std::string issuer_of(X509& certificate) {
   const auto names = name_fields(X509_get_issuer_name(&certificate), NID_commonName);
-  return !names.empty() && fault_of_name(names[0]).empty() ? names[0] : "a CA without a plain name";
+  return !names.empty() && fault_of_name(names[0]).empty() ? names[0]
+                                                           : "a CA without a printable name";
 }
 
 int64_t expiry_notice_ms(int64_t begins_ms, int64_t ends_ms) {

@@ -88,7 +88,8 @@ Lifetimes check_own_chain(SSL_CTX* context, const TlsFiles& files, int purpose) 
     const int error = X509_STORE_CTX_get_error(check.get());
     throw TlsFileError(
         error == X509_V_ERR_INVALID_PURPOSE
-            ? fmt::format("{} must be good for both serverAuth and clientAuth", files.cert)
+            ? fmt::format("the extended key usage of {} must allow both serverAuth and clientAuth",
+                          files.cert)
             : fmt::format("{} is not signed by a CA in {}: {}", files.cert, files.cacert,
                           X509_verify_cert_error_string(error)));
   }
@@ -119,13 +120,14 @@ Lifetimes check_as_node(SSL_CTX* context, const TlsFiles& files,
   if (!read.fault.empty() || std::ranges::count(node_names, read.principal.name) == 0) {
     throw TlsFileError(fmt::format(
         "{} is not a node's certificate: {}. `lockctl cert node HOST` makes one", files.cert,
-        read.fault.empty() ? fmt::format("its name is {}, and node-names has {}",
-                                         read.principal.name, fmt::join(node_names, ", "))
-                           : read.fault));
+        read.fault.empty()
+            ? fmt::format("its name is {}, but the node-names setting allows only {}",
+                          read.principal.name, fmt::join(node_names, ", "))
+            : read.fault));
   }
   if (!files.host.empty() && !covers_host(own, files.host)) {
-    throw TlsFileError(fmt::format("{} {}, where clients reach this node", files.cert,
-                                   wrong_host_text(own, files.host)));
+    throw TlsFileError(fmt::format("{} {}, which is the address that clients use for this node",
+                                   files.cert, wrong_host_text(own, files.host)));
   }
   check_own_chain(context, files, X509_PURPOSE_SSL_SERVER);
   return check_own_chain(context, files, X509_PURPOSE_SSL_CLIENT);
