@@ -43,9 +43,7 @@ void check_header(File& file, const std::string& path, const FileFormat& format)
   unsigned char header[100];
   const size_t n = file.read_all(0, header, sizeof header);
   if (n == 0) {
-    throw StoreError(Kind::kDamaged,
-                     path + ": is empty, which Holdfast never leaves behind: the file is damaged",
-                     kReplaceAdvice);
+    throw StoreError(Kind::kDamaged, path + ": is empty, so the file is damaged", kReplaceAdvice);
   }
   const bool is_sqlite = n == sizeof header && std::memcmp(header, "SQLite format 3", 16) == 0;
   if (!is_sqlite) {

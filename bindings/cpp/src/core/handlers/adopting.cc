@@ -77,8 +77,7 @@ void on_usable(CoreState& s, Op& op, Effects& fx) {
   // Nobody listens for its loss yet. So a session that is over by now must not be handed out.
   if (session == nullptr || session->deadline <= s.now) {
     return s.conclude(
-        op, Failure{Code::lease_lost, "the lease expired or was closed while it was being adopted"},
-        fx);
+        op, Failure{Code::lease_lost, "can't take over the lease: it expired or was closed"}, fx);
   }
   session->ride_out = adoption.ride_out;
   s.sessions.hand_out(*session, s.now);
