@@ -26,7 +26,7 @@ type survey struct {
 }
 
 func twoCells(one, other string) error {
-	return fmt.Errorf("the endpoints belong to two cells, %s and %s: stop the wrong one, "+
+	return fmt.Errorf("the endpoints belong to two cells, %s and %s: stop the unwanted cell, "+
 		"or make a new client if the cell was replaced", one, other)
 }
 

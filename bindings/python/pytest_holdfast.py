@@ -43,7 +43,8 @@ class _SharedCell:
                         f"With {_AT_START}, leave the variable unchanged, or pass the endpoints to "
                         "connect()")
         self.warnings.add(f"holdfast.connect() was given {cell._endpoints!r}. No test started that "
-                          "cell, so it may be your real one. In tests, use HOLDFAST_ENDPOINTS")
+                          "cell, so it may be your real one. To use the test cell, call connect() "
+                          "without endpoints, so that it reads HOLDFAST_ENDPOINTS")
 
     def pytest_collection_finish(self) -> None:
         named = os.environ.get("HOLDFAST_ENDPOINTS")
@@ -70,7 +71,8 @@ def _start_shared_cell(config: pytest.Config) -> None:
 
     if places := ", ".join(_early_connections()):
         raise pytest.UsageError(f"{places}: this holdfast.Cell was made before {_AT_START} started "
-                                "the test cell, and may use your real cell. Call connect() later")
+                                "the test cell, and may use your real cell. Call connect() later, "
+                                "such as in a fixture or a test")
     patch = pytest.MonkeyPatch()
     config.add_cleanup(patch.undo)
     shared = _SharedCell(_start_cell(1, patch, config))

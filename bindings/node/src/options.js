@@ -22,7 +22,7 @@ function readKeys(given, keys) {
   const unknown = [];
   for (const spelled of Object.keys(given)) {
     const key = keys.find((each) => each.toLowerCase() === spelled.toLowerCase());
-    if (!key) unknown.push(`there is no option ${JSON.stringify(spelled)}: index.d.ts lists them`);
+    if (!key) unknown.push(`there is no option ${JSON.stringify(spelled)}: see index.d.ts`);
     else if (known[key] === undefined) known[key] = given[spelled];
   }
   return { known, unknown };
@@ -42,7 +42,7 @@ function readConfig(given) {
   const { endpoints, endpoint, ca, cacert, cert, key, logger } = known;
   const isLogger = logger && [logger, logger.warn].some((each) => typeof each === "function");
   const log = new Log(isLogger ? logger : console);
-  if (logger && !isLogger) log.warn("the logger must be a function, or have the method warn");
+  if (logger && !isLogger) log.warn("the logger must be a function, or have a warn() method");
   for (const complaint of unknown) log.warn(complaint);
   const { env } = process;
   const list = String(endpoints || "") || String(endpoint || "") || env.HOLDFAST_ENDPOINTS || "";
@@ -109,7 +109,10 @@ function readCampaignOptions(name, value, options) {
   const call = readLockOptions(name, options, Infinity);
   const [{ mode, capacity, permits }, further] = call.asked.locks;
   for (const [key, given] of Object.entries({ shared: mode, capacity, permits, names: further })) {
-    if (given) throw invalid(`an election has one name and one leader: remove the option ${key}`);
+    if (given) {
+      throw invalid(`campaign() doesn't accept the option ${key}: ` +
+        "an election has one name and one leader");
+    }
   }
   return { ...call, asked: { ...call.asked, locks: [{ name, kind: "election" }], value } };
 }

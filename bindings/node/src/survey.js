@@ -17,7 +17,7 @@ const STATUS = { method: "GET", path: "/v1/status?stale=true" };
  */
 function twoCells(one, other) {
   return new OtherCell(`the endpoints belong to two cells, ${one} and ${other}: ` +
-    "stop the wrong one, or make a new client if the cell was replaced");
+    "stop the unwanted cell, or make a new client if the cell was replaced");
 }
 
 /** @param {import("./connections.js").Response} response to STATUS, which a gateway may reject */

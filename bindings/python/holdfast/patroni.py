@@ -173,7 +173,8 @@ class Holdfast(dcs.AbstractDCS):  # type: ignore[misc]
         try:
             self._cell = holdfast.connect(self._hosts, timeout=self._retry_timeout, tls=self._tls)
         except holdfast.InvalidArgument as error:
-            raise PatroniFatalException(f"holdfast.hosts, cacert, cert or key: {error}") from error
+            raise PatroniFatalException("invalid setting in holdfast.hosts, cacert, cert or key: "
+                                        f"{error}") from error
         if self._guard is not None:
             threading.Thread(target=self._give_up_when_loop_hangs, args=(self._guard,),
                              name="holdfast-loop", daemon=True).start()
@@ -257,7 +258,8 @@ class Holdfast(dcs.AbstractDCS):  # type: ignore[misc]
     def _on_lost(self, reason: holdfast.Error) -> None:
         if self._guard is not None:
             self._guard.lease_lost()
-        _log.error("the lease in Holdfast is lost: %s", reason)
+        _log.error("this Patroni member lost its Holdfast lease, and will open a new one: %s",
+                   reason)
         self.event.set()
 
     def _set_primary(self, primary: bool) -> None:

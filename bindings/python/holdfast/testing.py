@@ -165,7 +165,8 @@ class LocalCell:
                 chosen = [copy for (local, remote), copy in accepted.items()
                           if local == address and remote not in of_nodes]
             except OSError as error:
-                warnings.warn(f"only this process's connections are dropped: {error}", stacklevel=2)
+                warnings.warn("can't access the node's sockets, so only this process's connections "
+                              f"are dropped: {error}", stacklevel=2)
                 chosen = [copy for (_, remote), copy in connections_of(os.getpid(), copies).items()
                           if remote == address]
             for copy in chosen:

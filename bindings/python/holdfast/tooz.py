@@ -173,9 +173,9 @@ class HoldfastLock(locking.Lock):  # type: ignore[misc]
         thread = threading.current_thread()
         own = [at for at, (each, _) in enumerate(self._grants) if each is thread]
         if not own and len(self._grants) > 1:
-            raise tooz.ToozError(f"several threads have acquired {self.name!r} through this "
-                                 "object, but the calling thread has not: call get_lock() in each "
-                                 "thread")
+            raise tooz.ToozError(f"can't release or check {self.name!r} from a thread that didn't "
+                                 "acquire it, because several threads hold it through this lock "
+                                 "object: call get_lock() in each thread")
         return own[-1] if own else 0
 
 

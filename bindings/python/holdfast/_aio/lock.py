@@ -103,8 +103,8 @@ class Grant(Facade[holdfast.Grant]):
         """A property must not stop the loop to wait for the cell."""
         if self._inner._unknown_outcome() is not None:
             raise Unavailable(f"the token and mode of {self.lock!r} are not known yet: a "
-                              "conversion was cancelled, and the cell hasn't reported whether it "
-                              "took effect", lock=self.lock)
+                              "conversion was cancelled, and the cell hasn't reported whether the "
+                              "lock's mode changed", lock=self.lock)
         return self._inner
 
 

@@ -118,6 +118,7 @@ def _reminder(native: _holdfast.Grant, lock: str) -> Callable[[object], None]:
     def remind(gone: object) -> None:
         if not native.over:
             warnings.warn(f"the grant of {lock!r} was dropped without a release; the lock "
-                          "stays held until its session ends", ResourceWarning)
+                          "stays held until its session ends. Use `with`, or call "
+                          "grant.release()", ResourceWarning)
 
     return remind

@@ -191,6 +191,6 @@ def _is_generator(function: Callable[..., Any]) -> bool:
 
 def _unguarded(function: Callable[..., Any]) -> InvalidArgument:
     return InvalidArgument(
-        f"only_one can't protect {_title(function)}, whose body runs after the call has returned "
-        "and released the lock: take the lock inside it, or write @holdfast.only_one directly "
-        "above an `async def`")
+        f"only_one can't protect {_title(function)}, whose body would run after the lock is "
+        "released, as a generator's or coroutine's does: take the lock inside the function, or "
+        "write @holdfast.only_one directly above an `async def`")

@@ -34,9 +34,9 @@ _MAX_FAILED = 1024
 # Before a wait, the library looks at so many of the agent's newest grants that have a context.
 _MAX_DOUBTFUL = 16
 _DOUBTFUL = "_holdfast_doubtful"  # the attribute of a runner that lists them
-_ADVICE = ("Use `with lock:`, or keep `grant = lock.acquire()` and clean up with `if grant: "
-           "grant.release()`; lock.owned can only guess which grant is yours. To pass a grant to "
-           "another thread or task, call its hand_over()")
+_ADVICE = ("Release only your own grant: use `with lock:`, or keep `grant = lock.acquire()` and "
+           "finish with `if grant: grant.release()`, which is safer than checking lock.owned. "
+           "If another thread or task should release the grant, call grant.hand_over() first")
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -289,7 +289,7 @@ class Claims(Generic[C]):
             self._has_warned = True
             logging.getLogger("holdfast").warning(
                 "lock.owned is false, but %r is still held for a thread, job or task that has "
-                "finished. It stays held until its grant is released. %s", self._name, _ADVICE)
+                "finished. The lock stays held until released. %s", self._name, _ADVICE)
         return False
 
     def meant(self, use: Use, asker: Agent | None = None) -> C | None:
@@ -358,8 +358,8 @@ class Claims(Generic[C]):
         """The grant that a caller releases which has none of its own."""
         if all([claim._in_body for claim in claims]):
             what = "the grant" if len(claims) == 1 else "more than one grant"
-            raise NotHeld(f"{what} of {self._name!r} is in another caller's `with`, which will "
-                          f"release it. {_ADVICE}", lock=self._name)
+            raise NotHeld(f"can't release the lock: {what} of {self._name!r} is in another "
+                          f"caller's `with` block. {_ADVICE}", lock=self._name)
         claim = self._one_of(claims, Use.RELEASE)
         if claim is not None and not claim._is_loose():
             warnings.warn(f"lock.release() is releasing a grant of {self._name!r} that another "
@@ -425,5 +425,5 @@ def programs_line() -> tuple[str, int]:
 def unclear(name: str) -> LockError:
     return LockError(
         f"this Lock object has returned more than one grant of {name!r}, and can't tell which is "
-        "yours: use release(), held and token of the grant that acquire() returned",
+        "yours: keep `grant = lock.acquire()`, and use grant.release(), grant.held or grant.token",
         code=InvalidArgument.code, lock=name)

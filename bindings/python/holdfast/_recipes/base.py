@@ -110,7 +110,8 @@ class Recipe:
         """LeaseLost: the session is over. It asks no node."""
         lease = self._session.lease  # raises Forked in a child
         if self._session._is_over:
-            raise self._session._over(f"the session with lease {lease} is over")
+            raise self._session._over(f"the session with lease {lease} is over, so this "
+                                      f"{self._kind} can't be used")
 
     def _renew(self) -> Steps[None]:
         """LeaseLost: the cell has ended the lease."""

@@ -155,7 +155,8 @@ class Events:
             thread.start()
         except RuntimeError as error:
             self._teller.clear()
-            raise ResourceExhausted("this process may start no more threads (ulimit -u)") from error
+            raise ResourceExhausted("can't start Holdfast's event thread: this process may start "
+                                    "no more threads (ulimit -u)") from error
 
     def close(self) -> None:
         self.queue.close()

@@ -91,7 +91,8 @@ final class LockedWork<T> {
 
   private void start(Grant grant) {
     try {
-      Objects.requireNonNull(work.apply(grant), "the work returned null instead of a stage")
+      Objects.requireNonNull(work.apply(grant),
+              "withLockAsync's function returned null instead of a CompletionStage")
           .whenComplete((value, failure) -> finish(grant, value, failure));
     } catch (Throwable failure) {
       finish(grant, null, failure);

@@ -47,7 +47,7 @@ final class Survey {
 
   static String twoCells(String one, String other) {
     return "the endpoints belong to two cells, " + one + " and " + other
-        + ": stop the wrong one, or make a new client if the cell was replaced";
+        + ": stop the unwanted cell, or make a new client if the cell was replaced";
   }
 
   private CompletableFuture<Void> askAll(Scope scope) {
