@@ -41,8 +41,10 @@ bool DamageWatch::take_due_mending(base::Instant now, bool may_discard_state) {
   mend_at_ = may_discard_state ? base::kNever : now + mend_after_;
   if (may_discard_state) return true;
   if (const auto held_back = unmended_.admit("record", now)) {
-    log_warn("state.db is corrupt, and its repair waits for more nodes with an intact copy",
-             {{"again", std::to_string(*held_back)}});
+    log_warn(
+        "state.db is corrupt, and can't be repaired until more nodes with an intact "
+        "copy are available: start any nodes that are down",
+        {{"again", std::to_string(*held_back)}});
   }
   return false;
 }

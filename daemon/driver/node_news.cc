@@ -61,7 +61,7 @@ void NodeNews::tell_founding(const paxos::Replica& replica, bool is_joining) {
   }
   std::string waiting_for = replica.waiting_for();
   if (waiting_for.empty() || waiting_for == told_waiting_for_) return;
-  const std::string what = is_joining ? "joining a cell" : "founding the cell";
+  const std::string what = is_joining ? "this node is joining a cell" : "founding the cell";
   log_info(what + ": waiting", {{"for", waiting_for}});
   told_waiting_for_ = std::move(waiting_for);
 }

@@ -138,10 +138,12 @@ std::string no_leader_text(const Facts& facts) {
 
 void judge_leader(const Facts& facts, Verdicts& out) {
   if (!facts.is_founded && facts.is_joining) {
-    out.of_node(kNotFounded, "has not joined its cell yet: waiting for " + facts.waiting_for,
-                fmt::format("If the cell has access rules, run `lockctl member add {}={}` as an "
-                            "administrator. Otherwise, see the node's log for the reason.",
-                            facts.self.value, facts.address));
+    out.of_node(
+        kNotFounded, "has not joined its cell yet: waiting for " + facts.waiting_for,
+        fmt::format("If the cell has access rules, run `lockctl member add {}={}` as an "
+                    "administrator. If the cell has no access rules, see the node's log for the "
+                    "reason.",
+                    facts.self.value, facts.address));
   } else if (!facts.is_founded) {
     out.of_node(kNotFounded,
                 "is in a cell that isn't founded yet: waiting for " + facts.waiting_for,
@@ -252,8 +254,9 @@ constexpr FindingKind kLagging{
 constexpr FindingKind kMemberLagging{.code = "lagging", .severity = kWarning};
 
 constexpr const char* kLagAdvice =
-    "Don't stop another node until this one has caught up. If the lag doesn't shrink, its disk or "
-    "network is too slow, or the network drops large packets: check the MTU.";
+    "Don't stop another node until the lagging node has caught up. If the lag "
+    "doesn't shrink, that node's disk or network is too slow, or the network "
+    "drops large packets: check the MTU.";
 
 std::string lag_text(uint64_t slots, base::Duration behind_for) {
   return fmt::format("lags by {} log entries ({} s)", slots, whole_seconds(behind_for));
@@ -367,11 +370,13 @@ void judge_damage(const Facts& facts, Verdicts& out) {
                 "them running. In a two-node cell, restart the damaged node.");
   } else if (!disk.damage.empty()) {
     out.of_node(kLogDamaged, "has found corrupt rows in log.db" + what,
-                "The node rewrites or discards the corrupt rows. Verify with `lockctl check "
-                "--deep`. If the corruption recurs, replace the disk.");
+                "The node repairs its log automatically, by rewriting or discarding the "
+                "corrupt rows. Run `lockctl check --deep` to confirm the repair. If the "
+                "corruption recurs, replace the disk.");
   } else if (disk.damaged != 0 && !facts.mends_through) {
-    out.of_node(kDamageRepaired, "has found corrupt data since its start, and has repaired it",
-                "Its log says what was corrupt. Check the machine's disk and memory.");
+    out.of_node(
+        kDamageRepaired, "has found corrupt data since its start, and has repaired it",
+        "The node's log messages say what was corrupt. Check the machine's disk and memory.");
   }
   if (!facts.mends_through) return;
   out.of_node(kMending,

@@ -122,11 +122,12 @@ void apply_all(const Config& config, Found& found) {
                                  : std::string("the cell that this node is configured to join");
   throw store::StoreError(
       Kind::kForeign,
-      fmt::format("{}: holds cell {}, of node {} alone, {}. Together with {}, there would be two "
-                  "cells that grant the same locks. To abandon the single-node cell, run holdfastd "
-                  "once with the same options and --give-up-cell, and then start it normally. To "
-                  "keep it, start the node {}without --cluster and --join, and let the other nodes "
-                  "join it: see \"Started before it was configured\" in the manual's install.md",
+      fmt::format("{}: holds cell {}, of node {} alone, {}. Together with {}, there would be "
+                  "two cells that grant the same locks. To abandon the single-node cell, run "
+                  "holdfastd once with the same options and --give-up-cell, and then start it "
+                  "normally. To keep the single-node cell, start the node {}without --cluster "
+                  "and --join, and let the other nodes join it: see \"Started before it was "
+                  "configured\" in the manual's install.md",
                   config.data_dir, cell_text(found.opened.recovered.config.cell), found.owner.value,
                   contents.empty() ? "which was bootstrapped with --cluster" : "with " + contents,
                   wanted, found.other ? fmt::format("with --id {}, ", found.owner.value) : ""));

@@ -129,10 +129,11 @@ void check_lost(const Config& config, const base::Config& cell) {
   const size_t voters = cell.voters();
   if (up > voters / 2) {
     throw store::StoreError(
-        Kind::kForeign, fmt::format("{}: the majority isn't lost: {} of the cell's {} voters are "
-                                    "up without this one. Start it without --force-new-cell; to "
-                                    "abandon them instead, stop them permanently first",
-                                    config.data_dir, up, voters));
+        Kind::kForeign,
+        fmt::format("{}: the majority isn't lost: {} of the cell's {} voters are up without this "
+                    "one. Start it without --force-new-cell; to abandon the running voters "
+                    "instead, stop them permanently first",
+                    config.data_dir, up, voters));
   }
   for (const Other& other : others) {
     const uint64_t id = other.member->id.value;

@@ -117,10 +117,10 @@ void add_bench(Verbs& verbs) {
       verbs.add("bench", "Put load on a cell and print throughput and latency percentiles",
                 "Workloads:\n"
                 "  pairs    one acquire and one release; contended if --locks is small\n"
-                "  handoff  all clients queue for one lock; from a release to the next grant\n"
-                "  renew    one lease renewal; a request for each, unless --batch is set\n"
-                "  expiry   leases expire together; the delay until waiters are granted\n"
-                "  watch    all clients watch a lock; from its change until all are notified\n"
+                "  handoff  time from a release to the next grant; all clients queue for one lock\n"
+                "  renew    one lease renewal, sent in its own request unless --batch is set\n"
+                "  expiry   time until waiters get their locks after many leases expire together\n"
+                "  watch    time from a change to a lock until all watching clients are notified\n"
                 "  mixed    70 % pairs, 20 % shared pairs, 10 % renewals\n"
                 "Each client has its own lease, and one operation in flight at a time.\n"
                 "\nExample:\n"
@@ -133,9 +133,11 @@ void add_bench(Verbs& verbs) {
   add_count(app, "--connections", options->load.connections, 1, 256,
             "How many connections the clients share (default 1)");
   add_count(app, "--locks", options->load.locks, 1, 1'000'000,
-            "pairs: the number of locks to choose from (default: one per client)");
+            "The number of locks that clients choose from in the pairs and mixed "
+            "workloads (default: one per client)");
   add_flag(app, "--batch", options->load.batch,
-           "renew: renew all leases of a connection in one request, as the library does");
+           "With --workload renew, send all renewals of a connection in one request, as "
+           "the client library does");
   add_duration(app, "--duration", options->duration, "How long to measure (default 5s)");
   add_duration(app, "--warm-up", options->warm_up, "How long to run before measuring (default 1s)");
   verbs.on(app, [options](Context& context) { return bench(context, *options); });

@@ -204,7 +204,7 @@ void add_run_options(CLI::App* app, RunOptions& options) {
                "of at most 7d");
   add_text_or_empty(app, "--on-jeopardy", options.on_jeopardy,
                     "A shell command to run when a renewal is overdue, the job is paused, the "
-                    "lease is safe again, or it is lost")
+                    "lease is safe again, or the lease is lost")
       .type_name("CMD");
   group_options(app, "When the cell is unreachable", {"--ttl", "--ride-out", "--on-jeopardy"});
   group_options(app, kWaitHeading, {"--no-wait", "--wait"});

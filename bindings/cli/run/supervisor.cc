@@ -432,7 +432,7 @@ void Supervisor::replace_guard(int64_t now) {
     guard_.stop();
     if (++guards_lost_ > kMaxGuardsLost) throw Failure(kExitLimit, "", "it was killed repeatedly");
     guard_.restart();
-    context_.verbose("the guard process was killed; there is a new one now");
+    context_.verbose("the guard process was killed; lockctl started a new one");
   } catch (const Failure& error) {
     end_early(kExitLimit, "resourceExhausted",
               fmt::format("the guard process is gone ({})", error.what()),

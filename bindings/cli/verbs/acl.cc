@@ -63,7 +63,8 @@ void warn_of_losses(const Context& context, Cell& cell, const base::RuleKey& key
   const std::vector<std::string> lines = leases_without_use(cell, after, key.prefix);
   if (lines.empty()) return;
   note(context,
-       "this change cancels these waits, and stops these holders from renewing their leases:");
+       "this change cancels the waits listed below, and stops the listed holders "
+       "from renewing their leases:");
   tell_lines(context, lines);
 }
 
@@ -220,9 +221,9 @@ void add_test(Verbs& verbs, CLI::App* group) {
   auto options = std::make_shared<TestOptions>();
   CLI::App* app = verbs.add_under(
       group, "test", "Show a client's permission for a lock or key, and the rule that applies",
-      "Exit 0 if WHO has the `use` permission, otherwise 1. This works even before access\n"
-      "control is enabled. The cell learns a client's groups only when it connects, so\n"
-      "specify them with --group.\n"
+      "Exit 0 if WHO has the `use` permission, otherwise 1. This works even before\n"
+      "access control is enabled. The cell learns a client's groups only when the\n"
+      "client connects, so specify the groups with --group.\n"
       "\nExample:\n"
       "  lockctl acl test alice billing/ledger --group staff");
   add_who(app, options->who);
@@ -247,10 +248,12 @@ void add_enable(Verbs& verbs, CLI::App* group) {
   auto force = std::make_shared<bool>(false);
   CLI::App* app = verbs.add_under(
       group, "enable", "Start enforcing the access rules",
-      "All nodes must require TLS, unless the cell has only one. The rules must make you an\n"
-      "administrator. Every client that has held or waited for a lock in the last 7 days\n"
-      "must keep permission to use it. Otherwise, lockctl reports what is missing and exits\n"
-      "1. If the history covers less than 7 days, it reports how far back it checked.\n"
+      "lockctl checks three conditions first. (1) All nodes must require TLS, except in\n"
+      "a single-node cell. (2) The rules must make you an administrator. (3) Every\n"
+      "client that has held or waited for a lock in the last 7 days must keep\n"
+      "permission to use that lock. If a condition is not met, lockctl reports what is\n"
+      "missing and exits 1 without enabling the rules. If the history covers less than\n"
+      "7 days, lockctl reports how far back it checked.\n"
       "\nExample:\n"
       "  lockctl acl enable");
   add_flag(app, "--force", *force, "Enable the rules even if current or recent users lose access");
@@ -271,8 +274,10 @@ void add_enable(Verbs& verbs, CLI::App* group) {
 void add_disable(Verbs& verbs, CLI::App* group) {
   CLI::App* app = verbs.add_under(
       group, "disable", "Stop enforcing the access rules",
-      "The rules are kept. Root can always do this on a node's socket, with --local.\n"
-      "\nExample:\n  lockctl acl disable");
+      "The rules are kept. Root can always run this command on a node's machine, using\n"
+      "--local to connect to the unix socket.\n"
+      "\nExample:\n"
+      "  lockctl acl disable");
   verbs.on(app, [](Context& context) {
     context.connect().enable_rules(false);
     return kExitDone;

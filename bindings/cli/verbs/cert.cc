@@ -283,8 +283,9 @@ void add_cert(Verbs& verbs) {
                       "  lockctl cert client alice --group billing");
   CLI::App* app = verbs.add_under(
       group, "ca", "Create a cell's CA: ca.crt and ca.key",
-      "Every node and client gets ca.crt. Keep ca.key away from all of them: whoever has it\n"
-      "can impersonate any node or client. Exit 1 if the directory has a CA already.\n"
+      "Every node and client gets ca.crt. Keep ca.key away from all of them: whoever\n"
+      "has it can impersonate any node or client. If the directory has a CA already,\n"
+      "lockctl writes nothing and exits 1.\n"
       "\nExample:\n"
       "  lockctl cert ca --out certs");
   add_maker(verbs, app, Subject::Kind::kCa, make_ca);

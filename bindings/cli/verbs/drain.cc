@@ -65,16 +65,17 @@ int drain(Context& context, const DrainArgs& options) {
 
 void add_drain(Verbs& verbs) {
   auto options = std::make_shared<DrainArgs>();
-  CLI::App* app = verbs.add(
-      "drain", "Stop granting locks under a prefix",
-      "Holders keep their locks. Non-blocking acquires fail. Waiters keep waiting, and are\n"
-      "served in order after --end. A holder that upgrades its lock mode waits as well.\n"
-      "Waiters see the reason. The history records it with your name.\n"
-      "\nPREFIX is compared as a plain string, so rig1 also drains rig10. End it with a slash to\n"
-      "drain only the locks below it.\n"
-      "\nExample:\n"
-      "  lockctl drain billing/ --reason 'moving to new disks'\n"
-      "  lockctl drain --end billing/");
+  CLI::App* app =
+      verbs.add("drain", "Stop granting locks under a prefix",
+                "Holders keep their locks. Non-blocking acquires fail. Waiters keep waiting, and\n"
+                "are served in order after --end. A holder that upgrades its lock mode waits as\n"
+                "well. The --reason text is shown to waiters, and recorded in the history with\n"
+                "your name.\n"
+                "\nPREFIX is compared as a plain string, so rig1 also drains rig10. To drain only\n"
+                "the locks under rig1/, include the slash.\n"
+                "\nExample:\n"
+                "  lockctl drain billing/ --reason 'moving to new disks'\n"
+                "  lockctl drain --end billing/");
   add_prefix(app, options->prefix, "A prefix of lock names; '' is the whole cell");
   add_reason(app, options->reason,
              "The reason, which is shown to waiters and recorded in the history");

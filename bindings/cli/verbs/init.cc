@@ -200,7 +200,10 @@ int init_cell(Context& context, const InitOptions& options) {
   write_cell_folders(options, founders);
   const bool is_trial = std::ranges::all_of(founders, is_on_loopback);
   if (!is_trial && std::ranges::any_of(founders, is_on_loopback)) {
-    note_unless_quiet(context, "a node on loopback can't be reached from other machines");
+    note_unless_quiet(
+        context,
+        "a node on loopback can't be reached from other machines: run init again with "
+        "that host's network address and a new --out directory");
   }
   Output& out = context.out;
   if (context.globals.json) {
@@ -226,15 +229,15 @@ int init_cell(Context& context, const InitOptions& options) {
 
 void add_init(Verbs& verbs) {
   auto options = std::make_shared<InitOptions>();
-  CLI::App* app = verbs.add(
-      "init", "Write the configuration and certificates of a new cell",
-      "Writes DIR/ca, DIR/HOST with holdfastd.toml for each host, and DIR/NAME with\n"
-      "client.toml for the administrator. Each directory includes its certificates, and can\n"
-      "be copied anywhere. Prints the commands that start the cell; docs/production.md\n"
-      "explains them. It contacts no host and overwrites nothing: exit 1 if one of the\n"
-      "directories exists.\n"
-      "\nExample:\n"
-      "  lockctl init lock1 lock2 lock3");
+  CLI::App* app =
+      verbs.add("init", "Write the configuration and certificates of a new cell",
+                "Writes DIR/ca, DIR/HOST with holdfastd.toml for each host, and DIR/NAME with\n"
+                "client.toml for the administrator. Each directory includes its certificates, and\n"
+                "can be copied anywhere. Prints the commands that start the cell;\n"
+                "docs/production.md explains them. lockctl contacts no host. If one of the\n"
+                "directories exists, lockctl writes nothing and exits 1.\n"
+                "\nExample:\n"
+                "  lockctl init lock1 lock2 lock3");
   add_texts(app, "HOST", options->hosts,
             "The HOST[:PORT] that clients use for each of the 1, 3 or 5 nodes (default port 7420)")
       .required();

@@ -53,10 +53,12 @@ void add_get(Verbs& verbs, CLI::App* group) {
                       "  lockctl key get --raw billing/logo >logo.png");
   add_key(app, options->key, "The name of the key");
   add_flag(app, "--raw", options->raw, "Print only the value's bytes, without a trailing newline");
-  add_flag(app, "--stale", options->stale,
-           "Read possibly stale data from any node, even without a majority; -v prints its age");
-  add_flag(app, "--anywhere", options->anywhere,
-           "Read from any node, after it has confirmed with the leader that it is up to date")
+  add_flag(
+      app, "--stale", options->stale,
+      "Read possibly stale data from any node, even without a majority; -v prints the data's age");
+  add_flag(
+      app, "--anywhere", options->anywhere,
+      "Read from any node; that node first confirms with the leader that its data is up to date")
       .excludes("--stale");
   verbs.on(app, [options](Context& context) { return get(context, *options); });
 }
@@ -105,7 +107,8 @@ void add_put(Verbs& verbs, CLI::App* group) {
   auto typed = std::make_shared<PutTyped>();
   CLI::App* app = verbs.add_under(
       group, "put", "Set a key",
-      "Prints key=... revision=... Exit 1 if a condition such as --if-held is not met.\n"
+      "Prints key=... revision=... If a condition such as --if-held is not met, lockctl\n"
+      "leaves the key unchanged and exits 1.\n"
       "\nExamples:\n"
       "  lockctl key put billing/leader host:1 --if-held billing/ledger --token 4711\n"
       "  lockctl key put jobs/ 'rotate logs' --sequential");
@@ -178,10 +181,12 @@ void add_key_ls(Verbs& verbs, CLI::App* group) {
   CLI::App* app = verbs.add_under(group, "ls", "List keys and their values",
                                   "Example:\n  lockctl key ls billing/");
   add_prefix(app, options->prefix, "List only keys with this prefix");
-  add_flag(app, "--stale", options->stale,
-           "Read possibly stale data from any node, even without a majority; -v prints its age");
-  add_flag(app, "--anywhere", options->anywhere,
-           "Read from any node, after it has confirmed with the leader that it is up to date")
+  add_flag(
+      app, "--stale", options->stale,
+      "Read possibly stale data from any node, even without a majority; -v prints the data's age");
+  add_flag(
+      app, "--anywhere", options->anywhere,
+      "Read from any node; that node first confirms with the leader that its data is up to date")
       .excludes("--stale");
   verbs.on(app, [options](Context& context) { return ls(context, *options); });
 }

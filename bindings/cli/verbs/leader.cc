@@ -29,7 +29,10 @@ int print(Context& context, uint64_t leader, const std::string& address) {
 int show_leader(Context& context) {
   const CellStatus status = context.connect().status();
   const uint64_t leader = leader_of(status);
-  if (leader == 0) throw Failure(kExitUnreachable, "unavailable", "no node leads at the moment");
+  if (leader == 0)
+    throw Failure(kExitUnreachable, "unavailable",
+                  "no node leads the cell at the moment: try again in a few seconds, and check "
+                  "that a majority of the nodes are running and can reach each other");
   return print(context, leader, address_of(status, leader));
 }
 
@@ -42,17 +45,20 @@ int transfer(Context& context, uint64_t to) {
 }  // namespace
 
 void add_leader(Verbs& verbs) {
-  CLI::App* group = verbs.add("leader", "Show the cell's leader, or transfer leadership",
-                              "Exit 69 if the cell has no leader.\n"
-                              "\nExample:\n"
-                              "  lockctl leader");
+  CLI::App* group =
+      verbs.add("leader", "Show the cell's leader, or transfer leadership",
+                "Prints the leader's node ID and address. If the cell has no leader, lockctl\n"
+                "fails with exit status 69.\n"
+                "\nExample:\n"
+                "  lockctl leader");
   verbs.on(group, show_leader);
   auto to = std::make_shared<uint64_t>(0);
   CLI::App* app = verbs.add_under(
       group, "transfer", "Transfer leadership to another voter",
-      "Transfers leadership to the given voter, or by default to the most up-to-date one,\n"
-      "and prints the new leader. Locks and leases are unaffected, and clients reconnect\n"
-      "automatically. Exit 1 if that voter is unreachable or lagging.\n"
+      "Transfers leadership to the given voter, or by default to the most up-to-date\n"
+      "one, and prints the new leader. Locks and leases are unaffected, and clients\n"
+      "reconnect automatically. If the chosen voter is unreachable or lagging, the\n"
+      "leader doesn't change and lockctl exits 1.\n"
       "\nExample:\n"
       "  lockctl leader transfer 2");
   add_count(app, "ID", *to, 1, UINT32_MAX, "The node ID of the new leader").type_name("");

@@ -108,13 +108,14 @@ void add_renew(Verbs& verbs, CLI::App* group) {
       group, "renew", "Renew a lease, once or periodically",
       "With --every, lockctl keeps renewing until the calling script exits or a signal\n"
       "stops it, and exits 76 if the lease is lost. A third of the TTL is a suitable\n"
-      "interval. If started with setsid, it outlives the script.\n"
+      "interval. If started with setsid, lockctl outlives the script.\n"
       "\nExample:\n"
       "  lockctl lease renew \"$lease\" --every 3s &");
   add_text(app, "ID", options->lease, "The lease ID").type_name("").required();
   add_duration(app, "--every", options->every, "Keep renewing, at this interval");
   add_count(app, "--while", options->while_pid, 1, INT_MAX,
-            "With --every: renew until this process exits, instead of the calling script")
+            "Stop renewing when process PID exits (default: when the calling script "
+            "exits); requires --every")
       .type_name("PID");
   verbs.on(app, [options](Context& context) { return renew(context, *options); });
 }
@@ -125,8 +126,8 @@ void add_close(Verbs& verbs, CLI::App* group) {
   auto id = std::make_shared<std::string>();
   CLI::App* app = verbs.add_under(
       group, "close", "Close a lease, and release everything held under it",
-      "The history records who closed the lease. Give a --reason if it belongs to another\n"
-      "client. That client may continue writing until its next renewal.\n"
+      "The history records who closed the lease. Give a --reason if the lease belongs\n"
+      "to another client. That client may continue writing until its next renewal.\n"
       "\nExample:\n"
       "  lockctl lease close \"$lease\"");
   auto reason = std::make_shared<std::string>();

@@ -167,13 +167,14 @@ std::vector<std::string> start_advice(const Named& next, const Membership& membe
   for (const Member& member : membership.members) {
     if (member.id != next.id) others += (others.empty() ? "" : ",") + member.address;
   }
-  return {fmt::format("node {0} is a learner; if it isn't running yet, start it with an empty "
-                      "data directory: holdfastd --id {0} --listen {1} --join {2}",
-                      next.id, next.address, others),
-          fmt::format("if it was installed from the Debian package, remove `cluster` from "
-                      "/etc/holdfast/holdfastd.toml, set id = {}, advertise = \"{}\" and join = "
-                      "\"{}\" there, and run: systemctl restart holdfastd",
-                      next.id, next.address, others)};
+  return {
+      fmt::format("node {0} is a learner; if it isn't running yet, start it with an empty "
+                  "data directory: holdfastd --id {0} --listen {1} --join {2}",
+                  next.id, next.address, others),
+      fmt::format("if the new node was installed from the Debian package, remove `cluster` from "
+                  "/etc/holdfast/holdfastd.toml, set id = {}, advertise = \"{}\" and join = "
+                  "\"{}\" there, and run: systemctl restart holdfastd",
+                  next.id, next.address, others)};
 }
 
 // An add, a promotion and a removal, never a swap (P9). Each is harmless if it is so already, so a
@@ -242,12 +243,12 @@ void add_replace(Verbs& verbs, CLI::App* group) {
   auto options = std::make_shared<ReplaceOptions>();
   CLI::App* app = verbs.add_under(
       group, "replace", "Replace a node that has failed or lost its disk",
-      "Adds NEW as a learner, waits until it has caught up, promotes it, and removes OLD.\n"
-      "If both have the same address, OLD is removed first. NEW needs an ID that the cell\n"
-      "has never used and an empty data directory. Start it with --join, before or after\n"
-      "this command. If the command is interrupted, run it again to continue. If OLD is a\n"
-      "learner, NEW remains one. A cell has at most seven voters, so with seven, remove OLD\n"
-      "first.\n"
+      "Adds NEW as a learner, waits until it has caught up, promotes it, and removes\n"
+      "OLD. If both have the same address, OLD is removed first. NEW needs an ID that\n"
+      "the cell has never used and an empty data directory. Start it with --join,\n"
+      "before or after this command. If the command is interrupted, run it again to\n"
+      "continue. If OLD is a learner, NEW remains a learner. A cell has at most seven\n"
+      "voters, so if yours already has seven, remove OLD first.\n"
       "\nExample:\n"
       "  lockctl member replace 2 4=10.0.0.4:7420");
   add_count(app, "OLD", options->old, 1, UINT32_MAX, "The id of the node to remove")
@@ -306,8 +307,9 @@ void add_member(Verbs& verbs) {
       "\nExample:\n"
       "  lockctl member add 4=10.0.0.4:7420");
   add_named(verbs, group, "add", "Add a node as a learner, which doesn't vote",
-            "The node needs an ID that the cell has never used. Start it with an empty data\n"
-            "directory and --join; unless access control is enabled, such a node adds itself.\n"
+            "The node needs an ID that the cell has never used. Start the node with an empty\n"
+            "data directory and --join. If access control is disabled, the node then adds\n"
+            "itself, so you don't need this command.\n"
             "\nExample:\n"
             "  lockctl member add 4=10.0.0.4:7420",
             &Cell::add_member);

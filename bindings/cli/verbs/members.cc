@@ -41,16 +41,16 @@ void print_members(Output& out, const CellStatus& status, int64_t asked_ms) {
 }  // namespace
 
 void add_members(Verbs& verbs) {
-  CLI::App* app = verbs.add(
-      "members", "Show the cell's voters and learners, and their lag",
-      "LAG is the number of committed log entries that a node hasn't applied yet. LOG and\n"
-      "STATE are the sizes of its databases. CLOCK is how much faster its clock runs than\n"
-      "the leader's. LEVEL is the highest feature level that it supports; the cell's level\n"
-      "is in the first line. With TLS, the nodes' certificate fingerprints follow the\n"
-      "table. If the endpoints belong to more than one cell, each is shown separately and\n"
-      "the exit status is 1.\n"
-      "\nExample:\n"
-      "  lockctl members -o json");
+  CLI::App* app =
+      verbs.add("members", "Show the cell's voters and learners, and their lag",
+                "LAG is the number of committed log entries that a node hasn't applied yet. LOG\n"
+                "and STATE are the sizes of its databases. CLOCK is how much faster its clock\n"
+                "runs than the leader's. LEVEL is the highest feature level that it supports; the\n"
+                "cell's level is in the first line. With TLS, the nodes' certificate fingerprints\n"
+                "follow the table. If the endpoints belong to more than one cell, each cell is\n"
+                "shown separately and the exit status is 1.\n"
+                "\nExample:\n"
+                "  lockctl members -o json");
   verbs.on(app, [](Context& context) {
     const int64_t asked_ms = wall_now_ms();
     const CellStatus status = context.connect().status();

@@ -40,8 +40,8 @@ void add_quota_set(Verbs& verbs, CLI::App* group) {
   CLI::App* app = verbs.add_under(
       group, "set", "Set a quota, or replace it",
       "Existing locks and keys stay. A request beyond the quota is refused.\n"
-      "\nPREFIX is compared as a plain string, so rig1 also limits rig10. End it with a slash to\n"
-      "limit only the names below it.\n"
+      "\nPREFIX is compared as a plain string, so rig1 also limits rig10. To limit only\n"
+      "the names under rig1/, include the slash.\n"
       "\nExample:\n"
       "  lockctl quota set --owner ci --leases 100 --locks 1000 --reason 'shared cell'");
   add_subject(app, options->subject);

@@ -29,7 +29,8 @@ void add_release(Verbs& verbs) {
   auto options = std::make_shared<ReleaseArgs>();
   CLI::App* app =
       verbs.add("release", "Release a lock that was acquired with `acquire`",
-                "Exit 76 if the lock is not held with that token.\n"
+                "If the lock is not held with the given --token, lockctl releases no lock and\n"
+                "exits 76.\n"
                 "\nExample:\n"
                 "  lockctl release billing/ledger --lease \"$lease\" --token \"$token\" --close");
   add_lock(app, options->lock, "The name of the lock");

@@ -30,15 +30,16 @@ int force(Context& context, const ReleaseForceArgs& options) {
 
 void add_release_force(Verbs& verbs) {
   auto options = std::make_shared<ReleaseForceArgs>();
-  CLI::App* app = verbs.add(
-      "release-force", "Release another client's lock by force",
-      "Releases the lock only if it is still held with this token (see `lockctl show`);\n"
-      "otherwise exits 1. The holder may continue writing until it learns of the release,\n"
-      "so the protected resource must reject stale tokens, or the holder's machine must be\n"
-      "powered off first. The history records the reason and your name. If the lease has a\n"
-      "lock-delay, it applies.\n"
-      "\nExample:\n"
-      "  lockctl release-force billing/ledger --token 4711 --reason 'host burnt down'");
+  CLI::App* app =
+      verbs.add("release-force", "Release another client's lock by force",
+                "Releases the lock only if it is still held with this token (see `lockctl show`);\n"
+                "otherwise exits 1. The holder may continue writing until it learns of the\n"
+                "release, so the protected resource must reject stale tokens, or the holder's\n"
+                "machine must be powered off first. The history records the reason and your name.\n"
+                "If the lease has a lock-delay, the lock is not granted again until that delay\n"
+                "has passed.\n"
+                "\nExample:\n"
+                "  lockctl release-force billing/ledger --token 4711 --reason 'host burnt down'");
   add_lock(app, options->lock, "The name of the lock");
   add_count(app, "--token", options->token, 1, UINT64_MAX,
             "The holder's token, as printed by `show`")

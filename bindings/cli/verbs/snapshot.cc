@@ -115,17 +115,18 @@ void add_save(Verbs& verbs, CLI::App* group) {
   auto path = std::make_shared<std::string>();
   CLI::App* app = verbs.add_under(
       group, "save", "Save the whole state of the running cell into a file",
-      "The cell keeps serving clients. The backup is verified, and is renamed to FILE only\n"
-      "when it is complete. It contains lease secrets, so protect it like the data\n"
-      "directories. Symbolic links are followed. A pipe or a device gets the backup after it\n"
-      "was checked.\n"
+      "The cell keeps serving clients. The backup is verified, and is renamed to FILE\n"
+      "only when it is complete. It contains lease secrets, so protect it like the data\n"
+      "directories. Symbolic links are followed. If FILE is a pipe or a device, it gets\n"
+      "the backup after it was checked.\n"
       "\nExample:\n"
       "  lockctl snapshot save /backup/cell-$(date +%F).hf");
   add_text(app, "FILE", *path, "The output file, which is overwritten if it exists; - for stdout")
       .required();
   auto keeps_room = std::make_shared<bool>();
   add_flag(app, "--keep-room", *keeps_room,
-           "Exit 73 if the backup would leave too little free disk space");
+           "Don't save the backup if it would leave too little free disk space; fail "
+           "with exit status 73 instead");
   verbs.on(app, [path, keeps_room](Context& context) { return save(context, *path, *keeps_room); });
 }
 
@@ -145,9 +146,9 @@ void add_inspect(Verbs& verbs, CLI::App* group) {
   auto path = std::make_shared<std::string>();
   CLI::App* app = verbs.add_under(
       group, "inspect", "Verify a backup, and summarize its contents",
-      "Works offline. Exit 78 if the file is corrupt or compressed. You can also inspect or\n"
-      "restore a stopped node's data directory: its log is applied to a copy, and the\n"
-      "directory is not modified.\n"
+      "Works offline. A corrupt or compressed file is rejected with exit status 78. You\n"
+      "can also inspect or restore a stopped node's data directory: its log is applied\n"
+      "to a copy, and the directory is not modified.\n"
       "\nExample:\n"
       "  lockctl snapshot inspect /backup/cell-2026-11-28.hf");
   add_text(app, "FILE", *path, kSourceHelp).required();

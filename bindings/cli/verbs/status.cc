@@ -82,19 +82,20 @@ void tell_location(const Context& context) {
 }  // namespace
 
 void add_status(Verbs& verbs) {
-  CLI::App* app = verbs.add(
-      "status", "Show the cell's nodes, their health, and any problems",
-      "The first line shows the cell's ID, and how many more voters may fail before it\n"
-      "loses its majority. Findings (problems, with advice) follow the table.\n\n"
-      "LAG is the number of log entries that a node hasn't applied yet. CLOCK is how much\n"
-      "faster its clock runs than the leader's. Exit 69 if there is no leader, and 1 if the\n"
-      "endpoints belong to more than one cell; each is shown separately.\n\n"
-      "-v shows where the endpoints were configured, and more columns. LEVEL is the highest\n"
-      "feature level that a node supports; `member upgrade` raises the cell's level, which\n"
-      "is in the first line. Administrators also see LOG and STATE, the sizes of a node's\n"
-      "databases, and FREE, its free disk space.\n"
-      "\nExample:\n"
-      "  lockctl status -o json");
+  CLI::App* app =
+      verbs.add("status", "Show the cell's nodes, their health, and any problems",
+                "The first line shows the cell's ID, and how many more voters may fail before it\n"
+                "loses its majority. Findings (problems, with advice) follow the table.\n"
+                "\nLAG is the number of log entries that a node hasn't applied yet. CLOCK is how\n"
+                "much faster its clock runs than the leader's. Exit 69 if there is no leader, and\n"
+                "1 if the endpoints belong to more than one cell; each cell is then shown\n"
+                "separately.\n"
+                "\n-v shows where the endpoints were configured, and more columns. LEVEL is the\n"
+                "highest feature level that a node supports; `member upgrade` raises the cell's\n"
+                "level, which is in the first line. Administrators also see LOG and STATE, the\n"
+                "sizes of a node's databases, and FREE, its free disk space.\n"
+                "\nExample:\n"
+                "  lockctl status -o json");
   auto check = std::make_shared<bool>(false);
   add_flag(app, "--check", *check, "Exit 1 if any finding is critical or a warning");
   verbs.on(app, [check](Context& context) {
@@ -128,7 +129,9 @@ void add_status(Verbs& verbs) {
     if (*check && !std::ranges::all_of(findings_of(status), is_note)) return kExitNo;
     if (leader == 0) {
       context.out.flush();
-      throw Failure(kExitUnreachable, "unavailable", "no node leads at the moment");
+      throw Failure(kExitUnreachable, "unavailable",
+                    "no node leads the cell at the moment: try again in a few seconds, and check "
+                    "that a majority of the nodes are running and can reach each other");
     }
     return kExitDone;
   });

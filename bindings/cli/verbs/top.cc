@@ -213,10 +213,10 @@ void add_top(Verbs& verbs) {
   auto options = std::make_shared<TopArgs>();
   CLI::App* app = verbs.add(
       "top", "Show a live view of nodes, contended locks, longest waits and busiest owners",
-      "On a terminal, the view is refreshed until you press q or Ctrl-C; otherwise it is\n"
-      "printed at each interval. lockctl keeps retrying during an outage. The data comes\n"
-      "from the leader's database, which lags slightly. -o json prints one object per\n"
-      "refresh.\n"
+      "On a terminal, the view is refreshed until you press q or Ctrl-C. In a pipe or a\n"
+      "file, a new view is printed at each interval. lockctl keeps retrying during an\n"
+      "outage. The data comes from the leader's database, which lags slightly. -o json\n"
+      "prints one object per refresh.\n"
       "\nExamples:\n"
       "  lockctl top\n"
       "  lockctl top --times 1 -o json");

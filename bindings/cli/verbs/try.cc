@@ -37,7 +37,7 @@ void add_try(Verbs& verbs) {
   CLI::App* app =
       verbs.add("try", "Exit 0 if a lock could be acquired now, otherwise 1",
                 "Doesn't acquire the lock, so the result may be out of date immediately. For a\n"
-                "semaphore, it checks whether one permit is available.\n"
+                "semaphore, lockctl checks whether one permit is available.\n"
                 "\nExample:\n"
                 "  lockctl try billing/ledger && echo free");
   add_lock(app, options->lock, "The name of the lock");

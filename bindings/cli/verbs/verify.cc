@@ -19,9 +19,9 @@ void add_verify(Verbs& verbs) {
   auto options = std::make_shared<VerifyArgs>();
   CLI::App* app =
       verbs.add("verify", "Exit 0 if a lock is currently held with a token, otherwise 1",
-                "Use this for a resource that can't store the highest token that it has seen. The\n"
-                "lock can be lost between this check and the write, so a resource that compares\n"
-                "tokens itself is safer.\n"
+                "Use this command before writing to a resource that can't store the highest token\n"
+                "that it has seen. The lock can be lost between this check and the write, so a\n"
+                "resource that compares tokens itself is safer.\n"
                 "\nExample:\n"
                 "  lockctl verify billing/ledger \"$HOLDFAST_TOKEN\" || exit");
   add_lock(app, options->lock, "The name of the lock");

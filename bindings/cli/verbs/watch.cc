@@ -52,12 +52,13 @@ void add_watch(Verbs& verbs) {
   auto options = std::make_shared<WatchArgs>();
   CLI::App* app = verbs.add(
       "watch", "Show events as they happen, or run a command for each",
-      "Prints each event of the locks and keys under PREFIX exactly once and in order, even\n"
-      "across reconnections and leader changes. -o json prints one object per line. Exit 76\n"
-      "if --from is older than the retained history.\n\n"
-      "CMD runs once per event, sequentially, and receives the event as a line of JSON on\n"
-      "stdin. If CMD fails, lockctl reports it and continues. When lockctl is stopped, a\n"
-      "running CMD and its descendants get SIGTERM, and SIGKILL 2s later.\n"
+      "Prints each event of the locks and keys under PREFIX exactly once and in order,\n"
+      "even across reconnections and leader changes. -o json prints one object per\n"
+      "line. If --from is older than the retained history, lockctl fails with exit\n"
+      "status 76.\n"
+      "\nCMD runs once per event, sequentially, and receives the event as a line of JSON\n"
+      "on stdin. If CMD fails, lockctl reports the failure and continues. When lockctl\n"
+      "is stopped, a running CMD and its descendants get SIGTERM, and SIGKILL 2s later.\n"
       "\nExamples:\n"
       "  lockctl watch billing/\n"
       "  lockctl watch billing/ --from 1234 -o json\n"
