@@ -52,7 +52,7 @@ if grep -Eqsv '^[[:space:]]*(#|log-level|log-format|$)' $etc/holdfastd.toml; the
   refuse "$etc/holdfastd.toml is configured already"
 fi
 for file in *.crt *.key; do
-  [ ! -e "$etc/$file" ] || cmp -s -- "$file" "$etc/$file" || refuse "a different $etc/$file exists"
+  [ ! -e "$etc/$file" ] || cmp -s -- "$file" "$etc/$file" || refuse "there is another $etc/$file"
 done
 [ -z "$(find /var/lib/holdfast/ -name log.db -o -name data-elsewhere 2>/dev/null)" ] ||
   check_cell_is_unused

@@ -149,8 +149,8 @@ void add_list(Verbs& verbs, CLI::App* group) {
     if (context.globals.json) return kExitDone;
     table.print(context.out);
     if (!rules.enabled)
-      note_unless_quiet(
-          context, "the access rules don't count yet: run `lockctl acl enable` to enforce them");
+      note_unless_quiet(context,
+                        "the rules don't count yet: run `lockctl acl enable` to enforce them");
     return kExitDone;
   });
 }
