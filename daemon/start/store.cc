@@ -54,7 +54,7 @@ base::StateRows load_state(const Config& config, OpenedStore& opened) {
     if (!others_vote(log.config, config.id) || config.force_new_cell) throw;
     ++opened.damaged;
     log_error(
-        "the record is damaged, and not used: starting with an empty state.db, which will be "
+        "the record is damaged, and not used: continuing with an empty state.db, which will be "
         "rebuilt",
         {{"event", "damage_found"},
          {"reason", damage.problem},

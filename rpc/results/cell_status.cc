@@ -212,7 +212,7 @@ class FindingMerge {
            "findings, and check that the nodes can reach each other."});
     } else if (is_majority_away()) {
       add({"no_leader", severity::kCritical, 0,
-           fmt::format("no majority is reachable (only {} of {} voters), so the cell has no "
+           fmt::format("no majority answers (only {} of {} voters), so the cell has no "
                        "leader, and can't grant locks",
                        answering_voters(), voters()),
            "Start the nodes that are down, or check the network. Don't force a new cell unless "

@@ -48,7 +48,7 @@ void Roles::become_candidate(base::Instant now, Effects& fx) {
   acceptor_.promise(own_ballot_);
   phase1_.emplace(options_, own_ballot_, log_.chosen_upto(), gate_.last());
   timer_.on_ballot_started(now);
-  fx.info(fmt::format("starting an election with ballot {}", base::ballot_text(own_ballot_)));
+  fx.info(fmt::format("began an election with ballot {}", base::ballot_text(own_ballot_)));
 }
 
 void Roles::become_leader(const EntriesBySlot& reported, base::Instant now, Effects& fx) {

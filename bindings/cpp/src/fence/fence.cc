@@ -32,8 +32,8 @@ void admit_token(FenceMarks& marks, std::string_view lock, uint64_t token, Mode 
     const uint64_t seen = marks[other];
     if (seen <= token || go_together(mode, static_cast<Mode>(other))) continue;
     throw Error(Code::fenced,
-                "stale fencing token " + std::to_string(token) + " for '" + std::string(lock) +
-                    "': this write comes after " + std::to_string(seen) +
+                "token " + std::to_string(token) + " for '" + std::string(lock) +
+                    "' is stale: this write comes after " + std::to_string(seen) +
                     " was accepted, so a newer holder was here first",
                 {{"lock", std::string(lock)}, {"token", std::to_string(seen)}});
   }
