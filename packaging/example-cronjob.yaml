@@ -20,6 +20,9 @@ spec:
               # Use an image that contains both lockctl and your program.
               image: localhost/holdfast:0.7.0
               args: [lockctl, run, reports/daily, --, echo, reporting]
+              # Without a CPU request, a busy machine can starve the renewals.
+              resources:
+                requests: {cpu: 100m}
               env:
                 - {name: CELL_NAMESPACE, value: locks}
                 - name: HOLDFAST_ENDPOINTS

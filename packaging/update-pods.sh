@@ -47,7 +47,10 @@ has_no_leader() {
 }
 
 has_spare_voter() {
-  [[ $(kube exec "$1" -c holdfastd -- lockctl -o json status) == *'"mayFail":'[1-9]* ]] ||
+  local status
+  status=$(kube exec "$1" -c holdfastd -- lockctl -o json status) || true
+  [[ $status == *'"mayFail":'* ]] || fail "can't get the cell's status from $1" || return
+  [[ $status == *'"mayFail":'[1-9]* ]] ||
     fail "the cell can't spare a voter: run lockctl status in $1"
 }
 
@@ -60,10 +63,10 @@ may_delete() {
   done
   is_stopped "$1" && return
   are_ready "${others[@]}" || return
-  has_spare_voter "$1" || has_no_leader "$1" 2>/dev/null
+  has_spare_voter "$witness" || has_no_leader "$1" 2>/dev/null
 }
 
-is_healthy() { are_ready "${pods[@]}" && has_spare_voter holdfast-0; }
+is_healthy() { are_ready "${pods[@]}" && has_spare_voter "$witness"; }
 
 # await CHECK...: faults take a few seconds to detect, so the check must pass repeatedly.
 await() {
@@ -94,11 +97,15 @@ for ((index = replicas - 1; index >= 0; index--)); do
   fi
 done
 
+# The status comes from the pod that was replaced last, so a setting that breaks lockctl there stops
+# the update too.
+witness=${pods[replicas - 1]}
 for next in "${pods[@]}"; do
   echo "waiting until it is safe to replace $next"
   await may_delete "$next"
   # kubectl's own wait can miss the deletion, because the new pod has the same name.
   kube delete pod "$next" --wait=false
+  witness=$next
 done
 await is_healthy
 echo "replaced all $replicas pods"

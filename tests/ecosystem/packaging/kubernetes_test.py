@@ -134,9 +134,21 @@ def enter_maintenance(guide, pods=3):
 
 
 def restore(guide, source):
-    guide.follow(RESTORE, 2, replacing=("cell.hf", source))
+    guide.follow(RESTORE, 3, replacing=("cell.hf", source))
     assert guide.voters() == THREE
     return guide.shell("ctl key get stage").strip()
+
+
+def check_that_mistakes_destroy_nothing(guide):
+    def state():
+        return (guide.pod_ids(), (guide.directory / "cell.hf").read_bytes(),
+                guide.cluster.get("secrets")["items"])
+    before = state()
+    guide.shell(block(REPLACE), status=1)  # for the second time
+    guide.shell("ctl() { false; }\n" + block("Back up the cell"), status=1)
+    if guide.has_tls:
+        guide.shell(f"mkdir no-ca; cd no-ca; set +e\n{block('Enable TLS')}[ $? != 0 ]")
+    assert state() == before
 
 
 def test_a_cell_is_backed_up_restored_and_reinstalled(guide):
@@ -153,8 +165,9 @@ def test_a_cell_is_backed_up_restored_and_reinstalled(guide):
     guide.wait_for_log(1, "another disk")
     guide.follow(REPLACE)
     assert set(guide.voters()) == {1, 3, 6}
+    check_that_mistakes_destroy_nothing(guide)
     guide.shell("ctl key put stage later")
-    guide.shell(block(RESTORE, 2), status=1)  # the daemons run
+    guide.shell(block(RESTORE, 3), status=1)  # the daemons run
     guide.shell("rm -r new")
 
     enter_maintenance(guide)
@@ -184,7 +197,8 @@ def test_a_lost_majority_bootstraps_no_second_cell_and_is_recovered(guide):
         time.sleep(DNS_CACHE_S + 10)
         assert all('code="not_founded"' in guide.metrics(pod) for pod in range(3))
     enter_maintenance(guide, pods=5)
-    guide.follow(RESTORE, 1, replacing=("holdfast-0", "holdfast-4"))
+    assert "SLOT" in guide.follow(RESTORE, 1, replacing=("holdfast-0", "holdfast-4"))
+    guide.follow(RESTORE, 2, replacing=("holdfast-0", "holdfast-4"))
     assert restore(guide, "survivor") == "latest"
 
 
