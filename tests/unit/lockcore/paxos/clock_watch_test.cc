@@ -121,10 +121,10 @@ TEST_CASE("clocks: an odd node whom nobody replaces asks all the same, and hands
   wait(8'000);
   CHECK(cell.leader() == 0);
   CHECK(cell[3].leader() == NodeId{});
-  CHECK(!told(cell, 3, "starting an election"));
+  CHECK(!told(cell, 3, "began an election"));
   wait(5'000);
   CHECK(verdict(cell, 3) == ClockVerdict::kOdd);
-  CHECK(told(cell, 3, "starting an election"));
+  CHECK(told(cell, 3, "began an election"));
   CHECK(told(cell, 3, "hands over to node"));
   CHECK(cell.leader() != 0);
 }
