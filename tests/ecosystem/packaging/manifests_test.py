@@ -50,6 +50,8 @@ def test_unready_pods_have_names_and_kubernetes_replaces_no_pod_by_itself():
     headless, _, stateful_set, for_clients = objects_of("statefulset.yaml")
     assert headless["spec"]["publishNotReadyAddresses"]
     assert "publishNotReadyAddresses" not in for_clients["spec"]
+    assert for_clients["spec"]["selector"] == LABEL
+    assert stateful_set["spec"]["serviceName"] == headless["metadata"]["name"]
     assert stateful_set["spec"]["updateStrategy"] == {"type": "OnDelete"}
 
 
