@@ -36,6 +36,10 @@ std::variant<base::Member, base::Error> member_asked_for(const NodeAccess& acces
 // Reports when a client no longer uses a connection. A membrane wraps the capabilities that are
 // handed to the client, and all that it gets through them. Each of them, and each call under way,
 // holds a reference to the membrane's policy. This policy intercepts nothing.
+//
+// Never call `whenResolved` on a wrapped capability. In Cap'n Proto 0.9, a membrane may keep no
+// reference to what a promise resolves to, and that function then uses freed memory (fixed upstream
+// in 3a0123ab). The RPC system is safe: its export table owns each capability that it waits for.
 class DropWatch final : public capnp::MembranePolicy, public kj::Refcounted {
  public:
   using Target = capnp::Capability::Client;

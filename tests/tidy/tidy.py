@@ -221,6 +221,8 @@ class Tidy:
         if path.endswith(".h") and "#pragma once" not in text:
             self.complain(path, 1, "a header without #pragma once")
         room = room_of(path)
+        if room in ("daemon", "rpc") and re.search(r"\bwhen(More)?Resolved\(", text):
+            self.complain(path, 1, "waits for a capability to resolve: see DropWatch in relay.cc")
         if room and room.startswith("lockcore/"):
             namespace = "namespace holdfast::" + room.split("/")[1]
             has_code = re.search(r"^[^#/\s]", text, re.MULTILINE)  # else it has macros only
