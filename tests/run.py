@@ -200,7 +200,7 @@ def main(options: argparse.Namespace) -> int:
             for number, log in enumerate(run(tree, choices)):
                 shutil.copy(log, kept / f"{tree}-{number}.json")
         minutes.append(f"build/{tree}: built in {(built - begun) / 60:.1f} min, "
-                       f"tested in {(time.monotonic() - built) / 60:.1f}")
+                       f"tested in {(time.monotonic() - built) / 60:.1f} min")
     # --rest adds to the run before it, so the end of CI's log tells of both.
     logs = [str(log) for folder in ([LOGS / "whole", kept] if is_rest else [kept])
             for log in sorted(folder.glob("*.json"))]

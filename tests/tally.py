@@ -28,6 +28,7 @@ SKIPPED = re.compile(r"^skipped: (.+)", re.MULTILINE)
 CAUSE = re.compile(
     r"^(?:TEST CASE: |.*:\d+: (?:FATAL )?ERROR: |FAILED |ERROR |SUMMARY: "
     r'|  File ".*_test\.py", line \d+ in ).*', re.MULTILINE)
+DOCTEST_CASE = re.compile(r"^TEST CASE: .*?^={79}$", re.MULTILINE | re.DOTALL)
 MAX_CAUSES = 6
 NODE_LOG = re.compile(r"^node log: (.+)", re.MULTILINE)
 MAX_NODE_LOGS, NODE_LOG_LINES = 6, 10
@@ -70,6 +71,8 @@ def causes(entry: dict[str, str]) -> list[str]:
     """What doctest, pytest and the sanitizers say went wrong, and where a test hung. CI may keep
     only a log's end."""
     output = COLOUR.sub("", f"{entry.get('stdout') or ''}\n{entry.get('stderr') or ''}")
+    # doctest also names a case that passed if it printed a message.
+    output = DOCTEST_CASE.sub(lambda case: case[0] if "ERROR: " in case[0] else "", output)
     return list(dict.fromkeys(CAUSE.findall(output)))[:MAX_CAUSES]
 
 

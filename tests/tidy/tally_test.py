@@ -58,6 +58,13 @@ def test_what_failed_in_a_program_is_repeated_below_its_name(tmp_path):
         "4 passed, 2 failed"]
 
 
+def test_a_case_that_only_printed_a_message_is_not_listed_as_failed(tmp_path):
+    cases = "TEST CASE:  a\n\na.cc:1: MESSAGE: 3 ms\n", "TEST CASE:  b\n\na.cc:7: ERROR: CHECK\n"
+    stdout = "".join(f"{case}\n{'=' * 79}\n" for case in cases)
+    lines, _ = tally(tmp_path, {"result": "FAIL", "stdout": stdout})
+    assert lines[1:-1] == ["    TEST CASE:  b", "    a.cc:7: ERROR: CHECK"]
+
+
 def test_a_log_without_tests_is_a_failure(tmp_path):
     lines, status = tally(tmp_path)
     assert (lines[-1], status) == ("0 passed, 1 failed", 1)

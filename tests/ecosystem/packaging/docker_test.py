@@ -8,7 +8,6 @@ archive's lockctl needs only the C and C++ runtimes.
 
 import concurrent.futures
 import contextlib
-import os
 import re
 import shutil
 
@@ -16,11 +15,12 @@ import pytest
 
 from cell import binary, wait_for
 from engine_host import ADDRESS, NEEDS, EngineHost
+from environment import IS_LONG
 from pages import blocks_of
 from tools import run
 
 pytestmark = [
-    pytest.mark.skipif(not os.environ.get("HOLDFAST_LONG"), reason="only with ./dev test --long"),
+    pytest.mark.skipif(not IS_LONG, reason="only with ./dev test --long"),
     *NEEDS]
 
 (DOCKERFILE,) = blocks_of("docs/cron.md", "dockerfile")
