@@ -76,7 +76,7 @@ spec:
               [ -z "$MAINTENANCE" ] || exec sleep 86400
               pod=${POD_NAME##*-}
               eval "id=\${ID_OF_POD_$pod:-}"
-              if [ -z "$id" ] && [ "$pod" -gt 2 ]; then
+              if [ -z "$id" ] && ! echo "$HOLDFASTD_CLUSTER" | grep -qF "$POD_NAME."; then
                 echo "set ID_OF_POD_$pod in the ConfigMap holdfast-ids: see kubernetes.md" >&2
                 exit 78
               fi

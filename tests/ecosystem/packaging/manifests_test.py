@@ -24,17 +24,17 @@ def template_of(name, with_tls=False):
     return next(spec["template"] for spec in specs if "template" in spec)
 
 
-def check_config(pod, **ids):
+def check_config(pod, **variables):
     """Runs a pod's start script, with a daemon that only prints its settings."""
     (container,) = template_of("statefulset.yaml")["spec"]["containers"]
-    env = pages.environment(POD_NAME=f"holdfast-{pod}", NAMESPACE="locks", **ids)
+    env = pages.environment(POD_NAME=f"holdfast-{pod}", NAMESPACE="locks")
     for each in container["env"]:
         if "value" in each:
             env[each["name"]] = re.sub(r"\$\((\w+)\)", lambda found: env[found[1]], each["value"])
     script = container["args"][-1].replace("$$", "$")
     assert "exec holdfastd" in script
     return attempt("sh", "-c", script.replace("exec holdfastd", "holdfastd --check-config"),
-                   env=env)
+                   env=env | variables)
 
 
 def test_all_objects_have_the_label_and_what_is_immutable_stays_as_released():
@@ -79,3 +79,8 @@ def test_no_pod_bootstraps_once_any_id_is_assigned(pod, node):
 def test_a_fourth_pod_without_an_id_names_the_missing_setting():
     refused = check_config(3)
     assert refused.returncode == 78 and "ID_OF_POD_3" in refused.stdout
+
+
+def test_a_fourth_pod_in_the_bootstrap_list_needs_no_assigned_id():
+    five = ",".join(f"{pod + 1}={address}" for pod, address in enumerate(ADDRESSES))
+    assert tomllib.loads(check_config(3, HOLDFASTD_CLUSTER=five).stdout)["id"] == 4
